@@ -120,7 +120,7 @@ const SCENARIOS: &[Scenario] = &[
     Scenario {
         name: "fourth",
         description: "a node added to the inventory joins, and the existing members do not change",
-        run: cluster_formation::fourth,
+        run: cluster_formation::add_fourth_node,
     },
     Scenario {
         name: "waves",
@@ -307,7 +307,7 @@ const SCENARIOS: &[Scenario] = &[
         name: "guests",
         description: "snippets, replicas and storages are checked on each node, a running backup is awaited, and a copied \
              disk is moved back",
-        run: guests::all,
+        run: guests::run_all,
     },
     Scenario {
         name: "recover",
@@ -332,7 +332,7 @@ const SCENARIOS: &[Scenario] = &[
     Scenario {
         name: "examples",
         description: "every example behaves the same from the collection and from a role's library/",
-        run: examples::all,
+        run: examples::run_all,
     },
     Scenario {
         name: "packages",

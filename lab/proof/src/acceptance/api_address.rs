@@ -14,7 +14,7 @@ use xtask::command::Cmd;
 
 /// Shell script that prints the name of the node that responds at the address. It succeeds only if that node is not
 /// `$3` and its certificate is valid for the address.
-const PRINT_HOLDER: &str = r#"name=$(timeout 3 openssl s_client -connect "$1:8006" -CAfile "$2" -verify_ip "$1" -verify_return_error </dev/null 2>/dev/null |
+const PRINT_ADDRESS_OWNER: &str = r#"name=$(timeout 3 openssl s_client -connect "$1:8006" -CAfile "$2" -verify_ip "$1" -verify_return_error </dev/null 2>/dev/null |
     sed -n 's/^subject=.*CN *= *//p')
 [ -n "$name" ] && [ "$name" != "$3" ] && echo "$name""#;
 
@@ -41,17 +41,17 @@ fn address_fails_over(scene: &Scene<'_>) -> Result<()> {
     ensure_refused(&play("taken", &LINKS[0].gateway()).run()?, &["[ERROR address-free]", "is in use"])?;
     scene.ensure_unchanged(&before)?;
 
-    let vrrp = |verb: &str| {
-        let line = format!("iptables {verb} INPUT -p 112 -j DROP");
-        nodes.iter().try_for_each(|node| scene.sh(*node, &line).map(drop))
+    let edit_vrrp_block = |flag: &str| {
+        let command = format!("iptables {flag} INPUT -p 112 -j DROP");
+        nodes.iter().try_for_each(|node| scene.sh(*node, &command).map(drop))
     };
-    vrrp("-I")?;
-    ensure_failed(&play("unheard", &address).run()?, &["do not hear each other"])?;
+    edit_vrrp_block("-I")?;
+    ensure_failed(&play("vrrp-blocked", &address).run()?, &["do not hear each other"])?;
     ensure_eq("nodes that hold the address", &1, &networks()?.concat().matches(&format!("{address}/")).count())?;
-    let state = "systemctl show --value -p ActiveState -p UnitFileState sddc-pve-api-address | xargs";
-    let states: Vec<String> = nodes.iter().map(|node| scene.sh(*node, state)).collect::<Result<_>>()?;
+    let print_state = "systemctl show --value -p ActiveState -p UnitFileState sddc-pve-api-address | xargs";
+    let states: Vec<String> = nodes.iter().map(|node| scene.sh(*node, print_state)).collect::<Result<_>>()?;
     ensure_eq("keepalived", &"active enabled\ninactive disabled\ninactive disabled", &states.concat().trim())?;
-    vrrp("-D")?;
+    edit_vrrp_block("-D")?;
 
     enable_firewall(scene, &nodes)?;
     play("set-up", &address).succeed()?;
@@ -62,10 +62,10 @@ fn address_fails_over(scene: &Scene<'_>) -> Result<()> {
     ensure_eq("changes in the second run", &Vec::<String>::new(), &play("again", &address).succeed()?.changed)?;
     disable_firewall(scene, &nodes)?;
     ensure_eq("changes made by site.yml", &Vec::<String>::new(), &scene.site("site", &[])?.changed)?;
-    let ca_file = scene.dir().join("authority.pem");
+    let ca_file = scene.dir().join("ca.pem");
     fs::write(&ca_file, scene.sh(nodes[0], "cat /etc/pve/pve-root-ca.pem")?)?;
-    let holder = |except: &str| -> Result<Node> {
-        let query = || Cmd::new("sh").args(["-c", PRINT_HOLDER, "ask", &address]).arg(&ca_file).arg(except).read();
+    let await_owner = |excluded: &str| -> Result<Node> {
+        let query = || Cmd::new("sh").args(["-c", PRINT_ADDRESS_OWNER, "ask", &address]).arg(&ca_file).arg(excluded).read();
         let name = wait::until_ok(&format!("a node responds at {address}"), query)?;
         nodes
             .iter()
@@ -73,23 +73,23 @@ fn address_fails_over(scene: &Scene<'_>) -> Result<()> {
             .find(|node| node.name() == name.trim())
             .with_context(|| format!("an unknown node responds: {name}"))
     };
-    let mut current = holder("")?;
+    let mut current = await_owner("")?;
     for unit in ["pveproxy", "corosync"] {
         scene.sh(current, &format!("systemctl stop {unit}"))?;
-        let next = holder(&current.name())?;
+        let next = await_owner(&current.name())?;
         scene.sh(current, &format!("! ip address | grep -F {address}/ && systemctl start {unit}"))?;
         scene.await_healthy(&nodes)?;
         current = next;
     }
     scene.lab.kill(current)?;
-    holder(&current.name())?;
+    await_owner(&current.name())?;
     scene.lab.start(current)?;
     scene.await_healthy(&nodes)?;
 
     // Simulate Proxmox VE renewing the node's certificate.
-    let served = "openssl x509 -in /etc/pve/local/pveproxy-ssl.pem -noout -serial";
+    let print_serial = "openssl x509 -in /etc/pve/local/pveproxy-ssl.pem -noout -serial";
     let renew = "pvecm updatecerts --force && systemctl start sddc-pve-api-certificate";
-    scene.sh(nodes[0], &format!("was=$({served}) && {renew} && [ \"$was\" != \"$({served})\" ]"))?;
+    scene.sh(nodes[0], &format!("was=$({print_serial}) && {renew} && [ \"$was\" != \"$({print_serial})\" ]"))?;
     scene.play("check.yml", "check").succeed()?;
 
     play("absent", "absent").succeed()?;
@@ -111,13 +111,13 @@ fn enable_firewall(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
         nodes[0],
         &format!("mkdir -p /etc/pve/firewall; printf '[OPTIONS]\\n\\nenable: 1\\n' >{CLUSTER_FW}"),
     )?;
-    let load = format!("sh /root/pve-firewall iptables {CLUSTER_FW} '' {}", LINKS[0].subnet());
+    let load_rules = format!("sh /root/pve-firewall iptables {CLUSTER_FW} '' {}", LINKS[0].subnet());
     for node in nodes {
         scene.lab.write(*node, "/root/pve-firewall", PVE_FIREWALL)?;
         scene.sh(
             *node,
             &format!(
-                "systemd-run --quiet --unit=run-pve-firewall sh -c \"while :; do {load}; sleep 5; done\""
+                "systemd-run --quiet --unit=run-pve-firewall sh -c \"while :; do {load_rules}; sleep 5; done\""
             ),
         )?;
         scene.wait_until(*node, "iptables -w -S | grep -q PVEFW-HOST-IN")?;
@@ -131,6 +131,6 @@ fn disable_firewall(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
         nodes[0],
         &format!("text=$(sed 's/^enable: 1/enable: 0/' {CLUSTER_FW}) && echo \"$text\" >{CLUSTER_FW}"),
     )?;
-    let unload = "systemctl stop run-pve-firewall && iptables -w -D INPUT -j PVEFW-INPUT";
-    nodes.iter().try_for_each(|node| scene.sh(*node, unload).map(drop))
+    let unload_rules = "systemctl stop run-pve-firewall && iptables -w -D INPUT -j PVEFW-INPUT";
+    nodes.iter().try_for_each(|node| scene.sh(*node, unload_rules).map(drop))
 }

@@ -4,7 +4,7 @@
 use anyhow::{Result, ensure};
 use serde_json::json;
 
-use super::credentials::{issue, join_args, links, run_task, assert_join_refused};
+use super::credentials::{issue_token, join_args, links, run_task, assert_join_refused};
 use super::scene::{Scene, ensure_eq};
 use crate::lab::Node;
 
@@ -24,7 +24,7 @@ pub fn stays_verifiable(scene: &Scene<'_>) -> Result<()> {
         "pve_cluster_create",
         &json!({ "cluster_name": CLUSTER, "links": links(member) }),
     )?;
-    let token = issue(scene, member, "token", json!({ "node": joiner.name() }))?;
+    let token = issue_token(scene, member, "token", json!({ "node": joiner.name() }))?;
     let read_only = READ_ONLY.replace("LOG", LOG);
     let write_again = format!("umount {LOG}");
     for (label, node, corrupt, repair) in [
@@ -54,10 +54,10 @@ pub fn stays_verifiable(scene: &Scene<'_>) -> Result<()> {
     // node_prepare installs the logrotate configuration.
     scene.site("prepare", &[])?;
     for round in 0..3 {
-        issue(scene, member, "line", json!({}))?;
+        issue_token(scene, member, "line", json!({}))?;
         let older = scene.sh(member, &format!("logrotate -f /etc/logrotate.d/sddc-pve; ls {LOG}*"))?;
         ensure!(older.contains(".jsonl.1\n"), "round {round}: logrotate did not rotate the log: {older}");
-        issue(scene, member, "line", json!({}))?;
+        issue_token(scene, member, "line", json!({}))?;
         ensure_verdict(scene, member, true)?;
     }
     let files = scene.sh(member, &format!("ls {LOG}* | tr '\\n' ' '; stat -c '%a %U' {LOG}"))?;

@@ -70,9 +70,9 @@ pub(super) fn osd_variables(nodes: &[Node]) -> String {
     json!({ "pve_ceph_osds": osds }).to_string()
 }
 
-pub(super) fn objects(scene: &Scene<'_>, node: Node, verb: &str) -> Result<String> {
+pub(super) fn hash_objects(scene: &Scene<'_>, node: Node, mode: &str) -> Result<String> {
     scene.lab.write(node, "/root/objects.py", OBJECTS_SCRIPT)?;
-    scene.sh(node, &format!("python3 /root/objects.py {verb}"))
+    scene.sh(node, &format!("python3 /root/objects.py {mode}"))
 }
 
 pub(super) fn assert_ceph_healthy(scene: &Scene<'_>, node: Node) -> Result<()> {
@@ -85,12 +85,12 @@ pub(super) fn await_ceph_healthy(scene: &Scene<'_>, node: Node) -> Result<()> {
 }
 
 /// Verifies that ceph.yml refuses these OSDs with the given texts in its output, and changes nothing.
-fn assert_refused(scene: &Scene<'_>, label: &str, osds: &Value, words: &[&str]) -> Result<()> {
+fn assert_refused(scene: &Scene<'_>, label: &str, osds: &Value, fragments: &[&str]) -> Result<()> {
     let variables = json!({ "pve_ceph_osds": osds }).to_string();
     let run = scene.play("ceph.yml", label).args(["-e", &variables]).run()?;
     ensure!(!run.is_success, "{label}: the run was not refused");
-    for word in words {
-        ensure!(run.output.contains(word), "{label}: {word:?} is missing from the output:\n{}", run.output);
+    for fragment in fragments {
+        ensure!(run.output.contains(fragment), "{label}: {fragment:?} is missing from the output:\n{}", run.output);
     }
     ensure_eq("changes", &Vec::<String>::new(), &run.changed)
 }
@@ -122,53 +122,53 @@ fn set_up(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
     for node in nodes {
         ensure!(preview.output.contains(&disk(*node, 2)), "the preview does not list {}", disk(*node, 2));
     }
-    let (last, data_disk) = (nodes[2], disk(nodes[2], 2));
-    scene.sh(last, &format!("echo precious | dd of={data_disk} bs=1M seek=100 conv=notrunc status=none"))?;
-    let hash = || scene.sh(last, &format!("head -c 256M {data_disk} | sha256sum"));
+    let (last_node, data_disk) = (nodes[2], disk(nodes[2], 2));
+    scene.sh(last_node, &format!("echo precious | dd of={data_disk} bs=1M seek=100 conv=notrunc status=none"))?;
+    let hash = || scene.sh(last_node, &format!("head -c 256M {data_disk} | sha256sum"));
     let before = hash()?;
     assert_refused(
         scene,
         "precious",
-        &json!({ last.name(): [data_disk] }),
+        &json!({ last_node.name(): [data_disk] }),
         &["ceph-disks", "data on it, without a known signature"],
     )?;
     ensure_eq("hash of the disk that holds data", &before, &hash()?)?;
 
     scene.play("ceph.yml", "ceph").args(["-e", &osd_variables(nodes)]).succeed()?;
     assert_ceph_healthy(scene, nodes[1])?;
-    let written = objects(scene, nodes[0], "write")?;
-    ensure_eq("objects", &written, &objects(scene, nodes[2], "read")?)?;
+    let written = hash_objects(scene, nodes[0], "write")?;
+    ensure_eq("objects", &written, &hash_objects(scene, nodes[2], "read")?)?;
     let storages = scene.sh(nodes[1], "cat /etc/pve/storage.cfg")?;
     ensure!(storages.contains("rbd: ceph-vm"), "no storage is defined for the pool:\n{storages}");
-    let again = scene.play("ceph.yml", "again").args(["-e", &osd_variables(nodes)]).succeed()?;
-    ensure_eq("changes in the second run", &Vec::<String>::new(), &again.changed)
+    let second_run = scene.play("ceph.yml", "again").args(["-e", &osd_variables(nodes)]).succeed()?;
+    ensure_eq("changes in the second run", &Vec::<String>::new(), &second_run.changed)
 }
 
 fn faults(scene: &Scene<'_>) -> Result<()> {
     let (scene, nodes) = form_with_disks(scene, 3)?;
     scene.play("ceph.yml", "ceph").args(["-e", &osd_variables(&nodes)]).succeed()?;
-    let written = objects(&scene, nodes[0], "write")?;
-    let assert_fails = |label: &str, more: &[&str], word: &str| -> Result<()> {
+    let written = hash_objects(&scene, nodes[0], "write")?;
+    let assert_fails = |label: &str, extra_args: &[&str], fragment: &str| -> Result<()> {
         let mut osds = serde_json::from_str::<Value>(&osd_variables(&nodes))?;
         osds["pve_ceph_osds"]["pve1"] = json!([disk(nodes[0], 1), disk(nodes[0], 2)]);
         let run =
-            scene.play("ceph.yml", label).args(["-e", &osds.to_string()]).args(more.iter().copied()).run()?;
+            scene.play("ceph.yml", label).args(["-e", &osds.to_string()]).args(extra_args.iter().copied()).run()?;
         ensure!(
-            !run.is_success && run.output.contains(word),
-            "{label}: the run did not fail with {word:?}:\n{}",
+            !run.is_success && run.output.contains(fragment),
+            "{label}: the run did not fail with {fragment:?}:\n{}",
             run.output
         );
         ensure_eq("OSDs", &"3", &scene.sh(nodes[0], "ceph osd ls | wc -l")?.trim())?;
-        ensure_eq(&format!("objects after {label}"), &written, &objects(&scene, nodes[0], "read")?)
+        ensure_eq(&format!("objects after {label}"), &written, &hash_objects(&scene, nodes[0], "read")?)
     };
     assert_fails("another-network", &["-e", "pve_ceph_network=10.99.0.0/24"], "ceph-networks")?;
 
     // An operation is recorded in this directory before it starts.
-    let journal = "/var/lib/sddc-pve/operations";
-    let fill = format!("mount -t tmpfs -o size=4k tmpfs {journal} && head -c 4k /dev/zero >{journal}/full");
+    let journal_dir = "/var/lib/sddc-pve/operations";
+    let fill = format!("mount -t tmpfs -o size=4k tmpfs {journal_dir} && head -c 4k /dev/zero >{journal_dir}/full");
     scene.sh(nodes[0], &fill)?;
     assert_fails("full-disk", &[], "No space left on device")?;
-    scene.sh(nodes[0], &format!("umount {journal}"))?;
+    scene.sh(nodes[0], &format!("umount {journal_dir}"))?;
 
     scene.lab.kill(nodes[2])?;
     await_members(&scene, nodes[0], 2)?;
@@ -180,34 +180,34 @@ fn faults(scene: &Scene<'_>) -> Result<()> {
     scene.play("ceph.yml", "back").args(["-e", &osd_variables(&nodes)]).succeed()?;
 
     failed_disk_is_replaced(&scene, &nodes)?;
-    ensure_eq("objects after the replacement", &written, &objects(&scene, nodes[2], "read")?)?;
+    ensure_eq("objects after the replacement", &written, &hash_objects(&scene, nodes[2], "read")?)?;
     scene.lab.down(false)
 }
 
 /// check.yml reports the OSD of a failed disk, and ceph.yml replaces it with the node's other disk.
 fn failed_disk_is_replaced(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
-    let (here, node) = (nodes[0], nodes[1]);
+    let (client, node) = (nodes[0], nodes[1]);
     let id = scene.sh(node, "ls /var/lib/ceph/osd | sed s/ceph-//")?.trim().to_owned();
     scene.lab.set_disk_failed(node, 1, true)?;
     // An OSD on a failed disk only exits when it has to write.
-    let written = objects(scene, here, "write")?;
-    scene.wait_until(here, &format!("ceph osd tree down --format json | grep -q '\"name\":\"osd.{id}\"'"))?;
+    let written = hash_objects(scene, client, "write")?;
+    scene.wait_until(client, &format!("ceph osd tree down --format json | grep -q '\"name\":\"osd.{id}\"'"))?;
     let check = scene.play("check.yml", "died").run()?;
     ensure!(
         !check.is_success && check.output.contains("[ceph-osds"),
         "check.yml does not report the failed OSD:\n{}",
         check.output
     );
-    ensure_eq("objects while a disk has failed", &written, &objects(scene, nodes[2], "read")?)?;
+    ensure_eq("objects while a disk has failed", &written, &hash_objects(scene, nodes[2], "read")?)?;
 
     let mut variables: Value = serde_json::from_str(&osd_variables(nodes))?;
     variables["pve_ceph_osds"][node.name()] = json!([disk(node, 2)]);
     variables["pve_ceph_replace"] = json!(id);
     scene.play("ceph.yml", "replace").args(["-e", &variables.to_string()]).succeed()?;
     // `ceph health` is not suitable here, because it also warns about the crashed daemon.
-    scene.wait_until(here, "ceph pg stat | grep -Eq '^([0-9]+) pgs: \\1 active\\+clean;'")?;
-    let lines = scene.sh(node, &format!("readlink -f /var/lib/ceph/osd/ceph-*/block {}", disk(node, 2)))?;
-    let paths: Vec<&str> = lines.lines().collect();
+    scene.wait_until(client, "ceph pg stat | grep -Eq '^([0-9]+) pgs: \\1 active\\+clean;'")?;
+    let output = scene.sh(node, &format!("readlink -f /var/lib/ceph/osd/ceph-*/block {}", disk(node, 2)))?;
+    let paths: Vec<&str> = output.lines().collect();
     ensure_eq("disk of the node's only OSD", &vec![paths[0]; 2], &paths)
 }
 
@@ -215,15 +215,15 @@ fn failed_disk_is_replaced(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
 /// unchanged.
 fn used_disks_are_refused(scene: &Scene<'_>, node: Node) -> Result<()> {
     let disk = disk(node, 2);
-    for (what, command, word) in DISK_CONTENTS {
+    for (description, command, fragment) in DISK_CONTENTS {
         scene.sh(
             node,
             &format!("wipefs -qa {disk}; head -c 256M /dev/zero >{disk}; set -- {disk}; {command}"),
         )?;
         let hash = || scene.sh(node, &format!("sha256sum {disk}"));
         let before = hash()?;
-        assert_refused(scene, &what.replace(' ', "-"), &json!({ node.name(): [disk] }), &["ceph-disks", word])?;
-        ensure_eq(what, &before, &hash()?)?;
+        assert_refused(scene, &description.replace(' ', "-"), &json!({ node.name(): [disk] }), &["ceph-disks", fragment])?;
+        ensure_eq(description, &before, &hash()?)?;
     }
     scene.sh(node, "rm /etc/pve/local/qemu-server/100.conf").map(drop)
 }
@@ -236,12 +236,12 @@ pub(super) fn run_and_kill(
     label: &str,
     variables: &str,
 ) -> Result<Run> {
-    let ahead = stop_at_step::watch(node, "ceph", step)?;
+    let watcher = stop_at_step::watch(node, "ceph", step)?;
     let run = std::thread::scope(|threads| {
         let play = threads.spawn(|| scene.play("ceph.yml", label).args(["-e", variables]).run());
-        let reached =
-            ahead.await_paused()?.ok_or_else(|| anyhow!("{label}: the operation finished before it reached the step at which it was to be killed"))?;
-        println!("  killed on {node} at: {}", reached.name);
+        let paused =
+            watcher.await_paused()?.ok_or_else(|| anyhow!("{label}: the operation finished before it reached the step at which it was to be killed"))?;
+        println!("  killed on {node} at: {}", paused.name);
         stop_at_step::kill(&scene.lab, node)?;
         play.join().map_err(|_| anyhow!("the playbook thread panicked"))?
     })?;
@@ -253,12 +253,12 @@ pub(super) fn run_and_kill(
 /// run must report the command that frees it.
 pub(super) fn kill_during_osd_creation(scene: &Scene<'_>, node: Node, variables: &str) -> Result<()> {
     run_and_kill(scene, node, "make an OSD", "killed-disk", variables)?;
-    let next = scene.play("ceph.yml", "after-disk").args(["-e", variables]).run()?;
-    if next.is_success {
+    let next_run = scene.play("ceph.yml", "after-disk").args(["-e", variables]).run()?;
+    if next_run.is_success {
         return Ok(());
     }
-    let command = next.output.split('"').find(|part| part.starts_with("ceph-volume lvm zap --destroy "));
-    let command = command.ok_or_else(|| anyhow!("the output does not contain a remedy:\n{}", next.output))?;
+    let command = next_run.output.split('"').find(|part| part.starts_with("ceph-volume lvm zap --destroy "));
+    let command = command.ok_or_else(|| anyhow!("the output does not contain a remedy:\n{}", next_run.output))?;
     // The output is JSON, so the closing quote is preceded by a backslash.
     let command = command.trim_end_matches('\\');
     println!("  the next run refused the disk and suggested {command:?}");

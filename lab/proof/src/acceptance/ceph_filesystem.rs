@@ -11,7 +11,7 @@ use crate::lab::Node;
 
 /// Disks per node: one for the OSD, one for its database, and one to replace the first.
 const DISKS: u8 = 3;
-const NAME: &str = "shared";
+const FS_NAME: &str = "shared";
 /// Python script that writes or reads a hundred files, and prints the hash of their contents.
 const FILES_SCRIPT: &str = r#"
 import cephfs, hashlib, os, sys
@@ -21,12 +21,12 @@ total = hashlib.sha256()
 for number in range(100):
     name, content = f"/file{number}".encode(), hashlib.sha256(str(number).encode()).digest() * 128
     if sys.argv[1] == "write":
-        there = files.open(name, os.O_CREAT | os.O_WRONLY, 0o644)
-        files.write(there, content, 0)
-        files.close(there)
-    there = files.open(name, os.O_RDONLY, 0o644)
-    total.update(files.read(there, 0, 8192))
-    files.close(there)
+        fd = files.open(name, os.O_CREAT | os.O_WRONLY, 0o644)
+        files.write(fd, content, 0)
+        files.close(fd)
+    fd = files.open(name, os.O_RDONLY, 0o644)
+    total.update(files.read(fd, 0, 8192))
+    files.close(fd)
 files.shutdown()
 print(total.hexdigest())
 "#;
@@ -38,20 +38,20 @@ pub(super) const SCENARIOS: &[Scenario] = &[Scenario {
     run: filesystem,
 }];
 
-/// Returns the inventory variables, extended by `more`. `first` selects the number of each node's data disk.
-fn variables(nodes: &[Node], first: &dyn Fn(Node) -> u8, more: &Value) -> String {
-    let osd = |node: Node| json!([{ "device": disk(node, first(node)), "db_device": disk(node, 2), "class": "fast" }]);
+/// Returns the inventory variables, extended by `extra`. `data_disk` selects the number of each node's data disk.
+fn variables(nodes: &[Node], data_disk: &dyn Fn(Node) -> u8, extra: &Value) -> String {
+    let osd = |node: Node| json!([{ "device": disk(node, data_disk(node)), "db_device": disk(node, 2), "class": "fast" }]);
     let osds: serde_json::Map<String, Value> = nodes.iter().map(|node| (node.name(), osd(*node))).collect();
-    let mut all = json!({ "pve_ceph_osds": osds, "pve_ceph_filesystem": NAME });
-    if let (Some(all), Some(more)) = (all.as_object_mut(), more.as_object()) {
-        all.extend(more.clone());
+    let mut combined = json!({ "pve_ceph_osds": osds, "pve_ceph_filesystem": FS_NAME });
+    if let (Some(combined), Some(extra)) = (combined.as_object_mut(), extra.as_object()) {
+        combined.extend(extra.clone());
     }
-    all.to_string()
+    combined.to_string()
 }
 
-fn files(scene: &Scene<'_>, node: Node, verb: &str) -> Result<String> {
+fn hash_files(scene: &Scene<'_>, node: Node, mode: &str) -> Result<String> {
     scene.lab.write(node, "/root/files.py", FILES_SCRIPT)?;
-    scene.sh(node, &format!("python3 /root/files.py {verb}"))
+    scene.sh(node, &format!("python3 /root/files.py {mode}"))
 }
 
 /// Verifies that there are `count` OSDs with a database on a separate disk and with the requested device class.
@@ -66,46 +66,46 @@ fn assert_separate_databases(scene: &Scene<'_>, node: Node, count: usize) -> Res
 
 fn filesystem(scene: &Scene<'_>) -> Result<()> {
     let (scene, nodes) = form_with_disk_count(scene, 4, DISKS)?;
-    let play = |label: &str, first: &dyn Fn(Node) -> u8, more: &Value| {
-        scene.play("ceph.yml", label).args(["-e", &variables(&nodes, first, more)]).succeed()
+    let play = |label: &str, data_disk: &dyn Fn(Node) -> u8, extra: &Value| {
+        scene.play("ceph.yml", label).args(["-e", &variables(&nodes, data_disk, extra)]).succeed()
     };
-    let first = |_: Node| 1;
-    play("ceph", &first, &json!({}))?;
+    let data_disk = |_: Node| 1;
+    play("ceph", &data_disk, &json!({}))?;
     assert_ceph_healthy(&scene, nodes[1])?;
     assert_separate_databases(&scene, nodes[0], 4)?;
     let storages = scene.sh(nodes[1], "cat /etc/pve/storage.cfg")?;
     ensure!(
-        storages.contains(&format!("cephfs: {NAME}")),
+        storages.contains(&format!("cephfs: {FS_NAME}")),
         "no storage is defined for the file system:\n{storages}"
     );
-    let written = files(&scene, nodes[0], "write")?;
-    ensure_eq("files", &written, &files(&scene, nodes[3], "read")?)?;
-    let again = play("again", &first, &json!({}))?;
-    ensure_eq("changes in the second run", &Vec::<String>::new(), &again.changed)?;
+    let written = hash_files(&scene, nodes[0], "write")?;
+    ensure_eq("files", &written, &hash_files(&scene, nodes[3], "read")?)?;
+    let second_run = play("again", &data_disk, &json!({}))?;
+    ensure_eq("changes in the second run", &Vec::<String>::new(), &second_run.changed)?;
 
-    let other = |node: Node| if node == nodes[2] { 3 } else { 1 };
+    let replacement_disk = |node: Node| if node == nodes[2] { 3 } else { 1 };
     let id = scene.sh(nodes[2], "ls /var/lib/ceph/osd | sed s/ceph-//")?;
-    play("replace", &other, &json!({ "pve_ceph_replace": id.trim() }))?;
+    play("replace", &replacement_disk, &json!({ "pve_ceph_replace": id.trim() }))?;
     await_ceph_healthy(&scene, nodes[0])?;
     assert_separate_databases(&scene, nodes[0], 4)?;
-    ensure_eq("files", &written, &files(&scene, nodes[3], "read")?)?;
+    ensure_eq("files", &written, &hash_files(&scene, nodes[3], "read")?)?;
 
     // Find the node that runs the active metadata server.
     let reported: Value =
         serde_json::from_str(&scene.sh(nodes[0], "ceph fs status --format json 2>/dev/null")?)?;
-    let active = reported["mdsmap"].as_array().into_iter().flatten().find(|one| one["state"] == "active");
-    let active = active.and_then(|one| one["name"].as_str()).unwrap_or_default();
+    let active = reported["mdsmap"].as_array().into_iter().flatten().find(|daemon| daemon["state"] == "active");
+    let active = active.and_then(|daemon| daemon["name"].as_str()).unwrap_or_default();
     println!("  draining {active}, which runs the active metadata server");
-    play("drain", &other, &json!({ "pve_ceph_drain": active }))?;
+    play("drain", &replacement_disk, &json!({ "pve_ceph_drain": active }))?;
     await_ceph_healthy(&scene, nodes[0])?;
-    let left = scene.sh(nodes[0], "ceph node ls --format json")?;
-    ensure!(!left.contains(active), "Ceph still has daemons on {active}: {left}");
-    ensure_eq("files", &written, &files(&scene, nodes[3], "read")?)?;
+    let daemons = scene.sh(nodes[0], "ceph node ls --format json")?;
+    ensure!(!daemons.contains(active), "Ceph still has daemons on {active}: {daemons}");
+    ensure_eq("files", &written, &hash_files(&scene, nodes[3], "read")?)?;
 
     // Both disks of the drained node must be usable again.
-    play("back", &other, &json!({}))?;
+    play("back", &replacement_disk, &json!({}))?;
     await_ceph_healthy(&scene, nodes[0])?;
     assert_separate_databases(&scene, nodes[0], 4)?;
-    ensure_eq("files", &written, &files(&scene, nodes[3], "read")?)?;
+    ensure_eq("files", &written, &hash_files(&scene, nodes[3], "read")?)?;
     scene.lab.down(false)
 }

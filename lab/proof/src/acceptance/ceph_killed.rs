@@ -5,7 +5,7 @@ use anyhow::Result;
 use serde_json::{Value, json};
 
 use super::Scenario;
-use super::ceph::{await_ceph_healthy, form_with_disks, disk, assert_ceph_healthy, run_and_kill, kill_during_osd_creation, objects, osd_variables};
+use super::ceph::{await_ceph_healthy, form_with_disks, disk, assert_ceph_healthy, run_and_kill, kill_during_osd_creation, hash_objects, osd_variables};
 use super::scene::{Scene, ensure_refused, ensure_eq};
 use crate::lab::Node;
 
@@ -20,10 +20,10 @@ pub(super) const SCENARIOS: &[Scenario] = &[Scenario {
 
 /// Makes ceph-osd fail after it has written to the disk, and verifies that the run reports its error.
 fn fail_during_osd_creation(scene: &Scene<'_>, node: Node, variables: &str) -> Result<()> {
-    let failing = "#!/bin/sh\ncase \"$*\" in *--mkfs*) /usr/bin/ceph-osd.real \"$@\"; echo a sector is bad >&2; exit 1;; esac\n\
+    let wrapper_script = "#!/bin/sh\ncase \"$*\" in *--mkfs*) /usr/bin/ceph-osd.real \"$@\"; echo a sector is bad >&2; exit 1;; esac\n\
                    exec /usr/bin/ceph-osd.real \"$@\"\n";
     scene.sh(node, "mv /usr/bin/ceph-osd /usr/bin/ceph-osd.real")?;
-    scene.lab.write(node, "/usr/bin/ceph-osd", failing)?;
+    scene.lab.write(node, "/usr/bin/ceph-osd", wrapper_script)?;
     scene.sh(node, "chmod 755 /usr/bin/ceph-osd")?;
     let run = scene.play("ceph.yml", "failed-disk").args(["-e", variables]).run();
     scene.sh(node, "mv /usr/bin/ceph-osd.real /usr/bin/ceph-osd")?;
@@ -39,24 +39,24 @@ fn killed_at_each_step(scene: &Scene<'_>) -> Result<()> {
     }
     kill_during_osd_creation(&scene, first, &variables)?;
     assert_ceph_healthy(&scene, first)?;
-    let written = objects(&scene, first, "write")?;
+    let written = hash_objects(&scene, first, "write")?;
 
-    let mut more: Value = serde_json::from_str(&variables)?;
-    more["pve_ceph_osds"][first.name()] = json!([disk(first, 1), disk(first, 2)]);
-    more["pve_ceph_pools"] = json!([{ "name": "ceph-vm" }, { "name": "more" }]);
-    variables = more.to_string();
+    let mut extended: Value = serde_json::from_str(&variables)?;
+    extended["pve_ceph_osds"][first.name()] = json!([disk(first, 1), disk(first, 2)]);
+    extended["pve_ceph_pools"] = json!([{ "name": "ceph-vm" }, { "name": "more" }]);
+    variables = extended.to_string();
     fail_during_osd_creation(&scene, first, &variables)?;
     kill_during_osd_creation(&scene, first, &variables)?;
     // The interrupted step is repeated, so a pool that already exists in Ceph still gets its complete configuration.
-    more["pve_ceph_pools"] = json!([{ "name": "ceph-vm" }, { "name": "more" }, "most"]);
-    variables = more.to_string();
+    extended["pve_ceph_pools"] = json!([{ "name": "ceph-vm" }, { "name": "more" }, "most"]);
+    variables = extended.to_string();
     run_and_kill(&scene, first, "make pool", "make-pool", &variables)?;
     scene.play("ceph.yml", "last").args(["-e", &variables]).succeed()?;
     await_ceph_healthy(&scene, first)?;
     let storages = scene.sh(nodes[1], "grep '^rbd: ' /etc/pve/storage.cfg | sort")?;
     ensure_eq("storages", &"rbd: ceph-vm\nrbd: more\nrbd: most", &storages.trim())?;
-    ensure_eq("objects", &written, &objects(&scene, nodes[2], "read")?)?;
-    let again = scene.play("ceph.yml", "again").args(["-e", &variables]).succeed()?;
-    ensure_eq("changes in the last run", &Vec::<String>::new(), &again.changed)?;
+    ensure_eq("objects", &written, &hash_objects(&scene, nodes[2], "read")?)?;
+    let second_run = scene.play("ceph.yml", "again").args(["-e", &variables]).succeed()?;
+    ensure_eq("changes in the last run", &Vec::<String>::new(), &second_run.changed)?;
     scene.lab.down(false)
 }

@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 
 use super::Scenario;
 use super::ceph::run_and_kill;
-use super::ceph::{await_ceph_healthy, form_with_disks, disk, objects, osd_variables};
+use super::ceph::{await_ceph_healthy, form_with_disks, disk, hash_objects, osd_variables};
 use super::scene::{QUICK_ARGS, Scene, ensure_refused, ensure_eq};
 use crate::lab::Node;
 
@@ -40,16 +40,16 @@ with rados.Rados(conffile="/etc/ceph/ceph.conf") as cluster, cluster.open_ioctx(
             next_look = began + 1
             _, reported, _ = cluster.mon_command(json.dumps({"prefix": "status", "format": "json"}), b"")
             states = {state["state_name"] for state in json.loads(reported)["pgmap"].get("pgs_by_state", [])}
-            # So Ceph calls data of which fewer copies are there than the pool's min_size.
+            # These states mean that data has fewer replicas than the pool's min_size.
             faults |= {state for state in states if "peered" in state or "incomplete" in state or "down" in state}
         time.sleep(0.02)
     lost = [n for n in range(count) if pool.read(f"load{n}", 4096) != hashlib.sha256(str(n).encode()).digest() * 64]
 print(json.dumps({"count": count, "slowest": slowest, "faults": sorted(faults), "lost": lost}))
 "#;
 
-fn merged(mut variables: Value, more: &Value) -> String {
-    if let (Some(all), Some(more)) = (variables.as_object_mut(), more.as_object()) {
-        all.extend(more.clone());
+fn merged(mut variables: Value, extra: &Value) -> String {
+    if let (Some(fields), Some(extra)) = (variables.as_object_mut(), extra.as_object()) {
+        fields.extend(extra.clone());
     }
     variables.to_string()
 }
@@ -58,7 +58,7 @@ fn replace_and_drain(scene: &Scene<'_>) -> Result<()> {
     let scene = &scene.with_delays()?;
     let (scene, nodes) = form_with_disks(scene, 4)?;
     scene.play("ceph.yml", "ceph").args(["-e", &osd_variables(&nodes)]).succeed()?;
-    let written = objects(&scene, nodes[0], "write")?;
+    let written = hash_objects(&scene, nodes[0], "write")?;
     scene.lab.write(nodes[0], "/root/load.py", LOAD_SCRIPT)?;
     scene.sh(nodes[0], "systemd-run --quiet --unit load --property StandardOutput=file:/root/load.json python3 /root/load.py")?;
 
@@ -70,7 +70,7 @@ fn replace_and_drain(scene: &Scene<'_>) -> Result<()> {
     println!("  the client wrote {} objects; the slowest write took {} s", load["count"], load["slowest"]);
     ensure_eq("placement group states with too few replicas", &json!([]), &load["faults"])?;
     ensure_eq("lost objects", &json!([]), &load["lost"])?;
-    ensure_eq("objects", &written, &objects(&scene, nodes[3], "read")?)?;
+    ensure_eq("objects", &written, &hash_objects(&scene, nodes[3], "read")?)?;
 
     scene.lab.down(false)
 }
@@ -86,55 +86,55 @@ fn replace(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
     scene.play("ceph.yml", "replace").args(["-e", &variables]).succeed()?;
     await_ceph_healthy(scene, node)?;
     // The new OSD was created before the old one was removed, so it has a different ID.
-    let target = format!("readlink -f /var/lib/ceph/osd/ceph-*/block {}", disk(node, 2));
-    let lines = scene.sh(node, &target)?;
-    let paths: Vec<&str> = lines.lines().collect();
+    let print_devices = format!("readlink -f /var/lib/ceph/osd/ceph-*/block {}", disk(node, 2));
+    let output = scene.sh(node, &print_devices)?;
+    let paths: Vec<&str> = output.lines().collect();
     ensure_eq("disk of the node's only OSD", &vec![paths[0]; 2], &paths)?;
-    let left = scene.sh(node, "ceph osd ls; ceph config-key ls | grep sddc_pve/succeeded || true")?;
+    let remaining = scene.sh(node, "ceph osd ls; ceph config-key ls | grep sddc_pve/succeeded || true")?;
     ensure!(
-        !left.split_whitespace().any(|id_left| id_left == id || id_left.contains("succeeded")),
-        "osd.{id} or the record of its replacement still exists: {left}"
+        !remaining.split_whitespace().any(|entry| entry == id || entry.contains("succeeded")),
+        "osd.{id} or the record of its replacement still exists: {remaining}"
     );
     // Every OSD must be up and in.
-    let used =
+    let active_osds =
         scene.sh(node, "ceph osd tree up in --format json | tr , '\\n' | grep -c '\"type\":\"osd\"'")?;
-    ensure_eq("OSDs", &"4", &used.trim())
+    ensure_eq("OSDs", &"4", &active_osds.trim())
 }
 
 fn drain(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
-    let last = nodes[3];
+    let last_node = nodes[3];
     let mut osds: Value = serde_json::from_str(&osd_variables(nodes))?;
     osds["pve_ceph_osds"][nodes[2].name()] = json!([disk(nodes[2], 2)]);
-    let few = scene
+    let too_few_hosts = scene
         .play("ceph.yml", "too-few")
         .args(["-e", &merged(osds.clone(), &json!({"pve_ceph_drain": "pve3,pve4"}))])
         .run()?;
-    ensure_refused(&few, &["ceph-hosts"])?;
+    ensure_refused(&too_few_hosts, &["ceph-hosts"])?;
     let run =
-        scene.play("remove.yml", "remove-too-early").args(["-e", &format!("pve_remove={last}")]).run()?;
+        scene.play("remove.yml", "remove-too-early").args(["-e", &format!("pve_remove={last_node}")]).run()?;
     ensure_refused(&run, &["ceph-services", "pve_ceph_drain=pve4"])?;
 
-    let variables = merged(osds.clone(), &json!({ "pve_ceph_drain": last.name() }));
-    run_and_kill(scene, last, 1, "drain-killed", &variables)?;
+    let variables = merged(osds.clone(), &json!({ "pve_ceph_drain": last_node.name() }));
+    run_and_kill(scene, last_node, 1, "drain-killed", &variables)?;
     scene.play("ceph.yml", "drain").args(["-e", &variables]).succeed()?;
     await_ceph_healthy(scene, nodes[0])?;
-    let left = scene.sh(nodes[0], "ceph node ls --format json")?;
-    ensure!(!left.contains(&last.name()), "Ceph still has daemons on {last}: {left}");
+    let remaining = scene.sh(nodes[0], "ceph node ls --format json")?;
+    ensure!(!remaining.contains(&last_node.name()), "Ceph still has daemons on {last_node}: {remaining}");
 
-    scene.play("remove.yml", "remove").args(["-e", &format!("pve_remove={last}")]).succeed()?;
-    scene.lab.reset(&[last])?;
+    scene.play("remove.yml", "remove").args(["-e", &format!("pve_remove={last_node}")]).succeed()?;
+    scene.lab.reset(&[last_node])?;
     scene.site("again", &QUICK_ARGS)?;
     scene.play("ceph.yml", "again").args(["-e", &osds.to_string()]).succeed()?;
-    ensure_eq("OSDs", &"4", &scene.sh(last, "ceph osd ls | wc -l")?.trim())?;
+    ensure_eq("OSDs", &"4", &scene.sh(last_node, "ceph osd ls | wc -l")?.trim())?;
 
     // A single OSD can be drained by specifying its name.
-    let id = scene.sh(last, &format!("ceph osd ls-tree {last}"))?;
+    let id = scene.sh(last_node, &format!("ceph osd ls-tree {last_node}"))?;
     if let Some(disks) = osds["pve_ceph_osds"].as_object_mut() {
-        disks.remove(&last.name());
+        disks.remove(&last_node.name());
     }
     let variables = merged(osds, &json!({ "pve_ceph_drain": format!("osd.{}", id.trim()) }));
     scene.play("ceph.yml", "drain-osd").args(["-e", &variables]).succeed()?;
-    ensure_eq("OSDs", &"3", &scene.sh(last, "ceph osd ls | wc -l")?.trim())
+    ensure_eq("OSDs", &"3", &scene.sh(last_node, "ceph osd ls | wc -l")?.trim())
 }
 
 fn destroy_ceph(scene: &Scene<'_>) -> Result<()> {
@@ -143,8 +143,8 @@ fn destroy_ceph(scene: &Scene<'_>) -> Result<()> {
     let run =
         scene.play("reset.yml", "reset-too-early").args(["-e", "pve_reset_confirm=sddc-cluster"]).run()?;
     ensure_refused(&run, &["ceph-services", "pve_ceph_destroy"])?;
-    let wrong = scene.play("ceph.yml", "wrong-id").args(["-e", "pve_ceph_destroy=1"]).run()?;
-    ensure_refused(&wrong, &["ceph-fsid"])?;
+    let wrong_fsid = scene.play("ceph.yml", "wrong-id").args(["-e", "pve_ceph_destroy=1"]).run()?;
+    ensure_refused(&wrong_fsid, &["ceph-fsid"])?;
     let destroy = |label: &str| {
         let fsid = scene.sh(nodes[0], "ceph fsid")?;
         scene.play("ceph.yml", label).args(["-e", &format!("pve_ceph_destroy={}", fsid.trim())]).succeed()
@@ -155,8 +155,8 @@ fn destroy_ceph(scene: &Scene<'_>) -> Result<()> {
     let preview = scene.play("ceph.yml", "free").args(["--check"]).succeed()?;
     for &node in &nodes {
         ensure!(!scene.sh(node, "ls /etc/pve")?.contains("ceph"), "{node} still has a ceph.conf");
-        let free = |number| preview.output.contains(&format!("- {}", disk(node, number)));
-        ensure!(free(1), "disk 1 of {node} is not listed as free:\n{}", preview.output);
+        let is_listed_as_free = |number| preview.output.contains(&format!("- {}", disk(node, number)));
+        ensure!(is_listed_as_free(1), "disk 1 of {node} is not listed as free:\n{}", preview.output);
     }
     scene.play("reset.yml", "reset").args(["-e", "pve_reset_confirm=sddc-cluster"]).succeed()?;
     scene.lab.down(false)

@@ -7,7 +7,7 @@ use anyhow::{Result, ensure};
 use serde_json::{Value, json};
 
 use super::Scenario;
-use super::ceph::{await_ceph_healthy, form_with_disk_count, disk, objects, osd_variables};
+use super::ceph::{await_ceph_healthy, form_with_disk_count, disk, hash_objects, osd_variables};
 use super::recommended_commands::NODE_PACKAGES;
 use super::major_upgrade::{kill_at_ceph_step, ensure_outcome};
 use super::monitoring::{HOST_PACKAGES, RECEIVER};
@@ -88,7 +88,7 @@ with rados.Rados(conffile="/etc/ceph/ceph.conf") as cluster, cluster.open_ioctx(
         wrong = [n for n in range(seen["count"]) if pool.read(f"written{n}", 8192) != content(n)]
         assert seen["count"] > 100 and not wrong, (seen, wrong)
     if sys.argv[1] == "read":
-        # "peered" is Ceph's word for fewer copies than min_size.
+        # The state "peered" means fewer replicas than min_size.
         assert not [state for state in seen["states"] if {"peered", "down", "incomplete"} & set(state.split("+"))], seen
         maps = [ask("osd dump", epoch=epoch) for epoch in range(seen["epoch"], ask("osd dump")["epoch"] + 1)]
         fewest = min(sum(osd["up"] for osd in one["osds"]) for one in maps)
@@ -100,16 +100,16 @@ with rados.Rados(conffile="/etc/ceph/ceph.conf") as cluster, cluster.open_ioctx(
 fn set_package_source(scene: &Scene<'_>, nodes: &[Node], release: &str) -> Result<()> {
     scene.sh(nodes[0], &format!("mkdir -p {MIRROR}/ceph-reef; : >{MIRROR}/ceph-reef/Packages"))?;
     let source = format!("echo 'deb [trusted=yes] file:{MIRROR}/ceph-{release} ./' >ceph.list");
-    let line = format!("cd /etc/apt/sources.list.d; rm -f *.sources; {source}");
-    nodes.iter().try_for_each(|node| scene.sh(*node, &line).map(drop))
+    let command = format!("cd /etc/apt/sources.list.d; rm -f *.sources; {source}");
+    nodes.iter().try_for_each(|node| scene.sh(*node, &command).map(drop))
 }
 
 fn fill_mirror(scene: &Scene<'_>, node: Node) -> Result<()> {
     scene.lab.create_repository(node, &format!("{MIRROR}/ceph-tentacle"), SUITE, &PACKAGES)
 }
 
-fn upgrade(scene: &Scene<'_>, label: &str, more: &[&str]) -> Result<Run> {
-    scene.play("upgrade.yml", label).args(TARGET_RELEASE).args(more.iter().copied()).run()
+fn upgrade(scene: &Scene<'_>, label: &str, extra_args: &[&str]) -> Result<Run> {
+    scene.play("upgrade.yml", label).args(TARGET_RELEASE).args(extra_args.iter().copied()).run()
 }
 
 fn upgrade_under_load(scene: &Scene<'_>) -> Result<()> {
@@ -137,11 +137,11 @@ fn upgrade_under_load(scene: &Scene<'_>) -> Result<()> {
     scene.sh(client, "systemd-run --quiet --unit client python3 /root/client.py write")?;
     // Managers restart when they connect to an upgraded monitor. Simulate a manager that has reached its start limit by
     // then.
-    let unit = "/etc/systemd/system/ceph-mgr@.service.d";
+    let drop_in_dir = "/etc/systemd/system/ceph-mgr@.service.d";
     scene.sh(
         first,
         &format!(
-            "mkdir -p {unit}; printf '[Service]\\nRestart=no\\n' >{unit}/spent.conf; systemctl daemon-reload"
+            "mkdir -p {drop_in_dir}; printf '[Service]\\nRestart=no\\n' >{drop_in_dir}/spent.conf; systemctl daemon-reload"
         ),
     )?;
     for step in PHASES {
@@ -155,8 +155,8 @@ fn upgrade_under_load(scene: &Scene<'_>) -> Result<()> {
     assert_runs_ceph_20(&scene, first)?;
     scene.sh(first, "ceph osd dump | grep -qx 'require_osd_release tentacle'")?;
     scene.sh(first, "ceph fs get files | grep -q allow_standby_replay")?;
-    let again = upgrade(&scene, "again", &[])?;
-    ensure!(again.is_success && again.changed.is_empty(), "the second run failed or made changes:\n{}", again.output);
+    let second_run = upgrade(&scene, "again", &[])?;
+    ensure!(second_run.is_success && second_run.changed.is_empty(), "the second run failed or made changes:\n{}", second_run.output);
     replace_old_keys(&scene, &nodes)?;
     scene.lab.down(false)
 }
@@ -165,38 +165,38 @@ fn upgrade_under_load(scene: &Scene<'_>) -> Result<()> {
 /// them.
 fn replace_old_keys(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
     let (first, client) = (nodes[0], nodes[2]);
-    let keys = |step: &str, more: &[&str]| {
+    let replace_keys = |step: &str, extra_args: &[&str]| {
         let play =
             scene.play("ceph.yml", &format!("keys-{step}")).args(["-e", &format!("pve_ceph_keys={step}")]);
-        play.args(more.iter().copied()).run()
+        play.args(extra_args.iter().copied()).run()
     };
     let check = scene.play("check.yml", "old-keys").run()?;
     ensure_outcome(&check, true, &["ceph-keys", "CVE-2025-30156", "pve_ceph_keys=daemons"])?;
     ensure!(!check.output.contains("AUTH_INSECURE"), "the old keys are reported in more than one finding:\n{}", check.output);
-    ensure_outcome(&keys("daemons", &[])?, false, &["nothing was changed", "pve-manager>=9.2.19"])?;
+    ensure_outcome(&replace_keys("daemons", &[])?, false, &["nothing was changed", "pve-manager>=9.2.19"])?;
 
-    let version =
+    let set_version =
         "sed -i '/^Package: pve-manager$/,/^$/s/^Version: .*/Version: 9.2.20/' /var/lib/dpkg/status";
-    scene.sh(first, &format!("{version}; install -D /dev/null {ROTATION_SCRIPT}"))?;
+    scene.sh(first, &format!("{set_version}; install -D /dev/null {ROTATION_SCRIPT}"))?;
     scene.lab.write(first, ROTATION_SCRIPT, include_str!("../../releases/rotate-keys"))?;
     scene.sh(first, &format!("chmod 755 {ROTATION_SCRIPT}; cp {ADMIN_KEY} /root/old.keyring"))?;
     let has_old_key = || scene.sh(first, "ceph --keyring /root/old.keyring health").is_ok();
     // Destroying an encrypted OSD leaves a key like this behind.
     let orphan = "client.osd-lockbox.00000000-0000-4000-8000-000000000001";
     scene.sh(first, &format!("ceph auth get-or-create {orphan}"))?;
-    ensure_outcome(&keys("clients", &[])?, false, &["the daemons go first"])?;
-    ensure_outcome(&keys("daemons", &["--check"])?, true, &["would replace the keys of Ceph's daemons"])?;
-    ensure_outcome(&keys("daemons", &[])?, true, &["Next: pve_ceph_keys=clients,"])?;
+    ensure_outcome(&replace_keys("clients", &[])?, false, &["the daemons go first"])?;
+    ensure_outcome(&replace_keys("daemons", &["--check"])?, true, &["would replace the keys of Ceph's daemons"])?;
+    ensure_outcome(&replace_keys("daemons", &[])?, true, &["Next: pve_ceph_keys=clients,"])?;
     scene.wait_until(
         first,
         "ceph health detail >/tmp/health && ! grep -E 'HEALTH_ERR|OSD_|PG_|FS_|MDS_' /tmp/health",
     )?;
-    ensure_eq("changes in the second run", &Vec::<String>::new(), &keys("daemons", &[])?.changed)?;
-    ensure_outcome(&keys("clients-refreshed", &[])?, false, &["client.admin has no new key yet"])?;
-    ensure_outcome(&keys("clients", &[])?, true, &["migrate each VM on Ceph", "ceph auth rm", orphan])?;
+    ensure_eq("changes in the second run", &Vec::<String>::new(), &replace_keys("daemons", &[])?.changed)?;
+    ensure_outcome(&replace_keys("clients-refreshed", &[])?, false, &["client.admin has no new key yet"])?;
+    ensure_outcome(&replace_keys("clients", &[])?, true, &["migrate each VM on Ceph", "ceph auth rm", orphan])?;
     scene.sh(first, &format!("ceph auth rm {orphan}"))?;
     ensure!(has_old_key(), "the old key was revoked without confirmation");
-    ensure_outcome(&keys("clients-refreshed", &[])?, true, &["All keys are new"])?;
+    ensure_outcome(&replace_keys("clients-refreshed", &[])?, true, &["All keys are new"])?;
     ensure!(!has_old_key(), "the old key still works");
     scene.sh(client, "python3 /root/client.py compare")?;
     // The rotating service keys expire within hours. The wait for health also verifies that no noout flag is left.
@@ -209,18 +209,18 @@ fn replace_old_keys(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
 fn routine_playbooks(scene: &Scene<'_>) -> Result<()> {
     scene.lab.down(false)?;
     let scene = scene.with_disks(2)?;
-    let all = scene.fresh(4)?;
-    let (nodes, host) = (&all[..3], all[3]);
+    let all_nodes = scene.fresh(4)?;
+    let (nodes, host) = (&all_nodes[..3], all_nodes[3]);
     scene.lab.provide_packages(nodes, &NODE_PACKAGES)?;
     scene.lab.provide_packages(&[host], &HOST_PACKAGES)?;
     fill_mirror(&scene, nodes[0])?;
     set_package_source(&scene, nodes, "tentacle")?;
-    let site = inventory(&scene, "site", "monitoring", nodes, host)?;
+    let site_inventory = inventory(&scene, "site", "monitoring", nodes, host)?;
     let play = |name: &str, label: &str, variables: Value| {
-        let play = scene.play(&format!("{name}.yml"), label).inventory(site.clone());
+        let play = scene.play(&format!("{name}.yml"), label).inventory(site_inventory.clone());
         play.args(["-e", &variables.to_string()]).succeed()
     };
-    scene.play("site.yml", "form").inventory(site.clone()).args(QUICK_ARGS).succeed()?;
+    scene.play("site.yml", "form").inventory(site_inventory.clone()).args(QUICK_ARGS).succeed()?;
     let ceph = |label: &str, count: usize| {
         let disks = |node: &Node| (node.name(), json!([disk(*node, 1), disk(*node, 2)]));
         let osds: Value = nodes[..count].iter().map(disks).collect();
@@ -241,16 +241,16 @@ fn routine_playbooks(scene: &Scene<'_>) -> Result<()> {
         undersized.output
     );
     scene.wait_until(nodes[0], "ceph pg ls-by-pool .mgr | grep undersized")?;
-    let written = objects(&scene, nodes[0], "write")?;
+    let written = hash_objects(&scene, nodes[0], "write")?;
     ceph("three-nodes", 3)?;
     await_ceph_healthy(&scene, nodes[0])?;
     assert_runs_ceph_20(&scene, nodes[0])?;
     ensure_eq("changes in the second run", &Vec::<String>::new(), &ceph("again", 3)?.changed)?;
     let check = play("check", "check", json!({}))?;
     ensure!(!check.output.contains("ceph-"), "check.yml reports findings for a healthy Ceph:\n{}", check.output);
-    let page = scene.dir().join("report.html");
-    play("report", "report", json!({"pve_report_file": page}))?;
-    ensure!(std::fs::read_to_string(&page)?.contains("6 OSDs"), "the report does not show the number of OSDs");
+    let report_file = scene.dir().join("report.html");
+    play("report", "report", json!({"pve_report_file": report_file}))?;
+    ensure!(std::fs::read_to_string(&report_file)?.contains("6 OSDs"), "the report does not show the number of OSDs");
 
     scene.lab.write(host, "/root/receiver.py", RECEIVER)?;
     scene.sh(host, "systemd-run --quiet --unit receiver python3 /root/receiver.py")?;
@@ -267,7 +267,7 @@ fn routine_playbooks(scene: &Scene<'_>) -> Result<()> {
     }
     play("update", "update", json!({}))?;
     await_ceph_healthy(&scene, nodes[0])?;
-    ensure_eq("objects", &written, &objects(&scene, nodes[2], "read")?)?;
+    ensure_eq("objects", &written, &hash_objects(&scene, nodes[2], "read")?)?;
     scene.lab.down(false)
 }
 
@@ -280,12 +280,12 @@ fn assert_runs_ceph_20(scene: &Scene<'_>, node: Node) -> Result<()> {
 fn assert_metrics(scene: &Scene<'_>, host: Node) -> Result<()> {
     let rules = scene.project.path("collection/roles/monitoring/files/sddc_pve_ceph.rules.yml");
     let rules = std::fs::read_to_string(rules)?;
-    let words = rules.split(|letter: char| !letter.is_ascii_alphanumeric() && !"_:".contains(letter));
-    let names: BTreeSet<&str> = words.filter(|word| word.starts_with("ceph_")).collect();
+    let tokens = rules.split(|letter: char| !letter.is_ascii_alphanumeric() && !"_:".contains(letter));
+    let names: BTreeSet<&str> = tokens.filter(|token| token.starts_with("ceph_")).collect();
     let api = "curl --silent http://127.0.0.1:9090/api/v1";
     scene.wait_until(host, &format!("{api}/label/__name__/values | grep -q ceph_osd_numpg"))?;
-    let known = scene.sh(host, &format!("{api}/label/__name__/values"))?;
-    let missing = Vec::from_iter(names.into_iter().filter(|name| !known.contains(&format!("\"{name}\""))));
+    let exported = scene.sh(host, &format!("{api}/label/__name__/values"))?;
+    let missing = Vec::from_iter(names.into_iter().filter(|name| !exported.contains(&format!("\"{name}\""))));
     // The first is a label rather than a metric, and the second only appears after Ceph's first warning.
     ensure_eq("metrics that Ceph does not export", &vec!["ceph_daemon", "ceph_health_detail"], &missing)?;
     scene.wait_until(host, &format!("{api}/alerts >/tmp/alerts && ! grep '\"alertname\":\"Ceph' /tmp/alerts"))

@@ -20,14 +20,14 @@ pub(super) const SCENARIOS: &[Scenario] = &[Scenario {
 
 /// Returns one line for each OSD volume: its disk, its type, and whether it is encrypted.
 fn osd_volumes(machine: &Machine) -> Result<Vec<String>> {
-    let listed: Value = serde_json::from_str(&machine.sh("ceph-volume lvm list --format json")?)?;
-    let parts = listed.as_object().context("ceph-volume lists no OSDs")?.values().filter_map(Value::as_array);
-    let line = |part: &Value| {
+    let listing: Value = serde_json::from_str(&machine.sh("ceph-volume lvm list --format json")?)?;
+    let osds = listing.as_object().context("ceph-volume lists no OSDs")?.values().filter_map(Value::as_array);
+    let describe = |volume: &Value| {
         let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
-        let is_encrypted = part["tags"]["ceph.encrypted"] == "1";
-        format!("{} {} {is_encrypted}", text(&part["devices"][0]), text(&part["type"]))
+        let is_encrypted = volume["tags"]["ceph.encrypted"] == "1";
+        format!("{} {} {is_encrypted}", text(&volume["devices"][0]), text(&volume["type"]))
     };
-    let mut lines: Vec<String> = parts.flatten().map(line).collect();
+    let mut lines: Vec<String> = osds.flatten().map(describe).collect();
     lines.sort();
     Ok(lines)
 }
@@ -46,21 +46,21 @@ fn volumes(scene: &Scene<'_>) -> Result<()> {
     let shared = json!({ "device": disk(node, 1), "encrypted": true, "osds": 2 });
     let with_database =
         json!({ "device": disk(node, 2), "encrypted": true, "db_device": disk(node, 3), "db_size": 1 });
-    let wanted = json!({ "pve_ceph_osds": { node.name(): [shared, with_database] }, "pve_ceph_pools": [] });
-    play("ceph.yml", "ceph", &wanted)?;
+    let desired = json!({ "pve_ceph_osds": { node.name(): [shared, with_database] }, "pve_ceph_pools": [] });
+    play("ceph.yml", "ceph", &desired)?;
     let expected = ["/dev/vdb block true", "/dev/vdb block true", "/dev/vdc block true", "/dev/vdd db true"];
     ensure_eq("OSD volumes", &expected.map(str::to_owned).to_vec(), &osd_volumes(&machine)?)?;
-    let again = play("ceph.yml", "again", &wanted)?;
-    ensure_eq("changes in the second run", &Vec::<String>::new(), &again.changed)?;
+    let second_run = play("ceph.yml", "again", &desired)?;
+    ensure_eq("changes in the second run", &Vec::<String>::new(), &second_run.changed)?;
 
-    typed_by(scene, "volumes", |line| machine.sh(line))?;
+    typed_by(scene, "volumes", |command| machine.sh(command))?;
 
     let id = machine.sh("ceph fsid")?;
     play("ceph.yml", "end", &json!({ "pve_ceph_destroy": id.trim() }))?;
-    let left =
+    let leftovers =
         machine.sh("lvs --noheadings; pvs --noheadings; dmsetup ls --target crypt | sed '/^No devices/d'")?;
-    ensure_eq("volumes", &"", &left.trim())?;
-    let left =
+    ensure_eq("volumes", &"", &leftovers.trim())?;
+    let leftovers =
         machine.sh("for disk in vdb vdc vdd; do head -c 200M /dev/$disk | tr -d '\\0' | wc -c; done")?;
-    ensure_eq("non-zero bytes left on the disks", &"0\n0\n0\n", &left.as_str())
+    ensure_eq("non-zero bytes left on the disks", &"0\n0\n0\n", &leftovers.as_str())
 }

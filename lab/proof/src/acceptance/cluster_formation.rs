@@ -16,20 +16,20 @@ pub fn fresh(scene: &Scene<'_>) -> Result<()> {
     let nodes = scene.fresh(3)?;
     check_mode(scene, &nodes)?;
     // Use Ansible's default, which also prints skipped tasks.
-    let first = scene.play("site.yml", "first").env("ANSIBLE_DISPLAY_SKIPPED_HOSTS", "true").succeed()?;
-    let tasks = first.output.matches("\nTASK [").count();
+    let first_run = scene.play("site.yml", "first").env("ANSIBLE_DISPLAY_SKIPPED_HOSTS", "true").succeed()?;
+    let tasks = first_run.output.matches("\nTASK [").count();
     ensure!(tasks <= MAX_TASKS, "the first run prints {tasks} tasks, but the limit is {MAX_TASKS}");
     scene.await_healthy(&nodes)?;
     let versions: Vec<u64> = nodes.iter().map(|node| scene.config_version(*node)).collect::<Result<_>>()?;
     ensure_eq("config_version on each node", &vec![2; 3], &versions)?;
-    let count_changed = |task: &str| first.changed.iter().filter(|line| line.ends_with(task)).count();
+    let count_changed = |task: &str| first_run.changed.iter().filter(|line| line.ends_with(task)).count();
     ensure_eq("creations", &1, &count_changed("Create the cluster"))?;
     ensure_eq("admissions", &1, &count_changed("Admit the nodes to the cluster"))?;
     ensure_eq("joins", &2, &count_changed("Join the cluster"))?;
 
-    let again = scene.site("again", &[])?;
-    ensure_eq("changes in the second run", &Vec::<String>::new(), &again.changed)?;
-    println!("  first run {:.1} s, second run {:.1} s", first.elapsed.as_secs_f64(), again.elapsed.as_secs_f64());
+    let second_run = scene.site("again", &[])?;
+    ensure_eq("changes in the second run", &Vec::<String>::new(), &second_run.changed)?;
+    println!("  first run {:.1} s, second run {:.1} s", first_run.elapsed.as_secs_f64(), second_run.elapsed.as_secs_f64());
 
     let before = scene.baseline(&nodes)?;
     let run = scene.site("check-formed", &["--check", "--diff"])?;
@@ -46,16 +46,16 @@ fn check_mode(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
             "find /var/lib/sddc-pve /run/sddc-pve /usr/local/lib/sddc-pve -type f 2>/dev/null; true",
         )
     };
-    let left_before: Vec<String> = nodes.iter().map(our_files).collect::<Result<_>>()?;
+    let files_before: Vec<String> = nodes.iter().map(our_files).collect::<Result<_>>()?;
     let run = scene.site("check", &["--check", "--diff"])?;
     scene.ensure_unchanged(&before)?;
-    let left_after: Vec<String> = nodes.iter().map(our_files).collect::<Result<_>>()?;
-    ensure_eq("files in our directories", &left_before, &left_after)?;
+    let files_after: Vec<String> = nodes.iter().map(our_files).collect::<Result<_>>()?;
+    ensure_eq("files in our directories", &files_before, &files_after)?;
     let ring0 = format!("ring0_addr: {}", nodes[1].address(LINKS[0]));
     let ring1 = format!("ring1_addr: {}", nodes[2].address(LINKS[1]));
-    let waves = ["wave 1: pve2, pve3 ", "of 3 votes, quorum 2, survives 1 failure"];
-    for word in [["create", "join", "config_version", &ring0, &ring1].as_slice(), &waves].concat() {
-        ensure!(run.output.contains(word), "the output of check mode does not contain {word:?}");
+    let batch_fragments = ["wave 1: pve2, pve3 ", "of 3 votes, quorum 2, survives 1 failure"];
+    for fragment in [["create", "join", "config_version", &ring0, &ring1].as_slice(), &batch_fragments].concat() {
+        ensure!(run.output.contains(fragment), "the output of check mode does not contain {fragment:?}");
     }
     ensure_eq("diffs of the host keys", &1, &run.output.matches("+++ after: /etc/ssh/ssh_known_hosts2").count())?;
     let count_predicted = |task: &str| run.changed.iter().filter(|line| line.ends_with(task)).count();
@@ -65,20 +65,20 @@ fn check_mode(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
 }
 
 /// A node that is added to the inventory joins. The existing members do not change, and quorum is never lost.
-pub fn fourth(scene: &Scene<'_>) -> Result<()> {
+pub fn add_fourth_node(scene: &Scene<'_>) -> Result<()> {
     let scene = &scene.with_delays()?;
     let members = scene.formed(3)?;
     let version = scene.config_version(members[0])?;
     scene.lab.up(4)?;
-    let all = Node::first(4);
-    let before = scene.baseline(&all)?;
+    let all_nodes = Node::first(4);
+    let before = scene.baseline(&all_nodes)?;
     let preview = scene.site("fourth-check", &["--check", "--diff"])?;
     scene.ensure_unchanged(&before)?;
     let joins = preview.changed.iter().filter(|line| line.ends_with("Join the cluster")).count();
     ensure_eq("predicted joins", &1, &joins)?;
     quorum_watch::start(&scene.lab, &members, quorum_watch::FAST_INTERVAL)?;
     let run = scene.site("fourth", &[])?;
-    scene.await_healthy(&all)?;
+    scene.await_healthy(&all_nodes)?;
     ensure_eq("config_version", &(version + 1), &scene.config_version(members[0])?)?;
     quorum_watch::stop_and_verify(&scene.lab, &members).context("while pve4 was joining")?;
     // On every node, node_prepare adds the new node's name and host keys and allows its corosync traffic. These are not
@@ -87,8 +87,8 @@ pub fn fourth(scene: &Scene<'_>) -> Result<()> {
     let member_changes: Vec<&str> = run.changed.iter().filter(is_member_change).map(String::as_str).collect();
     let admission = "pve1: sddc.pve.cluster : Admit the nodes to the cluster";
     ensure_eq("changes on the existing members", &vec![admission], &member_changes)?;
-    let again = scene.site("fourth-again", &[])?;
-    ensure_eq("changes in the second run", &Vec::<String>::new(), &again.changed)
+    let second_run = scene.site("fourth-again", &[])?;
+    ensure_eq("changes in the second run", &Vec::<String>::new(), &second_run.changed)
 }
 
 /// A reset either completes or changes nothing, and the nodes can form a new cluster immediately afterwards.
@@ -97,7 +97,7 @@ pub fn reset(scene: &Scene<'_>) -> Result<()> {
     let before = scene.baseline(&nodes)?;
     let play = |label: &str, args: &[&str]| scene.play("reset.yml", label).args(args.iter().copied()).run();
     let confirm = ["-e", "pve_reset_confirm=sddc-cluster"];
-    let guest = "/etc/pve/nodes/pve2/qemu-server/107.conf";
+    let guest_config = "/etc/pve/nodes/pve2/qemu-server/107.conf";
     let refusals: [(&str, &[&str], &str); 3] = [
         ("no-confirm", &[], "pve_reset_confirm"),
         ("other-name", &["-e", "pve_reset_confirm=prod"], "confirm is"),
@@ -107,9 +107,9 @@ pub fn reset(scene: &Scene<'_>) -> Result<()> {
             "pve_reset_confirm is prod",
         ),
     ];
-    for (label, args, word) in refusals {
+    for (label, args, fragment) in refusals {
         let run = play(label, args)?;
-        ensure!(!run.is_success && run.output.contains(word), "{label}: the run was not refused with {word:?}");
+        ensure!(!run.is_success && run.output.contains(fragment), "{label}: the run was not refused with {fragment:?}");
         scene.ensure_unchanged(&before)?;
     }
     let limited = [confirm[0], confirm[1], "--limit", "pve3"];
@@ -119,30 +119,30 @@ pub fn reset(scene: &Scene<'_>) -> Result<()> {
     ensure!(run.is_success, "the reset of pve3 failed: {}", run.messages());
     scene.await_healthy(&nodes[..2])?;
     for node in &nodes[..2] {
-        let left = scene.sh(
+        let leftovers = scene.sh(
             *node,
             "grep -lw pve3 /etc/pve/corosync.conf /etc/pve/priv/authorized_keys; ls /etc/pve/nodes",
         )?;
-        ensure!(!left.contains("pve3") && !left.contains('/'), "{node} still has references to pve3: {left}");
+        ensure!(!leftovers.contains("pve3") && !leftovers.contains('/'), "{node} still has references to pve3: {leftovers}");
     }
     ensure!(scene.sh(nodes[2], independent_check::LIST_CLUSTER_FILES)?.is_empty(), "pve3 still has cluster files");
-    let again = play("limit-again", &limited)?;
-    ensure_eq("changes in the second limited reset", &Vec::<String>::new(), &again.changed)?;
+    let second_run = play("limit-again", &limited)?;
+    ensure_eq("changes in the second limited reset", &Vec::<String>::new(), &second_run.changed)?;
     scene.site("joins-again", &QUICK_ARGS)?;
     scene.await_healthy(&nodes)?;
     let before = scene.baseline(&nodes)?;
 
-    scene.sh(nodes[1], &format!("echo 'memory: 512' >{guest}"))?;
+    scene.sh(nodes[1], &format!("echo 'memory: 512' >{guest_config}"))?;
     let run = play("guest", &confirm)?;
     ensure!(!run.is_success && run.output.contains("107"), "the reset of a node with a guest was not refused");
-    scene.sh(nodes[1], &format!("rm {guest}"))?;
+    scene.sh(nodes[1], &format!("rm {guest_config}"))?;
     play("check", &[confirm[0], confirm[1], "--check", "--diff"])?;
     scene.ensure_unchanged(&before)?;
 
     let run = play("reset", &confirm)?;
     ensure!(run.is_success, "the reset failed: {}", run.messages());
     for node in &nodes {
-        let left = scene.sh(
+        let leftovers = scene.sh(
             *node,
             &format!(
                 "{}; ls /etc/pve/nodes; systemctl is-active corosync; \
@@ -150,17 +150,17 @@ pub fn reset(scene: &Scene<'_>) -> Result<()> {
                 independent_check::LIST_CLUSTER_FILES
             ),
         );
-        let left: Vec<String> = left?
+        let leftovers: Vec<String> = leftovers?
             .lines()
             .map(str::to_owned)
             .filter(|line| line.starts_with('/') || line.contains("pve"))
             .collect();
-        ensure_eq("leftovers after the reset", &vec![node.name(), format!("root@{node}")], &left)?;
+        ensure_eq("leftovers after the reset", &vec![node.name(), format!("root@{node}")], &leftovers)?;
         let output = scene.lab.exec(*node, &["pvecm", "status"])?;
         ensure_eq("exit status of pvecm status", &Some(2), &output.status.code())?;
     }
-    let again = play("reset-again", &confirm)?;
-    ensure_eq("changes in the second reset", &Vec::<String>::new(), &again.changed)?;
+    let second_run = play("reset-again", &confirm)?;
+    ensure_eq("changes in the second reset", &Vec::<String>::new(), &second_run.changed)?;
     scene.site("form-again", &[])?;
     scene.await_healthy(&nodes)
 }
@@ -168,11 +168,11 @@ pub fn reset(scene: &Scene<'_>) -> Result<()> {
 /// A run on part of the inventory, or with a host down, never creates a separate cluster.
 pub fn no_second_cluster(scene: &Scene<'_>) -> Result<()> {
     let nodes = scene.fresh(3)?;
-    let assert_no_cluster = |when: &str| -> Result<()> {
-        for node in Lab(&nodes).running(scene)? {
-            let found =
+    let assert_no_cluster = |phase: &str| -> Result<()> {
+        for node in NodeSet(&nodes).running(scene)? {
+            let conf_files =
                 scene.sh(node, "ls /etc/pve/corosync.conf /etc/corosync/corosync.conf 2>/dev/null; true")?;
-            ensure!(found.is_empty(), "{node} has {found} after {when}");
+            ensure!(conf_files.is_empty(), "{node} has {conf_files} after {phase}");
         }
         Ok(())
     };
@@ -198,19 +198,19 @@ pub fn no_second_cluster(scene: &Scene<'_>) -> Result<()> {
     let run = scene.play("site.yml", "member-down").run()?;
     ensure!(!run.is_success, "pve4 joined while pve3 was down");
     ensure_eq("config_version", &version, &scene.config_version(nodes[0])?)?;
-    let found = scene.sh(Node::first(4)[3], "ls /etc/corosync/corosync.conf 2>/dev/null; true")?;
-    ensure!(found.is_empty(), "pve4 has {found}");
+    let conf_files = scene.sh(Node::first(4)[3], "ls /etc/corosync/corosync.conf 2>/dev/null; true")?;
+    ensure!(conf_files.is_empty(), "pve4 has {conf_files}");
     scene.lab.start(nodes[2])?;
     scene.await_healthy(&nodes)
 }
 
-struct Lab<'n>(&'n [Node]);
+struct NodeSet<'n>(&'n [Node]);
 
-impl Lab<'_> {
+impl NodeSet<'_> {
     fn running(&self, scene: &Scene<'_>) -> Result<Vec<Node>> {
-        let runs =
+        let is_running =
             |node: &&Node| scene.lab.exec(**node, &["true"]).is_ok_and(|output| output.status.success());
-        Ok(self.0.iter().filter(runs).copied().collect())
+        Ok(self.0.iter().filter(is_running).copied().collect())
     }
 }
 
@@ -221,7 +221,7 @@ pub fn await_members(scene: &Scene<'_>, node: Node, count: usize) -> Result<()> 
     );
     scene.wait_until(node, &condition)?;
     // pmxcfs is notified a moment later. The file modes in /etc/pve then show whether there is quorum.
-    let modes = "corosync-quorumtool -s | grep -q '^Quorate: *Yes' && mode=755 || mode=555; \
+    let modes_match_quorum = "corosync-quorumtool -s | grep -q '^Quorate: *Yes' && mode=755 || mode=555; \
                  ! pgrep -x pmxcfs || [ $(stat -c %a /etc/pve/nodes) = $mode ]";
-    scene.wait_until(node, modes)
+    scene.wait_until(node, modes_match_quorum)
 }

@@ -43,9 +43,9 @@ fn site_twice(scene: &Scene<'_>) -> Result<()> {
     for offset in OFFSETS {
         let nodes = scene.fresh(3)?;
         start(&scene.lab, &nodes, FAST_INTERVAL)?;
-        let (first, second) = (format!("first-{offset}"), format!("second-{offset}"));
+        let (first_label, second_label) = (format!("first-{offset}"), format!("second-{offset}"));
         let runs =
-            run_concurrently(scene, &[Rival::new(&first, "site.yml"), Rival::new(&second, "site.yml").after(offset)])?;
+            run_concurrently(scene, &[Rival::new(&first_label, "site.yml"), Rival::new(&second_label, "site.yml").after(offset)])?;
         ensure!(runs.iter().any(|run| run.is_success), "neither controller succeeded");
         await_single_cluster(scene, &nodes)?;
         ensure_converges(scene, &format!("{offset}"), &nodes)?;
@@ -64,12 +64,12 @@ fn competing_creators(scene: &Scene<'_>) -> Result<()> {
     for offset in OFFSETS {
         let nodes = scene.fresh(4)?;
         let rotated: Vec<Node> = nodes[2..].iter().chain(&nodes[..2]).copied().collect();
-        let other = inventory(scene, "turned", &rotated)?;
+        let rotated_inventory = inventory(scene, "rotated", &rotated)?;
         start(&scene.lab, &nodes, FAST_INTERVAL)?;
-        let (first, second) = (format!("first-{offset}"), format!("second-{offset}"));
+        let (first_label, second_label) = (format!("first-{offset}"), format!("second-{offset}"));
         let runs = run_concurrently(
             scene,
-            &[Rival::new(&first, "site.yml"), Rival::new(&second, "site.yml").with_inventory(other).after(offset)],
+            &[Rival::new(&first_label, "site.yml"), Rival::new(&second_label, "site.yml").with_inventory(rotated_inventory).after(offset)],
         )?;
         await_single_cluster(scene, &nodes)?;
         ensure!(runs.iter().any(|run| run.is_success), "neither controller succeeded");
@@ -112,9 +112,9 @@ fn joined_twice(scene: &Scene<'_>) -> Result<()> {
         let label = format!("create-{offset}");
         let created = scene.task(&label, nodes[0], "pve_cluster_create", &args, &[])?;
         ensure!(created.is_success, "cannot create the cluster: {}", created.messages());
-        let (first, second) = (format!("join-first-{offset}"), format!("join-second-{offset}"));
+        let (first_label, second_label) = (format!("join-first-{offset}"), format!("join-second-{offset}"));
         let runs =
-            run_concurrently(scene, &[Rival::new(&first, "site.yml"), Rival::new(&second, "site.yml").after(offset)])?;
+            run_concurrently(scene, &[Rival::new(&first_label, "site.yml"), Rival::new(&second_label, "site.yml").after(offset)])?;
         ensure!(runs.iter().any(|run| run.is_success), "neither controller succeeded");
         await_single_cluster(scene, &nodes)?;
         ensure_converges(scene, &format!("join-{offset}"), &nodes)?;
@@ -125,19 +125,19 @@ fn joined_twice(scene: &Scene<'_>) -> Result<()> {
 
 /// pve4 joins while pve3 is being removed. Each operation starts slightly ahead of the other once.
 fn joined_and_removed(scene: &Scene<'_>) -> Result<()> {
-    for (join, removal) in [(0.0, 3.0), (4.0, 0.0)] {
+    for (join_delay, removal_delay) in [(0.0, 3.0), (4.0, 0.0)] {
         let nodes = scene.fresh(4)?;
-        let three = inventory(scene, "three", &nodes[..3])?;
-        let formed = scene.play("site.yml", "form").inventory(three).args(QUICK_ARGS);
-        formed.succeed()?;
+        let three_node_inventory = inventory(scene, "three", &nodes[..3])?;
+        let play = scene.play("site.yml", "form").inventory(three_node_inventory).args(QUICK_ARGS);
+        play.succeed()?;
         start(&scene.lab, &nodes, FAST_INTERVAL)?;
-        let label = format!("{join}-{removal}");
-        let (first, second) = (format!("join-{label}"), format!("remove-{label}"));
+        let label = format!("{join_delay}-{removal_delay}");
+        let (first_label, second_label) = (format!("join-{label}"), format!("remove-{label}"));
         run_concurrently(
             scene,
             &[
-                Rival::new(&first, "site.yml").after(join),
-                Rival::new(&second, "remove.yml").var("pve_remove=pve3").after(removal),
+                Rival::new(&first_label, "site.yml").after(join_delay),
+                Rival::new(&second_label, "remove.yml").var("pve_remove=pve3").after(removal_delay),
             ],
         )?;
         await_single_cluster(scene, &nodes)?;
@@ -149,17 +149,17 @@ fn joined_and_removed(scene: &Scene<'_>) -> Result<()> {
 
 /// pve4 joins while the cluster is being reset.
 fn joined_and_reset(scene: &Scene<'_>) -> Result<()> {
-    for (join, reset) in [(0.0, 4.0), (2.0, 0.0)] {
+    for (join_delay, reset_delay) in [(0.0, 4.0), (2.0, 0.0)] {
         let nodes = scene.fresh(4)?;
-        let three = inventory(scene, "three", &nodes[..3])?;
-        scene.play("site.yml", "form").inventory(three).args(QUICK_ARGS).succeed()?;
-        let label = format!("{join}-{reset}");
-        let (first, second) = (format!("join-{label}"), format!("reset-{label}"));
+        let three_node_inventory = inventory(scene, "three", &nodes[..3])?;
+        scene.play("site.yml", "form").inventory(three_node_inventory).args(QUICK_ARGS).succeed()?;
+        let label = format!("{join_delay}-{reset_delay}");
+        let (first_label, second_label) = (format!("join-{label}"), format!("reset-{label}"));
         run_concurrently(
             scene,
             &[
-                Rival::new(&first, "site.yml").after(join),
-                Rival::new(&second, "reset.yml").var("pve_reset_confirm=sddc-cluster").after(reset),
+                Rival::new(&first_label, "site.yml").after(join_delay),
+                Rival::new(&second_label, "reset.yml").var("pve_reset_confirm=sddc-cluster").after(reset_delay),
             ],
         )?;
         await_single_cluster(scene, &nodes)?;

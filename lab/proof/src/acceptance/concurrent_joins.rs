@@ -8,7 +8,7 @@ use anyhow::{Context, Result, ensure};
 use serde_json::json;
 
 use super::Scenario;
-use super::credentials::issue;
+use super::credentials::issue_token;
 use super::play::{Play, Run};
 use super::scene::{PASSWORD, Scene, ensure_eq};
 use crate::lab::Node;
@@ -126,7 +126,7 @@ fn tokens(scene: &Scene<'_>) -> Result<()> {
     let nodes = Node::first(7);
     let mut programs = Vec::new();
     for (node, member) in nodes[3..].iter().zip(members.iter().cycle()) {
-        let token = issue(scene, *member, &node.name(), json!({ "cluster_name": "prod" }))?;
+        let token = issue_token(scene, *member, &node.name(), json!({ "cluster_name": "prod" }))?;
         scene.sh(*node, &format!("umask 077; echo '{token}' >/root/join-token"))?;
         scene.task(&format!("facts-{node}"), *node, "pve_cluster_info", &json!({}), &[])?;
         programs.push((*node, scene.sh(*node, "find /root/.ansible -type f -name pve | head -1")?));

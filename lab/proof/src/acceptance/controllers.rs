@@ -25,8 +25,8 @@ pub fn newer_cores(scene: &Scene<'_>) -> Result<()> {
         delivery::with_pipelining(&in_container).with_context(|| format!("ansible-core {version}"))?;
         in_container.site(&format!("site-{version}"), &[]).with_context(|| format!("ansible-core {version}"))?;
         in_container.await_healthy(&nodes)?;
-        let again = in_container.site(&format!("again-{version}"), &[])?;
-        ensure_eq("changes in the second run", &Vec::<String>::new(), &again.changed)?;
+        let second_run = in_container.site(&format!("again-{version}"), &[])?;
+        ensure_eq("changes in the second run", &Vec::<String>::new(), &second_run.changed)?;
         println!("  ansible-core {version} on Debian 13, Python {PYTHON}");
     }
     Ok(())
@@ -36,7 +36,7 @@ pub fn newer_cores(scene: &Scene<'_>) -> Result<()> {
 /// processed by the sender.
 pub fn runner(scene: &Scene<'_>) -> Result<()> {
     let nodes = scene.formed(3)?;
-    let (home, worker, results) =
+    let (sender, worker, results) =
         (scene.dir().join("home"), scene.dir().join("worker"), scene.dir().join("back"));
     let mut tree = Tree::default();
     tree.put_directory(Path::new("project"), &scene.project.path("playbooks"))?;
@@ -44,10 +44,10 @@ pub fn runner(scene: &Scene<'_>) -> Result<()> {
     let collection = "project/collections/ansible_collections/sddc/pve";
     tree.put_directory(Path::new(collection), &scene.project.staged())?;
     tree.put_file("inventory/hosts.ini", &scene.project.lab_inventory())?;
-    tree.install(&home)?;
-    fs::create_dir_all(home.join("env"))?;
+    tree.install(&sender)?;
+    fs::create_dir_all(sender.join("env"))?;
     let variables = json!({ "ANSIBLE_COLLECTIONS_PATH": "/nonexistent" });
-    fs::write(home.join("env/envvars"), variables.to_string())?;
+    fs::write(sender.join("env/envvars"), variables.to_string())?;
     for directory in [&worker, &results] {
         fs::create_dir_all(directory)?;
     }
@@ -57,12 +57,12 @@ pub fn runner(scene: &Scene<'_>) -> Result<()> {
                   ansible-runner process \"$3\" <\"$4\"/done";
     let output = Cmd::new("sh")
         .args(["-c", script, "runner"])
-        .args([&home, &worker, &results, &scene.dir()])
+        .args([&sender, &worker, &results, &scene.dir()])
         .env("PATH", format!("{}:{path}", scene.project.venv().join("bin").display()))
         .output()?;
-    let printed = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
-    fs::write(scene.dir().join("runner.log"), &printed)?;
-    ensure!(output.status.success(), "ansible-runner: {}\n{}", output.status, xtask::command::tail(&printed));
+    let log = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
+    fs::write(scene.dir().join("runner.log"), &log)?;
+    ensure!(output.status.success(), "ansible-runner: {}\n{}", output.status, xtask::command::tail(&log));
     let artifacts = results.join("artifacts");
     let files = tree::list(&artifacts)?;
     let read = |name: &str| {

@@ -34,20 +34,20 @@ pub fn ticket(scene: &Scene<'_>) -> Result<()> {
     let run = join_and_search(scene, &nodes, "ticket")?;
     ensure!(!run.output.contains("PVE:root@pam:"), "the output at -vvvv contains a ticket");
     for node in &nodes {
-        let logs = "journalctl --no-pager | grep -c 'PVE:root@pam:[0-9A-F]*::'; \
+        let search_logs = "journalctl --no-pager | grep -c 'PVE:root@pam:[0-9A-F]*::'; \
             grep -rls 'PVE:root@pam:' /var/log/pve-cluster-audit.jsonl /var/lib/sddc-pve /run/sddc-pve /var/log/pve";
-        let hits = scene.sh(*node, &format!("{logs}; true"))?;
+        let hits = scene.sh(*node, &format!("{search_logs}; true"))?;
         ensure_eq("tickets in the logs", &"0", &hits.trim())?;
     }
-    let again = scene.site("again", &args)?;
-    ensure_eq("changes in the second run", &Vec::<String>::new(), &again.changed)?;
+    let second_run = scene.site("again", &args)?;
+    ensure_eq("changes in the second run", &Vec::<String>::new(), &second_run.changed)?;
     assert_no_credentials(scene, &nodes)?;
 
     scene.lab.reset(&nodes[2..])?;
-    let pin = "openssl x509 -in /etc/pve/local/pve-ssl.pem -noout -fingerprint -sha256 | cut -d= -f2";
-    let password = json!({ "cluster_name": CLUSTER, "method": "api", "peer": nodes[0].address(LINKS[0]),
-        "password": PASSWORD, "fingerprint": scene.sh(nodes[0], pin)?.trim(), "links": links(nodes[2]) });
-    let run = scene.task("password", nodes[2], "pve_cluster_join", &password, &[])?;
+    let print_fingerprint = "openssl x509 -in /etc/pve/local/pve-ssl.pem -noout -fingerprint -sha256 | cut -d= -f2";
+    let password_args = json!({ "cluster_name": CLUSTER, "method": "api", "peer": nodes[0].address(LINKS[0]),
+        "password": PASSWORD, "fingerprint": scene.sh(nodes[0], print_fingerprint)?.trim(), "links": links(nodes[2]) });
+    let run = scene.task("password", nodes[2], "pve_cluster_join", &password_args, &[])?;
     ensure_refused(&run, &["password", "brokered"])
 }
 
@@ -57,81 +57,81 @@ pub fn token(scene: &Scene<'_>) -> Result<()> {
     let args = ["-e", "pve_join_method=token"];
     let run = join_and_search(scene, &nodes, "token")?;
     // Package sources contain the host name proxmox.com, which starts like a token.
-    let is_token = |(at, _): (usize, &str)| !run.output[at..].starts_with("proxmox.com");
+    let is_token = |(index, _): (usize, &str)| !run.output[index..].starts_with("proxmox.com");
     ensure!(!run.output.match_indices("proxmox.").any(is_token), "the output at -vvvv contains a token");
-    let again = scene.site("again", &args)?;
-    ensure_eq("changes in the second run", &Vec::<String>::new(), &again.changed)?;
+    let second_run = scene.site("again", &args)?;
+    ensure_eq("changes in the second run", &Vec::<String>::new(), &second_run.changed)?;
     assert_no_credentials(scene, &nodes)?;
 
     scene.lab.up(4)?;
-    let all = Node::first(4);
-    let newcomer = all[3];
+    let all_nodes = Node::first(4);
+    let joiner = all_nodes[3];
     // Provide the binary that would be part of the image of a node that joins on its first boot.
     scene.play("site.yml", "prepare").args(["--check"]).run()?;
-    let found = scene.sh(newcomer, "find /root/.ansible -type f -name pve | head -1")?;
-    let text = issue(scene, nodes[1], "alone", json!({ "node": newcomer.name() }))?;
-    scene.sh(newcomer, &format!("cp {} /usr/local/bin/pve; chmod 0755 /usr/local/bin/pve", found.trim()))?;
-    ensure!(text.len() <= 700, "the token for three members is too long: {} characters", text.len());
+    let binary_path = scene.sh(joiner, "find /root/.ansible -type f -name pve | head -1")?;
+    let token_text = issue_token(scene, nodes[1], "alone", json!({ "node": joiner.name() }))?;
+    scene.sh(joiner, &format!("cp {} /usr/local/bin/pve; chmod 0755 /usr/local/bin/pve", binary_path.trim()))?;
+    ensure!(token_text.len() <= 700, "the token for three members is too long: {} characters", token_text.len());
     // Format the token as it would appear in an email saved on Windows.
-    let save = "fold -w 76 | sed '1s/^/\\xef\\xbb\\xbfjoin_string: \"/; $s/$/\"/; s/$/\\r/'";
-    scene.sh(newcomer, &format!("umask 077; echo '{text}' | {save} >/root/join-token"))?;
-    let names: String =
-        all.iter().map(|node| format!("{} {}\\n", node.address(LINKS[0]), node.name())).collect();
-    scene.sh(newcomer, &format!("printf '{names}' >>/etc/hosts"))?;
-    let line = format!(
+    let save_as_email = "fold -w 76 | sed '1s/^/\\xef\\xbb\\xbfjoin_string: \"/; $s/$/\"/; s/$/\\r/'";
+    scene.sh(joiner, &format!("umask 077; echo '{token_text}' | {save_as_email} >/root/join-token"))?;
+    let hosts_entries: String =
+        all_nodes.iter().map(|node| format!("{} {}\\n", node.address(LINKS[0]), node.name())).collect();
+    scene.sh(joiner, &format!("printf '{hosts_entries}' >>/etc/hosts"))?;
+    let command = format!(
         "pve pve_cluster_join --token-file /root/join-token --link0 {} --link1 {}",
-        newcomer.address(LINKS[0]),
-        newcomer.address(LINKS[1])
+        joiner.address(LINKS[0]),
+        joiner.address(LINKS[1])
     );
-    let output = scene.sh(newcomer, &line)?;
+    let output = scene.sh(joiner, &command)?;
     let output: Value = serde_json::from_str(&output).with_context(|| output.clone())?;
     ensure_eq(
         "members after a join without a controller",
         &json!(["pve1", "pve2", "pve3", "pve4"]),
         &output["members"],
     )?;
-    scene.await_healthy(&all)?;
-    let again: Value = serde_json::from_str(&scene.sh(newcomer, &line)?)?;
-    ensure_eq("`changed` in the second run", &json!(false), &again["changed"])?;
-    assert_no_credentials(scene, &all)
+    scene.await_healthy(&all_nodes)?;
+    let second_run: Value = serde_json::from_str(&scene.sh(joiner, &command)?)?;
+    ensure_eq("`changed` in the second run", &json!(false), &second_run["changed"])?;
+    assert_no_credentials(scene, &all_nodes)
 }
 
 /// Every misuse of a token is refused, and the token's key can only be used for the join request.
 pub fn token_attacks(scene: &Scene<'_>) -> Result<()> {
     let scene = &scene.with_delays()?;
     let nodes = scene.fresh(3)?;
-    let (member, other, joiner) = (nodes[0], nodes[1], nodes[2]);
+    let (member, second_member, joiner) = (nodes[0], nodes[1], nodes[2]);
     let create = json!({ "cluster_name": CLUSTER, "links": links(member) });
     run_task(scene, "create", member, "pve_cluster_create", &create)?;
-    let first = issue(scene, member, "first", json!({ "node": "pve2" }))?;
-    run_task(scene, "join", other, "pve_cluster_join", &join_args(&first, other))?;
+    let used_token = issue_token(scene, member, "first", json!({ "node": "pve2" }))?;
+    run_task(scene, "join", second_member, "pve_cluster_join", &join_args(&used_token, second_member))?;
     scene.await_healthy(&nodes[..2])?;
-    let expiring = issue(scene, member, "expiring", json!({ "ttl": 60 }))?;
-    let issued = Instant::now();
+    let expiring_token = issue_token(scene, member, "expiring", json!({ "ttl": 60 }))?;
+    let issued_at = Instant::now();
 
-    let bound = issue(scene, member, "bound", json!({ "node": "pve9" }))?;
-    assert_join_refused(scene, "other-node", joiner, &bound, &["pve9", "pve3"])?;
-    assert_join_refused(scene, "reused", joiner, &first, &["pve2"])?;
-    let good = issue(scene, member, "good", json!({}))?;
-    let mut altered = good.clone();
-    altered.replace_range(40..42, "__");
-    assert_join_refused(scene, "altered", joiner, &altered, &["altered"])?;
-    key_is_restricted(scene, member, joiner, &good)?;
-    changed_host_key_is_refused(scene, member, other, joiner, &good)?;
+    let bound_token = issue_token(scene, member, "bound", json!({ "node": "pve9" }))?;
+    assert_join_refused(scene, "other-node", joiner, &bound_token, &["pve9", "pve3"])?;
+    assert_join_refused(scene, "reused", joiner, &used_token, &["pve2"])?;
+    let valid_token = issue_token(scene, member, "good", json!({}))?;
+    let mut altered_token = valid_token.clone();
+    altered_token.replace_range(40..42, "__");
+    assert_join_refused(scene, "altered", joiner, &altered_token, &["altered"])?;
+    key_is_restricted(scene, member, joiner, &valid_token)?;
+    changed_host_key_is_refused(scene, member, second_member, joiner, &valid_token)?;
 
-    let id = good.split('.').nth(1).unwrap_or_default();
+    let id = valid_token.split('.').nth(1).unwrap_or_default();
     let revoke = json!({ "cluster_name": CLUSTER, "type": "token", "state": "absent", "id": id });
-    run_task(scene, "revoke", other, "pve_join_credential", &revoke)?;
-    assert_join_refused(scene, "revoked", joiner, &good, &["refuses the key"])?;
+    run_task(scene, "revoke", second_member, "pve_join_credential", &revoke)?;
+    assert_join_refused(scene, "revoked", joiner, &valid_token, &["refuses the key"])?;
 
-    let remaining = Duration::from_secs(62).saturating_sub(issued.elapsed());
+    let remaining = Duration::from_secs(62).saturating_sub(issued_at.elapsed());
     std::thread::sleep(remaining);
-    assert_join_refused(scene, "expired", joiner, &expiring, &["expired"])?;
-    race(scene, member, other, |number| (format!("race{number}"), SAMPLE_KEY.to_owned()))?;
+    assert_join_refused(scene, "expired", joiner, &expiring_token, &["expired"])?;
+    race(scene, member, second_member, |number| (format!("race{number}"), SAMPLE_KEY.to_owned()))?;
     // Twenty hosts request the same name, each with its own key.
-    race(scene, member, other, |number| ("twin".to_owned(), numbered_key(number)))?;
+    race(scene, member, second_member, |number| ("twin".to_owned(), numbered_key(number)))?;
     let prune = json!({ "cluster_name": CLUSTER, "type": "token", "state": "pruned" });
-    run_task(scene, "prune", other, "pve_join_credential", &prune)
+    run_task(scene, "prune", second_member, "pve_join_credential", &prune)
 }
 
 /// Returns a distinct public key for each number.
@@ -144,14 +144,14 @@ fn numbered_key(number: u8) -> String {
 fn race(
     scene: &Scene<'_>,
     member: Node,
-    other: Node,
+    second_member: Node,
     identity: impl Fn(u8) -> (String, String) + Copy + Sync,
 ) -> Result<()> {
-    let text = issue(scene, member, "race", json!({}))?;
-    let id = text.split('.').nth(1).unwrap_or_default().to_owned();
+    let token_text = issue_token(scene, member, "race", json!({}))?;
+    let id = token_text.split('.').nth(1).unwrap_or_default().to_owned();
     let program = "/usr/local/lib/sddc-pve/*/pve __token";
     let send_from = |node: Node, numbers: std::ops::Range<u8>| -> Result<String> {
-        let lines: String = numbers
+        let commands: String = numbers
             .map(|number| {
                 let (name, key) = identity(number);
                 let request = json!({ "action": "join", "cluster_name": CLUSTER, "node": name, "public_key": key,
@@ -160,16 +160,16 @@ fn race(
                 format!("echo '{request}' | {program} {id} & ")
             })
             .collect();
-        scene.sh(node, &format!("({lines}wait) 2>&1; true"))
+        scene.sh(node, &format!("({commands}wait) 2>&1; true"))
     };
     let send_all = || -> Result<String> {
-        let (one, two) = std::thread::scope(|threads| {
-            let one = threads.spawn(|| send_from(member, 0..10));
-            let two = threads.spawn(|| send_from(other, 10..20));
-            (one.join(), two.join())
+        let (first_half, second_half) = std::thread::scope(|threads| {
+            let first_half = threads.spawn(|| send_from(member, 0..10));
+            let second_half = threads.spawn(|| send_from(second_member, 10..20));
+            (first_half.join(), second_half.join())
         });
-        let (Ok(one), Ok(two)) = (one, two) else { bail!("a thread panicked") };
-        Ok(one? + &two?)
+        let (Ok(first_half), Ok(second_half)) = (first_half, second_half) else { bail!("a thread panicked") };
+        Ok(first_half? + &second_half?)
     };
     let mut responses = send_all()?;
     // On a busy host, twenty concurrent requests can interrupt the communication between the two members. Requests that
@@ -178,50 +178,50 @@ fn race(
         if !responses.lines().all(|line| line.contains("quorum")) {
             break;
         }
-        scene.await_healthy(&[member, other])?;
+        scene.await_healthy(&[member, second_member])?;
         responses = send_all()?;
     }
-    let won = responses.lines().filter(|line| line.contains("\"ok\":true")).count();
-    ensure_eq("successful requests out of twenty", &1, &won).with_context(|| responses.clone())?;
+    let successes = responses.lines().filter(|line| line.contains("\"ok\":true")).count();
+    ensure_eq("successful requests out of twenty", &1, &successes).with_context(|| responses.clone())?;
     // Either member may have served the successful request, and its change reaches the other member's pmxcfs a moment
     // later.
-    let list = "sed -n 's/ *name: \\([rt][a-z0-9]*\\)$/\\1/p' /etc/pve/corosync.conf";
-    scene.wait_until(member, &format!("{list} | grep -q ."))?;
-    let listed = scene.sh(member, list)?;
-    ensure_eq("admitted nodes", &1, &listed.lines().count()).with_context(|| listed.clone())?;
-    scene.sh(member, &format!("pvecm delnode {}", listed.trim()))?;
+    let list_admitted = "sed -n 's/ *name: \\([rt][a-z0-9]*\\)$/\\1/p' /etc/pve/corosync.conf";
+    scene.wait_until(member, &format!("{list_admitted} | grep -q ."))?;
+    let admitted = scene.sh(member, list_admitted)?;
+    ensure_eq("admitted nodes", &1, &admitted.lines().count()).with_context(|| admitted.clone())?;
+    scene.sh(member, &format!("pvecm delnode {}", admitted.trim()))?;
     scene.wait_until(member, "corosync-quorumtool -s | grep 'Expected votes: *2'")
 }
 
 /// Verifies that the token's key cannot be used for a shell, another command, a file transfer or a tunnel.
-fn key_is_restricted(scene: &Scene<'_>, member: Node, joiner: Node, text: &str) -> Result<()> {
-    let seed = text.split('.').nth(2).unwrap_or_default();
+fn key_is_restricted(scene: &Scene<'_>, member: Node, joiner: Node, token_text: &str) -> Result<()> {
+    let seed = token_text.split('.').nth(2).unwrap_or_default();
     // Wrap the seed in the RFC 8410 structure, which OpenSSH can read as a private key.
-    let make = format!(
+    let derive_key = format!(
         "umask 077; (printf '302e020100300506032b657004220420' | perl -pe 's/(..)/chr hex $1/ge'; \
          printf '%s=' '{seed}' | tr -- '-_' '+/' | base64 -d) | openssl pkey -inform DER -out /root/stolen; \
          ssh-keygen -y -f /root/stolen"
     );
-    let public = scene.sh(joiner, &make)?;
-    let public = public.split_whitespace().nth(1).context("the output is not a public key")?;
+    let public_key = scene.sh(joiner, &derive_key)?;
+    let public_key = public_key.split_whitespace().nth(1).context("the output is not a public key")?;
     let keys = scene.sh(member, "cat /etc/pve/priv/authorized_keys")?;
-    ensure!(keys.contains(public), "the key derived from the seed is not the authorised key");
+    ensure!(keys.contains(public_key), "the key derived from the seed is not the authorised key");
     let ssh = format!(
         "ssh -i /root/stolen -o IdentitiesOnly=yes -o BatchMode=yes -o StrictHostKeyChecking=accept-new \
          -o UserKnownHostsFile=/root/stolen.hosts root@{}",
         member.address(LINKS[0])
     );
-    for (what, line) in [
+    for (description, command) in [
         ("a shell", format!("{ssh} </dev/null")),
         ("a terminal", format!("{ssh} -tt </dev/null")),
         ("another command", format!("{ssh} 'id; cat /etc/shadow' </dev/null")),
         ("a command on standard input", format!("echo id | {ssh} sh")),
         ("sftp", format!("echo 'get /etc/shadow' | timeout 20 {} ", ssh.replacen("ssh ", "sftp -b - ", 1))),
     ] {
-        let output = scene.sh(joiner, &format!("timeout 20 {line} 2>&1; true"))?;
+        let output = scene.sh(joiner, &format!("timeout 20 {command} 2>&1; true"))?;
         ensure!(
             !output.contains("uid=0") && !output.contains("root:"),
-            "the token's key allowed {what}: {output}"
+            "the token's key allowed {description}: {output}"
         );
     }
     let tunnel = format!(
@@ -237,42 +237,42 @@ fn key_is_restricted(scene: &Scene<'_>, member: Node, joiner: Node, text: &str) 
 }
 
 /// Replaces the members' host keys, as if another host responded in their place, and verifies that the join is refused.
-fn changed_host_key_is_refused(scene: &Scene<'_>, member: Node, other: Node, joiner: Node, text: &str) -> Result<()> {
+fn changed_host_key_is_refused(scene: &Scene<'_>, member: Node, second_member: Node, joiner: Node, token_text: &str) -> Result<()> {
     let swap = "mkdir -p /root/keys; cp -p /etc/ssh/ssh_host_* /root/keys; rm /etc/ssh/ssh_host_*; ssh-keygen -qA; \
         systemctl restart ssh";
     let restore = "cp -p /root/keys/* /etc/ssh/; rm -r /root/keys; systemctl restart ssh";
-    for node in [member, other] {
+    for node in [member, second_member] {
         scene.sh(node, swap)?;
     }
-    let outcome = assert_join_refused(scene, "other-host-key", joiner, text, &["another host key", "nothing was sent"]);
-    for node in [member, other] {
+    let outcome = assert_join_refused(scene, "other-host-key", joiner, token_text, &["another host key", "nothing was sent"]);
+    for node in [member, second_member] {
         scene.sh(node, restore)?;
     }
     outcome
 }
 
-pub(super) fn assert_join_refused(scene: &Scene<'_>, label: &str, joiner: Node, text: &str, words: &[&str]) -> Result<()> {
+pub(super) fn assert_join_refused(scene: &Scene<'_>, label: &str, joiner: Node, token_text: &str, fragments: &[&str]) -> Result<()> {
     let before = scene.baseline(&[joiner])?;
-    let run = scene.task(label, joiner, "pve_cluster_join", &join_args(text, joiner), &[])?;
-    ensure_refused(&run, words).with_context(|| label.to_owned())?;
+    let run = scene.task(label, joiner, "pve_cluster_join", &join_args(token_text, joiner), &[])?;
+    ensure_refused(&run, fragments).with_context(|| label.to_owned())?;
     scene.ensure_unchanged(&before).with_context(|| label.to_owned())
 }
 
-pub(super) fn join_args(text: &str, joiner: Node) -> Value {
-    json!({ "cluster_name": CLUSTER, "method": "token", "token": text, "links": links(joiner), "timeout": 90 })
+pub(super) fn join_args(token_text: &str, joiner: Node) -> Value {
+    json!({ "cluster_name": CLUSTER, "method": "token", "token": token_text, "links": links(joiner), "timeout": 90 })
 }
 
 /// Issues a token by running the binary directly on the member rather than through a playbook, so that the token does
 /// not appear in a playbook log.
-pub(super) fn issue(scene: &Scene<'_>, member: Node, label: &str, more: Value) -> Result<String> {
+pub(super) fn issue_token(scene: &Scene<'_>, member: Node, label: &str, extra_args: Value) -> Result<String> {
     let mut args = json!({ "cluster_name": CLUSTER, "type": "token" });
-    if let (Some(args), Value::Object(more)) = (args.as_object_mut(), more) {
-        args.extend(more);
+    if let (Some(args), Value::Object(extra_args)) = (args.as_object_mut(), extra_args) {
+        args.extend(extra_args);
     }
-    let line = format!(
+    let command = format!(
         "p=$(ls -t /usr/local/lib/sddc-pve/*/pve /root/.ansible/*/*/pve 2>/dev/null | head -1); echo '{args}' | $p pve_join_credential -"
     );
-    let output: Value = serde_json::from_str(&scene.sh(member, &line)?)?;
+    let output: Value = serde_json::from_str(&scene.sh(member, &command)?)?;
     output["join_string"].as_str().map(str::to_owned).with_context(|| format!("{label}: {output}"))
 }
 
@@ -289,8 +289,8 @@ pub(super) fn run_task(scene: &Scene<'_>, label: &str, node: Node, module: &str,
 /// Verifies that no key, entry or file of a credential remains on any node.
 pub(super) fn assert_no_credentials(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
     for node in nodes {
-        let left = scene.sh(*node, FIND_LEFTOVERS)?;
-        ensure!(left.is_empty(), "credential leftovers on {node}: {left}");
+        let leftovers = scene.sh(*node, FIND_LEFTOVERS)?;
+        ensure!(leftovers.is_empty(), "credential leftovers on {node}: {leftovers}");
     }
     Ok(())
 }

@@ -46,8 +46,8 @@ impl Servers<'_> {
 fn rented_servers(scene: &Scene<'_>) -> Result<()> {
     scene.lab.down(false)?;
     let scene = &scene.with_debian()?;
-    let all = scene.fresh(4)?;
-    let (nodes, provider) = (&all[..3], all[3]);
+    let all_nodes = scene.fresh(4)?;
+    let (nodes, provider) = (&all_nodes[..3], all_nodes[3]);
     configure_like_providers(scene, nodes, provider)?;
     let variables = json!({
         "pve_mirror": MIRROR,
@@ -98,12 +98,12 @@ fn rented_servers(scene: &Scene<'_>) -> Result<()> {
         nodes[0],
         "systemctl is-active shop && grep -q kept /srv/shop && ip address show vmbr0 | grep fd00:42::11/64",
     )?;
-    let later = scene
+    let simulated_install = scene
         .sh(nodes[0], "apt-get --simulate --install-recommends install proxmox-kernel-6.17.4-1-pve-signed")?;
-    ensure!(!later.contains("Inst grub"), "a newer kernel would install another boot loader:\n{later}");
-    let again = servers.play("deploy.yml", "again", &[])?;
-    ensure!(again.is_success, "the second run failed: {}", again.messages());
-    ensure_eq("changes in the second run", &Vec::<String>::new(), &again.changed)?;
+    ensure!(!simulated_install.contains("Inst grub"), "a newer kernel would install another boot loader:\n{simulated_install}");
+    let second_run = servers.play("deploy.yml", "again", &[])?;
+    ensure!(second_run.is_success, "the second run failed: {}", second_run.messages());
+    ensure_eq("changes in the second run", &Vec::<String>::new(), &second_run.changed)?;
     scene.lab.down(false)
 }
 
@@ -117,14 +117,14 @@ fn reboot(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
 /// Configures the servers as hosting providers deliver them: the first with ifupdown and a running service, the second
 /// with netplan, and the third with DHCP and cloud-init.
 fn configure_like_providers(scene: &Scene<'_>, nodes: &[Node], provider: Node) -> Result<()> {
-    let (gateway, leased) = (LINKS[0].gateway(), nodes[2].address(LINKS[0]));
+    let (gateway, leased_address) = (LINKS[0].gateway(), nodes[2].address(LINKS[0]));
     scene.sh(provider, &format!(
-        "systemd-run --quiet dnsmasq --keep-in-foreground --port=0 --dhcp-range={leased},{leased},5m --dhcp-option=3,{gateway} \
+        "systemd-run --quiet dnsmasq --keep-in-foreground --port=0 --dhcp-range={leased_address},{leased_address},5m --dhcp-option=3,{gateway} \
          --dhcp-option=6,{gateway} --dhcp-option=121,198.51.100.0/24,{gateway},0.0.0.0/0,{gateway} --no-ping"
     ))?;
-    let shop = "[Service]\nExecStart=dnsmasq --keep-in-foreground --port=5353 --listen-address=127.0.0.1 --bind-interfaces\n\
+    let service_unit = "[Service]\nExecStart=dnsmasq --keep-in-foreground --port=5353 --listen-address=127.0.0.1 --bind-interfaces\n\
                 [Install]\nWantedBy=multi-user.target";
-    scene.lab.write(nodes[0], "/etc/systemd/system/shop.service", shop)?;
+    scene.lab.write(nodes[0], "/etc/systemd/system/shop.service", service_unit)?;
     scene.sh(nodes[0], "systemctl enable --quiet --now shop; echo kept >/srv/shop")?;
     let netplan = json!({"network": {"version": 2, "ethernets": {"nic0": {
         "addresses": [format!("{}/24", nodes[1].address(LINKS[0])), "192.0.2.7/32"],
@@ -140,8 +140,8 @@ fn configure_like_providers(scene: &Scene<'_>, nodes: &[Node], provider: Node) -
 
 fn refusals(servers: &Servers<'_>) -> Result<()> {
     let before = servers.scene.baseline(servers.nodes)?;
-    let wrong = json!({"pve_debian_ignore": [], "pve_convert": [], "pve_mirror_key_checksum": "0".repeat(64), "pve_networks": [{"name": "vmbr0", "ports": ["eno1"]}]});
-    let run = servers.play("provision.yml", "refused", &["-e", &wrong.to_string()])?;
+    let invalid_variables = json!({"pve_debian_ignore": [], "pve_convert": [], "pve_mirror_key_checksum": "0".repeat(64), "pve_networks": [{"name": "vmbr0", "ports": ["eno1"]}]});
+    let run = servers.play("provision.yml", "refused", &["-e", &invalid_variables.to_string()])?;
     let reasons = [
         "this is a container",
         "serves dnsmasq (5353)",
@@ -151,13 +151,13 @@ fn refusals(servers: &Servers<'_>) -> Result<()> {
     ensure_refused(&run, &reasons)?;
     let run = servers.play("deploy.yml", "check", &["--check", "--diff"])?;
     ensure!(run.is_success, "the run with --check failed: {}", run.messages());
-    for shown in [
+    for fragment in [
         "+\tbridge-ports nic0",
         "+\tpost-up ip address replace 192.0.2.7/32 dev vmbr0",
         "dnsmasq (5353), /srv",
         "becomes a fixed one",
     ] {
-        ensure!(run.output.contains(shown), "--check does not show {shown:?}");
+        ensure!(run.output.contains(fragment), "--check does not show {fragment:?}");
     }
     servers.scene.ensure_unchanged(&before)
 }
@@ -167,15 +167,15 @@ fn refusals(servers: &Servers<'_>) -> Result<()> {
 fn rolls_back(servers: &Servers<'_>) -> Result<()> {
     let (scene, node) = (servers.scene, servers.nodes[1]);
     let play = |label: &str| servers.play("provision.yml", label, &["--limit", &node.name()]);
-    let fault = |condition: &str| {
+    let block_ssh_at_boot_if = |condition: &str| {
         scene.lab.write(node, "/var/lib/pve-lab/at-boot", &format!("if {condition}; then {BLOCK_SSH}; fi"))
     };
     let state = scene.sh(node, PRINT_NETWORK)?;
-    fault("grep -q pve /run/osrelease")?;
-    ensure_failed(&play("kernel-cuts-off")?, &["nobody got in", "went back to Debian's kernel"])?;
+    block_ssh_at_boot_if("grep -q pve /run/osrelease")?;
+    ensure_failed(&play("kernel-blocks-ssh")?, &["nobody got in", "went back to Debian's kernel"])?;
     ensure_eq("kernel", &"6.12.48+deb13-amd64\n", &scene.sh(node, PRINT_KERNEL)?.as_str())?;
 
-    fault("test -L /etc/systemd/system/systemd-networkd.service")?;
+    block_ssh_at_boot_if("test -L /etc/systemd/system/systemd-networkd.service")?;
     scene.lab.write(node, "/etc/dpkg/dpkg.cfg.d/strike", "status-logger=/root/strike")?;
     let hook = "#!/bin/sh\nif grep -q 'corosync.*half-configured'; then rm /etc/dpkg/dpkg.cfg.d/strike; \
                   systemctl kill --signal=KILL sddc-pve-operation; fi";
@@ -188,9 +188,9 @@ fn rolls_back(servers: &Servers<'_>) -> Result<()> {
     );
     scene.lab.write(node, "/root/strike", &hook)?;
     scene.sh(node, "chmod +x /root/strike")?;
-    ensure_failed(&play("package-cuts-off")?, &["after the packages were installed", "went back to the network"])?;
+    ensure_failed(&play("package-blocks-ssh")?, &["after the packages were installed", "went back to the network"])?;
     ensure_eq("network state", &state, &scene.sh(node, PRINT_NETWORK)?)?;
-    ensure_failed(&play("network-cuts-off")?, &["went back to the network that it had before"])?;
+    ensure_failed(&play("network-blocks-ssh")?, &["went back to the network that it had before"])?;
     ensure_eq("network state", &state, &scene.sh(node, PRINT_NETWORK)?)?;
     scene.sh(node, "systemctl is-active systemd-networkd && rm /var/lib/pve-lab/at-boot").map(drop)
 }

@@ -49,15 +49,15 @@ pub fn every_method(scene: &Scene<'_>) -> Result<()> {
 
 fn compare(scene: &Scene<'_>, methods: &[Method]) -> Result<()> {
     let nodes = prepare_nodes(scene)?;
-    let mut first: Option<Map<String, Value>> = None;
+    let mut reference: Option<Map<String, Value>> = None;
     for (method, environment) in methods.iter().copied() {
         let (run, rows) = play(scene, method, &test_tasks(), environment)?;
         assert_results(&rows, &run).with_context(|| format!("with the delivery method {method}"))?;
-        let copies = scene.sh(nodes[0], &format!("ls -d {CACHE} 2>/dev/null | wc -l"))?;
-        ensure!(copies.trim() == "1", "{} copies of the binary are cached on {} instead of one", copies.trim(), nodes[0]);
-        match &first {
-            None => first = Some(rows),
-            Some(first) => assert_equal(first, &rows).with_context(|| format!("the results with {method} differ"))?,
+        let cached_count = scene.sh(nodes[0], &format!("ls -d {CACHE} 2>/dev/null | wc -l"))?;
+        ensure!(cached_count.trim() == "1", "{} copies of the binary are cached on {} instead of one", cached_count.trim(), nodes[0]);
+        match &reference {
+            None => reference = Some(rows),
+            Some(reference) => assert_equal(reference, &rows).with_context(|| format!("the results with {method} differ"))?,
         }
     }
     println!("  {} tasks, {} delivery methods", test_tasks().len(), methods.len());
@@ -85,12 +85,12 @@ pub fn every_cache_state(scene: &Scene<'_>) -> Result<()> {
         let result = run_one(scene, name, &info_task)?;
         ensure_eq(name, &normalise(&expected), &normalise(&result)).context("the result differs")?;
         if name == "of-another-user" {
-            let own = scene.sh(node, &format!("ls -d {CACHE}-0/pve"))?;
-            ensure!(!own.is_empty(), "root did not create its own copy next to the one that bob owns");
+            let root_copy = scene.sh(node, &format!("ls -d {CACHE}-0/pve"))?;
+            ensure!(!root_copy.is_empty(), "root did not create its own copy next to the one that bob owns");
             scene.sh(node, &format!("rm -rf {CACHE}"))?;
         } else {
-            let now = scene.sh(node, &format!("sha256sum <$(echo {CACHE})/pve"))?;
-            ensure_eq(name, &intact_hash, &now).context("the cached binary was not repaired")?;
+            let current_hash = scene.sh(node, &format!("sha256sum <$(echo {CACHE})/pve"))?;
+            ensure_eq(name, &intact_hash, &current_hash).context("the cached binary was not repaired")?;
         }
     }
     cache_locations(scene, node, &expected)?;
@@ -100,25 +100,25 @@ pub fn every_cache_state(scene: &Scene<'_>) -> Result<()> {
 
 /// Tests other cache locations through remote_tmp: one that is mounted noexec, and one that is full.
 fn cache_locations(scene: &Scene<'_>, node: Node, expected: &Value) -> Result<()> {
-    let at =
-        |place: &str| json!({ "sddc.pve.pve_cluster_info": {}, "vars": { "ansible_remote_tmp": place } });
+    let task_with_remote_tmp =
+        |directory: &str| json!({ "sddc.pve.pve_cluster_info": {}, "vars": { "ansible_remote_tmp": directory } });
     scene.sh(node, "mount -o remount,noexec /tmp")?;
     let result = run_one(scene, "noexec-elsewhere", &json!({ "sddc.pve.pve_cluster_info": {} }))?;
     ensure_eq("noexec /tmp", &normalise(expected), &normalise(&result))?;
-    let result = run_one(scene, "noexec", &at("/tmp/ansible"))?;
+    let result = run_one(scene, "noexec", &task_with_remote_tmp("/tmp/ansible"))?;
     assert_fails_with(&result, &["does not start", "noexec", "ansible_remote_tmp"])?;
     scene.sh(node, "mount -o remount,exec /tmp")?;
 
     scene.sh(node, "mkdir -p /small && mount -t tmpfs -o size=1m none /small")?;
-    let result = run_one(scene, "full", &at("/small/ansible"))?;
+    let result = run_one(scene, "full", &task_with_remote_tmp("/small/ansible"))?;
     assert_fails_with(&result, &["cannot keep the binary on the host", "No space left on device"])?;
-    let left = scene.sh(node, "find /small -type f")?;
-    ensure!(left.is_empty(), "a partial binary was left on the full disk: {left}");
+    let leftovers = scene.sh(node, "find /small -type f")?;
+    ensure!(leftovers.is_empty(), "a partial binary was left on the full disk: {leftovers}");
     // Provide just enough space for the binary. Once it is cached, a full disk does not matter.
     scene.sh(node, "mount -o remount,size=16m /small")?;
-    run_one(scene, "full-warm", &at("/small/ansible"))?;
+    run_one(scene, "full-warm", &task_with_remote_tmp("/small/ansible"))?;
     scene.sh(node, "dd if=/dev/zero of=/small/fill bs=64k status=none; true")?;
-    let result = run_one(scene, "full-kept", &at("/small/ansible"))?;
+    let result = run_one(scene, "full-kept", &task_with_remote_tmp("/small/ansible"))?;
     ensure_eq("result on a full disk with a cached binary", &normalise(expected), &normalise(&result))?;
     scene.sh(node, "umount /small && rmdir /small").map(drop)
 }
@@ -144,8 +144,8 @@ fn concurrent_uploads(scene: &Scene<'_>, node: Node) -> Result<()> {
 /// Tests a host whose architecture has no binary in the collection.
 fn unsupported_architecture(scene: &Scene<'_>, node: Node) -> Result<()> {
     scene.sh(node, &format!("rm -rf {CACHE}"))?;
-    let fake = "#!/bin/sh\n[ \"$1\" = -m ] && echo riscv64 || exec /usr/bin/uname \"$@\"";
-    scene.lab.write(node, "/usr/local/bin/uname", fake)?;
+    let fake_uname = "#!/bin/sh\n[ \"$1\" = -m ] && echo riscv64 || exec /usr/bin/uname \"$@\"";
+    scene.lab.write(node, "/usr/local/bin/uname", fake_uname)?;
     scene.sh(node, "chmod 755 /usr/local/bin/uname")?;
     let result = run_one(scene, "foreign-machine", &json!({ "sddc.pve.pve_cluster_info": {} }))?;
     scene.sh(node, "rm /usr/local/bin/uname")?;
@@ -159,8 +159,8 @@ fn prepare_nodes(scene: &Scene<'_>) -> Result<Vec<Node>> {
         nodes = scene.fresh(2)?;
     }
     nodes.truncate(2);
-    let member = "test -e /etc/pve/corosync.conf && echo member; true";
-    if nodes.iter().any(|node| scene.sh(*node, member).is_ok_and(|output| !output.is_empty())) {
+    let print_if_member = "test -e /etc/pve/corosync.conf && echo member; true";
+    if nodes.iter().any(|node| scene.sh(*node, print_if_member).is_ok_and(|output| !output.is_empty())) {
         scene.lab.reset(&nodes)?;
     }
     for node in &nodes {
@@ -172,11 +172,11 @@ fn prepare_nodes(scene: &Scene<'_>) -> Result<Vec<Node>> {
 
 /// The named tasks whose results are compared across the delivery methods.
 fn test_tasks() -> Vec<(&'static str, Value)> {
-    let info = |more: Value| merged(json!({ "sddc.pve.pve_cluster_info": {} }), more);
+    let info = |extra: Value| merged(json!({ "sddc.pve.pve_cluster_info": {} }), extra);
     let user_check = json!({ "sddc.pve.pve_preflight": {
         "cluster_name": "x", "nodes": [], "only": ["running-as-root"], "report_only": true
     }});
-    let user_check = |more: Value| merged(user_check.clone(), more);
+    let user_check = |extra: Value| merged(user_check.clone(), extra);
     let create = json!({ "sddc.pve.pve_cluster_create": { "cluster_name": "delivered" }});
     let join = |nodeid: &str| {
         json!({ "sddc.pve.pve_cluster_join": {
@@ -244,8 +244,8 @@ fn assert_results(rows: &Map<String, Value>, run: &Run) -> Result<()> {
     for row in ["become_other", "sudo_other"] {
         ensure!(user(row).starts_with("runs as user id 1"), "{row}: {}", rows[row]);
     }
-    let loops = rows["loop"]["results"].as_array().map_or(0, Vec::len);
-    ensure_eq("number of loop results", &2, &loops)?;
+    let loop_results = rows["loop"]["results"].as_array().map_or(0, Vec::len);
+    ensure_eq("number of loop results", &2, &loop_results)?;
     assert_fails_with(&rows["unknown"], &["Unsupported parameters", "tiemout", "timeout"])?;
     assert_fails_with(&rows["secret"], &["nodeid", "unable to convert to int"])?;
     for secret in [SECRET, SUDO_PASSWORD] {
@@ -265,14 +265,14 @@ fn play(
     environment: &[(&str, &str)],
 ) -> Result<(Run, Map<String, Value>)> {
     let file = scene.dir().join(format!("{label}.json"));
-    let name = |row: &str| format!("row_{row}");
+    let variable_name = |row: &str| format!("row_{row}");
     let mut tasks: Vec<Value> = rows
         .iter()
         .map(|(row, task)| {
-            merged(task.clone(), json!({ "name": row, "register": name(row), "ignore_errors": true }))
+            merged(task.clone(), json!({ "name": row, "register": variable_name(row), "ignore_errors": true }))
         })
         .collect();
-    let mut results: Vec<String> = rows.iter().map(|(row, _)| format!("'{row}': {}", name(row))).collect();
+    let mut results: Vec<String> = rows.iter().map(|(row, _)| format!("'{row}': {}", variable_name(row))).collect();
     if rows.iter().any(|(row, _)| *row == "once") {
         results.push("'once_elsewhere': hostvars.pve2.row_once".to_owned());
     }
@@ -307,8 +307,8 @@ fn run_one(scene: &Scene<'_>, label: &str, task: &Value) -> Result<Value> {
 /// asynchronous job.
 pub fn assert_equal(first: &Map<String, Value>, second: &Map<String, Value>) -> Result<()> {
     for (row, value) in first {
-        let (one, two) = (normalise(value), normalise(&second[row]));
-        ensure!(one == two, "{row}:\n{one}\n{two}");
+        let (first_result, second_result) = (normalise(value), normalise(&second[row]));
+        ensure!(first_result == second_result, "{row}:\n{first_result}\n{second_result}");
     }
     Ok(())
 }
@@ -350,8 +350,8 @@ pub fn normalise(value: &Value) -> Value {
 
 /// Removes the figures that vary between runs from a message: free disk space, and the number and duration of attempts.
 fn normalise_text(text: &str) -> Option<String> {
-    if let Some((_, place)) = text.split_once(" MiB left on ") {
-        return Some(format!("free space on {place}"));
+    if let Some((_, directory)) = text.split_once(" MiB left on ") {
+        return Some(format!("free space on {directory}"));
     }
     let (before, rest) = text.split_once(" after ")?;
     let (_, limit) = rest.split_once(" attempts in ")?.1.split_once(" of ")?;
@@ -361,21 +361,21 @@ fn normalise_text(text: &str) -> Option<String> {
 /// Returns whether a field holds only the warning that Ansible emits when its own mechanism becomes another user.
 fn is_become_warning(key: &str, value: &Value) -> bool {
     let is_world_readable = |warning: &Value| warning.as_str().is_some_and(|text| text.contains("world-readable"));
-    key == "warnings" && value.as_array().is_some_and(|all| all.iter().all(is_world_readable))
+    key == "warnings" && value.as_array().is_some_and(|warnings| warnings.iter().all(is_world_readable))
 }
 
-fn assert_fails_with(result: &Value, words: &[&str]) -> Result<()> {
+fn assert_fails_with(result: &Value, fragments: &[&str]) -> Result<()> {
     let output = result["msg"].as_str().unwrap_or_default();
     ensure!(result["failed"] == true, "the task did not fail: {result}");
-    for word in words {
-        ensure!(output.contains(word), "the error does not contain {word:?}: {output}");
+    for fragment in fragments {
+        ensure!(output.contains(fragment), "the error does not contain {fragment:?}: {output}");
     }
     Ok(())
 }
 
-fn merged(mut task: Value, more: Value) -> Value {
-    if let (Value::Object(task), Value::Object(more)) = (&mut task, more) {
-        task.extend(more);
+fn merged(mut task: Value, extra: Value) -> Value {
+    if let (Value::Object(task), Value::Object(extra)) = (&mut task, extra) {
+        task.extend(extra);
     }
     task
 }

@@ -19,25 +19,25 @@ pub(super) const SCENARIOS: &[Scenario] = &[Scenario {
 fn whole_site(scene: &Scene<'_>) -> Result<()> {
     scene.lab.down(false)?;
     let scene = scene.with_disks(1)?;
-    let all = scene.fresh(4)?;
-    let (nodes, host) = (&all[..3], all[3]);
-    scene.sh(nodes[0], ha::STORAGE)?;
-    scene.sh(nodes[0], ha::CT)?;
-    nodes.iter().try_for_each(|node| scene.sh(*node, ha::MAIL).map(drop))?;
+    let all_nodes = scene.fresh(4)?;
+    let (nodes, monitoring_host) = (&all_nodes[..3], all_nodes[3]);
+    scene.sh(nodes[0], ha::DEFINE_STORAGES)?;
+    scene.sh(nodes[0], ha::CREATE_CONTAINER)?;
+    nodes.iter().try_for_each(|node| scene.sh(*node, ha::INSTALL_SENDMAIL_STUB).map(drop))?;
     scene.lab.provide_packages(nodes, &super::recommended_commands::NODE_PACKAGES)?;
-    scene.lab.provide_packages(&[host], &monitoring::HOST_PACKAGES)?;
-    scene.lab.write(host, "/root/receiver.py", monitoring::RECEIVER)?;
-    scene.sh(host, "systemd-run --quiet --unit receiver python3 /root/receiver.py")?;
+    scene.lab.provide_packages(&[monitoring_host], &monitoring::HOST_PACKAGES)?;
+    scene.lab.write(monitoring_host, "/root/receiver.py", monitoring::RECEIVER)?;
+    scene.sh(monitoring_host, "systemd-run --quiet --unit receiver python3 /root/receiver.py")?;
 
-    let site = inventory(&scene, "site", "monitoring", nodes, host)?;
+    let site_inventory = inventory(&scene, "site", "monitoring", nodes, monitoring_host)?;
     let mut variables: Value = serde_json::from_str(&osd_variables(nodes))?;
     variables["pve_ha_resources"] = json!(["ct:101"]);
     variables["pve_monitoring_mail"] = json!("admin@example.org");
     variables["pve_monitoring_interval"] = json!(20);
     let variables = variables.to_string();
-    let play = |label: &str, more: &[&str]| {
-        let play = scene.play("deploy.yml", label).inventory(site.clone()).args(["-e", &variables]);
-        play.args(more.iter().copied()).succeed()
+    let play = |label: &str, extra_args: &[&str]| {
+        let play = scene.play("deploy.yml", label).inventory(site_inventory.clone()).args(["-e", &variables]);
+        play.args(extra_args.iter().copied()).succeed()
     };
     let preview = play("check", &["--check"])?;
     ensure!(preview.output.contains("cluster: none yet"), "the run in check mode does not print a summary");
@@ -48,7 +48,7 @@ fn whole_site(scene: &Scene<'_>) -> Result<()> {
     scene.wait_until(nodes[1], "ha-manager status | grep 'ct:101 (pve1, started)'")?;
     let query = "curl --silent http://127.0.0.1:9090/api/v1/query?query=ceph_osd_up";
     let count = format!("{query} | grep -o '\"ceph_daemon\":\"osd' | wc -l");
-    scene.wait_until(host, &format!("[ $({count}) = 3 ] || {{ {query}; false; }}"))?;
+    scene.wait_until(monitoring_host, &format!("[ $({count}) = 3 ] || {{ {query}; false; }}"))?;
     ensure_eq("changes in the second run", &Vec::<String>::new(), &play("again", &[])?.changed)?;
     scene.lab.down(false)
 }

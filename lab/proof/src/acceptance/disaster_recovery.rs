@@ -130,7 +130,7 @@ fn refused_backups(scene: &Scene<'_>) -> Result<()> {
 fn restore(scene: &Scene<'_>) -> Result<()> {
     let scene = &scene.with_delays()?;
     let nodes = scene.formed(3)?;
-    scene.sh(nodes[0], ha::STORAGE)?;
+    scene.sh(nodes[0], ha::DEFINE_STORAGES)?;
     for (node, vmid, storage) in [(0, 100, "shared"), (1, 101, "local"), (2, 102, "shared")] {
         start_guest(scene, nodes[node], vmid, storage)?;
     }
@@ -209,7 +209,7 @@ fn reinstate(scene: &Scene<'_>) -> Result<()> {
     let play = |playbook, label| scene.play(playbook, label).inventory(inventory.clone()).args(QUICK_ARGS);
     play("site.yml", "form").succeed()?;
     play("qdevice.yml", "device").succeed()?;
-    scene.sh(lost, ha::STORAGE)?;
+    scene.sh(lost, ha::DEFINE_STORAGES)?;
     start_guest(scene, lost, 100, "shared")?;
     start_guest(scene, lost, 101, "local")?;
     let (old_key, version) = (scene.sh(lost, "cat /root/.ssh/id_rsa")?, scene.config_version(lost)?);
@@ -254,13 +254,13 @@ fn reinstate_ceph(scene: &Scene<'_>) -> Result<()> {
     let identity = "ceph osd dump | awk '/^osd/ { print $1, $NF }'; cat /etc/pve/ceph.conf";
     let before = scene.sh(nodes[0], identity)?;
     scene.lab.reinstall(lost)?;
-    let objects_hash = ceph::objects(&scene, nodes[0], "write")?;
+    let objects_hash = ceph::hash_objects(&scene, nodes[0], "write")?;
     let reinstate_play = |label| scene.play("reinstate.yml", label).args(QUICK_ARGS).args(["-e", "pve_reinstate=pve3"]);
     kill_at_step(&scene, reinstate_play("killed"), lost, "ceph", "bring mon")?;
     reinstate_play("reinstate").succeed()?;
     ceph::await_ceph_healthy(&scene, lost)?;
     ensure_eq("OSDs and ceph.conf", &before, &scene.sh(lost, identity)?)?;
-    ensure_eq("objects", &objects_hash, &ceph::objects(&scene, lost, "read")?)?;
+    ensure_eq("objects", &objects_hash, &ceph::hash_objects(&scene, lost, "read")?)?;
     ensure_eq(
         "changes made by ceph.yml",
         &Vec::<String>::new(),
@@ -303,7 +303,7 @@ pub(super) fn await_off(nodes: &[Node]) -> Result<()> {
 fn cold_start(scene: &Scene<'_>) -> Result<()> {
     let scene = &scene.with_delays()?;
     let nodes = scene.formed(3)?;
-    scene.sh(nodes[0], ha::STORAGE)?;
+    scene.sh(nodes[0], ha::DEFINE_STORAGES)?;
     for (node, vmid) in [(0, 100), (1, 101), (1, 102), (2, 103)] {
         start_guest(scene, nodes[node], vmid, "shared")?;
     }

@@ -9,7 +9,7 @@ use anyhow::{Context, Result, ensure};
 
 use super::Scenario;
 use super::recommended_commands::NODE_PACKAGES;
-use super::ha::{CT, MAIL, STORAGE};
+use super::ha::{CREATE_CONTAINER, INSTALL_SENDMAIL_STUB, DEFINE_STORAGES};
 use super::monitoring::{HOST_PACKAGES, RECEIVER};
 use super::scene::{Scene, ensure_eq};
 use crate::lab::{LINKS, Node};
@@ -34,66 +34,66 @@ pub(super) const SCENARIOS: &[Scenario] = &[
 ];
 
 /// A command as the documentation shows it, and a function that sets up the preconditions that its page assumes.
-struct Line {
+struct DocumentedCommand {
     command: &'static str,
     prepare: fn(&Reader<'_, '_>) -> Result<()>,
 }
 
-const fn line(command: &'static str) -> Line {
-    Line { command, prepare: |_| Ok(()) }
+const fn documented_command(command: &'static str) -> DocumentedCommand {
+    DocumentedCommand { command, prepare: |_| Ok(()) }
 }
 
 /// Commands for fresh nodes, with the inventory from `docs/provisioning.md`.
-const PROVISIONING: &[Line] = &[
-    line("ansible-playbook -i hosts.ini sddc.pve.provision -e pve_reinstall=node1 --check"),
-    line("ansible-playbook -i hosts.ini sddc.pve.provision"),
+const PROVISIONING: &[DocumentedCommand] = &[
+    documented_command("ansible-playbook -i hosts.ini sddc.pve.provision -e pve_reinstall=node1 --check"),
+    documented_command("ansible-playbook -i hosts.ini sddc.pve.provision"),
 ];
 
 /// Commands that form a cluster, with the inventory that `sddc.pve.inventory` writes.
-const FORMING: &[Line] = &[
-    line("ansible-playbook -i hosts.ini sddc.pve.site --check --diff"),
-    line("ansible-playbook -i hosts.ini sddc.pve.site"),
-    line("ansible-playbook -i hosts.ini sddc.pve.check"),
+const FORMING: &[DocumentedCommand] = &[
+    documented_command("ansible-playbook -i hosts.ini sddc.pve.site --check --diff"),
+    documented_command("ansible-playbook -i hosts.ini sddc.pve.site"),
+    documented_command("ansible-playbook -i hosts.ini sddc.pve.check"),
 ];
 
 /// Commands for the running cluster, ordered so that the preconditions of each are met.
-const DAILY: &[Line] = &[
-    line("ansible-playbook -i hosts.ini sddc.pve.check -e pve_check_stable_for=30"),
-    line(
+const DAILY: &[DocumentedCommand] = &[
+    documented_command("ansible-playbook -i hosts.ini sddc.pve.check -e pve_check_stable_for=30"),
+    documented_command(
         "ansible-playbook -i hosts.ini sddc.pve.report -e pve_report_probe=true -e pve_report_file=/srv/reports/today.html",
     ),
-    line("ansible-playbook -i hosts.ini sddc.pve.recover"),
-    line("ansible-playbook -i hosts.ini sddc.pve.recover -e pve_recover=apply"),
-    line("ansible-playbook -i hosts.ini sddc.pve.trust"),
-    line("ansible-playbook -i hosts.ini sddc.pve.token"),
-    line(
+    documented_command("ansible-playbook -i hosts.ini sddc.pve.recover"),
+    documented_command("ansible-playbook -i hosts.ini sddc.pve.recover -e pve_recover=apply"),
+    documented_command("ansible-playbook -i hosts.ini sddc.pve.trust"),
+    documented_command("ansible-playbook -i hosts.ini sddc.pve.token"),
+    documented_command(
         "ansible-playbook -i hosts.ini sddc.pve.token -e pve_token=issue -e pve_token_node=node4 -e pve_token_ttl=3600",
     ),
-    line("ansible-playbook -i hosts.ini sddc.pve.token -e pve_token=rotate -e pve_token_id=k3x9mqp2ab"),
-    line("ansible-playbook -i hosts.ini sddc.pve.token -e pve_token=revoke -e pve_token_id=k3x9mqp2ab"),
-    line("ansible-playbook -i hosts.ini sddc.pve.token -e pve_token=prune"),
-    line("ansible-playbook -i hosts.ini sddc.pve.site -e pve_join_method=ticket"),
-    line("ansible-playbook -i hosts.ini sddc.pve.cluster_admin"),
-    line(
+    documented_command("ansible-playbook -i hosts.ini sddc.pve.token -e pve_token=rotate -e pve_token_id=k3x9mqp2ab"),
+    documented_command("ansible-playbook -i hosts.ini sddc.pve.token -e pve_token=revoke -e pve_token_id=k3x9mqp2ab"),
+    documented_command("ansible-playbook -i hosts.ini sddc.pve.token -e pve_token=prune"),
+    documented_command("ansible-playbook -i hosts.ini sddc.pve.site -e pve_join_method=ticket"),
+    documented_command("ansible-playbook -i hosts.ini sddc.pve.cluster_admin"),
+    documented_command(
         "ansible-playbook -i hosts.ini sddc.pve.site -e pve_join_method=ssh -e pve_join_ssh_user=clusteradmin",
     ),
-    line("ansible-playbook -i hosts.ini sddc.pve.cluster_admin -e pve_admin_state=absent"),
-    line("ansible-playbook -i hosts.ini sddc.pve.audit"),
-    line("ansible-playbook -i hosts.ini sddc.pve.qdevice"),
-    line("ansible-playbook -i hosts.ini sddc.pve.qdevice -e pve_qdevice_state=absent"),
-    line("ansible-playbook -i hosts.ini sddc.pve.maintenance -e pve_maintenance=node3"),
-    line(
+    documented_command("ansible-playbook -i hosts.ini sddc.pve.cluster_admin -e pve_admin_state=absent"),
+    documented_command("ansible-playbook -i hosts.ini sddc.pve.audit"),
+    documented_command("ansible-playbook -i hosts.ini sddc.pve.qdevice"),
+    documented_command("ansible-playbook -i hosts.ini sddc.pve.qdevice -e pve_qdevice_state=absent"),
+    documented_command("ansible-playbook -i hosts.ini sddc.pve.maintenance -e pve_maintenance=node3"),
+    documented_command(
         "ansible-playbook -i hosts.ini sddc.pve.maintenance -e pve_maintenance=node3 -e pve_maintenance_state=absent",
     ),
-    Line {
+    DocumentedCommand {
         command: "ansible-playbook -i hosts.ini sddc.pve.update --check",
         // Provide package sources that the nodes can reach.
         prepare: |reader| reader.scene.lab.provide_packages(&reader.nodes, &NODE_PACKAGES),
     },
-    line("ansible-playbook -i hosts.ini sddc.pve.update"),
-    line("ansible-playbook -i hosts.ini sddc.pve.upgrade --check"),
-    line("ansible-playbook -i hosts.ini sddc.pve.upgrade"),
-    Line {
+    documented_command("ansible-playbook -i hosts.ini sddc.pve.update"),
+    documented_command("ansible-playbook -i hosts.ini sddc.pve.upgrade --check"),
+    documented_command("ansible-playbook -i hosts.ini sddc.pve.upgrade"),
+    DocumentedCommand {
         command: "ansible-playbook -i hosts.ini sddc.pve.monitoring -e pve_monitoring_mail=admin@example.org \
                 -e pve_monitoring_smarthost=mail.example.org:25",
         prepare: |reader| reader.provide_mail_server(),
@@ -101,24 +101,24 @@ const DAILY: &[Line] = &[
 ];
 
 /// Commands that change the running cluster and finally reset it.
-const CHANGES: &[Line] = &[
-    line("ansible-playbook -i hosts.ini sddc.pve.rejoin -e pve_rejoin=node4"),
-    line("ansible-playbook -i hosts.ini sddc.pve.remove -e pve_remove=node4"),
-    Line {
+const CHANGES: &[DocumentedCommand] = &[
+    documented_command("ansible-playbook -i hosts.ini sddc.pve.rejoin -e pve_rejoin=node4"),
+    documented_command("ansible-playbook -i hosts.ini sddc.pve.remove -e pve_remove=node4"),
+    DocumentedCommand {
         command: "ansible-playbook -i hosts.ini sddc.pve.ha --check --diff",
         prepare: |reader| {
             // The page on removing nodes instructs the reader to do this.
             reader.user.run(&format!("sed -i '/^{}$/d' hosts.ini", reader.nodes[3]))?;
-            reader.scene.sh(reader.nodes[0], STORAGE)?;
-            reader.scene.sh(reader.nodes[0], CT)?;
-            let machine = "printf 'memory: 64\\nscsi0: shared:100/a.qcow2\\n' >/etc/pve/nodes/pve2/qemu-server/100.conf";
-            reader.scene.sh(reader.nodes[0], machine)?;
-            reader.nodes.iter().try_for_each(|node| reader.scene.sh(*node, MAIL).map(drop))
+            reader.scene.sh(reader.nodes[0], DEFINE_STORAGES)?;
+            reader.scene.sh(reader.nodes[0], CREATE_CONTAINER)?;
+            let create_vm = "printf 'memory: 64\\nscsi0: shared:100/a.qcow2\\n' >/etc/pve/nodes/pve2/qemu-server/100.conf";
+            reader.scene.sh(reader.nodes[0], create_vm)?;
+            reader.nodes.iter().try_for_each(|node| reader.scene.sh(*node, INSTALL_SENDMAIL_STUB).map(drop))
         },
     },
-    line("ansible-playbook -i hosts.ini sddc.pve.ha"),
-    line(r#"ansible-playbook -i hosts.ini sddc.pve.ha -e '{"pve_ha_resources": ["vm:100", "ct:101"]}'"#),
-    Line {
+    documented_command("ansible-playbook -i hosts.ini sddc.pve.ha"),
+    documented_command(r#"ansible-playbook -i hosts.ini sddc.pve.ha -e '{"pve_ha_resources": ["vm:100", "ct:101"]}'"#),
+    DocumentedCommand {
         command: "ansible-playbook -i hosts.ini sddc.pve.reset -e pve_reset_confirm=sddc-cluster",
         prepare: |reader| {
             reader
@@ -129,7 +129,7 @@ const CHANGES: &[Line] = &[
 
 /// Commands that need more preparation, each with the scenario that runs it.
 #[cfg(test)]
-const ELSEWHERE: &[(&str, &str)] = &[
+const RUN_BY_OTHER_SCENARIOS: &[(&str, &str)] = &[
     ("ansible-playbook -i hosts.ini sddc.pve.ceph --check", "ceph"),
     ("ansible-playbook -i hosts.ini sddc.pve.ceph", "ceph"),
     ("ansible-playbook -i hosts.ini sddc.pve.ceph -e pve_ceph_replace=3", "ceph-faults"),
@@ -190,7 +190,7 @@ const ELSEWHERE: &[(&str, &str)] = &[
 /// The first table of `docs/trouble.md`: each symptom, its command, and the scenarios that cause exactly this problem
 /// and run the command.
 #[cfg(test)]
-const TROUBLE: &[(&str, &str, &[&str])] = &[
+const TROUBLESHOOTING_ROWS: &[(&str, &str, &[&str])] = &[
     ("a node is missing", "ansible-playbook -i hosts.ini sddc.pve.check", &["health"]),
     (
         "no quorum, `/etc/pve` is read-only on every node",
@@ -347,28 +347,28 @@ impl<'s, 'a> Reader<'s, 'a> {
         for line in readme_commands(self.scene.project, "ansible-playbook sddc.pve.inventory")? {
             self.user.run(&line)?;
         }
-        let written = fs::read_to_string(self.user.home().join("hosts.ini")).context("hosts.ini")?;
+        let generated = fs::read_to_string(self.user.home().join("hosts.ini")).context("hosts.ini")?;
         let mut text = String::new();
-        for line in written.lines() {
+        for line in generated.lines() {
             let is_host = ["; [qnetd]", "; qnetd1 ", "; [monitoring]", "; monitor1 "];
-            let is_host = is_host.iter().any(|start| line.starts_with(start));
+            let is_host = is_host.iter().any(|prefix| line.starts_with(prefix));
             text += &format!("{}\n", if is_host { &line[2..] } else { line });
             if line == "node3" {
-                let further = 4..=self.nodes.len();
-                text.extend(further.map(|number| format!("node{number}\n")));
+                let extra_numbers = 4..=self.nodes.len();
+                text.extend(extra_numbers.map(|number| format!("node{number}\n")));
             }
         }
         self.write_file("hosts.ini", &self.adapt(&text)?)
     }
 
     /// Runs the commands. The example token ID is replaced with the real one, which is looked up as the page describes.
-    fn run_lines(&self, lines: &[Line]) -> Result<()> {
-        for line in lines {
+    fn run_commands(&self, entries: &[DocumentedCommand]) -> Result<()> {
+        for line in entries {
             (line.prepare)(self).with_context(|| format!("cannot prepare for {}", line.command))?;
             let mut command = self.adapt(line.command)?;
             if command.contains("k3x9mqp2ab") {
-                let ids = "sed -n 's/.* sddc-pve-token-//p' /etc/pve/priv/authorized_keys";
-                command = command.replace("k3x9mqp2ab", self.scene.sh(self.nodes[0], ids)?.trim());
+                let print_token_ids = "sed -n 's/.* sddc-pve-token-//p' /etc/pve/priv/authorized_keys";
+                command = command.replace("k3x9mqp2ab", self.scene.sh(self.nodes[0], print_token_ids)?.trim());
             }
             let start = std::time::Instant::now();
             let output = self.user.run(&command)?;
@@ -386,11 +386,11 @@ fn first_steps(scene: &Scene<'_>) -> Result<()> {
     let documented = inventories(&page).pop().context("docs/provisioning.md does not contain an inventory")?;
     reader.write_file("hosts.ini", &reader.adapt(&documented)?)?;
     reader.write_file("group_vars/all.yml", "vault_root_password: From the vault\n")?;
-    reader.run_lines(PROVISIONING)?;
+    reader.run_commands(PROVISIONING)?;
     fs::remove_file(reader.user.home().join("hosts.ini"))?;
     fs::remove_dir_all(reader.user.home().join("group_vars"))?;
     reader.generate_inventory()?;
-    reader.run_lines(FORMING)?;
+    reader.run_commands(FORMING)?;
     independent_check::await_healthy(&scene.lab, &reader.nodes, 1)?;
     // All other documented inventories must describe the same cluster.
     for page in pages(scene.project.root())? {
@@ -407,11 +407,11 @@ fn first_steps(scene: &Scene<'_>) -> Result<()> {
 fn daily_operations(scene: &Scene<'_>) -> Result<()> {
     let reader = Reader::new(scene, 4)?;
     reader.generate_inventory()?;
-    reader.run_lines(&FORMING[1..])?;
-    reader.run_lines(DAILY)?;
-    reader.run_lines(CHANGES)?;
-    let left = scene.sh(reader.nodes[0], "ls /etc/corosync/corosync.conf 2>/dev/null; true")?;
-    ensure_eq("corosync.conf after the reset", &String::new(), &left)
+    reader.run_commands(&FORMING[1..])?;
+    reader.run_commands(DAILY)?;
+    reader.run_commands(CHANGES)?;
+    let leftovers = scene.sh(reader.nodes[0], "ls /etc/corosync/corosync.conf 2>/dev/null; true")?;
+    ensure_eq("corosync.conf after the reset", &String::new(), &leftovers)
 }
 
 /// Returns the text of the user documentation, except for the tutorial, which has its own scenario.
@@ -445,11 +445,11 @@ mod tests {
     fn every_documented_command_is_run_by_a_scenario() {
         let pages = pages(&root()).unwrap();
         let in_blocks = pages.iter().flat_map(|page| commands(page, "ansible-playbook "));
-        let in_trouble = TROUBLE.iter().map(|(_, command, _)| (*command).to_owned());
+        let in_trouble = TROUBLESHOOTING_ROWS.iter().map(|(_, command, _)| (*command).to_owned());
         let in_trouble = in_trouble.filter(|command| command.starts_with("ansible-playbook "));
         let documented: BTreeSet<String> = in_blocks.chain(in_trouble).collect();
-        let covered = [PROVISIONING, FORMING, DAILY, CHANGES].into_iter().flatten().map(|line| line.command.to_owned());
-        let covered = covered.chain(ELSEWHERE.iter().map(|(line, _)| (*line).to_owned()));
+        let covered = [PROVISIONING, FORMING, DAILY, CHANGES].into_iter().flatten().map(|entry| entry.command.to_owned());
+        let covered = covered.chain(RUN_BY_OTHER_SCENARIOS.iter().map(|(entry, _)| (*entry).to_owned()));
         let covered: BTreeSet<String> = covered.collect();
         let missing: Vec<_> = documented.difference(&covered).collect();
         assert!(missing.is_empty(), "no scenario runs these documented commands: {missing:#?}");
@@ -460,15 +460,15 @@ mod tests {
     #[test]
     fn every_troubleshooting_row_is_covered_by_a_scenario() {
         let page = fs::read_to_string(root().join("docs/trouble.md")).unwrap();
-        let table = page.split("\n\n").find(|part| part.starts_with("| you see |")).unwrap();
+        let table = page.split("\n\n").find(|block| block.starts_with("| you see |")).unwrap();
         let rows = table.lines().skip(2).map(|row| {
             let mut cells = row.trim_start_matches("| ").split(" | ");
             (cells.next().unwrap(), cells.next().unwrap().trim_matches('`'))
         });
-        let covered: Vec<_> = TROUBLE.iter().map(|(symptom, command, _)| (*symptom, *command)).collect();
+        let covered: Vec<_> = TROUBLESHOOTING_ROWS.iter().map(|(symptom, command, _)| (*symptom, *command)).collect();
         assert_eq!(rows.collect::<Vec<_>>(), covered);
-        for name in TROUBLE.iter().flat_map(|(.., names)| *names) {
-            assert!(crate::acceptance::scenarios().any(|known| known.name == *name), "there is no scenario {name:?}");
+        for name in TROUBLESHOOTING_ROWS.iter().flat_map(|(.., names)| *names) {
+            assert!(crate::acceptance::scenarios().any(|scenario| scenario.name == *name), "there is no scenario {name:?}");
         }
     }
 

@@ -42,7 +42,7 @@ const EXPECTED_REFUSALS: [(&str, &str); 2] = [
 ];
 
 /// Runs the examples of every module, through the collection and from a role's `library/`.
-pub fn all(scene: &Scene<'_>) -> Result<()> {
+pub fn run_all(scene: &Scene<'_>) -> Result<()> {
     let nodes = scene.formed(3)?;
     let before = scene.baseline(&nodes)?;
     let mut modules = BTreeMap::new();
@@ -98,16 +98,16 @@ fn examples(scene: &Scene<'_>) -> Result<BTreeMap<String, String>> {
         let output = doc.env("ANSIBLE_COLLECTIONS_PATH", scene.project.collections()).read()?;
         serde_json::from_str(&output).context("ansible-doc --json")
     };
-    let listed = doc(&["--list", COLLECTION.trim_end_matches('.')])?;
-    let names: Vec<&str> = listed.as_object().into_iter().flatten().map(|(name, _)| name.as_str()).collect();
+    let listing = doc(&["--list", COLLECTION.trim_end_matches('.')])?;
+    let names: Vec<&str> = listing.as_object().into_iter().flatten().map(|(name, _)| name.as_str()).collect();
     ensure!(!names.is_empty(), "the collection has no modules");
-    let shown = doc(&names)?;
-    let mut found = BTreeMap::new();
+    let docs = doc(&names)?;
+    let mut by_module = BTreeMap::new();
     for name in names {
-        let text = shown[name]["examples"].as_str().with_context(|| format!("{name} has no example"))?;
-        found.insert(name.trim_start_matches(COLLECTION).to_owned(), text.to_owned());
+        let text = docs[name]["examples"].as_str().with_context(|| format!("{name} has no example"))?;
+        by_module.insert(name.trim_start_matches(COLLECTION).to_owned(), text.to_owned());
     }
-    Ok(found)
+    Ok(by_module)
 }
 
 /// Parses the tasks of an example, with the lab's nodes substituted for those in the documentation.
@@ -125,8 +125,8 @@ fn tasks(scene: &Scene<'_>, text: &str, nodes: &[Node]) -> Result<Vec<Value>> {
     let file = scene.dir().join("example.yml");
     fs::write(&file, text)?;
     let script = "import json, sys, yaml; json.dump(yaml.safe_load(open(sys.argv[1])), sys.stdout)";
-    let read = venv::program(scene.project, "python").args(["-c", script]).arg(&file).read()?;
-    serde_json::from_str(&read).context("the example is not a list of tasks")
+    let json_text = venv::program(scene.project, "python").args(["-c", script]).arg(&file).read()?;
+    serde_json::from_str(&json_text).context("the example is not a list of tasks")
 }
 
 /// Returns the name of the module that a task calls, if it belongs to this collection.
@@ -137,7 +137,7 @@ fn action(task: &Value) -> Option<&str> {
 /// Prepares a module's examples for running. An additional final task saves their results and hides them from the
 /// examples of the next module.
 fn with_recording(module: &str, tasks: &[Value], is_library: bool) -> Result<Vec<Value>> {
-    let mut all = Vec::new();
+    let mut role_tasks = Vec::new();
     let mut names = Vec::new();
     for (index, task) in tasks.iter().enumerate() {
         let mut task = task.as_object().cloned().context("a task is not a mapping")?;
@@ -154,15 +154,15 @@ fn with_recording(module: &str, tasks: &[Value], is_library: bool) -> Result<Vec
         task.insert("register".into(), name.as_str().into());
         task.insert("ignore_errors".into(), true.into());
         names.push(name);
-        all.push(Value::Object(task));
+        role_tasks.push(Value::Object(task));
     }
     let saved = (format!("of_{module}"), Value::from(format!("{{{{ [{}] }}}}", names.join(", "))));
     let hidden = names
         .into_iter()
         .filter(|name| ![FACTS_VARIABLE, "request"].contains(&name.as_str()))
         .map(|name| (name, Value::Null));
-    all.push(json!({ "name": "Save the results", "ansible.builtin.set_fact": hidden.chain([saved]).collect::<Map<_, _>>() }));
-    Ok(all)
+    role_tasks.push(json!({ "name": "Save the results", "ansible.builtin.set_fact": hidden.chain([saved]).collect::<Map<_, _>>() }));
+    Ok(role_tasks)
 }
 
 /// Runs the tasks on the first node in check mode, and returns the results of each module in order.
@@ -175,12 +175,12 @@ fn play(
     let (directory, file) = (scene.dir().join(label), scene.dir().join(format!("{label}.json")));
     let role = directory.join("roles/mine");
     fs::create_dir_all(role.join("tasks"))?;
-    let mut all = Vec::new();
+    let mut role_tasks = Vec::new();
     for (module, tasks) in modules {
-        all.extend(with_recording(module, tasks, is_library)?);
+        role_tasks.extend(with_recording(module, tasks, is_library)?);
     }
     let results: Vec<String> = modules.keys().map(|module| format!("'{module}': of_{module}")).collect();
-    all.push(json!({
+    role_tasks.push(json!({
         "name": "Write the results to a file",
         "ansible.builtin.copy": {
             "content": format!("{{{{ {{{}}} | to_json }}}}", results.join(", ")),
@@ -189,7 +189,7 @@ fn play(
         "delegate_to": "localhost", "connection": "local", "run_once": true, "check_mode": false, "diff": false,
         "vars": { "ansible_python_interpreter": "{{ ansible_playbook_python }}" },
     }));
-    fs::write(role.join("tasks/main.yml"), serde_json::to_string_pretty(&all)?)?;
+    fs::write(role.join("tasks/main.yml"), serde_json::to_string_pretty(&role_tasks)?)?;
     if is_library {
         fs::create_dir_all(role.join("library"))?;
         for link in tree::list(&scene.project.staged().join("plugins/modules"))? {

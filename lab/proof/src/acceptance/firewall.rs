@@ -10,9 +10,9 @@ use super::scene::{Scene, ensure_eq};
 use crate::lab::{LINKS, Node};
 
 const UNIT: &str = "/etc/systemd/system/sddc-pve-firewall.service";
-const TRIAL: &str = "/var/lib/sddc-pve/firewall-trial.json";
+const TRIAL_FILE: &str = "/var/lib/sddc-pve/firewall-trial.json";
 /// The unit as an earlier release wrote it, which opens SSH, the web UI and rpcbind to all addresses.
-const OPEN_TO_ALL: &str =
+const OPEN_TO_ALL_UNIT: &str =
     include_str!("../../../../modules/preparation/src/prepare/firewall/tests/open-to-all.service");
 /// A unit for the administrator's own firewall, loaded at every boot. The rule for established connections remains when
 /// the unit stops, so that the kernel keeps tracking them.
@@ -32,7 +32,7 @@ WantedBy=multi-user.target
 /// one.
 pub(super) const PVE_FIREWALL: &str =
     include_str!("../../../../modules/preparation/src/prepare/firewall/tests/pve-firewall.sh");
-const MANAGEMENT: &str = "PVEFW-0-management-v4";
+const MANAGEMENT_IPSET: &str = "PVEFW-0-management-v4";
 
 /// Runs only the node_prepare role, on the first node.
 fn prepare(scene: &Scene<'_>, label: &str, args: &[&str]) -> Result<Run> {
@@ -46,9 +46,9 @@ fn assert_prepares(scene: &Scene<'_>, node: Node, label: &str) -> Result<()> {
     ensure!(run.is_success, "{label}: the role failed: {}", run.messages());
     ensure!(!run.changed.is_empty(), "{label}: the role did not change anything");
     assert_reachable(scene, node, label)?;
-    let again = prepare(scene, &format!("{label}-again"), &[])?;
-    ensure!(again.is_success, "{label}: the second run failed: {}", again.messages());
-    ensure_eq("changes in the second run", &Vec::<String>::new(), &again.changed)
+    let second_run = prepare(scene, &format!("{label}-again"), &[])?;
+    ensure!(second_run.is_success, "{label}: the second run failed: {}", second_run.messages());
+    ensure_eq("changes in the second run", &Vec::<String>::new(), &second_run.changed)
 }
 
 /// Verifies that check mode predicts a change without making one.
@@ -61,21 +61,21 @@ fn assert_check_mode(scene: &Scene<'_>, node: Node) -> Result<()> {
     ensure_eq("rules after check mode", &before.1, &rules()?)
 }
 
-fn assert_reachable(scene: &Scene<'_>, node: Node, when: &str) -> Result<()> {
-    scene.lab.verify_root_login(&[node], when)
+fn assert_reachable(scene: &Scene<'_>, node: Node, phase: &str) -> Result<()> {
+    scene.lab.verify_root_login(&[node], phase)
 }
 
 /// Verifies access to a freshly installed node, to a node with the administrator's own firewall, and to a node with the
 /// Proxmox VE firewall.
 pub fn access_is_preserved(scene: &Scene<'_>) -> Result<()> {
     let node = scene.fresh(1)?[0];
-    let selected = scene.sh(node, "readlink -f $(command -v iptables)")?;
-    ensure!(selected.contains("legacy"), "a real node uses legacy iptables, but this one uses {selected}");
+    let iptables_path = scene.sh(node, "readlink -f $(command -v iptables)")?;
+    ensure!(iptables_path.contains("legacy"), "a real node uses legacy iptables, but this one uses {iptables_path}");
     assert_prepares(scene, node, "plain")?;
 
     // The administrator's firewall relies on the ports that an earlier release opened.
     scene.sh(node, "systemctl disable --now sddc-pve-firewall")?;
-    scene.lab.write(node, UNIT, OPEN_TO_ALL)?;
+    scene.lab.write(node, UNIT, OPEN_TO_ALL_UNIT)?;
     scene.lab.write(node, "/etc/systemd/system/own-firewall.service", CUSTOM_FIREWALL)?;
     scene.sh(
         node,
@@ -100,7 +100,7 @@ pub fn access_is_preserved(scene: &Scene<'_>) -> Result<()> {
     scene.sh(node, "systemctl disable --now own-firewall")?;
 
     // The Proxmox VE firewall takes over.
-    scene.lab.write(node, UNIT, OPEN_TO_ALL)?;
+    scene.lab.write(node, UNIT, OPEN_TO_ALL_UNIT)?;
     enable_pve_firewall(scene, node, "")?;
     assert_prepares(scene, node, "pve-firewall")?;
     let rules = scene.sh(node, "iptables -w -S")?;
@@ -122,7 +122,7 @@ echo 'deb [trusted=yes] file:/srv/slow ./' >/etc/apt/sources.list.d/slow.list";
 /// trial period.
 fn trial_ignores_slow_node(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
     let node = nodes[0];
-    scene.lab.write(node, UNIT, OPEN_TO_ALL)?;
+    scene.lab.write(node, UNIT, OPEN_TO_ALL_UNIT)?;
     scene.sh(node, "systemctl daemon-reload; systemctl enable --now sddc-pve-firewall")?;
     let previous = scene.sh(node, &format!("cp {UNIT} /root/former; cat {UNIT}"))?;
     scene.sh(nodes[1], OFFER_SLOW_PACKAGE)?;
@@ -132,7 +132,7 @@ fn trial_ignores_slow_node(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
     let run = std::thread::scope(|threads| {
         let run = threads.spawn(|| scene.tasks("slow", play, &[]));
         // If the trial is not confirmed, the previous rules are restored and this condition never holds.
-        let confirmed = scene.wait_until(node, &format!("! cmp -s {UNIT} /root/former && [ ! -e {TRIAL} ]"));
+        let confirmed = scene.wait_until(node, &format!("! cmp -s {UNIT} /root/former && [ ! -e {TRIAL_FILE} ]"));
         scene.sh(nodes[1], "touch /srv/slow/done")?;
         confirmed.map_err(|error| {
             anyhow!("{node} does not confirm its rules while another node is installing a package: {error:#}")
@@ -140,7 +140,7 @@ fn trial_ignores_slow_node(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
         run.join().map_err(|_| anyhow!("the playbook thread panicked"))?
     })?;
     ensure!(run.is_success, "the role failed: {}", run.messages());
-    let unit = scene.sh(node, &format!("cat {UNIT}; ! [ -e {TRIAL} ]"))?;
+    let unit = scene.sh(node, &format!("cat {UNIT}; ! [ -e {TRIAL_FILE} ]"))?;
     ensure!(unit != previous, "the previous rules are still in place");
     Ok(())
 }
@@ -150,21 +150,21 @@ pub fn lockout_is_rolled_back(scene: &Scene<'_>) -> Result<()> {
     let nodes = scene.fresh(2)?;
     trial_ignores_slow_node(scene, &nodes)?;
     let node = nodes[0];
-    scene.lab.write(node, UNIT, OPEN_TO_ALL)?;
+    scene.lab.write(node, UNIT, OPEN_TO_ALL_UNIT)?;
     enable_pve_firewall(
         scene,
         node,
         &format!("\n[RULES]\n\nIN DROP -source {} -p tcp -dport 22\n", LINKS[0].gateway()),
     )?;
     assert_reachable(scene, node, "before")?;
-    let run = prepare(scene, "shut-out", &[])?;
+    let run = prepare(scene, "lockout", &[])?;
     ensure!(!run.is_success, "the role succeeded although the node refuses new connections");
-    for word in ["loads its former rules again within two minutes", "TCP port 22 from"] {
-        ensure!(run.messages().contains(word), "the error does not contain {word:?}: {}", run.messages());
+    for fragment in ["loads its former rules again within two minutes", "TCP port 22 from"] {
+        ensure!(run.messages().contains(fragment), "the error does not contain {fragment:?}: {}", run.messages());
     }
     let remaining = scene.seconds_until_due(node, "sddc-pve-undo-firewall")?;
     ensure!(remaining <= 120, "the previous rules will be restored in {remaining} s, but the limit is two minutes");
-    scene.wait_until(node, &format!("[ ! -e {TRIAL} ]"))?;
+    scene.wait_until(node, &format!("[ ! -e {TRIAL_FILE} ]"))?;
     assert_reachable(scene, node, "after the rollback")
 }
 
@@ -177,15 +177,15 @@ fn enable_pve_firewall(scene: &Scene<'_>, node: Node, rules: &str) -> Result<()>
     )?;
     scene.lab.write(node, "/etc/pve/firewall/cluster.fw", &format!("[OPTIONS]\n\nenable: 1\n{rules}"))?;
     scene.lab.write(node, "/root/pve-firewall", PVE_FIREWALL)?;
-    let filter = format!(
-        "sh /root/pve-firewall iptables /etc/pve/firewall/cluster.fw '-m set --match-set {MANAGEMENT} src' {}",
+    let load_rules = format!(
+        "sh /root/pve-firewall iptables /etc/pve/firewall/cluster.fw '-m set --match-set {MANAGEMENT_IPSET} src' {}",
         LINKS[0].address(12)
     );
     scene.sh(
         node,
         &format!(
-            "ipset create {MANAGEMENT} hash:net; ipset add {MANAGEMENT} 10.99.0.0/16; \
-             systemd-run --quiet --unit=run-pve-firewall sh -c \"while sleep 1; do {filter}; done\""
+            "ipset create {MANAGEMENT_IPSET} hash:net; ipset add {MANAGEMENT_IPSET} 10.99.0.0/16; \
+             systemd-run --quiet --unit=run-pve-firewall sh -c \"while sleep 1; do {load_rules}; done\""
         ),
     )?;
     scene.wait_until(node, "iptables -w -S | grep -q PVEFW-HOST-IN")

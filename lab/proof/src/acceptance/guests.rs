@@ -20,7 +20,7 @@ const FAILING_REPLICATION: &str =
     r#"{"200":{"local/pve2":{"last_sync":1700000000,"fail_count":4,"error":"out of space"}}}"#;
 
 /// Runs all cases on the same cluster.
-pub fn all(scene: &Scene<'_>) -> Result<()> {
+pub fn run_all(scene: &Scene<'_>) -> Result<()> {
     let nodes = scene.formed(3)?;
     scene.sh(nodes[0], &format!("printf %s '{STORAGES}' >/etc/pve/storage.cfg"))?;
     snippets(scene, &nodes)?;
@@ -34,8 +34,8 @@ fn start_vm(scene: &Scene<'_>, node: Node, vmid: u32, config: &str) -> Result<()
 }
 
 fn snippets(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
-    const FILE: &str = "/var/lib/vz/snippets/user.yml";
-    let install_snippet = |node: &Node| scene.sh(*node, &format!("install -D /dev/null {FILE}")).map(drop);
+    const SNIPPET: &str = "/var/lib/vz/snippets/user.yml";
+    let install_snippet = |node: &Node| scene.sh(*node, &format!("install -D /dev/null {SNIPPET}")).map(drop);
     install_snippet(&nodes[0])?;
     let config =
         "cicustom: user=local:snippets/user.yml\\nide2: shared:200/vm-200-cloudinit.qcow2,media=cdrom\\n";
@@ -44,7 +44,7 @@ fn snippets(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
     ensure_refused(&ha("no-snippet").run()?, &["vm:200 can't start on pve2, pve3 without local:snippets/user.yml"])?;
     nodes.iter().try_for_each(install_snippet)?;
     ha("with-snippet").succeed()?;
-    scene.sh(nodes[1], &format!("rm {FILE}"))?;
+    scene.sh(nodes[1], &format!("rm {SNIPPET}"))?;
     assert_check_fails(scene, "snippet-lost", "vm:200 can't start on pve2 without local:snippets/user.yml")?;
     install_snippet(&nodes[1])
 }
@@ -70,12 +70,12 @@ fn local_disk(scene: &Scene<'_>, node: Node) -> Result<()> {
     let play = |label: &str, setting: &str| {
         scene.play("maintenance.yml", label).args(["-e", "pve_maintenance=pve3", "-e", setting])
     };
-    const COPY: &str = "pve_maintenance_local_disks=true";
+    const COPY_LOCAL_DISKS: &str = "pve_maintenance_local_disks=true";
     scene.sh(node, "mkdir -p /tank && mount -t tmpfs tank /tank")?;
     start_vm(scene, node, 201, "scsi0: tank:201/vm-201-disk-0.raw,size=1M\\n")?;
     start_vm(scene, node, 202, "scsi0: local:202/vm-202-disk-0.raw,size=9000T\\n")?;
     ensure_failed(
-        &play("no-room", COPY).run()?,
+        &play("no-space", COPY_LOCAL_DISKS).run()?,
         &["pve1 lacks storage tank (it is not active there)", "can spare"],
     )?;
     scene.sh(node, "qm stop 201 && sed -i s/9000T/1M/ /etc/pve/nodes/pve3/qemu-server/202.conf")?;
@@ -83,12 +83,12 @@ fn local_disk(scene: &Scene<'_>, node: Node) -> Result<()> {
     scene.lab.write(node, "/root/backup.sh", BACKUP_SCRIPT)?;
     scene.sh(node, "systemd-run --quiet --unit=backup sh /root/backup.sh")?;
     scene.wait_until(node, "grep -q vzdump /var/log/pve/tasks/active")?;
-    let waiting = play("backup-runs", COPY).args(["-e", "pve_maintenance_timeout=45"]).run()?;
+    let waiting = play("backup-runs", COPY_LOCAL_DISKS).args(["-e", "pve_maintenance_timeout=45"]).run()?;
     ensure_failed(&waiting, &["[tasks-running]"])?;
     let progress = "\npve3 waits for the backup of guest 100 (INFO: 40% of 8 GiB)\n";
     ensure!(waiting.output.contains(progress), "no progress is shown:\n{}", waiting.output);
     scene.sh(node, "systemctl stop backup")?;
-    let run = play("backup-ended", COPY).succeed()?;
+    let run = play("backup-ended", COPY_LOCAL_DISKS).succeed()?;
     ensure!(run.output.contains("VM 202 migrates to"), "the plan is not shown:\n{}", run.output);
 
     play("back", "pve_maintenance_state=absent").succeed()?;

@@ -10,14 +10,14 @@ use super::scene::{QUICK_ARGS, Scene, ensure_refused, ensure_eq};
 use crate::lab::Node;
 
 /// Shell command that defines a local and a shared storage.
-pub(super) const STORAGE: &str = "printf 'dir: local\\n\\tpath /var/lib/vz\\n\\ndir: shared\\n\\tpath /srv\\n\\tshared 1\\n' >/etc/pve/storage.cfg";
-const VM: &str = "printf 'memory: 64\\nname: web\\nscsi0: shared:100/a.qcow2\\n' >/etc/pve/nodes/pve2/qemu-server/100.conf";
-pub(super) const CT: &str =
+pub(super) const DEFINE_STORAGES: &str = "printf 'dir: local\\n\\tpath /var/lib/vz\\n\\ndir: shared\\n\\tpath /srv\\n\\tshared 1\\n' >/etc/pve/storage.cfg";
+const CREATE_VM: &str = "printf 'memory: 64\\nname: web\\nscsi0: shared:100/a.qcow2\\n' >/etc/pve/nodes/pve2/qemu-server/100.conf";
+pub(super) const CREATE_CONTAINER: &str =
     "printf 'hostname: dns\\nmemory: 64\\nrootfs: shared:101/a.raw\\n' >/etc/pve/nodes/pve1/lxc/101.conf";
-const LOCAL_VM: &str =
+const CREATE_LOCAL_VM: &str =
     "printf 'memory: 64\\nscsi0: local:102/a.qcow2\\n' >/etc/pve/nodes/pve1/qemu-server/102.conf";
 /// Shell command that installs a stub sendmail, because the lab's Debian has no mail program.
-pub(super) const MAIL: &str = "printf '#!/bin/sh\\n' >/usr/sbin/sendmail; chmod 755 /usr/sbin/sendmail";
+pub(super) const INSTALL_SENDMAIL_STUB: &str = "printf '#!/bin/sh\\n' >/usr/sbin/sendmail; chmod 755 /usr/sbin/sendmail";
 
 pub(super) const SCENARIOS: &[Scenario] = &[Scenario {
     name: "ha",
@@ -54,7 +54,7 @@ const FAULTS: [Fault; 6] = [
         id: "ha-mail",
         expected_text: "does not answer",
         inject: |scene, node| scene.sh(node, "echo 'exec sleep 600' >>/usr/sbin/sendmail").map(drop),
-        repair: |scene, node| scene.sh(node, MAIL).map(drop),
+        repair: |scene, node| scene.sh(node, INSTALL_SENDMAIL_STUB).map(drop),
         ..NO_FAULT
     },
     Fault {
@@ -69,11 +69,11 @@ const FAULTS: [Fault; 6] = [
     },
 ];
 
-fn ha_variables(more: Option<&str>) -> String {
+fn ha_variables(extra_resource: Option<&str>) -> String {
     let mut resources = vec![json!("vm:100"), json!({"name": "ct:101", "comment": "Müllers – DNS: 100 %"})];
-    resources.extend(more.map(Value::from));
-    let apart = json!({"name": "apart", "resources": ["vm:100", "ct:101"], "affinity": "negative"});
-    json!({"pve_ha_resources": resources, "pve_ha_rules": [apart], "pve_ha_shutdown_policy": "migrate"})
+    resources.extend(extra_resource.map(Value::from));
+    let separation_rule = json!({"name": "apart", "resources": ["vm:100", "ct:101"], "affinity": "negative"});
+    json!({"pve_ha_resources": resources, "pve_ha_rules": [separation_rule], "pve_ha_shutdown_policy": "migrate"})
         .to_string()
 }
 
@@ -82,15 +82,15 @@ fn await_ha(scene: &Scene<'_>, node: Node, condition: &str) -> Result<()> {
 }
 
 fn set_up(scene: &Scene<'_>) -> Result<()> {
-    let two = scene.formed(2)?;
-    for line in [STORAGE, VM, CT, LOCAL_VM] {
-        scene.sh(two[0], line)?;
+    let first_two = scene.formed(2)?;
+    for command in [DEFINE_STORAGES, CREATE_VM, CREATE_CONTAINER, CREATE_LOCAL_VM] {
+        scene.sh(first_two[0], command)?;
     }
-    two.iter().try_for_each(|node| scene.sh(*node, MAIL).map(drop))?;
-    let play = |label: &str, more: Option<&str>, args: &[&str]| {
-        scene.play("ha.yml", label).args(["-e", &ha_variables(more)]).args(args.iter().copied())
+    first_two.iter().try_for_each(|node| scene.sh(*node, INSTALL_SENDMAIL_STUB).map(drop))?;
+    let play = |label: &str, extra_resource: Option<&str>, args: &[&str]| {
+        scene.play("ha.yml", label).args(["-e", &ha_variables(extra_resource)]).args(args.iter().copied())
     };
-    let before = scene.baseline(&two)?;
+    let before = scene.baseline(&first_two)?;
     ensure_refused(&play("two-votes", None, &[]).run()?, &["[ERROR ha-votes]", "quorum device"])?;
     // Every health check of a cluster writes to this path.
     scene.ensure_unchanged_except(&before, &["/etc/pve/priv/sddc-pve-seen"])?;
@@ -98,7 +98,7 @@ fn set_up(scene: &Scene<'_>) -> Result<()> {
     let nodes = Node::first(3);
     scene.lab.add(&nodes[2..])?;
     scene.site("third", &QUICK_ARGS)?;
-    scene.sh(nodes[2], MAIL)?;
+    scene.sh(nodes[2], INSTALL_SENDMAIL_STUB)?;
     scene.await_healthy(&nodes)?;
     for fault in &FAULTS {
         let before =
@@ -116,12 +116,12 @@ fn set_up(scene: &Scene<'_>) -> Result<()> {
 
     let preview = play("check", None, &["--check", "--diff"]).succeed()?;
     ensure!(preview.output.contains("/etc/pve/ha/rules.cfg"), "no diff is shown:\n{}", preview.output);
-    let done = play("set-up", None, &[]).succeed()?;
-    println!("  set up in {:.1} s", done.elapsed.as_secs_f64());
+    let first_run = play("set-up", None, &[]).succeed()?;
+    println!("  set up in {:.1} s", first_run.elapsed.as_secs_f64());
     scene.sh(nodes[1], "grep -q 'affinity negative' /etc/pve/ha/rules.cfg && grep -q shutdown_policy=migrate /etc/pve/datacenter.cfg")?;
     await_ha(scene, nodes[0], "ha-manager status | grep -q 'ct:101 (pve1, started)'")?;
-    let again = play("again", None, &[]).succeed()?;
-    ensure_eq("changes in the second run", &Vec::<String>::new(), &again.changed)?;
+    let second_run = play("again", None, &[]).succeed()?;
+    ensure_eq("changes in the second run", &Vec::<String>::new(), &second_run.changed)?;
     scene.play("check.yml", "healthy").succeed()?;
     node_lost(scene, &nodes)?;
 

@@ -18,7 +18,7 @@ use crate::stop_at_step;
 const ALLOW_DISARM: [&str; 4] = ["-e", "pve_ha_disarm=true", QUICK_ARGS[0], QUICK_ARGS[1]];
 const CONFIRM: [&str; 2] = ["-e", r#"{"pve_reset_confirm":"sddc-cluster","pve_reset_guests":[101]}"#];
 const REJOIN: [&str; 2] = ["-e", "pve_rejoin=pve3"];
-const GUEST: &str = "printf 'dir: shared\\n\\tpath /srv\\n\\tshared 1\\n' >/etc/pve/storage.cfg; \
+const CREATE_HA_GUEST: &str = "printf 'dir: shared\\n\\tpath /srv\\n\\tshared 1\\n' >/etc/pve/storage.cfg; \
     printf 'hostname: dns\\nmemory: 64\\nrootfs: shared:101/a.raw\\n' >/etc/pve/local/lxc/101.conf; ha-manager add ct:101";
 /// Shell command that lists the files that a node keeps while it is responsible for arming HA again.
 const LIST_LEFTOVERS: &str =
@@ -35,20 +35,20 @@ pub(super) const SCENARIOS: &[Scenario] = &[
     Scenario {
         name: "ha-disarm",
         description: "a join, a reset and a rejoin disarm HA if allowed to, and HA is armed again after a kill",
-        run: all,
+        run: run_all,
     },
     Scenario {
         name: "ha-frozen",
         description: "a member dies while HA is disarmed; check.yml lists its frozen guest, and the documented steps recover \
              it",
-        run: frozen,
+        run: frozen_guest_is_recovered,
     },
 ];
 
-fn frozen(scene: &Scene<'_>) -> Result<()> {
+fn frozen_guest_is_recovered(scene: &Scene<'_>) -> Result<()> {
     let nodes = scene.formed(3)?;
-    let (first, dead) = (nodes[0], nodes[2]);
-    scene.sh(dead, GUEST)?;
+    let (first, failing_node) = (nodes[0], nodes[2]);
+    scene.sh(failing_node, CREATE_HA_GUEST)?;
     scene.wait_until(first, "ha-manager status | grep 'ct:101 (pve3, started)'")?;
     let run = scene.task(
         "disarm",
@@ -58,7 +58,7 @@ fn frozen(scene: &Scene<'_>) -> Result<()> {
         &[],
     )?;
     ensure!(run.is_success, "{}", run.messages());
-    scene.lab.kill(dead)?;
+    scene.lab.kill(failing_node)?;
     super::cluster_formation::await_members(scene, first, 2)?;
     scene.sh(first, "ha-manager crm-command arm-ha")?;
     scene.wait_until(first, "ha-manager status | grep 'fencing armed'")?;
@@ -72,7 +72,7 @@ fn frozen(scene: &Scene<'_>) -> Result<()> {
 }
 
 /// Runs all cases on one cluster, which grows from one node to three.
-fn all(scene: &Scene<'_>) -> Result<()> {
+fn run_all(scene: &Scene<'_>) -> Result<()> {
     let nodes = Node::first(3);
     arms_automatically(scene, form_single_node(scene)?)?;
     join(scene, &nodes[..2]).context("join")?;
@@ -85,7 +85,7 @@ fn all(scene: &Scene<'_>) -> Result<()> {
 fn form_single_node(scene: &Scene<'_>) -> Result<Node> {
     let node = scene.fresh(1)?[0];
     scene.site("form", &QUICK_ARGS)?;
-    scene.sh(node, GUEST)?;
+    scene.sh(node, CREATE_HA_GUEST)?;
     await_armed(scene, node)?;
     Ok(node)
 }
@@ -101,7 +101,7 @@ fn assert_no_watchdog_resets(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
 
 /// Without any request, the node arms HA again when the lifetime expires, and after a power loss.
 fn arms_automatically(scene: &Scene<'_>, node: Node) -> Result<()> {
-    for (label, lifetime) in [("time-is-up", 10), ("power-lost", 3600)] {
+    for (label, lifetime) in [("lifetime-expired", 10), ("power-lost", 3600)] {
         let args = json!({ "cluster_name": "sddc-cluster", "lifetime": lifetime });
         let run = scene.task(label, node, "pve_ha_disarm", &args, &[])?;
         ensure!(run.is_success, "{label}: {}", run.messages());
@@ -150,13 +150,13 @@ fn reset(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
 /// The controller dies while the second node is joining. The join continues, and a timer on the first node arms HA
 /// again.
 fn without_controller(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
-    let ahead = stop_at_step::watch(nodes[1], "join", 3)?;
-    let mark = format!("controller={}", scene.dir().display());
+    let watcher = stop_at_step::watch(nodes[1], "join", 3)?;
+    let marker = format!("controller={}", scene.dir().display());
     thread::scope(|threads| {
         let play = threads
-            .spawn(|| scene.play("site.yml", "controller-killed").args(["-e", &mark]).args(ALLOW_DISARM).run());
-        ahead.await_paused()?.context("the join finished before the controller could be killed")?;
-        kill_victim(scene, nodes, Victim::Controller, &mark)?;
+            .spawn(|| scene.play("site.yml", "controller-killed").args(["-e", &marker]).args(ALLOW_DISARM).run());
+        watcher.await_paused()?.context("the join finished before the controller could be killed")?;
+        kill_victim(scene, nodes, Victim::Controller, &marker)?;
         play.join().map_err(|_| anyhow!("the playbook thread panicked"))?.map(drop)
     })?;
     stop_at_step::await_finished(&scene.lab, nodes[1])?;
@@ -210,31 +210,31 @@ fn assert_refused_for_ha(run: &Run) -> Result<()> {
 /// Runs a playbook and kills its operation on the node at the given step. One step is enough, because the playbook arms
 /// HA after any failure, and the unit tests of each operation kill it at every program call.
 fn run_and_kill(scene: &Scene<'_>, play: Play<'_>, node: Node, kind: &str, step: usize) -> Result<Run> {
-    let ahead = stop_at_step::watch(node, kind, step)?;
+    let watcher = stop_at_step::watch(node, kind, step)?;
     thread::scope(|threads| {
         let play = threads.spawn(|| play.run());
-        let reached = ahead.await_paused();
-        if let Ok(Some(_)) = &reached {
+        let paused = watcher.await_paused();
+        if let Ok(Some(_)) = &paused {
             stop_at_step::kill(&scene.lab, node)?;
         }
         let run = play.join().map_err(|_| anyhow!("the playbook thread panicked"))??;
-        let reached =
-            reached?.with_context(|| format!("the {kind} finished before step {step}: {}", run.messages()))?;
-        println!("  killed the {kind} at {:?}", reached.name);
+        let paused =
+            paused?.with_context(|| format!("the {kind} finished before step {step}: {}", run.messages()))?;
+        println!("  killed the {kind} at {:?}", paused.name);
         Ok(run)
     })
 }
 
 /// Waits until HA is armed, the guest is running, and no files for arming HA remain.
 fn await_armed(scene: &Scene<'_>, node: Node) -> Result<()> {
-    let line = format!(
+    let condition = format!(
         "ha-manager status >/tmp/status; cat /tmp/status; {LIST_LEFTOVERS}; grep -q 'fencing armed' /tmp/status && \
          grep -q 'ct:101 (pve1, started)' /tmp/status && test -z \"$({LIST_LEFTOVERS})\""
     );
     let (due_in, start) = (scene.seconds_until_due(node, "sddc-pve-arm-ha")?, Instant::now());
-    scene.wait_until(node, &line)?;
+    scene.wait_until(node, &condition)?;
     // The playbook's timer is only a last resort, and would hide that the playbook itself failed to arm HA.
-    let is_by_timer = due_in > SHORT_TIMER && start.elapsed().as_secs() >= due_in.unsigned_abs();
-    ensure!(!is_by_timer, "HA was only armed by the timer on {node}");
+    let was_armed_by_timer = due_in > SHORT_TIMER && start.elapsed().as_secs() >= due_in.unsigned_abs();
+    ensure!(!was_armed_by_timer, "HA was only armed by the timer on {node}");
     Ok(())
 }

@@ -11,7 +11,7 @@ use crate::wait;
 
 /// A way to break a cluster, and its repair.
 struct Fault {
-    what: &'static str,
+    description: &'static str,
     /// The ID of the only finding that must report the fault.
     id: &'static str,
     /// Whether only the affected node reports the fault, rather than every reachable node.
@@ -26,28 +26,28 @@ const REPLACE_CERTIFICATE: &str = "cd /etc/pve/nodes/$(hostname) && cp pve-ssl.p
 
 const FAULTS: &[Fault] = &[
     Fault {
-        what: "a node is powered off",
+        description: "a node is powered off",
         id: "node-off",
         is_local: false,
         inject: |scene, node| scene.lab.kill(node),
         repair: |scene, node| scene.lab.start(node),
     },
     Fault {
-        what: "one link is cut",
+        description: "one link is cut",
         id: "links-connected",
         is_local: false,
         inject: |scene, node| scene.lab.unplug(node, Some("1".parse()?)),
         repair: |scene, node| scene.lab.plug_in(node, Some("1".parse()?)),
     },
     Fault {
-        what: "chrony is frozen",
+        description: "chrony is frozen",
         id: "time-synchronised",
         is_local: true,
         inject: |scene, node| scene.sh(node, "systemctl kill --signal=STOP chrony").map(drop),
         repair: |scene, node| scene.sh(node, "systemctl kill --signal=CONT chrony").map(drop),
     },
     Fault {
-        what: "a certificate is replaced",
+        description: "a certificate is replaced",
         id: "certificates",
         is_local: true,
         inject: |scene, node| scene.sh(node, REPLACE_CERTIFICATE).map(drop),
@@ -56,7 +56,7 @@ const FAULTS: &[Fault] = &[
         },
     },
     Fault {
-        what: "one node has a different corosync.conf",
+        description: "one node has a different corosync.conf",
         id: "config-current",
         is_local: true,
         inject: |scene, node| {
@@ -69,7 +69,7 @@ const FAULTS: &[Fault] = &[
 
 /// Faults that make the last node unusable: the shell commands that break and repair it, the ID of the only expected
 /// finding, and a fragment of its message.
-const UNUSABLE: [(&str, &str, &str, &str); 10] = [
+const UNUSABLE_NODE_FAULTS: [(&str, &str, &str, &str); 10] = [
     (
         "echo \"migration: secure,network=$(ip route show dev nic1 | cut -d' ' -f1)\" >>/etc/pve/datacenter.cfg; \
          harden \"ListenAddress $(ip route show dev vmbr0 proto kernel | grep -o 'src [0-9.]*' | cut -c5-)\"",
@@ -92,20 +92,20 @@ const UNUSABLE: [(&str, &str, &str, &str); 10] = [
     ("systemctl stop pvestatd", "systemctl start pvestatd", "services-enabled", "--now pvestatd"),
     ("systemctl stop corosync", "systemctl start corosync", "services-enabled", "--now corosync"),
 ];
-const HARDEN: &str =
+const HARDEN_FUNCTION: &str =
     "harden() { echo \"$1\" >/etc/ssh/sshd_config.d/00-hardened.conf; systemctl reload ssh; }";
 
 /// The maximum number of lines that check.yml may print, including Ansible's own.
 const MAX_LINES: usize = 25;
 
 /// Verifies that a run of check.yml failed with a single cause, and reported it once and briefly.
-pub(super) fn assert_single_cause(run: &Run, id: &str, words: &[&str]) -> Result<()> {
+pub(super) fn assert_single_cause(run: &Run, id: &str, fragments: &[&str]) -> Result<()> {
     ensure!(!run.is_success, "check.yml succeeded instead of reporting {id}");
     let causes = run.output.lines().filter(|line| line.starts_with("ERROR ")).count();
     let text = run.output.split_whitespace().collect::<Vec<_>>().join(" ");
     let is_reported =
-        causes == 1 && text.contains(&format!("[{id}")) && words.iter().all(|word| text.contains(word));
-    ensure!(is_reported, "expected {id} as the only cause, with {words:?}:\n{}", run.output);
+        causes == 1 && text.contains(&format!("[{id}")) && fragments.iter().all(|fragment| text.contains(fragment));
+    ensure!(is_reported, "expected {id} as the only cause, with {fragments:?}:\n{}", run.output);
     let count = run.output.lines().count();
     ensure!(count <= MAX_LINES, "check.yml prints too many lines ({count}):\n{}", run.output);
     Ok(())
@@ -120,7 +120,7 @@ pub fn faults_are_reported(scene: &Scene<'_>) -> Result<()> {
             let run = scene.play("check.yml", label).run()?;
             Ok(if run.is_success { Ok(run.output) } else { Err(run.output) })
         })?;
-        let is_reported = output.lines().any(|line| line.ends_with("is healthy: 3 nodes, 3 of 3 votes"));
+        let is_reported = output.lines().any(|command| command.ends_with("is healthy: 3 nodes, 3 of 3 votes"));
         ensure!(is_reported, "the output does not report that the cluster is healthy:\n{output}");
         Ok(())
     };
@@ -139,16 +139,16 @@ pub fn faults_are_reported(scene: &Scene<'_>) -> Result<()> {
         let seen_by = if fault.is_local { format!(", seen by {target}") } else { String::new() };
         assert_single_cause(&run, fault.id, &[&target.name(), &format!("[{}{seen_by}]", fault.id)])?;
         // A frozen chrony cannot be queried.
-        let is_found = fault.id == "time-synchronised" || !run.output.contains("could not check");
-        ensure!(is_found, "{} could not be evaluated, so it did not detect the fault:\n{}", fault.id, run.output);
-        println!("  {}: {}", fault.what, fault.id);
+        let was_evaluated = fault.id == "time-synchronised" || !run.output.contains("could not check");
+        ensure!(was_evaluated, "{} could not be evaluated, so it did not detect the fault:\n{}", fault.id, run.output);
+        println!("  {}: {}", fault.description, fault.id);
         await_healthy(&format!("repaired-{}", fault.id))?;
     }
-    for (number, (inject, repair, id, words)) in UNUSABLE.into_iter().enumerate() {
-        scene.sh(target, &format!("{HARDEN}; {inject}"))?;
+    for (number, (inject, repair, id, fragment)) in UNUSABLE_NODE_FAULTS.into_iter().enumerate() {
+        scene.sh(target, &format!("{HARDEN_FUNCTION}; {inject}"))?;
         let run = scene.play("check.yml", &format!("unusable-{number}")).run();
-        scene.sh(target, &format!("{HARDEN}; {repair}"))?;
-        assert_single_cause(&run?, id, &[&target.name(), words]).with_context(|| inject)?;
+        scene.sh(target, &format!("{HARDEN_FUNCTION}; {repair}"))?;
+        assert_single_cause(&run?, id, &[&target.name(), fragment]).with_context(|| inject)?;
         scene.await_healthy(&nodes)?;
     }
     await_healthy("usable")

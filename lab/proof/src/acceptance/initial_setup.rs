@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context, Result, ensure};
 
 use super::Scenario;
-use super::ha::CT;
+use super::ha::CREATE_CONTAINER;
 use super::monitoring::RECEIVER;
 use super::play::Play;
 use super::scene::{Scene, ensure_refused, ensure_eq};
@@ -30,7 +30,7 @@ pub(super) const SCENARIOS: &[Scenario] = &[Scenario {
          backups are reported",
     run: |scene| {
         let nodes = scene.fresh(2)?;
-        scene.sh(nodes[0], CT)?;
+        scene.sh(nodes[0], CREATE_CONTAINER)?;
         let home = scene.dir().join("home");
         example(scene, &home)?;
         api_tokens(scene, nodes[1], &home)?;
@@ -45,10 +45,11 @@ pub(super) fn community_proxmox_dir(scene: &Scene<'_>) -> Result<PathBuf> {
     let directory = scene.project.target().join(format!("community-proxmox-{ANSIBLE}"));
     if !directory.join("proxmoxer").exists() {
         let python = || venv::program(scene.project, "python");
-        let pip = |verb: &str| {
-            python().args(["-m", "pip", verb, "--quiet", "--disable-pip-version-check", "--no-deps"])
+        let pip = |subcommand: &str| {
+            python().args(["-m", "pip", subcommand, "--quiet", "--disable-pip-version-check", "--no-deps"])
         };
-        // The package requires a newer Python than the one collection that is used from it.
+        // The `ansible` package requires a newer Python version than the community.proxmox collection, which is all
+        // that is used from it.
         let options =
             ["--only-binary=:all:", "--python-version=3.13", &format!("ansible=={ANSIBLE}"), "--dest"];
         pip("download").args(options).arg(&directory).run()?;
@@ -72,16 +73,16 @@ fn example(scene: &Scene<'_>, home: &Path) -> Result<()> {
             )
             .succeed()
     };
-    let first = play("example")?;
-    ensure!(first.output.contains("guests: lxc/101"), "the guest is not listed:\n{}", first.output);
+    let first_run = play("example")?;
+    ensure!(first_run.output.contains("guests: lxc/101"), "the guest is not listed:\n{}", first_run.output);
     ensure_eq("changes in the second run", &Vec::<String>::new(), &play("example-again")?.changed)
 }
 
 fn api_tokens(scene: &Scene<'_>, node: Node, home: &Path) -> Result<()> {
-    let files = home.join(".config/sddc-pve/sddc-cluster");
-    let file = files.join("ansible.token");
-    let read = || fs::read_to_string(&file).context("cannot read the token file");
-    let status = |secret: &str, method: &str, path: &str| {
+    let config_dir = home.join(".config/sddc-pve/sddc-cluster");
+    let file = config_dir.join("ansible.token");
+    let read_secret = || fs::read_to_string(&file).context("cannot read the token file");
+    let http_status = |secret: &str, method: &str, path: &str| {
         Cmd::new("curl")
             .args([
                 "--silent",
@@ -95,43 +96,43 @@ fn api_tokens(scene: &Scene<'_>, node: Node, home: &Path) -> Result<()> {
                 method,
             ])
             .args(["--header", &format!("Authorization: PVEAPIToken=ansible@pve!api={secret}"), "--cacert"])
-            .arg(files.join("authority.pem"))
+            .arg(config_dir.join("authority.pem"))
             .arg(format!("https://{}:8006/api2/json{path}", node.address(LINKS[0])))
             .read()
     };
-    let play = |label: &str, more: &[&str]| {
+    let play = |label: &str, extra_args: &[&str]| {
         let play = scene.play("access.yml", label).env("HOME", &home.display().to_string());
-        play.args(more.iter().copied()).succeed()
+        play.args(extra_args.iter().copied()).succeed()
     };
-    let first = read()?;
+    let old_secret = read_secret()?;
     ensure_eq("mode of the token file", &0o600, &(fs::metadata(&file)?.permissions().mode() & 0o777))?;
     for (method, path, expected) in [
         ("GET", "/cluster/status", "200"),
         ("POST", "/access/users", "403"),
         ("PUT", "/cluster/options", "403"),
     ] {
-        ensure_eq(path, &expected, &status(&first, method, path)?.trim())?;
+        ensure_eq(path, &expected, &http_status(&old_secret, method, path)?.trim())?;
     }
 
     let rotated = play("rotate", &["-e", "pve_access_rotate=ansible", "-vvv", "--diff"])?;
-    let second = read()?;
+    let new_secret = read_secret()?;
     ensure!(rotated.output.contains("api_user: ansible@pve"), "the output does not show the settings to paste");
-    let logged =
+    let logs =
         scene.sh(Node::first(1)[0], "journalctl; cat /var/log/pve-cluster-audit.jsonl")? + &rotated.output;
-    ensure!(!logged.contains(&first) && !logged.contains(&second), "a secret was logged");
-    ensure_eq("HTTP status with the old secret", &"401", &status(&first, "GET", "/version")?.trim())?;
-    ensure_eq("HTTP status with the new secret", &"200", &status(&second, "GET", "/version")?.trim())?;
+    ensure!(!logs.contains(&old_secret) && !logs.contains(&new_secret), "a secret was logged");
+    ensure_eq("HTTP status with the old secret", &"401", &http_status(&old_secret, "GET", "/version")?.trim())?;
+    ensure_eq("HTTP status with the new secret", &"200", &http_status(&new_secret, "GET", "/version")?.trim())?;
     // Status 400 means that the request was authorised and only lacks parameters.
-    ensure_eq("HTTP status for a purpose that the rotation did not specify", &"400", &status(&second, "POST", "/storage")?.trim())?;
+    ensure_eq("HTTP status for a purpose that the rotation did not specify", &"400", &http_status(&new_secret, "POST", "/storage")?.trim())?;
 
     let vault = ["-e", "pve_access_vault_password=open"];
     play("vault", &vault)?;
     fs::write(home.join("password"), "open")?;
-    let view = venv::program(scene.project, "ansible-vault").args(["view", "--vault-password-file"]);
+    let view_command = venv::program(scene.project, "ansible-vault").args(["view", "--vault-password-file"]);
     ensure_eq(
         "secret in the vault",
-        &second.as_str(),
-        &view.arg(home.join("password")).arg(&file).read()?.trim(),
+        &new_secret.as_str(),
+        &view_command.arg(home.join("password")).arg(&file).read()?.trim(),
     )?;
     ensure_eq("changes in the second run", &Vec::<String>::new(), &play("vault-again", &vault)?.changed)?;
 
@@ -139,10 +140,10 @@ fn api_tokens(scene: &Scene<'_>, node: Node, home: &Path) -> Result<()> {
     let refusal = play("no-vault", &["-e", "pve_access_rotate=ansible"]).err().context("the rotation without a vault password was not refused")?;
     ensure!(format!("{refusal:#}").contains("would be replaced by plain text"), "{refusal:#}");
     ensure_eq("content of the encrypted file", &encrypted, &fs::read(&file)?)?;
-    ensure_eq("HTTP status after the refused rotation", &"200", &status(&second, "GET", "/version")?.trim())?;
+    ensure_eq("HTTP status after the refused rotation", &"200", &http_status(&new_secret, "GET", "/version")?.trim())?;
 
     play("revoke", &["-e", "pve_access_revoke=ansible"])?;
-    ensure_eq("HTTP status with the revoked secret", &"401", &status(&second, "GET", "/version")?.trim())?;
+    ensure_eq("HTTP status with the revoked secret", &"401", &http_status(&new_secret, "GET", "/version")?.trim())?;
     ensure!(!file.exists(), "the file of the revoked token still exists");
     scene.sh(node, "! grep ansible /etc/pve/user.cfg /etc/pve/priv/token.cfg").map(drop)
 }
@@ -171,9 +172,9 @@ fn settings(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
         "the guest without a backup is not reported:\n{}",
         deployed.output
     );
-    let again = play("datacenter.yml", "again").args(["-vvv"]).succeed()?;
-    ensure_eq("changes in the second run", &Vec::<String>::new(), &again.changed)?;
-    ensure!(!again.output.contains(PASSWORD), "the output contains the mail server password");
+    let second_run = play("datacenter.yml", "again").args(["-vvv"]).succeed()?;
+    ensure_eq("changes in the second run", &Vec::<String>::new(), &second_run.changed)?;
+    ensure!(!second_run.output.contains(PASSWORD), "the output contains the mail server password");
     for node in nodes {
         ensure_eq("test messages", &"1", &scene.sh(*node, "grep -c '^To: admin@example.org' /root/mail")?.trim())?;
     }

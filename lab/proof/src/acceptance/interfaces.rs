@@ -1,5 +1,5 @@
 //! Scenario for network.yml on the members of a cluster, with the real ifupdown2. The results are verified with `ip`
-//! and corosync. Bonds and VLANs need kernel support that a container may lack, so `machines` tests them.
+//! and corosync. Bonds and VLANs need kernel support that a container may lack, so the `machines` scenario tests them.
 
 use anyhow::{Result, ensure};
 use serde_json::{Value, json};
@@ -33,10 +33,10 @@ fn on_members(scene: &Scene<'_>) -> Result<()> {
         let variables = json!({"pve_networks": networks, "pve_network_undo_after": seconds}).to_string();
         scene.play("network.yml", label).args(["-e", &variables]).args(args.iter().copied()).run()
     };
-    let initial = scene.sh(member, PRINT_NETWORK)?;
+    let initial_state = scene.sh(member, PRINT_NETWORK)?;
 
-    let hop = LINKS[1].gateway();
-    let bridge = json!([{"name": "vmbr1", "ports": ["nic1"], "routes": [{"to": "198.51.100.0/24", "via": hop}]}, {
+    let next_hop = LINKS[1].gateway();
+    let bridge = json!([{"name": "vmbr1", "ports": ["nic1"], "routes": [{"to": "198.51.100.0/24", "via": next_hop}]}, {
         "name": "vmbr2", "ports": [], "mtu": 9000,
         "addresses": ["192.0.2.{{ inventory_hostname[3:] }}/25", "192.0.2.13{{ inventory_hostname[3:] }}/25", "fd00:42::{{ inventory_hostname[3:] }}/64"],
     }]);
@@ -53,7 +53,7 @@ fn on_members(scene: &Scene<'_>) -> Result<()> {
     for line in [
         format!("vmbr1  {}/24", member.address(LINKS[1])),
         "vmbr2  192.0.2.1/25 192.0.2.131/25 fd00:42::1/64".to_owned(),
-        format!("198.51.100.0/24 via {hop} dev vmbr1"),
+        format!("198.51.100.0/24 via {next_hop} dev vmbr1"),
     ] {
         ensure!(state.contains(&line), "{line:?} is missing from the network state:\n{state}");
     }
@@ -64,25 +64,25 @@ fn on_members(scene: &Scene<'_>) -> Result<()> {
         &succeeded(play("again", &bridge, &[])?)?.changed,
     )?;
 
-    let elsewhere = json!([{"name": "vmbr0", "address": "192.0.2.200/32"}]);
-    ensure_refused(&play("own-address", &elsewhere, &[])?, &["would lose", "this connection uses"])?;
-    let (text, state) = (scene.sh(member, PRINT_INTERFACES)?, scene.sh(member, PRINT_NETWORK)?);
+    let moved_address = json!([{"name": "vmbr0", "address": "192.0.2.200/32"}]);
+    ensure_refused(&play("own-address", &moved_address, &[])?, &["would lose", "this connection uses"])?;
+    let (file_content, state) = (scene.sh(member, PRINT_INTERFACES)?, scene.sh(member, PRINT_NETWORK)?);
     for (label, bridge, reason) in
         [("cut-off", "vmbr0", "no new connection got in"), ("link-lost", "vmbr1", "link 1 to node 2 is down")]
     {
         let run = play(label, &json!([{"name": bridge, "ports": []}]), &[])?;
         ensure_failed(&run, &["previous network configuration was restored", reason])?;
         ensure_eq("nodes on which the change was attempted", &vec!["pve1"], &run.failed.keys().map(String::as_str).collect())?;
-        ensure_eq("content of /etc/network/interfaces", &text, &scene.sh(member, PRINT_INTERFACES)?)?;
+        ensure_eq("content of /etc/network/interfaces", &file_content, &scene.sh(member, PRINT_INTERFACES)?)?;
         ensure_eq("network state", &state, &scene.sh(member, PRINT_NETWORK)?)?;
         scene.await_healthy(&nodes)?;
     }
 
-    let own = format!("{}{{{{ inventory_hostname[3:] }}}}/24", LINKS[1].address(1));
-    let plain = json!([{"name": "vmbr1", "state": "absent"}, {"name": "vmbr2", "state": "absent"},
-        {"name": "nic1", "address": own, "routes": []}]);
-    succeeded(play("remove", &plain, &[])?)?;
-    ensure_eq("network state", &initial, &scene.sh(member, PRINT_NETWORK)?)?;
+    let own_address = format!("{}{{{{ inventory_hostname[3:] }}}}/24", LINKS[1].address(1));
+    let without_bridges = json!([{"name": "vmbr1", "state": "absent"}, {"name": "vmbr2", "state": "absent"},
+        {"name": "nic1", "address": own_address, "routes": []}]);
+    succeeded(play("remove", &without_bridges, &[])?)?;
+    ensure_eq("network state", &initial_state, &scene.sh(member, PRINT_NETWORK)?)?;
     assert_no_trial(scene, &nodes)?;
     scene.await_healthy(&nodes)?;
     hand_written_file(scene, member, &|label, networks| succeeded(play(label, networks, &["--limit", &member.name()])?))?;
@@ -92,31 +92,31 @@ fn on_members(scene: &Scene<'_>) -> Result<()> {
 /// Verifies that a hand-written configuration is preserved. It has two uplinks, a routed bridge that repeats the
 /// address of a NIC, and custom lines.
 fn hand_written_file(scene: &Scene<'_>, node: Node, play: &dyn Fn(&str, &Value) -> Result<Run>) -> Result<()> {
-    let ([first, second], [gateway, hop]) =
+    let ([first_address, second_address], [gateway, next_hop]) =
         ([0, 1].map(|link| node.address(LINKS[link])), [0, 1].map(|link| LINKS[link].gateway()));
-    let text = format!(
+    let file_content = format!(
         "# by hand\nauto lo\niface lo inet loopback\n\niface nic0 inet manual\n\nauto vmbr0\niface vmbr0 inet static\n  address \
-         {first}/24\n  gateway {gateway}\n  bridge-ports nic0\n  bridge-stp off\n  bridge-fd 0\n\nauto nic1\niface nic1 inet \
-         static\n  address {second}/24\n  gateway {hop}\n  metric 100\n  post-up ip route replace 198.51.100.0/24 via {hop} dev \
-         nic1\n\n  # off for now\n  post-up true\n\n# routed guests\nauto vmbr1\niface vmbr1 inet static\n  address {second}/32\n  \
+         {first_address}/24\n  gateway {gateway}\n  bridge-ports nic0\n  bridge-stp off\n  bridge-fd 0\n\nauto nic1\niface nic1 inet \
+         static\n  address {second_address}/24\n  gateway {next_hop}\n  metric 100\n  post-up ip route replace 198.51.100.0/24 via {next_hop} dev \
+         nic1\n\n  # off for now\n  post-up true\n\n# routed guests\nauto vmbr1\niface vmbr1 inet static\n  address {second_address}/32\n  \
          bridge-ports none"
     );
-    scene.lab.write(node, "/etc/network/interfaces", &text)?;
+    scene.lab.write(node, "/etc/network/interfaces", &file_content)?;
     scene.sh(node, "ifreload -a")?;
-    let (text, state) = (scene.sh(node, PRINT_INTERFACES)?, scene.sh(node, PRINT_NETWORK)?);
+    let (file_content, state) = (scene.sh(node, PRINT_INTERFACES)?, scene.sh(node, PRINT_NETWORK)?);
     let networks = json!([
-        {"name": "vmbr0", "ports": ["nic0"], "address": format!("{first}/24"), "gateway": gateway},
-        {"name": "vmbr1", "ports": [], "address": format!("{second}/32")},
-        {"name": "nic1", "routes": [{"to": "203.0.113.0/24", "via": hop}]},
+        {"name": "vmbr0", "ports": ["nic0"], "address": format!("{first_address}/24"), "gateway": gateway},
+        {"name": "vmbr1", "ports": [], "address": format!("{second_address}/32")},
+        {"name": "nic1", "routes": [{"to": "203.0.113.0/24", "via": next_hop}]},
     ]);
     play("by-hand", &networks)?;
-    for (what, before, now) in [("content of /etc/network/interfaces", &text, PRINT_INTERFACES), ("network state", &state, PRINT_NETWORK)] {
-        let now = scene.sh(node, now)?;
+    for (description, before, current) in [("content of /etc/network/interfaces", &file_content, PRINT_INTERFACES), ("network state", &state, PRINT_NETWORK)] {
+        let current = scene.sh(node, current)?;
         let (added, rest): (Vec<&str>, Vec<&str>) =
-            now.lines().partition(|line| line.contains("203.0.113.0/24"));
-        ensure_eq(what, &(1, before.lines().collect()), &(added.len(), rest))?;
+            current.lines().partition(|line| line.contains("203.0.113.0/24"));
+        ensure_eq(description, &(1, before.lines().collect()), &(added.len(), rest))?;
     }
-    ensure_eq("backup of the previous file", &text, &scene.sh(node, "cat /etc/network/interfaces.before-sddc-pve")?)
+    ensure_eq("backup of the previous file", &file_content, &scene.sh(node, "cat /etc/network/interfaces.before-sddc-pve")?)
 }
 
 fn succeeded(run: Run) -> Result<Run> {
@@ -125,7 +125,7 @@ fn succeeded(run: Run) -> Result<Run> {
 }
 
 pub(super) fn assert_no_trial(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
-    let left = "find /etc/systemd/system /etc/network /etc/default /var/lib/sddc-pve -name '*sddc-pve-undo*' -o -name '*.new' \
+    let find_leftovers = "find /etc/systemd/system /etc/network /etc/default /var/lib/sddc-pve -name '*sddc-pve-undo*' -o -name '*.new' \
                 -o -name 'zz-sddc*' -o -name '*-trial.json'";
-    nodes.iter().try_for_each(|node| ensure_eq("leftovers of trials", &String::new(), &scene.sh(*node, left)?))
+    nodes.iter().try_for_each(|node| ensure_eq("leftovers of trials", &String::new(), &scene.sh(*node, find_leftovers)?))
 }

@@ -15,7 +15,7 @@ use nix::unistd::Pid;
 use serde_json::json;
 
 use super::Scenario;
-use super::credentials::{issue, join_args, links, run_task, assert_no_credentials};
+use super::credentials::{issue_token, join_args, links, run_task, assert_no_credentials};
 use super::passwords::{LEFTOVERS, shadow};
 use super::play::Run;
 use super::scene::{Scene, ensure_eq};
@@ -27,7 +27,7 @@ pub const SCENARIOS: &[Scenario] = &[Scenario {
     name: "credential-killed",
     description: "a join by token or temporary password completes, or reports the remedy, after its process, controller or \
          member is killed",
-    run: all,
+    run: run_all,
 }];
 
 /// The test cases: the credential, what is killed, and the prefix of the step name. The joining node only notices a
@@ -108,30 +108,30 @@ fn restore_nodes(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
 /// Removes the joining node as an administrator would when one member is left without quorum. This is retried until
 /// corosync has noticed that the node is gone and pmxcfs has noticed the new vote count.
 fn remove_from_node_list(scene: &Scene<'_>, member: Node, joiner: Node) -> Result<()> {
-    let is_listed = format!("grep -q 'name: {joiner}$' /etc/pve/corosync.conf");
-    scene.wait_until(member, &format!("! {is_listed} || {{ pvecm expected 1 && pvecm delnode {joiner}; }}"))
+    let is_in_node_list = format!("grep -q 'name: {joiner}$' /etc/pve/corosync.conf");
+    scene.wait_until(member, &format!("! {is_in_node_list} || {{ pvecm expected 1 && pvecm delnode {joiner}; }}"))
 }
 
 fn with_token<'s>(scene: &'s Scene<'_>, nodes: &[Node], timeout: u64) -> Result<Join<'s>> {
     let (member, joiner) = (nodes[0], nodes[1]);
-    let text = issue(scene, member, "token", json!({ "node": joiner.name(), "ttl": 900 }))?;
-    let mut args = join_args(&text, joiner);
+    let token_text = issue_token(scene, member, "token", json!({ "node": joiner.name(), "ttl": 900 }))?;
+    let mut args = join_args(&token_text, joiner);
     args["timeout"] = json!(timeout);
-    Ok(Box::new(move |label, more| {
-        scene.task(label, joiner, "pve_cluster_join", &args, &[&SSH_TIMEOUT_ARGS[..], more].concat())
+    Ok(Box::new(move |label, extra_args| {
+        scene.task(label, joiner, "pve_cluster_join", &args, &[&SSH_TIMEOUT_ARGS[..], extra_args].concat())
     }))
 }
 
 fn with_auto<'s>(scene: &'s Scene<'_>, _: &[Node], timeout: u64) -> Result<Join<'s>> {
-    Ok(Box::new(move |label, more| {
+    Ok(Box::new(move |label, extra_args| {
         // The probe is skipped, because the links have not changed since the previous case.
         let timeout = format!("pve_join_timeout={timeout}");
         let args = ["-e", "pve_join_method=auto", "-e", &timeout, "-e", "pve_probe=false"];
-        scene.play("site.yml", label).args(args.iter().chain(&SSH_TIMEOUT_ARGS).chain(more).copied()).run()
+        scene.play("site.yml", label).args(args.iter().chain(&SSH_TIMEOUT_ARGS).chain(extra_args).copied()).run()
     }))
 }
 
-fn all(scene: &Scene<'_>) -> Result<()> {
+fn run_all(scene: &Scene<'_>) -> Result<()> {
     let nodes = create(scene)?;
     for (number, (prepare_join, victim, step)) in CASES.into_iter().enumerate() {
         if number > 0 {
@@ -142,12 +142,12 @@ fn all(scene: &Scene<'_>) -> Result<()> {
         // time for a busy host.
         let timeout = if victim == Victim::Member { SHORT_TIMEOUT } else { LONG_TIMEOUT };
         let join = prepare_join(scene, &nodes, timeout)?;
-        let what = format!("case {number}: {victim:?} killed at {step:?}");
+        let description = format!("case {number}: {victim:?} killed at {step:?}");
         interrupt_join(scene, number, step, &nodes, &*join, victim)
             .and_then(|()| assert_join_completes(scene, &nodes, number, &*join, victim))
             .and_then(|()| assert_password_restored(scene, nodes[0], &before))
-            .with_context(|| what.clone())?;
-        println!("  {what}");
+            .with_context(|| description.clone())?;
+        println!("  {description}");
     }
     Ok(())
 }
@@ -162,19 +162,19 @@ fn interrupt_join(
     victim: Victim,
 ) -> Result<()> {
     let joiner = nodes[1];
-    let ahead = stop_at_step::watch(joiner, "join", step)?;
+    let watcher = stop_at_step::watch(joiner, "join", step)?;
     // This marker distinguishes the controller's processes from everything else that runs on this host.
-    let mark = format!("controller={}", scene.dir().display());
+    let marker = format!("controller={}", scene.dir().display());
     // Keep the validation short, because a cluster that lists a node that never joined does not recover on its own.
-    let more = ["-e", &mark, "-e", "pve_validate_timeout=20"];
+    let extra_args = ["-e", &marker, "-e", "pve_validate_timeout=20"];
     thread::scope(|threads| {
-        let first = threads.spawn(|| join(&format!("{number}-first"), &more));
-        let reached = ahead.await_paused();
-        if let Ok(Some(_)) = &reached {
-            kill_victim(scene, nodes, victim, &mark)?;
+        let first_attempt = threads.spawn(|| join(&format!("{number}-first"), &extra_args));
+        let paused = watcher.await_paused();
+        if let Ok(Some(_)) = &paused {
+            kill_victim(scene, nodes, victim, &marker)?;
         }
-        let run = first.join().map_err(|_| anyhow!("the join thread panicked"))??;
-        reached?.with_context(|| format!("the join finished before that step: {}", run.messages()))?;
+        let run = first_attempt.join().map_err(|_| anyhow!("the join thread panicked"))??;
+        paused?.with_context(|| format!("the join finished before that step: {}", run.messages()))?;
         if victim == Victim::Operation && run.is_success {
             // site.yml recovers the join immediately, whereas the module alone leaves that to the next run.
             scene.await_healthy(nodes).context("the join reported success although its process was killed")?;
@@ -184,25 +184,25 @@ fn interrupt_join(
 }
 
 /// Kills the victim while the operation is paused. Unless the operation is the victim, it is then resumed.
-pub(super) fn kill_victim(scene: &Scene<'_>, nodes: &[Node], victim: Victim, mark: &str) -> Result<()> {
+pub(super) fn kill_victim(scene: &Scene<'_>, nodes: &[Node], victim: Victim, marker: &str) -> Result<()> {
     let joiner = nodes[1];
     match victim {
         Victim::Operation => {
             return scene.sh(joiner, &format!("systemctl kill --signal=KILL {UNIT}")).map(drop);
         }
-        Victim::Controller => kill_controller(nodes, mark)?,
+        Victim::Controller => kill_controller(nodes, marker)?,
         Victim::Member => scene.lab.kill(nodes[0])?,
     }
     scene.sh(joiner, &format!("systemctl kill --signal=CONT {UNIT}")).map(drop)
 }
 
 /// Kills the playbook run whose arguments contain the marker, and its SSH connections.
-pub(super) fn kill_controller(nodes: &[Node], mark: &str) -> Result<()> {
+pub(super) fn kill_controller(nodes: &[Node], marker: &str) -> Result<()> {
     let addresses: Vec<String> = nodes.iter().map(|node| node.address(LINKS[0])).collect();
-    kill_matching(|words| {
-        words.contains(&mark)
-            || (words[0].starts_with("ssh")
-                && words.iter().any(|word| addresses.iter().any(|one| one == word)))
+    kill_matching(|argv| {
+        argv.contains(&marker)
+            || (argv[0].starts_with("ssh")
+                && argv.iter().any(|arg| addresses.iter().any(|address| address == arg)))
     })
 }
 
@@ -212,9 +212,9 @@ fn kill_matching(is_match: impl Fn(&[&str]) -> bool) -> Result<()> {
         let entry = entry?;
         let Some(pid) = entry.file_name().to_str().and_then(|name| name.parse().ok()) else { continue };
         // A process that has exited in the meantime has no command line.
-        let line = fs::read(entry.path().join("cmdline")).unwrap_or_default();
-        let line = String::from_utf8_lossy(&line);
-        if is_match(&line.split(['\0', ' ', '@']).collect::<Vec<_>>()) {
+        let cmdline = fs::read(entry.path().join("cmdline")).unwrap_or_default();
+        let cmdline = String::from_utf8_lossy(&cmdline);
+        if is_match(&cmdline.split(['\0', ' ', '@']).collect::<Vec<_>>()) {
             let _ = kill(Pid::from_raw(pid), Signal::SIGKILL);
         }
     }
@@ -236,16 +236,16 @@ fn assert_join_completes(
         let is_quorate = "corosync-quorumtool -s | grep -q 'Quorate: *Yes'";
         wait::at_most(&scene.lab, nodes[0], is_quorate, Duration::from_secs(20))?;
     }
-    let again = join(&format!("{number}-again"), &[])?;
-    if victim == Victim::Member && !again.is_success {
-        apply_remedy(scene, nodes, number, &again, join)?;
+    let rerun = join(&format!("{number}-again"), &[])?;
+    if victim == Victim::Member && !rerun.is_success {
+        apply_remedy(scene, nodes, number, &rerun, join)?;
     } else {
-        ensure!(again.is_success, "the next run did not complete the join: {}", again.messages());
+        ensure!(rerun.is_success, "the next run did not complete the join: {}", rerun.messages());
     }
     scene.await_healthy(nodes)?;
     assert_no_credentials(scene, nodes)?;
-    let running = "cat /var/lib/sddc-pve/operations/*.json | grep -c '\"state\":\"running\"' || true";
-    let output = scene.sh(nodes[1], running)?;
+    let count_running = "cat /var/lib/sddc-pve/operations/*.json | grep -c '\"state\":\"running\"' || true";
+    let output = scene.sh(nodes[1], count_running)?;
     ensure!(output.trim() == "0", "operations left unfinished: {output}");
     Ok(())
 }
@@ -260,29 +260,29 @@ fn apply_remedy(
     join: &(dyn Fn(&str, &[&str]) -> Result<Run> + Sync),
 ) -> Result<()> {
     let output = refused.messages();
-    let expected = "pvecm expected 1";
-    let delnode = format!("pvecm delnode {}", nodes[1]);
-    ensure!(output.contains(expected) && output.contains(&delnode), "the error does not contain the remedy: {output}");
+    let expected_votes_command = "pvecm expected 1";
+    let delnode_command = format!("pvecm delnode {}", nodes[1]);
+    ensure!(output.contains(expected_votes_command) && output.contains(&delnode_command), "the error does not contain the remedy: {output}");
     remove_from_node_list(scene, nodes[0], nodes[1])?;
-    println!("    the administrator had to run {expected:?} and {delnode:?}");
-    let again = join(&format!("{number}-remedied"), &[])?;
-    ensure!(again.is_success, "the join still fails after the remedy: {}", again.messages());
+    println!("    the administrator had to run {expected_votes_command:?} and {delnode_command:?}");
+    let rerun = join(&format!("{number}-remedied"), &[])?;
+    ensure!(rerun.is_success, "the join still fails after the remedy: {}", rerun.messages());
     Ok(())
 }
 
 /// Verifies that root's password on the member is restored, either immediately or by its timer. The timer must be set,
 /// but is not waited for, because the scenario `auto` covers that.
 fn assert_password_restored(scene: &Scene<'_>, member: Node, before: &str) -> Result<()> {
-    let restore = "sddc-pve-restore-password";
-    let timer = scene.sh(member, &format!("systemctl is-active {restore}.timer || true"))?;
+    let unit = "sddc-pve-restore-password";
+    let timer = scene.sh(member, &format!("systemctl is-active {unit}.timer || true"))?;
     if timer.trim() == "active" {
-        let left = scene.sh(
+        let output = scene.sh(
             member,
-            &format!("date +%s; date +%s -d \"$(systemctl show -P NextElapseUSecRealtime {restore}.timer)\""),
+            &format!("date +%s; date +%s -d \"$(systemctl show -P NextElapseUSecRealtime {unit}.timer)\""),
         )?;
-        let times: Vec<i64> = left.lines().map(str::parse).collect::<Result<_, _>>()?;
-        ensure!(times[1] - times[0] <= LONG_TIMEOUT as i64 + 60, "the timer is due too late: {left}");
-        scene.sh(member, &format!("systemctl start {restore}.service"))?;
+        let times: Vec<i64> = output.lines().map(str::parse).collect::<Result<_, _>>()?;
+        ensure!(times[1] - times[0] <= LONG_TIMEOUT as i64 + 60, "the timer is due too late: {output}");
+        scene.sh(member, &format!("systemctl start {unit}.service"))?;
     }
     wait::until_ok("the password is restored by the join or by its timer", || {
         ensure_eq("root's entry in /etc/shadow", &before.to_owned(), &shadow(scene, member)?)?;

@@ -18,16 +18,16 @@ pub const SCENARIOS: &[Scenario] = &[
         name: "inventories",
         description: "every common form of inventory forms a cluster: addresses, FQDNs, other groups, a local node, ports, a \
              jump host, sudo, a vault",
-        run: forms::all,
+        run: forms::run_all,
     },
     Scenario {
         name: "wrong-inventories",
         description: "an inventory with a mistake in one host is refused on a single screen of output, and no node is changed",
-        run: invalid::all,
+        run: invalid::run_all,
     },
     Scenario {
         name: "inventory-names",
         description: "playbooks accept a node's inventory name or its cluster name, and report an empty group",
-        run: arguments::all,
+        run: arguments::run_all,
     },
 ];

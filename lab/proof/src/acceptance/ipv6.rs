@@ -24,11 +24,11 @@ pub fn cluster(scene: &Scene<'_>) -> Result<()> {
     ensure!(preview.output.contains(&nodes[2].address_v6(LINKS[1])), "the plan does not show the IPv6 address");
     play("site.yml", "form").succeed()?;
     assert_uses_ipv6(scene, &nodes)?;
-    let again = play("site.yml", "again").succeed()?;
-    ensure_eq("changes in the second run", &Vec::<String>::new(), &again.changed)?;
+    let second_run = play("site.yml", "again").succeed()?;
+    ensure_eq("changes in the second run", &Vec::<String>::new(), &second_run.changed)?;
     play("check.yml", "check-yml").succeed()?;
-    let reported = play("recover.yml", "recover").succeed()?;
-    ensure!(!reported.output.contains("by hand"), "recover.yml reports a problem on a healthy cluster: {}", reported.output);
+    let recover_run = play("recover.yml", "recover").succeed()?;
+    ensure!(!recover_run.output.contains("by hand"), "recover.yml reports a problem on a healthy cluster: {}", recover_run.output);
 
     // Remove the last node, and join it again with a method that connects to the member's API over IPv6.
     let secrets = scene.dir().join("secrets.yml");
@@ -46,9 +46,9 @@ fn inventory(scene: &Scene<'_>, nodes: &[Node]) -> Result<PathBuf> {
     let mut text = fs::read_to_string(&source).with_context(|| format!("cannot read {}", source.display()))?;
     for node in nodes {
         for link in LINKS {
-            let at = |address: String| format!(" pve_link{}={address}", link.0);
+            let link_variable = |address: String| format!(" pve_link{}={address}", link.0);
             text = text
-                .replace(&format!("{} ", at(node.address(link))), &format!("{} ", at(node.address_v6(link))));
+                .replace(&format!("{} ", link_variable(node.address(link))), &format!("{} ", link_variable(node.address_v6(link))));
         }
         let host = format!("{node} ansible_host=");
         text =
@@ -63,21 +63,21 @@ fn probe_links(scene: &Scene<'_>, nodes: &[Node], inventory: &std::path::Path) -
     let args = ["-i".to_owned(), inventory.display().to_string()];
     let args: Vec<&str> = args.iter().map(String::as_str).collect();
     let probe = |label: &str| scene.tasks(label, plays(nodes, 60), &args);
-    let good = probe("good")?;
-    ensure_outcome(&good, false, &["12 paths between 3 nodes are fit for corosync", "2/2", "1500"])?;
-    let bad = NetworkImpairments::new(&scene.lab)?;
+    let healthy_run = probe("good")?;
+    ensure_outcome(&healthy_run, false, &["12 paths between 3 nodes are fit for corosync", "2/2", "1500"])?;
+    let impairments = NetworkImpairments::new(&scene.lab)?;
     let [from, to] = [nodes[1], nodes[2]].map(|node| node.address_v6(LINKS[1]));
-    bad.drop_matching(&format!("ip6 saddr {from} ip6 daddr {to} udp dport 5406"))?;
+    impairments.drop_matching(&format!("ip6 saddr {from} ip6 daddr {to} udp dport 5406"))?;
     let run = probe("one-way")?;
-    drop(bad);
-    let words = format!("nothing from pve2 reaches pve3 ({to}, UDP 5406), though the other way passes");
-    ensure_outcome(&run, true, &["[ERROR links-pass] link 1: ", &words])?;
-    println!("  one-way block: {words}");
+    drop(impairments);
+    let fragment = format!("nothing from pve2 reaches pve3 ({to}, UDP 5406), though the other way passes");
+    ensure_outcome(&run, true, &["[ERROR links-pass] link 1: ", &fragment])?;
+    println!("  one-way block: {fragment}");
 
-    let mut bad = NetworkImpairments::new(&scene.lab)?;
-    bad.limit_mtu(nodes[2], LINKS[1], 1400)?;
+    let mut impairments = NetworkImpairments::new(&scene.lab)?;
+    impairments.limit_mtu(nodes[2], LINKS[1], 1400)?;
     let run = probe("mtu")?;
-    drop(bad);
+    drop(impairments);
     ensure_outcome(&run, true, &["[ERROR path-mtu] link 1: ", "on the way to pve3", "interface sends 1500"])?;
     println!("  MTU 1400: reported");
     Ok(())
@@ -88,14 +88,14 @@ fn assert_uses_ipv6(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
     scene.await_healthy(nodes)?;
     for node in nodes {
         let output = scene.sh(*node, "corosync-cfgtool -n | grep LINK:")?;
-        let (own, all) = (node.address_v6(LINKS[0]), output.lines().count());
-        ensure!(output.contains(&format!("({own}%")), "{node} does not use the address {own}: {output}");
+        let (own_address, link_count) = (node.address_v6(LINKS[0]), output.lines().count());
+        ensure!(output.contains(&format!("({own_address}%")), "{node} does not use the address {own_address}: {output}");
         ensure_eq(
             "links over IPv6",
             &(2 * (nodes.len() - 1)),
             &output.lines().filter(|line| line.contains("fd00:")).count(),
         )?;
-        ensure_eq("links", &(2 * (nodes.len() - 1)), &all)?;
+        ensure_eq("links", &(2 * (nodes.len() - 1)), &link_count)?;
     }
     Ok(())
 }

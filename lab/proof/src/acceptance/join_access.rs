@@ -31,8 +31,8 @@ pub fn keys_survive(scene: &Scene<'_>) -> Result<()> {
         .args(["-q", "-t", "ed25519", "-N", "", "-C", "joiner-only", "-f"])
         .arg(&key)
         .read()?;
-    let public = fs::read_to_string(key.with_extension("pub"))?;
-    let authorise = format!("echo '{}' >>/root/.ssh/authorized_keys", public.trim());
+    let public_key = fs::read_to_string(key.with_extension("pub"))?;
+    let authorise = format!("echo '{}' >>/root/.ssh/authorized_keys", public_key.trim());
     scene.sh(joiner, &authorise)?;
     ensure!(can_log_in(scene, &key, joiner), "the key does not work before the join");
 
@@ -41,7 +41,7 @@ pub fn keys_survive(scene: &Scene<'_>) -> Result<()> {
     scene.await_healthy(&nodes)?;
     ensure_eq("logins refused while pve2 was joining", &Vec::<String>::new(), &denied)?;
     ensure!(can_log_in(scene, &key, joiner), "the key does not work after the join");
-    assert_key_is_local(scene, &key, &public, &nodes, joiner)?;
+    assert_key_is_local(scene, &key, &public_key, &nodes, joiner)?;
 
     // Make the join fail on the joining node by preventing corosync from starting there.
     let nodes = scene.fresh(3)?;
@@ -59,7 +59,7 @@ pub fn keys_survive(scene: &Scene<'_>) -> Result<()> {
     ensure!(quorum.contains("Yes"), "the cluster lost quorum because of a failed join: {quorum}");
     // The changes that node_prepare made on the joining node are not part of the join, and the logrotate configuration
     // is kept along with the audit log.
-    let prepared = [
+    let expected_changes = [
         "/etc/logrotate.d/sddc-pve",
         "/etc/hosts",
         "/etc/ssh/ssh_known_hosts",
@@ -67,10 +67,10 @@ pub fn keys_survive(scene: &Scene<'_>) -> Result<()> {
         "/etc/sddc-pve",
         "/root/.ssh/authorized_keys2",
     ];
-    scene.ensure_unchanged_except(&before, &prepared)?;
+    scene.ensure_unchanged_except(&before, &expected_changes)?;
 
-    let again = scene.site("join-after-failure", &[])?;
-    ensure!(again.is_success, "the join still fails after the cause was removed");
+    let rerun = scene.site("join-after-failure", &[])?;
+    ensure!(rerun.is_success, "the join still fails after the cause was removed");
     scene.await_healthy(&nodes)
 }
 
@@ -81,12 +81,12 @@ pub fn controller_dies(scene: &Scene<'_>) -> Result<()> {
     let joiner = nodes[1];
     scene.lab.set_delay_factor(joiner, Some("3"))?;
     // This marker distinguishes the controller's processes from everything else that runs on this host.
-    let mark = format!("controller={}", scene.dir().display());
+    let marker = format!("controller={}", scene.dir().display());
     let outcome = thread::scope(|threads| {
-        let play = threads.spawn(|| scene.play("site.yml", "dies").args(["-e", &mark]).run());
+        let play = threads.spawn(|| scene.play("site.yml", "dies").args(["-e", &marker]).run());
         let started = await_operation(scene, joiner, "join", || play.is_finished());
         // Kill the whole controller: its processes and their SSH connections.
-        Cmd::new("pkill").args(["-KILL", "-f", &mark]).succeeds();
+        Cmd::new("pkill").args(["-KILL", "-f", &marker]).succeeds();
         for node in &nodes {
             Cmd::new("pkill").args(["-KILL", "-f", &format!("ssh.*{}", node.address(LINKS[0]))]).succeeds();
         }
@@ -99,11 +99,11 @@ pub fn controller_dies(scene: &Scene<'_>) -> Result<()> {
         state.trim() == "active" || state.trim() == "activating",
         "the join stopped when its controller died: {state}"
     );
-    let again = scene.site("attaches", &[])?;
+    let rerun = scene.site("attaches", &[])?;
     scene.await_healthy(&nodes)?;
     // Version 1 is the creation, and version 2 the single admission of both pve2 and pve3.
     ensure_eq("config_version", &2, &scene.config_version(nodes[0])?)?;
-    ensure!(again.output.contains("pve2"), "the output of the second run does not mention pve2");
+    ensure!(rerun.output.contains("pve2"), "the output of the second run does not mention pve2");
     scene.lab.set_delay_factor(joiner, None)
 }
 
@@ -113,12 +113,12 @@ pub fn join_is_killed(scene: &Scene<'_>) -> Result<()> {
     let scene = &scene.with_delays()?;
     let nodes = scene.fresh(3)?;
     let joiner = nodes[1];
-    let interrupt = |label: &str, line: &str| -> Result<Run> {
+    let interrupt = |label: &str, command: &str| -> Result<Run> {
         scene.lab.set_delay_factor(joiner, Some("3"))?;
         let run = thread::scope(|threads| {
             let play = threads.spawn(|| scene.play("site.yml", label).run());
             let started = await_operation(scene, joiner, "join", || play.is_finished());
-            let signalled = scene.sh(joiner, line);
+            let signalled = scene.sh(joiner, command);
             let run = play.join().map_err(|_| anyhow!("the playbook thread panicked"))??;
             started.and(signalled).map(|_| run)
         })?;
@@ -126,10 +126,10 @@ pub fn join_is_killed(scene: &Scene<'_>) -> Result<()> {
         scene.lab.set_delay_factor(joiner, None)?;
         Ok(run)
     };
-    let run = interrupt("asked-to-end", &format!("systemctl stop {UNIT}"))?;
+    let run = interrupt("sigterm", &format!("systemctl stop {UNIT}"))?;
     ensure!(run.output.contains("it was stopped (SIGTERM)"), "the error does not report the cause: {}", run.messages());
-    let left = scene.sh(joiner, independent_check::LIST_CLUSTER_FILES)?;
-    ensure!(left.is_empty(), "the join that received SIGTERM left files behind: {left}");
+    let leftovers = scene.sh(joiner, independent_check::LIST_CLUSTER_FILES)?;
+    ensure!(leftovers.is_empty(), "the join that received SIGTERM left files behind: {leftovers}");
     // Remove the journal of the finished operation, so that it is not mistaken for the next join.
     scene.sh(joiner, "rm /var/lib/sddc-pve/operations/*.json")?;
     interrupt("killed", &format!("systemctl kill --signal=KILL {UNIT}"))?;
@@ -157,8 +157,8 @@ pub fn module_is_terminated(scene: &Scene<'_>) -> Result<()> {
         ensure!(state.trim().starts_with("activ"), "the operation stopped when its module exited: {state}");
         scene.lab.set_delay_factor(node, None)?;
         let create = serde_json::json!({ "cluster_name": CLUSTER });
-        let again = scene.task("create-again", node, "pve_cluster_create", &create, &[])?;
-        ensure!(again.is_success, "the next run failed: {}", again.messages());
+        let rerun = scene.task("create-again", node, "pve_cluster_create", &create, &[])?;
+        ensure!(rerun.is_success, "the next run failed: {}", rerun.messages());
         let quorum = scene.sh(node, "corosync-quorumtool -s | grep Quorate:")?;
         ensure!(quorum.contains("Yes"), "the cluster is not quorate: {quorum}");
         ensure_eq("config_version", &1, &scene.config_version(node)?)?;
@@ -186,63 +186,63 @@ pub fn disk_is_full(scene: &Scene<'_>) -> Result<()> {
     scene.sh(joiner, "mount -t tmpfs -o size=4k,mode=755 tmpfs /etc/corosync")?;
     let run = scene.play("site.yml", "full").run()?;
     ensure!(!run.is_success, "the join succeeded although there is no space for its files");
-    let reasons = run.messages().matches("No space left").count();
-    ensure!(reasons == 1, "the error reports the cause {reasons} times instead of once: {}", run.messages());
-    let left =
+    let mentions = run.messages().matches("No space left").count();
+    ensure!(mentions == 1, "the error reports the cause {mentions} times instead of once: {}", run.messages());
+    let leftovers =
         scene.sh(joiner, "find /etc/corosync -type f; systemctl is-active corosync pve-cluster || true")?;
-    ensure_eq("files and unit states after the failed join", &"inactive\nactive\n".to_owned(), &left)?;
+    ensure_eq("files and unit states after the failed join", &"inactive\nactive\n".to_owned(), &leftovers)?;
     scene.await_healthy(&nodes[..2])?;
     let conf = scene.sh(member, "cat /etc/pve/corosync.conf")?;
     ensure!(!conf.contains("pve3"), "pve3 is still in corosync.conf: {conf}");
     scene.sh(joiner, "umount /etc/corosync")?;
-    scene.site("room-again", &[])?;
+    scene.site("space-freed", &[])?;
     scene.await_healthy(&nodes)
 }
 
-/// Waits until an operation of the given kind is running on the node. Fails if `is_over` reports that the playbook
+/// Waits until an operation of the given kind is running on the node. Fails if `is_finished` reports that the playbook
 /// finished first.
-fn await_operation(scene: &Scene<'_>, node: Node, kind: &str, is_over: impl Fn() -> bool) -> Result<()> {
+fn await_operation(scene: &Scene<'_>, node: Node, kind: &str, is_finished: impl Fn() -> bool) -> Result<()> {
     let query = format!("systemctl is-active {UNIT}; grep -ls '{kind}' /var/lib/sddc-pve/operations/*.json");
     wait::until(&format!("a {kind} operation is running on {node}"), || {
-        let is_last = is_over();
+        let was_finished = is_finished();
         let output = scene.lab.exec(node, &["sh", "-c", &query])?;
         let text = String::from_utf8_lossy(&output.stdout).into_owned();
         if text.starts_with("active") && text.contains("/operations/") {
             return Ok(Ok(()));
         }
-        ensure!(!is_last, "the playbook finished before a {kind} operation was seen on {node}: {text}");
+        ensure!(!was_finished, "the playbook finished before a {kind} operation was seen on {node}: {text}");
         Ok(Err(text))
     })
 }
 
-/// Runs `act` while repeatedly trying to log in to the node with the key. Returns the result of `act` and the times of
-/// the refused attempts.
+/// Runs `action` while repeatedly trying to log in to the node with the key. Returns the result of `action` and the
+/// times of the refused attempts.
 fn with_login_attempts<T>(
     scene: &Scene<'_>,
     key: &Path,
     node: Node,
-    act: impl FnOnce() -> T,
+    action: impl FnOnce() -> T,
 ) -> Result<(T, Vec<String>)> {
-    let is_over = Arc::new(AtomicBool::new(false));
+    let is_finished = Arc::new(AtomicBool::new(false));
     thread::scope(|threads| {
-        let stop = Arc::clone(&is_over);
-        let watch = threads.spawn(move || {
+        let stop = Arc::clone(&is_finished);
+        let login_thread = threads.spawn(move || {
             let start = Instant::now();
-            let (mut denied, mut tries) = (Vec::new(), 0);
+            let (mut denied, mut attempts) = (Vec::new(), 0);
             while !stop.load(Ordering::Relaxed) {
-                tries += 1;
+                attempts += 1;
                 if !can_log_in(scene, key, node) {
                     denied.push(format!("{:.1} s", start.elapsed().as_secs_f64()));
                 }
                 thread::sleep(Duration::from_millis(500));
             }
-            (denied, tries)
+            (denied, attempts)
         });
-        let done = act();
-        is_over.store(true, Ordering::Relaxed);
-        let (denied, tries) = watch.join().map_err(|_| anyhow!("the login thread panicked"))?;
-        ensure!(tries > 5, "the key was tried only {tries} times");
-        Ok((done, denied))
+        let result = action();
+        is_finished.store(true, Ordering::Relaxed);
+        let (denied, attempts) = login_thread.join().map_err(|_| anyhow!("the login thread panicked"))?;
+        ensure!(attempts > 5, "the key was tried only {attempts} times");
+        Ok((result, denied))
     })
 }
 
@@ -261,13 +261,14 @@ fn can_log_in(scene: &Scene<'_>, key: &Path, node: Node) -> bool {
         .succeeds()
 }
 
-/// Verifies that the key gives access to no node other than `own`, and that it is not in the cluster's authorized_keys.
-fn assert_key_is_local(scene: &Scene<'_>, key: &Path, public: &str, nodes: &[Node], own: Node) -> Result<()> {
-    let body = public.split_whitespace().nth(1).unwrap_or(public);
+/// Verifies that the key gives access to no node other than `key_owner`, and that it is not in the cluster's
+/// authorized_keys.
+fn assert_key_is_local(scene: &Scene<'_>, key: &Path, public_key: &str, nodes: &[Node], key_owner: Node) -> Result<()> {
+    let key_data = public_key.split_whitespace().nth(1).unwrap_or(public_key);
     for node in nodes {
-        let found = scene.sh(*node, &format!("grep -c '{body}' /etc/pve/priv/authorized_keys || true"))?;
-        ensure_eq("occurrences of the joining node's key in the cluster's authorized_keys", &"0", &found.trim())?;
-        ensure!(*node == own || !can_log_in(scene, key, *node), "the joining node's key gives root access to {node}");
+        let count = scene.sh(*node, &format!("grep -c '{key_data}' /etc/pve/priv/authorized_keys || true"))?;
+        ensure_eq("occurrences of the joining node's key in the cluster's authorized_keys", &"0", &count.trim())?;
+        ensure!(*node == key_owner || !can_log_in(scene, key, *node), "the joining node's key gives root access to {node}");
     }
     Ok(())
 }

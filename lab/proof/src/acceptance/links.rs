@@ -7,7 +7,7 @@ use std::thread;
 
 use anyhow::{Context, Result, ensure};
 
-use super::ha::{CT, MAIL, STORAGE};
+use super::ha::{CREATE_CONTAINER, INSTALL_SENDMAIL_STUB, DEFINE_STORAGES};
 use super::play::Play;
 use super::scene::{Scene, ensure_refused, ensure_eq};
 use crate::lab::{LINKS, Node};
@@ -24,8 +24,8 @@ struct InventoriedCluster<'s, 'a> {
 pub fn change(scene: &Scene<'_>) -> Result<()> {
     let scene = &scene.with_delays()?;
     let nodes = scene.formed(3)?;
-    scene.sh(nodes[0], &format!("{STORAGE}; {CT}"))?;
-    nodes.iter().try_for_each(|node| scene.sh(*node, MAIL).map(drop))?;
+    scene.sh(nodes[0], &format!("{DEFINE_STORAGES}; {CREATE_CONTAINER}"))?;
+    nodes.iter().try_for_each(|node| scene.sh(*node, INSTALL_SENDMAIL_STUB).map(drop))?;
     scene.sh(nodes[0], "ha-manager add ct:101 && ha-manager rules add node-affinity near --resources ct:101 --nodes pve1:2,pve2")?;
     scene.wait_until(nodes[0], "ha-manager status | grep -q 'lrm pve1 (active'")?;
     let cluster = InventoriedCluster::new(scene, nodes)?;

@@ -7,7 +7,7 @@ use std::thread;
 use anyhow::{Result, anyhow, ensure};
 
 use super::Scenario;
-use super::ceph::{await_ceph_healthy, form_with_disk_count, objects, osd_variables};
+use super::ceph::{await_ceph_healthy, form_with_disk_count, hash_objects, osd_variables};
 use super::play::Run;
 use super::scene::{Scene, ensure_eq};
 use super::update::{start_guests, ensure_available_during};
@@ -39,7 +39,7 @@ fn old_cluster<'a>(scene: &Scene<'a>) -> Result<(Scene<'a>, Vec<Node>, String)> 
         .args(["-e", "pve_ceph_filesystem=files", "-e", &osd_variables(&nodes)])
         .succeed()?;
     scene.sh(nodes[0], "ceph fs set files allow_standby_replay true")?;
-    let objects_hash = objects(&scene, nodes[0], "write")?;
+    let objects_hash = hash_objects(&scene, nodes[0], "write")?;
     for node in &nodes {
         for (name, text) in FILES {
             scene.lab.write(*node, &format!("/root/{name}"), text)?;
@@ -166,7 +166,7 @@ fn ensure_upgraded(scene: &Scene<'_>, nodes: &[Node], objects_hash: &str) -> Res
     let order =
         "grep -v ' 18' /var/lib/pve-lab/shared/ceph/log | sed '/^required/q' | cut -c1-3 | uniq | xargs";
     ensure_eq("restart order of the Ceph daemons", &"mon mgr osd mds req", &scene.sh(nodes[0], order)?.trim())?;
-    ensure_eq("objects", &objects_hash, &objects(scene, nodes[2], "read")?.as_str())
+    ensure_eq("objects", &objects_hash, &hash_objects(scene, nodes[2], "read")?.as_str())
 }
 
 const CEPH_STEPS: [&str; 12] = [

@@ -5,7 +5,7 @@
 use anyhow::{Result, ensure};
 use serde_json::{Value, json};
 
-use super::credentials::{issue, join_args, links, run_task};
+use super::credentials::{issue_token, join_args, links, run_task};
 use super::play::Run;
 use super::scene::{PASSWORD, Scene, ensure_refused};
 use crate::lab::{LINKS, Node};
@@ -68,7 +68,7 @@ pub fn leaks_no_secret(scene: &Scene<'_>) -> Result<()> {
         Ok(scene.sh(node, &FINGERPRINT.replace("FILE", file))?.trim().to_owned())
     };
     let (member_pin, listener_pin) = (pin(member, "/etc/pve/local/pve-ssl.pem")?, pin(middle, "/root/middle.crt")?);
-    let token = issue(scene, member, "token", json!({ "node": joiner.name() }))?;
+    let token = issue_token(scene, member, "token", json!({ "node": joiner.name() }))?;
     invalid_tickets(&setup, &member_pin)?;
     setup.redirect("-A")?;
 

@@ -106,8 +106,8 @@ impl<'a> StageContext<'a> {
 
     /// Creates container 101 on shared storage and starts it on the node.
     fn start_container(&self, node: Node) -> Result<()> {
-        self.scene.sh(node, ha::STORAGE)?;
-        let create = ha::CT.replace("/pve1/", &format!("/{node}/"));
+        self.scene.sh(node, ha::DEFINE_STORAGES)?;
+        let create = ha::CREATE_CONTAINER.replace("/pve1/", &format!("/{node}/"));
         self.scene.sh(node, &format!("{create} && pct start 101")).map(drop)
     }
 

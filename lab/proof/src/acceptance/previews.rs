@@ -47,8 +47,8 @@ fn every_change_is_previewed(scene: &Scene<'_>) -> Result<()> {
         nodes = scene.fresh(2)?;
         nodes.iter().try_for_each(|node| scene.sh(*node, HARDEN_NODE).map(drop))?;
         scene.sh(nodes[1], ADD_LOCAL_CONFIG)?;
-        let effective = || nodes.iter().map(|node| scene.sh(*node, PRINT_EFFECTIVE_CONFIG)).collect::<Result<Vec<_>>>();
-        let before = effective()?;
+        let effective_config = || nodes.iter().map(|node| scene.sh(*node, PRINT_EFFECTIVE_CONFIG)).collect::<Result<Vec<_>>>();
+        let before = effective_config()?;
         let variables = json!({"pve_join_method": method, "pve_join_password": PASSWORD}).to_string();
         for output in preview_and_run(scene, &nodes, "site", &variables)? {
             ensure!(
@@ -56,11 +56,11 @@ fn every_change_is_previewed(scene: &Scene<'_>) -> Result<()> {
                 "{method}: {LOSS_WARNING:?} is missing from the output:\n{output}"
             );
         }
-        ensure_eq("effective configuration of the daemons", &before, &effective()?)?;
-        let served = "openssl s_client -connect localhost:8006 </dev/null 2>/dev/null | grep -q '^subject=CN *= *bought'";
-        scene.wait_until(nodes[1], served)?;
-        let copies = "stat -c %a /var/lib/pve-cluster/backup; ls /var/lib/pve-cluster/backup | wc -l";
-        ensure_eq("mode of the backup directory and number of backups", &"700\n1", &scene.sh(nodes[1], copies)?.trim())?;
+        ensure_eq("effective configuration of the daemons", &before, &effective_config()?)?;
+        let serves_own_certificate = "openssl s_client -connect localhost:8006 </dev/null 2>/dev/null | grep -q '^subject=CN *= *bought'";
+        scene.wait_until(nodes[1], serves_own_certificate)?;
+        let list_backups = "stat -c %a /var/lib/pve-cluster/backup; ls /var/lib/pve-cluster/backup | wc -l";
+        ensure_eq("mode of the backup directory and number of backups", &"700\n1", &scene.sh(nodes[1], list_backups)?.trim())?;
     }
     for node in &nodes {
         scene.sh(*node, "sh /usr/lib/pve-lab/own-network; mkdir -p /run/network; ifup -a")?;
@@ -93,16 +93,16 @@ fn preview_and_run(scene: &Scene<'_>, nodes: &[Node], playbook: &str, variables:
     let play = |label: &str| {
         scene.play(&format!("{playbook}.yml"), &format!("{playbook}{label}")).args(["-e", variables])
     };
-    let files = || nodes.iter().map(|node| scene.lab.snapshot(*node)).collect::<Result<Vec<_>>>();
-    let before = files()?;
+    let snapshots = || nodes.iter().map(|node| scene.lab.snapshot(*node)).collect::<Result<Vec<_>>>();
+    let before = snapshots()?;
     let preview = play("-check").args(["--check", "--diff"]).succeed()?.output;
     let run = play("").succeed()?.output;
     let mentioned: BTreeSet<&str> = preview
         .split([' ', '\n', ',', ':', '(', ')', '+'])
         .filter(|word| word.matches('/').count() > 1 && *word != "/etc/")
         .collect();
-    let (mut changes, mut unannounced) = (0, Vec::new());
-    for ((node, before), after) in nodes.iter().zip(before).zip(files()?) {
+    let (mut changes, mut unmentioned) = (0, Vec::new());
+    for ((node, before), after) in nodes.iter().zip(before).zip(snapshots()?) {
         let (before, after): (BTreeSet<&str>, BTreeSet<&str>) =
             (before.lines().collect(), after.lines().collect());
         for line in before.symmetric_difference(&after) {
@@ -120,23 +120,23 @@ fn preview_and_run(scene: &Scene<'_>, nodes: &[Node], playbook: &str, variables:
                 }
             };
             changes += 1;
-            unannounced.extend((!mentioned.iter().any(is_mentioned)).then(|| format!("{node}: {line}")));
+            unmentioned.extend((!mentioned.iter().any(is_mentioned)).then(|| format!("{node}: {line}")));
         }
     }
     ensure!(changes > 0, "{playbook} did not change anything");
-    ensure!(unannounced.is_empty(), "the preview of {playbook} does not mention these changes:\n{}", unannounced.join("\n"));
+    ensure!(unmentioned.is_empty(), "the preview of {playbook} does not mention these changes:\n{}", unmentioned.join("\n"));
     Ok([preview, run])
 }
 
 fn stays_on_private_network(scene: &Scene<'_>) -> Result<()> {
     let nodes = scene.fresh(3)?;
-    let private: Vec<String> = nodes.iter().map(|node| node.address(LINKS[1])).collect();
-    let names = format!("{} pve1.example.net pve1\n{} pve2.example.net pve2", private[0], private[1]);
+    let private_addresses: Vec<String> = nodes.iter().map(|node| node.address(LINKS[1])).collect();
+    let hosts_entries = format!("{} pve1.example.net pve1\n{} pve2.example.net pve2", private_addresses[0], private_addresses[1]);
     for node in &nodes[..2] {
         scene.sh(
             *node,
             &format!(
-                "set -e; text=$(grep -vw {node} /etc/hosts; echo '{names}'); echo \"$text\" >/etc/hosts; systemctl restart pve-cluster; \
+                "set -e; text=$(grep -vw {node} /etc/hosts; echo '{hosts_entries}'); echo \"$text\" >/etc/hosts; systemctl restart pve-cluster; \
                  pvecm updatecerts --force; systemctl restart pveproxy"
             ),
         )?;
@@ -146,15 +146,15 @@ fn stays_on_private_network(scene: &Scene<'_>) -> Result<()> {
         nodes[0],
         &format!(
             "echo '{key}' >>/root/.ssh/authorized_keys; pvecm create sddc-cluster --link0 {}",
-            private[0]
+            private_addresses[0]
         ),
     )?;
     scene.wait_until(nodes[0], "grep -q '\"quorate\": 1' /etc/pve/.members")?;
-    let (first, second) = (&private[0], &private[1]);
+    let (first_address, second_address) = (&private_addresses[0], &private_addresses[1]);
     scene.sh(
         nodes[1],
         &format!(
-            "ssh-keyscan {first} >>/root/.ssh/known_hosts; pvecm add {first} --use_ssh --link0 {second}"
+            "ssh-keyscan {first_address} >>/root/.ssh/known_hosts; pvecm add {first_address} --use_ssh --link0 {second_address}"
         ),
     )?;
     let inventory = without_links(scene)?;
@@ -168,9 +168,9 @@ fn stays_on_private_network(scene: &Scene<'_>) -> Result<()> {
             *node,
             "for name in pve1 pve2 pve3; do getent ahostsv4 $name | awk '{ print $1; exit }'; done",
         )?;
-        ensure_eq("addresses that the node names resolve to", &private, &resolved.lines().map(str::to_owned).collect())?;
+        ensure_eq("addresses that the node names resolve to", &private_addresses, &resolved.lines().map(str::to_owned).collect())?;
         let links = scene.sh(*node, "awk '/ring0_addr/ { print $2 }' /etc/pve/corosync.conf")?;
-        ensure_eq("addresses of link 0", &private, &links.lines().map(str::to_owned).collect())?;
+        ensure_eq("addresses of link 0", &private_addresses, &links.lines().map(str::to_owned).collect())?;
     }
     scene.lab.down(false)
 }

@@ -29,7 +29,7 @@ pub(super) const SCENARIOS: &[Scenario] = &[
 
 /// Runs the named scripts on a node, in order.
 pub(super) fn typed(scene: &Scene<'_>, node: Node, scripts: &[&str]) -> Result<()> {
-    scripts.iter().try_for_each(|name| typed_by(scene, name, |line| scene.sh(node, line)))
+    scripts.iter().try_for_each(|name| typed_by(scene, name, |command| scene.sh(node, command)))
 }
 
 /// Runs the named script, using `sh` to execute shell commands on the target.
@@ -46,13 +46,13 @@ pub(super) fn typed_by(scene: &Scene<'_>, name: &str, sh: impl Fn(&str) -> Resul
 }
 
 fn commands_on_real_node(scene: &Scene<'_>) -> Result<()> {
-    let login = env::var("SDDC_PVE_GENUINE").map_err(|_| {
+    let ssh_args = env::var("SDDC_PVE_GENUINE").map_err(|_| {
         CannotRun(
             "set SDDC_PVE_GENUINE to the ssh arguments for a disposable node, such as root@pve1"
                 .into(),
         )
     })?;
-    typed_by(scene, "proxmox", |line| Cmd::new("ssh").args(login.split_whitespace()).arg(line).read())
+    typed_by(scene, "proxmox", |command| Cmd::new("ssh").args(ssh_args.split_whitespace()).arg(command).read())
 }
 
 /// Verifies the recommended variables. The lab cannot reach the Proxmox package sources, so `pve_repository` is only

@@ -4,7 +4,7 @@
 use anyhow::{Result, ensure};
 use serde_json::json;
 
-use super::credentials::{issue, join_args, links, run_task, assert_no_credentials, assert_join_refused};
+use super::credentials::{issue_token, join_args, links, run_task, assert_no_credentials, assert_join_refused};
 use super::scene::{Scene, ensure_eq};
 use crate::lab::Node;
 
@@ -17,18 +17,18 @@ pub fn survives_faults(scene: &Scene<'_>) -> Result<()> {
     let (first, second, joiner) = (nodes[0], nodes[1], nodes[2]);
     let create = json!({ "cluster_name": CLUSTER, "links": links(first) });
     run_task(scene, "create", first, "pve_cluster_create", &create)?;
-    let token = issue(scene, first, "second", json!({ "node": second.name() }))?;
+    let token = issue_token(scene, first, "second", json!({ "node": second.name() }))?;
     run_task(scene, "join", second, "pve_cluster_join", &join_args(&token, second))?;
     scene.await_healthy(&nodes[..2])?;
 
     // Simulate a kill after the directory that marks the token as spent was created, but before the file that records
     // the node was written. No node can use the token any more.
-    let token = issue(scene, first, "half", json!({}))?;
+    let token = issue_token(scene, first, "half", json!({}))?;
     scene.sh(second, &format!("mkdir {}/spent", token_dir(&token)))?;
     assert_join_refused(scene, "half-spent", joiner, &token, &["interrupted", "issue another"])?;
     ensure_not_in_node_list(scene, first, joiner)?;
     let half_spent = id(&token).to_owned();
-    let token = issue(scene, first, "instead", json!({ "replaces": [half_spent] }))?;
+    let token = issue_token(scene, first, "instead", json!({ "replaces": [half_spent] }))?;
     ensure!(!scene.sh(second, "ls /etc/pve/priv/sddc-pve/tokens")?.contains(&half_spent), "the replaced token was not revoked");
 
     clock_skew(scene, second, joiner, &token)?;

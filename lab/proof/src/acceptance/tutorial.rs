@@ -9,7 +9,7 @@ use super::Scenario;
 use super::recommended_commands::NODE_PACKAGES;
 use super::documented::Reader;
 use super::documented::TUTORIAL;
-use super::ha::MAIL;
+use super::ha::INSTALL_SENDMAIL_STUB;
 use super::scene::Scene;
 use crate::lab::LINKS;
 use crate::page;
@@ -118,7 +118,7 @@ fn prepare_reader<'s, 'a>(scene: &'s Scene<'a>) -> Result<Reader<'s, 'a>> {
     reader.write_file("bin/ssh", "#!/bin/sh\nexec /usr/bin/ssh -F \"$HOME/ssh_config\" \"$@\"\n")?;
     reader.user.run("chmod +x bin/ssh")?;
     scene.lab.provide_packages(&reader.nodes, &NODE_PACKAGES)?;
-    reader.nodes.iter().try_for_each(|node| scene.sh(*node, MAIL).map(drop))?;
+    reader.nodes.iter().try_for_each(|node| scene.sh(*node, INSTALL_SENDMAIL_STUB).map(drop))?;
     reader.provide_mail_server()?;
     Ok(reader)
 }

@@ -51,12 +51,12 @@ struct RentedServer<'a> {
 }
 
 impl<'a> RentedServer<'a> {
-    fn boot(scene: &'a Scene<'a>, make: ServerKind) -> Result<Self> {
+    fn boot(scene: &'a Scene<'a>, kind: ServerKind) -> Result<Self> {
         scene.lab.down(false)?;
-        let server = Server::boot(scene.project, scene.dir().join("server"), make)?;
+        let server = Server::boot(scene.project, scene.dir().join("server"), kind)?;
         // The server is a single-node cluster, so maintenance cannot preserve quorum.
         let mut variables = json!({"pve_maintenance_ignore": ["quorum-forecast"]});
-        if make != ServerKind::Bookworm {
+        if kind != ServerKind::Bookworm {
             variables["pve_mirror"] = json!("file:/srv/mirror");
             variables["pve_mirror_key_checksum"] =
                 json!(server.sh("sha256sum /srv/mirror/*.gpg | cut -c-64")?.trim());
@@ -65,14 +65,14 @@ impl<'a> RentedServer<'a> {
         Ok(Self { scene, server, variables })
     }
 
-    fn play(&self, playbook: &str, label: &str, more: &[&str]) -> Result<Run> {
+    fn play(&self, playbook: &str, label: &str, extra_vars: &[&str]) -> Result<Run> {
         lab_nodes::log_progress(&format!("{playbook}: {label}"));
         // The playbook is given by its absolute path, because the lab has no containers here to compare with
         // docs/security.md.
         let (project, log) = (self.scene.project, self.scene.dir().join(format!("{label}.log")));
         let play = Play::new(project, project.path(&format!("playbooks/{playbook}")), log);
-        let more = more.iter().flat_map(|one| ["-e", one]);
-        play.inventory(self.server.inventory()?).args(["-e", &self.variables.to_string()]).args(more).run()
+        let extra_vars = extra_vars.iter().flat_map(|variable| ["-e", variable]);
+        play.inventory(self.server.inventory()?).args(["-e", &self.variables.to_string()]).args(extra_vars).run()
     }
 
     /// Runs an installation that must fail with the given message, and verifies that the server comes back with the
@@ -95,10 +95,10 @@ impl<'a> RentedServer<'a> {
     }
 
     /// Installs a hook that runs a shell command once, after the Proxmox kernel has been installed.
-    fn break_kernel_with(&self, line: &str) -> Result<()> {
+    fn break_kernel_with(&self, command: &str) -> Result<()> {
         let hook = "/etc/kernel/postinst.d/zzz-lab";
         self.server
-            .sh(&format!("printf '#!/bin/sh -e\\nrm $0\\n{line}\\n' >{hook}; chmod +x {hook}"))
+            .sh(&format!("printf '#!/bin/sh -e\\nrm $0\\n{command}\\n' >{hook}; chmod +x {hook}"))
             .map(drop)
     }
 
@@ -134,99 +134,99 @@ impl<'a> RentedServer<'a> {
     }
 
     fn reboot(&self) -> Result<()> {
-        let boot = "cat /proc/sys/kernel/random/boot_id";
+        let print_boot_id = "cat /proc/sys/kernel/random/boot_id";
         let previous = self.server.sh(&format!(
-            "{boot}; systemd-run --quiet --on-active=1 --timer-property=AccuracySec=1 reboot"
+            "{print_boot_id}; systemd-run --quiet --on-active=1 --timer-property=AccuracySec=1 reboot"
         ))?;
         crate::wait::until_ok("the server has rebooted", || {
-            ensure!(self.server.sh(boot)? != previous, "the boot ID has not changed yet");
+            ensure!(self.server.sh(print_boot_id)? != previous, "the boot ID has not changed yet");
             Ok(())
         })?;
         self.server.wait_until_booted()
     }
 
-    fn run_commands(&self, lines: &[&str]) -> Result<()> {
-        lines.iter().try_for_each(|line| self.server.sh(line).map(drop))
+    fn run_commands(&self, commands: &[&str]) -> Result<()> {
+        commands.iter().try_for_each(|command| self.server.sh(command).map(drop))
     }
 }
 
 fn cloud(scene: &Scene<'_>) -> Result<()> {
-    let rented = RentedServer::boot(scene, ServerKind::Cloud)?;
+    let server = RentedServer::boot(scene, ServerKind::Cloud)?;
     let has_both_nics = "test $(wc -w </sys/class/net/bond0/bonding/slaves) = 2";
     let file = "/etc/network/interfaces.d/50-cloud-init";
     let flush_addresses = "post-up test ! -e /usr/share/ifupdown2 || ip address flush dev bond0";
-    rented.run_commands(&[
+    server.run_commands(&[
         has_both_nics,
         &format!("grep -q bond-master {file} && sed -i '/^iface bond0 inet /a\\    {flush_addresses}' {file}"),
     ])?;
-    rented.assert_rolls_back("cut-off", "after the packages were installed", true)?;
-    rented.assert_installs("deploy.yml", "bond0")?;
-    rented.run_commands(&[has_both_nics, "cd /srv/mirror/pve && rm -r dists && mv dists-later dists"])?;
-    ensure_outcome(&rented.play("update.yml", "update", &[])?, true, &[])?;
-    ensure_eq("running kernel", &"6.17.4-1-pve", &rented.kernel()?.as_str())?;
-    rented.run_commands(&[
+    server.assert_rolls_back("cut-off", "after the packages were installed", true)?;
+    server.assert_installs("deploy.yml", "bond0")?;
+    server.run_commands(&[has_both_nics, "cd /srv/mirror/pve && rm -r dists && mv dists-later dists"])?;
+    ensure_outcome(&server.play("update.yml", "update", &[])?, true, &[])?;
+    ensure_eq("running kernel", &"6.17.4-1-pve", &server.kernel()?.as_str())?;
+    server.run_commands(&[
         has_both_nics,
         "dpkg-query --show grub-common | grep -q pmx2 && ! dpkg --status grub-pc && test -z \"$(dpkg --audit)\"",
     ])
 }
 
 fn uefi(scene: &Scene<'_>) -> Result<()> {
-    let rented = RentedServer::boot(scene, ServerKind::Netplan)?;
-    rented.run_commands(&[BOOTED_BY_SECOND_LOADER])?;
-    ensure_failed(&rented.play("provision.yml", "refused", &[])?, &["debian-efi", SECOND_LOADER])?;
-    rented.run_commands(&["test $(hostname) = rented && mount /dev/vda2 /mnt && rm -r /mnt/EFI && umount /mnt"])?;
+    let server = RentedServer::boot(scene, ServerKind::Netplan)?;
+    server.run_commands(&[BOOTED_BY_SECOND_LOADER])?;
+    ensure_failed(&server.play("provision.yml", "refused", &[])?, &["debian-efi", SECOND_LOADER])?;
+    server.run_commands(&["test $(hostname) = rented && mount /dev/vda2 /mnt && rm -r /mnt/EFI && umount /mnt"])?;
 
     // Without the FAT driver, /boot/efi cannot be mounted and systemd does not start any service.
-    rented.break_kernel_with("mv /lib/modules/$1/kernel/fs/fat /root")?;
-    rented.assert_rolls_back("emergency", "went back to Debian's kernel", false)?;
-    rented.assert_console_shows("emergency mode")?;
-    rented.run_commands(&[&format!("mv /root/fat /lib/modules/{KERNEL}/kernel/fs")])?;
+    server.break_kernel_with("mv /lib/modules/$1/kernel/fs/fat /root")?;
+    server.assert_rolls_back("emergency", "went back to Debian's kernel", false)?;
+    server.assert_console_shows("emergency mode")?;
+    server.run_commands(&[&format!("mv /root/fat /lib/modules/{KERNEL}/kernel/fs")])?;
 
-    rented.assert_network_rolls_back("systemd-networkd", "false")?;
-    rented.assert_installs("provision.yml", "ens3")?;
-    rented.run_commands(&[
+    server.assert_network_rolls_back("systemd-networkd", "false")?;
+    server.assert_installs("provision.yml", "ens3")?;
+    server.run_commands(&[
         "grep -qx 1450 /sys/class/net/vmbr0/mtu",
         "ip route | grep '198.51.100.0/24 via .* dev vmbr0'",
     ])
 }
 
 fn bios(scene: &Scene<'_>) -> Result<()> {
-    let rented = RentedServer::boot(scene, ServerKind::NetworkManager)?;
+    let server = RentedServer::boot(scene, ServerKind::NetworkManager)?;
     let (image, initramfs) = (format!("/boot/vmlinuz-{KERNEL}"), format!("/boot/initrd.img-{KERNEL}"));
-    rented.break_kernel_with(&format!("cp {image} {initramfs} /root; truncate --size=0 {image}"))?;
-    rented.assert_rolls_back("no-kernel", "did not start", false)?;
-    rented.assert_console_shows("premature end of file")?;
+    server.break_kernel_with(&format!("cp {image} {initramfs} /root; truncate --size=0 {image}"))?;
+    server.assert_rolls_back("no-kernel", "did not start", false)?;
+    server.assert_console_shows("premature end of file")?;
 
-    rented.run_commands(&[&format!("cp /root/vmlinuz-* /boot; truncate --size=1K {initramfs}")])?;
-    rented.assert_rolls_back("panic", "did not start", false)?;
-    rented.assert_console_shows("Kernel panic")?;
-    rented.run_commands(&["cp /root/initrd.img-* /boot"])?;
+    server.run_commands(&[&format!("cp /root/vmlinuz-* /boot; truncate --size=1K {initramfs}")])?;
+    server.assert_rolls_back("panic", "did not start", false)?;
+    server.assert_console_shows("Kernel panic")?;
+    server.run_commands(&["cp /root/initrd.img-* /boot"])?;
 
-    rented.assert_network_rolls_back("NetworkManager", "sleep infinity")?;
-    rented.assert_installs("provision.yml", "ens3")
+    server.assert_network_rolls_back("NetworkManager", "sleep infinity")?;
+    server.assert_installs("provision.yml", "ens3")
 }
 
 fn upgrade(scene: &Scene<'_>) -> Result<()> {
-    let rented = RentedServer::boot(scene, ServerKind::Bookworm)?;
-    let network = rented.server.sh(PRINT_NETWORK)?;
-    ensure_outcome(&rented.play("site.yml", "site", &[])?, true, &[])?;
-    ensure_outcome(&rented.play("upgrade.yml", "refused", &[])?, false, &["efi-loaders", SECOND_LOADER])?;
+    let server = RentedServer::boot(scene, ServerKind::Bookworm)?;
+    let network = server.server.sh(PRINT_NETWORK)?;
+    ensure_outcome(&server.play("site.yml", "site", &[])?, true, &[])?;
+    ensure_outcome(&server.play("upgrade.yml", "refused", &[])?, false, &["efi-loaders", SECOND_LOADER])?;
 
     let accept = "pve_upgrade_accept=efi-loaders";
-    let previous = rented.kernel()?;
+    let previous = server.kernel()?;
     ensure_outcome(
-        &rented.play("upgrade.yml", "old-loader", &[accept])?,
+        &server.play("upgrade.yml", "old-loader", &[accept])?,
         false,
         &["old-efi-loader", "do not reboot", SECOND_LOADER],
     )?;
-    ensure_eq("running kernel", &previous, &rented.kernel()?)?;
-    rented.run_commands(&["mount /dev/vda2 /mnt && cp /boot/efi/EFI/debian/grubx64.efi /mnt/EFI/BOOT/BOOTX64.EFI && umount /mnt"])?;
+    ensure_eq("running kernel", &previous, &server.kernel()?)?;
+    server.run_commands(&["mount /dev/vda2 /mnt && cp /boot/efi/EFI/debian/grubx64.efi /mnt/EFI/BOOT/BOOTX64.EFI && umount /mnt"])?;
 
-    ensure_outcome(&rented.play("upgrade.yml", "upgrade", &[accept])?, true, &[])?;
-    rented.server.wait_until_booted()?;
-    ensure_eq("running kernel", &KERNEL, &rented.kernel()?.as_str())?;
-    ensure_eq("network state", &network, &rented.server.sh(PRINT_NETWORK)?)?;
-    rented.run_commands(&[
+    ensure_outcome(&server.play("upgrade.yml", "upgrade", &[accept])?, true, &[])?;
+    server.server.wait_until_booted()?;
+    ensure_eq("running kernel", &KERNEL, &server.kernel()?.as_str())?;
+    ensure_eq("network state", &network, &server.server.sh(PRINT_NETWORK)?)?;
+    server.run_commands(&[
         BOOTED_BY_SECOND_LOADER,
         "grep -q ^13 /etc/debian_version && dpkg-query --show pve-manager | grep -q 9.1.10",
         "test -z \"$(dpkg --audit)\" && apt-get check && ! apt-get --simulate dist-upgrade | grep ^Inst",

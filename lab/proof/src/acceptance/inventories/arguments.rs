@@ -28,49 +28,49 @@ const HOSTS: &str = "hosts.yml";
 const SPELLINGS: [&str; 4] = ["pve3.home.example", "pve3", "PVE3", "Pve3.Home.Example"];
 
 /// Runs all cases on one three-node cluster.
-pub fn all(scene: &Scene<'_>) -> Result<()> {
+pub fn run_all(scene: &Scene<'_>) -> Result<()> {
     let mut failures = Vec::new();
-    let mut note = |what: &str, outcome: Result<()>| match outcome {
-        Ok(()) => println!("  {what}: ok"),
+    let mut record = |description: &str, outcome: Result<()>| match outcome {
+        Ok(()) => println!("  {description}: ok"),
         Err(error) => {
-            println!("  {what}: FAILED");
-            failures.push(format!("{what}: {error:#}"));
+            println!("  {description}: FAILED");
+            failures.push(format!("{description}: {error:#}"));
         }
     };
     let nodes = scene.fresh(3)?;
     let controller = Controller::new(scene, &nodes, "names")?;
     controller.write(HOSTS, &with_lab_addresses(INVENTORY))?;
     for playbook in playbooks(scene)? {
-        note(&format!("{playbook} with an empty group"), assert_reports_empty_group(&controller, &playbook));
+        record(&format!("{playbook} with an empty group"), assert_reports_empty_group(&controller, &playbook));
     }
     controller.succeed("site.yml", "form", HOSTS, &["-e", "pve_primary=pve2"])?;
-    note("pve_primary=pve2", assert_created_by(scene, nodes[1]));
+    record("pve_primary=pve2", assert_created_by(scene, nodes[1]));
 
     for (playbook, variable) in [("remove.yml", "pve_remove"), ("rejoin.yml", "pve_rejoin")] {
-        note(
+        record(
             &format!("{playbook} with an unknown name"),
             assert_reports_unknown_name(scene, &controller, &nodes, playbook, variable),
         );
         for name in SPELLINGS {
-            note(
+            record(
                 &format!("{playbook} --check with {name}"),
                 assert_predicts_change(&controller, playbook, &format!("{variable}={name}")),
             );
         }
     }
     for name in SPELLINGS {
-        note(&format!("a token for {name}"), token(&controller, name));
+        record(&format!("a token for {name}"), token(&controller, name));
     }
-    note("token.yml on pve2", list_tokens_on(&controller, "pve2"));
-    let confirmed = ["--limit", "pve2.home.example", "-e", "pve_reset_confirm=homelab"];
-    let real: [(&str, &[&str], &[Node]); 4] = [
+    record("token.yml on pve2", list_tokens_on(&controller, "pve2"));
+    let reset_args = ["--limit", "pve2.home.example", "-e", "pve_reset_confirm=homelab"];
+    let real_runs: [(&str, &[&str], &[Node]); 4] = [
         ("rejoin.yml", &["-e", "pve_rejoin=pve3.home.example"], &nodes),
-        ("reset.yml", &confirmed, &[nodes[0], nodes[2]]),
+        ("reset.yml", &reset_args, &[nodes[0], nodes[2]]),
         ("site.yml", &[], &nodes),
         ("remove.yml", &["-e", "pve_remove=PVE3.home.example"], &nodes[..2]),
     ];
-    for (playbook, args, members) in real {
-        note(&format!("{playbook} {}", args.join(" ")), assert_members_after(scene, &controller, playbook, args, members));
+    for (playbook, args, members) in real_runs {
+        record(&format!("{playbook} {}", args.join(" ")), assert_members_after(scene, &controller, playbook, args, members));
     }
     if !failures.is_empty() {
         bail!("{}", failures.join("\n\n"));
@@ -80,10 +80,10 @@ pub fn all(scene: &Scene<'_>) -> Result<()> {
 
 fn playbooks(scene: &Scene<'_>) -> Result<Vec<String>> {
     let files = tree::list(&scene.project.path("playbooks"))?;
-    let top = files.iter().filter(|file| file.parent().is_some_and(|dir| dir.ends_with("playbooks")));
-    let names = top.filter_map(|file| file.file_name()?.to_str().map(str::to_owned));
-    let need_no_node = ["inventory.yml", "lab.yml", "library.yml", "scenario.yml"];
-    Ok(names.filter(|name| name.ends_with(".yml") && !need_no_node.contains(&name.as_str())).collect())
+    let top_level = files.iter().filter(|file| file.parent().is_some_and(|dir| dir.ends_with("playbooks")));
+    let names = top_level.filter_map(|file| file.file_name()?.to_str().map(str::to_owned));
+    let without_nodes = ["inventory.yml", "lab.yml", "library.yml", "scenario.yml"];
+    Ok(names.filter(|name| name.ends_with(".yml") && !without_nodes.contains(&name.as_str())).collect())
 }
 
 fn assert_reports_empty_group(controller: &Controller<'_, '_>, playbook: &str) -> Result<()> {
@@ -96,9 +96,9 @@ fn assert_reports_empty_group(controller: &Controller<'_, '_>, playbook: &str) -
 
 /// Verifies that the node created the cluster, which means that it has node ID 1.
 fn assert_created_by(scene: &Scene<'_>, node: Node) -> Result<()> {
-    let first =
+    let print_first_node =
         "awk '$1 == \"name:\" {name = $2} $1 == \"nodeid:\" && $2 == 1 {print name}' /etc/pve/corosync.conf";
-    ensure_eq("node with ID 1", &node.name(), &scene.sh(node, first)?.trim().to_owned())
+    ensure_eq("node with ID 1", &node.name(), &scene.sh(node, print_first_node)?.trim().to_owned())
 }
 
 fn assert_reports_unknown_name(
@@ -117,8 +117,8 @@ fn assert_reports_unknown_name(
     ensure_eq("success", &is_idempotent, &run.is_success)?;
     let note = run.output.lines().find(|line| line.contains("there is no node")).unwrap_or_default();
     let output = if is_idempotent { note.to_owned() } else { run.messages() };
-    for word in ["pve9", "pve1", "pve2", "pve3"] {
-        ensure!(output.contains(word), "the message does not mention {word}: {output}");
+    for name in ["pve9", "pve1", "pve2", "pve3"] {
+        ensure!(output.contains(name), "the message does not mention {name}: {output}");
     }
     Ok(())
 }

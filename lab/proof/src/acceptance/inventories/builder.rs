@@ -45,8 +45,8 @@ impl InventoryBuilder {
 
     /// Returns a host variable, or an empty string if it is not set.
     pub fn get(&self, host: usize, name: &str) -> String {
-        let found = self.hosts[host].1.iter().find(|(known, _)| known == name);
-        found.map(|(_, value)| value.clone()).unwrap_or_default()
+        let entry = self.hosts[host].1.iter().find(|(existing, _)| existing == name);
+        entry.map(|(_, value)| value.clone()).unwrap_or_default()
     }
 
     /// Returns the name and the content of the Ansible inventory file.
@@ -87,7 +87,7 @@ impl InventoryBuilder {
 }
 
 fn put(vars: &mut Vars, name: &str, value: String) {
-    vars.retain(|(known, _)| known != name);
+    vars.retain(|(existing, _)| existing != name);
     vars.push((name.to_owned(), value));
 }
 

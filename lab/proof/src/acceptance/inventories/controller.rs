@@ -67,7 +67,7 @@ impl<'s, 'a> Controller<'s, 'a> {
     }
 
     /// Verifies that every host accepts a new connection with the settings in the inventory.
-    pub fn reaches_all(&self, inventory: &str, args: &[&str]) -> Result<()> {
+    pub fn assert_all_reachable(&self, inventory: &str, args: &[&str]) -> Result<()> {
         let cmd = venv::program(self.scene.project, "ansible").args([
             "all",
             "-m",
@@ -91,22 +91,22 @@ impl<'s, 'a> Controller<'s, 'a> {
     }
 }
 
-/// Returns the equivalent of a user's ~/.ssh/config. The key and the known hosts are in the directory `files`.
-pub fn ssh_config(nodes: &[Node], files: &Path) -> String {
+/// Returns the equivalent of a user's ~/.ssh/config. The key and the known hosts are in `key_dir`.
+pub fn ssh_config(nodes: &[Node], key_dir: &Path) -> String {
     let mut text = String::new();
     for node in nodes {
         let (name, address) = (node.name(), node.address(LINKS[0]));
-        let upper = name.to_uppercase();
+        let upper_case_name = name.to_uppercase();
         // With the alias, the same host key is accepted on every port.
         let _ = write!(
             text,
-            "Host {name} {name}.{DOMAIN} {upper} {address}\n  HostName {address}\n  HostKeyAlias {name}\n  ProxyCommand none\n"
+            "Host {name} {name}.{DOMAIN} {upper_case_name} {address}\n  HostName {address}\n  HostKeyAlias {name}\n  ProxyCommand none\n"
         );
     }
-    let files = files.display();
+    let key_dir = key_dir.display();
     let _ = write!(
         text,
-        "Host *\n  User root\n  IdentityFile {files}/id_ed25519\n  UserKnownHostsFile {files}/known_hosts\n  \
+        "Host *\n  User root\n  IdentityFile {key_dir}/id_ed25519\n  UserKnownHostsFile {key_dir}/known_hosts\n  \
          GlobalKnownHostsFile /dev/null\n  IdentitiesOnly yes\n  StrictHostKeyChecking yes\n  ConnectTimeout 5\n  \
          ProxyCommand sh -c 'echo \"ssh: Could not resolve hostname %h: Name or service not known\" >&2; exit 255'\n"
     );
@@ -127,11 +127,11 @@ pub fn last_screen(run: &Run) -> String {
 }
 
 /// Copies files of the project or the lab into a directory on a node.
-pub fn copy(scene: &Scene<'_>, node: Node, from: &Path, what: &[&str], to: &str) -> Result<()> {
+pub fn copy(scene: &Scene<'_>, node: Node, source_dir: &Path, paths: &[&str], target_dir: &str) -> Result<()> {
     let script = "set -e; from=$1 node=$2 to=$3; shift 3; docker exec \"$node\" mkdir -p \"$to\"; \
                   tar -C \"$from\" -c \"$@\" | docker exec -i \"$node\" tar -C \"$to\" --no-same-owner -x";
-    let script = Cmd::new("sh").args(["-c", script, "copy"]).arg(from).arg(node.container()).arg(to);
-    script.args(what).dir(scene.project.root()).read().map(drop)
+    let script = Cmd::new("sh").args(["-c", script, "copy"]).arg(source_dir).arg(node.container()).arg(target_dir);
+    script.args(paths).dir(scene.project.root()).read().map(drop)
 }
 
 #[cfg(test)]
@@ -154,11 +154,11 @@ mod tests {
     #[test]
     fn names_outside_the_lab_do_not_resolve() {
         let text = ssh_config(&Node::first(1), Path::new("/lab"));
-        let (nodes, others) = text.split_once("Host *\n").unwrap();
+        let (nodes, fallback) = text.split_once("Host *\n").unwrap();
         assert_eq!(
             nodes,
             "Host pve1 pve1.home.example PVE1 10.88.0.11\n  HostName 10.88.0.11\n  HostKeyAlias pve1\n  ProxyCommand none\n"
         );
-        assert!(others.contains("  ProxyCommand sh -c 'echo \"ssh: Could not resolve hostname %h"));
+        assert!(fallback.contains("  ProxyCommand sh -c 'echo \"ssh: Could not resolve hostname %h"));
     }
 }

@@ -24,7 +24,7 @@ struct Form {
     prepare: fn(&Controller<'_, '_>, &Scene<'_>, &[Node]) -> Result<()>,
 }
 
-const SCRIPT: &str = "pve_post_install_script=@dir/post-install.sh";
+const POST_INSTALL_ARG: &str = "pve_post_install_script=@dir/post-install.sh";
 
 /// Independent features are combined in one form, because each form requires forming a cluster.
 const FORMS: &[Form] = &[
@@ -41,7 +41,7 @@ proxmox_nodes:
     ansible_user: root
     cluster_name: homelab
 ",
-        args: &["-e", SCRIPT],
+        args: &["-e", POST_INSTALL_ARG],
         links: 1,
         prepare: windows_script,
     },
@@ -131,7 +131,7 @@ fn no_preparation(_: &Controller<'_, '_>, _: &Scene<'_>, _: &[Node]) -> Result<(
 }
 
 /// Runs every form, including the one in which the first node is the controller, and reports all failures at the end.
-pub fn all(scene: &Scene<'_>) -> Result<()> {
+pub fn run_all(scene: &Scene<'_>) -> Result<()> {
     let mut failures = Vec::from_iter(report_outcome("local-first-node", on_node::local_first_node(scene)));
     failures.extend(FORMS.iter().filter_map(|form| report_outcome(form.name, run_form(scene, form))));
     if !failures.is_empty() {
@@ -155,9 +155,9 @@ fn report_outcome(name: &str, outcome: Result<()>) -> Option<String> {
 
 fn run_form(scene: &Scene<'_>, form: &Form) -> Result<()> {
     let uses_jump_host = form.text.contains("ProxyJump");
-    let all = scene.fresh(if uses_jump_host { 4 } else { 3 })?;
-    let nodes = &all[..3];
-    let controller = Controller::new(scene, &all, form.name)?;
+    let all_nodes = scene.fresh(if uses_jump_host { 4 } else { 3 })?;
+    let nodes = &all_nodes[..3];
+    let controller = Controller::new(scene, &all_nodes, form.name)?;
     controller.write(form.file, &with_lab_addresses(form.text))?;
     (form.prepare)(&controller, scene, nodes)?;
     let dir = controller.path("").display().to_string();
@@ -174,24 +174,24 @@ fn run_form(scene: &Scene<'_>, form: &Form) -> Result<()> {
         )?;
         scene.ensure_unchanged_except(&before, &["/home/ops"])?;
     }
-    let first = controller.succeed("site.yml", "first", form.file, &args)?;
+    let first_run = controller.succeed("site.yml", "first", form.file, &args)?;
     assert_members(scene, nodes, form.links)?;
-    controller.reaches_all(form.file, &args)?;
-    let again = controller.play("site.yml", "again", form.file).args(args.iter().copied()).run()?;
-    ensure!(again.is_success, "the second run failed:\n{}", last_screen(&again));
-    ensure_eq("changes in the second run", &Vec::<String>::new(), &again.changed)?;
-    ensure!(first.output.contains(" will be created."), "the first run does not announce the cluster that it creates");
-    for run in [&first, &again] {
-        let end = last_screen(run);
-        let words = [" is healthy.", "the failure of any 1 node", "https://"];
-        ensure!(words.iter().all(|word| end.contains(word)), "the run ends without its summary:\n{end}");
+    controller.assert_all_reachable(form.file, &args)?;
+    let second_run = controller.play("site.yml", "again", form.file).args(args.iter().copied()).run()?;
+    ensure!(second_run.is_success, "the second run failed:\n{}", last_screen(&second_run));
+    ensure_eq("changes in the second run", &Vec::<String>::new(), &second_run.changed)?;
+    ensure!(first_run.output.contains(" will be created."), "the first run does not announce the cluster that it creates");
+    for run in [&first_run, &second_run] {
+        let summary = last_screen(run);
+        let fragments = [" is healthy.", "the failure of any 1 node", "https://"];
+        ensure!(fragments.iter().all(|fragment| summary.contains(fragment)), "the run ends without its summary:\n{summary}");
     }
     if uses_sudo {
         let audit = scene.sh(nodes[1], "grep '\"operation\":\"join\"' /var/log/pve-cluster-audit.jsonl")?;
         ensure!(audit.contains("\"sudo_user\":\"ops\""), "the audit log does not record the sudo user: {audit}");
         controller.succeed("check.yml", "check", form.file, &args)?;
     }
-    for node in nodes.iter().filter(|_| form.args.contains(&SCRIPT)) {
+    for node in nodes.iter().filter(|_| form.args.contains(&POST_INSTALL_ARG)) {
         ensure_eq(
             "runs of the script",
             &"ran\n".to_owned(),
@@ -245,9 +245,9 @@ fn sudo_user(controller: &Controller<'_, '_>, scene: &Scene<'_>, nodes: &[Node])
 /// Makes sshd on each node listen on an additional port.
 fn other_port(_: &Controller<'_, '_>, scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
     for node in nodes {
-        let listen =
+        let add_port =
             "printf 'Port 22\\nPort 2222\\n' >/etc/ssh/sshd_config.d/port.conf; systemctl restart ssh";
-        scene.sh(*node, listen)?;
+        scene.sh(*node, add_port)?;
     }
     Ok(())
 }

@@ -27,7 +27,7 @@ const ALLOWED_CHANGES: [&str; 2] = ["/root/.ansible/tmp/sddc.pve-", "/var/log/pv
 
 /// Tests every mistake and reports all failures at the end. Refused runs do not interfere with each other, so several
 /// run concurrently. If one of them changes a node, each is repeated alone on fresh nodes.
-pub fn all(scene: &Scene<'_>) -> Result<()> {
+pub fn run_all(scene: &Scene<'_>) -> Result<()> {
     let faults = faults::ALL;
     let mut fixture = Fixture::fresh(scene)?;
     let mut failures = Vec::new();
@@ -44,11 +44,11 @@ pub fn all(scene: &Scene<'_>) -> Result<()> {
             "  repeating the last {} runs one at a time, because one of them changed a node: {changed}",
             batch.len()
         );
-        for one in batch {
+        for entry in batch {
             fixture = Fixture::fresh(scene)?;
-            let mut problems = fixture.play(&[*one])?.concat();
+            let mut problems = fixture.play(&[*entry])?.concat();
             problems.extend(fixture.changed()?.map(|changed| format!("the run changed a node:\n{changed}")));
-            failures.extend(report_outcome(one.1, problems));
+            failures.extend(report_outcome(entry.1, problems));
         }
         fixture = Fixture::fresh(scene)?;
     }
@@ -71,7 +71,7 @@ fn report_outcome(fault: &Fault, problems: Vec<String>) -> Option<String> {
 struct Fixture<'s, 'a> {
     scene: &'s Scene<'a>,
     nodes: Vec<Node>,
-    untouched: Baseline,
+    baseline: Baseline,
     other_files: BTreeMap<Node, String>,
 }
 
@@ -85,7 +85,7 @@ impl<'s, 'a> Fixture<'s, 'a> {
         // The files in /etc/pve have different modes until pmxcfs learns of the quorum, a moment after corosync does.
         scene.wait_until(faults::foreign_node(), "touch /etc/pve/try && rm /etc/pve/try")?;
         let other_files = nodes.iter().map(|node| Ok((*node, scene.sh(*node, LIST_OTHER_FILES)?))).collect::<Result<_>>()?;
-        Ok(Fixture { scene, untouched: scene.baseline(&nodes)?, nodes, other_files })
+        Ok(Fixture { scene, baseline: scene.baseline(&nodes)?, nodes, other_files })
     }
 
     /// Runs site.yml concurrently for the given mistakes, and returns the problems with each run's output.
@@ -95,23 +95,23 @@ impl<'s, 'a> Fixture<'s, 'a> {
                 .iter()
                 .map(|(number, fault)| threads.spawn(|| run_with_mistake(self.scene, &self.nodes, fault, *number)))
                 .collect();
-            plays.into_iter().map(|one| one.join().unwrap_or_else(|_| bail!("a playbook thread panicked"))).collect()
+            plays.into_iter().map(|handle| handle.join().unwrap_or_else(|_| bail!("a playbook thread panicked"))).collect()
         })
     }
 
     /// Describes how the nodes differ from their initial state, if they do.
     fn changed(&self) -> Result<Option<String>> {
-        if let Err(error) = self.scene.ensure_unchanged(&self.untouched) {
+        if let Err(error) = self.scene.ensure_unchanged(&self.baseline) {
             return Ok(Some(format!("{error:#}")));
         }
         for (node, before) in &self.other_files {
             let after = self.scene.sh(*node, LIST_OTHER_FILES)?;
             let before: BTreeSet<&str> = before.lines().collect();
-            let new = after.lines().filter(|line| !before.contains(line));
-            let new: Vec<&str> =
-                new.filter(|line| !ALLOWED_CHANGES.iter().any(|prefix| line.starts_with(prefix))).collect();
-            if !new.is_empty() {
-                return Ok(Some(format!("{node} has new or changed files: {}", new.join(", "))));
+            let new_files = after.lines().filter(|line| !before.contains(line));
+            let new_files: Vec<&str> =
+                new_files.filter(|line| !ALLOWED_CHANGES.iter().any(|prefix| line.starts_with(prefix))).collect();
+            if !new_files.is_empty() {
+                return Ok(Some(format!("{node} has new or changed files: {}", new_files.join(", "))));
             }
         }
         Ok(None)
@@ -122,11 +122,11 @@ impl<'s, 'a> Fixture<'s, 'a> {
 fn run_with_mistake(scene: &Scene<'_>, nodes: &[Node], fault: &Fault, number: usize) -> Result<Vec<String>> {
     let mut inventory = InventoryBuilder::valid(&nodes[..3]);
     // Every second mistake is placed in the last host.
-    let at = if number.is_multiple_of(2) { 2 } else { (number + SEED) % 3 };
-    let other = (at + 1 + (number / 2 + SEED) % 2) % 3;
-    (fault.inject)(&mut inventory, at, other);
-    let host = |at: usize| inventory.hosts.get(at).map(|(name, _)| name.clone()).unwrap_or_default();
-    let (host, other) = (host(at), host(other));
+    let index = if number.is_multiple_of(2) { 2 } else { (number + SEED) % 3 };
+    let other = (index + 1 + (number / 2 + SEED) % 2) % 3;
+    (fault.inject)(&mut inventory, index, other);
+    let host = |index: usize| inventory.hosts.get(index).map(|(name, _)| name.clone()).unwrap_or_default();
+    let (host, other) = (host(index), host(other));
     let controller = Controller::new(scene, nodes, fault.name)?;
     let (name, text) = inventory.file((number + SEED).is_multiple_of(2));
     controller.write(name, &text)?;
@@ -138,10 +138,10 @@ fn run_with_mistake(scene: &Scene<'_>, nodes: &[Node], fault: &Fault, number: us
     if run.is_success {
         problems.push("the inventory was not refused".to_owned());
     }
-    for words in fault.expected_texts {
-        let words = words.replace("HOST", &host).replace("OTHER", &other);
-        if !words.split('|').any(|word| unwrapped(&output).contains(word)) {
-            problems.push(format!("the last screen of output does not contain {words:?}"));
+    for alternatives in fault.expected_texts {
+        let alternatives = alternatives.replace("HOST", &host).replace("OTHER", &other);
+        if !alternatives.split('|').any(|fragment| unwrapped(&output).contains(fragment)) {
+            problems.push(format!("the last screen of output does not contain {alternatives:?}"));
         }
     }
     if has_timed_out(&run.output) {

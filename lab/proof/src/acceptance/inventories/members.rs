@@ -12,23 +12,23 @@ pub fn assert_members(scene: &Scene<'_>, nodes: &[Node], links: u8) -> Result<()
     independent_check::await_healthy(&scene.lab, nodes, links)?;
     let addresses: Vec<String> = nodes.iter().map(|node| node.address(LINKS[0])).collect();
     let expected: Vec<String> =
-        nodes.iter().zip(&addresses).map(|(node, at)| format!("{node} {at}")).collect();
+        nodes.iter().zip(&addresses).map(|(node, address)| format!("{node} {address}")).collect();
     for node in nodes {
-        let listed = "awk '$1 == \"name:\" {name = $2} $1 == \"ring0_addr:\" {at = $2} $1 == \"}\" && name {print name, at; name = \"\"}' \
+        let list_members = "awk '$1 == \"name:\" {name = $2} $1 == \"ring0_addr:\" {at = $2} $1 == \"}\" && name {print name, at; name = \"\"}' \
                       /etc/pve/corosync.conf | sort";
-        ensure_eq("members in corosync.conf", &expected, &lines(&scene.sh(*node, listed)?))?;
+        ensure_eq("members in corosync.conf", &expected, &lines(&scene.sh(*node, list_members)?))?;
         ensure_eq("host name", &node.name(), &scene.sh(*node, "hostname")?.trim().to_owned())?;
         let names: Vec<String> = nodes.iter().map(|node| node.name()).collect();
-        let resolved = format!(
+        let resolve_names = format!(
             "for name in {}; do getent ahostsv4 $name | awk '{{print $1; exit}}'; done",
             names.join(" ")
         );
-        ensure_eq(&format!("addresses that the node names resolve to on {node}"), &addresses, &lines(&scene.sh(*node, &resolved)?))?;
-        let wrong = "awk 'NF && $1 !~ /^#/ && $1 !~ /^[0-9a-fA-F:.]+$/' /etc/hosts";
+        ensure_eq(&format!("addresses that the node names resolve to on {node}"), &addresses, &lines(&scene.sh(*node, &resolve_names)?))?;
+        let find_invalid_lines = "awk 'NF && $1 !~ /^#/ && $1 !~ /^[0-9a-fA-F:.]+$/' /etc/hosts";
         ensure_eq(
             &format!("lines without an address in /etc/hosts on {node}"),
             &String::new(),
-            &scene.sh(*node, wrong)?,
+            &scene.sh(*node, find_invalid_lines)?,
         )?;
     }
     Ok(())

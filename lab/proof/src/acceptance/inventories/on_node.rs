@@ -40,9 +40,9 @@ pub fn local_first_node(scene: &Scene<'_>) -> Result<()> {
     let run = play(scene, first, "first")?;
     ensure!(run.is_success, "site.yml failed:\n{}", last_screen(&run));
     assert_members(scene, &nodes, 1)?;
-    let again = play(scene, first, "again")?;
-    ensure!(again.is_success, "the second run failed:\n{}", last_screen(&again));
-    ensure_eq("changes in the second run", &Vec::<String>::new(), &again.changed)
+    let second_run = play(scene, first, "again")?;
+    ensure!(second_run.is_success, "the second run failed:\n{}", last_screen(&second_run));
+    ensure_eq("changes in the second run", &Vec::<String>::new(), &second_run.changed)
 }
 
 fn play(scene: &Scene<'_>, node: Node, label: &str) -> Result<Run> {

@@ -119,7 +119,7 @@ pub(super) fn upgrade(context: &StageContext<'_>) -> Result<()> {
 /// Puts the container from the `start` stage under HA management.
 pub(super) fn ha(context: &StageContext<'_>) -> Result<()> {
     let members = &context.nodes[..2];
-    members.iter().try_for_each(|node| context.scene.sh(*node, ha::MAIL).map(drop))?;
+    members.iter().try_for_each(|node| context.scene.sh(*node, ha::INSTALL_SENDMAIL_STUB).map(drop))?;
     play(context, "qnetd")?.args(["-e", r#"{"pve_ha_resources": ["ct:101"]}"#]).succeed()?;
     context.ensure_prints(members[1], "ha-manager status", "service ct:101")
 }
