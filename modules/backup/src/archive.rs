@@ -23,7 +23,7 @@ const MANIFEST: &str = "manifest.json";
 const FORMAT: &str = "sddc.pve archive";
 const VERSION: u32 = 1;
 /// The archive path of the cluster file system.
-pub const CLUSTER: &str = "etc/pve";
+pub const CLUSTER_FS_PATH: &str = "etc/pve";
 /// The archive path of the corosync authentication key.
 pub const AUTHKEY: &str = "etc/corosync/authkey";
 const CONF: &str = "etc/pve/corosync.conf";
@@ -94,7 +94,7 @@ impl Manifest {
     }
 }
 
-/// The password does not decrypt the file's header.
+/// The error returned when the password does not decrypt the file's header.
 #[derive(Debug)]
 struct WrongPassword;
 
@@ -130,13 +130,13 @@ impl Archive {
             Err(error) if error.is::<WrongPassword>() => error,
             opened => return Ok((opened?, None)),
         };
-        for (variant, how) in crate::password::variants(password) {
+        for (variant, difference) in crate::password::variants(password) {
             match Self::open(&file, &variant) {
                 Err(error) if error.is::<WrongPassword>() => {}
                 opened => {
                     return Ok((
                         opened?,
-                        Some(format!("the archive was encrypted with the given password {how}")),
+                        Some(format!("the archive was encrypted with the given password {difference}")),
                     ));
                 }
             }
@@ -147,11 +147,11 @@ impl Archive {
     /// Returns a warning about missing files if the archive was created by an earlier release.
     pub fn missing_files_warning(&self) -> Option<String> {
         let has_sdn = !self.text("etc/pve/sdn/zones.cfg").trim().is_empty();
-        let sdn = ". This includes the applied SDN configuration: after a full restore, review the pending SDN settings, \
+        let sdn_advice = ". This includes the applied SDN configuration: after a full restore, review the pending SDN settings, \
              then run \"pvesh set /cluster/sdn\" before you start guests";
-        let gap =
+        let warning =
             "this archive was created by sddc.pve 1.1.0 and does not contain files whose names begin with a dot";
-        (!self.manifest.has_dot_files).then(|| format!("{gap}{}", if has_sdn { sdn } else { "" }))
+        (!self.manifest.has_dot_files).then(|| format!("{warning}{}", if has_sdn { sdn_advice } else { "" }))
     }
 
     /// Decrypts and unpacks an archive file, and verifies that it is complete.
@@ -161,9 +161,9 @@ impl Archive {
             "the archive is larger than the limit of {} MiB",
             MAX_FILE_SIZE >> 20
         );
-        let (packed, mut tar) = (decrypt(file, password)?, Vec::new());
+        let (compressed, mut tar) = (decrypt(file, password)?, Vec::new());
         let not_an_archive = "the file is not an archive created by sddc.pve.backup";
-        GzDecoder::new(packed.as_slice()).take(MAX_UNPACKED_SIZE + 1).read_to_end(&mut tar).context(not_an_archive)?;
+        GzDecoder::new(compressed.as_slice()).take(MAX_UNPACKED_SIZE + 1).read_to_end(&mut tar).context(not_an_archive)?;
         ensure!(
             tar.len() as u64 <= MAX_UNPACKED_SIZE,
             "the archive unpacks to more than the limit of {} MiB",
@@ -193,10 +193,10 @@ impl Archive {
 
     /// Fails if the archive belongs to a different cluster.
     pub fn ensure_belongs_to(&self, cluster: &str) -> anyhow::Result<()> {
-        let own = &self.manifest.cluster;
+        let archived_name = &self.manifest.cluster;
         ensure!(
-            own == cluster,
-            "the archive belongs to cluster {own:?}, not {cluster:?}: use a different archive, or correct \
+            archived_name == cluster,
+            "the archive belongs to cluster {archived_name:?}, not {cluster:?}: use a different archive, or correct \
              cluster_name"
         );
         Ok(())
@@ -289,8 +289,8 @@ pub(crate) fn unpack(tar: &[u8]) -> anyhow::Result<Entries> {
     for entry in tar::Archive::new(tar).entries()? {
         let mut entry = entry?;
         let path = String::from_utf8(entry.path_bytes().into_owned())?;
-        let parts = Vec::from_iter(path.split('/').filter(|part| !part.is_empty() && *part != "."));
-        ensure!(!path.starts_with('/') && !parts.contains(&".."), "it contains the unsafe path {path:?}");
+        let components = Vec::from_iter(path.split('/').filter(|component| !component.is_empty() && *component != "."));
+        ensure!(!path.starts_with('/') && !components.contains(&".."), "it contains the unsafe path {path:?}");
         let content = match entry.header().entry_type() {
             EntryType::Directory => None,
             EntryType::Regular => {
@@ -300,7 +300,7 @@ pub(crate) fn unpack(tar: &[u8]) -> anyhow::Result<Entries> {
             }
             _ => anyhow::bail!("{path:?} is neither a file nor a directory"),
         };
-        entries.insert(parts.join("/"), content);
+        entries.insert(components.join("/"), content);
     }
     Ok(entries)
 }

@@ -1,7 +1,7 @@
 //! Creates an archive of a running cluster, without changing anything.
 //!
 //! The archive contains the files in /etc/pve rather than the pmxcfs database. Files can be read without Proxmox VE,
-//! and a restored database would either be replaced by that of a surviving member or overwrite a newer one.
+//! and a restored database would either be replaced by the database of a surviving member or overwrite a newer one.
 
 use std::time::Duration;
 
@@ -14,7 +14,7 @@ use operation::audit::format_utc;
 use operation::journal::unix_seconds;
 use tools::{member_ssh, names, packages};
 
-use crate::archive::{self, Archive, CLUSTER, Entries, Manifest};
+use crate::archive::{self, Archive, CLUSTER_FS_PATH, Entries, Manifest};
 
 /// Paths that are not archived, in addition to the HA status files. pmxcfs generates the first six and does not store
 /// them in its database (pve-cluster `src/pmxcfs/pmxcfs.c`). The rest are only meaningful to running processes.
@@ -30,8 +30,8 @@ const EXCLUDED_PATHS: [&str; 9] = [
     "/etc/pve/sdn/.lock",
     NONCES,
 ];
-/// Host configuration that helps to reinstall a member as it was. None of it is restored: an old fstab, for example,
-/// would prevent a new installation from booting.
+/// Host configuration that helps to reinstall a member as it was. None of these files is restored: an old fstab, for
+/// example, would prevent a new installation from booting.
 const MEMBER_PATHS: [&str; 16] = [
     "etc/hostname",
     "etc/hosts",
@@ -89,25 +89,25 @@ pub fn ensure_quorate(node: &Node, cluster: &str) -> anyhow::Result<Vec<String>>
 /// Reads /etc/pve until two consecutive reads are identical. In that case nothing changed between the end of the first
 /// read and the start of the second, so the result is a consistent snapshot.
 fn consistent_snapshot(node: &Node, deadline: Deadline) -> anyhow::Result<Entries> {
-    let mut last = cluster_files(node)?;
+    let mut latest = cluster_files(node)?;
     deadline.wait(node, "two consecutive reads of /etc/pve to be identical", Duration::from_millis(200), || {
-        let before = std::mem::replace(&mut last, cluster_files(node)?);
-        let mut paths = before.keys().chain(last.keys());
-        Ok(match paths.find(|path| before.get(*path) != last.get(*path)).cloned() {
+        let previous = std::mem::replace(&mut latest, cluster_files(node)?);
+        let mut paths = previous.keys().chain(latest.keys());
+        Ok(match paths.find(|path| previous.get(*path) != latest.get(*path)).cloned() {
             Some(path) => Progress::Pending(format!("/{path} changed between the reads")),
-            None => Progress::Done(before),
+            None => Progress::Done(previous),
         })
     })
 }
 
 /// Reads everything in /etc/pve that belongs in an archive.
 pub fn cluster_files(node: &Node) -> anyhow::Result<Entries> {
-    let (mut entries, mut directories) = (Entries::new(), vec![format!("/{CLUSTER}")]);
+    let (mut entries, mut directories) = (Entries::new(), vec![format!("/{CLUSTER_FS_PATH}")]);
     while let Some(directory) = directories.pop() {
         for name in node.pmxcfs().list(&directory)? {
             let path = format!("{directory}/{name}");
             let real_path = node.path(&path);
-            // pmxcfs does not store symbolic links. The four that it shows are generated.
+            // pmxcfs does not store symbolic links. The four links that it shows are generated.
             if EXCLUDED_PATHS.contains(&path.as_str()) || is_ha_status(&path) || real_path.is_symlink() {
                 continue;
             }
@@ -142,9 +142,9 @@ fn is_ha_status(path: &str) -> bool {
 }
 
 fn member_files(node: &Node, name: &str) -> anyhow::Result<Entries> {
-    let pack =
+    let tar_command =
         ["tar", "--create", "--dereference", "--hard-dereference", "--ignore-failed-read", "--directory=/"];
-    let command = [&pack[..], &MEMBER_PATHS, &["2>/dev/null", "|", "base64", "--wrap=0"]].concat();
+    let command = [&tar_command[..], &MEMBER_PATHS, &["2>/dev/null", "|", "base64", "--wrap=0"]].concat();
     let output = member_ssh::run(node, name, &command, SSH_TIMEOUT)?;
     ensure!(output.is_success(), "{}", output.stderr.trim());
     // Only the last line is used, because .bashrc may print something first.

@@ -4,23 +4,23 @@
 use formats::guest_config;
 
 /// Returns the reason why the current guest is not the archived one, or `None` if they are the same guest.
-pub fn difference(archived: &[u8], present: &[u8]) -> Option<&'static str> {
-    let [archived, present] = [archived, present].map(String::from_utf8_lossy);
-    if let Some((one, other)) = uuid(&archived).zip(uuid(&present)) {
-        return (!one.eq_ignore_ascii_case(other)).then_some("its UUID differs");
+pub fn difference(archived: &[u8], current: &[u8]) -> Option<&'static str> {
+    let [archived, current] = [archived, current].map(String::from_utf8_lossy);
+    if let Some((archived_id, current_id)) = uuid(&archived).zip(uuid(&current)) {
+        return (!archived_id.eq_ignore_ascii_case(current_id)).then_some("its UUID differs");
     }
-    let (archived, present) = (guest_config::parse(&archived), guest_config::parse(&present));
+    let (archived, current) = (guest_config::parse(&archived), guest_config::parse(&current));
     let macs = |addresses: Vec<String>| {
         Vec::from_iter(
             addresses.into_iter().filter(|address| address.len() == 17 && address.matches(':').count() == 5),
         )
     };
     // Overwriting a configuration file that has been emptied loses nothing.
-    let is_empty = present.name.is_none() && present.used_storages().is_empty();
-    let (one, other) = (macs(archived.addresses), macs(present.addresses));
-    match one.is_empty() || other.is_empty() {
-        false => (!one.iter().any(|mac| other.contains(mac))).then_some("its MAC addresses differ"),
-        true => (archived.name != present.name && !is_empty).then_some("its name differs"),
+    let is_empty = current.name.is_none() && current.used_storages().is_empty();
+    let (archived_macs, current_macs) = (macs(archived.addresses), macs(current.addresses));
+    match archived_macs.is_empty() || current_macs.is_empty() {
+        false => (!archived_macs.iter().any(|mac| current_macs.contains(mac))).then_some("its MAC addresses differ"),
+        true => (archived.name != current.name && !is_empty).then_some("its name differs"),
     }
 }
 
@@ -30,5 +30,5 @@ fn uuid(config: &str) -> Option<&str> {
         .find_map(|line| line.strip_prefix("smbios1:"))?
         .trim()
         .split(',')
-        .find_map(|part| part.strip_prefix("uuid="))
+        .find_map(|property| property.strip_prefix("uuid="))
 }

@@ -5,10 +5,10 @@ use formats::guest_config;
 /// Removes a backup lock from a guest configuration, as Proxmox VE does at boot (PVE/API2/Nodes.pm,
 /// `remove_locks_on_startup`).
 pub fn without_backup_lock(config: &[u8]) -> Vec<u8> {
-    let mut is_current = true;
+    let mut in_current_section = true;
     let is_kept = |line: &&[u8]| {
-        is_current &= !line.starts_with(b"[");
-        !(is_current && line.strip_prefix(b"lock:").is_some_and(|value| value.trim_ascii() == b"backup"))
+        in_current_section &= !line.starts_with(b"[");
+        !(in_current_section && line.strip_prefix(b"lock:").is_some_and(|value| value.trim_ascii() == b"backup"))
     };
     config.split_inclusive(|byte| *byte == b'\n').filter(is_kept).flatten().copied().collect()
 }

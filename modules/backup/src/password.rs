@@ -8,7 +8,7 @@ use unicode_normalization::{UnicodeNormalization, is_nfc};
 
 const MIN_LENGTH: usize = 12;
 
-/// Fails if the password is too short, or differs from what its owner would type.
+/// Fails if the password is too short, or contains characters that its owner would not type.
 pub fn ensure_usable(password: &SecretString) -> anyhow::Result<()> {
     let text = password.expose_secret();
     ensure!(
@@ -42,7 +42,7 @@ pub fn variants(password: &SecretString) -> Vec<(SecretString, &'static str)> {
     let digits = trimmed.replace('_', "");
     // YAML 1.1 reads an unquoted number with a leading zero as octal.
     let number = u128::from_str_radix(&digits, if digits.starts_with('0') { 8 } else { 10 }).ok();
-    let all = [
+    let candidates = [
         (trimmed.to_owned(), "without the surrounding white space"),
         (format!("{trimmed}\n"), "followed by a line break"),
         (format!("{trimmed}\r\n"), "followed by a line break"),
@@ -52,13 +52,13 @@ pub fn variants(password: &SecretString) -> Vec<(SecretString, &'static str)> {
         (trimmed.nfc().collect(), "with composed accents (Unicode NFC)"),
         (trimmed.nfd().collect(), "with decomposed accents (Unicode NFD)"),
     ];
-    let mut found: Vec<(SecretString, &str)> = Vec::new();
-    for (text, how) in
-        all.into_iter().chain(number.map(|number| (number.to_string(), "as YAML reads it without quotes")))
+    let mut unique: Vec<(SecretString, &str)> = Vec::new();
+    for (text, difference) in
+        candidates.into_iter().chain(number.map(|number| (number.to_string(), "as YAML reads it without quotes")))
     {
-        if text != given && found.iter().all(|(known, _)| known.expose_secret() != text) {
-            found.push((text.into(), how));
+        if text != given && unique.iter().all(|(existing, _)| existing.expose_secret() != text) {
+            unique.push((text.into(), difference));
         }
     }
-    found
+    unique
 }

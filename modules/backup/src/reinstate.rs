@@ -1,5 +1,5 @@
 //! Plans how reinstalled members rejoin the cluster. They stay in the node list, so votes, guests, rules and jobs are
-//! unaffected, and each joins under its previous node ID. Pure.
+//! unaffected, and each joins under its previous node ID. This module performs no I/O.
 
 use std::collections::BTreeSet;
 
@@ -40,10 +40,10 @@ pub fn plan(
         member.cluster.as_ref().and_then(|cluster| Some((cluster, CorosyncConf::parse(&cluster.text).ok()?)))
     else {
         return Err(vec![
-            "no member is left: run sddc.pve.restore to rebuild the cluster from an archive".to_owned(),
+            "no member of the cluster remains: run sddc.pve.restore to rebuild the cluster from an archive".to_owned(),
         ]);
     };
-    let standing = MembershipState::from_facts(&conf, cluster, member.state == ClusterState::Member);
+    let membership_state = MembershipState::from_facts(&conf, cluster, member.state == ClusterState::Member);
     let (mut joins, mut problems) = (Vec::new(), Vec::new());
     for name in request.names {
         let Some(facts) = request.nodes.iter().find(|node| node.name == *name).and_then(DesiredNode::facts)
@@ -52,17 +52,17 @@ pub fn plan(
             continue;
         };
         let is_joining = facts.operation.as_ref().is_some_and(|operation| operation.kind == "join");
-        let configured_join = conf.node(name).map(|listed| Join { name: name.clone(), links: links(&listed) });
+        let configured_join = conf.node(name).map(|conf_node| Join { name: name.clone(), links: links(&conf_node) });
         match (&facts.cluster, configured_join) {
             (_, Some(join)) if is_joining => joins.push(join),
-            (Some(own), _) if own.name != cluster.name || facts.ca_fingerprint != member.ca_fingerprint => {
+            (Some(node_cluster), _) if node_cluster.name != cluster.name || facts.ca_fingerprint != member.ca_fingerprint => {
                 problems.push(format!(
                     "{name} is in another cluster, or its /etc/pve is not mounted: run sddc.pve.recover to diagnose \
                      the problem"
                 ));
             }
             (Some(_), _) => {}
-            (None, Some(_)) if standing.online.contains(name) => {
+            (None, Some(_)) if membership_state.online.contains(name) => {
                 problems.push(format!("the previous installation of {name} is still online: power it off"));
             }
             (None, Some(join)) => {
@@ -80,7 +80,7 @@ pub fn plan(
     }
     if problems.is_empty() && !joins.is_empty() {
         problems.extend(quorum_problem(
-            &standing,
+            &membership_state,
             &Vec::from_iter(joins.iter().map(|join| join.name.clone())),
             request.forks,
         ));
@@ -89,8 +89,8 @@ pub fn plan(
 }
 
 /// Returns the link addresses of a node in corosync.conf.
-pub fn links(listed: &ConfNode) -> Vec<LinkAddress> {
-    listed
+pub fn links(conf_node: &ConfNode) -> Vec<LinkAddress> {
+    conf_node
         .links
         .iter()
         .map(|(number, address)| LinkAddress { number: *number, address: address.clone(), priority: None })
@@ -101,23 +101,23 @@ pub fn links(listed: &ConfNode) -> Vec<LinkAddress> {
 /// version.
 pub fn join_problems(facts: &NodeFacts, links: &[LinkAddress], major: Option<u32>) -> Vec<String> {
     let mut problems = node_problems(facts, links, false);
-    if let Some((own, cluster_major)) = facts.version.as_ref().map(|version| version.major).zip(major)
-        && own != cluster_major
+    if let Some((node_major, cluster_major)) = facts.version.as_ref().map(|version| version.major).zip(major)
+        && node_major != cluster_major
     {
-        problems.push(format!("it runs Proxmox VE {own}, but the cluster runs {cluster_major}: install the cluster's version"));
+        problems.push(format!("it runs Proxmox VE {node_major}, but the cluster runs {cluster_major}: install the cluster's version"));
     }
     problems.into_iter().map(|problem| format!("{}: {problem}", facts.node)).collect()
 }
 
 /// Returns a warning if a freshly installed node has an older pve-manager than the cluster had.
-pub fn outdated_warning(facts: &NodeFacts, wanted: &str) -> Option<String> {
+pub fn outdated_warning(facts: &NodeFacts, cluster_version: &str) -> Option<String> {
     let numbers = |version: &str| {
-        Vec::from_iter(version.split(['.', '-', '~', '+']).map_while(|word| word.parse::<u32>().ok()))
+        Vec::from_iter(version.split(['.', '-', '~', '+']).map_while(|component| component.parse::<u32>().ok()))
     };
-    let own = &facts.version.as_ref()?.manager;
-    (numbers(own) < numbers(wanted)).then(|| {
+    let node_version = &facts.version.as_ref()?.manager;
+    (numbers(node_version) < numbers(cluster_version)).then(|| {
         format!(
-            "{} runs Proxmox VE {own}, but the cluster ran {wanted}. A VM with a newer machine version will not \
+            "{} runs Proxmox VE {node_version}, but the cluster ran {cluster_version}. A VM with a newer machine version will not \
              start on this node: update the node first",
             facts.node
         )
@@ -126,8 +126,8 @@ pub fn outdated_warning(facts: &NodeFacts, wanted: &str) -> Option<String> {
 
 /// Returns the reason why these joining nodes would never reach quorum, if there is one. Each node waits for quorum
 /// within its own task, so enough of those tasks must run in parallel.
-pub fn quorum_problem(standing: &MembershipState, joiners: &[String], forks: usize) -> Option<String> {
-    match (0..=joiners.len()).find(|count| standing.after_joining(&joiners[..*count]).is_quorate) {
+pub fn quorum_problem(membership_state: &MembershipState, joiners: &[String], forks: usize) -> Option<String> {
+    match (0..=joiners.len()).find(|count| membership_state.after_joining(&joiners[..*count]).is_quorate) {
         Some(count) if count <= forks => None,
         Some(count) => {
             Some(format!("{count} nodes must join at the same time to reach quorum: run this again with --forks {count}"))

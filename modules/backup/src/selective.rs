@@ -12,11 +12,11 @@ use operation::journal::unix_seconds;
 use tools::guests::{self, Kind};
 use tools::names;
 
-use crate::archive::{Archive, CLUSTER};
+use crate::archive::{Archive, CLUSTER_FS_PATH};
 use crate::{identity, locks};
 
 const REPLACED_DIR: &str = "/var/lib/sddc-pve/replaced";
-const STORAGES: &str = "storage.cfg";
+const STORAGE_CONFIG: &str = "storage.cfg";
 /// Path prefixes of the files that members use to identify each other. Restoring an old version would split or lock up
 /// the cluster.
 const CLUSTER_IDENTITY_PREFIXES: [&str; 7] = [
@@ -31,7 +31,7 @@ const CLUSTER_IDENTITY_PREFIXES: [&str; 7] = [
 const NODE_IDENTITY_FILES: [&str; 3] = ["pve-ssl.pem", "pve-ssl.key", "ssh_known_hosts"];
 
 /// A file that differs from the archive.
-pub struct Write {
+pub struct FileChange {
     /// The path, relative to /etc/pve.
     pub path: String,
     /// The current content, or `None` if the file does not exist.
@@ -42,24 +42,24 @@ pub struct Write {
 
 /// Plans the restore of the given items: guest IDs, `storage:NAME` or paths. Returns the files to write and warnings
 /// for the user.
-pub fn plan(node: &Node, archive: &Archive, items: &[String]) -> anyhow::Result<(Vec<Write>, Vec<String>)> {
+pub fn plan(node: &Node, archive: &Archive, items: &[String]) -> anyhow::Result<(Vec<FileChange>, Vec<String>)> {
     let ca_certificate = node.pmxcfs().read("/etc/pve/pve-root-ca.pem")?.unwrap_or_default();
     ensure!(
         certificate::have_same_key(&ca_certificate, &archive.ca_certificate())?,
         "the archive belongs to a different cluster with the same name (it has a different certificate authority): \
          decrypt it with age and copy what you need"
     );
-    let mut plan = Plan { node, archive, writes: Vec::new(), notes: Vec::new() };
+    let mut plan = Plan { node, archive, writes: Vec::new(), warnings: Vec::new() };
     for name in items {
         // HA resource IDs such as `vm:100` are accepted too.
         let id = name.strip_prefix("vm:").or(name.strip_prefix("ct:")).unwrap_or(name);
         match (id.parse(), name.strip_prefix("storage:")) {
-            (Ok(vmid), _) => plan.guest(vmid)?,
-            (_, Some(id)) => plan.storage(id)?,
-            _ => plan.file(name.strip_prefix("/etc/pve/").unwrap_or(name))?,
+            (Ok(vmid), _) => plan.plan_guest(vmid)?,
+            (_, Some(id)) => plan.plan_storage(id)?,
+            _ => plan.plan_file(name.strip_prefix("/etc/pve/").unwrap_or(name))?,
         }
     }
-    Ok((plan.writes, plan.notes))
+    Ok((plan.writes, plan.warnings))
 }
 
 /// Takes the lock on storage.cfg, plans again and writes the files. If any files were replaced, returns the directory
@@ -73,35 +73,35 @@ pub fn apply(
     // This is the lock that Proxmox VE itself uses (PVE/Cluster.pm, `cfs_lock_file`). All other files are replaced as a
     // whole.
     let _lock = ClusterLock::acquire(node, "file-storage_cfg", deadline)?;
-    let (writes, copies) = (plan(node, archive, items)?.0, format!("{REPLACED_DIR}/{}", unix_seconds(node)));
-    let put = |path: String, content: &[u8]| {
+    let (writes, backup_dir) = (plan(node, archive, items)?.0, format!("{REPLACED_DIR}/{}", unix_seconds(node)));
+    let write_file = |path: String, content: &[u8]| {
         node.create_private_dir(path.rsplit_once('/').unwrap_or_default().0)?;
         node.write(&path, content, FileMode::Private).map(drop)
     };
-    for Write { path, before, after } in &writes {
+    for FileChange { path, before, after } in &writes {
         if let Some(before) = before {
-            put(format!("{copies}/{path}"), before)?;
+            write_file(format!("{backup_dir}/{path}"), before)?;
         }
-        put(format!("/{CLUSTER}/{path}"), after)?;
+        write_file(format!("/{CLUSTER_FS_PATH}/{path}"), after)?;
     }
-    Ok(writes.iter().any(|write| write.before.is_some()).then_some(copies))
+    Ok(writes.iter().any(|write| write.before.is_some()).then_some(backup_dir))
 }
 
 struct Plan<'a> {
     node: &'a Node,
     archive: &'a Archive,
-    writes: Vec<Write>,
-    notes: Vec<String>,
+    writes: Vec<FileChange>,
+    warnings: Vec<String>,
 }
 
 impl<'a> Plan<'a> {
     fn archived_file(&self, path: &str) -> Option<&'a [u8]> {
-        self.archive.file(&format!("{CLUSTER}/{path}"))
+        self.archive.file(&format!("{CLUSTER_FS_PATH}/{path}"))
     }
 
-    /// Plans a write if the file's current content differs, and returns whether it does.
-    fn put(&mut self, path: String, after: &[u8]) -> anyhow::Result<bool> {
-        let before = self.node.pmxcfs().read_bytes(&format!("/{CLUSTER}/{path}"))?;
+    /// Plans a write if the file's current content differs from `after`. Returns whether the content differs.
+    fn plan_write(&mut self, path: String, after: &[u8]) -> anyhow::Result<bool> {
+        let before = self.node.pmxcfs().read_bytes(&format!("/{CLUSTER_FS_PATH}/{path}"))?;
         let differs = before.as_deref() != Some(after);
         ensure!(
             !(differs && before.is_some() && path.starts_with("priv/storage/") && path.ends_with(".enc")),
@@ -109,50 +109,50 @@ impl<'a> Plan<'a> {
              without it: move it to a safe place outside the cluster, then run this again"
         );
         self.writes.retain(|write| write.path != path);
-        self.writes.extend(differs.then(|| Write { path, before, after: after.to_vec() }));
+        self.writes.extend(differs.then(|| FileChange { path, before, after: after.to_vec() }));
         Ok(differs)
     }
 
     /// Plans the restore of a guest. An existing guest is restored on its current node, because pmxcfs does not allow
     /// duplicate IDs.
-    fn guest(&mut self, vmid: u32) -> anyhow::Result<()> {
+    fn plan_guest(&mut self, vmid: u32) -> anyhow::Result<()> {
         let node = self.node;
         let guest = self
             .archive
             .guests()
             .remove(&vmid)
             .with_context(|| format!("the archive does not contain guest {vmid}"))?;
-        let present = self.same_guest(vmid)?;
-        let (own, members) = (names::own_name(node)?, observe::shared_conf(node)?.unwrap_or_default());
+        let existing = self.find_matching_guest(vmid)?;
+        let (own_name, members) = (names::own_name(node)?, observe::shared_conf(node)?.unwrap_or_default());
         // A replicated guest may have been migrated since the archive was created. If it were restored on its previous
         // node, its replication job would overwrite the newer disks with the older ones.
         let jobs = replication::jobs(&node.pmxcfs().read_bytes(replication::JOBS)?.unwrap_or_default());
         let source = jobs.iter().filter(|job| job.vmid == vmid).find_map(|job| job.source.as_deref());
-        let last = source.unwrap_or(guest.node);
-        let target_node = match &present {
+        let last_node = source.unwrap_or(guest.node);
+        let target_node = match &existing {
             Some((name, _)) => name,
-            None if members.node(last).is_some() => last,
-            None => &own,
+            None if members.node(last_node).is_some() => last_node,
+            None => &own_name,
         };
         // The firewall rules are written first, so that the guest never runs without them.
         let rules = format!("firewall/{vmid}.fw");
         match self.archived_file(&rules) {
-            Some(content) => _ = self.put(rules, content)?,
-            None if node.pmxcfs().exists(&format!("/{CLUSTER}/{rules}"))? => {
-                self.notes.push(format!(
+            Some(content) => _ = self.plan_write(rules, content)?,
+            None if node.pmxcfs().exists(&format!("/{CLUSTER_FS_PATH}/{rules}"))? => {
+                self.warnings.push(format!(
                     "/etc/pve/{rules} is not in the archive and remains in effect for guest {vmid}"
                 ));
             }
             None => {}
         }
-        self.notes.extend(locks::warning(vmid, guest.directory, guest.config));
+        self.warnings.extend(locks::warning(vmid, guest.directory, guest.config));
         let config = locks::without_backup_lock(guest.config);
-        let differs = self.put(format!("nodes/{target_node}/{}/{vmid}.conf", guest.directory), &config)?;
-        if let Some((name, kind)) = present.as_ref().filter(|_| differs) {
+        let differs = self.plan_write(format!("nodes/{target_node}/{}/{vmid}.conf", guest.directory), &config)?;
+        if let Some((name, kind)) = existing.as_ref().filter(|_| differs) {
             if let Some(lock) = guests::config(node, name, *kind, vmid)?.lock {
                 bail!("{} {vmid} is locked ({lock}): wait for its task to finish, or unlock it", kind.label());
             }
-            let is_running = match *name == own {
+            let is_running = match *name == own_name {
                 true => guests::running(node, *kind, Duration::from_secs(30))?.contains(&vmid),
                 false => guests::state_on(node, name, *kind, vmid)? != "stopped",
             };
@@ -165,83 +165,83 @@ impl<'a> Plan<'a> {
         Ok(())
     }
 
-    /// Returns the node and kind of the guest that currently has this ID, if any. Fails if it is not the archived
-    /// guest.
-    fn same_guest(&self, vmid: u32) -> anyhow::Result<Option<(String, Kind)>> {
-        let find = |(name, all): (String, Vec<formats::facts::Guest>)| {
-            Some((name, Kind::from_vmlist(&all.iter().find(|one| one.vmid == vmid)?.kind)))
+    /// Returns the node and kind of the guest that currently has this ID, if any. Fails if that guest is not the
+    /// archived one.
+    fn find_matching_guest(&self, vmid: u32) -> anyhow::Result<Option<(String, Kind)>> {
+        let find = |(name, node_guests): (String, Vec<formats::facts::Guest>)| {
+            Some((name, Kind::from_vmlist(&node_guests.iter().find(|guest| guest.vmid == vmid)?.kind)))
         };
-        let present = observe::all_guests(self.node)?.into_iter().find_map(find);
-        let Some(((name, kind), archived)) = present.clone().zip(self.archive.guests().remove(&vmid)) else {
-            return Ok(present);
+        let existing = observe::all_guests(self.node)?.into_iter().find_map(find);
+        let Some(((name, kind), archived)) = existing.clone().zip(self.archive.guests().remove(&vmid)) else {
+            return Ok(existing);
         };
         ensure!(
             kind.directory() == archived.directory,
             "ID {vmid} now belongs to a {}, which is not the archived guest",
             kind.label()
         );
-        let path = format!("/{CLUSTER}/nodes/{name}/{}/{vmid}.conf", kind.directory());
-        if let Some(why) =
+        let path = format!("/{CLUSTER_FS_PATH}/nodes/{name}/{}/{vmid}.conf", kind.directory());
+        if let Some(reason) =
             identity::difference(archived.config, &self.node.pmxcfs().read_bytes(&path)?.unwrap_or_default())
         {
             bail!(
-                "ID {vmid} now belongs to a different guest: {why}. Restore the archived guest from its backup under \
+                "ID {vmid} now belongs to a different guest: {reason}. Restore the archived guest from its backup under \
                  an unused ID. If it is in fact the same guest, move {path} out of /etc/pve and run this again"
             );
         }
-        Ok(present)
+        Ok(existing)
     }
 
     /// Plans the restore of a storage, including its password or key (PVE/Storage: `priv/storage/ID.*`,
     /// `priv/ceph/ID.*`).
-    fn storage(&mut self, id: &str) -> anyhow::Result<()> {
-        let stored = decode(self.archived_file(STORAGES).unwrap_or_default());
-        let section = section_config::find(&stored, id)
+    fn plan_storage(&mut self, id: &str) -> anyhow::Result<()> {
+        let archived_config = decode(self.archived_file(STORAGE_CONFIG).unwrap_or_default());
+        let section = section_config::find(&archived_config, id)
             .with_context(|| format!("the archive does not contain storage {id:?}"))?;
         let belongs_to_storage = |file: &str| {
-            file.strip_prefix(id).is_some_and(|end| end == ".master.pem" || end.rfind('.') == Some(0))
+            file.strip_prefix(id).is_some_and(|suffix| suffix == ".master.pem" || suffix.rfind('.') == Some(0))
         };
         for directory in ["priv/storage", "priv/ceph"] {
             for file in self
                 .node
                 .pmxcfs()
-                .list(&format!("/{CLUSTER}/{directory}"))?
+                .list(&format!("/{CLUSTER_FS_PATH}/{directory}"))?
                 .iter()
                 .filter(|file| belongs_to_storage(file))
             {
                 let path = format!("{directory}/{file}");
-                self.notes.extend(
+                self.warnings.extend(
                     self.archived_file(&path)
                         .is_none()
                         .then(|| format!("/etc/pve/{path} is not in the archive and remains in use")),
                 );
             }
             for (path, content) in &self.archive.entries {
-                let file = path.strip_prefix(&format!("{CLUSTER}/{directory}/")).filter(|file| belongs_to_storage(file));
+                let file = path.strip_prefix(&format!("{CLUSTER_FS_PATH}/{directory}/")).filter(|file| belongs_to_storage(file));
                 if let Some((file, content)) = file.zip(content.as_deref()) {
-                    self.put(format!("{directory}/{file}"), content)?;
+                    self.plan_write(format!("{directory}/{file}"), content)?;
                 }
             }
         }
-        let present = match self.writes.iter().find(|write| write.path == STORAGES) {
+        let current_config = match self.writes.iter().find(|write| write.path == STORAGE_CONFIG) {
             Some(write) => decode(&write.after),
             None => {
-                decode(&self.node.pmxcfs().read_bytes(&format!("/{CLUSTER}/{STORAGES}"))?.unwrap_or_default())
+                decode(&self.node.pmxcfs().read_bytes(&format!("/{CLUSTER_FS_PATH}/{STORAGE_CONFIG}"))?.unwrap_or_default())
             }
         };
-        if section_config::find(&present, id).is_none_or(|now| now.text.trim() != section.text.trim()) {
-            self.put(STORAGES.to_owned(), &encode(&section_config::upsert(&present, section.text)))?;
+        if section_config::find(&current_config, id).is_none_or(|current_section| current_section.text.trim() != section.text.trim()) {
+            self.plan_write(STORAGE_CONFIG.to_owned(), &encode(&section_config::upsert(&current_config, section.text)))?;
         }
         Ok(())
     }
 
-    fn file(&mut self, path: &str) -> anyhow::Result<()> {
+    fn plan_file(&mut self, path: &str) -> anyhow::Result<()> {
         let content = self.archived_file(path).with_context(|| {
             format!("the archive does not contain the file /etc/pve/{path}: specify a guest ID, storage:NAME, or a file \
                  in /etc/pve")
         })?;
-        let is_identity_file = CLUSTER_IDENTITY_PREFIXES.iter().any(|start| path.starts_with(start))
-            || NODE_IDENTITY_FILES.iter().any(|end| path.ends_with(end));
+        let is_identity_file = CLUSTER_IDENTITY_PREFIXES.iter().any(|prefix| path.starts_with(prefix))
+            || NODE_IDENTITY_FILES.iter().any(|suffix| path.ends_with(suffix));
         ensure!(
             !is_identity_file,
             "{path} is essential to cluster membership and cannot be restored into a running cluster"
@@ -252,7 +252,7 @@ impl<'a> Plan<'a> {
         if let Some(Ok(vmid)) =
             path.strip_prefix("firewall/").and_then(|file| file.strip_suffix(".fw")).map(str::parse)
         {
-            self.same_guest(vmid)?;
+            self.find_matching_guest(vmid)?;
         }
         // The keys with which root logs in may have changed since the archive was created.
         if path == "priv/authorized_keys" {
@@ -261,6 +261,6 @@ impl<'a> Plan<'a> {
                  and copy the lines you need"
             );
         }
-        self.put(path.to_owned(), content).map(drop)
+        self.plan_write(path.to_owned(), content).map(drop)
     }
 }

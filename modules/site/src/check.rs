@@ -1,5 +1,5 @@
 //! Evaluates the preflight checks of all nodes together. The role runs `pve_preflight`, and the plan determines which
-//! checks may fail until the nodes are prepared.
+//! checks are allowed to fail until the nodes are prepared.
 
 use ansible_module::Failure;
 use formats::finding::{Finding, Severity, Status, warning_lines};
@@ -17,40 +17,40 @@ use super::{lock, prepare};
 const CLOSED_PORT_CHECKS: [&str; 2] = ["packet-filter-open", "pve-firewall-open"];
 const REACHABILITY_CHECK: &str = "peer-ports-reachable";
 
-/// Tests what `pve_preflight` does not: the package sources and the join password. A problem with the sources fails
-/// this node. The result of the password test is evaluated together with the checks.
+/// Runs the tests that `pve_preflight` does not cover: the package sources and the join password. A problem with the
+/// sources fails this node. The result of the password test is evaluated together with the checks.
 pub(crate) fn test_sources_and_password(node: &Node, step: &mut Step<'_>) -> Result<Fields, Failure> {
     prepare::test_sources(step)?;
-    let trial = password::test_login(node, step)?;
-    Ok(step.share(trial))
+    let password_test = password::test_login(node, step)?;
+    Ok(step.share(password_test))
 }
 
-/// Fails if a check failed on any node. Otherwise records which checks must be repeated, and locks the first node,
-/// where concurrent controllers detect each other.
+/// Fails if a check failed on any node. Otherwise records which checks must be repeated, and locks the first node.
+/// Concurrent controllers detect each other through that lock.
 pub(crate) fn evaluate(step: &mut Step<'_>) -> Result<Fields, Failure> {
-    let planned = step.plan()?;
-    let mut plan = planned.clone();
-    let (mut found, mut refused) = (Vec::new(), None);
-    for (part, next) in planned.parts.iter().zip(&mut plan.parts) {
-        let registered = step.registered(&part.host)?.unwrap_or_default();
-        match (registered.shared()?, &mut next.join) {
-            (Some(PasswordTest::Refused(reason)), _) => refused = refused.or(Some(reason)),
+    let current_plan = step.plan()?;
+    let mut plan = current_plan.clone();
+    let (mut unmet_by_host, mut login_error) = (Vec::new(), None);
+    for (host_plan, updated) in current_plan.parts.iter().zip(&mut plan.parts) {
+        let registered = step.registered(&host_plan.host)?.unwrap_or_default();
+        match (registered.shared()?, &mut updated.join) {
+            (Some(PasswordTest::Refused(reason)), _) => login_error = login_error.or(Some(reason)),
             (Some(PasswordTest::Accepted), Some(join)) => join.login = None,
             _ => {}
         }
-        let (Some(checks), Some(check)) = (registered.checks, &mut next.check) else { continue };
+        let (Some(checks), Some(check)) = (registered.checks, &mut updated.check) else { continue };
         step.outcome.warnings.extend(warning_lines(&checks));
         let unmet = unmet(checks);
         // The name resolution check may have been skipped because /etc/hosts was about to change.
         check.left =
-            Some(unmet.iter().map(|found| found.id.clone()).chain(["names-resolve".to_owned()]).collect());
-        found.push((part, unmet));
+            Some(unmet.iter().map(|finding| finding.id.clone()).chain(["names-resolve".to_owned()]).collect());
+        unmet_by_host.push((host_plan, unmet));
     }
-    ensure_passed(planned, &found, true)?;
-    if let Some(reason) = refused {
+    ensure_passed(current_plan, &unmet_by_host, true)?;
+    if let Some(reason) = login_error {
         return Err(Failure::new(reason));
     }
-    if let Some(first) = planned.first().filter(|_| planned.phase == Phase::Form) {
+    if let Some(first) = current_plan.first().filter(|_| current_plan.phase == Phase::Form) {
         lock::acquire(step, first)?;
     }
     step.add_message("all nodes passed the checks");
@@ -59,26 +59,26 @@ pub(crate) fn evaluate(step: &mut Step<'_>) -> Result<Fields, Failure> {
 
 /// Repeats, on a prepared node, the checks that did not pass. Repeats all checks if another controller has changed the
 /// cluster in the meantime.
-pub(crate) fn recheck(step: &mut Step<'_>, part: &HostPlan, is_outdated: bool) -> Result<Vec<Finding>, Failure> {
+pub(crate) fn recheck(step: &mut Step<'_>, host_plan: &HostPlan, is_outdated: bool) -> Result<Vec<Finding>, Failure> {
     #[derive(Deserialize)]
-    struct Checked {
+    struct PreflightResult {
         checks: Vec<Finding>,
     }
 
-    let Some(check) = part.check.as_ref().filter(|_| !step.is_check) else { return Ok(Vec::new()) };
-    let (plan, variables) = (step.plan()?, part.variables()?);
+    let Some(check) = host_plan.check.as_ref().filter(|_| !step.is_check) else { return Ok(Vec::new()) };
+    let (plan, variables) = (step.plan()?, host_plan.variables()?);
     let peers =
         step.args.peers.as_ref().ok_or_else(|| Failure::new("this step requires the option \"peers\""))?;
     let outcome = step.query(pve_preflight::spec::Args {
         cluster_name: plan.cluster_name.clone(),
-        node: Some(part.node.name.clone()),
+        node: Some(host_plan.node.name.clone()),
         nodes: Some(peers.iter().map(Into::into).collect()),
-        purpose: plan.purpose_of(part).into(),
+        purpose: plan.purpose_of(host_plan).into(),
         bridges: variables.pve_bridges.clone().into(),
         ports: variables.pve_ports.clone(),
         method: Some(variables.checked_method().name()),
         ignore: variables.ignored_checks(),
-        with_guests: part.with_guests,
+        with_guests: host_plan.with_guests,
         skip: variables
             .skipped_checks()
             .into_iter()
@@ -89,7 +89,7 @@ pub(crate) fn recheck(step: &mut Step<'_>, part: &HostPlan, is_outdated: bool) -
         ..step.defaults()?
     })?;
     step.add_message(outcome.msg.lines().next().unwrap_or_default());
-    let Checked { checks } = read(&outcome.data)?;
+    let PreflightResult { checks } = read(&outcome.data)?;
     step.outcome.warnings.extend(warning_lines(&checks));
     Ok(unmet(checks))
 }
@@ -102,22 +102,22 @@ fn unmet(mut checks: Vec<Finding>) -> Vec<Finding> {
 /// Fails with a table of the checks that stop the run, if there are any. Nodes with the same finding share a row.
 pub(crate) fn ensure_passed(
     plan: &Plan,
-    found: &[(&HostPlan, Vec<Finding>)],
+    unmet_by_host: &[(&HostPlan, Vec<Finding>)],
     may_postpone: bool,
 ) -> Result<(), Failure> {
-    let is_postponed = |part: &HostPlan, id: &str| may_postpone && part.postponed.iter().any(|other| other == id);
-    let rows = || found.iter().flat_map(|(part, unmet)| unmet.iter().map(move |row| (*part, row)));
-    let is_any_closed = rows().any(|(part, row)| {
-        row.status == Status::Failed && CLOSED_PORT_CHECKS.contains(&row.id.as_str()) && is_postponed(part, &row.id)
+    let is_postponed = |host_plan: &HostPlan, id: &str| may_postpone && host_plan.postponed.iter().any(|other| other == id);
+    let rows = || unmet_by_host.iter().flat_map(|(host_plan, unmet)| unmet.iter().map(move |row| (*host_plan, row)));
+    let has_closed_ports = rows().any(|(host_plan, row)| {
+        row.status == Status::Failed && CLOSED_PORT_CHECKS.contains(&row.id.as_str()) && is_postponed(host_plan, &row.id)
     });
     let mut table: Vec<(Vec<&str>, &Finding)> = Vec::new();
-    for (part, row) in rows().filter(|(_, row)| row.severity == Severity::Error) {
-        if is_postponed(part, &row.id) || is_any_closed && row.id == REACHABILITY_CHECK {
+    for (host_plan, row) in rows().filter(|(_, row)| row.severity == Severity::Error) {
+        if is_postponed(host_plan, &row.id) || has_closed_ports && row.id == REACHABILITY_CHECK {
             continue;
         }
         match table.iter_mut().find(|(_, other)| other.id == row.id && other.finding == row.finding) {
-            Some((names, _)) => names.push(&part.node.name),
-            None => table.push((vec![&part.node.name], row)),
+            Some((names, _)) => names.push(&host_plan.node.name),
+            None => table.push((vec![&host_plan.node.name], row)),
         }
     }
     if table.is_empty() {

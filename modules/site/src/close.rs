@@ -25,88 +25,89 @@ struct FailedJoin {
 #[derive(Default, Deserialize, Serialize)]
 #[serde(default)]
 struct StateAfterFailure {
-    /// Whether the node's corosync is stopped. A cluster that lost quorum because of the admission needs this
-    /// information.
+    /// Whether the node's corosync is stopped. The member needs to know this if the cluster lost quorum because of the
+    /// admission.
     stopped: bool,
-    /// The number of nodes before the join. For a join through the API, no journal on the member records it.
+    /// The number of nodes before the join. It is passed on here because, for a join through the API, no journal on the
+    /// member records it.
     nodes_before: Option<usize>,
 }
 
 /// Recovers a node that was not admitted or whose join failed. If the join process was killed, corosync may still be
 /// running.
 pub(crate) fn stop(step: &mut Step<'_>) -> Result<Fields, Failure> {
-    let part = step.host_plan()?;
-    let own = step.registered(&part.host)?.and_then(|join| join.reason());
+    let host_plan = step.host_plan()?;
+    let join_error = step.registered(&host_plan.host)?.and_then(|join| join.reason());
     let reason =
-        admission_of(step, part).and_then(|admission| admission.failure.clone()).or(own).unwrap_or_default();
-    let left = match resume::recover_join(step, part) {
+        admission_of(step, host_plan).and_then(|admission| admission.failure.clone()).or(join_error).unwrap_or_default();
+    let state_after_failure = match resume::recover_join(step, host_plan) {
         // The recovery completed the join after all.
         Ok(result) if result.contains_key("operation") => return Ok(result),
         Ok(result) => result,
         // The recovery error is dropped, because the reason for the failed join is more informative.
         Err(error) => error.data,
     };
-    Ok(share(FailedJoin { reason, left: read(&left)? }))
+    Ok(share(FailedJoin { reason, left: read(&state_after_failure)? }))
 }
 
 /// Removes nodes that did not join from the node list, revokes credentials, and returns the plan for the rest of the
 /// run. Runs on the member.
 pub(crate) fn close(step: &mut Step<'_>) -> Result<Fields, Failure> {
-    let (planned, batch) = (step.plan()?, admit::batch(step)?);
-    let mut plan = planned.clone();
-    let (mut lost, mut failed) = (Vec::new(), Vec::new());
-    for (part, next) in planned.parts.iter().zip(&mut plan.parts) {
-        next.disarms = false;
-        let Some(join) = &mut next.join else { continue };
-        let Some(stopped) = step.registered(&part.host)? else {
-            lost.push(part.node.name.as_str());
+    let (current_plan, batch) = (step.plan()?, admit::current_batch(step)?);
+    let mut plan = current_plan.clone();
+    let (mut unreachable, mut failed) = (Vec::new(), Vec::new());
+    for (host_plan, updated) in current_plan.parts.iter().zip(&mut plan.parts) {
+        updated.disarms = false;
+        let Some(join) = &mut updated.join else { continue };
+        let Some(stop_result) = step.registered(&host_plan.host)? else {
+            unreachable.push(host_plan.node.name.as_str());
             continue;
         };
-        if batch.iter().any(|joiner| joiner.host == part.host) {
+        if batch.iter().any(|joiner| joiner.host == host_plan.host) {
             join.needs_key = false;
             // If a failed node shared nothing, the `pve` binary did not exit normally and the node's state is unknown.
-            let unknown = stopped.reason().map(|reason| FailedJoin { reason, left: StateAfterFailure::default() });
-            failed.extend(stopped.shared()?.or(unknown).map(|failed| (part, failed)));
+            let unknown_state = stop_result.reason().map(|reason| FailedJoin { reason, left: StateAfterFailure::default() });
+            failed.extend(stop_result.shared()?.or(unknown_state).map(|failed| (host_plan, failed)));
         }
     }
     let is_refused =
-        batch.iter().filter_map(|part| admission_of(step, part)).any(|admission| admission.is_refused);
+        batch.iter().filter_map(|host_plan| admission_of(step, host_plan)).any(|admission| admission.is_refused);
     let rollback = remove_from_node_list(step, if is_refused { &[] } else { &failed })?;
-    for (part, FailedJoin { reason, .. }) in failed {
-        let name = &part.node.name;
+    for (host_plan, FailedJoin { reason, .. }) in failed {
+        let name = &host_plan.node.name;
         plan.record_failed_join(
             name,
             format!("{name} did not join {}: {reason} (rollback: {rollback})", plan.cluster_name),
         );
     }
-    for part in batch {
-        revoke(step, part)
+    for host_plan in batch {
+        revoke(step, host_plan)
             .map_err(|failure| Failure { msg: with_failed_joins(&failure.msg, &plan), ..failure })?;
     }
-    if lost.is_empty() {
+    if unreachable.is_empty() {
         return plan.into_fields(step.args.run_id.as_deref());
     }
-    // Fail here, because any problem that the other members would report is a consequence of this one and is less
-    // informative.
+    // Fail here, because any problem that the other members would report is a consequence of the unreachable node and
+    // is less informative.
     let text = format!(
         "{} became unreachable while joining {}, and may already be in its node list: bring the node back online and \
          run this again to finish the join. If the node is permanently lost, run sddc.pve.remove to remove it from \
          the cluster",
-        lost.join(", "),
+        unreachable.join(", "),
         plan.cluster_name
     );
     Err(Failure::new(with_failed_joins(&text, &plan)))
 }
 
-fn admission_of<'a>(step: &Step<'a>, part: &HostPlan) -> Option<&'a Admission> {
-    step.args.admissions.as_ref()?.get(&part.host)
+fn admission_of<'a>(step: &Step<'a>, host_plan: &HostPlan) -> Option<&'a Admission> {
+    step.args.admissions.as_ref()?.get(&host_plan.host)
 }
 
 /// Revokes the credential that was issued for a node. Only the failure to revoke a temporary password is an error.
 /// Other credentials cannot be revoked without quorum, and they expire automatically.
-fn revoke(step: &mut Step<'_>, part: &HostPlan) -> Result<(), Failure> {
-    let variables = part.variables()?;
-    let id = admission_of(step, part).and_then(|admission| admission.credential.clone());
+fn revoke(step: &mut Step<'_>, host_plan: &HostPlan) -> Result<(), Failure> {
+    let variables = host_plan.variables()?;
+    let id = admission_of(step, host_plan).and_then(|admission| admission.credential.clone());
     // A ticket cannot be revoked. It is valid until Proxmox VE lets it expire.
     let Some(kind) = variables.credential().filter(|kind| id.is_some() && *kind != Kind::Ticket) else {
         return Ok(());
@@ -136,14 +137,14 @@ fn with_failed_joins(text: &str, plan: &Plan) -> String {
 /// Removes the failed nodes from the node list, and returns a description of the outcome. A refusal is not an error
 /// here: it is reported together with the failed join.
 fn remove_from_node_list(step: &mut Step<'_>, failed: &[(&HostPlan, FailedJoin)]) -> Result<String, Failure> {
-    let has_member = |part: &HostPlan| part.join.as_ref().is_some_and(|join| join.has_member);
-    let Some((first, _)) = failed.first().filter(|(part, _)| has_member(part)) else {
+    let has_member = |host_plan: &HostPlan| host_plan.join.as_ref().is_some_and(|join| join.has_member);
+    let Some((first, _)) = failed.first().filter(|(host_plan, _)| has_member(host_plan)) else {
         return Ok("not attempted".to_owned());
     };
-    let to_request = |(part, FailedJoin { left, .. }): &(&HostPlan, FailedJoin)| NodeArgs {
-        name: part.node.name.clone(),
-        proven_stopped: left.stopped,
-        nodes_before: left.nodes_before,
+    let to_request = |(host_plan, FailedJoin { left: state_after_failure, .. }): &(&HostPlan, FailedJoin)| NodeArgs {
+        name: host_plan.node.name.clone(),
+        proven_stopped: state_after_failure.stopped,
+        nodes_before: state_after_failure.nodes_before,
         ..NodeArgs::default()
     };
     let args = admit::member_args(

@@ -21,13 +21,13 @@ pub(crate) fn read<T: DeserializeOwned>(result: &Fields) -> Result<T, Failure> {
 }
 
 /// Builds the failure for data that the `pve` binary wrote in an earlier step but that does not match its type.
-pub(crate) fn parse_failure(what: &str, error: &serde_json::Error) -> Failure {
-    Failure::new(format!("cannot parse {what}: {error}: please report this as a bug"))
+pub(crate) fn parse_failure(subject: &str, error: &serde_json::Error) -> Failure {
+    Failure::new(format!("cannot parse {subject} ({error}): please report this as a bug"))
 }
 
 /// Builds a result that shares `value` with the next step as a single string, because Ansible copies, tags and searches
-/// every value of a result several times. Do not use this in a step that has a password: the password is redacted
-/// wherever it occurs in a string.
+/// every value of a result several times. Do not use this in a step that has a password, because the password is
+/// redacted wherever it occurs in a string.
 pub(crate) fn share(value: impl Serialize) -> Fields {
     let value = json!(value);
     fields(json!({ "share": (!value.is_null()).then(|| value.to_string()) }))

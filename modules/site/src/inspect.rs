@@ -25,17 +25,17 @@ pub(crate) struct Inspection {
     pub variables: Fields,
     /// Whether Ansible runs on this node itself.
     pub is_local: bool,
-    /// Whether the `node_prepare` role has already run on its own.
+    /// Whether the `node_prepare` role has already been run separately.
     pub is_prepared: bool,
     pub is_script_due: bool,
-    /// The node's settings in /etc/pve. For a member, only those that a new node can have too.
+    /// The node's settings in /etc/pve. For a member, this is limited to the settings that a new node can also have.
     pub settings: Settings,
     /// The references in the files that the node keeps when it joins.
     pub references: References,
     /// What the node would import along with its guests. Set only if the node is standalone and some node joins with
     /// guests.
     pub import: Option<GuestImport>,
-    /// The resources that guests of other nodes could conflict with. Set only if some node joins with guests.
+    /// The resources with which the guests of other nodes could conflict. Set only if some node joins with guests.
     pub resources: Option<ClusterResources>,
     /// Whether the node is a member whose guests have not all been imported into the cluster yet.
     pub has_guests_to_bring: bool,
@@ -53,16 +53,16 @@ pub(crate) fn inspect_node(node: &Node, step: &mut Step<'_>) -> Result<Fields, F
 /// Inspects the node again while it is locked. Also collects what the link responder received, repeats the checks that
 /// did not pass, and generates a key if the node is joining.
 pub(crate) fn inspect_again(node: &Node, step: &mut Step<'_>) -> Result<Fields, Failure> {
-    let part = step.host_plan()?;
+    let host_plan = step.host_plan()?;
     // The responder must stop first, because it occupies the corosync ports that the checks test.
-    let measured = probe::stop(step)?;
-    let unmet = check::recheck(step, part, measured.is_outdated)?;
-    let key = admit::make_key(step, part)?;
-    lock::renew(step, part);
-    gather(node, step, Inspection { unmet, measured: Some(measured), key, ..Inspection::default() })
+    let probe_data = probe::stop(step)?;
+    let unmet = check::recheck(step, host_plan, probe_data.is_outdated)?;
+    let key = admit::generate_key(step, host_plan)?;
+    lock::renew(step, host_plan);
+    gather(node, step, Inspection { unmet, measured: Some(probe_data), key, ..Inspection::default() })
 }
 
-fn gather(node: &Node, step: &mut Step<'_>, found: Inspection) -> Result<Fields, Failure> {
+fn gather(node: &Node, step: &mut Step<'_>, partial: Inspection) -> Result<Fields, Failure> {
     let (args, facts) = (step.args, step.facts());
     step.add_message(&health::modules::pve_cluster_info::summary(&facts));
     // The facts are returned for later plays.
@@ -92,7 +92,7 @@ fn gather(node: &Node, step: &mut Step<'_>, found: Inspection) -> Result<Fields,
         is_local: args.is_local,
         is_prepared: args.is_prepared,
         is_script_due: args.script_mark.as_ref().is_some_and(|mark| !node.exists(mark)),
-        ..found
+        ..partial
     });
     result.insert("info".to_owned(), info);
     Ok(result)

@@ -62,8 +62,8 @@ pub fn run(node: &Node, invocation: &Invocation, caller: &mut dyn Caller) -> Res
         StepName::Stop => close::stop(&mut step),
         StepName::Close => close::close(&mut step),
         StepName::Release => lock::release(&mut step),
-        StepName::Keep => validate::keep(&mut step),
-        StepName::Trust => validate::trust(&mut step),
+        StepName::Keep => validate::try_fast_path(&mut step),
+        StepName::Trust => validate::repair_trust(&mut step),
         StepName::Compare => validate::compare(&mut step),
         StepName::Summarise => summary::summarise(&mut step),
     };

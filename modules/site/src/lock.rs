@@ -14,45 +14,45 @@ use super::{probe, resume};
 /// Locks this node and starts the link probe's responder, unless another controller has changed the node in the
 /// meantime.
 pub(crate) fn lock_node(node: &Node, step: &mut Step<'_>) -> Result<Fields, Failure> {
-    let part = step.host_plan()?;
+    let host_plan = step.host_plan()?;
     // The password is only tested here if the member's API was unreachable before the nodes were prepared.
     if let PasswordTest::Refused(reason) = password::test_login(node, step)? {
         return Err(Failure::new(reason));
     }
-    acquire(step, part)?;
+    acquire(step, host_plan)?;
     step.add_message("locked for this run");
-    let is_outdated = ObservedState::of(&step.facts()) != part.standing;
-    let measured = probe::listen(step, is_outdated)?;
-    Ok(step.share(measured))
+    let is_outdated = ObservedState::from_facts(&step.facts()) != host_plan.standing;
+    let probe_data = probe::listen(step, is_outdated)?;
+    Ok(step.share(probe_data))
 }
 
-pub(crate) fn acquire(step: &mut Step<'_>, part: &HostPlan) -> Result<(), Failure> {
-    set_state(step, part, State::Locked)
+pub(crate) fn acquire(step: &mut Step<'_>, host_plan: &HostPlan) -> Result<(), Failure> {
+    set_state(step, host_plan, State::Locked)
 }
 
-/// Renews the lock. It has a short lifetime, so that the next run does not have to wait long for a controller that has
-/// died. If the renewal comes too late, another controller may hold the lock. This controller then cannot create a
-/// cluster, and the joins of both controllers run concurrently.
-pub(crate) fn renew(step: &mut Step<'_>, part: &HostPlan) {
-    if let Err(failure) = acquire(step, part) {
+/// Renews the lock. The lock has a short lifetime, so that the next run does not have to wait long for a controller
+/// that has died. If the renewal comes too late, another controller may hold the lock. This controller then cannot
+/// create a cluster, and the joins of both controllers run concurrently.
+pub(crate) fn renew(step: &mut Step<'_>, host_plan: &HostPlan) {
+    if let Err(failure) = acquire(step, host_plan) {
         step.add_message(&failure.msg);
     }
 }
 
 /// Cleans up and unlocks this node, whatever the outcome of the run. Fails if the node did not join.
 pub(crate) fn release(step: &mut Step<'_>) -> Result<Fields, Failure> {
-    let part = step.host_plan()?;
+    let host_plan = step.host_plan()?;
     // Each clean-up action is attempted even if another one fails.
     let stopped = probe::stop_listening(step);
     let armed = resume::arm(step);
-    let released = set_state(step, part, State::Unlocked);
-    if let Some(failure) = part.failure() {
+    let released = set_state(step, host_plan, State::Unlocked);
+    if let Some(failure) = host_plan.failure() {
         return Err(Failure::new(failure));
     }
     armed.and(stopped).and(released).map(|()| Fields::new())
 }
 
-fn set_state(step: &mut Step<'_>, part: &HostPlan, state: State) -> Result<(), Failure> {
+fn set_state(step: &mut Step<'_>, host_plan: &HostPlan, state: State) -> Result<(), Failure> {
     if step.is_check {
         return Ok(());
     }
@@ -63,7 +63,7 @@ fn set_state(step: &mut Step<'_>, part: &HostPlan, state: State) -> Result<(), F
         claim: step.args.run_id.clone(),
         // The lock is renewed before every batch.
         lifetime: 60 + 2 * plan.hosts.len() as u64,
-        audit: part.variables()?.pve_audit,
+        audit: host_plan.variables()?.pve_audit,
         ..step.defaults()?
     };
     step.query(args).map(drop)

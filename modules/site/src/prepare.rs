@@ -16,29 +16,29 @@ const MAX_RECONNECTS: u32 = 2;
 /// so the step asks the controller to reconnect.
 pub(crate) fn prepare(step: &mut Step<'_>) -> Result<Fields, Failure> {
     #[derive(Deserialize)]
-    struct Prepared {
+    struct PrepareResult {
         #[serde(default)]
         on_trial: String,
     }
 
-    let (part, connection) = (step.host_plan()?, step.args.connection);
-    let Some(preparation) = &part.preparation else { return Ok(Fields::new()) };
+    let (host_plan, connection) = (step.host_plan()?, step.args.connection);
+    let Some(preparation) = &host_plan.preparation else { return Ok(Fields::new()) };
     let args = if connection == 0 { full_args(step, preparation)? } else { firewall_args(step, preparation)? };
     let mut result = step.apply(args)?;
-    let Prepared { on_trial } = read(&result)?;
-    if on_trial.is_empty() {
+    let PrepareResult { on_trial: blocked_traffic } = read(&result)?;
+    if blocked_traffic.is_empty() {
         return Ok(result);
     }
-    let blocked = format!(
+    let blocked_message = format!(
         "{} has not accepted new connections since its firewall rules were changed, and will reload its previous \
-         rules within two minutes. Its other rules drop {on_trial}: allow this traffic in those rules (see \"iptables \
+         rules within two minutes. Its other rules drop {blocked_traffic}: allow this traffic in those rules (see \"iptables \
          -S\" or the datacenter firewall), then run this again",
-        part.host
+        host_plan.host
     );
     if connection >= MAX_RECONNECTS {
-        return Err(Failure::new(format!("{blocked}\n  the old connection is still in use")));
+        return Err(Failure::new(format!("{blocked_message}\n  the old connection is still in use")));
     }
-    result.insert("unless_reconnected".to_owned(), blocked.into());
+    result.insert("unless_reconnected".to_owned(), blocked_message.into());
     Ok(result)
 }
 

@@ -12,14 +12,14 @@ use super::fields::{Fields, read, share};
 use super::plan::Plan;
 use super::step::Step;
 
-/// A node's probe data so far, in the fields that the probe modules return and accept.
+/// The probe data that a node has collected so far, in the fields that the probe modules return and accept.
 #[derive(Clone, Default, Deserialize, Serialize)]
 #[serde(default)]
 pub(crate) struct ProbeData {
     /// Whether the cluster has changed since the plan was made. If so, another controller has been active and has
     /// already measured the links.
     pub is_outdated: bool,
-    /// The addresses on which the node's responder listens and, once it has stopped, what it received.
+    /// The addresses on which the node's responder listens and, once the responder has stopped, what it received.
     listener: Value,
     /// The node's measurements.
     row: Value,
@@ -27,16 +27,16 @@ pub(crate) struct ProbeData {
 
 /// Starts the responder.
 pub(crate) fn listen(step: &mut Step<'_>, is_outdated: bool) -> Result<ProbeData, Failure> {
-    let part = step.host_plan()?;
+    let host_plan = step.host_plan()?;
     if is_outdated || !step.plan()?.is_probed {
         return Ok(ProbeData { is_outdated, ..ProbeData::default() });
     }
     let listening = step.query(pve_link_probe::spec::Args {
         state: State::Listening,
-        node: Some(part.node.name.clone()),
-        links: Some(part.links()),
+        node: Some(host_plan.node.name.clone()),
+        links: Some(host_plan.links()),
         key: step.args.key.clone(),
-        lifetime: part.variables()?.pve_probe_lifetime,
+        lifetime: host_plan.variables()?.pve_probe_lifetime,
         ..step.defaults()?
     })?;
     read(&listening.data)
@@ -44,20 +44,20 @@ pub(crate) fn listen(step: &mut Step<'_>, is_outdated: bool) -> Result<ProbeData
 
 /// Measures every link to every node.
 pub(crate) fn measure(step: &mut Step<'_>) -> Result<Fields, Failure> {
-    let (plan, part) = (step.plan()?, step.host_plan()?);
-    let mut all: Vec<ProbeData> = Vec::new();
+    let (plan, host_plan) = (step.plan()?, step.host_plan()?);
+    let mut probe_data: Vec<ProbeData> = Vec::new();
     for host in &plan.hosts {
-        all.extend(step.shared(host)?);
+        probe_data.extend(step.shared(host)?);
     }
-    let is_outdated = all.iter().any(|one| one.is_outdated);
+    let is_outdated = probe_data.iter().any(|host_data| host_data.is_outdated);
     if is_outdated || !plan.is_probed {
         return Ok(share(ProbeData { is_outdated, ..ProbeData::default() }));
     }
-    let variables = part.variables()?;
+    let variables = host_plan.variables()?;
     let measured = step.apply(pve_link_probe_info::spec::Args {
-        node: Some(part.node.name.clone()),
+        node: Some(host_plan.node.name.clone()),
         key: step.args.key.clone().unwrap_or_default(),
-        listeners: all.into_iter().map(|one| one.listener).collect(),
+        listeners: probe_data.into_iter().map(|host_data| host_data.listener).collect(),
         count: variables.pve_probe_count,
         latency_limit: variables.pve_probe_latency_limit,
         loss_limit: variables.pve_probe_loss_limit,
@@ -66,7 +66,7 @@ pub(crate) fn measure(step: &mut Step<'_>) -> Result<Fields, Failure> {
     Ok(share(read::<ProbeData>(&measured)?))
 }
 
-/// Stops the responder and collects what it received, which is the other half of the evidence about the links.
+/// Stops the responder and collects what it received, which complements the measurements of the sending nodes.
 pub(crate) fn stop(step: &mut Step<'_>) -> Result<ProbeData, Failure> {
     let measured = step.shared(&step.host_plan()?.host)?.unwrap_or_default();
     Ok(ProbeData { listener: stop_listening(step)?.listener, ..measured })
@@ -83,22 +83,22 @@ pub(crate) fn stop_listening(step: &mut Step<'_>) -> Result<ProbeData, Failure> 
 
 /// Fails if the links are unsuitable for corosync. Otherwise returns the table of measurements, which is empty if
 /// nothing was measured.
-pub(crate) fn evaluate(step: &mut Step<'_>, plan: &Plan, all: &[&ProbeData]) -> Result<Vec<String>, Failure> {
+pub(crate) fn evaluate(step: &mut Step<'_>, plan: &Plan, probe_data: &[&ProbeData]) -> Result<Vec<String>, Failure> {
     #[derive(Deserialize)]
-    struct Evaluated {
+    struct FindingsResult {
         report: Vec<String>,
     }
 
-    let Some(first) = plan.first().filter(|_| all.iter().any(|one| !one.row.is_null())) else {
+    let Some(first) = plan.first().filter(|_| probe_data.iter().any(|host_data| !host_data.row.is_null())) else {
         return Ok(Vec::new());
     };
     let variables = first.variables()?;
     let evaluated = step.query(pve_link_findings_info::spec::Args {
-        rows: all.iter().map(|one| one.row.clone()).collect(),
-        listeners: Some(all.iter().map(|one| one.listener.clone()).collect()),
+        rows: probe_data.iter().map(|host_data| host_data.row.clone()).collect(),
+        listeners: Some(probe_data.iter().map(|host_data| host_data.listener.clone()).collect()),
         latency_limit: variables.pve_probe_latency_limit,
         loss_limit: variables.pve_probe_loss_limit,
         ignore: variables.pve_probe_ignore.clone(),
     })?;
-    Ok(read::<Evaluated>(&evaluated.data)?.report)
+    Ok(read::<FindingsResult>(&evaluated.data)?.report)
 }

@@ -11,10 +11,10 @@ use super::step::Step;
 
 /// Resumes or rolls back the cluster creation or join that was interrupted on this node.
 pub(crate) fn recover(step: &mut Step<'_>) -> Result<Fields, Failure> {
-    let (plan, part) = (step.plan()?, step.host_plan()?);
-    let variables = part.variables()?;
-    match part.unsettled {
-        Some(UnfinishedOperation::Join) => recover_join(step, part),
+    let (plan, host_plan) = (step.plan()?, step.host_plan()?);
+    let variables = host_plan.variables()?;
+    match host_plan.unsettled {
+        Some(UnfinishedOperation::Join) => recover_join(step, host_plan),
         Some(UnfinishedOperation::Creation) => step.apply(pve_cluster_create::spec::Args {
             cluster_name: plan.cluster_name.clone(),
             audit: variables.pve_audit,
@@ -25,8 +25,8 @@ pub(crate) fn recover(step: &mut Step<'_>) -> Result<Fields, Failure> {
     }
 }
 
-pub(crate) fn recover_join(step: &mut Step<'_>, part: &HostPlan) -> Result<Fields, Failure> {
-    let variables = part.variables()?;
+pub(crate) fn recover_join(step: &mut Step<'_>, host_plan: &HostPlan) -> Result<Fields, Failure> {
+    let variables = host_plan.variables()?;
     step.apply(pve_cluster_join::spec::Args {
         cluster_name: step.plan()?.cluster_name.clone(),
         state: pve_cluster_join::spec::State::Recovered,
@@ -36,8 +36,8 @@ pub(crate) fn recover_join(step: &mut Step<'_>, part: &HostPlan) -> Result<Field
     })
 }
 
-/// Updates a member that was offline while nodes joined or left. Its corosync.conf is outdated, so corosync keeps it
-/// out of the cluster.
+/// Updates a member that was offline while nodes joined or left. Its corosync.conf is outdated, so corosync does not
+/// let it rejoin the cluster.
 pub(crate) fn update_stale_member(step: &mut Step<'_>) -> Result<Fields, Failure> {
     let (plan, variables) = (step.plan()?, step.host_plan()?.variables()?);
     step.apply(pve_cluster_recover::spec::Args {
@@ -52,7 +52,7 @@ pub(crate) fn update_stale_member(step: &mut Step<'_>) -> Result<Fields, Failure
 /// Disarms HA if the plan requires it. Runs on the member that admits the nodes.
 pub(crate) fn disarm(step: &mut Step<'_>) -> Result<Fields, Failure> {
     let plan = step.plan()?;
-    let Some(primary) = plan.primary().filter(|part| part.disarms) else { return Ok(Fields::new()) };
+    let Some(primary) = plan.primary().filter(|host_plan| host_plan.disarms) else { return Ok(Fields::new()) };
     let variables = primary.variables()?;
     step.apply(pve_ha_disarm::spec::Args {
         cluster_name: plan.cluster_name.clone(),
@@ -65,14 +65,14 @@ pub(crate) fn disarm(step: &mut Step<'_>) -> Result<Fields, Failure> {
 }
 
 pub(crate) fn arm(step: &mut Step<'_>) -> Result<Fields, Failure> {
-    let (plan, part) = (step.plan()?, step.host_plan()?);
-    if !part.arms {
+    let (plan, host_plan) = (step.plan()?, step.host_plan()?);
+    if !host_plan.arms {
         return Ok(Fields::new());
     }
     step.apply(pve_ha_disarm::spec::Args {
         cluster_name: plan.cluster_name.clone(),
         state: pve_ha_disarm::spec::State::Absent,
-        audit: part.variables()?.pve_audit,
+        audit: host_plan.variables()?.pve_audit,
         ..step.defaults()?
     })
 }

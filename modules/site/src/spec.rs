@@ -94,7 +94,8 @@ pub(crate) struct Args {
     pub variables: Option<Map<String, Value>>,
     /// Set by the controller. See O(after).
     pub results: Option<BTreeMap<String, String>>,
-    /// Set by the controller. The fields that the views have in common, which are omitted from O(results).
+    /// Set by the controller. The fields that the cluster views of all members have in common. They are omitted from
+    /// O(results).
     pub common_view: Option<Map<String, Value>>,
     /// Set by the controller. The inventory name of the host.
     pub host: Option<String>,
@@ -164,7 +165,7 @@ const RETURNS: &[Ret] = &[
         &["The next phase, which is V(resume), V(ready), V(device), V(form), V(sources) or V(keep)."],
     )
     .returned("with a plan"),
-    Ret::new("acts", Kind::Dict, &["The hosts that act in each step."]).returned("with a plan"),
+    Ret::new("acts", Kind::Dict, &["The hosts on which each step runs."]).returned("with a plan"),
     Ret::new("waves", Kind::List, &["The same as RV(sddc.pve.pve_cluster_plan_info#module:waves)."])
         .elements(Kind::List)
         .returned("with a plan"),

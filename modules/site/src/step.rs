@@ -1,5 +1,5 @@
-//! The context of one step on one node. It calls modules, and merges their changes, messages and warnings into one
-//! result.
+//! The context of one step on one node. The context calls modules, and merges their changes, messages and warnings into
+//! one result.
 
 use ansible_module::{Failure, Invocation, Outcome};
 use formats::facts::NodeFacts;
@@ -18,7 +18,7 @@ use super::spec::Args;
 /// The result that a host registered in the preceding tasks, limited to the fields that steps read.
 #[derive(Default, Deserialize)]
 #[serde(default)]
-pub(crate) struct Registered {
+pub(crate) struct RegisteredResult {
     pub failed: bool,
     /// Whether the host has left the play because it failed or became unreachable.
     pub has_left: bool,
@@ -34,12 +34,12 @@ pub(crate) struct Registered {
     pub looks: Option<u32>,
 }
 
-impl Registered {
+impl RegisteredResult {
     /// Returns the data that a step shared, or `None` if the step was skipped or produced no result.
     pub fn shared<T: DeserializeOwned>(&self) -> Result<Option<T>, Failure> {
         let parsed = |share: &Value| match share.as_str() {
             Some(text) => serde_json::from_str(text),
-            None => <(T,)>::deserialize(share).map(|(found,)| found),
+            None => <(T,)>::deserialize(share).map(|(value,)| value),
         };
         self.share.as_ref().map(parsed).transpose().map_err(|error| parse_failure("share", &error))
     }
@@ -80,12 +80,12 @@ impl<'a> Step<'a> {
     /// Returns this host's part of the plan.
     pub fn host_plan(&self) -> Result<&'a HostPlan, Failure> {
         let host = self.args.host.as_deref().unwrap_or_default();
-        let part = self.plan()?.parts.iter().find(|part| part.host == host);
-        part.ok_or_else(|| Failure::new(format!("the plan does not contain host {host:?}")))
+        let host_plan = self.plan()?.parts.iter().find(|host_plan| host_plan.host == host);
+        host_plan.ok_or_else(|| Failure::new(format!("the plan does not contain host {host:?}")))
     }
 
     /// Returns the result that a host registered, or `None` if the host is unreachable.
-    pub fn registered(&self, host: &str) -> Result<Option<Registered>, Failure> {
+    pub fn registered(&self, host: &str) -> Result<Option<RegisteredResult>, Failure> {
         let text = self.args.results.as_ref().and_then(|results| results.get(host));
         text.map(|text| serde_json::from_str(text).map_err(|error| parse_failure("a registered result", &error)))
             .transpose()
@@ -99,10 +99,10 @@ impl<'a> Step<'a> {
 
     /// Returns the view that a host reported when it validated the cluster.
     pub fn view_of(&self, host: &str) -> Result<Option<View>, Failure> {
-        let Some(own) = self.registered(host)?.and_then(|registered| registered.view) else {
+        let Some(host_view) = self.registered(host)?.and_then(|registered| registered.view) else {
             return Ok(None);
         };
-        read(&self.args.common_view.clone().into_iter().flatten().chain(own).collect()).map(Some)
+        read(&self.args.common_view.clone().into_iter().flatten().chain(host_view).collect()).map(Some)
     }
 
     /// Gathers this node's current facts. Problems in gathering them become warnings.
@@ -118,8 +118,8 @@ impl<'a> Step<'a> {
         self.invocation.defaults(A::spec())
     }
 
-    /// Calls a module that only reads, or whose changes are gone by the end of the run. Only its warnings are added to
-    /// the step's result.
+    /// Calls a module that only reads, or whose changes are reverted by the end of the run. Only its warnings are added
+    /// to the step's result.
     pub fn query(&mut self, args: impl Arguments) -> Result<Outcome, Failure> {
         self.call(args, self.is_check)
     }

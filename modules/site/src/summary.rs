@@ -22,19 +22,19 @@ const DIAGNOSE_ADVICE: &str = "Run sddc.pve.check to find the causes. Correct th
 /// Builds the summary. Runs once, on a member if any is still in the play.
 pub(crate) fn summarise(step: &mut Step<'_>) -> Result<Fields, Failure> {
     let plan = step.plan()?;
-    let (headline, mut rows, next) = if step.is_check && plan.phase == Phase::Form {
+    let (headline, mut rows, advice) = if step.is_check && plan.phase == Phase::Form {
         prediction(step, plan)?
     } else {
         let facts = step.facts();
         let cluster = facts.cluster.as_ref().filter(|cluster| cluster.name == plan.cluster_name);
-        let (status, next) = cluster_status(step, plan, &facts)?;
+        let (status, advice) = cluster_status(step, plan, &facts)?;
         let rows = match cluster {
             Some(cluster) => cluster_rows(plan, &facts, cluster),
             None => Vec::new(),
         };
-        (format!("The cluster {} {status}.", plan.cluster_name), rows, next)
+        (format!("The cluster {} {status}.", plan.cluster_name), rows, advice)
     };
-    rows.push(("Next", next.to_owned()));
+    rows.push(("Next", advice.to_owned()));
     step.add_message(&headline);
     let rows = rows.iter().map(|(label, text)| format!("  {:15} {text}", format!("{label}:")));
     let lines: Vec<String> = [headline].into_iter().chain(rows).collect();
@@ -46,7 +46,7 @@ type Rows = Vec<(&'static str, String)>;
 /// Returns the summary of a check mode run that would create the cluster or join nodes.
 fn prediction(step: &Step<'_>, plan: &Plan) -> Result<(String, Rows, &'static str), Failure> {
     let name = &plan.cluster_name;
-    if any_host_dropped_out(step, plan)? || plan.parts.iter().any(|part| part.failure().is_some()) {
+    if any_host_dropped_out(step, plan)? || plan.parts.iter().any(|host_plan| host_plan.failure().is_some()) {
         return Ok((
             format!("Nothing was changed. A real run would fail to form the cluster {name}."),
             Vec::new(),
@@ -62,33 +62,33 @@ fn prediction(step: &Step<'_>, plan: &Plan) -> Result<(String, Rows, &'static st
 
 /// Whether any host in the plan has failed or become unreachable.
 fn any_host_dropped_out(step: &Step<'_>, plan: &Plan) -> Result<bool, Failure> {
-    let mut has_any = false;
-    for part in &plan.parts {
-        has_any |= step.registered(&part.host)?.is_some_and(|registered| registered.has_left);
+    let mut has_dropped_out = false;
+    for host_plan in &plan.parts {
+        has_dropped_out |= step.registered(&host_plan.host)?.is_some_and(|registered| registered.has_left);
     }
-    Ok(has_any)
+    Ok(has_dropped_out)
 }
 
 /// Returns the cluster's status and the recommended next action. The cluster only counts as healthy if every member has
 /// compared the views of all members.
 fn cluster_status(step: &Step<'_>, plan: &Plan, facts: &NodeFacts) -> Result<(String, &'static str), Failure> {
     let (mut passed, mut failed, mut is_compared) = (Vec::new(), Vec::new(), true);
-    for part in &plan.parts {
-        let verification = Verification::of(step, &part.host)?;
-        is_compared &= verification == Some(Verification::Compared) || !plan.expected.contains(&part.node.name);
+    for host_plan in &plan.parts {
+        let verification = Verification::for_host(step, &host_plan.host)?;
+        is_compared &= verification == Some(Verification::Compared) || !plan.expected.contains(&host_plan.node.name);
         match verification {
-            Some(Verification::Failed) => failed.push(part.node.name.clone()),
-            Some(_) => passed.push(&part.node.name),
+            Some(Verification::Failed) => failed.push(host_plan.node.name.clone()),
+            Some(_) => passed.push(&host_plan.node.name),
             None => {}
         }
     }
-    let not_joined = plan.parts.iter().filter(|part| part.failure().is_some());
-    let not_joined: Vec<String> = not_joined.map(|part| part.node.name.clone()).collect();
+    let not_joined = plan.parts.iter().filter(|host_plan| host_plan.failure().is_some());
+    let not_joined: Vec<String> = not_joined.map(|host_plan| host_plan.node.name.clone()).collect();
     let unchecked: Vec<String> =
         plan.expected.iter().filter(|name| !passed.contains(name)).cloned().collect();
-    let listed = facts.cluster.iter().flat_map(|cluster| &cluster.nodes);
+    let members = facts.cluster.iter().flat_map(|cluster| &cluster.nodes);
     let offline: Vec<String> =
-        listed.filter(|node| node.online == Some(false)).map(|node| node.name.clone()).collect();
+        members.filter(|node| node.online == Some(false)).map(|node| node.name.clone()).collect();
 
     Ok(if !failed.is_empty() {
         (format!("is not healthy: validation failed on {}", failed.join(", ")), DIAGNOSE_ADVICE)
@@ -100,23 +100,23 @@ fn cluster_status(step: &Step<'_>, plan: &Plan, facts: &NodeFacts) -> Result<(St
         ("could not be verified as healthy: the run stopped before all members were validated".to_owned(), RERUN_ADVICE)
     } else if !offline.is_empty() {
         let verb = if offline.len() == 1 { "is" } else { "are" };
-        let next = "Bring all members online, then run sddc.pve.site again.";
-        (format!("is not healthy: {} {verb} offline", offline.join(", ")), next)
+        let advice = "Bring all members online, then run sddc.pve.site again.";
+        (format!("is not healthy: {} {verb} offline", offline.join(", ")), advice)
     } else if facts.state != ClusterState::Member {
         (format!("is not healthy: {} has no quorum", facts.node), DIAGNOSE_ADVICE)
     } else if !unchecked.is_empty() || !is_compared {
-        let next = "Run sddc.pve.check on all nodes, without --limit.";
-        (format!("could not be verified as healthy: this run did not validate {}", names_or_all(&unchecked)), next)
+        let advice = "Run sddc.pve.check on all nodes, without --limit.";
+        (format!("could not be verified as healthy: this run did not validate {}", describe_unvalidated(&unchecked)), advice)
     } else {
-        let next = match facts.root_pam_problem {
+        let advice = match facts.root_pam_problem {
             None => "Log in to the web interface as root. To check the cluster at any time, run sddc.pve.check.",
             Some(_) => "Log in to the web interface with your own account: root@pam is disabled or has expired.",
         };
-        ("is healthy".to_owned(), next)
+        ("is healthy".to_owned(), advice)
     })
 }
 
-fn names_or_all(names: &[String]) -> String {
+fn describe_unvalidated(names: &[String]) -> String {
     if names.is_empty() { "that all members have the same view".to_owned() } else { names.join(", ") }
 }
 
@@ -138,21 +138,21 @@ fn failure_tolerance(facts: &NodeFacts, cluster: &ClusterConfig) -> String {
     let (Some(quorum), Ok(conf)) = (&facts.quorum, CorosyncConf::parse(&cluster.text)) else {
         return format!("unknown, because corosync on {} reports no votes", facts.node);
     };
-    let mut standing = MembershipState::from_facts(&conf, cluster, quorum.quorate);
-    let mut device = "";
+    let mut membership_state = MembershipState::from_facts(&conf, cluster, quorum.quorate);
+    let mut device_note = "";
     if cluster.qdevice {
         // A quorum device counts towards the expected votes even if it is not voting.
-        let cast = cluster.qdevice_votes.unwrap_or(0);
-        standing.options.expected_votes = Some(standing.options.expected(&standing.nodes));
-        standing.options.device = Some(Some(cast));
-        device = if cast == 0 { "; the quorum device is not voting" } else { "; the quorum device is voting" };
+        let device_votes = cluster.qdevice_votes.unwrap_or(0);
+        membership_state.options.expected_votes = Some(membership_state.options.expected(&membership_state.nodes));
+        membership_state.options.device = Some(Some(device_votes));
+        device_note = if device_votes == 0 { "; the quorum device is not voting" } else { "; the quorum device is voting" };
     }
-    let survived = match quorum.quorate {
-        true => describe_failures(Votes::from_membership(&standing).tolerated_failures),
+    let tolerated = match quorum.quorate {
+        true => describe_failures(Votes::from_membership(&membership_state).tolerated_failures),
         false => "no failures, because the cluster has no quorum".to_owned(),
     };
     format!(
-        "{survived} ({} of {} votes, {} needed{device})",
+        "{tolerated} ({} of {} votes, {} needed{device_note})",
         quorum.total_votes, quorum.expected_votes, quorum.quorum
     )
 }
@@ -168,7 +168,7 @@ fn describe_failures(count: usize) -> String {
 /// Returns the row with the web interface URL of the first of these nodes that is in the inventory.
 fn web_interface(plan: &Plan, names: &[String]) -> Option<(&'static str, String)> {
     let mut nodes =
-        plan.nodes.iter().map(|described| &described.node).filter(|node| names.contains(&node.name));
+        plan.nodes.iter().map(|entry| &entry.node).filter(|node| names.contains(&node.name));
     let address: IpAddr = nodes.find_map(|node| node.address.parse().ok())?;
     Some(("Web interface", format!("https://{}", SocketAddr::new(address, api::PORT))))
 }

@@ -26,7 +26,7 @@ type RecordedCall = (String, &'static str, Value);
 type ModuleStub = Box<dyn Fn(&str, &str, &Value) -> Option<Result<Outcome, Failure>>>;
 
 /// A simulated controller and its hosts.
-struct Run {
+struct TestRun {
     /// The facts and variables of each host. The facts are null if the host is unreachable.
     hosts: BTreeMap<String, (Value, Value)>,
     is_check: bool,
@@ -98,29 +98,29 @@ fn success(host: &str, module: &str, args: &Value) -> Outcome {
 /// Returns the module name of a call and the arguments that tests inspect. The default state `present` is recorded as
 /// null, except for `cluster_member`.
 fn record(call: Call) -> (&'static str, Value) {
-    let word = |state: &dyn std::fmt::Debug| {
-        Some(format!("{state:?}").to_lowercase()).filter(|word| word != "present")
+    let state_name = |state: &dyn std::fmt::Debug| {
+        Some(format!("{state:?}").to_lowercase()).filter(|name| name != "present")
     };
     match call {
         Call::Prepare(args) => ("node_prepare", json!({ "hosts": args.hosts, "host_keys": args.host_keys })),
         Call::Preflight(args) => ("preflight", json!({ "only": args.only, "ignore": args.ignore })),
-        Call::Responder(args) => ("link_probe", json!({ "state": word(&args.state) })),
+        Call::Responder(args) => ("link_probe", json!({ "state": state_name(&args.state) })),
         Call::Measure(args) => ("link_probe", json!({ "state": "probed", "listeners": args.listeners })),
         Call::EvaluateLinks(args) => ("link_probe", json!({ "state": "compared", "rows": args.rows })),
-        Call::Create(args) => ("cluster_create", json!({ "state": word(&args.state) })),
+        Call::Create(args) => ("cluster_create", json!({ "state": state_name(&args.state) })),
         Call::Member(args) => {
             let node = |node: &NodeArgs| json!({ "name": node.name, "public_key": node.public_key, "proven_stopped": node.proven_stopped });
-            let state = word(&args.state).unwrap_or("present".to_owned());
+            let state = state_name(&args.state).unwrap_or("present".to_owned());
             (
                 "cluster_member",
                 json!({ "state": state, "nodes": Vec::from_iter(args.nodes.iter().map(node)) }),
             )
         }
         Call::Credential(args) => {
-            ("join_credential", json!({ "state": word(&args.state), "type": args.r#type, "id": args.id }))
+            ("join_credential", json!({ "state": state_name(&args.state), "type": args.r#type, "id": args.id }))
         }
-        Call::Join(args) => ("cluster_join", json!({ "state": word(&args.state) })),
-        Call::Disarm(args) => ("ha_disarm", json!({ "state": word(&args.state) })),
+        Call::Join(args) => ("cluster_join", json!({ "state": state_name(&args.state) })),
+        Call::Disarm(args) => ("ha_disarm", json!({ "state": state_name(&args.state) })),
         Call::Recover(_) => ("cluster_recover", json!({})),
         Call::Trust(_) => ("cluster_trust", json!({})),
         Call::Validate(args) => ("cluster_validate", json!({ "views": args.views, "timeout": args.timeout })),
@@ -128,7 +128,7 @@ fn record(call: Call) -> (&'static str, Value) {
 }
 
 /// The module caller for one host of a run.
-struct HostCaller<'a>(&'a mut Run, &'a str);
+struct HostCaller<'a>(&'a mut TestRun, &'a str);
 
 impl Caller for HostCaller<'_> {
     fn facts(&mut self) -> NodeFacts {
@@ -141,14 +141,14 @@ impl Caller for HostCaller<'_> {
     }
 }
 
-impl Run {
+impl TestRun {
     /// Creates a run with `count` standalone nodes.
     fn fresh(count: usize) -> Self {
-        let mut one = facts(&Fake::standalone("pve1", "10.88.0.11"));
-        one["host_keys"] = json!([]);
+        let mut template = facts(&Fake::standalone("pve1", "10.88.0.11"));
+        template["host_keys"] = json!([]);
         let host = |number| {
             let name = format!("pve{number}");
-            let text = one
+            let text = template
                 .to_string()
                 .replace("10.88.0.11", &address(&name))
                 .replace("\"pve1", &format!("\"{name}"));
@@ -181,7 +181,7 @@ impl Run {
     }
 
     /// Sets a variable of the `cluster` role on every host.
-    fn with(mut self, name: &str, value: Value) -> Self {
+    fn with_variable(mut self, name: &str, value: Value) -> Self {
         self.hosts.values_mut().for_each(|(_, variables)| variables["cluster"][name] = value.clone());
         self
     }
@@ -192,39 +192,39 @@ impl Run {
     }
 
     /// Runs one step on one host.
-    fn on(&mut self, host: &str, step: &str, more: Value) -> Value {
+    fn run_on_host(&mut self, host: &str, step: &str, extra_args: Value) -> Value {
         let results: Value = self.results.iter().map(|(host, result)| (host, result.to_string())).collect();
-        let is_once = ["plan", "judge", "return", "admit", "close", "summarise"].contains(&step);
-        let plan = if is_once { &self.plan["document"] } else { &self.plan["own"][host] };
+        let runs_once = ["plan", "judge", "return", "admit", "close", "summarise"].contains(&step);
+        let plan = if runs_once { &self.plan["document"] } else { &self.plan["own"][host] };
         let mut args = json!({
             "step": step, "host": host, "plan": plan, "nodes": self.plan["nodes"], "peers": self.plan["peers"],
             "results": results, "variables": self.hosts[host].1,
             "script_mark": self.script_mark, "run_id": "this-run", "key": "k".repeat(43),
         });
-        args.as_object_mut().unwrap().extend(fields::fields(more));
+        args.as_object_mut().unwrap().extend(fields::fields(extra_args));
         let mut call = invocation(&MODULE, fields::fields(args).into());
         call.check_mode = self.is_check;
         let fake = Fake::standalone(host, "10.88.0.1");
-        self.files.iter().filter(|[on, ..]| *on == host).for_each(|[_, path, text]| fake.write(path, text));
+        self.files.iter().filter(|[file_host, ..]| *file_host == host).for_each(|[_, path, text]| fake.write(path, text));
         screen::stub_logins(&fake, self.api_status);
         fields(run(&fake.node(), &call, &mut HostCaller(self, host))).into()
     }
 
     /// Runs a task on all reachable hosts and registers its result for each.
-    fn task(&mut self, mut on: impl FnMut(&mut Self, &str) -> Value) -> Value {
+    fn run_task(&mut self, mut action: impl FnMut(&mut Self, &str) -> Value) -> Value {
         let reachable = self.hosts.iter().filter(|(_, (facts, _))| !facts.is_null());
         let hosts: Vec<String> = reachable.map(|(host, _)| host.clone()).collect();
-        self.results = hosts.into_iter().map(|host| (host.clone(), on(self, &host))).collect();
+        self.results = hosts.into_iter().map(|host| (host.clone(), action(self, &host))).collect();
         self.results.clone().into()
     }
 
-    fn everywhere(&mut self, step: &str, more: Value) -> Value {
-        self.task(|run, host| run.on(host, step, more.clone()))
+    fn run_on_all_hosts(&mut self, step: &str, extra_args: Value) -> Value {
+        self.run_task(|run, host| run.run_on_host(host, step, extra_args.clone()))
     }
 
     /// Runs a public module on the hosts that have an entry in `args`.
     fn run_module(&mut self, module: &'static str, args: &Value) -> Value {
-        self.task(|run, host| match args.get(host) {
+        self.run_task(|run, host| match args.get(host) {
             Some(args) => fields(run.call(host, module, args.clone())).into(),
             None => json!({ "skipped": true }),
         })
@@ -239,8 +239,8 @@ impl Run {
     }
 
     /// Runs a step on the first host, and keeps the plan if the step returns one.
-    fn once(&mut self, step: &str, more: Value) -> Value {
-        let result = self.on("pve1", step, more);
+    fn run_once(&mut self, step: &str, extra_args: Value) -> Value {
+        let result = self.run_on_host("pve1", step, extra_args);
         if result["document"].is_string() {
             self.plan = result.clone();
         }
@@ -248,24 +248,24 @@ impl Run {
     }
 
     fn plan_after(&mut self, inspect_step: &str) -> Value {
-        self.everywhere(inspect_step, json!({}));
+        self.run_on_all_hosts(inspect_step, json!({}));
         let info = |host: &String| self.results.get(host).map(|result| &result["info"]);
         let host = |host: &String| json!({ "host": host, "reached_at": address(host), "info": info(host) });
         let hosts: Vec<Value> = self.hosts.keys().map(host).collect();
-        self.once("plan", json!({ "hosts": hosts }))
+        self.run_once("plan", json!({ "hosts": hosts }))
     }
 
     fn run_to_evaluation(&mut self) -> Value {
         self.plan_after("look");
         self.check();
-        self.once("judge", json!({}))
+        self.run_once("judge", json!({}))
     }
 
     /// Runs all steps up to and including the plan that is made under the lock.
     fn run_to_locked_plan(&mut self) -> Value {
         self.run_to_evaluation();
-        self.everywhere("claim", json!({}));
-        self.everywhere("measure", json!({}));
+        self.run_on_all_hosts("claim", json!({}));
+        self.run_on_all_hosts("measure", json!({}));
         self.plan_after("recheck")
     }
 

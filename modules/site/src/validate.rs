@@ -13,7 +13,7 @@ use super::prepare;
 use super::step::Step;
 
 /// Checks that the comparison skips. Every member has just run them, and the views of other members do not affect them.
-const NOT_COMPARED: [&str; 3] = ["certificates", "time-synchronised", "clocks-agree"];
+const CHECKS_SKIPPED_IN_COMPARISON: [&str; 3] = ["certificates", "time-synchronised", "clocks-agree"];
 
 /// How far a member got in verifying that the cluster is healthy.
 #[derive(Clone, Copy, Deserialize, Serialize, PartialEq, Eq)]
@@ -28,7 +28,7 @@ pub(crate) enum Verification {
 
 impl Verification {
     /// Returns a host's verification result, or `None` if its last task was not a validation.
-    pub fn of(step: &Step<'_>, host: &str) -> Result<Option<Self>, Failure> {
+    pub fn for_host(step: &Step<'_>, host: &str) -> Result<Option<Self>, Failure> {
         let registered = step.registered(host)?.unwrap_or_default();
         if registered.failed && registered.looks.is_some() {
             return Ok(Some(Self::Failed));
@@ -39,7 +39,7 @@ impl Verification {
 
 /// The fast path for a healthy member, in a single step. Prepares the node, and shares its view if there was nothing to
 /// change, repair or wait for. Otherwise the role takes the slow path, which makes the changes and reports them.
-pub(crate) fn keep(step: &mut Step<'_>) -> Result<Fields, Failure> {
+pub(crate) fn try_fast_path(step: &mut Step<'_>) -> Result<Fields, Failure> {
     let mut result = prepare::prepare(step)?;
     if step.outcome.changed || step.args.connection > 0 {
         return Ok(result);
@@ -55,22 +55,22 @@ pub(crate) fn keep(step: &mut Step<'_>) -> Result<Fields, Failure> {
 }
 
 /// Repairs this member's host keys, root keys and certificate.
-pub(crate) fn trust(step: &mut Step<'_>) -> Result<Fields, Failure> {
+pub(crate) fn repair_trust(step: &mut Step<'_>) -> Result<Fields, Failure> {
     trust_args(step)?.map_or(Ok(Fields::new()), |args| step.apply(args))
 }
 
 /// Compares the views of all members. Runs on every member, because each must be able to read what the others wrote.
 pub(crate) fn compare(step: &mut Step<'_>) -> Result<Fields, Failure> {
-    let (plan, part) = (step.plan()?, step.host_plan()?);
+    let (plan, host_plan) = (step.plan()?, step.host_plan()?);
     let (mut views, mut has_view) = (Vec::new(), false);
     for host in &plan.hosts {
         let view = step.view_of(host)?;
-        has_view |= view.is_some() && *host == part.host;
+        has_view |= view.is_some() && *host == host_plan.host;
         views.extend(view.map(Some));
     }
-    let views_shared = views.len();
+    let shared_view_count = views.len();
     let result = |verification: Option<Verification>| {
-        let mut result = fields(json!({ "is_proven": views_shared == plan.validated }));
+        let mut result = fields(json!({ "is_proven": shared_view_count == plan.validated }));
         result.extend(share(verification));
         result
     };
@@ -81,10 +81,10 @@ pub(crate) fn compare(step: &mut Step<'_>) -> Result<Fields, Failure> {
     }
     let mut args = pve_cluster_validate::spec::Args {
         views: Some(views),
-        timeout: part.variables()?.pve_validate_timeout,
+        timeout: host_plan.variables()?.pve_validate_timeout,
         ..validate_args(step)?
     };
-    args.skip.extend(NOT_COMPARED.map(str::to_owned));
+    args.skip.extend(CHECKS_SKIPPED_IN_COMPARISON.map(str::to_owned));
     step.apply(args)?;
     Ok(result(Some(Verification::Compared)))
 }

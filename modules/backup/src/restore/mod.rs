@@ -1,8 +1,9 @@
-//! Writes the files of an archive to a freshly installed node, and makes it the first member of the restored cluster.
+//! Writes the files of an archive to a freshly installed node, and makes that node the first member of the restored
+//! cluster.
 //!
-//! The files are written while the node is still standalone. corosync.conf is written last, so a node that has it has
-//! all files. There is no rollback, because the node had nothing to lose. An interrupted restore starts again, and the
-//! node's hold records which archive was being restored.
+//! The files are written while the node is still standalone. corosync.conf is written last, so its presence shows that
+//! all files have been written. There is no rollback, because the node had no data to lose. An interrupted restore
+//! starts again from the beginning. The node's guest hold records which archive was being restored.
 
 pub mod plan;
 
@@ -39,7 +40,7 @@ pub struct Request {
     cluster_name: String,
     own: String,
     /// The SHA-256 digest of the archive file.
-    archive: String,
+    #[serde(rename = "archive")] archive_digest: String,
     /// File contents in base64, by absolute path. A directory is `None`.
     files: BTreeMap<String, Option<String>>,
     authkey: String,
@@ -68,8 +69,8 @@ pub fn is_member(node: &Node) -> anyhow::Result<bool> {
 pub type Files = BTreeMap<String, Option<Vec<u8>>>;
 
 /// Returns the files to write to /etc/pve, except corosync.conf, and warnings for the user.
-pub fn files(archive: &Archive, gone: &[&String]) -> (Files, Vec<String>) {
-    let (mut files, mut notes) = (Files::new(), Vec::new());
+pub fn files_to_restore(archive: &Archive, lost_nodes: &[&String]) -> (Files, Vec<String>) {
+    let (mut files, mut warnings) = (Files::new(), Vec::new());
     for (path, content) in archive.entries.iter().filter(|(path, _)| path.starts_with("etc/pve/")) {
         let is_identity_file = matches!(Vec::from_iter(path.split('/'))[..], [_, _, "nodes", _, name] if NODE_IDENTITY_FILES.contains(&name));
         let path = format!("/{path}");
@@ -80,27 +81,27 @@ pub fn files(archive: &Archive, gone: &[&String]) -> (Files, Vec<String>) {
     for (vmid, guest) in archive.guests() {
         let path = format!("/etc/pve/nodes/{}/{}/{vmid}.conf", guest.node, guest.directory);
         files.entry(path).and_modify(|content| *content = Some(locks::without_backup_lock(guest.config)));
-        notes.extend(locks::warning(vmid, guest.directory, guest.config));
+        warnings.extend(locks::warning(vmid, guest.directory, guest.config));
     }
-    notes.extend(restored::hold_back(&mut files));
+    warnings.extend(restored::hold_back(&mut files));
     let orphaned =
-        archive.guests().into_iter().filter(|(_, guest)| gone.iter().any(|name| *name == guest.node));
-    notes.extend(restored::ignore_resources(&mut files, &Vec::from_iter(orphaned.map(|(vmid, _)| vmid))));
-    (files, notes)
+        archive.guests().into_iter().filter(|(_, guest)| lost_nodes.iter().any(|name| *name == guest.node));
+    warnings.extend(restored::ignore_resources(&mut files, &Vec::from_iter(orphaned.map(|(vmid, _)| vmid))));
+    (files, warnings)
 }
 
 impl Request {
-    /// Creates the request from the [`files`] of an archive and the new corosync.conf.
-    pub fn new(archive: &Archive, files: Files, digest: String, own: String, conf: String) -> Self {
+    /// Creates the request from the result of [`files_to_restore`] and the new corosync.conf.
+    pub fn new(archive: &Archive, files: Files, digest: String, own_name: String, conf: String) -> Self {
         let files =
             files.into_iter().map(|(path, content)| (path, content.as_deref().map(base64::encode))).collect();
         let authkey = base64::encode(archive.file(archive::AUTHKEY).unwrap_or_default());
-        Self { cluster_name: archive.manifest.cluster.clone(), own, archive: digest, files, authkey, conf }
+        Self { cluster_name: archive.manifest.cluster.clone(), own: own_name, archive_digest: digest, files, authkey, conf }
     }
 
     fn write_files(&self, node: &Node) -> anyhow::Result<()> {
-        let own = cluster_files(node)?.into_iter().filter(|(_, content)| content.is_some());
-        for path in own.map(|(path, _)| format!("/{path}")).filter(|path| !self.files.contains_key(path)) {
+        let existing_files = cluster_files(node)?.into_iter().filter(|(_, content)| content.is_some());
+        for path in existing_files.map(|(path, _)| format!("/{path}")).filter(|path| !self.files.contains_key(path)) {
             node.remove(&path)?;
         }
         for (path, content) in &self.files {
@@ -135,19 +136,19 @@ impl Operation for Request {
 
     fn run(self, run: &mut Run<'_>) -> anyhow::Result<Value> {
         let node = run.node;
-        let done = |()| ((), String::new());
+        let no_detail = |()| ((), String::new());
         // If an earlier restore was interrupted in its last step, the node has all files but pmxcfs may not be running.
         services::systemctl(node, &["start", "pve-cluster"], SERVICE_TIMEOUT)?;
         if !node.exists(SHARED_CONF) {
-            if !has_begun(node, &self.archive)? {
+            if !has_begun(node, &self.archive_digest)? {
                 run.step("keep root's keys and this node's database", |_| {
                     sshd::keep_own_keys(node)?;
                     Ok(((), membership::join::backup::dump_database(node)?))
                 })?;
             }
-            let hold = Hold { awaits_user: true, archive: Some(self.archive.clone()), ..Hold::default() };
-            run.step("hold the guests", |_| hold.activate(node).map(done))?;
-            run.step("write the cluster's files", |_| self.write_files(node).map(done))?;
+            let hold = Hold { awaits_user: true, archive: Some(self.archive_digest.clone()), ..Hold::default() };
+            run.step("hold the guests", |_| hold.activate(node).map(no_detail))?;
+            run.step("write the cluster's files", |_| self.write_files(node).map(no_detail))?;
             run.step("pvecm updatecerts --force", |run| {
                 let output =
                     node.run(&Cmd::new("pvecm", ["updatecerts", "--force"], run.deadline.remaining(node)))?;
@@ -157,18 +158,18 @@ impl Operation for Request {
                     "no certificate was generated for this node: {}",
                     output.tail().replace('\n', " | ")
                 );
-                Ok(done(()))
+                Ok(no_detail(()))
             })?;
             run.step("load the SDN configuration", |run| {
                 // A failure is only a warning, because this is retried when the guests are started.
                 sdn::load(node).err().into_iter().for_each(|error| run.warn(format!("{error:#}")));
-                Ok(done(()))
+                Ok(no_detail(()))
             })?;
             run.step("place corosync's configuration", |_| {
                 node.create_public_dir("/etc/corosync")?;
                 node.write(AUTHKEY, &decoded(&self.authkey)?, FileMode::PrivateReadOnly)?;
                 node.write(LOCAL_CONF, self.conf.as_bytes(), FileMode::Public)?;
-                node.write(SHARED_CONF, self.conf.as_bytes(), FileMode::Public).map(drop).map(done)
+                node.write(SHARED_CONF, self.conf.as_bytes(), FileMode::Public).map(drop).map(no_detail)
             })?;
         }
         run.step("start corosync and pve-cluster", |run| {
@@ -178,7 +179,7 @@ impl Operation for Request {
                 Ok(if is_member(node)? {
                     Progress::Done(())
                 } else {
-                    Progress::Pending("it does not report a cluster yet".to_owned())
+                    Progress::Pending("pmxcfs does not report a cluster yet".to_owned())
                 })
             })?;
             // There is no need to wait: the final validation checks which certificate the node serves.
@@ -187,7 +188,7 @@ impl Operation for Request {
                 &["reload-or-restart", "--no-block", "pvedaemon", "pveproxy"],
                 SERVICE_TIMEOUT,
             )
-            .map(done)
+            .map(no_detail)
         })?;
         Ok(Value::Null)
     }

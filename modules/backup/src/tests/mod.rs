@@ -1,8 +1,8 @@
 //! Shared fixtures for the backup and restore tests: a three-node cluster and its archive.
 
-mod complete;
-mod files;
-mod members;
+mod round_trip;
+mod archive_format;
+mod reinstatement;
 mod restoring;
 mod selective;
 

@@ -8,22 +8,22 @@ use servicing::outage::Hold;
 use super::*;
 use crate::modules::pve_restore::{MODULE, run};
 
-fn arguments(text: &str, more: &Value) -> Value {
+fn arguments(text: &str, extra_args: &Value) -> Value {
     let mut args =
         json!({"cluster_name": "oracle", "content": base64::encode(text.as_bytes()), "password": PASSWORD});
-    args.as_object_mut().unwrap().extend(more.as_object().unwrap().clone());
+    args.as_object_mut().unwrap().extend(extra_args.as_object().unwrap().clone());
     args
 }
 
-pub(super) fn restore(fake: &Fake, text: &str, more: &Value) -> Map<String, Value> {
-    fields(run_module(run, &fake.node(), &invocation(&MODULE, arguments(text, more))))
+pub(super) fn restore(fake: &Fake, text: &str, extra_args: &Value) -> Map<String, Value> {
+    fields(run_module(run, &fake.node(), &invocation(&MODULE, arguments(text, extra_args))))
 }
 
 pub(super) fn inventory(first: &Fake) -> Value {
     json!({"nodes": [inventory_entry(first), inventory_entry(&fresh_node(2)), inventory_entry(&fresh_node(3))]})
 }
 
-fn assert_restored(fake: &Fake, former: &Fake) {
+fn assert_restored(fake: &Fake, original: &Fake) {
     let read = |fake: &Fake, path: &str| std::fs::read(fake.path(path)).unwrap();
     for path in [
         "/etc/pve/pve-root-ca.pem",
@@ -31,14 +31,14 @@ fn assert_restored(fake: &Fake, former: &Fake) {
         "/etc/pve/nodes/pve3/lxc/101.conf",
         "/etc/corosync/authkey",
     ] {
-        assert_eq!(read(fake, path), read(former, path), "{path}");
+        assert_eq!(read(fake, path), read(original, path), "{path}");
     }
     let members = |fake: &Fake| fake.machine().corosync_conf().unwrap().nodes();
-    assert_eq!(members(fake), members(former));
+    assert_eq!(members(fake), members(original));
     assert!(
         fake.machine().is_active("corosync.service") && Hold::active(&fake.node()).unwrap().awaits_user
     );
-    assert_eq!(read(fake, &format!("{HELD_HA}/resources.cfg")), read(former, "/etc/pve/ha/resources.cfg"));
+    assert_eq!(read(fake, &format!("{HELD_HA}/resources.cfg")), read(original, "/etc/pve/ha/resources.cfg"));
     assert!(
         !fake.path("/etc/pve/ha/resources.cfg").exists()
             && !fake.path("/etc/pve/nodes/pve2/pve-ssl.pem").exists()
@@ -48,8 +48,8 @@ fn assert_restored(fake: &Fake, former: &Fake) {
 
 #[test]
 fn restore_on_a_fresh_node_is_idempotent_and_holds_the_guests() {
-    let (former, fake) = (member(), fresh_node(1));
-    let (text, nodes, before) = (archive_text(&former), inventory(&fake), state(&fake));
+    let (original, fake) = (member(), fresh_node(1));
+    let (text, nodes, before) = (archive_text(&original), inventory(&fake), state(&fake));
     let preview =
         fields(run_module(run, &fake.node(), &with_check_mode(invocation(&MODULE, arguments(&text, &nodes)), true)));
     assert_msg_contains(&preview, "pve1 would restore cluster \"oracle\"");
@@ -61,25 +61,25 @@ fn restore_on_a_fresh_node_is_idempotent_and_holds_the_guests() {
         (&json!(true), &json!(["pve1", "pve2", "pve3"])),
         "{result:?}"
     );
-    assert_restored(&fake, &former);
+    assert_restored(&fake, &original);
     assert!(!records(&fake).contains(&base64::encode(b"root@pam!ci 0123\n")));
     assert_eq!(restore(&fake, &text, &inventory(&fake))["changed"], false);
 }
 
 #[test]
 fn restore_killed_at_any_point_is_finished_by_the_next_run() {
-    let former = member();
-    let text = archive_text(&former);
-    for number in 1.. {
+    let original = member();
+    let text = archive_text(&original);
+    for kill_point in 1.. {
         let fake = fresh_node(1);
         let call = invocation(&MODULE, arguments(&text, &inventory(&fake)));
-        if killed_at(&fake, number, |node| run_module(run, node, &call)).is_some() {
-            assert!(number > 5, "{number}");
+        if killed_at(&fake, kill_point, |node| run_module(run, node, &call)).is_some() {
+            assert!(kill_point > 5, "{kill_point}");
             break;
         }
         let result = restore(&fake, &text, &inventory(&fake));
-        assert!(!result.contains_key("failed"), "killed at point {number}: {result:?}");
-        assert_restored(&fake, &former);
+        assert!(!result.contains_key("failed"), "killed at point {kill_point}: {result:?}");
+        assert_restored(&fake, &original);
     }
 }
 
@@ -87,35 +87,35 @@ fn restore_killed_at_any_point_is_finished_by_the_next_run() {
 fn refused_restore_reports_the_reason_and_changes_nothing() {
     let (text, fake) = (archive_text(&member()), fresh_node(1));
     let with_third_node = |third: Value| json!({"nodes": [inventory_entry(&fake), inventory_entry(&fresh_node(2)), third]});
-    let with = |mut args: Value, key: &str, value: Value| {
+    let with_arg = |mut args: Value, key: &str, value: Value| {
         args[key] = value;
         args
     };
-    let (used, survivor) = (fresh_node(3), Fake::member("pve3", "10.88.0.13", &three_node_conf()));
-    used.machine().put_guest(900, "qemu", "pve3", "");
+    let (with_guests, survivor) = (fresh_node(3), Fake::member("pve3", "10.88.0.13", &three_node_conf()));
+    with_guests.machine().put_guest(900, "qemu", "pve3", "");
     let (unreachable, before) = (with_third_node(json!({"name": "pve3", "address": "10.88.0.13"})), state(&fake));
-    for (more, reason) in [
+    for (extra_args, reason) in [
         (with_third_node(inventory_entry(&survivor)), "pve3 is still a member of \"oracle\""),
-        (with_third_node(inventory_entry(&used)), "900"),
+        (with_third_node(inventory_entry(&with_guests)), "900"),
         (unreachable.clone(), "pve3 does not respond"),
-        (with(unreachable, "gone", json!(["pve3"])), "power off the former member"),
-        (with(inventory(&fake), "gone", json!(["pve3"])), "pve3 is listed as gone, but it responds"),
+        (with_arg(unreachable, "gone", json!(["pve3"])), "power off the former member"),
+        (with_arg(inventory(&fake), "gone", json!(["pve3"])), "pve3 is listed in pve_gone, but it responds"),
         (
-            with(inventory(&fake), "cluster_name", json!("other")),
+            with_arg(inventory(&fake), "cluster_name", json!("other")),
             "belongs to cluster \"oracle\", not \"other\"",
         ),
-        (with(inventory(&fake), "password", json!("something else")), "the password is wrong"),
+        (with_arg(inventory(&fake), "password", json!("something else")), "the password is wrong"),
     ] {
-        assert_msg_contains(&restore(&fake, &text, &more), reason);
+        assert_msg_contains(&restore(&fake, &text, &extra_args), reason);
         assert_unchanged(&fake, &before);
     }
 }
 
 #[test]
 fn cluster_is_restored_without_a_lost_member_and_with_new_addresses() {
-    let former = member();
-    former.write("/etc/pve/ha/resources.cfg", "vm: 100\n\nct: 101\n");
-    let (text, fake) = (archive_text(&former), fresh_node(1));
+    let original = member();
+    original.write("/etc/pve/ha/resources.cfg", "vm: 100\n\nct: 101\n");
+    let (text, fake) = (archive_text(&original), fresh_node(1));
     let moved = fake::fixtures::fresh_node("pve2", "10.88.0.22");
     for endpoint in ["10.88.0.12:22", "10.88.0.12:8006", "10.88.0.13:22", "10.88.0.13:8006"] {
         fake.machine().ports.insert(endpoint.parse().unwrap(), fake::Port::Silent);
@@ -155,7 +155,7 @@ fn selective_restore_writes_only_the_requested_items() {
         fake.machine().read("/etc/pve/storage.cfg").trim(),
         "nfs: later\n\tserver 10.0.0.8\n\npbs: far\n\tserver 10.0.0.9"
     );
-    assert!(read_tree(&fake.path("/var/lib/sddc-pve/replaced")).values().any(|kept| kept == b"name: web\n"));
+    assert!(read_tree(&fake.path("/var/lib/sddc-pve/replaced")).values().any(|content| content == b"name: web\n"));
     assert_eq!(restore(&fake, &text, &items)["changed"], false);
 }
 

@@ -8,12 +8,12 @@ use super::*;
 const VM: &str = "/etc/pve/nodes/pve1/qemu-server/100.conf";
 const CT: &str = "/etc/pve/nodes/pve3/lxc/101.conf";
 
-/// Restores `only` while the file at `path` contains `present`, from an archive in which it contained `archived`.
-fn restored_over(only: &str, path: &str, archived: &str, present: &str) -> (Fake, Map<String, Value>) {
+/// Restores `only` while the file at `path` contains `current`, from an archive in which the file contained `archived`.
+fn restore_over(only: &str, path: &str, archived: &str, current: &str) -> (Fake, Map<String, Value>) {
     let fake = member();
     fake.write(path, archived);
     let text = archive_text(&fake);
-    fake.write(path, present);
+    fake.write(path, current);
     fake.machine().guests.running.clear();
     fake.on(|_, cmd| {
         let output = Output { code: Some(0), stdout: "status: stopped\n".to_owned(), stderr: String::new() };
@@ -33,7 +33,7 @@ fn restored_over(only: &str, path: &str, archived: &str, present: &str) -> (Fake
 #[test]
 fn different_guest_with_the_same_id_is_not_overwritten() {
     let nic = |last: u8| format!("hostname: db\nnet0: name=eth0,hwaddr=BC:24:11:00:00:0{last}\n");
-    for (only, path, archived, present, reason) in [
+    for (only, path, archived, current, reason) in [
         ("100", VM, "name: web\nsmbios1: uuid=1\n", "name: web\nsmbios1: uuid=2\n", "its UUID differs"),
         ("firewall/100.fw", VM, "smbios1: uuid=1\n", "smbios1: uuid=2\n", "its UUID differs"),
         ("101", CT, &nic(1), &nic(2), "its MAC addresses differ"),
@@ -41,19 +41,19 @@ fn different_guest_with_the_same_id_is_not_overwritten() {
         ("100", VM, "name: web\n", "name: web\nlock: migrate\n", "VM 100 is locked (migrate)"),
         ("storage:far", "/etc/pve/priv/storage/far.enc", "old key", "new key", "differs from the archived one"),
     ] {
-        assert_msg_contains(&restored_over(only, path, archived, present).1, reason);
+        assert_msg_contains(&restore_over(only, path, archived, current).1, reason);
     }
 }
 
 #[test]
 fn same_guest_is_restored_despite_other_changes_and_without_its_backup_lock() {
     let nic = "net0: name=eth0,hwaddr=BC:24:11:00:00:01\n";
-    for (only, path, archived, present) in [
+    for (only, path, archived, current) in [
         ("vm:100", VM, "name: web\nsmbios1: base64=1,uuid=A\n", "name: renamed\nsmbios1: uuid=a\n"),
         ("ct:101", CT, &format!("hostname: db\n{nic}"), &format!("hostname: renamed\n{nic}")),
         ("100", VM, "name: web\nsmbios1: uuid=1\n", ""),
     ] {
-        let (fake, result) = restored_over(only, path, &format!("lock: backup\n{archived}"), present);
+        let (fake, result) = restore_over(only, path, &format!("lock: backup\n{archived}"), current);
         assert_eq!(fake.machine().read(path), archived, "{result:?}");
     }
 }
@@ -69,13 +69,13 @@ fn cluster_is_identified_by_its_ca_key() {
             .to_vec();
         format!("-----BEGIN CERTIFICATE-----\n{}\n-----END CERTIFICATE-----\n", base64::encode(&der))
     };
-    let (key, other) = (rcgen::KeyPair::generate().unwrap(), rcgen::KeyPair::generate().unwrap());
+    let (key, other_key) = (rcgen::KeyPair::generate().unwrap(), rcgen::KeyPair::generate().unwrap());
     let first = certificate(&key, "first");
-    for (present, expected) in [
+    for (current, expected) in [
         (certificate(&key, "renewed"), "already"),
-        (certificate(&other, "first"), "a different certificate authority"),
+        (certificate(&other_key, "first"), "a different certificate authority"),
     ] {
-        assert_msg_contains(&restored_over("100", "/etc/pve/pve-root-ca.pem", &first, &present).1, expected);
+        assert_msg_contains(&restore_over("100", "/etc/pve/pve-root-ca.pem", &first, &current).1, expected);
     }
 }
 

@@ -63,7 +63,7 @@ pub(crate) struct Plan {
     pub tolerated_failures: Option<usize>,
 }
 
-/// What the run does next. The role has a task file named after each phase.
+/// What the run does next. The role has one task file for each phase, with the same name.
 #[derive(Clone, Copy, Deserialize, Serialize, PartialEq, Eq)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum Phase {
@@ -96,21 +96,21 @@ pub(crate) struct HostPlan {
     /// Whether the node imports its guests when it joins.
     pub with_guests: bool,
     pub preparation: Option<Preparation>,
-    /// The checks that may fail until the node is prepared.
+    /// The checks that are allowed to fail until the node is prepared.
     pub postponed: Vec<String>,
     pub runs_script: bool,
     pub check: Option<Check>,
     /// Whether the node disarms HA before the next batch.
     pub disarms: bool,
-    /// Whether the node rearms HA at the end, even if it was an earlier run that left HA disarmed.
+    /// Whether the node rearms HA at the end, even if an earlier run disarmed it.
     pub arms: bool,
     pub join: Option<Join>,
     /// The timing of the validation, or `None` if the node is not validated.
     pub patience: Option<ValidationTiming>,
 }
 
-/// A node's cluster state, configuration version and current operation. The plan is only valid if these are unchanged
-/// once the node is locked.
+/// A node's cluster state, configuration version and current operation. The plan is valid only if these are still the
+/// same once the node is locked.
 #[derive(Clone, Deserialize, Serialize, PartialEq, Eq)]
 pub(crate) struct ObservedState(ClusterState, Option<u64>, Option<String>);
 
@@ -177,21 +177,21 @@ impl Plan {
     /// Returns the first node by name. Controllers that form a cluster from the same nodes all lock this node first,
     /// and so detect each other.
     pub fn first(&self) -> Option<&HostPlan> {
-        self.parts.iter().min_by_key(|part| &part.node.name)
+        self.parts.iter().min_by_key(|host_plan| &host_plan.node.name)
     }
 
     pub fn primary(&self) -> Option<&HostPlan> {
-        self.parts.iter().find(|part| Some(&part.node.name) == self.primary.as_ref())
+        self.parts.iter().find(|host_plan| Some(&host_plan.node.name) == self.primary.as_ref())
     }
 
     /// Returns the reduced plan for the steps on one host. It omits the plans and facts of the other hosts, which would
     /// grow with the size of the cluster.
-    fn for_host(&self, own: &HostPlan) -> Self {
+    fn for_host(&self, host_plan: &HostPlan) -> Self {
         Self {
             cluster_name: self.cluster_name.clone(),
             passed: self.passed.clone(),
             hosts: self.hosts.clone(),
-            parts: vec![own.clone()],
+            parts: vec![host_plan.clone()],
             primary: self.primary.clone(),
             waves: Vec::new(),
             nodes: Vec::new(),
@@ -203,17 +203,17 @@ impl Plan {
         }
     }
 
-    pub fn purpose_of(&self, part: &HostPlan) -> Purpose {
-        let is_primary = Some(&part.node.name) == self.primary.as_ref();
+    pub fn purpose_of(&self, host_plan: &HostPlan) -> Purpose {
+        let is_primary = Some(&host_plan.node.name) == self.primary.as_ref();
         if self.is_creating && is_primary { Purpose::Create } else { Purpose::Join }
     }
 
     /// Records that a node's join failed, and continues without that node.
     pub fn record_failed_join(&mut self, name: &str, failure: String) {
         self.expected.retain(|expected| expected != name);
-        if let Some(part) = self.parts.iter_mut().find(|part| part.node.name == name) {
-            self.validated -= usize::from(part.patience.take().is_some());
-            part.join.get_or_insert_default().failure = Some(failure);
+        if let Some(host_plan) = self.parts.iter_mut().find(|host_plan| host_plan.node.name == name) {
+            self.validated -= usize::from(host_plan.patience.take().is_some());
+            host_plan.join.get_or_insert_default().failure = Some(failure);
         }
     }
 }
@@ -243,14 +243,14 @@ impl HostPlan {
 }
 
 impl ObservedState {
-    pub fn of(facts: &NodeFacts) -> Self {
+    pub fn from_facts(facts: &NodeFacts) -> Self {
         let version = facts.cluster.as_ref().map(|cluster| cluster.config_version);
         Self(facts.state, version, facts.operation.as_ref().map(|operation| operation.kind.clone()))
     }
 }
 
 impl UnfinishedOperation {
-    pub fn of(inspection: &Inspection) -> Option<Self> {
+    pub fn from_inspection(inspection: &Inspection) -> Option<Self> {
         let facts = &inspection.facts;
         if inspection.has_guests_to_bring {
             return Some(Self::Join);

@@ -25,19 +25,20 @@ struct Tasks<'a> {
     needs_password: Vec<&'a str>,
     tries_password: Vec<&'a str>,
     acts: BTreeMap<&'static str, Vec<&'a str>>,
-    /// The arguments for `pve_preflight`: by host here, and its `nodes` in the next field. A mapping may be passed as a
-    /// JSON string, which Ansible does not traverse.
+    /// The arguments for `pve_preflight`, by host. Its `nodes` option is in the next field. A mapping may be passed as
+    /// a JSON string, which Ansible does not traverse.
     checks: BTreeMap<&'a str, Value>,
     peers: Vec<String>,
     /// The arguments for `pve_cluster_create`.
     creation: Option<Fields>,
-    /// The arguments for `pve_cluster_validate`: first those that all hosts share, then the timing by host.
+    /// The arguments for `pve_cluster_validate`. This field and the next two are the same for all hosts, and are
+    /// followed by the timing for each host.
     members: &'a [String],
     absent: &'a [String],
     not_validated: Vec<&'static str>,
     patience: BTreeMap<&'a str, super::ValidationTiming>,
-    /// For the steps that run on every host: each host's reduced plan, followed by all nodes for the steps that need
-    /// them. These are JSON strings too, so that Ansible does not traverse them.
+    /// The input for the steps that run on every host: this field has each host's reduced plan, and the next has all
+    /// nodes. Both contain JSON strings, so that Ansible does not traverse them.
     own: BTreeMap<&'a str, String>,
     nodes: Vec<String>,
     /// The complete plan, for the steps that run once.
@@ -45,47 +46,47 @@ struct Tasks<'a> {
 }
 
 impl Plan {
-    /// Builds the result of a step that creates or changes the plan. `claim` is the name under which this run locks
+    /// Builds the result of a step that creates or changes the plan. `run_id` is the name under which this run locks
     /// nodes.
-    pub fn into_fields(self, claim: Option<&str>) -> Result<Fields, Failure> {
-        let hosts = |acts: &dyn Fn(&HostPlan) -> bool| -> Vec<&str> {
-            self.parts.iter().filter(|part| acts(part)).map(|part| part.host.as_str()).collect()
+    pub fn into_fields(self, run_id: Option<&str>) -> Result<Fields, Failure> {
+        let hosts_where = |predicate: &dyn Fn(&HostPlan) -> bool| -> Vec<&str> {
+            self.parts.iter().filter(|host_plan| predicate(host_plan)).map(|host_plan| host_plan.host.as_str()).collect()
         };
         let is_checked =
-            |part: &HostPlan| part.check.as_ref().is_some_and(|check| check.is_due && check.left.is_none());
+            |host_plan: &HostPlan| host_plan.check.as_ref().is_some_and(|check| check.is_due && check.left.is_none());
         let changes_sources =
-            |part: &HostPlan| part.preparation.as_ref().is_some_and(Preparation::changes_sources);
+            |host_plan: &HostPlan| host_plan.preparation.as_ref().is_some_and(Preparation::changes_sources);
         let mut checks = BTreeMap::new();
-        for part in self.parts.iter().filter(|part| is_checked(part)) {
-            let (variables, skip) = (part.variables()?, part.check.as_ref().map(|check| &check.skip));
-            let purpose = if self.purpose_of(part) == Purpose::Create { "create" } else { "join" };
+        for host_plan in self.parts.iter().filter(|host_plan| is_checked(host_plan)) {
+            let (variables, skip) = (host_plan.variables()?, host_plan.check.as_ref().map(|check| &check.skip));
+            let purpose = if self.purpose_of(host_plan) == Purpose::Create { "create" } else { "join" };
             let (method, ignore) = (variables.checked_method(), variables.ignored_checks());
-            let args = json!({ "node": part.node.name, "purpose": purpose, "method": method, "ignore": ignore, "skip": skip });
-            checks.insert(part.host.as_str(), args);
+            let args = json!({ "node": host_plan.node.name, "purpose": purpose, "method": method, "ignore": ignore, "skip": skip });
+            checks.insert(host_plan.host.as_str(), args);
         }
-        let creation = |part: &HostPlan| {
+        let creation = |host_plan: &HostPlan| {
             fields(
-                json!({ "links": part.node.links(), "nodeid": part.node.nodeid, "votes": part.node.votes, "claim": claim }),
+                json!({ "links": host_plan.node.links(), "nodeid": host_plan.node.nodeid, "votes": host_plan.node.votes, "claim": run_id }),
             )
         };
         Ok(fields(Tasks {
             phase: self.phase,
-            first: self.first().map(|part| part.host.as_str()),
-            primary: self.primary().map(|part| part.host.as_str()),
+            first: self.first().map(|host_plan| host_plan.host.as_str()),
+            primary: self.primary().map(|host_plan| host_plan.host.as_str()),
             waves: &self.waves,
             device: self.device,
-            with_guests: hosts(&|part| part.with_guests),
-            has_failed_join: self.parts.iter().any(|part| part.failure().is_some()),
-            needs_password: hosts(&HostPlan::needs_password),
-            tries_password: hosts(&|part| part.login().is_some()),
+            with_guests: hosts_where(&|host_plan| host_plan.with_guests),
+            has_failed_join: self.parts.iter().any(|host_plan| host_plan.failure().is_some()),
+            needs_password: hosts_where(&HostPlan::needs_password),
+            tries_password: hosts_where(&|host_plan| host_plan.login().is_some()),
             acts: BTreeMap::from([
-                ("disarm", hosts(&|part| part.disarms)),
-                ("settle", hosts(&|part| part.unsettled.is_some())),
-                ("try", hosts(&|part| changes_sources(part) || is_checked(part) && part.login().is_some())),
-                ("prepare", hosts(&|part| part.preparation.is_some())),
-                ("script", hosts(&|part| part.runs_script)),
-                ("return", hosts(&|part| part.is_behind)),
-                ("create", hosts(&|part| self.purpose_of(part) == Purpose::Create)),
+                ("disarm", hosts_where(&|host_plan| host_plan.disarms)),
+                ("settle", hosts_where(&|host_plan| host_plan.unsettled.is_some())),
+                ("try", hosts_where(&|host_plan| changes_sources(host_plan) || is_checked(host_plan) && host_plan.login().is_some())),
+                ("prepare", hosts_where(&|host_plan| host_plan.preparation.is_some())),
+                ("script", hosts_where(&|host_plan| host_plan.runs_script)),
+                ("return", hosts_where(&|host_plan| host_plan.is_behind)),
+                ("create", hosts_where(&|host_plan| self.purpose_of(host_plan) == Purpose::Create)),
             ]),
             peers: self.peers.iter().map(|peer| json!(peer).to_string()).collect(),
             checks,
@@ -98,12 +99,12 @@ impl Plan {
             patience: self
                 .parts
                 .iter()
-                .filter_map(|part| Some((part.host.as_str(), part.patience?)))
+                .filter_map(|host_plan| Some((host_plan.host.as_str(), host_plan.patience?)))
                 .collect(),
             own: self
                 .parts
                 .iter()
-                .map(|part| (part.host.as_str(), json!(self.for_host(part)).to_string()))
+                .map(|host_plan| (host_plan.host.as_str(), json!(self.for_host(host_plan)).to_string()))
                 .collect(),
             nodes: self.nodes.iter().map(|node| json!(node).to_string()).collect(),
             document: json!(self).to_string(),

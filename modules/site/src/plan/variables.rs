@@ -20,24 +20,24 @@ pub(crate) struct Variables {
     pub inventory: Inventory,
     pub cluster: Option<Cluster>,
     pub node_prepare: Option<Prepare>,
-    /// Probable misspellings: each maps a name that the host defines to a similarly named variable that it does not
-    /// define.
+    /// Probable misspellings. Each entry maps a name that the host defines to a similarly named variable that the host
+    /// does not define.
     #[serde(default)]
     pub misspelt: BTreeMap<String, String>,
 }
 
 impl Variables {
     /// Parses the variables that the controller sent, or returns all errors in them.
-    pub fn read(sent: &Fields) -> Result<Self, Vec<String>> {
-        if let Some(invalid) = sent.get("invalid").and_then(Value::as_array) {
-            let explained = |text: &str| match inventory::inline_comment_hint(text) {
+    pub fn read(raw: &Fields) -> Result<Self, Vec<String>> {
+        if let Some(invalid) = raw.get("invalid").and_then(Value::as_array) {
+            let with_hint = |text: &str| match inventory::inline_comment_hint(text) {
                 Some(cause) => format!("{text}: {cause}"),
                 None => text.to_owned(),
             };
-            return Err(invalid.iter().filter_map(Value::as_str).map(explained).collect());
+            return Err(invalid.iter().filter_map(Value::as_str).map(with_hint).collect());
         }
         // The controller does not check numeric ranges, so parsing can still fail.
-        serde_path_to_error::deserialize(sent).map_err(|error| {
+        serde_path_to_error::deserialize(raw).map_err(|error| {
             let path = error.path().to_string();
             vec![format!("{}: {}", path.split_once('.').map_or(&*path, |(_, name)| name), error.inner())]
         })

@@ -1,4 +1,5 @@
-//! Checks whether the guests of the joining nodes conflict with the cluster or with each other. Pure.
+//! Checks whether the guests of the joining nodes conflict with the cluster or with each other. This module performs no
+//! I/O.
 
 use ansible_module::{Diff, Failure};
 use membership::plan::Plan as Decided;
@@ -11,12 +12,12 @@ use crate::plan::Method;
 pub(super) fn assess(
     cluster_name: &str,
     hosts: &[Host],
-    decided: &Decided,
+    cluster_plan: &Decided,
 ) -> Result<(Vec<Diff>, Vec<String>), Failure> {
     let host = |name: &String| hosts.iter().find(|host| host.name == *name);
-    let joiners = Vec::from_iter(decided.with_guests.iter().filter_map(host));
-    let before = decided.primary.as_ref().and_then(host).and_then(|primary| primary.inspection.resources.as_ref());
-    // A node only reports its resources if it has the pve_join_with_guests variable.
+    let joiners = Vec::from_iter(cluster_plan.with_guests.iter().filter_map(host));
+    let before = cluster_plan.primary.as_ref().and_then(host).and_then(|primary| primary.inspection.resources.as_ref());
+    // A node reports its resources only if `pve_join_with_guests` is set for it.
     let lacks_resources = |host: &&Host| host.inspection.facts.pmxcfs.mounted && host.inspection.resources.is_none();
     if joiners.iter().any(|host| before.is_none() || lacks_resources(host)) {
         let reason = "pve_join_with_guests is only set for some nodes: set it for the whole group, or with -e";

@@ -1,4 +1,5 @@
-//! Derives the plan for one host from its facts and variables and from the decisions for the cluster. Pure.
+//! Derives the plan for one host from its facts and variables and from the decisions for the cluster. This module
+//! performs no I/O.
 
 use formats::inventory::DesiredNode;
 use membership::plan::Plan as Decided;
@@ -34,16 +35,16 @@ const SCRIPT_FIXABLE_CHECKS: [&str; 21] = [
     "certificate-valid",
 ];
 /// The validation timeout in seconds for a cluster that this run has not changed. Such a cluster is either healthy
-/// already, or will be once a reloading API serves its certificate.
+/// already, or will be as soon as its API has finished reloading and serves its certificate.
 const UNCHANGED_TIMEOUT: u64 = 20;
 
 /// Everything from which the plan for a host is derived.
 pub(super) struct Context<'a> {
     pub hosts: &'a [Host],
-    pub decided: &'a Decided,
-    pub passed: &'a [Phase],
+    pub cluster_plan: &'a Decided,
+    pub completed_phases: &'a [Phase],
     pub is_check: bool,
-    pub has_returned: bool,
+    pub has_updated_stale_member: bool,
     /// Whether every host in the group has responded.
     pub all_hosts_responded: bool,
     /// Whether an earlier run left a cluster creation or join unfinished.
@@ -53,18 +54,18 @@ pub(super) struct Context<'a> {
 impl Context<'_> {
     /// Builds the plan for a host.
     pub fn host_plan(&self, host: &Host) -> HostPlan {
-        let (decided, name) = (self.decided, &host.name);
+        let (cluster_plan, name) = (self.cluster_plan, &host.name);
         let (prepare, cluster) = (host.variables.node_prepare.as_ref(), host.variables.cluster.as_ref());
         let is_prepared = host.inspection.is_prepared
-            || self.passed.iter().any(|phase| ![Phase::Resume, Phase::Device].contains(phase));
+            || self.completed_phases.iter().any(|phase| ![Phase::Resume, Phase::Device].contains(phase));
         // In check mode, the node was not actually prepared.
         let postponed = prepare
             .filter(|_| !is_prepared || self.is_check)
-            .map(|role_vars| self.postponed(role_vars))
+            .map(|role_vars| self.postponed_checks(role_vars))
             .unwrap_or_default();
         let preparation = prepare.filter(|_| !is_prepared).map(|role_vars| self.preparation(host, role_vars));
-        let admits = decided.primary.as_ref() == Some(name) && !(self.is_check && decided.is_creating());
-        let may_be_disarmed = cluster.is_some_and(|role_vars| role_vars.pve_ha_disarm) && !decided.is_creating();
+        let is_admitting_member = cluster_plan.primary.as_ref() == Some(name) && !(self.is_check && cluster_plan.is_creating());
+        let may_be_disarmed = cluster.is_some_and(|role_vars| role_vars.pve_ha_disarm) && !cluster_plan.is_creating();
         HostPlan {
             host: host.host.clone(),
             node: self
@@ -72,18 +73,18 @@ impl Context<'_> {
                 .cloned()
                 .unwrap_or_else(|| DesiredNode { name: name.clone(), ..DesiredNode::default() }),
             variables: cluster.cloned(),
-            standing: ObservedState::of(&host.inspection.facts),
-            unsettled: cluster.and_then(|_| UnfinishedOperation::of(&host.inspection)),
-            is_behind: decided.outdated_members.contains(name),
-            with_guests: decided.with_guests.contains(name),
+            standing: ObservedState::from_facts(&host.inspection.facts),
+            unsettled: cluster.and_then(|_| UnfinishedOperation::from_inspection(&host.inspection)),
+            is_behind: cluster_plan.outdated_members.contains(name),
+            with_guests: cluster_plan.with_guests.contains(name),
             runs_script: preparation.is_some() && host.inspection.is_script_due,
             preparation,
-            check: cluster.filter(|_| decided.has_joins()).map(|role_vars| self.check(host, role_vars, &postponed)),
+            check: cluster.filter(|_| cluster_plan.has_joins()).map(|role_vars| self.check(host, role_vars, &postponed)),
             postponed,
-            disarms: admits && decided.disarms_ha,
-            arms: admits && (decided.disarms_ha || may_be_disarmed),
-            join: cluster.filter(|_| decided.joins.contains(name)).map(|role_vars| self.join(host, role_vars)),
-            patience: cluster.filter(|_| !(self.is_check && decided.has_joins())).map(|role_vars| self.validation_timing(role_vars)),
+            disarms: is_admitting_member && cluster_plan.disarms_ha,
+            arms: is_admitting_member && (cluster_plan.disarms_ha || may_be_disarmed),
+            join: cluster.filter(|_| cluster_plan.joins.contains(name)).map(|role_vars| self.join(host, role_vars)),
+            patience: cluster.filter(|_| !(self.is_check && cluster_plan.has_joins())).map(|role_vars| self.validation_timing(role_vars)),
         }
     }
 
@@ -91,19 +92,19 @@ impl Context<'_> {
     pub fn is_device_paused(&self) -> bool {
         let mut clusters = self.hosts.iter().filter_map(|host| host.inspection.facts.cluster.as_ref());
         self.all_hosts_responded
-            && self.decided.primary.is_some()
+            && self.cluster_plan.primary.is_some()
             && clusters.any(|cluster| cluster.qdevice_paused.is_some())
     }
 
     fn node(&self, name: &str) -> Option<&DesiredNode> {
-        self.decided.nodes.iter().find(|node| node.name == name)
+        self.cluster_plan.nodes.iter().find(|node| node.name == name)
     }
 
     fn is_script_due(&self) -> bool {
         self.hosts.iter().any(|host| host.inspection.is_script_due)
     }
 
-    fn postponed(&self, variables: &Prepare) -> Vec<String> {
+    fn postponed_checks(&self, variables: &Prepare) -> Vec<String> {
         let fixable = [
             (variables.pve_hosts_manage, &["own-name-resolves", "names-resolve"][..]),
             (
@@ -135,10 +136,10 @@ impl Context<'_> {
         // Do not wait for an unresponsive DNS server if /etc/hosts is about to list every node.
         let manages_hosts = host.variables.node_prepare.as_ref().is_some_and(|role_vars| role_vars.pve_hosts_manage);
         skip.extend((manages_hosts && !postponed.is_empty()).then(|| "names-resolve".to_owned()));
-        skip.extend(self.decided.device.map(|_| "no-qdevice".to_owned()));
+        skip.extend(self.cluster_plan.device.map(|_| "no-qdevice".to_owned()));
         // Nodes are not checked while an operation is half finished. In check mode they are not checked a second time,
         // because nothing has changed.
-        let is_checked = self.is_check && self.passed.contains(&Phase::Ready);
+        let is_checked = self.is_check && self.completed_phases.contains(&Phase::Ready);
         Check { is_due: !self.has_unfinished_operation && !is_checked, skip, left: None }
     }
 
@@ -147,10 +148,10 @@ impl Context<'_> {
         let login = self.login(variables).filter(|_| method.needs_password());
         // In check mode, HA is still armed or the quorum device is still configured, so the member would refuse the
         // join.
-        if self.is_check && (self.decided.disarms_ha || self.decided.device.is_some()) {
+        if self.is_check && (self.cluster_plan.disarms_ha || self.cluster_plan.device.is_some()) {
             return Join { login, ..Join::default() };
         }
-        let has_member = !(self.is_check && self.decided.is_creating());
+        let has_member = !(self.is_check && self.cluster_plan.is_creating());
         Join {
             needs_key: !method.needs_password(),
             key: host.inspection.key.clone(),
@@ -164,11 +165,11 @@ impl Context<'_> {
     /// Returns the member against which the password can be tested. The test waits for the user's script, which may set
     /// the password. An invalid fingerprint is left for the join to report.
     fn login(&self, variables: &Cluster) -> Option<Login> {
-        let has_script_run = self.passed.contains(&Phase::Ready) && !self.is_check;
+        let has_script_run = self.completed_phases.contains(&Phase::Ready) && !self.is_check;
         if !has_script_run && self.is_script_due() {
             return None;
         }
-        let member = self.hosts.iter().find(|host| Some(&host.name) == self.decided.primary.as_ref())?;
+        let member = self.hosts.iter().find(|host| Some(&host.name) == self.cluster_plan.primary.as_ref())?;
         let fingerprint =
             variables.pve_join_fingerprint.as_ref().or(member.inspection.facts.fingerprint.as_ref())?;
         Some(Login {
@@ -180,7 +181,7 @@ impl Context<'_> {
 
     fn validation_timing(&self, variables: &Cluster) -> ValidationTiming {
         let timeout = variables.pve_validate_timeout;
-        match (self.decided.has_joins(), self.has_returned) {
+        match (self.cluster_plan.has_joins(), self.has_updated_stale_member) {
             // The stability period is capped, so that a short timeout does not fail a run in which every node has
             // joined.
             (true, _) => ValidationTiming {

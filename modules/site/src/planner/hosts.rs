@@ -1,4 +1,4 @@
-//! Combines the inventory hosts with the facts and variables that each has shared. Pure.
+//! Combines the inventory hosts with the facts and variables that each has shared. This module performs no I/O.
 
 use ansible_module::Failure;
 use formats::inventory::{DesiredNode, hosts};
@@ -19,9 +19,9 @@ pub(super) struct Host {
 
 /// Returns the hosts that responded, and all nodes in the inventory with the facts gathered from them.
 pub(super) fn read(step: &Step<'_>) -> Result<(Vec<Host>, Vec<DesiredNode>), Failure> {
-    let mut written = pve_inventory_info::hosts(step.args.hosts.clone().unwrap_or_default())?;
+    let mut inventory_hosts = pve_inventory_info::hosts(step.args.hosts.clone().unwrap_or_default())?;
     let (mut responses, mut errors) = (Vec::new(), Vec::new());
-    for host in &mut written {
+    for host in &mut inventory_hosts {
         let inspection: Option<Inspection> = step.shared(&host.host)?;
         responses.push(inspection.and_then(|inspection| {
             host.info = Some(Box::new(inspection.facts.clone()));
@@ -37,26 +37,26 @@ pub(super) fn read(step: &Step<'_>) -> Result<(Vec<Host>, Vec<DesiredNode>), Fai
         )));
     }
     let Some((first, _)) = responses.iter().flatten().next() else { return Ok((Vec::new(), Vec::new())) };
-    let mut nodes = hosts::nodes(&written, &first.inventory.cluster_name);
-    let mut found = Vec::new();
-    for ((node, written), response) in nodes.iter_mut().zip(written).zip(responses) {
-        node.host = Some(written.host.clone());
+    let mut nodes = hosts::nodes(&inventory_hosts, &first.inventory.cluster_name);
+    let mut responding_hosts = Vec::new();
+    for ((node, entry), response) in nodes.iter_mut().zip(inventory_hosts).zip(responses) {
+        node.host = Some(entry.host.clone());
         // Any facts of a host that is not part of this run come from an earlier play, so they are discarded.
-        node.info = written.info.filter(|_| response.is_some());
-        found.extend(response.map(|(variables, inspection)| Host {
-            host: written.host,
+        node.info = entry.info.filter(|_| response.is_some());
+        responding_hosts.extend(response.map(|(variables, inspection)| Host {
+            host: entry.host,
             name: node.name.clone(),
             inspection,
             variables,
         }));
     }
-    Ok((found, nodes))
+    Ok((responding_hosts, nodes))
 }
 
 /// Returns one line for each distinct reason, prefixed with all the names to which it applies.
-pub(super) fn group_by_reason<T: AsRef<str> + PartialEq>(all: Vec<(T, T)>) -> Vec<String> {
+pub(super) fn group_by_reason<T: AsRef<str> + PartialEq>(reasons: Vec<(T, T)>) -> Vec<String> {
     let mut lines: Vec<(Vec<&str>, &T)> = Vec::new();
-    for (name, reason) in &all {
+    for (name, reason) in &reasons {
         match lines.iter_mut().find(|(_, other)| *other == reason) {
             Some((names, _)) => names.push(name.as_ref()),
             None => lines.push((vec![name.as_ref()], reason)),

@@ -23,47 +23,47 @@ use host_plan::Context;
 /// Creates the plan, continuing from this run's previous plan if there is one. If the nodes are locked, also evaluates
 /// the checks and measurements made under the lock.
 pub(crate) fn plan(step: &mut Step<'_>) -> Result<Fields, Failure> {
-    let earlier = step.args.plan.as_ref();
+    let previous = step.args.plan.as_ref();
     let (hosts, nodes) = hosts::read(step)?;
     let first =
         hosts.first().ok_or_else(|| Failure::new("no host has responded: run the step \"look\" first"))?;
     let cluster_name = &first.variables.inventory.cluster_name;
-    let (request, decided) = decide(step, &hosts, &nodes)?;
-    spelling::refuse_permanent_mistakes(&hosts, &decided)?;
+    let (request, cluster_plan) = decide(step, &hosts, &nodes)?;
+    spelling::refuse_permanent_mistakes(&hosts, &cluster_plan)?;
     // The diffs for importing guests are shown with the first plan only.
-    let (diffs, warnings) = guests::assess(cluster_name, &hosts, &decided)?;
-    step.outcome.diff.extend(diffs.into_iter().filter(|_| earlier.is_none()));
+    let (diffs, warnings) = guests::assess(cluster_name, &hosts, &cluster_plan)?;
+    step.outcome.diff.extend(diffs.into_iter().filter(|_| previous.is_none()));
     let mut shown = Vec::new();
-    if earlier.is_none() && first.variables.cluster.is_some() {
-        shown = [preview::lines(cluster_name, &hosts, &decided), warnings].concat();
+    if previous.is_none() && first.variables.cluster.is_some() {
+        shown = [preview::lines(cluster_name, &hosts, &cluster_plan), warnings].concat();
     }
-    match earlier.filter(|earlier| earlier.phase == Phase::Form && decided.has_joins()) {
-        Some(locked_plan) => shown = [membership::plan::lines(&decided), evaluate(step, locked_plan, &hosts)?].concat(),
-        None if !decided.has_joins() && earlier.is_none() => shown.extend_from_slice(&decided.notes),
+    match previous.filter(|previous| previous.phase == Phase::Form && cluster_plan.has_joins()) {
+        Some(locked_plan) => shown = [membership::plan::lines(&cluster_plan), evaluate(step, locked_plan, &hosts)?].concat(),
+        None if !cluster_plan.has_joins() && previous.is_none() => shown.extend_from_slice(&cluster_plan.notes),
         None => {}
     }
 
-    let passed: Vec<Phase> =
-        earlier.iter().flat_map(|earlier| earlier.passed.iter().copied().chain([earlier.phase])).collect();
-    let was_behind =
-        |earlier: &Plan| earlier.has_returned || earlier.phase == Phase::Ready && !earlier.facts.is_empty();
+    let completed_phases: Vec<Phase> =
+        previous.iter().flat_map(|previous| previous.passed.iter().copied().chain([previous.phase])).collect();
+    let updated_stale_member =
+        |previous: &Plan| previous.has_returned || previous.phase == Phase::Ready && !previous.facts.is_empty();
     let context = Context {
         hosts: &hosts,
-        decided: &decided,
-        passed: &passed,
+        cluster_plan: &cluster_plan,
+        completed_phases: &completed_phases,
         is_check: step.is_check,
-        has_returned: earlier.is_some_and(was_behind),
+        has_updated_stale_member: previous.is_some_and(updated_stale_member),
         all_hosts_responded: hosts.len() == nodes.len(),
         has_unfinished_operation: first.variables.cluster.is_some()
-            && hosts.iter().any(|host| UnfinishedOperation::of(&host.inspection).is_some()),
+            && hosts.iter().any(|host| UnfinishedOperation::from_inspection(&host.inspection).is_some()),
     };
-    let mut parts: Vec<HostPlan> = hosts.iter().map(|host| context.host_plan(host)).collect();
-    ensure_password_is_set(&parts)?;
-    if earlier.is_some_and(|earlier| earlier.phase == Phase::Form) {
-        parts.iter_mut().for_each(|part| part.check = None);
+    let mut host_plans: Vec<HostPlan> = hosts.iter().map(|host| context.host_plan(host)).collect();
+    ensure_password_is_set(&host_plans)?;
+    if previous.is_some_and(|previous| previous.phase == Phase::Form) {
+        host_plans.iter_mut().for_each(|host_plan| host_plan.check = None);
     }
-    // These joins have no member to contact and do not run, so their effects are reported here.
-    if earlier.is_none() && parts.iter().filter_map(|part| part.join.as_ref()).any(|join| !join.is_tried) {
+    // In check mode, these joins have no member to contact and do not run, so their effects are reported here.
+    if previous.is_none() && host_plans.iter().filter_map(|host_plan| host_plan.join.as_ref()).any(|join| !join.is_tried) {
         step.outcome.diff.push(Diff::text(
             "changes on each joining node",
             "",
@@ -72,40 +72,40 @@ pub(crate) fn plan(step: &mut Step<'_>) -> Result<Fields, Failure> {
     }
     let mut expected = Vec::new();
     for name in
-        decided.members.iter().chain(decided.decisions.iter().map(|(name, _)| name)).chain(&decided.offline_members)
+        cluster_plan.members.iter().chain(cluster_plan.decisions.iter().map(|(name, _)| name)).chain(&cluster_plan.offline_members)
     {
         expected.extend((!expected.contains(name)).then(|| name.clone()));
     }
-    let is_probed = |part: &HostPlan| part.variables.as_ref().is_some_and(|variables| variables.pve_probe);
+    let is_probed = |host_plan: &HostPlan| host_plan.variables.as_ref().is_some_and(|variables| variables.pve_probe);
     let plan = Plan {
         cluster_name: cluster_name.clone(),
-        phase: phase(&context, &parts),
-        has_returned: context.has_returned,
-        is_creating: decided.is_creating(),
-        is_probed: decided.has_joins() && !step.is_check && parts.len() > 1 && parts.iter().all(is_probed),
-        device: decided.device,
-        is_outgrown: !decided.incompatible_options.is_empty(),
-        absent: decided
+        phase: phase(&context, &host_plans),
+        has_returned: context.has_updated_stale_member,
+        is_creating: cluster_plan.is_creating(),
+        is_probed: cluster_plan.has_joins() && !step.is_check && host_plans.len() > 1 && host_plans.iter().all(is_probed),
+        device: cluster_plan.device,
+        is_outgrown: !cluster_plan.incompatible_options.is_empty(),
+        absent: cluster_plan
             .offline_members
             .iter()
             .filter(|name| hosts.iter().all(|host| host.name != **name))
             .cloned()
             .collect(),
         nodes: nodes.iter().map(NodeWithFacts::from_node).collect(),
-        peers: if parts.iter().any(|part| part.check.is_some()) {
-            membership::plan::peers(&request, &decided)
+        peers: if host_plans.iter().any(|host_plan| host_plan.check.is_some()) {
+            membership::plan::peers(&request, &cluster_plan)
         } else {
             Vec::new()
         },
-        facts: nodes.iter().filter(|_| !decided.outdated_members.is_empty()).map(NodeWithFacts::from_node).collect(),
-        tolerated_failures: decided.forecast.last().map(|last| last.after.tolerated_failures),
-        passed,
-        hosts: parts.iter().map(|part| part.host.clone()).collect(),
-        validated: parts.iter().filter(|part| part.patience.is_some()).count(),
-        parts,
+        facts: nodes.iter().filter(|_| !cluster_plan.outdated_members.is_empty()).map(NodeWithFacts::from_node).collect(),
+        tolerated_failures: cluster_plan.forecast.last().map(|last| last.after.tolerated_failures),
+        passed: completed_phases,
+        hosts: host_plans.iter().map(|host_plan| host_plan.host.clone()).collect(),
+        validated: host_plans.iter().filter(|host_plan| host_plan.patience.is_some()).count(),
+        parts: host_plans,
         expected,
-        primary: decided.primary,
-        waves: decided.batches,
+        primary: cluster_plan.primary,
+        waves: cluster_plan.batches,
     };
     let mut result = plan.into_fields(step.args.run_id.as_deref())?;
     result.extend((!shown.is_empty()).then(|| ("shown".to_owned(), shown.join("\n").into())));
@@ -118,8 +118,8 @@ fn decide(step: &mut Step<'_>, hosts: &[Host], nodes: &[DesiredNode]) -> Result<
     let Some((inventory, cluster)) = first.and_then(|variables| Some((&variables.inventory, variables.cluster.as_ref()?))) else {
         return Ok(Default::default());
     };
-    let mut all = hosts.iter().filter_map(|host| host.variables.cluster.as_ref());
-    let is_brokered = all.all(|cluster| cluster.pve_join_method == Method::Brokered);
+    let mut cluster_variables = hosts.iter().filter_map(|host| host.variables.cluster.as_ref());
+    let is_brokered = cluster_variables.all(|cluster| cluster.pve_join_method == Method::Brokered);
     let args = pve_cluster_plan_info::spec::Args {
         cluster_name: inventory.cluster_name.clone(),
         nodes: nodes.to_vec(),
@@ -138,12 +138,12 @@ fn decide(step: &mut Step<'_>, hosts: &[Host], nodes: &[DesiredNode]) -> Result<
     };
     args.check_ranges()?;
     let request = Request::try_from(args)?;
-    let decided = membership::plan::plan(&request);
-    let outcome = pve_cluster_plan_info::outcome(&request, &decided, step.is_check);
+    let cluster_plan = membership::plan::plan(&request);
+    let outcome = pve_cluster_plan_info::outcome(&request, &cluster_plan, step.is_check);
     // Check mode reports the predicted changes with the first plan only.
     step.merge(if step.args.plan.is_none() { outcome } else { Outcome::unchanged(outcome.msg) });
-    match hosts::group_by_reason(decided.refusals()).as_slice() {
-        [] => Ok((request, decided)),
+    match hosts::group_by_reason(cluster_plan.refusals()).as_slice() {
+        [] => Ok((request, cluster_plan)),
         reasons => Err(check::refusal(&inventory.cluster_name, reasons)),
     }
 }
@@ -151,10 +151,10 @@ fn decide(step: &mut Step<'_>, hosts: &[Host], nodes: &[DesiredNode]) -> Result<
 /// Fails if the checks or measurements made under the lock found a problem. Otherwise returns the table of link
 /// measurements.
 fn evaluate(step: &mut Step<'_>, locked_plan: &Plan, hosts: &[Host]) -> Result<Vec<String>, Failure> {
-    let checked = |host: &Host| {
-        Some((locked_plan.parts.iter().find(|part| part.host == host.host)?, host.inspection.unmet.clone()))
+    let unmet_checks = |host: &Host| {
+        Some((locked_plan.parts.iter().find(|host_plan| host_plan.host == host.host)?, host.inspection.unmet.clone()))
     };
-    check::ensure_passed(locked_plan, &hosts.iter().filter_map(checked).collect::<Vec<_>>(), false)?;
+    check::ensure_passed(locked_plan, &hosts.iter().filter_map(unmet_checks).collect::<Vec<_>>(), false)?;
     probe::evaluate(
         step,
         locked_plan,
@@ -163,26 +163,26 @@ fn evaluate(step: &mut Step<'_>, locked_plan: &Plan, hosts: &[Host]) -> Result<V
 }
 
 /// Selects the next phase. A phase that ends with a new plan never runs twice.
-fn phase(context: &Context<'_>, parts: &[HostPlan]) -> Phase {
-    let is_new = |phase| !context.passed.contains(&phase);
+fn phase(context: &Context<'_>, host_plans: &[HostPlan]) -> Phase {
+    let is_new = |phase| !context.completed_phases.contains(&phase);
     if context.has_unfinished_operation && !context.is_check && is_new(Phase::Resume) {
         Phase::Resume
-    } else if parts.iter().any(|part| part.runs_script || part.is_behind) && is_new(Phase::Ready) {
+    } else if host_plans.iter().any(|host_plan| host_plan.runs_script || host_plan.is_behind) && is_new(Phase::Ready) {
         Phase::Ready
-    } else if context.decided.has_joins() {
+    } else if context.cluster_plan.has_joins() {
         Phase::Form
     } else if context.is_device_paused() && !context.is_check && is_new(Phase::Device) {
         Phase::Device
-    } else if parts.iter().filter_map(|part| part.preparation.as_ref()).any(Preparation::changes_sources) {
+    } else if host_plans.iter().filter_map(|host_plan| host_plan.preparation.as_ref()).any(Preparation::changes_sources) {
         Phase::Sources
     } else {
         Phase::Keep
     }
 }
 
-fn ensure_password_is_set(parts: &[HostPlan]) -> Result<(), Failure> {
-    let is_given = |part: &HostPlan| part.variables.as_ref().is_some_and(|variables| variables.pve_join_password);
-    match parts.iter().find(|part| part.needs_password() && !is_given(part)) {
+fn ensure_password_is_set(host_plans: &[HostPlan]) -> Result<(), Failure> {
+    let has_password = |host_plan: &HostPlan| host_plan.variables.as_ref().is_some_and(|variables| variables.pve_join_password);
+    match host_plans.iter().find(|host_plan| host_plan.needs_password() && !has_password(host_plan)) {
         None => Ok(()),
         Some(HostPlan { host, .. }) => Err(Failure::new(format!(
             "the join method of {host} requires pve_join_password, the root password on the members: store it in a \

@@ -3,24 +3,24 @@
 use super::*;
 
 /// Runs the tasks of one batch and returns the result of the last task.
-fn run_batch(run: &mut Run, names: &[&str]) -> Value {
+fn run_batch(run: &mut TestRun, names: &[&str]) -> Value {
     // No step runs before the first batch, so there are no registered results.
     if run.admitted.is_null() {
         run.results.clear();
     }
-    run.admitted = run.on("pve1", "admit", json!({ "wave": names }));
-    let (admitted, more) =
+    run.admitted = run.run_on_host("pve1", "admit", json!({ "wave": names }));
+    let (admitted, extra_args) =
         (run.admitted.clone(), json!({ "wave": names, "admissions": run.admitted["share"] }));
     let joined = run.run_module("cluster_join", &admitted["joins"]);
-    run.task(|run, host| {
+    run.run_task(|run, host| {
         match joined[host]["failed"] == true
             || admitted["unadmitted"].as_array().unwrap().contains(&json!(host))
         {
-            true => run.on(host, "stop", more.clone()),
+            true => run.run_on_host(host, "stop", extra_args.clone()),
             false => json!({ "skipped": true }),
         }
     });
-    run.once("close", more)
+    run.run_once("close", extra_args)
 }
 
 fn is_join(module: &str, args: &Value) -> bool {
@@ -29,7 +29,7 @@ fn is_join(module: &str, args: &Value) -> bool {
 
 #[test]
 fn batch_is_admitted_in_one_call_and_each_node_gets_its_own_join_data() {
-    let mut run = Run::fresh(3);
+    let mut run = TestRun::fresh(3);
     run.run_to_locked_plan();
     assert_eq!(run_batch(&mut run, &["pve2", "pve3"])["has_failed_join"], false);
     let [("pve1", admitted)] = run.calls_to("cluster_member", Some("present"))[..] else {
@@ -55,7 +55,7 @@ fn each_method_gets_its_credential_which_is_revoked_if_possible() {
     ];
     for (method, join_method, issued, revoked) in cases {
         let mut run =
-            Run::fresh(3).with("pve_join_method", json!(method)).with("pve_join_password", json!(true));
+            TestRun::fresh(3).with_variable("pve_join_method", json!(method)).with_variable("pve_join_password", json!(true));
         run.host("pve1").0["fingerprint"] = json!("AA:BB");
         assert_eq!(run.run_to_locked_plan()["waves"], json!([["pve2"], ["pve3"]]), "{method}");
         assert_eq!(run.plan["needs_password"].as_array().unwrap().is_empty(), issued.is_some(), "{method}");
@@ -76,7 +76,7 @@ fn each_method_gets_its_credential_which_is_revoked_if_possible() {
 #[test]
 fn user_supplied_fingerprint_takes_precedence_over_the_reported_one() {
     let mut run =
-        Run::fresh(2).with("pve_join_method", json!("ticket")).with("pve_join_fingerprint", json!("CC:DD"));
+        TestRun::fresh(2).with_variable("pve_join_method", json!("ticket")).with_variable("pve_join_fingerprint", json!("CC:DD"));
     run.host("pve1").0["fingerprint"] = json!("AA:BB");
     run.run_to_locked_plan();
     run_batch(&mut run, &["pve2"]);
@@ -85,7 +85,7 @@ fn user_supplied_fingerprint_takes_precedence_over_the_reported_one() {
 
 #[test]
 fn failed_join_is_rolled_back_and_the_other_nodes_are_validated() {
-    let mut run = Run::fresh(3);
+    let mut run = TestRun::fresh(3);
     run.run_to_locked_plan();
     run.stub = Box::new(|host, module, args| {
         (host == "pve3" && is_join(module, args)).then(|| Err(Failure::new("no corosync")))
@@ -99,7 +99,7 @@ fn failed_join_is_rolled_back_and_the_other_nodes_are_validated() {
         run.calls_to("cluster_member", Some("absent"))[0].1["nodes"],
         json!([{ "name": "pve3", "public_key": null, "proven_stopped": true }])
     );
-    let released = run.everywhere("release", json!({}));
+    let released = run.run_on_all_hosts("release", json!({}));
     assert_eq!(
         released["pve3"]["msg"],
         "pve3 did not join oracle: no corosync (rollback: cluster_member is done)"
@@ -113,13 +113,13 @@ fn failed_join_is_rolled_back_and_the_other_nodes_are_validated() {
 #[test]
 fn reason_for_a_failed_join_is_shown_once_even_if_the_member_fails_too() {
     for is_revoked in [true, false] {
-        let mut run = Run::fresh(2).with("pve_join_method", json!("auto"));
+        let mut run = TestRun::fresh(2).with_variable("pve_join_method", json!("auto"));
         run.run_to_locked_plan();
         run.stub = Box::new(move |_, module, args| match is_join(module, args) {
             true => Some(Err(Failure::new("no corosync"))),
             false => (args["id"] == "id1" && !is_revoked).then(|| Err(Failure::new("not revoked"))),
         });
-        let results = [run_batch(&mut run, &["pve2"]), run.on("pve2", "release", json!({}))];
+        let results = [run_batch(&mut run, &["pve2"]), run.run_on_host("pve2", "release", json!({}))];
         let has_reason = results.map(|result| result["msg"].to_string().contains("no corosync"));
         assert_eq!(has_reason, [!is_revoked, is_revoked]);
     }
@@ -127,7 +127,7 @@ fn reason_for_a_failed_join_is_shown_once_even_if_the_member_fails_too() {
 
 #[test]
 fn join_that_recovery_completes_does_not_count_as_failed() {
-    let mut run = Run::fresh(2);
+    let mut run = TestRun::fresh(2);
     run.run_to_locked_plan();
     run.stub = Box::new(|_, module, args| match args["state"].as_str() {
         Some("recovered") => Some(Ok(Outcome::changed("finished").with("operation", "1"))),
@@ -138,7 +138,7 @@ fn join_that_recovery_completes_does_not_count_as_failed() {
 
 #[test]
 fn node_that_the_member_refused_is_not_removed_from_the_node_list() {
-    let mut run = Run::fresh(2);
+    let mut run = TestRun::fresh(2);
     run.run_to_locked_plan();
     run.stub = Box::new(|_, module, args| {
         (module == "cluster_member" || is_join(module, args)).then(|| Err(Failure::new(module)))
@@ -146,26 +146,26 @@ fn node_that_the_member_refused_is_not_removed_from_the_node_list() {
     run_batch(&mut run, &["pve2"]);
     assert_eq!(run.calls_to("cluster_member", Some("absent")), []);
     assert_eq!(
-        run.on("pve2", "release", json!({}))["msg"],
+        run.run_on_host("pve2", "release", json!({}))["msg"],
         "pve2 did not join oracle: cluster_member (rollback: not attempted)"
     );
 }
 
 #[test]
 fn node_that_was_not_admitted_does_not_join_and_is_verified_as_stopped() {
-    let mut run = Run::fresh(2);
+    let mut run = TestRun::fresh(2);
     run.run_to_locked_plan();
     let failure = || Err(Failure::new("no lock").with("operation", "1"));
     run.stub = Box::new(move |_, _, args| (args["state"] == "present").then(failure));
     run_batch(&mut run, &["pve2"]);
     assert_eq!((run.calls_to("cluster_join", None), &run.admitted["unadmitted"]), (vec![], &json!(["pve2"])));
     assert_eq!(run.calls_to("cluster_member", Some("absent"))[0].1["nodes"][0]["proven_stopped"], true);
-    assert!(run.on("pve2", "release", json!({}))["msg"].to_string().contains("did not join oracle: no lock"));
+    assert!(run.run_on_host("pve2", "release", json!({}))["msg"].to_string().contains("did not join oracle: no lock"));
 }
 
 #[test]
 fn unreachable_node_fails_the_run_stays_configured_and_loses_its_credential() {
-    let mut run = Run::fresh(2).with("pve_join_method", json!("token"));
+    let mut run = TestRun::fresh(2).with_variable("pve_join_method", json!("token"));
     run.run_to_locked_plan();
     run.host("pve2").0 = Value::Null;
     let result = run_batch(&mut run, &["pve2"]);
@@ -183,7 +183,7 @@ fn unreachable_node_fails_the_run_stays_configured_and_loses_its_credential() {
 #[test]
 fn failed_revocation_fails_the_run_only_for_a_temporary_password() {
     for (method, is_failure) in [("auto", true), ("token", false)] {
-        let mut run = Run::fresh(2).with("pve_join_method", json!(method));
+        let mut run = TestRun::fresh(2).with_variable("pve_join_method", json!(method));
         run.run_to_locked_plan();
         run.stub = Box::new(|_, _, args| (args["id"] == "id1").then(|| Err(Failure::new("not revoked"))));
         assert_eq!(run_batch(&mut run, &["pve2"])["failed"] == true, is_failure, "{method}");
@@ -192,13 +192,13 @@ fn failed_revocation_fails_the_run_only_for_a_temporary_password() {
 
 #[test]
 fn nodes_in_later_batches_stay_locked_and_are_admitted_with_their_latest_key() {
-    let mut run = Run::fresh(5);
+    let mut run = TestRun::fresh(5);
     run.run_to_locked_plan();
     run.calls.clear();
     let renewed = || Ok(Outcome::unchanged("").with("join_request", json!({ "public_key": "a newer key" })));
     run.stub = Box::new(move |_, _, args| (args["state"] == "requested").then(renewed));
     run_batch(&mut run, &["pve2", "pve3"]);
-    run.everywhere("renew", json!({}));
+    run.run_on_all_hosts("renew", json!({}));
     assert_eq!(run.calls_to("cluster_create", Some("locked")).len(), 5);
     run_batch(&mut run, &["pve4", "pve5"]);
     assert_eq!(run.calls_to("cluster_member", Some("present"))[1].1["nodes"][0]["public_key"], "a newer key");

@@ -4,15 +4,15 @@ use super::*;
 
 #[test]
 fn fresh_nodes_are_checked_and_prepared_and_the_first_creates_the_cluster() {
-    let plan = Run::fresh(3).plan_after("look");
-    let all = json!(["pve1", "pve2", "pve3"]);
+    let plan = TestRun::fresh(3).plan_after("look");
+    let all_hosts = json!(["pve1", "pve2", "pve3"]);
     assert_eq!(
         (&plan["phase"], &plan["primary"], &plan["waves"]),
         (&json!("form"), &json!("pve1"), &json!([["pve2", "pve3"]]))
     );
-    let acts = json!({ "disarm": [], "settle": [], "try": [], "prepare": all, "script": [], "return": [], "create": ["pve1"] });
+    let acts = json!({ "disarm": [], "settle": [], "try": [], "prepare": all_hosts, "script": [], "return": [], "create": ["pve1"] });
     assert_eq!(plan["acts"], acts);
-    assert_eq!((json!(hosts_of(&plan["checks"])), json!(hosts_of(&plan["patience"]))), (all.clone(), all));
+    assert_eq!((json!(hosts_of(&plan["checks"])), json!(hosts_of(&plan["patience"]))), (all_hosts.clone(), all_hosts));
     assert_eq!(
         (&plan["checks"]["pve1"]["purpose"], &plan["checks"]["pve2"]["purpose"]),
         (&json!("create"), &json!("join"))
@@ -25,10 +25,10 @@ fn fresh_nodes_are_checked_and_prepared_and_the_first_creates_the_cluster() {
 
 #[test]
 fn complete_cluster_is_validated_with_a_short_timeout_and_not_locked() {
-    let mut run = Run::with_existing_cluster(1);
+    let mut run = TestRun::with_existing_cluster(1);
     assert_eq!(run.plan_after("look")["phase"], "keep");
     run.validate();
-    run.everywhere("compare", json!({}));
+    run.run_on_all_hosts("compare", json!({}));
     let [(_, validated), (_, compared)] = run.calls_to("cluster_validate", None)[..] else {
         panic!("{:?}", run.calls)
     };
@@ -39,32 +39,32 @@ fn complete_cluster_is_validated_with_a_short_timeout_and_not_locked() {
 
 #[test]
 fn healthy_member_takes_the_fast_path_and_any_other_the_slow_path() {
-    let kept = |stubbed_module: &'static str, answer: fn() -> Result<Outcome, Failure>| {
-        let mut run = Run::with_existing_cluster(1);
+    let run_keep_step = |stubbed_module: &'static str, response: fn() -> Result<Outcome, Failure>| {
+        let mut run = TestRun::with_existing_cluster(1);
         run.plan_after("look");
-        run.stub = Box::new(move |_, module, _| (module == stubbed_module).then(answer));
-        let kept = run.everywhere("keep", json!({}))["pve1"].take();
-        let is_proven = run.everywhere("compare", json!({}))["pve1"]["is_proven"].take();
+        run.stub = Box::new(move |_, module, _| (module == stubbed_module).then(response));
+        let result = run.run_on_all_hosts("keep", json!({}))["pve1"].take();
+        let is_proven = run.run_on_all_hosts("compare", json!({}))["pve1"]["is_proven"].take();
         let modules: Vec<&str> = run.calls.iter().map(|(_, module, _)| *module).collect();
-        (kept["changed"].as_bool(), is_proven.as_bool(), modules.join(" "))
+        (result["changed"].as_bool(), is_proven.as_bool(), modules.join(" "))
     };
     let (changed, failed) = (|| Ok(Outcome::changed("to do")), || Err(Failure::new("wrong")));
-    let all = "node_prepare cluster_trust cluster_validate";
-    assert_eq!(kept("", changed), (Some(false), Some(true), format!("{all} cluster_validate")));
-    assert_eq!(kept("node_prepare", changed), (Some(true), Some(false), "node_prepare".to_owned()));
-    assert_eq!(kept("node_prepare", failed).0, None);
-    for answer in [changed, failed] {
+    let all_modules = "node_prepare cluster_trust cluster_validate";
+    assert_eq!(run_keep_step("", changed), (Some(false), Some(true), format!("{all_modules} cluster_validate")));
+    assert_eq!(run_keep_step("node_prepare", changed), (Some(true), Some(false), "node_prepare".to_owned()));
+    assert_eq!(run_keep_step("node_prepare", failed).0, None);
+    for response in [changed, failed] {
         assert_eq!(
-            kept("cluster_trust", answer),
+            run_keep_step("cluster_trust", response),
             (Some(false), Some(false), "node_prepare cluster_trust".to_owned())
         );
     }
-    assert_eq!(kept("cluster_validate", failed), (Some(false), Some(false), all.to_owned()));
+    assert_eq!(run_keep_step("cluster_validate", failed), (Some(false), Some(false), all_modules.to_owned()));
 }
 
 #[test]
 fn new_package_sources_are_tested_before_any_member_gets_them() {
-    let mut run = Run::with_existing_cluster(1);
+    let mut run = TestRun::with_existing_cluster(1);
     run.host("pve1").1["node_prepare"]["pve_repository"] = json!("enterprise");
     let plan = run.plan_after("look");
     assert_eq!((&plan["phase"], &plan["acts"]["try"]), (&json!("sources"), &json!(["pve1"])));
@@ -72,7 +72,7 @@ fn new_package_sources_are_tested_before_any_member_gets_them() {
 
 #[test]
 fn each_host_is_checked_with_its_own_variables() {
-    let mut run = Run::fresh(2);
+    let mut run = TestRun::fresh(2);
     run.host("pve2").1["cluster"]["pve_preflight_ignore"] = json!(["bridge-up, disk-space"]);
     run.run_to_evaluation();
     let ignored: Vec<&Value> =
@@ -82,7 +82,7 @@ fn each_host_is_checked_with_its_own_variables() {
 
 #[test]
 fn invalid_variable_on_any_host_stops_the_whole_run() {
-    let mut run = Run::fresh(3);
+    let mut run = TestRun::fresh(3);
     for host in ["pve2", "pve3"] {
         run.host(host).1 = json!({ "invalid": ["pve_probe is not a boolean"] });
     }
@@ -95,22 +95,22 @@ fn invalid_variable_on_any_host_stops_the_whole_run() {
 
 #[test]
 fn out_of_range_number_is_reported_with_its_variable_or_option() {
-    let result = Run::fresh(1).with("pve_ports", json!([22, 70000])).plan_after("look");
+    let result = TestRun::fresh(1).with_variable("pve_ports", json!([22, 70000])).plan_after("look");
     assert!(
         result["msg"].as_str().unwrap().contains("\npve1: pve_ports[1]: invalid value: integer `70000`"),
         "{result}"
     );
-    let mut run = Run::fresh(2).with("pve_probe_lifetime", json!(5));
+    let mut run = TestRun::fresh(2).with_variable("pve_probe_lifetime", json!(5));
     run.run_to_evaluation();
     assert_eq!(
-        run.on("pve1", "claim", json!({}))["msg"],
+        run.run_on_host("pve1", "claim", json!({}))["msg"],
         "pve_link_probe: option \"lifetime\" is 5: it must be from 10 to 3600"
     );
 }
 
 #[test]
 fn nodes_refused_for_the_same_reason_share_a_line() {
-    let mut run = Run::fresh(3);
+    let mut run = TestRun::fresh(3);
     run.host("pve3").0 = Value::Null;
     let result = run.plan_after("look");
     assert_eq!(result["failed"], true);
@@ -123,17 +123,17 @@ fn nodes_refused_for_the_same_reason_share_a_line() {
 
 #[test]
 fn password_is_required_only_when_a_node_joins_with_it() {
-    let result = Run::fresh(2).with("pve_join_method", json!("api")).plan_after("look");
+    let result = TestRun::fresh(2).with_variable("pve_join_method", json!("api")).plan_after("look");
     assert!(
         result["msg"].as_str().unwrap().starts_with("the join method of pve2 requires pve_join_password"),
         "{result}"
     );
-    assert_eq!(Run::with_existing_cluster(1).with("pve_join_method", json!("api")).plan_after("look")["phase"], "keep");
+    assert_eq!(TestRun::with_existing_cluster(1).with_variable("pve_join_method", json!("api")).plan_after("look")["phase"], "keep");
 }
 
 #[test]
 fn failed_check_stops_the_run_before_any_node_is_locked() {
-    let mut run = Run::fresh(3);
+    let mut run = TestRun::fresh(3);
     run.stub =
         Box::new(|host, module, _| failing("bridge-up").filter(|_| module == "preflight" && host != "pve1"));
     let table = "NODE             CHECK                  FINDING\npve2, pve3       bridge-up              it is \
@@ -144,17 +144,17 @@ fn failed_check_stops_the_run_before_any_node_is_locked() {
 
 #[test]
 fn check_that_preparation_can_fix_may_fail_before_it_but_not_after() {
-    let mut run = Run::fresh(2);
+    let mut run = TestRun::fresh(2);
     run.stub = Box::new(|host, module, _| match (host, module) {
         ("pve1", "preflight") => failing("packet-filter-open"),
         ("pve2", "preflight") => failing("peer-ports-reachable"),
         _ => None,
     });
     let result = run.run_to_locked_plan();
-    let again: Vec<&Value> =
+    let repeated: Vec<&Value> =
         run.calls_to("preflight", None).iter().skip(2).map(|(_, args)| &args["only"]).collect();
     assert_eq!(
-        again,
+        repeated,
         [&json!(["packet-filter-open", "names-resolve"]), &json!(["peer-ports-reachable", "names-resolve"])]
     );
     assert_eq!(result["shown"].as_str().unwrap().lines().count(), 5, "{result}");
@@ -163,7 +163,7 @@ fn check_that_preparation_can_fix_may_fail_before_it_but_not_after() {
 
 #[test]
 fn check_is_not_postponed_when_preparation_will_not_fix_it() {
-    let mut run = Run::fresh(1);
+    let mut run = TestRun::fresh(1);
     run.host("pve1").1["node_prepare"]["pve_firewall_manage"] = json!(false);
     run.stub = Box::new(|_, module, _| failing("packet-filter-open").filter(|_| module == "preflight"));
     assert_eq!(run.run_to_evaluation()["failed"], true);
@@ -171,7 +171,7 @@ fn check_is_not_postponed_when_preparation_will_not_fix_it() {
 
 #[test]
 fn user_script_runs_first_and_all_checks_are_repeated_after_it() {
-    let mut run = Run::fresh(2);
+    let mut run = TestRun::fresh(2);
     run.script_mark = Some("/var/lib/sddc-pve/post-install/0123");
     run.stub = Box::new(|_, module, _| failing("bridge-up").filter(|_| module == "preflight"));
     let plan = run.run_to_evaluation();
@@ -182,7 +182,7 @@ fn user_script_runs_first_and_all_checks_are_repeated_after_it() {
 
 #[test]
 fn interrupted_join_is_recovered_once_and_before_any_check() {
-    let mut run = Run::with_existing_cluster(2);
+    let mut run = TestRun::with_existing_cluster(2);
     run.host("pve2").0["operation"] = json!({ "id": "1", "kind": "join", "target": "pve2" });
     let plan = run.plan_after("look");
     assert_eq!(
@@ -194,25 +194,25 @@ fn interrupted_join_is_recovered_once_and_before_any_check() {
 
 #[test]
 fn links_are_measured_under_the_lock_and_shown_with_the_plan() {
-    let mut run = Run::fresh(2);
+    let mut run = TestRun::fresh(2);
     let plan = run.run_to_locked_plan();
     let locked: Vec<&str> =
         run.calls_to("cluster_create", Some("locked")).iter().map(|(host, _)| *host).collect();
     assert_eq!(locked, ["pve1", "pve1", "pve2", "pve1", "pve2"]);
-    let both = json!([{ "node": "pve1" }, { "node": "pve2" }]);
-    assert_eq!(run.calls_to("link_probe", Some("probed"))[1].1["listeners"], both);
-    assert_eq!(run.calls_to("link_probe", Some("compared"))[0].1["rows"], both);
+    let both_nodes = json!([{ "node": "pve1" }, { "node": "pve2" }]);
+    assert_eq!(run.calls_to("link_probe", Some("probed"))[1].1["listeners"], both_nodes);
+    assert_eq!(run.calls_to("link_probe", Some("compared"))[0].1["rows"], both_nodes);
     let shown = plan["shown"].as_str().unwrap();
     assert!(shown.starts_with("pve1  create") && shown.ends_with("the table of links"), "{shown}");
 }
 
 #[test]
 fn change_by_another_controller_repeats_all_checks_and_creates_no_second_cluster() {
-    let mut run = Run::fresh(2);
+    let mut run = TestRun::fresh(2);
     run.run_to_evaluation();
-    run.host("pve1").0 = Run::with_existing_cluster(1).host("pve1").0.take();
-    run.everywhere("claim", json!({}));
-    run.everywhere("measure", json!({}));
+    run.host("pve1").0 = TestRun::with_existing_cluster(1).host("pve1").0.take();
+    run.run_on_all_hosts("claim", json!({}));
+    run.run_on_all_hosts("measure", json!({}));
     let plan = run.plan_after("recheck");
     assert_eq!((&plan["acts"]["create"], &plan["waves"]), (&json!([]), &json!([["pve2"]])));
     assert_eq!(run.calls_to("link_probe", Some("probed")), []);
@@ -221,7 +221,7 @@ fn change_by_another_controller_repeats_all_checks_and_creates_no_second_cluster
 
 #[test]
 fn check_mode_reports_changes_once_and_neither_locks_nor_measures() {
-    let mut run = Run::fresh(3);
+    let mut run = TestRun::fresh(3);
     run.is_check = true;
     assert_eq!(run.plan_after("look")["changed"], true);
     run.plan = Value::Null;
@@ -236,68 +236,68 @@ fn check_mode_reports_changes_once_and_neither_locks_nor_measures() {
 
 #[test]
 fn new_firewall_rules_request_at_most_two_new_connections() {
-    let mut run = Run::fresh(1);
+    let mut run = TestRun::fresh(1);
     run.plan_after("look");
     run.stub = Box::new(|_, _, _| {
         Some(Ok(Outcome::changed("supplied").with("on_trial", "TCP port 22 from 10.88.0.1")))
     });
     for connection in [0, 1] {
-        let result = run.on("pve1", "prepare", json!({ "connection": connection }));
+        let result = run.run_on_host("pve1", "prepare", json!({ "connection": connection }));
         assert!(
             result["unless_reconnected"].as_str().unwrap().contains("drop TCP port 22 from 10.88.0.1"),
             "{result}"
         );
     }
-    assert_eq!(run.on("pve1", "prepare", json!({ "connection": 2 }))["failed"], true);
+    assert_eq!(run.run_on_host("pve1", "prepare", json!({ "connection": 2 }))["failed"], true);
     assert_eq!((&run.calls[0].2["hosts"], &run.calls[1].2["hosts"]), (&json!(true), &json!(false)));
 }
 
 #[test]
 fn host_keys_are_written_and_views_compared_only_when_all_hosts_respond() {
-    let mut run = Run::fresh(2);
+    let mut run = TestRun::fresh(2);
     run.hosts.values_mut().for_each(|(_, variables)| variables["cluster"] = Value::Null);
     run.host("pve2").0 = Value::Null;
     run.plan_after("look");
-    run.everywhere("prepare", json!({}));
+    run.run_on_all_hosts("prepare", json!({}));
     assert_eq!(run.calls_to("node_prepare", None)[0].1["host_keys"], false);
 
-    let mut run = Run::fresh(2);
+    let mut run = TestRun::fresh(2);
     run.run_to_locked_plan();
     run.host("pve2").0 = Value::Null;
     run.validate();
     assert_eq!(
-        run.everywhere("compare", json!({}))["pve1"]["msg"],
+        run.run_on_all_hosts("compare", json!({}))["pve1"]["msg"],
         "comparison skipped: some members did not share their view"
     );
 }
 
 #[test]
 fn plan_size_grows_linearly_and_the_batch_count_logarithmically() {
-    let plan = |count| Run::fresh(count).plan_after("look");
-    let bytes = |plan: &Value| plan["document"].as_str().unwrap().len();
-    let (few, many) = (plan(5), plan(50));
-    assert!(bytes(&many) < 11 * bytes(&few), "{} and {}", bytes(&few), bytes(&many));
+    let plan = |count| TestRun::fresh(count).plan_after("look");
+    let document_size = |plan: &Value| plan["document"].as_str().unwrap().len();
+    let (small, large) = (plan(5), plan(50));
+    assert!(document_size(&large) < 11 * document_size(&small), "{} and {}", document_size(&small), document_size(&large));
     // A host's reduced plan contains little more than the names of the other hosts.
-    let own = |plan: &Value| plan["own"]["pve2"].as_str().unwrap().len();
-    assert!(own(&many) - own(&few) < 45 * 20, "{} and {}", own(&few), own(&many));
+    let host_plan_size = |plan: &Value| plan["own"]["pve2"].as_str().unwrap().len();
+    assert!(host_plan_size(&large) - host_plan_size(&small) < 45 * 20, "{} and {}", host_plan_size(&small), host_plan_size(&large));
     let waves: Vec<usize> =
-        many["waves"].as_array().unwrap().iter().map(|wave| wave.as_array().unwrap().len()).collect();
+        large["waves"].as_array().unwrap().iter().map(|wave| wave.as_array().unwrap().len()).collect();
     assert_eq!(waves, [2, 2, 4, 8, 16, 17]);
 }
 
 #[test]
 fn joining_with_guests_requires_every_node_to_report_its_resources() {
-    let mut run = Run::fresh(2);
+    let mut run = TestRun::fresh(2);
     run.host("pve2").1["cluster"]["pve_join_with_guests"] = json!(["pve2"]);
     assert!(run.plan_after("look")["shown"].to_string().contains("set it for the whole group"));
-    let plan = Run::fresh(2).with("pve_join_with_guests", json!(["pve2"])).plan_after("look");
+    let plan = TestRun::fresh(2).with_variable("pve_join_with_guests", json!(["pve2"])).plan_after("look");
     assert_eq!(plan["with_guests"], json!(["pve2"]));
 }
 
 #[test]
 fn preview_of_a_join_with_guests_shows_its_consequences_but_no_secrets() {
     let plan = |password| {
-        let mut run = Run::fresh(2).with("pve_join_with_guests", json!(["pve2"]));
+        let mut run = TestRun::fresh(2).with_variable("pve_join_with_guests", json!(["pve2"]));
         run.host("pve2").0["guests"] = json!([formats::facts::Guest { vmid: 200, kind: "qemu".to_owned() }]);
         run.files = vec![
             ["pve1", "/etc/pve/storage.cfg", "cifs: nas\n"],
@@ -327,13 +327,13 @@ fn preview_of_a_join_with_guests_shows_its_consequences_but_no_secrets() {
 
 #[test]
 fn view_inherits_the_common_fields_unless_it_overrides_them() {
-    let mut run = Run::fresh(2);
+    let mut run = TestRun::fresh(2);
     run.run_to_locked_plan();
-    run.task(|_, host| match host {
+    run.run_task(|_, host| match host {
         "pve1" => json!({ "view": { "node": host } }),
         _ => json!({ "view": { "node": host, "members": [] } }),
     });
-    run.on("pve1", "compare", json!({ "common_view": { "members": ["pve1", "pve2"] } }));
+    run.run_on_host("pve1", "compare", json!({ "common_view": { "members": ["pve1", "pve2"] } }));
     let views = &run.calls.last().unwrap().2["views"];
     assert_eq!((&views[0]["members"], &views[1]["members"]), (&json!(["pve1", "pve2"]), &json!([])));
 }

@@ -6,40 +6,40 @@ use super::*;
 
 /// Returns the summary of a run with three fresh nodes. `run_steps` runs the steps that follow the plan, and `edit` changes
 /// the facts of an otherwise healthy cluster.
-fn summary(run_steps: impl FnOnce(&mut Run), edit: impl FnOnce(&mut Value)) -> String {
-    let mut run = Run::fresh(3);
+fn summary(run_steps: impl FnOnce(&mut TestRun), edit: impl FnOnce(&mut Value)) -> String {
+    let mut run = TestRun::fresh(3);
     run.run_to_locked_plan();
     run_steps(&mut run);
     let mut facts = member(&[1, 1, 1], "");
     edit(&mut facts);
     run.host("pve1").0 = facts;
-    run.on("pve1", "summarise", json!({}))["shown"].as_str().unwrap().to_owned()
+    run.run_on_host("pve1", "summarise", json!({}))["shown"].as_str().unwrap().to_owned()
 }
 
 /// Returns the facts of pve1 in a cluster whose nodes are all online and have the given votes. `quorum` is added to the
 /// `quorum { }` section.
 fn member(votes: &[u32], quorum: &str) -> Value {
-    let mut facts = Run::with_existing_cluster(1).host("pve1").0.take();
+    let mut facts = TestRun::with_existing_cluster(1).host("pve1").0.take();
     let (mut nodes, mut text) = (Vec::new(), String::new());
     for (id, votes) in (1..).zip(votes) {
-        let (name, at) = (format!("pve{id}"), address(&format!("pve{id}")));
+        let (name, link_address) = (format!("pve{id}"), address(&format!("pve{id}")));
         text +=
-            &format!("node {{\nname: {name}\nnodeid: {id}\nquorum_votes: {votes}\nring0_addr: {at}\n}}\n");
-        nodes.push(json!({ "name": name, "nodeid": id, "votes": votes, "links": { "0": at }, "online": true, "has_certificate": true }));
+            &format!("node {{\nname: {name}\nnodeid: {id}\nquorum_votes: {votes}\nring0_addr: {link_address}\n}}\n");
+        nodes.push(json!({ "name": name, "nodeid": id, "votes": votes, "links": { "0": link_address }, "online": true, "has_certificate": true }));
     }
     facts["cluster"]["nodes"] = nodes.into();
     facts["cluster"]["text"] = format!(
         "nodelist {{\n{text}}}\nquorum {{\nprovider: corosync_votequorum\n{quorum}}}\ntotem {{\ncluster_name: oracle\nconfig_version: 3\nversion: 2\n}}\n"
     )
     .into();
-    let all: u32 = votes.iter().sum();
-    facts["quorum"] = json!({ "quorate": true, "expected_votes": all, "total_votes": all, "quorum": all / 2 + 1, "members": [] });
+    let total_votes: u32 = votes.iter().sum();
+    facts["quorum"] = json!({ "quorate": true, "expected_votes": total_votes, "total_votes": total_votes, "quorum": total_votes / 2 + 1, "members": [] });
     facts
 }
 
-fn validated(run: &mut Run) {
+fn run_validation(run: &mut TestRun) {
     run.validate();
-    run.everywhere("compare", json!({}));
+    run.run_on_all_hosts("compare", json!({}));
 }
 
 fn headline(summary: &str) -> &str {
@@ -48,24 +48,24 @@ fn headline(summary: &str) -> &str {
 
 #[test]
 fn first_plan_shows_the_cluster_its_nodes_and_their_links() {
-    let mut run = Run::fresh(2);
-    run.hosts.values_mut().for_each(|(_, all)| all["inventory"]["cluster_name"] = json!("sddc-cluster"));
+    let mut run = TestRun::fresh(2);
+    run.hosts.values_mut().for_each(|(_, variables)| variables["inventory"]["cluster_name"] = json!("sddc-cluster"));
     assert_eq!(
         run.plan_after("look")["shown"],
         "The cluster sddc-cluster will be created. This is the default name, and it cannot be changed later: set \
          cluster_name to choose a different one.\n  pve1  creates it  link 0: 10.88.0.11\n  pve2  joins       link 0: \
          10.88.0.12"
     );
-    let grown = Run::with_existing_cluster(2).plan_after("look")["shown"].take();
-    let lines: Vec<&str> = grown.as_str().unwrap().lines().collect();
+    let preview = TestRun::with_existing_cluster(2).plan_after("look")["shown"].take();
+    let lines: Vec<&str> = preview.as_str().unwrap().lines().collect();
     assert_eq!(lines[0], "The cluster oracle exists, and 1 node will join it.");
-    assert!(lines[1].starts_with("  pve1  is a member  link 0: "), "{grown}");
+    assert!(lines[1].starts_with("  pve1  is a member  link 0: "), "{preview}");
 }
 
 #[test]
 fn cluster_is_healthy_when_all_members_agree() {
     assert_eq!(
-        summary(validated, |_| {}),
+        summary(run_validation, |_| {}),
         "The cluster oracle is healthy.\n  \
          Members:        pve1, pve2, pve3\n  \
          Survives:       the failure of any 1 node (3 of 3 votes, 2 needed)\n  \
@@ -76,20 +76,20 @@ fn cluster_is_healthy_when_all_members_agree() {
 
 #[test]
 fn root_login_is_not_suggested_when_it_is_disabled() {
-    let text = summary(validated, |facts| facts["root_pam_problem"] = json!("root@pam is disabled"));
+    let text = summary(run_validation, |facts| facts["root_pam_problem"] = json!("root@pam is disabled"));
     assert!(!text.contains("as root") && text.contains("root@pam is disabled"), "{text}");
 }
 
 #[test]
 fn cluster_is_not_reported_healthy_in_any_other_case() {
-    let assert_headline = |run_steps: fn(&mut Run), text: &str| {
+    let assert_headline = |run_steps: fn(&mut TestRun), text: &str| {
         assert_eq!(headline(&summary(run_steps, |_| {})), format!("The cluster oracle {text}."));
     };
     assert_headline(|_| {}, "could not be verified as healthy: the run stopped before all members were validated");
     assert_headline(
         |run| {
             run.host("pve3").0 = Value::Null;
-            validated(run);
+            run_validation(run);
         },
         "could not be verified as healthy: this run did not validate pve3",
     );
@@ -99,7 +99,7 @@ fn cluster_is_not_reported_healthy_in_any_other_case() {
             run.stub = Box::new(move |host, _, args| {
                 fails(host, args).then(|| Err(Failure::new("apart").with("looks", 1)))
             });
-            validated(run);
+            run_validation(run);
         },
         "is not healthy: validation failed on pve3",
     );
@@ -113,7 +113,7 @@ fn cluster_is_not_reported_healthy_in_any_other_case() {
     );
     assert_headline(
         |run| {
-            validated(run);
+            run_validation(run);
             run.results["pve2"]["has_left"] = json!(true);
         },
         "could not be verified as healthy: the run stopped before all members were validated",
@@ -123,24 +123,24 @@ fn cluster_is_not_reported_healthy_in_any_other_case() {
             let mut plan: plan::Plan = serde_json::from_str(run.plan["document"].as_str().unwrap()).unwrap();
             plan.record_failed_join("pve3", "it failed".to_owned());
             run.plan = plan.into_fields(None).unwrap().into();
-            validated(run);
+            run_validation(run);
         },
         "is not complete: pve3 did not join",
     );
-    let offline = summary(validated, |facts| facts["cluster"]["nodes"][0]["online"] = json!(false));
+    let offline = summary(run_validation, |facts| facts["cluster"]["nodes"][0]["online"] = json!(false));
     assert_eq!(headline(&offline), "The cluster oracle is not healthy: pve1 is offline.");
     assert!(offline.contains("no node failure") && offline.contains("https://10.88.0.12:8006"), "{offline}");
-    let none = summary(|_| {}, |facts| facts["cluster"] = Value::Null);
-    assert_eq!(headline(&none), "The cluster oracle was not created.");
+    let not_created = summary(|_| {}, |facts| facts["cluster"] = Value::Null);
+    assert_eq!(headline(&not_created), "The cluster oracle was not created.");
 }
 
 #[test]
 fn failure_tolerance_reflects_votes_quorum_options_and_a_voting_device() {
-    let survives = |votes: &[u32], quorum: &str, cast: Option<u32>| {
-        let text = summary(validated, |facts| {
+    let survives = |votes: &[u32], quorum: &str, device_votes: Option<u32>| {
+        let text = summary(run_validation, |facts| {
             *facts = member(votes, quorum);
-            facts["cluster"]["qdevice"] = json!(cast.is_some());
-            facts["cluster"]["qdevice_votes"] = json!(cast);
+            facts["cluster"]["qdevice"] = json!(device_votes.is_some());
+            facts["cluster"]["qdevice_votes"] = json!(device_votes);
         });
         !text.contains("no node failure")
     };
@@ -152,7 +152,7 @@ fn failure_tolerance_reflects_votes_quorum_options_and_a_voting_device() {
 
 #[test]
 fn ipv6_address_is_shown_in_brackets() {
-    let run_steps = |run: &mut Run| {
+    let run_steps = |run: &mut TestRun| {
         run.plan["document"] =
             run.plan["document"].as_str().unwrap().replace("10.88.0.11", "fd00::11").into();
     };
@@ -161,43 +161,43 @@ fn ipv6_address_is_shown_in_brackets() {
 
 #[test]
 fn check_mode_ends_with_a_prediction_unless_it_failed() {
-    let mut run = Run::fresh(3);
+    let mut run = TestRun::fresh(3);
     run.is_check = true;
     run.run_to_locked_plan();
-    let shown = run.on("pve1", "summarise", json!({}))["shown"].take();
+    let shown = run.run_on_host("pve1", "summarise", json!({}))["shown"].take();
     assert!(
         shown.as_str().unwrap().contains("pve1, pve2, pve3\n  Survives:       the failure of any 1 node\n"),
         "{shown}"
     );
     run.results["pve2"]["has_left"] = json!(true);
     assert_eq!(
-        run.on("pve1", "summarise", json!({}))["msg"],
+        run.run_on_host("pve1", "summarise", json!({}))["msg"],
         "Nothing was changed. A real run would fail to form the cluster oracle."
     );
 }
 
 #[test]
 fn misspelt_variable_stops_a_run_only_if_the_mistake_would_be_permanent() {
-    let planned = |mut run: Run, host: &str, written: &str, meant: &str| {
-        run.host(host).1["misspelt"] = json!({ written: meant });
+    let planned = |mut run: TestRun, host: &str, misspelling: &str, intended: &str| {
+        run.host(host).1["misspelt"] = json!({ misspelling: intended });
         run.plan_after("look")
     };
     assert_eq!(
-        planned(Run::fresh(2), "pve2", "clustername", "cluster_name")["msg"],
+        planned(TestRun::fresh(2), "pve2", "clustername", "cluster_name")["msg"],
         "nothing was changed: these variables appear to be misspelt, and their settings are hard to change \
          later\npve2: clustername is set but cluster_name is not: did you mean cluster_name?\nCorrect the spelling. \
          If a variable is meant for something else, exempt it with pve_spelling_ignore=clustername"
     );
-    assert_eq!(planned(Run::with_existing_cluster(2), "pve2", "pve_lnk1", "pve_link1")["failed"], true);
-    assert_eq!(planned(Run::with_existing_cluster(2), "pve2", "pve_node_id", "pve_nodeid")["failed"], true);
-    assert_eq!(planned(Run::with_existing_cluster(2), "pve1", "pve_lnk1", "pve_link1")["phase"], "form");
-    assert_eq!(planned(Run::with_existing_cluster(2), "pve2", "clustername", "cluster_name")["phase"], "form");
-    assert_eq!(planned(Run::fresh(2), "pve2", "pve_join_metod", "pve_join_method")["phase"], "form");
+    assert_eq!(planned(TestRun::with_existing_cluster(2), "pve2", "pve_lnk1", "pve_link1")["failed"], true);
+    assert_eq!(planned(TestRun::with_existing_cluster(2), "pve2", "pve_node_id", "pve_nodeid")["failed"], true);
+    assert_eq!(planned(TestRun::with_existing_cluster(2), "pve1", "pve_lnk1", "pve_link1")["phase"], "form");
+    assert_eq!(planned(TestRun::with_existing_cluster(2), "pve2", "clustername", "cluster_name")["phase"], "form");
+    assert_eq!(planned(TestRun::fresh(2), "pve2", "pve_join_metod", "pve_join_method")["phase"], "form");
 }
 
 #[test]
 fn comment_after_a_value_is_reported_as_the_cause() {
-    let mut run = Run::fresh(1);
+    let mut run = TestRun::fresh(1);
     run.host("pve1").1["inventory"]["cluster_name"] = json!("prod  # our name");
     assert!(
         run.plan_after("look")["shown"].as_str().unwrap().contains("put the comment on a line of its own")
@@ -211,13 +211,13 @@ fn comment_after_a_value_is_reported_as_the_cause() {
 
 /// Returns a run whose nodes join with a password. The member's API responds with `status`, or is unreachable if that
 /// is `None`.
-fn run_with_password(status: Option<u16>) -> Run {
-    let mut run = Run::fresh(3).with("pve_join_method", json!("api")).with("pve_join_password", json!(true));
+fn run_with_password(status: Option<u16>) -> TestRun {
+    let mut run = TestRun::fresh(3).with_variable("pve_join_method", json!("api")).with_variable("pve_join_password", json!(true));
     run.host("pve1").0["fingerprint"] = json!(["AB"; 32].join(":"));
     run.api_status = status;
     run.plan_after("look");
     assert_eq!(run.plan["tries_password"], json!(["pve2", "pve3"]));
-    run.everywhere("try", json!({ "password": "Secret123!" }));
+    run.run_on_all_hosts("try", json!({ "password": "Secret123!" }));
     run
 }
 
@@ -239,7 +239,7 @@ pub(super) fn stub_logins(fake: &Fake, status: Option<u16>) {
 #[test]
 fn wrong_password_stops_the_run_before_any_node_is_locked() {
     let mut run = run_with_password(Some(401));
-    let msg = run.once("judge", json!({}))["msg"].take();
+    let msg = run.run_once("judge", json!({}))["msg"].take();
     assert!(
         msg.as_str()
             .unwrap()
@@ -247,28 +247,28 @@ fn wrong_password_stops_the_run_before_any_node_is_locked() {
         "{msg}"
     );
     assert_eq!(run.calls_to("cluster_create", Some("locked")), []);
-    assert_eq!(run_with_password(Some(200)).once("judge", json!({}))["tries_password"], json!([]));
+    assert_eq!(run_with_password(Some(200)).run_once("judge", json!({}))["tries_password"], json!([]));
 }
 
 #[test]
 fn password_test_is_postponed_until_closed_ports_are_open() {
     let mut run = run_with_password(None);
-    assert_eq!(run.once("judge", json!({}))["tries_password"], json!(["pve2", "pve3"]));
+    assert_eq!(run.run_once("judge", json!({}))["tries_password"], json!(["pve2", "pve3"]));
     run.api_status = Some(401);
-    assert_eq!(run.on("pve2", "claim", json!({ "password": "Secret123!" }))["failed"], true);
+    assert_eq!(run.run_on_host("pve2", "claim", json!({ "password": "Secret123!" }))["failed"], true);
 }
 
 #[test]
 fn storages_lost_or_gained_in_a_join_are_shown_with_their_remedy() {
-    let mut run = Run::fresh(2);
-    run.everywhere("look", json!({}));
+    let mut run = TestRun::fresh(2);
+    run.run_on_all_hosts("look", json!({}));
     for (host, storage) in [("pve1", "storage nas"), ("pve2", "storage fast")] {
         let mut inspection: Value = serde_json::from_str(run.results[host]["share"].as_str().unwrap()).unwrap();
         inspection["settings"] = json!({ storage: "digest" });
         run.results[host]["share"] = inspection.to_string().into();
     }
     let hosts = ["pve1", "pve2"].map(|host| json!({ "host": host, "reached_at": address(host) }));
-    let shown = run.once("plan", json!({ "hosts": hosts }))["shown"].to_string();
+    let shown = run.run_once("plan", json!({ "hosts": hosts }))["shown"].to_string();
     assert!(
         shown.contains("The data on fast is preserved.") && shown.contains("pve2 gets the cluster's storages nas."),
         "{shown}"

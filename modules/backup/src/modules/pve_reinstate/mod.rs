@@ -43,10 +43,10 @@ pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> 
     steps.finish(node, result)
 }
 
-fn ensure_cluster(node: &Node, wanted: &str) -> anyhow::Result<()> {
+fn ensure_cluster(node: &Node, expected_name: &str) -> anyhow::Result<()> {
     let conf = observe::shared_conf(node)?.unwrap_or_default();
-    let name = conf.cluster_name().unwrap_or(wanted);
-    ensure!(name == wanted, "this node is a member of cluster {name:?}, not {wanted:?}, so nothing was changed");
+    let name = conf.cluster_name().unwrap_or(expected_name);
+    ensure!(name == expected_name, "this node is a member of cluster {name:?}, not {expected_name:?}, so nothing was changed");
     Ok(())
 }
 
@@ -58,19 +58,19 @@ fn plan(node: &Node, args: &Args, steps: &mut Steps) -> anyhow::Result<Outcome> 
     let (mut lines, mut releases) = (Vec::new(), BTreeMap::new());
     let is_in_run =
         |name: &String| args.nodes.iter().any(|node| node.name == *name && node.facts().is_some());
-    let listed =
+    let members =
         observe::shared_conf(node)?.unwrap_or_default().nodes().into_iter().map(|member| member.name);
-    steps.warnings.extend(listed.filter(|name| !is_in_run(name)).map(|name| {
+    steps.warnings.extend(members.filter(|name| !is_in_run(name)).map(|name| {
         format!("{name} is not part of this run, so its local key files may still contain an old key: run this again \
              when the node can be included")
     }));
     let is_restored = restored::is_held(node)? || Hold::active(node)?.archive.is_some();
     let version = facts.version.as_ref().map(|version| version.manager.as_str()).unwrap_or_default();
     for name in &args.names {
-        let own = args.nodes.iter().find(|node| node.name == *name).and_then(DesiredNode::facts);
-        let is_member = own.is_some_and(|facts| facts.cluster.is_some());
+        let node_facts = args.nodes.iter().find(|node| node.name == *name).and_then(DesiredNode::facts);
+        let is_member = node_facts.is_some_and(|facts| facts.cluster.is_some());
         steps.warnings.extend(
-            own.filter(|_| !is_member && !is_restored).and_then(|facts| reinstate::outdated_warning(facts, version)),
+            node_facts.filter(|_| !is_member && !is_restored).and_then(|facts| reinstate::outdated_warning(facts, version)),
         );
         let guests = observe::guests(node, name)?.iter().map(u32::to_string).collect::<Vec<_>>();
         let mut workload =
@@ -84,18 +84,18 @@ fn plan(node: &Node, args: &Args, steps: &mut Steps) -> anyhow::Result<Outcome> 
             }
             Err(error) => steps.warnings.push(format!("no Ceph daemons will be recreated on {name}: {error:#}")),
         }
-        let with = if workload.is_empty() { String::new() } else { format!(" with {}", workload.join(" and ")) };
+        let workload_note = if workload.is_empty() { String::new() } else { format!(" with {}", workload.join(" and ")) };
         lines.push(if is_member {
-            format!("{name} is already a member{with}")
+            format!("{name} is already a member{workload_note}")
         } else {
-            format!("{name} will be reinstated{with}")
+            format!("{name} will be reinstated{workload_note}")
         });
     }
     Ok(Outcome::unchanged(lines.join("; "))
         .with("joins", BTreeMap::from_iter(joins.iter().map(|join| (&join.name, join))))
         .with("ceph", releases)
         .with("is_restored", is_restored)
-        .with("known_keys", keys::former(node, &[&args.names[..], &args.gone].concat(), &[])?)
+        .with("known_keys", keys::stale_keys(node, &[&args.names[..], &args.gone].concat(), &[])?)
         .with("has_device", facts.cluster.is_some_and(|cluster| cluster.qdevice)))
 }
 
@@ -109,15 +109,15 @@ fn daemons(node: &Node, name: &str) -> anyhow::Result<Option<(Vec<String>, &'sta
     Ok(Some((daemons, release.context("this collection does not know the name of the cluster's Ceph release")?)))
 }
 
-/// Prevents guests from starting on a reinstalled node. A node that was reinstated earlier is not held again: its
-/// guests are either running or were stopped deliberately.
+/// Prevents guests from starting on a reinstalled node. This does not apply to a node that was reinstated earlier,
+/// because its guests are either running or were stopped deliberately.
 fn hold(node: &Node, is_check: bool) -> anyhow::Result<Outcome> {
-    let (own, present) = ([names::own_name(node)?], keys::own(node)?);
+    let (own_names, current_keys) = ([names::own_name(node)?], keys::local_public_keys(node)?);
     let is_standalone = observe::shared_conf(node)?.is_none();
-    let is_new = is_standalone || !keys::former(node, &own, &present)?.is_empty();
+    let is_new = is_standalone || !keys::stale_keys(node, &own_names, &current_keys)?.is_empty();
     let hold = Hold::active(node)?;
-    let is_due = is_new && !hold.awaits_user;
-    if is_due && !is_check {
+    let needs_hold = is_new && !hold.awaits_user;
+    if needs_hold && !is_check {
         Hold { awaits_user: true, ..hold }.activate(node)?;
     }
     if is_standalone && !is_check {
@@ -128,11 +128,11 @@ fn hold(node: &Node, is_check: bool) -> anyhow::Result<Outcome> {
     } else {
         "this node has already been reinstated"
     };
-    Ok(Outcome::new(is_due, msg).with("root_keys", present))
+    Ok(Outcome::new(needs_hold, msg).with("root_keys", current_keys))
 }
 
-/// Disables failback for the HA resources that would move to these nodes. Does nothing without quorum, because HA has
-/// then not recovered any resource that could move back.
+/// Disables failback for the HA resources that would move to these nodes. Does nothing without quorum, because in that
+/// case HA has not recovered any resource that could move back.
 fn hold_failback(
     node: &Node,
     names: &[String],
@@ -164,39 +164,40 @@ fn hold_failback(
 }
 
 fn revoke(node: &Node, args: &Args, is_check: bool, steps: &mut Steps) -> anyhow::Result<Outcome> {
-    ensure!(!args.root_keys.is_empty(), "root_keys is empty, so the current keys would be revoked too");
+    ensure!(!args.root_keys.is_empty(), "the option \"root_keys\" is empty, so the current keys would be revoked too");
     let names = [&args.names[..], &args.gone].concat();
-    let mut former = keys::former(node, &names, &args.root_keys)?;
-    former.extend(args.known_keys.iter().filter(|key| !args.root_keys.contains(key)).cloned());
+    let mut old_keys = keys::stale_keys(node, &names, &args.root_keys)?;
+    old_keys.extend(args.known_keys.iter().filter(|key| !args.root_keys.contains(key)).cloned());
     let files = root_access::key_files(node, &[])?;
-    let unverified = files.unverified.iter().filter(|_| !former.is_empty());
-    steps.warnings.extend(unverified.map(|why| format!("an old key may still be accepted on this node: {why}")));
-    let files = files.authorising(node, &former)?;
+    let unverified = files.unverified.iter().filter(|_| !old_keys.is_empty());
+    steps.warnings.extend(unverified.map(|reason| format!("an old key may still be accepted on this node: {reason}")));
+    let files = files.authorising(node, &old_keys)?;
     if files.is_empty() {
         return Ok(Outcome::unchanged("no old key grants root access to this node"));
     }
     let login = operation::audit::ssh_connection(node)
         .and_then(|connection| root_access::login_fingerprint(node, &connection));
     ensure!(
-        login.is_none() || former.iter().all(|key| ssh_keys::fingerprint_of(key) != login),
+        login.is_none() || old_keys.iter().all(|key| ssh_keys::fingerprint_of(key) != login),
         "Ansible logs in with a key from a previous installation, which is about to be revoked: log in with a \
          different key, then run this again"
     );
     if !is_check {
         args.audit.ensure_writable(node)?;
         let deadline = Deadline::after(node, LOCK_TIMEOUT);
-        let done = steps.attempt(node, "revoke the keys", || {
-            // The keys are recorded so that `check` recognises one if a member later merges it back.
+        let result = steps.attempt(node, "revoke the keys", || {
+            // The keys are recorded so that the `check` playbook recognises them if a member later merges one back into
+            // the shared file.
             let lock = ClusterLock::acquire(node, "sddc-pve-revoked-keys", deadline)?;
             for name in &names {
                 revoked_keys::record(
                     node,
                     name,
-                    &keys::former(node, std::slice::from_ref(name), &args.root_keys)?,
+                    &keys::stale_keys(node, std::slice::from_ref(name), &args.root_keys)?,
                 )?;
             }
             drop(lock);
-            let remaining = authorized_keys::revoke(node, &former, &[], deadline)?.remaining;
+            let remaining = authorized_keys::revoke(node, &old_keys, &[], deadline)?.remaining;
             ensure!(
                 remaining.is_empty(),
                 "an old key still grants root access: remove it from {}",
@@ -209,7 +210,7 @@ fn revoke(node: &Node, args: &Args, is_check: bool, steps: &mut Steps) -> anyhow
             duration: steps.elapsed(node),
             ..Entry::for_cluster(&args.cluster_name, names.clone())
         };
-        args.audit.record_result(node, entry, done, &mut steps.warnings)?;
+        args.audit.record_result(node, entry, result, &mut steps.warnings)?;
     }
     Ok(Outcome::changed(format!("the old keys of {} are removed from {}", names.join(", "), files.join(" and "))))
 }

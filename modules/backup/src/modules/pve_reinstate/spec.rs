@@ -18,8 +18,8 @@ pub struct Args {
     pub cluster_name: String,
     /// The step to run. V(plan) runs on a member and decides which nodes join. V(hold) runs on each reinstalled node
     /// and prevents its guests from starting. V(failback) runs on a member before the join and prevents HA from moving
-    /// guests to the reinstalled nodes until those nodes are started. V(revoke) runs on every member and removes the
-    /// root keys of the previous installations.
+    /// guests to the reinstalled nodes until the guests on those nodes are started. V(revoke) runs on every member and
+    /// removes the root keys of the previous installations.
     pub step: Step,
     /// The names of the reinstalled members.
     #[option(default = [])]

@@ -52,42 +52,42 @@ fn restore_cluster(node: &Node, args: &Args, archive: &Archive, is_check: bool) 
     let mut session =
         Session::begin(node, args.timeout, is_check, Request::KIND, |_| restore::target(cluster))?;
     session.audit = args.audit;
-    let (own, digest) = (session.facts.node.clone(), certificate::digest(args.content.as_bytes()));
-    session.describe_attempt(cluster, None, vec![own.clone()]);
+    let (own_name, digest) = (session.facts.node.clone(), certificate::digest(args.content.as_bytes()));
+    session.describe_attempt(cluster, None, vec![own_name.clone()]);
     let members = |conf: &CorosyncConf| Vec::from_iter(conf.nodes().into_iter().map(|member| member.name));
-    let former = members(&archive.conf()?);
-    let gone = |conf: &CorosyncConf| Vec::from_iter(former.iter().filter(|name| conf.node(name).is_none()));
+    let archived_members = members(&archive.conf()?);
+    let lost_nodes = |conf: &CorosyncConf| Vec::from_iter(archived_members.iter().filter(|name| conf.node(name).is_none()));
     let has_begun = restore::has_begun(node, &digest)?;
     let description = archive.describe()?;
-    let present = session
+    let current_conf = session
         .facts
         .cluster
         .as_ref()
         .filter(|_| has_begun)
         .map(|cluster| CorosyncConf::parse(&cluster.text));
-    let conf = match present.transpose().map_err(anyhow::Error::from)? {
+    let conf = match current_conf.transpose().map_err(anyhow::Error::from)? {
         Some(conf) if restore::is_member(node)? => {
-            let outcome = session.outcome(session.attached.is_some(), format!("{own} has restored {description}"));
-            return Ok(outcome.with("members", members(&conf)).with("gone", gone(&conf)));
+            let outcome = session.outcome(session.attached.is_some(), format!("{own_name} has restored {description}"));
+            return Ok(outcome.with("members", members(&conf)).with("gone", lost_nodes(&conf)));
         }
         Some(conf) => conf,
         None => {
-            let gone = comma_list::split(&args.gone);
+            let lost_nodes = comma_list::split(&args.gone);
             let request =
-                plan::Request { own: &own, has_begun, nodes: &args.nodes, gone: &gone, forks: args.forks };
+                plan::Request { own_name: &own_name, has_begun, nodes: &args.nodes, lost_nodes: &lost_nodes, forks: args.forks };
             let plan = plan::plan(archive, &request).and_then(|plan| ensure_former_members_offline(node, plan));
             let plan = plan.map_err(|problems| session.refusal("nothing was changed", &problems))?;
-            session.warnings.extend(plan.notes);
+            session.warnings.extend(plan.warnings);
             plan.conf
         }
     };
-    let (files, notes) = restore::files(archive, &gone(&conf));
-    session.warnings.extend(notes);
+    let (files, warnings) = restore::files_to_restore(archive, &lost_nodes(&conf));
+    session.warnings.extend(warnings);
     if !is_check {
-        session.perform(Request::new(archive, files, digest, own.clone(), conf.render()))?;
+        session.perform(Request::new(archive, files, digest, own_name.clone(), conf.render()))?;
     }
-    let msg = format!("{own} {} {description}", if is_check { "would restore" } else { "has restored" });
-    Ok(session.outcome(true, msg).with("members", members(&conf)).with("gone", gone(&conf)).diff(Diff::text(
+    let msg = format!("{own_name} {} {description}", if is_check { "would restore" } else { "has restored" });
+    Ok(session.outcome(true, msg).with("members", members(&conf)).with("gone", lost_nodes(&conf)).diff(Diff::text(
         SHARED_CONF,
         "",
         conf.render(),
@@ -115,8 +115,8 @@ fn restore_items(
 ) -> anyhow::Result<Outcome> {
     let planned =
         capture::ensure_quorate(node, &args.cluster_name).and_then(|_| selective::plan(node, archive, items));
-    let (writes, notes) = planned.map_err(|error| error.context("nothing was changed"))?;
-    steps.warnings.extend(notes);
+    let (writes, warnings) = planned.map_err(|error| error.context("nothing was changed"))?;
+    steps.warnings.extend(warnings);
     let files = Vec::from_iter(writes.iter().map(|write| write.path.as_str()));
     let created = &archive.manifest.created;
     if writes.is_empty() {
@@ -135,8 +135,8 @@ fn restore_items(
             duration: steps.elapsed(node),
             ..Entry::for_cluster(&args.cluster_name, items.to_vec())
         };
-        if let Some(copies) = args.audit.record_result(node, entry, written, &mut steps.warnings)? {
-            msg += &format!("; copies of the replaced files are in {copies} on {}", names::own_name(node)?);
+        if let Some(backup_dir) = args.audit.record_result(node, entry, written, &mut steps.warnings)? {
+            msg += &format!("; copies of the replaced files are in {backup_dir} on {}", names::own_name(node)?);
         }
     }
     Ok(writes.iter().map(diff).fold(Outcome::changed(msg).with("files", &files), Outcome::diff))
@@ -144,7 +144,7 @@ fn restore_items(
 
 /// Builds the diff for one file. Content is only shown for guest, storage and firewall configurations, because other
 /// files may contain secrets anywhere.
-fn diff(write: &selective::Write) -> Diff {
+fn diff(write: &selective::FileChange) -> Diff {
     let path = format!("/etc/pve/{}", write.path);
     let may_show = write.path == "storage.cfg"
         || path.ends_with(".fw")
@@ -152,11 +152,11 @@ fn diff(write: &selective::Write) -> Diff {
     if !may_show {
         return Diff::prepared(format!("{path}: content not shown\n"));
     }
-    let shown = |bytes: &[u8]| {
+    let redacted = |bytes: &[u8]| {
         let text = String::from_utf8_lossy(bytes);
         String::from_iter(
             text.split_inclusive('\n').filter(|line| !line.contains("password") && !line.starts_with("env:")),
         )
     };
-    Diff::text(&path, shown(write.before.as_deref().unwrap_or_default()), shown(&write.after))
+    Diff::text(&path, redacted(write.before.as_deref().unwrap_or_default()), redacted(&write.after))
 }

@@ -52,7 +52,7 @@ const TABLE: Spec = Spec {
     options: Args::OPTIONS,
     supports_check_mode: true,
     examples: EXAMPLES,
-    check_mode_details: &["Opens the archive, makes the same checks as a real run, and reports what would be written."],
+    check_mode_details: &["Opens the archive, performs the same checks as a real run, and reports what would be written."],
     supports_diff: true,
     returns: &[
         MSG,

@@ -10,9 +10,9 @@ use super::*;
 use crate::archive::encrypt;
 
 fn encrypted(tar: &[u8]) -> Vec<u8> {
-    let mut packer = GzEncoder::new(Vec::new(), Compression::fast());
-    packer.write_all(tar).unwrap();
-    encrypt(&packer.finish().unwrap(), &password()).unwrap().into_bytes()
+    let mut encoder = GzEncoder::new(Vec::new(), Compression::fast());
+    encoder.write_all(tar).unwrap();
+    encrypt(&encoder.finish().unwrap(), &password()).unwrap().into_bytes()
 }
 
 fn open_error(file: &[u8]) -> String {
@@ -37,9 +37,9 @@ fn backup_archives_all_persistent_files_and_leaves_the_node_unchanged() {
     assert_eq!(archive.text("nodes/pve2/etc/hostname"), "pve\n");
     assert_eq!(archive.file("etc/corosync/authkey"), Some(&[7; 256][..]));
     let transient = ["/.", "_status", "tmp", "lock"];
-    let found =
-        Vec::from_iter(archive.entries.keys().filter(|path| transient.iter().any(|word| path.contains(word))));
-    assert!(found.is_empty(), "{found:?}");
+    let unexpected =
+        Vec::from_iter(archive.entries.keys().filter(|path| transient.iter().any(|fragment| path.contains(fragment))));
+    assert!(unexpected.is_empty(), "{unexpected:?}");
 }
 
 #[test]
@@ -61,7 +61,7 @@ fn version_1_archive_opens_despite_changed_line_endings() {
     );
     assert_eq!(archive.guests()[&100].config, GUEST.as_bytes());
     assert_eq!(archive.text("etc/pve/storage.cfg"), STORAGES);
-    for copy in ["\r\n", "\r", " \n"].map(|end| format!("\u{feff}\n{}\n", stored.replace('\n', end))) {
+    for copy in ["\r\n", "\r", " \n"].map(|line_ending| format!("\u{feff}\n{}\n", stored.replace('\n', line_ending))) {
         assert!(Archive::open(copy.as_bytes(), &password()).unwrap() == archive);
     }
 }

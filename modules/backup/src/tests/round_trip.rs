@@ -40,13 +40,13 @@ proptest! {
 
     #[test]
     fn every_file_is_restored_unless_it_is_documented_as_excluded(tree in trees()) {
-        let (former, fake) = (member(), fresh_node(1));
+        let (original, fake) = (member(), fresh_node(1));
         for (path, content) in &tree {
-            former.write(&format!("/etc/pve/{path}"), content);
+            original.write(&format!("/etc/pve/{path}"), content);
         }
-        let text = archive_text(&former);
-        let archive = Archive::open(text.as_bytes(), &password()).unwrap();
-        assert_msg_contains(&restore(&fake, &text, &inventory(&fake)), "pve1 has restored cluster");
+        let archive_file = archive_text(&original);
+        let archive = Archive::open(archive_file.as_bytes(), &password()).unwrap();
+        assert_msg_contains(&restore(&fake, &archive_file, &inventory(&fake)), "pve1 has restored cluster");
         for (path, content) in &tree {
             let expected = Some(&content[..]).filter(|_| !is_documented_as_excluded(path));
             prop_assert_eq!(archive.file(&format!("etc/pve/{path}")), expected, "{}", path);
@@ -78,7 +78,7 @@ fn archive_from_1_1_0_is_restored_with_a_warning_about_missing_files() {
 
 #[test]
 fn restored_cluster_runs_no_jobs_and_has_no_backup_locks() {
-    let (former, fake) = (member(), fresh_node(1));
+    let (original, fake) = (member(), fresh_node(1));
     for (path, text) in [
         ("jobs.cfg", "vzdump: nightly\n\tprune-backups keep-last=1\n"),
         ("vzdump.cron", "0 2 * * * root vzdump --all\n"),
@@ -89,9 +89,9 @@ fn restored_cluster_runs_no_jobs_and_has_no_backup_locks() {
         ("nodes/pve1/qemu-server/100.conf", "lock: backup\nname: web\n\n[old]\nlock: backup\n"),
         ("nodes/pve3/lxc/101.conf", "lock: rollback\n"),
     ] {
-        former.write(&format!("/etc/pve/{path}"), text);
+        original.write(&format!("/etc/pve/{path}"), text);
     }
-    let warnings = restore(&fake, &archive_text(&former), &inventory(&fake))["warnings"].to_string();
+    let warnings = restore(&fake, &archive_text(&original), &inventory(&fake))["warnings"].to_string();
     let read = |path: &str| fake.machine().read(&format!("/etc/pve/{path}"));
     assert!(read("jobs.cfg").is_empty() && !read("vzdump.cron").contains("--all"));
     assert_eq!(read("priv/sddc-pve/held-jobs/jobs.cfg"), "vzdump: nightly\n\tprune-backups keep-last=1\n");
@@ -125,7 +125,7 @@ fn backup_rejects_a_password_that_cannot_be_typed_as_it_appears() {
 fn restore_finds_the_password_variant_that_1_1_0_used() {
     let fake = member();
     let archive = Archive::open(archive_text(&fake).as_bytes(), &password()).unwrap();
-    for (used, written_down) in [
+    for (actual, recorded) in [
         ("correct horse battery\n", PASSWORD),
         (" correct horse battery ", PASSWORD),
         (PASSWORD, "correct horse battery\n"),
@@ -134,8 +134,8 @@ fn restore_finds_the_password_variant_that_1_1_0_used() {
     ] {
         let result = restore(
             &fake,
-            &archive.to_encrypted(&used.into()).unwrap(),
-            &json!({"only": ["100"], "password": written_down}),
+            &archive.to_encrypted(&actual.into()).unwrap(),
+            &json!({"only": ["100"], "password": recorded}),
         );
         assert_msg_contains(&result, "already");
         assert!(

@@ -9,36 +9,36 @@ use crate::modules::pve_reinstate::{MODULE, run};
 use crate::reinstate::{Request, plan};
 
 /// Returns the nodes that join, as planned on pve1 while the nodes in `online` are online.
-fn joins(online: &[&str], nodes: &[&Fake], names: &[&str], forks: usize) -> Result<Vec<String>, String> {
+fn planned_joins(online: &[&str], nodes: &[&Fake], names: &[&str], forks: usize) -> Result<Vec<String>, String> {
     let fake = member();
     fake.machine().online = Some(online.iter().map(|name| (*name).to_owned()).collect());
     fake.machine().start("pve-cluster.service");
-    let (own, names) = (desired_nodes(&[&fake]), Vec::from_iter(names.iter().map(|name| (*name).to_owned())));
+    let (member_nodes, names) = (desired_nodes(&[&fake]), Vec::from_iter(names.iter().map(|name| (*name).to_owned())));
     let request = Request { nodes: &desired_nodes(nodes), names: &names, forks };
-    let planned = plan(own[0].facts().unwrap(), &BTreeSet::from(["pve5".to_owned()]), &request);
+    let planned = plan(member_nodes[0].facts().unwrap(), &BTreeSet::from(["pve5".to_owned()]), &request);
     planned.map(|joins| joins.into_iter().map(|join| join.name).collect()).map_err(|problems| problems.join("\n"))
 }
 
 #[test]
 fn configured_member_rejoins_even_when_it_is_needed_for_quorum() {
-    assert_eq!(joins(&["pve1", "pve3"], &[&fresh_node(2)], &["pve2"], 5).unwrap(), ["pve2"]);
-    assert_eq!(joins(&["pve1"], &[&fresh_node(2), &fresh_node(3)], &["pve2", "pve3"], 1).unwrap(), ["pve2", "pve3"]);
-    assert!(joins(&["pve1", "pve3"], &[&fresh_node(5)], &["pve5"], 5).unwrap().is_empty());
+    assert_eq!(planned_joins(&["pve1", "pve3"], &[&fresh_node(2)], &["pve2"], 5).unwrap(), ["pve2"]);
+    assert_eq!(planned_joins(&["pve1"], &[&fresh_node(2), &fresh_node(3)], &["pve2", "pve3"], 1).unwrap(), ["pve2", "pve3"]);
+    assert!(planned_joins(&["pve1", "pve3"], &[&fresh_node(5)], &["pve5"], 5).unwrap().is_empty());
 }
 
 #[test]
 fn unsuitable_node_is_refused_with_the_specific_reason() {
-    let (used, foreign) = (fresh_node(2), Fake::member("pve2", "10.88.0.12", &three_node_conf()));
-    used.machine().put_guest(900, "qemu", "pve2", "");
+    let (with_guests, foreign) = (fresh_node(2), Fake::member("pve2", "10.88.0.12", &three_node_conf()));
+    with_guests.machine().put_guest(900, "qemu", "pve2", "");
     for (online, node, name, reason) in [
         ("pve2", &fresh_node(2), "pve2", "the previous installation of pve2 is still online"),
         ("pve3", &fresh_node(3), "pve2", "pve2 does not respond"),
         ("pve3", &fresh_node(4), "pve4", "pve4 was never a member"),
-        ("pve3", &used, "pve2", "900"),
+        ("pve3", &with_guests, "pve2", "900"),
         ("pve3", &foreign, "pve2", "pve2 is in another cluster"),
         ("pve3", &fake::fixtures::fresh_node("pve2", "10.88.0.22"), "pve2", "10.88.0.12"),
     ] {
-        let refusal = joins(&["pve1", online], &[node], &[name], 5).unwrap_err();
+        let refusal = planned_joins(&["pve1", online], &[node], &[name], 5).unwrap_err();
         assert!(refusal.contains(reason), "{reason}: {refusal}");
     }
 }
@@ -46,10 +46,10 @@ fn unsuitable_node_is_refused_with_the_specific_reason() {
 #[test]
 fn only_the_old_keys_of_the_specified_members_are_revoked() {
     let fake = member();
-    let kept = "ssh-rsa AAAAnew root@pve2\nssh-rsa AAAAother root@pve22\nssh-ed25519 AAAAadmin admin@pve2\n";
+    let remaining_keys = "ssh-rsa AAAAnew root@pve2\nssh-rsa AAAAother root@pve22\nssh-ed25519 AAAAadmin admin@pve2\n";
     let files = ["/etc/pve/priv/authorized_keys", OWN_KEYS];
     for path in files {
-        fake.write(path, format!("ssh-rsa AAAAold root@pve2\n{kept}"));
+        fake.write(path, format!("ssh-rsa AAAAold root@pve2\n{remaining_keys}"));
     }
     let revoke = |keys: Value| {
         let args = json!({"cluster_name": "oracle", "step": "revoke", "names": ["pve2"], "root_keys": keys});
@@ -57,11 +57,11 @@ fn only_the_old_keys_of_the_specified_members_are_revoked() {
     };
     assert_msg_contains(&revoke(json!([])), "the current keys would be revoked too");
     assert_eq!(revoke(json!(["AAAAnew"]))["changed"], true);
-    assert_eq!(files.map(|path| fake.machine().read(path)), [kept; 2]);
+    assert_eq!(files.map(|path| fake.machine().read(path)), [remaining_keys; 2]);
     assert_eq!(revoke(json!(["AAAAnew"]))["changed"], false);
 }
 
-fn step(fake: &Fake, mut args: Value) -> Map<String, Value> {
+fn run_step(fake: &Fake, mut args: Value) -> Map<String, Value> {
     args["cluster_name"] = json!("oracle");
     fields(run_module(run, &fake.node(), &invocation(&MODULE, args)))
 }
@@ -70,18 +70,18 @@ fn step(fake: &Fake, mut args: Value) -> Map<String, Value> {
 fn key_of_a_lost_member_is_revoked_in_every_file_whatever_its_comment() {
     let fake = member();
     fake.write("/etc/pve/priv/authorized_keys", "ssh-rsa AAAAgone root@pve3\n");
-    let known = step(&fake, json!({"step": "plan", "gone": ["pve3"]}))["known_keys"].clone();
+    let known_keys = run_step(&fake, json!({"step": "plan", "gone": ["pve3"]}))["known_keys"].clone();
     // Another member has cleaned up the shared file in the meantime.
     fake.write("/etc/pve/priv/authorized_keys", "");
     fake.write("/root/.ssh/authorized_keys", "no-pty ssh-rsa AAAAgone backup\nssh-rsa AAAAadmin admin\n");
-    step(&fake, json!({"step": "revoke", "gone": ["pve3"], "known_keys": known, "root_keys": ["AAAAnew"]}));
+    run_step(&fake, json!({"step": "revoke", "gone": ["pve3"], "known_keys": known_keys, "root_keys": ["AAAAnew"]}));
     assert_eq!(fake.machine().read("/root/.ssh/authorized_keys"), "ssh-rsa AAAAadmin admin\n");
 }
 
 #[test]
 fn plan_reports_an_existing_member_and_a_restored_cluster() {
     let fake = member();
-    let plan = || step(&fake, json!({"step": "plan", "names": ["pve1"], "nodes": [inventory_entry(&fake)]}));
+    let plan = || run_step(&fake, json!({"step": "plan", "names": ["pve1"], "nodes": [inventory_entry(&fake)]}));
     assert_msg_contains(&plan(), "pve1 is already a member");
     assert!(plan()["warnings"].to_string().contains("pve3 is not part of this run, so its local key files"));
     assert_eq!(plan()["is_restored"], false);
@@ -92,7 +92,7 @@ fn plan_reports_an_existing_member_and_a_restored_cluster() {
 #[test]
 fn node_that_is_about_to_join_runs_neither_ha_guests_nor_jobs() {
     let fake = fresh_node(2);
-    step(&fake, json!({"step": "hold"}));
+    run_step(&fake, json!({"step": "hold"}));
     for unit in ["pve-ha-lrm.service", "pvescheduler.service"] {
         assert!(!fake.machine().is_active(unit), "{unit}");
         assert!(fake.path(&format!("/etc/systemd/system/{unit}.d/sddc-pve-held.conf")).exists(), "{unit}");
@@ -118,7 +118,7 @@ fn failback_is_disabled_until_the_preferred_node_is_started() {
         (cmd.program == "ha-manager").then(|| Ok(Output { code: Some(0), ..Output::default() }))
     });
     assert_msg_contains(
-        &step(&fake, json!({"step": "failback", "names": ["pve1"]})),
+        &run_step(&fake, json!({"step": "failback", "names": ["pve1"]})),
         "failback is disabled for vm:102 until pve1",
     );
     servicing::outage::Hold::default().activate(&fake.node()).unwrap();
@@ -140,7 +140,7 @@ fn old_key_is_recorded_and_is_not_revoked_while_ansible_logs_in_with_it() {
     let (fake, line) = (member(), "ssh-rsa AAAAB3Nz root@pve2\n");
     fake.write("/etc/pve/priv/authorized_keys", line);
     let fingerprint = tools::ssh_keys::fingerprint_of("AAAAB3Nz").unwrap();
-    let revoke = || step(&fake, json!({"step": "revoke", "names": ["pve2"], "root_keys": ["AAAAnew"]}));
+    let revoke = || run_step(&fake, json!({"step": "revoke", "names": ["pve2"], "root_keys": ["AAAAnew"]}));
     let mut log =
         Some(format!("Accepted publickey for root from 10.0.0.1 port 50000 ssh2: RSA {fingerprint}"));
     fake.write("/proc/self/status", "PPid:\t7\nUid:\t0\t0\t0\t0\n");
