@@ -13,8 +13,8 @@ use crate::certificates::{AUTH_KEY, WWW_KEY, pem_bytes};
 use crate::host::Host;
 use crate::tasks::epoch;
 
-/// Lifetime of a ticket in seconds. `MAX_CLOCK_SKEW` also accepts a ticket on a node whose clock is up to five minutes
-/// behind.
+/// Lifetime of a ticket in seconds. A node whose clock is behind by up to `MAX_CLOCK_SKEW` seconds still accepts a
+/// newly issued ticket.
 const TICKET_LIFETIME: u64 = 7200;
 const MAX_CLOCK_SKEW: u64 = 300;
 
@@ -26,23 +26,23 @@ fn auth_key(host: &Host) -> Result<RsaKeyPair, String> {
 
 /// Issues a ticket in the format `PVE:<user>:<time>::<signature>`.
 pub fn issue_ticket(host: &Host, user: &str) -> Result<String, String> {
-    let plain = format!("PVE:{user}:{:08X}", epoch());
+    let payload = format!("PVE:{user}:{:08X}", epoch());
     let key = auth_key(host)?;
-    let mut signed = vec![0; key.public().modulus_len()];
-    key.sign(&signature::RSA_PKCS1_SHA256, &SystemRandom::new(), plain.as_bytes(), &mut signed)
+    let mut signature_bytes = vec![0; key.public().modulus_len()];
+    key.sign(&signature::RSA_PKCS1_SHA256, &SystemRandom::new(), payload.as_bytes(), &mut signature_bytes)
         .map_err(|error| error.to_string())?;
-    Ok(format!("{plain}::{}", STANDARD.encode(signed)))
+    Ok(format!("{payload}::{}", STANDARD.encode(signature_bytes)))
 }
 
 /// Returns the ticket's user if the ticket is valid.
 pub fn check_ticket(host: &Host, ticket: &str) -> Option<String> {
-    let (plain, signed) = ticket.split_once("::")?;
-    let (user, time) = plain.strip_prefix("PVE:")?.rsplit_once(':')?;
+    let (payload, encoded_signature) = ticket.split_once("::")?;
+    let (user, time) = payload.strip_prefix("PVE:")?.rsplit_once(':')?;
     // A ticket that still needs the second factor does not authenticate any user.
     (is_fresh(time) && !user.starts_with("!tfa!")).then_some(())?;
     let key = auth_key(host).ok()?;
-    let public = UnparsedPublicKey::new(&signature::RSA_PKCS1_2048_8192_SHA256, key.public().as_ref());
-    public.verify(plain.as_bytes(), &STANDARD.decode(signed).ok()?).ok()?;
+    let public_key = UnparsedPublicKey::new(&signature::RSA_PKCS1_2048_8192_SHA256, key.public().as_ref());
+    public_key.verify(payload.as_bytes(), &STANDARD.decode(encoded_signature).ok()?).ok()?;
     Some(user.to_owned())
 }
 
@@ -77,12 +77,12 @@ pub fn needs_second_factor(host: &Host, user: &str, password: &str) -> bool {
     let config: serde_json::Value = serde_json::from_str(&text).unwrap_or_default();
     let kinds = config["users"][user].as_object();
     let has_factor =
-        kinds.is_some_and(|kinds| kinds.values().any(|list| list.as_array().is_some_and(|l| !l.is_empty())));
+        kinds.is_some_and(|kinds| kinds.values().any(|list| list.as_array().is_some_and(|entries| !entries.is_empty())));
     has_factor && check_ticket(host, password).as_deref() != Some(user)
 }
 
-/// Verifies a password, or a ticket of the same user that is passed as the password. A user must be listed and enabled
-/// in user.cfg, except for root@pam, who may log in unless user.cfg disables the account.
+/// Verifies a password, or a ticket of the same user that is passed as the password. A user must exist and be enabled
+/// in user.cfg. The exception is root@pam, who may log in unless user.cfg disables the account.
 pub fn check_password(host: &Host, user: &str, password: &str) -> bool {
     if user == "root@pam" && UserCfg::load(host).is_blocked(user) {
         return false;

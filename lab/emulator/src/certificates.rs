@@ -16,11 +16,11 @@ pub const AUTH_KEY: &str = "/etc/pve/priv/authkey.key";
 const AUTH_PUBLIC: &str = "/etc/pve/authkey.pub";
 pub const WWW_KEY: &str = "/etc/pve/pve-www.key";
 
-fn stdout_or_error(output: Output, what: &str) -> io::Result<String> {
+fn stdout_or_error(output: Output, context: &str) -> io::Result<String> {
     if output.succeeded() {
         return Ok(output.stdout);
     }
-    Err(io::Error::other(format!("{what}: {}", output.stderr.trim())))
+    Err(io::Error::other(format!("{context}: {}", output.stderr.trim())))
 }
 
 fn new_key(host: &Host, bits: &str) -> io::Result<String> {
@@ -60,9 +60,9 @@ fn ensure_auth_key(host: &Host) -> io::Result<()> {
         return Ok(());
     }
     let key = new_key(host, "2048")?;
-    let public = host.system.run(&["openssl", "rsa", "-pubout"], Some(key.as_bytes()));
+    let public_key = host.system.run(&["openssl", "rsa", "-pubout"], Some(key.as_bytes()));
     host.write(AUTH_KEY, key.as_bytes(), 0o600)?;
-    host.write(AUTH_PUBLIC, stdout_or_error(public, "openssl rsa")?.as_bytes(), 0o640)
+    host.write(AUTH_PUBLIC, stdout_or_error(public_key, "openssl rsa")?.as_bytes(), 0o640)
 }
 
 /// Creates the CA if it is missing. Returns true if a new CA certificate was created.
@@ -98,12 +98,12 @@ fn ensure_ca(host: &Host) -> io::Result<bool> {
 /// Returns the number of days until the CA certificate expires.
 fn ca_days_left(host: &Host) -> io::Result<i64> {
     let file = host.path(CA_CERTIFICATE).to_string_lossy().into_owned();
-    let end = stdout_or_error(host.run(&["openssl", "x509", "-noout", "-enddate", "-in", &file]), "openssl x509")?;
-    let end = end.trim().trim_start_matches("notAfter=");
-    let end = stdout_or_error(host.run(&["date", "-d", end, "+%s"]), "date")?;
+    let expiry = stdout_or_error(host.run(&["openssl", "x509", "-noout", "-enddate", "-in", &file]), "openssl x509")?;
+    let expiry = expiry.trim().trim_start_matches("notAfter=");
+    let expiry = stdout_or_error(host.run(&["date", "-d", expiry, "+%s"]), "date")?;
     let now = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH).unwrap_or_default();
     let now = i64::try_from(now.as_secs()).unwrap_or(i64::MAX);
-    Ok((end.trim().parse::<i64>().map_err(io::Error::other)? - now) / 86400)
+    Ok((expiry.trim().parse::<i64>().map_err(io::Error::other)? - now) / 86400)
 }
 
 /// Issues the node certificate for the node's names and address. It is signed by the cluster CA and valid for at most
@@ -131,8 +131,8 @@ fn sign(host: &Host, key: &str, certificate: &str) -> io::Result<()> {
     );
     let extension_file = format!("/tmp/pve-ssl.{}.cnf", std::process::id());
     host.write(&extension_file, extensions.as_bytes(), 0o600)?;
-    let last = host.read_text(CA_SERIAL).unwrap_or_default();
-    let serial = u64::from_str_radix(last.trim(), 16).unwrap_or(0) + 1;
+    let last_serial = host.read_text(CA_SERIAL).unwrap_or_default();
+    let serial = u64::from_str_radix(last_serial.trim(), 16).unwrap_or(0) + 1;
     host.write(CA_SERIAL, format!("{serial:02X}\n").as_bytes(), 0o600)?;
     let output = host.system.run(
         &[

@@ -66,10 +66,10 @@ pub fn config(host: &Host) -> Result<CorosyncConf, String> {
 
 /// Returns a member's address as reported by pmxcfs, or falls back to resolving its name.
 pub fn address_of(host: &Host, node: &str) -> Option<String> {
-    let known = cluster_state(host)
+    let reported_address = cluster_state(host)
         .and_then(|state| state.members.into_iter().find(|member| member.name == node))
         .and_then(|member| member.address);
-    known.or_else(|| host.system.resolve(node).ok().map(|address| address.to_string()))
+    reported_address.or_else(|| host.system.resolve(node).ok().map(|address| address.to_string()))
 }
 
 pub fn is_running(host: &Host) -> bool {

@@ -71,13 +71,13 @@ impl Section {
 }
 
 /// Sections that PVE allows to occur more than once.
-const REPEATED: [&str; 2] = ["node", "interface"];
+const REPEATABLE_SECTIONS: [&str; 2] = ["node", "interface"];
 const UNMATCHED_BRACE: &str = "parse error - uncexpected '}'";
 
 /// Closes the innermost open section.
-fn close(open: &mut Vec<(String, Section)>) -> Result<(), String> {
-    let (name, section) = open.pop().ok_or(UNMATCHED_BRACE)?;
-    open.last_mut().ok_or(UNMATCHED_BRACE)?.1.sections_mut(&name).push(section);
+fn close_section(open_sections: &mut Vec<(String, Section)>) -> Result<(), String> {
+    let (name, section) = open_sections.pop().ok_or(UNMATCHED_BRACE)?;
+    open_sections.last_mut().ok_or(UNMATCHED_BRACE)?.1.sections_mut(&name).push(section);
     Ok(())
 }
 
@@ -111,28 +111,28 @@ impl CorosyncConf {
     /// the wording of PVE's parser. corosync itself parses line by line and accepts some files that are rejected here.
     pub fn parse(text: &str) -> Result<CorosyncConf, String> {
         let lines = text.lines().map(|line| line.split('#').next().unwrap_or_default());
-        let mut words = lines.flat_map(str::split_whitespace).peekable();
-        let mut open = vec![(String::new(), Section::default())];
-        while let Some(word) = words.next() {
-            if words.next_if_eq(&"{").is_some() {
-                let (_, inside) = open.last().ok_or(UNMATCHED_BRACE)?;
-                if !REPEATED.contains(&word) && inside.0.contains_key(word) {
-                    return Err(format!("section '{word}' already exists and not marked as array!"));
+        let mut tokens = lines.flat_map(str::split_whitespace).peekable();
+        let mut open_sections = vec![(String::new(), Section::default())];
+        while let Some(token) = tokens.next() {
+            if tokens.next_if_eq(&"{").is_some() {
+                let (_, parent) = open_sections.last().ok_or(UNMATCHED_BRACE)?;
+                if !REPEATABLE_SECTIONS.contains(&token) && parent.0.contains_key(token) {
+                    return Err(format!("section '{token}' already exists and not marked as array!"));
                 }
-                open.push((word.to_owned(), Section::default()));
-            } else if word == "}" {
-                close(&mut open)?;
+                open_sections.push((token.to_owned(), Section::default()));
+            } else if token == "}" {
+                close_section(&mut open_sections)?;
             } else {
-                let key = word.strip_suffix(':').ok_or_else(|| format!("missing ':' after key '{word}'"))?;
-                let value = words.next().ok_or_else(|| format!("parse error - no value for '{key}'"))?;
-                open.last_mut().ok_or(UNMATCHED_BRACE)?.1.set(key, value);
+                let key = token.strip_suffix(':').ok_or_else(|| format!("missing ':' after key '{token}'"))?;
+                let value = tokens.next().ok_or_else(|| format!("parse error - no value for '{key}'"))?;
+                open_sections.last_mut().ok_or(UNMATCHED_BRACE)?.1.set(key, value);
             }
         }
         // Missing closing braces at the end of the file are tolerated.
-        while open.len() > 1 {
-            close(&mut open)?;
+        while open_sections.len() > 1 {
+            close_section(&mut open_sections)?;
         }
-        let (_, root) = open.pop().ok_or(UNMATCHED_BRACE)?;
+        let (_, root) = open_sections.pop().ok_or(UNMATCHED_BRACE)?;
         Ok(CorosyncConf { root })
     }
 
@@ -213,21 +213,21 @@ impl CorosyncConf {
         let all_links: BTreeSet<u8> = self.nodes().iter().flat_map(links_of).collect();
         let mut errors = Vec::new();
         for node in self.nodes() {
-            let (name, own) = (node_name(node), links_of(node));
+            let (name, node_links) = (node_name(node), links_of(node));
             if declared.is_empty() {
-                errors.extend(all_links.difference(&own).map(|link| {
+                errors.extend(all_links.difference(&node_links).map(|link| {
                     format!("node '{name}' is missing link {link}, which is configured on other nodes")
                 }));
                 continue;
             }
-            errors.extend(own.difference(&declared).map(|link| {
+            errors.extend(node_links.difference(&declared).map(|link| {
                 format!(
                     "node '{name}' has 'ring{link}_addr', but there is no interface number {link} configured"
                 )
             }));
             errors.extend(
                 declared
-                    .difference(&own)
+                    .difference(&node_links)
                     .map(|link| format!("node '{name}' is missing address forinterface number {link}")),
             );
         }
@@ -248,7 +248,7 @@ impl CorosyncConf {
         if !interfaces.is_empty() {
             let by_link = interfaces
                 .iter()
-                .map(|one| (interface_number(one).to_owned(), Value::Object(text_map(one))))
+                .map(|interface| (interface_number(interface).to_owned(), Value::Object(text_map(interface))))
                 .collect();
             map.insert("interface".to_owned(), Value::Object(by_link));
         }
@@ -268,9 +268,9 @@ impl std::fmt::Display for CorosyncConf {
         for (name, item) in &sorted.0 {
             let Item::Sections(sections) = item else { continue };
             for section in sections {
-                let mut inside = String::new();
-                section.write(&mut inside, 1);
-                write!(f, "{name} {{\n{inside}}}\n\n")?;
+                let mut body = String::new();
+                section.write(&mut body, 1);
+                write!(f, "{name} {{\n{body}}}\n\n")?;
             }
         }
         Ok(())
@@ -302,7 +302,7 @@ pub fn version_of(text: &[u8]) -> u64 {
 mod tests {
     use super::*;
 
-    const GENUINE: &str = "logging {\n  debug: off\n  to_syslog: yes\n}\n\nnodelist {\n  node {\n    name: pve1\n    nodeid: 1\n    quorum_votes: 1\n    ring0_addr: 10.88.0.11\n  }\n}\n\nquorum {\n  provider: corosync_votequorum\n}\n\ntotem {\n  cluster_name: oracle\n  config_version: 1\n  interface {\n    linknumber: 0\n  }\n  ip_version: ipv4-6\n  link_mode: passive\n  secauth: on\n  token_coefficient: 125\n  version: 2\n}\n\n";
+    const RECORDED_CONF: &str = "logging {\n  debug: off\n  to_syslog: yes\n}\n\nnodelist {\n  node {\n    name: pve1\n    nodeid: 1\n    quorum_votes: 1\n    ring0_addr: 10.88.0.11\n  }\n}\n\nquorum {\n  provider: corosync_votequorum\n}\n\ntotem {\n  cluster_name: oracle\n  config_version: 1\n  interface {\n    linknumber: 0\n  }\n  ip_version: ipv4-6\n  link_mode: passive\n  secauth: on\n  token_coefficient: 125\n  version: 2\n}\n\n";
 
     #[test]
     fn created_configuration_matches_pve() {
@@ -313,48 +313,48 @@ mod tests {
             node.set(key, value);
         }
         let links = BTreeMap::from([(0, Link { address: "10.88.0.11".into(), priority: None })]);
-        assert_eq!(CorosyncConf::create("oracle", node, &links, 125).to_string(), GENUINE);
+        assert_eq!(CorosyncConf::create("oracle", node, &links, 125).to_string(), RECORDED_CONF);
     }
 
     #[test]
     fn parsing_and_writing_round_trips() {
-        assert_eq!(CorosyncConf::parse(GENUINE).unwrap().to_string(), GENUINE);
-        assert_eq!(version_of(GENUINE.as_bytes()), 1);
+        assert_eq!(CorosyncConf::parse(RECORDED_CONF).unwrap().to_string(), RECORDED_CONF);
+        assert_eq!(version_of(RECORDED_CONF.as_bytes()), 1);
     }
 
     #[test]
     fn malformed_input_is_rejected_with_pve_wording() {
-        let refused = |text: &str| CorosyncConf::parse(text).unwrap_err();
-        assert_eq!(refused("garbage\n"), "missing ':' after key 'garbage'");
-        assert_eq!(refused("}\n"), "parse error - uncexpected '}'");
-        assert_eq!(refused("totem {\n  version:\n"), "parse error - no value for 'version'");
+        let parse_error = |text: &str| CorosyncConf::parse(text).unwrap_err();
+        assert_eq!(parse_error("garbage\n"), "missing ':' after key 'garbage'");
+        assert_eq!(parse_error("}\n"), "parse error - uncexpected '}'");
+        assert_eq!(parse_error("totem {\n  version:\n"), "parse error - no value for 'version'");
     }
 
     #[test]
     fn syntax_that_only_corosync_accepts_is_rejected() {
-        let refused = |from: &str, to: &str| CorosyncConf::parse(&GENUINE.replace(from, to)).unwrap_err();
+        let parse_error = |from: &str, to: &str| CorosyncConf::parse(&RECORDED_CONF.replace(from, to)).unwrap_err();
         assert_eq!(
-            refused("ring0_addr: 10", "ring0_addr:10"),
+            parse_error("ring0_addr: 10", "ring0_addr:10"),
             "missing ':' after key 'ring0_addr:10.88.0.11'"
         );
-        assert_eq!(refused("node {", "node{"), "missing ':' after key 'node{'");
-        assert_eq!(refused("oracle", "Home Lab"), "missing ':' after key 'Lab'");
+        assert_eq!(parse_error("node {", "node{"), "missing ':' after key 'node{'");
+        assert_eq!(parse_error("oracle", "Home Lab"), "missing ':' after key 'Lab'");
         assert_eq!(
-            refused("  debug: off\n", "  logger_subsys {\n  }\n  logger_subsys {\n  }\n"),
+            parse_error("  debug: off\n", "  logger_subsys {\n  }\n  logger_subsys {\n  }\n"),
             "section 'logger_subsys' already exists and not marked as array!"
         );
     }
 
     #[test]
     fn legacy_files_are_parsed_as_on_pve() {
-        let old = GENUINE
+        let legacy = RECORDED_CONF
             .replace("    linknumber: 0\n", "    bindnetaddr: 10.88.0.0 # net\r\n    ringnumber: 0\r\n")
             .replace("    name: pve1\n", "");
-        let conf = CorosyncConf::parse(&old).unwrap();
+        let conf = CorosyncConf::parse(&legacy).unwrap();
         assert_eq!((conf.links(), conf.errors()), ([0].into(), vec![]));
         assert_eq!(conf.node("10.88.0.11").and_then(|node| node.get("nodeid")), Some("1"));
         assert_eq!(conf.totem_json()["interface"]["0"]["bindnetaddr"], "10.88.0.0");
-        let second = CorosyncConf::parse(&old.replace("ringnumber: 0", "ringnumber: 1")).unwrap();
+        let second = CorosyncConf::parse(&legacy.replace("ringnumber: 0", "ringnumber: 1")).unwrap();
         assert_eq!(
             second.errors(),
             [

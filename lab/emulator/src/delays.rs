@@ -21,16 +21,17 @@ pub enum Step {
     ConfigPropagation,
     /// Interval at which pmxcfs retries connecting to corosync.
     CorosyncRetry,
-    /// Login of a joining node. The next variant is the key generation for a new cluster.
+    /// Login of a joining node to the member's API.
     JoinLogin,
+    /// Key generation for a new cluster.
     CreateCluster,
     /// Time between the termination signal and the exit of pmxcfs.
     StopCluster,
     /// Generating a certificate.
     Certificate,
-    /// `pvedaemon restart`, and in the next variant `pveproxy restart`. systemd runs these commands to reload the two
-    /// services.
+    /// `pvedaemon restart`, which systemd runs to reload the service.
     ReloadDaemon,
+    /// `pveproxy restart`, which systemd runs to reload the service.
     ReloadProxy,
     /// Time between the reload signal and the start of an API server's new workers.
     ServerRestart,
@@ -50,8 +51,9 @@ pub enum Step {
     HaFenceDelay,
     /// Time until an HA lock expires if it is not renewed.
     HaLock,
-    /// Migration of a guest. The next variant is its shutdown.
+    /// Migration of a guest.
     Migration,
+    /// Shutdown of a guest.
     GuestShutdown,
     /// How long a starting container does not respond to `pct list`.
     ContainerStart,

@@ -50,7 +50,7 @@ impl Faults {
     }
 
     pub fn check_rename(&self, path: &str) -> io::Result<()> {
-        if self.current().rename_fails.iter().any(|faulty| faulty == path) {
+        if self.current().rename_fails.iter().any(|failing_path| failing_path == path) {
             return Err(Errno::ENOENT.into());
         }
         Ok(())

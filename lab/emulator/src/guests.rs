@@ -14,7 +14,7 @@ use crate::ha;
 use crate::host::Host;
 use crate::tasks::epoch;
 
-const RUNNING: &str = "/var/lib/pve-lab/shared/running";
+const RUNNING_DIR: &str = "/var/lib/pve-lab/shared/running";
 /// Content of the state file of a paused VM. For a guest that is shutting down slowly, the file contains the time at
 /// which it powers off.
 const PAUSED: &str = "paused";
@@ -39,7 +39,7 @@ impl Guest {
     }
 
     pub fn value(&self, key: &str) -> Option<&str> {
-        self.settings().find(|(own, _)| *own == key).map(|(_, value)| value)
+        self.settings().find(|(setting_key, _)| *setting_key == key).map(|(_, value)| value)
     }
 
     /// Returns the values of the numbered keys of one kind, such as `net`, with their numbers.
@@ -53,7 +53,7 @@ impl Guest {
         let disk =
             disks.map(|(_, disk)| disk).find(|disk| !disk.contains("media=cdrom")).or(self.value("rootfs"));
         let size = disk.and_then(|disk| option(disk, "size")).unwrap_or_default();
-        let shift = "KMGT".find(|unit| size.ends_with(unit)).map_or(0, |at| 10 * (at + 1));
+        let shift = "KMGT".find(|unit| size.ends_with(unit)).map_or(0, |index| 10 * (index + 1));
         size.trim_end_matches(char::is_alphabetic).parse::<u64>().unwrap_or(0) << shift
     }
 
@@ -69,13 +69,13 @@ impl Guest {
 }
 
 /// Returns the containers or the VMs of this node, sorted by ID.
-pub fn of_node(host: &Host, is_container: bool) -> Vec<Guest> {
+pub fn local_guests(host: &Host, is_container: bool) -> Vec<Guest> {
     on_node(host, &host.nodename(), is_container)
 }
 
 /// Returns a guest of this node, or PVE's error if it does not exist.
 pub fn find(host: &Host, is_container: bool, id: &str) -> Result<Guest, ApiError> {
-    of_node(host, is_container).into_iter().find(|guest| id.parse() == Ok(guest.id)).ok_or_else(|| {
+    local_guests(host, is_container).into_iter().find(|guest| id.parse() == Ok(guest.id)).ok_or_else(|| {
         let directory = if is_container { "lxc" } else { "qemu-server" };
         ApiError::errno(
             format!("Configuration file 'nodes/{}/{directory}/{id}.conf' does not exist\n", host.nodename()),
@@ -85,16 +85,16 @@ pub fn find(host: &Host, is_container: bool, id: &str) -> Result<Guest, ApiError
 }
 
 /// Returns the guests of all nodes as pairs of node name and guest.
-pub fn of_cluster(host: &Host) -> Vec<(String, Guest)> {
-    let nodes = std::collections::BTreeSet::from_iter(all(host).into_values());
-    let on = |node: String| {
+pub fn cluster_guests(host: &Host) -> Vec<(String, Guest)> {
+    let nodes = std::collections::BTreeSet::from_iter(locations_by_sid(host).into_values());
+    let guests_on = |node: String| {
         [false, true]
-            .map(|kind| on_node(host, &node, kind))
+            .map(|is_container| on_node(host, &node, is_container))
             .concat()
             .into_iter()
             .map(move |guest| (node.clone(), guest))
     };
-    nodes.into_iter().flat_map(on).collect()
+    nodes.into_iter().flat_map(guests_on).collect()
 }
 
 fn on_node(host: &Host, node: &str, is_container: bool) -> Vec<Guest> {
@@ -111,24 +111,24 @@ fn on_node(host: &Host, node: &str, is_container: bool) -> Vec<Guest> {
 }
 
 /// Maps the HA resource ID of every guest in the cluster to its node.
-pub fn all(host: &Host) -> BTreeMap<String, String> {
+pub fn locations_by_sid(host: &Host) -> BTreeMap<String, String> {
     let names = |path: &str| -> Vec<String> {
         let files = fs::read_dir(host.path(path)).into_iter().flatten().flatten();
         files.filter_map(|file| file.file_name().into_string().ok()).collect()
     };
-    let mut found = BTreeMap::new();
+    let mut locations = BTreeMap::new();
     for node in names("/etc/pve/nodes") {
         for (kind, directory) in [("vm", "qemu-server"), ("ct", "lxc")] {
             let files = names(&format!("/etc/pve/nodes/{node}/{directory}"));
             let ids = files.iter().filter_map(|file| file.strip_suffix(".conf"));
-            found.extend(ids.map(|id| (format!("{kind}:{id}"), node.clone())));
+            locations.extend(ids.map(|id| (format!("{kind}:{id}"), node.clone())));
         }
     }
-    found
+    locations
 }
 
 /// Moves a guest's configuration away from a fenced node.
-pub fn steal(host: &Host, sid: &str, from: &str, to: &str) -> std::io::Result<()> {
+pub fn move_from_fenced_node(host: &Host, sid: &str, from: &str, to: &str) -> std::io::Result<()> {
     let (kind, id) = sid.split_once(':').unwrap_or_default();
     let directory = if kind == "ct" { "lxc" } else { "qemu-server" };
     let file = |node: &str| host.path(&format!("/etc/pve/nodes/{node}/{directory}/{id}.conf"));
@@ -139,7 +139,7 @@ pub fn steal(host: &Host, sid: &str, from: &str, to: &str) -> std::io::Result<()
 }
 
 fn state_file(host: &Host, node: &str, id: u32) -> PathBuf {
-    host.path(&format!("{RUNNING}/{node}/{id}"))
+    host.path(&format!("{RUNNING_DIR}/{node}/{id}"))
 }
 
 pub fn is_running(host: &Host, id: u32) -> bool {
@@ -148,7 +148,7 @@ pub fn is_running(host: &Host, id: u32) -> bool {
 
 pub fn runs_on(host: &Host, node: &str, id: u32) -> bool {
     fs::read_to_string(state_file(host, node, id))
-        .is_ok_and(|state| !state.parse().is_ok_and(|off_at: u64| off_at <= epoch()))
+        .is_ok_and(|state| !state.parse().is_ok_and(|power_off_time: u64| power_off_time <= epoch()))
 }
 
 /// Returns the state as QEMU reports it. Guest lists, in contrast, show a paused VM as running.
@@ -172,9 +172,9 @@ pub fn change_power_state(host: &Host, guest: &Guest, verb: &str, params: &Param
         ha::config::set(host, &guest.sid(), &Params::from([("state".to_owned(), state.to_owned())]))?;
         return Ok(format!("Requesting HA {action} for {title}\n"));
     }
-    let is_checked = !is_set(params, "skiplock") && (verb == "start" || is_running(host, guest.id));
+    let lock_applies = !is_set(params, "skiplock") && (verb == "start" || is_running(host, guest.id));
     let is_tolerated = |lock: &&str| verb != "shutdown" && ["suspended", "mounted"].contains(lock);
-    if let Some(lock) = guest.value("lock").filter(|lock| is_checked && !is_tolerated(lock)) {
+    if let Some(lock) = guest.value("lock").filter(|lock| lock_applies && !is_tolerated(lock)) {
         return Err(ApiError::die(format!(
             "{} is locked ({lock})\n",
             if guest.is_container { "CT" } else { "VM" }
@@ -205,22 +205,22 @@ pub fn change_power_state(host: &Host, guest: &Guest, verb: &str, params: &Param
 /// Waits for a slow shutdown. The timeout only ends the wait, and the guest continues to shut down (PVE/QemuServer.pm,
 /// `_do_vm_stop`).
 fn shuts_down_in_time(host: &Host, guest: &Guest, params: &Params) -> std::io::Result<bool> {
-    let Some(needed) = host.faults.current().slow_shutdown.remove(&guest.id) else { return Ok(true) };
+    let Some(shutdown_seconds) = host.faults.current().slow_shutdown.remove(&guest.id) else { return Ok(true) };
     let path = state_file(host, &host.nodename(), guest.id);
-    let off_at = fs::read_to_string(&path)?.parse().unwrap_or(epoch() + needed);
-    fs::write(path, off_at.to_string())?;
+    let power_off_time = fs::read_to_string(&path)?.parse().unwrap_or(epoch() + shutdown_seconds);
+    fs::write(path, power_off_time.to_string())?;
     let timeout =
         params.get("timeout").map(String::as_str).or_else(|| option(guest.value("startup")?, "down"));
-    let (timeout, left) =
-        (timeout.and_then(|text| text.parse().ok()).unwrap_or(60), off_at.saturating_sub(epoch()));
-    std::thread::sleep(Duration::from_secs(left.min(timeout)));
-    Ok(left <= timeout)
+    let (timeout, remaining) =
+        (timeout.and_then(|text| text.parse().ok()).unwrap_or(60), power_off_time.saturating_sub(epoch()));
+    std::thread::sleep(Duration::from_secs(remaining.min(timeout)));
+    Ok(remaining <= timeout)
 }
 
 /// Whether a guest has only just been started.
 pub fn is_starting(host: &Host, id: u32) -> bool {
     let started = fs::metadata(state_file(host, &host.nodename(), id)).and_then(|metadata| metadata.modified());
-    started.is_ok_and(|at| at.elapsed().unwrap_or_default() < host.delays.duration(Step::ContainerStart))
+    started.is_ok_and(|start_time| start_time.elapsed().unwrap_or_default() < host.delays.duration(Step::ContainerStart))
 }
 
 /// Starts a guest, provided that this node has everything that the guest requires.
@@ -237,18 +237,18 @@ pub fn start(host: &Host, guest: &Guest) -> Result<(), ApiError> {
 /// Returns the paths that must exist on a node to start a guest, each with the error to report if it is missing. A
 /// live-migrated VM does not regenerate its cloud-init drive (PVE/QemuServer.pm, `vm_start_nolock`).
 pub fn required_paths(host: &Host, guest: &Guest, is_live: bool) -> Vec<(String, String)> {
-    let all = storages(host);
+    let configured_storages = storages(host);
     let path_of = |volume: &str| {
         let (id, file) = volume.split_once(':')?;
-        Some(format!("{}/{file}", all.iter().find(|storage| storage.name == id)?.setting("path")?))
+        Some(format!("{}/{file}", configured_storages.iter().find(|storage| storage.name == id)?.setting("path")?))
     };
     let script = guest.value("hookscript").and_then(|volume| {
         let error =
             format!("hookscript error for {} on pre-start: script '{volume}' does not exist", guest.id);
         Some((path_of(volume)?, error))
     });
-    let has_drive = guest.settings().any(|(_, value)| value.contains(&format!("vm-{}-cloudinit", guest.id)));
-    let snippets = guest.value("cicustom").filter(|_| has_drive && !is_live).unwrap_or_default().split(',');
+    let has_cloudinit_drive = guest.settings().any(|(_, value)| value.contains(&format!("vm-{}-cloudinit", guest.id)));
+    let snippets = guest.value("cicustom").filter(|_| has_cloudinit_drive && !is_live).unwrap_or_default().split(',');
     let snippets = snippets.filter_map(|part| {
         let (_, volume) = part.split_once('=')?;
         Some((path_of(volume)?, format!("volume '{volume}' does not exist")))
@@ -288,7 +288,7 @@ pub fn unlock(host: &Host, guest: &mut Guest) -> std::io::Result<()> {
 /// Does what PVE does after a boot: removes backup locks and starts the guests with `onboot`, except for HA-managed
 /// ones.
 pub fn boot(host: &Host) {
-    for mut guest in [false, true].into_iter().flat_map(|is_container| of_node(host, is_container)) {
+    for mut guest in [false, true].into_iter().flat_map(|is_container| local_guests(host, is_container)) {
         if guest.value("lock") == Some("backup") {
             let _ = unlock(host, &mut guest);
         }
@@ -298,15 +298,15 @@ pub fn boot(host: &Host) {
     }
 }
 
-/// Moves a guest to another node, where it is left running or stopped according to `runs_there`.
-pub fn move_to(host: &Host, guest: &Guest, target: &str, runs_there: bool) -> std::io::Result<()> {
-    let own = host.nodename();
+/// Moves a guest to another node, where it is left running or stopped according to `keep_running`.
+pub fn move_to(host: &Host, guest: &Guest, target: &str, keep_running: bool) -> std::io::Result<()> {
+    let own_name = host.nodename();
     let file =
         |node: &str| host.path(&format!("/etc/pve/nodes/{node}/{}/{}.conf", guest.directory(), guest.id));
-    fs::rename(file(&own), file(target))?;
-    let state = fs::read(state_file(host, &own, guest.id)).unwrap_or_default();
+    fs::rename(file(&own_name), file(target))?;
+    let state = fs::read(state_file(host, &own_name, guest.id)).unwrap_or_default();
     stop(host, guest.id);
-    if !runs_there {
+    if !keep_running {
         return Ok(());
     }
     let target_file = state_file(host, target, guest.id);

@@ -11,7 +11,7 @@ use crate::delays::Delays;
 use crate::faults::Faults;
 use crate::system::{Output, System};
 
-/// The most that a single read from pmxcfs returns. Its files are usually smaller.
+/// The maximum number of bytes that a single read from pmxcfs returns. Most files there are smaller.
 const READ_SIZE: usize = 128 << 10;
 
 /// One emulated node.
@@ -43,8 +43,8 @@ impl Host {
     }
 
     pub fn nodename(&self) -> String {
-        let full = self.system.hostname();
-        full.split('.').next().unwrap_or_default().to_owned()
+        let hostname = self.system.hostname();
+        hostname.split('.').next().unwrap_or_default().to_owned()
     }
 
     /// Returns the path `/etc/pve/nodes/<own name>/<file>`.
@@ -89,13 +89,13 @@ impl Host {
         let temporary = PathBuf::from(format!("{}.tmp.{}", target.display(), std::process::id()));
         let mut file =
             fs::OpenOptions::new().write(true).create(true).truncate(true).mode(mode).open(&temporary)?;
-        let written = file.write_all(content).and_then(|()| file.flush());
+        let write_result = file.write_all(content).and_then(|()| file.flush());
         drop(file);
-        // pmxcfs rejects any mode other than its own, so there the mode is only passed at creation.
+        // pmxcfs rejects any mode other than its own, so for its files the mode is only passed at creation.
         if !path.starts_with("/etc/pve/") {
             fs::set_permissions(&temporary, fs::Permissions::from_mode(mode))?;
         }
-        let result = written
+        let result = write_result
             .and_then(|()| self.faults.check_rename(path))
             .and_then(|()| fs::rename(&temporary, &target));
         if result.is_err() {

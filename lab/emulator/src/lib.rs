@@ -1,4 +1,4 @@
-//! Emulator of the Proxmox VE layer for the lab containers. It reproduces the responses, refusals, delays and failures
+//! Emulator of the Proxmox VE layer for the lab containers. It reproduces the responses, errors, delays and failures
 //! that were measured on PVE 9.1. The emulator and the product under test are independent of each other.
 mod api;
 mod auth;

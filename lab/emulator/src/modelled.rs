@@ -8,7 +8,7 @@ use crate::api::{ApiError, Params};
 use crate::host::Host;
 
 const CALLS_PAGE: &str = include_str!("../../../docs/lab-calls.md");
-const REFUSAL_LOG: &str = "/var/lib/pve-lab/not-modelled";
+const NOT_MODELLED_LOG: &str = "/var/lib/pve-lab/not-modelled";
 
 /// A table row of `docs/lab-calls.md`.
 struct Row {
@@ -17,13 +17,13 @@ struct Row {
     parameters: &'static str,
 }
 
-/// Logs `what` as not modelled and returns the error for the caller.
-pub fn refusal(host: &Host, what: &str) -> ApiError {
-    let file = std::fs::File::options().create(true).append(true).open(host.path(REFUSAL_LOG));
-    if let Err(error) = file.and_then(|mut file| file.write_all(format!("{what}\n").as_bytes())) {
-        eprintln!("{REFUSAL_LOG}: {error}");
+/// Logs `feature` as not modelled and returns the error for the caller.
+pub fn not_modelled_error(host: &Host, feature: &str) -> ApiError {
+    let file = std::fs::File::options().create(true).append(true).open(host.path(NOT_MODELLED_LOG));
+    if let Err(error) = file.and_then(|mut file| file.write_all(format!("{feature}\n").as_bytes())) {
+        eprintln!("{NOT_MODELLED_LOG}: {error}");
     }
-    ApiError::status(501, format!("not modelled by the lab of sddc.pve: {what}\n"))
+    ApiError::status(501, format!("not modelled by the lab of sddc.pve: {feature}\n"))
 }
 
 /// Describes the part of an API call that is not modelled, if there is one.
@@ -31,7 +31,7 @@ pub fn unmodelled_in_call(method: &str, path: &str, params: &Params) -> Option<S
     let call = format!("{method} /{}", parts(path).join("/"));
     let is_match = |name: &&str| {
         let (methods, pattern) = name.split_once(' ').unwrap_or_default();
-        methods.split(',').any(|one| one == method) && path_matches(pattern, path)
+        methods.split(',').any(|item| item == method) && path_matches(pattern, path)
     };
     let Some((row, name)) = rows().find_map(|row| quoted(row.names).find(is_match).map(|name| (row, name)))
     else {
@@ -39,7 +39,7 @@ pub fn unmodelled_in_call(method: &str, path: &str, params: &Params) -> Option<S
     };
     // Clients also send the path's parameters as ordinary ones, so those are skipped.
     let extra = params.iter().filter(|(key, _)| !name.contains(&format!("{{{key}}}")));
-    extra.filter_map(|(key, value)| row.unmodelled_parameter(key, value)).next().map(|what| format!("{call} with {what}"))
+    extra.filter_map(|(key, value)| row.unmodelled_parameter(key, value)).next().map(|feature| format!("{call} with {feature}"))
 }
 
 fn parts(path: &str) -> Vec<&str> {
@@ -47,9 +47,9 @@ fn parts(path: &str) -> Vec<&str> {
 }
 
 fn path_matches(pattern: &str, path: &str) -> bool {
-    let (pattern, given) = (parts(pattern), parts(path));
-    pattern.len() == given.len()
-        && pattern.iter().zip(&given).all(|(expected, part)| expected == part || expected.starts_with('{'))
+    let (pattern, actual) = (parts(pattern), parts(path));
+    pattern.len() == actual.len()
+        && pattern.iter().zip(&actual).all(|(expected, part)| expected == part || expected.starts_with('{'))
 }
 
 /// Describes the part of a command line that is not modelled, if there is one. Option values are omitted because they
@@ -63,28 +63,28 @@ pub fn unmodelled_in_command(program: &str, args: &[String]) -> Option<String> {
             && name
                 .split(' ')
                 .zip(&words)
-                .all(|(expected, word)| expected == *word || expected.split('/').any(|one| one == *word))
+                .all(|(expected, word)| expected == *word || expected.split('/').any(|item| item == *word))
     };
     let command = words.join(" ");
     let Some(row) = rows().find(|row| quoted(row.names).any(is_match)) else { return Some(command) };
     let options =
         line().filter(is_option).map(|word| word.trim_start_matches('-').split('=').next().unwrap_or(word));
-    options.filter_map(|name| row.unmodelled_parameter(name, "")).next().map(|what| format!("{command} with {what}"))
+    options.filter_map(|name| row.unmodelled_parameter(name, "")).next().map(|feature| format!("{command} with {feature}"))
 }
 
 impl Row {
     fn unmodelled_parameter(&self, key: &str, value: &str) -> Option<String> {
-        let listed = quoted(self.parameters)
-            .map(|one| one.split_once('=').unwrap_or((one, "")))
+        let entry = quoted(self.parameters)
+            .map(|item| item.split_once('=').unwrap_or((item, "")))
             .find(|(name, _)| *name == key);
-        match listed {
+        match entry {
             _ if self.parameters == "all" => None,
             None => Some(format!("the parameter {key}")),
             Some((_, "")) => None,
             Some((_, values)) => value
                 .split(LIST_SEPARATOR)
-                .find(|one| !values.split('/').any(|known| known == *one))
-                .map(|one| format!("{key}={one}")),
+                .find(|item| !values.split('/').any(|allowed| allowed == *item))
+                .map(|item| format!("{key}={item}")),
         }
     }
 }
@@ -150,17 +150,17 @@ mod tests {
     }
 
     #[test]
-    fn refusals_are_logged() {
+    fn unmodelled_calls_are_logged() {
         let root = tempfile::tempdir().unwrap();
         let host = Host::new(root.path(), Arc::new(crate::system::RealSystem));
         std::fs::create_dir_all(host.path("/var/lib/pve-lab")).unwrap();
-        assert_eq!(refusal(&host, "vzdump").message, "not modelled by the lab of sddc.pve: vzdump\n");
-        assert_eq!(host.read_text(REFUSAL_LOG).unwrap(), "vzdump\n");
+        assert_eq!(not_modelled_error(&host, "vzdump").message, "not modelled by the lab of sddc.pve: vzdump\n");
+        assert_eq!(host.read_text(NOT_MODELLED_LOG).unwrap(), "vzdump\n");
     }
 
     /// Returns the command words of the transcripts listed in a table cell. An HTTP request is represented as `METHOD
     /// /path`.
-    fn recorded(cell: &str) -> Vec<String> {
+    fn recorded_words(cell: &str) -> Vec<String> {
         let golden = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/golden");
         let mut pending: Vec<_> = cell.split(", ").map(|name| golden.join(name)).collect();
         let mut text = String::new();
@@ -172,34 +172,34 @@ mod tests {
                 text.extend(String::from_utf8_lossy(&file).split("\n=====").take(1).chain(["\n"]));
             }
         }
-        let plain = |word: &str| match word.trim_matches(['"', '\'', ';']) {
+        let normalise = |word: &str| match word.trim_matches(['"', '\'', ';']) {
             word if word.contains("/api2/json") => word.split("/api2/json").last().unwrap().to_owned(),
             word => word.to_owned(),
         };
-        text.split_whitespace().map(|word| plain(word.split('?').next().unwrap())).collect()
+        text.split_whitespace().map(|word| normalise(word.split('?').next().unwrap())).collect()
     }
 
     /// Expands a pattern such as `GET,PUT /a` or `qm list/config` into the individual calls.
     fn variants(name: &str) -> Vec<Vec<&str>> {
-        name.split(' ').fold(vec![Vec::new()], |starts, word| {
+        name.split(' ').fold(vec![Vec::new()], |prefixes, word| {
             let choices = word.split(|c| !word.starts_with('/') && "/,".contains(c));
-            choices.flat_map(|one| starts.iter().map(move |start| [&start[..], &[one]].concat())).collect()
+            choices.flat_map(|item| prefixes.iter().map(move |prefix| [&prefix[..], &[item]].concat())).collect()
         })
     }
 
     #[test]
     fn every_listed_call_occurs_in_a_transcript_of_its_row() {
         let verbs = [("GET", "get"), ("POST", "create"), ("PUT", "set"), ("DELETE", "delete")];
-        let is_word = |(expected, word): (&&str, &String)| {
+        let word_matches = |(expected, word): (&&str, &String)| {
             let is_path = expected.starts_with('/') && word.starts_with('/') && path_matches(expected, word);
             expected == word || verbs.contains(&(*expected, word)) || is_path
         };
         let mut missing = Vec::new();
         for line in CALLS_PAGE.lines().filter(|line| line.starts_with("| `") && !line.ends_with("| source |")) {
             let cells: Vec<&str> = line.split('|').map(str::trim).collect();
-            let words = recorded(cells[3]);
+            let words = recorded_words(cells[3]);
             let is_recorded =
-                |call: &Vec<&str>| words.windows(call.len()).any(|some| call.iter().zip(some).all(is_word));
+                |call: &Vec<&str>| words.windows(call.len()).any(|window| call.iter().zip(window).all(word_matches));
             missing.extend(
                 quoted(cells[1]).flat_map(variants).filter(|call| !is_recorded(call)).map(|call| call.join(" ")),
             );

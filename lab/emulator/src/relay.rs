@@ -39,17 +39,17 @@ fn relay(listener: UdpSocket, target: SocketAddr, latency: Latency) -> io::Resul
     loop {
         let (length, client) = listener.recv_from(&mut buffer)?;
         let upstream = match upstreams.entry(client) {
-            Entry::Occupied(known) => known.into_mut(),
+            Entry::Occupied(occupied) => occupied.into_mut(),
             Entry::Vacant(vacant) => {
-                let any = if target.is_ipv6() { [0; 16].into() } else { [0; 4].into() };
-                let upstream = UdpSocket::bind(SocketAddr::new(any, 0))?;
+                let unspecified_address = if target.is_ipv6() { [0; 16].into() } else { [0; 4].into() };
+                let upstream = UdpSocket::bind(SocketAddr::new(unspecified_address, 0))?;
                 upstream.connect(target)?;
                 let (replies, to_client) = (upstream.try_clone()?, listener.clone());
                 thread::spawn(move || forward_replies(&replies, &to_client, client, latency));
                 vacant.insert(upstream)
             }
         };
-        // If the target refuses the datagram, the client has to deal with the missing reply.
+        // A failed send is ignored. The client sees it as a missing reply.
         let _ = upstream.send(&buffer[..length]);
     }
 }
@@ -85,11 +85,11 @@ mod tests {
     #[test]
     fn replies_are_delayed_and_come_from_the_listening_address() {
         let target = UdpSocket::bind("127.0.0.1:0").unwrap();
-        let to = target.local_addr().unwrap();
+        let target_address = target.local_addr().unwrap();
         let listener = UdpSocket::bind("127.0.0.1:0").unwrap();
         let listen = listener.local_addr().unwrap();
         let latency = Latency { delay: Duration::from_millis(30), jitter: Duration::from_millis(5) };
-        thread::spawn(move || relay(listener, to, latency));
+        thread::spawn(move || relay(listener, target_address, latency));
         thread::spawn(move || {
             let mut buffer = [0; 16];
             while let Ok((length, from)) = target.recv_from(&mut buffer) {
@@ -101,8 +101,8 @@ mod tests {
         client.set_read_timeout(Some(Duration::from_secs(120))).unwrap();
         let sent_at = Instant::now();
         client.send(b"ask").unwrap();
-        let (length, took) = (client.recv(&mut [0; 16]).unwrap(), sent_at.elapsed());
-        assert!(length == 3 && took >= Duration::from_millis(30), "{took:?}");
+        let (length, elapsed) = (client.recv(&mut [0; 16]).unwrap(), sent_at.elapsed());
+        assert!(length == 3 && elapsed >= Duration::from_millis(30), "{elapsed:?}");
     }
 
     #[test]

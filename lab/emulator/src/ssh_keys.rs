@@ -26,22 +26,22 @@ fn is_link(host: &Host, path: &str) -> bool {
 /// Permits root logins over SSH and reloads sshd.
 pub fn permit_root_login(host: &Host) -> io::Result<()> {
     let config = host.read_text(SSHD_CONFIG)?;
-    let mut found = false;
-    let mut changed = String::new();
+    let mut has_setting = false;
+    let mut new_config = String::new();
     for line in config.lines() {
         let is_setting = line.trim_start_matches('#').trim_start().starts_with("PermitRootLogin ");
-        if is_setting && !found {
-            found = true;
-            changed.push_str("PermitRootLogin yes\n");
+        if is_setting && !has_setting {
+            has_setting = true;
+            new_config.push_str("PermitRootLogin yes\n");
         } else {
-            changed.push_str(&format!("{line}\n"));
+            new_config.push_str(&format!("{line}\n"));
         }
     }
-    if !found {
-        changed.push_str("PermitRootLogin yes\n");
+    if !has_setting {
+        new_config.push_str("PermitRootLogin yes\n");
     }
-    if changed != config {
-        host.write(SSHD_CONFIG, changed.as_bytes(), 0o644)?;
+    if new_config != config {
+        host.write(SSHD_CONFIG, new_config.as_bytes(), 0o644)?;
     }
     host.run(&["systemctl", "reload-or-restart", "ssh"]);
     Ok(())
@@ -72,9 +72,9 @@ pub fn link_authorized_keys(host: &Host) -> io::Result<()> {
     let mut is_imported = false;
     if !host.exists(CLUSTER_KEYS) {
         is_imported = true;
-        let own =
+        let local_keys =
             if is_link(host, ROOT_KEYS) { Vec::new() } else { host.read(ROOT_KEYS).unwrap_or_default() };
-        if host.write(CLUSTER_KEYS, &own, 0o600).is_err() {
+        if host.write(CLUSTER_KEYS, &local_keys, 0o600).is_err() {
             is_imported = false;
             eprintln!("can't create shared ssh key database '{CLUSTER_KEYS}'");
         }
@@ -93,12 +93,12 @@ pub fn link_authorized_keys(host: &Host) -> io::Result<()> {
 /// Adds root's public key to the cluster's authorised keys, together with the keys from the backup of root's own file.
 /// A key that was authorised on one node therefore becomes authorised on all of them.
 pub fn merge_authorized_keys(host: &Host) -> io::Result<()> {
-    let public = host.read_text(&format!("{ROOT_KEY}.pub"))?;
+    let public_key = host.read_text(&format!("{ROOT_KEY}.pub"))?;
     let keys = host.read_text(CLUSTER_KEYS).unwrap_or_default();
-    let replaced = host.read_text(ROOT_KEYS_BACKUP).unwrap_or_default();
+    let backup_keys = host.read_text(ROOT_KEYS_BACKUP).unwrap_or_default();
     let mut lines: Vec<&str> = Vec::new();
     for line in
-        keys.lines().chain(replaced.lines()).chain(public.lines()).filter(|line| !line.trim().is_empty())
+        keys.lines().chain(backup_keys.lines()).chain(public_key.lines()).filter(|line| !line.trim().is_empty())
     {
         if !lines.contains(&line) {
             lines.push(line);
@@ -119,8 +119,8 @@ pub fn merge_authorized_keys(host: &Host) -> io::Result<()> {
 
 fn own_host_key(host: &Host) -> io::Result<String> {
     let line = host.read_text("/etc/ssh/ssh_host_rsa_key.pub")?;
-    let mut words = line.split_whitespace();
-    Ok(format!("{} {}", words.next().unwrap_or_default(), words.next().unwrap_or_default()))
+    let mut fields = line.split_whitespace();
+    Ok(format!("{} {}", fields.next().unwrap_or_default(), fields.next().unwrap_or_default()))
 }
 
 /// Publishes the node's host key in its node directory, where the other members look it up.
@@ -128,7 +128,7 @@ pub fn publish_host_key(host: &Host) -> io::Result<()> {
     // The file on a real node has no trailing newline.
     let line = format!("{} {}", host.nodename(), own_host_key(host)?);
     let path = host.node_file("ssh_known_hosts");
-    if host.read_text(&path).is_ok_and(|old| old == line) {
+    if host.read_text(&path).is_ok_and(|current| current == line) {
         return Ok(());
     }
     host.write(&path, line.as_bytes(), 0o640)

@@ -158,7 +158,7 @@ impl Task {
             }
         };
         let active = format!("{DIRECTORY}/active");
-        let kept: String = self
+        let other_lines: String = self
             .host
             .read_text(&active)
             .unwrap_or_default()
@@ -167,7 +167,7 @@ impl Task {
             .map(|line| format!("{line}\n"))
             .collect();
         let finished_line = format!("{} 1 {:08X} {status}\n", self.upid, epoch());
-        let _ = self.host.write(&active, format!("{kept}{finished_line}").as_bytes(), 0o644);
+        let _ = self.host.write(&active, format!("{other_lines}{finished_line}").as_bytes(), 0o644);
         let index =
             OpenOptions::new().create(true).append(true).open(self.host.path(&format!("{DIRECTORY}/index")));
         let _ = index.and_then(|mut file| writeln!(file, "{} {:08X} {status}", self.upid, epoch()));
@@ -183,11 +183,11 @@ pub fn finished(host: &Host) -> Vec<Map<String, Value>> {
 }
 
 fn finished_task(line: &str) -> Option<Map<String, Value>> {
-    let mut words = line.splitn(3, ' ');
-    let mut task = Upid::parse(words.next()?)?.json();
-    let end = u64::from_str_radix(words.next()?, 16).ok()?;
+    let mut fields = line.splitn(3, ' ');
+    let mut task = Upid::parse(fields.next()?)?.json();
+    let end = u64::from_str_radix(fields.next()?, 16).ok()?;
     task.insert("endtime".to_owned(), Value::from(end));
-    task.insert("status".to_owned(), Value::from(words.next().unwrap_or("unknown")));
+    task.insert("status".to_owned(), Value::from(fields.next().unwrap_or("unknown")));
     Some(task)
 }
 
@@ -195,17 +195,17 @@ fn finished_task(line: &str) -> Option<Map<String, Value>> {
 pub fn status(host: &Host, upid: &Upid) -> Map<String, Value> {
     let mut task = upid.json();
     let log = host.read_text(&upid.log_file()).unwrap_or_default();
-    let last = log.lines().last().unwrap_or_default();
-    let exit = match last.strip_prefix("TASK ERROR: ") {
+    let last_line = log.lines().last().unwrap_or_default();
+    let exit_status = match last_line.strip_prefix("TASK ERROR: ") {
         Some(error) => Some(error),
-        None if last == "TASK OK" => Some("OK"),
+        None if last_line == "TASK OK" => Some("OK"),
         None => None,
     };
-    if exit.is_none() && upid.is_alive() {
+    if exit_status.is_none() && upid.is_alive() {
         task.insert("status".to_owned(), Value::from("running"));
     } else {
         task.insert("status".to_owned(), Value::from("stopped"));
-        task.insert("exitstatus".to_owned(), Value::from(exit.unwrap_or("unexpected status")));
+        task.insert("exitstatus".to_owned(), Value::from(exit_status.unwrap_or("unexpected status")));
     }
     task
 }

@@ -86,7 +86,7 @@ pub fn permissions(request: &Request<'_>) -> ApiResult {
     let path = request
         .params
         .get("path")
-        .ok_or_else(|| modelled::refusal(host, "GET /access/permissions without a path"))?;
+        .ok_or_else(|| modelled::not_modelled_error(host, "GET /access/permissions without a path"))?;
     let subject = request.params.get("userid").unwrap_or(&caller.user);
     if *subject != caller.user {
         caller.require(host, "/access", "Sys.Audit")?;

@@ -209,5 +209,5 @@ impl From<Value> for Reply {
 
 /// Returns the error for a call that the emulator does not implement.
 pub fn not_modelled(request: &Request<'_>) -> ApiError {
-    modelled::refusal(request.host, &format!("{} /{}", request.method, request.path.trim_matches('/')))
+    modelled::not_modelled_error(request.host, &format!("{} /{}", request.method, request.path.trim_matches('/')))
 }

@@ -29,7 +29,7 @@ pub fn call(request: &Request<'_>, path_id: Option<&str>) -> ApiResult {
         .into());
     }
     if params.get("poolid").is_some_and(|id| id.contains('/')) {
-        return Err(modelled::refusal(
+        return Err(modelled::not_modelled_error(
             host,
             &format!("{} /pools with a nested pool", request.method),
         ));

@@ -90,7 +90,7 @@ pub fn call(request: &Request<'_>, rest: &[&str]) -> ApiResult {
 
 /// `GET /cluster/nextid`.
 pub fn next_id(host: &Host) -> ApiResult {
-    let used_ids: Vec<u32> = guests::of_cluster(host).iter().map(|(_, guest)| guest.id).collect();
+    let used_ids: Vec<u32> = guests::cluster_guests(host).iter().map(|(_, guest)| guest.id).collect();
     Ok(json!((100..u32::MAX).find(|id| !used_ids.contains(id)).map(|id| id.to_string())).into())
 }
 
@@ -136,7 +136,7 @@ fn create(request: &Request<'_>, params: Params) -> ApiResult {
     let id = params["vmid"].clone();
     request.caller.require(host, &format!("/vms/{id}"), "VM.Allocate")?;
     if let Some((node, guest)) =
-        guests::of_cluster(host).into_iter().find(|(_, guest)| guest.id.to_string() == id)
+        guests::cluster_guests(host).into_iter().find(|(_, guest)| guest.id.to_string() == id)
     {
         return Err(ApiError::die(format!(
             "unable to create VM {id} - {} already exists on node '{node}'\n",
@@ -158,7 +158,7 @@ fn change(request: &Request<'_>, id: &str, mut params: Params) -> ApiResult {
     let allowed = &SETTINGS[..if guests::is_running(host, guest.id) { LIVE_SETTING_COUNT } else { SETTINGS.len() }];
     for key in params.keys().map(String::as_str).chain(list(&deleted)) {
         let Some((_, privilege)) = allowed.iter().find(|(param, _)| param.name == key) else {
-            return Err(modelled::refusal(
+            return Err(modelled::not_modelled_error(
                 host,
                 &format!("PUT {} with a change to {key} in the VM's current state", request.path),
             ));
@@ -166,7 +166,7 @@ fn change(request: &Request<'_>, id: &str, mut params: Params) -> ApiResult {
         request.caller.require(host, &format!("/vms/{id}"), privilege)?;
     }
     if guest.config.lines().any(|line| line.starts_with('[')) {
-        return Err(modelled::refusal(
+        return Err(modelled::not_modelled_error(
             host,
             &format!("PUT {} with snapshots or pending changes", request.path),
         ));

@@ -58,7 +58,7 @@ pub fn list_guests(request: &Request<'_>, is_container: bool) -> ApiResult {
     let host = request.host;
     let is_allowed =
         |guest: &&Guest| request.caller.require(host, &format!("/vms/{}", guest.id), "VM.Audit").is_ok();
-    let node_guests = guests::of_node(host, is_container);
+    let node_guests = guests::local_guests(host, is_container);
     Ok(Value::from_iter(node_guests.iter().filter(is_allowed).map(|guest| state(guest, guests::is_running(host, guest.id))))
         .into())
 }
@@ -105,7 +105,7 @@ pub(super) fn guests(host: &Host) -> Vec<Value> {
         pool.into_iter().for_each(|pool| entry["pool"] = pool.get(field::ID).into());
         entry
     };
-    guests::of_cluster(host).into_iter().map(entry).collect()
+    guests::cluster_guests(host).into_iter().map(entry).collect()
 }
 
 pub(super) fn storages(host: &Host) -> Vec<Value> {

@@ -163,7 +163,7 @@ const SHUTDOWN_POLICIES: [&str; 4] = ["freeze", "failover", "conditional", "migr
 
 /// `GET /cluster/options`.
 pub fn options(host: &Host) -> ApiResult {
-    let guests = crate::guests::of_cluster(host);
+    let guests = crate::guests::cluster_guests(host);
     let tags = guests.iter().filter_map(|(_, guest)| guest.value("tags")).flat_map(super::user_cfg::list);
     let mut map = Map::new();
     for (key, value) in [

@@ -87,7 +87,7 @@ fn add(host: &Host, id: &str, mut settings: Params) -> Result<String, ApiError> 
     let (default_content, unsupported): (_, &[&str]) = match kind.as_str() {
         "dir" => ("images,rootdir", &["pool", "krbd", "fs-name"]),
         _ if !host.exists("/etc/pve/ceph.conf") => {
-            return Err(modelled::refusal(
+            return Err(modelled::not_modelled_error(
                 host,
                 &format!("POST /storage with type={kind} on a cluster without its own Ceph"),
             ));

@@ -21,7 +21,7 @@ pub type Child = (&'static str, bool, bool);
 pub fn call(request: &Request<'_>) -> ApiResult {
     let host = request.host;
     if let Some(feature) = modelled::unmodelled_in_call(request.method, request.path, &request.params) {
-        return Err(modelled::refusal(host, &feature));
+        return Err(modelled::not_modelled_error(host, &feature));
     }
     let parts: Vec<&str> = request.path.split('/').filter(|part| !part.is_empty()).collect();
     match (request.method, parts.as_slice()) {

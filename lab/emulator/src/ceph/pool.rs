@@ -71,7 +71,7 @@ pub fn create(request: &Request<'_>) -> ApiResult {
         return Err(ApiError::die("cluster not ready - no quorum?\n"));
     }
     if request.params.contains_key("erasure-coding") {
-        return Err(crate::modelled::refusal(host, "an erasure-coded Ceph pool"));
+        return Err(crate::modelled::not_modelled_error(host, "an erasure-coded Ceph pool"));
     }
     if is_set(&request.params, "add_storages") {
         storage::check_name_unused(host, &request.params["name"])?;

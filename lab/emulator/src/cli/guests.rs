@@ -127,7 +127,7 @@ fn indented(object: &Value, tabs: &str) -> String {
 
 /// Lists the guests. Only a full listing queries QEMU for its own state.
 fn list(host: &Host, is_container: bool, is_full: bool) -> Status {
-    let node_guests = guests::of_node(host, is_container);
+    let node_guests = guests::local_guests(host, is_container);
     if node_guests.is_empty() {
         return 0;
     }

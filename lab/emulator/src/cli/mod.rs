@@ -40,7 +40,7 @@ pub fn run(name: &str, args: &[String]) -> ExitCode {
     let host = Host::real();
     if !INTERNAL_PROGRAMS.contains(&name) {
         if let Some(feature) = modelled::unmodelled_in_command(name, args) {
-            return ExitCode::from(output::print_error(&modelled::refusal(&host, &feature), ""));
+            return ExitCode::from(output::print_error(&modelled::not_modelled_error(&host, &feature), ""));
         }
         if let Some(status) = shorthand::run(&host, name, args) {
             return ExitCode::from(status);
@@ -69,7 +69,7 @@ pub fn run(name: &str, args: &[String]) -> ExitCode {
             eprintln!("udp-relay: {}", relay::run(args).err().unwrap_or_default());
             ExitCode::FAILURE
         }
-        other => ExitCode::from(output::print_error(&modelled::refusal(&host, other), "")),
+        other => ExitCode::from(output::print_error(&modelled::not_modelled_error(&host, other), "")),
     }
 }
 
@@ -81,7 +81,7 @@ fn service(host: Host, name: &str, args: &[String]) -> ExitCode {
         (_, Some("restart")) => http::server::restart(&host, name),
         (_, other) => {
             let command = format!("{name} {}", other.unwrap_or_default());
-            ExitCode::from(output::print_error(&modelled::refusal(&host, &command), ""))
+            ExitCode::from(output::print_error(&modelled::not_modelled_error(&host, &command), ""))
         }
     }
 }

@@ -77,7 +77,7 @@ fn forward_to_node(host: &Host, node: &str, args: &[String]) -> Status {
 pub fn take_format(host: &Host, params: &mut Params) -> Result<String, ApiError> {
     match params.remove("output-format").unwrap_or_else(|| "text".to_owned()) {
         format if ["text", "json", "json-pretty"].contains(&format.as_str()) => Ok(format),
-        other => Err(modelled::refusal(host, &format!("--output-format {other}"))),
+        other => Err(modelled::not_modelled_error(host, &format!("--output-format {other}"))),
     }
 }
 

@@ -30,7 +30,7 @@ impl Section {
 
     /// Returns the items of a comma-separated value, such as `resources`.
     pub fn list(&self, key: &str) -> Vec<&str> {
-        self.value(key).unwrap_or_default().split(',').filter(|word| !word.is_empty()).collect()
+        self.value(key).unwrap_or_default().split(',').filter(|item| !item.is_empty()).collect()
     }
 
     /// Returns the requested state of a resource.
@@ -40,19 +40,19 @@ impl Section {
 }
 
 pub fn sections(text: &str) -> Vec<Section> {
-    let mut found: Vec<Section> = Vec::new();
+    let mut parsed: Vec<Section> = Vec::new();
     for line in text.lines().filter(|line| !line.trim().is_empty()) {
         if line.starts_with(['\t', ' ']) {
             let (key, value) = line.trim().split_once(' ').unwrap_or((line.trim(), "1"));
-            if let Some(section) = found.last_mut() {
+            if let Some(section) = parsed.last_mut() {
                 section.values.insert(key.to_owned(), value.trim().to_owned());
             }
         } else if let Some((kind, id)) = line.split_once(": ") {
             let (kind, id) = (kind.to_owned(), id.trim().to_owned());
-            found.push(Section { kind, id, values: BTreeMap::new() });
+            parsed.push(Section { kind, id, values: BTreeMap::new() });
         }
     }
-    found
+    parsed
 }
 
 /// Formats sections in PVE's key order: the comment, the `disable` flag, the required keys and then the rest.
@@ -60,7 +60,7 @@ pub fn render(sections: &[Section]) -> String {
     let mut text = String::new();
     for section in sections {
         text.push_str(&format!("{}: {}\n", section.kind, section.id));
-        let rank = |key: &str| ["comment", "disable"].iter().position(|known| *known == key);
+        let rank = |key: &str| ["comment", "disable"].iter().position(|name| *name == key);
         let mut values: Vec<_> = section.values.iter().collect();
         values.sort_by_key(|(key, _)| (rank(key).unwrap_or(2), *key == "strict", *key));
         for (key, value) in values {
@@ -92,8 +92,8 @@ pub fn parse_sid(host: &Host, text: &str) -> Result<String, ApiError> {
     if text.contains(':') {
         return Ok(text.to_owned());
     }
-    let found = guests::all(host).into_iter().find(|(sid, _)| sid.ends_with(&format!(":{text}")));
-    found.map(|(sid, _)| sid).ok_or_else(|| {
+    let location = guests::locations_by_sid(host).into_iter().find(|(sid, _)| sid.ends_with(&format!(":{text}")));
+    location.map(|(sid, _)| sid).ok_or_else(|| {
         ApiError::die(format!("unable to detect SID from VMID - VM/CT {text} does not exist\n"))
     })
 }
@@ -111,7 +111,7 @@ pub fn add(host: &Host, params: &Params) -> Result<(), ApiError> {
     if !["vm", "ct"].contains(&kind) {
         return Err(ApiError::errno(format!("unknown section type '{kind}'\n"), 17));
     }
-    if !guests::all(host).contains_key(&sid) {
+    if !guests::locations_by_sid(host).contains_key(&sid) {
         return Err(ApiError::errno(format!("resource '{sid}' does not exist in cluster\n"), 17));
     }
     with_ha_lock(host, "create resource failed", || {
@@ -130,8 +130,8 @@ pub fn set(host: &Host, sid: &str, params: &Params) -> Result<(), ApiError> {
     let sid = parse_sid(host, sid)?;
     with_ha_lock(host, "update resources config failed", || {
         let mut sections = resources(host);
-        let known = sections.iter_mut().find(|section| section.sid() == sid);
-        let section = known.ok_or_else(|| ApiError::die(format!("no such resource '{sid}'\n")))?;
+        let existing = sections.iter_mut().find(|section| section.sid() == sid);
+        let section = existing.ok_or_else(|| ApiError::die(format!("no such resource '{sid}'\n")))?;
         section.values.extend(settings(params).map(|(key, value)| (key.clone(), value.clone())));
         for key in params.get("delete").iter().flat_map(|list| list.split(',')) {
             section.values.remove(key);
@@ -155,7 +155,7 @@ pub fn remove(host: &Host, sid: &str, params: &Params) -> Result<(), ApiError> {
             return Ok(());
         }
         for rule in &mut rules {
-            let remaining: Vec<&str> = rule.list("resources").into_iter().filter(|one| *one != sid).collect();
+            let remaining: Vec<&str> = rule.list("resources").into_iter().filter(|resource| *resource != sid).collect();
             let remaining = remaining.join(",");
             rule.values.insert("resources".to_owned(), remaining);
         }

@@ -28,7 +28,7 @@ struct Round<'a> {
     rules: Vec<Section>,
     online: Vec<String>,
     /// Nodes that have been offline long enough to be fenced.
-    lost: BTreeSet<String>,
+    fenceable_nodes: BTreeSet<String>,
     lrms: BTreeMap<String, LrmStatus>,
 }
 
@@ -40,7 +40,7 @@ impl Crm {
         status.master_node = Some(host.nodename());
         self.update_nodes(members, &lrms, &mut status);
         let limit = host.delays.duration(Step::HaFenceDelay);
-        let is_lost =
+        let is_fenceable =
             |name: &&String| self.last_online.get(*name).is_some_and(|since| since.elapsed() >= limit);
         let is_online = |name: &&String| status.node_status.get(*name).is_some_and(|state| state == "online");
         let names = || members.iter().map(|member| &member.name);
@@ -48,7 +48,7 @@ impl Crm {
             host,
             rules: rules(host),
             online: names().filter(is_online).cloned().collect(),
-            lost: names().filter(is_lost).cloned().collect(),
+            fenceable_nodes: names().filter(is_fenceable).cloned().collect(),
             lrms,
         };
         let configured = resources(host);
@@ -74,9 +74,9 @@ impl Crm {
         status.node_status.retain(|name, _| members.iter().any(|member| member.name == *name));
         for member in members {
             let now = Instant::now();
-            let seen = self.last_online.entry(member.name.clone()).or_insert(now);
+            let last_seen = self.last_online.entry(member.name.clone()).or_insert(now);
             if member.is_online {
-                *seen = now;
+                *last_seen = now;
             }
             let mode = lrms.get(&member.name).map_or("", |lrm| lrm.mode.as_str());
             let state = status.node_status.entry(member.name.clone()).or_insert_with(|| "unknown".to_owned());
@@ -128,15 +128,15 @@ impl Round<'_> {
 
     /// Adds newly configured resources and drops those that are no longer configured.
     fn update_resources(&self, configured: &[Section], status: &mut ManagerStatus) {
-        let locations = guests::all(self.host);
+        let locations = guests::locations_by_sid(self.host);
         let managed: BTreeMap<String, &Section> =
-            configured.iter().filter(|one| one.state() != "ignored").map(|one| (one.sid(), one)).collect();
+            configured.iter().filter(|resource| resource.state() != "ignored").map(|resource| (resource.sid(), resource)).collect();
         for (sid, section) in &managed {
-            let Some(home) = locations.get(sid).filter(|_| !status.service_status.contains_key(sid)) else {
+            let Some(location) = locations.get(sid).filter(|_| !status.service_status.contains_key(sid)) else {
                 continue;
             };
             let state = if section.state() == "started" { "request_start" } else { "request_stop" };
-            let mut service = Service { node: home.clone(), ..Service::default() };
+            let mut service = Service { node: location.clone(), ..Service::default() };
             service.change_state(state, None);
             status.service_status.insert(sid.clone(), service);
         }
@@ -148,11 +148,11 @@ impl Round<'_> {
         if read_or_empty(self.host, COMMANDS).is_empty() {
             return;
         }
-        let taken = with_cluster_lock(self.host, LOCK, || {
+        let commands = with_cluster_lock(self.host, LOCK, || {
             let queued = read_or_empty(self.host, COMMANDS);
             write(self.host, COMMANDS, "").map(|()| queued)
         });
-        for line in taken.unwrap_or_default().lines() {
+        for line in commands.unwrap_or_default().lines() {
             match line.split_whitespace().collect::<Vec<_>>()[..] {
                 ["enable-node-maintenance", node] if status.disarm.is_none() && self.is_online(node) => {
                     let request = status.node_request.entry(node.to_owned()).or_default();
@@ -164,14 +164,14 @@ impl Round<'_> {
                 }
                 ["arm-ha"] => {
                     if status.disarm.take().is_some_and(|disarm| disarm.mode == "ignore") {
-                        let locations = guests::all(self.host);
+                        let locations = guests::locations_by_sid(self.host);
                         for (sid, service) in &mut status.service_status {
                             service.node = locations.get(sid).unwrap_or(&service.node).clone();
                         }
                     }
                 }
                 [action @ ("migrate" | "relocate"), sid, target] if self.is_online(target) => {
-                    if let Some(service) = status.service_status.get_mut(sid).filter(|one| one.node != target)
+                    if let Some(service) = status.service_status.get_mut(sid).filter(|entry| entry.node != target)
                     {
                         service.cmd = vec![action.to_owned(), target.to_owned()];
                     }
@@ -181,8 +181,8 @@ impl Round<'_> {
         }
     }
 
-    /// Keeps all resources in place while HA is disarmed, and returns true if it does so. Resources that are being
-    /// moved or recovered finish first.
+    /// Keeps all resources in place while HA is disarmed, and returns true in that case. Resources that are being moved
+    /// or recovered are allowed to finish first.
     fn hold_while_disarmed(&self, status: &mut ManagerStatus) -> bool {
         let Some(disarm) = &mut status.disarm else { return false };
         let is_in_transit = |service: &Service| {
@@ -206,12 +206,12 @@ impl Round<'_> {
     fn decide(&self, configured: &[Section], status: &mut ManagerStatus) {
         let sids: Vec<String> = status.service_status.keys().cloned().collect();
         for sid in sids {
-            let Some(config) = configured.iter().find(|one| one.sid() == sid) else { continue };
+            let Some(config) = configured.iter().find(|resource| resource.sid() == sid) else { continue };
             // Repeat until the state stops changing.
             for _ in 0..8 {
-                let before = status.service_status[&sid].clone();
-                let next = self.next_state(&sid, config, before.clone(), status);
-                let is_stable = next.state == before.state;
+                let previous = status.service_status[&sid].clone();
+                let next = self.next_state(&sid, config, previous.clone(), status);
+                let is_stable = next.state == previous.state;
                 status.service_status.insert(sid.clone(), next);
                 if is_stable {
                     break;
@@ -227,7 +227,7 @@ impl Round<'_> {
         let mode = self.lrms.get(&node).map_or("", |lrm| lrm.mode.as_str());
         match service.state.as_str() {
             "request_start" => service.change_state("started", None),
-            "request_stop" | "migrate" | "relocate" if self.lost.contains(&node) => {
+            "request_stop" | "migrate" | "relocate" if self.fenceable_nodes.contains(&node) => {
                 service.change_state("fence", None)
             }
             "request_stop" if result.is_some() => service.change_state("stopped", None),
@@ -240,7 +240,7 @@ impl Round<'_> {
                 }
             }
             "stopped" if config.state() == "disabled" => {}
-            "stopped" if self.lost.contains(&node) => service.change_state("fence", None),
+            "stopped" if self.fenceable_nodes.contains(&node) => service.change_state("fence", None),
             "stopped" if config.state() == "started" => service.change_state("request_start", None),
             "freeze" if mode == "active" => service.change_state(requested, None),
             "error" if config.state() == "disabled" => {
@@ -249,7 +249,7 @@ impl Round<'_> {
             }
             "recovery" => {
                 if let Some(target) = self.select_node(sid, &service, status, true) {
-                    let _ = guests::steal(self.host, sid, &node, &target);
+                    let _ = guests::move_from_fenced_node(self.host, sid, &node, &target);
                     service.node = target;
                     service.change_state(requested, None);
                 }
@@ -270,7 +270,7 @@ impl Round<'_> {
     ) {
         let node = service.node.clone();
         let is_in_maintenance = status.node_status.get(&node).is_some_and(|state| state == "maintenance");
-        if self.lost.contains(&node) {
+        if self.fenceable_nodes.contains(&node) {
             return service.change_state("fence", None);
         }
         if !self.is_online(&node) && !is_in_maintenance {
@@ -303,7 +303,7 @@ impl Round<'_> {
         }
         match self.select_node(sid, service, status, has_failed) {
             Some(target) if target != node => {
-                if service.maintenance_node.as_ref().is_some_and(|home| *home != node) {
+                if service.maintenance_node.as_ref().is_some_and(|original_node| *original_node != node) {
                     service.maintenance_node = None;
                 }
                 service
@@ -325,7 +325,7 @@ impl Round<'_> {
     ) -> Option<String> {
         let mut candidates = allowed_nodes(&self.rules, sid, &self.online);
         let peer_nodes = |affinity: &str| -> BTreeSet<&str> {
-            let others = self
+            let other_resources = self
                 .rules
                 .iter()
                 .filter(|rule| rule.kind == "resource-affinity")
@@ -334,32 +334,32 @@ impl Round<'_> {
                 .filter(|resources| resources.contains(&sid))
                 .flatten()
                 .filter(|other| *other != sid);
-            others.filter_map(|other| Some(status.service_status.get(other)?.node.as_str())).collect()
+            other_resources.filter_map(|other| Some(status.service_status.get(other)?.node.as_str())).collect()
         };
         let excluded = peer_nodes("negative");
         candidates.retain(|node, _| !excluded.contains(node.as_str()));
         if let Some(node) = peer_nodes("positive").into_iter().find(|node| candidates.contains_key(*node)) {
-            candidates.retain(|place, _| place == node);
+            candidates.retain(|candidate, _| candidate == node);
         }
         let best = *candidates.values().max()?;
         let mut best: Vec<&String> =
             candidates.iter().filter(|(_, priority)| **priority == best).map(|(node, _)| node).collect();
         best.retain(|node| !must_leave || !service.failed_nodes.contains(node));
-        if let Some(home) = service.maintenance_node.as_ref().filter(|home| best.contains(home)) {
-            return Some(home.clone());
+        if let Some(original_node) = service.maintenance_node.as_ref().filter(|original_node| best.contains(original_node)) {
+            return Some(original_node.clone());
         }
         if !must_leave && best.contains(&&service.node) {
             return Some(service.node.clone());
         }
         // Running guests that are not HA-managed also count towards the load (`recompute_online_node_usage`).
-        let mut others = guests::of_cluster(self.host);
-        others.retain(|(node, guest)| {
+        let mut unmanaged_guests = guests::cluster_guests(self.host);
+        unmanaged_guests.retain(|(node, guest)| {
             !status.service_status.contains_key(&guest.sid()) && guests::runs_on(self.host, node, guest.id)
         });
-        let used = || {
-            status.service_status.values().map(|other| &other.node).chain(others.iter().map(|(node, _)| node))
+        let occupied_nodes = || {
+            status.service_status.values().map(|other| &other.node).chain(unmanaged_guests.iter().map(|(node, _)| node))
         };
-        let load = |node: &String| used().filter(|other| *other == node).count();
+        let load = |node: &String| occupied_nodes().filter(|other| *other == node).count();
         best.into_iter().min_by_key(|node| (load(node), (*node).clone())).cloned()
     }
 
@@ -383,7 +383,7 @@ impl Round<'_> {
             let has_expired = epoch() >= last_update + limit;
             let state = if has_expired { "unknown" } else { "fence" };
             status.node_status.insert(node.clone(), state.to_owned());
-            for service in status.service_status.values_mut().filter(|one| has_expired && one.node == node) {
+            for service in status.service_status.values_mut().filter(|entry| has_expired && entry.node == node) {
                 if service.state == "fence" {
                     service.change_state("recovery", None);
                 }

@@ -18,10 +18,10 @@ use crate::host::Host;
 use crate::tasks::epoch;
 
 /// The file that records the time of each self-reset of the node.
-const RESETS: &str = "/var/lib/pve-lab/resets";
-/// Control file for single-stepping. While it exists, a round starts only when the file is not empty, and empties it
-/// afterwards. This lets even a slow test observe every state.
-const STEPS: &str = "/var/lib/pve-lab/ha-steps";
+const RESETS_FILE: &str = "/var/lib/pve-lab/resets";
+/// Control file for single-stepping. While the file exists, the daemon starts a round only when the file is not empty,
+/// and empties the file after the round. This lets even a slow test observe every state.
+const STEP_CONTROL_FILE: &str = "/var/lib/pve-lab/ha-steps";
 
 /// Runs the daemon until it receives SIGTERM.
 pub fn run(host: &Host) -> ExitCode {
@@ -33,28 +33,28 @@ pub fn run(host: &Host) -> ExitCode {
     let (mut crm, mut lrm) = (Crm::default(), Lrm::default());
     let mut last_fed: Option<Instant> = None;
     loop {
-        let begin = Instant::now();
-        let is_paused = || host.exists(STEPS) && host.read_text(STEPS).unwrap_or_default().is_empty();
-        while begin.elapsed() < host.delays.duration(Step::HaRound) || is_paused() {
+        let round_start = Instant::now();
+        let is_paused = || host.exists(STEP_CONTROL_FILE) && host.read_text(STEP_CONTROL_FILE).unwrap_or_default().is_empty();
+        while round_start.elapsed() < host.delays.duration(Step::HaRound) || is_paused() {
             if is_terminated.load(Ordering::Relaxed) {
                 resign(host);
                 return ExitCode::SUCCESS;
             }
             std::thread::sleep(Duration::from_millis(100));
         }
-        let is_step = host.exists(STEPS);
+        let is_step = host.exists(STEP_CONTROL_FILE);
         match round(host, &mut crm, &mut lrm) {
             Some(is_armed) => last_fed = is_armed.then(Instant::now),
             None if last_fed.is_some_and(|last_fed| last_fed.elapsed() >= host.delays.duration(Step::HaFenceDelay)) => {
-                let before = host.read_text(RESETS).unwrap_or_default();
-                let _ = host.write(RESETS, format!("{before}{}\n", epoch()).as_bytes(), 0o644);
+                let earlier_resets = host.read_text(RESETS_FILE).unwrap_or_default();
+                let _ = host.write(RESETS_FILE, format!("{earlier_resets}{}\n", epoch()).as_bytes(), 0o644);
                 host.run(&["systemctl", "reboot"]);
                 last_fed = None;
             }
             None => {}
         }
         if is_step {
-            let _ = host.write(STEPS, b"", 0o644);
+            let _ = host.write(STEP_CONTROL_FILE, b"", 0o644);
         }
     }
 }
@@ -62,13 +62,13 @@ pub fn run(host: &Host) -> ExitCode {
 /// Runs one round of the LRM and the CRM. Returns whether the node's watchdog is armed, or `None` without quorum.
 fn round(host: &Host, crm: &mut Crm, lrm: &mut Lrm) -> Option<bool> {
     let cluster = corosync::cluster_state(host).filter(|cluster| cluster.is_quorate)?;
-    let is_used = !config::resources(host).is_empty() || host.exists(COMMANDS) || host.exists(MANAGER);
-    if !is_used {
+    let is_ha_in_use = !config::resources(host).is_empty() || host.exists(COMMANDS) || host.exists(MANAGER);
+    if !is_ha_in_use {
         return Some(false);
     }
     let is_armed = lrm.round(host);
     let is_online = |name: &str| cluster.members.iter().any(|member| member.name == name && member.is_online);
-    let is_free = |status: &ManagerStatus| {
+    let is_lock_free = |status: &ManagerStatus| {
         let age = epoch().saturating_sub(status.timestamp.unwrap_or(0));
         // The lock of an offline master must expire first.
         status
@@ -79,17 +79,17 @@ fn round(host: &Host, crm: &mut Crm, lrm: &mut Lrm) -> Option<bool> {
     let status = manager_status(host);
     if status.master_node.as_deref() == Some(&host.nodename()) {
         crm.round(host, &cluster.members, status);
-    } else if is_free(&status) {
+    } else if is_lock_free(&status) {
         // Only one node may take over. A second one would overwrite the first one's status, and with it the effect of
         // the commands already processed.
-        let taken = with_cluster_lock(host, "ha_manager_lock", || {
+        let lock_result = with_cluster_lock(host, "ha_manager_lock", || {
             let status = manager_status(host);
-            if is_free(&status) {
+            if is_lock_free(&status) {
                 crm.round(host, &cluster.members, status);
             }
             Ok(())
         });
-        if taken.is_err() {
+        if lock_result.is_err() {
             eprintln!("pve-ha-crm: could not acquire the manager lock in this round");
         }
     }

@@ -13,7 +13,7 @@ const MAX_IDLE_ROUNDS: u32 = 10;
 /// State that the LRM keeps in memory only.
 #[derive(Default)]
 pub struct Lrm {
-    idle: u32,
+    idle_rounds: u32,
 }
 
 /// Whether a resource counts as active (PVE/HA/Tools.pm, `count_active_services`).
@@ -34,9 +34,9 @@ impl Lrm {
             _ => "active",
         }
         .to_owned();
-        let is_here = |one: &&Service| one.node == node || one.target.as_ref() == Some(&node);
-        let count = status.service_status.values().filter(is_here).filter(|one| is_active(one)).count();
-        lrm.state = self.state(&node, &status, &lrm, count).to_owned();
+        let involves_node = |entry: &&Service| entry.node == node || entry.target.as_ref() == Some(&node);
+        let active_count = status.service_status.values().filter(involves_node).filter(|entry| is_active(entry)).count();
+        lrm.state = self.state(&node, &status, &lrm, active_count).to_owned();
         let local_services = || status.service_status.iter().filter(|(_, service)| service.node == node);
         // A result is kept for as long as its request is current.
         lrm.results.retain(|uid, _| local_services().any(|(_, service)| service.uid == *uid));
@@ -47,27 +47,27 @@ impl Lrm {
             }
         }
         // In maintenance mode, the watchdog is released once the last resource has left.
-        lrm.state == "active" || (lrm.state == "maintenance" && count > 0)
+        lrm.state == "active" || (lrm.state == "maintenance" && active_count > 0)
     }
 
-    fn state(&mut self, node: &str, status: &ManagerStatus, lrm: &LrmStatus, count: usize) -> &'static str {
+    fn state(&mut self, node: &str, status: &ManagerStatus, lrm: &LrmStatus, active_count: usize) -> &'static str {
         match (lrm.state.as_str(), lrm.mode.as_str()) {
             (_, "disarm") => "wait_for_agent_lock",
             ("active" | "maintenance", "maintenance") => "maintenance",
             ("active" | "maintenance", _) => {
-                let has_any = status.service_status.values().any(|one| one.node == node);
-                self.idle = if has_any { 0 } else { self.idle + 1 };
-                if self.idle > MAX_IDLE_ROUNDS { "wait_for_agent_lock" } else { "active" }
+                let has_resources = status.service_status.values().any(|entry| entry.node == node);
+                self.idle_rounds = if has_resources { 0 } else { self.idle_rounds + 1 };
+                if self.idle_rounds > MAX_IDLE_ROUNDS { "wait_for_agent_lock" } else { "active" }
             }
-            _ if count > 0 => "active",
+            _ if active_count > 0 => "active",
             _ => "wait_for_agent_lock",
         }
     }
 }
 
 fn apply_request(host: &Host, node: &str, sid: &str, service: &Service, lrm: &mut LrmStatus) {
-    let all: Vec<Guest> = [false, true].into_iter().flat_map(|kind| guests::of_node(host, kind)).collect();
-    let Some(guest) = all.iter().find(|guest| guest.sid() == sid) else { return };
+    let local_guests: Vec<Guest> = [false, true].into_iter().flat_map(|is_container| guests::local_guests(host, is_container)).collect();
+    let Some(guest) = local_guests.iter().find(|guest| guest.sid() == sid) else { return };
     let succeeded = match service.state.as_str() {
         "started" => guests::is_running(host, guest.id) || guests::start(host, guest).is_ok(),
         "request_stop" | "stopped" => {

@@ -123,11 +123,11 @@ fn write(host: &Host, path: &str, text: &str) -> Result<(), ApiError> {
     Ok(host.write(path, text.as_bytes(), 0o640)?)
 }
 
-/// Runs `work` under the HA lock. Errors are prefixed with `what`.
-fn with_ha_lock<T>(host: &Host, what: &str, work: impl FnOnce() -> Result<T, ApiError>) -> Result<T, ApiError> {
+/// Runs `work` under the HA lock. Errors are prefixed with `context`.
+fn with_ha_lock<T>(host: &Host, context: &str, work: impl FnOnce() -> Result<T, ApiError>) -> Result<T, ApiError> {
     with_cluster_lock(host, LOCK, work).map_err(|error| {
         let status = error.status.map_or(String::new(), |status| format!("{status} "));
-        ApiError { status: None, message: format!("{what}: {status}{}", error.message), ..error }
+        ApiError { status: None, message: format!("{context}: {status}{}", error.message), ..error }
     })
 }
 

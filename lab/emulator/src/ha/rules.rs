@@ -12,9 +12,9 @@ use crate::host::Host;
 
 /// Percent-encodes text like `encode_text` in PVE/ParseUtils.pm.
 fn escaped(text: &str) -> String {
-    let is_plain = |byte: &u8| (0x20..=0x7e).contains(byte) && !b"%:".contains(byte);
+    let is_unreserved = |byte: &u8| (0x20..=0x7e).contains(byte) && !b"%:".contains(byte);
     text.bytes()
-        .map(|byte| if is_plain(&byte) { char::from(byte).to_string() } else { format!("%{byte:02X}") })
+        .map(|byte| if is_unreserved(&byte) { char::from(byte).to_string() } else { format!("%{byte:02X}") })
         .collect()
 }
 
@@ -42,10 +42,10 @@ fn apply(rule: &mut Section, params: &Params) {
             "comment" => escaped(value),
             "disable" if value == "0" => continue,
             "resources" | "nodes" => {
-                let words: BTreeMap<&str, &str> =
-                    value.split(',').map(|word| (word.split(':').next().unwrap_or(word), word)).collect();
+                let entries: BTreeMap<&str, &str> =
+                    value.split(',').map(|entry| (entry.split(':').next().unwrap_or(entry), entry)).collect();
                 match key.as_str() {
-                    "nodes" => words.into_values().collect::<Vec<_>>().join(","),
+                    "nodes" => entries.into_values().collect::<Vec<_>>().join(","),
                     _ => value.split(',').collect::<BTreeSet<_>>().into_iter().collect::<Vec<_>>().join(","),
                 }
             }
@@ -59,9 +59,9 @@ fn apply(rule: &mut Section, params: &Params) {
 }
 
 fn check_names(host: &Host, rule: &Section) -> Result<(), ApiError> {
-    let known: Vec<String> = resources(host).iter().map(Section::sid).collect();
+    let managed: Vec<String> = resources(host).iter().map(Section::sid).collect();
     let unknown: Vec<&str> =
-        rule.list("resources").into_iter().filter(|sid| !known.iter().any(|one| one == sid)).collect();
+        rule.list("resources").into_iter().filter(|sid| !managed.iter().any(|managed_sid| managed_sid == sid)).collect();
     if !unknown.is_empty() {
         return Err(ApiError::die(format!("cannot use unmanaged resource(s) {}.\n", unknown.join(", "))));
     }
@@ -75,50 +75,50 @@ fn check_names(host: &Host, rule: &Section) -> Result<(), ApiError> {
 }
 
 /// Returns the conflicts, within a rule or with other rules, that prevent it from taking effect.
-fn conflicts(rule: &Section, all: &[Section], node_count: usize) -> Vec<String> {
-    let mut found = Vec::new();
-    let own = rule.list("resources");
+fn conflicts(rule: &Section, all_rules: &[Section], node_count: usize) -> Vec<String> {
+    let mut problems = Vec::new();
+    let rule_resources = rule.list("resources");
     let others = || {
-        let other = |one: &&Section| one.id != rule.id && one.value("disable").is_none();
-        all.iter().filter(other).filter(|one| one.list("resources").iter().any(|sid| own.contains(sid)))
+        let other = |candidate: &&Section| candidate.id != rule.id && candidate.value("disable").is_none();
+        all_rules.iter().filter(other).filter(|candidate| candidate.list("resources").iter().any(|sid| rule_resources.contains(sid)))
     };
-    let has_multiple_priorities = |one: &Section| {
+    let has_multiple_priorities = |candidate: &Section| {
         let priorities =
-            one.list("nodes").into_iter().map(|node| node.split_once(':').map_or("0", |(_, p)| p));
+            candidate.list("nodes").into_iter().map(|node| node.split_once(':').map_or("0", |(_, priority_text)| priority_text));
         priorities.collect::<BTreeSet<_>>().len() > 1
     };
     if rule.kind == "node-affinity" {
-        for other in others().filter(|one| one.kind == "node-affinity") {
-            if let Some(sid) = own.iter().find(|sid| other.list("resources").contains(sid)) {
-                found.push(format!("resource '{sid}' is already used in another node affinity rule"));
+        for other in others().filter(|candidate| candidate.kind == "node-affinity") {
+            if let Some(sid) = rule_resources.iter().find(|sid| other.list("resources").contains(sid)) {
+                problems.push(format!("resource '{sid}' is already used in another node affinity rule"));
             }
         }
-        if has_multiple_priorities(rule) && others().any(|one| one.kind == "resource-affinity") {
-            found.push(
+        if has_multiple_priorities(rule) && others().any(|candidate| candidate.kind == "resource-affinity") {
+            problems.push(
                 "resources are in a resource affinity rule and cannot be in a node affinity rule with multiple priorities"
                     .to_owned(),
             );
         }
-        return found;
+        return problems;
     }
-    if own.len() < 2 {
-        found.push("rule is ineffective as there are less than two resources".to_owned());
+    if rule_resources.len() < 2 {
+        problems.push("rule is ineffective as there are less than two resources".to_owned());
     }
-    if rule.value("affinity") == Some("negative") && own.len() > node_count {
-        found.push("rule defines more resources than available nodes".to_owned());
+    if rule.value("affinity") == Some("negative") && rule_resources.len() > node_count {
+        problems.push("rule defines more resources than available nodes".to_owned());
     }
-    if others().any(|one| one.kind == "node-affinity" && has_multiple_priorities(one)) {
-        found.push("resources are in node affinity rules with multiple priorities".to_owned());
+    if others().any(|candidate| candidate.kind == "node-affinity" && has_multiple_priorities(candidate)) {
+        problems.push("resources are in node affinity rules with multiple priorities".to_owned());
     }
-    found
+    problems
 }
 
-fn check(host: &Host, rule: &Section, all: &[Section]) -> Result<(), ApiError> {
-    let found = conflicts(rule, all, nodes(host).len());
-    if found.is_empty() {
+fn check(host: &Host, rule: &Section, all_rules: &[Section]) -> Result<(), ApiError> {
+    let problems = conflicts(rule, all_rules, nodes(host).len());
+    if problems.is_empty() {
         return Ok(());
     }
-    let message = format!("Rule '{}' is invalid.\nresources: {}\n", rule.id, found.join(", "));
+    let message = format!("Rule '{}' is invalid.\nresources: {}\n", rule.id, problems.join(", "));
     Err(ApiError { status: Some(400), message, exit_code: 255, ..ApiError::default() })
 }
 
@@ -126,49 +126,49 @@ pub fn add(host: &Host, params: &Params) -> Result<(), ApiError> {
     ensure_ready(host)?;
     let name = &params["rule"];
     with_ha_lock(host, "create ha rule failed", || {
-        let mut all = rules(host);
-        if all.iter().any(|rule| rule.id == *name) {
+        let mut all_rules = rules(host);
+        if all_rules.iter().any(|rule| rule.id == *name) {
             return Err(ApiError::die(format!("HA rule '{name}' already defined\n")));
         }
         let mut rule = Section { kind: params["type"].clone(), id: name.clone(), ..Section::default() };
         apply(&mut rule, params);
         check_names(host, &rule)?;
-        check(host, &rule, &all)?;
-        all.push(rule);
-        write(host, RULES, &render(&all))
+        check(host, &rule, &all_rules)?;
+        all_rules.push(rule);
+        write(host, RULES, &render(&all_rules))
     })
 }
 
 pub fn set(host: &Host, name: &str, params: &Params) -> Result<(), ApiError> {
     with_ha_lock(host, "update HA rules failed", || {
-        let mut all = rules(host);
-        let known = all.iter_mut().find(|rule| rule.id == name);
-        let rule = known.ok_or_else(|| ApiError::die(format!("HA rule '{name}' does not exist\n")))?;
+        let mut all_rules = rules(host);
+        let existing = all_rules.iter_mut().find(|rule| rule.id == name);
+        let rule = existing.ok_or_else(|| ApiError::die(format!("HA rule '{name}' does not exist\n")))?;
         apply(rule, params);
         let rule = rule.clone();
         check_names(host, &rule)?;
-        check(host, &rule, &all)?;
-        write(host, RULES, &render(&all))
+        check(host, &rule, &all_rules)?;
+        write(host, RULES, &render(&all_rules))
     })
 }
 
 pub fn remove(host: &Host, name: &str) -> Result<(), ApiError> {
     with_ha_lock(host, "delete ha rule failed", || {
-        let mut all = rules(host);
-        all.retain(|rule| rule.id != name);
-        write(host, RULES, &render(&all))
+        let mut all_rules = rules(host);
+        all_rules.retain(|rule| rule.id != name);
+        write(host, RULES, &render(&all_rules))
     })
 }
 
 /// Returns the rules in the API's format, optionally filtered by resource or type.
 pub fn list(host: &Host, params: &Params) -> Vec<Value> {
-    let (all, count) = (rules(host), nodes(host).len());
+    let (all_rules, node_count) = (rules(host), nodes(host).len());
     let matches_filter = |rule: &Section| {
         params.get("type").is_none_or(|kind| *kind == rule.kind)
             && params.get("resource").is_none_or(|sid| rule.list("resources").contains(&sid.as_str()))
     };
     let mut list = Vec::new();
-    for (order, rule) in all.iter().enumerate().filter(|(_, rule)| matches_filter(rule)) {
+    for (order, rule) in all_rules.iter().enumerate().filter(|(_, rule)| matches_filter(rule)) {
         let mut map = Map::new();
         for (key, value) in &rule.values {
             let value = match key.as_str() {
@@ -182,7 +182,7 @@ pub fn list(host: &Host, params: &Params) -> Vec<Value> {
         map.insert("order".to_owned(), (order + 1).into());
         map.insert("rule".to_owned(), rule.id.as_str().into());
         map.insert("type".to_owned(), rule.kind.as_str().into());
-        let errors = if rule.value("disable").is_none() { conflicts(rule, &all, count) } else { Vec::new() };
+        let errors = if rule.value("disable").is_none() { conflicts(rule, &all_rules, node_count) } else { Vec::new() };
         if !errors.is_empty() {
             map.insert("errors".to_owned(), serde_json::json!({ "resources": errors }));
         }
@@ -199,23 +199,23 @@ pub fn allowed_nodes(rules: &[Section], sid: &str, online: &[String]) -> BTreeMa
             && rule.value("disable").is_none()
             && rule.list("resources").contains(&sid)
     });
-    let named: BTreeMap<&str, i64> = rule
+    let listed_priorities: BTreeMap<&str, i64> = rule
         .iter()
         .flat_map(|rule| rule.list("nodes"))
-        .map(|node| node.split_once(':').map_or((node, 0), |(name, p)| (name, p.parse().unwrap_or(0))))
+        .map(|node| node.split_once(':').map_or((node, 0), |(name, priority_text)| (name, priority_text.parse().unwrap_or(0))))
         .collect();
     let is_strict = rule.is_some_and(|rule| rule.value("strict") == Some("1"));
     // Since pve-ha-manager 5.2.5, a rule can list the nodes to avoid.
     let priority = |node: &str| match rule.and_then(|rule| rule.value("affinity")) {
-        Some("negative") => (!named.contains_key(node)).then_some(0),
-        _ => named.get(node).copied(),
+        Some("negative") => (!listed_priorities.contains_key(node)).then_some(0),
+        _ => listed_priorities.get(node).copied(),
     };
-    let place = |node: &String| match priority(node) {
+    let with_priority = |node: &String| match priority(node) {
         Some(priority) => Some((node.clone(), priority)),
         None if is_strict => None,
         None => Some((node.clone(), -1)),
     };
-    online.iter().filter_map(place).collect()
+    online.iter().filter_map(with_priority).collect()
 }
 
 #[cfg(test)]
@@ -240,8 +240,8 @@ mod tests {
     fn strict_rule_excludes_unlisted_nodes() {
         let text = "node-affinity: a\n\tnodes pve1:2,pve2\n\tresources ct:100\n";
         let online = ["pve1", "pve2", "pve3"].map(str::to_owned);
-        let found = allowed_nodes(&sections(text), "ct:100", &online);
-        assert_eq!(found.into_values().collect::<Vec<_>>(), [2, 0, -1]);
+        let priorities = allowed_nodes(&sections(text), "ct:100", &online);
+        assert_eq!(priorities.into_values().collect::<Vec<_>>(), [2, 0, -1]);
         let strict = allowed_nodes(&sections(&format!("{text}\tstrict 1\n")), "ct:100", &online);
         assert!(!strict.contains_key("pve3"));
     }

@@ -20,11 +20,11 @@ fn is_recent(time: u64) -> bool {
 
 /// Returns the rows of `/cluster/ha/status/current`.
 pub fn rows(host: &Host) -> Vec<Value> {
-    let (own, status) = (host.nodename(), manager_status(host));
+    let (own_name, status) = (host.nodename(), manager_status(host));
     let is_quorate = corosync::has_quorum(host);
-    let label = if is_quorate { "OK".to_owned() } else { format!("No quorum on node '{own}'!") };
+    let label = if is_quorate { "OK".to_owned() } else { format!("No quorum on node '{own_name}'!") };
     let mut rows = vec![json!({
-        "id": "quorum", "node": own, "quorate": u8::from(is_quorate), "status": label, "type": "quorum",
+        "id": "quorum", "node": own_name, "quorate": u8::from(is_quorate), "status": label, "type": "quorum",
     })];
     let configured = resources(host);
     if let (Some(master), Some(time)) = (&status.master_node, status.timestamp) {
@@ -35,17 +35,17 @@ pub fn rows(host: &Host) -> Vec<Value> {
         };
         let disarm_note = status.disarm.as_ref();
         let disarm_note =
-            disarm_note.map(|one| format!(" - {}, resource mode: {}", one.state, one.mode)).unwrap_or_default();
+            disarm_note.map(|entry| format!(" - {}, resource mode: {}", entry.state, entry.mode)).unwrap_or_default();
         rows.push(json!({
             "id": "master", "node": master, "status": format!("{master} ({state}, {}){disarm_note}", date(time)),
             "timestamp": time, "type": "master",
         }));
     }
-    rows.push(fencing(&status, &own));
+    rows.push(fencing(&status, &own_name));
     for node in status.node_status.keys() {
         let lrm = lrm_status(host, node);
-        let is_busy = status.service_status.values().any(|one| one.node == *node && one.state != "stopped");
-        let text = format!("{node} ({}, {})", lrm_summary(&lrm, is_busy), date(lrm.timestamp));
+        let has_active_resources = status.service_status.values().any(|entry| entry.node == *node && entry.state != "stopped");
+        let text = format!("{node} ({}, {})", lrm_summary(&lrm, has_active_resources), date(lrm.timestamp));
         rows.push(json!({"id": format!("lrm:{node}"), "node": node, "status": text, "timestamp": lrm.timestamp, "type": "lrm"}));
     }
     let sids: BTreeSet<String> =
@@ -57,8 +57,8 @@ pub fn rows(host: &Host) -> Vec<Value> {
     rows
 }
 
-fn fencing(status: &ManagerStatus, own: &str) -> Value {
-    let node = status.master_node.as_deref().unwrap_or(own);
+fn fencing(status: &ManagerStatus, own_name: &str) -> Value {
+    let node = status.master_node.as_deref().unwrap_or(own_name);
     if let Some(disarm) = &status.disarm {
         let watchdog = if disarm.state == "disarmed" { "released" } else { "active" };
         let text = format!("{}, resource mode: {} (CRM watchdog {watchdog})", disarm.state, disarm.mode);
@@ -73,7 +73,7 @@ fn fencing(status: &ManagerStatus, own: &str) -> Value {
     json!({"armed-state": armed, "id": "fencing", "node": node, "status": text, "type": "fencing"})
 }
 
-fn lrm_summary(lrm: &LrmStatus, is_busy: bool) -> String {
+fn lrm_summary(lrm: &LrmStatus, has_active_resources: bool) -> String {
     let is_recent = is_recent(lrm.timestamp);
     let watchdog = match lrm.state.as_str() {
         "active" | "maintenance" if is_recent => "active",
@@ -83,7 +83,7 @@ fn lrm_summary(lrm: &LrmStatus, is_busy: bool) -> String {
     let state = match lrm.mode.as_str() {
         mode @ ("maintenance" | "disarm") => format!("{mode} mode"),
         _ if !is_recent => "old timestamp - dead?".to_owned(),
-        _ if lrm.state == "wait_for_agent_lock" && !is_busy => "idle".to_owned(),
+        _ if lrm.state == "wait_for_agent_lock" && !has_active_resources => "idle".to_owned(),
         _ => lrm.state.clone(),
     };
     format!("{state}, watchdog {watchdog}")
@@ -110,7 +110,7 @@ fn verbose_state(section: Option<&Section>, service: Option<&Service>, guest_exi
 
 fn service_row(host: &Host, sid: &str, section: Option<&Section>, status: &ManagerStatus) -> Value {
     let service = status.service_status.get(sid);
-    let location = crate::guests::all(host).remove(sid);
+    let location = crate::guests::locations_by_sid(host).remove(sid);
     let node =
         service.map(|service| service.node.clone()).or(location.clone()).unwrap_or_else(|| "---".to_owned());
     let is_ignored = status.disarm.as_ref().is_some_and(|disarm| disarm.mode == "ignore");
@@ -160,8 +160,8 @@ pub fn full_status(host: &Host) -> Value {
 /// Formats a time like `Thu Dec 17 18:51:02 2026`.
 fn date(time: u64) -> String {
     let text = http_date(time);
-    let words: Vec<&str> = text.split_whitespace().collect();
-    let [weekday, day, month, year, clock, ..] = words[..] else { return text };
+    let fields: Vec<&str> = text.split_whitespace().collect();
+    let [weekday, day, month, year, clock, ..] = fields[..] else { return text };
     let day = day.trim_start_matches('0');
     format!("{} {month} {day:>2} {clock} {year}", weekday.trim_end_matches(','))
 }

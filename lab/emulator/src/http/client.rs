@@ -31,7 +31,7 @@ impl std::fmt::Display for ClientError {
     }
 }
 
-fn failed(message: impl Into<String>) -> ClientError {
+fn client_error(message: impl Into<String>) -> ClientError {
     ClientError { status: 500, message: message.into(), errors: BTreeMap::new() }
 }
 
@@ -58,23 +58,23 @@ pub(super) fn reason(error: &std::io::Error) -> String {
 
 pub(super) fn open(peer: &str, fingerprint: Option<&str>) -> Result<Stream, ClientError> {
     let connect_error =
-        |error: std::io::Error| failed(format!("Can't connect to {peer}:{PORT} ({})", reason(&error)));
+        |error: std::io::Error| client_error(format!("Can't connect to {peer}:{PORT} ({})", reason(&error)));
     let address = (peer, PORT)
         .to_socket_addrs()
         .map_err(connect_error)?
         .next()
-        .ok_or_else(|| failed(format!("Can't connect to {peer}:{PORT} (no address)")))?;
+        .ok_or_else(|| client_error(format!("Can't connect to {peer}:{PORT} (no address)")))?;
     let socket = TcpStream::connect_timeout(&address, CONNECT_TIMEOUT).map_err(connect_error)?;
     socket.set_read_timeout(Some(RESPONSE_TIMEOUT)).map_err(connect_error)?;
-    let name = ServerName::try_from(peer.to_owned()).map_err(|error| failed(error.to_string()))?;
-    let config = tls::client(fingerprint).map_err(failed)?;
-    let connection = ClientConnection::new(config, name).map_err(|error| failed(error.to_string()))?;
+    let name = ServerName::try_from(peer.to_owned()).map_err(|error| client_error(error.to_string()))?;
+    let config = tls::client(fingerprint).map_err(client_error)?;
+    let connection = ClientConnection::new(config, name).map_err(|error| client_error(error.to_string()))?;
     let mut stream = StreamOwned::new(connection, socket);
     while stream.conn.is_handshaking() {
         stream
             .conn
             .complete_io(&mut stream.sock)
-            .map_err(|error| ClientError { status: 596, ..failed(error.to_string()) })?;
+            .map_err(|error| ClientError { status: 596, ..client_error(error.to_string()) })?;
     }
     Ok(stream)
 }
@@ -86,7 +86,7 @@ impl Client {
         let certificate = stream.conn.peer_certificates().and_then(|chain| chain.first());
         certificate
             .map(|certificate| certificates::fingerprint(certificate))
-            .ok_or_else(|| failed("no certificate"))
+            .ok_or_else(|| client_error("no certificate"))
     }
 
     pub fn new(peer: &str, fingerprint: String) -> Client {
@@ -102,7 +102,7 @@ impl Client {
         let response = self.request("POST", "/access/ticket", &params)?;
         if response["ticket"].as_str().is_some_and(|ticket| ticket.starts_with("PVE:!tfa!")) {
             // This is the message of PVE::APIClient::LWP. Entering a code at a terminal is not emulated.
-            return Err(failed("TFA-enabled login currently works only with a TTY."));
+            return Err(client_error("TFA-enabled login currently works only with a TTY."));
         }
         let text = |key: &str| response[key].as_str().map(str::to_owned);
         self.login = text("ticket").zip(text("CSRFPreventionToken"));
@@ -140,7 +140,7 @@ impl Client {
             head.push_str(&format!("Cookie: PVEAuthCookie={ticket}\r\nCSRFPreventionToken: {csrf}\r\n"));
         }
         let mut stream = open(&self.peer, Some(&self.fingerprint))?;
-        let io_error = |error: std::io::Error| failed(reason(&error));
+        let io_error = |error: std::io::Error| client_error(reason(&error));
         stream.write_all(format!("{head}\r\n{body}").as_bytes()).map_err(io_error)?;
         let (status, reason, body) = message::read_response(&mut stream).map_err(io_error)?;
         let json: Value = serde_json::from_slice(&body).unwrap_or_default();

@@ -73,18 +73,18 @@ fn form(text: &str) -> BTreeMap<String, String> {
 pub fn percent_decode(text: &str, plus_is_space: bool) -> String {
     let bytes = text.as_bytes();
     let mut out = Vec::with_capacity(bytes.len());
-    let mut at = 0;
-    while at < bytes.len() {
-        let code = bytes.get(at + 1..at + 3).and_then(|pair| std::str::from_utf8(pair).ok());
-        match (bytes[at], code.and_then(|pair| u8::from_str_radix(pair, 16).ok())) {
+    let mut index = 0;
+    while index < bytes.len() {
+        let code = bytes.get(index + 1..index + 3).and_then(|pair| std::str::from_utf8(pair).ok());
+        match (bytes[index], code.and_then(|pair| u8::from_str_radix(pair, 16).ok())) {
             (b'%', Some(byte)) => {
                 out.push(byte);
-                at += 2;
+                index += 2;
             }
             (b'+', _) if plus_is_space => out.push(b' '),
             (byte, _) => out.push(byte),
         }
-        at += 1;
+        index += 1;
     }
     String::from_utf8_lossy(&out).into_owned()
 }

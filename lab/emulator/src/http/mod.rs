@@ -1,8 +1,8 @@
-//! HTTP over TLS: the server on port 8006 (`server`), its request handling (`gate`), and requests to other nodes
+//! HTTP over TLS: the server on port 8006 (`server`), its request handling (`handler`), and requests to other nodes
 //! (`client`).
 
 pub mod client;
-mod gate;
+mod handler;
 pub mod message;
 pub mod proxy;
 pub mod server;

@@ -32,13 +32,13 @@ pub fn address_of(host: &Host, node: &str) -> Result<String, ApiError> {
 }
 
 fn send_upstream(host: &Host, node: &str, address: &str, request: &Request) -> Result<Response, ClientError> {
-    let refused = |status: u16, message: String| ClientError { status, message, ..ClientError::default() };
-    let untrusted = || refused(596, "error:0A000086:SSL routines::certificate verify failed".to_owned());
-    let pinned = certificates::node_fingerprint(host, node).map_err(|_| untrusted())?;
-    let mut stream = client::open(address, Some(&pinned)).map_err(|error| match error.status {
-        596 => untrusted(),
+    let proxy_error = |status: u16, message: String| ClientError { status, message, ..ClientError::default() };
+    let certificate_error = || proxy_error(596, "error:0A000086:SSL routines::certificate verify failed".to_owned());
+    let expected_fingerprint = certificates::node_fingerprint(host, node).map_err(|_| certificate_error())?;
+    let mut stream = client::open(address, Some(&expected_fingerprint)).map_err(|error| match error.status {
+        596 => certificate_error(),
         // Extract the reason from "Can't connect to X:8006 (reason)".
-        _ => refused(
+        _ => proxy_error(
             595,
             error.message.rsplit('(').next().unwrap_or_default().trim_end_matches(')').to_owned(),
         ),
@@ -55,7 +55,7 @@ fn send_upstream(host: &Host, node: &str, address: &str, request: &Request) -> R
         }
     }
     head.push_str(&format!("Content-Length: {}\r\n\r\n", request.body.len()));
-    let io_error = |error: std::io::Error| refused(596, client::reason(&error));
+    let io_error = |error: std::io::Error| proxy_error(596, client::reason(&error));
     stream.write_all(head.as_bytes()).and_then(|()| stream.write_all(&request.body)).map_err(io_error)?;
     let (status, reason, body) = message::read_response(&mut stream).map_err(io_error)?;
     let content_type = (!body.is_empty()).then_some(JSON);

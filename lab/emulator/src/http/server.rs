@@ -16,7 +16,7 @@ use rustls::{ServerConfig, ServerConnection, StreamOwned};
 use signal_hook::consts::{SIGHUP, SIGINT, SIGTERM};
 
 use super::message::{self, Request};
-use super::{gate, tls};
+use super::{handler, tls};
 use crate::certificates;
 use crate::corosync;
 use crate::delays::Step;
@@ -36,31 +36,31 @@ struct Generation {
 #[derive(Default)]
 struct Generations {
     list: Mutex<Vec<Generation>>,
-    turn: AtomicUsize,
+    next_index: AtomicUsize,
 }
 
 impl Generations {
     /// Picks the generation for a new connection, round-robin among those that are still serving.
     fn pick(&self) -> Option<Arc<ServerConfig>> {
         let mut list = self.list.lock().unwrap_or_else(PoisonError::into_inner);
-        list.retain(|one| one.serves_until.is_none_or(|deadline| deadline > Instant::now()));
-        let turn = self.turn.fetch_add(1, Ordering::Relaxed);
-        list.get(turn.checked_rem(list.len())?).map(|one| Arc::clone(&one.config))
+        list.retain(|generation| generation.serves_until.is_none_or(|deadline| deadline > Instant::now()));
+        let index = self.next_index.fetch_add(1, Ordering::Relaxed);
+        list.get(index.checked_rem(list.len())?).map(|generation| Arc::clone(&generation.config))
     }
 
-    /// Starts new workers with the current certificate. The previous ones keep serving until `old_end`. As on PVE, the
-    /// server keeps running if the certificate is missing.
-    fn load(&self, host: &Host, old_end: Instant) {
+    /// Starts new workers with the current certificate. The previous ones keep serving until `old_workers_deadline`. As
+    /// on PVE, the server keeps running if the certificate is missing.
+    fn load(&self, host: &Host, old_workers_deadline: Instant) {
         match load(host) {
-            Ok(config) => self.renew(config, old_end),
+            Ok(config) => self.renew(config, old_workers_deadline),
             Err(error) => eprintln!("failed to load local private key: {error}"),
         }
     }
 
-    fn renew(&self, config: Arc<ServerConfig>, old_end: Instant) {
+    fn renew(&self, config: Arc<ServerConfig>, old_workers_deadline: Instant) {
         let mut list = self.list.lock().unwrap_or_else(PoisonError::into_inner);
-        for old in list.iter_mut() {
-            old.serves_until.get_or_insert(old_end);
+        for previous in list.iter_mut() {
+            previous.serves_until.get_or_insert(old_workers_deadline);
         }
         list.push(Generation { config, serves_until: None });
     }
@@ -92,11 +92,11 @@ pub fn run_proxy(host: Host) -> ExitCode {
             return ExitCode::from(255);
         }
     };
-    let served = Arc::clone(&generations);
-    let accepting = host.clone();
-    std::thread::spawn(move || accept(&listener, &accepting, &served));
+    let acceptor_generations = Arc::clone(&generations);
+    let acceptor_host = host.clone();
+    std::thread::spawn(move || accept(&listener, &acceptor_host, &acceptor_generations));
     eprintln!("starting server");
-    announce(&host, PROXY_PID);
+    report_started(&host, PROXY_PID);
     for signal in signals.forever() {
         if signal != SIGHUP {
             break;
@@ -119,7 +119,7 @@ pub fn run_daemon(host: &Host) -> ExitCode {
     let listener = TcpListener::bind(("127.0.0.1", 85));
     let lrm_host = host.clone();
     std::thread::spawn(move || keep_lrm_status(&lrm_host));
-    announce(host, DAEMON_PID);
+    report_started(host, DAEMON_PID);
     for signal in signals.forever() {
         if signal != SIGHUP {
             break;
@@ -129,8 +129,8 @@ pub fn run_daemon(host: &Host) -> ExitCode {
     ExitCode::SUCCESS
 }
 
-/// Writes the status file that the local resource manager of a node without HA leaves in the cluster file system, soon
-/// after that becomes writable.
+/// Keeps the status file that PVE's local resource manager writes on a node without HA. The file is created soon after
+/// the cluster file system becomes writable.
 fn keep_lrm_status(host: &Host) {
     loop {
         let path = host.node_file("lrm_status");
@@ -155,8 +155,8 @@ pub fn restart(host: &Host, name: &str) -> ExitCode {
     };
     host.delays.sleep(step);
     let pid = host.read_text(file).ok().and_then(|text| text.trim().parse().ok());
-    let sent = pid.map(|pid| kill(Pid::from_raw(pid), Signal::SIGHUP));
-    match sent {
+    let result = pid.map(|pid| kill(Pid::from_raw(pid), Signal::SIGHUP));
+    match result {
         Some(Ok(())) => ExitCode::SUCCESS,
         _ => {
             eprintln!("{name} is not running");
@@ -166,7 +166,7 @@ pub fn restart(host: &Host, name: &str) -> ExitCode {
 }
 
 /// Writes the PID file that PVE's tools read, and notifies systemd.
-fn announce(host: &Host, pid_file: &str) {
+fn report_started(host: &Host, pid_file: &str) {
     if let Err(error) = host.write(pid_file, format!("{}\n", std::process::id()).as_bytes(), 0o644) {
         eprintln!("{pid_file}: {error}");
     }
@@ -176,7 +176,7 @@ fn announce(host: &Host, pid_file: &str) {
 /// Notifies systemd that the service is up (sd_notify(3)).
 fn notify_ready() {
     let Ok(path) = std::env::var("NOTIFY_SOCKET") else { return };
-    let sent = UnixDatagram::unbound().and_then(|socket| match path.strip_prefix('@') {
+    let result = UnixDatagram::unbound().and_then(|socket| match path.strip_prefix('@') {
         Some(name) => {
             use std::os::linux::net::SocketAddrExt;
             let address = std::os::unix::net::SocketAddr::from_abstract_name(name)?;
@@ -184,7 +184,7 @@ fn notify_ready() {
         }
         None => socket.send_to(b"READY=1", &path),
     });
-    if let Err(error) = sent {
+    if let Err(error) = result {
         eprintln!("can't notify systemd: {error}");
     }
 }
@@ -210,7 +210,7 @@ fn serve(socket: TcpStream, config: Arc<ServerConfig>, host: &Host) -> io::Resul
     let mut stream = StreamOwned::new(connection, socket);
     while let Some(request) = message::read_request(&mut stream)? {
         let keep_alive = wants_keep_alive(&request);
-        let response = gate::handle(host, &request);
+        let response = handler::handle(host, &request);
         let stays_open = keep_alive && response.status != 401;
         response.write(&mut stream, &message::http_date(epoch()), stays_open)?;
         if !stays_open {

@@ -29,12 +29,12 @@ pub fn server(certificate: &str, key: &str) -> Result<Arc<ServerConfig>, String>
 
 /// A verifier that accepts only the certificate with this fingerprint, or any certificate if no fingerprint is set.
 #[derive(Debug)]
-struct Pin {
+struct FingerprintVerifier {
     fingerprint: Option<String>,
     provider: Arc<CryptoProvider>,
 }
 
-impl ServerCertVerifier for Pin {
+impl ServerCertVerifier for FingerprintVerifier {
     fn verify_server_cert(
         &self,
         certificate: &CertificateDer<'_>,
@@ -78,9 +78,9 @@ impl ServerCertVerifier for Pin {
 /// Builds a client configuration that accepts only the certificate with this fingerprint, or any certificate if none is
 /// given.
 pub fn client(fingerprint: Option<&str>) -> Result<Arc<ClientConfig>, String> {
-    let pin = Pin { fingerprint: fingerprint.map(str::to_owned), provider: provider() };
+    let verifier = FingerprintVerifier { fingerprint: fingerprint.map(str::to_owned), provider: provider() };
     let builder = ClientConfig::builder_with_provider(provider())
         .with_safe_default_protocol_versions()
         .map_err(|error| error.to_string())?;
-    Ok(Arc::new(builder.dangerous().with_custom_certificate_verifier(Arc::new(pin)).with_no_client_auth()))
+    Ok(Arc::new(builder.dangerous().with_custom_certificate_verifier(Arc::new(verifier)).with_no_client_auth()))
 }

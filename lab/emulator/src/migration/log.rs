@@ -64,17 +64,17 @@ impl<'a> Log<'a> {
     }
 
     /// Logs an aborted migration and returns the task's error, which does not include the reason.
-    pub(super) fn aborted(&self, why: &str) -> String {
+    pub(super) fn aborted(&self, reason: &str) -> String {
         let duration = self.duration();
         self.line(&format!(
-            "ERROR: {why}\naborting phase 1 - cleanup resources\nERROR: migration aborted ({duration}): {why}"
+            "ERROR: {reason}\naborting phase 1 - cleanup resources\nERROR: migration aborted ({duration}): {reason}"
         ));
         "migration aborted".to_owned()
     }
 
     /// Like `aborted`, but for a failure after the disk phase.
-    pub(super) fn had_problems(&self, why: &str) -> String {
-        self.line(&format!("ERROR: {why}\nERROR: migration finished with problems ({})", self.duration()));
+    pub(super) fn finished_with_problems(&self, reason: &str) -> String {
+        self.line(&format!("ERROR: {reason}\nERROR: migration finished with problems ({})", self.duration()));
         "migration problems".to_owned()
     }
 

@@ -24,8 +24,9 @@ pub struct Options {
 const SHARED_TYPES: [&str; 7] = ["iscsi", "nfs", "cifs", "rbd", "cephfs", "iscsidirect", "pbs"];
 const DISK_KEYS: [&str; 9] = ["scsi", "sata", "ide", "virtio", "efidisk", "tpmstate", "mp", "rootfs", "unused"];
 
-/// Runs the checks that precede the migration task. `may_run` is true if the request allows a running guest.
-pub fn check(host: &Host, guest: &Guest, target: &str, may_run: bool) -> Result<(), ApiError> {
+/// Runs the checks that precede the migration task. `allows_running` is true if the request allows a running guest to
+/// be migrated.
+pub fn check(host: &Host, guest: &Guest, target: &str, allows_running: bool) -> Result<(), ApiError> {
     let members = corosync::cluster_state(host).map(|state| state.members).unwrap_or_default();
     if target == host.nodename() {
         return Err(ApiError::parameter("target", "target is local node."));
@@ -33,7 +34,7 @@ pub fn check(host: &Host, guest: &Guest, target: &str, may_run: bool) -> Result<
     if !members.iter().any(|member| member.name == target) {
         return Err(ApiError::die(format!("no such cluster node '{target}'\n")));
     }
-    match (guests::is_running(host, guest.id) && !may_run, guest.is_container) {
+    match (guests::is_running(host, guest.id) && !allows_running, guest.is_container) {
         (true, true) => Err(ApiError::die("can't migrate running container without --online or --restart\n")),
         (true, false) => Err(ApiError::errno("can't migrate running VM without --online\n", 25)),
         _ => Ok(()),
@@ -71,28 +72,28 @@ struct Volume<'a> {
 }
 
 fn kind(key: &str) -> &str {
-    key.trim_end_matches(|letter: char| letter.is_ascii_digit())
+    key.trim_end_matches(|c: char| c.is_ascii_digit())
 }
 
 fn volumes(config: &str) -> Vec<Volume<'_>> {
     let mut is_in_snapshot = false;
-    let mut found = Vec::new();
+    let mut parsed = Vec::new();
     for line in config.lines() {
         is_in_snapshot |= line.starts_with('[') && line != "[PENDING]";
         let Some((key, value)) = line.split_once(": ").filter(|(key, _)| DISK_KEYS.contains(&kind(key))) else {
             continue;
         };
         let path = value.split(',').next().unwrap_or_default().trim_start_matches("file=");
-        let has = |option: &str| value.split(',').any(|part| part == option);
+        let has_option = |option: &str| value.split(',').any(|part| part == option);
         // Skip paths that are declared shared, empty drives, and the cloud-init drive, which is recreated at every
         // start.
-        if has("shared=1") || path == "none" || is_cloud_init_drive(path) {
+        if has_option("shared=1") || path == "none" || is_cloud_init_drive(path) {
             continue;
         }
         let storage = path.split_once(':').map(|(storage, _)| storage).filter(|_| !path.starts_with('/'));
-        found.push(Volume { key, path, storage, is_cd: has("media=cdrom"), is_in_snapshot });
+        parsed.push(Volume { key, path, storage, is_cd: has_option("media=cdrom"), is_in_snapshot });
     }
-    found
+    parsed
 }
 
 /// Recognises a volume such as `local:100/vm-100-cloudinit.qcow2` (PVE/QemuServer/Drive.pm, `drive_is_cloudinit`).
@@ -139,9 +140,9 @@ fn is_live_migratable(pci: &str, id: &str) -> bool {
 }
 
 /// Returns the VM's QEMU machine version if it is older than 10.1.
-fn old_machine(guest: &Guest) -> Option<&str> {
+fn outdated_machine_version(guest: &Guest) -> Option<&str> {
     let (_, version) = guest.value("machine")?.split(',').next()?.rsplit_once('-')?;
-    let mut numbers = version.split(['.', '+']).map_while(|word| word.parse::<u32>().ok());
+    let mut numbers = version.split(['.', '+']).map_while(|component| component.parse::<u32>().ok());
     ((numbers.next()?, numbers.next()?) < (10, 1)).then_some(version)
 }
 
@@ -165,10 +166,10 @@ fn check_guest(host: &Host, guest: &Guest, target: &str, options: Options) -> Re
         }
     }
     let has_clipboard = guest.value("vga").is_some_and(|vga| vga.contains("clipboard=vnc"));
-    if is_running && has_clipboard && old_machine(guest).is_some() {
+    if is_running && has_clipboard && outdated_machine_version(guest).is_some() {
         return Err("VMs with 'clipboard' set to 'vnc' are not live migratable with QEMU/machine versions older than 10.1!".to_owned());
     }
-    let all = storages(host);
+    let configured_storages = storages(host);
     for volume in volumes(&guest.config).iter().filter(|volume| !volume.is_in_snapshot) {
         let Some(id) = volume.storage else {
             if guest.is_container {
@@ -176,7 +177,7 @@ fn check_guest(host: &Host, guest: &Guest, target: &str, options: Options) -> Re
             }
             continue;
         };
-        match all.iter().find(|storage| storage.name == id) {
+        match configured_storages.iter().find(|storage| storage.name == id) {
             None => return Err(format!("storage '{id}' does not exist")),
             Some(storage) if storage.setting("disable").is_some_and(|value| value != "0") => {
                 return Err(format!("storage '{id}' is disabled"));
@@ -195,24 +196,24 @@ fn check_guest(host: &Host, guest: &Guest, target: &str, options: Options) -> Re
 fn is_clone(path: &str) -> bool {
     let parts: Vec<&str> = path.split([':', '/']).collect();
     let is_template = |part: &&str| part.starts_with("base-") || part.starts_with("basevol-");
-    parts.split_last().is_some_and(|(_, before)| before.iter().any(is_template))
+    parts.split_last().is_some_and(|(_, parents)| parents.iter().any(is_template))
 }
 
 /// Returns the ID of the guest that owns a volume, from a name such as `thin:vm-100-disk-0` or `local:100/a.qcow2`.
 fn owner(path: &str) -> Option<u32> {
     let mut parts = path.rsplit([':', '/']);
     let (name, directory) = (parts.next()?, parts.next()?);
-    let named = ["vm-", "subvol-"].iter().find_map(|kind| name.strip_prefix(kind)?.split('-').next());
-    directory.parse().ok().or_else(|| named?.parse().ok())
+    let id_in_name = ["vm-", "subvol-"].iter().find_map(|kind| name.strip_prefix(kind)?.split('-').next());
+    directory.parse().ok().or_else(|| id_in_name?.parse().ok())
 }
 
 /// Checks whether the guest's disks can be migrated. A container has already been shut down at this point.
 fn scan_volumes(host: &Host, guest: &Guest, options: Options, log: &Log<'_>) -> Result<(), String> {
-    let all = storages(host);
+    let configured_storages = storages(host);
     let is_online = !guest.is_container && guests::is_running(host, guest.id);
     let mut problems = Vec::new();
     for volume in &volumes(&guest.config) {
-        let storage = volume.storage.and_then(|id| all.iter().find(|storage| storage.name == id));
+        let storage = volume.storage.and_then(|id| configured_storages.iter().find(|storage| storage.name == id));
         if storage.is_some_and(is_shared) {
             continue;
         }
@@ -261,12 +262,12 @@ fn start_error_on(host: &Host, guest: &Guest, target: &str) -> Option<String> {
         return None;
     }
     let address = corosync::address_of(host, target).unwrap_or_else(|| target.to_owned());
-    let (alias, known) = (
+    let (alias, known_hosts_option) = (
         format!("HostKeyAlias={target}"),
         format!("UserKnownHostsFile=/etc/pve/nodes/{target}/ssh_known_hosts"),
     );
     let (login, paths) = (format!("root@{address}"), required.iter().map(|(path, _)| path.as_str()));
-    let options = ["-o", "BatchMode=yes", "-o", &alias, "-o", &known, "-o", "GlobalKnownHostsFile=none"];
+    let options = ["-o", "BatchMode=yes", "-o", &alias, "-o", &known_hosts_option, "-o", "GlobalKnownHostsFile=none"];
     let command = ["ls", "-d"].into_iter().chain(paths).collect::<Vec<_>>().join(" ");
     let output = host.run(&[&["ssh"], &options[..], &[&login, &command]].concat());
     if output.status == 255 {
@@ -298,11 +299,11 @@ pub fn migrate(
     if is_restarted {
         guests::stop(host, guest.id);
     }
-    let abort = |why: String| {
+    let abort = |reason: String| {
         if is_restarted {
             let _ = guests::mark_running(host, guest.id);
         }
-        log.aborted(&why)
+        log.aborted(&reason)
     };
     host.delays.sleep(Step::Migration);
     scan_volumes(host, guest, options, &log).map_err(abort)?;
@@ -312,16 +313,16 @@ pub fn migrate(
     let start_error = if was_running { start_error_on(host, guest, target) } else { None };
     if is_live {
         log.line(&format!("starting {} on remote node '{target}'", guest.title()));
-        if let Some(why) = start_error {
-            return Err(log.had_problems(&format!("online migrate failure - {why}")));
+        if let Some(reason) = start_error {
+            return Err(log.finished_with_problems(&format!("online migrate failure - {reason}")));
         }
         log.memory_sent(guest);
     }
     guests::move_to(host, guest, target, was_running && start_error.is_none()).map_err(|error| {
         abort(format!("Failed to move config to node '{target}' - rename failed: {error}"))
     })?;
-    if let Some(why) = start_error {
-        return Err(log.had_problems(&format!("{why}\nstart container on target node failed")));
+    if let Some(reason) = start_error {
+        return Err(log.finished_with_problems(&format!("{reason}\nstart container on target node failed")));
     }
     log.succeeded();
     Ok(())
@@ -343,9 +344,9 @@ mod tests {
 
     impl System for FakeSystem {
         fn run(&self, argv: &[&str], _: Option<&[u8]>) -> Output {
-            let has = argv.last().is_some_and(|command| command.contains("/vmbr0"));
-            let stdout = if has { "/sys/class/net/vmbr0\n" } else { "" };
-            Output { status: if has { 0 } else { 2 }, stdout: stdout.to_owned(), stderr: String::new() }
+            let has_bridge = argv.last().is_some_and(|command| command.contains("/vmbr0"));
+            let stdout = if has_bridge { "/sys/class/net/vmbr0\n" } else { "" };
+            Output { status: if has_bridge { 0 } else { 2 }, stdout: stdout.to_owned(), stderr: String::new() }
         }
 
         fn run_interactive(&self, argv: &[&str]) -> Output {
@@ -390,13 +391,13 @@ mod tests {
         fs::create_dir_all(root.path().join(format!("etc/pve/nodes/pve1/{directory}"))).unwrap();
         let host = Host::new(root.path(), Arc::new(FakeSystem));
         guests::mark_running(&host, 100).unwrap();
-        let guest = guests::of_node(&host, is_container).remove(0);
+        let guest = guests::local_guests(&host, is_container).remove(0);
         let log = std::cell::RefCell::new(String::new());
         let error = migrate(&host, &guest, "pve1", options, &|line| log.borrow_mut().push_str(line)).err();
         let output = error.map(|error| log.take() + &error).unwrap_or_default();
-        let runs =
+        let is_running_on =
             |node: &str| root.path().join(format!("var/lib/pve-lab/shared/running/{node}/100")).exists();
-        (output, runs("pve3"), runs("pve1"))
+        (output, is_running_on("pve3"), is_running_on("pve1"))
     }
 
     #[test]

@@ -67,8 +67,8 @@ pub struct Cfs {
 }
 
 pub fn now() -> u32 {
-    let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-    u32::try_from(since.as_secs()).unwrap_or(u32::MAX)
+    let since_epoch = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+    u32::try_from(since_epoch.as_secs()).unwrap_or(u32::MAX)
 }
 
 impl Cfs {
@@ -224,8 +224,8 @@ impl Cfs {
     }
 
     /// Copies corosync.conf to the path from which corosync reads it, unless the file there is newer. The node that
-    /// made the change waits for it to propagate and then makes corosync reload it on all nodes. This is why such a
-    /// write takes a second.
+    /// made the change waits for the change to propagate, and then makes corosync reload its configuration on all
+    /// nodes. This is why such a write takes a second.
     fn propagate_conf(&self, notify: bool) {
         let Some(conf) = self.lock().tree.content("corosync.conf").map(<[u8]>::to_vec) else { return };
         let version = version_of(&conf);
@@ -233,9 +233,9 @@ impl Cfs {
             eprintln!("[dcdb] crit: unable to parse cluster config_version");
             return;
         }
-        let old = self.host.read(COROSYNC_CONF).unwrap_or_default();
-        let old_version = version_of(&old);
-        if old == conf {
+        let old_conf = self.host.read(COROSYNC_CONF).unwrap_or_default();
+        let old_version = version_of(&old_conf);
+        if old_conf == conf {
             return;
         }
         if version < old_version {
@@ -345,14 +345,14 @@ impl Cfs {
         }
         let mut members = BTreeMap::new();
         for (name, id) in &info.nodes {
-            let known = state.members.get(name).and_then(|member| member.address.clone());
+            let last_address = state.members.get(name).and_then(|member| member.address.clone());
             let in_corosync = state.corosync_members.contains(id);
-            let running = match (in_corosync, name == &self.nodename) {
+            let live_address = match (in_corosync, name == &self.nodename) {
                 (false, _) => None,
                 (true, true) => Some(self.address.clone()),
                 (true, false) => self.shared_store().ok().and_then(|store| store.address_if_running(name)),
             };
-            let member = Member { id: *id, is_online: running.is_some(), address: running.or(known) };
+            let member = Member { id: *id, is_online: live_address.is_some(), address: live_address.or(last_address) };
             members.insert(name.clone(), member);
         }
         if members != state.members {

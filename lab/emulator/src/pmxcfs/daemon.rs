@@ -25,13 +25,13 @@ const PID_FILE: &str = "/run/pve-cluster.pid";
 
 /// Implements `pmxcfs [-f] [-l] [-d]`.
 pub fn run(host: Host, args: &[String]) -> ExitCode {
-    let has = |flag: &str| args.iter().any(|arg| arg == flag);
+    let has_flag = |flag: &str| args.iter().any(|arg| arg == flag);
     if args.iter().any(|arg| !matches!(arg.as_str(), "-f" | "-l" | "-d" | "--foreground" | "--local")) {
         eprintln!("[main] crit: unable to parse arguments");
         return ExitCode::from(255);
     }
-    let force_local = has("-l") || has("--local");
-    if !(has("-f") || has("--foreground")) {
+    let force_local = has_flag("-l") || has_flag("--local");
+    if !(has_flag("-f") || has_flag("--foreground")) {
         return start_in_background(force_local);
     }
     match serve(host, force_local) {
@@ -103,8 +103,8 @@ fn serve(host: Host, force_local: bool) -> anyhow::Result<()> {
     let session = mount(&cfs, &mount_point)?;
     host.write(PID_FILE, format!("{}\n", std::process::id()).as_bytes(), 0o644)?;
     if cfs.in_cluster {
-        let watched = Arc::clone(&cfs);
-        std::thread::spawn(move || monitor::watch(&watched));
+        let monitored_cfs = Arc::clone(&cfs);
+        std::thread::spawn(move || monitor::watch(&monitored_cfs));
     }
     println!("ready");
     std::io::stdout().flush()?;
@@ -115,9 +115,9 @@ fn serve(host: Host, force_local: bool) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Takes the instance lock. A second pmxcfs retries ten times, `pause` apart, and changes nothing while it waits for
-/// the first one to exit (pmxcfs.c, `main`).
-fn lock(host: &Host, pause: Duration) -> anyhow::Result<Flock<File>> {
+/// Takes the instance lock. A second pmxcfs retries ten times, `retry_interval` apart, and changes nothing while it
+/// waits for the first one to exit (pmxcfs.c, `main`).
+fn lock(host: &Host, retry_interval: Duration) -> anyhow::Result<Flock<File>> {
     for attempt in 0..=10 {
         let file = OpenOptions::new().append(true).create(true).mode(0o600).open(host.path(LOCK_FILE))?;
         if let Ok(lock) = Flock::lock(file, FlockArg::LockExclusiveNonblock) {
@@ -126,7 +126,7 @@ fn lock(host: &Host, pause: Duration) -> anyhow::Result<Flock<File>> {
         if attempt == 0 {
             eprintln!("[main] notice: unable to acquire pmxcfs lock - trying again");
         }
-        std::thread::sleep(pause);
+        std::thread::sleep(retry_interval);
     }
     anyhow::bail!("unable to acquire pmxcfs lock: Resource temporarily unavailable")
 }

@@ -16,7 +16,7 @@ use super::virtual_files;
 /// Disables caching in the kernel, because other nodes change files too.
 const TTL: Duration = Duration::ZERO;
 
-macro_rules! answer {
+macro_rules! reply_with {
     ($reply:ident, $result:expr, $value:ident => $ok:expr) => {
         match $result {
             Ok($value) => $ok,
@@ -27,11 +27,11 @@ macro_rules! answer {
 
 impl Filesystem for CfsFuse {
     fn lookup(&self, _: &Request, parent: INodeNo, name: &OsStr, reply: ReplyEntry) {
-        answer!(reply, self.entry(parent, name), attr => reply.entry(&TTL, &attr, Generation(0)));
+        reply_with!(reply, self.entry(parent, name), attr => reply.entry(&TTL, &attr, Generation(0)));
     }
 
     fn getattr(&self, _: &Request, ino: INodeNo, _: Option<FileHandle>, reply: ReplyAttr) {
-        answer!(reply, self.attr(ino, &self.cfs.view()), attr => reply.attr(&TTL, &attr));
+        reply_with!(reply, self.attr(ino, &self.cfs.view()), attr => reply.attr(&TTL, &attr));
     }
 
     fn setattr(
@@ -59,7 +59,7 @@ impl Filesystem for CfsFuse {
         } else {
             self.set_size_or_mtime(ino, size, mtime)
         };
-        answer!(reply, result, attr => reply.attr(&TTL, &attr));
+        reply_with!(reply, result, attr => reply.attr(&TTL, &attr));
     }
 
     fn readlink(&self, _: &Request, ino: INodeNo, reply: ReplyData) {
@@ -86,25 +86,25 @@ impl Filesystem for CfsFuse {
         if mode & 0o170_000 != 0o100_000 {
             return reply.error(Errno::ENOSYS);
         }
-        answer!(reply, self.create_entry(parent, name, false), attr => reply.entry(&TTL, &attr, Generation(0)));
+        reply_with!(reply, self.create_entry(parent, name, false), attr => reply.entry(&TTL, &attr, Generation(0)));
     }
 
     fn mkdir(&self, _: &Request, parent: INodeNo, name: &OsStr, _: u32, _: u32, reply: ReplyEntry) {
-        answer!(reply, self.create_entry(parent, name, true), attr => reply.entry(&TTL, &attr, Generation(0)));
+        reply_with!(reply, self.create_entry(parent, name, true), attr => reply.entry(&TTL, &attr, Generation(0)));
     }
 
     fn unlink(&self, _: &Request, parent: INodeNo, name: &OsStr, reply: ReplyEmpty) {
         let result = self.resolve_entry(parent, name).and_then(|(directory, name)| {
             self.cfs.change(|tree, stamp| tree.unlink(directory, name, stamp)).map_err(errno)
         });
-        answer!(reply, result, _done => reply.ok());
+        reply_with!(reply, result, _done => reply.ok());
     }
 
     fn rmdir(&self, _: &Request, parent: INodeNo, name: &OsStr, reply: ReplyEmpty) {
         let result = self.resolve_entry(parent, name).and_then(|(directory, name)| {
             self.cfs.change(|tree, stamp| tree.rmdir(directory, name, stamp)).map_err(errno)
         });
-        answer!(reply, result, _done => reply.ok());
+        reply_with!(reply, result, _done => reply.ok());
     }
 
     fn symlink(&self, _: &Request, _: INodeNo, _: &OsStr, _: &Path, reply: ReplyEntry) {
@@ -134,7 +134,7 @@ impl Filesystem for CfsFuse {
                 })
                 .map_err(errno)
         });
-        answer!(reply, result, _done => reply.ok());
+        reply_with!(reply, result, _done => reply.ok());
     }
 
     fn link(&self, _: &Request, _: INodeNo, _: INodeNo, _: &OsStr, reply: ReplyEntry) {
@@ -144,7 +144,7 @@ impl Filesystem for CfsFuse {
     fn open(&self, _: &Request, ino: INodeNo, _: OpenFlags, reply: ReplyOpen) {
         let result = self.attr(ino, &self.cfs.view());
         // pmxcfs uses direct I/O, so shared writable mappings are impossible and every read reaches the file system.
-        answer!(reply, result, _attr => reply.opened(FileHandle(0), FopenFlags::FOPEN_DIRECT_IO));
+        reply_with!(reply, result, _attr => reply.opened(FileHandle(0), FopenFlags::FOPEN_DIRECT_IO));
     }
 
     fn read(
@@ -158,7 +158,7 @@ impl Filesystem for CfsFuse {
         _: Option<LockOwner>,
         reply: ReplyData,
     ) {
-        answer!(reply, self.bytes(ino), bytes => {
+        reply_with!(reply, self.bytes(ino), bytes => {
             let start = usize::try_from(offset).unwrap_or(usize::MAX).min(bytes.len());
             let end = start.saturating_add(size as usize).min(bytes.len());
             reply.data(&bytes[start..end]);
@@ -177,7 +177,7 @@ impl Filesystem for CfsFuse {
         _: Option<LockOwner>,
         reply: ReplyWrite,
     ) {
-        answer!(reply, self.write_at(ino, offset, data), written => reply.written(written));
+        reply_with!(reply, self.write_at(ino, offset, data), written => reply.written(written));
     }
 
     fn flush(&self, _: &Request, _: INodeNo, _: FileHandle, _: LockOwner, reply: ReplyEmpty) {
@@ -193,7 +193,7 @@ impl Filesystem for CfsFuse {
     }
 
     fn readdir(&self, _: &Request, ino: INodeNo, _: FileHandle, offset: u64, mut reply: ReplyDirectory) {
-        answer!(reply, self.listing(ino), list => {
+        reply_with!(reply, self.listing(ino), list => {
             for (index, (inode, kind, name)) in list.into_iter().enumerate().skip(offset as usize) {
                 if reply.add(INodeNo(inode), index as u64 + 1, kind, name) {
                     break;
@@ -207,13 +207,13 @@ impl Filesystem for CfsFuse {
         let state = self.cfs.view();
         let files = state.tree.entries().count() as u64;
         let used: u64 =
-            state.tree.entries().filter_map(|entry| entry.data.as_ref()).map(|d| d.len() as u64).sum();
+            state.tree.entries().filter_map(|entry| entry.data.as_ref()).map(|data| data.len() as u64).sum();
         let free = 32768 - used.div_ceil(4096);
         reply.statfs(32768, free, free, 262_144, 262_144 - files, 4096, 256, 4096);
     }
 
     fn create(&self, _: &Request, parent: INodeNo, name: &OsStr, _: u32, _: u32, _: i32, reply: ReplyCreate) {
-        answer!(reply, self.create_entry(parent, name, false), attr => {
+        reply_with!(reply, self.create_entry(parent, name, false), attr => {
             reply.created(&TTL, &attr, Generation(0), FileHandle(0), FopenFlags::FOPEN_DIRECT_IO);
         });
     }

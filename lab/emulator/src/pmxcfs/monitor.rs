@@ -28,7 +28,7 @@ pub fn watch(cfs: &Arc<Cfs>) {
     loop {
         if poll(cfs) {
             let events = listen();
-            follow(cfs, &events);
+            track_state(cfs, &events);
         }
         cfs.corosync_lost();
         cfs.host.delays.sleep(Step::CorosyncRetry);
@@ -64,10 +64,10 @@ fn listen() -> Receiver<()> {
 }
 
 /// Tracks corosync's state until it becomes unreachable.
-fn follow(cfs: &Cfs, events: &Receiver<()>) {
+fn track_state(cfs: &Cfs, events: &Receiver<()>) {
     let now = Instant::now();
-    let (mut last_event, mut next_poll, mut next_quorum) = (now, now, now);
-    let (mut conf_seen, mut info_seen) = (Vec::new(), None);
+    let (mut last_event, mut next_poll, mut next_quorum_poll) = (now, now, now);
+    let (mut last_conf, mut last_info) = (Vec::new(), None);
     loop {
         let has_event = match events.recv_timeout(TICK_INTERVAL) {
             Ok(()) => {
@@ -82,25 +82,25 @@ fn follow(cfs: &Cfs, events: &Receiver<()>) {
         };
         let now = Instant::now();
         let conf = cfs.host.read("/etc/corosync/corosync.conf").unwrap_or_default();
-        if has_event || conf != conf_seen {
-            (conf_seen, last_event, next_poll, next_quorum) = (conf, now, now, now);
+        if has_event || conf != last_conf {
+            (last_conf, last_event, next_poll, next_quorum_poll) = (conf, now, now, now);
         }
         if now < next_poll {
             continue;
         }
         // A new configuration may change the votes.
         let info = configuration(cfs);
-        if info != info_seen {
-            (info_seen, last_event, next_quorum) = (info, now, now);
+        if info != last_info {
+            (last_info, last_event, next_quorum_poll) = (info, now, now);
         }
-        let quiet = now - last_event;
-        if now >= next_quorum {
+        let time_since_event = now - last_event;
+        if now >= next_quorum_poll {
             if !poll(cfs) {
                 return;
             }
-            next_quorum = Instant::now() + quiet.min(MAX_QUORUM_POLL_INTERVAL);
+            next_quorum_poll = Instant::now() + time_since_event.min(MAX_QUORUM_POLL_INTERVAL);
         }
-        next_poll = Instant::now() + if quiet < FAST_POLL_PERIOD { FAST_POLL_INTERVAL } else { SLOW_POLL_INTERVAL };
+        next_poll = Instant::now() + if time_since_event < FAST_POLL_PERIOD { FAST_POLL_INTERVAL } else { SLOW_POLL_INTERVAL };
     }
 }
 

@@ -19,19 +19,19 @@ use crate::host::Host;
 use crate::system::RealSystem;
 
 /// One node's file system, mounted in a temporary directory.
-struct Mounted {
+struct MountedFs {
     cfs: Arc<Cfs>,
     _session: BackgroundSession,
     root: PathBuf,
     directory: tempfile::TempDir,
 }
 
-impl Mounted {
-    fn standalone() -> Mounted {
-        Mounted::new(tempfile::tempdir().unwrap(), "10.0.0.1")
+impl MountedFs {
+    fn standalone() -> MountedFs {
+        MountedFs::new(tempfile::tempdir().unwrap(), "10.0.0.1")
     }
 
-    fn new(directory: tempfile::TempDir, address: &str) -> Mounted {
+    fn new(directory: tempfile::TempDir, address: &str) -> MountedFs {
         for dir in ["etc/pve", "etc/corosync", "var/lib/pve-cluster", "var/lib/pve-lab"] {
             fs::create_dir_all(directory.path().join(dir)).unwrap();
         }
@@ -40,11 +40,11 @@ impl Mounted {
         let cfs = Arc::new(Cfs::start(host, address, false).unwrap());
         let root = directory.path().join("etc/pve");
         let session = mount(&cfs, &root).unwrap();
-        Mounted { cfs, _session: session, root, directory }
+        MountedFs { cfs, _session: session, root, directory }
     }
 
     /// Mounts a member of the cluster whose store is `shared`. corosync sees this node as the only member.
-    fn member(shared: &Path) -> Mounted {
+    fn member(shared: &Path) -> MountedFs {
         let directory = tempfile::tempdir().unwrap();
         fs::create_dir_all(directory.path().join("etc/corosync")).unwrap();
         fs::create_dir_all(directory.path().join("var/lib/pve-lab")).unwrap();
@@ -53,7 +53,7 @@ impl Mounted {
         fs::write(directory.path().join("etc/corosync/authkey"), "key").unwrap();
         fs::write(directory.path().join("etc/corosync/corosync.conf"), "totem {\n  config_version: 1\n}\n")
             .unwrap();
-        Mounted::new(directory, "10.0.0.1")
+        MountedFs::new(directory, "10.0.0.1")
     }
 
     fn set_quorum(&self, is_quorate: bool) {
@@ -62,7 +62,7 @@ impl Mounted {
         self.cfs.update_quorum(QuorumView { is_quorate, members: [1].into() });
     }
 
-    fn at(&self, path: &str) -> PathBuf {
+    fn path(&self, path: &str) -> PathBuf {
         self.root.join(path)
     }
 }
@@ -74,8 +74,8 @@ fn errno<T: std::fmt::Debug>(result: std::io::Result<T>) -> Errno {
 #[test]
 #[ignore = "mounts a file system: cargo xtask test runs it as root"]
 fn mode_and_owner_are_fixed() {
-    let pve = Mounted::standalone();
-    let file = pve.at("f");
+    let pve = MountedFs::standalone();
+    let file = pve.path("f");
     OpenOptions::new().write(true).create_new(true).mode(0o600).open(&file).unwrap().write_all(b"x").unwrap();
     let meta = fs::metadata(&file).unwrap();
     assert_eq!((meta.mode(), meta.uid(), meta.gid()), (0o100_640, 0, 33));
@@ -84,89 +84,89 @@ fn mode_and_owner_are_fixed() {
     assert_eq!(errno(chmod(0o600)), Errno::EPERM);
     assert_eq!(chown(&file, Some(0), Some(33)).unwrap(), ());
     assert_eq!(errno(chown(&file, Some(0), Some(0))), Errno::EPERM);
-    fs::create_dir(pve.at("priv")).unwrap();
-    assert_eq!(fs::metadata(pve.at("priv")).unwrap().mode(), 0o40_700);
-    fs::write(pve.at("priv/key"), "k").unwrap();
-    assert_eq!(fs::metadata(pve.at("priv/key")).unwrap().mode(), 0o100_600);
+    fs::create_dir(pve.path("priv")).unwrap();
+    assert_eq!(fs::metadata(pve.path("priv")).unwrap().mode(), 0o40_700);
+    fs::write(pve.path("priv/key"), "k").unwrap();
+    assert_eq!(fs::metadata(pve.path("priv/key")).unwrap().mode(), 0o100_600);
 }
 
 #[test]
 #[ignore = "mounts a file system: cargo xtask test runs it as root"]
 fn links_and_pipes_are_refused() {
-    let pve = Mounted::standalone();
-    fs::write(pve.at("f"), "x").unwrap();
-    assert_eq!(errno(symlink("f", pve.at("s"))), Errno::ENOSYS);
-    assert_eq!(errno(fs::hard_link(pve.at("f"), pve.at("h"))), Errno::EPERM);
-    assert_eq!(mkfifo(&pve.at("p"), Mode::S_IRUSR), Err(Errno::ENOSYS));
-    assert_eq!(errno(fs::remove_file(pve.at("local"))), Errno::EACCES);
+    let pve = MountedFs::standalone();
+    fs::write(pve.path("f"), "x").unwrap();
+    assert_eq!(errno(symlink("f", pve.path("s"))), Errno::ENOSYS);
+    assert_eq!(errno(fs::hard_link(pve.path("f"), pve.path("h"))), Errno::EPERM);
+    assert_eq!(mkfifo(&pve.path("p"), Mode::S_IRUSR), Err(Errno::ENOSYS));
+    assert_eq!(errno(fs::remove_file(pve.path("local"))), Errno::EACCES);
     let node = &pve.cfs.nodename;
-    assert_eq!(fs::read_link(pve.at("lxc")).unwrap(), Path::new(&format!("nodes/{node}/lxc")));
-    assert_eq!(errno(fs::write(pve.at(".members"), "x")), Errno::EIO);
+    assert_eq!(fs::read_link(pve.path("lxc")).unwrap(), Path::new(&format!("nodes/{node}/lxc")));
+    assert_eq!(errno(fs::write(pve.path(".members"), "x")), Errno::EIO);
 }
 
 #[test]
 #[ignore = "mounts a file system: cargo xtask test runs it as root"]
 fn files_are_limited_to_one_mebibyte() {
-    let pve = Mounted::standalone();
-    fs::write(pve.at("f"), vec![0; 1024 * 1024]).unwrap();
-    let mut file = OpenOptions::new().append(true).open(pve.at("f")).unwrap();
+    let pve = MountedFs::standalone();
+    fs::write(pve.path("f"), vec![0; 1024 * 1024]).unwrap();
+    let mut file = OpenOptions::new().append(true).open(pve.path("f")).unwrap();
     assert_eq!(errno(file.write_all(b"x")), Errno::EFBIG);
-    assert_eq!(fs::metadata(pve.at("f")).unwrap().len(), 1024 * 1024);
+    assert_eq!(fs::metadata(pve.path("f")).unwrap().len(), 1024 * 1024);
 }
 
 #[test]
 #[ignore = "mounts a file system: cargo xtask test runs it as root"]
 fn tree_survives_a_remount() {
-    let pve = Mounted::standalone();
-    fs::write(pve.at("f"), "kept").unwrap();
-    let Mounted { cfs, _session, directory, .. } = pve;
+    let pve = MountedFs::standalone();
+    fs::write(pve.path("f"), "kept").unwrap();
+    let MountedFs { cfs, _session, directory, .. } = pve;
     drop((cfs, _session));
-    let again = Mounted::new(directory, "10.0.0.1");
-    assert_eq!(fs::read_to_string(again.at("f")).unwrap(), "kept");
+    let remounted = MountedFs::new(directory, "10.0.0.1");
+    assert_eq!(fs::read_to_string(remounted.path("f")).unwrap(), "kept");
 }
 
 #[test]
 #[ignore = "mounts a file system: cargo xtask test runs it as root"]
 fn failed_database_write_blocks_all_changes_until_restart() {
-    let pve = Mounted::standalone();
-    fs::write(pve.at("f"), "kept").unwrap();
+    let pve = MountedFs::standalone();
+    fs::write(pve.path("f"), "kept").unwrap();
     let dir = pve.directory.path().join("var/lib/pve-cluster");
     fs::rename(&dir, dir.with_extension("full")).unwrap();
-    assert_eq!(errno(fs::create_dir(pve.at("d"))), Errno::EIO);
+    assert_eq!(errno(fs::create_dir(pve.path("d"))), Errno::EIO);
     fs::rename(dir.with_extension("full"), &dir).unwrap();
-    assert_eq!(errno(fs::remove_file(pve.at("f"))), Errno::EIO);
-    assert_eq!(fs::read_to_string(pve.at("f")).unwrap(), "kept");
-    let Mounted { cfs, _session, directory, .. } = pve;
+    assert_eq!(errno(fs::remove_file(pve.path("f"))), Errno::EIO);
+    assert_eq!(fs::read_to_string(pve.path("f")).unwrap(), "kept");
+    let MountedFs { cfs, _session, directory, .. } = pve;
     drop((cfs, _session));
-    fs::remove_file(Mounted::new(directory, "10.0.0.1").at("f")).unwrap();
+    fs::remove_file(MountedFs::new(directory, "10.0.0.1").path("f")).unwrap();
 }
 
 #[test]
 #[ignore = "mounts a file system: cargo xtask test runs it as root"]
 fn full_disk_counts_as_a_failed_database_write() {
-    let pve = Mounted::standalone();
-    let full = pve.directory.path().join("run/pve-lab/full/-");
-    fs::create_dir_all(&full).unwrap();
-    assert_eq!(errno(fs::create_dir(pve.at("d"))), Errno::EIO);
-    fs::remove_dir(full).unwrap();
-    assert_eq!(errno(fs::create_dir(pve.at("d"))), Errno::EIO);
+    let pve = MountedFs::standalone();
+    let full_disk_marker = pve.directory.path().join("run/pve-lab/full/-");
+    fs::create_dir_all(&full_disk_marker).unwrap();
+    assert_eq!(errno(fs::create_dir(pve.path("d"))), Errno::EIO);
+    fs::remove_dir(full_disk_marker).unwrap();
+    assert_eq!(errno(fs::create_dir(pve.path("d"))), Errno::EIO);
 }
 
 #[test]
 #[ignore = "mounts a file system: cargo xtask test runs it as root"]
 fn without_quorum_writes_are_refused_and_old_content_stays_readable() {
     let shared = tempfile::tempdir().unwrap();
-    let pve = Mounted::member(shared.path());
-    assert_eq!(errno(fs::write(pve.at("f"), "x")), Errno::EACCES);
+    let pve = MountedFs::member(shared.path());
+    assert_eq!(errno(fs::write(pve.path("f"), "x")), Errno::EACCES);
     pve.set_quorum(true);
-    fs::write(pve.at("f"), "x").unwrap();
+    fs::write(pve.path("f"), "x").unwrap();
     pve.set_quorum(false);
-    assert_eq!(fs::read_to_string(pve.at("f")).unwrap(), "x");
-    assert_eq!(fs::metadata(pve.at("f")).unwrap().mode(), 0o100_440);
-    assert_eq!(errno(fs::create_dir(pve.at("d"))), Errno::EACCES);
-    assert_eq!(errno(fs::rename(pve.at("f"), pve.at("g"))), Errno::EACCES);
-    assert_eq!(errno(fs::remove_file(pve.at("f"))), Errno::EACCES);
-    let mut file = OpenOptions::new().append(true).open(pve.at("f")).unwrap();
+    assert_eq!(fs::read_to_string(pve.path("f")).unwrap(), "x");
+    assert_eq!(fs::metadata(pve.path("f")).unwrap().mode(), 0o100_440);
+    assert_eq!(errno(fs::create_dir(pve.path("d"))), Errno::EACCES);
+    assert_eq!(errno(fs::rename(pve.path("f"), pve.path("g"))), Errno::EACCES);
+    assert_eq!(errno(fs::remove_file(pve.path("f"))), Errno::EACCES);
+    let mut file = OpenOptions::new().append(true).open(pve.path("f")).unwrap();
     assert_eq!(errno(file.write_all(b"y")), Errno::EACCES);
 }
 
@@ -174,19 +174,19 @@ fn without_quorum_writes_are_refused_and_old_content_stays_readable() {
 #[ignore = "mounts a file system: cargo xtask test runs it as root"]
 fn completed_write_is_visible_on_all_quorate_members() {
     let shared = tempfile::tempdir().unwrap();
-    let (one, two) = (Mounted::member(shared.path()), Mounted::member(shared.path()));
-    one.set_quorum(true);
-    two.set_quorum(true);
+    let (first, second) = (MountedFs::member(shared.path()), MountedFs::member(shared.path()));
+    first.set_quorum(true);
+    second.set_quorum(true);
     for round in 0..20 {
         let text = format!("round {round}");
-        fs::write(one.at("f"), &text).unwrap();
-        assert_eq!(fs::read_to_string(two.at("f")).unwrap(), text);
+        fs::write(first.path("f"), &text).unwrap();
+        assert_eq!(fs::read_to_string(second.path("f")).unwrap(), text);
     }
-    fs::create_dir(one.at("lock")).unwrap();
-    assert_eq!(fs::create_dir(two.at("lock")).unwrap_err().kind(), ErrorKind::AlreadyExists);
-    two.set_quorum(false);
-    fs::write(one.at("f"), "unseen").unwrap();
-    assert_eq!(fs::read_to_string(two.at("f")).unwrap(), "round 19");
-    two.set_quorum(true);
-    assert_eq!(fs::read_to_string(two.at("f")).unwrap(), "unseen");
+    fs::create_dir(first.path("lock")).unwrap();
+    assert_eq!(fs::create_dir(second.path("lock")).unwrap_err().kind(), ErrorKind::AlreadyExists);
+    second.set_quorum(false);
+    fs::write(first.path("f"), "unseen").unwrap();
+    assert_eq!(fs::read_to_string(second.path("f")).unwrap(), "round 19");
+    second.set_quorum(true);
+    assert_eq!(fs::read_to_string(second.path("f")).unwrap(), "unseen");
 }

@@ -62,8 +62,8 @@ fn is_private(path: &str) -> bool {
     }
 }
 
-pub(super) fn errno(from: nix::errno::Errno) -> Errno {
-    Errno::from_i32(from as i32)
+pub(super) fn errno(error: nix::errno::Errno) -> Errno {
+    Errno::from_i32(error as i32)
 }
 
 impl CfsFuse {
@@ -125,7 +125,7 @@ impl CfsFuse {
     fn find(&self, parent: INodeNo, name: &OsStr, state: &State) -> Result<INodeNo, Errno> {
         let name = name.to_str().ok_or(Errno::ENOENT)?;
         if parent == INodeNo::ROOT
-            && let Some((inode, ..)) = virtual_names().find(|(_, _, known)| *known == name)
+            && let Some((inode, ..)) = virtual_names().find(|(_, _, virtual_name)| *virtual_name == name)
         {
             return Ok(INodeNo(inode));
         }
@@ -142,7 +142,7 @@ impl CfsFuse {
     /// files are reserved.
     pub(super) fn resolve_entry<'a>(&self, parent: INodeNo, name: &'a OsStr) -> Result<(u64, &'a str), Errno> {
         let name = name.to_str().ok_or(Errno::EINVAL)?;
-        if parent == INodeNo::ROOT && virtual_names().any(|(_, _, known)| known == name) {
+        if parent == INodeNo::ROOT && virtual_names().any(|(_, _, virtual_name)| virtual_name == name) {
             return Err(Errno::EACCES);
         }
         Ok((tree_inode(parent)?, name))
@@ -182,8 +182,8 @@ impl CfsFuse {
             let seconds = match time {
                 TimeOrNow::Now => now(),
                 TimeOrNow::SpecificTime(time) => {
-                    let since = time.duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
-                    u32::try_from(since).unwrap_or(u32::MAX)
+                    let epoch_seconds = time.duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
+                    u32::try_from(epoch_seconds).unwrap_or(u32::MAX)
                 }
             };
             self.cfs.change(|tree, stamp| tree.set_mtime(inode, seconds, stamp)).map_err(errno)?;

@@ -191,10 +191,10 @@ impl SharedStore {
     }
 }
 
-fn lock_file(path: &Path, how: FlockArg) -> io::Result<Flock<File>> {
+fn lock_file(path: &Path, lock_mode: FlockArg) -> io::Result<Flock<File>> {
     let file =
         OpenOptions::new().read(true).write(true).create(true).truncate(false).mode(0o600).open(path)?;
-    Flock::lock(file, how).map_err(|(_, errno)| errno.into())
+    Flock::lock(file, lock_mode).map_err(|(_, errno)| errno.into())
 }
 
 #[cfg(test)]

@@ -69,12 +69,12 @@ impl Tree {
     }
 
     pub fn lookup(&self, path: &str) -> Option<&Entry> {
-        let mut found = None;
+        let mut current = None;
         for name in path.split('/').filter(|name| !name.is_empty()) {
-            let parent = found.map_or(ROOT, |entry: &Entry| entry.inode);
-            found = Some(self.child(parent, name)?);
+            let parent = current.map_or(ROOT, |entry: &Entry| entry.inode);
+            current = Some(self.child(parent, name)?);
         }
-        found
+        current
     }
 
     pub fn content(&self, path: &str) -> Option<&[u8]> {
@@ -84,10 +84,10 @@ impl Tree {
     /// Returns the path relative to the root, without a leading slash.
     pub fn path(&self, inode: u64) -> String {
         let mut names = Vec::new();
-        let mut at = inode;
-        while let Some(entry) = self.entries.get(&at) {
+        let mut current = inode;
+        while let Some(entry) = self.entries.get(&current) {
             names.push(entry.name.as_str());
-            at = entry.parent;
+            current = entry.parent;
         }
         names.reverse();
         names.join("/")
@@ -138,10 +138,10 @@ impl Tree {
     }
 
     /// Rejects a second configuration file with the same guest ID, because guest IDs are unique across the cluster.
-    fn check_guest(&self, parent: u64, name: &str, moved: Option<u64>) -> Result<(), Errno> {
+    fn check_guest(&self, parent: u64, name: &str, moved_inode: Option<u64>) -> Result<(), Errno> {
         let Some(id) = guest_id(&self.path(parent), name) else { return Ok(()) };
-        let taken = self.guests().any(|guest| guest.id == id && Some(guest.inode) != moved);
-        if taken { Err(Errno::EEXIST) } else { Ok(()) }
+        let is_duplicate = self.guests().any(|guest| guest.id == id && Some(guest.inode) != moved_inode);
+        if is_duplicate { Err(Errno::EEXIST) } else { Ok(()) }
     }
 
     pub fn create(&mut self, parent: u64, name: &str, stamp: Stamp) -> Result<u64, Errno> {
@@ -183,7 +183,7 @@ impl Tree {
         edit: impl FnOnce(&mut Vec<u8>) -> Result<(), Errno>,
     ) -> Result<(), Errno> {
         let total: usize =
-            self.entries.values().filter_map(|entry| entry.data.as_ref()).map(|d| d.len()).sum();
+            self.entries.values().filter_map(|entry| entry.data.as_ref()).map(|content| content.len()).sum();
         if total > MAX_TOTAL {
             return Err(Errno::ENOSPC);
         }

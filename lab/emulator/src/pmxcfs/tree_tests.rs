@@ -56,10 +56,10 @@ fn lock_is_removed_on_request_only_when_stale() {
     let private = tree.mkdir(ROOT, "priv", NOW).unwrap();
     let locks = tree.mkdir(private, "lock", NOW).unwrap();
     let lock = tree.mkdir(locks, "x", NOW).unwrap();
-    let soon = Stamp { time: NOW.time + 60, ..NOW };
-    let late = Stamp { time: NOW.time + 121, ..NOW };
-    assert_eq!(tree.mkdir(locks, "x", soon), Err(Errno::EEXIST));
-    assert_eq!(tree.set_mtime(lock, 0, soon), Err(Errno::EACCES));
-    assert_eq!(tree.set_mtime(lock, 0, late), Ok(()));
+    let before_expiry = Stamp { time: NOW.time + 60, ..NOW };
+    let after_expiry = Stamp { time: NOW.time + 121, ..NOW };
+    assert_eq!(tree.mkdir(locks, "x", before_expiry), Err(Errno::EEXIST));
+    assert_eq!(tree.set_mtime(lock, 0, before_expiry), Err(Errno::EACCES));
+    assert_eq!(tree.set_mtime(lock, 0, after_expiry), Ok(()));
     assert!(tree.lookup("priv/lock/x").is_none());
 }

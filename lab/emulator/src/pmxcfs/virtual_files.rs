@@ -21,7 +21,7 @@ const LINKS: [(&str, &str); 4] =
     [("local", ""), ("lxc", "/lxc"), ("openvz", "/openvz"), ("qemu-server", "/qemu-server")];
 
 /// The files for which `.version` has a change counter, in the order in which it lists them.
-const OBSERVED: [&str; 43] = [
+const OBSERVED_FILES: [&str; 43] = [
     "corosync.conf",
     "corosync.conf.new",
     "storage.cfg",
@@ -87,11 +87,11 @@ pub struct Counters {
 
 impl Counters {
     fn update(&mut self, tree: &Tree) {
-        for path in OBSERVED {
-            let seen = tree.lookup(path).map_or(0, |entry| entry.version);
-            let counter = self.files.entry(path).or_insert((seen, 1));
-            if counter.0 != seen {
-                *counter = (seen, counter.1 + 1);
+        for path in OBSERVED_FILES {
+            let version = tree.lookup(path).map_or(0, |entry| entry.version);
+            let counter = self.files.entry(path).or_insert((version, 1));
+            if counter.0 != version {
+                *counter = (version, counter.1 + 1);
             }
         }
         let guests: Vec<_> = tree.guests().map(|guest| (guest.id, guest.version)).collect();
@@ -172,7 +172,7 @@ fn versions(cfs: &Cfs, state: &State, counters: &Counters) -> String {
         "{{\n\"starttime\": {},\n\"clinfo\": {},\n\"vmlist\": {},\n",
         cfs.started, state.members_version, counters.guest_list
     );
-    for path in OBSERVED {
+    for path in OBSERVED_FILES {
         let count = counters.files.get(path).map_or(1, |(_, count)| *count);
         out.push_str(&format!("\"{path}\": {count},\n"));
     }

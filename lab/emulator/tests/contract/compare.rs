@@ -1,4 +1,4 @@
-//! Replays the command of a transcript on a bench, so that its result can be compared with the recording. Values that
+//! Replays the command of a transcript on a backend, so that its result can be compared with the recording. Values that
 //! were specific to the recorded nodes (tickets, fingerprints, task IDs) are replaced with those of the current nodes.
 
 use std::collections::BTreeMap;
@@ -8,16 +8,16 @@ use std::time::{Duration, Instant};
 
 use regex::Regex;
 
-use crate::bench::Bench;
+use crate::backend::Backend;
 use crate::terminal;
-use crate::transcript::{Outcome, Transcript, Via};
+use crate::transcript::{Outcome, Transcript, Transport};
 
 /// Timeout for a command on a terminal. No recorded command took longer.
 const TERMINAL_TIMEOUT: Duration = Duration::from_secs(180);
 
 /// Values that the nodes have issued so far. They replace the recorded values in later requests.
 #[derive(Default)]
-pub struct Issued {
+pub struct IssuedValues {
     /// Cookies and CSRF tokens by address and user.
     tickets: BTreeMap<(String, String), (String, String)>,
     /// API token secrets by token name.
@@ -27,26 +27,26 @@ pub struct Issued {
 }
 
 /// Runs the transcript's command.
-pub fn run(bench: &dyn Bench, issued: &mut Issued, transcript: &Transcript) -> Outcome {
-    let outcome = match transcript.via() {
-        Via::Shell(input) => {
-            let command = substitute(bench, issued, transcript.command());
+pub fn run(backend: &dyn Backend, issued: &mut IssuedValues, transcript: &Transcript) -> Outcome {
+    let outcome = match transcript.transport() {
+        Transport::Shell(input) => {
+            let command = substitute(backend, issued, transcript.command());
             // Loop device numbers depend on the host. Each recorded node had exactly one disk.
             let disk = format!("/dev/disk/by-id/virtio-{}-disk1", transcript.node());
-            let recorded = Regex::new(r"/dev/loop[012]\b").expect("valid regex");
-            shell(bench, transcript.node(), &recorded.replace_all(&command, disk), &input)
+            let loop_device_pattern = Regex::new(r"/dev/loop[012]\b").expect("valid regex");
+            shell(backend, transcript.node(), &loop_device_pattern.replace_all(&command, disk), &input)
         }
-        Via::Terminal(answers) => {
-            let command = substitute(bench, issued, transcript.command());
+        Transport::Terminal(answers) => {
+            let command = substitute(backend, issued, transcript.command());
             // rexpect opens a terminal without echo, whereas the recorded terminals had it enabled.
             let command = format!("stty echo; {command}");
-            let command = bench.command(transcript.node(), &["bash", "-c", &command], true);
+            let command = backend.command(transcript.node(), &["bash", "-c", &command], true);
             let (exit, stdout) = terminal::run(command, &answers, TERMINAL_TIMEOUT);
-            let stdout = bench.to_recorded(&stdout);
+            let stdout = backend.to_recorded(&stdout);
             Outcome { exit, stdout, stderr: String::new() }
         }
-        Via::Https(request) => https(bench, issued, transcript, &request),
-        Via::Other => {
+        Transport::Https(request) => https(backend, issued, transcript, &request),
+        Transport::Other => {
             panic!("{}: this recording is not a single command and cannot be replayed: list it in not_modelled.txt", transcript.path)
         }
     };
@@ -55,9 +55,9 @@ pub fn run(bench: &dyn Bench, issued: &mut Issued, transcript: &Transcript) -> O
 }
 
 /// Runs a shell command on a node.
-pub fn shell(bench: &dyn Bench, node: &str, command: &str, input: &str) -> Outcome {
-    let output = run_with_input(bench.command(node, &["bash", "-c", command], false), input.as_bytes());
-    let text = |bytes: &[u8]| bench.to_recorded(&String::from_utf8_lossy(bytes));
+pub fn shell(backend: &dyn Backend, node: &str, command: &str, input: &str) -> Outcome {
+    let output = run_with_input(backend.command(node, &["bash", "-c", command], false), input.as_bytes());
+    let text = |bytes: &[u8]| backend.to_recorded(&String::from_utf8_lossy(bytes));
     Outcome {
         exit: output.status.code().map_or("signal".to_owned(), |code| code.to_string()),
         stdout: text(&output.stdout),
@@ -66,17 +66,17 @@ pub fn shell(bench: &dyn Bench, node: &str, command: &str, input: &str) -> Outco
 }
 
 /// Runs a scenario's own shell command and returns its standard output. Panics with the output if the command fails.
-pub fn run_ok(bench: &dyn Bench, node: &str, command: &str) -> String {
-    let outcome = shell(bench, node, command, "");
+pub fn run_ok(backend: &dyn Backend, node: &str, command: &str) -> String {
+    let outcome = shell(backend, node, command, "");
     assert_eq!(outcome.exit, "0", "{node}: {command}: {}{}", outcome.stdout, outcome.stderr);
     outcome.stdout
 }
 
 /// Waits until a shell condition holds on a node.
-pub fn wait_until(bench: &dyn Bench, node: &str, condition: &str, timeout: Duration) {
+pub fn wait_until(backend: &dyn Backend, node: &str, condition: &str, timeout: Duration) {
     let start = Instant::now();
     loop {
-        let outcome = shell(bench, node, condition, "");
+        let outcome = shell(backend, node, condition, "");
         if outcome.exit == "0" {
             return;
         }
@@ -102,35 +102,35 @@ fn run_with_input(mut command: Command, input: &[u8]) -> Output {
 }
 
 /// Sends a raw request. The status line and headers are returned in `stdout`, and the body in `stderr`.
-fn exchange(bench: &dyn Bench, address: &str, request: &str) -> Outcome {
-    let output = run_with_input(bench.https(address), bench.to_actual(request).as_bytes());
-    let response = bench.to_recorded(&String::from_utf8_lossy(&output.stdout));
-    let printed = String::from_utf8_lossy(&output.stderr).into_owned();
+fn exchange(backend: &dyn Backend, address: &str, request: &str) -> Outcome {
+    let output = run_with_input(backend.https(address), backend.to_actual(request).as_bytes());
+    let response = backend.to_recorded(&String::from_utf8_lossy(&output.stdout));
+    let stderr = String::from_utf8_lossy(&output.stderr).into_owned();
     let Some((head, body)) = response.split_once("\r\n\r\n") else {
-        return Outcome { exit: "no response".to_owned(), stdout: response, stderr: printed };
+        return Outcome { exit: "no response".to_owned(), stdout: response, stderr: stderr };
     };
     let status = head.split(' ').nth(1).unwrap_or_default();
     Outcome { exit: format!("HTTP {status}"), stdout: head.replace('\r', ""), stderr: body.to_owned() }
 }
 
-fn https(bench: &dyn Bench, issued: &mut Issued, transcript: &Transcript, request: &str) -> Outcome {
+fn https(backend: &dyn Backend, issued: &mut IssuedValues, transcript: &Transcript, request: &str) -> Outcome {
     let host = Regex::new(r"(?m)^Host: (.+)$").expect("valid regex");
-    let host = host.captures(request).map(|found| found[1].to_owned()).expect("every request has a Host header");
+    let host = host.captures(request).map(|captures| captures[1].to_owned()).expect("every request has a Host header");
     let (head, body) = request.split_once("\n\n").unwrap_or((request.trim_end_matches('\n'), ""));
-    let mut head = substitute(bench, issued, head);
-    let body = substitute(bench, issued, body);
+    let mut head = substitute(backend, issued, head);
+    let body = substitute(backend, issued, body);
     let user = Regex::new(r"PVEAuthCookie=PVE%3A(.+?)%3A[0-9A-F]{8}").expect("valid regex");
-    if let Some(user) = user.captures(&head).map(|found| found[1].replace("%40", "@")) {
-        let (cookie, csrf) = ticket(bench, issued, &host, &user);
-        let old = Regex::new(r"(?m)(PVEAuthCookie=).*$").expect("valid regex");
-        head = old.replace(&head, format!("${{1}}{cookie}")).into_owned();
-        let old = Regex::new(r"(?m)(CSRFPreventionToken: ).*$").expect("valid regex");
-        head = old.replace(&head, format!("${{1}}{csrf}")).into_owned();
+    if let Some(user) = user.captures(&head).map(|captures| captures[1].replace("%40", "@")) {
+        let (cookie, csrf) = ticket(backend, issued, &host, &user);
+        let header_pattern = Regex::new(r"(?m)(PVEAuthCookie=).*$").expect("valid regex");
+        head = header_pattern.replace(&head, format!("${{1}}{cookie}")).into_owned();
+        let header_pattern = Regex::new(r"(?m)(CSRFPreventionToken: ).*$").expect("valid regex");
+        head = header_pattern.replace(&head, format!("${{1}}{csrf}")).into_owned();
     }
     let length = Regex::new(r"(?m)^Content-Length: \d+$").expect("valid regex");
     head = length.replace(&head, format!("Content-Length: {}", body.len())).into_owned();
     let request = format!("{}\r\n\r\n{body}", head.replace('\n', "\r\n"));
-    let outcome = exchange(bench, &host, &request);
+    let outcome = exchange(backend, &host, &request);
     if outcome.exit == "no response" {
         panic!("{}: {host} did not respond: {}{}", transcript.path, outcome.stdout, outcome.stderr);
     }
@@ -138,7 +138,7 @@ fn https(bench: &dyn Bench, issued: &mut Issued, transcript: &Transcript, reques
 }
 
 /// Returns a ticket for this user. It is valid on the node that issued it and in that node's cluster.
-fn ticket(bench: &dyn Bench, issued: &mut Issued, host: &str, user: &str) -> (String, String) {
+fn ticket(backend: &dyn Backend, issued: &mut IssuedValues, host: &str, user: &str) -> (String, String) {
     let key = (host.to_owned(), user.to_owned());
     if let Some(ticket) = issued.tickets.get(&key) {
         return ticket.clone();
@@ -149,7 +149,7 @@ fn ticket(bench: &dyn Bench, issued: &mut Issued, host: &str, user: &str) -> (St
          Content-Type: application/x-www-form-urlencoded\r\nContent-Length: {}\r\n\r\n{body}",
         body.len()
     );
-    let outcome = exchange(bench, host, &request);
+    let outcome = exchange(backend, host, &request);
     let value: serde_json::Value = serde_json::from_str(&outcome.stderr)
         .unwrap_or_else(|_| panic!("{user} cannot log in to {host}: {} {}", outcome.exit, outcome.stdout));
     let text = |name: &str| value["data"][name].as_str().unwrap_or_default().to_owned();
@@ -161,49 +161,49 @@ fn ticket(bench: &dyn Bench, issued: &mut Issued, host: &str, user: &str) -> (St
 }
 
 /// Returns the fingerprint of the certificate that a host currently serves, or `None` if it does not respond.
-pub fn fingerprint(bench: &dyn Bench, host: &str) -> Option<String> {
-    let mut command = bench.https(&format!("{host}:8006"));
+pub fn fingerprint(backend: &dyn Backend, host: &str) -> Option<String> {
+    let mut command = backend.https(&format!("{host}:8006"));
     command.arg("--fingerprint");
     let output = run_with_input(command, b"");
     output.status.success().then(|| String::from_utf8_lossy(&output.stdout).into_owned())
 }
 
 /// Substitutes the current fingerprints, token secrets and task IDs into a recorded command or request.
-fn substitute(bench: &dyn Bench, issued: &Issued, text: &str) -> String {
-    let fingerprint_of = Regex::new(r"(?i)(?:[0-9a-f]{2}(?::|%3A)){31}[0-9a-f]{2}").expect("valid regex");
+fn substitute(backend: &dyn Backend, issued: &IssuedValues, text: &str) -> String {
+    let fingerprint_pattern = Regex::new(r"(?i)(?:[0-9a-f]{2}(?::|%3A)){31}[0-9a-f]{2}").expect("valid regex");
     let target = Regex::new(r"(?:pvecm add |hostname[= ])(\S+?)(?:[& ]|$)").expect("valid regex");
     let mut text = text.to_owned();
-    if let (Some(found), Some(host)) = (fingerprint_of.find(&text), target.captures(&text)) {
-        let old = found.as_str().to_owned();
+    if let (Some(matched), Some(host)) = (fingerprint_pattern.find(&text), target.captures(&text)) {
+        let recorded = matched.as_str().to_owned();
         // Keep a deliberately invented fingerprint, and the fingerprint of a host that does not exist.
-        let is_made_up = old.replace("%3A", ":").starts_with("AA:AA:");
-        if let Some(mut new) = fingerprint(bench, &host[1]).filter(|_| !is_made_up) {
-            if old.contains("%3A") {
-                new = new.replace(':', "%3A");
-            } else if old == old.to_lowercase() {
-                new = new.to_lowercase();
+        let is_invented = recorded.replace("%3A", ":").starts_with("AA:AA:");
+        if let Some(mut current) = fingerprint(backend, &host[1]).filter(|_| !is_invented) {
+            if recorded.contains("%3A") {
+                current = current.replace(':', "%3A");
+            } else if recorded == recorded.to_lowercase() {
+                current = current.to_lowercase();
             }
-            text = text.replace(&old, &new);
+            text = text.replace(&recorded, &current);
         }
     }
     let token = Regex::new(r"(PVEAPIToken=(\S+?)=)[0-9a-f]{8}-[0-9a-f-]{27}").expect("valid regex");
-    if let Some(found) = token.captures(&text)
-        && let Some(secret) = issued.tokens.get(&found[2]).filter(|_| !found[0].contains("00000000-"))
+    if let Some(matched) = token.captures(&text)
+        && let Some(secret) = issued.tokens.get(&matched[2]).filter(|_| !matched[0].contains("00000000-"))
     {
         text = token.replace(&text, format!("${{1}}{secret}")).into_owned();
     }
     let task = Regex::new(r"UPID%3A(\w+)%3A\w+%3A\w+%3A\w+%3A(\w+)%3A").expect("valid regex");
-    let replaced = task.replace_all(&text, |found: &regex::Captures<'_>| {
+    let replaced = task.replace_all(&text, |matched: &regex::Captures<'_>| {
         issued
             .tasks
-            .get(&format!("{} {}", &found[1], &found[2]))
+            .get(&format!("{} {}", &matched[1], &matched[2]))
             .cloned()
-            .unwrap_or_else(|| found[0].to_owned())
+            .unwrap_or_else(|| matched[0].to_owned())
     });
     replaced.into_owned()
 }
 
-impl Issued {
+impl IssuedValues {
     /// Discards the cached tickets. A node that has joined a cluster or been recreated no longer accepts them.
     pub fn forget_tickets(&mut self) {
         self.tickets.clear();
@@ -212,8 +212,8 @@ impl Issued {
     fn remember(&mut self, outcome: &Outcome) {
         let task = Regex::new(r"UPID:(\w+):\w+:\w+:\w+:(\w+):").expect("valid regex");
         for text in [&outcome.stdout, &outcome.stderr] {
-            for found in task.captures_iter(text) {
-                self.tasks.insert(format!("{} {}", &found[1], &found[2]), found[0].replace(':', "%3A"));
+            for captures in task.captures_iter(text) {
+                self.tasks.insert(format!("{} {}", &captures[1], &captures[2]), captures[0].replace(':', "%3A"));
             }
         }
         if let Ok(value) = serde_json::from_str::<serde_json::Value>(&outcome.stdout)

@@ -1,12 +1,12 @@
-//! The bench whose nodes are the lab's containers (`cargo xtask lab`), with the real corosync and systemd. The lab's
+//! The backend whose nodes are the lab's containers (`cargo xtask lab`), with the real corosync and systemd. The lab's
 //! image must exist. Its nodes pve1 to pve4 are taken over and recreated. As elsewhere, SDDC_PVE_LAB selects the lab.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use crate::bench::{Bench, ENVIRONMENT};
+use crate::backend::{Backend, ENVIRONMENT};
 
-/// The bench that uses the lab's containers.
+/// The backend that uses the lab's containers.
 pub struct Containers {
     repository: PathBuf,
     disks: String,
@@ -30,8 +30,8 @@ impl Containers {
     }
 
     fn exists(node: &str) -> bool {
-        let found = Command::new("docker").args(["inspect", &container(node)]).output();
-        found.is_ok_and(|output| output.status.success())
+        let result = Command::new("docker").args(["inspect", &container(node)]).output();
+        result.is_ok_and(|output| output.status.success())
     }
 }
 
@@ -49,10 +49,10 @@ fn address_prefixes() -> [String; 2] {
 
 /// Returns the number of the selected lab.
 fn lab_number() -> u8 {
-    std::env::var("SDDC_PVE_LAB").ok().and_then(|word| word.parse().ok()).unwrap_or(0)
+    std::env::var("SDDC_PVE_LAB").ok().and_then(|value| value.parse().ok()).unwrap_or(0)
 }
 
-impl Bench for Containers {
+impl Backend for Containers {
     fn install(&mut self, node: &str, _: bool) {
         let verb = if Containers::exists(node) { "reset" } else { "add" };
         self.lab(&[verb, node, "--disks", &self.disks]);
@@ -84,7 +84,7 @@ impl Bench for Containers {
         for setting in ENVIRONMENT {
             command.args(["--env", setting]);
         }
-        command.arg(container(node)).args(argv.iter().map(|word| self.to_actual(word)));
+        command.arg(container(node)).args(argv.iter().map(|value| self.to_actual(value)));
         command
     }
 
@@ -110,7 +110,7 @@ impl Bench for Containers {
         self.disks = count.to_string();
     }
 
-    fn is_genuine(&self) -> bool {
+    fn uses_real_programs(&self) -> bool {
         true
     }
 }

@@ -7,7 +7,7 @@ use std::os::unix::fs::{PermissionsExt, symlink};
 use std::path::Path;
 use std::process::{Command, Stdio};
 
-use crate::bench::address;
+use crate::backend::address;
 
 /// Debian's sshd_config without its comments, as the Proxmox VE installer leaves it.
 const SSHD_CONFIG: &str = "\
@@ -91,8 +91,8 @@ pub fn install(root: &Path, node: &str) {
         "security",
         "login.defs",
     ] {
-        let copied = Command::new("cp").arg("-a").arg(format!("/etc/{name}")).arg(root.join("etc")).status();
-        assert!(copied.is_ok_and(|status| status.success()), "cannot copy /etc/{name}");
+        let copy_status = Command::new("cp").arg("-a").arg(format!("/etc/{name}")).arg(root.join("etc")).status();
+        assert!(copy_status.is_ok_and(|status| status.success()), "cannot copy /etc/{name}");
     }
     let address = address(node, 0);
     let files = [
@@ -126,11 +126,11 @@ pub fn install(root: &Path, node: &str) {
     for (kind, bits) in [("rsa", "2048"), ("ed25519", "256"), ("ecdsa", "256")] {
         let file = root.join(format!("etc/ssh/ssh_host_{kind}_key"));
         let comment = format!("root@{node}");
-        let generated = Command::new("ssh-keygen")
+        let keygen_status = Command::new("ssh-keygen")
             .args(["-q", "-t", kind, "-b", bits, "-N", "", "-C", &comment, "-f"])
             .arg(file)
             .status();
-        assert!(generated.is_ok_and(|status| status.success()), "ssh-keygen failed to generate a host key");
+        assert!(keygen_status.is_ok_and(|status| status.success()), "ssh-keygen failed to generate a host key");
     }
 }
 

@@ -70,24 +70,24 @@ pub fn run(args: &[&str]) -> i32 {
 }
 
 fn exchange(address: &str, request: &[u8], only_fingerprint: bool) -> Result<Vec<u8>, String> {
-    let text = |error: &dyn std::fmt::Display| format!("{address}: {error}");
+    let describe = |error: &dyn std::fmt::Display| format!("{address}: {error}");
     let provider = Arc::new(ring::default_provider());
     let config = ClientConfig::builder_with_provider(provider.clone())
         .with_safe_default_protocol_versions()
-        .map_err(|error| text(&error))?
+        .map_err(|error| describe(&error))?
         .dangerous()
         .with_custom_certificate_verifier(Arc::new(AcceptAnyCertificate(provider)))
         .with_no_client_auth();
-    let name = ServerName::try_from("pve").map_err(|error| text(&error))?;
-    let connection = ClientConnection::new(Arc::new(config), name).map_err(|error| text(&error))?;
-    let socket = address.to_socket_addrs().map_err(|error| text(&error))?.next().ok_or("no address")?;
-    let socket = TcpStream::connect_timeout(&socket, TIMEOUT).map_err(|error| text(&error))?;
-    socket.set_read_timeout(Some(TIMEOUT)).map_err(|error| text(&error))?;
+    let name = ServerName::try_from("pve").map_err(|error| describe(&error))?;
+    let connection = ClientConnection::new(Arc::new(config), name).map_err(|error| describe(&error))?;
+    let socket = address.to_socket_addrs().map_err(|error| describe(&error))?.next().ok_or("no address")?;
+    let socket = TcpStream::connect_timeout(&socket, TIMEOUT).map_err(|error| describe(&error))?;
+    socket.set_read_timeout(Some(TIMEOUT)).map_err(|error| describe(&error))?;
     let mut stream = StreamOwned::new(connection, socket);
-    stream.write_all(request).and_then(|()| stream.flush()).map_err(|error| text(&error))?;
+    stream.write_all(request).and_then(|()| stream.flush()).map_err(|error| describe(&error))?;
     if only_fingerprint {
         while stream.conn.is_handshaking() {
-            stream.conn.complete_io(&mut stream.sock).map_err(|error| text(&error))?;
+            stream.conn.complete_io(&mut stream.sock).map_err(|error| describe(&error))?;
         }
         let certificate =
             stream.conn.peer_certificates().and_then(|chain| chain.first()).ok_or("no certificate")?;
@@ -98,7 +98,7 @@ fn exchange(address: &str, request: &[u8], only_fingerprint: bool) -> Result<Vec
         Ok(_) => Ok(response),
         // The response is complete even if the peer closes the connection without a TLS close_notify.
         Err(error) if error.kind() == ErrorKind::UnexpectedEof => Ok(response),
-        Err(error) => Err(text(&error)),
+        Err(error) => Err(describe(&error)),
     }
 }
 

@@ -5,13 +5,13 @@
 //! `cargo test -p pve-lab --test contract -- NAME` runs the scenarios whose name contains NAME. With `PVE_LAB=1`, the
 //! suite takes over the lab's containers and uses them as nodes, with the real corosync and systemd.
 
-mod bench;
+mod backend;
 mod compare;
 mod containers;
 mod disk;
 mod fakes;
 mod https;
-mod listing;
+mod exceptions;
 mod namespaces;
 mod normalise;
 mod scenarios;
@@ -25,7 +25,7 @@ use std::process::ExitCode;
 use std::sync::Mutex;
 use std::time::Instant;
 
-use listing::{Kind, Listing};
+use exceptions::{Kind, Exceptions};
 use session::{Session, Verdict};
 
 fn main() -> ExitCode {
@@ -39,29 +39,29 @@ fn main() -> ExitCode {
     // A panic in a scenario is caught and reported as a finding.
     std::panic::set_hook(Box::new(|_| {}));
     let filters: Vec<&str> = args.iter().map(String::as_str).filter(|arg| !arg.starts_with('-')).collect();
-    let chosen: Vec<_> = scenarios::ALL
+    let selected: Vec<_> = scenarios::ALL
         .iter()
-        .filter(|(name, _)| filters.is_empty() || filters.iter().any(|part| name.contains(part)))
+        .filter(|(name, _)| filters.is_empty() || filters.iter().any(|filter| name.contains(filter)))
         .collect();
     if args.iter().any(|arg| arg == "--list") {
-        chosen.iter().for_each(|(name, _)| println!("{name}: test"));
+        selected.iter().for_each(|(name, _)| println!("{name}: test"));
         return ExitCode::SUCCESS;
     }
-    let listing = Listing::load();
-    let (verdicts, mut findings) = run_scenarios(&chosen, &listing);
-    findings.extend(listing.findings());
+    let exceptions = Exceptions::load();
+    let (verdicts, mut findings) = run_scenarios(&selected, &exceptions);
+    findings.extend(exceptions.findings());
     if filters.is_empty() {
-        findings.extend(uncovered(&verdicts, &listing));
+        findings.extend(uncovered(&verdicts, &exceptions));
     }
-    report(&verdicts, &findings, &listing)
+    report(&verdicts, &findings, &exceptions)
 }
 
 /// Runs the scenarios: one at a time in the lab, of which there is only one, or one per processor in namespaces.
-fn run_scenarios(chosen: &[&scenarios::Scenario], listing: &Listing) -> (BTreeMap<String, Verdict>, Vec<String>) {
+fn run_scenarios(selected: &[&scenarios::Scenario], exceptions: &Exceptions) -> (BTreeMap<String, Verdict>, Vec<String>) {
     let in_lab = std::env::var_os("PVE_LAB").is_some();
     let workers = if in_lab { 1 } else { std::thread::available_parallelism().map_or(1, usize::from) };
     let disks = namespaces::DiskCache::default();
-    let queue = Mutex::new(chosen.iter());
+    let queue = Mutex::new(selected.iter());
     let results = Mutex::new((BTreeMap::new(), Vec::new()));
     std::thread::scope(|scope| {
         for _ in 0..workers {
@@ -72,11 +72,11 @@ fn run_scenarios(chosen: &[&scenarios::Scenario], listing: &Listing) -> (BTreeMa
                         break;
                     };
                     let start = Instant::now();
-                    let bench: Box<dyn bench::Bench + '_> = match in_lab {
+                    let node_backend: Box<dyn backend::Backend + '_> = match in_lab {
                         true => Box::new(containers::Containers::open()),
                         false => Box::new(namespaces::Namespaces::new(&disks)),
                     };
-                    let mut session = Session::new(bench, listing);
+                    let mut session = Session::new(node_backend, exceptions);
                     let result = catch_unwind(AssertUnwindSafe(|| scenario(&mut session)));
                     let status = if result.is_ok() { "finished" } else { "aborted" };
                     let seconds = start.elapsed().as_secs_f32();
@@ -100,14 +100,14 @@ fn run_scenarios(chosen: &[&scenarios::Scenario], listing: &Listing) -> (BTreeMa
 }
 
 /// Reports the transcripts that were neither replayed nor listed.
-fn uncovered(verdicts: &BTreeMap<String, Verdict>, listing: &Listing) -> Vec<String> {
+fn uncovered(verdicts: &BTreeMap<String, Verdict>, exceptions: &Exceptions) -> Vec<String> {
     let in_lab = std::env::var_os("PVE_LAB").is_some();
     let is_covered = |path: &String| {
         verdicts.contains_key(path)
-            || match listing.kind(path) {
-                Some(Kind::Outside) => true,
-                Some(Kind::Genuine) => !in_lab,
-                Some(Kind::Deviates) | None => false,
+            || match exceptions.kind(path) {
+                Some(Kind::OutOfScope) => true,
+                Some(Kind::NeedsRealPrograms) => !in_lab,
+                Some(Kind::KnownToDiffer) | None => false,
             }
     };
     transcript::all()
@@ -117,31 +117,31 @@ fn uncovered(verdicts: &BTreeMap<String, Verdict>, listing: &Listing) -> Vec<Str
         .collect()
 }
 
-fn report(verdicts: &BTreeMap<String, Verdict>, findings: &[String], listing: &Listing) -> ExitCode {
-    let mut wrong = 0;
+fn report(verdicts: &BTreeMap<String, Verdict>, findings: &[String], exceptions: &Exceptions) -> ExitCode {
+    let mut different = 0;
     for path in
-        verdicts.iter().filter(|(_, verdict)| matches!(verdict, Verdict::Wrong(_))).map(|(path, _)| path)
+        verdicts.iter().filter(|(_, verdict)| matches!(verdict, Verdict::Mismatch(_))).map(|(path, _)| path)
     {
-        wrong += 1;
+        different += 1;
         println!("differs: {path}");
     }
     for finding in findings {
         println!("\n{finding}");
     }
-    let same = verdicts.values().filter(|verdict| matches!(verdict, Verdict::Same)).count();
-    let known = verdicts.values().filter(|verdict| matches!(verdict, Verdict::KnownToDiffer)).count();
+    let matching = verdicts.values().filter(|verdict| matches!(verdict, Verdict::Matches)).count();
+    let known_to_differ = verdicts.values().filter(|verdict| matches!(verdict, Verdict::KnownToDiffer)).count();
     let total = transcript::all().len();
-    let count_of = |kind| transcript::all().iter().filter(|path| listing.kind(path) == Some(kind)).count();
+    let count_of = |kind| transcript::all().iter().filter(|path| exceptions.kind(path) == Some(kind)).count();
     println!(
-        "\n{total} transcripts: {same} match, {wrong} differ, {known} known to differ, {} need real programs, {} out \
+        "\n{total} transcripts: {matching} match, {different} differ, {known_to_differ} known to differ, {} need real programs, {} out \
          of scope",
-        count_of(Kind::Genuine),
-        count_of(Kind::Outside)
+        count_of(Kind::NeedsRealPrograms),
+        count_of(Kind::OutOfScope)
     );
-    let failed = wrong + findings.len();
+    let failed = different + findings.len();
     let status = if failed == 0 { "ok" } else { "FAILED" };
     println!(
-        "test result: {status}. {same} passed; {failed} failed; {known} ignored; 0 measured; 0 filtered out"
+        "test result: {status}. {matching} passed; {failed} failed; {known_to_differ} ignored; 0 measured; 0 filtered out"
     );
     ExitCode::from(u8::from(failed > 0))
 }

@@ -1,6 +1,6 @@
-//! The bench whose nodes are namespaces on this host. Each node has its own root directory, network, processes and host
-//! name. It runs the real emulator with its FUSE mount and TLS, and fakes for corosync and systemd. Requires root or
-//! user namespaces.
+//! The backend whose nodes are namespaces on this host. Each node has its own root directory, network, processes and
+//! host name. It runs the real emulator with its FUSE mount and TLS, and fakes for corosync and systemd. Requires root
+//! or user namespaces.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -12,7 +12,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use tempfile::TempDir;
 
-use crate::bench::{Bench, ENVIRONMENT};
+use crate::backend::{Backend, ENVIRONMENT};
 use crate::{disk, fakes};
 
 /// The script that sets up the isolated test network, with one bridge per link and one network namespace per node. It
@@ -49,7 +49,7 @@ echo ready
 exec cat
 ";
 
-/// The script that turns a namespace into a node. $1 is the bench's directory and $2 the node name.
+/// The script that turns a namespace into a node. $1 is the backend's directory and $2 the node name.
 const NODE_SCRIPT: &str = "\
 set -e
 mount --make-rprivate /
@@ -127,7 +127,7 @@ impl<'a> Namespaces<'a> {
     }
 }
 
-impl Bench for Namespaces<'_> {
+impl Backend for Namespaces<'_> {
     fn install(&mut self, node: &str, with_new_keys: bool) {
         if self.nodes.contains_key(node) {
             self.kill(node);
@@ -189,13 +189,13 @@ impl Bench for Namespaces<'_> {
         let state = if is_plugged { "up" } else { "down" };
         let result = self.in_network().args(["ip", "link", "set", &port, state]).status();
         assert!(result.is_ok_and(|status| status.success()), "cannot set {port} {state}");
-        let cuts = self.directory.path().join("fabric").join(fakes::CUTS);
+        let unplugged_file = self.directory.path().join("fabric").join(fakes::DISCONNECTED_LINKS_FILE);
         let line = format!("{node} {link}\n");
-        let mut text = fs::read_to_string(&cuts).unwrap_or_default().replace(&line, "");
+        let mut text = fs::read_to_string(&unplugged_file).unwrap_or_default().replace(&line, "");
         if !is_plugged {
             text.push_str(&line);
         }
-        fs::write(cuts, text).expect("the fabric is writable");
+        fs::write(unplugged_file, text).expect("the fabric is writable");
     }
 
     fn command(&self, node: &str, argv: &[&str], on_terminal: bool) -> Command {
@@ -225,7 +225,7 @@ impl Bench for Namespaces<'_> {
         command
     }
 
-    fn is_genuine(&self) -> bool {
+    fn uses_real_programs(&self) -> bool {
         false
     }
 }
@@ -248,19 +248,19 @@ impl DiskCache {
 }
 
 /// Copies a disk into a directory. The node's own mounts are not visible from this namespace.
-fn copy(disk: &Path, to: &Path) {
-    let copied = Command::new("cp").arg("-a").arg(disk).arg(to).status();
-    assert!(copied.is_ok_and(|status| status.success()), "cannot copy {}", disk.display());
+fn copy(disk: &Path, destination: &Path) {
+    let copy_status = Command::new("cp").arg("-a").arg(disk).arg(destination).status();
+    assert!(copy_status.is_ok_and(|status| status.success()), "cannot copy {}", disk.display());
 }
 
 /// Builds the /usr that all nodes share: this host's programs, overridden by the emulator's symlinks and the fakes.
 fn build_usr(usr: &Path) {
     for directory in ["bin", "sbin", "lib"] {
-        let to = usr.join(directory);
-        fs::create_dir_all(&to).expect("writable temporary directory");
+        let destination = usr.join(directory);
+        fs::create_dir_all(&destination).expect("writable temporary directory");
         for entry in fs::read_dir(format!("/usr/{directory}")).expect("the host's /usr is readable") {
             let name = entry.expect("the directory is readable").file_name();
-            symlink(Path::new("/host/usr").join(directory).join(&name), to.join(&name))
+            symlink(Path::new("/host/usr").join(directory).join(&name), destination.join(&name))
                 .expect("writable temporary directory");
         }
     }
@@ -281,9 +281,9 @@ fn build_usr(usr: &Path) {
 }
 
 fn install_link(usr: &Path, path: &str, target: &str) {
-    let at = usr.join(path.strip_prefix("/usr/").expect("programs are installed under /usr"));
-    let _ = fs::remove_file(&at);
-    symlink(target, at).expect("writable temporary directory");
+    let link_path = usr.join(path.strip_prefix("/usr/").expect("programs are installed under /usr"));
+    let _ = fs::remove_file(&link_path);
+    symlink(target, link_path).expect("writable temporary directory");
 }
 
 /// Returns the directory with the sources of the lab's node image.

@@ -9,7 +9,7 @@ use serde_json::Value;
 use crate::transcript::{Outcome, glob_matches};
 
 /// Rules for text that varies between runs: the pattern, its replacement and the reason.
-const TEXTS: &[(&str, &str, &str)] = &[
+const TEXT_PATTERNS: &[(&str, &str, &str)] = &[
     (r"(?:[0-9A-F]{2}:){31}[0-9A-F]{2}", "<FINGERPRINT>", "each node generates its own certificate"),
     (r"SHA256:[A-Za-z0-9+/]{43}", "<HOST KEY>", "each node generates its own SSH keys"),
     (r"ssh-(?:rsa|ed25519) AAAA[A-Za-z0-9+/=]+", "<SSH KEY>", "each node generates its own SSH keys"),
@@ -117,7 +117,7 @@ const TEXTS: &[(&str, &str, &str)] = &[
 ];
 
 /// Transcripts recorded on nodes whose history no scenario reproduces, so their change counters differ.
-const WITH_HISTORY: &[&str] = &[
+const TRANSCRIPTS_WITH_HISTORY: &[&str] = &[
     "12-three-nodes/*",
     "13-addnode-api/*",
     "14-one-down/*",
@@ -131,7 +131,7 @@ const WITH_HISTORY: &[&str] = &[
 ];
 
 /// Rules for the values that depend on that history.
-const HISTORY: &[(&str, &str, &str)] = &[
+const HISTORY_PATTERNS: &[(&str, &str, &str)] = &[
     (r"(Config Version: +)\d+", "$1<VERSION>", "counts changes to corosync.conf"),
     (r"(config_version: )\d+", "$1<VERSION>", "counts changes to corosync.conf"),
     (r#"("config_version" ?: ?)"\d+""#, r#"$1"<VERSION>""#, "counts changes to corosync.conf"),
@@ -143,7 +143,7 @@ const HISTORY: &[(&str, &str, &str)] = &[
 ];
 
 /// Rules for Ceph's output.
-const CEPH: &[(&str, &str, &str)] = &[
+const CEPH_PATTERNS: &[(&str, &str, &str)] = &[
     (r"\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d+(?:\+0000|Z)", "<TIME>", "depends on the current time"),
     (r"(<TIME> )[0-9a-f]{12} ", "$1<THREAD> ", "threads are identified by their addresses"),
     (r"AuthRegistry\(0x[0-9a-f]+\)", "AuthRegistry(<ADDRESS>)", "memory addresses vary"),
@@ -155,13 +155,13 @@ const CEPH: &[(&str, &str, &str)] = &[
 ];
 
 /// Rules for the transcripts that change settings.
-const SETTINGS: &[(&str, &str, &str)] = &[
+const SETTINGS_PATTERNS: &[(&str, &str, &str)] = &[
     (r"\b[0-9a-f]{40}\b", "<DIGEST>", "the digest covers random numbers and values in Perl's hash order"),
     (r"creation-qemu=[0-9.]+", "creation-qemu=<VERSION>", "the recorded node had Debian's QEMU"),
 ];
 
 /// Rules for the transcripts with running VMs.
-const VMS: &[(&str, &str, &str)] = &[
+const VM_PATTERNS: &[(&str, &str, &str)] = &[
     (r"(?m)^\d{4}-\d\d-\d\d \d\d:\d\d:\d\d ", "<TIME> ", "depends on the current time"),
     (r"(duration|downtime) [\d:]+", "$1 <TIME>", "depends on the speed of the host"),
     (
@@ -173,13 +173,13 @@ const VMS: &[(&str, &str, &str)] = &[
     (r"(?m)^running-machine: .*\n", "", "other installations print more fields than the recorded one"),
     (
         r"(lrm pve[12] \()(?:(?:idle|wait_for_agent_lock), watchdog standby|active, watchdog active)",
-        "$1<AT WORK>",
+        "$1<ACTIVE OR IDLE>",
         "a node stays active for some time after its last resource has left",
     ),
 ];
 
 /// Rules for the counters of pmxcfs, which count every event since the daemon started.
-const COUNTERS: &[(&str, &str, &str)] = &[
+const COUNTER_PATTERNS: &[(&str, &str, &str)] = &[
     (r#"(?m)^"version": \d+(,?)$"#, r#""version": <COUNT>$1"#, "pmxcfs counts every change that it sees"),
     (
         r#"(?s)"kvstore": \{\n.*\n\}\n\}\n"#,
@@ -236,23 +236,23 @@ const UNORDERED: &[&str] = &["content"];
 type Rules = Vec<(Regex, &'static str)>;
 
 fn compile(rules: &[(&str, &'static str, &str)]) -> Rules {
-    rules.iter().map(|(pattern, with, _)| (Regex::new(pattern).expect("valid regex"), *with)).collect()
+    rules.iter().map(|(pattern, replacement, _)| (Regex::new(pattern).expect("valid regex"), *replacement)).collect()
 }
 
-static TEXT_RULES: LazyLock<Rules> = LazyLock::new(|| compile(TEXTS));
-static HISTORY_RULES: LazyLock<Rules> = LazyLock::new(|| compile(HISTORY));
-static CEPH_RULES: LazyLock<Rules> = LazyLock::new(|| compile(CEPH));
-static SETTINGS_RULES: LazyLock<Rules> = LazyLock::new(|| compile(SETTINGS));
-static VM_RULES: LazyLock<Rules> = LazyLock::new(|| compile(VMS));
-static COUNTER_RULES: LazyLock<Rules> = LazyLock::new(|| compile(COUNTERS));
+static TEXT_RULES: LazyLock<Rules> = LazyLock::new(|| compile(TEXT_PATTERNS));
+static HISTORY_RULES: LazyLock<Rules> = LazyLock::new(|| compile(HISTORY_PATTERNS));
+static CEPH_RULES: LazyLock<Rules> = LazyLock::new(|| compile(CEPH_PATTERNS));
+static SETTINGS_RULES: LazyLock<Rules> = LazyLock::new(|| compile(SETTINGS_PATTERNS));
+static VM_RULES: LazyLock<Rules> = LazyLock::new(|| compile(VM_PATTERNS));
+static COUNTER_RULES: LazyLock<Rules> = LazyLock::new(|| compile(COUNTER_PATTERNS));
 
 /// Reduces an outcome to the parts that must match.
 pub fn outcome(path: &str, outcome: &Outcome) -> Outcome {
-    let normalised = |text: &str| stream(path, text);
+    let normalised = |text: &str| normalise_stream(path, text);
     Outcome { exit: outcome.exit.clone(), stdout: normalised(&outcome.stdout), stderr: normalised(&outcome.stderr) }
 }
 
-fn stream(path: &str, text: &str) -> String {
+fn normalise_stream(path: &str, text: &str) -> String {
     let has_counters =
         ["*/version", "*/members", "*/vmlist", "*/prep-guest"].iter().any(|name| glob_matches(name, path));
     let text = match serde_json::from_str::<Value>(text) {
@@ -261,9 +261,9 @@ fn stream(path: &str, text: &str) -> String {
         Ok(value) if value.is_object() || value.is_array() => json(&value, text.trim().contains('\n')),
         _ => text.to_owned(),
     };
-    let mut text = cells(&inner_json(&text));
+    let mut text = normalise_table_cells(&normalise_json_lines(&text));
     text = apply(&TEXT_RULES, text);
-    if WITH_HISTORY.iter().any(|pattern| glob_matches(pattern, path)) {
+    if TRANSCRIPTS_WITH_HISTORY.iter().any(|pattern| glob_matches(pattern, path)) {
         text = apply(&HISTORY_RULES, text);
     }
     if glob_matches("60-ceph/*", path) {
@@ -282,11 +282,11 @@ fn stream(path: &str, text: &str) -> String {
 }
 
 fn apply(rules: &Rules, text: String) -> String {
-    rules.iter().fold(text, |text, (pattern, with)| pattern.replace_all(&text, *with).into_owned())
+    rules.iter().fold(text, |text, (pattern, replacement)| pattern.replace_all(&text, *replacement).into_owned())
 }
 
 /// Normalises lines that are JSON documents of their own, as in the combined output of several commands.
-fn inner_json(text: &str) -> String {
+fn normalise_json_lines(text: &str) -> String {
     let lines = text.split_inclusive('\n').map(|line| match serde_json::from_str::<Value>(line) {
         Ok(value) if value.is_object() || value.is_array() => json(&value, false),
         _ => line.to_owned(),
@@ -296,15 +296,15 @@ fn inner_json(text: &str) -> String {
 
 /// Normalises JSON in the cells of a table drawn by `pvesh`. Such a list is unordered too, and has the same width in
 /// any order.
-fn cells(text: &str) -> String {
+fn normalise_table_cells(text: &str) -> String {
     static CELLS: LazyLock<Regex> =
         LazyLock::new(|| Regex::new(r"(?m)^(│[^│]*│ )(\[\{.*\}\])( *│)$").expect("valid regex"));
-    let canonical_cell = |found: &Captures<'_>| match serde_json::from_str::<Value>(&found[2]) {
+    let canonical_cell = |captures: &Captures<'_>| match serde_json::from_str::<Value>(&captures[2]) {
         Ok(mut value) => {
             canonicalise(&mut value);
-            format!("{}{value}{}", &found[1], &found[3])
+            format!("{}{value}{}", &captures[1], &captures[3])
         }
-        Err(_) => found[0].to_owned(),
+        Err(_) => captures[0].to_owned(),
     };
     CELLS.replace_all(text, canonical_cell).into_owned()
 }
@@ -337,9 +337,9 @@ fn canonicalise(value: &mut Value) {
                 } else if SECRETS.contains(&key.as_str()) {
                     *inner = Value::from("<SECRET>");
                 } else if UNORDERED.contains(&key.as_str()) {
-                    let mut words: Vec<&str> = text.split(',').collect();
-                    words.sort_unstable();
-                    *inner = Value::from(words.join(","));
+                    let mut items: Vec<&str> = text.split(',').collect();
+                    items.sort_unstable();
+                    *inner = Value::from(items.join(","));
                 }
             }
         }
@@ -362,8 +362,8 @@ fn sorted_lists(text: &str) -> String {
     static LISTS: LazyLock<Regex> = LazyLock::new(|| {
         Regex::new(r#"(?m)(?:^\* .*\n){2,}|(?:^  "[a-z0-9]+": \{ "id": .*\n){2,}"#).expect("valid regex")
     });
-    let sort = |found: &Captures<'_>| {
-        let mut lines: Vec<&str> = found[0].lines().map(|line| line.trim_end_matches(',')).collect();
+    let sort = |captures: &Captures<'_>| {
+        let mut lines: Vec<&str> = captures[0].lines().map(|line| line.trim_end_matches(',')).collect();
         lines.sort_unstable();
         format!("{}\n", lines.join("\n"))
     };

@@ -39,8 +39,8 @@ fn answer_prompts(session: &mut PtySession, answers: &[Answer], screen: &mut Str
         let (before, prompt) = session.exp_regex(&answer.prompt)?;
         screen.push_str(&before);
         screen.push_str(&prompt);
-        match &answer.typed {
-            Some(typed) => session.send_line(typed).map(drop)?,
+        match &answer.input {
+            Some(input) => session.send_line(input).map(drop)?,
             None => session.send_control(INTERRUPT)?,
         }
     }

@@ -21,7 +21,7 @@ pub struct Transcript {
 
 /// How a command was sent to its node.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Via {
+pub enum Transport {
     /// Through a shell without a terminal, with this standard input.
     Shell(String),
     /// Through a terminal, with these answers to its prompts.
@@ -38,7 +38,7 @@ pub struct Answer {
     /// A regular expression that matches the end of the screen output.
     pub prompt: String,
     /// The typed text, or `None` for the interrupt key.
-    pub typed: Option<String>,
+    pub input: Option<String>,
 }
 
 /// The result of a command.
@@ -95,31 +95,31 @@ impl Transcript {
     }
 
     pub fn section(&self, name: &str) -> Option<&str> {
-        self.sections.iter().find(|(found, _)| found.starts_with(name)).map(|(_, text)| text.as_str())
+        self.sections.iter().find(|(section_name, _)| section_name.starts_with(name)).map(|(_, text)| text.as_str())
     }
 
-    pub fn via(&self) -> Via {
+    pub fn transport(&self) -> Transport {
         let via = self.get("via");
         if let Some(request) = self.section("request") {
-            return Via::Https(request.to_owned());
+            return Transport::Https(request.to_owned());
         }
         if via.contains("pty)") {
-            return Via::Terminal(
-                self.section("answers").unwrap_or_default().lines().filter_map(answer).collect(),
+            return Transport::Terminal(
+                self.section("answers").unwrap_or_default().lines().filter_map(parse_answer).collect(),
             );
         }
         if let (true, Some(input)) = (self.section("stdout").is_some(), standard_input(via)) {
-            return Via::Shell(input);
+            return Transport::Shell(input);
         }
-        Via::Other
+        Transport::Other
     }
 
     /// Returns the recorded result in the same form as the result of a replay.
     pub fn outcome(&self) -> Outcome {
         let text = |name: &str| self.section(name).unwrap_or_default().to_owned();
-        let (stdout, stderr) = match self.via() {
-            Via::Https(_) => (text("response head"), text("response body")),
-            Via::Terminal(_) => (text("terminal"), String::new()),
+        let (stdout, stderr) = match self.transport() {
+            Transport::Https(_) => (text("response head"), text("response body")),
+            Transport::Terminal(_) => (text("terminal"), String::new()),
             _ => (text("stdout"), text("stderr")),
         };
         Outcome { exit: self.get("exit").to_owned(), stdout, stderr }
@@ -134,29 +134,29 @@ fn standard_input(via: &str) -> Option<String> {
 }
 
 /// Parses a line such as `0.94s prompt /password for '[^']*': / -> sent 'wrong'`.
-fn answer(line: &str) -> Option<Answer> {
-    let (prompt, typed) = line.split_once(" prompt /")?.1.rsplit_once("/ -> sent ")?;
-    let typed = typed.strip_prefix('\'').and_then(|typed| typed.strip_suffix('\'')).map(str::to_owned);
-    Some(Answer { prompt: prompt.to_owned(), typed })
+fn parse_answer(line: &str) -> Option<Answer> {
+    let (prompt, input) = line.split_once(" prompt /")?.1.rsplit_once("/ -> sent ")?;
+    let input = input.strip_prefix('\'').and_then(|input| input.strip_suffix('\'')).map(str::to_owned);
+    Some(Answer { prompt: prompt.to_owned(), input })
 }
 
 /// Returns the paths of all transcripts.
 pub fn all() -> Vec<String> {
-    let mut found = Vec::new();
-    collect(&golden_dir(), "", &mut found);
-    found.sort();
-    found
+    let mut paths = Vec::new();
+    collect(&golden_dir(), "", &mut paths);
+    paths.sort();
+    paths
 }
 
-fn collect(directory: &Path, prefix: &str, found: &mut Vec<String>) {
+fn collect(directory: &Path, prefix: &str, paths: &mut Vec<String>) {
     for entry in fs::read_dir(directory).expect("the golden directory is readable") {
         let entry = entry.expect("the golden directory is readable");
         let name = entry.file_name().to_string_lossy().into_owned();
         let path = if prefix.is_empty() { name.clone() } else { format!("{prefix}/{name}") };
         if entry.path().is_dir() {
-            collect(&entry.path(), &path, found);
-        } else if let Some(case) = path.strip_suffix(".txt") {
-            found.push(case.to_owned());
+            collect(&entry.path(), &path, paths);
+        } else if let Some(transcript_path) = path.strip_suffix(".txt") {
+            paths.push(transcript_path.to_owned());
         }
     }
 }
@@ -165,26 +165,26 @@ fn collect(directory: &Path, prefix: &str, found: &mut Vec<String>) {
 pub fn glob_matches(pattern: &str, path: &str) -> bool {
     match pattern.split_once('*') {
         None => pattern == path,
-        Some((start, rest)) => path.strip_prefix(start).is_some_and(|left| {
-            (0..=left.len()).filter(|at| left.is_char_boundary(*at)).any(|at| glob_matches(rest, &left[at..]))
+        Some((prefix, rest)) => path.strip_prefix(prefix).is_some_and(|remainder| {
+            (0..=remainder.len()).filter(|index| remainder.is_char_boundary(*index)).any(|index| glob_matches(rest, &remainder[index..]))
         }),
     }
 }
 
 /// Tests the parser behaviour on which the suite depends. Called before anything else.
 pub fn check_parser() {
-    let refused = Transcript::load("07-add-errors/wrong-password");
-    let expected = Answer { prompt: "password for '[^']*': ".into(), typed: Some("wrong".into()) };
-    match refused.via() {
-        Via::Terminal(answers) => assert_eq!((answers.len(), &answers[0]), (2, &expected)),
+    let wrong_password = Transcript::load("07-add-errors/wrong-password");
+    let expected = Answer { prompt: "password for '[^']*': ".into(), input: Some("wrong".into()) };
+    match wrong_password.transport() {
+        Transport::Terminal(answers) => assert_eq!((answers.len(), &answers[0]), (2, &expected)),
         other => panic!("expected wrong-password to use a terminal, but got {other:?}"),
     }
-    assert!(refused.outcome().stdout.ends_with("\n401 authentication failure\n"));
+    assert!(wrong_password.outcome().stdout.ends_with("\n401 authentication failure\n"));
     let piped = Transcript::load("07-add-errors/no-pty-wrong-password-on-stdin");
-    assert_eq!(piped.via(), Via::Shell("wrong\n".into()));
+    assert_eq!(piped.transport(), Transport::Shell("wrong\n".into()));
     let body = Transcript::load("02-http-standalone/ticket-GET-config-nodes").outcome();
     assert_eq!((body.exit.as_str(), body.stderr.as_str()), ("HTTP 200", "{\"data\":[]}"));
-    let long = Transcript::load("40-pmxcfs/replication-visibility");
-    assert!(long.command().ends_with("\nX"), "a command can span several lines");
+    let multi_line = Transcript::load("40-pmxcfs/replication-visibility");
+    assert!(multi_line.command().ends_with("\nX"), "a command can span several lines");
     assert!(glob_matches("1*/a*c", "12/abc") && !glob_matches("1*/a*c", "12/abd"));
 }

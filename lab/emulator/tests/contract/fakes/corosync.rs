@@ -27,8 +27,8 @@ pub fn run() -> i32 {
         eprintln!("[MAIN  ] unusable configuration");
         return EXIT_UNUSABLE;
     };
-    let can_resolve = |name: &str| (name, 0).to_socket_addrs().is_ok_and(|mut found| found.next().is_some());
-    if let Some(reason) = conf.refusal(&node, can_resolve) {
+    let can_resolve = |name: &str| (name, 0).to_socket_addrs().is_ok_and(|mut addresses| addresses.next().is_some());
+    if let Some(reason) = conf.startup_error(&node, can_resolve) {
         eprintln!("[MAIN  ] {reason}");
         return EXIT_UNUSABLE;
     }
@@ -38,7 +38,7 @@ pub fn run() -> i32 {
     };
     // The real daemon does not start instantly either, so pmxcfs, which starts first, has to retry.
     sleep(START_DELAY);
-    let Ok(_running) = fabric::announce(&node) else {
+    let Ok(_running) = fabric::mark_running(&node) else {
         eprintln!("[MAIN  ] another Corosync instance is already running");
         return EXIT_UNUSABLE;
     };
@@ -59,8 +59,8 @@ fn serve(node: &str, mut conf: Conf, key: &[u8]) -> i32 {
         if fabric::take(node, "reload").is_some() {
             let text = fs::read_to_string(CONF).unwrap_or_default();
             // A reload ignores an older or unusable configuration.
-            if let Some(new) = Conf::parse(&text).filter(|new| new.version() >= conf.version()) {
-                conf = new;
+            if let Some(reloaded) = Conf::parse(&text).filter(|reloaded| reloaded.version() >= conf.version()) {
+                conf = reloaded;
                 if fabric::publish(node, &text, key).is_err() {
                     return EXIT_UNUSABLE;
                 }
@@ -78,10 +78,10 @@ fn serve(node: &str, mut conf: Conf, key: &[u8]) -> i32 {
 /// versions only when the membership changes, so a member that is slow to load the third of three changes keeps
 /// running.
 fn is_outdated(node: &str, conf: &Conf, seen_members: &mut BTreeSet<u32>) -> bool {
-    let Some(own) = fabric::peer(node) else { return false };
-    let members = fabric::members(&own);
-    let before = std::mem::replace(seen_members, members.iter().map(|peer| peer.id).collect());
-    let has_new_member = seen_members.difference(&before).next().is_some();
+    let Some(local_peer) = fabric::peer(node) else { return false };
+    let members = fabric::members(&local_peer);
+    let previous_members = std::mem::replace(seen_members, members.iter().map(|peer| peer.id).collect());
+    let has_new_member = seen_members.difference(&previous_members).next().is_some();
     let on_disk = fs::read_to_string(CONF).ok().and_then(|text| Conf::parse(&text));
     has_new_member
         && on_disk.is_some_and(|on_disk| on_disk.version() == conf.version())

@@ -42,20 +42,20 @@ impl Conf {
     }
 
     pub fn node(&self, name: &str) -> Option<&Keys> {
-        self.nodes.iter().find(|node| node.get("name").is_some_and(|found| found == name))
+        self.nodes.iter().find(|node| node.get("name").is_some_and(|node_name| node_name == name))
     }
 
     /// Returns the reason why corosync would refuse to start on this node, if any.
-    pub fn refusal(&self, name: &str, can_resolve: impl Fn(&str) -> bool) -> Option<String> {
+    pub fn startup_error(&self, name: &str, can_resolve: impl Fn(&str) -> bool) -> Option<String> {
         let mut ids: Vec<u32> = self.nodes.iter().map(id).collect();
         ids.sort_unstable();
         if let Some(pair) = ids.windows(2).find(|pair| pair[0] == pair[1]) {
             return Some(format!("Nodeid {} appears twice in corosync.conf", pair[0]));
         }
-        let Some(own) = self.node(name) else {
+        let Some(local_node) = self.node(name) else {
             return Some("No nodelist entry for this node".to_owned());
         };
-        let unresolvable = links(own).into_iter().find(|(_, address)| !can_resolve(address));
+        let unresolvable = links(local_node).into_iter().find(|(_, address)| !can_resolve(address));
         unresolvable
             .map(|(_, address)| format!("parse error in config: failed to resolve node address '{address}'"))
     }

@@ -14,7 +14,7 @@ use super::corosync_conf::{Conf, id, links, votes};
 /// The shared directory, which has the same path on every node.
 pub const DIRECTORY: &str = "/var/lib/fabric";
 /// The file in that directory that lists the disconnected links, one `<node> <link>` per line.
-pub const CUTS: &str = "cuts";
+pub const DISCONNECTED_LINKS_FILE: &str = "cuts";
 
 /// A running corosync as its peers see it.
 #[derive(Clone, Debug)]
@@ -32,7 +32,7 @@ fn file(node: &str, name: &str) -> PathBuf {
 }
 
 /// Marks corosync as running on this node until the returned lock is dropped.
-pub fn announce(node: &str) -> io::Result<Flock<File>> {
+pub fn mark_running(node: &str) -> io::Result<Flock<File>> {
     fs::create_dir_all(PathBuf::from(DIRECTORY).join(node))?;
     for stale in ["expected", "kill"] {
         let _ = fs::remove_file(file(node, stale));
@@ -68,57 +68,57 @@ pub fn peer(node: &str) -> Option<Peer> {
         return None;
     }
     let conf = Conf::parse(&fs::read_to_string(file(node, "conf")).ok()?)?;
-    let own = conf.node(node)?;
+    let node_section = conf.node(node)?;
     let key = fs::read(file(node, "key")).ok()?;
     Some(Peer {
         name: node.to_owned(),
-        id: id(own),
-        votes: votes(own),
-        links: links(own),
+        id: id(node_section),
+        votes: votes(node_section),
+        links: links(node_section),
         key,
         conf: conf.clone(),
     })
 }
 
-fn is_cut(node: &str, link: u8) -> bool {
-    let cuts = fs::read_to_string(PathBuf::from(DIRECTORY).join(CUTS)).unwrap_or_default();
-    cuts.lines().any(|line| line == format!("{node} {link}"))
+fn is_disconnected(node: &str, link: u8) -> bool {
+    let disconnected = fs::read_to_string(PathBuf::from(DIRECTORY).join(DISCONNECTED_LINKS_FILE)).unwrap_or_default();
+    disconnected.lines().any(|line| line == format!("{node} {link}"))
 }
 
 /// Whether two corosync daemons can reach each other on a link.
-pub fn connected(one: &Peer, other: &Peer, link: u8) -> bool {
-    let lists = |conf: &Conf, of: &Peer| {
-        conf.node(&of.name)
-            .is_some_and(|node| id(node) == of.id && links(node).get(&link) == of.links.get(&link))
+pub fn connected(first: &Peer, second: &Peer, link: u8) -> bool {
+    let has_entry_for = |conf: &Conf, peer: &Peer| {
+        conf.node(&peer.name)
+            .is_some_and(|node| id(node) == peer.id && links(node).get(&link) == peer.links.get(&link))
     };
-    one.key == other.key
-        && one.links.contains_key(&link)
-        && lists(&one.conf, other)
-        && lists(&other.conf, one)
-        && !is_cut(&one.name, link)
-        && !is_cut(&other.name, link)
+    first.key == second.key
+        && first.links.contains_key(&link)
+        && has_entry_for(&first.conf, second)
+        && has_entry_for(&second.conf, first)
+        && !is_disconnected(&first.name, link)
+        && !is_disconnected(&second.name, link)
 }
 
-/// Returns the members of the cluster that `own` belongs to, including itself, sorted by node ID.
-pub fn members(own: &Peer) -> Vec<Peer> {
-    let names = own.conf.nodes.iter().filter_map(|node| node.get("name"));
-    let mut found: Vec<Peer> = names
+/// Returns the members of the cluster that `local_peer` belongs to, including that peer itself, sorted by node ID.
+pub fn members(local_peer: &Peer) -> Vec<Peer> {
+    let names = local_peer.conf.nodes.iter().filter_map(|node| node.get("name"));
+    let mut cluster_members: Vec<Peer> = names
         .filter_map(|name| peer(name))
-        .filter(|other| other.name == own.name || own.links.keys().any(|link| connected(own, other, *link)))
+        .filter(|other| other.name == local_peer.name || local_peer.links.keys().any(|link| connected(local_peer, other, *link)))
         .collect();
-    found.sort_by_key(|member| member.id);
-    found
+    cluster_members.sort_by_key(|member| member.id);
+    cluster_members
 }
 
 /// Sends an administrator's command to one corosync: `reload`, `kill` or `expected`.
-pub fn notify(node: &str, what: &str, content: &str) -> io::Result<()> {
-    fs::write(file(node, what), content)
+pub fn notify(node: &str, command: &str, content: &str) -> io::Result<()> {
+    fs::write(file(node, command), content)
 }
 
 /// Consumes a pending command and returns its content.
-pub fn take(node: &str, what: &str) -> Option<String> {
-    let content = fs::read_to_string(file(node, what)).ok()?;
-    let _ = fs::remove_file(file(node, what));
+pub fn take(node: &str, command: &str) -> Option<String> {
+    let content = fs::read_to_string(file(node, command)).ok()?;
+    let _ = fs::remove_file(file(node, command));
     Some(content)
 }
 

@@ -10,7 +10,7 @@ mod notify;
 mod systemctl;
 mod tools;
 
-pub use fabric::CUTS;
+pub use fabric::DISCONNECTED_LINKS_FILE;
 
 /// The path of the fake binary on a node.
 pub const PROGRAM: &str = "/usr/lib/contract/fake";

@@ -36,7 +36,7 @@ impl Listener {
         while start.elapsed() < timeout {
             if let Ok(length) = self.socket.recv(&mut buffer)
                 && (buffer[..length].starts_with(b"READY=1")
-                    || buffer[..length].windows(8).any(|w| w == b"\nREADY=1"))
+                    || buffer[..length].windows(8).any(|window| window == b"\nREADY=1"))
             {
                 return Some(Ok(()));
             }

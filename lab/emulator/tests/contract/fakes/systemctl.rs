@@ -37,7 +37,7 @@ struct Unit {
     wants: &'static [&'static str],
 }
 
-const PLAIN: Unit = Unit { name: "", kind: Kind::State, argv: &[], start_pre: &[], condition: None, wants: &[] };
+const DEFAULT_UNIT: Unit = Unit { name: "", kind: Kind::State, argv: &[], start_pre: &[], condition: None, wants: &[] };
 
 const UNITS: [Unit; 14] = [
     Unit {
@@ -45,34 +45,34 @@ const UNITS: [Unit; 14] = [
         kind: Kind::Forking("/run/pve-cluster.pid"),
         argv: &["/usr/bin/pmxcfs"],
         wants: &["corosync"],
-        ..PLAIN
+        ..DEFAULT_UNIT
     },
     Unit {
         name: "corosync",
         kind: Kind::Notify,
         argv: &["/usr/sbin/corosync"],
         condition: Some("/etc/corosync/corosync.conf"),
-        ..PLAIN
+        ..DEFAULT_UNIT
     },
-    Unit { name: "pvedaemon", kind: Kind::Notify, argv: &["/usr/bin/pvedaemon", "start"], ..PLAIN },
+    Unit { name: "pvedaemon", kind: Kind::Notify, argv: &["/usr/bin/pvedaemon", "start"], ..DEFAULT_UNIT },
     Unit {
         name: "pveproxy",
         kind: Kind::Notify,
         argv: &["/usr/bin/pveproxy", "start"],
         start_pre: &["/usr/bin/pvecm", "updatecerts", "--silent"],
         wants: &["pvedaemon"],
-        ..PLAIN
+        ..DEFAULT_UNIT
     },
-    Unit { name: "pvestatd", ..PLAIN },
-    Unit { name: "pvescheduler", ..PLAIN },
-    Unit { name: "pve-ha-lrm", ..PLAIN },
-    Unit { name: "pve-ha-crm", ..PLAIN },
-    Unit { name: "watchdog-mux", ..PLAIN },
-    Unit { name: "spiceproxy", ..PLAIN },
-    Unit { name: "pve-firewall", ..PLAIN },
-    Unit { name: "pve-guests", ..PLAIN },
-    Unit { name: "chrony", ..PLAIN },
-    Unit { name: "ssh", ..PLAIN },
+    Unit { name: "pvestatd", ..DEFAULT_UNIT },
+    Unit { name: "pvescheduler", ..DEFAULT_UNIT },
+    Unit { name: "pve-ha-lrm", ..DEFAULT_UNIT },
+    Unit { name: "pve-ha-crm", ..DEFAULT_UNIT },
+    Unit { name: "watchdog-mux", ..DEFAULT_UNIT },
+    Unit { name: "spiceproxy", ..DEFAULT_UNIT },
+    Unit { name: "pve-firewall", ..DEFAULT_UNIT },
+    Unit { name: "pve-guests", ..DEFAULT_UNIT },
+    Unit { name: "chrony", ..DEFAULT_UNIT },
+    Unit { name: "ssh", ..DEFAULT_UNIT },
 ];
 
 /// Starts all units in order, as at boot.
@@ -83,17 +83,17 @@ pub fn boot() {
 }
 
 pub fn run(args: &[&str]) -> i32 {
-    let words: Vec<&str> = args.iter().copied().filter(|arg| !arg.starts_with('-')).collect();
+    let positional: Vec<&str> = args.iter().copied().filter(|arg| !arg.starts_with('-')).collect();
     let is_quiet = args.iter().any(|arg| matches!(*arg, "-q" | "--quiet"));
-    let Some((verb, names)) = words.split_first() else { return 1 };
-    let mut worst = 0;
+    let Some((verb, names)) = positional.split_first() else { return 1 };
+    let mut exit_code = 0;
     let mut any_active = false;
     for name in names {
         let name = name.trim_end_matches(".service");
         let Some(unit) = UNITS.iter().find(|unit| unit.name == name) else {
             let verb = if *verb == "stop" { "stop" } else { "start" };
             eprintln!("Failed to {verb} {name}.service: Unit {name}.service not found.");
-            worst = 5;
+            exit_code = 5;
             continue;
         };
         let status = match *verb {
@@ -116,13 +116,13 @@ pub fn run(args: &[&str]) -> i32 {
             "kill" => i32::from(!signal(unit, Signal::SIGTERM)),
             _ => 0,
         };
-        worst = worst.max(status);
+        exit_code = exit_code.max(status);
     }
-    if *verb == "is-active" && !any_active { 3 } else { worst }
+    if *verb == "is-active" && !any_active { 3 } else { exit_code }
 }
 
-fn file(unit: &Unit, what: &str) -> PathBuf {
-    Path::new(STATE_DIR).join(format!("{}.{what}", unit.name))
+fn file(unit: &Unit, extension: &str) -> PathBuf {
+    Path::new(STATE_DIR).join(format!("{}.{extension}", unit.name))
 }
 
 fn pid(unit: &Unit) -> Option<i32> {
@@ -137,12 +137,12 @@ fn pid(unit: &Unit) -> Option<i32> {
 }
 
 fn state(unit: &Unit) -> &'static str {
-    let up = match unit.kind {
+    let is_up = match unit.kind {
         Kind::State => file(unit, "up").exists(),
         _ => pid(unit).is_some(),
     };
     // A unit has failed if it was started and not stopped, but its process is gone.
-    match (up, file(unit, "failed").exists() || file(unit, "up").exists()) {
+    match (is_up, file(unit, "failed").exists() || file(unit, "up").exists()) {
         (true, _) => "active",
         (false, true) => "failed",
         (false, false) => "inactive",
@@ -185,9 +185,9 @@ fn launch(unit: &Unit) -> bool {
         let _ = fs::write(file(unit, "failed"), "");
         return false;
     }
-    for wanted in UNITS.iter().filter(|other| unit.wants.contains(&other.name)) {
+    for wanted_unit in UNITS.iter().filter(|other| unit.wants.contains(&other.name)) {
         // The unit is wanted but not required, so a failure is not reported.
-        launch(wanted);
+        launch(wanted_unit);
     }
     true
 }
@@ -204,16 +204,16 @@ fn command(unit: &Unit) -> Command {
 }
 
 fn start_forking(unit: &Unit) -> bool {
-    let exited = command(unit).status();
-    exited.is_ok_and(|status| status.success()) && pid(unit).is_some()
+    let exit_status = command(unit).status();
+    exit_status.is_ok_and(|status| status.success()) && pid(unit).is_some()
 }
 
 fn start_notifying(unit: &Unit) -> bool {
     let Ok(listener) = Listener::at(&format!("{STATE_DIR}/{}.notify", unit.name)) else { return false };
     let Ok(mut child) = command(unit).env(VARIABLE, &listener.path).spawn() else { return false };
     let _ = fs::write(file(unit, "pid"), child.id().to_string());
-    let exited = |child: &mut Child| child.try_wait().ok().flatten();
-    matches!(listener.wait(START_TIMEOUT, || exited(&mut child)), Some(Ok(())))
+    let exit_status = |child: &mut Child| child.try_wait().ok().flatten();
+    matches!(listener.wait(START_TIMEOUT, || exit_status(&mut child)), Some(Ok(())))
 }
 
 fn signal(unit: &Unit, signal: Signal) -> bool {
@@ -226,10 +226,10 @@ fn stop(unit: &Unit) -> bool {
     if matches!(unit.kind, Kind::State) {
         return true;
     }
-    for step in [Signal::SIGTERM, Signal::SIGKILL] {
-        signal(unit, step);
-        let begin = Instant::now();
-        while begin.elapsed() < STOP_TIMEOUT {
+    for stop_signal in [Signal::SIGTERM, Signal::SIGKILL] {
+        signal(unit, stop_signal);
+        let started_at = Instant::now();
+        while started_at.elapsed() < STOP_TIMEOUT {
             if pid(unit).is_none() {
                 return true;
             }

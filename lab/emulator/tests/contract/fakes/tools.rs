@@ -20,10 +20,10 @@ struct Quorum {
 }
 
 impl Quorum {
-    fn of(own: &Peer) -> Quorum {
-        let members = members(own);
-        let listed = own.conf.nodes.iter().map(votes).sum();
-        let expected = fabric::expected(&own.name).unwrap_or(listed);
+    fn seen_by(local_peer: &Peer) -> Quorum {
+        let members = members(local_peer);
+        let configured_votes = local_peer.conf.nodes.iter().map(votes).sum();
+        let expected = fabric::expected(&local_peer.name).unwrap_or(configured_votes);
         let total = members.iter().map(|member| member.votes).sum();
         Quorum { members, expected, total, needed: expected / 2 + 1 }
     }
@@ -35,65 +35,65 @@ impl Quorum {
 
 pub fn quorumtool(args: &[&str]) -> i32 {
     let node = own_name();
-    let Some(own) = fabric::peer(&node) else {
+    let Some(local_peer) = fabric::peer(&node) else {
         eprintln!("Cannot initialize CMAP service");
         return 1;
     };
     let flags: String = args.iter().filter_map(|arg| arg.strip_prefix('-')).collect();
     if let (true, Some(requested)) = (flags.contains('e'), args.last().and_then(|votes| votes.parse().ok())) {
-        return set_expected(&own, requested);
+        return set_expected(&local_peer, requested);
     }
     if flags.contains('m') {
         return monitor(&node);
     }
     let as_address = flags.contains('i');
-    let quorum = Quorum::of(&own);
+    let quorum = Quorum::seen_by(&local_peer);
     if flags.contains('l') {
-        print!("{}", membership(&own, &quorum, as_address, flags.contains('H')));
+        print!("{}", membership(&local_peer, &quorum, as_address, flags.contains('H')));
         return 0;
     }
-    print!("{}", status(&own, &quorum, as_address, flags.contains('H')));
+    print!("{}", status(&local_peer, &quorum, as_address, flags.contains('H')));
     if quorum.is_quorate() { 0 } else { 2 }
 }
 
-fn set_expected(own: &Peer, requested: u32) -> i32 {
-    let quorum = Quorum::of(own);
+fn set_expected(local_peer: &Peer, requested: u32) -> i32 {
+    let quorum = Quorum::seen_by(local_peer);
     if requested < quorum.total || requested / 2 + 1 > quorum.total {
         eprintln!("Unable to set expected votes: CS_ERR_INVALID_PARAM");
         return 1;
     }
-    let notified =
+    let results =
         quorum.members.iter().map(|member| fabric::notify(&member.name, "expected", &requested.to_string()));
-    i32::from(notified.filter(Result::is_err).count() > 0)
+    i32::from(results.filter(Result::is_err).count() > 0)
 }
 
 /// Implements `-m`: prints the status, and prints it again whenever it changes.
 fn monitor(node: &str) -> i32 {
-    let mut last = String::new();
-    while let Some(own) = fabric::peer(node) {
-        let quorum = Quorum::of(&own);
-        let now = status(&own, &quorum, false, false);
+    let mut last_state = String::new();
+    while let Some(local_peer) = fabric::peer(node) {
+        let quorum = Quorum::seen_by(&local_peer);
+        let report = status(&local_peer, &quorum, false, false);
         // The first lines contain the date, which must not count as a change.
-        let state = now.split_once("Quorum provider").map_or(now.clone(), |(_, rest)| rest.to_owned());
-        if state != last {
-            print!("{now}");
+        let state = report.split_once("Quorum provider").map_or(report.clone(), |(_, rest)| rest.to_owned());
+        if state != last_state {
+            print!("{report}");
             if std::io::stdout().flush().is_err() {
                 return 0;
             }
-            last = state;
+            last_state = state;
         }
         sleep(Duration::from_millis(10));
     }
     1
 }
 
-fn status(own: &Peer, quorum: &Quorum, as_address: bool, as_hex: bool) -> String {
-    let lowest = quorum.members.first().map_or(own.id, |member| member.id);
-    let own_id = if as_hex { format!("{:#010x}", own.id) } else { own.id.to_string() };
+fn status(local_peer: &Peer, quorum: &Quorum, as_address: bool, as_hex: bool) -> String {
+    let lowest = quorum.members.first().map_or(local_peer.id, |member| member.id);
+    let local_id = if as_hex { format!("{:#010x}", local_peer.id) } else { local_peer.id.to_string() };
     let (blocked, flags) = if quorum.is_quorate() { ("", "Quorate ") } else { ("Activity blocked", "") };
     format!(
         "Quorum information\n------------------\nDate:             {}\nQuorum provider:  corosync_votequorum\n\
-         Nodes:            {}\nNode ID:          {own_id}\nRing ID:          {lowest:x}.5\nQuorate:          {}\n\n\
+         Nodes:            {}\nNode ID:          {local_id}\nRing ID:          {lowest:x}.5\nQuorate:          {}\n\n\
          Votequorum information\n----------------------\nExpected votes:   {}\nHighest expected: {}\n\
          Total votes:      {}\nQuorum:           {} {blocked} \nFlags:            {flags}\n{}",
         date(),
@@ -103,18 +103,18 @@ fn status(own: &Peer, quorum: &Quorum, as_address: bool, as_hex: bool) -> String
         quorum.expected,
         quorum.total,
         quorum.needed,
-        membership(own, quorum, as_address, as_hex)
+        membership(local_peer, quorum, as_address, as_hex)
     )
     .replace("Activity blocked ", "Activity blocked")
 }
 
-fn membership(own: &Peer, quorum: &Quorum, as_address: bool, as_hex: bool) -> String {
+fn membership(local_peer: &Peer, quorum: &Quorum, as_address: bool, as_hex: bool) -> String {
     let mut out = "\nMembership information\n----------------------\n    Nodeid      Votes Name\n".to_owned();
     for member in &quorum.members {
         let id = if as_hex { format!("{:#010x}", member.id) } else { format!("{:>10}", member.id) };
-        let first = member.links.values().next().cloned().unwrap_or_default();
-        let name = if as_address { &first } else { &member.name };
-        let local = if member.name == own.name { " (local)" } else { "" };
+        let first_address = member.links.values().next().cloned().unwrap_or_default();
+        let name = if as_address { &first_address } else { &member.name };
+        let local = if member.name == local_peer.name { " (local)" } else { "" };
         out.push_str(&format!("{id} {:>10} {name}{local}\n", member.votes));
     }
     out
@@ -127,34 +127,34 @@ fn date() -> String {
 
 pub fn cfgtool(args: &[&str]) -> i32 {
     let node = own_name();
-    let Some(own) = fabric::peer(&node) else {
+    let Some(local_peer) = fabric::peer(&node) else {
         eprintln!("Could not initialize corosync configuration API error 2");
         return 1;
     };
     match args {
         ["-R"] => {
             println!("Reloading corosync.conf...");
-            let notified = members(&own).into_iter().map(|member| fabric::notify(&member.name, "reload", ""));
-            let failed = notified.filter(Result::is_err).count();
+            let results = members(&local_peer).into_iter().map(|member| fabric::notify(&member.name, "reload", ""));
+            let failed = results.filter(Result::is_err).count();
             println!("Done");
             i32::from(failed > 0)
         }
-        ["-k", id] => kill(&own, id),
+        ["-k", id] => kill(&local_peer, id),
         ["-n"] => {
-            print!("{}", neighbours(&own));
+            print!("{}", neighbours(&local_peer));
             0
         }
         _ => {
-            print!("{}", link_states(&own));
+            print!("{}", link_states(&local_peer));
             0
         }
     }
 }
 
-fn kill(own: &Peer, requested: &str) -> i32 {
+fn kill(local_peer: &Peer, requested: &str) -> i32 {
     println!("Killing node {requested}");
-    let found = members(own).into_iter().find(|member| member.id.to_string() == requested);
-    match found.map(|member| fabric::notify(&member.name, "kill", "")) {
+    let target = members(local_peer).into_iter().find(|member| member.id.to_string() == requested);
+    match target.map(|member| fabric::notify(&member.name, "kill", "")) {
         Some(Ok(())) => 0,
         _ => {
             eprintln!("Could not kill node (error = CS_ERR_NOT_EXIST)");
@@ -163,17 +163,17 @@ fn kill(own: &Peer, requested: &str) -> i32 {
     }
 }
 
-fn link_states(own: &Peer) -> String {
-    let mut out = format!("Local node ID {}, transport knet\n", own.id);
+fn link_states(local_peer: &Peer) -> String {
+    let mut out = format!("Local node ID {}, transport knet\n", local_peer.id);
     // A single node has no peer on its other links, so corosync shows only the first.
-    let shown = if own.conf.nodes.len() == 1 { 1 } else { own.links.len() };
-    for (link, address) in own.links.iter().take(shown) {
+    let link_count = if local_peer.conf.nodes.len() == 1 { 1 } else { local_peer.links.len() };
+    for (link, address) in local_peer.links.iter().take(link_count) {
         out.push_str(&format!("LINK ID {link} udp\n\taddr\t= {address}\n\tstatus:\n"));
-        for other in &own.conf.nodes {
+        for other in &local_peer.conf.nodes {
             let peer = other.get("name").and_then(|name| fabric::peer(name));
             let state = match peer {
-                _ if id(other) == own.id => "localhost",
-                Some(peer) if connected(own, &peer, *link) => "connected",
+                _ if id(other) == local_peer.id => "localhost",
+                Some(peer) if connected(local_peer, &peer, *link) => "connected",
                 _ => "disconnected",
             };
             out.push_str(&format!("\t\tnodeid: {:>10}:\t{state}\n", id(other)));
@@ -182,12 +182,12 @@ fn link_states(own: &Peer) -> String {
     out
 }
 
-fn neighbours(own: &Peer) -> String {
-    let mut out = format!("Local node ID {}, transport knet\n", own.id);
-    for other in members(own).iter().filter(|member| member.id != own.id) {
+fn neighbours(local_peer: &Peer) -> String {
+    let mut out = format!("Local node ID {}, transport knet\n", local_peer.id);
+    for other in members(local_peer).iter().filter(|member| member.id != local_peer.id) {
         out.push_str(&format!("nodeid: {} reachable\n", other.id));
-        for (link, address) in &own.links {
-            let state = if connected(own, other, *link) { "enabled connected" } else { "enabled" };
+        for (link, address) in &local_peer.links {
+            let state = if connected(local_peer, other, *link) { "enabled connected" } else { "enabled" };
             let remote = other.links.get(link).cloned().unwrap_or_default();
             out.push_str(&format!("   LINK: {link} udp ({address}->{remote}) {state} mtu: 1397\n"));
         }
@@ -197,22 +197,22 @@ fn neighbours(own: &Peer) -> String {
 }
 
 pub fn cmapctl(args: &[&str]) -> i32 {
-    let Some(own) = fabric::peer(&own_name()) else {
+    let Some(local_peer) = fabric::peer(&own_name()) else {
         eprintln!("Failed to initialize the cmap API. Error CS_ERR_LIBRARY");
         return 1;
     };
     let requested = args.last().copied().unwrap_or_default();
-    let known = [nodelist(&own), member_keys(&own), totem(&own)].concat();
-    for (key, value) in known.iter().filter(|(key, _)| key.starts_with(requested)) {
+    let entries = [nodelist(&local_peer), member_keys(&local_peer), totem(&local_peer)].concat();
+    for (key, value) in entries.iter().filter(|(key, _)| key.starts_with(requested)) {
         println!("{key} {value}");
     }
     0
 }
 
-fn nodelist(own: &Peer) -> Vec<(String, String)> {
-    let position = own.conf.nodes.iter().position(|node| id(node) == own.id).unwrap_or(0);
+fn nodelist(local_peer: &Peer) -> Vec<(String, String)> {
+    let position = local_peer.conf.nodes.iter().position(|node| id(node) == local_peer.id).unwrap_or(0);
     let mut keys = vec![("nodelist.local_node_pos".to_owned(), format!("(u32) = {position}"))];
-    for (position, node) in own.conf.nodes.iter().enumerate() {
+    for (position, node) in local_peer.conf.nodes.iter().enumerate() {
         let mut add =
             |name: &str, value: String| keys.push((format!("nodelist.node.{position}.{name}"), value));
         add("name", format!("(str) = {}", node.get("name").map_or("", String::as_str)));
@@ -225,7 +225,7 @@ fn nodelist(own: &Peer) -> Vec<(String, String)> {
     keys
 }
 
-fn member_keys(own: &Peer) -> Vec<(String, String)> {
+fn member_keys(local_peer: &Peer) -> Vec<(String, String)> {
     let keys_of = |member: &Peer| {
         let key = |name: &str| format!("runtime.members.{}.{name}", member.id);
         let rings: String =
@@ -237,25 +237,25 @@ fn member_keys(own: &Peer) -> Vec<(String, String)> {
             (key("status"), "(str) = joined".to_owned()),
         ]
     };
-    members(own).iter().flat_map(keys_of).collect()
+    members(local_peer).iter().flat_map(keys_of).collect()
 }
 
-fn totem(own: &Peer) -> Vec<(String, String)> {
+fn totem(local_peer: &Peer) -> Vec<(String, String)> {
     let kind = |key: &str| match key {
         "config_version" => "u64",
         "token_coefficient" | "version" => "u32",
         _ => "str",
     };
-    let own_keys = own
+    let totem_keys = local_peer
         .conf
         .totem
         .iter()
         .map(|(key, value)| (format!("totem.{key}"), format!("({}) = {value}", kind(key))));
-    let priorities = own.conf.interfaces.iter().filter_map(|interface| {
+    let priorities = local_peer.conf.interfaces.iter().filter_map(|interface| {
         let key = format!("totem.interface.{}.knet_link_priority", interface.get("linknumber")?);
         Some((key, format!("(u8) = {}", interface.get("knet_link_priority")?)))
     });
-    let mut keys: Vec<(String, String)> = own_keys.chain(priorities).collect();
+    let mut keys: Vec<(String, String)> = totem_keys.chain(priorities).collect();
     keys.sort();
     keys
 }

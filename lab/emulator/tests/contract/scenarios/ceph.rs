@@ -1,5 +1,5 @@
-//! Ceph through `pveceph` (golden 60). The refusals before Ceph is set up run on every bench. The life cycle of a
-//! three-node cluster with one disk per node runs only on the lab's containers.
+//! Ceph through `pveceph` (golden 60). The commands that fail before Ceph is set up are replayed on every backend. The
+//! life cycle of a three-node cluster with one disk per node runs only on the lab's containers.
 
 use crate::session::Session;
 
@@ -8,56 +8,56 @@ const NODES: [&str; 3] = ["pve1", "pve2", "pve3"];
 const PROGRAMS: &str = "/usr/bin/ceph-mon /usr/bin/ceph-mgr";
 
 pub fn refusals(session: &mut Session<'_>) {
-    session.fresh(&["pve1"]);
+    session.install_fresh(&["pve1"]);
     session.run_ok("pve1", &format!("rm -f {PROGRAMS}"));
-    session.sequence("60-ceph/00-package-missing", "mgr-create mon-create osd-create status");
+    session.replay_in_order("60-ceph/00-package-missing", "mgr-create mon-create osd-create status");
     session.run_ok("pve1", &format!("touch {PROGRAMS}"));
     let directory = "60-ceph/01-not-initialised";
-    session.sequence(directory, "api-node-status api-status mgr-create mon-create osd-create pool-ls status");
-    session.case("60-ceph/02-init/bad-network");
+    session.replay_in_order(directory, "api-node-status api-status mgr-create mon-create osd-create pool-ls status");
+    session.replay("60-ceph/02-init/bad-network");
 }
 
 pub fn cluster(session: &mut Session<'_>) {
-    if !session.bench.is_genuine() {
+    if !session.backend.uses_real_programs() {
         return;
     }
-    session.bench.set_disk_count(1);
-    session.cluster(&NODES);
+    session.backend.set_disk_count(1);
+    session.form_cluster(&NODES);
     session.set_delays(&NODES, false);
-    session.case("60-ceph/01-not-initialised/version");
-    session.sequence("60-ceph/02-init", "init files again-other-node again-other-network");
+    session.replay("60-ceph/01-not-initialised/version");
+    session.replay_in_order("60-ceph/02-init", "init files again-other-node again-other-network");
     session
-        .sequence("60-ceph/02-init", "mgr-create-without-mon osd-create-without-mon pool-create-without-mon");
+        .replay_in_order("60-ceph/02-init", "mgr-create-without-mon osd-create-without-mon pool-create-without-mon");
 
-    session.sequence("60-ceph/03-mon", "create-first create-again-same-node create-second");
+    session.replay_in_order("60-ceph/03-mon", "create-first create-again-same-node create-second");
     wait_for_ceph(session, "quorum_status", "quorum", 2);
-    session.case("60-ceph/03-mon/create-third");
+    session.replay("60-ceph/03-mon/create-third");
     wait_for_ceph(session, "quorum_status", "quorum", 3);
-    session.sequence("60-ceph/04-mgr", "create-pve1 create-pve2 create-pve3 create-again");
+    session.replay_in_order("60-ceph/04-mgr", "create-pve1 create-pve2 create-pve3 create-again");
 
-    session.case("60-ceph/06-pool/create-without-osd");
-    session.sequence("60-ceph/05-osd", "create-missing-device disks-before");
-    session.sequence("60-ceph/05-osd", "create-pve1 create-disk-in-use disks-after create-pve2 create-pve3");
+    session.replay("60-ceph/06-pool/create-without-osd");
+    session.replay_in_order("60-ceph/05-osd", "create-missing-device disks-before");
+    session.replay_in_order("60-ceph/05-osd", "create-pve1 create-disk-in-use disks-after create-pve2 create-pve3");
     wait_for_ceph(session, "osd stat", "num_up_osds", 3);
 
     // The managers' own pool counts towards the number of placement groups.
     session.wait_until("pve1", "timeout 20 ceph osd pool ls | grep -qx .mgr");
     let directory = "60-ceph/06-pool";
-    session.sequence(directory, "create-too-many-pgs destroy-missing destroy create create-again");
-    session.sequence(directory, "create-bad-size set");
-    session.sequence("60-ceph/08-mds", "fs-create-without-mds create create-again");
+    session.replay_in_order(directory, "create-too-many-pgs destroy-missing destroy create create-again");
+    session.replay_in_order(directory, "create-bad-size set");
+    session.replay_in_order("60-ceph/08-mds", "fs-create-without-mds create create-again");
     session.wait_until("pve1", "timeout 20 ceph mds stat | grep -q standby");
-    session.case("60-ceph/08-mds/fs-create");
+    session.replay("60-ceph/08-mds/fs-create");
 
-    session.sequence("60-ceph/09-destroy", "osd-up osd-out-but-up osd osd-recreate mgr mon mon-again");
+    session.replay_in_order("60-ceph/09-destroy", "osd-up osd-out-but-up osd osd-recreate mgr mon mon-again");
     wait_for_ceph(session, "quorum_status", "quorum", 2);
-    session.case("60-ceph/09-destroy/mon-recreate");
+    session.replay("60-ceph/09-destroy/mon-recreate");
     wait_for_ceph(session, "quorum_status", "quorum", 3);
 
-    session.bench.kill("pve2");
-    session.bench.kill("pve3");
+    session.backend.kill("pve2");
+    session.backend.kill("pve3");
     session.wait_until("pve1", "grep -q '\"quorate\": 0' /etc/pve/.members");
-    session.sequence("60-ceph/11-no-quorum", "api init mon-create osd-create pool-create status");
+    session.replay_in_order("60-ceph/11-no-quorum", "api init mon-create osd-create pool-create status");
 }
 
 /// Waits until Ceph reports `count`, or a list of that length, under this key.

@@ -4,7 +4,7 @@ use crate::session::Session;
 
 pub fn filesystem(session: &mut Session<'_>) {
     let nodes = ["pve1", "pve2", "pve3"];
-    session.cluster(&nodes);
+    session.form_cluster(&nodes);
     nodes.iter().for_each(|node| session.wait_for_quorum(node, 3));
-    session.all("40-pmxcfs/*");
+    session.replay_all("40-pmxcfs/*");
 }

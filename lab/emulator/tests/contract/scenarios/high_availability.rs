@@ -9,17 +9,17 @@ const CREATE_GUEST: &str = "printf '\\ndir: shared\\n\\tpath /srv\\n\\tshared 1\
     printf 'hostname: ct100\\nrootfs: shared:100/vm-100-disk-0.raw\\n' >/etc/pve/local/lxc/100.conf";
 
 pub fn standalone(session: &mut Session<'_>) {
-    session.fresh(&["pve1"]);
-    session.all("61-ha/01-standalone/*");
-    session.sequence("61-ha/11-options", "shutdown-policy-bad shutdown-policy");
+    session.install_fresh(&["pve1"]);
+    session.replay_all("61-ha/01-standalone/*");
+    session.replay_in_order("61-ha/11-options", "shutdown-policy-bad shutdown-policy");
 }
 
 pub fn maintenance(session: &mut Session<'_>) {
-    session.cluster(&NODES);
-    session.case("61-ha/02-cluster/status-empty");
+    session.form_cluster(&NODES);
+    session.replay("61-ha/02-cluster/status-empty");
     session.set_delays(&NODES, false);
     session.run_ok("pve1", CREATE_GUEST);
-    session.sequence("61-ha/03-resources", "add-bad-sid add");
+    session.replay_in_order("61-ha/03-resources", "add-bad-sid add");
     // The first node to run a round becomes the master.
     start_ha(session, "pve2");
     session.wait_until("pve1", "ha-manager status | grep -q '^master pve2'");
@@ -33,24 +33,24 @@ pub fn maintenance(session: &mut Session<'_>) {
         "ha-manager status | grep -q '^lrm pve1 (active' && pct list | grep -q '^100 *running'",
     );
     session.wait_until("pve1", "! ha-manager status | grep -q 'old timestamp'");
-    session.sequence("61-ha/03-resources", "status config current manager-status add-again");
-    session.case("61-ha/10-guests/migrate-running");
-    let refused = "add-again add-unknown-node add-unknown-resource add-resource-affinity-one";
-    session.sequence("61-ha/04-rules", &format!("add-node-affinity {refused} list groups remove"));
-    session.case("61-ha/03-resources/set");
+    session.replay_in_order("61-ha/03-resources", "status config current manager-status add-again");
+    session.replay("61-ha/10-guests/migrate-running");
+    let rejected_rules = "add-again add-unknown-node add-unknown-resource add-resource-affinity-one";
+    session.replay_in_order("61-ha/04-rules", &format!("add-node-affinity {rejected_rules} list groups remove"));
+    session.replay("61-ha/03-resources/set");
 
     session.run_ok("pve1", "pct migrate 100 pve3 --restart");
     wait_until_started_on(session, "pve3");
-    session.case("61-ha/06-maintenance/enable");
+    session.replay("61-ha/06-maintenance/enable");
     // The node enters maintenance mode before the container has left it.
     session.wait_until("pve1", "ha-manager status | grep -A3 'lrm pve3 (maintenance' | grep -q 'ct:100 (pve3'");
     wait_until_started_on(session, "pve1");
-    session.case("61-ha/06-maintenance/status");
+    session.replay("61-ha/06-maintenance/status");
 }
 
 /// A node loses power and its container is recovered on another node. Then the cluster loses quorum.
 pub fn power_loss(session: &mut Session<'_>) {
-    session.cluster(&NODES);
+    session.form_cluster(&NODES);
     // Run with a fifth of PVE's delays.
     NODES.iter().for_each(|node| drop(session.run_ok(node, "echo 0.2 >/var/lib/pve-lab/delays")));
     session.run_ok("pve3", CREATE_GUEST);
@@ -60,21 +60,21 @@ pub fn power_loss(session: &mut Session<'_>) {
     start_ha(session, "pve1");
     start_ha(session, "pve3");
     wait_until_started_on(session, "pve3");
-    session.bench.kill("pve3");
+    session.backend.kill("pve3");
     session.wait_until("pve1", "ha-manager status | grep -q 'ct:100 (pve3, fence)'");
     session.wait_until("pve1", "ha-manager status | grep -q 'ct:100 (pve1, starting)'");
     wait_until_started_on(session, "pve1");
     session.wait_until("pve1", "ha-manager status | grep -q 'lrm pve3 (old timestamp'");
-    session.case("61-ha/07-one-node-down/status");
-    session.bench.kill("pve2");
+    session.replay("61-ha/07-one-node-down/status");
+    session.backend.kill("pve2");
     session.wait_until("pve1", "grep -q '\"quorate\": 0' /etc/pve/.members");
-    session.sequence("61-ha/08-no-quorum", "status add rules-add set");
+    session.replay_in_order("61-ha/08-no-quorum", "status add rules-add set");
 }
 
 /// While HA is disarmed, no node is fenced and no resource is moved.
 pub fn disarming(session: &mut Session<'_>) {
     let nodes = ["pve1", "pve2", "pve3", "pve4"];
-    session.cluster(&nodes);
+    session.form_cluster(&nodes);
     session.set_delays(&nodes, false);
     session.run_ok("pve1", CREATE_GUEST);
     session.run_ok("pve1", "ha-manager add ct:100 --state started");
@@ -83,13 +83,13 @@ pub fn disarming(session: &mut Session<'_>) {
     ["pve1", "pve2", "pve4"].iter().for_each(|node| start_ha(session, node));
     wait_until_started_on(session, "pve1");
     session.wait_until("pve1", "ha-manager status | grep -c ^lrm | grep -qx 4");
-    session.sequence("61-ha/09-disarm", "help disarm-freeze");
+    session.replay_in_order("61-ha/09-disarm", "help disarm-freeze");
     session.wait_until("pve1", "ha-manager status | grep -c 'watchdog released' | grep -qx 5");
-    session.sequence("61-ha/09-disarm", "status-12s status-40s");
-    session.case("61-ha/09-disarm/disarm-again");
+    session.replay_in_order("61-ha/09-disarm", "status-12s status-40s");
+    session.replay("61-ha/09-disarm/disarm-again");
     session.wait_until("pve1", "ha-manager status | grep -c 'watchdog released' | grep -qx 5");
-    session.case("61-ha/09-disarm/resource-change-while-disarmed");
-    session.case("61-ha/09-disarm/arm");
+    session.replay("61-ha/09-disarm/resource-change-while-disarmed");
+    session.replay("61-ha/09-disarm/arm");
     session.wait_until(
         "pve1",
         "ha-manager status | grep -q 'fencing armed' && ha-manager status | grep -q 'lrm pve1 (active'",
@@ -97,7 +97,7 @@ pub fn disarming(session: &mut Session<'_>) {
     wait_until_started_on(session, "pve1");
     // The source node keeps its watchdog armed for some time after the migration.
     nodes.iter().for_each(|node| drop(session.run_ok(node, "echo 0.4 >/var/lib/pve-lab/delays")));
-    session.case("61-ha/10-guests/migrate-restart");
+    session.replay("61-ha/10-guests/migrate-restart");
 }
 
 /// Starts the HA daemon, as the unit pve-ha-crm does on a lab node.

@@ -5,37 +5,37 @@ use crate::session::Session;
 const NODES: [&str; 3] = ["pve1", "pve2", "pve3"];
 
 pub fn three_nodes(session: &mut Session<'_>) {
-    session.cluster(&NODES);
+    session.form_cluster(&NODES);
     NODES.iter().for_each(|node| session.wait_for_quorum(node, 3));
-    session.all("12-three-nodes/*");
+    session.replay_all("12-three-nodes/*");
 }
 
 pub fn admission(session: &mut Session<'_>) {
     let directory = "13-addnode-api";
-    session.cluster(&NODES);
+    session.form_cluster(&NODES);
     session
-        .sequence(directory, "pvesh-create-nodes-existing pvesh-create-nodes-existing-force conf-after-force");
+        .replay_in_order(directory, "pvesh-create-nodes-existing pvesh-create-nodes-existing-force conf-after-force");
     session
-        .sequence(directory, "pvesh-create-nodes-new-no-args conf-after-no-args pvesh-create-nodes-new-apiver");
+        .replay_in_order(directory, "pvesh-create-nodes-new-no-args conf-after-no-args pvesh-create-nodes-new-apiver");
     // corosync reloads its configuration after the command has exited.
     session.wait_until("pve1", "grep -q '\"pve9\"' /etc/pve/.members");
-    session.sequence(directory, "status-with-phantom-node delnode-phantom pvesh-create-nodes-badname");
+    session.replay_in_order(directory, "status-with-phantom-node delnode-phantom pvesh-create-nodes-badname");
     session
-        .sequence(directory, "pvesh-create-nodes-dup-ip pvesh-create-nodes-link1 pvesh-create-nodes-apiver-0");
+        .replay_in_order(directory, "pvesh-create-nodes-dup-ip pvesh-create-nodes-link1 pvesh-create-nodes-apiver-0");
     session
-        .sequence(directory, "pvecm-addnode-cli join-info-with-phantom-node join-info-with-phantom-node-http");
-    session.sequence(directory, "cluster-status-with-phantom-node-http join-info-phantom-cleanup");
+        .replay_in_order(directory, "pvecm-addnode-cli join-info-with-phantom-node join-info-with-phantom-node-http");
+    session.replay_in_order(directory, "cluster-status-with-phantom-node-http join-info-phantom-cleanup");
 }
 
 pub fn without_quorum(session: &mut Session<'_>) {
-    session.cluster(&NODES);
+    session.form_cluster(&NODES);
     // The recorded cluster had this token too, and its file appears in a listing.
-    session.case("12-three-nodes/token-on-cluster");
-    session.bench.kill("pve3");
+    session.replay("12-three-nodes/token-on-cluster");
+    session.backend.kill("pve3");
     session.wait_until("pve1", "grep -q '\"pve3\": { \"id\": 3, \"online\": 0' /etc/pve/.members");
-    session.all("14-one-down/*");
-    session.fresh(&["pve4"]);
-    session.bench.kill("pve2");
+    session.replay_all("14-one-down/*");
+    session.install_fresh(&["pve4"]);
+    session.backend.kill("pve2");
     session.wait_until("pve1", "grep -q '\"quorate\": 0' /etc/pve/.members");
-    session.all("15-no-quorum/*");
+    session.replay_all("15-no-quorum/*");
 }

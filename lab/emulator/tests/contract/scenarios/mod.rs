@@ -6,7 +6,7 @@ mod create;
 mod filesystem;
 mod high_availability;
 mod join;
-mod machines;
+mod vms;
 mod members;
 mod removal;
 mod standalone;
@@ -20,7 +20,7 @@ pub type Scenario = (&'static str, fn(&mut Session<'_>));
 /// All scenarios, longest first, so that parallel workers finish at about the same time.
 pub const ALL: &[Scenario] = &[
     ("ceph", ceph::cluster),
-    ("vm-recovery", machines::recovery),
+    ("vm-recovery", vms::recovery),
     ("without-quorum", members::without_quorum),
     ("join-refusals", join::refusals),
     ("removal", removal::removal),
@@ -32,7 +32,7 @@ pub const ALL: &[Scenario] = &[
     ("power-loss", high_availability::power_loss),
     ("maintenance", high_availability::maintenance),
     ("disarming", high_availability::disarming),
-    ("vm-commands", machines::commands),
+    ("vm-commands", vms::commands),
     ("join", join::success),
     ("join-ssh", join::over_ssh),
     ("two-links", two_links::two_links),
@@ -45,11 +45,11 @@ pub const ALL: &[Scenario] = &[
     ("standalone", standalone::commands),
     ("standalone-api", standalone::api),
     ("settings", standalone::settings),
-    ("more", standalone::more),
+    ("more", standalone::additional_commands),
     ("network", standalone::network),
     ("ceph-refusals", ceph::refusals),
     ("create-refusals", create::refusals),
-    ("create-unusable", create::unusable),
+    ("create-unusable", create::unusable_links),
     ("create", create::success),
     ("filesystem", filesystem::filesystem),
 ];

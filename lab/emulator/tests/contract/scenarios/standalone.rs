@@ -3,36 +3,36 @@
 use crate::session::{NO_STATUS, Session};
 
 pub fn commands(session: &mut Session<'_>) {
-    session.fresh(&["pve1"]);
-    session.all("01-standalone/*");
+    session.install_fresh(&["pve1"]);
+    session.replay_all("01-standalone/*");
 }
 
 pub fn network(session: &mut Session<'_>) {
-    session.fresh(&["pve1"]);
-    session.all("70-network/*");
+    session.install_fresh(&["pve1"]);
+    session.replay_all("70-network/*");
 }
 
 pub fn settings(session: &mut Session<'_>) {
-    session.fresh(&["pve1"]);
+    session.install_fresh(&["pve1"]);
     session.run_ok("pve1", &format!("rm {NO_STATUS}"));
-    session.all("80-api/*");
+    session.replay_all("80-api/*");
 }
 
-pub fn more(session: &mut Session<'_>) {
-    session.fresh(&["pve1"]);
+pub fn additional_commands(session: &mut Session<'_>) {
+    session.install_fresh(&["pve1"]);
     session.run_ok("pve1", &format!("rm {NO_STATUS}"));
-    session.all("81-more/*");
+    session.replay_all("81-more/*");
 }
 
 pub fn api(session: &mut Session<'_>) {
-    session.fresh(&["pve1"]);
+    session.install_fresh(&["pve1"]);
     let directory = "02-http-standalone";
-    session.sequence(directory, "user-admin-pve token-add-privsep0 token-add-privsep1");
-    session.sequence(directory, "ticket-good ticket-good-json");
-    session.all("02-http-standalone/html*");
-    session.all("02-http-standalone/ticket-*");
-    session.all("02-http-standalone/token-privsep*");
-    session.all("02-http-standalone/*-noauth");
-    session.all("02-http-standalone/admin-at-pve-*");
-    session.sequence(directory, "bad-ticket token-bad-secret get-access-ticket user-admin-del token-remove");
+    session.replay_in_order(directory, "user-admin-pve token-add-privsep0 token-add-privsep1");
+    session.replay_in_order(directory, "ticket-good ticket-good-json");
+    session.replay_all("02-http-standalone/html*");
+    session.replay_all("02-http-standalone/ticket-*");
+    session.replay_all("02-http-standalone/token-privsep*");
+    session.replay_all("02-http-standalone/*-noauth");
+    session.replay_all("02-http-standalone/admin-at-pve-*");
+    session.replay_in_order(directory, "bad-ticket token-bad-secret get-access-ticket user-admin-del token-remove");
 }

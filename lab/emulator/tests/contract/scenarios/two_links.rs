@@ -16,40 +16,40 @@ fn options(node: &str) -> String {
 
 pub fn two_links(session: &mut Session<'_>) {
     let nodes = ["pve1", "pve2", "pve3"];
-    session.cluster_with(&nodes, options);
+    session.form_cluster_with(&nodes, options);
     nodes.iter().for_each(|node| session.wait_for_quorum(node, 3));
-    session.all("30-dual-link/10-*");
-    session.bench.set_link("pve3", 1, false);
+    session.replay_all("30-dual-link/10-*");
+    session.backend.set_link("pve3", 1, false);
     session.wait_until("pve1", "corosync-cfgtool -s | grep disconnected");
     session.wait_until("pve3", "corosync-cfgtool -s | grep disconnected");
-    session.all("30-dual-link/11-*");
+    session.replay_all("30-dual-link/11-*");
 }
 
 pub fn errors(session: &mut Session<'_>) {
-    session.fresh(&["pve1", "pve2"]);
-    session.case("30-dual-link/01-create");
+    session.install_fresh(&["pve1", "pve2"]);
+    session.replay("30-dual-link/01-create");
     session.wait_for_quorum("pve1", 1);
-    session.sequence("30-dual-link", "02-conf 03-join-no-links 04-join-link0-only");
-    session.case("30-dual-link/05-join-link1-address-wrong-net");
+    session.replay_in_order("30-dual-link", "02-conf 03-join-no-links 04-join-link0-only");
+    session.replay("30-dual-link/05-join-link1-address-wrong-net");
     session.wait_for_quorum("pve1", 2);
-    session.sequence("30-dual-link", "05b-conf-after 05c-pve2-state 05d-pve1-state");
+    session.replay_in_order("30-dual-link", "05b-conf-after 05c-pve2-state 05d-pve1-state");
 }
 
 /// A join that starts too early, and one that fails in its last step.
 pub fn failing_joins(session: &mut Session<'_>) {
-    session.fresh(&["pve1", "pve2", "pve3"]);
+    session.install_fresh(&["pve1", "pve2", "pve3"]);
     // The early join depends on the time that a real node takes to become quorate.
     session.set_delays(&["pve1"], true);
-    session.sequence("30-dual-link", "05e-create-again 06a-join-immediately-after-create-RACE");
+    session.replay_in_order("30-dual-link", "05e-create-again 06a-join-immediately-after-create-RACE");
     session.set_delays(&["pve1"], false);
     session.wait_for_quorum("pve1", 1);
     session.issued.forget_tickets();
     let fault = r#"{"rename_fails":["/etc/pve/priv/authorized_keys"]}"#;
     session.run_ok("pve3", &format!("echo '{fault}' >/var/lib/pve-lab/faults.json"));
-    session.case("30-dual-link/07a-add-nodeid7-votes2-as-second-node");
+    session.replay("30-dual-link/07a-add-nodeid7-votes2-as-second-node");
     session.run_ok("pve3", "rm /var/lib/pve-lab/faults.json");
     session.wait_for_quorum("pve1", 2);
-    session.case("30-dual-link/06-join-both-links-pvesh");
+    session.replay("30-dual-link/06-join-both-links-pvesh");
     session.wait_for_quorum("pve1", 3);
-    session.case("30-dual-link/07c-state-pve3-after");
+    session.replay("30-dual-link/07c-state-pve3-after");
 }

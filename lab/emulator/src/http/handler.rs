@@ -1,5 +1,5 @@
-//! Turns an HTTP request into an API call and its result into a response. This includes authentication and PVE's
-//! wording for refusals.
+//! Turns an HTTP request into an API call and its result into a response. This includes authentication, whose errors
+//! use PVE's wording.
 
 use serde_json::Map;
 
@@ -14,7 +14,7 @@ use crate::host::Host;
 pub fn handle(host: &Host, request: &Request) -> Response {
     let Some(path) = request.path.strip_prefix("/api2/json") else {
         if request.path.starts_with("/api2/") {
-            return failure(&crate::modelled::refusal(host, &format!("{} {}", request.method, request.path)));
+            return failure(&crate::modelled::not_modelled_error(host, &format!("{} {}", request.method, request.path)));
         }
         return page(request);
     };

@@ -5,12 +5,12 @@ use crate::transcript::{all, glob_matches};
 /// The reason why a transcript is listed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Kind {
-    /// It needs real programs that only the lab's containers have, so it is compared only there.
-    Genuine,
-    /// An emulated node cannot reproduce it, or does not need to.
-    Outside,
-    /// It is replayed and known to differ.
-    Deviates,
+    /// The transcript needs real programs that only the lab's containers have, so it is compared only there.
+    NeedsRealPrograms,
+    /// An emulated node cannot reproduce the transcript, or does not need to.
+    OutOfScope,
+    /// The transcript is replayed, but the result is known to differ.
+    KnownToDiffer,
 }
 
 struct Line {
@@ -20,13 +20,13 @@ struct Line {
 }
 
 /// The parsed content of `not_modelled.txt`.
-pub struct Listing(Vec<Line>);
+pub struct Exceptions(Vec<Line>);
 
-impl Listing {
-    pub fn load() -> Listing {
+impl Exceptions {
+    pub fn load() -> Exceptions {
         let text = include_str!("not_modelled.txt");
         let lines = text.lines().filter(|line| !line.is_empty() && !line.starts_with('#'));
-        Listing(
+        Exceptions(
             lines
                 .map(|line| Line::parse(line).unwrap_or_else(|| panic!("not_modelled.txt: invalid line {line:?}")))
                 .collect(),
@@ -41,17 +41,17 @@ impl Listing {
     /// Returns the problems in the list: lines that match no transcript, lines without a reason, and transcripts that
     /// match several lines.
     pub fn findings(&self) -> Vec<String> {
-        let all = all();
+        let transcripts = all();
         let mut findings = Vec::new();
         for line in &self.0 {
-            if !all.iter().any(|path| glob_matches(&line.pattern, path)) {
+            if !transcripts.iter().any(|path| glob_matches(&line.pattern, path)) {
                 findings.push(format!("not_modelled.txt lists {}, which does not exist", line.pattern));
             }
             if line.reason.is_empty() {
                 findings.push(format!("not_modelled.txt gives no reason for {}", line.pattern));
             }
         }
-        for path in &all {
+        for path in &transcripts {
             let count = self.0.iter().filter(|line| glob_matches(&line.pattern, path)).count();
             if count > 1 {
                 findings.push(format!("not_modelled.txt lists {path} {count} times"));
@@ -66,9 +66,9 @@ impl Line {
         let mut parts = line.splitn(3, '|').map(str::trim);
         let (pattern, kind, reason) = (parts.next()?, parts.next()?, parts.next()?);
         let kind = match kind {
-            "genuine" => Kind::Genuine,
-            "outside" => Kind::Outside,
-            "deviates" => Kind::Deviates,
+            "genuine" => Kind::NeedsRealPrograms,
+            "outside" => Kind::OutOfScope,
+            "deviates" => Kind::KnownToDiffer,
             _ => return None,
         };
         Some(Line { pattern: pattern.to_owned(), kind, reason: reason.to_owned() })

@@ -14,21 +14,21 @@ pub fn commands(session: &mut Session<'_>) {
     start(session, "pve1", 205, "shared");
     session.run_ok("pve1", "qm stop 205; echo 'template: 1' >>/etc/pve/qemu-server/205.conf");
     session.run_ok("pve3", "qm suspend 204");
-    session.all("70-vm/list/*");
-    session.all("70-vm/status/*");
+    session.replay_all("70-vm/list/*");
+    session.replay_all("70-vm/status/*");
 
     session.run_ok("pve2", "qm suspend 208");
-    session.sequence("70-vm/shutdown", "ok paused");
+    session.replay_in_order("70-vm/shutdown", "ok paused");
     session.run_ok("pve2", "qm migrate 206 pve3; echo 'lock: backup' >>/etc/pve/qemu-server/208.conf");
     session
         .run_ok("pve3", r#"qm start 206; echo '{"slow_shutdown": {"206": 15}}' >/var/lib/pve-lab/faults.json"#);
-    session.case("70-vm/shutdown/timeout");
+    session.replay("70-vm/shutdown/timeout");
 
-    session.sequence("70-vm/migrate", "locked local-disk online");
+    session.replay_in_order("70-vm/migrate", "locked local-disk online");
     session.run_ok("pve2", "qm suspend 200");
-    session.sequence("70-vm/migrate", "paused paused-afterwards");
+    session.replay_in_order("70-vm/migrate", "paused paused-afterwards");
     session.run_ok("pve1", "qm migrate 200 pve3 --online");
-    session.case("70-vm/migrate/paused-offline");
+    session.replay("70-vm/migrate/paused-offline");
     session.run_ok("pve3", "qm resume 200; qm status 200 | grep -x 'status: running'");
     // The VM has continued to shut down after the timeout.
     session.wait_until("pve3", "qm status 206 | grep -x 'status: stopped'");
@@ -50,34 +50,34 @@ pub fn recovery(session: &mut Session<'_>) {
     session.wait_until("pve1", "ha-manager status | grep -q '^master pve2'");
     start_ha(session, "pve1");
     start_ha(session, "pve3");
-    session.eventually("70-vm/ha/1-started");
-    let on_all = |session: &Session<'_>, nodes: &[&str], command: &str| {
+    session.replay_until_match("70-vm/ha/1-started");
+    let run_on_all = |session: &Session<'_>, nodes: &[&str], command: &str| {
         nodes.iter().for_each(|node| drop(session.run_ok(node, command)))
     };
-    on_all(session, &NODES, &format!(": >{HA_STEPS}"));
+    run_on_all(session, &NODES, &format!(": >{HA_STEPS}"));
     session.run_ok("pve1", "ha-manager crm-command node-maintenance enable pve3");
-    session.step_until("70-vm/ha/maintenance", &["pve3", "pve1", "pve2"]);
-    on_all(session, &NODES, &format!("rm {HA_STEPS}"));
+    session.replay_stepping_ha("70-vm/ha/maintenance", &["pve3", "pve1", "pve2"]);
+    run_on_all(session, &NODES, &format!("rm {HA_STEPS}"));
     session.run_ok("pve1", "ha-manager crm-command node-maintenance disable pve3");
     session.wait_until("pve1", "ha-manager status | grep -c '(pve3, started)' | grep -qx 2");
     // These delays are long enough for the node to be reported as dead before it is fenced.
     let survivors = ["pve2", "pve1"];
-    on_all(session, &survivors, &format!(": >{HA_STEPS}; echo 0.5 >/var/lib/pve-lab/delays"));
-    session.bench.kill("pve3");
-    session.step_until("70-vm/ha/2-power-lost", &survivors);
-    session.step_until("70-vm/ha/3-fence", &survivors);
+    run_on_all(session, &survivors, &format!(": >{HA_STEPS}; echo 0.5 >/var/lib/pve-lab/delays"));
+    session.backend.kill("pve3");
+    session.replay_stepping_ha("70-vm/ha/2-power-lost", &survivors);
+    session.replay_stepping_ha("70-vm/ha/3-fence", &survivors);
     session.set_delays(&survivors, false);
     for state in ["4-recovered", "5-start-failed", "6-next-node", "7-error"] {
-        session.step_until(&format!("70-vm/ha/{state}"), &survivors);
+        session.replay_stepping_ha(&format!("70-vm/ha/{state}"), &survivors);
     }
 }
 
 fn cluster(session: &mut Session<'_>) {
-    session.cluster(&NODES);
+    session.form_cluster(&NODES);
     session.set_delays(&NODES, false);
     let settings = "printf '\\ndir: shared\\n\\tpath /srv\\n\\tshared 1\\n' >>/etc/pve/storage.cfg
         pvesh set /cluster/options --migration secure,network=10.89.0.0/24";
-    session.run_ok("pve1", &session.bench.to_actual(settings));
+    session.run_ok("pve1", &session.backend.to_actual(settings));
 }
 
 fn start(session: &Session<'_>, node: &str, id: u32, storage: &str) {

@@ -1,14 +1,14 @@
-//! The interface between a scenario and the nodes on which it runs. There are two test benches: local namespaces with a
+//! The interface between a scenario and the nodes on which it runs. There are two backends: local namespaces with a
 //! fake corosync and systemd, and the lab's containers with the real ones.
 
 use std::process::Command;
 
-/// A set of nodes that can be created, powered on and off, disconnected and sent commands.
-pub trait Bench {
-    /// Creates and boots a freshly installed node, replacing any node with the same name. The bench may reuse a cached
-    /// disk, unless the node needs new keys.
+/// A set of nodes that a test can create, power on and off, disconnect and run commands on.
+pub trait Backend {
+    /// Creates and boots a freshly installed node, replacing any node with the same name. The backend may reuse a
+    /// cached disk, unless the node needs new keys.
     fn install(&mut self, node: &str, with_new_keys: bool);
-    /// Tells the bench that a fresh node is serving requests, so that it may cache the node's disk.
+    /// Tells the backend that a fresh node is serving requests, so that it may cache the node's disk.
     fn mark_ready(&mut self, node: &str);
     /// Cuts the node's power.
     fn kill(&mut self, node: &str);
@@ -29,10 +29,10 @@ pub trait Bench {
     fn to_recorded(&self, text: &str) -> String {
         text.to_owned()
     }
-    /// Gives all nodes that are created afterwards this many disks and the Ceph packages, if the bench supports that.
+    /// Gives all nodes that are created afterwards this many disks and the Ceph packages, if the backend supports that.
     fn set_disk_count(&mut self, _count: u8) {}
     /// Whether corosync and systemd are the real ones.
-    fn is_genuine(&self) -> bool;
+    fn uses_real_programs(&self) -> bool;
 }
 
 /// Returns the address that a node has on a link in all transcripts.
