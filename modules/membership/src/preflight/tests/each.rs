@@ -302,7 +302,7 @@ fn each_check_can_pass_and_can_fail_with_a_remedy() {
 #[test]
 fn each_fault_fails_only_its_own_check() {
     for (id, finding) in [
-        ("running-as-root", "runs as user id 1000"),
+        ("running-as-root", "runs as user ID 1000"),
         ("pve-installed", "pve-manager is not installed"),
         ("pve-version-supported", "version 6.4-15 is not supported (supported versions: 7 to 9)"),
         ("packages-installed", "not installed: chrony"),
