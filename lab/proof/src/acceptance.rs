@@ -153,7 +153,7 @@ const SCENARIOS: &[Scenario] = &[
         name: "link-probe",
         description: "delay, jitter, packet loss, blocked traffic and a small MTU are reported before any change, and a \
              running corosync is left alone",
-        run: link_probe::all,
+        run: link_probe::run_all,
     },
     Scenario {
         name: "never-two",
@@ -163,7 +163,7 @@ const SCENARIOS: &[Scenario] = &[
     Scenario {
         name: "refused",
         description: "joins that must be refused are refused, both brokered and over the API",
-        run: refusals::all,
+        run: refusals::run_all,
     },
     Scenario {
         name: "keys-survive",
@@ -259,7 +259,7 @@ const SCENARIOS: &[Scenario] = &[
     Scenario {
         name: "qdevice",
         description: "a quorum device votes for two nodes, is reported when it stops voting, and is removed without leftovers",
-        run: qdevice::all,
+        run: qdevice::run_all,
     },
     Scenario {
         name: "qdevice-grows",
@@ -312,12 +312,12 @@ const SCENARIOS: &[Scenario] = &[
     Scenario {
         name: "recover",
         description: "each stuck state is diagnosed, the safe repairs are applied, and nothing else is changed",
-        run: recover::all,
+        run: recover::run_all,
     },
     Scenario {
         name: "trust",
         description: "wrong host keys, bad certificates and root's keys are repaired, and other keys are left alone",
-        run: trust::all,
+        run: trust::run_all,
     },
     Scenario {
         name: "full-disk",

@@ -7,7 +7,7 @@ use super::play::Run;
 use super::scene::{Scene, ensure_eq};
 use crate::lab::Node;
 
-const TOKEN_KEYS: &str = "grep -o 'sddc-pve-token-[a-z0-9]*' /etc/pve/priv/authorized_keys | sort; true";
+const LIST_TOKEN_KEYS: &str = "grep -o 'sddc-pve-token-[a-z0-9]*' /etc/pve/priv/authorized_keys | sort; true";
 const AUDIT_LOG: &str = "/var/log/pve-cluster-audit.jsonl";
 
 /// Runs token.yml and audit.yml against a cluster.
@@ -28,11 +28,11 @@ fn tokens(scene: &Scene<'_>, member: Node) -> Result<()> {
         ensure!(run.is_success, "{label} failed: {}", run.messages());
         Ok(run)
     };
-    let first = succeed("issue", &["pve_token=issue", "pve_token_node=pve9", "pve_token_ttl=600"])?;
-    let first = issued_token_id(&first)?;
-    ensure!(scene.sh(member, TOKEN_KEYS)?.contains(&first), "token {first} is missing from authorized_keys");
-    let listed = succeed("list", &[])?;
-    ensure!(listed.output.contains(&first) && !listed.output.contains("proxmox."), "the list omits the token or reveals its secret");
+    let first_token = succeed("issue", &["pve_token=issue", "pve_token_node=pve9", "pve_token_ttl=600"])?;
+    let first_token = issued_token_id(&first_token)?;
+    ensure!(scene.sh(member, LIST_TOKEN_KEYS)?.contains(&first_token), "token {first_token} is missing from authorized_keys");
+    let listing = succeed("list", &[])?;
+    ensure!(listing.output.contains(&first_token) && !listing.output.contains("proxmox."), "the list omits the token or reveals its secret");
 
     // The reason for a failure must be shown even though task results are hidden.
     for (label, args, fragment) in [
@@ -44,12 +44,12 @@ fn tokens(scene: &Scene<'_>, member: Node) -> Result<()> {
         let run = play(label, args)?;
         ensure!(!run.is_success && run.messages().contains(fragment), "{label} did not fail with the expected message: {}", run.messages());
     }
-    let before = scene.sh(member, TOKEN_KEYS)?;
-    let rotated = issued_token_id(&succeed("rotate", &["pve_token=rotate", &format!("pve_token_id={first}")])?)?;
-    let after = scene.sh(member, TOKEN_KEYS)?;
-    ensure!(after.contains(&rotated) && !after.contains(&first), "the token was not rotated: the keys were {before} and are now {after}");
+    let before = scene.sh(member, LIST_TOKEN_KEYS)?;
+    let rotated = issued_token_id(&succeed("rotate", &["pve_token=rotate", &format!("pve_token_id={first_token}")])?)?;
+    let after = scene.sh(member, LIST_TOKEN_KEYS)?;
+    ensure!(after.contains(&rotated) && !after.contains(&first_token), "the token was not rotated: the keys were {before} and are now {after}");
     succeed("revoke", &["pve_token=revoke", &format!("pve_token_id={rotated}")])?;
-    ensure_eq("keys after the last token was revoked", &String::new(), &scene.sh(member, TOKEN_KEYS)?)?;
+    ensure_eq("keys after the last token was revoked", &String::new(), &scene.sh(member, LIST_TOKEN_KEYS)?)?;
     let pruned = succeed("prune", &["pve_token=prune"])?;
     ensure_eq("changes when there is nothing to prune", &Vec::<String>::new(), &pruned.changed)
 }
@@ -60,27 +60,27 @@ pub fn issued_token_id(run: &Run) -> Result<String> {
     id.map(str::to_owned).with_context(|| format!("the output contains no token: {}", run.output))
 }
 
-fn audit_logs(scene: &Scene<'_>, victim: Node) -> Result<()> {
+fn audit_logs(scene: &Scene<'_>, node: Node) -> Result<()> {
     let play = |label: &str| scene.play("audit.yml", label).run();
-    let intact = play("whole")?;
+    let intact = play("intact")?;
     ensure!(intact.is_success, "an intact audit log fails verification: {}", intact.messages());
-    for word in ["create", "join", "issue_token", "revoke_token", "pve3"] {
-        ensure!(intact.output.contains(word), "the table does not show {word}");
+    for fragment in ["create", "join", "issue_token", "revoke_token", "pve3"] {
+        ensure!(intact.output.contains(fragment), "the table does not show {fragment}");
     }
     // Append a foreign line, then modify an existing entry.
     for (label, edit) in [
         ("foreign", format!("echo '{{\"previous\":\"x\"}}' >>{AUDIT_LOG}")),
         ("changed", format!("sed -i '1s/\"result\":\"[a-z_]*\"/\"result\":\"refused\"/' {AUDIT_LOG}")),
     ] {
-        scene.sh(victim, &format!("cp -p {AUDIT_LOG} /root/trail"))?;
-        scene.sh(victim, &edit)?;
+        scene.sh(node, &format!("cp -p {AUDIT_LOG} /root/trail"))?;
+        scene.sh(node, &edit)?;
         let run = play(label)?;
-        scene.sh(victim, &format!("cp -p /root/trail {AUDIT_LOG}"))?;
+        scene.sh(node, &format!("cp -p /root/trail {AUDIT_LOG}"))?;
         let failed_nodes: Vec<&String> = run.failed.keys().collect();
-        ensure_eq("nodes whose audit log fails verification", &vec![&victim.name()], &failed_nodes).context(label)?;
+        ensure_eq("nodes whose audit log fails verification", &vec![&node.name()], &failed_nodes).context(label)?;
         ensure!(run.output.contains("does not follow"), "{label}: {}", run.output);
     }
-    let again = play("again")?;
-    ensure!(again.is_success, "the restored audit log fails verification: {}", again.messages());
+    let restored = play("again")?;
+    ensure!(restored.is_success, "the restored audit log fails verification: {}", restored.messages());
     Ok(())
 }

@@ -10,7 +10,7 @@ use crate::lab::Node;
 
 const CLUSTER: &str = "sddc-cluster";
 const LOG: &str = "/var/log/pve-cluster-audit.jsonl";
-const READ_ONLY: &str = "touch LOG; chmod 0600 LOG; mount --bind LOG LOG; mount -o remount,bind,ro LOG";
+const MAKE_READ_ONLY: &str = "touch LOG; chmod 0600 LOG; mount --bind LOG LOG; mount -o remount,bind,ro LOG";
 const VERIFY: &str = "$(ls -t /usr/local/lib/sddc-pve/*/pve | head -1) audit verify 2>&1; echo status $?";
 
 /// Tests unwritable logs on the joining node and on the member, then three rotations and several alterations.
@@ -25,19 +25,19 @@ pub fn stays_verifiable(scene: &Scene<'_>) -> Result<()> {
         &json!({ "cluster_name": CLUSTER, "links": links(member) }),
     )?;
     let token = issue_token(scene, member, "token", json!({ "node": joiner.name() }))?;
-    let read_only = READ_ONLY.replace("LOG", LOG);
-    let write_again = format!("umount {LOG}");
-    for (label, node, corrupt, repair) in [
-        ("read-only", joiner, read_only.as_str(), write_again.as_str()),
+    let read_only = MAKE_READ_ONLY.replace("LOG", LOG);
+    let make_writable = format!("umount {LOG}");
+    for (label, node, break_log, repair) in [
+        ("read-only", joiner, read_only.as_str(), make_writable.as_str()),
         ("full", joiner, "mount -t tmpfs -o size=4k,mode=755 tmpfs /var/log", "umount /var/log"),
-        ("member-read-only", member, &read_only, &write_again),
+        ("member-read-only", member, &read_only, &make_writable),
     ] {
-        scene.sh(node, corrupt)?;
+        scene.sh(node, break_log)?;
         let before = scene.baseline(&[member])?;
-        let refused =
+        let outcome_of_join =
             assert_join_refused(scene, label, joiner, &token, &["audit trail can't be written", "nothing was done"]);
         scene.sh(node, repair)?;
-        refused?;
+        outcome_of_join?;
         scene.ensure_unchanged(&before)?;
     }
     let unspent = scene.sh(member, "cd /etc/pve/priv/sddc-pve/tokens && ls *")?;
@@ -47,7 +47,7 @@ pub fn stays_verifiable(scene: &Scene<'_>) -> Result<()> {
     let mut args = join_args(&token, joiner);
     args["audit"] = json!("best_effort");
     let run = scene.task("best-effort", joiner, "pve_cluster_join", &args, &[])?;
-    scene.sh(joiner, &write_again)?;
+    scene.sh(joiner, &make_writable)?;
     ensure!(run.is_success, "the join with best_effort failed: {}", run.messages());
     scene.await_healthy(&nodes)?;
 
@@ -55,14 +55,14 @@ pub fn stays_verifiable(scene: &Scene<'_>) -> Result<()> {
     scene.site("prepare", &[])?;
     for round in 0..3 {
         issue_token(scene, member, "line", json!({}))?;
-        let older = scene.sh(member, &format!("logrotate -f /etc/logrotate.d/sddc-pve; ls {LOG}*"))?;
-        ensure!(older.contains(".jsonl.1\n"), "round {round}: logrotate did not rotate the log: {older}");
+        let listing = scene.sh(member, &format!("logrotate -f /etc/logrotate.d/sddc-pve; ls {LOG}*"))?;
+        ensure!(listing.contains(".jsonl.1\n"), "round {round}: logrotate did not rotate the log: {listing}");
         issue_token(scene, member, "line", json!({}))?;
         ensure_verdict(scene, member, true)?;
     }
     let files = scene.sh(member, &format!("ls {LOG}* | tr '\\n' ' '; stat -c '%a %U' {LOG}"))?;
     ensure_eq("audit log files", &format!("{LOG} {LOG}.1 {LOG}.2.gz {LOG}.3.gz 600 root\n"), &files)?;
-    for (what, corrupt) in [
+    for (description, break_log) in [
         ("an operation name changed in the current file", format!("sed -i '1s/issue_token/revoke_token/' {LOG}")),
         ("an operation name changed in a rotated file", format!("sed -i '1s/issue_token/revoke_token/' {LOG}.1")),
         (
@@ -73,10 +73,10 @@ pub fn stays_verifiable(scene: &Scene<'_>) -> Result<()> {
         ("the last line removed", format!("sed -i '$d' {LOG}")),
     ] {
         scene
-            .sh(member, &format!("rm -rf /root/kept; mkdir /root/kept; cp -p {LOG}* /root/kept/; {corrupt}"))?;
+            .sh(member, &format!("rm -rf /root/kept; mkdir /root/kept; cp -p {LOG}* /root/kept/; {break_log}"))?;
         let outcome = ensure_verdict(scene, member, false);
         scene.sh(member, &format!("rm {LOG}*; cp -p /root/kept/* /var/log/"))?;
-        outcome.map_err(|error| error.context(what))?;
+        outcome.map_err(|error| error.context(description))?;
         ensure_verdict(scene, member, true)?;
     }
     Ok(())

@@ -20,7 +20,7 @@ pub fn nine_nodes(scene: &Scene<'_>) -> Result<()> {
     let run = scene.play("site.yml", "wave-fails").run()?;
     ensure!(!run.is_success, "two nodes joined without corosync");
     for node in joiners {
-        let output = run.failed.get(&node.name()).map(|reported| reported.join("\n")).unwrap_or_default();
+        let output = run.failed.get(&node.name()).map(|messages| messages.join("\n")).unwrap_or_default();
         ensure!(
             output.contains("did not join") && output.contains("were removed from cluster"),
             "unexpected failure message for {node}: {output}"
@@ -39,8 +39,8 @@ pub fn nine_nodes(scene: &Scene<'_>) -> Result<()> {
     start(&scene.lab, &nodes[5..], FAST_INTERVAL)?;
     join_in_one_batch(scene, "next-wave", &nodes, 7)?;
     stop_and_verify(&scene.lab, &nodes)?;
-    let again = scene.site("again", &[])?;
-    ensure_eq("changes in the next run", &Vec::<String>::new(), &again.changed)
+    let next_run = scene.site("again", &[])?;
+    ensure_eq("changes in the next run", &Vec::<String>::new(), &next_run.changed)
 }
 
 /// Makes both nodes of the first batch fail. The node that created the cluster must stay quorate on its own, and the
@@ -57,8 +57,8 @@ pub fn first_batch_fails(scene: &Scene<'_>) -> Result<()> {
         "the run finished without its summary"
     );
     scene.sh(nodes[0], "touch /etc/pve/writable && rm /etc/pve/writable")?;
-    let listed = scene.sh(nodes[0], "grep -c 'name: pve' /etc/pve/corosync.conf; ls /etc/pve/nodes")?;
-    ensure_eq("node count and node directories", &"1\npve1\n", &listed.as_str())?;
+    let output = scene.sh(nodes[0], "grep -c 'name: pve' /etc/pve/corosync.conf; ls /etc/pve/nodes")?;
+    ensure_eq("node count and node directories", &"1\npve1\n", &output.as_str())?;
     for node in &nodes[1..] {
         scene.sh(*node, "chmod 0755 /usr/sbin/corosync")?;
     }

@@ -17,14 +17,14 @@ pub(super) const SCENARIOS: &[Scenario] = &[Scenario {
 }];
 
 /// A command whose output changes whenever a corosync link goes down or the membership changes.
-const LINK_STATE: &str =
+const PRINT_LINK_STATE: &str =
     "corosync-cmapctl -m stats | grep down_count; corosync-quorumtool -s | grep 'Ring ID\\|Quorate'";
 
 fn two_machines(scene: &Scene<'_>) -> Result<()> {
     scene.lab.down(false)?;
     let rack = Rack::boot(scene.project, scene.dir().join("rack"))?;
     let (inventory, nodes) = (rack.inventory()?, Rack::nodes());
-    let one = nodes[0];
+    let first = nodes[0];
     let variables = json!({
         // Emulated CPUs are slow.
         "pve_network_undo_after": 180,
@@ -47,20 +47,20 @@ fn two_machines(scene: &Scene<'_>) -> Result<()> {
     start_corosync(&rack)?;
     cables_fail_in_turn(&rack)?;
 
-    let state = rack.sh(one, PRINT_NETWORK)?;
-    let wrong = json!({"pve_network_undo_after": 60, "pve_networks": [{"name": "vmbr0.20", "address": "{{ ansible_host }}/24"}]});
-    let run = play("network.yml", "wrong-vlan", &wrong).run()?;
+    let state = rack.sh(first, PRINT_NETWORK)?;
+    let wrong_vlan = json!({"pve_network_undo_after": 60, "pve_networks": [{"name": "vmbr0.20", "address": "{{ ansible_host }}/24"}]});
+    let run = play("network.yml", "wrong-vlan", &wrong_vlan).run()?;
     ensure_failed(&run, &["previous network configuration was restored", "no new connection got in"])?;
-    ensure_eq("network state after the rollback", &state, &rack.sh(one, PRINT_NETWORK)?)
+    ensure_eq("network state after the rollback", &state, &rack.sh(first, PRINT_NETWORK)?)
 }
 
 /// Starts corosync with one link on each bond and the default timeouts of Proxmox VE.
 fn start_corosync(rack: &Rack) -> Result<()> {
     let nodes = Rack::nodes();
     let entry = |node: &Node| {
-        let [first, second] = LINKS.map(|link| node.address(link));
+        let [link0_address, link1_address] = LINKS.map(|link| node.address(link));
         format!(
-            "node {{\nname: {node}\nnodeid: {}\nring0_addr: {first}\nring1_addr: {second}\n}}\n",
+            "node {{\nname: {node}\nnodeid: {}\nring0_addr: {link0_address}\nring1_addr: {link1_address}\n}}\n",
             node.number()
         )
     };
@@ -79,23 +79,23 @@ fn start_corosync(rack: &Rack) -> Result<()> {
 /// Unplugs each cable in turn and verifies that corosync is unaffected. A direct cable loses its carrier at both ends.
 fn cables_fail_in_turn(rack: &Rack) -> Result<()> {
     let nodes = Rack::nodes();
-    let (one, two) = (nodes[0], nodes[1]);
-    let before = rack.sh(one, LINK_STATE)?;
+    let (first, second) = (nodes[0], nodes[1]);
+    let before = rack.sh(first, PRINT_LINK_STATE)?;
     ensure!(before.contains("link1.down_count"), "corosync reports no link-down counters: {before}");
-    for (nic, link, ends) in
+    for (nic, link, cable_ends) in
         [("ens3", 0, &nodes[..1]), ("ens4", 0, &nodes[..1]), ("ens5", 1, &nodes[..]), ("ens6", 1, &nodes[..])]
     {
         for (is_plugged, status) in [(false, "down"), (true, "up")] {
-            ends.iter().try_for_each(|node| rack.set_plugged(*node, nic, is_plugged))?;
-            rack.wait_until(one, &format!("grep -qx {status} /sys/class/net/{nic}/bonding_slave/mii_status"))?;
+            cable_ends.iter().try_for_each(|node| rack.set_plugged(*node, nic, is_plugged))?;
+            rack.wait_until(first, &format!("grep -qx {status} /sys/class/net/{nic}/bonding_slave/mii_status"))?;
             // This takes longer than corosync's token timeout.
-            rack.sh(one, &format!("ping -q -c 8 {}", two.address(LINKS[link])))?;
-            ensure_eq(&format!("corosync state after {nic} went {status}"), &before, &rack.sh(one, LINK_STATE)?)?;
+            rack.sh(first, &format!("ping -q -c 8 {}", second.address(LINKS[link])))?;
+            ensure_eq(&format!("corosync state after {nic} went {status}"), &before, &rack.sh(first, PRINT_LINK_STATE)?)?;
         }
     }
     // Show that this test can fail: with both of its cables unplugged, the link does go down.
-    ["ens5", "ens6"].iter().try_for_each(|nic| rack.set_plugged(one, nic, false))?;
-    rack.wait_until(one, "corosync-cfgtool -s | grep -q disconnected")?;
-    ["ens5", "ens6"].iter().try_for_each(|nic| rack.set_plugged(one, nic, true))?;
-    rack.wait_until(one, "! corosync-cfgtool -s | grep -q disconnected")
+    ["ens5", "ens6"].iter().try_for_each(|nic| rack.set_plugged(first, nic, false))?;
+    rack.wait_until(first, "corosync-cfgtool -s | grep -q disconnected")?;
+    ["ens5", "ens6"].iter().try_for_each(|nic| rack.set_plugged(first, nic, true))?;
+    rack.wait_until(first, "! corosync-cfgtool -s | grep -q disconnected")
 }

@@ -10,7 +10,7 @@ use super::Scenario;
 use super::ceph::{await_ceph_healthy, form_with_disk_count, disk, hash_objects, osd_variables};
 use super::recommended_commands::NODE_PACKAGES;
 use super::major_upgrade::{kill_at_ceph_step, ensure_outcome};
-use super::monitoring::{HOST_PACKAGES, RECEIVER};
+use super::monitoring::{HOST_PACKAGES, RECEIVER_SCRIPT};
 use super::play::Run;
 use super::qdevice::inventory;
 use super::scene::{QUICK_ARGS, Scene, ensure_eq};
@@ -252,7 +252,7 @@ fn routine_playbooks(scene: &Scene<'_>) -> Result<()> {
     play("report", "report", json!({"pve_report_file": report_file}))?;
     ensure!(std::fs::read_to_string(&report_file)?.contains("6 OSDs"), "the report does not show the number of OSDs");
 
-    scene.lab.write(host, "/root/receiver.py", RECEIVER)?;
+    scene.lab.write(host, "/root/receiver.py", RECEIVER_SCRIPT)?;
     scene.sh(host, "systemd-run --quiet --unit receiver python3 /root/receiver.py")?;
     play("monitoring", "monitoring", json!({"pve_monitoring_mail": "admin@example.org"}))?;
     assert_metrics(&scene, host)?;

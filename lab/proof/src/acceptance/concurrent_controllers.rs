@@ -8,7 +8,7 @@ use anyhow::{Result, ensure};
 use serde_json::{Value, json};
 
 use super::Scenario;
-use super::concurrent_runs::{Rival, run_concurrently, inventory, await_single_cluster, ensure_converges};
+use super::concurrent_runs::{ConcurrentRun, run_concurrently, inventory, await_single_cluster, ensure_converges};
 use super::scene::{QUICK_ARGS, Scene, ensure_eq};
 use crate::lab::{LINKS, Node};
 use crate::quorum_watch::{FAST_INTERVAL, stop_and_verify, start};
@@ -45,7 +45,7 @@ fn site_twice(scene: &Scene<'_>) -> Result<()> {
         start(&scene.lab, &nodes, FAST_INTERVAL)?;
         let (first_label, second_label) = (format!("first-{offset}"), format!("second-{offset}"));
         let runs =
-            run_concurrently(scene, &[Rival::new(&first_label, "site.yml"), Rival::new(&second_label, "site.yml").after(offset)])?;
+            run_concurrently(scene, &[ConcurrentRun::new(&first_label, "site.yml"), ConcurrentRun::new(&second_label, "site.yml").delay(offset)])?;
         ensure!(runs.iter().any(|run| run.is_success), "neither controller succeeded");
         await_single_cluster(scene, &nodes)?;
         ensure_converges(scene, &format!("{offset}"), &nodes)?;
@@ -69,7 +69,7 @@ fn competing_creators(scene: &Scene<'_>) -> Result<()> {
         let (first_label, second_label) = (format!("first-{offset}"), format!("second-{offset}"));
         let runs = run_concurrently(
             scene,
-            &[Rival::new(&first_label, "site.yml"), Rival::new(&second_label, "site.yml").with_inventory(rotated_inventory).after(offset)],
+            &[ConcurrentRun::new(&first_label, "site.yml"), ConcurrentRun::new(&second_label, "site.yml").with_inventory(rotated_inventory).delay(offset)],
         )?;
         await_single_cluster(scene, &nodes)?;
         ensure!(runs.iter().any(|run| run.is_success), "neither controller succeeded");
@@ -93,7 +93,7 @@ fn created_twice(scene: &Scene<'_>) -> Result<()> {
     let links: Vec<Value> =
         LINKS.iter().map(|link| json!({ "number": link.0, "address": nodes[0].address(*link) })).collect();
     let args = json!({ "cluster_name": CLUSTER, "links": links, "audit": "best_effort" });
-    let create = |label| Rival::task(scene, label, nodes[0], "pve_cluster_create", &args);
+    let create = |label| ConcurrentRun::task(scene, label, nodes[0], "pve_cluster_create", &args);
     let runs = run_concurrently(scene, &[create("create-first")?, create("create-second")?])?;
     ensure!(runs.iter().any(|run| run.is_success), "neither controller created the cluster");
     ensure_eq("members", &nodes[..1].to_vec(), &await_single_cluster(scene, &nodes)?)?;
@@ -114,7 +114,7 @@ fn joined_twice(scene: &Scene<'_>) -> Result<()> {
         ensure!(created.is_success, "cannot create the cluster: {}", created.messages());
         let (first_label, second_label) = (format!("join-first-{offset}"), format!("join-second-{offset}"));
         let runs =
-            run_concurrently(scene, &[Rival::new(&first_label, "site.yml"), Rival::new(&second_label, "site.yml").after(offset)])?;
+            run_concurrently(scene, &[ConcurrentRun::new(&first_label, "site.yml"), ConcurrentRun::new(&second_label, "site.yml").delay(offset)])?;
         ensure!(runs.iter().any(|run| run.is_success), "neither controller succeeded");
         await_single_cluster(scene, &nodes)?;
         ensure_converges(scene, &format!("join-{offset}"), &nodes)?;
@@ -136,8 +136,8 @@ fn joined_and_removed(scene: &Scene<'_>) -> Result<()> {
         run_concurrently(
             scene,
             &[
-                Rival::new(&first_label, "site.yml").after(join_delay),
-                Rival::new(&second_label, "remove.yml").var("pve_remove=pve3").after(removal_delay),
+                ConcurrentRun::new(&first_label, "site.yml").delay(join_delay),
+                ConcurrentRun::new(&second_label, "remove.yml").var("pve_remove=pve3").delay(removal_delay),
             ],
         )?;
         await_single_cluster(scene, &nodes)?;
@@ -158,8 +158,8 @@ fn joined_and_reset(scene: &Scene<'_>) -> Result<()> {
         run_concurrently(
             scene,
             &[
-                Rival::new(&first_label, "site.yml").after(join_delay),
-                Rival::new(&second_label, "reset.yml").var("pve_reset_confirm=sddc-cluster").after(reset_delay),
+                ConcurrentRun::new(&first_label, "site.yml").delay(join_delay),
+                ConcurrentRun::new(&second_label, "reset.yml").var("pve_reset_confirm=sddc-cluster").delay(reset_delay),
             ],
         )?;
         await_single_cluster(scene, &nodes)?;

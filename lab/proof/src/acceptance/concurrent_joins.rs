@@ -40,9 +40,9 @@ pub const SCENARIOS: &[Scenario] = &[
     },
 ];
 
-const WITH_PASSWORD: &str = "molecule/modules/converge.yml";
-const WITH_TOKENS: &str = "lab/proof/together/tokens.yml";
-const BY_METHOD: &str = "lab/proof/together/methods.yml";
+const PASSWORD_PLAYBOOK: &str = "molecule/modules/converge.yml";
+const TOKEN_PLAYBOOK: &str = "lab/proof/together/tokens.yml";
+const METHODS_PLAYBOOK: &str = "lab/proof/together/methods.yml";
 const MODULES: &str = "pve_preflight,pve_cluster_create,pve_cluster_join,pve_cluster_validate";
 const DROP_IN_PATH: &str = "/etc/systemd/system/corosync.service.d/old.conf";
 /// A drop-in that starts corosync with an outdated config version. corosync compares versions when it leaves its first
@@ -63,9 +63,9 @@ fn play<'a>(scene: &Scene<'a>, playbook: impl AsRef<Path>, label: &str) -> Play<
 /// Verifies that the nodes form one cluster over one link, with no leftovers of a join lock or a credential.
 fn ensure_formed(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
     independent_check::await_healthy(&scene.lab, nodes, 1)?;
-    let leftovers =
+    let list_leftovers =
         "cat /etc/pve/user.cfg /etc/pve/priv/authorized_keys | grep -e sddc-pve-join -e sddc-pve-token; true";
-    ensure_eq("leftover join locks and tokens", &String::new(), &scene.sh(nodes[0], leftovers)?)
+    ensure_eq("leftover join locks and tokens", &String::new(), &scene.sh(nodes[0], list_leftovers)?)
 }
 
 fn ensure_no_changes(run: &Run) -> Result<()> {
@@ -79,12 +79,12 @@ fn nine_from_a_library(scene: &Scene<'_>) -> Result<()> {
     let library =
         [format!("pve_modules={MODULES}"), format!("pve_library={}", role.join("library").display())];
     play(scene, "sddc.pve.library", "library").args(["-e", &library[0], "-e", &library[1]]).succeed()?;
-    let text = fs::read_to_string(scene.project.path(WITH_PASSWORD))?.replace("sddc.pve.", "");
-    let (head, tasks) = text.split_once("  tasks:\n").context("the play has no tasks")?;
+    let text = fs::read_to_string(scene.project.path(PASSWORD_PLAYBOOK))?.replace("sddc.pve.", "");
+    let (header, tasks) = text.split_once("  tasks:\n").context("the play has no tasks")?;
     fs::create_dir_all(role.join("tasks"))?;
     fs::write(role.join("tasks/main.yml"), tasks)?;
     let playbook = scene.dir().join("site.yml");
-    fs::write(&playbook, format!("{head}  roles: [mine]\n"))?;
+    fs::write(&playbook, format!("{header}  roles: [mine]\n"))?;
     let run = |label| {
         let play = play(scene, &playbook, label).env("ANSIBLE_COLLECTIONS_PATH", "/nonexistent");
         play.args(["--forks", "9"]).succeed()
@@ -104,7 +104,7 @@ fn every_method(scene: &Scene<'_>) -> Result<()> {
     let single_methods = ["brokered", "expect", "ssh"].map(|method| (method, 3, json!({ "method": method })));
     for (label, count, variables) in single_methods.into_iter().chain([("mixed", 5, mixed)]) {
         let nodes = scene.fresh(count)?;
-        play(scene, BY_METHOD, label).args(["-e".to_owned(), variables.to_string()]).succeed()?;
+        play(scene, METHODS_PLAYBOOK, label).args(["-e".to_owned(), variables.to_string()]).succeed()?;
         ensure_formed(scene, &nodes).with_context(|| label)?;
     }
     Ok(())
@@ -114,11 +114,11 @@ fn tokens(scene: &Scene<'_>) -> Result<()> {
     let scene = &scene.with_delays()?;
     let members = scene.fresh(3)?;
     let before = scene.baseline(&members)?;
-    play(scene, WITH_TOKENS, "check").args(["--check"]).succeed()?;
+    play(scene, TOKEN_PLAYBOOK, "check").args(["--check"]).succeed()?;
     scene.ensure_unchanged_except(&before, &["/root/.ansible"])?;
-    play(scene, WITH_TOKENS, "first").succeed()?;
+    play(scene, TOKEN_PLAYBOOK, "first").succeed()?;
     ensure_formed(scene, &members)?;
-    ensure_no_changes(&play(scene, WITH_TOKENS, "again").succeed()?)?;
+    ensure_no_changes(&play(scene, TOKEN_PLAYBOOK, "again").succeed()?)?;
 
     // Adding four votes at the same time would cost the three members their quorum. Each token lists a different member
     // first.
@@ -134,8 +134,8 @@ fn tokens(scene: &Scene<'_>) -> Result<()> {
     start(&scene.lab, &members, FAST_INTERVAL)?;
     std::thread::scope(|threads| {
         let join = |(node, program): &(Node, String)| {
-            let line = format!("{} pve_cluster_join --token-file /root/join-token", program.trim());
-            scene.sh(*node, &line).map(drop)
+            let command = format!("{} pve_cluster_join --token-file /root/join-token", program.trim());
+            scene.sh(*node, &command).map(drop)
         };
         let joins: Vec<_> = programs.iter().map(|program| threads.spawn(move || join(program))).collect();
         joins
@@ -155,12 +155,12 @@ fn corosync_exits(scene: &Scene<'_>) -> Result<()> {
         let nodes = Node::first(3);
         let run = |label: &str, limit: &str| {
             let args = ["-e".to_owned(), format!("method={method}"), format!("--limit={limit}")];
-            play(scene, BY_METHOD, &format!("{method}-{label}"))
+            play(scene, METHODS_PLAYBOOK, &format!("{method}-{label}"))
                 .args(args)
                 .args(["--skip-tags=validate"])
                 .run()
         };
-        let outdated = || {
+        let join_with_outdated_config = || {
             scene.fresh(3)?;
             ensure!(run("two", "pve1,pve2")?.is_success, "{method}: two nodes did not form a cluster");
             scene.sh(nodes[2], &format!("mkdir -p $(dirname {DROP_IN_PATH})"))?;
@@ -169,8 +169,8 @@ fn corosync_exits(scene: &Scene<'_>) -> Result<()> {
             run("exits", "pve1,pve3")
         };
         // Occasionally corosync accepts the old version and the node joins, so try several times.
-        let mut tries = (0..4).map(|_| outdated());
-        let failed = tries.find(|run| !run.as_ref().is_ok_and(|run| run.is_success));
+        let mut attempts = (0..4).map(|_| join_with_outdated_config());
+        let failed = attempts.find(|run| !run.as_ref().is_ok_and(|run| run.is_success));
         let failed = failed.with_context(|| format!("{method}: corosync never exited"))??.messages();
         for fragment in ["corosync has exited", "different than my config version", "everything was undone"] {
             ensure!(failed.contains(fragment), "{method}: the failure message does not contain {fragment:?}: {failed}");
@@ -178,8 +178,8 @@ fn corosync_exits(scene: &Scene<'_>) -> Result<()> {
         let conf = scene.sh(nodes[0], "cat /etc/pve/corosync.conf")?;
         ensure!(!conf.contains("pve3"), "{method}: pve3 is still in the node list: {conf}");
         // The credential of a failed join remains valid, and the play issues a new one, so revoke the old one.
-        let ids = "grep -o 'sddc-pve-token-[a-z0-9]*' /etc/pve/priv/authorized_keys | cut -d- -f4";
-        for id in scene.sh(nodes[0], ids)?.lines() {
+        let list_token_ids = "grep -o 'sddc-pve-token-[a-z0-9]*' /etc/pve/priv/authorized_keys | cut -d- -f4";
+        for id in scene.sh(nodes[0], list_token_ids)?.lines() {
             let revoke =
                 ["-e", "pve_token=revoke", "-e", &format!("pve_token_id={id}"), "-e", "cluster_name=prod"];
             scene.play("token.yml", &format!("{method}-revoke")).args(revoke).succeed()?;
@@ -200,7 +200,7 @@ mod tests {
         let read = |path: &str| {
             fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join("../..").join(path)).unwrap()
         };
-        for (page, play) in [("README.md", WITH_PASSWORD), ("docs/modules.md", WITH_TOKENS)] {
+        for (page, play) in [("README.md", PASSWORD_PLAYBOOK), ("docs/modules.md", TOKEN_PLAYBOOK)] {
             let block = format!("```yaml\n{}```\n", read(play).trim_start_matches("---\n"));
             assert!(read(page).contains(&block), "{page} does not contain {play}");
         }

@@ -19,96 +19,96 @@ use crate::wait;
 const FORBIDDEN_OUTPUT: [&str; 5] =
     ["panicked", "Traceback", "MODULE FAILURE", "could not be undone", "two certificate authorities"];
 /// Prints a node's cluster state, one item per line: a key followed by its value.
-const CLUSTER_STATE: &str = "for file in /etc/corosync/authkey /etc/corosync/corosync.conf /etc/pve/corosync.conf /etc/pve/pve-root-ca.pem; do \
+const PRINT_CLUSTER_STATE: &str = "for file in /etc/corosync/authkey /etc/corosync/corosync.conf /etc/pve/corosync.conf /etc/pve/pve-root-ca.pem; do \
                     [ -e $file ] && echo \"$(basename $(dirname $file))/$(basename $file) $(sha256sum <$file)\"; done; \
                     corosync-quorumtool -s 2>/dev/null | grep -E '^(Quorate|Nodes|Expected votes):' | sed 's/ votes//; s/^/tool/'; \
                     corosync-cmapctl nodelist 2>/dev/null | awk '$1 ~ /[.](nodeid|name)$/ {print \"map\", $1, $NF}'; \
                     awk '$1 ~ /^(nodeid|name):$/ {print \"conf\", $1, $2}' /etc/corosync/corosync.conf 2>/dev/null; true";
 
 /// One of several concurrent playbook runs, with an optional start delay.
-pub struct Rival {
+pub struct ConcurrentRun {
     pub label: String,
     playbook: PathBuf,
     pub args: Vec<String>,
     /// The inventory to use instead of the lab's.
     pub inventory: Option<PathBuf>,
-    pub after: Duration,
+    pub delay: Duration,
 }
 
-impl Rival {
+impl ConcurrentRun {
     /// Creates a run of one of the project's playbooks against the lab's inventory, without a start delay.
-    pub fn new(label: &str, playbook: &str) -> Rival {
+    pub fn new(label: &str, playbook: &str) -> ConcurrentRun {
         let playbook = PathBuf::from("playbooks").join(playbook);
-        Rival { label: label.to_owned(), playbook, args: Vec::new(), inventory: None, after: Duration::ZERO }
+        ConcurrentRun { label: label.to_owned(), playbook, args: Vec::new(), inventory: None, delay: Duration::ZERO }
     }
 
     /// Creates a run of a single task on one host.
-    pub fn task(scene: &Scene<'_>, label: &str, host: Node, module: &str, args: &Value) -> Result<Rival> {
+    pub fn task(scene: &Scene<'_>, label: &str, host: Node, module: &str, args: &Value) -> Result<ConcurrentRun> {
         let task = json!({ "name": label, format!("sddc.pve.{module}"): args });
         let plays = json!([{ "hosts": host.name(), "gather_facts": false, "tasks": [task] }]);
         let playbook = scene.dir().join(format!("{label}.yml"));
         fs::write(&playbook, plays.to_string())?;
-        Ok(Rival { playbook, ..Rival::new(label, "") })
+        Ok(ConcurrentRun { playbook, ..ConcurrentRun::new(label, "") })
     }
 
-    pub fn after(mut self, seconds: f64) -> Rival {
-        self.after = Duration::from_secs_f64(seconds);
+    pub fn delay(mut self, seconds: f64) -> ConcurrentRun {
+        self.delay = Duration::from_secs_f64(seconds);
         self
     }
 
-    pub fn with_inventory(mut self, inventory: PathBuf) -> Rival {
+    pub fn with_inventory(mut self, inventory: PathBuf) -> ConcurrentRun {
         self.inventory = Some(inventory);
         self
     }
 
-    pub fn var(mut self, var: &str) -> Rival {
+    pub fn var(mut self, var: &str) -> ConcurrentRun {
         self.args.extend(["-e".to_owned(), var.to_owned()]);
         self
     }
 }
 
-/// Runs all rivals concurrently, each with its own connections and temporary files, and returns their results.
-pub fn run_concurrently(scene: &Scene<'_>, rivals: &[Rival]) -> Result<Vec<Run>> {
+/// Runs the playbooks concurrently, each with its own connections and temporary files, and returns their results.
+pub fn run_concurrently(scene: &Scene<'_>, specs: &[ConcurrentRun]) -> Result<Vec<Run>> {
     let runs: Vec<Result<Run>> = thread::scope(|threads| {
-        let started: Vec<_> = rivals.iter().map(|rival| threads.spawn(move || play(scene, rival))).collect();
+        let handles: Vec<_> = specs.iter().map(|spec| threads.spawn(move || play(scene, spec))).collect();
         let join = |handle: thread::ScopedJoinHandle<'_, Result<Run>>| {
             handle.join().unwrap_or_else(|_| Err(anyhow!("a playbook thread panicked")))
         };
-        started.into_iter().map(join).collect()
+        handles.into_iter().map(join).collect()
     });
     let runs = runs.into_iter().collect::<Result<Vec<_>>>()?;
-    for (rival, run) in rivals.iter().zip(&runs) {
+    for (spec, run) in specs.iter().zip(&runs) {
         let output = run.messages();
         let verdict =
             if run.is_success { "succeeded".to_owned() } else { format!("failed: {}", first_line(&output)) };
         println!(
             "  {}: {:.1} s, {} changes, {verdict}",
-            rival.label,
+            spec.label,
             run.elapsed.as_secs_f64(),
             run.changed.len()
         );
-        for word in FORBIDDEN_OUTPUT {
-            ensure!(!run.output.contains(word), "the output of {} contains {word:?}: {output}", rival.label);
+        for fragment in FORBIDDEN_OUTPUT {
+            ensure!(!run.output.contains(fragment), "the output of {} contains {fragment:?}: {output}", spec.label);
         }
-        ensure!(run.is_success || !output.is_empty(), "{} failed without a message", rival.label);
+        ensure!(run.is_success || !output.is_empty(), "{} failed without a message", spec.label);
     }
     Ok(runs)
 }
 
-fn play(scene: &Scene<'_>, rival: &Rival) -> Result<Run> {
-    let home = scene.dir().join(&rival.label);
+fn play(scene: &Scene<'_>, spec: &ConcurrentRun) -> Result<Run> {
+    let home = scene.dir().join(&spec.label);
     let sockets = home.join("cp");
     fs::create_dir_all(&sockets).with_context(|| format!("cannot create {}", sockets.display()))?;
-    let log = scene.dir().join(format!("{}.log", rival.label));
-    let mut play = Play::new(scene.project, &rival.playbook, log)
-        .args(rival.args.iter().cloned())
+    let log = scene.dir().join(format!("{}.log", spec.label));
+    let mut play = Play::new(scene.project, &spec.playbook, log)
+        .args(spec.args.iter().cloned())
         .args(["-e".to_owned(), format!("ansible_control_path_dir={}", sockets.display())])
         .env("ANSIBLE_HOME", &home.display().to_string())
         .env("ANSIBLE_LOCAL_TEMP", &home.join("tmp").display().to_string());
-    if let Some(inventory) = &rival.inventory {
+    if let Some(inventory) = &spec.inventory {
         play = play.inventory(inventory.clone());
     }
-    thread::sleep(rival.after);
+    thread::sleep(spec.delay);
     play.run()
 }
 
@@ -120,9 +120,9 @@ fn first_line(output: &str) -> &str {
 pub fn inventory(scene: &Scene<'_>, name: &str, nodes: &[Node]) -> Result<PathBuf> {
     let text = fs::read_to_string(scene.project.lab_inventory())?;
     let line_of = |node: &Node| {
-        let start = format!("{node} ");
+        let prefix = format!("{node} ");
         text.lines()
-            .find(|line| line.starts_with(&start))
+            .find(|line| line.starts_with(&prefix))
             .with_context(|| format!("{node} is not in the inventory"))
     };
     let hosts = nodes.iter().map(line_of).collect::<Result<Vec<_>>>()?.join("\n");
@@ -138,8 +138,8 @@ struct NodeState {
     files: BTreeMap<String, String>,
     quorate: Option<String>,
     members: Option<String>,
-    expected: Option<String>,
-    /// The node IDs and names in corosync.conf. The next field has those of the running corosync.
+    expected_votes: Option<String>,
+    /// The node IDs and names in corosync.conf. `running` holds those of the running corosync.
     configured: Vec<String>,
     running: Vec<String>,
 }
@@ -148,7 +148,7 @@ struct NodeState {
 /// members.
 pub fn await_single_cluster(scene: &Scene<'_>, nodes: &[Node]) -> Result<Vec<Node>> {
     let states = wait::until("the nodes form a single cluster", || {
-        let inspect = |node: &Node| Ok((*node, parse_state(&scene.sh(*node, CLUSTER_STATE)?)));
+        let inspect = |node: &Node| Ok((*node, parse_state(&scene.sh(*node, PRINT_CLUSTER_STATE)?)));
         let states = nodes.iter().map(inspect).collect::<Result<Vec<_>>>()?;
         let problems = find_problems(&states);
         Ok(if problems.is_empty() { Ok(states) } else { Err(problems.join("\n")) })
@@ -160,14 +160,14 @@ pub fn await_single_cluster(scene: &Scene<'_>, nodes: &[Node]) -> Result<Vec<Nod
 fn parse_state(output: &str) -> NodeState {
     let mut state = NodeState::default();
     for line in output.lines() {
-        let words: Vec<&str> = line.split_whitespace().collect();
-        match words[..] {
+        let fields: Vec<&str> = line.split_whitespace().collect();
+        match fields[..] {
             ["toolQuorate:", value] => state.quorate = Some(value.to_owned()),
             ["toolNodes:", value] => state.members = Some(value.to_owned()),
-            ["toolExpected:", value] => state.expected = Some(value.to_owned()),
+            ["toolExpected:", value] => state.expected_votes = Some(value.to_owned()),
             ["map", _, value] => state.running.push(value.to_owned()),
             ["conf", _, value] => state.configured.push(value.to_owned()),
-            [file, sum, ..] => drop(state.files.insert(file.to_owned(), sum.to_owned())),
+            [file, checksum, ..] => drop(state.files.insert(file.to_owned(), checksum.to_owned())),
             _ => {}
         }
     }
@@ -183,9 +183,9 @@ fn find_problems(states: &[(Node, NodeState)]) -> Vec<String> {
         .filter(|(_, state)| state.files.keys().any(|file| file != "pve/pve-root-ca.pem"))
         .collect();
     for file in ["corosync/authkey", "corosync/corosync.conf", "pve/corosync.conf", "pve/pve-root-ca.pem"] {
-        let sums: BTreeSet<Option<&String>> = members.iter().map(|(_, state)| state.files.get(file)).collect();
-        if sums.len() > 1 || sums.contains(&None) {
-            problems.push(format!("{file} differs between the members or is missing: {sums:?}"));
+        let checksums: BTreeSet<Option<&String>> = members.iter().map(|(_, state)| state.files.get(file)).collect();
+        if checksums.len() > 1 || checksums.contains(&None) {
+            problems.push(format!("{file} differs between the members or is missing: {checksums:?}"));
         }
     }
     for (node, state) in members.iter().copied() {
@@ -203,12 +203,12 @@ fn find_problems(states: &[(Node, NodeState)]) -> Vec<String> {
             problems.push(format!("{node} is not quorate"));
         }
         let count = Some((state.configured.len() / 2).to_string());
-        if state.members != count || state.expected != count || members.len() * 2 != state.configured.len() {
+        if state.members != count || state.expected_votes != count || members.len() * 2 != state.configured.len() {
             problems.push(format!(
                 "{node} lists {:?}, sees {:?} nodes and expects {:?} votes; {} nodes have cluster state",
                 state.configured,
                 state.members,
-                state.expected,
+                state.expected_votes,
                 members.len()
             ));
         }
@@ -220,8 +220,8 @@ fn find_problems(states: &[(Node, NodeState)]) -> Vec<String> {
 /// changes nothing.
 pub fn ensure_converges(scene: &Scene<'_>, label: &str, nodes: &[Node]) -> Result<()> {
     scene.site(&format!("{label}-after"), &[])?;
-    let again = scene.site(&format!("{label}-again"), &[])?;
-    ensure_eq("changes in the last run", &Vec::<String>::new(), &again.changed)?;
+    let last_run = scene.site(&format!("{label}-again"), &[])?;
+    ensure_eq("changes in the last run", &Vec::<String>::new(), &last_run.changed)?;
     scene.await_healthy(nodes)?;
     ensure_eq("members", &nodes.to_vec(), &await_single_cluster(scene, nodes)?)
 }
@@ -243,10 +243,10 @@ mod tests {
 
     #[test]
     fn split_clusters_duplicate_ids_and_unlisted_nodes_are_detected() {
-        let alone = "pve/pve-root-ca.pem dd  -\n";
-        assert!(problems_in(&[MEMBER, MEMBER, alone]).is_empty(), "{:?}", problems_in(&[MEMBER, MEMBER, alone]));
-        assert!(problems_in(&[alone, alone]).is_empty());
-        let reported = |texts: &[&str], word: &str| problems_in(texts).iter().any(|problem| problem.contains(word));
+        let standalone = "pve/pve-root-ca.pem dd  -\n";
+        assert!(problems_in(&[MEMBER, MEMBER, standalone]).is_empty(), "{:?}", problems_in(&[MEMBER, MEMBER, standalone]));
+        assert!(problems_in(&[standalone, standalone]).is_empty());
+        let reported = |texts: &[&str], fragment: &str| problems_in(texts).iter().any(|problem| problem.contains(fragment));
         assert!(reported(&[MEMBER, &MEMBER.replace("aa", "ee")], "corosync/authkey"));
         assert!(reported(&[MEMBER, &MEMBER.replace("cc", "ee")], "pve-root-ca"));
         assert!(reported(&[MEMBER, &MEMBER.replace("nodeid: 2", "nodeid: 1")], "twice"));

@@ -26,7 +26,7 @@ fn whole_site(scene: &Scene<'_>) -> Result<()> {
     nodes.iter().try_for_each(|node| scene.sh(*node, ha::INSTALL_SENDMAIL_STUB).map(drop))?;
     scene.lab.provide_packages(nodes, &super::recommended_commands::NODE_PACKAGES)?;
     scene.lab.provide_packages(&[monitoring_host], &monitoring::HOST_PACKAGES)?;
-    scene.lab.write(monitoring_host, "/root/receiver.py", monitoring::RECEIVER)?;
+    scene.lab.write(monitoring_host, "/root/receiver.py", monitoring::RECEIVER_SCRIPT)?;
     scene.sh(monitoring_host, "systemd-run --quiet --unit receiver python3 /root/receiver.py")?;
 
     let site_inventory = inventory(&scene, "site", "monitoring", nodes, monitoring_host)?;

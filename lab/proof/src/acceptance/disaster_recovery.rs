@@ -48,39 +48,39 @@ pub(super) const SCENARIOS: &[Scenario] = &[
     },
 ];
 
-pub(super) const PASSWORD: &str = "pve_archive_password=correct-horse-battery";
-const RUNNING: &str = "{ qm list; pct list; } | awk '/running/ { print $1 }' | sort | xargs";
+pub(super) const ARCHIVE_PASSWORD_ARG: &str = "pve_archive_password=correct-horse-battery";
+const LIST_RUNNING_GUESTS: &str = "{ qm list; pct list; } | awk '/running/ { print $1 }' | sort | xargs";
 /// The shutdown command as a UPS daemon would run it.
-const ON_BATTERY: &str = "/usr/local/lib/sddc-pve/0.1.0/pve shutdown 300";
+const UPS_SHUTDOWN_COMMAND: &str = "/usr/local/lib/sddc-pve/0.1.0/pve shutdown 300";
 
 /// Creates and starts a container that starts on boot and has its disk on the given storage.
 fn start_guest(scene: &Scene<'_>, node: Node, vmid: u32, storage: &str) -> Result<()> {
-    let lines = format!(
+    let script = format!(
         "mkdir -p /var/lib/vz/images/{vmid} && touch /var/lib/vz/images/{vmid}/a.raw && \
          printf 'onboot: 1\\nmemory: 64\\nrootfs: {storage}:{vmid}/a.raw\\n' >/etc/pve/local/lxc/{vmid}.conf && pct start {vmid}"
     );
-    scene.sh(node, &lines).map(drop)
+    scene.sh(node, &script).map(drop)
 }
 
 fn running_guests(scene: &Scene<'_>, nodes: &[Node]) -> Result<Vec<String>> {
-    nodes.iter().map(|node| Ok(scene.sh(*node, RUNNING)?.trim().to_owned())).collect()
+    nodes.iter().map(|node| Ok(scene.sh(*node, LIST_RUNNING_GUESTS)?.trim().to_owned())).collect()
 }
 
 /// Runs the playbook and kills its operation on the node at the given step.
 fn kill_at_step(scene: &Scene<'_>, play: Play<'_>, node: Node, kind: &str, step: &str) -> Result<Run> {
-    let ahead = stop_at_step::watch(node, kind, step)?;
+    let watcher = stop_at_step::watch(node, kind, step)?;
     thread::scope(|threads| {
         let play = threads.spawn(|| play.run());
-        let struck = ahead.await_paused().and_then(|_| stop_at_step::kill(&scene.lab, node));
+        let kill_result = watcher.await_paused().and_then(|_| stop_at_step::kill(&scene.lab, node));
         let run = play.join().map_err(|_| anyhow!("the playbook thread panicked"))??;
         ensure!(!run.is_success, "the playbook succeeded although it was killed at {step:?}");
-        struck.map(|()| run)
+        kill_result.map(|()| run)
     })
 }
 
 /// Writes a backup archive to the scenario's directory and returns its path.
 pub(super) fn back_up(scene: &Scene<'_>, play: Play<'_>) -> Result<PathBuf> {
-    play.args(["-e", PASSWORD, "-e", &json!({"pve_archive_dir": scene.dir()}).to_string()]).succeed()?;
+    play.args(["-e", ARCHIVE_PASSWORD_ARG, "-e", &json!({"pve_archive_dir": scene.dir()}).to_string()]).succeed()?;
     latest_archive(scene)
 }
 
@@ -96,25 +96,25 @@ pub(super) fn latest_archive(scene: &Scene<'_>) -> Result<PathBuf> {
 /// two of its files.
 fn decrypt_with_age(scene: &Scene<'_>, file: &std::path::Path) -> Result<String> {
     tool::require("age", "age")?;
-    let line = format!("age --decrypt {} | tar xz", file.display());
-    let password = PASSWORD.split_once('=').unwrap_or_default().1;
-    let typed = format!("echo {password} | script --quiet --return --command '{line}' /dev/null");
-    Cmd::new("sh").args(["-c", &typed]).dir(scene.dir()).read()?;
+    let command = format!("age --decrypt {} | tar xz", file.display());
+    let password = ARCHIVE_PASSWORD_ARG.split_once('=').unwrap_or_default().1;
+    let with_password = format!("echo {password} | script --quiet --return --command '{command}' /dev/null");
+    Cmd::new("sh").args(["-c", &with_password]).dir(scene.dir()).read()?;
     Ok(fs::read_to_string(scene.dir().join("nodes/pve2/etc/hosts"))?
         + &fs::read_to_string(scene.dir().join("etc/pve/user.cfg"))?)
 }
 
 /// Verifies that a backup is refused if YAML parsed the password as a number, or if the archive file already exists.
 fn refused_backups(scene: &Scene<'_>) -> Result<()> {
-    let number = scene.play("backup.yml", "number").args(["-e", "{pve_archive_password: 012345670123456}"]);
-    ensure_refused(&number.run()?, &["put pve_archive_password in quotes"])?;
+    let numeric_password = scene.play("backup.yml", "number").args(["-e", "{pve_archive_password: 012345670123456}"]);
+    ensure_refused(&numeric_password.run()?, &["put pve_archive_password in quotes"])?;
     let dir = scene.dir().join("taken");
     fs::create_dir(&dir)?;
-    let names = "seq $(date +%s) $(($(date +%s) + 3600)) | sed s/^/@/ | date -uf - +sddc-cluster-%Y%m%dT%H%M%SZ.tar.gz.age";
-    Cmd::new("sh").args(["-c", &format!("{names} | xargs touch")]).dir(&dir).read()?;
+    let list_archive_names = "seq $(date +%s) $(($(date +%s) + 3600)) | sed s/^/@/ | date -uf - +sddc-cluster-%Y%m%dT%H%M%SZ.tar.gz.age";
+    Cmd::new("sh").args(["-c", &format!("{list_archive_names} | xargs touch")]).dir(&dir).read()?;
     let play = scene.play("backup.yml", "name-taken").args([
         "-e",
-        PASSWORD,
+        ARCHIVE_PASSWORD_ARG,
         "-e",
         &json!({"pve_archive_dir": dir}).to_string(),
     ]);
@@ -151,7 +151,7 @@ fn restore(scene: &Scene<'_>) -> Result<()> {
     let restore_from = |file: &PathBuf, label| {
         scene.play("restore.yml", label).args([
             "-e",
-            PASSWORD,
+            ARCHIVE_PASSWORD_ARG,
             "-e",
             &json!({"pve_archive": file}).to_string(),
         ])
@@ -190,10 +190,10 @@ fn restore(scene: &Scene<'_>) -> Result<()> {
     scene.wait_until(nodes[0], "systemctl is-active pve-guests")?;
     ensure_eq("running guests before start.yml", &vec![String::new(); 3], &running_guests(scene, &nodes)?)?;
     scene.sh(nodes[0], "! grep -s nightly /etc/pve/jobs.cfg && ! systemctl is-active pvescheduler")?;
-    let started = scene.play("start.yml", "start").succeed()?;
+    let start_run = scene.play("start.yml", "start").succeed()?;
     scene.wait_until(nodes[0], "grep nightly /etc/pve/jobs.cfg && systemctl is-active pvescheduler")?;
     ensure!(
-        started.output.contains("container 101 on pve2 stays off"),
+        start_run.output.contains("container 101 on pve2 stays off"),
         "the guest whose disk is missing is not reported"
     );
     scene.wait_until(nodes[2], "pct status 102 | grep running")?;
@@ -204,22 +204,22 @@ fn restore(scene: &Scene<'_>) -> Result<()> {
 fn reinstate(scene: &Scene<'_>) -> Result<()> {
     let scene = &scene.with_delays()?;
     let nodes = scene.fresh(3)?;
-    let (pair, lost) = (&nodes[..2], nodes[1]);
+    let (pair, lost_node) = (&nodes[..2], nodes[1]);
     let inventory = qdevice::inventory(scene, "two", "qnetd", pair, nodes[2])?;
     let play = |playbook, label| scene.play(playbook, label).inventory(inventory.clone()).args(QUICK_ARGS);
     play("site.yml", "form").succeed()?;
     play("qdevice.yml", "device").succeed()?;
-    scene.sh(lost, ha::DEFINE_STORAGES)?;
-    start_guest(scene, lost, 100, "shared")?;
-    start_guest(scene, lost, 101, "local")?;
-    let (old_key, version) = (scene.sh(lost, "cat /root/.ssh/id_rsa")?, scene.config_version(lost)?);
+    scene.sh(lost_node, ha::DEFINE_STORAGES)?;
+    start_guest(scene, lost_node, 100, "shared")?;
+    start_guest(scene, lost_node, 101, "local")?;
+    let (old_key, version) = (scene.sh(lost_node, "cat /root/.ssh/id_rsa")?, scene.config_version(lost_node)?);
     scene.lab.write(nodes[2], "/root/old", &old_key)?;
     let login = format!(
         "chmod 600 /root/old; ssh -i /root/old -o IdentitiesOnly=yes -o BatchMode=yes -o StrictHostKeyChecking=no {} true",
         nodes[0].address(LINKS[0])
     );
     scene.sh(nodes[2], &login)?;
-    scene.lab.reset(&[lost])?;
+    scene.lab.reset(&[lost_node])?;
     await_members(scene, nodes[0], 1)?;
     let advice = play("recover.yml", "advice").succeed()?.output;
     ensure!(
@@ -231,7 +231,7 @@ fn reinstate(scene: &Scene<'_>) -> Result<()> {
     let baseline = scene.baseline(pair)?;
     reinstate_play("preview").args(["--check"]).succeed()?;
     scene.ensure_unchanged(&baseline)?;
-    kill_at_step(scene, reinstate_play("killed"), lost, "join", "start pve-cluster")?;
+    kill_at_step(scene, reinstate_play("killed"), lost_node, "join", "start pve-cluster")?;
     let run = reinstate_play("reinstate").succeed()?;
     ensure!(
         run.output.contains("container 101 on pve2 stays off"),
@@ -239,8 +239,8 @@ fn reinstate(scene: &Scene<'_>) -> Result<()> {
     );
     scene.await_healthy(pair)?;
     qdevice::await_voting(scene, pair)?;
-    ensure_eq("config_version", &version, &scene.config_version(lost)?)?;
-    ensure_eq("guests", &vec!["100".to_owned()], &running_guests(scene, &[lost])?)?;
+    ensure_eq("config_version", &version, &scene.config_version(lost_node)?)?;
+    ensure_eq("guests", &vec!["100".to_owned()], &running_guests(scene, &[lost_node])?)?;
     scene.sh(nodes[2], &format!("! {{ {login}; }}"))?;
     ensure_eq("changes in the second run", &Vec::<String>::new(), &reinstate_play("again").succeed()?.changed)?;
     scene.lab.down(false)
@@ -249,18 +249,18 @@ fn reinstate(scene: &Scene<'_>) -> Result<()> {
 fn reinstate_ceph(scene: &Scene<'_>) -> Result<()> {
     let scene = &scene.with_delays()?;
     let (scene, nodes) = ceph::form_with_disk_count(scene, 3, 1)?;
-    let (lost, ceph_vars) = (nodes[2], ceph::osd_variables(&nodes));
+    let (lost_node, ceph_vars) = (nodes[2], ceph::osd_variables(&nodes));
     scene.play("ceph.yml", "ceph").args(["-e", &ceph_vars]).succeed()?;
-    let identity = "ceph osd dump | awk '/^osd/ { print $1, $NF }'; cat /etc/pve/ceph.conf";
-    let before = scene.sh(nodes[0], identity)?;
-    scene.lab.reinstall(lost)?;
+    let print_identity = "ceph osd dump | awk '/^osd/ { print $1, $NF }'; cat /etc/pve/ceph.conf";
+    let before = scene.sh(nodes[0], print_identity)?;
+    scene.lab.reinstall(lost_node)?;
     let objects_hash = ceph::hash_objects(&scene, nodes[0], "write")?;
     let reinstate_play = |label| scene.play("reinstate.yml", label).args(QUICK_ARGS).args(["-e", "pve_reinstate=pve3"]);
-    kill_at_step(&scene, reinstate_play("killed"), lost, "ceph", "bring mon")?;
+    kill_at_step(&scene, reinstate_play("killed"), lost_node, "ceph", "bring mon")?;
     reinstate_play("reinstate").succeed()?;
-    ceph::await_ceph_healthy(&scene, lost)?;
-    ensure_eq("OSDs and ceph.conf", &before, &scene.sh(lost, identity)?)?;
-    ensure_eq("objects", &objects_hash, &ceph::hash_objects(&scene, lost, "read")?)?;
+    ceph::await_ceph_healthy(&scene, lost_node)?;
+    ensure_eq("OSDs and ceph.conf", &before, &scene.sh(lost_node, print_identity)?)?;
+    ensure_eq("objects", &objects_hash, &ceph::hash_objects(&scene, lost_node, "read")?)?;
     ensure_eq(
         "changes made by ceph.yml",
         &Vec::<String>::new(),
@@ -280,13 +280,13 @@ fn quorum_lost(scene: &Scene<'_>) -> Result<()> {
     scene.sh(nodes[4], "systemctl stop corosync")?;
     await_members(scene, nodes[0], 2)?;
     let baseline = scene.baseline(survivors)?;
-    ensure_refused(&recover_play("answers").run()?, &["pve5 answers"])?;
+    ensure_refused(&recover_play("still-responds").run()?, &["pve5 answers"])?;
     scene.lab.kill(nodes[4])?;
-    scene.play("recover.yml", "unasked").args(["-e", "pve_gone=pve3,pve4,pve5"]).succeed()?;
+    scene.play("recover.yml", "diagnose-only").args(["-e", "pve_gone=pve3,pve4,pve5"]).succeed()?;
     scene.ensure_unchanged(&baseline)?;
     // Reproduce the state left by a run that is killed between its two steps.
     scene.sh(nodes[1], "systemctl stop corosync")?;
-    recover_play("go-on").succeed()?;
+    recover_play("resumed").succeed()?;
     scene.await_healthy(survivors)?;
     ensure_eq("changes in the second run", &Vec::<String>::new(), &recover_play("again").succeed()?.changed)?;
     scene.lab.down(false)
@@ -295,8 +295,8 @@ fn quorum_lost(scene: &Scene<'_>) -> Result<()> {
 /// Waits until these nodes have powered themselves off.
 pub(super) fn await_off(nodes: &[Node]) -> Result<()> {
     wait::until("the nodes are powered off", || {
-        let on = Vec::from_iter(Lab::running()?.into_iter().filter(|node| nodes.contains(node)));
-        Ok(if on.is_empty() { Ok(()) } else { Err(format!("still running: {on:?}")) })
+        let running = Vec::from_iter(Lab::running()?.into_iter().filter(|node| nodes.contains(node)));
+        Ok(if running.is_empty() { Ok(()) } else { Err(format!("still running: {running:?}")) })
     })
 }
 
@@ -339,14 +339,14 @@ fn cold_start(scene: &Scene<'_>) -> Result<()> {
     nodes.iter().try_for_each(|node| scene.lab.start(*node))?;
     scene.play("start.yml", "start").args(["--forks", "1"]).succeed()?;
     ensure_restored()?;
-    let started = |guest| scene.sh(nodes[0], &format!("stat -c %Y /var/lib/pve-lab/shared/running/{guest}"));
-    let (first, second): (u64, u64) =
-        (started("pve2/101")?.trim().parse()?, started("pve1/100")?.trim().parse()?);
-    ensure!(second >= first + 4, "guest 100 started at {second}, before the startup delay of guest 101 (started at {first}) had passed");
+    let start_time = |guest| scene.sh(nodes[0], &format!("stat -c %Y /var/lib/pve-lab/shared/running/{guest}"));
+    let (first_start, second_start): (u64, u64) =
+        (start_time("pve2/101")?.trim().parse()?, start_time("pve1/100")?.trim().parse()?);
+    ensure!(second_start >= first_start + 4, "guest 100 started at {second_start}, before the startup delay of guest 101 (started at {first_start}) had passed");
 
     // Neither the shutdown nor the start needs a controller.
     scene.play("shutdown.yml", "prepare").args(["-e", "pve_shutdown_prepare=true"]).succeed()?;
-    scene.sh(nodes[1], &format!("systemd-run --quiet {ON_BATTERY}"))?;
+    scene.sh(nodes[1], &format!("systemd-run --quiet {UPS_SHUTDOWN_COMMAND}"))?;
     await_off(&nodes)?;
     nodes.iter().try_for_each(|node| scene.lab.start(*node))?;
     nodes

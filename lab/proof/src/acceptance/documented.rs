@@ -10,7 +10,7 @@ use anyhow::{Context, Result, ensure};
 use super::Scenario;
 use super::recommended_commands::NODE_PACKAGES;
 use super::ha::{CREATE_CONTAINER, INSTALL_SENDMAIL_STUB, DEFINE_STORAGES};
-use super::monitoring::{HOST_PACKAGES, RECEIVER};
+use super::monitoring::{HOST_PACKAGES, RECEIVER_SCRIPT};
 use super::scene::{Scene, ensure_eq};
 use crate::lab::{LINKS, Node};
 use crate::independent_check;
@@ -338,7 +338,7 @@ impl<'s, 'a> Reader<'s, 'a> {
     /// Provides the additional host with a mail server, a chat receiver and the Prometheus packages.
     pub fn provide_mail_server(&self) -> Result<()> {
         self.scene.lab.provide_packages(&[self.host], &HOST_PACKAGES)?;
-        self.scene.lab.write(self.host, "/root/receiver.py", RECEIVER)?;
+        self.scene.lab.write(self.host, "/root/receiver.py", RECEIVER_SCRIPT)?;
         self.scene.sh(self.host, "systemd-run --quiet --unit receiver python3 /root/receiver.py").map(drop)
     }
 

@@ -9,7 +9,7 @@ use anyhow::{Context, Result, ensure};
 
 use super::Scenario;
 use super::ha::CREATE_CONTAINER;
-use super::monitoring::RECEIVER;
+use super::monitoring::RECEIVER_SCRIPT;
 use super::play::Play;
 use super::scene::{Scene, ensure_refused, ensure_eq};
 use crate::lab::{LINKS, Node};
@@ -156,7 +156,7 @@ fn settings(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
     );
     let play = |playbook: &str, label: &str| scene.play(playbook, label).args(["-e", &variables]);
     let start_receiver = |node: Node| {
-        scene.lab.write(node, "/root/receiver.py", RECEIVER)?;
+        scene.lab.write(node, "/root/receiver.py", RECEIVER_SCRIPT)?;
         scene.sh(node, "systemd-run --quiet --unit receiver python3 /root/receiver.py")?;
         scene.wait_until(node, "ss -ltn | grep -q :25")
     };

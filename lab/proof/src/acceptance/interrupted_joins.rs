@@ -16,7 +16,7 @@ use serde_json::json;
 
 use super::Scenario;
 use super::credentials::{issue_token, join_args, links, run_task, assert_no_credentials};
-use super::passwords::{LEFTOVERS, shadow};
+use super::passwords::{LIST_PASSWORD_LEFTOVERS, read_shadow};
 use super::play::Run;
 use super::scene::{Scene, ensure_eq};
 use crate::lab::{LINKS, Node};
@@ -137,7 +137,7 @@ fn run_all(scene: &Scene<'_>) -> Result<()> {
         if number > 0 {
             restore_nodes(scene, &nodes)?;
         }
-        let before = shadow(scene, nodes[0])?;
+        let before = read_shadow(scene, nodes[0])?;
         // The join waits out its timeout if the member has lost power, so keep it short then. Otherwise, allow enough
         // time for a busy host.
         let timeout = if victim == Victim::Member { SHORT_TIMEOUT } else { LONG_TIMEOUT };
@@ -285,7 +285,7 @@ fn assert_password_restored(scene: &Scene<'_>, member: Node, before: &str) -> Re
         scene.sh(member, &format!("systemctl start {unit}.service"))?;
     }
     wait::until_ok("the password is restored by the join or by its timer", || {
-        ensure_eq("root's entry in /etc/shadow", &before.to_owned(), &shadow(scene, member)?)?;
-        ensure_eq("leftovers of the temporary password", &String::new(), &scene.sh(member, LEFTOVERS)?)
+        ensure_eq("root's entry in /etc/shadow", &before.to_owned(), &read_shadow(scene, member)?)?;
+        ensure_eq("leftovers of the temporary password", &String::new(), &scene.sh(member, LIST_PASSWORD_LEFTOVERS)?)
     })
 }

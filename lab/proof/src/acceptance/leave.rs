@@ -20,19 +20,19 @@ const RULES: &str = "node-affinity: near\n\tresources vm:100\n\tnodes pve1:2,pve
 pub fn remove(scene: &Scene<'_>) -> Result<()> {
     let scene = &scene.with_delays()?;
     let nodes = scene.formed(4)?;
-    let (first, leaver, remaining) = (nodes[0], nodes[3], &nodes[..3]);
+    let (first, leaving_node, remaining) = (nodes[0], nodes[3], &nodes[..3]);
     scene.sh(first, &format!("mkdir -p /etc/pve/ha; printf '{RULES}' >/etc/pve/ha/rules.cfg"))?;
     refusals_while_online(scene, &nodes)?;
-    scene.lab.kill(leaver)?;
+    scene.lab.kill(leaving_node)?;
     await_members(scene, first, 3)?;
     refusals_while_offline(scene, &nodes)?;
 
-    ensure!(!leftovers(scene, first, leaver)?.is_empty(), "the search finds no reference to the node even before its removal");
+    ensure!(!leftovers(scene, first, leaving_node)?.is_empty(), "the search finds no reference to the node even before its removal");
     // Add a second entry for the node's key to a local file on one member.
-    let copy = format!(
-        "sed -n 's/^\\(.*\\) root@{leaver}$/no-pty \\1 sync/p' /etc/pve/priv/authorized_keys >>{LOCAL_KEYS}"
+    let copy_key = format!(
+        "sed -n 's/^\\(.*\\) root@{leaving_node}$/no-pty \\1 sync/p' /etc/pve/priv/authorized_keys >>{LOCAL_KEYS}"
     );
-    scene.sh(nodes[1], &format!("{copy}; grep -q ' sync$' {LOCAL_KEYS}"))?;
+    scene.sh(nodes[1], &format!("{copy_key}; grep -q ' sync$' {LOCAL_KEYS}"))?;
     quorum_watch::start(&scene.lab, remaining, quorum_watch::FAST_INTERVAL)?;
     kill_removal(scene, first)?;
     let version = scene.config_version(first)?;
@@ -41,18 +41,18 @@ pub fn remove(scene: &Scene<'_>) -> Result<()> {
     // the lock of the killed operation was released.
     ensure!(run.is_success, "the removal failed: {}", run.messages());
     println!("  removed after kill -9 in {:.1} s, config version was {version}", run.elapsed.as_secs_f64());
-    ensure_removed(scene, remaining, leaver)?;
+    ensure_removed(scene, remaining, leaving_node)?;
     quorum_watch::stop_and_verify(&scene.lab, remaining)?;
     scene.sh(nodes[1], &format!("! grep ' sync$' {LOCAL_KEYS}"))?;
     ensure_archived(scene, first)?;
-    let again = scene.play("remove.yml", "again").args(["-e", "pve_remove=pve4"]).succeed()?;
-    ensure_eq("changes in the second run", &Vec::<String>::new(), &again.changed)?;
+    let second_run = scene.play("remove.yml", "again").args(["-e", "pve_remove=pve4"]).succeed()?;
+    ensure_eq("changes in the second run", &Vec::<String>::new(), &second_run.changed)?;
 
     // With its old configuration the node finds no peers. The playbook then connects to it directly and resets it so
     // that it can join again.
-    scene.lab.start(leaver)?;
+    scene.lab.start(leaving_node)?;
     await_members(scene, first, 3)?;
-    let run = scene.play("remove.yml", "came-back").args(["-e", "pve_remove=pve4"]).succeed()?;
+    let run = scene.play("remove.yml", "booted-again").args(["-e", "pve_remove=pve4"]).succeed()?;
     ensure_eq(
         "changed tasks",
         &vec!["pve4: sddc.pve.leave : Separate the node over its own connection".to_owned()],
@@ -66,44 +66,44 @@ pub fn remove(scene: &Scene<'_>) -> Result<()> {
 pub fn rejoin(scene: &Scene<'_>) -> Result<()> {
     let scene = &scene.with_delays()?;
     let nodes = scene.formed(3)?;
-    let (first, leaver) = (nodes[0], nodes[2]);
+    let (first, leaving_node) = (nodes[0], nodes[2]);
     let before = scene.baseline(&nodes)?;
     let play = |label: &str, args: &[&str]| {
         scene.play("rejoin.yml", label).args(["-e", "pve_rejoin=pve3"]).args(args.iter().copied()).run()
     };
-    let predicted = play("check", &["--check", "--diff"])?;
-    ensure!(predicted.is_success, "the run in check mode failed: {}", predicted.messages());
+    let preview = play("check", &["--check", "--diff"])?;
+    ensure!(preview.is_success, "the run in check mode failed: {}", preview.messages());
     ensure!(
-        predicted.changed.iter().any(|line| line.starts_with("pve3") && line.ends_with("its own connection")),
+        preview.changed.iter().any(|line| line.starts_with("pve3") && line.ends_with("its own connection")),
         "check mode does not predict the separation of pve3: {:?}",
-        predicted.changed
+        preview.changed
     );
     scene.ensure_unchanged(&before)?;
-    let guest = "/etc/pve/nodes/pve3/qemu-server/103.conf";
-    scene.sh(leaver, &format!("echo 'memory: 512' >{guest}"))?;
+    let guest_config = "/etc/pve/nodes/pve3/qemu-server/103.conf";
+    scene.sh(leaving_node, &format!("echo 'memory: 512' >{guest_config}"))?;
     ensure_refused(&play("guest", &[])?, &["[guests]", "103"])?;
-    scene.sh(leaver, &format!("rm {guest}"))?;
+    scene.sh(leaving_node, &format!("rm {guest_config}"))?;
 
     let ca_checksum = |node: Node| scene.sh(node, "sha256sum </etc/pve/pve-root-ca.pem");
-    let (identity, version) = (ca_checksum(first)?, scene.config_version(first)?);
+    let (original_checksum, version) = (ca_checksum(first)?, scene.config_version(first)?);
     quorum_watch::start(&scene.lab, &nodes[..2], quorum_watch::FAST_INTERVAL)?;
     let run = play("rejoin", &[])?;
     ensure!(run.is_success, "the node did not rejoin: {}", run.messages());
     println!("  left and rejoined in {:.1} s", run.elapsed.as_secs_f64());
     scene.await_healthy(&nodes)?;
     quorum_watch::stop_and_verify(&scene.lab, &nodes[..2])?;
-    ensure_eq("CA certificate on the rejoined node", &identity, &ca_checksum(leaver)?)?;
-    ensure_eq("config_version", &(version + 2), &scene.config_version(leaver)?)?;
-    let again = scene.site("again", &[])?;
-    ensure_eq("changes made by site.yml", &Vec::<String>::new(), &again.changed)
+    ensure_eq("CA certificate on the rejoined node", &original_checksum, &ca_checksum(leaving_node)?)?;
+    ensure_eq("config_version", &(version + 2), &scene.config_version(leaving_node)?)?;
+    let second_run = scene.site("again", &[])?;
+    ensure_eq("changes made by site.yml", &Vec::<String>::new(), &second_run.changed)
 }
 
-fn remove_member(scene: &Scene<'_>, label: &str, on: Node, extra_args: Value) -> Result<super::play::Run> {
+fn remove_member(scene: &Scene<'_>, label: &str, member: Node, extra_args: Value) -> Result<super::play::Run> {
     let mut args = json!({ "cluster_name": CLUSTER, "state": "absent", "nodes": [{ "name": "pve4" }] });
     if let (Some(args), Value::Object(extra_args)) = (args.as_object_mut(), extra_args) {
         args.extend(extra_args);
     }
-    scene.task(label, on, "pve_cluster_member", &args, &[])
+    scene.task(label, member, "pve_cluster_member", &args, &[])
 }
 
 /// Tests the refusals that apply while the node is running.
@@ -135,12 +135,12 @@ fn refusals_while_online(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
 /// Tests the refusals that apply even though the node is powered off.
 fn refusals_while_offline(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
     let first = nodes[0];
-    let manager =
+    let manager_status =
         r#"{"node_status":{"pve4":"unknown"},"service_status":{"vm:100":{"node":"pve4","state":"fence"}}}"#;
-    let address = nodes[3].address(LINKS[0]).replace(".14", ".15");
-    let second = nodes[3].address(LINKS[1]).replace(".14", ".15");
-    let pending =
-        format!("pvesh create /cluster/config/nodes/pve5 --link0 {address} --link1 {second} --apiversion 1");
+    let link0_address = nodes[3].address(LINKS[0]).replace(".14", ".15");
+    let link1_address = nodes[3].address(LINKS[1]).replace(".14", ".15");
+    let admit_pve5 =
+        format!("pvesh create /cluster/config/nodes/pve5 --link0 {link0_address} --link1 {link1_address} --apiversion 1");
     let cases: [(&str, &str, &str, String, String); 5] = [
         (
             "guests",
@@ -161,7 +161,7 @@ fn refusals_while_offline(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
             "ha-resources",
             "vm:100",
             "{}",
-            format!("echo '{manager}' >/etc/pve/ha/manager_status"),
+            format!("echo '{manager_status}' >/etc/pve/ha/manager_status"),
             "rm /etc/pve/ha/manager_status".into(),
         ),
         (
@@ -171,19 +171,19 @@ fn refusals_while_offline(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
             "printf 'local: 100-0\\n\\ttarget pve4\\n' >/etc/pve/replication.cfg".into(),
             "rm /etc/pve/replication.cfg".into(),
         ),
-        ("pending-admission", "pve5", "{}", pending, "pvecm delnode pve5; rm -r /etc/pve/nodes/pve5".into()),
+        ("pending-admission", "pve5", "{}", admit_pve5, "pvecm delnode pve5; rm -r /etc/pve/nodes/pve5".into()),
     ];
     // The HA manager would correct the state that is faked here.
-    let control_ha_managers = |verb: &str| {
+    let control_ha_managers = |action: &str| {
         nodes[..3]
             .iter()
-            .try_for_each(|node| scene.sh(*node, &format!("systemctl {verb} pve-ha-crm")).map(drop))
+            .try_for_each(|node| scene.sh(*node, &format!("systemctl {action} pve-ha-crm")).map(drop))
     };
     control_ha_managers("stop")?;
-    for (id, word, args, set_up, clean_up) in cases {
+    for (id, fragment, args, set_up, clean_up) in cases {
         scene.sh(first, &set_up).context(id)?;
         let run = remove_member(scene, id, first, serde_json::from_str(args)?)?;
-        ensure_refused(&run, &[&format!("[{id}]"), word])?;
+        ensure_refused(&run, &[&format!("[{id}]"), fragment])?;
         if id == "replication" {
             let run = scene.task(
                 "replication-ignored",
@@ -202,39 +202,39 @@ fn refusals_while_offline(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
 /// Kills the removal while pvecm is running.
 fn kill_removal(scene: &Scene<'_>, member: Node) -> Result<()> {
     thread::scope(|threads| {
-        let play = threads.spawn(|| scene.play("remove.yml", "struck").args(["-e", "pve_remove=pve4"]).run());
+        let play = threads.spawn(|| scene.play("remove.yml", "killed").args(["-e", "pve_remove=pve4"]).run());
         stop_at_step::kill_at(&scene.lab, member, "remove pve4 from the cluster")?;
         let run = play.join().map_err(|_| anyhow!("the playbook thread panicked"))??;
         ensure!(!run.is_success, "the removal succeeded although its process was killed");
-        let held = scene.sh(member, "ls /etc/pve/priv/lock")?;
-        ensure!(held.contains("sddc-pve-nodelist"), "the killed operation holds no lock: {held}");
+        let locks = scene.sh(member, "ls /etc/pve/priv/lock")?;
+        ensure!(locks.contains("sddc-pve-nodelist"), "the killed operation holds no lock: {locks}");
         Ok(())
     })
 }
 
 /// Lists the files that mention a node or one of its addresses. Excludes pmxcfs's own files, the record of revoked
 /// keys, the host names that node_prepare maintains, and logs.
-fn leftovers(scene: &Scene<'_>, on: Node, of: Node) -> Result<String> {
+fn leftovers(scene: &Scene<'_>, member: Node, removed: Node) -> Result<String> {
     let patterns: String = [LINKS[0], LINKS[1]]
         .iter()
-        .map(|link| format!(" -e {}", of.address(*link).replace('.', "\\.")))
+        .map(|link| format!(" -e {}", removed.address(*link).replace('.', "\\.")))
         .collect();
     scene.sh(
-        on,
+        member,
         &format!(
-            "ls -d /etc/pve/nodes/{of} 2>/dev/null; grep -rlsw -e {of}{patterns} /etc/pve /etc/corosync /root/.ssh /etc/ssh \
+            "ls -d /etc/pve/nodes/{removed} 2>/dev/null; grep -rlsw -e {removed}{patterns} /etc/pve /etc/corosync /root/.ssh /etc/ssh \
              | grep -v -e '/etc/pve/\\.' -e /revoked-keys || true"
         ),
     )
 }
 
 /// Verifies that no member has leftovers of the removed node, and that the members form one cluster.
-fn ensure_removed(scene: &Scene<'_>, remaining: &[Node], leaver: Node) -> Result<()> {
+fn ensure_removed(scene: &Scene<'_>, remaining: &[Node], leaving_node: Node) -> Result<()> {
     scene.await_healthy(remaining)?;
     let versions: Vec<u64> = remaining.iter().map(|node| scene.config_version(*node)).collect::<Result<_>>()?;
     ensure!(versions.iter().all(|version| *version == versions[0]), "config versions differ: {versions:?}");
     for node in remaining {
-        let files = leftovers(scene, *node, leaver)?;
+        let files = leftovers(scene, *node, leaving_node)?;
         ensure!(files.is_empty(), "{node} still has these leftovers:\n{files}");
         let keys = scene.sh(*node, "cat /root/.ssh/authorized_keys")?;
         for other in remaining {

@@ -21,8 +21,8 @@ pub fn links_by_network(scene: &Scene<'_>) -> Result<()> {
         scene.play(playbook, label).inventory(inventory.clone()).args(["-e", networks]).run()
     };
 
-    let elsewhere = networks.replace(&LINKS[1].subnet(), "192.0.2.0/24");
-    let run = play("no-address", "site.yml", &elsewhere)?;
+    let foreign_networks = networks.replace(&LINKS[1].subnet(), "192.0.2.0/24");
+    let run = play("no-address", "site.yml", &foreign_networks)?;
     ensure_refused(&run, &["pve1: it has no address in 192.0.2.0/24, the network of link 0"])?;
     for node in &nodes {
         let files = scene.sh(*node, "find /etc/corosync /etc/pve -name corosync.conf")?;
@@ -38,9 +38,9 @@ pub fn links_by_network(scene: &Scene<'_>) -> Result<()> {
             ensure_eq("ring addresses", &expected, &ring_addresses(scene, *node, number)?)?;
         }
     }
-    let again = play("again", "site.yml", &networks)?;
-    ensure!(again.is_success, "the second run failed: {}", again.messages());
-    ensure_eq("changes in the second run", &Vec::<String>::new(), &again.changed)?;
+    let second_run = play("again", "site.yml", &networks)?;
+    ensure!(second_run.is_success, "the second run failed: {}", second_run.messages());
+    ensure_eq("changes in the second run", &Vec::<String>::new(), &second_run.changed)?;
     let check = play("check", "check.yml", &networks)?;
     ensure!(check.is_success, "check.yml reports problems: {}", check.messages());
     Ok(())
@@ -54,10 +54,10 @@ fn ring_addresses(scene: &Scene<'_>, node: Node, link: u8) -> Result<Vec<String>
 
 /// Writes a copy of the lab's inventory without any link variables, and returns its path.
 pub(super) fn without_links(scene: &Scene<'_>) -> Result<PathBuf> {
-    let own = scene.project.lab_inventory();
-    let text = fs::read_to_string(&own).with_context(|| format!("cannot read {}", own.display()))?;
+    let source = scene.project.lab_inventory();
+    let text = fs::read_to_string(&source).with_context(|| format!("cannot read {}", source.display()))?;
     let strip_links = |line: &str| {
-        line.split(' ').filter(|word| !word.starts_with("pve_link")).collect::<Vec<_>>().join(" ")
+        line.split(' ').filter(|field| !field.starts_with("pve_link")).collect::<Vec<_>>().join(" ")
     };
     let path = scene.dir().join("inventory");
     fs::write(&path, text.lines().map(|line| strip_links(line) + "\n").collect::<String>())?;

@@ -15,7 +15,7 @@ const UNIT: &str = "sddc-pve-link-probe.service";
 const KEY: &str = "acceptance-key-0123456789-abcdefghij";
 
 /// Tests network faults, the behaviour of the responder, the role, and probing while corosync is running.
-pub fn all(scene: &Scene<'_>) -> Result<()> {
+pub fn run_all(scene: &Scene<'_>) -> Result<()> {
     let nodes = scene.fresh(3)?;
     healthy_network(scene, &nodes)?;
     faults(scene, &nodes)?;
@@ -29,7 +29,7 @@ pub fn all(scene: &Scene<'_>) -> Result<()> {
 /// task.
 pub(super) fn plays(hosts: &[Node], count: u32) -> Value {
     let names: Vec<String> = hosts.iter().map(Node::to_string).collect();
-    let all = |register: &str, field: &str| {
+    let collect = |register: &str, field: &str| {
         format!("{{{{ ansible_play_hosts | map('extract', hostvars, ['{register}', '{field}']) | list }}}}")
     };
     let links = json!([{ "number": 0, "address": "{{ pve_link0 | default(ansible_host) }}" },
@@ -38,11 +38,11 @@ pub(super) fn plays(hosts: &[Node], count: u32) -> Value {
         { "name": "listen", "sddc.pve.pve_link_probe": { "state": "listening", "links": links, "key": KEY },
           "register": "listening" },
         { "name": "measure", "sddc.pve.pve_link_probe":
-            { "state": "probed", "listeners": all("listening", "listener"), "key": KEY, "count": count },
+            { "state": "probed", "listeners": collect("listening", "listener"), "key": KEY, "count": count },
           "register": "probed" },
         { "name": "stop", "sddc.pve.pve_link_probe": { "state": "absent" }, "register": "heard" },
-        { "name": "judge", "sddc.pve.pve_link_probe":
-            { "state": "compared", "rows": all("probed", "row"), "listeners": all("heard", "listener") },
+        { "name": "evaluate", "sddc.pve.pve_link_probe":
+            { "state": "compared", "rows": collect("probed", "row"), "listeners": collect("heard", "listener") },
           "run_once": true, "register": "mesh" },
         { "name": "show", "ansible.builtin.debug": { "msg": "{{ [mesh.msg] + mesh.report }}" }, "run_once": true },
     ]}])
@@ -75,21 +75,21 @@ fn healthy_network(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
 
 /// Injects one fault at a time on fresh nodes, and verifies that the probe reports it without changing the nodes.
 fn faults(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
-    let [one, two, three] = [nodes[0], nodes[1], nodes[2]];
-    let at = |node: Node, link: usize| node.address(LINKS[link]);
+    let [first, second, third] = [nodes[0], nodes[1], nodes[2]];
+    let address = |node: Node, link: usize| node.address(LINKS[link]);
     let before = scene.baseline(nodes)?;
-    let faulty_networks = || NetworkImpairments::new(&scene.lab);
-    let ensure_reported = |run: &Run, is_refused: bool, what: &str, fragments: &[&str]| -> Result<()> {
-        ensure_outcome(run, is_refused, fragments).with_context(|| what.to_owned())?;
-        scene.ensure_unchanged_except(&before, &["/root/.ansible"]).with_context(|| what.to_owned())?;
-        println!("  {what}: {}", fragments.join(" … "));
+    let new_impairments = || NetworkImpairments::new(&scene.lab);
+    let ensure_reported = |run: &Run, is_refused: bool, description: &str, fragments: &[&str]| -> Result<()> {
+        ensure_outcome(run, is_refused, fragments).with_context(|| description.to_owned())?;
+        scene.ensure_unchanged_except(&before, &["/root/.ansible"]).with_context(|| description.to_owned())?;
+        println!("  {description}: {}", fragments.join(" … "));
         Ok(())
     };
 
-    let mut bad = faulty_networks()?;
-    bad.delay(one, two, 15, 0)?;
+    let mut impairments = new_impairments()?;
+    impairments.delay(first, second, 15, 0)?;
     let run = probe(scene, "delay", nodes, 20)?;
-    drop(bad);
+    drop(impairments);
     ensure_reported(
         &run,
         true,
@@ -97,88 +97,88 @@ fn faults(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
         &["[ERROR link-latency] link 0: pve1 - pve2 ", "ms at best", "below 5 ms"],
     )?;
 
-    let mut bad = faulty_networks()?;
-    bad.delay(one, two, 1, 40)?;
+    let mut impairments = new_impairments()?;
+    impairments.delay(first, second, 1, 40)?;
     let run = probe(scene, "jitter", nodes, 50)?;
-    drop(bad);
+    drop(impairments);
     ensure_reported(&run, false, "jitter", &["[link-jitter] link 0: pve1 - pve2 differ by"])?;
 
-    let bad = faulty_networks()?;
-    bad.drop_matching(&format!(
+    let impairments = new_impairments()?;
+    impairments.drop_matching(&format!(
         "ip saddr {} ip daddr {} udp dport 5405 numgen random mod 100 < 40",
-        at(one, 0),
-        at(three, 0)
+        address(first, 0),
+        address(third, 0)
     ))?;
     let run = probe(scene, "loss", nodes, 100)?;
-    drop(bad);
+    drop(impairments);
     ensure_reported(&run, true, "loss", &["[ERROR link-loss] link 0: ", "% of what pve1 sends to pve3 is lost"])?;
 
-    let bad = faulty_networks()?;
-    bad.drop_matching(&format!("ip daddr {} udp dport 5405", at(three, 0)))?;
+    let impairments = new_impairments()?;
+    impairments.drop_matching(&format!("ip daddr {} udp dport 5405", address(third, 0)))?;
     let run = probe(scene, "blocked-port", nodes, 20)?;
-    drop(bad);
-    let blocked = format!(
+    drop(impairments);
+    let blocked_fragment = format!(
         "nothing from pve1, pve2 reaches pve3 ({}, UDP 5405), though the other way passes",
-        at(three, 0)
+        address(third, 0)
     );
     ensure_reported(
         &run,
         true,
         "blocked port",
-        &["[ERROR links-pass] link 0: ", &blocked, "let UDP 5405 to 5412 in"],
+        &["[ERROR links-pass] link 0: ", &blocked_fragment, "let UDP 5405 to 5412 in"],
     )?;
 
-    let bad = faulty_networks()?;
-    bad.drop_matching(&format!("ip saddr {} ip daddr {}", at(two, 1), at(one, 1)))?;
+    let impairments = new_impairments()?;
+    impairments.drop_matching(&format!("ip saddr {} ip daddr {}", address(second, 1), address(first, 1)))?;
     let run = probe(scene, "one-way", nodes, 20)?;
-    drop(bad);
-    let blocked = format!(
+    drop(impairments);
+    let blocked_fragment = format!(
         "link 1: nothing from pve2 reaches pve1 ({}, UDP 5406), though the other way passes",
-        at(one, 1)
+        address(first, 1)
     );
-    ensure_reported(&run, true, "one-way block", &[&blocked, "1 of 6 checks failed"])?;
+    ensure_reported(&run, true, "one-way block", &[&blocked_fragment, "1 of 6 checks failed"])?;
     ensure!(!output(&run).contains("nothing from pve1"), "the working direction is also reported as blocked: {}", run.output);
 
-    let mut bad = faulty_networks()?;
-    bad.limit_mtu(three, LINKS[1], 1400)?;
+    let mut impairments = new_impairments()?;
+    impairments.limit_mtu(third, LINKS[1], 1400)?;
     let run = probe(scene, "mtu", nodes, 20)?;
-    drop(bad);
+    drop(impairments);
     // The limit is 1400, or 1404 if the kernel allows for a VLAN tag.
-    let narrow = [
+    let mtu_fragments = [
         "[ERROR path-mtu] link 1: packets of more than 140",
         "bytes from pve1, pve2 are lost on the way to pve3",
     ];
-    ensure_reported(&run, true, "MTU 1400", &[narrow[0], narrow[1], "interface sends 1500"])?;
+    ensure_reported(&run, true, "MTU 1400", &[mtu_fragments[0], mtu_fragments[1], "interface sends 1500"])?;
 
-    scene.lab.unplug(three, Some(LINKS[1]))?;
+    scene.lab.unplug(third, Some(LINKS[1]))?;
     // The neighbour cache would keep the entries of the disconnected node for several seconds.
     for node in nodes {
         scene.sh(*node, "ip neighbour flush dev nic1")?;
     }
     let run = probe(scene, "cut", nodes, 20);
-    scene.lab.plug_in(three, Some(LINKS[1]))?;
-    let cut = format!("the address of {three}: it is up, so its cable, VLAN or address is not right");
-    ensure_reported(&run?, true, "cable cut", &["[ERROR links-pass] link 1: no host answers", &cut])
+    scene.lab.plug_in(third, Some(LINKS[1]))?;
+    let cut_fragment = format!("the address of {third}: it is up, so its cable, VLAN or address is not right");
+    ensure_reported(&run?, true, "cable cut", &["[ERROR links-pass] link 1: no host answers", &cut_fragment])
 }
 
 /// Verifies that a node that dies after starting to listen is distinguished from one whose port is blocked.
 fn dead_host(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
-    let (living, dead) = (&nodes[..2], nodes[2]);
+    let (running, failing_node) = (&nodes[..2], nodes[2]);
     let mut listen = plays(nodes, 20);
     listen[0]["tasks"].as_array_mut().context("the play has no tasks")?.truncate(1);
     let run = scene.tasks("dead-listen", listen, &[])?;
     ensure!(run.is_success, "the responders did not start: {}", run.messages());
-    scene.lab.kill(dead)?;
+    scene.lab.kill(failing_node)?;
     let listeners: Vec<Value> = nodes.iter().map(|node| listener(*node)).collect();
     let measure = json!({ "state": "probed", "listeners": listeners, "key": KEY });
-    let mut plays = plays(living, 20);
+    let mut plays = plays(running, 20);
     plays[0]["tasks"][0] = json!({ "name": "nothing", "ansible.builtin.debug": { "msg": "the responders are already listening" } });
     plays[0]["tasks"][1]["sddc.pve.pve_link_probe"] = measure;
     let run = scene.tasks("dead", plays, &[]);
-    scene.lab.start(dead)?;
-    let reported = "took no part";
-    ensure_outcome(&run?, true, &["[ERROR links-pass]", reported, "pve3", "down or cut off"])?;
-    println!("  dead host: {reported} … down or cut off");
+    scene.lab.start(failing_node)?;
+    let fragment = "took no part";
+    ensure_outcome(&run?, true, &["[ERROR links-pass]", fragment, "pve3", "down or cut off"])?;
+    println!("  dead host: {fragment} … down or cut off");
     Ok(())
 }
 
@@ -193,7 +193,7 @@ fn listener(node: Node) -> Value {
 
 /// A script that captures one genuine request meant for another node. It sends that node forged and modified requests,
 /// then the original, and then replays the original twice.
-const REPLAY: &str = r#"
+const REPLAY_SCRIPT: &str = r#"
 import socket, sys
 own, peer = sys.argv[1:]
 trap = socket.socket(socket.AF_INET, socket.SOCK_DGRAM)
@@ -218,51 +218,51 @@ print("replayed", answer(ask), answer(ask))
 
 /// Verifies that the responder does not leak its key, ignores forged and replayed requests, and exits on its own.
 fn responder(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
-    let (one, two) = (nodes[0], nodes[1]);
-    let listen = json!({ "state": "listening", "links": [{ "number": 0, "address": one.address(LINKS[0]) }],
+    let (first, second) = (nodes[0], nodes[1]);
+    let listen = json!({ "state": "listening", "links": [{ "number": 0, "address": first.address(LINKS[0]) }],
         "key": KEY, "lifetime": 40 });
-    let run = scene.task("listen", one, "pve_link_probe", &listen, &["-vvv"])?;
+    let run = scene.task("listen", first, "pve_link_probe", &listen, &["-vvv"])?;
     ensure!(run.is_success, "the responder did not start: {}", run.messages());
     ensure!(!run.output.contains(KEY), "the key appears in the output: {}", run.output);
-    let sockets = scene.sh(one, "ss --no-header -ulpne 'sport >= 5405 and sport <= 5412'")?;
+    let sockets = scene.sh(first, "ss --no-header -ulpne 'sport >= 5405 and sport <= 5412'")?;
     ensure_eq("number of responder sockets", &1, &sockets.lines().count())?;
-    ensure!(sockets.contains(&format!("{}:5405", one.address(LINKS[0]))), "the responder listens on the wrong address: {sockets}");
+    ensure!(sockets.contains(&format!("{}:5405", first.address(LINKS[0]))), "the responder listens on the wrong address: {sockets}");
     // The key is read from a file outside the searched directories, so that the search itself does not leak it.
-    scene.lab.write(one, "/dev/shm/key", KEY)?;
+    scene.lab.write(first, "/dev/shm/key", KEY)?;
     let search = format!(
         "grep -rlsFf /dev/shm/key /run /var/log /var/lib/sddc-pve /tmp /root/.ansible; grep -lsFf /dev/shm/key \
          /proc/[0-9]*/cmdline /proc/[0-9]*/environ; systemctl show {UNIT} | grep -Ff /dev/shm/key; journalctl --no-pager | \
          grep -cFf /dev/shm/key; rm /dev/shm/key"
     );
-    ensure_eq("files and journal lines that contain the key", &"0\n".to_owned(), &scene.sh(one, &search)?)?;
+    ensure_eq("files and journal lines that contain the key", &"0\n".to_owned(), &scene.sh(first, &search)?)?;
 
-    scene.lab.write(two, "/dev/shm/replay.py", REPLAY)?;
+    scene.lab.write(second, "/dev/shm/replay.py", REPLAY_SCRIPT)?;
     let script = format!(
         "python3 /dev/shm/replay.py {} {} >/dev/shm/replayed 2>&1 & echo started",
-        two.address(LINKS[0]),
-        one.address(LINKS[0])
+        second.address(LINKS[0]),
+        first.address(LINKS[0])
     );
-    scene.sh(two, &script)?;
-    let trap = json!({ "number": 0, "address": two.address(LINKS[0]), "port": 7777 });
-    let listeners = json!([listener(two), { "node": "pve1", "links": [trap] }]);
+    scene.sh(second, &script)?;
+    let capture_endpoint = json!({ "number": 0, "address": second.address(LINKS[0]), "port": 7777 });
+    let listeners = json!([listener(second), { "node": "pve1", "links": [capture_endpoint] }]);
     let measure =
         json!({ "state": "probed", "node": "pve2", "listeners": listeners, "key": KEY, "count": 1 });
-    let run = scene.task("trap", two, "pve_link_probe", &measure, &[])?;
+    let run = scene.task("trap", second, "pve_link_probe", &measure, &[])?;
     ensure!(run.is_success, "the probe request was not sent: {}", run.messages());
-    scene.wait_until(two, "grep -q replayed /dev/shm/replayed")?;
-    let reported = scene.sh(two, "cat /dev/shm/replayed")?;
-    let lines: Vec<&str> = reported.lines().collect();
-    let [forged, good, replayed] = lines[..] else { anyhow::bail!("the replay script did not finish: {reported}") };
+    scene.wait_until(second, "grep -q replayed /dev/shm/replayed")?;
+    let script_output = scene.sh(second, "cat /dev/shm/replayed")?;
+    let lines: Vec<&str> = script_output.lines().collect();
+    let [forged, genuine, replayed] = lines[..] else { anyhow::bail!("the replay script did not finish: {script_output}") };
     ensure_eq("replies to forged requests", &"forged None None None", &forged)?;
     ensure_eq("replies to a replayed request", &"replayed None None", &replayed)?;
-    let words: Vec<&str> = good.split(' ').collect();
-    let lengths = [words[1], words[3]].map(str::parse::<usize>);
-    let [Ok(reply_size), Ok(request_size)] = lengths else { anyhow::bail!("the genuine request got no reply: {reported}") };
+    let fields: Vec<&str> = genuine.split(' ').collect();
+    let lengths = [fields[1], fields[3]].map(str::parse::<usize>);
+    let [Ok(reply_size), Ok(request_size)] = lengths else { anyhow::bail!("the genuine request got no reply: {script_output}") };
     ensure!(reply_size <= request_size, "the reply ({reply_size} bytes) is larger than the request ({request_size} bytes)");
-    println!("  responder: {forged}; {good}; {replayed}");
+    println!("  responder: {forged}; {genuine}; {replayed}");
 
-    scene.wait_until(one, &format!("systemctl show --property=LoadState {UNIT} | grep -x LoadState=not-found"))?;
-    ensure_no_listeners(scene, &[one])
+    scene.wait_until(first, &format!("systemctl show --property=LoadState {UNIT} | grep -x LoadState=not-found"))?;
+    ensure_no_listeners(scene, &[first])
 }
 
 fn ensure_no_listeners(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
@@ -276,12 +276,12 @@ fn ensure_no_listeners(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
 /// Verifies that site.yml refuses a faulty network before it changes any cluster configuration, and that it forms a
 /// cluster on a healthy network, even with a single fork.
 fn role(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
-    let bad = NetworkImpairments::new(&scene.lab)?;
-    let three = nodes[2].address(LINKS[1]);
-    bad.drop_matching(&format!("ip daddr {three} udp dport 5406"))?;
+    let impairments = NetworkImpairments::new(&scene.lab)?;
+    let third_address = nodes[2].address(LINKS[1]);
+    impairments.drop_matching(&format!("ip daddr {third_address} udp dport 5406"))?;
     let run = scene.play("site.yml", "site-blocked").run()?;
     let check_run = scene.play("site.yml", "site-check").args(["--check"]).run()?;
-    drop(bad);
+    drop(impairments);
     ensure_outcome(
         &run,
         true,
@@ -289,8 +289,8 @@ fn role(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
     )?;
     ensure!(check_run.is_success && !check_run.output.contains("JITTER"), "check mode failed or ran the probe");
     for node in nodes {
-        let conf = "ls /etc/pve/corosync.conf /etc/corosync/corosync.conf 2>/dev/null; true";
-        ensure_eq("corosync configuration files", &String::new(), &scene.sh(*node, conf)?)?;
+        let list_conf_files = "ls /etc/pve/corosync.conf /etc/corosync/corosync.conf 2>/dev/null; true";
+        ensure_eq("corosync configuration files", &String::new(), &scene.sh(*node, list_conf_files)?)?;
     }
     ensure_no_listeners(scene, nodes)?;
     println!("  site.yml: refused before anything was changed");
@@ -308,9 +308,9 @@ fn role(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
         "a responder is reported as a change: {:?}",
         run.changed
     );
-    let again = scene.site("site-again", &[])?;
-    ensure!(!again.output.contains("JITTER"), "the links were probed although the cluster needs no change");
-    ensure_eq("changes in the second run", &Vec::<String>::new(), &again.changed)
+    let second_run = scene.site("site-again", &[])?;
+    ensure!(!second_run.output.contains("JITTER"), "the links were probed although the cluster needs no change");
+    ensure_eq("changes in the second run", &Vec::<String>::new(), &second_run.changed)
 }
 
 /// Verifies that a running corosync keeps its ports, ring and links, and that the probe reports measuring alongside it.

@@ -35,15 +35,15 @@ pub fn change(scene: &Scene<'_>) -> Result<()> {
             cluster.play(playbook, &format!("preview-{playbook}"), &[])?.args(["--check"]).succeed()?;
         ensure_eq(&format!("changes predicted by {playbook}"), &Vec::<String>::new(), &preview.changed)?;
     }
-    let bare = super::link_networks::without_links(scene)?;
-    ensure_refused(&scene.play("links.yml", "bare").inventory(bare).run()?, &["names no link"])?;
+    let linkless_inventory = super::link_networks::without_links(scene)?;
+    ensure_refused(&scene.play("links.yml", "bare").inventory(linkless_inventory).run()?, &["names no link"])?;
 
-    let ring = cluster.ring_ids()?;
-    let [first, second] = LINKS.map(|link| prefix(&cluster.nodes[0].address(link)));
-    let (link0, link1) = (format!("pve_link0={first}"), format!("pve_link1={second}"));
+    let ring_ids = cluster.ring_ids()?;
+    let [first_prefix, second_prefix] = LINKS.map(|link| prefix(&cluster.nodes[0].address(link)));
+    let (link0, link1) = (format!("pve_link0={first_prefix}"), format!("pve_link1={second_prefix}"));
     let only_first = [(link1.as_str(), "unused=")];
-    let noted = cluster.play("site.yml", "noted", &only_first)?.args(["--check"]).succeed()?;
-    ensure!(noted.output.contains("sddc.pve.links"), "site.yml does not refer to the links playbook");
+    let site_preview = cluster.play("site.yml", "noted", &only_first)?.args(["--check"]).succeed()?;
+    ensure!(site_preview.output.contains("sddc.pve.links"), "site.yml does not refer to the links playbook");
     let before = scene.baseline(&cluster.nodes)?;
     let preview = cluster.play("links.yml", "preview", &only_first)?.args(["--check", "--diff"]).succeed()?;
     ensure!(preview.output.contains("would change: remove link 1"), "the preview does not show the change");
@@ -52,13 +52,13 @@ pub fn change(scene: &Scene<'_>) -> Result<()> {
     cluster.ensure_links(&[(0, 0)])?;
 
     // Only one node changes its address, so the temporary link shares two addresses with the old link.
-    let (old, new) = (cluster.nodes[2].address(LINKS[0]), format!("{first}203"));
+    let (old, new) = (cluster.nodes[2].address(LINKS[0]), format!("{first_prefix}203"));
     scene.sh(cluster.nodes[2], &format!("ip address add {new}/24 dev vmbr0"))?;
     let (old, new) = (format!("pve_link0={old}"), format!("pve_link0={new}"));
     cluster.play("links.yml", "spare", &[only_first[0], (&old, &new)])?.succeed()?;
-    scene.sh(cluster.nodes[2], &format!("corosync-cfgtool -s | grep -q '= {first}203'"))?;
+    scene.sh(cluster.nodes[2], &format!("corosync-cfgtool -s | grep -q '= {first_prefix}203'"))?;
 
-    let (moved, added) = (format!("pve_link0={second}"), format!("pve_link3={first}"));
+    let (moved, added) = (format!("pve_link0={second_prefix}"), format!("pve_link3={first_prefix}"));
     let swapped =
         [(link0.as_str(), added.as_str()), (&link1, &moved), (" pve_link0", ",priority=20 pve_link0")];
     cluster.play("links.yml", "swapped", &swapped)?.succeed()?;
@@ -69,7 +69,7 @@ pub fn change(scene: &Scene<'_>) -> Result<()> {
         &Vec::<String>::new(),
         &cluster.play("links.yml", "again", &swapped)?.succeed()?.changed,
     )?;
-    ensure_eq("rings", &ring, &cluster.ring_ids()?)?;
+    ensure_eq("rings", &ring_ids, &cluster.ring_ids()?)?;
     let disarm_count = scene
         .sh(cluster.nodes[0], "grep -c '\"disarm_high_availability\"' /var/log/pve-cluster-audit.jsonl")?;
     ensure_eq("number of times HA was disarmed", &"3", &disarm_count.trim())?;
@@ -82,7 +82,7 @@ pub fn change(scene: &Scene<'_>) -> Result<()> {
 pub fn rolled_back(scene: &Scene<'_>) -> Result<()> {
     let scene = &scene.with_delays()?;
     let cluster = InventoriedCluster::new(scene, scene.formed(3)?)?;
-    let (nodes, ring) = (&cluster.nodes, cluster.ring_ids()?);
+    let (nodes, ring_ids) = (&cluster.nodes, cluster.ring_ids()?);
     let renumbered = [("pve_link1=", "pve_link2=")];
     let rule = "PREROUTING -p udp --dport 5407 -j DROP";
     scene.sh(nodes[2], &format!("iptables -t mangle -A {rule}"))?;
@@ -90,13 +90,13 @@ pub fn rolled_back(scene: &Scene<'_>) -> Result<()> {
     ensure_refused(&cluster.play("links.yml", "measured", &renumbered)?.run()?, &["link 2"])?;
     ensure_eq("config_version", &version, &scene.config_version(nodes[0])?)?;
 
-    let ahead = stop_at_step::watch(nodes[0], "links", 2)?;
+    let watcher = stop_at_step::watch(nodes[0], "links", 2)?;
     let marker = format!("controller={}", scene.dir().display());
     let play =
         cluster.play("links.yml", "unmeasured", &renumbered)?.args(["-e", "pve_probe=false", "-e", &marker]);
     thread::scope(|threads| {
         threads.spawn(|| play.run());
-        ahead.await_paused()?.context("the link operation finished before it could be stopped")?;
+        watcher.await_paused()?.context("the link operation finished before it could be stopped")?;
         super::interrupted_joins::kill_controller(nodes, &marker)
     })?;
     stop_at_step::resume(&scene.lab, nodes[0])?;
@@ -104,7 +104,7 @@ pub fn rolled_back(scene: &Scene<'_>) -> Result<()> {
     scene.sh(nodes[2], &format!("iptables -t mangle -D {rule}"))?;
     ensure_eq("config_version", &(version + 2), &scene.config_version(nodes[2])?)?;
     cluster.ensure_links(&[(0, 0), (1, 1)])?;
-    ensure_eq("rings", &ring, &cluster.ring_ids()?)
+    ensure_eq("rings", &ring_ids, &cluster.ring_ids()?)
 }
 
 /// Returns an address without its last octet, such as `10.88.0.`.
@@ -147,9 +147,9 @@ impl<'s, 'a> InventoriedCluster<'s, 'a> {
             let link = |(number, network): &(u8, usize)| {
                 format!("{number} {} connected connected", node.address(LINKS[*network]))
             };
-            let line = r"corosync-cfgtool -s | awk '/^LINK/ {print $3} /addr/ {print $3} /connected/ {print $NF}' | xargs";
+            let command = r"corosync-cfgtool -s | awk '/^LINK/ {print $3} /addr/ {print $3} /connected/ {print $NF}' | xargs";
             let expected = Vec::from_iter(links.iter().map(link)).join(" ");
-            ensure_eq(&format!("links of {node}"), &expected.as_str(), &self.scene.sh(*node, line)?.trim())?;
+            ensure_eq(&format!("links of {node}"), &expected.as_str(), &self.scene.sh(*node, command)?.trim())?;
         }
         Ok(())
     }

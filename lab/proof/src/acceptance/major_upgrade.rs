@@ -27,8 +27,8 @@ const FILES: [(&str, &str); 4] = [
     ("pve8to9", include_str!("../../releases/pve8to9")),
     ("ceph", include_str!("../../releases/ceph")),
 ];
-const VERSION: &str = "dpkg-query --showformat='${Version}' --show pve-manager";
-const SOURCES: &str = "cat /etc/apt/sources.list /etc/apt/sources.list.d/*";
+const PRINT_VERSION: &str = "dpkg-query --showformat='${Version}' --show pve-manager";
+const PRINT_SOURCES: &str = "cat /etc/apt/sources.list /etc/apt/sources.list.d/*";
 
 /// Builds an 8.4 cluster with guests and Ceph objects. Also returns the hash of the objects.
 fn old_cluster<'a>(scene: &Scene<'a>) -> Result<(Scene<'a>, Vec<Node>, String)> {
@@ -78,24 +78,24 @@ fn full_upgrade(scene: &Scene<'_>) -> Result<()> {
         for step in NODE_STEPS {
             kill_at_step(&scene, nodes[0], "upgrade", step, &[])?;
         }
-        let first = upgrade(&scene, "first", &["-e", "pve_upgrade_nodes=pve1"])?;
-        ensure_outcome(&first, true, &["pve2: waits for a later run", "Compare /etc/lab-edited.conf.dpkg-dist"])?;
+        let first_run = upgrade(&scene, "first", &["-e", "pve_upgrade_nodes=pve1"])?;
+        ensure_outcome(&first_run, true, &["pve2: waits for a later run", "Compare /etc/lab-edited.conf.dpkg-dist"])?;
         mixed_releases(&scene, &nodes)?;
         dpkg_is_killed_and_fails(&scene, nodes[1])?;
         let fragments = ["there is no way back", "Deprecated config", "Reload the web interface"];
         ensure_outcome(&upgrade(&scene, "rest", &[])?, true, &fragments)
     })?;
     ensure_upgraded(&scene, &nodes, &objects_hash)?;
-    let again = scene.play("upgrade.yml", "again").succeed()?;
-    ensure_eq("changes in the second run", &Vec::<String>::new(), &again.changed)?;
+    let second_run = scene.play("upgrade.yml", "again").succeed()?;
+    ensure_eq("changes in the second run", &Vec::<String>::new(), &second_run.changed)?;
     scene.lab.down(false)
 }
 
 /// Gives each node different obstacles to the upgrade, and verifies that one run reports all of them.
 fn all_findings_in_one_run(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
-    let vendor =
+    let add_vendor_source =
         "echo 'deb [trusted=yes] file:/srv/mirror/vendor bookworm main' >/etc/apt/sources.list.d/vendor.list";
-    scene.sh(nodes[0], &format!("{vendor}; apt-mark hold lab-base"))?;
+    scene.sh(nodes[0], &format!("{add_vendor_source}; apt-mark hold lab-base"))?;
     scene.sh(
         nodes[1],
         "echo net.ipv4.ip_forward=1 >/etc/sysctl.conf; echo auto x >/etc/network/interfaces.new",
@@ -105,7 +105,7 @@ fn all_findings_in_one_run(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
         "printf 'hostpci0: 0000:01:00.0\\nmemory: 64\\n' >/etc/pve/local/qemu-server/102.conf; qm start 102",
     )?;
     let before = scene.baseline(nodes)?;
-    let found = [
+    let expected_findings = [
         "pve1: [ERROR held-packages] lab-base is held",
         "pve1: [ERROR third-party-sources] file:/srv/mirror/vendor",
         "pve1: [ERROR new-packages] apt fails with the sources of trixie",
@@ -114,24 +114,24 @@ fn all_findings_in_one_run(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
         "pve3: [ERROR guests] [guest-stays] VM 102",
         "pve_upgrade_accept=held-packages,network-at-boot,sysctl-conf,third-party-sources",
     ];
-    ensure_outcome(&scene.play("upgrade.yml", "findings").run()?, false, &found)?;
+    ensure_outcome(&scene.play("upgrade.yml", "findings").run()?, false, &expected_findings)?;
     scene.ensure_unchanged_except(&before, &["/etc/pve"])?;
     scene.sh(nodes[0], "rm /etc/apt/sources.list.d/vendor.list; apt-mark unhold lab-base")?;
     scene.sh(nodes[1], "rm /etc/network/interfaces.new")?;
     scene.sh(nodes[2], "qm stop 102; rm /etc/pve/local/qemu-server/102.conf")?;
-    let sources = scene.sh(nodes[0], SOURCES)?;
-    let predicted = upgrade(scene, "check", &["--check"])?;
+    let sources = scene.sh(nodes[0], PRINT_SOURCES)?;
+    let preview = upgrade(scene, "check", &["--check"])?;
     ensure_outcome(
-        &predicted,
+        &preview,
         true,
         &["Ceph: from release 18 to 19", "pve2: gets Proxmox VE 9", "VM 100 (web) migrates"],
     )?;
-    ensure_eq("package sources after --check", &sources, &scene.sh(nodes[0], SOURCES)?)
+    ensure_eq("package sources after --check", &sources, &scene.sh(nodes[0], PRINT_SOURCES)?)
 }
 
 /// Tests the other playbooks while pve1 runs release 9 and the other nodes run release 8.
 fn mixed_releases(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
-    ensure_eq("version on pve2", &"8.4.14".to_owned(), &scene.sh(nodes[1], VERSION)?)?;
+    ensure_eq("version on pve2", &"8.4.14".to_owned(), &scene.sh(nodes[1], PRINT_VERSION)?)?;
     // HA might move the container to pve1.
     let refusal = ["nothing was changed", "container 101", "between two releases", "release-forecast"];
     ensure_outcome(&scene.play("update.yml", "mixed-update").run()?, false, &refusal)?;
@@ -144,8 +144,8 @@ fn mixed_releases(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
 
 fn ensure_upgraded(scene: &Scene<'_>, nodes: &[Node], objects_hash: &str) -> Result<()> {
     for node in nodes {
-        ensure_eq(&format!("version on {node}"), &"9.1.10".to_owned(), &scene.sh(*node, VERSION)?)?;
-        for line in [
+        ensure_eq(&format!("version on {node}"), &"9.1.10".to_owned(), &scene.sh(*node, PRINT_VERSION)?)?;
+        for command in [
             "apt-get update --error-on=any && apt-get check",
             "test ! -e /var/lib/sddc-pve/upgrade.json && test ! -e /run/sddc-pve/upgraded",
             "grep -qx Name=nic0 /etc/systemd/network/50-sddc-pve-nic0.link",
@@ -153,7 +153,7 @@ fn ensure_upgraded(scene: &Scene<'_>, nodes: &[Node], objects_hash: &str) -> Res
             "grep -q 'of trixie' /etc/lvm/lvm.conf && lvmconfig devices/global_filter | grep -q rbd",
             "grep -q 'of trixie' /etc/ssh/sshd_config && sshd -T | grep -qx 'permitrootlogin yes'",
         ] {
-            scene.sh(*node, line)?;
+            scene.sh(*node, command)?;
         }
     }
     scene.lab.verify_root_login(nodes, "after upgrade.yml")?;
@@ -163,9 +163,9 @@ fn ensure_upgraded(scene: &Scene<'_>, nodes: &[Node], objects_hash: &str) -> Res
     // This also shows that the noout flag is no longer set.
     await_ceph_healthy(scene, nodes[0])?;
     scene.sh(nodes[0], "ceph fs get files | grep -q allow_standby_replay")?;
-    let order =
+    let print_restart_order =
         "grep -v ' 18' /var/lib/pve-lab/shared/ceph/log | sed '/^required/q' | cut -c1-3 | uniq | xargs";
-    ensure_eq("restart order of the Ceph daemons", &"mon mgr osd mds req", &scene.sh(nodes[0], order)?.trim())?;
+    ensure_eq("restart order of the Ceph daemons", &"mon mgr osd mds req", &scene.sh(nodes[0], print_restart_order)?.trim())?;
     ensure_eq("objects", &objects_hash, &hash_objects(scene, nodes[2], "read")?.as_str())
 }
 
@@ -215,14 +215,14 @@ fn kill_upgrade_when(
 pub(super) fn kill_at_ceph_step(scene: &Scene<'_>, nodes: &[Node], step: &str, args: &[&str]) -> Result<()> {
     // The standby MDS restarts automatically when standby replay is disabled.
     let is_active = |node: &&Node| scene.sh(**node, "ceph mds stat | grep -q =$(hostname)=up:active").is_ok();
-    let serving = if step == "restart mds" { nodes.iter().find(is_active) } else { None };
-    kill_at_step(scene, *serving.unwrap_or(&nodes[0]), "ceph_upgrade", step, args)
+    let active_mds_node = if step == "restart mds" { nodes.iter().find(is_active) } else { None };
+    kill_at_step(scene, *active_mds_node.unwrap_or(&nodes[0]), "ceph_upgrade", step, args)
 }
 
 fn kill_at_step(scene: &Scene<'_>, node: Node, kind: &str, step: &str, args: &[&str]) -> Result<()> {
-    let ahead = stop_at_step::watch(node, kind, step)?;
+    let watcher = stop_at_step::watch(node, kind, step)?;
     kill_upgrade_when(scene, node, step, args, || {
-        ahead.await_paused()?.map(drop).ok_or_else(|| anyhow!("the operation finished before step {step:?}"))
+        watcher.await_paused()?.map(drop).ok_or_else(|| anyhow!("the operation finished before step {step:?}"))
     })
 }
 
@@ -233,11 +233,11 @@ fn dpkg_is_killed_and_fails(scene: &Scene<'_>, node: Node) -> Result<()> {
     kill_upgrade_when(scene, node, "dpkg", &[], || {
         // Opening the pipe returns once the preinst script of pve-manager reads from it. The script then blocks for as
         // long as the pipe is open.
-        let hold = "exec 3>/root/unpacking; rm /root/unpacking; sleep 60 >/dev/null 2>&1 &";
+        let hold_pipe_open = "exec 3>/root/unpacking; rm /root/unpacking; sleep 60 >/dev/null 2>&1 &";
         ensure!(
             scene
                 .lab
-                .exec_within(node, &["sh", "-c", hold], lab_nodes::ready::HANG_TIMEOUT.as_secs())?
+                .exec_within(node, &["sh", "-c", hold_pipe_open], lab_nodes::ready::HANG_TIMEOUT.as_secs())?
                 .status
                 .success(),
             "dpkg did not start"
@@ -246,7 +246,7 @@ fn dpkg_is_killed_and_fails(scene: &Scene<'_>, node: Node) -> Result<()> {
     })?;
     scene.sh(node, "touch /root/postinst-fails")?;
     ensure_outcome(&upgrade(scene, "postinst", &[])?, false, &["do not reboot", "a storage plugin does not load"])?;
-    let back = ["-e", "pve_maintenance=pve2", "-e", "pve_maintenance_state=absent"];
-    ensure_outcome(&scene.play("maintenance.yml", "half").args(back).run()?, false, &["is not finished"])?;
+    let end_maintenance = ["-e", "pve_maintenance=pve2", "-e", "pve_maintenance_state=absent"];
+    ensure_outcome(&scene.play("maintenance.yml", "half").args(end_maintenance).run()?, false, &["is not finished"])?;
     scene.sh(node, "rm /root/postinst-fails").map(drop)
 }

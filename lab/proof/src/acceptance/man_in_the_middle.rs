@@ -13,7 +13,7 @@ use crate::lab::{LINKS, Node};
 const CLUSTER: &str = "sddc-cluster";
 /// A TLS server that stands in for the member's API on port 8006. It presents its own certificate and records
 /// everything it receives.
-const LISTENER: &str = r#"
+const LISTENER_SCRIPT: &str = r#"
 import socket, ssl, threading
 context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
 context.load_cert_chain("/root/middle.pem")
@@ -21,13 +21,13 @@ heard = open("/root/heard", "ab", 0)
 def serve(plain):
     try:
         plain.settimeout(20)
-        with context.wrap_socket(plain, server_side=True) as reported:
-            reported.settimeout(2)
+        with context.wrap_socket(plain, server_side=True) as tls:
+            tls.settimeout(2)
             try:
-                while data := reported.recv(65536):
+                while data := tls.recv(65536):
                     heard.write(data)
             except TimeoutError:
-                reported.sendall(b"HTTP/1.1 401 authentication failure\r\nContent-Length: 0\r\nConnection: close\r\n\r\n")
+                tls.sendall(b"HTTP/1.1 401 authentication failure\r\nContent-Length: 0\r\nConnection: close\r\n\r\n")
     except OSError:
         pass
 listening = socket.create_server(("", 9006))
@@ -39,21 +39,21 @@ const START_LISTENER: &str = "openssl req -x509 -newkey rsa:2048 -nodes -subj /C
     systemd-run --quiet --unit=middle python3 /root/listener.py; \
     echo 'LogLevel VERBOSE' \
     >/etc/ssh/sshd_config.d/loud.conf; systemctl restart ssh";
-const FINGERPRINT: &str = "openssl x509 -in FILE -noout -fingerprint -sha256 | cut -d= -f2";
+const PRINT_FINGERPRINT: &str = "openssl x509 -in FILE -noout -fingerprint -sha256 | cut -d= -f2";
 
 /// The three nodes of the scenario.
 struct Setup<'s, 'p> {
     scene: &'s Scene<'p>,
     member: Node,
     joiner: Node,
-    middle: Node,
+    interceptor: Node,
 }
 
 /// Verifies that secrets are sent only to the real member.
 pub fn leaks_no_secret(scene: &Scene<'_>) -> Result<()> {
     let nodes = scene.fresh(3)?;
-    let setup = Setup { scene, member: nodes[0], joiner: nodes[1], middle: nodes[2] };
-    let (member, joiner, middle) = (setup.member, setup.joiner, setup.middle);
+    let setup = Setup { scene, member: nodes[0], joiner: nodes[1], interceptor: nodes[2] };
+    let (member, joiner, interceptor) = (setup.member, setup.joiner, setup.interceptor);
     run_task(
         scene,
         "create",
@@ -61,30 +61,30 @@ pub fn leaks_no_secret(scene: &Scene<'_>) -> Result<()> {
         "pve_cluster_create",
         &json!({ "cluster_name": CLUSTER, "links": links(member) }),
     )?;
-    scene.lab.write(middle, "/root/listener.py", LISTENER)?;
-    scene.sh(middle, START_LISTENER)?;
-    scene.wait_until(middle, "ss -ltn | grep -q :9006")?;
+    scene.lab.write(interceptor, "/root/listener.py", LISTENER_SCRIPT)?;
+    scene.sh(interceptor, START_LISTENER)?;
+    scene.wait_until(interceptor, "ss -ltn | grep -q :9006")?;
     let pin = |node: Node, file: &str| -> Result<String> {
-        Ok(scene.sh(node, &FINGERPRINT.replace("FILE", file))?.trim().to_owned())
+        Ok(scene.sh(node, &PRINT_FINGERPRINT.replace("FILE", file))?.trim().to_owned())
     };
-    let (member_pin, listener_pin) = (pin(member, "/etc/pve/local/pve-ssl.pem")?, pin(middle, "/root/middle.crt")?);
+    let (member_pin, listener_pin) = (pin(member, "/etc/pve/local/pve-ssl.pem")?, pin(interceptor, "/root/middle.crt")?);
     let token = issue_token(scene, member, "token", json!({ "node": joiner.name() }))?;
     invalid_tickets(&setup, &member_pin)?;
     setup.redirect("-A")?;
 
     // With the listener's certificate pinned, the password is sent to it. This shows that a leak would be recorded.
-    let reported = setup.join_via_api("reported", "api", &listener_pin, json!({ "password": PASSWORD }))?;
-    ensure_refused(&reported, &["password"])?;
+    let control_run = setup.join_via_api("listener-pinned", "api", &listener_pin, json!({ "password": PASSWORD }))?;
+    ensure_refused(&control_run, &["password"])?;
     ensure!(setup.recorded()?.contains("Secret123"), "the listener did not record the password: {}", setup.recorded()?);
-    scene.sh(middle, ": >/root/heard")?;
+    scene.sh(interceptor, ": >/root/heard")?;
 
     let before = scene.baseline(&[member, joiner])?;
     for method in ["api", "expect"] {
         let run = setup.join_via_api(&format!("middle-{method}"), method, &member_pin, json!({ "password": PASSWORD }))?;
         ensure_refused(&run, &["certificate", &listener_pin])?;
     }
-    let tried = scene.task("middle-token", joiner, "pve_cluster_join", &join_args(&token, joiner), &[])?;
-    ensure_refused(&tried, &["another host key", "nothing was sent"])?;
+    let token_run = scene.task("middle-token", joiner, "pve_cluster_join", &join_args(&token, joiner), &[])?;
+    ensure_refused(&token_run, &["another host key", "nothing was sent"])?;
     scene.ensure_unchanged(&before)?;
     for (kind, method) in [("ticket", "ticket"), ("temporary_password", "expect")] {
         let run = setup.join_with_credential(kind, method, &member_pin, joiner)?;
@@ -99,14 +99,14 @@ pub fn leaks_no_secret(scene: &Scene<'_>) -> Result<()> {
         "journalctl -u ssh -o cat --no-pager | grep -F ' {} ' | grep -c 'publickey\\|authenticating user' || true",
         joiner.address(LINKS[0])
     );
-    ensure!(scene.sh(middle, &count_offered_keys)?.trim() == "0", "a key was offered to the man in the middle");
+    ensure!(scene.sh(interceptor, &count_offered_keys)?.trim() == "0", "a key was offered to the man in the middle");
     let unverified_login = format!(
         "ssh-keygen -q -t ed25519 -N '' -f /root/careless; ssh -i /root/careless -o BatchMode=yes \
          -o StrictHostKeyChecking=no -o UserKnownHostsFile=/dev/null root@{} true || true",
         member.address(LINKS[0])
     );
     scene.sh(joiner, &unverified_login)?;
-    ensure!(scene.sh(middle, &count_offered_keys)?.trim() != "0", "the journal does not record offered keys, so the previous check proves nothing");
+    ensure!(scene.sh(interceptor, &count_offered_keys)?.trim() != "0", "the journal does not record offered keys, so the previous check proves nothing");
 
     // Without the redirection the same token is accepted.
     setup.redirect("-D")?;
@@ -117,32 +117,32 @@ pub fn leaks_no_secret(scene: &Scene<'_>) -> Result<()> {
 /// Verifies that an expired ticket is rejected, and that an encrypted ticket works only on the node it was encrypted
 /// for.
 fn invalid_tickets(setup: &Setup<'_, '_>, pin: &str) -> Result<()> {
-    let mint = |age: u32| -> Result<String> {
-        let line = format!(
+    let create_ticket = |age: u32| -> Result<String> {
+        let command = format!(
             "plain=$(printf 'PVE:root@pam:%08X' $(($(date +%s) - {age}))); printf '%s::' \"$plain\"; \
              printf %s \"$plain\" | openssl dgst -sha256 -sign /etc/pve/priv/authkey.key | base64 -w0"
         );
-        setup.scene.sh(setup.member, &line)
+        setup.scene.sh(setup.member, &command)
     };
     let check = |label: &str, ticket: &str| -> Result<Run> {
         let args = setup.args("api", pin, json!({ "password": ticket }));
         setup.scene.task(label, setup.joiner, "pve_cluster_join", &args, &["--check"])
     };
-    let fresh = check("fresh-ticket", &mint(60)?)?;
+    let fresh = check("fresh-ticket", &create_ticket(60)?)?;
     ensure!(fresh.is_success, "a one-minute-old ticket was not accepted: {}", fresh.messages());
-    ensure_refused(&check("old-ticket", &mint(7300)?)?, &["password"])?;
-    let stolen = setup.join_with_credential("ticket", "ticket", pin, setup.middle)?;
-    ensure_refused(&stolen, &["credential", "issue another ticket"])
+    ensure_refused(&check("old-ticket", &create_ticket(7300)?)?, &["password"])?;
+    let other_node_run = setup.join_with_credential("ticket", "ticket", pin, setup.interceptor)?;
+    ensure_refused(&other_node_run, &["credential", "issue another ticket"])
 }
 
 impl Setup<'_, '_> {
     /// Adds (`-A`) or deletes (`-D`) the rules that redirect the joining node's API and SSH traffic from the member to
     /// the listener.
-    fn redirect(&self, verb: &str) -> Result<()> {
-        let (from, to) = (self.member.address(LINKS[0]), self.middle.address(LINKS[0]));
-        for (port, other) in [(8006, 9006), (22, 22)] {
+    fn redirect(&self, flag: &str) -> Result<()> {
+        let (from, to) = (self.member.address(LINKS[0]), self.interceptor.address(LINKS[0]));
+        for (port, target_port) in [(8006, 9006), (22, 22)] {
             let rule = format!(
-                "iptables -t nat {verb} OUTPUT -p tcp -d {from} --dport {port} -j DNAT --to-destination {to}:{other}"
+                "iptables -t nat {flag} OUTPUT -p tcp -d {from} --dport {port} -j DNAT --to-destination {to}:{target_port}"
             );
             self.scene.sh(self.joiner, &rule)?;
         }
@@ -150,7 +150,7 @@ impl Setup<'_, '_> {
     }
 
     fn recorded(&self) -> Result<String> {
-        self.scene.sh(self.middle, "cat /root/heard")
+        self.scene.sh(self.interceptor, "cat /root/heard")
     }
 
     fn args(&self, method: &str, pin: &str, extra_args: Value) -> Value {
@@ -166,11 +166,11 @@ impl Setup<'_, '_> {
         self.scene.task(label, self.joiner, "pve_cluster_join", &self.args(method, pin, extra_args), &[])
     }
 
-    /// Joins the node `user` with a credential that the member encrypted for the joining node. A temporary password is
-    /// revoked afterwards.
-    fn join_with_credential(&self, kind: &str, method: &str, pin: &str, user: Node) -> Result<Run> {
+    /// Joins `node` with a credential that the member encrypted for the scenario's joining node. A temporary password
+    /// is revoked afterwards.
+    fn join_with_credential(&self, kind: &str, method: &str, pin: &str, node: Node) -> Result<Run> {
         let mut args = self.args(method, pin, json!({ "credential": "{{ issued.credential }}" }));
-        args["links"] = links(user);
+        args["links"] = links(node);
         let (joiner, member) = (self.joiner.name(), self.member.name());
         let mut tasks = vec![
             json!({ "name": "request", "sddc.pve.pve_cluster_join": { "cluster_name": CLUSTER, "state": "requested" },
@@ -179,7 +179,7 @@ impl Setup<'_, '_> {
                 "node": joiner, "public_key": "{{ request.join_request.public_key }}" },
                 "delegate_to": member, "register": "issued" }),
         ];
-        let join_task = json!({ "name": "join", "sddc.pve.pve_cluster_join": args, "delegate_to": user.name() });
+        let join_task = json!({ "name": "join", "sddc.pve.pve_cluster_join": args, "delegate_to": node.name() });
         let revoke = json!([{ "name": "end", "sddc.pve.pve_join_credential": { "cluster_name": CLUSTER, "type": kind,
             "state": "absent" }, "delegate_to": member }]);
         tasks.push(match kind {
@@ -187,6 +187,6 @@ impl Setup<'_, '_> {
             _ => join_task,
         });
         let play = json!([{ "hosts": joiner, "gather_facts": false, "tasks": tasks }]);
-        self.scene.tasks(&format!("{kind}-{user}"), play, &[])
+        self.scene.tasks(&format!("{kind}-{node}"), play, &[])
     }
 }

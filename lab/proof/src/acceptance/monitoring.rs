@@ -28,7 +28,7 @@ pub(super) const HOST_PACKAGES: [&str; 2] = ["prometheus", "prometheus-alertmana
 /// Packages that the product's messages recommend installing.
 const RECOMMENDED_PACKAGES: [&str; 2] = ["postfix", "putty-tools"];
 /// A mail server on port 25 and a web server on port 8025. Both record what they receive.
-pub(super) const RECEIVER: &str = r#"
+pub(super) const RECEIVER_SCRIPT: &str = r#"
 import http.server, socketserver, threading
 
 class Mail(socketserver.StreamRequestHandler):
@@ -60,7 +60,7 @@ threading.Thread(target=socketserver.ThreadingTCPServer(("127.0.0.1", 25), Mail)
 http.server.ThreadingHTTPServer(("127.0.0.1", 8025), Hook).serve_forever()
 "#;
 /// Lists any monitoring leftovers on a node or on the monitoring host.
-const LEFTOVERS: &str = "ls -d /etc/systemd/system/sddc-pve-metrics* /etc/systemd/system/prometheus* /etc/prometheus /var/lib/prometheus \
+const LIST_LEFTOVERS: &str = "ls -d /etc/systemd/system/sddc-pve-metrics* /etc/systemd/system/prometheus* /etc/prometheus /var/lib/prometheus \
                       /etc/default/prometheus* 2>/dev/null; dpkg -l | grep '^.[^n] *prometheus'; systemctl list-units --all --plain \
                       --no-legend '*prometheus*' 'sddc-pve-metrics*'; true";
 
@@ -68,13 +68,13 @@ pub(super) const SCENARIOS: &[Scenario] = &[
     Scenario {
         name: "monitoring",
         description: "monitoring.yml collects metrics from every node, and a disconnected link triggers a notification",
-        run: sample,
+        run: basic_setup,
     },
     Scenario {
         name: "monitoring-faults",
         description: "each fault sends one notification, a node in maintenance sends none, the dashboard has data, and \
              removal leaves nothing behind",
-        run: all,
+        run: faults_and_removal,
     },
 ];
 
@@ -128,24 +128,24 @@ struct MonitoredCluster<'s, 'a> {
 
 impl<'s, 'a> MonitoredCluster<'s, 'a> {
     fn new(scene: &'s Scene<'a>) -> Result<MonitoredCluster<'s, 'a>> {
-        let all = scene.fresh(4)?;
-        let (nodes, host) = (all[..3].to_vec(), all[3]);
+        let all_nodes = scene.fresh(4)?;
+        let (nodes, host) = (all_nodes[..3].to_vec(), all_nodes[3]);
         let inventory = inventory(scene, "watched", "monitoring", &nodes, host)?;
         // Use the most common inventory layout: the node group has a custom name and holds the variables.
         let text = std::fs::read_to_string(&inventory)?;
-        let (own, other): (Vec<&str>, Vec<&str>) =
+        let (name_lines, other_lines): (Vec<&str>, Vec<&str>) =
             text.lines().partition(|line| line.starts_with("cluster_name"));
-        ensure!(own.len() == 1, "the inventory has no cluster_name");
-        let other = other.join("\n").replace("[proxmox_nodes]", "[hypervisors]");
+        ensure!(name_lines.len() == 1, "the inventory has no cluster_name");
+        let other_lines = other_lines.join("\n").replace("[proxmox_nodes]", "[hypervisors]");
         let variables = format!(
             "\n[hypervisors:vars]\npve_group=hypervisors\n{}\npve_monitoring_interval={INTERVAL_SECONDS}\n",
-            own[0]
+            name_lines[0]
         );
-        std::fs::write(&inventory, other + &variables)?;
+        std::fs::write(&inventory, other_lines + &variables)?;
         scene.play("site.yml", "form").inventory(inventory.clone()).args(QUICK_ARGS).succeed()?;
         scene.lab.provide_packages(&nodes, &NODE_PACKAGES)?;
         scene.lab.provide_packages(&[host], &[HOST_PACKAGES, RECOMMENDED_PACKAGES].concat())?;
-        scene.lab.write(host, "/root/receiver.py", RECEIVER)?;
+        scene.lab.write(host, "/root/receiver.py", RECEIVER_SCRIPT)?;
         scene.sh(host, "systemd-run --quiet --unit receiver python3 /root/receiver.py")?;
         Ok(MonitoredCluster { scene, nodes, host, inventory })
     }
@@ -157,7 +157,7 @@ impl<'s, 'a> MonitoredCluster<'s, 'a> {
 
     fn refusals(&self) -> Result<()> {
         let before = self.scene.baseline(&self.nodes)?;
-        ensure_refused(&self.play("nobody", &[])?, &["pve_monitoring_mail"])?;
+        ensure_refused(&self.play("no-receiver", &[])?, &["pve_monitoring_mail"])?;
         self.scene.ensure_unchanged(&before)?;
         self.ensure_port_conflict_reported(self.host, 9090, &before)?;
         self.ensure_port_conflict_reported(self.nodes[1], 9100, &before)
@@ -168,12 +168,12 @@ impl<'s, 'a> MonitoredCluster<'s, 'a> {
         ensure!(run.is_success, "the monitoring setup failed: {}", run.messages());
         println!("  set up in {:.1} s", run.elapsed.as_secs_f64());
         for (file, text) in [("mail", "^Subject: .* was set up, and can reach you"), ("hook", "PveTest")] {
-            let test = self.scene.sh(self.host, &format!("grep -c '{text}' /root/{file} || true"))?;
-            ensure!(test.trim() != "0", "the test notification is missing from {file}");
+            let count = self.scene.sh(self.host, &format!("grep -c '{text}' /root/{file} || true"))?;
+            ensure!(count.trim() != "0", "the test notification is missing from {file}");
         }
-        let again = self.play("again", &RECEIVER_ARGS)?;
-        ensure!(again.is_success, "the second run failed: {}", again.messages());
-        ensure_eq("changes in the second run", &Vec::<String>::new(), &again.changed)?;
+        let second_run = self.play("again", &RECEIVER_ARGS)?;
+        ensure!(second_run.is_success, "the second run failed: {}", second_run.messages());
+        ensure_eq("changes in the second run", &Vec::<String>::new(), &second_run.changed)?;
         self.await_alerts(&[]).map(drop)
     }
 
@@ -191,17 +191,17 @@ impl<'s, 'a> MonitoredCluster<'s, 'a> {
 
     /// Returns the subjects of the mails received so far.
     fn subjects(&self) -> Result<Vec<String>> {
-        let found = self.scene.sh(self.host, "grep -a '^Subject: ' /root/mail || true")?;
-        Ok(found.lines().map(|line| line.trim_start_matches("Subject: ").trim().to_owned()).collect())
+        let output = self.scene.sh(self.host, "grep -a '^Subject: ' /root/mail || true")?;
+        Ok(output.lines().map(|line| line.trim_start_matches("Subject: ").trim().to_owned()).collect())
     }
 
     /// Returns the result of a Prometheus query.
     fn query(&self, query: &str) -> Result<Vec<Value>> {
-        let line = format!(
+        let command = format!(
             "curl --silent --get --data-urlencode 'query={}' http://127.0.0.1:9090/api/v1/query",
             query.replace('\'', "'\\''")
         );
-        let output: Value = serde_json::from_str(&self.scene.sh(self.host, &line)?)?;
+        let output: Value = serde_json::from_str(&self.scene.sh(self.host, &command)?)?;
         ensure_eq(query, &"success", &output["status"].as_str().unwrap_or_default())?;
         Ok(output["data"]["result"].as_array().cloned().unwrap_or_default())
     }
@@ -221,12 +221,12 @@ impl<'s, 'a> MonitoredCluster<'s, 'a> {
     fn await_alerts(&self, expected: &[&str]) -> Result<Duration> {
         let start = Instant::now();
         wait::until(&format!("the firing alerts are {expected:?}"), || {
-            let raised = self.alerts()?;
-            let other = raised.iter().find(|name| !expected.is_empty() && !expected.contains(&name.as_str()));
-            if let Some(other) = other {
-                return Err(anyhow!("{other} is firing, expected only {expected:?}"));
+            let firing = self.alerts()?;
+            let unexpected = firing.iter().find(|name| !expected.is_empty() && !expected.contains(&name.as_str()));
+            if let Some(unexpected) = unexpected {
+                return Err(anyhow!("{unexpected} is firing, expected only {expected:?}"));
             }
-            Ok(if raised == expected { Ok(start.elapsed()) } else { Err(format!("{raised:?}")) })
+            Ok(if firing == expected { Ok(start.elapsed()) } else { Err(format!("{firing:?}")) })
         })
     }
 
@@ -234,7 +234,7 @@ impl<'s, 'a> MonitoredCluster<'s, 'a> {
     /// before the repair, because Alertmanager sends nothing for an alert that clears within half a minute.
     fn ensure_fault_reported(&self, fault: &Fault, node: Node, mail: Option<&str>) -> Result<()> {
         (fault.inject)(self.scene, node)?;
-        let raised = self.await_alerts(&[fault.alert]).context(fault.alert)?;
+        let time_to_fire = self.await_alerts(&[fault.alert]).context(fault.alert)?;
         // No other alert may fire later either.
         std::thread::sleep(Duration::from_secs(INTERVAL_SECONDS));
         ensure_eq("alerts", &vec![fault.alert.to_owned()], &self.alerts()?)?;
@@ -243,18 +243,18 @@ impl<'s, 'a> MonitoredCluster<'s, 'a> {
         }
         (fault.repair)(self.scene, node)?;
         self.scene.await_healthy(&self.nodes)?;
-        let cleared = self.await_alerts(&[]).context(fault.alert)?;
+        let time_to_clear = self.await_alerts(&[]).context(fault.alert)?;
         println!(
             "  {}: fired after {:.0} s, cleared after {:.0} s",
             fault.alert,
-            raised.as_secs_f64(),
-            cleared.as_secs_f64()
+            time_to_fire.as_secs_f64(),
+            time_to_clear.as_secs_f64()
         );
         Ok(())
     }
 }
 
-fn sample(scene: &Scene<'_>) -> Result<()> {
+fn basic_setup(scene: &Scene<'_>) -> Result<()> {
     let cluster = MonitoredCluster::new(scene)?;
     cluster.refusals()?;
     cluster.set_up()?;
@@ -289,32 +289,32 @@ fn notifications(cluster: &MonitoredCluster<'_, '_>) -> Result<()> {
     scene.lab.kill(node)?;
     let await_notifications = |count: usize| -> Result<Vec<String>> {
         wait::until(&format!("{count} notifications have arrived"), || {
-            let new = cluster.subjects()?.split_off(before.len());
-            Ok(if new.len() >= count { Ok(new) } else { Err(format!("{new:?}")) })
+            let new_subjects = cluster.subjects()?.split_off(before.len());
+            Ok(if new_subjects.len() >= count { Ok(new_subjects) } else { Err(format!("{new_subjects:?}")) })
         })
     };
-    let missing = format!("{node} is off, or cut off from the other nodes");
-    let first = await_notifications(1)?;
+    let expected_subject = format!("{node} is off, or cut off from the other nodes");
+    let first_subjects = await_notifications(1)?;
     println!("  a powered-off node was reported after {:.0} s", start.elapsed().as_secs_f64());
-    ensure!(first.len() == 1 && first[0].ends_with(&missing), "got {first:?}, expected one notification that {missing}");
+    ensure!(first_subjects.len() == 1 && first_subjects[0].ends_with(&expected_subject), "got {first_subjects:?}, expected one notification that {expected_subject}");
     cluster.await_alerts(&["PveNodeMissing"])?;
     // No node rule waits longer than this, so any follow-up alert would have been sent by then.
     std::thread::sleep(Duration::from_secs(300));
     scene.lab.start(node)?;
     scene.await_healthy(&cluster.nodes)?;
-    let back = Instant::now();
+    let returned_at = Instant::now();
     await_notifications(2)?;
     // The node's return must not raise an alert either.
-    std::thread::sleep(Duration::from_secs(90).saturating_sub(back.elapsed()));
-    let all = await_notifications(2)?;
+    std::thread::sleep(Duration::from_secs(90).saturating_sub(returned_at.elapsed()));
+    let all_subjects = await_notifications(2)?;
     ensure!(
-        all.len() == 2 && all[1].contains("resolved: ") && all[1].ends_with(&missing),
-        "expected one alert and its resolution for a powered-off node, got {all:?}"
+        all_subjects.len() == 2 && all_subjects[1].contains("resolved: ") && all_subjects[1].ends_with(&expected_subject),
+        "expected one alert and its resolution for a powered-off node, got {all_subjects:?}"
     );
     cluster.await_alerts(&[]).map(drop)
 }
 
-fn all(scene: &Scene<'_>) -> Result<()> {
+fn faults_and_removal(scene: &Scene<'_>) -> Result<()> {
     let cluster = MonitoredCluster::new(scene)?;
     cluster.set_up()?;
     let rules = scene.project.path("collection/roles/monitoring/files");
@@ -335,19 +335,19 @@ fn all(scene: &Scene<'_>) -> Result<()> {
     let removal = cluster.play("absent", &["-e", "pve_monitoring_state=absent"])?;
     ensure!(removal.is_success, "the removal of the monitoring failed: {}", removal.messages());
     for node in cluster.nodes.iter().chain([&cluster.host]) {
-        ensure_eq(&format!("leftovers on {node}"), &String::new(), &scene.sh(*node, LEFTOVERS)?)?;
+        ensure_eq(&format!("leftovers on {node}"), &String::new(), &scene.sh(*node, LIST_LEFTOVERS)?)?;
     }
     scene.lab.down(false)
 }
 
 /// Collects the queries of all panels in a dashboard.
-fn collect_queries(value: &Value, found: &mut Vec<String>) {
+fn collect_queries(value: &Value, queries: &mut Vec<String>) {
     match value {
         Value::Object(fields) => {
-            found.extend(fields.get("expr").and_then(Value::as_str).map(str::to_owned));
-            fields.values().for_each(|value| collect_queries(value, found));
+            queries.extend(fields.get("expr").and_then(Value::as_str).map(str::to_owned));
+            fields.values().for_each(|value| collect_queries(value, queries));
         }
-        Value::Array(values) => values.iter().for_each(|value| collect_queries(value, found)),
+        Value::Array(values) => values.iter().for_each(|value| collect_queries(value, queries)),
         _ => {}
     }
 }

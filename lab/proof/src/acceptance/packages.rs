@@ -45,13 +45,13 @@ pub fn every_method(scene: &Scene<'_>) -> Result<()> {
             user.run("pip install 'ansible-core>=2.19'")?;
         }
         // `pip install .` is also the prefix of a command that specifies a file.
-        let lines = match name {
+        let commands = match name {
             // The README contains no URL to install from.
             "url" => vec![install.to_owned()],
             _ => readme_commands(scene.project, install)?,
         };
         let line =
-            lines.iter().find(|line| name != "checkout" || *line == install).context("the README does not contain the install command")?;
+            commands.iter().find(|line| name != "checkout" || *line == install).context("the README does not contain the install command")?;
         let suggested = if name == "url" { Some(suggested_command(&user, &url, line)?) } else { None };
         user.run_in(&work_dir, &suggested.as_ref().unwrap_or(line).replace("git+URL", &url))?;
         form_cluster(scene, &mut user, &work_dir).with_context(|| format!("installed from the {name}"))?;
@@ -76,8 +76,8 @@ pub fn every_method(scene: &Scene<'_>) -> Result<()> {
 
 /// Verifies that Ansible finds exactly one copy of the collection, with this version.
 fn ensure_version(user: &Newcomer, version: &str) -> Result<()> {
-    let listed = user.run("ansible-galaxy collection list sddc.pve")?;
-    let versions = listed.lines().filter_map(|line| line.strip_prefix("sddc.pve ")).map(str::trim);
+    let listing = user.run("ansible-galaxy collection list sddc.pve")?;
+    let versions = listing.lines().filter_map(|line| line.strip_prefix("sddc.pve ")).map(str::trim);
     ensure_eq("installed versions", &vec![version], &versions.collect())
 }
 

@@ -10,7 +10,7 @@ use crate::lab::{LINKS, Node};
 use crate::wait;
 
 const CLUSTER: &str = "sddc-cluster";
-pub(super) const LEFTOVERS: &str = "ls /var/lib/sddc-pve/temporary-password.json /etc/systemd/system/sddc-pve-restore-password.* \
+pub(super) const LIST_PASSWORD_LEFTOVERS: &str = "ls /var/lib/sddc-pve/temporary-password.json /etc/systemd/system/sddc-pve-restore-password.* \
     /etc/systemd/system/*/sddc-pve-restore-password.* /etc/.shadow.sddc 2>/dev/null; true";
 const ADD_SECOND_FACTOR: &str = "echo '{\"users\":{\"root@pam\":{\"totp\":[{\"id\":\"x\"}]}}}' >/etc/pve/priv/tfa.cfg";
 /// Holds the password file lock in the same way as lckpwdf(3).
@@ -21,26 +21,26 @@ const HOLD_LOCK: &str = "systemd-run --quiet --collect --unit=hold python3 -c 'i
 /// dies, the timer or a reboot must remove the temporary password.
 pub fn auto(scene: &Scene<'_>) -> Result<()> {
     let nodes = scene.fresh(3)?;
-    let entries: Vec<String> = nodes.iter().map(|node| shadow(scene, *node)).collect::<Result<_>>()?;
+    let entries: Vec<String> = nodes.iter().map(|node| read_shadow(scene, *node)).collect::<Result<_>>()?;
     let args = ["-e", "pve_join_method=auto"];
     let run = join_and_search(scene, &nodes, "auto")?;
     ensure!(!run.output.contains("$6$"), "the output at -vvvv contains a password hash");
-    let again = scene.site("again", &args)?;
-    ensure_eq("changes in the second run", &Vec::<String>::new(), &again.changed)?;
+    let second_run = scene.site("again", &args)?;
+    ensure_eq("changes in the second run", &Vec::<String>::new(), &second_run.changed)?;
     let ensure_restored = |node: usize| -> Result<()> {
-        ensure_eq("root's entry in /etc/shadow", &entries[node], &shadow(scene, nodes[node])?)?;
-        ensure_eq("leftovers of a temporary password", &String::new(), &scene.sh(nodes[node], LEFTOVERS)?)
+        ensure_eq("root's entry in /etc/shadow", &entries[node], &read_shadow(scene, nodes[node])?)?;
+        ensure_eq("leftovers of a temporary password", &String::new(), &scene.sh(nodes[node], LIST_PASSWORD_LEFTOVERS)?)
     };
     (0..3).try_for_each(ensure_restored)?;
 
     // No controller returns to remove these passwords. The timer removes one, and a reboot the other.
-    issue(scene, nodes[0], 60)?;
-    issue(scene, nodes[2], 3600)?;
+    issue_password(scene, nodes[0], 60)?;
+    issue_password(scene, nodes[2], 3600)?;
     for node in [0, 2] {
-        ensure!(shadow(scene, nodes[node])? != entries[node], "{} has no temporary password", nodes[node]);
+        ensure!(read_shadow(scene, nodes[node])? != entries[node], "{} has no temporary password", nodes[node]);
     }
-    let second = scene.sh(nodes[0], &issue_command(60))?;
-    ensure!(second.contains("not stacked"), "a second temporary password was not refused: {second}");
+    let second_attempt = scene.sh(nodes[0], &issue_command(60))?;
+    ensure!(second_attempt.contains("not stacked"), "a second temporary password was not refused: {second_attempt}");
     scene.lab.kill(nodes[2])?;
     scene.lab.start(nodes[2])?;
     wait::until_ok("the reboot restores the password", || ensure_restored(2))?;
@@ -73,33 +73,33 @@ pub fn special_characters(scene: &Scene<'_>) -> Result<()> {
         json!({ "cluster_name": CLUSTER, "method": method, "peer": member.address(LINKS[0]), "fingerprint": pin,
             "password": password, "links": links(joiner), "timeout": 90 })
     };
-    let long = |length: usize| -> String { "Aa1+&=%#".chars().cycle().take(length).collect() };
+    let password_of_length = |length: usize| -> String { "Aa1+&=%#".chars().cycle().take(length).collect() };
     let passwords = [
         "qu\"o'te`s".to_owned(),
         " spaces  inside ".to_owned(),
         "-leading --dash".to_owned(),
         "Umläute, 漢字 und 🙂".to_owned(),
-        long(128),
-        long(129),
+        password_of_length(128),
+        password_of_length(129),
     ];
     for (number, password) in passwords.iter().enumerate() {
         scene.lab.write(member, "/root/line", &format!("root:{password}"))?;
         scene.sh(member, "chpasswd </root/line; rm /root/line")?;
         let run = scene.task(
-            &format!("proof-{number}"),
+            &format!("accepted-{number}"),
             joiner,
             "pve_cluster_join",
             &join(password, "api"),
             &["--check"],
         )?;
         ensure!(run.is_success, "password {number} was not accepted: {}", run.messages());
-        let mut wrong = password.clone();
-        wrong.push('x');
+        let mut invalid = password.clone();
+        invalid.push('x');
         let run = scene.task(
             &format!("wrong-{number}"),
             joiner,
             "pve_cluster_join",
-            &join(&wrong, "api"),
+            &join(&invalid, "api"),
             &["--check"],
         )?;
         ensure_refused(&run, &["password"])?;
@@ -107,10 +107,10 @@ pub fn special_characters(scene: &Scene<'_>) -> Result<()> {
     let password = "-q\"u'o te Ü$x";
     scene.lab.write(member, "/root/line", &format!("root:{password}"))?;
     scene.sh(member, "chpasswd </root/line; rm /root/line")?;
-    let other = ["AB"; 32].join(":");
-    let mut wrong = join(password, "expect");
-    wrong["fingerprint"] = json!(other);
-    let run = scene.task("wrong-pin", joiner, "pve_cluster_join", &wrong, &[])?;
+    let wrong_fingerprint = ["AB"; 32].join(":");
+    let mut invalid = join(password, "expect");
+    invalid["fingerprint"] = json!(wrong_fingerprint);
+    let run = scene.task("wrong-pin", joiner, "pve_cluster_join", &invalid, &[])?;
     ensure_refused(&run, &["certificate"])?;
     let run = scene.task("expect", joiner, "pve_cluster_join", &join(password, "expect"), &["-vvvv"])?;
     ensure!(run.is_success, "the join through a terminal failed: {}", run.messages());
@@ -122,11 +122,11 @@ pub fn special_characters(scene: &Scene<'_>) -> Result<()> {
     Ok(())
 }
 
-pub(super) fn shadow(scene: &Scene<'_>, node: Node) -> Result<String> {
+pub(super) fn read_shadow(scene: &Scene<'_>, node: Node) -> Result<String> {
     scene.sh(node, "stat -c '%a %U %G' /etc/shadow; cat /etc/shadow")
 }
 
-fn issue(scene: &Scene<'_>, node: Node, ttl: u32) -> Result<()> {
+fn issue_password(scene: &Scene<'_>, node: Node, ttl: u32) -> Result<()> {
     let output: Value = serde_json::from_str(&scene.sh(node, &issue_command(ttl))?)?;
     ensure!(output["changed"] == true, "no temporary password was set on {node}: {output}");
     Ok(())

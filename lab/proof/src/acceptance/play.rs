@@ -179,7 +179,7 @@ fn host_of<'l>(line: &'l str, prefix: &str) -> Option<&'l str> {
 /// Returns the `msg` of the result in this line, or the whole line if there is none.
 fn message(line: &str) -> String {
     let result =
-        line.find("=> {").and_then(|at| serde_json::from_str::<serde_json::Value>(&line[at + 3..]).ok());
+        line.find("=> {").and_then(|index| serde_json::from_str::<serde_json::Value>(&line[index + 3..]).ok());
     match result.as_ref().and_then(|result| result["msg"].as_str()) {
         Some(msg) => msg.to_owned(),
         None => line.to_owned(),
@@ -192,7 +192,7 @@ mod tests {
 
     #[test]
     fn changes_and_failures_are_parsed_with_their_task_and_host() {
-        let printed = "\
+        let output = "\
 TASK [sddc.pve.cluster : Create the cluster] ****
 changed: [pve1]
 skipping: [pve2]
@@ -202,7 +202,7 @@ changed: [pve2 -> pve1(10.88.0.11)] => (item=pve2)
 fatal: [pve3]: FAILED! => {\"changed\": false, \"msg\": \"link 0: not local\"}
 fatal: [pve4]: UNREACHABLE! => no result
 ";
-        let run = Run::parse(printed.to_owned(), false, Duration::ZERO);
+        let run = Run::parse(output.to_owned(), false, Duration::ZERO);
         assert_eq!(
             run.changed,
             ["pve1: sddc.pve.cluster : Create the cluster", "pve2: sddc.pve.cluster : Admit the node"]

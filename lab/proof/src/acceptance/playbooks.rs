@@ -100,8 +100,8 @@ impl<'a> StageContext<'a> {
     }
 
     /// Verifies that a shell command succeeds on the node and that its output contains `expected`.
-    fn ensure_prints(&self, node: Node, line: &str, expected: &str) -> Result<()> {
-        ensure_contains(&self.scene.sh(node, line)?, expected).with_context(|| format!("{line:?} on {node}"))
+    fn ensure_prints(&self, node: Node, command: &str, expected: &str) -> Result<()> {
+        ensure_contains(&self.scene.sh(node, command)?, expected).with_context(|| format!("{command:?} on {node}"))
     }
 
     /// Creates container 101 on shared storage and starts it on the node.
@@ -113,8 +113,8 @@ impl<'a> StageContext<'a> {
 
     /// Verifies that the node has no corosync configuration or process, and that its /etc/pve lists no other node.
     fn ensure_standalone(&self, node: Node) -> Result<()> {
-        let line = "ls /etc/pve/nodes; find /etc/pve /etc/corosync -maxdepth 1 -name corosync.conf; pgrep -lx corosync; true";
-        ensure_eq(&format!("cluster state on {node}"), &format!("{node}\n"), &self.scene.sh(node, line)?)
+        let command = "ls /etc/pve/nodes; find /etc/pve /etc/corosync -maxdepth 1 -name corosync.conf; pgrep -lx corosync; true";
+        ensure_eq(&format!("cluster state on {node}"), &format!("{node}\n"), &self.scene.sh(node, command)?)
     }
 }
 

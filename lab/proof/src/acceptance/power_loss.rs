@@ -16,14 +16,14 @@ pub fn lost_during_join(scene: &Scene<'_>) -> Result<()> {
     let scene = &scene.with_delays()?;
     let nodes = scene.fresh(3)?;
     let joiner = nodes[2];
-    let ahead = stop_at_step::watch(joiner, "join", STEP.0)?;
+    let watcher = stop_at_step::watch(joiner, "join", STEP.0)?;
     let run = thread::scope(|threads| {
         let play = threads.spawn(|| scene.play("site.yml", "power-lost").run());
-        let struck = ahead.await_paused();
+        let paused = watcher.await_paused();
         let killed = scene.lab.kill(joiner);
         let run = play.join().map_err(|_| anyhow!("the playbook thread panicked"))??;
-        let struck = struck?.context("the join finished before it could be interrupted")?;
-        ensure!(struck.name == STEP.1, "interrupted at {:?} instead of {:?}", struck.name, STEP.1);
+        let paused = paused?.context("the join finished before it could be interrupted")?;
+        ensure!(paused.name == STEP.1, "interrupted at {:?} instead of {:?}", paused.name, STEP.1);
         killed.map(|()| run)
     })?;
     ensure!(!run.is_success, "the playbook succeeded although {joiner} lost power");

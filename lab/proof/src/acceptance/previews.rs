@@ -75,7 +75,7 @@ fn every_change_is_previewed(scene: &Scene<'_>) -> Result<()> {
     scene.lab.provide_packages(&nodes, &["keepalived"])?;
     for node in &nodes {
         scene.sh(*node, "apt-get install --yes keepalived")?;
-        scene.lab.write(*node, "/root/receiver.py", super::monitoring::RECEIVER)?;
+        scene.lab.write(*node, "/root/receiver.py", super::monitoring::RECEIVER_SCRIPT)?;
         scene.sh(*node, "systemd-run --quiet --unit receiver python3 /root/receiver.py")?;
         scene.wait_until(*node, "ss -ltn | grep -q :25")?;
     }

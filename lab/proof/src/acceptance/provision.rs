@@ -15,8 +15,8 @@ use super::qdevice;
 use super::scene::{Scene, ensure_failed, ensure_refused, ensure_eq};
 use crate::lab::{LINKS, Node};
 
-const DIR: &str = "/var/lib/sddc-pve/provision";
-const GUEST: &str = "/etc/pve/nodes/pve1/qemu-server/100.conf";
+const STATE_DIR: &str = "/var/lib/sddc-pve/provision";
+const GUEST_CONFIG: &str = "/etc/pve/nodes/pve1/qemu-server/100.conf";
 
 pub(super) const SCENARIOS: &[Scenario] = &[Scenario {
     name: "provision",
@@ -63,11 +63,11 @@ impl Site<'_> {
         Ok(run)
     }
 
-    /// Runs the playbook while `machines` simulates the installers.
-    fn play_with(&self, label: &str, machines: impl FnOnce() -> Result<()>) -> Result<Run> {
+    /// Runs the playbook while `simulate_installers` acts as the installers.
+    fn play_with(&self, label: &str, simulate_installers: impl FnOnce() -> Result<()>) -> Result<Run> {
         thread::scope(|threads| {
             let play = threads.spawn(|| self.play(label, &json!({}), &[]));
-            let simulated = machines();
+            let simulated = simulate_installers();
             let run = play.join().map_err(|_| anyhow!("the playbook thread panicked"))??;
             simulated.with_context(|| format!("{label}: {}", run.messages()))?;
             Ok(run)
@@ -86,11 +86,11 @@ impl Site<'_> {
 
     /// Sends a request as the installer would, and returns the status code and the response body.
     fn post(&self, from: Node, url: &str, body: &Value, token: &str) -> Result<(String, String)> {
-        let line = format!(
+        let command = format!(
             "curl -sk -w '\\n%{{http_code}}' -H 'Authorization: Bearer {token}' -H 'Content-Type: application/json; charset=utf-8' \
              -H 'Accept: application/json, application/toml;q=0.5' --data-binary '{body}' '{url}'"
         );
-        let output = self.scene.sh(from, &line)?;
+        let output = self.scene.sh(from, &command)?;
         let (answer, code) = output.rsplit_once('\n').context("curl printed no status code")?;
         Ok((code.to_owned(), answer.to_owned()))
     }
@@ -104,7 +104,7 @@ impl Site<'_> {
             "network_interfaces": [{"link": "eno1", "mac": mac}],
         });
         // The installation medium contains this token.
-        let token = self.scene.sh(self.service, &format!("cat {DIR}/token"))?;
+        let token = self.scene.sh(self.service, &format!("cat {STATE_DIR}/token"))?;
         self.post(
             from,
             &format!("https://{}:8443/answer", self.service.address(LINKS[0])),
@@ -134,8 +134,8 @@ impl Site<'_> {
         self.await_status(&node.name(), "waiting")?;
         let (code, answer) = self.request_answer(node, &mac(self.scene, node)?)?;
         ensure_eq("HTTP status of the answer file request", &"200".to_owned(), &code)?;
-        let own = format!("cidr = \"{}/24\"", node.address(LINKS[0]));
-        ensure!(answer.contains(&own), "{node} received the wrong answer file");
+        let expected_cidr = format!("cidr = \"{}/24\"", node.address(LINKS[0]));
+        ensure!(answer.contains(&expected_cidr), "{node} received the wrong answer file");
         Ok(answer)
     }
 }
@@ -162,59 +162,59 @@ fn three_machines(scene: &Scene<'_>) -> Result<()> {
     let site = Site { scene, machines, service, inventory: path, hash };
     refusals(&site)?;
 
-    let [one, two, three] = [0, 1, 2].map(|index: usize| site.machines[index]);
-    let run = site.play_with("one-is-silent", || {
-        site.install(one, &host_key(scene, one)?)?;
-        let mac = mac(scene, one)?;
-        ensure_eq("HTTP status of the second request", &"403".to_owned(), &site.request_answer(one, &mac)?.0)?;
-        ensure_eq("HTTP status for an unknown host", &"404".to_owned(), &site.request_answer(two, "52:54:00:00:00:99")?.0)?;
+    let [first, second, third] = [0, 1, 2].map(|index: usize| site.machines[index]);
+    let run = site.play_with("one-never-reports", || {
+        site.install(first, &host_key(scene, first)?)?;
+        let mac = mac(scene, first)?;
+        ensure_eq("HTTP status of the second request", &"403".to_owned(), &site.request_answer(first, &mac)?.0)?;
+        ensure_eq("HTTP status for an unknown host", &"404".to_owned(), &site.request_answer(second, "52:54:00:00:00:99")?.0)?;
         scene.sh(service, "systemctl restart sddc-pve-provision")?;
-        site.install(two, &host_key(scene, two)?)?;
-        site.fetch_answer(three).map(drop)
+        site.install(second, &host_key(scene, second)?)?;
+        site.fetch_answer(third).map(drop)
     })?;
     ensure_failed(&run, &["pve3 is not installed", "has not reported", "last seen"])?;
     ensure_eq("failed nodes", &vec!["pve3"], &run.failed.keys().map(String::as_str).collect())?;
     scene.lab.write(service, "/root/printed", &run.output)?;
     typed(scene, service, &["medium"])?;
-    let started = "ls /root/started-* | tr -d '\\n'; rm /root/started-*";
-    let all = "/root/started-pve1/root/started-pve2/root/started-pve3".to_owned();
-    ensure_eq("hosts whose installation was triggered", &all, &scene.sh(service, started)?)?;
+    let list_triggered = "ls /root/started-* | tr -d '\\n'; rm /root/started-*";
+    let all_triggered = "/root/started-pve1/root/started-pve2/root/started-pve3".to_owned();
+    ensure_eq("hosts whose installation was triggered", &all_triggered, &scene.sh(service, list_triggered)?)?;
 
     // Report another host's key. SSH must trust only the reported key, so the connection has to fail.
-    let run = site.play_with("wrong-key", || site.install(three, &host_key(scene, two)?))?;
+    let run = site.play_with("wrong-key", || site.install(third, &host_key(scene, second)?))?;
     ensure!(
         !run.is_success && run.output.contains("Host key verification failed"),
         "the host key was not checked"
     );
-    ensure_eq("hosts whose installation was triggered", &"/root/started-pve3".to_owned(), &scene.sh(service, started)?)?;
+    ensure_eq("hosts whose installation was triggered", &"/root/started-pve3".to_owned(), &scene.sh(service, list_triggered)?)?;
 
-    let run = site.play_with("all-ready", || site.install(three, &host_key(scene, three)?))?;
+    let run = site.play_with("all-ready", || site.install(third, &host_key(scene, third)?))?;
     ensure!(run.is_success, "the nodes are not ready: {}", run.messages());
-    let again = site.play("again", &json!({}), &[])?;
-    ensure!(again.is_success, "the next run failed: {}", again.messages());
-    ensure_eq("changes in the next run", &Vec::<String>::new(), &again.changed)?;
+    let next_run = site.play("again", &json!({}), &[])?;
+    ensure!(next_run.is_success, "the next run failed: {}", next_run.messages());
+    ensure_eq("changes in the next run", &Vec::<String>::new(), &next_run.changed)?;
 
-    let leaks = format!("journalctl --no-pager | grep -c Hidden; grep -rl Hidden {DIR} /var/log | wc -l");
-    ensure_eq("journal lines and files that contain the hash", &"0\n0\n".to_owned(), &scene.sh(service, &leaks)?)?;
+    let count_leaks = format!("journalctl --no-pager | grep -c Hidden; grep -rl Hidden {STATE_DIR} /var/log | wc -l");
+    ensure_eq("journal lines and files that contain the hash", &"0\n0\n".to_owned(), &scene.sh(service, &count_leaks)?)?;
     let removal = site.play("removed", &json!({"pve_provision_state": "absent"}), &[])?;
     ensure!(removal.is_success, "removing the service failed: {}", removal.messages());
-    scene.sh(service, &format!("test ! -e {DIR} && ! systemctl is-active sddc-pve-provision"))?;
+    scene.sh(service, &format!("test ! -e {STATE_DIR} && ! systemctl is-active sddc-pve-provision"))?;
     scene.lab.down(false)
 }
 
 /// Verifies that all problems are reported in a single run, and that nothing is changed.
 fn refusals(site: &Site<'_>) -> Result<()> {
-    let (scene, one) = (site.scene, site.machines[0]);
-    scene.sh(one, &format!("printf 'memory: 64\\n' >{GUEST}"))?;
+    let (scene, first) = (site.scene, site.machines[0]);
+    scene.sh(first, &format!("printf 'memory: 64\\n' >{GUEST_CONFIG}"))?;
     let run = site.play("refused", &json!({"pve_install_gateway": "198.51.100.1"}), &[])?;
     ensure_refused(&run, &["pve1: it has guests (100)", "pve2: gateway \"198.51.100.1\" is outside"])?;
-    scene.sh(one, &format!("rm {GUEST}"))?;
-    scene.sh(site.service, &format!("test ! -e {DIR}"))?;
-    let part = "[disk-setup]\nlvm.swapsize = 0\n";
-    fs::write(site.inventory.with_file_name("answer.toml"), part)?;
+    scene.sh(first, &format!("rm {GUEST_CONFIG}"))?;
+    scene.sh(site.service, &format!("test ! -e {STATE_DIR}"))?;
+    let answer_fragment = "[disk-setup]\nlvm.swapsize = 0\n";
+    fs::write(site.inventory.with_file_name("answer.toml"), answer_fragment)?;
     let run = site.play("check-file", &json!({"pve_install_answer": "answer.toml"}), &["--check"])?;
     ensure!(run.is_success, "an answer file next to the inventory was not accepted: {}", run.messages());
-    let run = site.play("check", &json!({"pve_install_answer": part}), &["--check"])?;
+    let run = site.play("check", &json!({"pve_install_answer": answer_fragment}), &["--check"])?;
     ensure!(run.is_success, "the run with --check failed: {}", run.messages());
-    scene.sh(site.service, &format!("test ! -e {DIR}")).map(drop)
+    scene.sh(site.service, &format!("test ! -e {STATE_DIR}")).map(drop)
 }

@@ -16,78 +16,78 @@ use crate::wait;
 
 const ABSENT: [&str; 2] = ["-e", "pve_qdevice_state=absent"];
 /// Lists any leftovers of a quorum device on a member.
-const LEFTOVERS: &str = "ls -d /etc/corosync/qdevice /run/sddc-pve/qdevice 2>/dev/null; grep -n device /etc/corosync/corosync.conf; \
+const LIST_LEFTOVERS: &str = "ls -d /etc/corosync/qdevice /run/sddc-pve/qdevice 2>/dev/null; grep -n device /etc/corosync/corosync.conf; \
                       systemctl is-enabled corosync-qdevice | grep -v disabled; systemctl is-active corosync-qdevice | grep -v \
                       inactive; corosync-quorumtool -s | grep -i qdevice; true";
 /// Lists exported copies of a key, which must never leave its database.
-const EXPORTED_KEYS: &str = "find /etc /run /root /tmp /var/tmp /var/lib -xdev -name '*.p12' 2>/dev/null; true";
+const LIST_EXPORTED_KEYS: &str = "find /etc /run /root /tmp /var/tmp /var/lib -xdev -name '*.p12' 2>/dev/null; true";
 
 /// A function that runs a playbook against the two nodes, given its name, a label and arguments.
 type PlaybookRunner<'p> = dyn Fn(&str, &str, &[&str]) -> Result<Run> + 'p;
 
 /// Takes one cluster through the whole life cycle of a quorum device.
-pub fn all(scene: &Scene<'_>) -> Result<()> {
+pub fn run_all(scene: &Scene<'_>) -> Result<()> {
     let scene = &scene.with_delays()?;
     let nodes = scene.fresh(4)?;
     let (pair, host) = (&nodes[..2], nodes[2]);
-    let two = inventory(scene, "two", "qnetd", pair, host)?;
+    let pair_inventory = inventory(scene, "two", "qnetd", pair, host)?;
     let play = |playbook: &str, label: &str, args: &[&str]| -> Result<Run> {
-        scene.play(playbook, label).inventory(two.clone()).args(args.iter().copied()).run()
+        scene.play(playbook, label).inventory(pair_inventory.clone()).args(args.iter().copied()).run()
     };
-    let succeeded = |playbook: &str, label: &str, args: &[&str]| -> Result<Run> {
+    let succeed = |playbook: &str, label: &str, args: &[&str]| -> Result<Run> {
         let run = play(playbook, label, args)?;
         ensure!(run.is_success, "{label}: {}", run.messages());
         Ok(run)
     };
-    let formed = succeeded("site.yml", "form", &[])?;
-    ensure!(formed.output.contains("sddc.pve.qdevice"), "the plan for two nodes does not mention the qdevice playbook");
+    let formation = succeed("site.yml", "form", &[])?;
+    ensure!(formation.output.contains("sddc.pve.qdevice"), "the plan for two nodes does not mention the qdevice playbook");
     scene.await_healthy(pair)?;
 
     let before = scene.baseline(&nodes[..3])?;
     let unused_address = host.address(LINKS[0]).replace(".13", ".250");
     let member = pair[1].address(LINKS[0]);
     for (label, address, id) in
-        [("nobody", unused_address, "[qnetd-unreachable]"), ("member", member, "[host-is-member]")]
+        [("unreachable", unused_address, "[qnetd-unreachable]"), ("member", member, "[host-is-member]")]
     {
         let run = play("qdevice.yml", label, &["-e", &format!("pve_qdevice_address={address}")])?;
         ensure_refused(&run, &[id])?;
     }
-    let predicted = succeeded("qdevice.yml", "check", &["--check", "--diff"])?;
-    ensure!(predicted.output.contains("algorithm: ffsplit"), "check mode does not show the change to corosync.conf");
-    ensure!(!predicted.changed.is_empty(), "check mode predicts no changes");
+    let preview = succeed("qdevice.yml", "check", &["--check", "--diff"])?;
+    ensure!(preview.output.contains("algorithm: ffsplit"), "check mode does not show the change to corosync.conf");
+    ensure!(!preview.changed.is_empty(), "check mode predicts no changes");
     scene.ensure_unchanged(&before)?;
 
     start(&scene.lab, pair, FAST_INTERVAL)?;
     let version = scene.config_version(pair[0])?;
-    let run = succeeded("qdevice.yml", "set-up", &[])?;
+    let run = succeed("qdevice.yml", "set-up", &[])?;
     println!("  set up in {:.1} s", run.elapsed.as_secs_f64());
     stop_and_verify(&scene.lab, pair)?;
     await_voting(scene, pair)?;
     ensure_certificates(scene, pair, host)?;
     ensure_eq("config_version", &(version + 1), &scene.config_version(pair[1])?)?;
     let by_name = format!("pve_qdevice_host={host}");
-    let again = succeeded("qdevice.yml", "again", &["-e", "pve_qdevice_group=none", "-e", &by_name])?;
-    ensure_eq("changes in the second run", &Vec::<String>::new(), &again.changed)?;
-    let site = succeeded("site.yml", "site-again", &[])?;
+    let second_run = succeed("qdevice.yml", "again", &["-e", "pve_qdevice_group=none", "-e", &by_name])?;
+    ensure_eq("changes in the second run", &Vec::<String>::new(), &second_run.changed)?;
+    let site = succeed("site.yml", "site-again", &[])?;
     ensure_eq("changes made by site.yml", &Vec::<String>::new(), &site.changed)?;
 
-    loss_of_a_node(scene, pair, &play)?;
-    loss_of_the_host(scene, pair, host, &play)?;
+    node_loss(scene, pair, &play)?;
+    qnetd_host_loss(scene, pair, host, &play)?;
 
-    let three = [pair[0], pair[1], nodes[3]];
-    let all = inventory(scene, "three", "qnetd", &three, host)?;
+    let three_nodes = [pair[0], pair[1], nodes[3]];
+    let full_inventory = inventory(scene, "three", "qnetd", &three_nodes, host)?;
 
     start(&scene.lab, pair, FAST_INTERVAL)?;
-    let run = succeeded("qdevice.yml", "remove", &ABSENT)?;
+    let run = succeed("qdevice.yml", "remove", &ABSENT)?;
     println!("  removed in {:.1} s", run.elapsed.as_secs_f64());
     stop_and_verify(&scene.lab, pair)?;
     ensure_removed(scene, pair, host)?;
-    let again = succeeded("qdevice.yml", "remove-again", &ABSENT)?;
-    ensure_eq("changes in the second removal", &Vec::<String>::new(), &again.changed)?;
+    let second_run = succeed("qdevice.yml", "remove-again", &ABSENT)?;
+    ensure_eq("changes in the second removal", &Vec::<String>::new(), &second_run.changed)?;
 
-    scene.play("site.yml", "join").inventory(all.clone()).succeed()?;
-    scene.await_healthy(&three)?;
-    let run = scene.play("qdevice.yml", "odd").inventory(all).run()?;
+    scene.play("site.yml", "join").inventory(full_inventory.clone()).succeed()?;
+    scene.await_healthy(&three_nodes)?;
+    let run = scene.play("qdevice.yml", "odd").inventory(full_inventory).run()?;
     ensure_refused(&run, &["[odd-votes]", "3 nodes"])?;
     ensure_removed(scene, pair, host)
 }
@@ -114,8 +114,8 @@ pub fn grows(scene: &Scene<'_>) -> Result<()> {
     scene.ensure_unchanged(&before)?;
 
     start(&scene.lab, pair, FAST_INTERVAL)?;
-    let unnamed = inventory(scene, "unnamed", "others", &nodes[..4], host)?;
-    ensure_refused(&scene.play("site.yml", "unnamed").inventory(unnamed).run()?, &["name the QNetd host"])?;
+    let without_qnetd_group = inventory(scene, "unnamed", "others", &nodes[..4], host)?;
+    ensure_refused(&scene.play("site.yml", "unnamed").inventory(without_qnetd_group).run()?, &["name the QNetd host"])?;
     await_voting(scene, pair)?;
     play("site.yml", "four", 4, &[])?;
     await_voting(scene, &nodes[..4])?;
@@ -141,7 +141,7 @@ pub fn grows(scene: &Scene<'_>) -> Result<()> {
 
 /// Verifies that the surviving node stays quorate, that removing the device is refused in this state, and that the lost
 /// node returns.
-fn loss_of_a_node(scene: &Scene<'_>, pair: &[Node], play: &PlaybookRunner<'_>) -> Result<()> {
+fn node_loss(scene: &Scene<'_>, pair: &[Node], play: &PlaybookRunner<'_>) -> Result<()> {
     start(&scene.lab, &pair[..1], FAST_INTERVAL)?;
     scene.lab.kill(pair[1])?;
     await_members(scene, pair[0], 1)?;
@@ -158,7 +158,7 @@ fn loss_of_a_node(scene: &Scene<'_>, pair: &[Node], play: &PlaybookRunner<'_>) -
 
 /// Verifies that validation reports the loss of the QNetd host, that only its vote is lost, and that the vote returns
 /// with the host.
-fn loss_of_the_host(scene: &Scene<'_>, pair: &[Node], host: Node, play: &PlaybookRunner<'_>) -> Result<()> {
+fn qnetd_host_loss(scene: &Scene<'_>, pair: &[Node], host: Node, play: &PlaybookRunner<'_>) -> Result<()> {
     scene.sh(host, "systemctl stop corosync-qnetd")?;
     await_quorum_status(scene, pair[0], |text| value(text, "Total votes:") == Some("2"))?;
     let run = play("check.yml", "host-down", &[])?;
@@ -174,13 +174,13 @@ fn loss_of_the_host(scene: &Scene<'_>, pair: &[Node], host: Node, play: &Playboo
 }
 
 /// Waits until the device votes for every member and all members report that vote.
-pub fn await_voting(scene: &Scene<'_>, pair: &[Node]) -> Result<()> {
-    for node in pair {
+pub fn await_voting(scene: &Scene<'_>, members: &[Node]) -> Result<()> {
+    for node in members {
         await_quorum_status(scene, *node, |text| {
             let rows = text.lines().filter(|line| line.contains("A,V,NMW")).count();
             let votes = ["Expected votes:", "Total votes:"].map(|key| value(text, key));
-            rows == pair.len()
-                && votes == [Some((pair.len() + 1).to_string().as_str()); 2]
+            rows == members.len()
+                && votes == [Some((members.len() + 1).to_string().as_str()); 2]
                 && text.contains("Qdevice")
         })?;
     }
@@ -195,12 +195,12 @@ fn ensure_certificates(scene: &Scene<'_>, pair: &[Node], host: Node) -> Result<(
     ensure_eq("clients verified by QNetd", &pair.len(), &verified)?;
     let mut keys = Vec::new();
     for node in pair {
-        let key = "certutil -K -d /etc/corosync/qdevice/net/nssdb -f /etc/corosync/qdevice/net/nssdb/pwdfile.txt 2>/dev/null";
-        keys.push(scene.sh(*node, key)?);
-        ensure_eq("copies of the key", &String::new(), &scene.sh(*node, EXPORTED_KEYS)?)?;
+        let list_keys = "certutil -K -d /etc/corosync/qdevice/net/nssdb -f /etc/corosync/qdevice/net/nssdb/pwdfile.txt 2>/dev/null";
+        keys.push(scene.sh(*node, list_keys)?);
+        ensure_eq("copies of the key", &String::new(), &scene.sh(*node, LIST_EXPORTED_KEYS)?)?;
     }
     ensure!(keys[0] != keys[1] && keys[0].contains("rsa"), "the members share a key: {keys:?}");
-    ensure_eq("copies of the key on the QNetd host", &String::new(), &scene.sh(host, EXPORTED_KEYS)?)?;
+    ensure_eq("copies of the key on the QNetd host", &String::new(), &scene.sh(host, LIST_EXPORTED_KEYS)?)?;
     let audit = scene.sh(pair[0], "grep '\"operation\":\"qdevice\"' /var/log/pve-cluster-audit.jsonl")?;
     ensure!(
         audit.contains("\"refused\"") || audit.contains("\"succeeded\""),
@@ -209,9 +209,9 @@ fn ensure_certificates(scene: &Scene<'_>, pair: &[Node], host: Node) -> Result<(
     Ok(())
 }
 
-pub fn ensure_removed(scene: &Scene<'_>, pair: &[Node], host: Node) -> Result<()> {
-    for node in pair {
-        ensure_eq("leftovers of the device", &String::new(), &scene.sh(*node, LEFTOVERS)?)?;
+pub fn ensure_removed(scene: &Scene<'_>, members: &[Node], host: Node) -> Result<()> {
+    for node in members {
+        ensure_eq("leftovers of the device", &String::new(), &scene.sh(*node, LIST_LEFTOVERS)?)?;
         let text = scene.sh(*node, "corosync-quorumtool -s || true")?;
         let nodes = value(&text, "Nodes:").map(str::to_owned);
         ensure_eq("expected votes", &nodes, &value(&text, "Expected votes:").map(str::to_owned))?;
@@ -243,9 +243,9 @@ pub fn inventory(
     host: Node,
 ) -> Result<PathBuf> {
     let lab_inventory = fs::read_to_string(scene.project.lab_inventory()).context("cannot read the lab's inventory")?;
-    let is_of = |line: &str, node: &Node| line.split(' ').next() == Some(node.name().as_str());
-    let is_node = |line: &&str| Node::first(9).iter().any(|node| is_of(line, node));
-    let line_of = |node: &Node| lab_inventory.lines().find(|line| is_of(line, node)).unwrap_or_default().to_owned();
+    let is_line_of = |line: &str, node: &Node| line.split(' ').next() == Some(node.name().as_str());
+    let is_node = |line: &&str| Node::first(9).iter().any(|node| is_line_of(line, node));
+    let line_of = |node: &Node| lab_inventory.lines().find(|line| is_line_of(line, node)).unwrap_or_default().to_owned();
     let mut text = format!("[{group}]\n") + &line_of(&host) + "\n";
     for line in lab_inventory.lines().filter(|line| !is_node(line)) {
         text += &line.replace("[proxmox_nodes:vars]", "[all:vars]");

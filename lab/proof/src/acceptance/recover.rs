@@ -17,7 +17,7 @@ const RAISE_VERSION: &str = "sed 's/config_version: \\([0-9]*\\)/config_version:
                      && mv /etc/pve/corosync.conf.new /etc/pve/corosync.conf";
 
 /// Tests each stuck state in turn.
-pub fn all(scene: &Scene<'_>) -> Result<()> {
+pub fn run_all(scene: &Scene<'_>) -> Result<()> {
     let scene = &scene.with_delays()?;
     let nodes = scene.formed(3)?;
     let healthy = diagnose(scene, "healthy", &nodes)?;
@@ -57,11 +57,11 @@ pub(super) fn apply(scene: &Scene<'_>, label: &str, nodes: &[Node]) -> Result<()
     let run = apply(&format!("apply-{label}"))?;
     ensure!(run.is_success, "{label}: {}", run.messages());
     scene.await_healthy(nodes)?;
-    let again = apply(&format!("again-{label}"))?;
+    let second_run = apply(&format!("again-{label}"))?;
     ensure!(
-        again.is_success && again.changed.is_empty(),
+        second_run.is_success && second_run.changed.is_empty(),
         "{label}: the second run failed or made changes: {:?}",
-        again.changed
+        second_run.changed
     );
     println!("  {label}: recovered");
     Ok(())
@@ -80,9 +80,9 @@ fn stopped_services(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
 /// A member received the new file only after all corosync instances were told to reload it. Its corosync is still in
 /// the membership, but runs with the older configuration.
 fn not_reloaded(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
-    let (first, late) = (nodes[0], nodes[1]);
+    let (first, lagging_node) = (nodes[0], nodes[1]);
     let file = "/etc/corosync/corosync.conf";
-    scene.sh(late, &format!("cp {file} /root/older.conf && mount --bind /root/older.conf {file}"))?;
+    scene.sh(lagging_node, &format!("cp {file} /root/older.conf && mount --bind /root/older.conf {file}"))?;
     scene.sh(first, RAISE_VERSION)?;
     let version = scene.config_version(first)?;
     let has_loaded = |node: &str| {
@@ -91,8 +91,8 @@ fn not_reloaded(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
         )
     };
     scene.wait_until(first, &has_loaded("1"))?;
-    scene.sh(late, &format!("umount {file} && cat /etc/pve/corosync.conf >{file}"))?;
-    ensure!(scene.sh(first, &has_loaded("2")).is_err(), "corosync on {late} has already loaded the new file");
+    scene.sh(lagging_node, &format!("umount {file} && cat /etc/pve/corosync.conf >{file}"))?;
+    ensure!(scene.sh(first, &has_loaded("2")).is_err(), "corosync on {lagging_node} has already loaded the new file");
     ensure_reported(
         &diagnose(scene, "behind", nodes)?,
         &["pve2 [not-reloaded]", "safe to apply: corosync-cfgtool -R"],
@@ -103,30 +103,30 @@ fn not_reloaded(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
 
 /// The state from golden file 22: a node has an older corosync.conf than the quorate members, so corosync excludes it.
 fn older_configuration(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
-    let last = nodes[2];
-    scene.lab.stop(last)?;
+    let last_node = nodes[2];
+    scene.lab.stop(last_node)?;
     await_members(scene, nodes[0], 2)?;
     scene.sh(nodes[0], RAISE_VERSION)?;
-    scene.lab.start(last)?;
+    scene.lab.start(last_node)?;
     await_members(scene, nodes[0], 2)?;
     // corosync exits shortly after it sees the config version of the other members.
-    scene.wait_until(last, "systemctl is-active corosync | grep -x failed")?;
+    scene.wait_until(last_node, "systemctl is-active corosync | grep -x failed")?;
     ensure_reported(&diagnose(scene, "older", nodes)?, &["pve3 [older-configuration]", "safe to apply"])?;
     apply(scene, "older", nodes)?;
     let version = |node: Node| scene.config_version(node);
-    ensure!(version(last)? == version(nodes[0])?, "the config versions still differ");
+    ensure!(version(last_node)? == version(nodes[0])?, "the config versions still differ");
     Ok(())
 }
 
 /// An operation was interrupted while it held the cluster lock.
 fn killed_operation(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
     let member = nodes[0];
-    let newcomer = json!({ "name": "pve7", "public_key": "{{ request.join_request.public_key }}",
+    let new_node = json!({ "name": "pve7", "public_key": "{{ request.join_request.public_key }}",
         "links": [{ "number": 0, "address": nodes[2].address(LINKS[0]).replace(".13", ".17") },
                   { "number": 1, "address": nodes[2].address(LINKS[1]).replace(".13", ".17") }] });
     let play = json!([{ "hosts": member.name(), "gather_facts": false, "tasks": [
         { "name": "request", "sddc.pve.pve_cluster_join": { "cluster_name": CLUSTER, "state": "requested" }, "register": "request" },
-        { "name": "admit", "sddc.pve.pve_cluster_member": { "cluster_name": CLUSTER, "nodes": [newcomer] } }
+        { "name": "admit", "sddc.pve.pve_cluster_member": { "cluster_name": CLUSTER, "nodes": [new_node] } }
     ]}]);
     std::thread::scope(|threads| {
         let admission = threads.spawn(|| scene.tasks("admit", play, &[]));
@@ -144,8 +144,8 @@ fn killed_operation(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
         !locks.contains("sddc-pve-nodelist") && !locks.contains("corosync_conf"),
         "a lock is still held: {locks}"
     );
-    let absent = json!({ "cluster_name": CLUSTER, "state": "absent", "nodes": [{ "name": "pve7", "proven_stopped": true }] });
-    let withdrawal = scene.task("withdraw-pve7", member, "pve_cluster_member", &absent, &[])?;
+    let withdraw_args = json!({ "cluster_name": CLUSTER, "state": "absent", "nodes": [{ "name": "pve7", "proven_stopped": true }] });
+    let withdrawal = scene.task("withdraw-pve7", member, "pve_cluster_member", &withdraw_args, &[])?;
     ensure!(withdrawal.is_success, "pve7 cannot be withdrawn: {}", withdrawal.messages());
     scene.await_healthy(nodes)
 }
@@ -164,13 +164,13 @@ fn half_member(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
         nodes[0],
         &format!("pvesh create /cluster/config/nodes/{joiner} {} --apiversion 1", link_options.join(" ")),
     )?;
-    let all = Node::first(4);
-    ensure_reported(&diagnose(scene, "half", &all)?, &["pve4 [half-member]", "safe to apply"])?;
+    let all_nodes = Node::first(4);
+    ensure_reported(&diagnose(scene, "half", &all_nodes)?, &["pve4 [half-member]", "safe to apply"])?;
     apply(scene, "half", nodes)?;
     let conf = scene.sh(nodes[0], "cat /etc/pve/corosync.conf; ls /etc/pve/nodes")?;
     ensure!(!conf.contains("pve4"), "the half-joined node is still in the node list: {conf}");
     scene.site("fourth-joins", &[])?;
-    scene.await_healthy(&all)
+    scene.await_healthy(&all_nodes)
 }
 
 /// Two of three nodes are powered off. No repair is safe, so the commands are printed for the administrator.
@@ -179,8 +179,8 @@ fn no_quorum(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
         scene.lab.kill(*node)?;
     }
     await_members(scene, nodes[0], 1)?;
-    let reported = scene.play("recover.yml", "no-quorum").run()?;
-    ensure_reported(&reported, &["[no-quorum]", "-e pve_gone=pve2,pve3", "pve2 [unreachable]"])?;
+    let diagnosis = scene.play("recover.yml", "no-quorum").run()?;
+    ensure_reported(&diagnosis, &["[no-quorum]", "-e pve_gone=pve2,pve3", "pve2 [unreachable]"])?;
     let before = scene.baseline(&nodes[..1])?;
     let run = scene.play("recover.yml", "apply-no-quorum").args(["-e", "pve_recover=apply"]).run()?;
     ensure!(!run.is_success && run.changed.is_empty(), "the run succeeded or made changes: {:?}", run.changed);
@@ -193,29 +193,29 @@ fn no_quorum(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
 
 /// A node's corosync traffic is blocked on both links.
 fn partition(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
-    let last = nodes[2];
-    let drop = |verb: &str| {
+    let last_node = nodes[2];
+    let drop_rules = |flag: &str| {
         format!(
-            "for port in 5405 5406; do iptables {verb} INPUT -p udp --dport $port -j DROP; iptables {verb} OUTPUT -p udp --dport $port -j DROP; done"
+            "for port in 5405 5406; do iptables {flag} INPUT -p udp --dport $port -j DROP; iptables {flag} OUTPUT -p udp --dport $port -j DROP; done"
         )
     };
-    scene.sh(last, &drop("-A"))?;
+    scene.sh(last_node, &drop_rules("-A"))?;
     await_members(scene, nodes[0], 2)?;
-    await_members(scene, last, 1)?;
+    await_members(scene, last_node, 1)?;
     ensure_reported(&diagnose(scene, "partition", nodes)?, &["pve3 [cut-off]", "by hand: repair the network"])?;
     let run = scene.play("recover.yml", "apply-partition").args(["-e", "pve_recover=apply"]).run()?;
     ensure!(!run.is_success && run.changed.is_empty(), "the run succeeded or made changes: {:?}", run.changed);
-    scene.sh(last, &drop("-D"))?;
+    scene.sh(last_node, &drop_rules("-D"))?;
     scene.await_healthy(nodes)
 }
 
 /// The state from golden file 17: a node was removed by hand while it was powered off, and then booted again.
 fn removed_while_off(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
-    let last = nodes[2];
-    scene.lab.kill(last)?;
+    let last_node = nodes[2];
+    scene.lab.kill(last_node)?;
     await_members(scene, nodes[0], 2)?;
     scene.sh(nodes[0], "pvecm delnode pve3")?;
-    scene.lab.start(last)?;
+    scene.lab.start(last_node)?;
     ensure_reported(&diagnose(scene, "removed", nodes)?, &["pve3 [removed]", "sddc.pve.rejoin -e pve_rejoin=pve3"])?;
     scene.play("rejoin.yml", "rejoin").args(["-e", "pve_rejoin=pve3"]).succeed()?;
     scene.await_healthy(nodes)

@@ -18,23 +18,23 @@ fn links(node: Node) -> Value {
 #[derive(Clone, Copy)]
 struct Setup {
     member: Node,
-    other: Node,
+    second_member: Node,
     joiner: Node,
 }
 
 impl Setup {
     fn new(scene: &Scene<'_>) -> Result<Setup> {
         let nodes = scene.fresh(3)?;
-        let setup = Setup { member: nodes[0], other: nodes[1], joiner: nodes[2] };
+        let setup = Setup { member: nodes[0], second_member: nodes[1], joiner: nodes[2] };
         let create = json!({ "cluster_name": CLUSTER, "links": links(setup.member) });
         run_task(scene, "create", setup.member, "pve_cluster_create", &create)?;
-        join_brokered(scene, "join-other", setup.member, setup.other, &links(setup.other))?;
+        join_brokered(scene, "join-other", setup.member, setup.second_member, &links(setup.second_member))?;
         scene.await_healthy(&nodes[..2])?;
         Ok(setup)
     }
 
-    fn all(&self) -> [Node; 3] {
-        [self.member, self.other, self.joiner]
+    fn nodes(&self) -> [Node; 3] {
+        [self.member, self.second_member, self.joiner]
     }
 }
 
@@ -50,11 +50,11 @@ fn join_brokered(scene: &Scene<'_>, label: &str, member: Node, joiner: Node, lin
     Ok(())
 }
 
-/// Builds the three tasks of a brokered join. `admitted` adds or overrides options of the admitted node.
-fn brokered_play(member: Node, joiner: Node, admitted: &Value) -> Value {
+/// Builds the three tasks of a brokered join. `node_overrides` adds or overrides options of the admitted node.
+fn brokered_play(member: Node, joiner: Node, node_overrides: &Value) -> Value {
     let mut node = json!({ "name": joiner.name(), "links": links(joiner),
         "public_key": "{{ request.join_request.public_key }}" });
-    for (key, value) in admitted.as_object().into_iter().flatten() {
+    for (key, value) in node_overrides.as_object().into_iter().flatten() {
         node[key] = value.clone();
     }
     let join = json!({ "cluster_name": CLUSTER, "method": "brokered", "links": node["links"],
@@ -69,10 +69,10 @@ fn brokered_play(member: Node, joiner: Node, admitted: &Value) -> Value {
 }
 
 fn api_args(scene: &Scene<'_>, peer: Node) -> Result<Value> {
-    let certificate = "openssl x509 -in /etc/pve/local/pve-ssl.pem -noout -fingerprint -sha256 | cut -d= -f2";
+    let print_fingerprint = "openssl x509 -in /etc/pve/local/pve-ssl.pem -noout -fingerprint -sha256 | cut -d= -f2";
     Ok(
         json!({ "cluster_name": CLUSTER, "method": "api", "peer": peer.address(LINKS[0]), "password": PASSWORD,
-        "fingerprint": scene.sh(peer, certificate)?.trim(), "timeout": 60 }),
+        "fingerprint": scene.sh(peer, print_fingerprint)?.trim(), "timeout": 60 }),
     )
 }
 
@@ -86,7 +86,7 @@ fn with_overrides(args: &Value, overrides: Value) -> Value {
 }
 
 /// Tests brokered joins and API joins. Refusals change nothing, so both use the same nodes.
-pub fn all(scene: &Scene<'_>) -> Result<()> {
+pub fn run_all(scene: &Scene<'_>) -> Result<()> {
     let setup = Setup::new(scene)?;
     brokered_joins(scene, setup)?;
     api_joins(scene, setup)
@@ -94,34 +94,34 @@ pub fn all(scene: &Scene<'_>) -> Result<()> {
 
 /// Tests the joins through a member's API that must be refused.
 fn api_joins(scene: &Scene<'_>, setup: Setup) -> Result<()> {
-    let Setup { member, other, joiner } = setup;
-    let good = with_overrides(&api_args(scene, member)?, json!({ "links": links(joiner) }));
+    let Setup { member, second_member, joiner } = setup;
+    let valid_args = with_overrides(&api_args(scene, member)?, json!({ "links": links(joiner) }));
     let wrong_pin = [["AB"; 32].join(":")].concat();
-    let absent = LINKS[0].address(99);
-    let (first, second, third) =
-        (member.address(LINKS[0]), other.address(LINKS[0]), joiner.address(LINKS[0]));
-    let not_local =
-        json!([{ "number": 0, "address": absent }, { "number": 1, "address": joiner.address(LINKS[1]) }]);
-    let taken = json!([{ "number": 0, "address": other.address(LINKS[0]) }, { "number": 1, "address": joiner.address(LINKS[1]) }]);
-    let single = json!([{ "number": 0, "address": joiner.address(LINKS[0]) }]);
+    let unused_address = LINKS[0].address(99);
+    let (member_address, second_member_address, joiner_address) =
+        (member.address(LINKS[0]), second_member.address(LINKS[0]), joiner.address(LINKS[0]));
+    let foreign_links =
+        json!([{ "number": 0, "address": unused_address }, { "number": 1, "address": joiner.address(LINKS[1]) }]);
+    let taken_links = json!([{ "number": 0, "address": second_member.address(LINKS[0]) }, { "number": 1, "address": joiner.address(LINKS[1]) }]);
+    let single_link = json!([{ "number": 0, "address": joiner.address(LINKS[0]) }]);
     let cases = [
-        ("wrong-password", json!({ "password": "Wrong-Pass-77" }), vec!["password", &first]),
-        ("wrong-fingerprint", json!({ "fingerprint": wrong_pin }), vec!["certificate", &first]),
+        ("wrong-password", json!({ "password": "Wrong-Pass-77" }), vec!["password", &member_address]),
+        ("wrong-fingerprint", json!({ "fingerprint": wrong_pin }), vec!["certificate", &member_address]),
         ("taken-nodeid", json!({ "nodeid": 2 }), vec!["node id 2", "pve2"]),
-        ("link-not-local", json!({ "links": not_local }), vec![&absent, "pve3"]),
-        ("address-clash", json!({ "links": taken }), vec![&second]),
-        ("links-differ", json!({ "links": single }), vec!["pve3", "links [0]", "[0, 1]"]),
+        ("link-not-local", json!({ "links": foreign_links }), vec![&unused_address, "pve3"]),
+        ("address-clash", json!({ "links": taken_links }), vec![&second_member_address]),
+        ("links-differ", json!({ "links": single_link }), vec!["pve3", "links [0]", "[0, 1]"]),
         ("other-cluster-name", json!({ "cluster_name": "elsewhere" }), vec!["elsewhere", CLUSTER]),
     ];
-    for (name, other_args, fragments) in cases {
-        let args = with_overrides(&good, other_args);
-        refuse(scene, name, &setup, joiner, "pve_cluster_join", &args, &fragments)?;
+    for (name, overrides, fragments) in cases {
+        let args = with_overrides(&valid_args, overrides);
+        ensure_task_refused(scene, name, &setup, joiner, "pve_cluster_join", &args, &fragments)?;
     }
-    refuse_with_guest(scene, &setup, "guests-api", &good)?;
+    ensure_refused_with_guest(scene, &setup, "guests-api", &valid_args)?;
 
     // Try a peer that is not in a cluster, then a peer that is powered off.
-    let standalone_peer = with_overrides(&api_args(scene, joiner)?, json!({ "links": links(other) }));
-    let before = scene.baseline(&setup.all())?;
+    let standalone_peer = with_overrides(&api_args(scene, joiner)?, json!({ "links": links(second_member) }));
+    let before = scene.baseline(&setup.nodes())?;
     let run = scene.task(
         "peer-not-in-cluster",
         joiner,
@@ -129,92 +129,92 @@ fn api_joins(scene: &Scene<'_>, setup: Setup) -> Result<()> {
         &with_overrides(&standalone_peer, json!({ "links": links(joiner) })),
         &[],
     )?;
-    ensure_refused(&run, &[&third, "not in a cluster"])?;
+    ensure_refused(&run, &[&joiner_address, "not in a cluster"])?;
     scene.ensure_unchanged(&before)?;
 
-    scene.lab.kill(other)?;
+    scene.lab.kill(second_member)?;
     await_members(scene, member, 1)?;
-    let dead = with_overrides(&good, json!({ "peer": other.address(LINKS[0]) }));
-    refuse_on(scene, "dead-peer", &[member, joiner], joiner, "pve_cluster_join", &dead, &[&second])?;
-    refuse_on(scene, "no-quorum", &[member, joiner], joiner, "pve_cluster_join", &good, &["quor"])?;
-    scene.lab.start(other)?;
+    let dead_peer_args = with_overrides(&valid_args, json!({ "peer": second_member.address(LINKS[0]) }));
+    ensure_task_refused_on(scene, "dead-peer", &[member, joiner], joiner, "pve_cluster_join", &dead_peer_args, &[&second_member_address])?;
+    ensure_task_refused_on(scene, "no-quorum", &[member, joiner], joiner, "pve_cluster_join", &valid_args, &["quor"])?;
+    scene.lab.start(second_member)?;
     await_members(scene, member, 2)?;
 
     // After all these refusals the join must succeed with the correct password, whatever characters it contains.
     let unusual_password = "p\u{e4} s\"s'w\\o&r%+=#d{1}$";
     scene.sh(member, &format!("chpasswd <<'END'\nroot:{unusual_password}\nEND"))?;
-    scene.await_healthy(&[member, other])?;
+    scene.await_healthy(&[member, second_member])?;
     // The member's API relies on pmxcfs, which may see the node slightly later than corosync does.
     let is_online = "grep -Eq '\"pve2\".*\"online\": 1' /etc/pve/.members";
     scene.wait_until(member, is_online)?;
-    run_task(scene, "odd-password", joiner, "pve_cluster_join", &with_overrides(&good, json!({ "password": unusual_password })))?;
-    scene.await_healthy(&setup.all())
+    run_task(scene, "odd-password", joiner, "pve_cluster_join", &with_overrides(&valid_args, json!({ "password": unusual_password })))?;
+    scene.await_healthy(&setup.nodes())
 }
 
 /// Tests the admissions that a member must refuse, and the joins that the joining node itself must refuse.
 fn brokered_joins(scene: &Scene<'_>, setup: Setup) -> Result<()> {
-    let Setup { member, other, joiner } = setup;
-    let (absent, second) = (LINKS[0].address(99), other.address(LINKS[0]));
-    let not_local = json!([{ "number": 0, "address": absent }, { "number": 1, "address": LINKS[1].address(99) }]);
-    let taken = json!([{ "number": 0, "address": other.address(LINKS[0]) }, { "number": 1, "address": joiner.address(LINKS[1]) }]);
-    let single = json!([{ "number": 0, "address": joiner.address(LINKS[0]) }]);
+    let Setup { member, second_member, joiner } = setup;
+    let (unused_address, second_member_address) = (LINKS[0].address(99), second_member.address(LINKS[0]));
+    let foreign_links = json!([{ "number": 0, "address": unused_address }, { "number": 1, "address": LINKS[1].address(99) }]);
+    let taken_links = json!([{ "number": 0, "address": second_member.address(LINKS[0]) }, { "number": 1, "address": joiner.address(LINKS[1]) }]);
+    let single_link = json!([{ "number": 0, "address": joiner.address(LINKS[0]) }]);
     let cases = [
         ("name-clash", json!({ "name": "pve2" }), vec!["pve2"]),
-        ("address-clash", json!({ "links": taken }), vec![&second, "pve2"]),
+        ("address-clash", json!({ "links": taken_links }), vec![&second_member_address, "pve2"]),
         ("taken-nodeid", json!({ "nodeid": 1 }), vec!["node id 1", "pve1"]),
-        ("links-differ", json!({ "links": single }), vec!["pve3", "links [0]", "[0, 1]"]),
+        ("links-differ", json!({ "links": single_link }), vec!["pve3", "links [0]", "[0, 1]"]),
     ];
-    for (name, admitted, fragments) in cases {
-        let before = scene.baseline(&setup.all())?;
-        let run = scene.tasks(name, brokered_play(member, joiner, &admitted), &[])?;
+    for (name, node_overrides, fragments) in cases {
+        let before = scene.baseline(&setup.nodes())?;
+        let run = scene.tasks(name, brokered_play(member, joiner, &node_overrides), &[])?;
         ensure_refused(&run, &fragments).with_context(|| name.to_owned())?;
         scene.ensure_unchanged(&before).with_context(|| name.to_owned())?;
     }
     let join = json!({ "cluster_name": CLUSTER, "method": "brokered", "material": "bm8gbWF0ZXJpYWw=" });
-    let local = with_overrides(&join, json!({ "links": not_local }));
-    refuse(scene, "link-not-local", &setup, joiner, "pve_cluster_join", &local, &[&absent])?;
+    let foreign_link_args = with_overrides(&join, json!({ "links": foreign_links }));
+    ensure_task_refused(scene, "link-not-local", &setup, joiner, "pve_cluster_join", &foreign_link_args, &[&unused_address])?;
     let garbled = with_overrides(&join, json!({ "links": links(joiner) }));
-    refuse(scene, "garbled-material", &setup, joiner, "pve_cluster_join", &garbled, &["material"])?;
-    refuse_with_guest(scene, &setup, "guests-brokered", &garbled)?;
+    ensure_task_refused(scene, "garbled-material", &setup, joiner, "pve_cluster_join", &garbled, &["material"])?;
+    ensure_refused_with_guest(scene, &setup, "guests-brokered", &garbled)?;
 
     let create = json!({ "cluster_name": "elsewhere", "links": links(member) });
-    refuse(scene, "create-on-member", &setup, member, "pve_cluster_create", &create, &["elsewhere", CLUSTER])?;
+    ensure_task_refused(scene, "create-on-member", &setup, member, "pve_cluster_create", &create, &["elsewhere", CLUSTER])?;
     let create = json!({ "cluster_name": "much-too-long-a-name", "links": links(joiner) });
-    refuse(scene, "create-long-name", &setup, joiner, "pve_cluster_create", &create, &["15"])?;
-    let create = json!({ "cluster_name": "second", "links": not_local });
-    refuse(scene, "create-not-local", &setup, joiner, "pve_cluster_create", &create, &[&absent])
+    ensure_task_refused(scene, "create-long-name", &setup, joiner, "pve_cluster_create", &create, &["15"])?;
+    let create = json!({ "cluster_name": "second", "links": foreign_links });
+    ensure_task_refused(scene, "create-not-local", &setup, joiner, "pve_cluster_create", &create, &[&unused_address])
 }
 
 /// Verifies that a join is refused while the joining node has a guest, and removes the guest afterwards.
-fn refuse_with_guest(scene: &Scene<'_>, setup: &Setup, name: &'static str, args: &Value) -> Result<()> {
+fn ensure_refused_with_guest(scene: &Scene<'_>, setup: &Setup, name: &'static str, args: &Value) -> Result<()> {
     scene.sh(setup.joiner, "echo 'memory: 512' >/etc/pve/nodes/pve3/qemu-server/107.conf")?;
-    refuse(scene, name, setup, setup.joiner, "pve_cluster_join", args, &["107", "guest"])?;
+    ensure_task_refused(scene, name, setup, setup.joiner, "pve_cluster_join", args, &["107", "guest"])?;
     scene.sh(setup.joiner, "rm /etc/pve/nodes/pve3/qemu-server/107.conf").map(drop)
 }
 
-fn refuse(
+fn ensure_task_refused(
     scene: &Scene<'_>,
     name: &str,
     setup: &Setup,
-    on: Node,
+    node: Node,
     module: &str,
     args: &Value,
     fragments: &[&str],
 ) -> Result<()> {
-    refuse_on(scene, name, &setup.all(), on, module, args, fragments)
+    ensure_task_refused_on(scene, name, &setup.nodes(), node, module, args, fragments)
 }
 
-fn refuse_on(
+fn ensure_task_refused_on(
     scene: &Scene<'_>,
     name: &str,
     watched: &[Node],
-    on: Node,
+    node: Node,
     module: &str,
     args: &Value,
     fragments: &[&str],
 ) -> Result<()> {
     let before = scene.baseline(watched)?;
-    let run = scene.task(name, on, module, args, &[])?;
+    let run = scene.task(name, node, module, args, &[])?;
     ensure_refused(&run, fragments).with_context(|| name.to_owned())?;
     scene.ensure_unchanged(&before).with_context(|| name.to_owned())
 }

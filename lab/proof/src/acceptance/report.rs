@@ -28,18 +28,18 @@ pub fn every_cluster_state(scene: &Scene<'_>) -> Result<()> {
 
     scene.lab.kill(nodes[2])?;
     super::cluster_formation::await_members(scene, nodes[0], 2)?;
-    let degraded = generate(scene, "sick", &[])?;
+    let degraded = generate(scene, "degraded", &[])?;
     ensure_contains(&degraded, &["<strong>Needs attention</strong>", "1 of 3 nodes does not answer", "members-complete"])?;
     ensure_contains(&degraded, &[">2 of 3</span>", "2 present ≥ 2 needed: the next vote that is lost costs quorum"])?;
     ensure!(degraded.contains(">down</span>"), "the report shows no path as down");
 
     scene.lab.kill(nodes[1])?;
     scene.wait_until(nodes[0], "corosync-quorumtool -s | grep 'Quorate:.*No'")?;
-    let lost = generate(scene, "no-quorum", &[])?;
-    ensure_contains(&lost, &["<strong>Without quorum</strong>", "1 present &lt; 2 needed: 1 vote is missing"])?;
+    let without_quorum = generate(scene, "no-quorum", &[])?;
+    ensure_contains(&without_quorum, &["<strong>Without quorum</strong>", "1 present &lt; 2 needed: 1 vote is missing"])?;
 
     scene.lab.kill(nodes[0])?;
-    let unreachable = generate(scene, "silent", &[])?;
+    let unreachable = generate(scene, "unreachable", &[])?;
     ensure_contains(&unreachable, &["<strong>No node answered</strong>", ">0 of 3</span>"])?;
     for node in &nodes {
         scene.lab.start(*node)?;
@@ -51,8 +51,8 @@ pub fn every_cluster_state(scene: &Scene<'_>) -> Result<()> {
 /// behind.
 fn standalone(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
     let before = scene.baseline(nodes)?;
-    let plain = generate(scene, "fresh", &[])?;
-    ensure_contains(&plain, &["No node reports a link to another one"])?;
+    let unprobed = generate(scene, "fresh", &[])?;
+    ensure_contains(&unprobed, &["No node reports a link to another one"])?;
     let probed = generate(scene, "fresh-probed", &["-e", "pve_report_probe=true"])?;
     ensure_contains(&probed, &["measured by <code>pve_link_probe</code>", "% lost, MTU 1500"])?;
     ensure_eq("measured paths", &12, &probed.matches("lost, MTU 1500</small>").count())?;
@@ -69,8 +69,8 @@ fn standalone(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
 fn generate(scene: &Scene<'_>, label: &str, args: &[&str]) -> Result<String> {
     use std::os::unix::fs::PermissionsExt;
     let file = scene.dir().join(format!("{label}.html"));
-    let into = format!("pve_report_file={}", file.display());
-    let run = scene.play("report.yml", label).args(["-e", &into]).args(args.iter().copied()).succeed()?;
+    let file_arg = format!("pve_report_file={}", file.display());
+    let run = scene.play("report.yml", label).args(["-e", &file_arg]).args(args.iter().copied()).succeed()?;
     println!("  {label}: {:.1} s", run.elapsed.as_secs_f32());
     let mode = fs::metadata(&file).with_context(|| format!("{} was not written", file.display()))?.permissions().mode();
     ensure_eq("file mode of the report", &0o600, &(mode & 0o777))?;
@@ -94,9 +94,9 @@ fn verify_figures(scene: &Scene<'_>, nodes: &[Node], report: &str) -> Result<()>
         &[&version, "⌊3 ÷ 2⌋ + 1 = 2", "3 present ≥ 2 needed: 1 more vote may be lost", ">12 of 12</span>"],
     )?;
     for node in nodes {
-        let line = "end=$(openssl x509 -noout -enddate -in /etc/pve/nodes/$(hostname)/pve-ssl.pem | cut -d= -f2); \
+        let print_days_left = "end=$(openssl x509 -noout -enddate -in /etc/pve/nodes/$(hostname)/pve-ssl.pem | cut -d= -f2); \
                     echo $((($(date -d \"$end\" +%s) - $(date +%s)) / 86400))";
-        let days: i64 = scene.sh(*node, line)?.trim().parse().context("cannot parse the days until the certificate expires")?;
+        let days: i64 = scene.sh(*node, print_days_left)?.trim().parse().context("cannot parse the days until the certificate expires")?;
         let row = format!("{node}<small>pve-ssl.pem</small></th>\n<td class=\"number\">");
         let reported = report.split_once(&row).and_then(|(_, rest)| rest.split_once(" days"));
         let reported: i64 = reported.context("the report does not show when the certificate expires")?.0.parse()?;
@@ -131,9 +131,9 @@ fn hostile_input(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
          sed -i '$s|\"operation\":\"[a-z_]*\"|\"operation\":\"'\"$(cat /root/hostile)\"'\"|' {log}"
     );
     scene.sh(nodes[0], &corrupt)?;
-    let written = generate(scene, "hostile", &["-i", &inventory.display().to_string()]);
+    let result = generate(scene, "hostile", &["-i", &inventory.display().to_string()]);
     scene.sh(nodes[0], &format!("cp -p /root/kept-name /etc/hostname; cp -p /root/kept-log {log}"))?;
-    let report = written?;
+    let report = result?;
     ensure!(!report.contains("<script"), "the report contains an unescaped script tag");
     // A node name is cut off at the first dot, so match only the beginning of the text.
     let count = report.matches("&lt;script&gt;document").count();

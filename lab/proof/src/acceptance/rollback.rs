@@ -19,12 +19,12 @@ const METHODS: [&str; 3] = ["token", "auto", "ssh"];
 /// Prints what a join touches outside /etc and /root/.ssh, which the node's file listing already covers: the pmxcfs
 /// database (except the copies in backup/, which are Proxmox VE's own records), corosync's state, the root password,
 /// and credentials.
-const NODE_STATE: &str = "cd /var/lib; find pve-cluster corosync -path pve-cluster/backup -prune -o -type f -print0 | sort -z | \
+const PRINT_NODE_STATE: &str = "cd /var/lib; find pve-cluster corosync -path pve-cluster/backup -prune -o -type f -print0 | sort -z | \
                     xargs -0 -r sha256sum; grep ^root: /etc/shadow | sha256sum; find sddc-pve/snapshots /run/sddc-pve ! -type d ! -name '*.lock' 2>/dev/null | sort";
 
 /// Prints what a join could leave behind in the cluster. The registry's directories are excluded: they remain once a
 /// token has been issued, and nonces expire.
-const CLUSTER_STATE: &str = "cat /etc/pve/priv/authorized_keys; ls /etc/pve/nodes; \
+const PRINT_CLUSTER_STATE: &str = "cat /etc/pve/priv/authorized_keys; ls /etc/pve/nodes; \
                       find /etc/pve/priv ! -path '/etc/pve/priv/sddc-pve*' | sort; find /etc/pve/priv/sddc-pve ! -type d 2>/dev/null | sort";
 
 /// Tests each method in turn on the same two nodes.
@@ -49,19 +49,19 @@ pub fn joins(scene: &Scene<'_>) -> Result<()> {
     let prepared = join("prepare", "brokered")?;
     ensure!(!prepared.is_success, "pve2 joined without corosync");
     for method in METHODS {
-        let what = || format!("method {method}");
-        let (before, node_state) = (scene.baseline(&[joiner])?, scene.sh(joiner, NODE_STATE)?);
-        let cluster_state = scene.sh(member, CLUSTER_STATE)?;
+        let context = || format!("method {method}");
+        let (before, node_state) = (scene.baseline(&[joiner])?, scene.sh(joiner, PRINT_NODE_STATE)?);
+        let cluster_state = scene.sh(member, PRINT_CLUSTER_STATE)?;
         let run = join(method, method)?;
         ensure!(!run.is_success, "method {method} joined without corosync");
         ensure!(run.messages().contains("corosync"), "method {method} does not report the cause: {}", run.messages());
-        scene.ensure_unchanged(&before).with_context(what)?;
-        ensure_eq("pmxcfs database, corosync state and root password", &node_state, &scene.sh(joiner, NODE_STATE)?).with_context(what)?;
-        independent_check::await_healthy(&scene.lab, &nodes[..1], 2).with_context(what)?;
+        scene.ensure_unchanged(&before).with_context(context)?;
+        ensure_eq("pmxcfs database, corosync state and root password", &node_state, &scene.sh(joiner, PRINT_NODE_STATE)?).with_context(context)?;
+        independent_check::await_healthy(&scene.lab, &nodes[..1], 2).with_context(context)?;
         let conf = scene.sh(member, "cat /etc/pve/corosync.conf")?;
         ensure!(!conf.contains("pve2"), "method {method}: pve2 is still in the node list: {conf}");
-        let after = scene.sh(member, CLUSTER_STATE)?;
-        ensure_eq("keys and files of the cluster", &cluster_state, &after).with_context(what)?;
+        let after = scene.sh(member, PRINT_CLUSTER_STATE)?;
+        ensure_eq("keys and files of the cluster", &cluster_state, &after).with_context(context)?;
         println!("  {method}: rolled back after {:.1} s", run.elapsed.as_secs_f64());
     }
     scene.sh(joiner, "chmod 0755 /usr/sbin/corosync")?;
@@ -72,7 +72,7 @@ pub fn joins(scene: &Scene<'_>) -> Result<()> {
 /// Verifies that a failed cluster creation is rolled back as well.
 fn failed_creation(scene: &Scene<'_>, node: Node) -> Result<()> {
     scene.sh(node, "chmod 0644 /usr/sbin/corosync")?;
-    let (before, node_state) = (scene.baseline(&[node])?, scene.sh(node, NODE_STATE)?);
+    let (before, node_state) = (scene.baseline(&[node])?, scene.sh(node, PRINT_NODE_STATE)?);
     let run =
         scene.task("create", node, "pve_cluster_create", &json!({ "cluster_name": "sddc-cluster" }), &[])?;
     ensure!(!run.is_success, "a cluster was created without corosync");
@@ -82,7 +82,7 @@ fn failed_creation(scene: &Scene<'_>, node: Node) -> Result<()> {
     let without_database = |text: &str| {
         text.lines().filter(|line| !line.contains("config.db")).map(str::to_owned).collect::<Vec<_>>()
     };
-    ensure_eq("corosync state and root password", &without_database(&node_state), &without_database(&scene.sh(node, NODE_STATE)?))?;
+    ensure_eq("corosync state and root password", &without_database(&node_state), &without_database(&scene.sh(node, PRINT_NODE_STATE)?))?;
     scene.sh(node, "chmod 0755 /usr/sbin/corosync")?;
     println!("  create: rolled back after {:.1} s", run.elapsed.as_secs_f64());
     Ok(())

@@ -103,9 +103,9 @@ impl<'a> Scene<'a> {
             self.lab.down(false)?;
         }
         let existing = Lab::nodes()?;
-        let old: Vec<Node> = nodes.iter().copied().filter(|node| existing.contains(node)).collect();
-        if !old.is_empty() {
-            self.lab.reset(&old)?;
+        let to_reset: Vec<Node> = nodes.iter().copied().filter(|node| existing.contains(node)).collect();
+        if !to_reset.is_empty() {
+            self.lab.reset(&to_reset)?;
         }
         self.lab.up(count)?;
         self.lab.set_delays(self.has_delays)?;
@@ -222,11 +222,11 @@ impl<'a> Scene<'a> {
             let mut lines = diff_lines(&before.files[node], &after.files[node]);
             lines.retain(|line| !ignored_paths.iter().any(|path| line[2..].starts_with(path)));
             ensure!(lines.is_empty(), "files changed on {node}:\n{}", lines.join("\n"));
-            for (what, old, new) in [
+            for (description, old, new) in [
                 ("membership", &before.membership[node], &after.membership[node]),
                 ("units", &before.units[node], &after.units[node]),
             ] {
-                ensure!(old == new, "{what} of {node} changed from\n{old}to\n{new}");
+                ensure!(old == new, "{description} of {node} changed from\n{old}to\n{new}");
             }
         }
         Ok(())
@@ -244,14 +244,14 @@ impl<'a> Scene<'a> {
     /// Writes the equivalent of a user's `~/.ssh/config`, which makes the nodes reachable by name, and returns its
     /// path.
     pub fn ssh_config(&self, home: &Path) -> Result<PathBuf> {
-        let keys = self.project.lab();
+        let key_dir = self.project.lab();
         let mut text = String::new();
         for node in Node::first(9) {
             text += &format!("Host {node}\n  HostName {}\n", node.address(crate::lab::LINKS[0]));
         }
         text += &format!(
             "Host *\n  IdentityFile {0}/id_ed25519\n  UserKnownHostsFile {0}/known_hosts\n",
-            keys.display()
+            key_dir.display()
         );
         let path = home.join("ssh_config");
         fs::write(&path, text).with_context(|| format!("cannot write {}", path.display()))?;
@@ -259,8 +259,8 @@ impl<'a> Scene<'a> {
     }
 
     /// Runs a shell command on a node and returns its standard output. The command must succeed.
-    pub fn sh(&self, node: Node, line: &str) -> Result<String> {
-        self.lab.exec_checked(node, &["sh", "-c", line])
+    pub fn sh(&self, node: Node, command: &str) -> Result<String> {
+        self.lab.exec_checked(node, &["sh", "-c", command])
     }
 
     /// Waits until a shell command succeeds on a node.
@@ -270,9 +270,9 @@ impl<'a> Scene<'a> {
 
     /// Returns the seconds until a systemd timer is due. The result is zero or negative if the timer is not set.
     pub fn seconds_until_due(&self, node: Node, timer: &str) -> Result<i64> {
-        let next = format!("$(systemctl show -P NextElapseUSecRealtime {timer}.timer)");
+        let due_time = format!("$(systemctl show -P NextElapseUSecRealtime {timer}.timer)");
         let remaining =
-            self.sh(node, &format!("due=$(date +%s -d \"{next}\") || due=0; echo $((due - $(date +%s)))"))?;
+            self.sh(node, &format!("due=$(date +%s -d \"{due_time}\") || due=0; echo $((due - $(date +%s)))"))?;
         remaining.trim().parse().with_context(|| format!("cannot parse the time until {timer} is due: {remaining:?}"))
     }
 
@@ -305,11 +305,11 @@ pub fn ensure_failed(run: &Run, fragments: &[&str]) -> Result<()> {
     let output = run.messages();
     ensure!(!run.is_success, "the run succeeded, but was expected to fail");
     // If there are several reasons, they are printed above the failure message.
-    let shown = run.output.to_lowercase();
+    let full_output = run.output.to_lowercase();
     for fragment in fragments {
         // The output contains JSON strings, in which quotes are escaped.
         let is_shown = output.to_lowercase().contains(&fragment.to_lowercase())
-            || shown.contains(&fragment.to_lowercase().replace('"', "\\\""));
+            || full_output.contains(&fragment.to_lowercase().replace('"', "\\\""));
         ensure!(is_shown, "the failure message does not contain {fragment:?}: {output}");
     }
     Ok(())
@@ -323,10 +323,10 @@ fn diff_lines(before: &str, after: &str) -> Vec<String> {
     removed.map(|line| format!("- {line}")).chain(added.map(|line| format!("+ {line}"))).collect()
 }
 
-/// Fails with both values if they differ. `what` names the thing that is compared.
-pub fn ensure_eq<T: PartialEq + std::fmt::Debug>(what: &str, expected: &T, actual: &T) -> Result<()> {
+/// Fails with both values if they differ. `description` states what is compared.
+pub fn ensure_eq<T: PartialEq + std::fmt::Debug>(description: &str, expected: &T, actual: &T) -> Result<()> {
     if expected != actual {
-        bail!("{what}: expected {expected:?}, got {actual:?}");
+        bail!("{description}: expected {expected:?}, got {actual:?}");
     }
     Ok(())
 }

@@ -6,36 +6,36 @@ use std::collections::BTreeSet;
 
 use anyhow::{Context, Result, anyhow, ensure};
 
-use super::passwords::shadow;
+use super::passwords::read_shadow;
 use super::play::Run;
 use super::scene::{PASSWORD, Scene, ensure_eq};
 use crate::lab::Node;
 
 /// Records the command line and environment of every process until its flag file is removed, then signals that it has
 /// finished.
-const WATCH: &str = "\
+const WATCH_SCRIPT: &str = "\
 while [ -e /run/ps-watch ]; do
   grep -ahz '' /proc/[0-9]*/cmdline /proc/[0-9]*/environ | tr '\\0' '\\n'
   sleep 0.1
 done >/root/ps-watch.log 2>/dev/null
 touch /run/ps-watch.over
 ";
-const START: &str =
+const START_WATCHER: &str =
     "touch /run/begun /run/ps-watch; setsid sh /root/ps-watch.sh </dev/null >/dev/null 2>&1 &";
 /// Prints the files, keys, units and processes that credentials have left on a node.
-const LEFTOVERS: &str = include_str!("../../../../molecule/methods/left.sh");
+const LEFTOVERS_SCRIPT: &str = include_str!("../../../../molecule/methods/left.sh");
 /// A harmless marker. The script below plants it in the places that are searched.
 const CANARY: &str = "canary-7f3a9c";
-const PLANT: &str = "\
+const PLANT_CANARY: &str = "\
 echo canary-7f3a9c >/tmp/canary; echo canary-7f3a9c >/run/canary; echo canary-7f3a9c >/var/tmp/canary
 logger canary-7f3a9c; CANARY=canary-7f3a9c setsid sh -c 'while [ -e /run/ps-watch ]; do sleep 1; done' </dev/null >/dev/null 2>&1 &";
 /// Lists the regular files that changed since the run started: on disk, in memory and in pmxcfs.
-const CHANGED_FILES: &str = "find / /run /tmp /dev/shm /etc/pve -xdev \\( -path /proc -o -path /sys -o -name ps-watch.log \
+const LIST_CHANGED_FILES: &str = "find / /run /tmp /dev/shm /etc/pve -xdev \\( -path /proc -o -path /sys -o -name ps-watch.log \
                      -o -path /root/taps \\) -prune -o -type f -newer /run/begun -print0 2>/dev/null";
 /// Installs wrappers ahead of the system's tools that record the credentials passing through them: the temporary
 /// password as it is hashed, the ticket as it is created, and the key of a token or an SSH join as it is passed to
 /// `ssh`.
-const TAPS: &str = r#"
+const INSTALL_WRAPPERS: &str = r#"
 mkdir -m 0700 /root/taps; cd /usr/local/sbin
 cat >openssl <<'END'
 #!/bin/sh
@@ -56,7 +56,7 @@ END
 chmod 0755 openssl perl ssh"#;
 /// Prints the seed of a token's key in the form that the token contains (OpenSSH, PROTOCOL.key), after verifying that
 /// the seed produces that key.
-const SEED: &str = r#"
+const PRINT_SEED: &str = r#"
 cd /root/taps; umask 077; chmod 0600 key
 grep -v -- ----- key | base64 -d | dd bs=1 skip=161 count=32 2>/dev/null >seed
 (printf '302e020100300506032b657004220420' | perl -pe 's/(..)/chr hex $1/ge'; cat seed) | openssl pkey -inform DER -out made
@@ -94,17 +94,17 @@ pub fn never_leak(scene: &Scene<'_>) -> Result<()> {
 /// Runs site.yml at -vvvv to join the last two of three nodes with this method. Then searches everywhere for the root
 /// password, the cluster's authkey and the method's own secrets, and for any leftovers of a credential.
 pub(super) fn join_and_search(scene: &Scene<'_>, nodes: &[Node], method: &str) -> Result<Run> {
-    let shadows = || nodes.iter().map(|node| shadow(scene, *node)).collect::<Result<Vec<_>>>();
+    let shadows = || nodes.iter().map(|node| read_shadow(scene, *node)).collect::<Result<Vec<_>>>();
     let before = shadows()?;
     let secrets = scene.dir().join("secrets.yml");
     std::fs::write(&secrets, format!("pve_join_password: \"{PASSWORD}\"\n"))?;
     for node in nodes {
-        scene.sh(*node, TAPS)?;
-        scene.lab.write(*node, "/root/ps-watch.sh", WATCH)?;
-        scene.sh(*node, START)?;
+        scene.sh(*node, INSTALL_WRAPPERS)?;
+        scene.lab.write(*node, "/root/ps-watch.sh", WATCH_SCRIPT)?;
+        scene.sh(*node, START_WATCHER)?;
     }
     for node in nodes {
-        scene.sh(*node, PLANT)?;
+        scene.sh(*node, PLANT_CANARY)?;
     }
     let run = scene
         .play("site.yml", &format!("vvvv-{method}"))
@@ -126,9 +126,9 @@ pub(super) fn join_and_search(scene: &Scene<'_>, nodes: &[Node], method: &str) -
         ensure!(!run.output.contains(secret), "the output at -vvvv contains a secret");
     }
     for node in nodes {
-        let planted = ["/run/canary", "/tmp/canary", "/var/tmp/canary", "a process", "the journal"];
-        let planted: BTreeSet<String> = planted.map(str::to_owned).into();
-        ensure_eq("places where the canary was found", &planted, &find_occurrences(scene, *node, CANARY)?)?;
+        let expected_locations = ["/run/canary", "/tmp/canary", "/var/tmp/canary", "a process", "the journal"];
+        let expected_locations: BTreeSet<String> = expected_locations.map(str::to_owned).into();
+        ensure_eq("places where the canary was found", &expected_locations, &find_occurrences(scene, *node, CANARY)?)?;
         let node_canary = format!("{CANARY}-{node}");
         scene.sh(*node, &format!("echo {node_canary} >/etc/pve/nodes/{node}/canary"))?;
         ensure!(
@@ -137,8 +137,8 @@ pub(super) fn join_and_search(scene: &Scene<'_>, nodes: &[Node], method: &str) -
         );
         scene.sh(*node, &format!("rm /etc/pve/nodes/{node}/canary"))?;
         for secret in &secrets {
-            let places = find_occurrences(scene, *node, secret)?;
-            ensure!(places.is_empty(), "a secret is readable on {node}: {places:?}");
+            let locations = find_occurrences(scene, *node, secret)?;
+            ensure!(locations.is_empty(), "a secret is readable on {node}: {locations:?}");
             ensure!(!is_in_memory(scene, *node, secret)?, "a secret is in the memory of pmxcfs on {node}");
         }
         let exposed = scene.sh(
@@ -149,13 +149,13 @@ pub(super) fn join_and_search(scene: &Scene<'_>, nodes: &[Node], method: &str) -
         let audit = scene.sh(*node, "cat /var/log/pve-cluster-audit.jsonl")?;
         ensure!(!audit.is_empty(), "the audit log of {node} is empty");
         // A temporary password is entered through a terminal, so the join is logged as `expect`.
-        let join =
+        let join_entry =
             format!(r#""operation":"join","method":"{}""#, if method == "auto" { "expect" } else { method });
         let joins =
-            audit.lines().filter(|line| line.contains(&join) && line.contains(r#""result":"succeeded""#));
+            audit.lines().filter(|line| line.contains(&join_entry) && line.contains(r#""result":"succeeded""#));
         ensure_eq(&format!("joins of {node} with this method"), &usize::from(*node != nodes[0]), &joins.count())?;
         scene.sh(*node, "cd /usr/local/sbin && rm -r openssl perl ssh /root/taps")?;
-        scene.lab.write(*node, "/root/left.sh", LEFTOVERS)?;
+        scene.lab.write(*node, "/root/left.sh", LEFTOVERS_SCRIPT)?;
         ensure_eq(&format!("leftovers on {node}"), &String::new(), &scene.sh(*node, "bash /root/left.sh")?)?;
     }
     ensure!(shadows()? == before, "/etc/shadow has changed");
@@ -165,18 +165,18 @@ pub(super) fn join_and_search(scene: &Scene<'_>, nodes: &[Node], method: &str) -
 
 /// Returns the method's secrets that the wrappers captured: one for each of the two joins.
 fn captured_secrets(scene: &Scene<'_>, nodes: &[Node], method: &str) -> Result<Vec<String>> {
-    let lines = |node: Node, name: &str| -> Result<Vec<String>> {
+    let read_captured = |node: Node, name: &str| -> Result<Vec<String>> {
         let text = scene.sh(node, &format!("cat /root/taps/{name} 2>/dev/null || true"))?;
         Ok(text.lines().filter(|line| !line.is_empty()).map(str::to_owned).collect())
     };
     let captured = match method {
-        "auto" => lines(nodes[0], "password")?,
+        "auto" => read_captured(nodes[0], "password")?,
         // Everything in a ticket except its signature can be guessed.
-        "ticket" => lines(nodes[0], "ticket")?
+        "ticket" => read_captured(nodes[0], "ticket")?
             .iter()
             .filter_map(|ticket| Some(ticket.split_once("::")?.1.get(..60)?.to_owned()))
             .collect(),
-        "token" | "ssh" => nodes[1..].iter().map(|node| scene.sh(*node, SEED)).collect::<Result<_>>()?,
+        "token" | "ssh" => nodes[1..].iter().map(|node| scene.sh(*node, PRINT_SEED)).collect::<Result<_>>()?,
         _ => return Ok(Vec::new()),
     };
     ensure_eq("number of captured secrets", &2, &captured.len())?;
@@ -193,16 +193,16 @@ fn is_in_memory(scene: &Scene<'_>, node: Node, needle: &str) -> Result<bool> {
 
 /// Returns the places on a node that contain a string.
 fn find_occurrences(scene: &Scene<'_>, node: Node, needle: &str) -> Result<BTreeSet<String>> {
-    let hits = scene.sh(node, &format!("{CHANGED_FILES} | xargs -0 -r grep -lF -- '{needle}' || true"))?;
+    let hits = scene.sh(node, &format!("{LIST_CHANGED_FILES} | xargs -0 -r grep -lF -- '{needle}' || true"))?;
     // Skip the journal's own files, because the journal is searched with journalctl below.
     let files = hits.lines().filter(|path| !path.contains("/log/journal/"));
-    let mut places: BTreeSet<String> = files.map(str::to_owned).collect();
+    let mut locations: BTreeSet<String> = files.map(str::to_owned).collect();
     let hits = scene.sh(node, &format!("grep -cF -- '{needle}' /root/ps-watch.log || true"))?;
     if hits.trim() != "0" {
-        places.insert("a process".to_owned());
+        locations.insert("a process".to_owned());
     }
     if !scene.sh(node, &format!("journalctl --no-pager | grep -F -- '{needle}' | head -3"))?.is_empty() {
-        places.insert("the journal".to_owned());
+        locations.insert("the journal".to_owned());
     }
-    Ok(places)
+    Ok(locations)
 }

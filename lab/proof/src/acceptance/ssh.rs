@@ -12,13 +12,13 @@ use crate::lab::{LINKS, Node};
 /// The error that the user's command prints for an empty request. It shows that the command ran.
 const EMPTY_REQUEST_ERROR: &str = "a node that asks must have a node's name";
 const CLUSTER: &str = "sddc-cluster";
-const METHOD: [&str; 2] = ["-e", "pve_join_method=ssh"];
+const METHOD_ARGS: [&str; 2] = ["-e", "pve_join_method=ssh"];
 /// A well-formed public key for which no private key exists.
 const EXTRA_KEY: &str = "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIAEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEB";
-const AS_USER: [&str; 4] = ["-e", "pve_join_method=ssh", "-e", "pve_join_ssh_user=clusteradmin"];
+const AS_USER_ARGS: [&str; 4] = ["-e", "pve_join_method=ssh", "-e", "pve_join_ssh_user=clusteradmin"];
 const WRONG_HOST_KEY: &str = "{\"pve_join_host_keys\": [\"ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAICLVWHPjk1JdyQdmfQXwktDJzhXLQ30QV4N9U9N7zVoF\"]}";
 /// Lists what an SSH login could leave behind: known hosts, configuration, keys and users.
-const LEFTOVERS: &str = "cd /root/.ssh; ls -A | grep -v '^id_rsa\\|^authorized_keys'; cat known_hosts config 2>/dev/null; \
+const LIST_LEFTOVERS: &str = "cd /root/.ssh; ls -A | grep -v '^id_rsa\\|^authorized_keys'; cat known_hosts config 2>/dev/null; \
     stat -c %a config 2>/dev/null; cut -d: -f1 /etc/passwd; \
     find /etc/sudoers.d /run/sddc-pve -type f ! -name '*.lock' 2>/dev/null; true";
 const PROGRAM: &str = "/usr/local/lib/sddc-pve/admin/pve";
@@ -28,13 +28,13 @@ const PROGRAM: &str = "/usr/local/lib/sddc-pve/admin/pve";
 pub fn method(scene: &Scene<'_>) -> Result<()> {
     let nodes = scene.fresh(3)?;
     let before = scene.baseline(&nodes)?;
-    let check = scene.site("check", &[&METHOD[..], &["--check", "--diff"]].concat())?;
+    let check = scene.site("check", &[&METHOD_ARGS[..], &["--check", "--diff"]].concat())?;
     scene.ensure_unchanged(&before)?;
-    let predicted = check.changed.iter().filter(|line| line.ends_with("Join the cluster")).count();
+    let predicted = check.changed.iter().filter(|command| command.ends_with("Join the cluster")).count();
     ensure_eq("predicted joins", &2, &predicted)?;
 
     let initial_state: Vec<String> = leftovers(scene, &nodes)?;
-    let run = scene.play("site.yml", "other-host-key").args(METHOD).args(["-e", WRONG_HOST_KEY]).run()?;
+    let run = scene.play("site.yml", "other-host-key").args(METHOD_ARGS).args(["-e", WRONG_HOST_KEY]).run()?;
     ensure!(!run.is_success, "a wrong host key was accepted");
     for fragment in ["another host key", "nothing was sent"] {
         ensure!(run.messages().contains(fragment), "the refusal does not contain {fragment:?}: {}", run.messages());
@@ -47,46 +47,46 @@ pub fn method(scene: &Scene<'_>) -> Result<()> {
     let run = join_and_search(scene, &nodes, "ssh")?;
     ensure!(!run.output.contains("OPENSSH PRIVATE KEY"), "the output at -vvvv contains a private key");
     ensure!(!logins(scene, nodes[0], nodes[1])?.is_empty(), "pve2 joined without an SSH login");
-    let reported = scene.sh(
+    let join_log = scene.sh(
         nodes[1],
         "journalctl --no-pager -u sddc-pve-operation; cat /var/log/pve/tasks/*/*clusterjoin*",
     )?;
     ensure!(
-        reported.contains("copy corosync auth key"),
-        "the node did not join through pvecm add --use_ssh: {reported}"
+        join_log.contains("copy corosync auth key"),
+        "the node did not join through pvecm add --use_ssh: {join_log}"
     );
-    let again = scene.site("again", &METHOD)?;
-    ensure_eq("changes in the second run", &Vec::<String>::new(), &again.changed)?;
+    let second_run = scene.site("again", &METHOD_ARGS)?;
+    ensure_eq("changes in the second run", &Vec::<String>::new(), &second_run.changed)?;
     assert_no_credentials(scene, &nodes)?;
     ensure_eq("leftovers", &initial_state, &self::leftovers(scene, &nodes)?)?;
     key_is_limited_to_its_join(scene, nodes[0], nodes[2])
 }
 
 /// Verifies with the real ssh that a join key permits nothing except its join.
-fn key_is_limited_to_its_join(scene: &Scene<'_>, member: Node, thief: Node) -> Result<()> {
-    let address = thief.address(LINKS[0]);
+fn key_is_limited_to_its_join(scene: &Scene<'_>, member: Node, attacker: Node) -> Result<()> {
+    let address = attacker.address(LINKS[0]);
     let key = json!({ "cluster_name": CLUSTER, "type": "ssh_key", "node": "pve9", "from": [address],
         "public_key": "AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA=" });
     run_task(scene, "issue", member, "pve_join_credential", &key)?;
-    // The secret is encrypted for a dummy key and cannot be read, so authorise the thief's own key with the same
+    // The secret is encrypted for a dummy key and cannot be read, so authorise the attacker's own key with the same
     // restrictions.
-    let public = scene
-        .sh(thief, "ssh-keygen -q -t ed25519 -N '' -f /root/stolen; cut -d' ' -f1-2 /root/stolen.pub")?;
+    let public_key = scene
+        .sh(attacker, "ssh-keygen -q -t ed25519 -N '' -f /root/stolen; cut -d' ' -f1-2 /root/stolen.pub")?;
     let keys = "/etc/pve/priv/authorized_keys";
     scene.sh(
         member,
-        &format!("grep sddc-pve-token- {keys} | sed 's|ssh-ed25519 [^ ]*|{}|' >/run/line; cat /run/line >>{keys}; rm /run/line", public.trim()),
+        &format!("grep sddc-pve-token- {keys} | sed 's|ssh-ed25519 [^ ]*|{}|' >/run/line; cat /run/line >>{keys}; rm /run/line", public_key.trim()),
     )?;
     let ssh = format!(
         "ssh -i /root/stolen -o IdentitiesOnly=yes -o BatchMode=yes -o StrictHostKeyChecking=accept-new \
          -o UserKnownHostsFile=/root/stolen.hosts root@{}",
         member.address(LINKS[0])
     );
-    let output = scene.sh(thief, &format!("{ssh} pvecm apiver </dev/null"))?;
+    let output = scene.sh(attacker, &format!("{ssh} pvecm apiver </dev/null"))?;
     ensure_eq("output of the permitted command", &"1", &output.trim())?;
     let conf = scene.sh(member, "cat /etc/pve/corosync.conf")?;
-    let fetch = "rsync --server --sender -logpqe.LsfxCIvu . /etc/corosync/authkey /etc/pve/corosync.conf";
-    for (what, line) in [
+    let fetch_authkey = "rsync --server --sender -logpqe.LsfxCIvu . /etc/corosync/authkey /etc/pve/corosync.conf";
+    for (description, command) in [
         ("a shell", format!("{ssh} </dev/null")),
         ("a terminal", format!("{ssh} -tt </dev/null")),
         ("another command", format!("{ssh} 'id; cat /etc/shadow' </dev/null")),
@@ -96,7 +96,7 @@ fn key_is_limited_to_its_join(scene: &Scene<'_>, member: Node, thief: Node) -> R
             format!("{ssh} 'pvecm addnode pve1 --force 1 --link0 10.9.9.9 --link1 10.9.9.8' </dev/null"),
         ),
         ("the removal of a node", format!("{ssh} 'pvecm delnode pve2' </dev/null")),
-        ("the authkey before admission", format!("{ssh} '{fetch}' </dev/null")),
+        ("the authkey before admission", format!("{ssh} '{fetch_authkey}' </dev/null")),
         (
             "another file",
             format!("rsync -e '{}' -q :/etc/shadow /root/stolen.shadow", ssh.replace("root@", "-l root ")),
@@ -109,24 +109,24 @@ fn key_is_limited_to_its_join(scene: &Scene<'_>, member: Node, thief: Node) -> R
             ),
         ),
     ] {
-        let output = scene.sh(thief, &format!("timeout 20 {line} 2>&1 && echo LET IN; true"))?;
+        let output = scene.sh(attacker, &format!("timeout 20 {command} 2>&1 && echo LET IN; true"))?;
         ensure!(
             !output.contains("uid=0") && !output.contains("root:") && !output.contains("LET IN"),
-            "the key allowed {what}: {output}"
+            "the key allowed {description}: {output}"
         );
     }
-    ensure!(scene.sh(thief, "ls /root/stolen.shadow 2>/dev/null; true")?.is_empty(), "the key allowed /etc/shadow to be copied");
+    ensure!(scene.sh(attacker, "ls /root/stolen.shadow 2>/dev/null; true")?.is_empty(), "the key allowed /etc/shadow to be copied");
     ensure_eq("corosync.conf", &conf, &scene.sh(member, "cat /etc/pve/corosync.conf")?)?;
     // From another source address, sshd itself rejects the key.
-    let second = scene.sh(
-        thief,
+    let other_address_output = scene.sh(
+        attacker,
         &format!(
             "{} true 2>&1; true",
             ssh.replace(&member.address(LINKS[0]).to_string(), &member.address(LINKS[1]).to_string())
         ),
     )?;
-    ensure!(second.contains("Permission denied"), "the key was not rejected from another address: {second}");
-    scene.sh(thief, "rm -f /root/stolen*").map(drop)
+    ensure!(other_address_output.contains("Permission denied"), "the key was not rejected from another address: {other_address_output}");
+    scene.sh(attacker, "rm -f /root/stolen*").map(drop)
 }
 
 /// Verifies that the dedicated user can admit nodes and nothing else, and that its removal leaves nothing behind.
@@ -137,8 +137,8 @@ pub fn user(scene: &Scene<'_>) -> Result<()> {
         |label: &str, args: &[&str]| scene.play("cluster_admin.yml", label).args(args.iter().copied()).run();
     for state in ["present", "absent"] {
         let state = format!("pve_admin_state={state}");
-        let taken = admin("taken", &["-e", "pve_admin_user=backup", "-e", &state])?;
-        ensure!(taken.messages().contains("an account of pve1 already"), "an existing account was not refused: {}", taken.messages());
+        let existing_account = admin("taken", &["-e", "pve_admin_user=backup", "-e", &state])?;
+        ensure!(existing_account.messages().contains("an account of pve1 already"), "an existing account was not refused: {}", existing_account.messages());
     }
     ensure_eq("leftovers after the refusal", &before, &leftovers(scene, &nodes)?)?;
     ensure!(admin("check", &["--check", "--diff"])?.is_success, "check mode failed");
@@ -149,8 +149,8 @@ pub fn user(scene: &Scene<'_>) -> Result<()> {
     // Pass two keys in one file that was saved on Windows. sshd must restrict both keys to the one command.
     let keys = json!({ "pve_admin_keys": [format!("\u{feff}{EXTRA_KEY} a\r\n\r\n{EXTRA_KEY} b\r\n")] })
         .to_string();
-    let made = admin("present", &["-e", &keys])?;
-    ensure!(made.is_success, "the role failed: {}", made.messages());
+    let creation = admin("present", &["-e", &keys])?;
+    ensure!(creation.is_success, "the role failed: {}", creation.messages());
     let key_lines = "grep -c '^restrict,command=.* ssh-ed25519 .* [ab]$' /var/lib/sddc-pve-admin/.ssh/authorized_keys; \
         grep -v '^restrict,command=\\|^#' /var/lib/sddc-pve-admin/.ssh/authorized_keys; true";
     ensure_eq("number of extra keys, and lines without a forced command", &"2", &scene.sh(nodes[0], key_lines)?.trim())?;
@@ -160,12 +160,12 @@ pub fn user(scene: &Scene<'_>) -> Result<()> {
     ensure_eq("changes after adding a second line", &Vec::<String>::new(), &admin("second-line", &["-e", &keys])?.changed)?;
     ensure_eq("number of extra keys, and lines without a forced command", &"2", &scene.sh(nodes[0], key_lines)?.trim())?;
 
-    let check = scene.site("join-check", &[&AS_USER[..], &["--check", "--diff"]].concat())?;
+    let check = scene.site("join-check", &[&AS_USER_ARGS[..], &["--check", "--diff"]].concat())?;
     ensure!(check.is_success, "check mode failed");
-    scene.site("join", &AS_USER)?;
+    scene.site("join", &AS_USER_ARGS)?;
     scene.await_healthy(&nodes)?;
-    let again = scene.site("join-again", &AS_USER)?;
-    ensure_eq("changes in the second run", &Vec::<String>::new(), &again.changed)?;
+    let second_run = scene.site("join-again", &AS_USER_ARGS)?;
+    ensure_eq("changes in the second run", &Vec::<String>::new(), &second_run.changed)?;
     let audit = scene.sh(nodes[0], "grep -c '\"operation\":\"admit_by_sudo\".*\"sudo_user\":\"clusteradmin\"' /var/log/pve-cluster-audit.jsonl")?;
     ensure_eq("admissions in the audit log", &"2", &audit.trim())?;
 
@@ -175,8 +175,8 @@ pub fn user(scene: &Scene<'_>) -> Result<()> {
     let removal = admin("absent", &["-e", "pve_admin_state=absent"])?;
     ensure!(removal.is_success, "the removal failed: {}", removal.messages());
     ensure_eq("leftovers", &before, &leftovers(scene, &nodes)?)?;
-    let left = scene.sh(nodes[1], "ls -d /etc/sddc-pve/admin /var/lib/sddc-pve-admin /usr/local/lib/sddc-pve/admin 2>/dev/null; getent passwd clusteradmin; true")?;
-    ensure!(left.is_empty(), "the removal left behind {left}");
+    let remaining = scene.sh(nodes[1], "ls -d /etc/sddc-pve/admin /var/lib/sddc-pve-admin /usr/local/lib/sddc-pve/admin 2>/dev/null; getent passwd clusteradmin; true")?;
+    ensure!(remaining.is_empty(), "the removal left behind {remaining}");
     ensure_eq(
         "changes in the second removal",
         &Vec::<String>::new(),
@@ -187,12 +187,12 @@ pub fn user(scene: &Scene<'_>) -> Result<()> {
 /// Verifies with the real sudo that the account cannot be used to gain further privileges.
 fn no_privilege_escalation(scene: &Scene<'_>, node: Node) -> Result<()> {
     let allowed = scene.sh(node, "runuser -u clusteradmin -- sudo -n -l")?;
-    let rules: Vec<&str> = allowed.lines().filter(|line| line.trim_start().starts_with('(')).collect();
+    let rules: Vec<&str> = allowed.lines().filter(|command| command.trim_start().starts_with('(')).collect();
     ensure_eq("rules", &vec![format!("    (root : root) NOPASSWD: {PROGRAM} admit").as_str()], &rules)?;
     let permitted =
         scene.sh(node, &format!("echo '{{}}' | runuser -u clusteradmin -- sudo -n {PROGRAM} admit; true"))?;
     ensure!(permitted.contains(EMPTY_REQUEST_ERROR), "the permitted command does not run: {permitted}");
-    let module = json!({ "cluster_name": CLUSTER, "state": "absent", "nodes": [{ "name": "pve3" }] });
+    let module_args = json!({ "cluster_name": CLUSTER, "state": "absent", "nodes": [{ "name": "pve3" }] });
     for attempt in [
         "sudo -n -s".to_owned(),
         "sudo -n -i".to_owned(),
@@ -226,29 +226,29 @@ fn no_privilege_escalation(scene: &Scene<'_>, node: Node) -> Result<()> {
         "cat /etc/sddc-pve/admin/key".to_owned(),
         "su -c id".to_owned(),
     ] {
-        let line = format!("echo '{module}' | timeout 20 runuser -u clusteradmin -- {attempt} 2>&1 && echo LET IN; true");
-        let output = scene.sh(node, &line)?;
+        let command = format!("echo '{module_args}' | timeout 20 runuser -u clusteradmin -- {attempt} 2>&1 && echo LET IN; true");
+        let output = scene.sh(node, &command)?;
         ensure!(!output.contains("LET IN") && !output.contains("uid=0"), "{attempt} was allowed: {output}");
     }
-    let text = scene.sh(
+    let owned_files = scene.sh(
         node,
         "find / -xdev -user clusteradmin -not -path '/proc/*' -not -path '/tmp/*' 2>/dev/null; true",
     )?;
-    ensure!(text.is_empty(), "the user owns {text}");
+    ensure!(owned_files.is_empty(), "the user owns {owned_files}");
     scene.sh(node, "rm -rf /tmp/pve /tmp/usr").map(drop)
 }
 
 /// Verifies with the real sshd that a node's key permits nothing except its forced command.
-fn node_key_is_restricted(scene: &Scene<'_>, member: Node, thief: Node) -> Result<()> {
-    let admin = "/etc/sddc-pve/admin";
+fn node_key_is_restricted(scene: &Scene<'_>, member: Node, attacker: Node) -> Result<()> {
+    let admin_dir = "/etc/sddc-pve/admin";
     let ssh = format!(
-        "ssh -i {admin}/key -o IdentitiesOnly=yes -o BatchMode=yes -o StrictHostKeyChecking=yes -o GlobalKnownHostsFile=/dev/null \
-         -o UserKnownHostsFile={admin}/known_hosts clusteradmin@{}",
+        "ssh -i {admin_dir}/key -o IdentitiesOnly=yes -o BatchMode=yes -o StrictHostKeyChecking=yes -o GlobalKnownHostsFile=/dev/null \
+         -o UserKnownHostsFile={admin_dir}/known_hosts clusteradmin@{}",
         member.address(LINKS[0])
     );
-    let permitted = scene.sh(thief, &format!("echo '{{}}' | {ssh} anything; true"))?;
+    let permitted = scene.sh(attacker, &format!("echo '{{}}' | {ssh} anything; true"))?;
     ensure!(permitted.contains(EMPTY_REQUEST_ERROR), "the key does not reach its forced command with the pinned host keys: {permitted}");
-    for (what, line) in [
+    for (description, command) in [
         ("a shell", format!("{ssh} </dev/null")),
         ("a terminal", format!("{ssh} -tt </dev/null")),
         ("another command", format!("{ssh} 'id; cat /etc/passwd' </dev/null")),
@@ -262,36 +262,36 @@ fn node_key_is_restricted(scene: &Scene<'_>, member: Node, thief: Node) -> Resul
         ),
         ("root", format!("{} id </dev/null", ssh.replace("clusteradmin@", "root@"))),
     ] {
-        let output = scene.sh(thief, &format!("timeout 20 {line} 2>&1 && echo LET IN; true"))?;
+        let output = scene.sh(attacker, &format!("timeout 20 {command} 2>&1 && echo LET IN; true"))?;
         ensure!(
             !output.contains("uid=") && !output.contains("root:") && !output.contains("LET IN"),
-            "the key allowed {what}: {output}"
+            "the key allowed {description}: {output}"
         );
     }
     let tunnel = format!(
         "timeout 10 {ssh} -N -L 18006:127.0.0.1:8006 & sleep 3; \
         curl -ks --max-time 4 https://127.0.0.1:18006/api2/json/version; echo ended $?; wait; true"
     );
-    let output = scene.sh(thief, &tunnel)?;
+    let output = scene.sh(attacker, &tunnel)?;
     ensure!(output.contains("ended") && !output.contains("ended 0"), "the key allowed a tunnel: {output}");
     // Use another node's key from an address that does not belong to that node.
-    let copied = scene.sh(member, &format!("base64 -w0 {admin}/key"))?;
-    let line = format!(
-        "umask 077; echo {copied} | base64 -d >/root/stolen; echo '{{}}' | {} 2>&1; rm /root/stolen; true",
-        ssh.replace(&format!("{admin}/key"), "/root/stolen")
+    let member_key = scene.sh(member, &format!("base64 -w0 {admin_dir}/key"))?;
+    let command = format!(
+        "umask 077; echo {member_key} | base64 -d >/root/stolen; echo '{{}}' | {} 2>&1; rm /root/stolen; true",
+        ssh.replace(&format!("{admin_dir}/key"), "/root/stolen")
     );
-    let output = scene.sh(thief, &line)?;
+    let output = scene.sh(attacker, &command)?;
     ensure!(output.contains("Permission denied"), "another node's key was not rejected from this address: {output}");
     Ok(())
 }
 
 fn leftovers(scene: &Scene<'_>, nodes: &[Node]) -> Result<Vec<String>> {
-    nodes.iter().map(|node| scene.sh(*node, LEFTOVERS)).collect()
+    nodes.iter().map(|node| scene.sh(*node, LIST_LEFTOVERS)).collect()
 }
 
 /// Returns the lines in a member's sshd journal that record a successful login from a node.
 fn logins(scene: &Scene<'_>, member: Node, from: Node) -> Result<String> {
-    let line =
+    let command =
         format!("journalctl --no-pager -u ssh | grep 'Accepted .* from {} '; true", from.address(LINKS[0]));
-    scene.sh(member, &line).context("cannot read the journal of sshd")
+    scene.sh(member, &command).context("cannot read the journal of sshd")
 }

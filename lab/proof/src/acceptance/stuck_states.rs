@@ -32,10 +32,10 @@ use crate::lab::{LINKS, Node};
 use crate::independent_check;
 
 const CLUSTER: &str = "sddc-cluster";
-const WRITABLE: &str =
+const IS_WRITABLE: &str =
     "corosync-quorumtool -s | grep -q 'Quorate:.*Yes' && echo >/etc/pve/ready && rm /etc/pve/ready";
 /// Succeeds once /etc/pve is read-only. pmxcfs drops the write permissions shortly after corosync loses quorum.
-const READ_ONLY: &str =
+const IS_READ_ONLY: &str =
     "! corosync-quorumtool -s | grep -q 'Quorate:.*Yes' && stat -c %a /etc/pve/corosync.conf | grep -x 440";
 
 /// Tests single-node clusters that broke during their creation or when the second node joined.
@@ -52,47 +52,47 @@ pub fn members(scene: &Scene<'_>) -> Result<()> {
     let scene = &scene.with_delays()?;
     let nodes = scene.formed(3)?;
     scene.lab.up(4)?;
-    let all = Node::first(4);
-    duplicate_id(scene, &nodes, &all)?;
-    missing_certificate(scene, &all)?;
-    invalid_configuration(scene, &all)?;
-    deleted_online(scene, &nodes, &all)?;
-    older_configuration(scene, &all)?;
-    separated(scene, &all)?;
-    reinstalled(scene, &all)?;
-    last_member(scene, &all)
+    let all_nodes = Node::first(4);
+    duplicate_id(scene, &nodes, &all_nodes)?;
+    missing_certificate(scene, &all_nodes)?;
+    invalid_configuration(scene, &all_nodes)?;
+    deleted_online(scene, &nodes, &all_nodes)?;
+    older_configuration(scene, &all_nodes)?;
+    separated(scene, &all_nodes)?;
+    reinstalled(scene, &all_nodes)?;
+    last_member(scene, &all_nodes)
 }
 
 /// Verifies that the run printed this playbook command, then runs it.
-fn run_printed_playbook(scene: &Scene<'_>, reported: &Run, command: &str) -> Result<()> {
-    ensure_reported(reported, &[&format!("sddc.pve.{}", command.replacen(".yml", "", 1))])?;
+fn run_printed_playbook(scene: &Scene<'_>, diagnosis: &Run, command: &str) -> Result<()> {
+    ensure_reported(diagnosis, &[&format!("sddc.pve.{}", command.replacen(".yml", "", 1))])?;
     let (playbook, args) = command.split_once(' ').context("the command has no arguments")?;
     // Runs of the same playbook need different log names.
-    let label = format!("{}-{}", playbook.trim_end_matches(".yml"), reported.output.len());
+    let label = format!("{}-{}", playbook.trim_end_matches(".yml"), diagnosis.output.len());
     scene.play(playbook, &label).args(args.split(' ')).succeed().map(drop)
 }
 
 /// Extracts the command that is printed between two texts, undoing Ansible's JSON escaping.
-fn printed_command(reported: &Run, from: &str, to: &str) -> Result<String> {
-    let text = reported.output.replace("\\\"", "\u{1}").replace("\\\\", "\\");
+fn printed_command(diagnosis: &Run, from: &str, to: &str) -> Result<String> {
+    let text = diagnosis.output.replace("\\\"", "\u{1}").replace("\\\\", "\\");
     let start = text.find(from).with_context(|| format!("the output does not contain {from:?}: {text}"))? + from.len();
     let end = text[start..].find(to).with_context(|| format!("the output has no {to:?} after {from:?}: {text}"))?;
     Ok(text[start..start + end].replace('\u{1}', "\""))
 }
 
 fn link_options(node: Node) -> String {
-    let link = |at: usize| format!("--link{at} {}", node.address(LINKS[at]));
+    let link = |index: usize| format!("--link{index} {}", node.address(LINKS[index]));
     format!("{} {}", link(0), link(1))
 }
 
 /// Creates a cluster by hand, as an administrator would.
-fn create(scene: &Scene<'_>, node: Node) -> Result<()> {
+fn create_manually(scene: &Scene<'_>, node: Node) -> Result<()> {
     scene.sh(node, &format!("pvecm create {CLUSTER} {}", link_options(node)))?;
-    scene.wait_until(node, WRITABLE)
+    scene.wait_until(node, IS_WRITABLE)
 }
 
 /// Runs `pvecm add` with the root password, as an administrator would. It exits with 0 whatever the outcome.
-fn add(scene: &Scene<'_>, joiner: Node, member: Node, extra_args: &str) -> Result<()> {
+fn join_manually(scene: &Scene<'_>, joiner: Node, member: Node, extra_args: &str) -> Result<()> {
     let certificate = format!("/etc/pve/nodes/{member}/pve-ssl.pem");
     let fingerprint = scene.sh(member, &format!("openssl x509 -noout -fingerprint -sha256 -in {certificate}"))?;
     let fingerprint = fingerprint.trim().split('=').nth(1).context("openssl printed no fingerprint")?.to_owned();
@@ -108,9 +108,9 @@ fn add(scene: &Scene<'_>, joiner: Node, member: Node, extra_args: &str) -> Resul
 /// A manual join has removed root's keys. Verifies that the diagnosis explains how to regain access, and follows that
 /// advice.
 fn regain_access(scene: &Scene<'_>, label: &str, node: Node, nodes: &[Node]) -> Result<()> {
-    let reported = diagnose(scene, label, nodes)?;
+    let diagnosis = diagnose(scene, label, nodes)?;
     ensure_reported(
-        &reported,
+        &diagnosis,
         &[
             &format!("{node} [unreachable]"),
             "on its console, put your public key into /root/.ssh/authorized_keys2",
@@ -127,16 +127,16 @@ fn unreachable_address(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
         scene.sh(first, &format!("pvecm create {CLUSTER} --link0 {address}"))?;
         let run = scene.play("site.yml", &format!("site-{label}")).run()?;
         ensure!(!run.is_success, "nodes joined a cluster whose address is unreachable");
-        let reported = diagnose(scene, label, nodes)?;
-        ensure_reported(&reported, &["pve1 [address-not-local]", &address])?;
+        let diagnosis = diagnose(scene, label, nodes)?;
+        ensure_reported(&diagnosis, &["pve1 [address-not-local]", &address])?;
         ensure!(
-            !reported.output.contains("safe to apply"),
+            !diagnosis.output.contains("safe to apply"),
             "{label}: a repair is reported as safe: {}",
-            reported.output
+            diagnosis.output
         );
-        run_printed_playbook(scene, &reported, &format!("reset.yml -e pve_reset_confirm={CLUSTER}"))?;
-        let left = scene.sh(first, independent_check::LIST_CLUSTER_FILES)?;
-        ensure!(left.is_empty(), "{label}: leftovers remain: {left}");
+        run_printed_playbook(scene, &diagnosis, &format!("reset.yml -e pve_reset_confirm={CLUSTER}"))?;
+        let leftovers = scene.sh(first, independent_check::LIST_CLUSTER_FILES)?;
+        ensure!(leftovers.is_empty(), "{label}: leftovers remain: {leftovers}");
         println!("  {label}: reset with the printed command");
     }
     Ok(())
@@ -145,10 +145,10 @@ fn unreachable_address(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
 /// Golden file 21: a single-node cluster has admitted a node and has no quorum while it waits for that node.
 fn pending_admission(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
     let (first, second) = (nodes[0], nodes[1]);
-    create(scene, first)?;
+    create_manually(scene, first)?;
     let admit = format!("pvesh create /cluster/config/nodes/{second} {} --apiversion 1", link_options(second));
     scene.sh(first, &admit)?;
-    scene.wait_until(first, READ_ONLY)?;
+    scene.wait_until(first, IS_READ_ONLY)?;
     ensure_reported(&diagnose(scene, "waits", nodes)?, &["[no-quorum]", "pve2 [half-member]"])?;
     let run = scene.play("recover.yml", "apply-waits").args(["-e", "pve_recover=apply"]).run()?;
     ensure!(!run.is_success, "a node that was admitted by hand was removed from the node list");
@@ -156,21 +156,21 @@ fn pending_admission(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
     let command = "pvecm expected 1 && pvecm delnode pve2";
     // Retry, because pmxcfs may not yet have noticed that corosync is quorate again.
     scene.wait_until(first, command)?;
-    scene.wait_until(first, WRITABLE)?;
+    scene.wait_until(first, IS_WRITABLE)?;
     scene.await_healthy(&nodes[..1])?;
     println!("  waiting for a node admitted by hand: {command}");
 
-    let newcomer = json!({ "name": second.name(), "links": links(second),
+    let new_node = json!({ "name": second.name(), "links": links(second),
         "public_key": "{{ hostvars['pve2'].request.join_request.public_key }}" });
     let plays = json!([
         { "hosts": "pve2", "gather_facts": false, "tasks": [{ "name": "request", "register": "request",
             "sddc.pve.pve_cluster_join": { "cluster_name": CLUSTER, "state": "requested" } }] },
         { "hosts": "pve1", "gather_facts": false, "tasks": [{ "name": "admit",
-            "sddc.pve.pve_cluster_member": { "cluster_name": CLUSTER, "nodes": [newcomer] } }] }
+            "sddc.pve.pve_cluster_member": { "cluster_name": CLUSTER, "nodes": [new_node] } }] }
     ]);
     let run = scene.tasks("admit-and-forget", plays, &[])?;
     ensure!(run.is_success, "the admission failed: {}", run.messages());
-    scene.wait_until(first, READ_ONLY)?;
+    scene.wait_until(first, IS_READ_ONLY)?;
     ensure_reported(&diagnose(scene, "waits-for-us", nodes)?, &["[no-quorum]", "pve2 [half-member]", "safe to apply"])?;
     apply(scene, "waits-for-us", &nodes[..1])
 }
@@ -178,14 +178,14 @@ fn pending_admission(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
 /// Golden file 07: the second node joins with the ID of the first, and corosync on the first is then restarted.
 fn duplicate_id_of_only_member(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
     let (first, second) = (nodes[0], nodes[1]);
-    add(scene, second, first, "--nodeid 1")?;
+    join_manually(scene, second, first, "--nodeid 1")?;
     scene.sh(first, "systemctl restart corosync; test $(systemctl is-active corosync) = failed")?;
-    scene.wait_until(first, READ_ONLY)?;
+    scene.wait_until(first, IS_READ_ONLY)?;
     regain_access(scene, "both-broken-unreachable", second, nodes)?;
-    let reported = diagnose(scene, "both-broken", nodes)?;
-    ensure_reported(&reported, &["[no-quorum]", "pve2 [duplicate-nodeid]"])?;
+    let diagnosis = diagnose(scene, "both-broken", nodes)?;
+    ensure_reported(&diagnosis, &["[no-quorum]", "pve2 [duplicate-nodeid]"])?;
     let command = "safe to apply: sddc.pve.recover -e pve_recover=apply";
-    ensure_reported(&reported, &[command])?;
+    ensure_reported(&diagnosis, &[command])?;
     // The command must be printed intact whichever result format the user has configured.
     let yaml =
         scene.play("recover.yml", "both-broken-yaml").env("ANSIBLE_CALLBACK_RESULT_FORMAT", "yaml").run()?;
@@ -195,70 +195,70 @@ fn duplicate_id_of_only_member(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> 
     ensure_reported(&run, &["pve1 [duplicate-nodeid]: corosync runs with config version"])?;
     await_members(scene, first, 1)?;
     scene.sh(first, "! grep pve2 /etc/pve/corosync.conf /etc/corosync/corosync.conf")?;
-    scene.wait_until(first, WRITABLE)?;
-    run_printed_playbook(scene, &reported, "rejoin.yml -e pve_rejoin=pve2")?;
+    scene.wait_until(first, IS_WRITABLE)?;
+    run_printed_playbook(scene, &diagnosis, "rejoin.yml -e pve_rejoin=pve2")?;
     scene.await_healthy(nodes)?;
     println!("  both nodes broken: repaired with the printed commands");
     Ok(())
 }
 
 /// Golden file 07: a fourth node joins with the ID of the third.
-fn duplicate_id(scene: &Scene<'_>, nodes: &[Node], all: &[Node]) -> Result<()> {
-    let last = all[3];
+fn duplicate_id(scene: &Scene<'_>, nodes: &[Node], all_nodes: &[Node]) -> Result<()> {
+    let last_node = all_nodes[3];
     let id = scene.sh(nodes[2], "corosync-quorumtool -s | sed -n 's/^Node ID: *//p'")?;
-    add(scene, last, nodes[0], &format!("--nodeid {}", id.trim()))?;
-    regain_access(scene, "taken-unreachable", last, all)?;
-    let reported = diagnose(scene, "taken", all)?;
-    ensure_reported(&reported, &["pve4 [duplicate-nodeid]", "that of pve3"])?;
-    run_printed_playbook(scene, &reported, "rejoin.yml -e pve_rejoin=pve4")?;
-    scene.await_healthy(all)?;
+    join_manually(scene, last_node, nodes[0], &format!("--nodeid {}", id.trim()))?;
+    regain_access(scene, "taken-unreachable", last_node, all_nodes)?;
+    let diagnosis = diagnose(scene, "taken", all_nodes)?;
+    ensure_reported(&diagnosis, &["pve4 [duplicate-nodeid]", "that of pve3"])?;
+    run_printed_playbook(scene, &diagnosis, "rejoin.yml -e pve_rejoin=pve4")?;
+    scene.await_healthy(all_nodes)?;
     println!("  duplicate node ID: rejoined with the printed command");
     Ok(())
 }
 
 /// Golden file 30/07: a member has no certificate.
-fn missing_certificate(scene: &Scene<'_>, all: &[Node]) -> Result<()> {
-    scene.sh(all[3], "rm /etc/pve/nodes/pve4/pve-ssl.pem /etc/pve/nodes/pve4/pve-ssl.key")?;
-    ensure_reported(&diagnose(scene, "certificate", all)?, &["pve4 [incomplete-member]", "safe to apply"])?;
-    apply(scene, "certificate", all)?;
+fn missing_certificate(scene: &Scene<'_>, all_nodes: &[Node]) -> Result<()> {
+    scene.sh(all_nodes[3], "rm /etc/pve/nodes/pve4/pve-ssl.pem /etc/pve/nodes/pve4/pve-ssl.key")?;
+    ensure_reported(&diagnose(scene, "certificate", all_nodes)?, &["pve4 [incomplete-member]", "safe to apply"])?;
+    apply(scene, "certificate", all_nodes)?;
     scene
-        .sh(all[0], "openssl verify -CAfile /etc/pve/pve-root-ca.pem /etc/pve/nodes/pve4/pve-ssl.pem")
+        .sh(all_nodes[0], "openssl verify -CAfile /etc/pve/pve-root-ca.pem /etc/pve/nodes/pve4/pve-ssl.pem")
         .map(drop)
 }
 
 /// Golden file 40: a file with invalid content was renamed to corosync.conf.
-fn invalid_configuration(scene: &Scene<'_>, all: &[Node]) -> Result<()> {
-    let version = scene.config_version(all[0])?;
+fn invalid_configuration(scene: &Scene<'_>, all_nodes: &[Node]) -> Result<()> {
+    let version = scene.config_version(all_nodes[0])?;
     scene.sh(
-        all[1],
+        all_nodes[1],
         "echo garbage >/etc/pve/corosync.conf.new; mv /etc/pve/corosync.conf.new /etc/pve/corosync.conf",
     )?;
-    let reported = diagnose(scene, "garbage", all)?;
-    ensure_reported(&reported, &["pve1 [broken-configuration]", "pve4 [broken-configuration]"])?;
+    let diagnosis = diagnose(scene, "garbage", all_nodes)?;
+    ensure_reported(&diagnosis, &["pve1 [broken-configuration]", "pve4 [broken-configuration]"])?;
     ensure!(
-        !reported.output.contains("[remnants]"),
+        !diagnosis.output.contains("[remnants]"),
         "members are mistaken for former members: {}",
-        reported.output
+        diagnosis.output
     );
-    let command = printed_command(&reported, "a good local copy: ", "; where /etc/pve")?;
-    scene.sh(all[0], &command).with_context(|| command.clone())?;
-    scene.await_healthy(all)?;
-    ensure!(scene.config_version(all[3])? > version, "the config version is still {version}");
+    let command = printed_command(&diagnosis, "a good local copy: ", "; where /etc/pve")?;
+    scene.sh(all_nodes[0], &command).with_context(|| command.clone())?;
+    scene.await_healthy(all_nodes)?;
+    ensure!(scene.config_version(all_nodes[3])? > version, "the config version is still {version}");
     println!("  garbage: {command}");
     Ok(())
 }
 
 /// Golden file 17: a node was removed while it was online, so its corosync was killed and it keeps the old
 /// configuration.
-fn deleted_online(scene: &Scene<'_>, nodes: &[Node], all: &[Node]) -> Result<()> {
+fn deleted_online(scene: &Scene<'_>, nodes: &[Node], all_nodes: &[Node]) -> Result<()> {
     scene.sh(nodes[0], "pvecm delnode pve4")?;
     await_members(scene, nodes[0], 3)?;
-    let reported = diagnose(scene, "deleted-online", all)?;
-    ensure_reported(&reported, &["pve4 [removed]"])?;
-    run_printed_playbook(scene, &reported, "remove.yml -e pve_remove=pve4")?;
+    let diagnosis = diagnose(scene, "deleted-online", all_nodes)?;
+    ensure_reported(&diagnosis, &["pve4 [removed]"])?;
+    run_printed_playbook(scene, &diagnosis, "remove.yml -e pve_remove=pve4")?;
     scene.await_healthy(nodes)?;
-    let left = scene.sh(all[3], independent_check::LIST_CLUSTER_FILES)?;
-    ensure!(left.is_empty(), "leftovers remain on pve4: {left}");
+    let leftovers = scene.sh(all_nodes[3], independent_check::LIST_CLUSTER_FILES)?;
+    ensure!(leftovers.is_empty(), "leftovers remain on pve4: {leftovers}");
     let recheck = scene.play("recover.yml", "deleted-online-well").succeed()?;
     ensure!(!recheck.output.contains("by hand"), "a problem is still reported: {}", recheck.output);
     println!("  deleted while online: removed with the printed command");
@@ -266,89 +266,89 @@ fn deleted_online(scene: &Scene<'_>, nodes: &[Node], all: &[Node]) -> Result<()>
 }
 
 /// Golden file 22: two nodes were admitted at the same time, and one received a node list without the other.
-fn older_configuration(scene: &Scene<'_>, all: &[Node]) -> Result<()> {
-    let (first, last) = (all[0], all[3]);
+fn older_configuration(scene: &Scene<'_>, all_nodes: &[Node]) -> Result<()> {
+    let (first, last_node) = (all_nodes[0], all_nodes[3]);
     scene
-        .sh(first, &format!("pvesh create /cluster/config/nodes/{last} {} --apiversion 1", link_options(last)))?;
-    let older = scene.sh(first, "base64 -w0 /etc/pve/corosync.conf")?;
+        .sh(first, &format!("pvesh create /cluster/config/nodes/{last_node} {} --apiversion 1", link_options(last_node)))?;
+    let older_conf = scene.sh(first, "base64 -w0 /etc/pve/corosync.conf")?;
     let key = scene.sh(first, "base64 -w0 /etc/corosync/authkey")?;
-    let raise = "perl -pe 's/(?<=config_version: )[0-9]+/$&+1/e' /etc/pve/corosync.conf >/etc/pve/corosync.conf.new \
+    let raise_version = "perl -pe 's/(?<=config_version: )[0-9]+/$&+1/e' /etc/pve/corosync.conf >/etc/pve/corosync.conf.new \
                  && mv /etc/pve/corosync.conf.new /etc/pve/corosync.conf";
-    scene.sh(first, raise)?;
+    scene.sh(first, raise_version)?;
     // Repeat what Proxmox VE does during a join: link root's keys to /etc/pve, delete the database, and start corosync
     // and pmxcfs.
     scene.sh(
-        last,
+        last_node,
         &format!(
             "systemctl stop pve-cluster; rm -f /var/lib/pve-cluster/config.db*; mkdir -p /etc/corosync; \
              ln -sf /etc/pve/priv/authorized_keys /root/.ssh/authorized_keys; rm -f /root/.ssh/authorized_keys2; \
              echo {key} | base64 -d >/etc/corosync/authkey; chmod 0400 /etc/corosync/authkey; \
-             echo {older} | base64 -d >/etc/corosync/corosync.conf; systemctl start corosync pve-cluster; \
+             echo {older_conf} | base64 -d >/etc/corosync/corosync.conf; systemctl start corosync pve-cluster; \
              pkill sshd-session; true"
         ),
     )?;
     // corosync exits shortly after it sees the config version of the other members.
-    scene.wait_until(last, "systemctl is-active corosync | grep -x failed")?;
-    regain_access(scene, "hangs-unreachable", last, all)?;
-    ensure_reported(&diagnose(scene, "hangs", all)?, &["pve4 [older-configuration]", "safe to apply"])?;
-    apply(scene, "hangs", all)?;
+    scene.wait_until(last_node, "systemctl is-active corosync | grep -x failed")?;
+    regain_access(scene, "hangs-unreachable", last_node, all_nodes)?;
+    ensure_reported(&diagnose(scene, "hangs", all_nodes)?, &["pve4 [older-configuration]", "safe to apply"])?;
+    apply(scene, "hangs", all_nodes)?;
     scene
         .sh(first, "openssl verify -CAfile /etc/pve/pve-root-ca.pem /etc/pve/nodes/pve4/pve-ssl.pem")
         .map(drop)
 }
 
 /// Golden file 18: a node was separated by hand as the manual describes, but is still in the node list.
-fn separated(scene: &Scene<'_>, all: &[Node]) -> Result<()> {
+fn separated(scene: &Scene<'_>, all_nodes: &[Node]) -> Result<()> {
     scene.sh(
-        all[3],
+        all_nodes[3],
         "systemctl stop pve-cluster corosync; pmxcfs -l; rm /etc/pve/corosync.conf; rm -r /etc/corosync/*; \
          killall pmxcfs; true",
     )?;
-    scene.wait_until(all[3], "! pgrep -x pmxcfs")?;
-    scene.sh(all[3], "systemctl start pve-cluster; rm -f /var/lib/corosync/*")?;
-    await_members(scene, all[0], 3)?;
-    let reported = diagnose(scene, "separated", all)?;
-    ensure_reported(&reported, &["pve4 [half-member]", "pve4 [remnants]"])?;
+    scene.wait_until(all_nodes[3], "! pgrep -x pmxcfs")?;
+    scene.sh(all_nodes[3], "systemctl start pve-cluster; rm -f /var/lib/corosync/*")?;
+    await_members(scene, all_nodes[0], 3)?;
+    let diagnosis = diagnose(scene, "separated", all_nodes)?;
+    ensure_reported(&diagnosis, &["pve4 [half-member]", "pve4 [remnants]"])?;
     let run = scene.play("recover.yml", "apply-separated").args(["-e", "pve_recover=apply"]).run()?;
     ensure!(!run.is_success, "a former member was mistaken for a node that never came up");
     run_printed_playbook(scene, &run, "rejoin.yml -e pve_rejoin=pve4")?;
-    scene.await_healthy(all)?;
+    scene.await_healthy(all_nodes)?;
     println!("  separated by hand: rejoined with the printed command");
     Ok(())
 }
 
 /// Golden file 19: a node was reinstalled under the same name.
-fn reinstalled(scene: &Scene<'_>, all: &[Node]) -> Result<()> {
-    scene.lab.reset(&all[3..])?;
-    await_members(scene, all[0], 3)?;
-    let reported = diagnose(scene, "again", all)?;
-    ensure_reported(&reported, &["pve4 [half-member]"])?;
+fn reinstalled(scene: &Scene<'_>, all_nodes: &[Node]) -> Result<()> {
+    scene.lab.reset(&all_nodes[3..])?;
+    await_members(scene, all_nodes[0], 3)?;
+    let diagnosis = diagnose(scene, "again", all_nodes)?;
+    ensure_reported(&diagnosis, &["pve4 [half-member]"])?;
     let run = scene.play("recover.yml", "apply-again").args(["-e", "pve_recover=apply"]).run()?;
     ensure!(!run.is_success, "a former member was mistaken for a node that never came up");
     run_printed_playbook(scene, &run, "reinstate.yml -e pve_reinstate=pve4")?;
-    scene.lab.reset(&all[3..])?;
+    scene.lab.reset(&all_nodes[3..])?;
     scene.play("rejoin.yml", "rejoin-reinstalled").args(["-e", "pve_rejoin=pve4"]).succeed()?;
-    scene.await_healthy(all)?;
+    scene.await_healthy(all_nodes)?;
     println!("  reinstalled: joined with the printed command");
     Ok(())
 }
 
 /// Golden file 15: the other members are permanently lost, which only the administrator can know.
-fn last_member(scene: &Scene<'_>, all: &[Node]) -> Result<()> {
-    let first = all[0];
-    for node in &all[1..] {
+fn last_member(scene: &Scene<'_>, all_nodes: &[Node]) -> Result<()> {
+    let first = all_nodes[0];
+    for node in &all_nodes[1..] {
         scene.lab.kill(*node)?;
     }
     await_members(scene, first, 1)?;
-    let reported = scene.play("recover.yml", "alone").run()?;
-    ensure_reported(&reported, &["[no-quorum]", "pve4 [unreachable]"])?;
+    let diagnosis = scene.play("recover.yml", "alone").run()?;
+    ensure_reported(&diagnosis, &["[no-quorum]", "pve4 [unreachable]"])?;
     let command = "recover.yml -e pve_recover=apply -e pve_gone=pve2,pve3,pve4";
-    run_printed_playbook(scene, &reported, command)?;
-    scene.wait_until(first, WRITABLE)?;
-    scene.await_healthy(&all[..1])?;
+    run_printed_playbook(scene, &diagnosis, command)?;
+    scene.wait_until(first, IS_WRITABLE)?;
+    scene.await_healthy(&all_nodes[..1])?;
     println!("  last remaining member: {command}");
     // Reset the lost nodes, because with their old configuration they would form a cluster of their own.
-    scene.lab.reset(&all[1..])?;
+    scene.lab.reset(&all_nodes[1..])?;
     scene.site("form-again", &[])?;
-    scene.await_healthy(all)
+    scene.await_healthy(all_nodes)
 }

@@ -27,7 +27,7 @@ pub fn survives_faults(scene: &Scene<'_>) -> Result<()> {
     scene.sh(second, &format!("mkdir {}/spent", token_dir(&token)))?;
     assert_join_refused(scene, "half-spent", joiner, &token, &["interrupted", "issue another"])?;
     ensure_not_in_node_list(scene, first, joiner)?;
-    let half_spent = id(&token).to_owned();
+    let half_spent = token_id(&token).to_owned();
     let token = issue_token(scene, first, "instead", json!({ "replaces": [half_spent] }))?;
     ensure!(!scene.sh(second, "ls /etc/pve/priv/sddc-pve/tokens")?.contains(&half_spent), "the replaced token was not revoked");
 
@@ -48,10 +48,10 @@ pub fn survives_faults(scene: &Scene<'_>) -> Result<()> {
     // The first member listed in the token does not respond, so the next one must be used.
     scene
         .sh(first, "systemctl stop ssh.socket ssh.service 2>/dev/null; ! systemctl is-active --quiet ssh")?;
-    let joined = scene.task("one-answers", joiner, "pve_cluster_join", &join_args(&token, joiner), &[]);
+    let run = scene.task("one-answers", joiner, "pve_cluster_join", &join_args(&token, joiner), &[]);
     scene.sh(first, "systemctl start ssh")?;
-    let joined = joined?;
-    ensure!(joined.is_success, "the join did not fall back to the other member: {}", joined.messages());
+    let run = run?;
+    ensure!(run.is_success, "the join did not fall back to the other member: {}", run.messages());
     scene.await_healthy(&nodes)?;
     assert_no_credentials(scene, &nodes)
 }
@@ -60,7 +60,7 @@ pub fn survives_faults(scene: &Scene<'_>) -> Result<()> {
 /// the forced command sees an expired token, as on a member whose clock is ahead of the one that accepted the key. Then
 /// only sshd does.
 fn clock_skew(scene: &Scene<'_>, member: Node, joiner: Node, token: &str) -> Result<()> {
-    let (file, id) = (format!("{}/token.json", token_dir(token)), id(token));
+    let (file, id) = (format!("{}/token.json", token_dir(token)), token_id(token));
     let before = scene.sh(member, &format!("cat {file}"))?;
     scene.sh(member, &format!("cp {file} /root/token.json; sed -i \"s/\\\"expires\\\":[0-9]*/\\\"expires\\\":$(($(date +%s) - 600))/\" {file}"))?;
     ensure!(scene.sh(member, &format!("cat {file}"))? != before, "the expiry time in the registry was not changed");
@@ -82,10 +82,10 @@ fn ensure_not_in_node_list(scene: &Scene<'_>, member: Node, joiner: Node) -> Res
     Ok(())
 }
 
-fn id(token: &str) -> &str {
+fn token_id(token: &str) -> &str {
     token.split('.').nth(1).unwrap_or_default()
 }
 
 fn token_dir(token: &str) -> String {
-    format!("/etc/pve/priv/sddc-pve/tokens/{}", id(token))
+    format!("/etc/pve/priv/sddc-pve/tokens/{}", token_id(token))
 }

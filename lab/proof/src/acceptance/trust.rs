@@ -24,7 +24,7 @@ struct CorruptedFile {
 /// directory.
 const BROKEN_CERTIFICATES: [(&str, &str, &str); 6] = [
     (
-        "ended",
+        "expired",
         "the certificate expired on",
         "sign -CA /etc/pve/pve-root-ca.pem -CAkey /etc/pve/priv/pve-root-ca.key \
         -not_before 20200101000000Z -not_after 20210101000000Z",
@@ -46,19 +46,19 @@ const BROKEN_CERTIFICATES: [(&str, &str, &str); 6] = [
     ("unreadable", "can't read /etc/pve/nodes/", "echo nonsense >pve-ssl.pem"),
 ];
 /// Defines a shell function that signs a certificate request for the node's key and name.
-const SIGN: &str = "cd /etc/pve/nodes/$(hostname); sign() { printf 'subjectAltName=DNS:%s' \"$(hostname)\" >/root/san; \
+const SIGN_FUNCTION: &str = "cd /etc/pve/nodes/$(hostname); sign() { printf 'subjectAltName=DNS:%s' \"$(hostname)\" >/root/san; \
     openssl req -new -key pve-ssl.key -subj /CN=$(hostname) | openssl x509 -req -set_serial 77 -extfile /root/san \"$@\" \
     -out /root/signed.pem 2>/dev/null && cp /root/signed.pem pve-ssl.pem; }; ";
 
 /// Tests every repair on a three-node cluster.
-pub fn all(scene: &Scene<'_>) -> Result<()> {
+pub fn run_all(scene: &Scene<'_>) -> Result<()> {
     let nodes = scene.formed(3)?;
     let run = run_trust(scene, "healthy", &[])?;
     ensure_eq("changes in a healthy cluster", &Vec::<String>::new(), &run.changed)?;
     host_keys(scene, &nodes)?;
-    for (what, reported, line) in BROKEN_CERTIFICATES {
-        certificate(scene, &nodes, what, reported, line)
-            .with_context(|| format!("certificate case {what}"))?;
+    for (label, expected_text, command) in BROKEN_CERTIFICATES {
+        certificate(scene, &nodes, label, expected_text, command)
+            .with_context(|| format!("certificate case {label}"))?;
     }
     root_keys(scene, &nodes)?;
     without_quorum(scene, &nodes)?;
@@ -73,44 +73,44 @@ fn run_trust(scene: &Scene<'_>, label: &str, args: &[&str]) -> Result<Run> {
 
 /// Verifies that check mode shows the problem without changing anything, that a real run changes only the given nodes,
 /// and that a second run changes nothing.
-fn repair(scene: &Scene<'_>, nodes: &[Node], label: &str, changed: &[Node], shown: &[&str]) -> Result<Run> {
+fn repair(scene: &Scene<'_>, nodes: &[Node], label: &str, changed: &[Node], expected_texts: &[&str]) -> Result<Run> {
     let before = scene.baseline(nodes)?;
     let check = run_trust(scene, &format!("{label}-check"), &["--check", "--diff"])?;
     scene.ensure_unchanged_except(&before, &["/root/.ansible", "/var/log", "/run"])?;
-    for text in shown {
+    for text in expected_texts {
         ensure!(check.output.contains(text), "check mode does not show {text:?}");
     }
     let run = run_trust(scene, label, &["--diff"])?;
     let hosts = |run: &Run| -> Vec<String> {
         run.changed.iter().map(|line| line.split(':').next().unwrap_or_default().to_owned()).collect()
     };
-    let mut seen = hosts(&run);
-    seen.sort();
-    ensure_eq("changed nodes", &changed.iter().map(|node| node.name()).collect::<Vec<_>>(), &seen)?;
-    let again = run_trust(scene, &format!("{label}-again"), &[])?;
-    ensure_eq("changes in the second run", &Vec::<String>::new(), &hosts(&again))?;
+    let mut changed_hosts = hosts(&run);
+    changed_hosts.sort();
+    ensure_eq("changed nodes", &changed.iter().map(|node| node.name()).collect::<Vec<_>>(), &changed_hosts)?;
+    let second_run = run_trust(scene, &format!("{label}-again"), &[])?;
+    ensure_eq("changes in the second run", &Vec::<String>::new(), &hosts(&second_run))?;
     println!("  repaired: {label}");
     Ok(run)
 }
 
 fn host_keys(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
-    let (first, subject) = (nodes[0], nodes[1]);
-    let key = |line: &str| -> Result<String> { Ok(scene.sh(first, line)?.trim().to_owned()) };
-    let right = scene.sh(subject, "cut -d' ' -f1,2 /etc/ssh/ssh_host_rsa_key.pub")?.trim().to_owned();
-    let wrong = key("rm -f /root/w /root/w.pub; ssh-keygen -q -t rsa -b 2048 -N '' -C '' -f /root/w; \
+    let (first, target) = (nodes[0], nodes[1]);
+    let read_on_first = |line: &str| -> Result<String> { Ok(scene.sh(first, line)?.trim().to_owned()) };
+    let correct_key = scene.sh(target, "cut -d' ' -f1,2 /etc/ssh/ssh_host_rsa_key.pub")?.trim().to_owned();
+    let wrong_key = read_on_first("rm -f /root/w /root/w.pub; ssh-keygen -q -t rsa -b 2048 -N '' -C '' -f /root/w; \
                      cut -d' ' -f1,2 /root/w.pub")?;
-    let (name, addresses) = (subject.name(), LINKS.map(|link| subject.address(link)));
+    let (name, addresses) = (target.name(), LINKS.map(|link| target.address(link)));
     let unrelated = format!(
-        "# kept\nother {wrong}\n{name}x {wrong} a  comment\n[{name}]:2222 {wrong}\n@revoked {name} {wrong}\n"
+        "# kept\nother {wrong_key}\n{name}x {wrong_key} a  comment\n[{name}]:2222 {wrong_key}\n@revoked {name} {wrong_key}\n"
     );
-    let shared = key("cat /etc/pve/priv/known_hosts")?;
-    let plain = |hosts: &[&str]| -> String { hosts.iter().map(|host| format!("{host} {wrong}\n")).collect() };
+    let shared = read_on_first("cat /etc/pve/priv/known_hosts")?;
+    let wrong_entries = |hosts: &[&str]| -> String { hosts.iter().map(|host| format!("{host} {wrong_key}\n")).collect() };
     let mut corrupted = Vec::new();
     let mut corrupt = |path: &str, text: String, hosts: &[&str]| -> Result<()> {
         scene.sh(first, &format!("cat >{path} <<'END'\n{text}END"))?;
-        let is_subject = |line: &str| hosts.iter().any(|host| line == format!("{host} {wrong}"));
+        let is_wrong_entry = |line: &str| hosts.iter().any(|host| line == format!("{host} {wrong_key}"));
         let line = |line: &str| {
-            let line = if is_subject(line) { line.replace(&wrong, &right) } else { line.to_owned() };
+            let line = if is_wrong_entry(line) { line.replace(&wrong_key, &correct_key) } else { line.to_owned() };
             format!("{line}\n")
         };
         let expected = text.lines().map(line).collect();
@@ -118,20 +118,20 @@ fn host_keys(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
         corrupted.push(CorruptedFile { path: path.to_owned(), hosts, expected });
         Ok(())
     };
-    let both = [name.as_str(), addresses[0].as_str()];
-    corrupt("/etc/pve/priv/known_hosts", format!("{shared}\n{}{unrelated}", plain(&both)), &both)?;
-    corrupt("/root/.ssh/known_hosts2", format!("{unrelated}{}", plain(&[&addresses[1]])), &[&addresses[1]])?;
-    corrupt(&format!("/etc/pve/nodes/{name}/ssh_known_hosts"), plain(&[&name]), &[&name])?;
+    let name_and_address = [name.as_str(), addresses[0].as_str()];
+    corrupt("/etc/pve/priv/known_hosts", format!("{shared}\n{}{unrelated}", wrong_entries(&name_and_address)), &name_and_address)?;
+    corrupt("/root/.ssh/known_hosts2", format!("{unrelated}{}", wrong_entries(&[&addresses[1]])), &[&addresses[1]])?;
+    corrupt(&format!("/etc/pve/nodes/{name}/ssh_known_hosts"), wrong_entries(&[&name]), &[&name])?;
     // OpenSSH itself hashes the host names in this file.
-    corrupt("/root/.ssh/known_hosts", format!("{}other {wrong}\n", plain(&both)), &both)?;
-    let hashed = key(
+    corrupt("/root/.ssh/known_hosts", format!("{}other {wrong_key}\n", wrong_entries(&name_and_address)), &name_and_address)?;
+    let hashed = read_on_first(
         "ssh-keygen -q -H -f /root/.ssh/known_hosts >/dev/null 2>&1; rm -f /root/.ssh/known_hosts.old; \
                       cat /root/.ssh/known_hosts",
     )?;
     let repaired: Vec<String> = hashed
         .lines()
         .enumerate()
-        .map(|(at, line)| if at < 2 { line.replace(&wrong, &right) } else { line.to_owned() } + "\n")
+        .map(|(index, line)| if index < 2 { line.replace(&wrong_key, &correct_key) } else { line.to_owned() } + "\n")
         .collect();
     ensure!(hashed.lines().all(|line| line.starts_with("|1|")), "ssh-keygen did not hash every line: {hashed}");
     corrupted.last_mut().context("no known_hosts file was corrupted")?.expected = repaired.concat();
@@ -145,12 +145,12 @@ fn host_keys(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
             );
         }
     }
-    let shown: Vec<&str> = corrupted.iter().map(|file| file.path.as_str()).collect();
+    let paths: Vec<&str> = corrupted.iter().map(|file| file.path.as_str()).collect();
     // Shared files are repaired by whichever node runs first.
     let before = scene.baseline(nodes)?;
     let check = run_trust(scene, "host-keys-check", &["--check", "--diff"])?;
     scene.ensure_unchanged_except(&before, &["/root/.ansible", "/var/log", "/run"])?;
-    for path in shown {
+    for path in paths {
         ensure!(check.output.contains(path), "check mode does not show {path}");
     }
     let run = run_trust(scene, "host-keys", &["--diff"])?;
@@ -160,14 +160,14 @@ fn host_keys(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
         run.changed
     );
     for file in &corrupted {
-        let seen = scene.sh(first, &format!("cat {}", file.path))?;
-        ensure_eq(&format!("{} after the repair", file.path), &file.expected, &seen)?;
+        let content = scene.sh(first, &format!("cat {}", file.path))?;
+        ensure_eq(&format!("{} after the repair", file.path), &file.expected, &content)?;
         for host in &file.hosts {
             ensure!(can_log_in(scene, first, host, &name, &file.path)?, "{}: cannot connect to {host}", file.path);
         }
     }
-    let again = run_trust(scene, "host-keys-again", &[])?;
-    ensure_eq("changes in the second run", &Vec::<String>::new(), &again.changed)?;
+    let second_run = run_trust(scene, "host-keys-again", &[])?;
+    ensure_eq("changes in the second run", &Vec::<String>::new(), &second_run.changed)?;
     scene.sh(first, "rm -f /root/.ssh/known_hosts /root/.ssh/known_hosts2 /root/w /root/w.pub")?;
     println!("  repaired: host keys in {} files", corrupted.len());
     Ok(())
@@ -197,65 +197,65 @@ fn can_log_in(scene: &Scene<'_>, from: Node, host: &str, name: &str, file: &str)
     Ok(scene.lab.exec(from, &argv)?.status.success())
 }
 
-fn certificate(scene: &Scene<'_>, nodes: &[Node], what: &str, reported: &str, line: &str) -> Result<()> {
-    let (first, subject) = (nodes[0], nodes[1]);
-    let others =
+fn certificate(scene: &Scene<'_>, nodes: &[Node], label: &str, expected_text: &str, command: &str) -> Result<()> {
+    let (first, target) = (nodes[0], nodes[1]);
+    let print_other_checksums =
         "sha256sum /etc/pve/nodes/pve[13]/pve-ssl.* /etc/pve/pve-root-ca.pem /etc/pve/priv/pve-root-ca.key";
-    let before = scene.sh(first, others)?;
-    scene.sh(subject, &format!("{SIGN}{line}"))?;
-    repair(scene, nodes, what, &[subject], &[reported])?;
-    ensure_eq("certificates of the other nodes and the CA", &before, &scene.sh(first, others)?)?;
-    let own = format!("/etc/pve/nodes/{subject}");
+    let before = scene.sh(first, print_other_checksums)?;
+    scene.sh(target, &format!("{SIGN_FUNCTION}{command}"))?;
+    repair(scene, nodes, label, &[target], &[expected_text])?;
+    ensure_eq("certificates of the other nodes and the CA", &before, &scene.sh(first, print_other_checksums)?)?;
+    let node_dir = format!("/etc/pve/nodes/{target}");
     scene.sh(
-        subject,
+        target,
         &format!(
-            "openssl verify -CAfile /etc/pve/pve-root-ca.pem -verify_hostname {subject} {own}/pve-ssl.pem"
+            "openssl verify -CAfile /etc/pve/pve-root-ca.pem -verify_hostname {target} {node_dir}/pve-ssl.pem"
         ),
     )?;
-    let keys = format!(
-        "test \"$(openssl x509 -in {own}/pve-ssl.pem -noout -pubkey)\" = \"$(openssl pkey -in {own}/pve-ssl.key -pubout)\""
+    let compare_keys = format!(
+        "test \"$(openssl x509 -in {node_dir}/pve-ssl.pem -noout -pubkey)\" = \"$(openssl pkey -in {node_dir}/pve-ssl.key -pubout)\""
     );
-    scene.sh(subject, &keys).context("the certificate does not match the node's key")?;
+    scene.sh(target, &compare_keys).context("the certificate does not match the node's key")?;
     let expected =
-        scene.sh(subject, &format!("openssl x509 -in {own}/pve-ssl.pem -noout -fingerprint -sha256"))?;
-    let served = format!(
+        scene.sh(target, &format!("openssl x509 -in {node_dir}/pve-ssl.pem -noout -fingerprint -sha256"))?;
+    let print_served_fingerprint = format!(
         "openssl s_client -connect {}:8006 </dev/null 2>/dev/null | openssl x509 -noout -fingerprint -sha256",
-        subject.address(LINKS[0])
+        target.address(LINKS[0])
     );
     // Workers that were started before the reload keep running for a few seconds.
     wait::until(&format!("the API serves the certificate with {expected}"), || {
-        let shown = scene.sh(first, &served)?;
-        Ok(if shown == expected { Ok(()) } else { Err(shown) })
+        let served_fingerprint = scene.sh(first, &print_served_fingerprint)?;
+        Ok(if served_fingerprint == expected { Ok(()) } else { Err(served_fingerprint) })
     })
 }
 
 fn root_keys(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
-    let (first, subject) = (nodes[0], nodes[2]);
+    let (first, target) = (nodes[0], nodes[2]);
     let corrupt = format!(
         "rm /root/.ssh/authorized_keys; (cat {SHARED_KEYS}; echo 'ssh-ed25519 AAAAdesk desk') >/root/.ssh/authorized_keys"
     );
-    scene.sh(subject, &corrupt)?;
+    scene.sh(target, &corrupt)?;
     let before = scene.sh(first, &format!("cat {SHARED_KEYS}"))?;
-    repair(scene, nodes, "authorised-keys", &[subject], &["a file of its own"])?;
-    ensure_eq("link target of root's authorized_keys", &SHARED_KEYS, &scene.sh(subject, "readlink /root/.ssh/authorized_keys")?.trim())?;
+    repair(scene, nodes, "authorised-keys", &[target], &["a file of its own"])?;
+    ensure_eq("link target of root's authorized_keys", &SHARED_KEYS, &scene.sh(target, "readlink /root/.ssh/authorized_keys")?.trim())?;
     ensure_eq("the cluster's authorised keys", &before, &scene.sh(first, &format!("cat {SHARED_KEYS}"))?)?;
     scene
-        .sh(subject, "grep -q desk /root/.ssh/authorized_keys2")
+        .sh(target, "grep -q desk /root/.ssh/authorized_keys2")
         .context("the key that only this node authorised was lost")?;
     scene.sh(
-        subject,
+        target,
         "sed -i /desk/d /root/.ssh/authorized_keys2; rm /root/.ssh/authorized_keys.before-sddc-pve",
     )?;
 
-    let own = format!("root@{subject}$");
+    let key_pattern = format!("root@{target}$");
     scene.sh(
         first,
-        &format!("grep -v '{own}' {SHARED_KEYS} >/root/keys; cat /root/keys >{SHARED_KEYS}; rm /root/keys"),
+        &format!("grep -v '{key_pattern}' {SHARED_KEYS} >/root/keys; cat /root/keys >{SHARED_KEYS}; rm /root/keys"),
     )?;
     let file = "/etc/pve/nodes/pve1/ssh_known_hosts";
-    ensure!(!can_log_in(scene, subject, &first.name(), &first.name(), file)?, "the node can log in although its key was removed");
-    repair(scene, nodes, "own-key", &[subject], &["root's key of"])?;
-    ensure!(can_log_in(scene, subject, &first.name(), &first.name(), file)?, "the node cannot log in after its key was restored");
+    ensure!(!can_log_in(scene, target, &first.name(), &first.name(), file)?, "the node can log in although its key was removed");
+    repair(scene, nodes, "own-key", &[target], &["root's key of"])?;
+    ensure!(can_log_in(scene, target, &first.name(), &first.name(), file)?, "the node cannot log in after its key was restored");
     Ok(())
 }
 

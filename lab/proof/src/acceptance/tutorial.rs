@@ -24,8 +24,7 @@ pub(super) const SCENARIOS: &[Scenario] = &[Scenario {
 
 /// If this environment variable is set, the pages and the screenshot are rewritten instead of compared.
 const REWRITE: &str = "SDDC_PVE_REWRITE";
-/// The markers between which the README repeats the end of the `site` output. The next constant is the start of that
-/// excerpt.
+/// The markers between which the README repeats the end of the `site` output. That excerpt starts with `SUMMARY`.
 const README_MARKERS: [&str; 2] = ["<!-- tutorial:begin -->\n```text\n", "```\n<!-- tutorial:end -->"];
 const SUMMARY: &str = "The cluster prod is healthy";
 
@@ -40,7 +39,7 @@ enum Block<'p> {
     /// starts with those words.
     Output { from: Option<&'p str> },
     /// Any other block, which is ignored.
-    Diagram,
+    Other,
 }
 
 impl<'p> Block<'p> {
@@ -53,10 +52,10 @@ impl<'p> Block<'p> {
             }
             "sh" => Block::Commands(text),
             "text" => {
-                let mark = prose.lines().last().and_then(|line| line.strip_prefix("<!-- from: "));
-                Block::Output { from: mark.and_then(|mark| mark.strip_suffix(" -->")) }
+                let marker = prose.lines().last().and_then(|line| line.strip_prefix("<!-- from: "));
+                Block::Output { from: marker.and_then(|marker| marker.strip_suffix(" -->")) }
             }
-            _ => Block::Diagram,
+            _ => Block::Other,
         })
     }
 }
@@ -66,34 +65,34 @@ fn follow(scene: &Scene<'_>) -> Result<()> {
     let directory = reader.user.home().join("cluster");
     fs::create_dir(&directory)?;
     let substitutions = substitutions();
-    let in_lab =
+    let to_lab_values =
         |text: &str| substitutions.iter().fold(text.to_owned(), |text, (page, lab)| text.replace(page, lab));
-    let on_page = |text: String| substitutions.iter().fold(text, |text, (page, lab)| text.replace(lab, page));
+    let to_page_values = |text: String| substitutions.iter().fold(text, |text, (page, lab)| text.replace(lab, page));
 
     let mut parts: Vec<String> =
         fs::read_to_string(scene.project.path(TUTORIAL))?.split("```").map(str::to_owned).collect();
-    let (mut printed, mut log) = (String::new(), String::new());
+    let (mut output, mut log) = (String::new(), String::new());
     for index in (1..parts.len()).step_by(2) {
         match Block::parse(&parts[index - 1], &parts[index])? {
-            Block::File { path, text } => fs::write(directory.join(path), in_lab(text))?,
+            Block::File { path, text } => fs::write(directory.join(path), to_lab_values(text))?,
             Block::Commands(lines) => {
                 for line in lines.lines() {
                     println!("  {line}");
-                    printed = on_page(reader.user.run_in(&directory, &in_lab(line))?);
-                    log += &format!("$ {line}\n{printed}\n");
+                    output = to_page_values(reader.user.run_in(&directory, &to_lab_values(line))?);
+                    log += &format!("$ {line}\n{output}\n");
                     fs::write(scene.dir().join("terminal.log"), &log)?;
                     let is_rerun = line.ends_with(" site.yml");
-                    ensure!(!(is_rerun && printed.contains("\nchanged: [")), "{line} made changes");
+                    ensure!(!(is_rerun && output.contains("\nchanged: [")), "{line} made changes");
                 }
             }
-            Block::Output { from } => parts[index] = format!("text\n{}", excerpt(&printed, from)?),
-            Block::Diagram => {}
+            Block::Output { from } => parts[index] = format!("text\n{}", excerpt(&output, from)?),
+            Block::Other => {}
         }
     }
     scene.await_healthy(&reader.nodes)?;
     scene.sh(reader.host, "test -s /root/mail && test -s /root/hook").context("a test notification is missing")?;
     let report = scene.dir().join("report.html");
-    fs::write(&report, on_page(fs::read_to_string(directory.join("prod-report.html"))?))?;
+    fs::write(&report, to_page_values(fs::read_to_string(directory.join("prod-report.html"))?))?;
 
     let readme = fs::read_to_string(scene.project.path("README.md"))?;
     let readme = page::insert(&readme, README_MARKERS, &excerpt(&log, Some(SUMMARY))?)?;
@@ -104,9 +103,9 @@ fn follow(scene: &Scene<'_>) -> Result<()> {
         return browser.screenshot_top(&report, &scene.project.path("docs/report.png"));
     }
     for (name, text) in pages {
-        let shown = fs::read_to_string(scene.project.path(name))?;
-        let first = shown.lines().zip(text.lines()).find(|(shown, printed)| shown != printed);
-        ensure!(shown == text, "{name} differs from the actual output at {first:?}: set {REWRITE}=1 to rewrite the page");
+        let stored = fs::read_to_string(scene.project.path(name))?;
+        let first_difference = stored.lines().zip(text.lines()).find(|(stored, output)| stored != output);
+        ensure!(stored == text, "{name} differs from the actual output at {first_difference:?}: set {REWRITE}=1 to rewrite the page");
     }
     Ok(())
 }
@@ -136,10 +135,10 @@ fn substitutions() -> [(&'static str, String); 4] {
 
 /// Returns the whole output or, if `from` is given, the message from the line that contains it up to Ansible's next own
 /// line.
-fn excerpt(printed: &str, from: Option<&str>) -> Result<String> {
-    let Some(from) = from else { return Ok(format!("{}\n", printed.trim_end())) };
+fn excerpt(output: &str, from: Option<&str>) -> Result<String> {
+    let Some(from) = from else { return Ok(format!("{}\n", output.trim_end())) };
     let ends_message = |line: &str| line.is_empty() || line.starts_with("ok: [") || line.starts_with("changed: [");
-    let lines = printed.lines().skip_while(|line| !line.contains(from)).take_while(|line| !ends_message(line));
+    let lines = output.lines().skip_while(|line| !line.contains(from)).take_while(|line| !ends_message(line));
     let message: String = lines.map(|line| format!("{}\n", line.trim_end())).collect();
     ensure!(!message.is_empty(), "{from:?} was not printed");
     Ok(message)
@@ -161,8 +160,8 @@ mod tests {
 
     #[test]
     fn excerpt_omits_the_surrounding_tasks() {
-        let printed = "TASK [a]\nThe plan\n  pve1 joins\nok: [pve1]\n";
-        assert_eq!(excerpt(printed, Some("The plan")).unwrap(), "The plan\n  pve1 joins\n");
-        assert!(excerpt(printed, Some("healthy")).is_err());
+        let output = "TASK [a]\nThe plan\n  pve1 joins\nok: [pve1]\n";
+        assert_eq!(excerpt(output, Some("The plan")).unwrap(), "The plan\n  pve1 joins\n");
+        assert!(excerpt(output, Some("healthy")).is_err());
     }
 }

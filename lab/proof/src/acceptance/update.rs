@@ -15,7 +15,7 @@ use crate::{stop_at_step, wait};
 
 /// Publishes version `$1` of a package in the node's local repository. Updating the package takes a few seconds and
 /// requests a reboot.
-const PUBLISH: &str = r#"
+const PUBLISH_SCRIPT: &str = r#"
     set -e
     package=/root/package; rm -rf "$package"; mkdir -p "$package/DEBIAN" /srv/repository
     printf 'Package: lab-sample\nVersion: %s\nArchitecture: all\nMaintainer: lab\nDescription: asks for a reboot\n' "$1" >"$package/DEBIAN/control"
@@ -28,16 +28,16 @@ const PUBLISH: &str = r#"
     echo 'deb [trusted=yes] file:/srv/repository ./' >/etc/apt/sources.list.d/lab.list
     dpkg -s lab-sample >/dev/null 2>&1 || dpkg --install "$file" >/dev/null
 "#;
-const BOOT_TIME: &str = "systemctl show --property=UserspaceTimestamp";
-const VERSION: &str = "dpkg-query --showformat='${Version}' --show lab-sample";
-const STORAGE: &str = "printf 'dir: local\\n\\tpath /var/lib/vz\\n\\ndir: shared\\n\\tpath /srv\\n\\tshared 1\\n' >/etc/pve/storage.cfg";
+const PRINT_BOOT_TIME: &str = "systemctl show --property=UserspaceTimestamp";
+const PRINT_VERSION: &str = "dpkg-query --showformat='${Version}' --show lab-sample";
+const DEFINE_STORAGES: &str = "printf 'dir: local\\n\\tpath /var/lib/vz\\n\\ndir: shared\\n\\tpath /srv\\n\\tshared 1\\n' >/etc/pve/storage.cfg";
 
 /// One observation of the cluster from outside.
 #[derive(Debug)]
 struct Sample {
-    at: Duration,
-    quorate: usize,
-    running: Vec<bool>,
+    elapsed: Duration,
+    quorate_nodes: usize,
+    guests_running: Vec<bool>,
 }
 
 /// Runs rolling updates on one cluster, first without guests and then with them.
@@ -50,7 +50,7 @@ pub fn rolling(scene: &Scene<'_>) -> Result<()> {
 
 pub(super) fn publish(scene: &Scene<'_>, nodes: &[Node], version: &str) -> Result<()> {
     for node in nodes {
-        scene.lab.write(*node, "/root/publish.sh", PUBLISH)?;
+        scene.lab.write(*node, "/root/publish.sh", PUBLISH_SCRIPT)?;
         scene.sh(*node, &format!("sh /root/publish.sh {version}"))?;
     }
     Ok(())
@@ -58,7 +58,7 @@ pub(super) fn publish(scene: &Scene<'_>, nodes: &[Node], version: &str) -> Resul
 
 fn ensure_version(scene: &Scene<'_>, nodes: &[Node], version: &str) -> Result<()> {
     nodes.iter().try_for_each(|node| {
-        ensure_eq(&format!("version on {node}"), &version.to_owned(), &scene.sh(*node, VERSION)?)
+        ensure_eq(&format!("version on {node}"), &version.to_owned(), &scene.sh(*node, PRINT_VERSION)?)
     })
 }
 
@@ -68,11 +68,11 @@ fn without_guests(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
     publish(scene, nodes, "1")?;
     publish(scene, nodes, "2")?;
     let before = scene.baseline(nodes)?;
-    let predicted = scene.play("update.yml", "check").args(["--check"]).succeed()?;
+    let preview = scene.play("update.yml", "check").args(["--check"]).succeed()?;
     ensure!(
-        predicted.output.contains("1 package (lab-sample)"),
+        preview.output.contains("1 package (lab-sample)"),
         "the packages are not reported:\n{}",
-        predicted.output
+        preview.output
     );
     scene.ensure_unchanged_except(&before, &["/etc/pve"])?;
 
@@ -85,19 +85,19 @@ fn without_guests(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
         let quorum = scene.sh(node, "corosync-quorumtool -s | grep Quorate:")?;
         ensure!(quorum.contains("Yes"), "{node} is not quorate while pve2 is off: {quorum}");
     }
-    ensure_eq("version on pve3", &"1".to_owned(), &scene.sh(nodes[2], VERSION)?)?;
+    ensure_eq("version on pve3", &"1".to_owned(), &scene.sh(nodes[2], PRINT_VERSION)?)?;
     let run = scene.play("update.yml", "still-off").run()?;
     ensure!(!run.is_success, "the update continued while pve2 was off");
-    ensure_eq("version on pve3", &"1".to_owned(), &scene.sh(nodes[2], VERSION)?)?;
+    ensure_eq("version on pve3", &"1".to_owned(), &scene.sh(nodes[2], PRINT_VERSION)?)?;
     scene.lab.start(nodes[1])?;
     scene.await_healthy(nodes)?;
 
     let run = kill_during_dpkg(scene, nodes[2])?;
     ensure!(!run.is_success, "the update succeeded although dpkg was killed");
-    scene.play("update.yml", "goes-on").succeed()?;
+    scene.play("update.yml", "resumed").succeed()?;
     ensure_version(scene, nodes, "2")?;
-    let again = scene.play("update.yml", "again").succeed()?;
-    ensure_eq("changes in the second run", &Vec::<String>::new(), &again.changed)
+    let second_run = scene.play("update.yml", "again").succeed()?;
+    ensure_eq("changes in the second run", &Vec::<String>::new(), &second_run.changed)
 }
 
 /// Runs the update and kills the node's operation, including dpkg, while a package is being configured.
@@ -105,7 +105,7 @@ fn kill_during_dpkg(scene: &Scene<'_>, node: Node) -> Result<Run> {
     let is_configuring = "pgrep -f '[l]ab-sample.postinst' >/dev/null";
     let kill = format!("systemctl kill --signal=KILL {}", stop_at_step::UNIT);
     thread::scope(|threads| {
-        let play = threads.spawn(|| scene.play("update.yml", "struck").run());
+        let play = threads.spawn(|| scene.play("update.yml", "killed").run());
         wait::run_when(&scene.lab, node, is_configuring, &kill)?;
         play.join().map_err(|_| anyhow!("the playbook thread panicked"))?
     })
@@ -113,19 +113,19 @@ fn kill_during_dpkg(scene: &Scene<'_>, node: Node) -> Result<Run> {
 
 /// Starts a VM that can be migrated on pve2, and an HA-managed container on pve3.
 pub(super) fn start_guests(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
-    scene.sh(nodes[0], STORAGE)?;
-    let vm = "printf 'memory: 64\\nname: web\\nscsi0: shared:100/a.qcow2\\n' >/etc/pve/nodes/pve2/qemu-server/100.conf; qm start 100";
-    scene.sh(nodes[1], vm)?;
-    let ct = "printf 'hostname: dns\\nmemory: 64\\nrootfs: shared:101/a.raw\\n' >/etc/pve/nodes/pve3/lxc/101.conf; pct start 101; \
+    scene.sh(nodes[0], DEFINE_STORAGES)?;
+    let create_vm = "printf 'memory: 64\\nname: web\\nscsi0: shared:100/a.qcow2\\n' >/etc/pve/nodes/pve2/qemu-server/100.conf; qm start 100";
+    scene.sh(nodes[1], create_vm)?;
+    let create_container = "printf 'hostname: dns\\nmemory: 64\\nrootfs: shared:101/a.raw\\n' >/etc/pve/nodes/pve3/lxc/101.conf; pct start 101; \
               ha-manager add ct:101 --state started";
-    scene.sh(nodes[2], ct)?;
+    scene.sh(nodes[2], create_container)?;
     scene.wait_until(nodes[0], "ha-manager status | grep -q 'ct:101 (pve3, started)'")
 }
 
 fn with_guests(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
     start_guests(scene, nodes)?;
     publish(scene, nodes, "3")?;
-    let boot_times: Vec<String> = nodes.iter().map(|node| scene.sh(*node, BOOT_TIME)).collect::<Result<_>>()?;
+    let boot_times: Vec<String> = nodes.iter().map(|node| scene.sh(*node, PRINT_BOOT_TIME)).collect::<Result<_>>()?;
 
     let run = ensure_available_during(scene, nodes, || scene.play("update.yml", "rolling").succeed())?;
     println!("  three nodes updated in {:.0} s", run.elapsed.as_secs_f64());
@@ -135,7 +135,7 @@ fn with_guests(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
     ensure_eq("number of capacity queries", &10, &queries)?;
     ensure_version(scene, nodes, "3")?;
     for (node, before) in nodes.iter().zip(&boot_times) {
-        ensure!(scene.sh(*node, BOOT_TIME)? != *before, "{node} was not rebooted");
+        ensure!(scene.sh(*node, PRINT_BOOT_TIME)? != *before, "{node} was not rebooted");
     }
     scene.sh(nodes[1], "qm list | grep -q 'web.*running'")?;
     scene.sh(nodes[2], "pct list | grep -q '101 *running'")?;
@@ -150,15 +150,15 @@ pub(super) fn ensure_available_during<T: Send>(
     work: impl FnOnce() -> Result<T> + Send,
 ) -> Result<T> {
     let (result, samples) = sample_during(scene, nodes, work)?;
-    let lost: Vec<&Sample> = samples.iter().filter(|sample| sample.quorate < 2).collect();
+    let lost: Vec<&Sample> = samples.iter().filter(|sample| sample.quorate_nodes < 2).collect();
     ensure!(lost.is_empty(), "quorum was lost: {lost:?}");
-    ensure!(samples.iter().any(|sample| sample.quorate == 2), "no sample shows a node as offline");
+    ensure!(samples.iter().any(|sample| sample.quorate_nodes == 2), "no sample shows a node as offline");
     ensure_eq("longest downtime of the VM", &Duration::ZERO, &longest_downtime(&samples, 0))?;
     let downtime = longest_downtime(&samples, 1);
     // A container is stopped while it moves. If it stays stopped until a node returns, it was not moved.
-    let has_waited =
-        |pair: &[Sample]| pair[0].quorate < pair[1].quorate && pair.iter().all(|sample| !sample.running[1]);
-    ensure!(!samples.windows(2).any(has_waited), "the container was stopped until a node returned: {samples:?}");
+    let was_down_until_node_returned =
+        |pair: &[Sample]| pair[0].quorate_nodes < pair[1].quorate_nodes && pair.iter().all(|sample| !sample.guests_running[1]);
+    ensure!(!samples.windows(2).any(was_down_until_node_returned), "the container was stopped until a node returned: {samples:?}");
     println!("  {} samples; the container was stopped for at most {downtime:.1?}", samples.len());
     Ok(result)
 }
@@ -167,20 +167,20 @@ pub(super) fn ensure_available_during<T: Send>(
 pub fn maintenance(scene: &Scene<'_>) -> Result<()> {
     let nodes = scene.formed(3)?;
     start_guests(scene, &nodes)?;
-    let device = "printf 'hostpci0: 0000:01:00.0\\nmemory: 64\\n' >/etc/pve/nodes/pve3/qemu-server/102.conf; qm start 102";
-    scene.sh(nodes[2], device)?;
+    let create_passthrough_vm = "printf 'hostpci0: 0000:01:00.0\\nmemory: 64\\n' >/etc/pve/nodes/pve3/qemu-server/102.conf; qm start 102";
+    scene.sh(nodes[2], create_passthrough_vm)?;
     let before = scene.baseline(&nodes)?;
     let play = |label: &str, args: &[&str]| {
-        let own = ["-e", "pve_maintenance=pve3"];
-        scene.play("maintenance.yml", label).args(own).args(args.iter().copied()).run()
+        let node_args = ["-e", "pve_maintenance=pve3"];
+        scene.play("maintenance.yml", label).args(node_args).args(args.iter().copied()).run()
     };
-    let run = play("can-t-move", &[])?;
+    let run = play("cannot-migrate", &[])?;
     ensure_refused(&run, &["[guest-stays]", "VM 102", "hostpci0"])?;
     scene.ensure_unchanged_except(&before, &["/etc/pve"])?;
     let run = play("shut-down", &["-e", "pve_maintenance_shutdown=102"])?;
     ensure!(run.is_success, "{}", run.messages());
-    let left = scene.sh(nodes[2], "qm list; pct list")?;
-    ensure!(!left.contains("running"), "guests are still running on pve3: {left}");
+    let guest_list = scene.sh(nodes[2], "qm list; pct list")?;
+    ensure!(!guest_list.contains("running"), "guests are still running on pve3: {guest_list}");
     let run = play("back", &["-e", "pve_maintenance_state=absent"])?;
     ensure!(run.is_success, "{}", run.messages());
     scene.sh(nodes[2], "qm list | grep -q '102.*running' && pct list | grep -q '101 *running'")?;
@@ -202,9 +202,9 @@ fn sample_during<T: Send>(
     let is_finished = AtomicBool::new(false);
     thread::scope(|threads| {
         let watcher = threads.spawn(|| {
-            let (begin, mut samples) = (Instant::now(), Vec::new());
+            let (start_time, mut samples) = (Instant::now(), Vec::new());
             while !is_finished.load(Ordering::Relaxed) {
-                samples.push(take_sample(scene, nodes, begin));
+                samples.push(take_sample(scene, nodes, start_time));
                 thread::sleep(Duration::from_secs(1));
             }
             samples
@@ -216,32 +216,32 @@ fn sample_during<T: Send>(
     })
 }
 
-fn take_sample(scene: &Scene<'_>, nodes: &[Node], begin: Instant) -> Sample {
+fn take_sample(scene: &Scene<'_>, nodes: &[Node], start_time: Instant) -> Sample {
     let command = "corosync-quorumtool -s | grep -q 'Quorate: *Yes' && echo quorate; ls /var/lib/pve-lab/shared/running/$(hostname)";
-    let printed: Vec<String> = nodes
+    let outputs: Vec<String> = nodes
         .iter()
         .filter_map(|node| scene.lab.exec(*node, &["sh", "-c", command]).ok())
         .map(|output| String::from_utf8_lossy(&output.stdout).into_owned())
         .collect();
-    let runs = |id: &str| printed.iter().any(|text| text.lines().any(|line| line == id));
+    let is_running = |id: &str| outputs.iter().any(|text| text.lines().any(|line| line == id));
     Sample {
-        at: begin.elapsed(),
-        quorate: printed.iter().filter(|text| text.starts_with("quorate")).count(),
-        running: vec![runs("100"), runs("101")],
+        elapsed: start_time.elapsed(),
+        quorate_nodes: outputs.iter().filter(|text| text.starts_with("quorate")).count(),
+        guests_running: vec![is_running("100"), is_running("101")],
     }
 }
 
 fn longest_downtime(samples: &[Sample], guest: usize) -> Duration {
-    let (mut since, mut longest) = (None, Duration::ZERO);
+    let (mut down_since, mut longest) = (None, Duration::ZERO);
     for sample in samples {
-        if sample.running[guest] {
-            since = None;
+        if sample.guests_running[guest] {
+            down_since = None;
             continue;
         }
-        let begun = *since.get_or_insert(sample.at);
+        let downtime_start = *down_since.get_or_insert(sample.elapsed);
         // The nodes are queried one after another, so a single sample can miss a moving guest. That counts as no
         // downtime.
-        longest = longest.max(sample.at.saturating_sub(begun));
+        longest = longest.max(sample.elapsed.saturating_sub(downtime_start));
     }
     longest
 }

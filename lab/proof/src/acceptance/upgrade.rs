@@ -5,7 +5,7 @@
 mod b4dcb61;
 mod c968fe2;
 mod interrupted;
-mod home;
+mod user_home;
 mod existing_setup;
 
 use anyhow::{Result, bail};
@@ -13,24 +13,24 @@ use anyhow::{Result, bail};
 use super::Scenario;
 use super::scene::Scene;
 use crate::lab::Node;
-use home::Home;
+use user_home::Home;
 
 /// The scenarios for upgrading from earlier releases.
 pub const SCENARIOS: &[Scenario] = &[
     Scenario {
         name: "upgrade",
         description: "files written by users of c968fe2 still work on a cluster formed by that release",
-        run: |scene| run_users(scene, "c968fe2", c968fe2::USERS),
+        run: |scene| run_use_cases(scene, "c968fe2", c968fe2::USE_CASES),
     },
     Scenario {
         name: "upgrade-b4dcb61",
         description: "files written by users of b4dcb61 still work on a cluster formed by that release",
-        run: |scene| run_users(scene, "b4dcb61", b4dcb61::USERS),
+        run: |scene| run_use_cases(scene, "b4dcb61", b4dcb61::USE_CASES),
     },
     Scenario {
         name: "upgrade-cut-off",
         description: "interrupted joins, admissions and removals started by an earlier release are resumed",
-        run: |scene| RELEASES.iter().try_for_each(|release| interrupted::all(scene, release)),
+        run: |scene| RELEASES.iter().try_for_each(|release| interrupted::run_all(scene, release)),
     },
     Scenario {
         name: "upgrade-qdevice",
@@ -47,32 +47,32 @@ pub const SCENARIOS: &[Scenario] = &[
 
 const RELEASES: [&str; 2] = ["c968fe2", "b4dcb61"];
 
-/// A user who wrote inventories or playbooks for an earlier release.
-struct User {
+/// A use case of someone who wrote inventories or playbooks for an earlier release.
+struct UseCase {
     name: &'static str,
     /// The behaviour that the user relies on.
-    what: &'static str,
+    description: &'static str,
     run: fn(&Home<'_, '_>, &[Node]) -> Result<()>,
 }
 
-/// Forms a two-node cluster with the release, upgrades the collection, and runs every user's case, even if an earlier
-/// one fails. Two further nodes start as standalone.
-fn run_users(scene: &Scene<'_>, release: &str, users: &[User]) -> Result<()> {
+/// Forms a two-node cluster with the release, upgrades the collection, and runs every use case, even if an earlier one
+/// fails. Two further nodes start as standalone.
+fn run_use_cases(scene: &Scene<'_>, release: &str, use_cases: &[UseCase]) -> Result<()> {
     let home = Home::new(scene, release)?;
     let nodes = scene.fresh(4)?;
     home.succeed("form", "hosts.ini", "sddc.pve.site", &[])?;
     scene.await_healthy(&nodes[..2])?;
     home.upgrade()?;
     let mut failed = Vec::new();
-    for user in users {
+    for use_case in use_cases {
         let start = std::time::Instant::now();
-        let outcome = (user.run)(&home, &nodes);
-        let took = start.elapsed().as_secs_f64();
+        let outcome = (use_case.run)(&home, &nodes);
+        let elapsed = start.elapsed().as_secs_f64();
         match outcome {
-            Ok(()) => println!("  {:20} ok     {took:5.1} s  {}", user.name, user.what),
+            Ok(()) => println!("  {:20} ok     {elapsed:5.1} s  {}", use_case.name, use_case.description),
             Err(error) => {
-                println!("  {:20} BROKEN {took:5.1} s  {}: {error:#}", user.name, user.what);
-                failed.push(user.name);
+                println!("  {:20} BROKEN {elapsed:5.1} s  {}: {error:#}", use_case.name, use_case.description);
+                failed.push(use_case.name);
             }
         }
     }

@@ -30,9 +30,9 @@ pub(super) const SCENARIOS: &[Scenario] = &[
     },
 ];
 
-const UP: &str = "ansible-playbook sddc.pve.lab";
-const DOWN: &str = "ansible-playbook sddc.pve.lab -e pve_lab_state=absent";
-const FAULTS: &str = include_str!("../../own-role/faults.yml");
+const LAB_UP: &str = "ansible-playbook sddc.pve.lab";
+const LAB_DOWN: &str = "ansible-playbook sddc.pve.lab -e pve_lab_state=absent";
+const FAULTS_PLAYBOOK: &str = include_str!("../../own-role/faults.yml");
 
 fn molecule(scene: &Scene<'_>) -> Result<()> {
     let page = fs::read_to_string(scene.project.path("docs/lab.md"))?;
@@ -50,32 +50,32 @@ fn molecule(scene: &Scene<'_>) -> Result<()> {
     user.run("mkdir -p role/tasks")?;
     user.drop_root()?;
     let role = user.home().join("role");
-    let types = |line: &str| user.run_in(&role, line);
+    let run_in_role = |command: &str| user.run_in(&role, command);
 
-    types("ansible-playbook sddc.pve.scenario")?;
+    run_in_role("ansible-playbook sddc.pve.scenario")?;
     fs::write(role.join("tasks/main.yml"), tasks)?;
     let verify = role.join("molecule/default/verify.yml");
     fs::write(&verify, fs::read_to_string(&verify)? + check)?;
-    ensure!(types("ansible-playbook sddc.pve.scenario")?.contains("unchanged"), "an existing Molecule scenario was overwritten");
-    types("molecule test --destroy never")?;
-    fs::write(role.join("molecule/default/side_effect.yml"), FAULTS)?;
-    types("molecule side-effect")?;
+    ensure!(run_in_role("ansible-playbook sddc.pve.scenario")?.contains("unchanged"), "an existing Molecule scenario was overwritten");
+    run_in_role("molecule test --destroy never")?;
+    fs::write(role.join("molecule/default/side_effect.yml"), FAULTS_PLAYBOOK)?;
+    run_in_role("molecule side-effect")?;
 
     let unsupported_call = "- ansible.builtin.command: pvesh get /cluster/sdn/zones\n  failed_when: false\n";
-    for (broken, expected_error) in [
+    for (broken_tasks, expected_error) in [
         (
             tasks.replace("groups: [ops]", "groups: [other]").replace("--groupid ops", "--groupid other"),
             "Check that Jane",
         ),
         (format!("{tasks}{unsupported_call}"), "GET /cluster/sdn/zones"),
     ] {
-        fs::write(role.join("tasks/main.yml"), broken)?;
-        types("molecule converge")?;
-        let printed = types("! molecule verify")?;
-        let last_task = printed.rsplit("TASK [").next().unwrap_or_default();
-        ensure!(last_task.contains(expected_error), "a broken role does not fail with {expected_error:?}:\n{printed}");
+        fs::write(role.join("tasks/main.yml"), broken_tasks)?;
+        run_in_role("molecule converge")?;
+        let output = run_in_role("! molecule verify")?;
+        let last_task = output.rsplit("TASK [").next().unwrap_or_default();
+        ensure!(last_task.contains(expected_error), "a broken role does not fail with {expected_error:?}:\n{output}");
     }
-    types("molecule destroy")?;
+    run_in_role("molecule destroy")?;
     ensure_no_leftovers("docker")
 }
 
@@ -86,17 +86,17 @@ fn playbook(scene: &Scene<'_>) -> Result<()> {
     tool::ensure_installed("netavark", "netavark", || Path::new("/usr/lib/podman/netavark").exists())?;
     scene.lab.ensure_base_layer()?;
     let start = Instant::now();
-    for line in commands(&page, "ansible-playbook ").iter().filter(|line| line.contains("lab")) {
-        user.run(line)?;
-        println!("{line}: {:.0} s in total", start.elapsed().as_secs_f32());
+    for command in commands(&page, "ansible-playbook ").iter().filter(|command| command.contains("lab")) {
+        user.run(command)?;
+        println!("{command}: {:.0} s in total", start.elapsed().as_secs_f32());
     }
     ensure_no_leftovers("docker")?;
 
     user.run("echo '[proxmox_nodes]' >hosts.ini")?;
-    let refused = user.run(&format!("! {UP} -e pve_lab_inventory=hosts.ini"))?;
-    ensure!(refused.contains("was not written by the lab"), "overwriting a foreign inventory was not refused: {refused}");
+    let refusal = user.run(&format!("! {LAB_UP} -e pve_lab_inventory=hosts.ini"))?;
+    ensure!(refusal.contains("was not written by the lab"), "overwriting a foreign inventory was not refused: {refusal}");
     ensure!(
-        user.run(&format!("{UP} --check"))?.contains("would make pve1, pve2, pve3"),
+        user.run(&format!("{LAB_UP} --check"))?.contains("would make pve1, pve2, pve3"),
         "--check shows no plan"
     );
     ensure_no_leftovers("docker")?;
@@ -108,9 +108,9 @@ fn playbook(scene: &Scene<'_>) -> Result<()> {
             "-e 'pve_lab_engine={engine} pve_lab_nodes=2 pve_lab_disks=1 pve_lab_packages=jq pve_lab_cache=cache \
              pve_lab_debian_image={debian}'"
         );
-        user.run(&format!("{UP} {options}"))?;
+        user.run(&format!("{LAB_UP} {options}"))?;
         ensure!(
-            user.run(&format!("{UP} {options}"))?.contains("changed=0"),
+            user.run(&format!("{LAB_UP} {options}"))?.contains("changed=0"),
             "{engine}: the second run made changes"
         );
         let check_command =
@@ -121,25 +121,25 @@ fn playbook(scene: &Scene<'_>) -> Result<()> {
                 "ansible localhost -m sddc.pve.pve_lab_fault -a 'engine={engine} node=pve2 {extra_args}'"
             ))
         };
-        let read = "ansible -i lab.ini pve2 -a 'dd if=/dev/disk/by-id/virtio-pve2-disk1 of=/dev/null count=1 iflag=direct'";
-        for (name, is_reached) in [("disk_broken", true), ("cable_out", false), ("power_off", false)] {
+        let read_disk = "ansible -i lab.ini pve2 -a 'dd if=/dev/disk/by-id/virtio-pve2-disk1 of=/dev/null count=1 iflag=direct'";
+        for (name, is_reachable) in [("disk_broken", true), ("cable_out", false), ("power_off", false)] {
             fault(&format!("fault={name}"))?;
-            let output = user.run(&format!("{read}; true"))?;
+            let output = user.run(&format!("{read_disk}; true"))?;
             ensure!(
-                !output.contains("1+0 records in") && output.contains("UNREACHABLE") != is_reached,
+                !output.contains("1+0 records in") && output.contains("UNREACHABLE") != is_reachable,
                 "{name}: {output}"
             );
             fault(&format!("fault={name} state=absent"))?;
-            ensure!(user.run(read)?.contains("1+0 records in"), "the fault {name} was not cleared");
+            ensure!(user.run(read_disk)?.contains("1+0 records in"), "the fault {name} was not cleared");
         }
-        let foreign =
-            user.run(&format!("! {DOWN} -e 'pve_lab_engine={engine} pve_lab_directory=other'"))?;
+        let other_user_output =
+            user.run(&format!("! {LAB_DOWN} -e 'pve_lab_engine={engine} pve_lab_directory=other'"))?;
         ensure!(
-            foreign.contains("started by another user"),
-            "{engine}: removing another user's lab was not refused: {foreign}"
+            other_user_output.contains("started by another user"),
+            "{engine}: removing another user's lab was not refused: {other_user_output}"
         );
         let base = user.run("ls cache")?.trim().trim_end_matches(".tar").replace("base-", "base:");
-        user.run(&format!("{DOWN} -e pve_lab_engine={engine}"))?;
+        user.run(&format!("{LAB_DOWN} -e pve_lab_engine={engine}"))?;
         ensure_no_leftovers(engine)?;
         let image_filter = "--format {{.Repository}}:{{.Tag}} | grep ceph-node";
         user.run(&format!("{engine} rmi $({engine} images {image_filter}) {base}"))?;

@@ -22,31 +22,31 @@ pub fn two_node(scene: &Scene<'_>) -> Result<()> {
     let scene = &scene.with_delays()?;
     let nodes = scene.fresh(3)?;
     let pair = &nodes[..2];
-    let two = inventory(scene, "two", "qnetd", pair, nodes[2])?;
-    let three = inventory(scene, "three", "qnetd", &nodes, nodes[2])?;
+    let pair_inventory = inventory(scene, "two", "qnetd", pair, nodes[2])?;
+    let full_inventory = inventory(scene, "three", "qnetd", &nodes, nodes[2])?;
     let play = |playbook: &str, label: &str, inventory: &PathBuf, args: &[&str]| {
         scene.play(playbook, label).inventory(inventory.clone()).args(args.iter().copied())
     };
-    play("site.yml", "form", &two, &QUICK_ARGS).succeed()?;
+    play("site.yml", "form", &pair_inventory, &QUICK_ARGS).succeed()?;
     scene.await_healthy(pair)?;
     edit_corosync_conf(scene, pair, ADD_TWO_NODE)?;
     ensure_eq("quorum with two_node", &"1".to_owned(), &quorum(scene, nodes[0])?)?;
 
     start(&scene.lab, pair, FAST_INTERVAL)?;
-    play("qdevice.yml", "device", &two, &[]).succeed()?;
+    play("qdevice.yml", "device", &pair_inventory, &[]).succeed()?;
     let text = scene.sh(nodes[1], "cat /etc/corosync/corosync.conf; corosync-quorumtool -s")?;
     ensure!(text.contains("Qdevice") && !text.contains("two_node"), "the device did not replace two_node: {text}");
-    play("qdevice.yml", "no-device", &two, &["-e", "pve_qdevice_state=absent"]).succeed()?;
+    play("qdevice.yml", "no-device", &pair_inventory, &["-e", "pve_qdevice_state=absent"]).succeed()?;
     stop_and_verify(&scene.lab, pair)?;
     edit_corosync_conf(scene, pair, ADD_TWO_NODE)?;
 
     let before = scene.baseline(pair)?;
-    let check = play("site.yml", "check", &three, &["--check", "--diff"]).succeed()?;
+    let check = play("site.yml", "check", &full_inventory, &["--check", "--diff"]).succeed()?;
     ensure!(check.output.contains("-  two_node: 1"), "the diff does not show the removal of two_node");
     scene.ensure_unchanged(&before)?;
     start(&scene.lab, pair, FAST_INTERVAL)?;
-    let grown = play("site.yml", "grow", &three, &[]).succeed()?;
-    ensure!(grown.output.contains("two_node: 1"), "the notes in the plan do not mention two_node");
+    let growth = play("site.yml", "grow", &full_inventory, &[]).succeed()?;
+    ensure!(growth.output.contains("two_node: 1"), "the notes in the plan do not mention two_node");
     scene.await_healthy(&nodes)?;
     stop_and_verify(&scene.lab, pair)?;
     ensure!(
@@ -54,16 +54,16 @@ pub fn two_node(scene: &Scene<'_>) -> Result<()> {
         "two_node was not removed"
     );
     isolate_each_node(scene, &nodes)?;
-    let again = play("site.yml", "again", &three, &[]).succeed()?;
-    ensure_eq("changes in the next run", &Vec::<String>::new(), &again.changed)?;
+    let next_run = play("site.yml", "again", &full_inventory, &[]).succeed()?;
+    ensure_eq("changes in the next run", &Vec::<String>::new(), &next_run.changed)?;
 
     edit_corosync_conf(scene, &nodes, ADD_TWO_NODE)?;
-    let unhealthy = play("check.yml", "sick", &three, &[]).run()?;
+    let unhealthy = play("check.yml", "unhealthy", &full_inventory, &[]).run()?;
     ensure_refused(&unhealthy, &["is not healthy: 1 problem"])?;
     let is_reported = unhealthy.output.contains("ERROR quorum has") && unhealthy.output.contains("[config-current");
     ensure!(is_reported, "two_node is not reported:\n{}", unhealthy.output);
     edit_corosync_conf(scene, &nodes, "/two_node/d")?;
-    play("check.yml", "well", &three, &[]).succeed().map(drop)
+    play("check.yml", "healthy", &full_inventory, &[]).succeed().map(drop)
 }
 
 /// Isolates each node in turn on the corosync ports, and verifies that only the majority partition is quorate.
@@ -71,8 +71,8 @@ fn isolate_each_node(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
     for isolated in nodes {
         let others: Vec<Node> = nodes.iter().copied().filter(|node| node != isolated).collect();
         start(&scene.lab, &others, FAST_INTERVAL)?;
-        let rule = |verb: &str| {
-            format!("for way in INPUT OUTPUT; do iptables {verb} $way -p udp --dport 5405:5412 -j DROP; done")
+        let rule = |flag: &str| {
+            format!("for way in INPUT OUTPUT; do iptables {flag} $way -p udp --dport 5405:5412 -j DROP; done")
         };
         scene.sh(*isolated, &rule("-I"))?;
         await_members(scene, *isolated, 1)?;
@@ -100,9 +100,9 @@ pub fn member_offline(scene: &Scene<'_>) -> Result<()> {
     let offline = nodes[3];
     scene.lab.kill(offline)?;
     await_members(scene, nodes[0], 3)?;
-    let all = Node::first(5);
-    scene.lab.add(&all[4..])?;
-    let others: Vec<Node> = all.iter().copied().filter(|node| *node != offline).collect();
+    let all_nodes = Node::first(5);
+    scene.lab.add(&all_nodes[4..])?;
+    let others: Vec<Node> = all_nodes.iter().copied().filter(|node| *node != offline).collect();
     start(&scene.lab, &others, FAST_INTERVAL)?;
     let run = scene.site("join", &["--limit", &format!("!{offline}")])?;
     ensure!(run.output.contains(&format!("{offline} not online")), "the output does not report {offline} as offline");
@@ -116,7 +116,7 @@ pub fn member_offline(scene: &Scene<'_>) -> Result<()> {
         "{offline} did not receive the cluster's corosync.conf: {:?}",
         run.changed
     );
-    scene.await_healthy(&all)?;
+    scene.await_healthy(&all_nodes)?;
     stop_and_verify(&scene.lab, &others)?;
     ensure_eq("changes in the next run", &Vec::<String>::new(), &scene.site("again", &[])?.changed)?;
 
@@ -127,7 +127,7 @@ pub fn member_offline(scene: &Scene<'_>) -> Result<()> {
     scene.lab.start(offline)?;
     ensure_excluded(scene, offline)?;
     scene.play("recover.yml", "recover").args(["-e", "pve_recover=apply"]).succeed()?;
-    scene.await_healthy(&all)?;
+    scene.await_healthy(&all_nodes)?;
     stop_and_verify(&scene.lab, &others).map(drop)
 }
 

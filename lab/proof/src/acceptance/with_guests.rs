@@ -9,14 +9,14 @@ const WITH_GUESTS: [&str; 2] = ["-e", "pve_join_with_guests=pve2,pve3"];
 
 /// Creates a container with this ID on a local storage of the node, with a snapshot, firewall rules and a backup job.
 fn create_guest(scene: &Scene<'_>, node: Node, vmid: u32, storage: &str) -> Result<()> {
-    let lines = format!(
+    let script = format!(
         "set -e; cd /etc/pve; mkdir -p firewall; rm -f local/lxc/* firewall/[0-9]*.fw
          printf 'dir: local\\n\\tpath /var/lib/vz\\n\\ndir: {storage}\\n\\tpath /srv/{node}\\n' >storage.cfg
          printf 'vzdump: nightly\\n\\tall 1\\n\\tschedule 02:00\\n' >jobs.cfg
          printf 'rootfs: {storage}:{vmid}/a.raw\\n\\n[before]\\nrootfs: {storage}:{vmid}/a.raw\\n' >local/lxc/{vmid}.conf
          printf '[RULES]\\nIN SSH(ACCEPT)\\n' >firewall/{vmid}.fw"
     );
-    scene.sh(node, &lines).map(drop)
+    scene.sh(node, &script).map(drop)
 }
 
 pub fn join(scene: &Scene<'_>) -> Result<()> {
@@ -25,7 +25,7 @@ pub fn join(scene: &Scene<'_>) -> Result<()> {
     create_guest(scene, nodes[1], 102, "two")?;
     create_guest(scene, nodes[2], 102, "one")?;
     let before = scene.baseline(&nodes)?;
-    ensure_refused(&scene.play("site.yml", "unasked").run()?, &["-e pve_join_with_guests=pve2"])?;
+    ensure_refused(&scene.play("site.yml", "not-requested").run()?, &["-e pve_join_with_guests=pve2"])?;
     let run = scene.play("site.yml", "collides").args(WITH_GUESTS).run()?;
     ensure_refused(&run, &["guest 102 is in use on pve2", "storage one is defined differently in the cluster"])?;
     scene.ensure_unchanged(&before)?;

@@ -29,9 +29,9 @@ pub(super) fn library(context: &StageContext<'_>) -> Result<()> {
     let node = context.nodes[2];
     let module = context.home().join("library/pve_cluster_info");
     lab_nodes::engine::client(["cp"]).arg(module).arg(format!("{}:/root/", node.container())).read()?;
-    let line =
+    let command =
         "cd /root; echo '{}' >arguments; ./pve_cluster_info arguments && rm pve_cluster_info arguments";
-    context.ensure_prints(node, line, "\"standalone\"")
+    context.ensure_prints(node, command, "\"standalone\"")
 }
 
 /// Tests only the removal of the nodes, because starting nodes would build a separate image.

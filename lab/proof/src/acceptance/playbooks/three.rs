@@ -17,10 +17,10 @@ pub(super) fn site(context: &StageContext<'_>) -> Result<()> {
 
 /// Verifies that each member writes the file that shows the other members that /etc/pve replicates.
 pub(super) fn check(context: &StageContext<'_>) -> Result<()> {
-    let seen = "/etc/pve/priv/sddc-pve-seen";
-    context.scene.sh(context.nodes[0], &format!("rm -rf {seen}"))?;
+    let probe_dir = "/etc/pve/priv/sddc-pve-seen";
+    context.scene.sh(context.nodes[0], &format!("rm -rf {probe_dir}"))?;
     ensure_contains(&context.play().succeed()?.output, "is healthy")?;
-    context.ensure_prints(context.nodes[0], &format!("ls {seen}"), "pve1\npve2\npve3\n")
+    context.ensure_prints(context.nodes[0], &format!("ls {probe_dir}"), "pve1\npve2\npve3\n")
 }
 
 pub(super) fn report(context: &StageContext<'_>) -> Result<()> {
@@ -50,12 +50,12 @@ pub(super) fn audit(context: &StageContext<'_>) -> Result<()> {
 pub(super) fn access(context: &StageContext<'_>) -> Result<()> {
     let home = context.home();
     context.play().env("HOME", &home.display().to_string()).succeed()?;
-    let files = home.join(".config/sddc-pve").join(CLUSTER);
-    let secret = fs::read_to_string(files.join("ansible.token")).context("no token secret was written")?;
+    let config_dir = home.join(".config/sddc-pve").join(CLUSTER);
+    let secret = fs::read_to_string(config_dir.join("ansible.token")).context("no token secret was written")?;
     let status = Cmd::new("curl")
         .args(["--silent", "--show-error", "--fail", "--noproxy", "*"])
         .args(["--header", &format!("Authorization: PVEAPIToken=ansible@pve!api={secret}"), "--cacert"])
-        .arg(files.join("authority.pem"))
+        .arg(config_dir.join("authority.pem"))
         .arg(format!("https://{}:8006/api2/json/cluster/status", context.nodes[1].address(LINKS[0])));
     ensure_contains(&status.read()?, CLUSTER)
 }
@@ -84,11 +84,11 @@ pub(super) fn recover(context: &StageContext<'_>) -> Result<()> {
 }
 
 pub(super) fn links(context: &StageContext<'_>) -> Result<()> {
-    let ranked = format!(
+    let link_with_priority = format!(
         "pve_link0={},priority=9",
         LINKS[0].subnet().replace(".0/24", ".1{{ inventory_hostname[3:] }}")
     );
-    context.play().args(["-e", &ranked]).succeed()?;
+    context.play().args(["-e", &link_with_priority]).succeed()?;
     context.ensure_prints(context.nodes[2], "corosync-cmapctl totem.interface.0.knet_link_priority", "= 9")
 }
 
@@ -103,9 +103,9 @@ pub(super) fn rejoin(context: &StageContext<'_>) -> Result<()> {
 
 /// Verifies that a container on the node is moved to another node and runs there.
 pub(super) fn maintenance(context: &StageContext<'_>) -> Result<()> {
-    let [first, second, leaver] = context.nodes;
-    context.start_container(leaver)?;
-    context.play().args(["-e", &format!("pve_maintenance={leaver}")]).succeed()?;
+    let [first, second, third] = context.nodes;
+    context.start_container(third)?;
+    context.play().args(["-e", &format!("pve_maintenance={third}")]).succeed()?;
     let status = |node| context.scene.sh(node, "pct status 101 2>&1; true");
     ensure_contains(&(status(first)? + &status(second)?), "status: running")
 }
@@ -118,7 +118,7 @@ pub(super) fn backup(context: &StageContext<'_>) -> Result<()> {
 pub(super) fn restore(context: &StageContext<'_>) -> Result<()> {
     context.scene.sh(context.nodes[0], "rm /etc/pve/datacenter.cfg")?;
     let variables = serde_json::json!({"pve_archive": disaster_recovery::latest_archive(context.scene)?, "pve_restore_only": "datacenter.cfg"});
-    context.play().args(["-e", disaster_recovery::PASSWORD, "-e", &variables.to_string()]).succeed()?;
+    context.play().args(["-e", disaster_recovery::ARCHIVE_PASSWORD_ARG, "-e", &variables.to_string()]).succeed()?;
     context.ensure_prints(context.nodes[1], "cat /etc/pve/datacenter.cfg", &format!("network={}", LINKS[1].subnet()))
 }
 
@@ -136,8 +136,8 @@ pub(super) fn reinstate(context: &StageContext<'_>) -> Result<()> {
 }
 
 pub(super) fn remove(context: &StageContext<'_>) -> Result<()> {
-    let leaver = context.nodes[2];
-    context.play().args(["-e", &format!("pve_remove={leaver}")]).succeed()?;
+    let third = context.nodes[2];
+    context.play().args(["-e", &format!("pve_remove={third}")]).succeed()?;
     context.scene.await_healthy(&context.nodes[..2])?;
-    context.ensure_standalone(leaver)
+    context.ensure_standalone(third)
 }

@@ -2,27 +2,27 @@
 
 use anyhow::{Result, ensure};
 
-use super::home::Home;
-use super::{User, c968fe2};
+use super::user_home::Home;
+use super::{UseCase, c968fe2};
 use crate::acceptance::scene::ensure_eq;
 use crate::lab::Node;
 
 /// The cases in the order they run: those that change little come first, and removals last.
-pub const USERS: &[User] = &[
-    User { name: "names only", what: "the second run after the upgrade changes nothing", run: names_only },
-    User { name: "timer", what: "check.yml reports the cluster as healthy for the requested duration", run: timer },
-    User {
+pub const USE_CASES: &[UseCase] = &[
+    UseCase { name: "names only", description: "the second run after the upgrade changes nothing", run: names_only },
+    UseCase { name: "timer", description: "check.yml reports the cluster as healthy for the requested duration", run: timer },
+    UseCase {
         name: "two sites",
-        what: "pve_group selects one of the clusters in an inventory",
+        description: "pve_group selects one of the clusters in an inventory",
         run: two_sites,
     },
-    User { name: "change request", what: "the modules produce the plans that their examples show", run: change_request },
-    User { name: "image", what: "the old binary in an image accepts a token from the current release", run: c968fe2::image },
-    User { name: "more nodes", what: "a new node joins with links specified by network", run: more_nodes },
-    User { name: "maintenance", what: "a node enters and leaves maintenance", run: maintenance },
-    User {
+    UseCase { name: "change request", description: "the modules produce the plans that their examples show", run: change_request },
+    UseCase { name: "image", description: "the old binary in an image accepts a token from the current release", run: c968fe2::image },
+    UseCase { name: "more nodes", description: "a new node joins with links specified by network", run: more_nodes },
+    UseCase { name: "maintenance", description: "a node enters and leaves maintenance", run: maintenance },
+    UseCase {
         name: "shared storage",
-        what: "a node leaves when the shared storage check is ignored",
+        description: "a node leaves when the shared storage check is ignored",
         run: shared_storage,
     },
 ];
@@ -32,8 +32,8 @@ const ALL_HOSTS: &str = "hosts.yml";
 
 fn names_only(home: &Home<'_, '_>, _: &[Node]) -> Result<()> {
     home.succeed("site", HOSTS, "sddc.pve.site", &[])?;
-    let again = home.succeed("site-again", HOSTS, "sddc.pve.site", &[])?;
-    ensure_eq("changes in the second run", &Vec::<String>::new(), &again.changed)
+    let second_run = home.succeed("site-again", HOSTS, "sddc.pve.site", &[])?;
+    ensure_eq("changes in the second run", &Vec::<String>::new(), &second_run.changed)
 }
 
 fn timer(home: &Home<'_, '_>, _: &[Node]) -> Result<()> {
@@ -60,8 +60,8 @@ fn more_nodes(home: &Home<'_, '_>, nodes: &[Node]) -> Result<()> {
 fn maintenance(home: &Home<'_, '_>, nodes: &[Node]) -> Result<()> {
     let args = ["-e", "pve_maintenance=pve2"];
     home.succeed("maintenance", ALL_HOSTS, "sddc.pve.maintenance", &args)?;
-    let back = [&args[..], &["-e", "pve_maintenance_state=absent"]].concat();
-    home.succeed("back", ALL_HOSTS, "sddc.pve.maintenance", &back)?;
+    let end_args = [&args[..], &["-e", "pve_maintenance_state=absent"]].concat();
+    home.succeed("back", ALL_HOSTS, "sddc.pve.maintenance", &end_args)?;
     home.scene.await_healthy(nodes)
 }
 

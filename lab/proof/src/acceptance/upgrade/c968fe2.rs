@@ -6,44 +6,44 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, anyhow, ensure};
 
-use super::User;
-use super::home::Home;
+use super::UseCase;
+use super::user_home::Home;
 use crate::acceptance::admin_playbooks::issued_token_id;
 use crate::acceptance::scene::ensure_eq;
 use crate::lab::{LINKS, Node};
 use crate::independent_check::LIST_CLUSTER_FILES;
 
 /// The cases in the order they run: those that change little come first, and removals last.
-pub const USERS: &[User] = &[
-    User {
+pub const USE_CASES: &[UseCase] = &[
+    UseCase {
         name: "custom firewall",
-        what: "the administrator can connect through ports that are open to all",
+        description: "the administrator can connect through ports that are open to all",
         run: custom_firewall,
     },
-    User { name: "packages", what: "packages can be specified in any form that apt accepts", run: packages },
-    User { name: "group defaults", what: "every module in the action group accepts a timeout", run: group_defaults },
-    User { name: "two sites", what: "--limit selects one of the clusters in an inventory", run: two_sites },
-    User { name: "pipeline", what: "module results can be compared as documented", run: pipeline },
-    User {
+    UseCase { name: "packages", description: "packages can be specified in any form that apt accepts", run: packages },
+    UseCase { name: "group defaults", description: "every module in the action group accepts a timeout", run: group_defaults },
+    UseCase { name: "two sites", description: "--limit selects one of the clusters in an inventory", run: two_sites },
+    UseCase { name: "pipeline", description: "module results can be compared as documented", run: pipeline },
+    UseCase {
         name: "custom certificate",
-        what: "the API may present a certificate with a P-521 key",
+        description: "the API may present a certificate with a P-521 key",
         run: custom_certificate,
     },
-    User {
+    UseCase {
         name: "second network",
-        what: "a cluster that has only link 1 gets no additional link",
+        description: "a cluster that has only link 1 gets no additional link",
         run: second_network,
     },
-    User { name: "image", what: "the old binary in an image accepts a token from the current release", run: image },
-    User {
+    UseCase { name: "image", description: "the old binary in an image accepts a token from the current release", run: image },
+    UseCase {
         name: "post-install script",
-        what: "a script provides what the checks require",
+        description: "a script provides what the checks require",
         run: post_install_script,
     },
-    User { name: "shared storage", what: "a node leaves a cluster that has shared storage", run: shared_storage },
-    User {
+    UseCase { name: "shared storage", description: "a node leaves a cluster that has shared storage", run: shared_storage },
+    UseCase {
         name: "already removed",
-        what: "the leftovers of an already removed node are cleaned up",
+        description: "the leftovers of an already removed node are cleaned up",
         run: already_removed,
     },
 ];
@@ -135,35 +135,35 @@ const STOP_SERVER: &str = "rm -r /run/systemd/system/pveproxy.service.d /etc/pve
 /// A cluster that the release formed with only link 1 must stay that way, regardless of the links that a new cluster
 /// would get.
 fn second_network(home: &Home<'_, '_>, nodes: &[Node]) -> Result<()> {
-    let (inventory, last) = ("second-network.ini", nodes[3]);
+    let (inventory, last_node) = ("second-network.ini", nodes[3]);
     home.using_release(|| home.succeed("second-network-before", inventory, SITE, &[]))?;
     home.succeed("second-network", inventory, SITE, &[])?;
-    let conf = home.scene.sh(last, "cat /etc/corosync/corosync.conf")?;
+    let conf = home.scene.sh(last_node, "cat /etc/corosync/corosync.conf")?;
     ensure!(conf.contains("ring1_addr") && !conf.contains("ring0_addr"), "corosync does not use only link 1: {conf}");
-    home.scene.lab.reset(&[last])
+    home.scene.lab.reset(&[last_node])
 }
 
 /// Joins a node that was installed from an image containing the release's binary and the systemd unit from its
 /// documentation.
 pub fn image(home: &Home<'_, '_>, nodes: &[Node]) -> Result<()> {
-    let (scene, newcomer) = (home.scene, nodes[2]);
+    let (scene, joiner) = (home.scene, nodes[2]);
     let args = ["-e", "pve_token=issue", "-e", "pve_token_node=pve3"];
     let run = home.succeed("token", HOSTS, "sddc.pve.token", &args)?;
     let id = issued_token_id(&run)?;
     let token = run.output.split('"').find(|text| text.starts_with(&format!("proxmox.{id}.")));
     let token = token.with_context(|| format!("the output does not contain token {id}"))?;
     let program = home.release_path("plugins/plugin_utils/_bin/x86_64/pve");
-    scene.lab.install(newcomer, &program, "/usr/local/bin/pve")?;
-    scene.lab.write(newcomer, "/etc/systemd/system/pve-join.service", &home.text("pve-join.service")?)?;
-    let names: Vec<String> = nodes.iter().map(|node| format!("{} {node}", node.address(LINKS[0]))).collect();
-    scene.lab.write(newcomer, "/root/names", &names.join("\n"))?;
-    scene.sh(newcomer, "cat /root/names >>/etc/hosts; chmod 0755 /usr/local/bin/pve")?;
-    scene.sh(newcomer, &format!("umask 077; echo '{token}' >/root/join-token; systemctl daemon-reload"))?;
+    scene.lab.install(joiner, &program, "/usr/local/bin/pve")?;
+    scene.lab.write(joiner, "/etc/systemd/system/pve-join.service", &home.text("pve-join.service")?)?;
+    let hosts_entries: Vec<String> = nodes.iter().map(|node| format!("{} {node}", node.address(LINKS[0]))).collect();
+    scene.lab.write(joiner, "/root/names", &hosts_entries.join("\n"))?;
+    scene.sh(joiner, "cat /root/names >>/etc/hosts; chmod 0755 /usr/local/bin/pve")?;
+    scene.sh(joiner, &format!("umask 077; echo '{token}' >/root/join-token; systemctl daemon-reload"))?;
     let started = scene
-        .sh(newcomer, "systemctl start pve-join || { journalctl --no-pager -o cat -u pve-join; exit 1; }");
+        .sh(joiner, "systemctl start pve-join || { journalctl --no-pager -o cat -u pve-join; exit 1; }");
     let joined = started.and_then(|_| scene.await_healthy(&nodes[..=INITIAL_MEMBERS]));
     scene.sh(
-        newcomer,
+        joiner,
         "systemctl stop pve-join; rm -f /root/join-token /etc/systemd/system/pve-join.service",
     )?;
     joined
@@ -187,11 +187,11 @@ fn shared_storage(home: &Home<'_, '_>, nodes: &[Node]) -> Result<()> {
     let before = add_shared_storage(home, nodes[0])?;
     home.succeed("shared-storage", ALL_HOSTS, "sddc.pve.remove", &["-e", "pve_remove=pve4"])?;
     scene.await_healthy(&nodes[..3])?;
-    ensure_eq("storages of the cluster", &before, &scene.sh(nodes[0], STORAGES)?)?;
+    ensure_eq("storages of the cluster", &before, &scene.sh(nodes[0], PRINT_STORAGES)?)?;
     ensure_eq("cluster leftovers on the removed node", &String::new(), &scene.sh(nodes[3], LIST_CLUSTER_FILES)?)
 }
 
-const STORAGES: &str = "cat /etc/pve/storage.cfg";
+const PRINT_STORAGES: &str = "cat /etc/pve/storage.cfg";
 
 /// Adds an NFS storage to the cluster and returns the whole storage configuration.
 pub fn add_shared_storage(home: &Home<'_, '_>, member: Node) -> Result<String> {
@@ -200,7 +200,7 @@ pub fn add_shared_storage(home: &Home<'_, '_>, member: Node) -> Result<String> {
         "nfs: backup\\n\\tserver {server}\\n\\texport /srv\\n\\tpath /mnt/pve/backup\\n\\tcontent backup\\n"
     );
     home.scene.sh(member, &format!("printf '\\n{entry}' >>/etc/pve/storage.cfg"))?;
-    home.scene.sh(member, STORAGES)
+    home.scene.sh(member, PRINT_STORAGES)
 }
 
 /// Removes the directory of a former node, as left behind by `pvecm delnode`.
@@ -214,6 +214,6 @@ fn already_removed(home: &Home<'_, '_>, nodes: &[Node]) -> Result<()> {
         &String::new(),
         &home.scene.sh(nodes[0], &format!("ls -d {node_dir} 2>/dev/null; true"))?,
     )?;
-    let again = home.succeed("gone-again", HOSTS, "sddc.pve.remove", &args)?;
-    ensure_eq("changes in the second run", &Vec::<String>::new(), &again.changed)
+    let second_run = home.succeed("gone-again", HOSTS, "sddc.pve.remove", &args)?;
+    ensure_eq("changes in the second run", &Vec::<String>::new(), &second_run.changed)
 }

@@ -3,7 +3,7 @@
 
 use anyhow::{Context, Result, ensure};
 
-use super::home::Home;
+use super::user_home::Home;
 use crate::acceptance::qdevice;
 use crate::acceptance::scene::{QUICK_ARGS, Scene, ensure_eq};
 
@@ -33,8 +33,8 @@ pub fn device(scene: &Scene<'_>, release: &str) -> Result<()> {
     home.upgrade()?;
     home.succeed("site", hosts, SITE, &[])?;
     home.succeed("check", hosts, "sddc.pve.check", &[])?;
-    let again = home.succeed("device-again", hosts, DEVICE, &[])?;
-    ensure_eq("changes to an existing device", &Vec::<String>::new(), &again.changed)?;
+    let second_run = home.succeed("device-again", hosts, DEVICE, &[])?;
+    ensure_eq("changes to an existing device", &Vec::<String>::new(), &second_run.changed)?;
     qdevice::await_voting(scene, pair)?;
     home.succeed("device-absent", hosts, DEVICE, &["-e", "pve_qdevice_state=absent"])?;
     qdevice::ensure_removed(scene, pair, host)?;
@@ -63,9 +63,9 @@ pub fn methods(scene: &Scene<'_>, release: &str) -> Result<()> {
         }
     }
     home.succeed("admin-absent", "hosts-three.ini", ADMIN, &["-e", "pve_admin_state=absent"])?;
-    let left =
+    let leftovers =
         scene.sh(nodes[0], "getent passwd clusteradmin; grep -rl clusteradmin /etc/sudoers.d; true")?;
-    ensure_eq("leftovers of the dedicated user", &String::new(), &left)?;
+    ensure_eq("leftovers of the dedicated user", &String::new(), &leftovers)?;
     ensure!(failed.is_empty(), "{}", failed.join("\n"));
     scene.await_healthy(&nodes)
 }

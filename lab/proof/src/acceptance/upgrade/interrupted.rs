@@ -6,7 +6,7 @@ use std::thread;
 
 use anyhow::{Context, Result, anyhow, ensure};
 
-use super::home::Home;
+use super::user_home::Home;
 use crate::acceptance::interrupted_joins::kill_controller;
 use crate::acceptance::scene::{Scene, ensure_eq};
 use crate::lab::Node;
@@ -59,40 +59,40 @@ const INTERRUPTIONS: &[Interruption] = &[
 ];
 
 /// Runs every interruption on a cluster of two members and a third node that joins and leaves.
-pub fn all(scene: &Scene<'_>, release: &str) -> Result<()> {
+pub fn run_all(scene: &Scene<'_>, release: &str) -> Result<()> {
     let scene = &scene.with_delays()?;
     let home = Home::new(scene, release)?;
     let nodes = scene.fresh(3)?;
     home.succeed("form", "hosts.ini", SITE, &[])?;
     scene.await_healthy(&nodes[..2])?;
     for (number, interruption) in INTERRUPTIONS.iter().enumerate() {
-        let what = format!("{release}: {} at {:?}", interruption.kind, interruption.step);
-        interrupt_and_resume(&home, &nodes, number, interruption).with_context(|| what.clone())?;
-        println!("  {what}: resumed");
+        let description = format!("{release}: {} at {:?}", interruption.kind, interruption.step);
+        interrupt_and_resume(&home, &nodes, number, interruption).with_context(|| description.clone())?;
+        println!("  {description}: resumed");
     }
-    let again = home.succeed("again", "hosts-three.ini", SITE, &[])?;
-    ensure_eq("changes in the last run", &Vec::<String>::new(), &again.changed)
+    let last_run = home.succeed("again", "hosts-three.ini", SITE, &[])?;
+    ensure_eq("changes in the last run", &Vec::<String>::new(), &last_run.changed)
 }
 
 fn interrupt_and_resume(home: &Home<'_, '_>, nodes: &[Node], number: usize, interruption: &Interruption) -> Result<()> {
     let lab = &home.scene.lab;
-    let on = if interruption.is_on_member { nodes[0] } else { nodes[2] };
+    let node = if interruption.is_on_member { nodes[0] } else { nodes[2] };
     // The marker distinguishes this controller from other processes on this host.
     let marker = format!("controller={}", home.scene.dir().display());
     let args = [interruption.args, &["-e", &marker]].concat();
     home.downgrade()?;
-    let ahead = stop_at_step::watch(on, interruption.kind, interruption.step)?;
+    let watcher = stop_at_step::watch(node, interruption.kind, interruption.step)?;
     thread::scope(|threads| {
         let label = format!("{number}-{}", interruption.kind);
         let play = threads.spawn(move || home.play(&label, "hosts-three.ini", interruption.playbook, &args));
-        ahead.await_paused()?.context("the operation finished before it could be killed")?;
+        watcher.await_paused()?.context("the operation finished before it could be killed")?;
         kill_controller(nodes, &marker)?;
-        stop_at_step::kill(lab, on)?;
+        stop_at_step::kill(lab, node)?;
         let run = play.join().map_err(|_| anyhow!("the playbook thread panicked"))??;
         ensure!(!run.is_success, "the playbook succeeded although it was killed");
         Ok(())
     })?;
     home.upgrade()?;
-    home.succeed(&format!("{number}-taken-up"), "hosts-three.ini", interruption.playbook, interruption.args)?;
+    home.succeed(&format!("{number}-resumed"), "hosts-three.ini", interruption.playbook, interruption.args)?;
     home.scene.await_healthy(&nodes[..interruption.members])
 }

@@ -37,12 +37,12 @@ impl<'s, 'p> Home<'s, 'p> {
     /// Creates the directory of a user who has installed `release`.
     pub fn new(scene: &'s Scene<'p>, release: &str) -> Result<Home<'s, 'p>> {
         let dir = scene.dir().join("home");
-        let written = scene.project.path(USERS).join(release);
-        for path in tree::list(&written)? {
+        let source_dir = scene.project.path(USERS).join(release);
+        for path in tree::list(&source_dir)? {
             let text = fs::read_to_string(&path).with_context(|| format!("cannot read {}", path.display()))?;
-            let to = dir.join(path.strip_prefix(&written)?);
-            fs::create_dir_all(to.parent().unwrap_or(&dir))?;
-            fs::write(&to, with_lab_addresses(&text)).with_context(|| format!("cannot write {}", to.display()))?;
+            let destination = dir.join(path.strip_prefix(&source_dir)?);
+            fs::create_dir_all(destination.parent().unwrap_or(&dir))?;
+            fs::write(&destination, with_lab_addresses(&text)).with_context(|| format!("cannot write {}", destination.display()))?;
         }
         let release_args = if release == WORKAROUND.0 { &WORKAROUND.1[..] } else { &[] };
         let home = Home { scene, dir, release_path: compare::collections(scene.project, release)?, release_args };
@@ -83,11 +83,11 @@ impl<'s, 'p> Home<'s, 'p> {
     pub fn play(&self, label: &str, inventory: &str, playbook: &str, args: &[&str]) -> Result<Run> {
         let ssh_args = format!("-F {}", self.scene.ssh_config(&self.dir)?.display());
         let has_release = fs::read_link(self.dir.join(COLLECTIONS))? == self.release_path;
-        let added = if has_release { self.release_args } else { &[] };
+        let release_args = if has_release { self.release_args } else { &[] };
         Play::new(self.scene.project, playbook, self.scene.dir().join(format!("{label}.log")))
             .dir(self.dir.clone())
             .inventory(inventory.into())
-            .args(args.iter().chain(added).copied())
+            .args(args.iter().chain(release_args).copied())
             .env("ANSIBLE_SSH_COMMON_ARGS", &ssh_args)
             .env("ANSIBLE_SSH_CONTROL_PATH_DIR", &self.scene.project.lab().join("cp").display().to_string())
             .run()
@@ -96,21 +96,21 @@ impl<'s, 'p> Home<'s, 'p> {
     /// Like `play`, but returns an error if the playbook fails.
     pub fn succeed(&self, label: &str, inventory: &str, playbook: &str, args: &[&str]) -> Result<Run> {
         let run = self.play(label, inventory, playbook, args)?;
-        ensure!(run.is_success, "{playbook} failed: {}", reason(&run));
+        ensure!(run.is_success, "{playbook} failed: {}", failure_reason(&run));
         Ok(run)
     }
 
     fn install(&self, collections: &Path) -> Result<()> {
-        let at = self.dir.join(COLLECTIONS);
-        if at.is_symlink() {
-            fs::remove_file(&at)?;
+        let link_path = self.dir.join(COLLECTIONS);
+        if link_path.is_symlink() {
+            fs::remove_file(&link_path)?;
         }
-        symlink(collections, &at).with_context(|| format!("cannot install {}", collections.display()))
+        symlink(collections, &link_path).with_context(|| format!("cannot install {}", collections.display()))
     }
 }
 
 /// Returns why a run failed: the messages of the failed tasks, or the end of the output if no task failed.
-fn reason(run: &Run) -> String {
+fn failure_reason(run: &Run) -> String {
     match run.messages() {
         output if output.is_empty() => xtask::command::tail(&run.output),
         output => output,
