@@ -15,7 +15,7 @@ use operation::journal::unix_seconds;
 use tools::{grub, services};
 
 use super::record::{Record, Stage};
-use super::{adoption, running_kernel};
+use super::{conversion, running_kernel};
 
 /// The `pve` subcommand that performs the rollback.
 pub const COMMAND: &str = "__undo-boot";
@@ -34,8 +34,8 @@ const ROLLBACK: Deferred = Deferred {
     unit_lines: "DefaultDependencies=no\nAfter=local-fs.target\nConflicts=shutdown.target\nBefore=shutdown.target\n",
     service_lines: "RestartSec=15\n",
 };
-/// A timeout, in seconds, that never expires in practice. A trial is not started by the timer but by the end of the
-/// package installation or by a boot, however late that is.
+/// A timeout, in seconds, that never expires in practice. A trial is started by the end of the package installation or
+/// by a boot, however late that is, and never by the timer.
 const NEVER: u64 = 365 * 86400;
 const TIMEOUT: Duration = Duration::from_secs(60);
 
@@ -89,7 +89,7 @@ fn is_operation_running(node: &Node) -> bool {
 fn prepare_next_boot(node: &Node, record: &Record) -> anyhow::Result<()> {
     match record.stage {
         Stage::Kernel => grub::boot_once(node, &record.kernel, &running_kernel(node)?),
-        _ => adoption::switch_to_ifupdown2(node, record),
+        _ => conversion::switch_to_ifupdown2(node, record),
     }
 }
 
@@ -105,7 +105,7 @@ pub fn confirm_reboot(node: &Node) -> anyhow::Result<bool> {
         record.stage = if record.stage == Stage::Kernel { Stage::Packages } else { Stage::Cleanup };
         end_trial(node, &mut record, None)?;
     }
-    if let Some(reason) = record.undone.take() {
+    if let Some(reason) = record.rollback_reason.take() {
         record.save(node)?;
         bail!("{reason}. Watch the host's console while you run this again");
     }
@@ -115,25 +115,25 @@ pub fn confirm_reboot(node: &Node) -> anyhow::Result<bool> {
 /// The entry point of the rollback unit, which runs during the package installation and after the trial boot. Returns a
 /// message for the log.
 pub fn run_rollback_unit(node: &Node) -> anyhow::Result<String> {
-    let on_trial =
+    let pending_record =
         || anyhow::Ok(Record::read(node)?.filter(|record| record.is_on_trial || record.is_installing));
     let has_booted = !node.exists(REBOOT_PENDING);
     let is_resolved = || {
         let has_connected = if has_booted { node.exists(REBOOT_PENDING) } else { !node.exists(UNCONFIRMED) };
-        anyhow::Ok(has_connected || on_trial()?.is_none())
+        anyhow::Ok(has_connected || pending_record()?.is_none())
     };
     if has_booted {
         grub::clear_boot_once(node)?;
     } else {
         wait(node, NEVER, || Ok(!is_operation_running(node)))?;
     }
-    wait(node, on_trial()?.map_or(0, |record| record.patience), is_resolved)?;
+    wait(node, pending_record()?.map_or(0, |record| record.confirm_timeout), is_resolved)?;
     let _lock = lock(node)?;
-    let (Some(mut record), false) = (on_trial()?, is_resolved()?) else {
+    let (Some(mut record), false) = (pending_record()?, is_resolved()?) else {
         return Ok("no change is awaiting confirmation".to_owned());
     };
     if has_booted && record.is_on_trial && has_fallen_back(node, &mut record)? {
-        return Ok(record.undone.unwrap_or_default());
+        return Ok(record.rollback_reason.unwrap_or_default());
     }
     // Another playbook has finished the stage and added the host to a cluster.
     if !has_booted && super::is_member(node) {
@@ -142,19 +142,19 @@ pub fn run_rollback_unit(node: &Node) -> anyhow::Result<String> {
     if has_booted && record.is_installing && record.stage == Stage::Kernel {
         return end_trial(node, &mut record, None).map(|()| "the host has booted with its previous configuration".to_owned());
     }
-    let (component, former) = match record.stage {
+    let (component, fallback) = match record.stage {
         Stage::Kernel => (format!("kernel {}", record.kernel), "the Debian kernel".to_owned()),
         _ => {
-            adoption::roll_back(node, &record)?;
-            let former =
-                format!("its previous network configuration (the failed one is in {})", adoption::FAILED_CONFIG);
-            ("the ifupdown2 network configuration".to_owned(), former)
+            conversion::roll_back(node, &record)?;
+            let fallback =
+                format!("its previous network configuration (the failed one is in {})", conversion::FAILED_CONFIG);
+            ("the ifupdown2 network configuration".to_owned(), fallback)
         }
     };
-    let when =
+    let trigger =
         if has_booted { format!("booting with {component}") } else { "the packages were installed".to_owned() };
     let reason =
-        format!("no new connection was made within {} s after {when}, so the host rolled back to {former}", record.patience);
+        format!("no new connection was made within {} s after {trigger}, so the host rolled back to {fallback}", record.confirm_timeout);
     end_trial(node, &mut record, Some(reason.clone()))?;
     services::systemctl(node, &["reboot"], TIMEOUT).map(|()| reason)
 }
@@ -179,9 +179,9 @@ fn has_fallen_back(node: &Node, record: &mut Record) -> anyhow::Result<bool> {
     end_trial(node, record, Some(reason)).map(|()| true)
 }
 
-fn end_trial(node: &Node, record: &mut Record, undone: Option<String>) -> anyhow::Result<()> {
+fn end_trial(node: &Node, record: &mut Record, rollback_reason: Option<String>) -> anyhow::Result<()> {
     grub::clear_boot_once(node)?;
-    (record.is_installing, record.is_on_trial, record.undone) = (false, false, undone);
+    (record.is_installing, record.is_on_trial, record.rollback_reason) = (false, false, rollback_reason);
     record.save(node)?;
     ROLLBACK.clear(node)
 }

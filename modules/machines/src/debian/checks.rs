@@ -9,8 +9,8 @@ use formats::interfaces::edit;
 use host::{Cmd, Node};
 use tools::{nic_names, efi, grub, packages};
 
-use super::adoption::Adoption;
-use super::name::Name;
+use super::conversion::NetworkConversion;
+use super::name::HostName;
 use super::sources::DryRunResult;
 use super::usage::Usage;
 use super::{Request, running_kernel, sources};
@@ -24,113 +24,113 @@ pub const CHECKS: &[Check<CheckFn>] = &[
         "debian-release",
         "The host runs Debian 12 or 13 on amd64.",
         "Install Debian 13 for amd64.",
-        release,
+        check_release,
     ),
     Check::error(
         "debian-supported",
         "The Proxmox VE version for this Debian release is still supported.",
         "Install Debian 13, or ignore this check to join a cluster that runs the older version.",
-        supported,
+        check_supported,
     ),
     Check::error(
         "debian-machine",
         "The host is not a container.",
         "Use a physical or virtual machine.",
-        machine,
+        check_not_container,
     ),
     Check::mandatory(
         "debian-boot",
         "The host boots with GRUB, which can be updated and can start the Proxmox kernel.",
         "Boot from the host's own disk with GRUB. The message states what is missing.",
-        boot,
+        check_boot,
     ),
     Check::error(
         "debian-efi",
         "UEFI cannot start a copy of GRUB that the Proxmox packages would leave outdated.",
         "Mirror the EFI partitions, or remove the boot loader. If the firmware never starts it, ignore this \
          check.",
-        efi_loaders,
+        check_efi_loaders,
     ),
     Check::error(
         "debian-fallback",
         "If the Proxmox kernel fails to start, a reset boots the Debian kernel again.",
         "Make sure that you have a console or a rescue system, then ignore this check.",
-        fallback,
+        check_fallback,
     ),
     Check::error(
         "debian-modules",
-        "No kernel module built by DKMS would be missing afterwards.",
+        "No kernel module built by DKMS would be missing after the installation.",
         "Make sure that the host boots and has a working network without these modules, then ignore this \
          check.",
-        modules,
+        check_modules,
     ),
     Check::error(
         "debian-space",
         "There is enough free space for the packages and the kernel.",
         "Free up disk space, or enlarge the file system.",
-        space,
+        check_space,
     ),
     Check::mandatory(
         "debian-name",
         "The node has a valid name and an address.",
         "Set `pve_node_name` to a name that consists of letters, digits and hyphens.",
-        name,
+        check_name,
     ),
     Check::mandatory(
         "debian-network",
         "The requested networks can be built from the host's NICs.",
         "Correct `pve_networks`.",
-        networks,
+        check_networks,
     ),
     Check::error(
         "debian-links",
         "No interface, route or rule is lost when the current network management service is replaced.",
         "Ignore this check if another service creates the item, if you do not need it, or if you will add it \
          afterwards.",
-        links,
+        check_links,
     ),
     Check::warning(
         "debian-cards",
         "The name of each NIC in use can be pinned.",
         "Pin the NIC's name with a `.link` file, or check its network after the installation.",
-        nic_names,
+        check_nic_names,
     ),
     Check::warning(
         "debian-lease",
         "No address is assigned by DHCP, because Proxmox VE requires static addresses.",
         "Make sure that the DHCP server does not assign the address to another host.",
-        lease,
+        check_lease,
     ),
     Check::mandatory(
         "debian-ports",
         "The ports that Proxmox VE needs are free.",
         "Stop the service that uses the port, or move it to another port.",
-        ports,
+        check_ports,
     ),
     Check::error(
         "debian-unused",
         "The host is not in use: it has no listening services and no data.",
         "If the host may be renamed and rebooted twice, add it to `pve_convert`.",
-        unused,
+        check_unused,
     ),
     Check::mandatory(
         "debian-sources",
         "All APT sources are readable, and Proxmox VE can be installed from them.",
         "Correct the source given in the message, or set `pve_mirror`.",
-        installable,
+        check_installable,
     ),
     Check::error(
         "debian-removals",
         "The installation removes only packages that Proxmox VE replaces.",
         "If these packages may be removed, ignore this check.",
-        removals,
+        check_removals,
     ),
     Check::mandatory(
         "debian-kernels",
         "No package other than the kernel headers depends on the Debian kernels, which are removed at the \
          end.",
         "Remove the packages listed in the message.",
-        kernels,
+        check_kernels,
     ),
 ];
 
@@ -167,16 +167,16 @@ impl<'a> Subject<'a> {
 
     /// Returns the content that /etc/network/interfaces will have once the installation is complete.
     pub fn network(&self) -> anyhow::Result<String> {
-        let (node_name, Adoption { file, text, links, .. }) = self.adoption()?;
+        let (node_name, NetworkConversion { file, text, links, .. }) = self.plan_conversion()?;
         let after = network::predict(&file, self.interfaces, self.bridge, &links)?;
         let is_lost = file.owner(node_name.address).is_some() && after.owner(node_name.address).is_none();
         anyhow::ensure!(!is_lost, "the node would lose its address {}", node_name.address);
         edit(&text, &after, &file.differing(&after))
     }
 
-    fn adoption(&self) -> anyhow::Result<(Name, Adoption)> {
-        let name = Name::find(self.node, self.request)?;
-        Adoption::plan(self.node, name.address).map(|adoption| (name, adoption))
+    fn plan_conversion(&self) -> anyhow::Result<(HostName, NetworkConversion)> {
+        let name = HostName::find(self.node, self.request)?;
+        NetworkConversion::plan(self.node, name.address).map(|conversion| (name, conversion))
     }
 
     fn dry_run(&self) -> &Result<DryRunResult, String> {
@@ -197,7 +197,7 @@ impl<'a> Subject<'a> {
     }
 }
 
-fn release(subject: &Subject<'_>) -> anyhow::Result<Finding> {
+fn check_release(subject: &Subject<'_>) -> anyhow::Result<Finding> {
     const HINT: &str = "install Debian 13 for amd64, or use the Proxmox VE installer";
     let release = match sources::release(subject.node) {
         Ok(release) => release,
@@ -209,7 +209,7 @@ fn release(subject: &Subject<'_>) -> anyhow::Result<Finding> {
     }
 }
 
-fn supported(subject: &Subject<'_>) -> anyhow::Result<Finding> {
+fn check_supported(subject: &Subject<'_>) -> anyhow::Result<Finding> {
     match sources::release(subject.node) {
         Ok(release) if !release.is_supported => Finding::failed(
             format!("Debian {} is the base for Proxmox VE {}, which no longer receives updates", release.suite, release.pve),
@@ -220,7 +220,7 @@ fn supported(subject: &Subject<'_>) -> anyhow::Result<Finding> {
     }
 }
 
-fn machine(subject: &Subject<'_>) -> anyhow::Result<Finding> {
+fn check_not_container(subject: &Subject<'_>) -> anyhow::Result<Finding> {
     match subject.output("systemd-detect-virt", &["--container"])?.as_str() {
         "none" => Finding::passed(""),
         kind => Finding::failed(
@@ -230,9 +230,9 @@ fn machine(subject: &Subject<'_>) -> anyhow::Result<Finding> {
     }
 }
 
-fn boot(subject: &Subject<'_>) -> anyhow::Result<Finding> {
+fn check_boot(subject: &Subject<'_>) -> anyhow::Result<Finding> {
     let (node, kernel) = (subject.node, running_kernel(subject.node)?);
-    let has = |package: &str| packages::versions(node, &[package]).map(|found| !found.is_empty());
+    let is_installed = |package: &str| packages::versions(node, &[package]).map(|versions| !versions.is_empty());
     // The value is encoded in UTF-16.
     let loader: Vec<u8> =
         subject.efi_variable("LoaderInfo")?.unwrap_or_default().into_iter().step_by(2).collect();
@@ -248,7 +248,7 @@ fn boot(subject: &Subject<'_>) -> anyhow::Result<Finding> {
             "disable Secure Boot in the firmware until Proxmox VE is installed",
         );
     }
-    if node.exists(EFI) && !has("grub-efi-amd64")? && !has("grub-cloud-amd64")? {
+    if node.exists(EFI) && !is_installed("grub-efi-amd64")? && !is_installed("grub-cloud-amd64")? {
         return Finding::failed(
             "the host boots with UEFI, but no installed package keeps its boot loader up to date",
             "install the grub-efi-amd64 package",
@@ -260,7 +260,7 @@ fn boot(subject: &Subject<'_>) -> anyhow::Result<Finding> {
     Finding::passed(format!("GRUB boots {kernel}"))
 }
 
-fn efi_loaders(subject: &Subject<'_>) -> anyhow::Result<Finding> {
+fn check_efi_loaders(subject: &Subject<'_>) -> anyhow::Result<Finding> {
     let lines = efi::unmaintained_loaders(subject.node)?;
     Finding::failed_if_any(
         &lines,
@@ -268,14 +268,14 @@ fn efi_loaders(subject: &Subject<'_>) -> anyhow::Result<Finding> {
     )
 }
 
-fn fallback(subject: &Subject<'_>) -> anyhow::Result<Finding> {
-    let found =
+fn check_fallback(subject: &Subject<'_>) -> anyhow::Result<Finding> {
+    let mount_info =
         subject.output("findmnt", &["--noheadings", "--output", "SOURCE,FSTYPE", "--target", "/boot"])?;
-    let is_unwritable_by_grub = |word: &&str| {
-        ["/dev/md", "/dev/mapper/", "/dev/dm-"].iter().any(|prefix| word.starts_with(prefix))
-            || ["zfs", "btrfs"].contains(word)
+    let is_unwritable_by_grub = |field: &&str| {
+        ["/dev/md", "/dev/mapper/", "/dev/dm-"].iter().any(|prefix| field.starts_with(prefix))
+            || ["zfs", "btrfs"].contains(field)
     };
-    match found.split_whitespace().find(is_unwritable_by_grub) {
+    match mount_info.split_whitespace().find(is_unwritable_by_grub) {
         Some(location) => Finding::failed(
             format!(
                 "GRUB cannot write to /boot on {location}, so a kernel that fails to start would be retried on every \
@@ -287,17 +287,17 @@ fn fallback(subject: &Subject<'_>) -> anyhow::Result<Finding> {
     }
 }
 
-fn modules(subject: &Subject<'_>) -> anyhow::Result<Finding> {
-    let mut built = subject.node.list("/var/lib/dkms")?;
-    built.retain(|name| subject.node.path(&format!("/var/lib/dkms/{name}")).is_dir());
-    let built: Vec<String> = built.iter().map(|name| format!("kernel module {name} was built by DKMS")).collect();
+fn check_modules(subject: &Subject<'_>) -> anyhow::Result<Finding> {
+    let mut dkms_modules = subject.node.list("/var/lib/dkms")?;
+    dkms_modules.retain(|name| subject.node.path(&format!("/var/lib/dkms/{name}")).is_dir());
+    let dkms_modules: Vec<String> = dkms_modules.iter().map(|name| format!("kernel module {name} was built by DKMS")).collect();
     Finding::failed_if_any(
-        &built,
+        &dkms_modules,
         "the Proxmox kernel will not have these modules. If the host works without them, ignore this check",
     )
 }
 
-fn space(subject: &Subject<'_>) -> anyhow::Result<Finding> {
+fn check_space(subject: &Subject<'_>) -> anyhow::Result<Finding> {
     let args =
         [&["--output=avail,target", "--block-size=1M", "--"][..], &REQUIRED_SPACE.map(|(location, _)| location)].concat();
     let stdout = subject.output("df", &args)?;
@@ -315,28 +315,28 @@ fn space(subject: &Subject<'_>) -> anyhow::Result<Finding> {
     Finding::failed_if_any(&shortages, "free up disk space, or enlarge the file system")
 }
 
-fn name(subject: &Subject<'_>) -> anyhow::Result<Finding> {
-    match Name::find(subject.node, subject.request) {
-        Ok(name) => Finding::passed(format!("{} with address {}", name.full, name.address)),
+fn check_name(subject: &Subject<'_>) -> anyhow::Result<Finding> {
+    match HostName::find(subject.node, subject.request) {
+        Ok(name) => Finding::passed(format!("{} with address {}", name.fqdn, name.address)),
         Err(error) => {
             Finding::failed(format!("{error:#}"), "set pve_node_name to a name that consists of letters, digits and hyphens")
         }
     }
 }
 
-fn networks(subject: &Subject<'_>) -> anyhow::Result<Finding> {
-    match (Name::find(subject.node, subject.request), subject.network()) {
+fn check_networks(subject: &Subject<'_>) -> anyhow::Result<Finding> {
+    match (HostName::find(subject.node, subject.request), subject.network()) {
         (Err(_), _) => Finding::skipped("the node's address is unknown"),
         (_, Ok(_)) => Finding::passed(""),
         (_, Err(error)) => Finding::failed(format!("{error:#}"), "check pve_networks"),
     }
 }
 
-fn links(subject: &Subject<'_>) -> anyhow::Result<Finding> {
-    let (_, adoption) = subject.adoption()?;
+fn check_links(subject: &Subject<'_>) -> anyhow::Result<Finding> {
+    let (_, conversion) = subject.plan_conversion()?;
     let manager =
-        if adoption.managers.is_empty() { "DHCP".to_owned() } else { adoption.managers.join(" and ") };
-    let at_risk = adoption.not_adopted(subject.node)?;
+        if conversion.managers.is_empty() { "DHCP".to_owned() } else { conversion.managers.join(" and ") };
+    let at_risk = conversion.not_converted(subject.node)?;
     let at_risk: Vec<String> = at_risk.iter().map(|item| format!("{item} may be lost when the host stops using {manager}")).collect();
     Finding::failed_if_any(
         &at_risk,
@@ -345,7 +345,7 @@ fn links(subject: &Subject<'_>) -> anyhow::Result<Finding> {
     )
 }
 
-fn nic_names(subject: &Subject<'_>) -> anyhow::Result<Finding> {
+fn check_nic_names(subject: &Subject<'_>) -> anyhow::Result<Finding> {
     Finding::failed_if_any(
         &nic_names::inspect(subject.node)?.problems,
         "the Proxmox kernel may give the NIC a different name, and the automatic rollback protects only the \
@@ -353,28 +353,28 @@ fn nic_names(subject: &Subject<'_>) -> anyhow::Result<Finding> {
     )
 }
 
-fn lease(subject: &Subject<'_>) -> anyhow::Result<Finding> {
-    let (_, Adoption { file, links, .. }) = subject.adoption()?;
-    let leased = links.iter().flat_map(|link| &link.leased).filter(|one| file.owner(one.addr()).is_some());
+fn check_lease(subject: &Subject<'_>) -> anyhow::Result<Finding> {
+    let (_, NetworkConversion { file, links, .. }) = subject.plan_conversion()?;
+    let leased = links.iter().flat_map(|link| &link.leased).filter(|lease_address| file.owner(lease_address.addr()).is_some());
     let leased: Vec<String> =
         leased.map(|address| format!("the DHCP address {address} will become static")).collect();
     Finding::failed_if_any(&leased, "make sure that the DHCP server does not assign the address to another host")
 }
 
-fn ports(subject: &Subject<'_>) -> anyhow::Result<Finding> {
-    let all =
+fn check_ports(subject: &Subject<'_>) -> anyhow::Result<Finding> {
+    let listeners =
         subject.usage.ports.iter().flat_map(|(program, ports)| ports.iter().map(move |port| (program, port)));
-    let taken = all.filter(|(_, port)| [85, 3128, 8006].contains(*port));
-    let taken: Vec<String> = taken.map(|(program, port)| format!("{program} is listening on port {port}")).collect();
-    Finding::failed_if_any(&taken, "Proxmox VE needs this port, so move the service to another one")
+    let conflicts = listeners.filter(|(_, port)| [85, 3128, 8006].contains(*port));
+    let conflicts: Vec<String> = conflicts.map(|(program, port)| format!("{program} is listening on port {port}")).collect();
+    Finding::failed_if_any(&conflicts, "Proxmox VE needs this port, so move the service to another one")
 }
 
-fn unused(subject: &Subject<'_>) -> anyhow::Result<Finding> {
+fn check_unused(subject: &Subject<'_>) -> anyhow::Result<Finding> {
     let findings = [("has ports opened by", subject.usage.services()), ("has data in", subject.usage.data.clone())];
     let findings = findings
         .iter()
-        .filter(|(_, all)| !all.is_empty())
-        .map(|(verb, all)| format!("{verb} {}", all.join(", ")));
+        .filter(|(_, items)| !items.is_empty())
+        .map(|(verb, items)| format!("{verb} {}", items.join(", ")));
     match Vec::from_iter(findings).join(" and ").as_str() {
         "" => Finding::passed(""),
         findings => Finding::failed(
@@ -385,7 +385,7 @@ fn unused(subject: &Subject<'_>) -> anyhow::Result<Finding> {
     }
 }
 
-fn installable(subject: &Subject<'_>) -> anyhow::Result<Finding> {
+fn check_installable(subject: &Subject<'_>) -> anyhow::Result<Finding> {
     if sources::release(subject.node).is_err() {
         return Finding::skipped("the Debian release is not recognised");
     }
@@ -395,7 +395,7 @@ fn installable(subject: &Subject<'_>) -> anyhow::Result<Finding> {
     }
 }
 
-fn removals(subject: &Subject<'_>) -> anyhow::Result<Finding> {
+fn check_removals(subject: &Subject<'_>) -> anyhow::Result<Finding> {
     let Ok(DryRunResult { changes, .. }) = subject.dry_run() else {
         return Finding::skipped("the installation could not be simulated");
     };
@@ -409,7 +409,7 @@ fn removals(subject: &Subject<'_>) -> anyhow::Result<Finding> {
     }
 }
 
-fn kernels(subject: &Subject<'_>) -> anyhow::Result<Finding> {
+fn check_kernels(subject: &Subject<'_>) -> anyhow::Result<Finding> {
     let Ok(DryRunResult { dependants, .. }) = subject.dry_run() else {
         return Finding::skipped("the installation could not be simulated");
     };

@@ -2,7 +2,7 @@
 //! after each of the first two stages, and rolls back automatically unless a new connection confirms that it is still
 //! reachable.
 
-mod adoption;
+mod conversion;
 pub mod boot;
 pub mod checks;
 mod name;
@@ -30,22 +30,22 @@ pub fn next_stage(node: &Node) -> anyhow::Result<Option<Stage>> {
 }
 
 /// Refuses to resume an unfinished installation if the host has since joined a cluster or has guests.
-pub fn ensure_not_in_use(node: &Node, guests: usize) -> anyhow::Result<()> {
-    let why = match guests {
+pub fn ensure_not_in_use(node: &Node, guest_count: usize) -> anyhow::Result<()> {
+    let reason = match guest_count {
         _ if is_member(node) => "is a member of a cluster",
         0 => return Ok(()),
         _ => "has guests",
     };
     anyhow::bail!(
-        "this host {why}, but its installation on Debian is unfinished, and resuming it would reboot the host or \
+        "this host {reason}, but its installation on Debian is unfinished, and resuming it would reboot the host or \
          remove kernels. If the host works as it is, remove {}. Otherwise, migrate its guests, remove it from its \
          cluster and run this again",
         record::FILE
     )
 }
 
-/// Returns whether the host is a cluster member. The key is checked too, because Debian's corosync package ships an
-/// example configuration but no key.
+/// Returns whether the host is a cluster member. The corosync key is checked too, because Debian's corosync package
+/// ships an example configuration but no key.
 fn is_member(node: &Node) -> bool {
     node.exists(LOCAL_CONF) && node.exists(AUTHKEY)
 }

@@ -16,31 +16,31 @@ const HOSTS: &str = "/etc/hosts";
 
 /// The node's host name and the address that it resolves to.
 #[derive(Debug)]
-pub(super) struct Name {
+pub(super) struct HostName {
     pub(super) short: String,
     /// The name including the domain, if there is one.
-    pub(super) full: String,
+    pub(super) fqdn: String,
     pub(super) address: IpAddr,
 }
 
-impl Name {
+impl HostName {
     /// Determines the name and address from the request. Uses the requested address if the host has it, and otherwise
     /// the local address of the SSH connection.
     pub(super) fn find(node: &Node, request: &Request) -> anyhow::Result<Self> {
-        let given = request.name.clone().filter(|name| name.parse::<IpAddr>().is_err());
-        let given = given.map_or_else(|| names::own_name(node), Ok)?;
+        let requested = request.name.clone().filter(|name| name.parse::<IpAddr>().is_err());
+        let requested = requested.map_or_else(|| names::own_name(node), Ok)?;
         let (short, domain) =
-            given.split_once('.').map_or((&*given, None), |(short, rest)| (short, Some(rest)));
+            requested.split_once('.').map_or((&*requested, None), |(short, rest)| (short, Some(rest)));
         let domain = request.domain.as_deref().or(domain);
-        let full = domain.map_or(short.to_owned(), |domain| format!("{short}.{domain}"));
-        ensure!(full.split('.').all(is_node_name), "{full:?} is not a valid host name");
+        let fqdn = domain.map_or(short.to_owned(), |domain| format!("{short}.{domain}"));
+        ensure!(fqdn.split('.').all(is_node_name), "{fqdn:?} is not a valid host name");
         let connection = audit::ssh_connection(node).unwrap_or_default();
         let preferred = request.address.as_deref().into_iter().chain(connection.split(' ').nth(2));
         let local_addresses: Vec<IpAddr> =
             links::links(node)?.iter().flat_map(|link| &link.addresses).map(|net| net.addr()).collect();
         let address = preferred.filter_map(|text| text.parse().ok()).find(|address| local_addresses.contains(address));
         let address = address.or(local_addresses.first().copied()).context("the host has no IP address")?;
-        Ok(Self { short: short.to_owned(), full, address })
+        Ok(Self { short: short.to_owned(), fqdn, address })
     }
 
     /// Sets the host name and updates /etc/hosts.
@@ -56,13 +56,13 @@ impl Name {
     }
 
     fn hosts(&self, text: &str, cluster: &str) -> String {
-        let Self { short, full, address } = self;
+        let Self { short, fqdn, address } = self;
         let entries = [NodeEntry { name: short.clone(), address: address.to_string(), other_addresses: Vec::new() }];
         let text = hosts_file::with_nodes(text, cluster, short, &entries);
-        match hosts_file::addresses(&text, full).contains(&entries[0].address) {
+        match hosts_file::addresses(&text, fqdn).contains(&entries[0].address) {
             true => text,
             // Programs treat the first name on the first line as the fully qualified name.
-            false => format!("{address} {full} {short}\n{text}"),
+            false => format!("{address} {fqdn} {short}\n{text}"),
         }
     }
 }

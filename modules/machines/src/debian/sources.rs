@@ -58,7 +58,7 @@ pub(super) fn release(node: &Node) -> anyhow::Result<&'static Release> {
     let value = |key: &str| {
         text.lines()
             .find_map(|line| line.strip_prefix(key)?.strip_prefix('='))
-            .map(|word| word.trim_matches('"'))
+            .map(|quoted| quoted.trim_matches('"'))
     };
     let is_running_release = |release: &&Release| {
         value("ID") == Some("debian") && value("VERSION_CODENAME") == Some(release.suite)
@@ -70,10 +70,10 @@ pub(super) fn release(node: &Node) -> anyhow::Result<&'static Release> {
 /// Returns the packages that the guide installs after the kernel. Postfix is omitted if another mail server is
 /// installed.
 pub(super) fn packages(node: &Node) -> anyhow::Result<Vec<&'static str>> {
-    let has_mail = node.exists("/usr/sbin/sendmail");
-    let all = ["proxmox-ve", "ifupdown2", "open-iscsi", "chrony", "postfix"];
+    let has_mail_server = node.exists("/usr/sbin/sendmail");
+    let candidates = ["proxmox-ve", "ifupdown2", "open-iscsi", "chrony", "postfix"];
     let has_postfix = !packages::versions(node, &["postfix"])?.is_empty();
-    Ok(all.into_iter().filter(|name| *name != "postfix" || has_postfix || !has_mail).collect())
+    Ok(candidates.into_iter().filter(|name| *name != "postfix" || has_postfix || !has_mail_server).collect())
 }
 
 /// Returns the packages to remove once the Proxmox kernel is running: the Debian kernels, their headers (which depend
@@ -132,8 +132,8 @@ impl Repository {
             None => (release.checksum.to_owned(), release.key_path.to_owned()),
             Some(sum) => {
                 let sum = sum.trim().trim_start_matches("sha256:").to_ascii_lowercase();
-                let is_sum = sum.len() == 64 && sum.bytes().all(|digit| digit.is_ascii_hexdigit());
-                ensure!(is_sum, "the key checksum must be a SHA-256 sum of 64 hexadecimal digits");
+                let is_sha256 = sum.len() == 64 && sum.bytes().all(|digit| digit.is_ascii_hexdigit());
+                ensure!(is_sha256, "the key checksum must be a SHA-256 sum of 64 hexadecimal digits");
                 // apt determines the key format from the file extension.
                 let extension = if key.ends_with(".asc") { "asc" } else { "gpg" };
                 (format!("SHA256:{sum}"), format!("/etc/apt/keyrings/proxmox-mirror.{extension}"))

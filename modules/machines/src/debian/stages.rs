@@ -11,9 +11,9 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use tools::{apt, apt_get, nic_names, efi, grub, names, packages, reboot_required, services};
 
-use super::adoption::{self, Adoption};
+use super::conversion::{self, NetworkConversion};
 use super::boot;
-use super::name::Name;
+use super::name::HostName;
 use super::record::{Record, Stage};
 use super::sources::{self, Repository};
 
@@ -73,7 +73,7 @@ impl Request {
         let has_credentials = |url: &String| {
             let rest = url.split_once("://").map_or("", |(_, rest)| rest);
             // A password may contain a slash.
-            rest.split_once('@').is_some_and(|(before, _)| before.contains(':') || !before.contains('/'))
+            rest.split_once('@').is_some_and(|(user_info, _)| user_info.contains(':') || !user_info.contains('/'))
         };
         ensure!(
             !self.key.iter().chain([&self.mirror]).any(has_credentials),
@@ -85,7 +85,7 @@ impl Request {
 
     fn run_next_stage(&self, run: &mut Run<'_>) -> anyhow::Result<Value> {
         let mut record = Record::read(run.node)?.unwrap_or_default();
-        record.patience = self.undo_after;
+        record.confirm_timeout = self.undo_after;
         match record.stage {
             _ if record.is_on_trial => {}
             Stage::Kernel => self.prepare_kernel_stage(run, &mut record)?,
@@ -113,7 +113,7 @@ impl Request {
     /// Prepares the kernel stage. Everything that a rollback needs must be in place before any package script runs.
     fn prepare_kernel_stage(&self, run: &mut Run<'_>, record: &mut Record) -> anyhow::Result<()> {
         record.save(run.node)?;
-        step(run, "name the node", |node, _| Name::find(node, self)?.apply(node, &self.cluster_name))?;
+        step(run, "name the node", |node, _| HostName::find(node, self)?.apply(node, &self.cluster_name))?;
         step(run, "keep the cards' names and Debian's kernel for every boot", |node, _| {
             nic_names::pin(node)?;
             grub::set_default_kernel(node, Some(&super::running_kernel(node)?))
@@ -147,12 +147,12 @@ impl Request {
     }
 
     fn prepare_packages_stage(&self, run: &mut Run<'_>, record: &mut Record) -> anyhow::Result<()> {
-        let name = Name::find(run.node, self)?;
+        let name = HostName::find(run.node, self)?;
         step(run, "keep Proxmox's kernel for every boot", |node, _| {
             grub::set_default_kernel(node, Some(&record.kernel))
         })?;
         step(run, "write down the network", |node, _| {
-            Adoption::plan(node, name.address)?.write(node, record)
+            NetworkConversion::plan(node, name.address)?.write(node, record)
         })?;
         step(run, "set up the way back", |node, _| {
             // Without this directory the Proxmox ifupdown2 package fails to install, wrongly reporting that another
@@ -163,13 +163,13 @@ impl Request {
     }
 
     fn install_packages(&self, run: &mut Run<'_>, record: &mut Record) -> anyhow::Result<()> {
-        let name = Name::find(run.node, self)?;
+        let name = HostName::find(run.node, self)?;
         step(run, "install Proxmox VE", |node, timeout| {
             sources::keep_boot_loader(node)?;
             if packages::versions(node, &["postfix"])?.is_empty() {
                 let answers = format!(
                     "postfix postfix/main_mailer_type select Local only\npostfix postfix/mailname string {}\n",
-                    name.full
+                    name.fqdn
                 );
                 node.run_ok(&Cmd::new("debconf-set-selections", [""; 0], TIMEOUT).stdin(answers.into()))?;
             }
@@ -180,7 +180,7 @@ impl Request {
 }
 
 fn cleanup(run: &mut Run<'_>, record: &mut Record) -> anyhow::Result<()> {
-    step(run, "keep the name servers", |node, _| adoption::keep_name_servers(node, record))?;
+    step(run, "keep the name servers", |node, _| conversion::keep_name_servers(node, record))?;
     // The packages install without an error even if their services fail to start.
     let deadline = run.deadline.within(run.node, Duration::from_secs(300));
     step(run, "wait for Proxmox VE's services", |node, _| {

@@ -1,17 +1,17 @@
-//! Tests for adopting the existing network configuration of a Debian host.
+//! Tests for converting the existing network configuration of a Debian host.
 
 use fake::Fake;
 use formats::interfaces::FILE;
 use serde_json::json;
 
-use super::adoption::Adoption;
+use super::conversion::NetworkConversion;
 use super::*;
 
-/// Adopts the host's network configuration and returns the resulting file, without its header and tabs.
-fn adopt(fake: &Fake) -> String {
+/// Converts the host's network configuration and returns the resulting file, without its header and tabs.
+fn convert(fake: &Fake) -> String {
     let node = fake.node();
     let node_address = "10.88.0.11".parse().unwrap();
-    Adoption::plan(&node, node_address).unwrap().write(&node, &mut Record::default()).unwrap();
+    NetworkConversion::plan(&node, node_address).unwrap().write(&node, &mut Record::default()).unwrap();
     let text = fake.machine().read(FILE);
     text.split_once("files!\n\n").map_or(&*text, |(_, body)| body).replace('\t', "")
 }
@@ -39,23 +39,23 @@ fn dhcp_host() -> Fake {
 #[test]
 fn dhcp_address_in_a_sourced_file_becomes_static_but_slaac_address_does_not() {
     let fake = dhcp_host();
-    let cloud = "/etc/network/interfaces.d/50-cloud-init";
+    let cloud_init_file = "/etc/network/interfaces.d/50-cloud-init";
     fake.write(FILE, "source /etc/network/interfaces.d/*\n");
-    fake.write(cloud, "auto eth0\niface eth0 inet dhcp\n post-up true\n\niface wg0 inet manual\n");
+    fake.write(cloud_init_file, "auto eth0\niface eth0 inet dhcp\n post-up true\n\niface wg0 inet manual\n");
     assert_eq!(
-        adopt(&fake),
+        convert(&fake),
         "source /etc/network/interfaces.d/*\n\nauto lo\niface lo inet loopback\n\nauto eth0\niface eth0 inet static\naddress \
          10.88.0.11/24\ngateway 10.88.0.1\nmtu 1450\npost-up ip route replace 192.0.2.9/32 via 10.88.0.3 dev eth0 # sddc.pve\n\
          post-up true\n"
     );
-    assert_eq!(fake.machine().read(cloud), "\niface wg0 inet manual\n");
+    assert_eq!(fake.machine().read(cloud_init_file), "\niface wg0 inet manual\n");
 }
 
 #[test]
 fn first_bridge_inherits_the_mtu_from_dhcp() {
     let fake = dhcp_host();
     fake.write(FILE, "auto eth0\niface eth0 inet dhcp\n");
-    let Adoption { file, links, .. } = Adoption::plan(&fake.node(), "10.88.0.11".parse().unwrap()).unwrap();
+    let NetworkConversion { file, links, .. } = NetworkConversion::plan(&fake.node(), "10.88.0.11".parse().unwrap()).unwrap();
     assert_eq!(
         crate::network::predict(&file, &[], Some("vmbr0"), &links).unwrap().by_name["vmbr0"].mtu(),
         Some(1450)
@@ -64,10 +64,10 @@ fn first_bridge_inherits_the_mtu_from_dhcp() {
 
 /// Returns a host with a bond of two NICs that uses the MAC address of the second NIC.
 fn bonded_host() -> Fake {
-    let mac = |last: u8| format!("52:54:00:00:00:0{last}");
-    let nic = |last: u8| {
-        json!({"ifname": format!("eno{last}"), "link_type": "ether", "address": mac(2), "mtu": 1500, "master": "bond0",
-            "linkinfo": {"info_slave_data": {"perm_hwaddr": mac(last)}}})
+    let mac = |last_digit: u8| format!("52:54:00:00:00:0{last_digit}");
+    let nic = |last_digit: u8| {
+        json!({"ifname": format!("eno{last_digit}"), "link_type": "ether", "address": mac(2), "mtu": 1500, "master": "bond0",
+            "linkinfo": {"info_slave_data": {"perm_hwaddr": mac(last_digit)}}})
     };
     let bond = json!({"ifname": "bond0", "link_type": "ether", "address": mac(2), "mtu": 1500,
         "linkinfo": {"info_kind": "bond", "info_data": {"mode": "active-backup"}},
@@ -86,7 +86,7 @@ fn cloud_init_bond_lists_its_slaves_and_keeps_its_mac_address() {
     let lo = "auto lo\niface lo inet loopback\n\n";
     fake.write(FILE, format!("{lo}{}{}{bond} none\n", nic("eno1"), nic("eno2")));
     assert_eq!(
-        adopt(&fake),
+        convert(&fake),
         format!(
             "{lo}auto eno1\niface eno1 inet manual\n\nauto eno2\niface eno2 inet manual\n\n{bond} eno1 eno2\nhwaddress \
              52:54:00:00:00:02\n"
@@ -110,10 +110,10 @@ fn extra_gateways_rules_and_tables_of_a_network_manager_are_reported() {
         };
         Some(Ok(host::Output { code: Some(0), stdout: response.to_string(), stderr: String::new() }))
     });
-    let mut adoption = Adoption::plan(&fake.node(), "10.88.0.11".parse().unwrap()).unwrap();
-    adoption.managers.push("systemd-networkd");
+    let mut plan = NetworkConversion::plan(&fake.node(), "10.88.0.11".parse().unwrap()).unwrap();
+    plan.managers.push("systemd-networkd");
     assert_eq!(
-        adoption.not_adopted(&fake.node()).unwrap(),
+        plan.not_converted(&fake.node()).unwrap(),
         [
             "the route to 0.0.0.0/0 via 10.88.0.2 on bond0",
             "the rule 100 from 10.88.0.11 to table 7",
@@ -125,22 +125,22 @@ fn extra_gateways_rules_and_tables_of_a_network_manager_are_reported() {
 
 #[test]
 fn rollback_with_a_network_manager_keeps_the_ifupdown_uplink_static() {
-    let (main, cloud) = ("source /etc/network/interfaces.d/*\n", "/etc/network/interfaces.d/50-cloud-init");
+    let (main, cloud_init_file) = ("source /etc/network/interfaces.d/*\n", "/etc/network/interfaces.d/50-cloud-init");
     for uses_ifupdown in [true, false] {
         let fake = dhcp_host();
         fake.write(FILE, main);
-        fake.write(cloud, if uses_ifupdown { "auto eth0\niface eth0 inet dhcp\n" } else { "" });
+        fake.write(cloud_init_file, if uses_ifupdown { "auto eth0\niface eth0 inet dhcp\n" } else { "" });
         fake.on(|_, cmd| {
             cmd.line().contains("unmask").then(|| Ok(host::Output { code: Some(0), ..Default::default() }))
         });
         let (node, mut record) = (fake.node(), Record::default());
-        let mut adoption = Adoption::plan(&node, "10.88.0.11".parse().unwrap()).unwrap();
-        adoption.managers.push("systemd-networkd");
-        adoption.write(&node, &mut record).unwrap();
-        adoption::roll_back(&node, &record).unwrap();
+        let mut plan = NetworkConversion::plan(&node, "10.88.0.11".parse().unwrap()).unwrap();
+        plan.managers.push("systemd-networkd");
+        plan.write(&node, &mut record).unwrap();
+        conversion::roll_back(&node, &record).unwrap();
         let text = fake.machine().read(FILE);
         assert_eq!(text.contains("address 10.88.0.11/24\n\tgateway 10.88.0.1"), uses_ifupdown, "{text}");
-        assert!(text.starts_with(main) && fake.machine().read(adoption::FAILED_CONFIG) == adoption.text);
+        assert!(text.starts_with(main) && fake.machine().read(conversion::FAILED_CONFIG) == plan.text);
     }
 }
 
@@ -152,13 +152,13 @@ fn vlan_whose_name_implies_another_parent_is_reported_and_not_written() {
     };
     let fake = host_with_links(json!([vlan("eno2.88", 88), vlan("vlan.101", 101)]));
     fake.on(|_, cmd| {
-        let is_special = cmd.line().ends_with(" rule") || cmd.line().ends_with("table all");
-        is_special.then(|| Ok(host::Output { code: Some(0), ..Default::default() }))
+        let is_advanced_routing = cmd.line().ends_with(" rule") || cmd.line().ends_with("table all");
+        is_advanced_routing.then(|| Ok(host::Output { code: Some(0), ..Default::default() }))
     });
-    let mut adoption = Adoption::plan(&fake.node(), "10.88.0.11".parse().unwrap()).unwrap();
-    adoption.managers.push("systemd-networkd");
-    assert!(adoption.text.contains("iface eno2.88") && !adoption.text.contains("vlan.101"));
-    assert_eq!(adoption.not_adopted(&fake.node()).unwrap()[0], "vlan.101");
+    let mut plan = NetworkConversion::plan(&fake.node(), "10.88.0.11".parse().unwrap()).unwrap();
+    plan.managers.push("systemd-networkd");
+    assert!(plan.text.contains("iface eno2.88") && !plan.text.contains("vlan.101"));
+    assert_eq!(plan.not_converted(&fake.node()).unwrap()[0], "vlan.101");
 }
 
 #[test]
@@ -166,11 +166,11 @@ fn static_configuration_is_preserved_byte_for_byte() {
     let fake = dhcp_host();
     let text = "# mine\nauto lo\niface lo inet loopback\nallow-hotplug eth0\niface eth0 inet static\n  address 10.88.0.11/24\n  mtu 1450\n";
     fake.write(FILE, text);
-    assert_eq!(adopt(&fake), text);
+    assert_eq!(convert(&fake), text);
 }
 
 #[test]
-fn vlan_on_a_bond_is_adopted_from_the_kernel_but_docker_links_are_not() {
+fn vlan_on_a_bond_is_converted_from_the_kernel_state_but_docker_links_are_not() {
     let link = |name: &str, master: Option<&str>, info: serde_json::Value, address: Option<&str>| {
         json!({"ifname": name, "link_type": "ether", "address": "52:54:00:00:00:01", "mtu": 1500, "master": master, "link": "bond0",
             "linkinfo": info, "addr_info": Vec::from_iter(address.map(|local| json!({"local": local, "prefixlen": 24})))})
@@ -186,7 +186,7 @@ fn vlan_on_a_bond_is_adopted_from_the_kernel_but_docker_links_are_not() {
     ]));
     std::fs::remove_file(fake.path(FILE)).ok();
     assert_eq!(
-        adopt(&fake),
+        convert(&fake),
         "auto lo\niface lo inet loopback\n\nauto eno1\niface eno1 inet manual\n\nauto bond0\niface bond0 inet manual\nbond-slaves \
          eno1\nbond-miimon 100\nbond-mode 802.3ad\nbond-xmit-hash-policy layer3+4\nbond-lacp-rate fast\n\nauto public\niface public \
          inet static\naddress 10.88.0.11/24\ngateway 10.88.0.1\nvlan-id 20\nvlan-raw-device bond0\npost-up ip route replace \

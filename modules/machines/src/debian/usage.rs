@@ -65,10 +65,10 @@ impl Usage {
 
     /// Returns each service with its ports, for example `nginx (80, 443)`.
     pub fn services(&self) -> Vec<String> {
-        let line = |(program, ports): (&String, &BTreeSet<u16>)| {
+        let describe_service = |(program, ports): (&String, &BTreeSet<u16>)| {
             format!("{program} ({})", ports.iter().map(u16::to_string).collect::<Vec<_>>().join(", "))
         };
-        self.ports.iter().map(line).collect()
+        self.ports.iter().map(describe_service).collect()
     }
 }
 

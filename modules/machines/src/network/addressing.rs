@@ -32,18 +32,18 @@ const ADDRESS_KEYWORDS: [&str; 12] = [
 pub(super) fn take_over_members(
     file: &mut Interfaces,
     before: &Interfaces,
-    holders: &Masters,
+    masters: &Masters,
     name: &str,
     desired: &[DesiredInterface],
     links: &[Link],
 ) -> anyhow::Result<()> {
-    let above = std::iter::successors(Some(name), |below| holders.first(below)).take(file.by_name.len() + 1);
-    let top = above.last().unwrap_or(name).to_owned();
+    let chain = std::iter::successors(Some(name), |below| masters.first(below)).take(file.by_name.len() + 1);
+    let top = chain.last().unwrap_or(name).to_owned();
     for member in new_members(file, before, name) {
         for from in Vec::from_iter(file.with_aliases(&member).map(|(from, _)| from.clone())) {
             let had_gateway = file.by_name[&from].gateways.iter().any(Option::is_some);
             for family in 0..2 {
-                if given_gateway(desired, &from, family)? == Some(None) {
+                if requested_gateway(desired, &from, family)? == Some(None) {
                     file.entry(&from).gateways[family] = None;
                 }
                 move_addresses(file, &from, &top, family, desired)?;
@@ -68,7 +68,7 @@ pub(super) fn take_over_members(
 pub(super) fn assign_addresses(
     file: &mut Interfaces,
     before: &Interfaces,
-    holders: &Masters,
+    masters: &Masters,
     desired: &[DesiredInterface],
 ) -> anyhow::Result<()> {
     let present = || desired.iter().filter(|iface| iface.state == State::Present);
@@ -78,8 +78,8 @@ pub(super) fn assign_addresses(
             if file.by_name[name].has_address(address.addr()) || file.extra_addresses(name).contains(&address) {
                 continue;
             }
-            if let Some(holder) = holders.first(name) {
-                bail!("{name} is a member of {holder} and cannot have an address: assign the address to {holder}");
+            if let Some(master) = masters.first(name) {
+                bail!("{name} is a member of {master} and cannot have an address: assign the address to {master}");
             }
             let owners = file.by_name.iter().filter(|(_, other)| other.has_address(address.addr()));
             for from in owners.map(|(from, _)| from.clone()).collect::<Vec<_>>() {
@@ -141,7 +141,7 @@ pub(super) fn is_without_ports(file: &Interfaces, name: &str) -> bool {
     file.by_name.get(name).is_some_and(|iface| iface.kind(name) == Kind::Bridge && iface.members().is_empty())
 }
 
-fn given_gateway(desired: &[DesiredInterface], name: &str, family: usize) -> anyhow::Result<Option<Option<IpAddr>>> {
+fn requested_gateway(desired: &[DesiredInterface], name: &str, family: usize) -> anyhow::Result<Option<Option<IpAddr>>> {
     desired.iter().find(|iface| iface.name == name).map_or(Ok(None), |iface| Ok(iface.gateways()?[family]))
 }
 
@@ -176,10 +176,10 @@ fn move_addresses(
             || !line.contains(" link set ")
                 && line.split_whitespace().any(|word| ADDRESS_KEYWORDS.contains(&word))
     };
-    let (mut lines, kept): (Vec<String>, _) =
+    let (mut lines, remaining_lines): (Vec<String>, _) =
         std::mem::take(&mut old.custom_lines[family]).into_iter().partition(is_about_addresses);
-    old.custom_lines[family] = kept;
-    let renamed = |line: String| {
+    old.custom_lines[family] = remaining_lines;
+    let rename_interface = |line: String| {
         let words =
             line.split(' ').map(|word| if [from, without_alias(from)].contains(&word) { to } else { word });
         words.collect::<Vec<_>>().join(" ")
@@ -187,7 +187,7 @@ fn move_addresses(
     let new = file.entry(to);
     if let Some((existing, other)) = new.gateways[family].zip(gateway) {
         ensure!(
-            existing == other || given_gateway(desired, to, family)?.is_some(),
+            existing == other || requested_gateway(desired, to, family)?.is_some(),
             "{to} cannot have both its own gateway {existing} and the gateway {other} of {from}: specify the gateway to \
              keep"
         );
@@ -197,7 +197,7 @@ fn move_addresses(
     routes.retain(|route| !new.routes[family].contains(route));
     new.addresses[family].extend(addresses);
     new.routes[family].extend(routes);
-    new.custom_lines[family].extend(lines.into_iter().map(renamed));
+    new.custom_lines[family].extend(lines.into_iter().map(rename_interface));
     new.methods[family] = new.methods[family].take().or(method);
     new.gateways[family] = new.gateways[family].or(gateway);
     Ok(())

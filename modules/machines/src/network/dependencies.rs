@@ -23,16 +23,16 @@ pub(super) fn ensure_met(before: &Interfaces, after: &Interfaces) -> anyhow::Res
         check_gateways(before, after, &name)?;
     }
     // A bond receives all packets of its slaves, so a VLAN on a slave receives none.
-    let (holders, old_holders) = (after.masters(), before.masters());
-    let slave_parent_and_bond = |file: &Interfaces, holders: &Masters, name: &str| {
+    let (masters, old_masters) = (after.masters(), before.masters());
+    let slave_parent_and_bond = |file: &Interfaces, masters: &Masters, name: &str| {
         let parent = file.by_name.get(name).and_then(|iface| iface.parent(name)).or(vlan_parent_from_name(name))?;
-        let bond = holders.first(parent).filter(|holder| file.by_name[*holder].kind(holder) == Kind::Bond)?;
+        let bond = masters.first(parent).filter(|master| file.by_name[*master].kind(master) == Kind::Bond)?;
         Some((parent.to_owned(), bond.to_owned()))
     };
     for name in after.by_name.iter().flat_map(|(name, iface)| iface.members().into_iter().chain([name.as_str()])) {
-        let is_old = (before.by_name.contains_key(name) || old_holders.first(name).is_some())
-            && slave_parent_and_bond(before, &old_holders, name).is_some();
-        if let Some((parent, bond)) = slave_parent_and_bond(after, &holders, name).filter(|_| !is_old) {
+        let existed_before = (before.by_name.contains_key(name) || old_masters.first(name).is_some())
+            && slave_parent_and_bond(before, &old_masters, name).is_some();
+        if let Some((parent, bond)) = slave_parent_and_bond(after, &masters, name).filter(|_| !existed_before) {
             bail!(
                 "VLAN {name} would receive no packets because {parent} is a slave of {bond}: put the VLAN on {bond}"
             );
@@ -54,11 +54,11 @@ fn check_custom_lines(before: &Interfaces, after: &Interfaces, name: &str) -> an
         (Some(old), Some(new)) if has_addressing(old) && !has_addressing(new) => ("have no address", false),
         _ => return Ok(()),
     };
-    for (user, iface) in &after.by_name {
-        let refers_to_interface = |line: &&String| mentions(line, name) || user == name && mentions(line, "IFACE");
-        let would_break = |line: &&String| is_removed || ROUTING_FRAGMENTS.iter().any(|part| line.contains(part));
+    for (dependant, iface) in &after.by_name {
+        let refers_to_interface = |line: &&String| mentions(line, name) || dependant == name && mentions(line, "IFACE");
+        let would_break = |line: &&String| is_removed || ROUTING_FRAGMENTS.iter().any(|fragment| line.contains(fragment));
         if let Some(line) = iface.custom_lines.iter().flatten().filter(refers_to_interface).find(would_break) {
-            bail!("{name} would {effect}, but the line {line:?} of {user} depends on it: change or remove that line \
+            bail!("{name} would {effect}, but the line {line:?} of {dependant} depends on it: change or remove that line \
                  first");
         }
     }
@@ -68,13 +68,13 @@ fn check_custom_lines(before: &Interfaces, after: &Interfaces, name: &str) -> an
 /// Returns whether `line` refers to the interface, as a word or as part of a path or sysctl name. `eno1.20` does not
 /// count as a reference to `eno1`.
 fn mentions(line: &str, name: &str) -> bool {
-    let is_name_char = |letter: char| letter.is_ascii_alphanumeric() || "_-".contains(letter);
-    line.match_indices(name).any(|(at, _)| {
-        let rest = &line[at + name.len()..];
+    let is_name_char = |character: char| character.is_ascii_alphanumeric() || "_-".contains(character);
+    line.match_indices(name).any(|(index, _)| {
+        let rest = &line[index + name.len()..];
         let is_longer = rest
             .strip_prefix(['.', ':'])
             .is_some_and(|id| id.starts_with(|digit: char| digit.is_ascii_digit()));
-        !line[..at].ends_with(is_name_char) && !rest.starts_with(is_name_char) && !is_longer
+        !line[..index].ends_with(is_name_char) && !rest.starts_with(is_name_char) && !is_longer
     })
 }
 
@@ -96,8 +96,8 @@ fn check_gateways(before: &Interfaces, after: &Interfaces, name: &str) -> anyhow
         let conflicting = conflicting.map_or("", |(conflicting, _)| conflicting);
         ensure!(
             !is_added || conflicting.is_empty(),
-            "{name} would add a second default gateway in addition to that of {conflicting}: use routes instead, or list \
-             {conflicting} with '{option}: \"\"' to move the gateway"
+            "{name} would add a second default gateway in addition to that of {conflicting}: use the option \"routes\" \
+             instead, or list {conflicting} with '{option}: \"\"' to move the gateway"
         );
     }
     Ok(())

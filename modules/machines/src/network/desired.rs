@@ -81,24 +81,24 @@ impl DesiredInterface {
         if let Some(invalid) = self.names().find(|name| !is_valid_name(name)) {
             bail!("{invalid:?} is not a valid interface name");
         }
-        let former = iface.clone();
-        let former_mode = iface.settings.get("bond-mode").cloned();
+        let previous = iface.clone();
+        let previous_mode = iface.settings.get("bond-mode").cloned();
         let has_vlans =
-            |ids: &String| former.settings.get("bridge-vids").is_some_and(|current| expand_vlan_ids(current) == expand_vlan_ids(ids));
+            |ids: &String| previous.settings.get("bridge-vids").is_some_and(|current| expand_vlan_ids(current) == expand_vlan_ids(ids));
         let has_by_default = |policy: &str| {
             policy == "layer2"
-                && former_mode.is_some()
-                && !former.settings.contains_key("bond-xmit-hash-policy")
+                && previous_mode.is_some()
+                && !previous.settings.contains_key("bond-xmit-hash-policy")
         };
-        let is_aware = self.vlan_aware.or(self.vlans.as_ref().map(|_| true));
+        let is_vlan_aware = self.vlan_aware.or(self.vlans.as_ref().map(|_| true));
         let mode = self.mode.as_deref().map(|mode| if mode == "lacp" { LACP } else { mode });
         // active-backup is the default because it needs no switch configuration.
-        let mode = mode.or(Some("active-backup").filter(|_| self.slaves.is_some() && former_mode.is_none()));
-        let given = [
+        let mode = mode.or(Some("active-backup").filter(|_| self.slaves.is_some() && previous_mode.is_none()));
+        let requested = [
             (PORTS, self.ports.as_ref().map(|ports| ports.join(" "))),
             (
                 "bridge-vlan-aware",
-                is_aware.filter(|_| self.is_bridge(iface)).map(|is| yes_or_no(is).to_owned()),
+                is_vlan_aware.filter(|_| self.is_bridge(iface)).map(|flag| yes_or_no(flag).to_owned()),
             ),
             (
                 "bridge-vids",
@@ -116,14 +116,14 @@ impl DesiredInterface {
             ("vlan-id", self.vlan_id.filter(|_| vlan_id_in_name(name).is_none()).map(|id| id.to_string())),
             (MTU, self.mtu.map(|mtu| mtu.to_string())),
         ];
-        iface.settings.extend(given.into_iter().filter_map(|(key, value)| Some((key, value?))));
+        iface.settings.extend(requested.into_iter().filter_map(|(key, value)| Some((key, value?))));
         iface.normalise();
-        self.check_options(iface, is_aware == Some(true))?;
-        let differs = |key: &&str| *key != MTU && iface.settings.get(key) != former.settings.get(key);
+        self.check_options(iface, is_vlan_aware == Some(true))?;
+        let differs = |key: &&str| *key != MTU && iface.settings.get(key) != previous.settings.get(key);
         if !exists || iface.settings.keys().any(differs) {
-            self.check_kind(iface, exists && former.kind(name) == iface.kind(name))?;
+            self.check_kind(iface, exists && previous.kind(name) == iface.kind(name))?;
             if iface.kind(name) == Kind::Bond {
-                self.apply_bond_mode(iface, former_mode.as_deref())?;
+                self.apply_bond_mode(iface, previous_mode.as_deref())?;
             }
         }
         Ok(())
@@ -133,17 +133,18 @@ impl DesiredInterface {
         self.ports.is_some() || iface.settings.contains_key(PORTS)
     }
 
-    fn check_options(&self, iface: &Interface, is_aware: bool) -> anyhow::Result<()> {
+    fn check_options(&self, iface: &Interface, is_vlan_aware: bool) -> anyhow::Result<()> {
         let name = &self.name;
         ensure!(
-            self.is_bridge(iface) || !is_aware,
+            self.is_bridge(iface) || !is_vlan_aware,
             "{name} is not a bridge, so it cannot be VLAN-aware: specify its ports"
         );
         let has_bond_options = self.mode.is_some() || self.primary.is_some() || self.hash_policy.is_some();
-        ensure!(iface.settings.contains_key(SLAVES) || !has_bond_options, "{name} is not a bond, so mode, primary and hash_policy do not apply: specify its slaves");
-        let is_same = self.vlan_id.is_none_or(|given| vlan_id_in_name(name).is_none_or(|id| given == id))
-            && self.parent.as_deref().is_none_or(|given| Some(given) == iface.parent(name));
-        ensure!(is_same, "the name {name} contradicts its parent or vlan_id: omit those options");
+        ensure!(iface.settings.contains_key(SLAVES) || !has_bond_options, "{name} is not a bond, so the options \"mode\", \"primary\" and \"hash_policy\" do not apply: specify \
+             its slaves");
+        let is_same = self.vlan_id.is_none_or(|requested| vlan_id_in_name(name).is_none_or(|id| requested == id))
+            && self.parent.as_deref().is_none_or(|requested| Some(requested) == iface.parent(name));
+        ensure!(is_same, "the name {name} contradicts the option \"parent\" or \"vlan_id\": omit those options");
         Ok(())
     }
 
@@ -155,7 +156,7 @@ impl DesiredInterface {
         let is_vlan = iface.parent(name).is_some();
         let kinds = [self.is_bridge(iface), is_bond, is_vlan];
         ensure!(
-            kinds.iter().filter(|is| **is).count() < 2,
+            kinds.iter().filter(|flag| **flag).count() < 2,
             "{name} cannot be more than one of bridge, bond and VLAN"
         );
         let has_bond_name = name.strip_prefix("bond").is_some_and(|number| number.parse::<u16>().is_ok());
@@ -163,7 +164,7 @@ impl DesiredInterface {
         ensure!(is_vlan || vlan_id_in_name(name).or(self.vlan_id).is_none(), "VLAN {name} needs a parent");
         if is_vlan {
             let id = vlan_id_in_name(name).or_else(|| iface.settings.get("vlan-id")?.parse().ok());
-            let id = id.with_context(|| format!("VLAN {name} needs a vlan_id, or a name such as vlan20"))?;
+            let id = id.with_context(|| format!("VLAN {name} needs the option \"vlan_id\", or a name such as vlan20"))?;
             ensure!((1..=4094).contains(&id), "VLAN {name} has the invalid ID {id}: it must be from 1 to 4094");
         }
         Ok(())
@@ -171,22 +172,22 @@ impl DesiredInterface {
 
     /// Reconciles the bond settings with the mode. A setting that does not apply is an error if it was requested, and
     /// is removed if it is left over from an earlier configuration.
-    fn apply_bond_mode(&self, iface: &mut Interface, former_mode: Option<&str>) -> anyhow::Result<()> {
+    fn apply_bond_mode(&self, iface: &mut Interface, previous_mode: Option<&str>) -> anyhow::Result<()> {
         let (name, mode) = (&self.name, iface.settings["bond-mode"].clone());
         ensure!(self.slaves.as_ref().is_none_or(|slaves| !slaves.is_empty()), "bond {name} needs at least one slave");
         let primary = iface.settings.get("bond-primary").map_or("", String::as_str);
         if mode != "active-backup" || !iface.members().contains(&primary) {
             ensure!(
                 self.primary.is_none(),
-                "primary on {name} requires mode active-backup and must be one of the bond's slaves"
+                "the option \"primary\" of {name} requires mode=active-backup and must be one of the bond's slaves"
             );
             iface.settings.remove("bond-primary");
         }
         if ![LACP, "balance-xor"].contains(&mode.as_str()) {
-            ensure!(self.hash_policy.is_none(), "mode {mode} of {name} does not support hash_policy");
+            ensure!(self.hash_policy.is_none(), "mode={mode} of {name} does not support the option \"hash_policy\"");
             iface.settings.remove("bond-xmit-hash-policy");
         }
-        if former_mode != Some(&mode) {
+        if previous_mode != Some(&mode) {
             let is_lacp_option = |line: &String| line.replace('_', "-").starts_with("bond-lacp");
             iface.custom_lines.iter_mut().for_each(|lines| lines.retain(|line| !is_lacp_option(line)));
             iface.custom_lines[0].extend((mode == LACP).then(|| FAST_LACP_RATE.to_owned()));
@@ -196,34 +197,34 @@ impl DesiredInterface {
 
     /// Parses the addresses given in `address` and `addresses`, dropping duplicates.
     pub(super) fn addresses(&self) -> anyhow::Result<Vec<IpNet>> {
-        let mut found: Vec<IpNet> = Vec::new();
+        let mut parsed: Vec<IpNet> = Vec::new();
         for text in self.address.iter().chain(self.addresses.iter().flatten()) {
             let address = text.trim().parse().ok().with_context(|| {
                 format!("address {text:?} of {} is not in CIDR notation: use a form such as \"10.10.2.21/24\"", self.name)
             })?;
-            found.extend(Some(address).filter(|address| !found.contains(address)));
+            parsed.extend(Some(address).filter(|address| !parsed.contains(address)));
         }
-        Ok(found)
+        Ok(parsed)
     }
 
     /// Returns whether the requested settings leave the interface without this address.
     pub(super) fn drops_address(&self, address: IpAddr) -> anyhow::Result<bool> {
-        let given: Vec<IpAddr> = self.addresses()?.iter().map(IpNet::addr).collect();
-        let is_decided = self.addresses.is_some() || given.iter().any(|own| family(*own) == family(address));
-        Ok(self.state == State::Absent || is_decided && !given.contains(&address))
+        let requested: Vec<IpAddr> = self.addresses()?.iter().map(IpNet::addr).collect();
+        let is_family_specified = self.addresses.is_some() || requested.iter().any(|other| family(*other) == family(address));
+        Ok(self.state == State::Absent || is_family_specified && !requested.contains(&address))
     }
 
     /// Returns the requested gateway for each address family: `None` if it is not specified, and `Some(None)` if it is
     /// to be removed.
     pub(super) fn gateways(&self) -> anyhow::Result<[Option<Option<IpAddr>>; 2]> {
-        let mut found = [None; 2];
+        let mut parsed = [None; 2];
         for (index, text) in [&self.gateway, &self.gateway6].into_iter().enumerate() {
             let Some(text) = text else { continue };
             let gateway =
                 Some(text).filter(|text| !text.is_empty()).map(|text| self.parse_gateway(text)).transpose()?;
-            found[gateway.map_or(index, family)] = Some(gateway);
+            parsed[gateway.map_or(index, family)] = Some(gateway);
         }
-        Ok(found)
+        Ok(parsed)
     }
 
     fn parse_gateway(&self, text: &str) -> anyhow::Result<IpAddr> {
@@ -255,42 +256,42 @@ impl DesiredInterface {
         let routes = self.routes.iter().flatten().map(|route| self.parse_route(route));
         let mut routes: Vec<Route> = routes.collect::<anyhow::Result<_>>()?;
         routes.retain(|route| !custom_routes.contains(route));
-        if let Some(route) = routes.iter().find(|route| custom_routes.iter().any(|own| own.destination == route.destination)) {
+        if let Some(route) = routes.iter().find(|route| custom_routes.iter().any(|custom| custom.destination == route.destination)) {
             bail!(
                 "a custom line in the interfaces file already gives {name} a different route to {}: change or remove \
                  that line",
                 route.destination
             );
         }
-        for (own, gateway) in self.gateways()?.into_iter().enumerate() {
-            let is_same_family = |address: &IpNet| family(address.addr()) == own;
-            let is_new = |address: &IpNet| !extra_addresses.contains(address) || iface.addresses[own].contains(address);
-            let given: Vec<IpNet> = addresses.iter().copied().filter(is_same_family).filter(is_new).collect();
-            let current = &iface.addresses[own];
-            let is_same = given.first() == current.first() && same_items(&given, current);
-            let is_replaced = (self.addresses.is_some() || !given.is_empty()) && !is_same;
+        for (family_index, gateway) in self.gateways()?.into_iter().enumerate() {
+            let is_same_family = |address: &IpNet| family(address.addr()) == family_index;
+            let is_new = |address: &IpNet| !extra_addresses.contains(address) || iface.addresses[family_index].contains(address);
+            let requested: Vec<IpNet> = addresses.iter().copied().filter(is_same_family).filter(is_new).collect();
+            let current = &iface.addresses[family_index];
+            let is_same = requested.first() == current.first() && same_items(&requested, current);
+            let is_replaced = (self.addresses.is_some() || !requested.is_empty()) && !is_same;
             if is_replaced || self.addresses.is_some() && addresses.is_empty() {
-                iface.methods[own].take_if(|method| ["dhcp", "dhcp6", "auto"].contains(&method.as_str()));
+                iface.methods[family_index].take_if(|method| ["dhcp", "dhcp6", "auto"].contains(&method.as_str()));
             }
             if is_replaced {
-                if given.is_empty() {
-                    iface.gateways[own] = None;
-                    iface.routes[own].clear();
+                if requested.is_empty() {
+                    iface.gateways[family_index] = None;
+                    iface.routes[family_index].clear();
                 }
-                iface.addresses[own] = given;
+                iface.addresses[family_index] = requested;
             }
             let is_custom =
-                |via: IpAddr| custom_routes.iter().any(|own| own.destination.prefix_len() == 0 && own.via == Some(via));
-            if let Some(gateway) = gateway.filter(|via| *via != iface.gateways[own] && !via.is_some_and(is_custom))
+                |via: IpAddr| custom_routes.iter().any(|custom| custom.destination.prefix_len() == 0 && custom.via == Some(via));
+            if let Some(gateway) = gateway.filter(|via| *via != iface.gateways[family_index] && !via.is_some_and(is_custom))
             {
                 let is_usable =
-                    gateway.is_none() || !iface.addresses[own].is_empty() || extra_addresses.iter().any(is_same_family);
+                    gateway.is_none() || !iface.addresses[family_index].is_empty() || extra_addresses.iter().any(is_same_family);
                 ensure!(is_usable, "{name} has a gateway but no address of the same family");
-                iface.gateways[own] = gateway;
+                iface.gateways[family_index] = gateway;
             }
-            let given: Vec<Route> = routes.iter().copied().filter(|route| is_same_family(&route.destination)).collect();
-            if self.routes.is_some() && !same_items(&given, &iface.routes[own]) {
-                iface.routes[own] = given;
+            let requested: Vec<Route> = routes.iter().copied().filter(|route| is_same_family(&route.destination)).collect();
+            if self.routes.is_some() && !same_items(&requested, &iface.routes[family_index]) {
+                iface.routes[family_index] = requested;
             }
         }
         Ok(())
@@ -311,13 +312,13 @@ fn expand_vlan_ids(ids: &str) -> BTreeSet<u16> {
     ids.split([',', ' ']).filter_map(range).flatten().collect()
 }
 
-fn yes_or_no(enabled: bool) -> &'static str {
-    if enabled { "yes" } else { "no" }
+fn yes_or_no(flag: bool) -> &'static str {
+    if flag { "yes" } else { "no" }
 }
 
 fn is_valid_name(name: &str) -> bool {
     (2..=15).contains(&name.len())
-        && name.bytes().all(|letter| letter.is_ascii_alphanumeric() || b"_.-".contains(&letter))
+        && name.bytes().all(|character| character.is_ascii_alphanumeric() || b"_.-".contains(&character))
         && name.as_bytes()[0].is_ascii_alphabetic()
 }
 
@@ -327,9 +328,9 @@ fn vlan_id_in_name(name: &str) -> Option<u16> {
 }
 
 /// Validates VLAN IDs and ranges and formats them as a `bridge-vids` value.
-fn format_vlans(given: &[String]) -> anyhow::Result<String> {
+fn format_vlans(requested: &[String]) -> anyhow::Result<String> {
     let words: Vec<&str> =
-        given.iter().flat_map(|text| text.split([',', ' '])).filter(|w| !w.is_empty()).collect();
+        requested.iter().flat_map(|text| text.split([',', ' '])).filter(|item| !item.is_empty()).collect();
     let id = |text: &str| text.parse::<u16>().ok().filter(|id| (2..=4094).contains(id));
     let is_valid = |word: &&str| match word.split_once('-') {
         Some((first, last)) => id(first).zip(id(last)).is_some_and(|(first, last)| first < last),
@@ -337,7 +338,7 @@ fn format_vlans(given: &[String]) -> anyhow::Result<String> {
     };
     ensure!(
         !words.is_empty() && words.iter().all(is_valid),
-        "vlans {given:?} must be IDs from 2 to 4094, or ranges such as 100-200"
+        "the values {requested:?} of the option \"vlans\" must be IDs from 2 to 4094, or ranges such as 100-200"
     );
     Ok(words.join(" "))
 }

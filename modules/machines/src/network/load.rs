@@ -9,7 +9,7 @@ use host::{Cmd, Deadline, Node, Progress};
 use tools::links::{self, Link, Route};
 use tools::pvesh;
 
-use super::{Change, foreign};
+use super::{Change, unmanaged};
 
 const RELOAD_TIMEOUT: Duration = Duration::from_secs(120);
 const SETTLE_TIMEOUT: Duration = Duration::from_secs(5);
@@ -22,42 +22,42 @@ pub(super) fn apply_staged(node: &Node, path: &str, change: &Change, known_misma
     anyhow::ensure!(!node.exists(STAGED), "Proxmox VE did not apply the staged file: {}", output.tail());
     let after = Interfaces::parse(&change.edited)?;
     remove_obsolete(node, &Interfaces::parse(&change.text)?, &after)?;
-    let is_relevant = |mismatch: &Mismatch| change.touched.contains(&mismatch.name) || !known_mismatches.contains(&mismatch.text);
+    let is_relevant = |mismatch: &Mismatch| change.changed_names.contains(&mismatch.name) || !known_mismatches.contains(&mismatch.text);
     // An unchanged interface that was down before may come up only partially, which is ignored.
     let was_up = |mismatch: &Mismatch| {
-        change.touched.contains(&mismatch.name) || !known_mismatches.contains(&format!("{} {DOWN}", mismatch.name))
+        change.changed_names.contains(&mismatch.name) || !known_mismatches.contains(&format!("{} {DOWN}", mismatch.name))
     };
-    let settled = Deadline::after(node, SETTLE_TIMEOUT).wait(node, "the network configuration to take effect", Duration::from_millis(200), || {
+    let wait_result = Deadline::after(node, SETTLE_TIMEOUT).wait(node, "the network configuration to take effect", Duration::from_millis(200), || {
         let pending = mismatches(node, &after)?.into_iter().filter(is_relevant).filter(was_up);
-        let pending: Vec<String> = pending.map(|found| found.text).collect();
+        let pending: Vec<String> = pending.map(|entry| entry.text).collect();
         Ok(if pending.is_empty() { Progress::Done(()) } else { Progress::Pending(pending.join("; ")) })
     });
     let errors = output.stdout.lines().chain(output.stderr.lines()).map(str::trim);
     let errors: Vec<&str> = errors.filter(|line| line.contains("error")).take(2).collect();
     match errors.is_empty() {
-        true => settled,
-        false => settled.with_context(|| format!("ifupdown2 reports {:?}", errors.join(" | "))),
+        true => wait_result,
+        false => wait_result.with_context(|| format!("ifupdown2 reports {:?}", errors.join(" | "))),
     }
 }
 
 /// Restores a previous file without using the API, because a rollback cannot rely on the services that the API needs.
 /// Returns the remaining mismatches, other than `known_mismatches`.
-pub(super) fn restore(node: &Node, text: &str, tried: &str, known_mismatches: &[String]) -> anyhow::Result<Vec<String>> {
+pub(super) fn restore(node: &Node, text: &str, new_text: &str, known_mismatches: &[String]) -> anyhow::Result<Vec<String>> {
     node.remove(STAGED)?;
     // Release 1.0.0 recorded the new file only after staging it.
-    if node.read(FILE)?.as_deref() == Some(text) && tried.is_empty() {
+    if node.read(FILE)?.as_deref() == Some(text) && new_text.is_empty() {
         return Ok(Vec::new());
     }
     node.rewrite(FILE, text.as_bytes())?;
-    let (file, tried) = (Interfaces::parse(text)?, Interfaces::parse(tried)?);
+    let (file, new_file) = (Interfaces::parse(text)?, Interfaces::parse(new_text)?);
     let mut remaining = Vec::new();
     // Several attempts are needed because a NIC that leaves a bond goes down after ifreload has configured it, and
     // loses its routes.
     for _ in 0..3 {
         node.run(&Cmd::new("ifreload", ["-a"], RELOAD_TIMEOUT))?;
-        remove_obsolete(node, &tried, &file)?;
+        remove_obsolete(node, &new_file, &file)?;
         remaining =
-            mismatches(node, &file)?.into_iter().map(|found| found.text).filter(|text| !known_mismatches.contains(text)).collect();
+            mismatches(node, &file)?.into_iter().map(|entry| entry.text).filter(|text| !known_mismatches.contains(text)).collect();
         if remaining.is_empty() {
             break;
         }
@@ -72,25 +72,25 @@ fn remove_obsolete(node: &Node, old: &Interfaces, new: &Interfaces) -> anyhow::R
     for (name, old_iface) in &old.by_name {
         let new_iface = new.by_name.get(name).unwrap_or(&empty);
         let Some(link) = links.iter().find(|link| link.is_named(name)) else { continue };
-        let ip = |kind: &str, object: String| {
+        let delete = |kind: &str, object: String| {
             node.run_ok(&Cmd::new("ip", [kind, "delete", &object, "dev", &link.name], SETTLE_TIMEOUT)).map(drop)
         };
         let routes = |iface: &Interface| [iface.routes.concat(), iface.custom_routes(name)].concat();
         for route in routes(old_iface).into_iter().filter(|route| route.destination.prefix_len() > 0) {
-            let is_desired = routes(new_iface).iter().any(|kept| kept.destination == route.destination);
+            let is_desired = routes(new_iface).iter().any(|other| other.destination == route.destination);
             if !is_desired
                 && links::routes(node)?.iter().any(|live| live.destination == route.destination && live.link == link.name)
             {
-                ip("route", route.destination.to_string())?;
+                delete("route", route.destination.to_string())?;
             }
         }
         // Addresses are removed in reverse order, because removing the first address of a network also removes the
         // others.
         for address in link.addresses.iter().rev() {
-            let has = |iface: &Interface| iface.addresses.iter().flatten().any(|own| own == address);
-            let is_kept = has(new_iface) || new.extra_addresses(without_alias(name)).contains(address);
-            if (has(old_iface) || old.extra_addresses(name).contains(address)) && !is_kept {
-                ip("address", address.to_string())?;
+            let has_address = |iface: &Interface| iface.addresses.iter().flatten().any(|configured| configured == address);
+            let is_kept = has_address(new_iface) || new.extra_addresses(without_alias(name)).contains(address);
+            if (has_address(old_iface) || old.extra_addresses(name).contains(address)) && !is_kept {
+                delete("address", address.to_string())?;
             }
         }
     }
@@ -106,13 +106,13 @@ pub(super) struct Mismatch {
 /// Compares the kernel state with `file` and returns all mismatches.
 pub(super) fn mismatches(node: &Node, file: &Interfaces) -> anyhow::Result<Vec<Mismatch>> {
     let (links, routes) = (links::links(node)?, links::routes(node)?);
-    let started = file.by_name.iter().filter(|(name, iface)| iface.is_auto && iface.kind(name) != Kind::Loopback);
+    let auto_interfaces = file.by_name.iter().filter(|(name, iface)| iface.is_auto && iface.kind(name) != Kind::Loopback);
     let mismatches_of = |(name, iface): (&String, &Interface)| {
         let name = name.clone();
         let texts = differences(without_alias(&name), iface, &links, &routes);
         texts.into_iter().map(move |text| Mismatch { name: name.clone(), text: format!("{name} {text}") })
     };
-    Ok(started.flat_map(mismatches_of).collect())
+    Ok(auto_interfaces.flat_map(mismatches_of).collect())
 }
 
 fn differences(name: &str, iface: &Interface, links: &[Link], routes: &[Route]) -> Vec<String> {
@@ -120,10 +120,10 @@ fn differences(name: &str, iface: &Interface, links: &[Link], routes: &[Route]) 
     let Some(link) = find(name).filter(|link| link.is_up) else { return vec![DOWN.to_owned()] };
     let mut found = Vec::new();
     let is_attached =
-        |member: &&str| find(member).is_some_and(|own| own.is_up && own.master.as_ref() == Some(&link.name));
-    let has_explicit_members = ["bond", "bridge"].contains(&link.kind.as_str()) && !foreign::has_pattern(iface);
+        |member: &&str| find(member).is_some_and(|member_link| member_link.is_up && member_link.master.as_ref() == Some(&link.name));
+    let has_explicit_members = ["bond", "bridge"].contains(&link.kind.as_str()) && !unmanaged::has_pattern(iface);
     found.extend(
-        iface.members().into_iter().filter(|m| has_explicit_members && !is_attached(m)).map(|m| format!("did not get {m}")),
+        iface.members().into_iter().filter(|port| has_explicit_members && !is_attached(port)).map(|port| format!("did not get {port}")),
     );
     let missing = iface.addresses.iter().flatten().filter(|address| !link.addresses.contains(address));
     found.extend(missing.map(|address| format!("did not get the address {address}")));

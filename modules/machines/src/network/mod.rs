@@ -6,7 +6,7 @@
 //! and they reject files that ifupdown2 accepts.
 
 pub mod files;
-mod foreign;
+mod unmanaged;
 mod safety;
 mod load;
 mod mtus;
@@ -38,7 +38,7 @@ pub struct Change {
     /// The content of the file after the change.
     pub edited: String,
     /// The names of the interfaces that change.
-    pub touched: Vec<String>,
+    pub changed_names: Vec<String>,
     /// The interfaces before the change. Like `after`, this includes the interfaces in sourced files.
     before: Interfaces,
     after: Interfaces,
@@ -52,13 +52,13 @@ pub fn prepare(node: &Node, desired: &[DesiredInterface], bridge: Option<&str>) 
     let links = links::links(node)?;
     let (text, _) = files::read(node, FILE)?;
     let mut before = files::parse_with_sourced(node, &text)?;
-    claim_routes(node, &mut before);
+    mark_legacy_routes(node, &mut before);
     let after = predict(&before, desired, bridge, &links)?;
-    let touched = before.differing(&after);
-    let mut change = Change { edited: text.clone(), text, touched, before, after, is_risky: false };
-    if !change.touched.is_empty() {
+    let changed_names = before.differing(&after);
+    let mut change = Change { edited: text.clone(), text, changed_names, before, after, is_risky: false };
+    if !change.changed_names.is_empty() {
         safety::ensure_safe(node, &change, &links)?;
-        change.edited = edit(&change.text, &change.after, &change.touched)
+        change.edited = edit(&change.text, &change.after, &change.changed_names)
             .with_context(|| format!("cannot change {FILE}"))?;
         change.is_risky = safety::may_break_connection(node, &change)?;
     }
@@ -75,29 +75,29 @@ pub fn predict(
     let after = plan::plan(before, desired, links)?;
     // A NIC that is requested with an address gets the address first, and then passes it to the bridge.
     match bridge.and_then(|name| plan::first_bridge(&after, name)) {
-        Some(first) => plan::plan(&after, &[first], links),
+        Some(bridge_request) => plan::plan(&after, &[bridge_request], links),
         None => Ok(after),
     }
 }
 
 /// Marks routes written by release 1.0.0 as managed. They look like user-defined routes, so they are treated as managed
 /// only if the audit log shows that 1.0.0 made the last change to their interface.
-fn claim_routes(node: &Node, file: &mut Interfaces) {
-    let mut claimed = file.clone();
-    claimed.by_name.iter_mut().for_each(|(name, iface)| iface.adopt_legacy_routes(name));
-    let names = file.differing(&claimed);
+fn mark_legacy_routes(node: &Node, file: &mut Interfaces) {
+    let mut marked = file.clone();
+    marked.by_name.iter_mut().for_each(|(name, iface)| iface.adopt_legacy_routes(name));
+    let names = file.differing(&marked);
     if names.is_empty() {
         return;
     }
     // Without an audit log the routes count as user-defined and are kept, so nothing is lost.
     let entries = log::read(node).unwrap_or_default().entries;
     for name in names {
-        let last = entries.iter().rfind(|entry| {
+        let last_change = entries.iter().rfind(|entry| {
             let concerns_interface =
-                entry["subjects"].as_array().is_some_and(|all| all.iter().any(|subject| *subject == *name));
+                entry["subjects"].as_array().is_some_and(|subjects| subjects.iter().any(|subject| *subject == *name));
             concerns_interface && entry["operation"] == OPERATION && entry["result"] == "succeeded"
         });
-        if last.is_some_and(|entry| entry["method"].is_null()) {
+        if last_change.is_some_and(|entry| entry["method"].is_null()) {
             file.entry(&name).adopt_legacy_routes(&name);
         }
     }
@@ -118,7 +118,7 @@ impl Change {
         let is_empty = |name: &String| {
             !self.before.by_name.contains_key(name) && self.after.by_name.get(name) == Some(&Interface::default())
         };
-        self.touched.iter().filter(|name| !is_empty(name)).cloned().collect()
+        self.changed_names.iter().filter(|name| !is_empty(name)).cloned().collect()
     }
 
     /// Applies the change and returns whether it is on trial. A change on trial is rolled back after `seconds`, unless
@@ -128,7 +128,7 @@ impl Change {
         // The next boot would load a staged file, so the trial must begin before the file is staged.
         let mut trial = Trial::begin(node, attempt, &self.text, &self.edited, seconds)?;
         let staged = node.write_like(STAGED, self.edited.as_bytes(), FILE);
-        match staged.and_then(|_| load::apply_staged(node, &path, self, trial.faults())) {
+        match staged.and_then(|_| load::apply_staged(node, &path, self, trial.known_mismatches())) {
             Ok(()) if self.is_risky => trial.await_connection(node).map(|()| true),
             Ok(()) => trial.confirm(node).map(|()| false),
             Err(error) => Err(trial.fail(node, &error)),

@@ -15,7 +15,7 @@ const DEFAULT_MTU: u32 = 1500;
 pub(super) fn inherit(
     file: &mut Interfaces,
     before: &Interfaces,
-    holders: &Masters,
+    masters: &Masters,
     name: &str,
     links: &[Link],
 ) {
@@ -33,7 +33,7 @@ pub(super) fn inherit(
     let with_address = members
         .iter()
         .filter(|member| has_address(member) || file.all_lower(member).into_iter().any(has_address));
-    let mtu_of = |member: &&str| live_nic_mtu(file, member, links).unwrap_or_else(|| effective(file, holders, member));
+    let mtu_of = |member: &&str| live_nic_mtu(file, member, links).unwrap_or_else(|| effective_mtu(file, masters, member));
     let mtu = with_address.map(mtu_of).min().or_else(|| members.iter().map(mtu_of).min());
     file.entry(name).settings.extend(mtu.filter(|mtu| *mtu != DEFAULT_MTU).map(|mtu| (MTU, mtu.to_string())));
 }
@@ -45,39 +45,39 @@ pub(super) fn adjust(
     present: &[&DesiredInterface],
     links: &[Link],
 ) -> anyhow::Result<()> {
-    let (holders, old_holders) = (&file.masters(), &before.masters());
+    let (masters, old_masters) = (&file.masters(), &before.masters());
     for name in present.iter().map(|iface| &iface.name) {
-        let is_same = effective(file, holders, name) == effective(before, old_holders, name)
+        let is_same = effective_mtu(file, masters, name) == effective_mtu(before, old_masters, name)
             && file.all_lower(name) == before.all_lower(name);
         if !is_same {
-            adjust_lower(file, [holders, old_holders], name, present, links)?;
+            adjust_lower(file, [masters, old_masters], name, present, links)?;
         }
     }
     // An `mtu` line is omitted if the interface already has that MTU without it.
     for name in present.iter().map(|iface| &iface.name) {
-        let is_unwritten = before.by_name.get(name).is_none_or(|old| old.mtu().is_none());
+        let had_no_mtu = before.by_name.get(name).is_none_or(|old| old.mtu().is_none());
         let live = links.iter().find(|link| link.is_named(name)).map(|link| link.mtu);
-        let Some(mtu) = file.by_name[name].mtu().filter(|mtu| is_unwritten && Some(*mtu) == live) else {
+        let Some(mtu) = file.by_name[name].mtu().filter(|mtu| had_no_mtu && Some(*mtu) == live) else {
             continue;
         };
         file.entry(name).settings.remove(MTU);
-        if effective(file, holders, name) != mtu {
+        if effective_mtu(file, masters, name) != mtu {
             file.entry(name).settings.insert(MTU, mtu.to_string());
         }
     }
     for (upper, _) in file.by_name.iter().filter(|(_, iface)| !iface.is_ovs()) {
         for lower in file.lower(upper) {
-            let pair = |file, holders| (effective(file, holders, upper), effective(file, holders, lower));
-            let (above, written) = pair(file, holders);
-            let is_new_member = holders.first(lower) == Some(upper) && old_holders.first(lower) != Some(upper);
-            let below = live_nic_mtu(file, lower, links)
+            let mtu_pair = |file, masters| (effective_mtu(file, masters, upper), effective_mtu(file, masters, lower));
+            let (upper_mtu, configured_mtu) = mtu_pair(file, masters);
+            let is_new_member = masters.first(lower) == Some(upper) && old_masters.first(lower) != Some(upper);
+            let lower_mtu = live_nic_mtu(file, lower, links)
                 .filter(|_| is_new_member)
-                .map_or(written, |live| live.min(written));
+                .map_or(configured_mtu, |live| live.min(configured_mtu));
             ensure!(
-                above <= below
-                    || before.lower(upper).contains(&lower) && pair(before, old_holders) == (above, below),
-                "the MTU {below} of {lower} is incompatible with the MTU {above} of {upper}, which is built on it: \
-                 set mtu on both"
+                upper_mtu <= lower_mtu
+                    || before.lower(upper).contains(&lower) && mtu_pair(before, old_masters) == (upper_mtu, lower_mtu),
+                "the MTU {lower_mtu} of {lower} is incompatible with the MTU {upper_mtu} of {upper}, which is built on it: \
+                 set the option \"mtu\" on both"
             );
         }
     }
@@ -88,7 +88,7 @@ pub(super) fn adjust(
 /// of its bond.
 fn adjust_lower(
     file: &mut Interfaces,
-    [holders, old_holders]: [&Masters; 2],
+    [masters, old_masters]: [&Masters; 2],
     name: &str,
     present: &[&DesiredInterface],
     links: &[Link],
@@ -101,16 +101,16 @@ fn adjust_lower(
             continue;
         }
         let configured_mtu = file.by_name.get(&lower).and_then(Interface::mtu).unwrap_or(DEFAULT_MTU);
-        let is_slave = is_bond && holders.first(&lower) == Some(name);
-        let is_given = present.iter().any(|other| other.name == lower && other.mtu.is_some());
-        let smallest = live_nic_mtu(file, &lower, links).filter(|_| !is_given).unwrap_or(configured_mtu).min(configured_mtu);
+        let is_slave = is_bond && masters.first(&lower) == Some(name);
+        let is_requested = present.iter().any(|other| other.name == lower && other.mtu.is_some());
+        let smallest = live_nic_mtu(file, &lower, links).filter(|_| !is_requested).unwrap_or(configured_mtu).min(configured_mtu);
         // An MTU below the default was lowered deliberately, because the network cannot carry larger packets.
-        let is_limit = smallest < DEFAULT_MTU && smallest < mtu && !(is_slave && old_holders.first(&lower) == Some(name));
+        let is_lowered = smallest < DEFAULT_MTU && smallest < mtu && !(is_slave && old_masters.first(&lower) == Some(name));
         let is_incompatible = configured_mtu < mtu || configured_mtu > mtu && is_slave;
         ensure!(
-            !(is_limit || is_incompatible && is_given),
+            !(is_lowered || is_incompatible && is_requested),
             "the MTU {smallest} of {lower} is incompatible with the MTU {mtu} of {name}, which is built on it: set the \
-             same mtu on both"
+             option \"mtu\" to the same value on both"
         );
         if is_incompatible {
             file.entry(&lower).settings.insert(MTU, mtu.to_string());
@@ -121,19 +121,19 @@ fn adjust_lower(
 
 /// Returns the MTU that a NIC got from DHCP or systemd, if the file does not set one.
 fn live_nic_mtu(file: &Interfaces, name: &str, links: &[Link]) -> Option<u32> {
-    let is_written = file.by_name.get(name).is_some_and(|iface| iface.mtu().is_some());
+    let has_mtu = file.by_name.get(name).is_some_and(|iface| iface.mtu().is_some());
     let link = links.iter().find(|link| link.is_named(name) && link.is_nic() && link.master.is_none())?;
-    Some(link.mtu).filter(|mtu| !is_written && *mtu > 0)
+    Some(link.mtu).filter(|mtu| !has_mtu && *mtu > 0)
 }
 
 /// Returns the MTU that ifupdown2 gives an interface: its own if configured, otherwise that of its bond or VLAN parent.
-fn effective<'a>(file: &'a Interfaces, holders: &'a Masters, mut name: &'a str) -> u32 {
+fn effective_mtu<'a>(file: &'a Interfaces, masters: &'a Masters, mut name: &'a str) -> u32 {
     for _ in 0..=file.by_name.len() {
         let iface = file.by_name.get(name);
         if let Some(mtu) = iface.and_then(|iface| iface.mtu().or_else(|| iface.option("ovs-mtu")?.parse().ok())) {
             return mtu;
         }
-        let bond = holders.first(name).filter(|holder| file.by_name[*holder].kind(holder) == Kind::Bond);
+        let bond = masters.first(name).filter(|master| file.by_name[*master].kind(master) == Kind::Bond);
         match bond.or(iface.map_or(vlan_parent_from_name(name), |iface| iface.parent(name))) {
             Some(next) => name = next,
             None => break,

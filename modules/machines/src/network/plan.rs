@@ -8,19 +8,19 @@ use formats::interfaces::{Masters, Interface, Interfaces, Kind, vlan_parent_from
 use tools::links::Link;
 
 use super::desired::{State, DesiredInterface};
-use super::{foreign, mtus, dependencies, addressing};
+use super::{unmanaged, mtus, dependencies, addressing};
 
 /// Returns a bridge on the interface with the preferred default gateway, or `None` if the node already has a bridge.
 pub(super) fn first_bridge(file: &Interfaces, name: &str) -> Option<DesiredInterface> {
     let has_bridge =
         file.by_name.iter().any(|(key, iface)| key == name || iface.kind(key) == Kind::Bridge || iface.is_ovs());
-    let with = |has: fn(&Interface) -> bool| {
-        let all = file.by_name.iter().filter(|(key, iface)| without_alias(key) != "lo" && has(iface));
-        all.min_by_key(|(_, iface)| dependencies::metric(iface))
+    let preferred_with = |predicate: fn(&Interface) -> bool| {
+        let candidates = file.by_name.iter().filter(|(key, iface)| without_alias(key) != "lo" && predicate(iface));
+        candidates.min_by_key(|(_, iface)| dependencies::metric(iface))
     };
-    let (port, _) = with(|iface| iface.gateways[0].is_some())
-        .or_else(|| with(|iface| iface.gateways[1].is_some()))
-        .or_else(|| with(|iface| iface.addresses.iter().any(|all| !all.is_empty())))?;
+    let (port, _) = preferred_with(|iface| iface.gateways[0].is_some())
+        .or_else(|| preferred_with(|iface| iface.gateways[1].is_some()))
+        .or_else(|| preferred_with(|iface| iface.addresses.iter().any(|addresses| !addresses.is_empty())))?;
     (!has_bridge).then(|| DesiredInterface::bridge(name, without_alias(port)))
 }
 
@@ -31,7 +31,7 @@ pub(super) fn plan(before: &Interfaces, desired: &[DesiredInterface], links: &[L
         bail!("{} is listed twice: put all of its settings in one entry", duplicate.name);
     }
     ensure!(!names.iter().any(|name| *name == "lo"), "the loopback interface lo cannot be changed");
-    let desired = desired.iter().map(|iface| foreign::without_unmanaged(iface, before, links));
+    let desired = desired.iter().map(|iface| unmanaged::without_unmanaged(iface, before, links));
     let desired: Vec<DesiredInterface> = desired.collect::<anyhow::Result<_>>()?;
     let (mut present, absent): (Vec<&DesiredInterface>, Vec<&DesiredInterface>) =
         desired.iter().partition(|iface| iface.state == State::Present);
@@ -45,18 +45,18 @@ pub(super) fn plan(before: &Interfaces, desired: &[DesiredInterface], links: &[L
         after.by_name.entry(iface.name.clone()).and_modify(|removed| removed.settings.clear());
     }
     // No interface gains or loses a member after this point.
-    let holders = after.masters();
+    let masters = after.masters();
     for iface in &present {
-        attach_members(&mut after, before, &holders, &iface.name)?;
+        attach_members(&mut after, before, &masters, &iface.name)?;
     }
     present.sort_by_cached_key(|iface| after.all_lower(&iface.name).len());
     for iface in &present {
-        mtus::inherit(&mut after, before, &holders, &iface.name, links);
+        mtus::inherit(&mut after, before, &masters, &iface.name, links);
     }
     for iface in &present {
-        addressing::take_over_members(&mut after, before, &holders, &iface.name, &desired, links)?;
+        addressing::take_over_members(&mut after, before, &masters, &iface.name, &desired, links)?;
     }
-    addressing::assign_addresses(&mut after, before, &holders, &desired)?;
+    addressing::assign_addresses(&mut after, before, &masters, &desired)?;
     for iface in &absent {
         remove(&mut after, before, &iface.name, &absent, links)?;
     }
@@ -64,28 +64,28 @@ pub(super) fn plan(before: &Interfaces, desired: &[DesiredInterface], links: &[L
     for iface in &present {
         enable_at_boot(&mut after, before, &iface.name, links)?;
     }
-    foreign::ensure_untouched(before, &after, links)?;
+    unmanaged::ensure_untouched(before, &after, links)?;
     dependencies::ensure_met(before, &after)?;
     Ok(after)
 }
 
 /// Returns the ports or slaves that the change adds to an interface.
 pub(super) fn new_members(file: &Interfaces, before: &Interfaces, name: &str) -> Vec<String> {
-    let [all, old_members] =
+    let [members, old_members] =
         [file, before].map(|file| file.by_name.get(name).map(Interface::members).unwrap_or_default());
-    all.into_iter().filter(|member| !old_members.contains(member)).map(str::to_owned).collect()
+    members.into_iter().filter(|member| !old_members.contains(member)).map(str::to_owned).collect()
 }
 
 /// Checks that the new members of an interface are suitable and belong to no other interface, and makes new slaves
 /// start at boot.
-fn attach_members(file: &mut Interfaces, before: &Interfaces, holders: &Masters, name: &str) -> anyhow::Result<()> {
+fn attach_members(file: &mut Interfaces, before: &Interfaces, masters: &Masters, name: &str) -> anyhow::Result<()> {
     ensure!(!file.all_lower(name).contains(&name), "{name} would be built on itself: check its ports and slaves");
     let is_bond = file.by_name[name].kind(name) == Kind::Bond;
     for member in new_members(file, before, name) {
-        if let Some(holder) = holders.all(&member).iter().find(|other| *other != name) {
+        if let Some(master) = masters.all(&member).iter().find(|other| *other != name) {
             bail!(
-                "{member} belongs to {holder} on this node: choose another NIC for {name}, or change the members of \
-                 {holder}"
+                "{member} belongs to {master} on this node: choose another NIC for {name}, or change the members of \
+                 {master}"
             );
         }
         if is_bond {
@@ -108,14 +108,14 @@ fn remove(
     absent: &[&DesiredInterface],
     links: &[Link],
 ) -> anyhow::Result<()> {
-    let Some(former) = before.by_name.get(name) else { return Ok(()) };
+    let Some(old_iface) = before.by_name.get(name) else { return Ok(()) };
     let is_kept = |upper: &&String| !absent.iter().any(|removed| removed.name == **upper);
     if let Some(upper) = file.by_name.keys().filter(|upper| file.all_lower(upper).contains(&name)).find(is_kept) {
         bail!("{upper} is built on {name}: change or remove that interface too");
     }
     file.by_name.retain(|key, _| key != name && without_alias(key) != name);
     let is_virtual = links.iter().any(|link| link.is_named(name) && !link.is_nic() && !link.kind.is_empty());
-    if former.kind(name) == Kind::Nic && !is_virtual && without_alias(name) == name {
+    if old_iface.kind(name) == Kind::Nic && !is_virtual && without_alias(name) == name {
         file.entry(name);
     }
     Ok(())
@@ -126,21 +126,21 @@ fn remove(
 fn enable_at_boot(file: &mut Interfaces, before: &Interfaces, name: &str, links: &[Link]) -> anyhow::Result<()> {
     let (empty, old, new) = (Interface::default(), before.by_name.get(name), &file.by_name[name]);
     let old_lower = old.map(|_| before.all_lower(name)).unwrap_or_default();
-    let is_below =
-        |file: &Interfaces| file.by_name.iter().any(|(own, iface)| iface.is_auto && file.all_lower(own).contains(&name));
+    let is_used_by_auto_interface =
+        |file: &Interfaces| file.by_name.iter().any(|(upper, iface)| iface.is_auto && file.all_lower(upper).contains(&name));
     let is_bare = new.kind(name) == Kind::Nic && new.addresses.iter().all(Vec::is_empty);
     let is_unchanged =
-        old.unwrap_or(&empty) == new && (new.is_auto || new.is_ovs() || is_bare || is_below(before));
+        old.unwrap_or(&empty) == new && (new.is_auto || new.is_ovs() || is_bare || is_used_by_auto_interface(before));
     let mut needed: Vec<&str> =
         file.all_lower(name).into_iter().filter(|interface_name| !is_unchanged && !old_lower.contains(interface_name)).collect();
     needed.extend((!is_unchanged || old.is_none()).then_some(name));
     let needed: Vec<String> =
         needed.into_iter().filter(|interface_name| vlan_parent_from_name(interface_name).is_none()).map(str::to_owned).collect();
-    let is_unused = is_unchanged && old.is_none() && (!is_below(file) || is_below(before));
+    let is_unused = is_unchanged && old.is_none() && (!is_used_by_auto_interface(file) || is_used_by_auto_interface(before));
     for interface_name in needed {
-        let own = file.entry(&interface_name);
+        let entry = file.entry(&interface_name);
         // An interface with user-defined lines may be created by those lines, as a tunnel is.
-        let is_nic = own.kind(&interface_name) == Kind::Nic && own.custom_lines.iter().all(Vec::is_empty);
+        let is_nic = entry.kind(&interface_name) == Kind::Nic && entry.custom_lines.iter().all(Vec::is_empty);
         if is_nic && !links.iter().any(|link| link.is_named(&interface_name)) {
             let nics: Vec<&str> =
                 links.iter().filter(|link| link.is_nic()).map(|link| &*link.name).collect();

@@ -32,14 +32,14 @@ pub(super) fn ensure_safe(node: &Node, change: &Change, links: &[Link]) -> anyho
     for (path, file) in files::sourced(node, &Interfaces::parse(&change.text)?)? {
         let is_configured =
             |name: &&String| file.by_name.get(*name).is_some_and(|iface| *iface != Interface::default());
-        if let Some(name) = change.touched.iter().find(is_configured) {
+        if let Some(name) = change.changed_names.iter().find(is_configured) {
             bail!(
                 "{name} is configured in {path}, which Proxmox VE does not read: move it to the main file first"
             );
         }
     }
     let node_name = names::own_name(node)?;
-    for name in change.touched.iter().filter(|name| !change.after.by_name.contains_key(*name)) {
+    for name in change.changed_names.iter().filter(|name| !change.after.by_name.contains_key(*name)) {
         let is_guest = |link: &&Link| {
             link.master.as_ref() == Some(name) && !change.before.all_lower(name).contains(&&*link.name)
         };
@@ -52,7 +52,7 @@ pub(super) fn ensure_safe(node: &Node, change: &Change, links: &[Link]) -> anyho
             );
         }
     }
-    for name in &change.touched {
+    for name in &change.changed_names {
         for member in plan::new_members(&change.after, &change.before, name) {
             let master =
                 links.iter().find(|link| link.is_named(&member)).and_then(|link| link.master.as_ref());
@@ -74,7 +74,7 @@ pub(super) fn ensure_safe(node: &Node, change: &Change, links: &[Link]) -> anyho
 /// Refuses a new gateway that would displace an existing default route. ifupdown2 replaces a default route with the
 /// same metric, even one that comes from DHCP or a user-defined line.
 fn ensure_default_routes_kept(node: &Node, change: &Change) -> anyhow::Result<()> {
-    let Change { before, after, touched, .. } = change;
+    let Change { before, after, changed_names, .. } = change;
     // Each address family is paired with the kernel's default metric for it.
     for (family, default_metric) in [(0, 0), (1, 1024)] {
         let has_gateway = |file: &Interfaces, name: &str| {
@@ -82,13 +82,13 @@ fn ensure_default_routes_kept(node: &Node, change: &Change) -> anyhow::Result<()
         };
         let count = |file: &Interfaces| file.by_name.keys().filter(|name| has_gateway(file, name)).count();
         let keeps_route = |link: &String| {
-            !touched.contains(link)
+            !changed_names.contains(link)
                 || after
                     .by_name
                     .get(link)
                     .is_some_and(|iface| iface.methods[family].is_some() || !iface.addresses[family].is_empty())
         };
-        for name in touched.iter().filter(|name| has_gateway(after, name) && count(after) > count(before)) {
+        for name in changed_names.iter().filter(|name| has_gateway(after, name) && count(after) > count(before)) {
             let (new, metric) = (&after.by_name[name], u64::from(dependencies::metric(&after.by_name[name])));
             let is_replaced = |route: &links::Route| {
                 route.destination.prefix_len() == 0
@@ -130,13 +130,13 @@ fn ensure_networks_kept(node: &Node, change: &Change) -> anyhow::Result<()> {
         let text = node.pmxcfs().read(path)?.unwrap_or_default();
         let lines =
             text.lines().filter(|line| keys.iter().any(|key| line.trim().replace(' ', "_").starts_with(key)));
-        let words = lines.flat_map(|line| line.split([' ', '\t', ',', '=']));
-        anyhow::Ok(words.filter_map(|word| word.parse().ok()).collect::<Vec<IpNet>>())
+        let fields = lines.flat_map(|line| line.split([' ', '\t', ',', '=']));
+        anyhow::Ok(fields.filter_map(|field| field.parse().ok()).collect::<Vec<IpNet>>())
     };
     let addresses = |file: &Interfaces| {
-        let all =
+        let subnets =
             file.by_name.iter().flat_map(|(name, iface)| [iface.addresses.concat(), file.extra_addresses(name)].concat());
-        all.collect::<Vec<IpNet>>()
+        subnets.collect::<Vec<IpNet>>()
     };
     let (old_addresses, new_addresses) = (addresses(&change.before), addresses(&change.after));
     let mut needed =
@@ -145,12 +145,12 @@ fn ensure_networks_kept(node: &Node, change: &Change) -> anyhow::Result<()> {
         needed
             .push(("its OSDs use", networks("/etc/pve/ceph.conf", &["public_network", "cluster_network"])?));
     }
-    for (why, networks) in needed {
+    for (purpose, networks) in needed {
         for network in networks {
-            let is_in = |all: &[IpNet]| all.iter().any(|net| network.contains(&net.addr()));
+            let has_address_in = |subnets: &[IpNet]| subnets.iter().any(|net| network.contains(&net.addr()));
             ensure!(
-                !is_in(&old_addresses) || is_in(&new_addresses),
-                "the node would have no address in {network}, which {why}: keep an address in that network on any \
+                !has_address_in(&old_addresses) || has_address_in(&new_addresses),
+                "the node would have no address in {network}, which {purpose}: keep an address in that network on any \
                  interface"
             );
         }
@@ -158,14 +158,14 @@ fn ensure_networks_kept(node: &Node, change: &Change) -> anyhow::Result<()> {
     let mounts = node.read("/proc/mounts")?.unwrap_or_default();
     let routes =
         change.after.by_name.iter().flat_map(|(name, iface)| [iface.routes.concat(), iface.custom_routes(name)].concat());
-    let reached: Vec<IpNet> = routes.map(|route| route.destination).chain(new_addresses).collect();
+    let reachable: Vec<IpNet> = routes.map(|route| route.destination).chain(new_addresses).collect();
     for mount in mounts.lines() {
         let server =
-            mount.split([' ', ',']).find_map(|word| word.strip_prefix("addr=")?.parse::<IpAddr>().ok());
+            mount.split([' ', ',']).find_map(|field| field.strip_prefix("addr=")?.parse::<IpAddr>().ok());
         let Some(server) = server else { continue };
-        let reaches = |all: &[IpNet]| all.iter().any(|network| network.contains(&server));
+        let reaches = |subnets: &[IpNet]| subnets.iter().any(|network| network.contains(&server));
         ensure!(
-            !reaches(&old_addresses) || reaches(&reached),
+            !reaches(&old_addresses) || reaches(&reachable),
             "the node would leave the network of {server}, from which {} is mounted: keep an address in that \
              network, or add a route to it",
             mount.split(' ').nth(1).unwrap_or_default()
@@ -186,7 +186,7 @@ fn ensure_addresses_kept(node: &Node, node_name: &str, change: &Change) -> anyho
         ("corosync uses", corosync_addresses.clone()),
         ("a Ceph monitor uses", monitor_addresses.map(|address| address.trim().to_owned()).collect()),
     ];
-    for (why, addresses) in needed {
+    for (purpose, addresses) in needed {
         for address in addresses.iter().filter_map(|text| text.parse::<IpAddr>().ok()) {
             // A bridge without ports that duplicates a NIC's address is no substitute for that NIC.
             let [old_owner, new_owner] = [&change.before, &change.after].map(|file| {
@@ -196,14 +196,14 @@ fn ensure_addresses_kept(node: &Node, node_name: &str, change: &Change) -> anyho
             ensure!(
                 new_owner.is_some_and(|(is_connected, _)| is_connected || !was_connected)
                     || change.after.owners(address).contains(&owner),
-                "{owner} would lose {address}, which {why}: keep that address on this or another interface"
+                "{owner} would lose {address}, which {purpose}: keep that address on this or another interface"
             );
         }
     }
     let owners =
         corosync_addresses.iter().filter_map(|text| text.parse().ok()).flat_map(|ip| change.before.owners(ip));
     let mut corosync_interfaces = owners.flat_map(|owner| change.before.all_lower(owner).into_iter().chain([owner]));
-    if let Some(name) = corosync_interfaces.find(|name| change.touched.iter().any(|touched| touched == name)) {
+    if let Some(name) = corosync_interfaces.find(|name| change.changed_names.iter().any(|changed| changed == name)) {
         ensure!(
             !is_ha_active(node, node_name)?,
             "{name} carries corosync traffic, and HA would reset {node_name} if that traffic is interrupted: disarm HA \
@@ -216,7 +216,7 @@ fn ensure_addresses_kept(node: &Node, node_name: &str, change: &Change) -> anyho
 /// Returns the client and server addresses of the SSH connection that requested the change.
 fn connection_addresses(node: &Node) -> Option<(IpAddr, IpAddr)> {
     let connection = audit::ssh_connection(node)?;
-    let mut addresses = connection.split(' ').step_by(2).map(|word| word.split('%').next()?.parse().ok());
+    let mut addresses = connection.split(' ').step_by(2).map(|field| field.split('%').next()?.parse().ok());
     addresses.next()?.zip(addresses.next()?)
 }
 
@@ -245,5 +245,5 @@ pub(super) fn may_break_connection(node: &Node, change: &Change) -> anyhow::Resu
             || new.gateways.iter().any(Option::is_some)
             || networks.any(|network| network.contains(&client) || hop.is_some_and(|hop| network.contains(&hop)))
     };
-    Ok(change.touched.iter().any(is_risky))
+    Ok(change.changed_names.iter().any(is_risky))
 }

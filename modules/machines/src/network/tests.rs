@@ -47,7 +47,7 @@ fn planned(text: &str, desired: Value, bridge: Option<&str>) -> anyhow::Result<S
 
 fn stanza(text: &str, desired: Value, name: &str) -> String {
     let edited = planned(text, desired, None).unwrap();
-    let matching = edited.split("\n\n").filter(|part| part.contains(&format!("iface {name} ")));
+    let matching = edited.split("\n\n").filter(|block| block.contains(&format!("iface {name} ")));
     matching.flat_map(str::lines).map(str::trim).collect::<Vec<_>>().join("\n")
 }
 
@@ -154,11 +154,11 @@ fn nics_share_or_move_an_address_only_if_both_are_listed() {
 
 #[test]
 fn address_does_not_move_implicitly_between_vlans_of_the_same_nic() {
-    let first = |length: u8| format!("auto eno2.10\niface eno2.10 inet static\n address 10.0.0.1/{length}\n");
-    let second = |name: &str, length: u8| json!([{"name": name, "address": format!("10.0.0.1/{length}")}]);
-    assert_refused(&first(24), second("eno2.20", 24), "list eno2.10 too");
+    let existing = |length: u8| format!("auto eno2.10\niface eno2.10 inet static\n address 10.0.0.1/{length}\n");
+    let request = |name: &str, length: u8| json!([{"name": name, "address": format!("10.0.0.1/{length}")}]);
+    assert_refused(&existing(24), request("eno2.20", 24), "list eno2.10 too");
     for name in ["eno2.20", "eno2"] {
-        assert!(planned(&first(32), second(name, 32), None).unwrap().contains(&first(32)));
+        assert!(planned(&existing(32), request(name, 32), None).unwrap().contains(&existing(32)));
     }
 }
 
@@ -325,7 +325,7 @@ fn invalid_requests_are_refused() {
             "mixes IPv4 and IPv6",
         ),
         (json!([{"name": "lagg0", "slaves": ["eno2"]}]), "a name such as bond0"),
-        (bond(json!({"mode": "lacp", "primary": "eno2"})), "requires mode active-backup"),
+        (bond(json!({"mode": "lacp", "primary": "eno2"})), "requires mode=active-backup"),
         (json!([{"name": "vlan20"}]), "needs a parent"),
         (json!([{"name": "eno2.4095"}]), "from 1 to 4094"),
         (json!([{"name": "eno2.20", "vlan_id": 21}]), "contradicts"),

@@ -36,19 +36,19 @@ const STABLE_PERIOD: Duration = Duration::from_secs(6);
 #[serde(default)]
 pub(super) struct Trial {
     version: u32,
-    /// The ID of the attempt. A caller that repeats the same ID does not get a second try.
+    /// The ID of the attempt. A rolled-back change is not applied again for a caller that repeats the same ID.
     attempt: String,
     /// The `SSH_CONNECTION` value of the caller that made the change. Set once the node has loaded the new file.
     connection: Option<String>,
-    former: String,
+    #[serde(rename = "former")] previous_text: String,
     /// The content of the new file.
-    tried: String,
+    #[serde(rename = "tried")] new_text: String,
     /// The mismatches between the kernel state and the previous file that existed before the change.
-    faults: Vec<String>,
+    #[serde(rename = "faults")] known_mismatches: Vec<String>,
     /// The corosync links that were connected before the change, as link number and peer node ID.
     links: Vec<(u8, u32)>,
     /// Why the change was rolled back.
-    undone: Option<String>,
+    #[serde(rename = "undone")] rollback_reason: Option<String>,
     /// Whether the rollback has been reported to the attempt that made the change.
     is_reported: bool,
 }
@@ -74,14 +74,14 @@ pub fn lock(node: &Node) -> anyhow::Result<Lock> {
 
 /// Returns whether an earlier change is still on trial.
 pub fn is_pending(node: &Node) -> anyhow::Result<bool> {
-    Ok(Trial::read(node)?.is_some_and(|trial| trial.undone.is_none()))
+    Ok(Trial::read(node)?.is_some_and(|trial| trial.rollback_reason.is_none()))
 }
 
 /// Confirms or rolls back an earlier change if possible. Returns an error if the change was made by this `attempt` and
 /// failed.
 pub fn resolve_pending(node: &Node, attempt: &str) -> anyhow::Result<TrialStatus> {
     let Some(mut trial) = Trial::read(node)? else { return Ok(TrialStatus::Clear) };
-    if trial.undone.is_none() {
+    if trial.rollback_reason.is_none() {
         match &trial.connection {
             None => trial.roll_back(node, "the change was interrupted")?,
             Some(original) if audit::ssh_connection(node).as_ref() == Some(original) => return Ok(TrialStatus::OnTrial),
@@ -92,23 +92,23 @@ pub fn resolve_pending(node: &Node, attempt: &str) -> anyhow::Result<TrialStatus
         return Err(trial.report(node)?);
     }
     node.remove(STATE_FILE)?;
-    Ok(trial.undone.filter(|_| !trial.is_reported).map_or(TrialStatus::Clear, TrialStatus::RolledBack))
+    Ok(trial.rollback_reason.filter(|_| !trial.is_reported).map_or(TrialStatus::Clear, TrialStatus::RolledBack))
 }
 
 /// The entry point of the rollback unit. Restores the previous file and returns a message for the log.
 pub fn run_rollback_unit(node: &Node) -> anyhow::Result<String> {
     let _lock = lock(node)?;
-    let Some(mut trial) = Trial::read(node)?.filter(|trial| trial.undone.is_none()) else {
+    let Some(mut trial) = Trial::read(node)?.filter(|trial| trial.rollback_reason.is_none()) else {
         return ROLLBACK.clear(node).map(|()| "no network change is awaiting confirmation".to_owned());
     };
-    let why = match trial.connection {
+    let reason = match trial.connection {
         Some(_) => {
             "no new connection was made after the change. Check the VLANs, cables, gateway and switch"
         }
         None => "the change was interrupted",
     };
-    trial.roll_back(node, why)?;
-    Ok(trial.undone.unwrap_or_default())
+    trial.roll_back(node, reason)?;
+    Ok(trial.rollback_reason.unwrap_or_default())
 }
 
 impl Trial {
@@ -116,17 +116,17 @@ impl Trial {
     pub(super) fn begin(
         node: &Node,
         attempt: &str,
-        former: &str,
-        tried: &str,
+        previous_text: &str,
+        new_text: &str,
         seconds: u64,
     ) -> anyhow::Result<Self> {
-        let faults = load::mismatches(node, &Interfaces::parse(former)?)?;
+        let mismatches = load::mismatches(node, &Interfaces::parse(previous_text)?)?;
         let trial = Self {
             version: 1,
             attempt: attempt.to_owned(),
-            former: former.to_owned(),
-            tried: tried.to_owned(),
-            faults: faults.into_iter().map(|mismatch| mismatch.text).collect(),
+            previous_text: previous_text.to_owned(),
+            new_text: new_text.to_owned(),
+            known_mismatches: mismatches.into_iter().map(|mismatch| mismatch.text).collect(),
             links: connected_links(node)?,
             ..Self::default()
         };
@@ -136,8 +136,8 @@ impl Trial {
     }
 
     /// Returns the mismatches between the kernel state and the previous file that existed before the change.
-    pub(super) fn faults(&self) -> &[String] {
-        &self.faults
+    pub(super) fn known_mismatches(&self) -> &[String] {
+        &self.known_mismatches
     }
 
     /// Records that the new file is loaded and that a new connection must confirm it.
@@ -148,25 +148,25 @@ impl Trial {
 
     /// Keeps the new configuration if all previously connected corosync links are up, and otherwise rolls it back.
     pub(super) fn confirm(&mut self, node: &Node) -> anyhow::Result<()> {
-        let mut since = node.monotonic();
-        let wait =
+        let mut stable_since = node.monotonic();
+        let wait_result =
             Deadline::after(node, LINK_TIMEOUT).wait(node, "the corosync links to reconnect", Duration::from_millis(250), || {
                 let current = connected_links(node)?;
                 if let Some((link, id)) = self.links.iter().find(|link| !current.contains(link)) {
-                    since = node.monotonic();
+                    stable_since = node.monotonic();
                     return Ok(Progress::Pending(format!("link {link} to node {id} is down")));
                 }
-                let is_stable = self.links.is_empty() || node.monotonic() >= since + STABLE_PERIOD;
+                let is_stable = self.links.is_empty() || node.monotonic() >= stable_since + STABLE_PERIOD;
                 Ok(if is_stable {
                     Progress::Done(())
                 } else {
                     Progress::Pending("a link reconnected too recently to be considered stable".to_owned())
                 })
             });
-        if let Err(error) = wait {
+        if let Err(error) = wait_result {
             return Err(self.fail(node, &error));
         }
-        if let Err(error) = node.write_like(files::BACKUP, self.former.as_bytes(), FILE) {
+        if let Err(error) = node.write_like(files::BACKUP, self.previous_text.as_bytes(), FILE) {
             return Err(self.fail(node, &error));
         }
         node.remove(STATE_FILE)?;
@@ -175,10 +175,10 @@ impl Trial {
 
     /// Rolls the change back immediately and returns an error that describes both the cause and the rollback.
     pub(super) fn fail(&mut self, node: &Node, error: &anyhow::Error) -> anyhow::Error {
-        let why = format!("{error:#}");
-        let reported = self.roll_back(node, &why).and_then(|()| self.report(node));
+        let reason = format!("{error:#}");
+        let reported = self.roll_back(node, &reason).and_then(|()| self.report(node));
         reported.unwrap_or_else(|error| {
-            anyhow!("{why}. The rollback also failed, and the node will keep retrying it: {error:#}")
+            anyhow!("{reason}. The rollback also failed, and the node will keep retrying it: {error:#}")
         })
     }
 
@@ -187,14 +187,14 @@ impl Trial {
     fn report(&mut self, node: &Node) -> anyhow::Result<anyhow::Error> {
         self.is_reported = true;
         if self.attempt.is_empty() { node.remove(STATE_FILE).map(drop) } else { self.save(node) }?;
-        Ok(anyhow!(self.undone.clone().unwrap_or_default()))
+        Ok(anyhow!(self.rollback_reason.clone().unwrap_or_default()))
     }
 
-    fn roll_back(&mut self, node: &Node, why: &str) -> anyhow::Result<()> {
-        let remaining = load::restore(node, &self.former, &self.tried, &self.faults)?;
-        self.undone = Some(match remaining.is_empty() {
-            true => format!("the previous network configuration was restored: {why}"),
-            false => format!("{why}. The previous file was restored, but {}: reboot the node", remaining.join("; ")),
+    fn roll_back(&mut self, node: &Node, reason: &str) -> anyhow::Result<()> {
+        let remaining = load::restore(node, &self.previous_text, &self.new_text, &self.known_mismatches)?;
+        self.rollback_reason = Some(match remaining.is_empty() {
+            true => format!("the previous network configuration was restored: {reason}"),
+            false => format!("{reason}. The previous file was restored, but {}: reboot the node", remaining.join("; ")),
         });
         self.save(node)?;
         ROLLBACK.clear(node)
@@ -213,8 +213,8 @@ impl Trial {
 
 fn connected_links(node: &Node) -> anyhow::Result<Vec<(u8, u32)>> {
     let links = cfgtool::query(node, LINK_TIMEOUT)?.unwrap_or_default().links;
-    let up = links.iter().flat_map(|link| {
+    let connected = links.iter().flat_map(|link| {
         link.peers.iter().filter(|peer| peer.connected).map(|peer| (link.number, peer.nodeid))
     });
-    Ok(up.collect())
+    Ok(connected.collect())
 }

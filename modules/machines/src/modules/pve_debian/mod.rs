@@ -55,11 +55,11 @@ fn install(node: &Node, is_check: bool, args: Args) -> Result<Outcome, Failure> 
         Session::begin(node, args.timeout, is_check, Request::KIND, |_| debian::TARGET.to_owned())?;
     session.audit = args.audit;
     session.describe_attempt(&args.cluster_name, None, vec![session.facts.node.clone()]);
-    let mut is_reboot_due = !is_check && session.inspect("look at the last reboot", boot::confirm_reboot)?;
-    let stage = session.inspect("look how far it is", debian::next_stage)?;
+    let mut is_reboot_due = !is_check && session.inspect("confirm the last reboot", boot::confirm_reboot)?;
+    let stage = session.inspect("determine the installation stage", debian::next_stage)?;
     if stage != Some(Stage::Done) {
         let guests = session.facts.guests.len();
-        session.inspect("look for guests and a cluster", |node| debian::ensure_not_in_use(node, guests))?;
+        session.inspect("check for guests and cluster membership", |node| debian::ensure_not_in_use(node, guests))?;
     }
     let mut report = Outcome::changed("");
     if stage == Some(Stage::Kernel) && !is_reboot_due {
@@ -69,7 +69,7 @@ fn install(node: &Node, is_check: bool, args: Args) -> Result<Outcome, Failure> 
         "Proxmox VE would be installed, with at most two reboots"
     } else {
         if stage == Some(Stage::Cleanup) {
-            session.inspect("switch off the enterprise source", prepare::disable_enterprise_unless_subscribed)?;
+            session.inspect("disable the enterprise repository", prepare::disable_enterprise_unless_subscribed)?;
         }
         if !is_reboot_due && stage != Some(Stage::Done) {
             session.perform(request)?;
@@ -83,13 +83,13 @@ fn install(node: &Node, is_check: bool, args: Args) -> Result<Outcome, Failure> 
 
 /// Runs the checks. Returns their results and the services and data found, or refuses with a list of all failed checks.
 fn run_checks(session: &mut Session<'_>, args: &Args, is_check: bool) -> Result<Outcome, Failure> {
-    let usage = session.inspect("look at services and data", Usage::inspect)?;
+    let usage = session.inspect("inspect services and data", Usage::inspect)?;
     let request = args.request();
     let subject =
         Subject::new(session.node, &request, &args.interfaces, args.first_bridge.as_deref(), &usage);
     let ignore = comma_list::split(&args.ignore);
     let selection = Selection::ignoring(&ignore);
-    let checks = session.inspect("check the machine", |_| {
+    let checks = session.inspect("check the host", |_| {
         selection.ensure_known(CHECKS).map(|()| selection.run(CHECKS, &subject))
     })?;
     session.warnings.extend(warning_lines(&checks));

@@ -111,7 +111,7 @@ fn assert_requests_reboot(fake: &Fake) {
 fn debian_kernel_stays_the_default_until_confirmation_and_is_removed_last() {
     let fake = debian_host();
     let read = |path: &str| fake.machine().read(path);
-    let has_run = |end: &str| fake.calls().iter().any(|line| line.ends_with(end));
+    let has_run = |suffix: &str| fake.calls().iter().any(|line| line.ends_with(suffix));
     assert_requests_reboot(&fake);
     assert_requests_reboot(&fake);
     assert!(read(GRUB_DEFAULTS).contains(DEBIAN) && read(GRUB_DEFAULTS).contains("GRUB_DISABLE_SUBMENU=y"));
@@ -129,11 +129,11 @@ fn debian_kernel_stays_the_default_until_confirmation_and_is_removed_last() {
     assert!(!has_run("os-prober"));
 
     boot(&fake, PROXMOX);
-    let last = call(&fake);
+    let final_run = call(&fake);
     assert_eq!(
-        (last.get("reboot"), last.get("is_installed")),
+        (final_run.get("reboot"), final_run.get("is_installed")),
         (Some(&json!(false)), Some(&json!(true))),
-        "{last:?}"
+        "{final_run:?}"
     );
     assert!(
         has_run("dpkg --remove -- linux-headers-amd64 linux-image-amd64 os-prober")
@@ -179,10 +179,10 @@ fn rollback_unit_starts_before_any_package_and_rolls_back_without_a_connection()
         }
         let status = fake.machine().read(STATUS);
         fake.write(STATUS, status + "Package: a\nStatus: install ok half-configured\nVersion: 1\n\n");
-        let earlier = fake.calls().len();
+        let earlier_calls = fake.calls().len();
         assert_requests_reboot(&fake);
-        let first = |part: &str| fake.calls()[earlier..].iter().position(|line| line.contains(part)).unwrap();
-        assert!(first("start --no-block sddc-pve-undo-boot") < first("--configure -a").min(first("--yes")));
+        let position_of = |fragment: &str| fake.calls()[earlier_calls..].iter().position(|line| line.contains(fragment)).unwrap();
+        assert!(position_of("start --no-block sddc-pve-undo-boot") < position_of("--configure -a").min(position_of("--yes")));
         boot::run_rollback_unit(&fake.node()).unwrap();
         assert!(has_rebooted(&fake));
         boot(&fake, [DEBIAN, PROXMOX][stage]);
@@ -388,7 +388,7 @@ fn host_that_has_since_joined_a_cluster_or_has_guests_is_not_rebooted() {
 
 #[test]
 fn url_with_credentials_is_refused_and_not_shown() {
-    let refusal = |option: &str, url: &str| {
+    let is_refused = |option: &str, url: &str| {
         let fake = debian_host();
         let arguments =
             invocation(&MODULE, json!({"cluster_name": "oracle", "name": "pve1.example.com", option: url}));
@@ -396,10 +396,10 @@ fn url_with_credentials_is_refused_and_not_shown() {
         assert!(!message.contains("s3cret"), "{message}");
         message.contains("auth.conf.d") && fake.calls().is_empty()
     };
-    assert!(refusal("mirror", "https://me:s3cret@mirror.example.com/debian"));
-    assert!(refusal("mirror", "https://me:s3cret/x@mirror.example.com/debian"));
-    assert!(refusal("key", "https://s3cret@mirror.example.com/key.gpg"));
-    assert!(!refusal("mirror", "https://mirror.example.com/at@2026/debian"));
+    assert!(is_refused("mirror", "https://me:s3cret@mirror.example.com/debian"));
+    assert!(is_refused("mirror", "https://me:s3cret/x@mirror.example.com/debian"));
+    assert!(is_refused("key", "https://s3cret@mirror.example.com/key.gpg"));
+    assert!(!is_refused("mirror", "https://mirror.example.com/at@2026/debian"));
 }
 
 #[test]

@@ -31,7 +31,7 @@ fn configure(node: &Node, is_check: bool, args: &Args, steps: &mut Steps) -> any
     let plan_change = || network::prepare(node, &args.interfaces, args.first_bridge.as_deref());
     if is_check {
         let change = plan_change()?;
-        let is_due = !change.touched.is_empty() || trial::is_pending(node)?;
+        let is_due = !change.changed_names.is_empty() || trial::is_pending(node)?;
         return Ok(outcome(&change, "would configure", change.edited.clone()).with("is_due", is_due));
     }
     let _lock = trial::lock(node)?;
@@ -44,7 +44,7 @@ fn configure(node: &Node, is_check: bool, args: &Args, steps: &mut Steps) -> any
         status => status == TrialStatus::Confirmed,
     };
     let change = plan_change()?;
-    if change.touched.is_empty() {
+    if change.changed_names.is_empty() {
         return Ok(match is_confirmed {
             true => Outcome::changed("a new connection confirmed the network change").with("on_trial", 0),
             false => outcome(&change, "", String::new()),
@@ -52,7 +52,7 @@ fn configure(node: &Node, is_check: bool, args: &Args, steps: &mut Steps) -> any
     }
     args.audit.ensure_writable(node)?;
     let applied =
-        steps.attempt(node, "set up the networks", || change.apply(node, &args.attempt, args.undo_after));
+        steps.attempt(node, "configure the network", || change.apply(node, &args.attempt, args.undo_after));
     let entry = Entry {
         cluster: args.cluster_name.clone(),
         operation: network::OPERATION.to_owned(),
@@ -67,7 +67,7 @@ fn configure(node: &Node, is_check: bool, args: &Args, steps: &mut Steps) -> any
 }
 
 fn outcome(change: &Change, verb: &str, after: String) -> Outcome {
-    let outcome = match change.touched.is_empty() {
+    let outcome = match change.changed_names.is_empty() {
         true => Outcome::unchanged("the network configuration is up to date"),
         false => Outcome::changed(format!("{verb} {}", change.subjects().join(", ")))
             .diff(Diff::text(FILE, &change.text, after))

@@ -69,8 +69,8 @@ fn unmarked_route_is_user_defined_unless_the_first_release_wrote_it() {
             ..Entry::for_cluster("oracle", vec!["vmbr0".to_owned()])
         };
         operation::audit::append(&fake.node(), entry).unwrap();
-        let listed = json!({"name": "vmbr0", "routes": [{"to": "10.9.0.0/16", "via": "10.88.0.2"}]});
-        assert_eq!(call(&fake, &listed, "a")["changed"], false);
+        let with_route = json!({"name": "vmbr0", "routes": [{"to": "10.9.0.0/16", "via": "10.88.0.2"}]});
+        assert_eq!(call(&fake, &with_route, "a")["changed"], false);
         assert_eq!(call(&fake, &json!({"name": "vmbr0", "routes": []}), "a")["changed"], is_managed);
         assert_eq!(fake.machine().read(FILE), if is_managed { INSTALLED } else { &text });
     }

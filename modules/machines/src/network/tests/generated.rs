@@ -110,10 +110,10 @@ fn cases() -> impl Strategy<Value = Case> {
                 1 => case.sourced.extend([gap, &text.replace("\n ", indent)]),
                 _ => case.main.extend([gap, &text.replace("\n ", indent)]),
             }
-            let mut is_given = (0..64).cycle().map(|bit| (mask_a | mask_b) >> bit & 1 == 1);
+            let mut is_included = (0..64).cycle().map(|bit| (mask_a | mask_b) >> bit & 1 == 1);
             for mut iface in described.as_array().unwrap().iter().cloned() {
-                iface.as_object_mut().unwrap().retain(|key, _| key == "name" || is_given.next().unwrap());
-                case.described.extend(is_given.next().unwrap().then_some(iface));
+                iface.as_object_mut().unwrap().retain(|key, _| key == "name" || is_included.next().unwrap());
+                case.described.extend(is_included.next().unwrap().then_some(iface));
             }
         }
         case.main.push_str("\nsource /etc/network/interfaces.d/*\n");
@@ -145,7 +145,7 @@ fn check(test: impl Fn(&Case, &dyn Fn(&str, &[Value]) -> Change)) {
 fn describing_the_current_network_changes_nothing() {
     check(|case, plan_change| {
         let change = plan_change(&case.main, &case.described);
-        assert_eq!((change.touched, &change.edited), (Vec::new(), &case.main));
+        assert_eq!((change.changed_names, &change.edited), (Vec::new(), &case.main));
     });
 }
 
@@ -156,8 +156,8 @@ fn adding_and_removing_a_bridge_restores_the_file_byte_for_byte() {
             json!({"name": "vmbr9", "ports": [], "addresses": ["10.9.0.1/24", "fd00:9::1/64"], "mtu": 1400});
         let desired = [&case.described[..], &[bridge]].concat();
         let added = plan_change(&case.main, &desired);
-        assert_eq!(added.touched, ["vmbr9"]);
-        assert_eq!(plan_change(&added.edited, &desired).touched, [""; 0]);
+        assert_eq!(added.changed_names, ["vmbr9"]);
+        assert_eq!(plan_change(&added.edited, &desired).changed_names, [""; 0]);
         assert_eq!(plan_change(&added.edited, &[json!({"name": "vmbr9", "state": "absent"})]).edited, case.main);
     });
 }

@@ -24,12 +24,12 @@ const MANAGERS: [(&str, &[&str]); 3] = [
 ];
 /// A copy of the interfaces file as it was before the first rollback.
 pub(super) const FAILED_CONFIG: &str = "/etc/network/interfaces.failed-sddc-pve";
-const RESOLVER: &str = "/etc/resolv.conf";
+const RESOLV_CONF: &str = "/etc/resolv.conf";
 const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The changes needed to move a host's network configuration into the main interfaces file.
 #[derive(Debug)]
-pub(super) struct Adoption {
+pub(super) struct NetworkConversion {
     /// The parsed main file after the change.
     pub(super) file: Interfaces,
     /// The text of the main file after the change.
@@ -40,45 +40,45 @@ pub(super) struct Adoption {
     pub(super) links: Vec<Link>,
     kernel_state: Interfaces,
     /// Interfaces whose addresses were not configured in any file.
-    adopted: Vec<String>,
+    converted: Vec<String>,
     /// Routes that cannot be expressed in the file.
     unsupported_routes: Vec<links::Route>,
 }
 
-impl Adoption {
+impl NetworkConversion {
     /// Inspects the host's network and plans the changes. `node_address` is made static even if it was assigned by a
     /// router.
     pub(super) fn plan(node: &Node, node_address: IpAddr) -> anyhow::Result<Self> {
         let (links, routes) = (links::links(node)?, links::routes(node)?);
         let (kernel_state, unsupported_routes) = from_kernel(&links, &routes, node_address);
-        let (former, before) = files::read(node, FILE)?;
-        let combined = files::parse_with_sourced(node, &former)?;
+        let (original_text, before) = files::read(node, FILE)?;
+        let combined = files::parse_with_sourced(node, &original_text)?;
         let (mut file, mut changed_files) = (before.clone(), Vec::new());
         for (path, mut sourced) in files::sourced(node, &before)? {
-            let is_adopted = |name: &String| kernel_state.by_name.contains_key(without_alias(name));
-            let moved: Vec<String> = sourced.by_name.keys().filter(|name| is_adopted(name)).cloned().collect();
+            let is_converted = |name: &String| kernel_state.by_name.contains_key(without_alias(name));
+            let moved: Vec<String> = sourced.by_name.keys().filter(|name| is_converted(name)).cloned().collect();
             if moved.iter().any(|name| name != "lo") {
-                sourced.by_name.retain(|name, _| !is_adopted(name));
+                sourced.by_name.retain(|name, _| !is_converted(name));
                 file.by_name.extend(moved.iter().map(|name| (name.clone(), combined.by_name[name].clone())));
                 let text = edit(&files::read(node, &path)?.0, &sourced, &moved)?;
                 changed_files.push((path, text));
             }
         }
-        let mut adopted = Vec::new();
+        let mut converted = Vec::new();
         for (name, live) in &kernel_state.by_name {
             let old_addresses = file.entry(name).addresses.clone();
             merge(name, file.entry(name), live, &links);
-            adopted.extend((old_addresses != file.by_name[name].addresses).then(|| name.clone()));
+            converted.extend((old_addresses != file.by_name[name].addresses).then(|| name.clone()));
         }
         let text = if node.exists(FILE) {
-            edit(&former, &file, &before.differing(&file))?
+            edit(&original_text, &file, &before.differing(&file))?
         } else {
             if node.list("/etc/network/interfaces.d")?.is_empty() {
                 file.add_source("/etc/network/interfaces.d/*");
             }
             file.to_string()
         };
-        if text != former {
+        if text != original_text {
             // The main file is written first, so that an interruption leaves an interface in two files rather than in
             // none.
             changed_files.insert(0, (FILE.to_owned(), text.clone()));
@@ -86,26 +86,26 @@ impl Adoption {
         let units = services::query(node, &MANAGERS.map(|(unit, _)| unit), TIMEOUT)?;
         let managers =
             MANAGERS.into_iter().map(|(unit, _)| unit).filter(|unit| units[*unit].is_active()).collect();
-        Ok(Self { file, text, changed_files, managers, links, kernel_state, adopted, unsupported_routes })
+        Ok(Self { file, text, changed_files, managers, links, kernel_state, converted, unsupported_routes })
     }
 
-    /// Lists the links, routes and rules that are not adopted and may have been created by a network manager that will
-    /// be disabled, or by DHCP.
-    pub(super) fn not_adopted(&self, node: &Node) -> anyhow::Result<Vec<String>> {
+    /// Lists the links, routes and rules that are not converted and may have been created by DHCP or by a network
+    /// manager that will be disabled.
+    pub(super) fn not_converted(&self, node: &Node) -> anyhow::Result<Vec<String>> {
         let has_manager = !self.managers.is_empty();
         let is_omitted = |link: &&Link| {
             let has_addressing = has_manager && (!link.addresses.is_empty() || is_misnamed(link));
             has_addressing && link.kind != "bridge" && !self.file.by_name.contains_key(&link.name)
         };
         let links = self.links.iter().filter(is_omitted).map(|link| link.name.clone());
-        let routes = self.unsupported_routes.iter().filter(|route| self.adopted.contains(&route.link)).map(|route| {
+        let routes = self.unsupported_routes.iter().filter(|route| self.converted.contains(&route.link)).map(|route| {
             let hop = route.via.map(|via| format!(" via {via}")).unwrap_or_default();
             format!("the route to {}{hop} on {}", route.destination, route.link)
         });
         let is_lost =
-            |special: &links::AdvancedRouting| special.link.as_ref().map_or(has_manager, |link| self.adopted.contains(link));
-        let specials = links::advanced_routing(node)?.into_iter().filter(is_lost).map(|special| special.text);
-        Ok(links.chain(routes).chain(specials).collect())
+            |routing: &links::AdvancedRouting| routing.link.as_ref().map_or(has_manager, |link| self.converted.contains(link));
+        let advanced = links::advanced_routing(node)?.into_iter().filter(is_lost).map(|routing| routing.text);
+        Ok(links.chain(routes).chain(advanced).collect())
     }
 
     /// Writes the files. They describe the kernel's current state, so a reboot is safe at any point.
@@ -119,11 +119,11 @@ impl Adoption {
             related_units.iter().map(|unit_name| (*unit_name).to_owned()).chain([format!("{unit}.service")])
         });
         record.managers = units.collect();
-        record.plain = self.kernel_state.to_string();
+        record.kernel_config = self.kernel_state.to_string();
         let is_leased = self.links.iter().any(|link| !link.leased.is_empty());
-        if record.resolver.is_none() && (is_leased || !self.managers.is_empty()) {
+        if record.resolv_conf.is_none() && (is_leased || !self.managers.is_empty()) {
             // The systemd-resolved stub resolver has no name servers once the network manager is disabled.
-            record.resolver = node.read("/run/systemd/resolve/resolv.conf")?.or(node.read(RESOLVER)?);
+            record.resolv_conf = node.read("/run/systemd/resolve/resolv.conf")?.or(node.read(RESOLV_CONF)?);
         }
         record.save(node)?;
         node.create_public_dir("/etc/network/interfaces.d")?;
@@ -136,8 +136,8 @@ pub(super) fn switch_to_ifupdown2(node: &Node, record: &Record) -> anyhow::Resul
     // When it is installed, the Proxmox ifupdown2 package stages a rewritten file, which may be missing addresses.
     node.remove(STAGED)?;
     services::systemctl(node, &["enable", "networking.service"], TIMEOUT)?;
-    // systemd is not reloaded: a running manager that is found to be masked is killed by its watchdog, and its lease is
-    // lost.
+    // systemd is not reloaded, because a running network manager that turns out to be masked would be killed by its
+    // watchdog and lose its lease.
     systemctl_managers(node, record, "mask")
 }
 
@@ -149,7 +149,7 @@ pub(super) fn roll_back(node: &Node, record: &Record) -> anyhow::Result<()> {
         node.write_like(FAILED_CONFIG, &node.read_bytes(FILE)?.unwrap_or_default(), FILE)?;
     }
     // The rollback must not fail because a file cannot be parsed.
-    let text = rollback_file_with_manager(record).ok().flatten().unwrap_or_else(|| record.plain.clone());
+    let text = rollback_file_with_manager(record).ok().flatten().unwrap_or_else(|| record.kernel_config.clone());
     node.rewrite(FILE, text.as_bytes())?;
     systemctl_managers(node, record, "unmask")
 }
@@ -160,15 +160,15 @@ fn rollback_file_with_manager(record: &Record) -> anyhow::Result<Option<String>>
     let Some(original) = record.originals.get(FILE).filter(|_| !record.managers.is_empty()) else {
         return Ok(None);
     };
-    let (before, kernel_state) = (Interfaces::parse(original)?, Interfaces::parse(&record.plain)?);
+    let (before, kernel_state) = (Interfaces::parse(original)?, Interfaces::parse(&record.kernel_config)?);
     let mut after = before.clone();
     for text in record.originals.values() {
         for (name, iface) in &Interfaces::parse(text)?.by_name {
             let name = without_alias(name);
             let has_addressing = iface.methods != [None, None] || !iface.addresses.concat().is_empty();
-            let own = kernel_state.all_lower(name).into_iter().chain([name]).filter(|_| has_addressing && name != "lo");
-            for (name, live) in own.filter_map(|name| kernel_state.by_name.get_key_value(name)) {
-                after.by_name.retain(|own, _| without_alias(own) != name);
+            let affected = kernel_state.all_lower(name).into_iter().chain([name]).filter(|_| has_addressing && name != "lo");
+            for (name, live) in affected.filter_map(|name| kernel_state.by_name.get_key_value(name)) {
+                after.by_name.retain(|key, _| without_alias(key) != name);
                 after.by_name.insert(name.clone(), live.clone());
             }
         }
@@ -184,14 +184,14 @@ fn systemctl_managers(node: &Node, record: &Record, verb: &str) -> anyhow::Resul
 
 /// Stores the name servers in a regular /etc/resolv.conf, because the Proxmox VE web interface edits that file.
 pub(super) fn keep_name_servers(node: &Node, record: &Record) -> anyhow::Result<()> {
-    let Some(text) = &record.resolver else { return Ok(()) };
+    let Some(text) = &record.resolv_conf else { return Ok(()) };
     let lines =
         text.lines().filter(|line| !line.trim().is_empty() && !line.starts_with('#') && *line != "search .");
     let text: String = lines.flat_map(|line| [line, "\n"]).collect();
-    if node.path(RESOLVER).is_symlink() {
-        node.remove(RESOLVER)?;
+    if node.path(RESOLV_CONF).is_symlink() {
+        node.remove(RESOLV_CONF)?;
     }
-    node.write(RESOLVER, text.as_bytes(), FileMode::Public).map(drop)
+    node.write(RESOLV_CONF, text.as_bytes(), FileMode::Public).map(drop)
 }
 
 fn is_host_interface(link: &Link) -> bool {
@@ -208,7 +208,7 @@ fn is_misnamed(link: &Link) -> bool {
 /// Builds an interfaces file from the kernel state. It contains every bond, every NIC, VLAN and bridge that has an
 /// address, and the interfaces below them. Also returns the routes that the file cannot express.
 fn from_kernel(links: &[Link], routes: &[links::Route], node_address: IpAddr) -> (Interfaces, Vec<links::Route>) {
-    let mut all = Interfaces::default();
+    let mut interfaces = Interfaces::default();
     let host_links = || links.iter().filter(|link| is_host_interface(link));
     for link in host_links() {
         let members = host_links().filter(|other| other.master.as_ref() == Some(&link.name));
@@ -220,16 +220,16 @@ fn from_kernel(links: &[Link], routes: &[links::Route], node_address: IpAddr) ->
             if default_mac(link, &iface, links).is_some_and(|expected| *expected != link.mac) {
                 iface.custom_lines[0].push(format!("hwaddress {}", link.mac));
             }
-            *all.entry(&link.name) = iface;
+            *interfaces.entry(&link.name) = iface;
         }
     }
-    let (mut kept, mut unsupported_routes) = (Vec::<&links::Route>::new(), Vec::new());
+    let (mut kept_routes, mut unsupported_routes) = (Vec::<&links::Route>::new(), Vec::new());
     for route in routes {
-        let Some(iface) = all.by_name.get_mut(&route.link) else { continue };
+        let Some(iface) = interfaces.by_name.get_mut(&route.link) else { continue };
         let family = family(route.destination.addr());
         let is_own_network =
             route.via.is_none() && iface.addresses[family].iter().any(|net| net.trunc() == route.destination);
-        let preferred = kept.iter().find(|other| other.destination == route.destination);
+        let preferred = kept_routes.iter().find(|other| other.destination == route.destination);
         if is_own_network
             || preferred.is_some_and(|other| (other.via, &other.link) == (route.via, &route.link))
         {
@@ -239,7 +239,7 @@ fn from_kernel(links: &[Link], routes: &[links::Route], node_address: IpAddr) ->
             unsupported_routes.extend((!route.is_advertised).then(|| route.clone()));
             continue;
         }
-        kept.push(route);
+        kept_routes.push(route);
         match route.via.filter(|_| route.destination.prefix_len() == 0) {
             Some(gateway) => iface.gateways[family] = Some(gateway),
             None => iface.routes[family].push(Route { destination: route.destination, via: route.via }),
@@ -247,12 +247,12 @@ fn from_kernel(links: &[Link], routes: &[links::Route], node_address: IpAddr) ->
     }
     let is_used =
         |name: &str, iface: &Interface| iface.kind(name) == Kind::Bond || !iface.addresses.concat().is_empty();
-    let used = all.by_name.iter().filter(|(name, iface)| is_used(name, iface));
-    let used = used.flat_map(|(name, _)| all.all_lower(name).into_iter().chain([name.as_str()]));
+    let used = interfaces.by_name.iter().filter(|(name, iface)| is_used(name, iface));
+    let used = used.flat_map(|(name, _)| interfaces.all_lower(name).into_iter().chain([name.as_str()]));
     let used: Vec<String> = used.map(str::to_owned).collect();
-    all.by_name.retain(|name, _| used.contains(name));
-    *all.entry("lo") = Interface::loopback();
-    (all, unsupported_routes)
+    interfaces.by_name.retain(|name, _| used.contains(name));
+    *interfaces.entry("lo") = Interface::loopback();
+    (interfaces, unsupported_routes)
 }
 
 /// Returns the MAC address that a link gets without a `hwaddress` line. This matters because a hosting provider's
@@ -306,54 +306,54 @@ fn interface_from_link(link: &Link, members: &str, node_address: IpAddr) -> Inte
 
 /// Merges the kernel state into a configured interface. Static settings are kept as written, provided that ifupdown2
 /// interprets them in the same way.
-fn merge(name: &str, written: &mut Interface, live: &Interface, links: &[Link]) {
-    if *written == Interface::default() {
-        return written.clone_from(live);
+fn merge(name: &str, configured: &mut Interface, live: &Interface, links: &[Link]) {
+    if *configured == Interface::default() {
+        return configured.clone_from(live);
     }
-    merge_members(name, written, live, links);
+    merge_members(name, configured, live, links);
     // Without an `mtu` line ifupdown2 sets 1500, even on a bridge whose port has a different MTU.
-    if let Some(mtu) = live.settings.get(MTU).filter(|_| written.mtu().is_none()) {
-        written.settings.insert(MTU, mtu.clone());
+    if let Some(mtu) = live.settings.get(MTU).filter(|_| configured.mtu().is_none()) {
+        configured.settings.insert(MTU, mtu.clone());
     }
-    if let Some(mac) = live.option("hwaddress").filter(|_| written.option("hwaddress").is_none()) {
-        written.custom_lines[0].push(format!("hwaddress {mac}"));
+    if let Some(mac) = live.option("hwaddress").filter(|_| configured.option("hwaddress").is_none()) {
+        configured.custom_lines[0].push(format!("hwaddress {mac}"));
     }
     for family in 0..2 {
-        let is_dhcp = written.methods[family].take_if(|method| method == "dhcp").is_some();
-        if is_dhcp || written.addresses[family].is_empty() && !live.addresses[family].is_empty() {
-            written.is_auto = true;
-            written.methods[family] = None;
-            written.addresses[family].clone_from(&live.addresses[family]);
-            written.gateways[family] = live.gateways[family];
-            let existing_routes = written.custom_routes(name);
-            written.routes[family] =
+        let is_dhcp = configured.methods[family].take_if(|method| method == "dhcp").is_some();
+        if is_dhcp || configured.addresses[family].is_empty() && !live.addresses[family].is_empty() {
+            configured.is_auto = true;
+            configured.methods[family] = None;
+            configured.addresses[family].clone_from(&live.addresses[family]);
+            configured.gateways[family] = live.gateways[family];
+            let existing_routes = configured.custom_routes(name);
+            configured.routes[family] =
                 live.routes[family].iter().copied().filter(|route| !existing_routes.contains(route)).collect();
             // DHCP may also have set the MTU.
-            written.settings.extend(live.settings.get(MTU).map(|mtu| (MTU, mtu.clone())));
+            configured.settings.extend(live.settings.get(MTU).map(|mtu| (MTU, mtu.clone())));
         }
     }
 }
 
 /// Makes a bond or bridge list all of its current members. cloud-init specifies the bond on each NIC instead, which
 /// ifenslave allows, but ifupdown2 releases every slave that the bond does not list (`addons/bond.py`).
-fn merge_members(name: &str, written: &mut Interface, live: &Interface, links: &[Link]) {
-    if live.kind(name) == Kind::Nic && written.option("bond-master").is_some() {
-        written.is_auto = true;
-        written.settings.retain(|key, _| !key.starts_with("bond-"));
+fn merge_members(name: &str, configured: &mut Interface, live: &Interface, links: &[Link]) {
+    if live.kind(name) == Kind::Nic && configured.option("bond-master").is_some() {
+        configured.is_auto = true;
+        configured.settings.retain(|key, _| !key.starts_with("bond-"));
         let is_bond_option = |line: &String| line.starts_with("bond-") || line.starts_with("bond_");
-        written.custom_lines.iter_mut().for_each(|lines| lines.retain(|line| !is_bond_option(line)));
+        configured.custom_lines.iter_mut().for_each(|lines| lines.retain(|line| !is_bond_option(line)));
     }
-    if live.members().iter().all(|member| written.members().contains(member)) {
+    if live.members().iter().all(|member| configured.members().contains(member)) {
         return;
     }
-    let is_other = |member: &&str| links.iter().any(|link| link.is_named(member) && !is_host_interface(link));
-    let members = live.members().into_iter().chain(written.members().into_iter().filter(is_other));
+    let is_unmanaged = |member: &&str| links.iter().any(|link| link.is_named(member) && !is_host_interface(link));
+    let members = live.members().into_iter().chain(configured.members().into_iter().filter(is_unmanaged));
     let members = members.collect::<Vec<_>>().join(" ");
     let bond_settings = live.settings.iter().filter(|(key, _)| key.starts_with("bond-") && **key != "bond-miimon");
-    written.settings.extend(bond_settings.map(|(key, value)| (*key, value.clone())));
-    written.settings.insert(if live.kind(name) == Kind::Bond { SLAVES } else { PORTS }, members);
-    if let Some(rate) = live.option("bond-lacp-rate").filter(|_| written.option("bond-lacp-rate").is_none()) {
-        written.custom_lines[0].push(format!("bond-lacp-rate {rate}"));
+    configured.settings.extend(bond_settings.map(|(key, value)| (*key, value.clone())));
+    configured.settings.insert(if live.kind(name) == Kind::Bond { SLAVES } else { PORTS }, members);
+    if let Some(rate) = live.option("bond-lacp-rate").filter(|_| configured.option("bond-lacp-rate").is_none()) {
+        configured.custom_lines[0].push(format!("bond-lacp-rate {rate}"));
     }
-    written.normalise();
+    configured.normalise();
 }

@@ -16,8 +16,8 @@ const EXTERNAL_KINDS: [&str; 5] = ["bridge", "bond", "openvswitch", "wireguard",
 pub(super) fn without_unmanaged(desired: &DesiredInterface, file: &Interfaces, links: &[Link]) -> anyhow::Result<DesiredInterface> {
     let find = |name: &str| links.iter().find(|link| link.is_named(name));
     for name in desired.names().filter(|name| !file.by_name.contains_key(*name)) {
-        if let Some(written) = find(name).and_then(|link| file.by_name.keys().find(|key| link.is_named(key))) {
-            bail!("{name} is called {written} in this node's interfaces file: use that name instead");
+        if let Some(configured_name) = find(name).and_then(|link| file.by_name.keys().find(|key| link.is_named(key))) {
+            bail!("{name} is called {configured_name} in this node's interfaces file: use that name instead");
         }
     }
     let (name, mut desired) = (&desired.name, desired.clone());
@@ -31,12 +31,12 @@ pub(super) fn without_unmanaged(desired: &DesiredInterface, file: &Interfaces, l
         _ if has_pattern(iface) => "specifies its ports with a pattern",
         "bridge" | "bond" if is_created_by_commands => "is created by custom lines in the interfaces file",
         _ => {
-            let given = [(&desired.ports, "bridge"), (&desired.slaves, "bond")];
-            let given = given.into_iter().find_map(|(members, kind)| members.as_ref().map(|_| kind));
-            if let Some(given) = given.filter(|given| link.is_some() && kind != *given) {
+            let requested = [(&desired.ports, "bridge"), (&desired.slaves, "bond")];
+            let requested = requested.into_iter().find_map(|(members, kind)| members.as_ref().map(|_| kind));
+            if let Some(requested) = requested.filter(|requested| link.is_some() && kind != *requested) {
                 ensure!(
                     iface.kind(name) != Kind::Nic,
-                    "{name} already exists and is not a {given}: choose another name"
+                    "{name} already exists and is not a {requested}: choose another name"
                 );
             }
             return Ok(desired);
@@ -45,10 +45,10 @@ pub(super) fn without_unmanaged(desired: &DesiredInterface, file: &Interfaces, l
     let is_member = |link: &&Link| {
         link.master.as_ref() == Some(name) && (link.is_nic() || ["bond", "vlan"].contains(&&*link.kind))
     };
-    let live: Vec<&str> = links.iter().filter(is_member).map(|link| &*link.name).collect();
-    let members = if iface.is_ovs() { iface.members() } else { live };
-    for given in [&mut desired.ports, &mut desired.slaves] {
-        given.take_if(|given| same_items(&given.iter().map(String::as_str).collect::<Vec<_>>(), &members));
+    let live_members: Vec<&str> = links.iter().filter(is_member).map(|link| &*link.name).collect();
+    let members = if iface.is_ovs() { iface.members() } else { live_members };
+    for requested in [&mut desired.ports, &mut desired.slaves] {
+        requested.take_if(|requested| same_items(&requested.iter().map(String::as_str).collect::<Vec<_>>(), &members));
     }
     if iface.is_ovs() {
         desired.mtu.take_if(|mtu| iface.option("ovs-mtu").unwrap_or("1500") == mtu.to_string());
@@ -62,7 +62,7 @@ pub(super) fn without_unmanaged(desired: &DesiredInterface, file: &Interfaces, l
 
 /// Returns whether an interface's members are specified with ifupdown2's `glob`, `regex` or `all`.
 pub(super) fn has_pattern(iface: &Interface) -> bool {
-    iface.members().iter().any(|word| ["glob", "regex", "all"].contains(word))
+    iface.members().iter().any(|member| ["glob", "regex", "all"].contains(member))
 }
 
 /// Refuses changes to interfaces that are managed by Open vSwitch or created by another program.
