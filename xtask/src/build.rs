@@ -70,18 +70,12 @@ pub fn build_program(project: &Project, program: &'static str, target: Option<&s
     let binary = compile(project, program, target)?;
     let bytes = fs::read(&binary.path)?;
     if program == NODE_PROGRAM && contains_bytes(&bytes, WEB_SERVER_MARKER) {
-        bail!(
-            "{} contains the provisioning web server, which the nodes do not need",
-            binary.path.display()
-        );
+        bail!("{} contains the provisioning web server, which the nodes do not need", binary.path.display());
     }
     // The emulator is exempt, because it resolves names as Proxmox VE does. It runs only in the lab image, where glibc
     // can do that without loading a shared library.
     if program != LAB_PROGRAM && contains_bytes(&bytes, NSS_MARKER) {
-        bail!(
-            "{} contains glibc's name resolution, which fails in a static binary",
-            binary.path.display()
-        );
+        bail!("{} contains glibc's name resolution, which fails in a static binary", binary.path.display());
     }
     Ok(binary)
 }

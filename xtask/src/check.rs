@@ -19,7 +19,9 @@ pub fn run(project: &Project, args: &[String]) -> Result<()> {
     };
     Cmd::cargo().args(["fmt", "--all", "--check"]).dir(project.root()).run()?;
     tidy::run(project, &[])?;
-    for (program, option, files) in [("yamllint", "--strict", changed_files(".yml")), ("ruff", "check", changed_files(".py"))] {
+    for (program, option, files) in
+        [("yamllint", "--strict", changed_files(".yml")), ("ruff", "check", changed_files(".py"))]
+    {
         if !files.is_empty() {
             venv::ensure(project)?;
             venv::program(project, program).arg(option).args(files).run()?;
@@ -53,7 +55,9 @@ fn changed_paths(project: &Project) -> Result<Vec<String>> {
 /// Returns the manifest of the crate that contains `path`.
 fn manifest(project: &Project, path: &str) -> Option<PathBuf> {
     let directories = Path::new(path).ancestors().filter(|directory| !directory.as_os_str().is_empty());
-    directories.map(|directory| project.root().join(directory).join("Cargo.toml")).find(|manifest| manifest.exists())
+    directories
+        .map(|directory| project.root().join(directory).join("Cargo.toml"))
+        .find(|manifest| manifest.exists())
 }
 
 #[cfg(test)]

@@ -43,8 +43,10 @@ fn generated_files(
     modules: &BTreeMap<String, String>,
     renamed: &BTreeMap<String, String>,
 ) -> BTreeMap<PathBuf, String> {
-    let mut files =
-        BTreeMap::from([(PathBuf::from("meta/runtime.yml"), runtime_yml(modules.keys()) + &routing(renamed))]);
+    let mut files = BTreeMap::from([(
+        PathBuf::from("meta/runtime.yml"),
+        runtime_yml(modules.keys()) + &routing(renamed),
+    )]);
     for (name, documentation) in modules {
         files.insert(format!("plugins/modules/{name}.py").into(), documentation.clone());
         files.insert(format!("plugins/action/{name}.py").into(), action_plugin(name));

@@ -2,6 +2,7 @@
 //! can run. Apart from the lab number, it is independent of the lab and of what is tested.
 
 pub mod build;
+pub mod cannot_run;
 mod docs;
 pub mod duration;
 pub mod lab_number;
@@ -16,7 +17,6 @@ pub mod report;
 pub mod stage;
 pub mod tool;
 pub mod tree;
-pub mod cannot_run;
 pub mod venv;
 
 pub use command;

@@ -50,7 +50,9 @@ pub fn text(project: &Project) -> Result<String> {
     let linked = cargo(&Vec::from_iter(tree.into_iter().chain(packages.iter().map(String::as_str))))?;
     let linked: BTreeSet<Vec<&str>> = linked.lines().map(|line| line.split(' ').take(2).collect()).collect();
     let metadata = cargo(&["metadata", "--format-version=1", "--filter-platform", &host])?;
-    let mut crates = serde_json::from_str::<Metadata>(&metadata).context("can't parse the output of cargo metadata")?.packages;
+    let mut crates = serde_json::from_str::<Metadata>(&metadata)
+        .context("can't parse the output of cargo metadata")?
+        .packages;
     crates.retain(|krate| {
         krate.source.is_some() && linked.contains(&vec![&krate.name, format!("v{}", krate.version).as_str()])
     });
@@ -61,7 +63,8 @@ fn render(crates: &[Crate]) -> Result<String> {
     let mut page = format!("{HEADER}\n");
     let mut texts: BTreeMap<String, BTreeSet<&str>> = BTreeMap::new();
     for Crate { name, version, license, authors, manifest_path, .. } in crates {
-        let license = license.as_deref().with_context(|| format!("the crate {name} does not declare a licence"))?;
+        let license =
+            license.as_deref().with_context(|| format!("the crate {name} does not declare a licence"))?;
         let mut files = tree::list(manifest_path.parent().unwrap_or(manifest_path))?;
         files.retain(|file| is_licence_file(file));
         // A crate may omit the MIT and Apache texts, because other crates include them.
@@ -69,7 +72,8 @@ fn render(crates: &[Crate]) -> Result<String> {
             !files.is_empty() || license.contains("MIT") || license.contains("Apache-2.0"),
             "the crate {name} does not include its licence text"
         );
-        let attribution = if files.is_empty() { format!(", by {}", authors.join(", ")) } else { String::new() };
+        let attribution =
+            if files.is_empty() { format!(", by {}", authors.join(", ")) } else { String::new() };
         page += &format!("{name} {version}: {license}{attribution}\n");
         for file in files {
             let text = fs::read(&file).with_context(|| format!("can't read {}", file.display()))?;
@@ -112,8 +116,14 @@ mod tests {
                 manifest_path,
             }
         };
-        let page = render(&[new_crate("a", "LICENSE-MIT"), new_crate("b", "third_party/x/Licence.md")]).unwrap();
+        let page =
+            render(&[new_crate("a", "LICENSE-MIT"), new_crate("b", "third_party/x/Licence.md")]).unwrap();
         assert!(page.ends_with("a 1: ISC\nb 1: ISC\n\n==== a, b ====\n\nTerms.\n"), "{page}");
-        assert!(render(&[new_crate("c", "src/license.rs")]).unwrap_err().to_string().contains("c does not include its licence text"));
+        assert!(
+            render(&[new_crate("c", "src/license.rs")])
+                .unwrap_err()
+                .to_string()
+                .contains("c does not include its licence text")
+        );
     }
 }

@@ -11,8 +11,8 @@ use std::process::ExitCode;
 
 use anyhow::{Result, bail};
 use xtask::{
-    build, command, duration, lab_number, newcomer, package, project, reference, report, stage, tool, tree,
-    cannot_run, venv,
+    build, cannot_run, command, duration, lab_number, newcomer, package, project, reference, report, stage,
+    tool, tree, venv,
 };
 
 use project::Project;

@@ -64,7 +64,8 @@ impl Newcomer {
     /// Runs all later commands as an unprivileged user with access to Docker, as on a hosted CI runner.
     pub fn drop_root(&mut self) -> Result<()> {
         Cmd::new("chown").args(["-R", "-h", "nobody:nogroup"]).arg(&self.home).read()?;
-        let docker_gid = fs::metadata("/var/run/docker.sock").context("can't access the Docker socket")?.gid();
+        let docker_gid =
+            fs::metadata("/var/run/docker.sock").context("can't access the Docker socket")?.gid();
         let prefix = format!("setpriv --reuid=nobody --regid=nogroup --groups={docker_gid}");
         self.user_switch_prefix = prefix.split(' ').map(str::to_owned).collect();
         self.environment.extend(["USER", "LOGNAME"].map(|name| (name.to_owned(), "nobody".to_owned())));

@@ -40,7 +40,8 @@ pub fn package(project: &Project, output_dir: &Path) -> Result<Packages> {
     tree::remove(output_dir)?;
     fs::create_dir_all(output_dir).with_context(|| format!("can't create {}", output_dir.display()))?;
     let time = commit_time(project)?;
-    let packages = Packages { wheel: wheel(project, output_dir, &time)?, tarball: tarball(project, output_dir)? };
+    let packages =
+        Packages { wheel: wheel(project, output_dir, &time)?, tarball: tarball(project, output_dir)? };
     let names = [&packages.wheel, &packages.tarball].map(|path| path.file_name().unwrap_or_default());
     fs::write(output_dir.join("SHA256SUMS"), Cmd::new("sha256sum").args(names).dir(output_dir).read()?)?;
     Ok(packages)

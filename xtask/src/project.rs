@@ -20,7 +20,8 @@ impl Project {
             .unwrap_or_else(|| PathBuf::from(env!("CARGO_MANIFEST_DIR")));
         // Each tool has its own manifest somewhere below the project root.
         let root = manifest.ancestors().find(|dir| dir.join("Cargo.lock").exists());
-        let root = root.with_context(|| format!("no project root found above {}", manifest.display()))?.to_owned();
+        let root =
+            root.with_context(|| format!("no project root found above {}", manifest.display()))?.to_owned();
         let mut project = Project::at(root);
         if let Some(dir) = std::env::var_os("CARGO_TARGET_DIR") {
             project.cargo_target = project.root.join(dir);

@@ -113,7 +113,8 @@ fn pages(project: &Project) -> Result<[(&'static str, String); 3]> {
     venv::ensure(project)?;
     let modules = ansible_docs(project, "module")?;
     let output = Cmd::new(build::example(project, "docs")?).read()?;
-    let DocsOutput { checks } = serde_json::from_str(&output).context("can't parse the output of the docs example")?;
+    let DocsOutput { checks } =
+        serde_json::from_str(&output).context("can't parse the output of the docs example")?;
     Ok([
         ("docs/module-reference.md", render_modules(&modules)),
         ("docs/variables.md", render_variables(&ansible_docs(project, "role")?)),
@@ -128,7 +129,8 @@ fn ansible_docs<T: DeserializeOwned>(project: &Project, kind: &str) -> Result<BT
             .args(["--json", "--type", kind])
             .env("ANSIBLE_COLLECTIONS_PATH", project.collections())
     };
-    let summaries: BTreeMap<String, Value> = serde_json::from_str(&doc().args(["--list", "sddc.pve"]).read()?)?;
+    let summaries: BTreeMap<String, Value> =
+        serde_json::from_str(&doc().args(["--list", "sddc.pve"]).read()?)?;
     let docs: BTreeMap<String, T> = serde_json::from_str(&doc().args(summaries.keys()).read()?)?;
     Ok(docs.into_iter().map(|(name, entry)| (name.replace(PREFIX, ""), entry)).collect())
 }
@@ -257,7 +259,12 @@ fn markdown(text: &str) -> String {
                 "O" | "RV" => inner.strip_prefix("ignore:").unwrap_or(inner),
                 _ => inner,
             };
-            cell.extend([leading_text, delimiter, &inner.replace("#role", "").replace("#module:", ": "), delimiter]);
+            cell.extend([
+                leading_text,
+                delimiter,
+                &inner.replace("#role", "").replace("#module:", ": "),
+                delimiter,
+            ]);
             rest = remainder;
         } else {
             cell.extend([before, "("]);

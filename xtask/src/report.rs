@@ -25,11 +25,14 @@ const MIN_TEXT_ELEMENTS: usize = 60;
 pub struct Rendering {
     name: String,
     width: u32,
-    #[serde(rename = "faults")] defects: Vec<String>,
-    #[serde(rename = "texts")] text_count: usize,
+    #[serde(rename = "faults")]
+    defects: Vec<String>,
+    #[serde(rename = "texts")]
+    text_count: usize,
     height: u32,
     /// The report's elements with the names of their attributes.
-    #[serde(rename = "shape")] structure: String,
+    #[serde(rename = "shape")]
+    structure: String,
 }
 
 /// A colour scheme, with the value of the corresponding Blink setting.
@@ -65,7 +68,11 @@ pub fn report(project: &Project) -> Result<()> {
         for rendering in &renderings {
             let label = format!("{} at {} px, {}", rendering.name, rendering.width, scheme.name());
             ensure!(rendering.defects.is_empty(), "{label}:\n{}", rendering.defects.join("\n"));
-            ensure!(rendering.text_count >= MIN_TEXT_ELEMENTS, "{label}: only {} text elements", rendering.text_count);
+            ensure!(
+                rendering.text_count >= MIN_TEXT_ELEMENTS,
+                "{label}: only {} text elements",
+                rendering.text_count
+            );
             count += rendering.text_count;
         }
         check_same_structure(&renderings)?;
@@ -75,7 +82,11 @@ pub fn report(project: &Project) -> Result<()> {
     }
     check_defects_are_detected(&browser)?;
     ensure!(canary.accept().is_err(), "a report fetched a URL that was part of a node's data");
-    println!("{} reports, {count} text elements measured, screenshots in {}", CASES.len(), browser.directory.display());
+    println!(
+        "{} reports, {count} text elements measured, screenshots in {}",
+        CASES.len(),
+        browser.directory.display()
+    );
     Ok(())
 }
 
@@ -111,7 +122,11 @@ fn check_same_structure(renderings: &[Rendering]) -> Result<()> {
             .map(|rendering| &rendering.structure)
     };
     let (hostile, tame) = (structure_of("hostile")?, structure_of("tame")?);
-    let differing = hostile.lines().zip(tame.lines()).enumerate().find(|(_, (hostile_element, tame_element))| hostile_element != tame_element);
+    let differing = hostile
+        .lines()
+        .zip(tame.lines())
+        .enumerate()
+        .find(|(_, (hostile_element, tame_element))| hostile_element != tame_element);
     if let Some((index, (hostile_element, tame_element))) = differing {
         bail!(
             "hostile strings change the report: element {index} is {hostile_element:?}, but it is {tame_element:?} with harmless strings"
@@ -164,7 +179,8 @@ impl Browser {
     pub fn at(project: &Project, output_dir: PathBuf) -> Result<Browser> {
         tool::require("chromium", "chromium")?;
         if output_dir.exists() {
-            fs::remove_dir_all(&output_dir).with_context(|| format!("can't empty {}", output_dir.display()))?;
+            fs::remove_dir_all(&output_dir)
+                .with_context(|| format!("can't empty {}", output_dir.display()))?;
         }
         fs::create_dir_all(&output_dir).with_context(|| format!("can't create {}", output_dir.display()))?;
         for page in ["measure.html", "broken.html"] {
@@ -197,12 +213,12 @@ impl Browser {
         let page = self.directory.join("measure.html");
         let url =
             format!("file://{}?reports={}&widths={}", page.display(), names.join(","), widths.join(","));
-        let dom =
-            self.command(scheme).args(["--virtual-time-budget=30000", "--dump-dom", &url]).read()?;
+        let dom = self.command(scheme).args(["--virtual-time-budget=30000", "--dump-dom", &url]).read()?;
         let result = dom.split_once("<pre id=\"result\">").and_then(|(_, rest)| rest.split_once("</pre>"));
         let result = result.context("measure.html produced no result")?.0;
         let result = result.replace("&lt;", "<").replace("&gt;", ">").replace("&amp;", "&");
-        serde_json::from_str(&result).with_context(|| format!("can't parse the result of measure.html: {result:?}"))
+        serde_json::from_str(&result)
+            .with_context(|| format!("can't parse the result of measure.html: {result:?}"))
     }
 
     /// Takes a screenshot of the top of a report, for the documentation.
@@ -228,7 +244,9 @@ impl Browser {
         // The 8-byte signature is followed by the header chunk's length and type, then the width and height (PNG
         // specification, 11.2.2).
         let size = image.get(16..24).map(|size| {
-            let number = |offset: usize| u32::from_be_bytes([size[offset], size[offset + 1], size[offset + 2], size[offset + 3]]);
+            let number = |offset: usize| {
+                u32::from_be_bytes([size[offset], size[offset + 1], size[offset + 2], size[offset + 3]])
+            };
             (number(0), number(4))
         });
         ensure!(size == Some((*width, *height)), "{} has the unexpected dimensions {size:?}", file.display());

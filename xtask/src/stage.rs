@@ -56,7 +56,11 @@ pub fn for_tests(project: &Project) -> Result<()> {
         return Ok(());
     }
     let programs = build::for_tests(project)?;
-    if std::env::var_os(SHIPPED_VARIABLE).is_some() { stage(project, &[None]) } else { assemble(project, programs) }
+    if std::env::var_os(SHIPPED_VARIABLE).is_some() {
+        stage(project, &[None])
+    } else {
+        assemble(project, programs)
+    }
 }
 
 /// Builds the binaries for each target and assembles the collection. A target of `None` means this host.
@@ -140,7 +144,8 @@ fn put_pages(project: &Project, tree: &mut Tree) -> Result<()> {
     pages.extend(
         list(&project.path("collection/roles"))?.into_iter().filter(|path| path.ends_with("README.md")),
     );
-    let relative_path = |page: &Path| page.strip_prefix(project.root()).unwrap_or(page).to_string_lossy().into_owned();
+    let relative_path =
+        |page: &Path| page.strip_prefix(project.root()).unwrap_or(page).to_string_lossy().into_owned();
     pages.retain(|page| page.extension().is_some_and(|extension| extension == "md" || extension == "png"));
     pages.iter().try_for_each(|page| tree.put_file(pages::collection_path(&relative_path(page)), page))?;
     pages.retain(|page| page.extension().is_some_and(|extension| extension == "md"));
@@ -150,7 +155,9 @@ fn put_pages(project: &Project, tree: &mut Tree) -> Result<()> {
         let text = fs::read_to_string(page).with_context(|| format!("can't read {}", page.display()))?;
         let text = match pages::repository(&galaxy) {
             Some(repository) => pages::published(&relative_path(page), &text, repository),
-            None => pages::in_collection(&relative_path(page), &text, |path| staged_paths.contains(Path::new(path))),
+            None => pages::in_collection(&relative_path(page), &text, |path| {
+                staged_paths.contains(Path::new(path))
+            }),
         };
         tree.put(pages::collection_path(&relative_path(page)), Entry::Text(text));
     }
@@ -171,7 +178,9 @@ mod tests {
     #[test]
     fn module_names_come_from_the_documentation_files() {
         let mut tree = Tree::default();
-        for destination in ["plugins/modules/pve_x.py", "plugins/action/pve_y.py", "plugins/modules/notes.txt"] {
+        for destination in
+            ["plugins/modules/pve_x.py", "plugins/action/pve_y.py", "plugins/modules/notes.txt"]
+        {
             tree.put(destination, Entry::Link("x".into()));
         }
         assert_eq!(modules(&tree), ["pve_x"]);

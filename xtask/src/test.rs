@@ -3,6 +3,7 @@
 //! themselves are defined elsewhere.
 
 mod collection;
+mod counts;
 mod layers;
 mod packages;
 mod progress;
@@ -10,7 +11,6 @@ mod roles;
 mod sanity;
 mod schedule;
 mod selection;
-mod counts;
 mod verdict;
 
 use std::ffi::OsString;
@@ -20,19 +20,19 @@ use std::sync::{Mutex, OnceLock, PoisonError};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail, ensure};
-use xtask::long_tests::{self, Pass, VERSION};
 use xtask::cannot_run;
+use xtask::long_tests::{self, Pass, VERSION};
 
 use crate::command::Cmd;
 use crate::duration::format_duration;
 use crate::project::Project;
 use crate::{build, lab_number, proof, tool, tree};
+use counts::TestCounts;
 pub use layers::fast_temp_dir;
 use layers::{Lane, Layer};
 use progress::Progress;
 use schedule::{LABS, Lab, Placement, Runner};
 use selection::{Job, Selection};
-use counts::TestCounts;
 use verdict::Verdict;
 
 /// Time in seconds that a test gets to clean up after its timeout.
@@ -67,8 +67,9 @@ pub fn run(project: &Project, args: &[String]) -> Result<()> {
     selection.notes.iter().for_each(|note| println!("{note}"));
     let needs_labs = selection.jobs.iter().any(|job| job.lane == Lane::Lab);
     if needs_labs {
-        tool::require_lab_tools()
-            .context("can't run the tests that need nodes (`cargo xtask test unit action` works without Docker)")?;
+        tool::require_lab_tools().context(
+            "can't run the tests that need nodes (`cargo xtask test unit action` works without Docker)",
+        )?;
         let (first, second) = (lab_number::number(), lab_number::second_lab());
         println!("the nodes of labs {first} and {second} will be replaced, and removed at the end");
     }
@@ -84,7 +85,8 @@ pub fn run(project: &Project, args: &[String]) -> Result<()> {
     let has_image = verdicts.iter().any(|(name, verdict)| name == "image" && verdict.is_pass());
     let labs = LABS.into_iter().filter(|_| needs_labs && has_image);
     let teardown_errors = labs.filter_map(|lab| run.take_down(lab).err());
-    let mut errors: Vec<String> = teardown_errors.map(|error| format!("can't remove a lab: {error:#}")).collect();
+    let mut errors: Vec<String> =
+        teardown_errors.map(|error| format!("can't remove a lab: {error:#}")).collect();
     errors.extend(run.errors.into_inner().unwrap_or_else(PoisonError::into_inner));
     println!("finished in {}\n{}", format_duration(start.elapsed()), verdict::summary(&verdicts));
     ensure!(errors.is_empty(), "{}", errors.join("\n"));
@@ -152,8 +154,10 @@ impl Run<'_> {
 
     /// Renames the logs of a failed attempt, so that the retry does not overwrite them.
     fn keep_first_logs(&self, name: &str) -> Result<()> {
-        for (dir, extension) in [(self.logs.clone(), ".log"), (self.project.target().join("acceptance"), "")] {
-            let (from, to) = (dir.join(format!("{name}{extension}")), dir.join(format!("{name}.first{extension}")));
+        for (dir, extension) in [(self.logs.clone(), ".log"), (self.project.target().join("acceptance"), "")]
+        {
+            let (from, to) =
+                (dir.join(format!("{name}{extension}")), dir.join(format!("{name}.first{extension}")));
             if from.exists() {
                 if to.is_dir() {
                     tree::remove(&to)?;
@@ -187,7 +191,9 @@ impl Run<'_> {
         let (verdict, detail) = match status.code() {
             Some(0) if job.description.is_empty() => (passed, counts::last_line(&log_text).to_owned()),
             Some(0) => (passed, counts::summary(&log_text)),
-            Some(124 | 137) => (Verdict::Failed, format!("timed out after {}", format_duration(start.elapsed()))),
+            Some(124 | 137) => {
+                (Verdict::Failed, format!("timed out after {}", format_duration(start.elapsed())))
+            }
             Some(code) if code == i32::from(cannot_run::STATUS) => {
                 (Verdict::NotRun, counts::last_line(&log_text).to_owned())
             }
@@ -207,13 +213,18 @@ impl Run<'_> {
     }
 
     fn take_down(&self, lab: Lab) -> Result<()> {
-        Cmd::new(current_executable()).args(["lab", "down"]).envs(self.environment(Some(lab), true)).read().map(drop)
+        Cmd::new(current_executable())
+            .args(["lab", "down"])
+            .envs(self.environment(Some(lab), true))
+            .read()
+            .map(drop)
     }
 
     /// Returns the environment variables for a test. `is_built` means that the `build` layer has passed, so cargo need
     /// not run again.
     fn environment(&self, lab: Option<Lab>, is_built: bool) -> Vec<(&'static str, OsString)> {
-        let number = (lab == Some(Lab::Second)).then(|| (lab_number::VARIABLE, lab_number::second_lab().into()));
+        let number =
+            (lab == Some(Lab::Second)).then(|| (lab_number::VARIABLE, lab_number::second_lab().into()));
         let staged = is_built.then(|| (build::STAGED_VARIABLE, self.project.root().into()));
         let manifest = self.project.path("xtask").into_os_string();
         number.into_iter().chain(staged).chain([("CARGO_MANIFEST_DIR", manifest)]).collect()

@@ -4,9 +4,9 @@
 mod ansible;
 mod boundaries;
 mod commands;
+mod conventions;
 mod documents;
 mod messages;
-mod conventions;
 mod sources;
 mod templates;
 mod texts;

@@ -27,12 +27,15 @@ pub fn require_linker() -> Result<()> {
 pub fn python() -> Result<&'static str> {
     require("python3", "python3")?;
     let script_succeeds = |python: &str, script: &str| Cmd::new(python).args(["-c", script]).succeeds();
-    let is_recent = |python: &&str| script_succeeds(python, "import sys; sys.exit(sys.version_info < (3, 11))");
+    let is_recent =
+        |python: &&str| script_succeeds(python, "import sys; sys.exit(sys.version_info < (3, 11))");
     let Some(python) = ["/usr/bin/python3", "python3"].into_iter().find(is_recent) else {
         let version = Cmd::new("python3").arg("--version").read()?;
         bail!("{} is too old: put Python 3.11 or later first on PATH as python3", version.trim());
     };
-    ensure_installed("the Python module venv", "python3-venv", || script_succeeds(python, "import venv, ensurepip"))?;
+    ensure_installed("the Python module venv", "python3-venv", || {
+        script_succeeds(python, "import venv, ensurepip")
+    })?;
     Ok(python)
 }
 

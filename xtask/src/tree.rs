@@ -69,7 +69,8 @@ impl Tree {
         let Ok(actual) = list(root) else { return false };
         let actual =
             actual.iter().filter_map(|path| path.strip_prefix(root).ok()).filter(|path| !is_cache(path));
-        actual.eq(self.paths()) && self.entries.iter().all(|(destination, entry)| entry.matches(&root.join(destination)))
+        actual.eq(self.paths())
+            && self.entries.iter().all(|(destination, entry)| entry.matches(&root.join(destination)))
     }
 
     /// Writes the tree next to `root` and then swaps it in, so that readers never see a partially written tree.
@@ -97,7 +98,8 @@ impl Entry {
     fn matches(&self, path: &Path) -> bool {
         match self {
             Entry::Text(text) => {
-                fs::symlink_metadata(path).is_ok_and(|actual| actual.is_file() && actual.mode() & 0o777 == 0o644)
+                fs::symlink_metadata(path)
+                    .is_ok_and(|actual| actual.is_file() && actual.mode() & 0o777 == 0o644)
                     && fs::read(path).is_ok_and(|actual| actual == text.as_bytes())
             }
             Entry::Link(text) => fs::read_link(path).is_ok_and(|actual| actual == *text),

@@ -31,7 +31,9 @@ pub fn ensure(project: &Project) -> Result<()> {
     let venv = project.venv();
     // The marker is written last, so it is missing if the creation of the environment was interrupted.
     let marker = venv.join("made-from.txt");
-    if fs::read_to_string(&marker).is_ok_and(|installed| installed == requirements) && venv.join("bin/python").exists() {
+    if fs::read_to_string(&marker).is_ok_and(|installed| installed == requirements)
+        && venv.join("bin/python").exists()
+    {
         return Ok(());
     }
     let python = tool::python()?;

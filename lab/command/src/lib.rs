@@ -96,7 +96,8 @@ impl Cmd {
             let combined = [output.stdout.as_slice(), output.stderr.as_slice()].concat();
             bail!("{command_line}: {}\n{}", output.status, tail(&String::from_utf8_lossy(&combined)));
         }
-        String::from_utf8(output.stdout).with_context(|| format!("{command_line}: the output is not valid UTF-8"))
+        String::from_utf8(output.stdout)
+            .with_context(|| format!("{command_line}: the output is not valid UTF-8"))
     }
 
     /// Runs the command and captures its output. The caller must check the exit status.

@@ -76,8 +76,9 @@ pub fn needs_second_factor(host: &Host, user: &str, password: &str) -> bool {
     let text = host.read_text("/etc/pve/priv/tfa.cfg").unwrap_or_default();
     let config: serde_json::Value = serde_json::from_str(&text).unwrap_or_default();
     let kinds = config["users"][user].as_object();
-    let has_factor =
-        kinds.is_some_and(|kinds| kinds.values().any(|list| list.as_array().is_some_and(|entries| !entries.is_empty())));
+    let has_factor = kinds.is_some_and(|kinds| {
+        kinds.values().any(|list| list.as_array().is_some_and(|entries| !entries.is_empty()))
+    });
     has_factor && check_ticket(host, password).as_deref() != Some(user)
 }
 

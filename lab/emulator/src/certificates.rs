@@ -98,7 +98,8 @@ fn ensure_ca(host: &Host) -> io::Result<bool> {
 /// Returns the number of days until the CA certificate expires.
 fn ca_days_left(host: &Host) -> io::Result<i64> {
     let file = host.path(CA_CERTIFICATE).to_string_lossy().into_owned();
-    let expiry = stdout_or_error(host.run(&["openssl", "x509", "-noout", "-enddate", "-in", &file]), "openssl x509")?;
+    let expiry =
+        stdout_or_error(host.run(&["openssl", "x509", "-noout", "-enddate", "-in", &file]), "openssl x509")?;
     let expiry = expiry.trim().trim_start_matches("notAfter=");
     let expiry = stdout_or_error(host.run(&["date", "-d", expiry, "+%s"]), "date")?;
     let now = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH).unwrap_or_default();

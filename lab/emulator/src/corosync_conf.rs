@@ -123,7 +123,8 @@ impl CorosyncConf {
             } else if token == "}" {
                 close_section(&mut open_sections)?;
             } else {
-                let key = token.strip_suffix(':').ok_or_else(|| format!("missing ':' after key '{token}'"))?;
+                let key =
+                    token.strip_suffix(':').ok_or_else(|| format!("missing ':' after key '{token}'"))?;
                 let value = tokens.next().ok_or_else(|| format!("parse error - no value for '{key}'"))?;
                 open_sections.last_mut().ok_or(UNMATCHED_BRACE)?.1.set(key, value);
             }
@@ -332,7 +333,8 @@ mod tests {
 
     #[test]
     fn syntax_that_only_corosync_accepts_is_rejected() {
-        let parse_error = |from: &str, to: &str| CorosyncConf::parse(&RECORDED_CONF.replace(from, to)).unwrap_err();
+        let parse_error =
+            |from: &str, to: &str| CorosyncConf::parse(&RECORDED_CONF.replace(from, to)).unwrap_err();
         assert_eq!(
             parse_error("ring0_addr: 10", "ring0_addr:10"),
             "missing ':' after key 'ring0_addr:10.88.0.11'"

@@ -162,7 +162,12 @@ pub fn qemu_state(host: &Host, id: u32) -> &'static str {
 
 /// Starts, shuts down, stops, suspends or resumes a guest, and returns the text to print. Starting and stopping an
 /// HA-managed guest is delegated to HA.
-pub fn change_power_state(host: &Host, guest: &Guest, verb: &str, params: &Params) -> Result<String, ApiError> {
+pub fn change_power_state(
+    host: &Host,
+    guest: &Guest,
+    verb: &str,
+    params: &Params,
+) -> Result<String, ApiError> {
     let (title, is_forced) = (guest.title(), is_set(params, "forceStop"));
     if verb == "shutdown" && !is_forced && qemu_state(host, guest.id) == PAUSED {
         return Err(ApiError::errno("VM is paused - cannot shutdown\n", 29));
@@ -205,7 +210,9 @@ pub fn change_power_state(host: &Host, guest: &Guest, verb: &str, params: &Param
 /// Waits for a slow shutdown. The timeout only ends the wait, and the guest continues to shut down (PVE/QemuServer.pm,
 /// `_do_vm_stop`).
 fn shuts_down_in_time(host: &Host, guest: &Guest, params: &Params) -> std::io::Result<bool> {
-    let Some(shutdown_seconds) = host.faults.current().slow_shutdown.remove(&guest.id) else { return Ok(true) };
+    let Some(shutdown_seconds) = host.faults.current().slow_shutdown.remove(&guest.id) else {
+        return Ok(true);
+    };
     let path = state_file(host, &host.nodename(), guest.id);
     let power_off_time = fs::read_to_string(&path)?.parse().unwrap_or(epoch() + shutdown_seconds);
     fs::write(path, power_off_time.to_string())?;
@@ -219,8 +226,11 @@ fn shuts_down_in_time(host: &Host, guest: &Guest, params: &Params) -> std::io::R
 
 /// Whether a guest has only just been started.
 pub fn is_starting(host: &Host, id: u32) -> bool {
-    let started = fs::metadata(state_file(host, &host.nodename(), id)).and_then(|metadata| metadata.modified());
-    started.is_ok_and(|start_time| start_time.elapsed().unwrap_or_default() < host.delays.duration(Step::ContainerStart))
+    let started =
+        fs::metadata(state_file(host, &host.nodename(), id)).and_then(|metadata| metadata.modified());
+    started.is_ok_and(|start_time| {
+        start_time.elapsed().unwrap_or_default() < host.delays.duration(Step::ContainerStart)
+    })
 }
 
 /// Starts a guest, provided that this node has everything that the guest requires.
@@ -240,15 +250,20 @@ pub fn required_paths(host: &Host, guest: &Guest, is_live: bool) -> Vec<(String,
     let configured_storages = storages(host);
     let path_of = |volume: &str| {
         let (id, file) = volume.split_once(':')?;
-        Some(format!("{}/{file}", configured_storages.iter().find(|storage| storage.name == id)?.setting("path")?))
+        Some(format!(
+            "{}/{file}",
+            configured_storages.iter().find(|storage| storage.name == id)?.setting("path")?
+        ))
     };
     let script = guest.value("hookscript").and_then(|volume| {
         let error =
             format!("hookscript error for {} on pre-start: script '{volume}' does not exist", guest.id);
         Some((path_of(volume)?, error))
     });
-    let has_cloudinit_drive = guest.settings().any(|(_, value)| value.contains(&format!("vm-{}-cloudinit", guest.id)));
-    let snippets = guest.value("cicustom").filter(|_| has_cloudinit_drive && !is_live).unwrap_or_default().split(',');
+    let has_cloudinit_drive =
+        guest.settings().any(|(_, value)| value.contains(&format!("vm-{}-cloudinit", guest.id)));
+    let snippets =
+        guest.value("cicustom").filter(|_| has_cloudinit_drive && !is_live).unwrap_or_default().split(',');
     let snippets = snippets.filter_map(|part| {
         let (_, volume) = part.split_once('=')?;
         Some((path_of(volume)?, format!("volume '{volume}' does not exist")))

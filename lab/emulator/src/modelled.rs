@@ -39,7 +39,10 @@ pub fn unmodelled_in_call(method: &str, path: &str, params: &Params) -> Option<S
     };
     // Clients also send the path's parameters as ordinary ones, so those are skipped.
     let extra = params.iter().filter(|(key, _)| !name.contains(&format!("{{{key}}}")));
-    extra.filter_map(|(key, value)| row.unmodelled_parameter(key, value)).next().map(|feature| format!("{call} with {feature}"))
+    extra
+        .filter_map(|(key, value)| row.unmodelled_parameter(key, value))
+        .next()
+        .map(|feature| format!("{call} with {feature}"))
 }
 
 fn parts(path: &str) -> Vec<&str> {
@@ -69,7 +72,10 @@ pub fn unmodelled_in_command(program: &str, args: &[String]) -> Option<String> {
     let Some(row) = rows().find(|row| quoted(row.names).any(is_match)) else { return Some(command) };
     let options =
         line().filter(is_option).map(|word| word.trim_start_matches('-').split('=').next().unwrap_or(word));
-    options.filter_map(|name| row.unmodelled_parameter(name, "")).next().map(|feature| format!("{command} with {feature}"))
+    options
+        .filter_map(|name| row.unmodelled_parameter(name, ""))
+        .next()
+        .map(|feature| format!("{command} with {feature}"))
 }
 
 impl Row {
@@ -154,7 +160,10 @@ mod tests {
         let root = tempfile::tempdir().unwrap();
         let host = Host::new(root.path(), Arc::new(crate::system::RealSystem));
         std::fs::create_dir_all(host.path("/var/lib/pve-lab")).unwrap();
-        assert_eq!(not_modelled_error(&host, "vzdump").message, "not modelled by the lab of sddc.pve: vzdump\n");
+        assert_eq!(
+            not_modelled_error(&host, "vzdump").message,
+            "not modelled by the lab of sddc.pve: vzdump\n"
+        );
         assert_eq!(host.read_text(NOT_MODELLED_LOG).unwrap(), "vzdump\n");
     }
 
@@ -183,7 +192,9 @@ mod tests {
     fn variants(name: &str) -> Vec<Vec<&str>> {
         name.split(' ').fold(vec![Vec::new()], |prefixes, word| {
             let choices = word.split(|c| !word.starts_with('/') && "/,".contains(c));
-            choices.flat_map(|item| prefixes.iter().map(move |prefix| [&prefix[..], &[item]].concat())).collect()
+            choices
+                .flat_map(|item| prefixes.iter().map(move |prefix| [&prefix[..], &[item]].concat()))
+                .collect()
         })
     }
 
@@ -195,13 +206,18 @@ mod tests {
             expected == word || verbs.contains(&(*expected, word)) || is_path
         };
         let mut missing = Vec::new();
-        for line in CALLS_PAGE.lines().filter(|line| line.starts_with("| `") && !line.ends_with("| source |")) {
+        for line in CALLS_PAGE.lines().filter(|line| line.starts_with("| `") && !line.ends_with("| source |"))
+        {
             let cells: Vec<&str> = line.split('|').map(str::trim).collect();
             let words = recorded_words(cells[3]);
-            let is_recorded =
-                |call: &Vec<&str>| words.windows(call.len()).any(|window| call.iter().zip(window).all(word_matches));
+            let is_recorded = |call: &Vec<&str>| {
+                words.windows(call.len()).any(|window| call.iter().zip(window).all(word_matches))
+            };
             missing.extend(
-                quoted(cells[1]).flat_map(variants).filter(|call| !is_recorded(call)).map(|call| call.join(" ")),
+                quoted(cells[1])
+                    .flat_map(variants)
+                    .filter(|call| !is_recorded(call))
+                    .map(|call| call.join(" ")),
             );
         }
         assert_eq!(missing, [""; 0]);

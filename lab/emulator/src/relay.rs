@@ -23,7 +23,9 @@ pub fn run(args: &[String]) -> Result<(), String> {
         |arg: &String| arg.parse().map(Duration::from_millis).map_err(|error| format!("{arg}: {error}"));
     let latency = Latency { delay: millis(delay)?, jitter: millis(jitter)? };
     let (listen, target) = (address(listen)?, address(target)?);
-    UdpSocket::bind(listen).and_then(|listener| relay(listener, target, latency)).map_err(|error| error.to_string())
+    UdpSocket::bind(listen)
+        .and_then(|listener| relay(listener, target, latency))
+        .map_err(|error| error.to_string())
 }
 
 #[derive(Clone, Copy)]

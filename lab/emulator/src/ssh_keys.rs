@@ -97,8 +97,11 @@ pub fn merge_authorized_keys(host: &Host) -> io::Result<()> {
     let keys = host.read_text(CLUSTER_KEYS).unwrap_or_default();
     let backup_keys = host.read_text(ROOT_KEYS_BACKUP).unwrap_or_default();
     let mut lines: Vec<&str> = Vec::new();
-    for line in
-        keys.lines().chain(backup_keys.lines()).chain(public_key.lines()).filter(|line| !line.trim().is_empty())
+    for line in keys
+        .lines()
+        .chain(backup_keys.lines())
+        .chain(public_key.lines())
+        .filter(|line| !line.trim().is_empty())
     {
         if !lines.contains(&line) {
             lines.push(line);

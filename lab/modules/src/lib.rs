@@ -1,9 +1,9 @@
 //! The Ansible modules that start the lab and inject faults into it. They run on the container host and are independent
 //! of what is tested in the lab.
 
-mod selection;
 mod pve_lab;
 mod pve_lab_fault;
+mod selection;
 
 use ansible_module::Module;
 

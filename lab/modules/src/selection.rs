@@ -27,10 +27,8 @@ pub const ENGINE: Opt = Opt::new(
 pub const DIRECTORY: Opt = Opt::new(
     "directory",
     Kind::Str,
-    &[
-        "The directory in which the lab stores its SSH key and the nodes' disks. Defaults to \
-         C(~/.ansible/sddc-pve-lab) with O(number) appended. A directory that contains other files is refused.",
-    ],
+    &["The directory in which the lab stores its SSH key and the nodes' disks. Defaults to \
+         C(~/.ansible/sddc-pve-lab) with O(number) appended. A directory that contains other files is refused."],
 );
 pub const MSG: Ret = Ret::new("msg", Kind::Str, &["A summary of the current state or of the changes."]);
 pub const AUTHOR: &[&str] = &["The sddc.pve contributors (@sddc-pve)"];
@@ -77,7 +75,8 @@ pub fn recipe() -> Recipe<'static> {
 pub fn absolute(path: &str) -> Result<PathBuf> {
     let path = match path.strip_prefix("~/") {
         Some(rest) => {
-            Path::new(&std::env::var_os("HOME").context("HOME is not set: specify an absolute path")?).join(rest)
+            Path::new(&std::env::var_os("HOME").context("HOME is not set: specify an absolute path")?)
+                .join(rest)
         }
         None => path.into(),
     };

@@ -40,7 +40,8 @@ impl Access {
         let mut entries = fs::read_dir(&self.dir).into_iter().flatten().flatten();
         let is_unused = entries.all(|entry| entry.file_name() == super::lock::FILE);
         let is_lab_dir = key.split_whitespace().nth(2) == Some(KEY_COMMENT)
-            && (!self.inventory.exists() || fs::read_to_string(&self.inventory)?.starts_with(INVENTORY_HEADER));
+            && (!self.inventory.exists()
+                || fs::read_to_string(&self.inventory)?.starts_with(INVENTORY_HEADER));
         ensure!(
             is_unused || is_lab_dir,
             "{} contains files that the lab did not create: set \"directory\" to a new or empty directory",
@@ -56,7 +57,8 @@ impl Access {
         privileges::require_program("ssh", "openssh-client")?;
         let key = access.key();
         if !key.exists() {
-            let mut keygen = Cmd::new("ssh-keygen").args(["-q", "-t", "ed25519", "-N", "", "-C", KEY_COMMENT]);
+            let mut keygen =
+                Cmd::new("ssh-keygen").args(["-q", "-t", "ed25519", "-N", "", "-C", KEY_COMMENT]);
             keygen = keygen.arg("-f").arg(&key);
             keygen.read()?;
         }
@@ -127,7 +129,10 @@ impl Access {
             match keys.status.success() {
                 true => entries.push_str(&host_lines(&hosts, &String::from_utf8_lossy(&keys.stdout))),
                 false => entries.extend(
-                    previous_entries.lines().filter(|line| line.starts_with(&hosts)).map(|line| format!("{line}\n")),
+                    previous_entries
+                        .lines()
+                        .filter(|line| line.starts_with(&hosts))
+                        .map(|line| format!("{line}\n")),
                 ),
             }
         }

@@ -9,7 +9,7 @@ use command::Cmd;
 use sha2::{Digest, Sha256};
 
 use crate::engine::{self, client};
-use crate::{privileges, log_progress};
+use crate::{log_progress, privileges};
 
 /// The Debian release.
 pub const SUITE: &str = "trixie";
@@ -96,7 +96,8 @@ pub(crate) fn ensure(
 /// Returns the mmdebstrap command. It runs directly on the lab host if possible, which needs no registry, and in a
 /// container otherwise.
 fn mmdebstrap(dir: &Path, debian_image: Option<&str>, packages: &[String]) -> Result<Cmd> {
-    let can_run_on_host = privileges::is_root() && which::which("mmdebstrap").is_ok() && Path::new(KEYRING).is_file();
+    let can_run_on_host =
+        privileges::is_root() && which::which("mmdebstrap").is_ok() && Path::new(KEYRING).is_file();
     if let (true, None, Ok(mirror)) = (can_run_on_host, debian_image, mirror()) {
         let options = dir.join("apt.conf");
         fs::write(&options, apt_options()?)?;
@@ -129,8 +130,10 @@ pub fn mirror() -> Result<String> {
     let targets = Cmd::new("apt-get").args(["indextargets", "--format", format]).read()?;
     match debian_site(&targets) {
         Some(site) => Ok(site),
-        None => bail!("apt on this host has no Debian mirror configured: specify one in the environment variable \
-             SDDC_LAB_MIRROR"),
+        None => bail!(
+            "apt on this host has no Debian mirror configured: specify one in the environment variable \
+             SDDC_LAB_MIRROR"
+        ),
     }
 }
 

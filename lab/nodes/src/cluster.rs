@@ -6,7 +6,7 @@ use std::time::Duration;
 use anyhow::{Result, ensure};
 
 use super::layout::{CLUSTER, LINKS, Node, PASSWORD};
-use super::{Lab, ready, log_progress};
+use super::{Lab, log_progress, ready};
 
 /// Timeout for a node to join and become quorate, allowing for a busy lab host.
 const JOIN_TIMEOUT: Duration = Duration::from_secs(180);
@@ -35,14 +35,19 @@ impl Lab<'_> {
 
     fn join_all(&self, nodes: &[Node]) -> Result<()> {
         let standalone_nodes = self.standalone(nodes)?;
-        let Some(&first_member) = nodes.iter().find(|node| !standalone_nodes.contains(node)).or(nodes.first()) else {
+        let Some(&first_member) =
+            nodes.iter().find(|node| !standalone_nodes.contains(node)).or(nodes.first())
+        else {
             return Ok(());
         };
         let link_args =
             |node: Node| LINKS.map(|link| format!("--link{} {}", link.0, node.address(link))).join(" ");
         if standalone_nodes.contains(&first_member) {
             log_progress(&format!("creating the cluster on {first_member}"));
-            self.exec_checked(first_member, &["sh", "-c", &format!("pvecm create {CLUSTER} {}", link_args(first_member))])?;
+            self.exec_checked(
+                first_member,
+                &["sh", "-c", &format!("pvecm create {CLUSTER} {}", link_args(first_member))],
+            )?;
         }
         for node in standalone_nodes.into_iter().filter(|node| *node != first_member) {
             self.wait_until_member(first_member, 1)?;
@@ -57,7 +62,11 @@ impl Lab<'_> {
             let output = self.exec_within(node, &["sh", "-c", &join_command], JOIN_TIMEOUT.as_secs())?;
             let output = String::from_utf8_lossy(&output.stdout);
             // The exit status is 0 even if the join fails.
-            ensure!(output.contains("successfully added"), "{node} failed to join the cluster: {}", command::tail(&output));
+            ensure!(
+                output.contains("successfully added"),
+                "{node} failed to join the cluster: {}",
+                command::tail(&output)
+            );
         }
         nodes.iter().try_for_each(|node| self.wait_until_member(*node, nodes.len()))
     }

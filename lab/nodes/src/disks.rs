@@ -9,7 +9,7 @@ use anyhow::{Context, Result, bail, ensure};
 
 use super::layout::{self, Node};
 use super::privileges::as_root;
-use super::{ready, log_progress};
+use super::{log_progress, ready};
 
 /// Size of each disk. Only the data that is written uses space on the lab host.
 const SIZE: u64 = 8 << 30;
@@ -36,7 +36,10 @@ impl Disks {
 
     /// Replaces a node's disks with `count` empty ones, and returns their devices.
     pub fn create(&self, node: Node, count: u8) -> Result<Vec<PathBuf>> {
-        ensure!(count <= MAX_PER_NODE, "a node can have at most {MAX_PER_NODE} disks, but {count} were requested");
+        ensure!(
+            count <= MAX_PER_NODE,
+            "a node can have at most {MAX_PER_NODE} disks, but {count} were requested"
+        );
         self.remove(node)?;
         for number in 1..=count {
             fs::create_dir_all(&self.directory)?;
@@ -54,7 +57,10 @@ impl Disks {
             let (device, file) = (device(node, number), self.file(node, number));
             match backing_file(&device)? {
                 Some(current) if Path::new(&current) == file => {}
-                Some(other_file) => bail!("{} is already attached to {other_file}: detach it with losetup -d", device.display()),
+                Some(other_file) => bail!(
+                    "{} is already attached to {other_file}: detach it with losetup -d",
+                    device.display()
+                ),
                 None => {
                     as_root("losetup").arg(&device).arg(&file).read()?;
                 }
@@ -82,7 +88,9 @@ impl Disks {
         for entry in fs::read_dir("/sys/block")? {
             let name = entry?.file_name().to_string_lossy().into_owned();
             let number = name.strip_prefix("loop").and_then(|number| number.parse().ok());
-            if number.is_some_and(|number: u32| (first_device_number()..first_device_number() + 1000).contains(&number)) {
+            if number.is_some_and(|number: u32| {
+                (first_device_number()..first_device_number() + 1000).contains(&number)
+            }) {
                 detach(&Path::new("/dev").join(name))?;
             }
         }
@@ -106,7 +114,10 @@ impl Disks {
     /// Returns whether a disk is set to return I/O errors.
     pub fn is_failed(&self, node: Node, number: u8) -> Result<bool> {
         let disk_count = self.count(node);
-        ensure!((1..=disk_count).contains(&number), "{node} has no disk {number}: its disk count is {disk_count}");
+        ensure!(
+            (1..=disk_count).contains(&number),
+            "{node} has no disk {number}: its disk count is {disk_count}"
+        );
         let name = device(node, number).file_name().unwrap_or_default().to_owned();
         let offset = Path::new("/sys/block").join(name).join("loop/offset");
         Ok(fs::read_to_string(&offset).with_context(|| format!("can't read {}", offset.display()))?.trim()
@@ -117,7 +128,10 @@ impl Disks {
     /// preserved.
     pub fn set_failed(&self, node: Node, number: u8, is_failed: bool) -> Result<()> {
         let disk_count = self.count(node);
-        ensure!((1..=disk_count).contains(&number), "{node} has no disk {number}: its disk count is {disk_count}");
+        ensure!(
+            (1..=disk_count).contains(&number),
+            "{node} has no disk {number}: its disk count is {disk_count}"
+        );
         let file = self.file(node, number);
         let resize = |size| File::options().write(true).open(&file).and_then(|disk| disk.set_len(size));
         set_immutable(&file, false)?;
@@ -130,7 +144,10 @@ impl Disks {
             resize(SIZE)?;
             set_immutable(&file, true)?;
         }
-        log_progress(&format!("disk {number} of {node} is {}", if is_failed { "failing" } else { "working" }));
+        log_progress(&format!(
+            "disk {number} of {node} is {}",
+            if is_failed { "failing" } else { "working" }
+        ));
         Ok(())
     }
 
@@ -152,7 +169,12 @@ fn set_offset(device: &Path, offset: u64) -> Result<()> {
         \x20   fcntl.ioctl(device, 0x4C05, status)  # LOOP_GET_STATUS64\n\
         \x20   struct.pack_into('=Q', status, 24, int(sys.argv[2]))  # lo_offset\n\
         \x20   fcntl.ioctl(device, 0x4C04, status)  # LOOP_SET_STATUS64\n";
-    as_root("python3").args(["-I", "-c", SET_OFFSET_SCRIPT]).arg(device).arg(offset.to_string()).read().map(drop)
+    as_root("python3")
+        .args(["-I", "-c", SET_OFFSET_SCRIPT])
+        .arg(device)
+        .arg(offset.to_string())
+        .read()
+        .map(drop)
 }
 
 /// Returns the number of the lab's first loop device. Each lab owns a range of 1000 devices.
@@ -162,7 +184,10 @@ fn first_device_number() -> u32 {
 
 /// Returns the loop device of a node's disk.
 fn device(node: Node, number: u8) -> PathBuf {
-    PathBuf::from(format!("/dev/loop{}", first_device_number() + 10 * u32::from(node.number()) + u32::from(number)))
+    PathBuf::from(format!(
+        "/dev/loop{}",
+        first_device_number() + 10 * u32::from(node.number()) + u32::from(number)
+    ))
 }
 
 /// Returns the backing file of a loop device, if it has one.
@@ -171,7 +196,9 @@ fn backing_file(device: &Path) -> Result<Option<String>> {
     match fs::read_to_string(format!("/sys/block/{name}/loop/backing_file")) {
         Ok(file) => Ok(Some(file.trim_end().to_owned())),
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => Ok(None),
-        Err(error) => Err(error).with_context(|| format!("can't determine the backing file of {}", device.display())),
+        Err(error) => {
+            Err(error).with_context(|| format!("can't determine the backing file of {}", device.display()))
+        }
     }
 }
 

@@ -27,8 +27,9 @@ impl Lab<'_> {
     pub fn set_emulator_faults(&self, node: Node, faults: Option<&str>) -> Result<()> {
         match faults {
             Some(faults) => {
-                serde_json::from_str::<serde_json::Map<String, serde_json::Value>>(faults)
-                    .with_context(|| format!("{faults:?} is not a valid set of faults: specify a JSON object, or off"))?;
+                serde_json::from_str::<serde_json::Map<String, serde_json::Value>>(faults).with_context(
+                    || format!("{faults:?} is not a valid set of faults: specify a JSON object, or off"),
+                )?;
                 self.write(node, FAULTS_FILE, faults)
             }
             None => self.exec_checked(node, &["rm", "-f", FAULTS_FILE]).map(drop),

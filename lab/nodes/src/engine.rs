@@ -8,7 +8,7 @@ use anyhow::{Result, bail, ensure};
 use command::Cmd;
 
 use super::layout::{Link, prefix};
-use super::{privileges, log_progress};
+use super::{log_progress, privileges};
 
 /// A container engine.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -132,7 +132,12 @@ pub fn containers() -> Result<Vec<Container>> {
 fn parse_container(line: &str) -> Option<Container> {
     let mut fields = line.split(' ');
     let mut next_field = || fields.next().map(str::to_owned);
-    Some(Container { name: next_field()?, state: next_field()?, image: without_registry(&next_field()?), key: next_field().unwrap_or_default() })
+    Some(Container {
+        name: next_field()?,
+        state: next_field()?,
+        image: without_registry(&next_field()?),
+        key: next_field().unwrap_or_default(),
+    })
 }
 
 /// Strips the registry that Podman prepends to image names.
@@ -153,7 +158,12 @@ pub fn images() -> Result<Vec<String>> {
 }
 
 fn list_lab_objects(args: &[&str]) -> Result<Vec<String>> {
-    Ok(client(args).read()?.lines().map(without_registry).filter(|name| name.starts_with(&prefix())).collect())
+    Ok(client(args)
+        .read()?
+        .lines()
+        .map(without_registry)
+        .filter(|name| name.starts_with(&prefix()))
+        .collect())
 }
 
 /// Starts building a command that creates or runs a container. By default Podman raises the resource limits, which
@@ -229,7 +239,12 @@ fn attached_containers(network: &str) -> Result<Vec<String>> {
 /// Runs a program in a container. The caller must check the exit status, which is 124 if the program ran for longer
 /// than `seconds`.
 pub fn exec(container: &str, argv: &[&str], seconds: u64) -> Result<Output> {
-    Cmd::new("timeout").arg(seconds.to_string()).args(client_argv()).args(["exec", container]).args(argv).output()
+    Cmd::new("timeout")
+        .arg(seconds.to_string())
+        .args(client_argv())
+        .args(["exec", container])
+        .args(argv)
+        .output()
 }
 
 /// Like [`exec`], but enters the container's namespaces directly, at a tenth of the cost. Intended for frequent

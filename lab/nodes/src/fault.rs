@@ -43,7 +43,9 @@ impl Lab<'_> {
                     links.map(|link| cable::is_plugged(node, link)).collect::<Result<_>>()?;
                 return Ok(!plugged.contains(&is_present));
             }
-            Fault::DiskFull(path) => self.exec_checked(node, &[FILL_SCRIPT, "status", path])?.trim() == "full",
+            Fault::DiskFull(path) => {
+                self.exec_checked(node, &[FILL_SCRIPT, "status", path])?.trim() == "full"
+            }
             Fault::DiskBroken(number) => self.disks().is_failed(node, *number)?,
             Fault::GuestStuck(vmid) => self.read_emulator_faults(node)?.1.contains(vmid),
         };
@@ -58,7 +60,9 @@ impl Lab<'_> {
                 self.start(node).and_then(|()| self.verify_root_login(&[node], "after booting"))
             }
             // An open connection would be slow to detect the outage and to recover from it.
-            (Fault::CableUnplugged(link), true) => self.close_connections(node).and_then(|()| self.unplug(node, *link)),
+            (Fault::CableUnplugged(link), true) => {
+                self.close_connections(node).and_then(|()| self.unplug(node, *link))
+            }
             (Fault::CableUnplugged(link), false) => self.plug_in(node, *link),
             (Fault::DiskFull(path), _) => {
                 self.exec_checked(node, &[FILL_SCRIPT, if is_present { "on" } else { "off" }, path]).map(drop)
@@ -85,7 +89,11 @@ impl Lab<'_> {
         )?;
         let corrupt_message = || format!("{FAULTS_FILE} on {node} is corrupt: remove it");
         let mut faults: Map<String, Value> = serde_json::from_str(&text).with_context(corrupt_message)?;
-        let stuck_guests = faults.remove(STUCK_GUESTS_KEY).map(serde_json::from_value).transpose().with_context(corrupt_message)?;
+        let stuck_guests = faults
+            .remove(STUCK_GUESTS_KEY)
+            .map(serde_json::from_value)
+            .transpose()
+            .with_context(corrupt_message)?;
         Ok((faults, stuck_guests.unwrap_or_default()))
     }
 }

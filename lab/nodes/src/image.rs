@@ -66,7 +66,8 @@ pub enum Kind {
 
 impl Kind {
     /// All image variants.
-    pub const ALL: [Kind; 5] = [Kind::Plain, Kind::Ceph, Kind::VirtualMachine, Kind::Debian, Kind::DebianVirtualMachine];
+    pub const ALL: [Kind; 5] =
+        [Kind::Plain, Kind::Ceph, Kind::VirtualMachine, Kind::Debian, Kind::DebianVirtualMachine];
 
     /// Returns the files that list the Debian packages of this variant.
     fn package_lists(self) -> &'static [&'static str] {
@@ -119,7 +120,10 @@ pub fn build(dir: &Path, recipe: &Recipe<'_>, kind: Kind) -> Result<String> {
         .env("DOCKER_BUILDKIT", "0")
         .read()?;
     // An image that a container still uses cannot be removed. The next build tries again.
-    for old_image in engine::images()?.iter().filter(|old_image| old_image.starts_with(&repository) && **old_image != image) {
+    for old_image in engine::images()?
+        .iter()
+        .filter(|old_image| old_image.starts_with(&repository) && **old_image != image)
+    {
         if client(["rmi", old_image]).succeeds() {
             log_progress(&format!("removed the outdated image {old_image}"));
         }
@@ -133,7 +137,11 @@ pub(crate) fn build_base(dir: &Path, recipe: &Recipe<'_>, kind: Kind) -> Result<
 }
 
 fn embedded_file(name: &str) -> &'static str {
-    FILES.iter().find(|(path, ..)| *path == name).expect("lab/image contains every file that this module refers to").2
+    FILES
+        .iter()
+        .find(|(path, ..)| *path == name)
+        .expect("lab/image contains every file that this module refers to")
+        .2
 }
 
 /// Returns the mmdebstrap arguments that select the packages of an image variant.
@@ -143,7 +151,8 @@ fn packages(recipe: &Recipe<'_>, kind: Kind) -> Vec<String> {
         lines.filter(|line| !line.is_empty() && !line.starts_with('#')).collect()
     };
     let additional: std::collections::BTreeSet<&str> = recipe.packages.iter().map(String::as_str).collect();
-    let mut arguments = vec![format!("--include={}", [listed_packages(kind), Vec::from_iter(additional)].concat().join(" "))];
+    let mut arguments =
+        vec![format!("--include={}", [listed_packages(kind), Vec::from_iter(additional)].concat().join(" "))];
     if matches!(kind, Kind::Debian | Kind::DebianVirtualMachine) {
         arguments.push(format!(
             "--customize-hook=chroot \"$1\" sh -ec 'mkdir -p /srv/debian/partial; apt-get install --quiet=2 --download-only \
@@ -199,7 +208,10 @@ mod tests {
     #[test]
     fn the_order_of_additional_packages_does_not_matter() {
         for kind in Kind::ALL {
-            assert_eq!(packages(&recipe_with(&["jq", "bc", "jq"]), kind), packages(&recipe_with(&["bc", "jq"]), kind));
+            assert_eq!(
+                packages(&recipe_with(&["jq", "bc", "jq"]), kind),
+                packages(&recipe_with(&["bc", "jq"]), kind)
+            );
         }
         assert!(packages(&recipe_with(&["jq"]), Kind::Plain)[0].ends_with(" less jq"));
     }

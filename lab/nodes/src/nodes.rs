@@ -1,8 +1,8 @@
 //! The lab as a whole: creates nodes, powers them on and off, injects faults and removes them. This is the interface
 //! that the demo and the tests use. It is independent of what the nodes are used for.
 
-mod login;
 mod execution;
+mod login;
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -15,7 +15,7 @@ use super::disks::Disks;
 use super::engine::{self, Container, client};
 use super::image::{Kind, Recipe};
 use super::layout::{DELAYS_FILE, LINKS, Link, Node, SHARED_MOUNT, shared_volume};
-use super::{cable, image, ipv6, limits, ready, log_progress};
+use super::{cable, image, ipv6, limits, log_progress, ready};
 
 /// Timeout for a node to boot and start its services, allowing for a busy lab host.
 const BOOT_TIMEOUT: Duration = Duration::from_secs(300);
@@ -108,8 +108,10 @@ impl<'a> Lab<'a> {
 
     /// Returns all existing nodes, whether or not they are running.
     pub fn nodes() -> Result<Vec<Node>> {
-        let mut nodes: Vec<Node> =
-            engine::containers()?.iter().filter_map(|container| Node::from_container(&container.name)).collect();
+        let mut nodes: Vec<Node> = engine::containers()?
+            .iter()
+            .filter_map(|container| Node::from_container(&container.name))
+            .collect();
         nodes.sort();
         Ok(nodes)
     }
@@ -131,12 +133,17 @@ impl<'a> Lab<'a> {
         let mut existing = engine::containers()?;
         // An interrupted run may have left these containers without their key or without a network.
         let unfinished = existing.extract_if(.., |container| container.state == "created");
-        let unfinished: Vec<Node> = unfinished.filter_map(|container| Node::from_container(&container.name)).collect();
+        let unfinished: Vec<Node> =
+            unfinished.filter_map(|container| Node::from_container(&container.name)).collect();
         if !unfinished.is_empty() {
             self.remove(&unfinished)?;
         }
-        let state =
-            |node: &Node| existing.iter().find(|container| container.name == node.container()).map(|container| &*container.state);
+        let state = |node: &Node| {
+            existing
+                .iter()
+                .find(|container| container.name == node.container())
+                .map(|container| &*container.state)
+        };
         let nodes = Node::first(count);
         let missing: Vec<Node> = nodes.iter().copied().filter(|node| state(node).is_none()).collect();
         self.remove_stale_disks(&missing)?;
@@ -156,10 +163,14 @@ impl<'a> Lab<'a> {
         self.wait_until_booted(&booting)?;
         self.wait_until_reachable(&nodes)?;
         let outdated = existing.iter().filter(|container| !images.contains(&container.image));
-        let outdated: Vec<Node> = outdated.filter_map(|container| Node::from_container(&container.name)).collect();
+        let outdated: Vec<Node> =
+            outdated.filter_map(|container| Node::from_container(&container.name)).collect();
         let has_different_disk_count =
             |node: &Node| self.disks.is_some_and(|requested| requested != self.disks().count(*node));
-        Ok(nodes.into_iter().filter(|node| outdated.contains(node) || has_different_disk_count(node)).collect())
+        Ok(nodes
+            .into_iter()
+            .filter(|node| outdated.contains(node) || has_different_disk_count(node))
+            .collect())
     }
 
     /// Adds nodes to the existing ones.
@@ -341,8 +352,9 @@ impl<'a> Lab<'a> {
     /// Fails if a node was started with a different lab directory, because it accepts only the key from that directory.
     pub fn check_ownership(&self) -> Result<()> {
         let key = self.access.authorized_keys().exists().then(|| self.access.public_key()).transpose()?;
-        let is_foreign =
-            |container: &Container| Node::from_container(&container.name).is_some() && Some(&container.key) != key.as_ref();
+        let is_foreign = |container: &Container| {
+            Node::from_container(&container.name).is_some() && Some(&container.key) != key.as_ref()
+        };
         match engine::containers()?.into_iter().find(is_foreign) {
             Some(Container { name, .. }) => bail!(
                 "{name} was started by another user or from another checkout: use a different lab number, or take \
@@ -375,7 +387,8 @@ impl<'a> Lab<'a> {
         log_progress(&format!("creating {}", join_names(nodes)));
         for kind in self.kinds(nodes) {
             let image = self.image(kind)?;
-            let same_kind: Vec<Node> = nodes.iter().copied().filter(|node| self.kind(*node) == kind).collect();
+            let same_kind: Vec<Node> =
+                nodes.iter().copied().filter(|node| self.kind(*node) == kind).collect();
             for_each_concurrently(&same_kind, |node| {
                 self.create_node(node, &image, &self.disks().create(node, self.disks_for(node))?)
             })?;
@@ -464,7 +477,10 @@ pub fn ensure_network(link: Link) -> Result<()> {
         return Ok(());
     }
     engine::create_network(link).with_context(|| {
-        format!("the lab requires the subnet {}: remove whatever else is using it, or use a different lab number", link.subnet())
+        format!(
+            "the lab requires the subnet {}: remove whatever else is using it, or use a different lab number",
+            link.subnet()
+        )
     })
 }
 

@@ -43,7 +43,13 @@ impl Lab<'_> {
 
     /// Creates a repository in a directory on a node, with packages and their dependencies from another Debian suite.
     /// No apt source is added for it.
-    pub fn create_repository(&self, node: Node, directory: &str, suite: &str, packages: &[&str]) -> Result<()> {
+    pub fn create_repository(
+        &self,
+        node: Node,
+        directory: &str,
+        suite: &str,
+        packages: &[&str],
+    ) -> Result<()> {
         self.upload_repository(node, &self.fetch(node, suite, packages)?, directory)
     }
 
@@ -57,7 +63,8 @@ impl Lab<'_> {
     fn fetch(&self, node: Node, suite: &str, packages: &[&str]) -> Result<PathBuf> {
         let dir = self.dir.join("apt").join(suite);
         for subdir in ["state/lists/partial", "cache/archives/partial"] {
-            fs::create_dir_all(dir.join(subdir)).with_context(|| format!("can't create {}", dir.display()))?;
+            fs::create_dir_all(dir.join(subdir))
+                .with_context(|| format!("can't create {}", dir.display()))?;
         }
         let status = dir.join("status");
         client(["cp", &format!("{}:/var/lib/dpkg/status", node.container())]).arg(&status).read()?;

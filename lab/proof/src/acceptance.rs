@@ -1,10 +1,11 @@
 //! `cargo xtask acceptance [SCENARIO…]`: verifies the collection's promises to its users in the lab, one scenario at
 //! a time, using tools other than our own modules. This file lists the scenarios and runs them.
 
-mod join_access;
-mod previews;
+mod admin_playbooks;
 mod api_address;
-mod vm_boot;
+mod audit_log;
+mod batches;
+mod bonds;
 mod broken_states;
 mod ceph;
 mod ceph_filesystem;
@@ -12,74 +13,73 @@ mod ceph_killed;
 mod ceph_removal;
 mod ceph_upgrade;
 mod ceph_volumes;
-mod recommended_commands;
+mod cluster_formation;
 mod concurrent_controllers;
+mod concurrent_joins;
+mod concurrent_runs;
 mod container;
 mod controllers;
 mod credentials;
-mod initial_setup;
 mod debian;
 mod delivery;
 mod deploy;
+mod disaster_recovery;
 mod documented;
 mod examples;
 mod firewall;
-mod cluster_formation;
 mod guests;
 mod ha;
 mod ha_disarm;
 mod health;
+mod initial_setup;
 mod interfaces;
+mod interrupted_joins;
 mod inventories;
 mod ipv6;
-mod interrupted_joins;
+mod join_access;
 mod leave;
+mod link_networks;
 mod link_probe;
 mod links;
-mod bonds;
 mod major_upgrade;
 mod man_in_the_middle;
 mod monitoring;
-mod link_networks;
-mod admin_playbooks;
-mod user_lab;
 mod packages;
 mod passwords;
 pub mod play;
 mod playbooks;
 mod power_loss;
+mod previews;
 mod provision;
 mod qdevice;
+mod recommended_commands;
 mod recover;
 mod refusals;
-mod token_registry;
 mod report;
-mod concurrent_runs;
+mod rollback;
 mod scene;
 mod secrets;
 mod simulated;
 mod ssh;
 mod stuck_states;
-mod concurrent_joins;
-mod audit_log;
+mod token_registry;
 mod trust;
 mod tutorial;
-mod rollback;
 mod update;
 mod upgrade;
+mod user_lab;
+mod vm_boot;
 mod votes;
-mod batches;
 mod with_guests;
-mod disaster_recovery;
 
 use std::time::Instant;
 
 use anyhow::{Result, bail};
 
 use scene::Scene;
+use xtask::cannot_run::CannotRun;
 use xtask::duration::format_duration;
 use xtask::project::Project;
-use xtask::cannot_run::CannotRun;
 use xtask::{stage, venv};
 
 /// A promised behaviour and the function that verifies it.
@@ -190,7 +190,11 @@ const SCENARIOS: &[Scenario] = &[
         description: "nodes join with tickets when root has a second factor and no password",
         run: credentials::ticket,
     },
-    Scenario { name: "auto", description: "nodes join with temporary passwords, which are removed automatically", run: passwords::auto },
+    Scenario {
+        name: "auto",
+        description: "nodes join with temporary passwords, which are removed automatically",
+        run: passwords::auto,
+    },
     Scenario {
         name: "odd-passwords",
         description: "a password may contain any character, also when it is entered at a terminal",
@@ -430,7 +434,12 @@ pub fn run(project: &Project, args: &[String]) -> Result<()> {
                 ("FAILED", format!("\n{error:#}"))
             }
         };
-        println!("{:24} {status:7} {:>8}  {}{reason}", scenario.name, format_duration(start.elapsed()), scenario.description);
+        println!(
+            "{:24} {status:7} {:>8}  {}{reason}",
+            scenario.name,
+            format_duration(start.elapsed()),
+            scenario.description
+        );
     }
     if !failed.is_empty() {
         bail!("failed: {}; logs in {}", failed.join(", "), logs.display());

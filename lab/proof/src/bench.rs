@@ -69,7 +69,12 @@ pub fn run(project: &Project, args: &[String]) -> Result<()> {
             for (method, times) in METHODS.iter().zip(&mut times) {
                 idle.push(idle_host::wait()?);
                 let durations = bench.play(method, hosts, tasks)?;
-                eprintln!("{hosts} hosts, round {}: {}: {:.1} ms", round + 1, method.label, median(&durations)?);
+                eprintln!(
+                    "{hosts} hosts, round {}: {}: {:.1} ms",
+                    round + 1,
+                    method.label,
+                    median(&durations)?
+                );
                 times.extend(durations);
             }
         }
@@ -90,8 +95,7 @@ pub fn run(project: &Project, args: &[String]) -> Result<()> {
     Ok(())
 }
 
-const BUSY_WARNING: &str =
-    "\n**The host was busy with other work most of the time, so these numbers are unreliable. Measure again.**\n";
+const BUSY_WARNING: &str = "\n**The host was busy with other work most of the time, so these numbers are unreliable. Measure again.**\n";
 const INTRODUCTION: &str = "\
 A task's cost is the median time from its start to the start of the next. Measured by `cargo xtask bench --write` on lab nodes
 with real SSH, `ControlPersist`, and one fork per host. Both modules do the same work; the Python one is in `lab/proof/bench`.
@@ -146,11 +150,21 @@ impl<'a> Bench<'a> {
             .env("ANSIBLE_LIBRARY", self.dir.join("library"))
             .env("ANSIBLE_PIPELINING", if method.is_pipelined { "1" } else { "0" });
         let timed_steps = steps::timed(self.project, play, |play| {
-            ensure!(play.log(&log_file)?.success(), "{}: the play failed, see {}", method.label, log.display());
+            ensure!(
+                play.log(&log_file)?.success(),
+                "{}: the play failed, see {}",
+                method.label,
+                log.display()
+            );
             Ok(())
         })?;
         let durations: Vec<f64> = timed_steps.iter().map(|step| step.duration.as_secs_f64() * 1e3).collect();
-        ensure!(durations.len() == tasks + 1, "{}: unexpected number of timed tasks: {}", method.label, durations.len());
+        ensure!(
+            durations.len() == tasks + 1,
+            "{}: unexpected number of timed tasks: {}",
+            method.label,
+            durations.len()
+        );
         Ok(durations[1..].to_vec())
     }
 }

@@ -12,10 +12,10 @@ use anyhow::{Context, Result};
 use crate::lab::{LINKS, Lab, Node};
 use crate::steps::{self, Step};
 use crate::{idle_host, independent_check};
+use xtask::cannot_run::CannotRun;
 use xtask::command::Cmd;
 use xtask::package::Packages;
 use xtask::project::Project;
-use xtask::cannot_run::CannotRun;
 use xtask::{build, stage, tree, venv};
 
 /// Default number of rounds.
@@ -24,7 +24,8 @@ const SMALL_CLUSTER: u8 = 3;
 const LARGE_CLUSTER: u8 = 9;
 /// The timed jobs, in the order in which they run. The last one runs only in the first round because it takes as long
 /// as all the others together.
-const JOBS: [&str; 4] = ["three fresh nodes", "second run, nothing to do", "a fourth node", "nine fresh nodes"];
+const JOBS: [&str; 4] =
+    ["three fresh nodes", "second run, nothing to do", "a fourth node", "nine fresh nodes"];
 
 /// One of the two checkouts being compared, with its measurements.
 struct Contender {
@@ -73,7 +74,8 @@ pub fn collections(project: &Project, commit: &str) -> Result<PathBuf> {
     // Two labs may request the build concurrently.
     let _lock = lab_nodes::lock::acquire(&project.target().join("against"))?;
     // Releases share most of their dependencies, so they share a build directory.
-    let other_project = Project::at(sources(project, commit)?).with_cargo_target(project.target().join("against/compiled"));
+    let other_project =
+        Project::at(sources(project, commit)?).with_cargo_target(project.target().join("against/compiled"));
     if !other_project.staged().exists() {
         stage::assemble(&other_project, vec![build::for_earlier_release(&other_project)?])?;
     }
@@ -103,9 +105,13 @@ pub fn packages(project: &Project, commit: &str) -> Result<Packages> {
     let tarball = venv::program(project, "ansible-galaxy").args(["collection", "build", "--output-path"]);
     tarball.arg(&output_dir).arg(staged).read()?;
     let artifacts = tree::list(&output_dir)?;
-    let find =
-        |extension: &str| artifacts.iter().find(|file| file.extension().is_some_and(|actual| actual == extension)).cloned();
-    Ok(Packages { wheel: find("whl").context("the build produced no wheel")?, tarball: find("gz").context("the build produced no tarball")? })
+    let find = |extension: &str| {
+        artifacts.iter().find(|file| file.extension().is_some_and(|actual| actual == extension)).cloned()
+    };
+    Ok(Packages {
+        wheel: find("whl").context("the build produced no wheel")?,
+        tarball: find("gz").context("the build produced no tarball")?,
+    })
 }
 
 /// Checks out another commit below `target`, where later calls reuse it, and returns the path.
@@ -113,7 +119,8 @@ fn sources(project: &Project, commit: &str) -> Result<PathBuf> {
     let git = || Cmd::new("git").arg("-C").arg(project.root());
     let id =
         git().args(["rev-parse", "--verify", "--end-of-options", &format!("{commit}^{{commit}}")]).read();
-    let id = id.context(CannotRun(format!("commit {commit} is not in this clone: try \"git fetch --unshallow\"")))?;
+    let id = id
+        .context(CannotRun(format!("commit {commit} is not in this clone: try \"git fetch --unshallow\"")))?;
     let short_id = id.get(..12).context("git returned no commit ID")?;
     let root = project.target().join("against").join(short_id);
     if !root.join("Cargo.toml").exists() {
@@ -192,7 +199,8 @@ mod tests {
     fn table_compares_the_medians() {
         let contender = |name: &str, seconds: &[u64]| {
             let mut contender = Contender::new(name, PathBuf::new());
-            contender.durations = std::array::from_fn(|_| seconds.iter().copied().map(Duration::from_secs).collect());
+            contender.durations =
+                std::array::from_fn(|_| seconds.iter().copied().map(Duration::from_secs).collect());
             contender
         };
         let table = table(&[contender("now", &[30, 90, 20]), contender("then", &[60, 59, 61])]);

@@ -7,8 +7,8 @@ use std::{panic, thread};
 
 use anyhow::{Result, bail};
 
-use crate::lab::{self, Node};
 use crate::independent_check;
+use crate::lab::{self, Node};
 use xtask::command::Cmd;
 use xtask::duration::format_duration;
 use xtask::project::Project;
@@ -28,7 +28,8 @@ pub fn run(project: &Project, args: &[String]) -> Result<()> {
         "in parallel: build the collection, install ansible-core, build the nodes' Debian image",
         || {
             thread::scope(|threads| {
-                let handles = [threads.spawn(|| venv::ensure(project)), threads.spawn(|| lab.ensure_base_layer())];
+                let handles =
+                    [threads.spawn(|| venv::ensure(project)), threads.spawn(|| lab.ensure_base_layer())];
                 stage::for_tests(project)?;
                 handles
                     .into_iter()

@@ -5,11 +5,11 @@
 mod cell;
 mod column;
 mod controller;
-mod verify;
+mod group;
 mod record;
 mod rows;
-mod group;
 mod table;
+mod verify;
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -22,9 +22,9 @@ use sha2::{Digest, Sha256};
 use crate::lab::Lab;
 use cell::run_cell;
 use column::Column;
+use group::Group;
 use record::{Cell, Outcome, Record};
 use rows::{Operation, Row};
-use group::Group;
 use xtask::command::Cmd;
 use xtask::duration::format_duration;
 use xtask::project::Project;
@@ -85,11 +85,20 @@ pub fn run(project: &Project, args: &[String]) -> Result<()> {
 /// Returns all cells of the matrix that are possible.
 fn all_cells() -> Vec<(Row, Column)> {
     let cells_of_row = |row: Row| Column::ALL.into_iter().map(move |column| (row, column));
-    Row::all().into_iter().flat_map(cells_of_row).filter(|(row, column)| column.is_possible(row.operation)).collect()
+    Row::all()
+        .into_iter()
+        .flat_map(cells_of_row)
+        .filter(|(row, column)| column.is_possible(row.operation))
+        .collect()
 }
 
 /// Runs the cells in parallel, with one group of nodes per worker. Returns the number of failed cells.
-fn run_cells(project: &Project, record: &Record, cells: Vec<(Row, Column)>, options: &Options) -> Result<usize> {
+fn run_cells(
+    project: &Project,
+    record: &Record,
+    cells: Vec<(Row, Column)>,
+    options: &Options,
+) -> Result<usize> {
     let workers = options.workers;
     if cells.is_empty() {
         println!("all cells have already been run");
@@ -110,7 +119,8 @@ fn run_cells(project: &Project, record: &Record, cells: Vec<(Row, Column)>, opti
         lab.start(node)?;
     }
     lab.set_delays(false)?;
-    let (total, product, date) = (cells.len(), product_version(&program)?, Cmd::new("date").arg("+%F").read()?);
+    let (total, product, date) =
+        (cells.len(), product_version(&program)?, Cmd::new("date").arg("+%F").read()?);
     let queue = Mutex::new(Queue { cells, completed: 0, failed: 0 });
     let start = Instant::now();
     std::thread::scope(|threads| -> Result<()> {
@@ -120,7 +130,9 @@ fn run_cells(project: &Project, record: &Record, cells: Vec<(Row, Column)>, opti
                 threads.spawn(move || -> Result<()> {
                     let mut group = Group::new(program, lab, worker_index);
                     group.adopt_existing()?;
-                    while let Some((row, column)) = next_cell(queue, group.member_count(), worker_index, workers) {
+                    while let Some((row, column)) =
+                        next_cell(queue, group.member_count(), worker_index, workers)
+                    {
                         let started = Instant::now();
                         let mut cell = run_with_retries(&mut group, row, column);
                         (cell.product, cell.date) = (product.clone(), date.to_owned());
@@ -143,7 +155,9 @@ fn run_cells(project: &Project, record: &Record, cells: Vec<(Row, Column)>, opti
                 })
             })
             .collect();
-        handles.into_iter().try_for_each(|handle| handle.join().unwrap_or_else(|_| bail!("a worker panicked")))
+        handles
+            .into_iter()
+            .try_for_each(|handle| handle.join().unwrap_or_else(|_| bail!("a worker panicked")))
     })?;
     lab.set_delays(true)?;
     let failed = queue.lock().unwrap_or_else(PoisonError::into_inner).failed;
@@ -224,7 +238,8 @@ mod tests {
     #[test]
     fn long_tests_list_exactly_the_matrix_rows() {
         let long_tests = xtask::long_tests::read(&Project::locate().unwrap()).unwrap();
-        let mut listed = Vec::from_iter(long_tests.iter().filter_map(|test| test.name.strip_prefix("faults-")));
+        let mut listed =
+            Vec::from_iter(long_tests.iter().filter_map(|test| test.name.strip_prefix("faults-")));
         let mut rows = Vec::from_iter(all_cells().iter().map(|(row, _)| row.id()));
         listed.sort_unstable();
         rows.sort();

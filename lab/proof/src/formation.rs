@@ -12,7 +12,7 @@ use serde_json::json;
 use crate::demo::playbook;
 use crate::lab::Node;
 use crate::page::insert_or_append;
-use crate::{quorum_watch, independent_check};
+use crate::{independent_check, quorum_watch};
 use xtask::command::Cmd;
 use xtask::project::Project;
 use xtask::{stage, venv};
@@ -79,7 +79,10 @@ fn parse(args: &[String]) -> Result<(Vec<u8>, bool)> {
             _ => bail!(USAGE),
         }
     }
-    ensure!(sizes.iter().all(|size| (2..=89).contains(size)), "a cluster size must be between 2 and 89 nodes");
+    ensure!(
+        sizes.iter().all(|size| (2..=89).contains(size)),
+        "a cluster size must be between 2 and 89 nodes"
+    );
     Ok((sizes, should_write))
 }
 

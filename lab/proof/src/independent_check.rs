@@ -72,7 +72,10 @@ pub fn problems(views: &[(Node, View)], links: u8) -> Vec<String> {
         for link in 0..links {
             let peers = view.links.get(&link).copied().unwrap_or(0);
             if peers + 1 != views.len() {
-                problems.push(format!("link {link} of {node} connects {peers} peers, expected {}", views.len() - 1));
+                problems.push(format!(
+                    "link {link} of {node} connects {peers} peers, expected {}",
+                    views.len() - 1
+                ));
             }
         }
         if let Some((other, digest)) = first
@@ -165,6 +168,9 @@ nodeid: 7 reachable
             problems_after(|view| view.links = [(0, 2), (1, 1)].into()),
             ["link 1 of pve2 connects 1 peers, expected 2"]
         );
-        assert_eq!(problems_after(|view| view.digest = "b".into()), ["/etc/pve differs between pve2 and pve1"]);
+        assert_eq!(
+            problems_after(|view| view.digest = "b".into()),
+            ["/etc/pve differs between pve2 and pve1"]
+        );
     }
 }

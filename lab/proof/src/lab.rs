@@ -24,7 +24,7 @@ pub use lab_nodes::layout::{CLUSTER, LINKS, Node};
 pub use lab_nodes::{Lab, layout};
 pub use machine::Machine;
 pub use rack::Rack;
-pub use server::{ServerKind, Server};
+pub use server::{Server, ServerKind};
 
 use xtask::project::Project;
 use xtask::{build, tool};
@@ -66,8 +66,10 @@ pub fn run(project: &Project, args: &[String]) -> Result<()> {
     };
     let arguments: Vec<&str> = rest.iter().map(String::as_str).collect();
     // These commands would interfere with each other if they ran concurrently.
-    let mutating_commands = ["up", "down", "add", "reset", "start", "stop", "kill", "cut", "heal", "disk", "selftest"];
-    let _lock = if mutating_commands.contains(&command) { Some(lock::acquire(&project.lab())?) } else { None };
+    let mutating_commands =
+        ["up", "down", "add", "reset", "start", "stop", "kill", "cut", "heal", "disk", "selftest"];
+    let _lock =
+        if mutating_commands.contains(&command) { Some(lock::acquire(&project.lab())?) } else { None };
     match (command, arguments.as_slice()) {
         ("help" | "--help" | "-h", _) => print!("{HELP}"),
         ("up", options) => {
@@ -77,7 +79,9 @@ pub fn run(project: &Project, args: &[String]) -> Result<()> {
             lab.disks = options.number("--disks")?;
             options.apply_emulator(&mut lab)?;
             for node in lab.up(count.unwrap_or(layout::DEFAULT_NODES))? {
-                log_progress(&format!("{node} has an outdated image or different disks: recreate it with `cargo xtask lab reset`"));
+                log_progress(&format!(
+                    "{node} has an outdated image or different disks: recreate it with `cargo xtask lab reset`"
+                ));
             }
             status::print()?;
         }
@@ -189,7 +193,9 @@ impl Options {
     }
 
     fn number(&mut self, name: &str) -> Result<Option<u8>> {
-        self.take(name).map(|value| value.parse().with_context(|| format!("{name} requires a number"))).transpose()
+        self.take(name)
+            .map(|value| value.parse().with_context(|| format!("{name} requires a number")))
+            .transpose()
     }
 
     fn apply_emulator(&mut self, lab: &mut Lab<'_>) -> Result<()> {

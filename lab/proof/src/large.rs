@@ -156,13 +156,21 @@ impl<'a> Simulation<'a> {
         let before = child_ticks()?;
         let run = self.run_site(&format!("{count}-{label}"))?;
         let (mut ticks, mut bytes) = (child_ticks()? - before, 0);
-        ensure!(run.is_success && self.member_count()? == count, "{count} nodes, {label}: {}", run.messages());
+        ensure!(
+            run.is_success && self.member_count()? == count,
+            "{count} nodes, {label}: {}",
+            run.messages()
+        );
         for call in fs::read_to_string(self.state_path("calls"))?.lines() {
             let (size, node_ticks) = call.split_once(' ').context("expected two numbers for each call")?;
             bytes += size.parse::<u64>()?;
             ticks = ticks.saturating_sub(node_ticks.parse()?);
         }
-        Ok(Cost { seconds: ticks as f64 / TICKS_PER_SECOND, bytes, tasks: run.output.matches("\nTASK [").count() })
+        Ok(Cost {
+            seconds: ticks as f64 / TICKS_PER_SECOND,
+            bytes,
+            tasks: run.output.matches("\nTASK [").count(),
+        })
     }
 }
 

@@ -3,19 +3,19 @@
 //! and query corosync directly with `independent_check` and `quorum_watch`.
 
 mod acceptance;
-mod compare;
 mod bench;
-mod idle_host;
+mod compare;
 mod demo;
 mod exposure;
 mod faults;
 mod formation;
+mod idle_host;
+mod independent_check;
 mod lab;
 mod large;
 mod measure;
 mod page;
 mod quorum_watch;
-mod independent_check;
 mod sizes;
 mod soak;
 mod steps;

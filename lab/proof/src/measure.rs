@@ -76,7 +76,15 @@ pub fn run(project: &Project, args: &[String]) -> Result<()> {
     copy_binary(&binary.path, &nodes)?;
     let args = preflight_args(&lab, &nodes)?;
     let labels = ["`pve_preflight` before a join, CPU time", "`pve_preflight` before a join, elapsed time"];
-    rows.extend(module_rows(&lab, nodes[2], "pve_preflight", "a prepared node", labels, &args, Some(PREFLIGHT_LIMIT))?);
+    rows.extend(module_rows(
+        &lab,
+        nodes[2],
+        "pve_preflight",
+        "a prepared node",
+        labels,
+        &args,
+        Some(PREFLIGHT_LIMIT),
+    )?);
     for method in ["brokered", "api"] {
         eprintln!("== {method}: fresh nodes");
         lab.reset(&nodes)?;
@@ -128,7 +136,15 @@ pub fn run(project: &Project, args: &[String]) -> Result<()> {
             Some(PREFLIGHT_LIMIT),
         ),
     ] {
-        rows.extend(module_rows(&lab, nodes[0], module, "a member of a three-node cluster", labels, &args, limit)?);
+        rows.extend(module_rows(
+            &lab,
+            nodes[0],
+            module,
+            "a member of a three-node cluster",
+            labels,
+            &args,
+            limit,
+        )?);
     }
 
     let table = table(&rows, &conditions()?);
@@ -172,9 +188,13 @@ fn module_rows(
 ) -> Result<[Row; 2]> {
     let (cpu_time, elapsed) = time_module(lab, node, module, args)?;
     if let Some(limit) = limit {
-        ensure!(elapsed <= limit, "{module} took {elapsed:?} on {node_description}, which exceeds the limit of {limit:?}");
+        ensure!(
+            elapsed <= limit,
+            "{module} took {elapsed:?} on {node_description}, which exceeds the limit of {limit:?}"
+        );
     }
-    let description = format!("user and system time, including child processes; mean of {RUNS} runs on {node_description}");
+    let description =
+        format!("user and system time, including child processes; mean of {RUNS} runs on {node_description}");
     let milliseconds = |time: Duration| format!("{:.1} ms", time.as_secs_f64() * 1e3);
     Ok([
         Row(labels[0], milliseconds(cpu_time), description),
@@ -207,7 +227,9 @@ fn preflight_args(lab: &Lab<'_>, nodes: &[Node]) -> Result<Value> {
             .push(json!({ "name": node.name(), "address": address, "links": links, "info": output["info"] }));
     }
     // The lab nodes have no Proxmox VE repository. A check reports this, but it must not fail the module.
-    Ok(json!({ "cluster_name": CLUSTER, "nodes": node_facts, "bridges": [LINKS[0].nic()], "report_only": true }))
+    Ok(
+        json!({ "cluster_name": CLUSTER, "nodes": node_facts, "bridges": [LINKS[0].nic()], "report_only": true }),
+    )
 }
 
 /// Returns the duration of each join, as recorded in the node's audit log.
@@ -229,8 +251,10 @@ fn join_durations(lab: &Lab<'_>, nodes: &[Node], method: &str) -> Result<Vec<Dur
 }
 
 fn parse_join_duration(line: &str, method: &str) -> Result<Option<Duration>> {
-    let entry: Value = serde_json::from_str(line).with_context(|| format!("invalid audit log line {line:?}"))?;
-    let is_match = entry["operation"] == "join" && entry["method"] == method && entry["result"] == "succeeded";
+    let entry: Value =
+        serde_json::from_str(line).with_context(|| format!("invalid audit log line {line:?}"))?;
+    let is_match =
+        entry["operation"] == "join" && entry["method"] == method && entry["result"] == "succeeded";
     let duration = entry["duration"].as_f64().filter(|_| is_match);
     Ok(duration.map(Duration::from_secs_f64))
 }

@@ -5,8 +5,10 @@ use anyhow::{Context, Result};
 
 /// Returns the page with the text between the markers replaced by `table`.
 pub fn insert(page: &str, [begin, end]: [&str; 2], table: &str) -> Result<String> {
-    let (before, rest) = page.split_once(begin).with_context(|| format!("the page does not contain the marker {begin:?}"))?;
-    let (_, after) = rest.split_once(end).with_context(|| format!("the page does not contain the marker {end:?}"))?;
+    let (before, rest) =
+        page.split_once(begin).with_context(|| format!("the page does not contain the marker {begin:?}"))?;
+    let (_, after) =
+        rest.split_once(end).with_context(|| format!("the page does not contain the marker {end:?}"))?;
     Ok(format!("{before}{begin}{table}{end}{after}"))
 }
 

@@ -78,7 +78,12 @@ fn parse_sample(line: &str) -> Result<Sample> {
     let [uptime, members, expected, quorate_flag] = fields[..] else { bail!("invalid sample: {line:?}") };
     let number = |field: &str| field.parse().with_context(|| format!("invalid number in {line:?}"));
     let uptime = uptime.parse().with_context(|| format!("invalid time in {line:?}"))?;
-    Ok(Sample { uptime, members: number(members)?, expected_votes: number(expected)?, is_quorate: quorate_flag == "Yes" })
+    Ok(Sample {
+        uptime,
+        members: number(members)?,
+        expected_votes: number(expected)?,
+        is_quorate: quorate_flag == "Yes",
+    })
 }
 
 /// Returns the samples without quorum that follow the first quorate one. One case is exempt: while the first node is
@@ -89,7 +94,8 @@ fn losses(samples: &[Sample]) -> Vec<&Sample> {
         // For a moment, corosync already expects the second vote but still reports quorum.
         earlier.all(|sample| sample.members == 1)
     };
-    let is_waiting = |index, sample: &Sample| sample.members == 1 && sample.expected_votes <= 3 && was_always_alone(index);
+    let is_waiting =
+        |index, sample: &Sample| sample.members == 1 && sample.expected_votes <= 3 && was_always_alone(index);
     let since_first_quorum = samples.iter().enumerate().skip_while(|(_, sample)| !sample.is_quorate);
     let lost = since_first_quorum.filter(|(index, sample)| !sample.is_quorate && !is_waiting(*index, sample));
     lost.map(|(_, sample)| sample).collect()

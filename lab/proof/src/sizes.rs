@@ -32,7 +32,14 @@ pub fn table(project: &Project) -> Result<String> {
             anyhow::Ok((milliseconds, format!("{count} {items}: {milliseconds:.0} ms, {megabytes:.0} MB")))
         };
         let (typical_cell, tenfold_cell, limit_cell) = (cell(typical)?, cell(10 * typical)?, cell(maximum)?);
-        writeln!(table, "| `{module}` | {} | {} | {:.1} | {} |", typical_cell.1, tenfold_cell.1, tenfold_cell.0 / typical_cell.0, limit_cell.1)?;
+        writeln!(
+            table,
+            "| `{module}` | {} | {} | {:.1} | {} |",
+            typical_cell.1,
+            tenfold_cell.1,
+            tenfold_cell.0 / typical_cell.0,
+            limit_cell.1
+        )?;
     }
     Ok(table)
 }
@@ -42,7 +49,8 @@ fn cost(program: &Path, module: &str, count: u32) -> Result<(f64, f64)> {
     let mut rounds: Vec<(f64, f64)> = Vec::new();
     for _ in 0..ROUNDS {
         let output = Cmd::new(program).args([module, &count.to_string()]).read()?;
-        let (microseconds, kilobytes) = output.trim().split_once(' ').context("expected two numbers for each call")?;
+        let (microseconds, kilobytes) =
+            output.trim().split_once(' ').context("expected two numbers for each call")?;
         rounds.push((microseconds.parse::<f64>()? / 1e3, kilobytes.parse::<f64>()? / 1e3));
     }
     rounds.sort_by(|a, b| a.0.total_cmp(&b.0));

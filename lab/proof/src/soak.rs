@@ -12,8 +12,8 @@ use std::time::Instant;
 
 use anyhow::{Context, Result, bail, ensure};
 
-use crate::lab::{Lab, Node};
 use crate::independent_check;
+use crate::lab::{Lab, Node};
 use counters::NodeCounters;
 use record::{Record, Round};
 use xtask::command::Cmd;
@@ -70,7 +70,8 @@ fn soak(project: &Project, options: &Options) -> Result<()> {
     venv::ensure(project)?;
     let lab = crate::lab::open(project)?;
     let setup = Setup::prepare(project, &lab)?;
-    let mut record = Record::open(setup.dir.join("record.json"), &collection_checksum(project)?, options.should_restart)?;
+    let mut record =
+        Record::open(setup.dir.join("record.json"), &collection_checksum(project)?, options.should_restart)?;
     let outcome = match record.rounds.len() < options.rounds {
         true => run_remaining_rounds(project, options, &setup, &mut record),
         false => Ok(()),
@@ -85,7 +86,12 @@ fn soak(project: &Project, options: &Options) -> Result<()> {
 }
 
 /// Runs the remaining rounds.
-fn run_remaining_rounds(project: &Project, options: &Options, setup: &Setup<'_>, record: &mut Record) -> Result<()> {
+fn run_remaining_rounds(
+    project: &Project,
+    options: &Options,
+    setup: &Setup<'_>,
+    record: &mut Record,
+) -> Result<()> {
     setup.reset_nodes()?;
     let machine_ids = setup.machine_ids()?;
     while record.rounds.len() < options.rounds {
@@ -139,7 +145,8 @@ impl<'a> Setup<'a> {
         self.lab.set_delays(false)?;
         let inventory = fs::read_to_string(self.project.lab_inventory())?;
         let last_node_prefix = format!("{} ", self.nodes[2]);
-        let lines: Vec<&str> = inventory.lines().filter(|line| !line.starts_with(&last_node_prefix)).collect();
+        let lines: Vec<&str> =
+            inventory.lines().filter(|line| !line.starts_with(&last_node_prefix)).collect();
         fs::write(&self.two_node_inventory, lines.join("\n") + "\n")?;
         if self.run_playbook("begin", "reset.yml", 3, &[CONFIRM]).is_err() {
             println!("resetting the nodes failed, so they are being recreated");
@@ -159,8 +166,12 @@ impl<'a> Setup<'a> {
     fn run_round(&self, number: usize, machine_ids: &str, record: &Record) -> Result<Round> {
         let nodes = &self.nodes;
         let before = self.cpu_time()?;
-        let mut round =
-            Round { number, machine_ids: machine_ids.to_owned(), load_before: load_average()?, ..Round::default() };
+        let mut round = Round {
+            number,
+            machine_ids: machine_ids.to_owned(),
+            load_before: load_average()?,
+            ..Round::default()
+        };
         let start = Instant::now();
         let mut timed = |label: &str, playbook: &str, hosts: u8, vars: &[&str]| -> Result<()> {
             let start = Instant::now();
@@ -186,8 +197,9 @@ impl<'a> Setup<'a> {
         let with_phase = |phase: &'static str, leaks: Vec<String>| {
             leaks.into_iter().map(move |leak| format!("{phase}: {leak}"))
         };
-        round.leaks =
-            with_phase("in the cluster", clustered.1).chain(with_phase("after the reset", standalone.1)).collect();
+        round.leaks = with_phase("in the cluster", clustered.1)
+            .chain(with_phase("after the reset", standalone.1))
+            .collect();
         (round.clustered, round.standalone) = (clustered.0, standalone.0);
         Ok(round)
     }
@@ -211,7 +223,8 @@ impl<'a> Setup<'a> {
     /// Verifies that no node has cluster files or a running corosync.
     fn verify_standalone(&self) -> Result<()> {
         for node in &self.nodes {
-            let command = format!("{}; ls /etc/pve/nodes; pgrep -x corosync", independent_check::LIST_CLUSTER_FILES);
+            let command =
+                format!("{}; ls /etc/pve/nodes; pgrep -x corosync", independent_check::LIST_CLUSTER_FILES);
             let output = self.lab.exec(*node, &["sh", "-c", &command])?;
             let output = String::from_utf8_lossy(&output.stdout).trim().to_owned();
             ensure!(output == node.name(), "{node} has leftovers after its reset: {output:?}");
@@ -223,7 +236,8 @@ impl<'a> Setup<'a> {
     fn run_playbook(&self, label: &str, playbook: &str, hosts: u8, vars: &[&str]) -> Result<()> {
         let path = self.dir.join(format!("{label}.log"));
         let log = fs::File::create(&path).with_context(|| format!("cannot write {}", path.display()))?;
-        let inventory = if hosts == 2 { self.two_node_inventory.clone() } else { self.project.lab_inventory() };
+        let inventory =
+            if hosts == 2 { self.two_node_inventory.clone() } else { self.project.lab_inventory() };
         let vars = vars.iter().flat_map(|var| ["-e", var]);
         let status = venv::program(self.project, "ansible-playbook")
             .arg("-i")

@@ -34,8 +34,11 @@ pub fn timed(project: &Project, play: Cmd, run: impl FnOnce(Cmd) -> Result<()>) 
         .env("ANSIBLE_CALLBACKS_ENABLED", "task_times")
         .env("PYTHONDONTWRITEBYTECODE", "1")
         .env("TASK_TIMES", &timings_file))?;
-    let text = fs::read_to_string(&timings_file).with_context(|| format!("cannot read {}", timings_file.display()))?;
-    text.lines().map(|line| parse_line(line).with_context(|| format!("{}: {line:?}", timings_file.display()))).collect()
+    let text = fs::read_to_string(&timings_file)
+        .with_context(|| format!("cannot read {}", timings_file.display()))?;
+    text.lines()
+        .map(|line| parse_line(line).with_context(|| format!("{}: {line:?}", timings_file.display())))
+        .collect()
 }
 
 fn parse_line(line: &str) -> Option<Step> {

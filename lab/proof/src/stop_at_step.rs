@@ -150,7 +150,8 @@ impl Watcher {
         let mut text = String::new();
         self.output.read_to_string(&mut text)?;
         self.process.wait()?;
-        parse(&text).with_context(|| format!("the operation on {} neither reached the step nor finished", self.node))
+        parse(&text)
+            .with_context(|| format!("the operation on {} neither reached the step nor finished", self.node))
     }
 }
 

@@ -27,12 +27,15 @@ static SPEC: Spec = Spec {
     supports_check_mode: true,
     supports_diff: true,
     examples: "- name: Probe the protocol\n  example.test.probe:\n    action: ok\n",
-    returns: &[Ret::new("text", Kind::Str, &["The value of O(text)."]).returned("success").sample("\"hello\"")],
+    returns: &[Ret::new("text", Kind::Str, &["The value of O(text)."])
+        .returned("success")
+        .sample("\"hello\"")],
     author: &["Example Author (@example)"],
     ..Spec::new("probe", "Probe the protocol", &["Performs the requested action."])
 };
 
-static NO_CHECK_MODE_SPEC: Spec = Spec::new("blind", "Run without check mode support", &["Always returns the same result."]);
+static NO_CHECK_MODE_SPEC: Spec =
+    Spec::new("blind", "Run without check mode support", &["Always returns the same result."]);
 
 fn probe(call: &Invocation) -> Result<Outcome, Failure> {
     if let Some(secret) = call.params["found"].as_str() {
@@ -83,6 +86,7 @@ fn probe(call: &Invocation) -> Result<Outcome, Failure> {
 
 fn main() {
     static PROBE: Module = Module { spec: &SPEC, run: probe };
-    static NO_CHECK_MODE: Module = Module { spec: &NO_CHECK_MODE_SPEC, run: |_| Ok(Outcome::unchanged("blind")) };
+    static NO_CHECK_MODE: Module =
+        Module { spec: &NO_CHECK_MODE_SPEC, run: |_| Ok(Outcome::unchanged("blind")) };
     ansible_module::main(&[&PROBE, &NO_CHECK_MODE])
 }

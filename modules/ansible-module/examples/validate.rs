@@ -7,7 +7,7 @@
 use std::io::{BufRead, Write};
 
 use ansible_module::validate::validate;
-use ansible_module::{Kind, Opt, DefaultValue, Relations, RequiredIf, redact};
+use ansible_module::{DefaultValue, Kind, Opt, Relations, RequiredIf, redact};
 use serde_json::{Map, Value, json};
 
 fn main() -> anyhow::Result<()> {
@@ -22,8 +22,11 @@ fn main() -> anyhow::Result<()> {
         secrets.sort_by_key(|secret| std::cmp::Reverse(secret.len()));
         let mut masked = Value::Object(checked.params.clone());
         redact::remove_values(&mut masked, &secrets);
-        let errors: Vec<Value> =
-            checked.problems.iter().map(|problem| json!([format!("{:?}", problem.class), problem.msg])).collect();
+        let errors: Vec<Value> = checked
+            .problems
+            .iter()
+            .map(|problem| json!([format!("{:?}", problem.class), problem.msg]))
+            .collect();
         let result = json!({
             "ok": errors.is_empty(),
             "params": checked.params,
@@ -68,7 +71,9 @@ fn relations(spec: &Map<String, Value>) -> Relations {
     Relations {
         mutually_exclusive: groups("mutually_exclusive"),
         required_if: Vec::leak(rules.collect()),
-        required_by: Vec::leak(required_by.map(|(name, list)| (leak(name.clone()), strings(Some(list)))).collect()),
+        required_by: Vec::leak(
+            required_by.map(|(name, list)| (leak(name.clone()), strings(Some(list)))).collect(),
+        ),
     }
 }
 

@@ -4,7 +4,7 @@ use serde_json::{Map, Value, json};
 
 use crate::manual::Spec;
 use crate::spec::{Opt, Relations};
-use crate::validate::{typed_literal, typed_literal_for, default_value};
+use crate::validate::{default_value, typed_literal, typed_literal_for};
 
 /// Returns the equivalent arguments of `AnsibleModule`: `{"argument_spec": …, "mutually_exclusive": …, …,
 /// "supports_check_mode": …}`.

@@ -67,7 +67,10 @@ fn print_and_exit(text: &str) -> ! {
 
 fn find(modules: &[&'static Module], name: &str) -> Option<&'static Module> {
     let short_name = name.rsplit('.').next().unwrap_or(name);
-    modules.iter().find(|module| module.spec.name == short_name || module.spec.former_name == Some(short_name)).copied()
+    modules
+        .iter()
+        .find(|module| module.spec.name == short_name || module.spec.former_name == Some(short_name))
+        .copied()
 }
 
 /// Returns whether the module has this option. A default that is set for all modules is dropped for the modules that
@@ -89,7 +92,12 @@ pub fn main_with(module: &'static Module, args: Result<Map<String, Value>, Strin
     execute(&[module], Some(module), module.spec.name, raw)
 }
 
-fn run(modules: &[&'static Module], selected_module: Option<&'static Module>, executable_name: &str, source: &str) -> ! {
+fn run(
+    modules: &[&'static Module],
+    selected_module: Option<&'static Module>,
+    executable_name: &str,
+    source: &str,
+) -> ! {
     let raw = input::read(source).unwrap_or_else(|failure| exit_with_failure(failure));
     execute(modules, selected_module, executable_name, raw)
 }
@@ -122,8 +130,9 @@ fn execute(
     let Checked { params, given, problems, .. } = checked;
     let mut warnings = Vec::new();
 
-    let first_problem =
-        problems.into_iter().find(|problem| !(problem.class == Class::Unsupported && invocation.ignore_unknown_opts));
+    let first_problem = problems
+        .into_iter()
+        .find(|problem| !(problem.class == Class::Unsupported && invocation.ignore_unknown_opts));
     let mut fields = if let Some(problem) = first_problem {
         let msg = match problem.class {
             Class::Unsupported => {

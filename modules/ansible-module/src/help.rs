@@ -1,7 +1,7 @@
 //! Generates the short `--help` text from a module's spec.
 
 use crate::invocation::Module;
-use crate::spec::{Opt, DefaultValue};
+use crate::spec::{DefaultValue, Opt};
 
 /// Returns the help for the selected module, or for the whole program if no module is selected.
 pub fn text(program: &str, modules: &[&Module], selected_module: Option<&Module>) -> String {

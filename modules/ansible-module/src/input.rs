@@ -26,13 +26,15 @@ pub fn read(source: &str) -> Result<Map<String, Value>, Failure> {
         File::open(source).and_then(|file| file.take(MAX_INPUT_BYTES + 1).read_to_end(&mut bytes))
     };
     let origin = if source == "-" { "standard input".to_owned() } else { format!("file {source:?}") };
-    read_result.map_err(|error| Failure::new(format!("cannot read the module arguments from {origin}: {error}")))?;
+    read_result
+        .map_err(|error| Failure::new(format!("cannot read the module arguments from {origin}: {error}")))?;
     parse(&bytes, &origin)
 }
 
 /// Parses the arguments. `origin` describes where they came from, for error messages.
 pub fn parse(bytes: &[u8], origin: &str) -> Result<Map<String, Value>, Failure> {
-    let fail = |reason: &str| Failure::new(format!("cannot parse the module arguments from {origin}: {reason}"));
+    let fail =
+        |reason: &str| Failure::new(format!("cannot parse the module arguments from {origin}: {reason}"));
     if bytes.len() as u64 > MAX_INPUT_BYTES {
         return Err(fail(&format!("the input is larger than {} MiB: pass less data", MAX_INPUT_BYTES >> 20)));
     }
@@ -63,7 +65,10 @@ pub fn parse(bytes: &[u8], origin: &str) -> Result<Map<String, Value>, Failure> 
             Some(_) => Err(fail("ANSIBLE_MODULE_ARGS is not a JSON object")),
             None => Ok(map),
         },
-        other => Err(fail(&format!("expected a JSON object, found a value of type {}", crate::python::type_name(&other)))),
+        other => Err(fail(&format!(
+            "expected a JSON object, found a value of type {}",
+            crate::python::type_name(&other)
+        ))),
     }
 }
 
@@ -89,7 +94,8 @@ mod tests {
     #[test]
     fn too_many_values_are_rejected_but_commas_in_strings_are_not_counted() {
         let many_values = "0,".repeat(MAX_INPUT_VALUES);
-        let failure = parse(format!(r#"{{"a": "\\", "b": [{many_values}0]}}"#).as_bytes(), "here").unwrap_err();
+        let failure =
+            parse(format!(r#"{{"a": "\\", "b": [{many_values}0]}}"#).as_bytes(), "here").unwrap_err();
         assert!(failure.msg.ends_with("more than 1000000 values: pass less data"), "{}", failure.msg);
         assert_eq!(parse(format!(r#"{{"a": "\"{many_values}"}}"#).as_bytes(), "here").unwrap().len(), 1);
     }

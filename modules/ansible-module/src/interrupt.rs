@@ -57,7 +57,9 @@ pub(crate) fn install() {
             .map(|text| (*text).to_owned())
             .or_else(|| info.payload().downcast_ref::<String>().cloned())
             .unwrap_or_else(|| "panic".to_owned());
-        let location = info.location().map_or_else(String::new, |source| format!(" at {}:{}", source.file(), source.line()));
+        let location = info
+            .location()
+            .map_or_else(String::new, |source| format!(" at {}:{}", source.file(), source.line()));
         emit::fail(format!("internal error: {message}{location}: please report it"));
     }));
     let signals = signal_hook::iterator::Signals::new([SIGTERM, SIGHUP, SIGINT]);

@@ -144,7 +144,11 @@ impl Invocation {
     }
 }
 
-fn deserialize_args<T: Options>(module: &str, params: &Map<String, Value>, given: &[String]) -> Result<T, Failure> {
+fn deserialize_args<T: Options>(
+    module: &str,
+    params: &Map<String, Value>,
+    given: &[String],
+) -> Result<T, Failure> {
     let mut args = T::deserialize(params).map_err(|error| {
         Failure::new(format!(
             "internal error in {module}: the validated arguments do not match the module's argument type: {error}: \

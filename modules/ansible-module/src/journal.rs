@@ -104,7 +104,8 @@ fn facility(name: &str) -> u8 {
     ];
     let name = name.strip_prefix("LOG_").unwrap_or(name);
     let local = name.strip_prefix("LOCAL").and_then(|digit| digit.parse::<u8>().ok()).filter(|n| *n < 8);
-    let standard = NAMES.iter().zip(0..).find_map(|(candidate, number)| (*candidate == name).then_some(number));
+    let standard =
+        NAMES.iter().zip(0..).find_map(|(candidate, number)| (*candidate == name).then_some(number));
     local.map(|number| number + 16).or(standard).unwrap_or(1)
 }
 

@@ -38,4 +38,4 @@ pub use invocation::{Invocation, Module};
 pub use manual::{Attribute, Ret, SeeAlso, Spec, Support};
 pub use options::{OptionType, Options, OrDefault, derived};
 pub use outcome::{Diff, Failure, Outcome};
-pub use spec::{Kind, ListLimit, Opt, DefaultValue, Relations, RequiredIf};
+pub use spec::{DefaultValue, Kind, ListLimit, Opt, Relations, RequiredIf};

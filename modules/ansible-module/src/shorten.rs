@@ -43,7 +43,9 @@ fn shorten_list(mut entries: Vec<String>, noun: &str) -> Vec<String> {
 fn shorten_line(text: &str) -> String {
     let without_middle = |separator: &str| {
         let positions = text.match_indices(separator).map(|(position, _)| position);
-        let middle = Vec::from_iter(positions.filter(|position| (LINE_BYTES.first..text.len() - LINE_BYTES.last).contains(position)));
+        let middle = Vec::from_iter(
+            positions.filter(|position| (LINE_BYTES.first..text.len() - LINE_BYTES.last).contains(position)),
+        );
         let (start, end) =
             middle.first().zip(middle.last()).filter(|(start, end)| *end - *start > text.len() / 2)?;
         Some(format!("{}{separator}… {} more …{}", &text[..*start], middle.len() - 1, &text[*end..]))

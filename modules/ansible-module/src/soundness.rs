@@ -7,15 +7,18 @@ use crate::convert::convert;
 use crate::journal::looks_secret;
 use crate::manual::{Ret, Spec};
 use crate::python::equal;
-use crate::spec::{Kind, Opt, DefaultValue, Relations};
-use crate::validate::{typed_literal, out_of_range, default_value};
+use crate::spec::{DefaultValue, Kind, Opt, Relations};
+use crate::validate::{default_value, out_of_range, typed_literal};
 
 /// Returns the mistakes in a spec, each with its location. The list is empty if the spec is valid.
 #[must_use]
 pub fn defects(spec: &Spec) -> Vec<String> {
     let mut defects = Vec::new();
     if spec.description.is_empty() || spec.short_description.ends_with('.') {
-        defects.push("the module needs a description, and its short description must not end with a full stop".to_owned());
+        defects.push(
+            "the module needs a description, and its short description must not end with a full stop"
+                .to_owned(),
+        );
     }
     if spec.author.is_empty() || spec.examples.trim().is_empty() {
         defects.push("the module needs an author and examples".to_owned());
@@ -62,7 +65,9 @@ fn option(opt: &Opt) -> Vec<String> {
     }
     for choice in opt.choices {
         let value = serde_json::Value::from(*choice);
-        if !convert(element_kind, &value).is_ok_and(|converted| equal(&converted, &typed_literal(element_kind, choice))) {
+        if !convert(element_kind, &value)
+            .is_ok_and(|converted| equal(&converted, &typed_literal(element_kind, choice)))
+        {
             defects.push(format!("the choice {choice:?} is not a valid {}", element_kind.as_str()));
         }
     }
@@ -77,14 +82,17 @@ fn option(opt: &Opt) -> Vec<String> {
         }
         let value = default_value(default);
         match convert(opt.kind, &value) {
-            Err(reason) => defects.push(format!("the default is not a valid {}: {reason}", opt.kind.as_str())),
+            Err(reason) => {
+                defects.push(format!("the default is not a valid {}: {reason}", opt.kind.as_str()))
+            }
             Ok(value) => {
                 let params = serde_json::Map::from_iter([(opt.name.to_owned(), value.clone())]);
                 if out_of_range(&[*opt], &params).is_some() {
                     defects.push("the default is out of range".to_owned());
                 }
                 let items = value.as_array().cloned().unwrap_or_else(|| vec![value]);
-                let is_choice = |item| opt.choices.iter().any(|choice| equal(item, &typed_literal(element_kind, choice)));
+                let is_choice =
+                    |item| opt.choices.iter().any(|choice| equal(item, &typed_literal(element_kind, choice)));
                 if !opt.choices.is_empty() && !items.iter().all(is_choice) {
                     defects.push("the default is not among the choices".to_owned());
                 }
@@ -126,10 +134,14 @@ fn returns(table: &[Ret], prefix: &str, defects: &mut Vec<String>) {
         }
         if let Some(sample) = ret.sample {
             let value = serde_json::from_str::<serde_json::Value>(sample);
-            let is_valid =
-                value.is_ok_and(|value| convert(ret.kind, &value).is_ok_and(|converted| equal(&converted, &value)));
+            let is_valid = value.is_ok_and(|value| {
+                convert(ret.kind, &value).is_ok_and(|converted| equal(&converted, &value))
+            });
             if !is_valid {
-                defects.push(format!("{location}: the sample {sample} is not JSON of type {}", ret.kind.as_str()));
+                defects.push(format!(
+                    "{location}: the sample {sample} is not JSON of type {}",
+                    ret.kind.as_str()
+                ));
             }
         }
         returns(ret.contains, &format!("{prefix}{}.", ret.name), defects);

@@ -15,8 +15,11 @@ fn probe() -> &'static Path {
         let command = ["build", "--quiet", "--workspace", "--example", "probe"];
         // A static build has an explicit target, so this test binary is in TARGET/PROFILE/deps.
         let test_binary = std::env::current_exe().expect("the test binary should have a path");
-        let target =
-            test_binary.ancestors().nth(3).and_then(Path::file_name).filter(|_| cfg!(target_feature = "crt-static"));
+        let target = test_binary
+            .ancestors()
+            .nth(3)
+            .and_then(Path::file_name)
+            .filter(|_| cfg!(target_feature = "crt-static"));
         let build_output = Command::new(env!("CARGO"))
             .args(command)
             .args(target.into_iter().flat_map(|target| ["--target".as_ref(), target]))
@@ -134,7 +137,10 @@ fn concurrent_panics_produce_a_single_result() {
 fn signal_produces_a_single_failed_result() {
     for (signal, name) in [("-TERM", "SIGTERM"), ("-HUP", "SIGHUP"), ("-INT", "SIGINT")] {
         let (result, _) = run_and_signal("wait", signal);
-        assert_eq!(result["msg"], format!("interrupted by {name} before the task finished: run the task again"));
+        assert_eq!(
+            result["msg"],
+            format!("interrupted by {name} before the task finished: run the task again")
+        );
         assert_eq!(result["failed"], true);
     }
 }
@@ -158,7 +164,8 @@ fn run_and_signal(action: &str, signal: &str) -> (Value, String) {
     let mut ready = String::new();
     errors.read_line(&mut ready).expect("the module should start");
     assert_eq!(ready, "started\n");
-    let kill_status = Command::new("kill").args([signal, &child.id().to_string()]).status().expect("kill should start");
+    let kill_status =
+        Command::new("kill").args([signal, &child.id().to_string()]).status().expect("kill should start");
     assert!(kill_status.success());
     let mut rest = String::new();
     errors.read_to_string(&mut rest).expect("read");
@@ -276,9 +283,15 @@ fn module_is_found_by_every_name_that_ansible_uses() {
     let other = dir.path().join("other");
     std::os::unix::fs::symlink(probe(), &other).expect("linked");
     let output = Command::new(&other).arg(&arguments).output().expect("runs");
-    assert_eq!(single_result(&output)["msg"], "unknown module \"other\": the available modules are probe, blind");
+    assert_eq!(
+        single_result(&output)["msg"],
+        "unknown module \"other\": the available modules are probe, blind"
+    );
     let output = Command::new(&other).args(["prope", "--help"]).output().expect("runs");
-    assert_eq!(single_result(&output)["msg"], "there is no module \"prope\": the available modules are probe, blind");
+    assert_eq!(
+        single_result(&output)["msg"],
+        "there is no module \"prope\": the available modules are probe, blind"
+    );
 }
 
 #[test]

@@ -117,7 +117,8 @@ impl Archive {
             header.set_mode(mode);
             header.set_mtime(formats::dates::parse_utc(&self.manifest.created).unwrap_or(0));
             header.set_size(bytes.len() as u64);
-            tar.append_data(&mut header, path, bytes).with_context(|| format!("cannot add {path:?} to the archive"))?;
+            tar.append_data(&mut header, path, bytes)
+                .with_context(|| format!("cannot add {path:?} to the archive"))?;
         }
         encrypt(&tar.into_inner()?.finish()?, password)
     }
@@ -149,8 +150,7 @@ impl Archive {
         let has_sdn = !self.text("etc/pve/sdn/zones.cfg").trim().is_empty();
         let sdn_advice = ". This includes the applied SDN configuration: after a full restore, review the pending SDN settings, \
              then run \"pvesh set /cluster/sdn\" before you start guests";
-        let warning =
-            "this archive was created by sddc.pve 1.1.0 and does not contain files whose names begin with a dot";
+        let warning = "this archive was created by sddc.pve 1.1.0 and does not contain files whose names begin with a dot";
         (!self.manifest.has_dot_files).then(|| format!("{warning}{}", if has_sdn { sdn_advice } else { "" }))
     }
 
@@ -163,7 +163,10 @@ impl Archive {
         );
         let (compressed, mut tar) = (decrypt(file, password)?, Vec::new());
         let not_an_archive = "the file is not an archive created by sddc.pve.backup";
-        GzDecoder::new(compressed.as_slice()).take(MAX_UNPACKED_SIZE + 1).read_to_end(&mut tar).context(not_an_archive)?;
+        GzDecoder::new(compressed.as_slice())
+            .take(MAX_UNPACKED_SIZE + 1)
+            .read_to_end(&mut tar)
+            .context(not_an_archive)?;
         ensure!(
             tar.len() as u64 <= MAX_UNPACKED_SIZE,
             "the archive unpacks to more than the limit of {} MiB",
@@ -182,7 +185,10 @@ impl Archive {
         );
         let archive = Self { manifest, entries };
         for path in [AUTHKEY, CA_CERTIFICATE, "etc/pve/priv/pve-root-ca.key"] {
-            ensure!(archive.file(path).is_some_and(|bytes| !bytes.is_empty()), "the archive does not contain /{path}");
+            ensure!(
+                archive.file(path).is_some_and(|bytes| !bytes.is_empty()),
+                "the archive does not contain /{path}"
+            );
         }
         ensure!(
             archive.conf()?.cluster_name() == Some(&archive.manifest.cluster),
@@ -266,7 +272,10 @@ fn decrypt(file: &[u8], password: &SecretString) -> anyhow::Result<Vec<u8>> {
         text = Vec::from_iter(lines.filter(|line| !line.is_empty())).join(&b'\n');
     } else {
         let is_age = text.starts_with(b"age-encryption.org/");
-        ensure!(is_age, "the file is not an archive created by sddc.pve.backup: it is not encrypted with age");
+        ensure!(
+            is_age,
+            "the file is not an archive created by sddc.pve.backup: it is not encrypted with age"
+        );
     }
     let mut identity = age::scrypt::Identity::new(password.clone());
     identity.set_max_work_factor(MAX_WORK_FACTOR);
@@ -274,7 +283,9 @@ fn decrypt(file: &[u8], password: &SecretString) -> anyhow::Result<Vec<u8>> {
         .and_then(|decryptor| decryptor.decrypt(std::iter::once(&identity as &dyn age::Identity)));
     let mut reader = opened.map_err(|error| match error {
         DecryptError::DecryptionFailed => anyhow!(WrongPassword),
-        DecryptError::NoMatchingKeys => anyhow!("the file is encrypted with a public key, not with a password"),
+        DecryptError::NoMatchingKeys => {
+            anyhow!("the file is encrypted with a public key, not with a password")
+        }
         DecryptError::ExcessiveWork { .. } => anyhow!("decrypting the file would require too much memory"),
         _ => anyhow!(DAMAGED),
     })?;
@@ -289,8 +300,12 @@ pub(crate) fn unpack(tar: &[u8]) -> anyhow::Result<Entries> {
     for entry in tar::Archive::new(tar).entries()? {
         let mut entry = entry?;
         let path = String::from_utf8(entry.path_bytes().into_owned())?;
-        let components = Vec::from_iter(path.split('/').filter(|component| !component.is_empty() && *component != "."));
-        ensure!(!path.starts_with('/') && !components.contains(&".."), "it contains the unsafe path {path:?}");
+        let components =
+            Vec::from_iter(path.split('/').filter(|component| !component.is_empty() && *component != "."));
+        ensure!(
+            !path.starts_with('/') && !components.contains(&".."),
+            "it contains the unsafe path {path:?}"
+        );
         let content = match entry.header().entry_type() {
             EntryType::Directory => None,
             EntryType::Regular => {

@@ -53,15 +53,20 @@ const MEMBER_PATHS: [&str; 16] = [
 const SSH_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Creates the archive. Also returns a warning for each member whose own files could not be included.
-pub fn create_archive(node: &Node, cluster: &str, deadline: Deadline) -> anyhow::Result<(Archive, Vec<String>)> {
+pub fn create_archive(
+    node: &Node,
+    cluster: &str,
+    deadline: Deadline,
+) -> anyhow::Result<(Archive, Vec<String>)> {
     let members = ensure_quorate(node, cluster)?;
     let (mut member_entries, mut warnings) = (Entries::new(), Vec::new());
     for name in members {
         match member_files(node, &name) {
             Ok(files) => member_entries
                 .extend(files.into_iter().map(|(path, content)| (format!("nodes/{name}/{path}"), content))),
-            Err(error) => warnings
-                .push(format!("the archive does not contain the network and package settings of {name}: {error:#}")),
+            Err(error) => warnings.push(format!(
+                "the archive does not contain the network and package settings of {name}: {error:#}"
+            )),
         }
     }
     let mut entries = consistent_snapshot(node, deadline)?;
@@ -90,14 +95,19 @@ pub fn ensure_quorate(node: &Node, cluster: &str) -> anyhow::Result<Vec<String>>
 /// read and the start of the second, so the result is a consistent snapshot.
 fn consistent_snapshot(node: &Node, deadline: Deadline) -> anyhow::Result<Entries> {
     let mut latest = cluster_files(node)?;
-    deadline.wait(node, "two consecutive reads of /etc/pve to be identical", Duration::from_millis(200), || {
-        let previous = std::mem::replace(&mut latest, cluster_files(node)?);
-        let mut paths = previous.keys().chain(latest.keys());
-        Ok(match paths.find(|path| previous.get(*path) != latest.get(*path)).cloned() {
-            Some(path) => Progress::Pending(format!("/{path} changed between the reads")),
-            None => Progress::Done(previous),
-        })
-    })
+    deadline.wait(
+        node,
+        "two consecutive reads of /etc/pve to be identical",
+        Duration::from_millis(200),
+        || {
+            let previous = std::mem::replace(&mut latest, cluster_files(node)?);
+            let mut paths = previous.keys().chain(latest.keys());
+            Ok(match paths.find(|path| previous.get(*path) != latest.get(*path)).cloned() {
+                Some(path) => Progress::Pending(format!("/{path} changed between the reads")),
+                None => Progress::Done(previous),
+            })
+        },
+    )
 }
 
 /// Reads everything in /etc/pve that belongs in an archive.

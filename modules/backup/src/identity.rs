@@ -19,7 +19,8 @@ pub fn difference(archived: &[u8], current: &[u8]) -> Option<&'static str> {
     let is_empty = current.name.is_none() && current.used_storages().is_empty();
     let (archived_macs, current_macs) = (macs(archived.addresses), macs(current.addresses));
     match archived_macs.is_empty() || current_macs.is_empty() {
-        false => (!archived_macs.iter().any(|mac| current_macs.contains(mac))).then_some("its MAC addresses differ"),
+        false => (!archived_macs.iter().any(|mac| current_macs.contains(mac)))
+            .then_some("its MAC addresses differ"),
         true => (archived.name != current.name && !is_empty).then_some("its name differs"),
     }
 }

@@ -10,9 +10,9 @@ mod identity;
 mod keys;
 mod locks;
 pub mod modules;
-mod selective;
 mod password;
 mod reinstate;
 mod restore;
+mod selective;
 #[cfg(test)]
 mod tests;

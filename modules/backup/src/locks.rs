@@ -8,7 +8,8 @@ pub fn without_backup_lock(config: &[u8]) -> Vec<u8> {
     let mut in_current_section = true;
     let is_kept = |line: &&[u8]| {
         in_current_section &= !line.starts_with(b"[");
-        !(in_current_section && line.strip_prefix(b"lock:").is_some_and(|value| value.trim_ascii() == b"backup"))
+        !(in_current_section
+            && line.strip_prefix(b"lock:").is_some_and(|value| value.trim_ascii() == b"backup"))
     };
     config.split_inclusive(|byte| *byte == b'\n').filter(is_kept).flatten().copied().collect()
 }

@@ -26,7 +26,10 @@ pub fn ensure_usable(password: &SecretString) -> anyhow::Result<()> {
         "the archive password contains an accent that is stored separately from its letter (Unicode NFD), which a \
          keyboard does not produce: type the password instead of pasting it"
     );
-    ensure!(text.chars().count() >= MIN_LENGTH, "the archive password must have at least {MIN_LENGTH} characters");
+    ensure!(
+        text.chars().count() >= MIN_LENGTH,
+        "the archive password must have at least {MIN_LENGTH} characters"
+    );
     Ok(())
 }
 
@@ -53,8 +56,9 @@ pub fn variants(password: &SecretString) -> Vec<(SecretString, &'static str)> {
         (trimmed.nfd().collect(), "with decomposed accents (Unicode NFD)"),
     ];
     let mut unique: Vec<(SecretString, &str)> = Vec::new();
-    for (text, difference) in
-        candidates.into_iter().chain(number.map(|number| (number.to_string(), "as YAML reads it without quotes")))
+    for (text, difference) in candidates
+        .into_iter()
+        .chain(number.map(|number| (number.to_string(), "as YAML reads it without quotes")))
     {
         if text != given && unique.iter().all(|(existing, _)| existing.expose_secret() != text) {
             unique.push((text.into(), difference));

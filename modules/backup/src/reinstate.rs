@@ -40,7 +40,8 @@ pub fn plan(
         member.cluster.as_ref().and_then(|cluster| Some((cluster, CorosyncConf::parse(&cluster.text).ok()?)))
     else {
         return Err(vec![
-            "no member of the cluster remains: run sddc.pve.restore to rebuild the cluster from an archive".to_owned(),
+            "no member of the cluster remains: run sddc.pve.restore to rebuild the cluster from an archive"
+                .to_owned(),
         ]);
     };
     let membership_state = MembershipState::from_facts(&conf, cluster, member.state == ClusterState::Member);
@@ -52,10 +53,13 @@ pub fn plan(
             continue;
         };
         let is_joining = facts.operation.as_ref().is_some_and(|operation| operation.kind == "join");
-        let configured_join = conf.node(name).map(|conf_node| Join { name: name.clone(), links: links(&conf_node) });
+        let configured_join =
+            conf.node(name).map(|conf_node| Join { name: name.clone(), links: links(&conf_node) });
         match (&facts.cluster, configured_join) {
             (_, Some(join)) if is_joining => joins.push(join),
-            (Some(node_cluster), _) if node_cluster.name != cluster.name || facts.ca_fingerprint != member.ca_fingerprint => {
+            (Some(node_cluster), _)
+                if node_cluster.name != cluster.name || facts.ca_fingerprint != member.ca_fingerprint =>
+            {
                 problems.push(format!(
                     "{name} is in another cluster, or its /etc/pve is not mounted: run sddc.pve.recover to diagnose \
                      the problem"
@@ -75,7 +79,8 @@ pub fn plan(
             }
             // The node has been removed from the node list, so the cluster admits it as a new node.
             (None, None) if known_nodes.contains(name) => {}
-            (None, None) => problems.push(format!("{name} was never a member: run sddc.pve.site to add it to the cluster")),
+            (None, None) => problems
+                .push(format!("{name} was never a member: run sddc.pve.site to add it to the cluster")),
         }
     }
     if problems.is_empty() && !joins.is_empty() {
@@ -112,7 +117,9 @@ pub fn join_problems(facts: &NodeFacts, links: &[LinkAddress], major: Option<u32
 /// Returns a warning if a freshly installed node has an older pve-manager than the cluster had.
 pub fn outdated_warning(facts: &NodeFacts, cluster_version: &str) -> Option<String> {
     let numbers = |version: &str| {
-        Vec::from_iter(version.split(['.', '-', '~', '+']).map_while(|component| component.parse::<u32>().ok()))
+        Vec::from_iter(
+            version.split(['.', '-', '~', '+']).map_while(|component| component.parse::<u32>().ok()),
+        )
     };
     let node_version = &facts.version.as_ref()?.manager;
     (numbers(node_version) < numbers(cluster_version)).then(|| {
@@ -126,12 +133,16 @@ pub fn outdated_warning(facts: &NodeFacts, cluster_version: &str) -> Option<Stri
 
 /// Returns the reason why these joining nodes would never reach quorum, if there is one. Each node waits for quorum
 /// within its own task, so enough of those tasks must run in parallel.
-pub fn quorum_problem(membership_state: &MembershipState, joiners: &[String], forks: usize) -> Option<String> {
+pub fn quorum_problem(
+    membership_state: &MembershipState,
+    joiners: &[String],
+    forks: usize,
+) -> Option<String> {
     match (0..=joiners.len()).find(|count| membership_state.after_joining(&joiners[..*count]).is_quorate) {
         Some(count) if count <= forks => None,
-        Some(count) => {
-            Some(format!("{count} nodes must join at the same time to reach quorum: run this again with --forks {count}"))
-        }
+        Some(count) => Some(format!(
+            "{count} nodes must join at the same time to reach quorum: run this again with --forks {count}"
+        )),
         None => Some(
             "the cluster would have no quorum even with these nodes: bring more members online, or run \
              sddc.pve.recover"

@@ -42,7 +42,11 @@ pub struct FileChange {
 
 /// Plans the restore of the given items: guest IDs, `storage:NAME` or paths. Returns the files to write and warnings
 /// for the user.
-pub fn plan(node: &Node, archive: &Archive, items: &[String]) -> anyhow::Result<(Vec<FileChange>, Vec<String>)> {
+pub fn plan(
+    node: &Node,
+    archive: &Archive,
+    items: &[String],
+) -> anyhow::Result<(Vec<FileChange>, Vec<String>)> {
     let ca_certificate = node.pmxcfs().read("/etc/pve/pve-root-ca.pem")?.unwrap_or_default();
     ensure!(
         certificate::have_same_key(&ca_certificate, &archive.ca_certificate())?,
@@ -73,7 +77,8 @@ pub fn apply(
     // This is the lock that Proxmox VE itself uses (PVE/Cluster.pm, `cfs_lock_file`). All other files are replaced as a
     // whole.
     let _lock = ClusterLock::acquire(node, "file-storage_cfg", deadline)?;
-    let (writes, backup_dir) = (plan(node, archive, items)?.0, format!("{REPLACED_DIR}/{}", unix_seconds(node)));
+    let (writes, backup_dir) =
+        (plan(node, archive, items)?.0, format!("{REPLACED_DIR}/{}", unix_seconds(node)));
     let write_file = |path: String, content: &[u8]| {
         node.create_private_dir(path.rsplit_once('/').unwrap_or_default().0)?;
         node.write(&path, content, FileMode::Private).map(drop)
@@ -147,10 +152,14 @@ impl<'a> Plan<'a> {
         }
         self.warnings.extend(locks::warning(vmid, guest.directory, guest.config));
         let config = locks::without_backup_lock(guest.config);
-        let differs = self.plan_write(format!("nodes/{target_node}/{}/{vmid}.conf", guest.directory), &config)?;
+        let differs =
+            self.plan_write(format!("nodes/{target_node}/{}/{vmid}.conf", guest.directory), &config)?;
         if let Some((name, kind)) = existing.as_ref().filter(|_| differs) {
             if let Some(lock) = guests::config(node, name, *kind, vmid)?.lock {
-                bail!("{} {vmid} is locked ({lock}): wait for its task to finish, or unlock it", kind.label());
+                bail!(
+                    "{} {vmid} is locked ({lock}): wait for its task to finish, or unlock it",
+                    kind.label()
+                );
             }
             let is_running = match *name == own_name {
                 true => guests::running(node, *kind, Duration::from_secs(30))?.contains(&vmid),
@@ -199,7 +208,8 @@ impl<'a> Plan<'a> {
         let section = section_config::find(&archived_config, id)
             .with_context(|| format!("the archive does not contain storage {id:?}"))?;
         let belongs_to_storage = |file: &str| {
-            file.strip_prefix(id).is_some_and(|suffix| suffix == ".master.pem" || suffix.rfind('.') == Some(0))
+            file.strip_prefix(id)
+                .is_some_and(|suffix| suffix == ".master.pem" || suffix.rfind('.') == Some(0))
         };
         for directory in ["priv/storage", "priv/ceph"] {
             for file in self
@@ -217,7 +227,9 @@ impl<'a> Plan<'a> {
                 );
             }
             for (path, content) in &self.archive.entries {
-                let file = path.strip_prefix(&format!("{CLUSTER_FS_PATH}/{directory}/")).filter(|file| belongs_to_storage(file));
+                let file = path
+                    .strip_prefix(&format!("{CLUSTER_FS_PATH}/{directory}/"))
+                    .filter(|file| belongs_to_storage(file));
                 if let Some((file, content)) = file.zip(content.as_deref()) {
                     self.plan_write(format!("{directory}/{file}"), content)?;
                 }
@@ -225,12 +237,21 @@ impl<'a> Plan<'a> {
         }
         let current_config = match self.writes.iter().find(|write| write.path == STORAGE_CONFIG) {
             Some(write) => decode(&write.after),
-            None => {
-                decode(&self.node.pmxcfs().read_bytes(&format!("/{CLUSTER_FS_PATH}/{STORAGE_CONFIG}"))?.unwrap_or_default())
-            }
+            None => decode(
+                &self
+                    .node
+                    .pmxcfs()
+                    .read_bytes(&format!("/{CLUSTER_FS_PATH}/{STORAGE_CONFIG}"))?
+                    .unwrap_or_default(),
+            ),
         };
-        if section_config::find(&current_config, id).is_none_or(|current_section| current_section.text.trim() != section.text.trim()) {
-            self.plan_write(STORAGE_CONFIG.to_owned(), &encode(&section_config::upsert(&current_config, section.text)))?;
+        if section_config::find(&current_config, id)
+            .is_none_or(|current_section| current_section.text.trim() != section.text.trim())
+        {
+            self.plan_write(
+                STORAGE_CONFIG.to_owned(),
+                &encode(&section_config::upsert(&current_config, section.text)),
+            )?;
         }
         Ok(())
     }

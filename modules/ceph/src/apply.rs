@@ -4,19 +4,20 @@
 use std::time::Duration;
 
 use anyhow::ensure;
-use formats::ceph::{Disk, Status, DesiredOsd, DesiredPool};
+use formats::ceph::{DesiredOsd, DesiredPool, Disk, Status};
 use formats::storages::LocalCeph;
 use host::{Cmd, Node, Progress, SecretString};
 use operation::Run;
 use serde_json::Value;
 use tools::{apt, apt_get, ceph, disks, pvesm, services};
 
-use super::step_log::StepLog;
 use super::facts::{conf, installed, status};
 use super::missing::{LIST_TIMEOUT, STAGES, Step, has_daemon, pools};
 use super::reservation::{self, Reservation};
+use super::step_log::StepLog;
 use super::{
-    Request, Service, failed_osd, ceph_json, firewall, last_lines, plan, pveceph, release, run_ceph, config_keys,
+    Request, Service, ceph_json, config_keys, failed_osd, firewall, last_lines, plan, pveceph, release,
+    run_ceph,
 };
 
 /// Timeout for a daemon to start. This usually takes seconds, but a monitor that has to fetch a large store needs
@@ -49,12 +50,17 @@ pub(super) fn execute(run: &mut Run<'_>, request: &Request) -> anyhow::Result<Va
 /// keys of current Ceph releases.
 fn warn_if_storage_inactive(run: &mut Run<'_>, name: &str) {
     // A new pool has no statistics until a manager has reported them.
-    let activation = run.deadline.within(run.node, STORAGE_TIMEOUT).wait(run.node, "the storage to become active", POLL_INTERVAL, || {
-        Ok(match pvesm::active(run.node, LIST_TIMEOUT)?.contains_key(name) {
-            true => Progress::Done(()),
-            false => Progress::Pending("inactive".to_owned()),
-        })
-    });
+    let activation = run.deadline.within(run.node, STORAGE_TIMEOUT).wait(
+        run.node,
+        "the storage to become active",
+        POLL_INTERVAL,
+        || {
+            Ok(match pvesm::active(run.node, LIST_TIMEOUT)?.contains_key(name) {
+                true => Progress::Done(()),
+                false => Progress::Pending("inactive".to_owned()),
+            })
+        },
+    );
     if let Err(error) = activation {
         run.warn(format!(
             "the new storage {name} may not work ({error:#}): \"pvesm status\" shows the cause. If Proxmox VE is \
@@ -80,7 +86,9 @@ fn apply_step(run: &mut Run<'_>, request: &Request, step: &Step) -> anyhow::Resu
             );
             Ok(format!("network {network}"))
         }
-        Step::Restore(daemon) => super::reinstall::restore_daemon(run, daemon, own_name).map(|()| String::new()),
+        Step::Restore(daemon) => {
+            super::reinstall::restore_daemon(run, daemon, own_name).map(|()| String::new())
+        }
         Step::Service(service) => {
             let kind = service.short_name();
             let output = match ceph::daemon_id(&ceph::local_daemons(run.node)?, kind, own_name) {
@@ -98,7 +106,11 @@ fn apply_step(run: &mut Run<'_>, request: &Request, step: &Step) -> anyhow::Resu
                 }
                 None => Some(create_daemon(run, kind)?),
             };
-            let description = format!("the {} on {own_name} to start ({})", service.display_name(), output.unwrap_or_default());
+            let description = format!(
+                "the {} on {own_name} to start ({})",
+                service.display_name(),
+                output.unwrap_or_default()
+            );
             wait_for_status(run, &description, |status| has_daemon(status, *service, own_name))?;
             Ok(String::new())
         }
@@ -111,7 +123,9 @@ fn apply_step(run: &mut Run<'_>, request: &Request, step: &Step) -> anyhow::Resu
                 ["pool", "set", name].into_iter().chain(options.iter().map(String::as_str)).collect();
             let output = pveceph(run, &args)?;
             let remaining_time = pools(run.node, request)?;
-            let is_pending = remaining_time.iter().any(|pending_step| matches!(pending_step, Step::Settings(pool, _) if pool == name));
+            let is_pending = remaining_time
+                .iter()
+                .any(|pending_step| matches!(pending_step, Step::Settings(pool, _) if pool == name));
             let remedy = match changes.contains(&("size", "1".to_owned())) {
                 true => format!(
                     ". With a single replica, one disk failure destroys the pool. To accept this risk, run \"ceph \
@@ -127,15 +141,23 @@ fn apply_step(run: &mut Run<'_>, request: &Request, step: &Step) -> anyhow::Resu
             let args = ["add", "rbd", name, "--pool", name, "--content", "images,rootdir", "--krbd", "0"];
             let output = run.node.run(&Cmd::new("pvesm", args, LIST_TIMEOUT))?;
             let storage_config = run.node.pmxcfs().read("/etc/pve/storage.cfg")?.unwrap_or_default();
-            let local_ceph =LocalCeph { monitors: &ceph::monitors(run.node)? };
-            ensure!(local_ceph.has_pool(&storage_config, name), "pvesm did not add the storage: {}", last_lines(&output));
+            let local_ceph = LocalCeph { monitors: &ceph::monitors(run.node)? };
+            ensure!(
+                local_ceph.has_pool(&storage_config, name),
+                "pvesm did not add the storage: {}",
+                last_lines(&output)
+            );
             Ok(String::new())
         }
         Step::Filesystem(name) => {
             let output =
                 pveceph(run, &["fs", "create", "--name", name, "--pg_num", "32", "--add-storage", "1"])?;
             let remaining_time = pools(run.node, request)?;
-            ensure!(!remaining_time.contains(step), "the file system {name} was not created: {}", last_lines(&output));
+            ensure!(
+                !remaining_time.contains(step),
+                "the file system {name} was not created: {}",
+                last_lines(&output)
+            );
             match remaining_time.iter().find(|step| matches!(step, Step::FilesystemStorage(_))) {
                 Some(step) => apply_step(run, request, step),
                 None => Ok(String::new()),
@@ -156,8 +178,12 @@ fn apply_step(run: &mut Run<'_>, request: &Request, step: &Step) -> anyhow::Resu
             let args = ["add", "cephfs", name, "--fs-name", name, "--content", "backup,iso,vztmpl"];
             let output = run.node.run(&Cmd::new("pvesm", args, LIST_TIMEOUT))?;
             let storage_config = run.node.pmxcfs().read("/etc/pve/storage.cfg")?.unwrap_or_default();
-            let local_ceph =LocalCeph { monitors: &ceph::monitors(run.node)? };
-            ensure!(local_ceph.has_filesystem(&storage_config, name), "pvesm did not add the storage: {}", last_lines(&output));
+            let local_ceph = LocalCeph { monitors: &ceph::monitors(run.node)? };
+            ensure!(
+                local_ceph.has_filesystem(&storage_config, name),
+                "pvesm did not add the storage: {}",
+                last_lines(&output)
+            );
             Ok(String::new())
         }
     }
@@ -169,7 +195,8 @@ fn apply_step(run: &mut Run<'_>, request: &Request, step: &Step) -> anyhow::Resu
 /// read the new ceph.conf (PVE/Service/pvestatd.pm, `update_ceph_metadata`). Until then, `pveceph` refuses to create
 /// the first monitor, so the command is retried.
 fn create_daemon(run: &Run<'_>, kind: &str) -> anyhow::Result<String> {
-    let description = "Proxmox VE to discard the monitors of the previous Ceph cluster (all nodes must be online)";
+    let description =
+        "Proxmox VE to discard the monitors of the previous Ceph cluster (all nodes must be online)";
     run.deadline.within(run.node, START_TIMEOUT).wait(run.node, description, POLL_INTERVAL, || {
         let message = last_lines(&pveceph(run, &[kind, "create"])?);
         let is_stale = message.contains("despite configured monitors") && !ceph::is_used(run.node)?;
@@ -194,7 +221,9 @@ fn install(run: &mut Run<'_>, request: &Request) -> anyhow::Result<String> {
     apt_get::configure_pending(run.node, timeout)?;
     // `pveceph` calls apt-get without --yes, so the confirmation is sent on standard input.
     let output = apt_get::retry_while_locked(run.node, timeout, |remaining_time| {
-        Ok(run.node.run(&Cmd::new("env", args.iter().copied(), remaining_time).stdin(SecretString::from("y\n")))?)
+        Ok(run
+            .node
+            .run(&Cmd::new("env", args.iter().copied(), remaining_time).stdin(SecretString::from("y\n")))?)
     })?;
     let (version, missing) = installed(run.node)?;
     ensure!(
@@ -227,8 +256,10 @@ fn add_osd(run: &mut Run<'_>, request: &Request, osd: &DesiredOsd, disk: &Disk) 
     for id in &request.replaces {
         config_keys::mark_replaced(run.node, *id)?;
     }
-    let with_class =
-        DesiredOsd { class: osd.class.clone().or(inherited_class(run.node, &request.replaces)?), ..osd.clone() };
+    let with_class = DesiredOsd {
+        class: osd.class.clone().or(inherited_class(run.node, &request.replaces)?),
+        ..osd.clone()
+    };
     let osd = &with_class;
     let count = osd.osds.unwrap_or(1);
     // Several OSDs on one disk cannot share a single reserved ID.
@@ -266,7 +297,8 @@ fn create_osd(
     let ids_before = status(run.node)?.osds.get(own_name).cloned().unwrap_or_default();
     let mut args = vec!["osd".to_owned(), "create".to_owned(), disk.device.clone()];
     let mut add_option = |key: &str, value: String| args.extend([format!("--{key}"), value]);
-    let class = osd.class.as_ref().or(reserved.map(|reserved| &reserved.class).filter(|class| !class.is_empty()));
+    let class =
+        osd.class.as_ref().or(reserved.map(|reserved| &reserved.class).filter(|class| !class.is_empty()));
     if let Some(class) = class {
         add_option("crush-device-class", class.clone());
     }
@@ -288,8 +320,13 @@ fn create_osd(
     let output = pveceph(run, &args)?;
     if !output.is_success() {
         let remaining_time = failed_osd::roll_back(run.node, own_name, &disk.path).err();
-        let remaining_time = remaining_time.map(|error| format!("; wiping {} afterwards also failed: {error:#}", osd.device));
-        anyhow::bail!("pveceph osd create did not succeed: {}{}", failed_osd::cause(&output), remaining_time.unwrap_or_default());
+        let remaining_time =
+            remaining_time.map(|error| format!("; wiping {} afterwards also failed: {error:#}", osd.device));
+        anyhow::bail!(
+            "pveceph osd create did not succeed: {}{}",
+            failed_osd::cause(&output),
+            remaining_time.unwrap_or_default()
+        );
     }
     let description = format!("{count} new OSD(s) on {own_name} ({})", last_lines(&output));
     let is_new = |id: &&u32| !ids_before.contains(id);
@@ -321,16 +358,25 @@ fn create_pool(run: &mut Run<'_>, request: &Request, pool: &DesiredPool) -> anyh
     let output = pveceph(run, &args)?;
     // `pveceph pool create` exits with 0 even when it fails.
     let remaining_time = pools(run.node, request)?;
-    let is_pending = remaining_time.iter().any(|pending_step| matches!(pending_step, Step::Pool(other) if other.name == pool.name));
+    let is_pending = remaining_time
+        .iter()
+        .any(|pending_step| matches!(pending_step, Step::Pool(other) if other.name == pool.name));
     ensure!(!is_pending, "the pool {} was not created: {}", pool.name, last_lines(&output));
     // The command also exits with 0 when Ceph rejects one of the pool's settings.
-    match remaining_time.iter().find(|pending_step| matches!(pending_step, Step::Settings(name, _) if *name == pool.name)) {
+    match remaining_time
+        .iter()
+        .find(|pending_step| matches!(pending_step, Step::Settings(name, _) if *name == pool.name))
+    {
         Some(step) => apply_step(run, request, step),
         None => Ok(String::new()),
     }
 }
 
-pub(super) fn wait_for_status(run: &Run<'_>, description: &str, condition: impl Fn(&Status) -> bool) -> anyhow::Result<()> {
+pub(super) fn wait_for_status(
+    run: &Run<'_>,
+    description: &str,
+    condition: impl Fn(&Status) -> bool,
+) -> anyhow::Result<()> {
     run.deadline.within(run.node, START_TIMEOUT).wait(run.node, description, POLL_INTERVAL, || {
         Ok(match status(run.node) {
             Ok(status) if condition(&status) => Progress::Done(()),

@@ -15,9 +15,9 @@ use serde_json::Value;
 use tools::guests::Kind;
 use tools::{ceph, disks, mounts};
 
-use super::step_log::StepLog;
 use super::facts::{conf, status};
 use super::reservation::CONFIRM_FLAG;
+use super::step_log::StepLog;
 use super::{Service, ceph_json, firewall, keys, last_lines, leave, osds, pveceph, run_ceph};
 
 const LIST_TIMEOUT: Duration = Duration::from_secs(60);
@@ -57,7 +57,8 @@ pub struct Request {
     pub disks: Vec<String>,
     /// Whether to stop after removing the storages and unmounting the file systems. All nodes do this before anything
     /// is destroyed on the first node.
-    #[serde(rename = "only_lets_go")] pub detach_only: bool,
+    #[serde(rename = "only_lets_go")]
+    pub detach_only: bool,
 }
 
 /// Returns whether this node has a Ceph configuration or any Ceph daemon.
@@ -69,7 +70,10 @@ pub fn is_set_up(node: &Node) -> anyhow::Result<bool> {
 pub fn problems(node: &Node, request: &Request) -> anyhow::Result<Vec<String>> {
     let mut problems = Vec::new();
     if let Some(conf) = conf(node)?.filter(|conf| conf.fsid != request.fsid) {
-        problems.push(format!("[ceph-fsid] the fsid of this Ceph cluster is {}, not {}", conf.fsid, request.fsid));
+        problems.push(format!(
+            "[ceph-fsid] the fsid of this Ceph cluster is {}, not {}",
+            conf.fsid, request.fsid
+        ));
     }
     let (storage_ids, nodes) = (storages(node)?, node.pmxcfs().list("/etc/pve/nodes")?);
     // If Ceph is shared with other hosts, this cluster must not destroy its pools.
@@ -177,7 +181,9 @@ pub(super) fn execute(run: &mut Run<'_>, request: &Request) -> anyhow::Result<Va
     }
     for kind in [Service::Mds, Service::Mgr] {
         if let Some(id) = ceph::daemon_id(&daemons, kind.short_name(), &request.own) {
-            log.step(run, format!("remove the {}", kind.display_name()), |run| destroy_daemon(run, kind, id))?;
+            log.step(run, format!("remove the {}", kind.display_name()), |run| {
+                destroy_daemon(run, kind, id)
+            })?;
         }
     }
     // Without a configuration, for example after an interrupted `pveceph purge`, only the monitor's directory remains.
@@ -217,7 +223,9 @@ fn field_values(list: &Value, key: &str) -> Vec<String> {
 /// cache.
 fn remove_filesystem(node: &Node, name: &str) -> anyhow::Result<()> {
     match run_ceph(node, &["fs", "fail", name]) {
-        Err(error) if error.to_string().contains(CONFIRM_FLAG) => run_ceph(node, &["fs", "fail", name, CONFIRM_FLAG])?,
+        Err(error) if error.to_string().contains(CONFIRM_FLAG) => {
+            run_ceph(node, &["fs", "fail", name, CONFIRM_FLAG])?
+        }
         result => result?,
     }
     run_ceph(node, &["fs", "rm", name, CONFIRM_FLAG])
@@ -225,7 +233,11 @@ fn remove_filesystem(node: &Node, name: &str) -> anyhow::Result<()> {
 
 fn remove_storage(run: &Run<'_>, id: &str) -> anyhow::Result<String> {
     let output = run.node.run(&Cmd::new("pvesm", ["remove", id], LIST_TIMEOUT))?;
-    ensure!(!storages(run.node)?.iter().any(|remaining| remaining == id), "the storage still exists: {}", last_lines(&output));
+    ensure!(
+        !storages(run.node)?.iter().any(|remaining| remaining == id),
+        "the storage still exists: {}",
+        last_lines(&output)
+    );
     Ok(String::new())
 }
 

@@ -3,13 +3,13 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use formats::ceph::{CephFacts, GlobalConf, Disk, Status, default_pool_size, parse_conf};
+use formats::ceph::{CephFacts, Disk, GlobalConf, Status, default_pool_size, parse_conf};
 use formats::inventory::node_name;
 use host::Node;
 use serde_json::{Value, json};
 use tools::{ceph, disks, names, network, packages, time_sync};
 
-use super::{CONF, ceph_json, firewall, keys, osds, config_keys};
+use super::{CONF, ceph_json, config_keys, firewall, keys, osds};
 
 /// The packages that a Ceph node needs (PVE/CLI/pveceph.pm, `install`). `ceph-common` is omitted because every Proxmox
 /// VE node has it.
@@ -28,8 +28,10 @@ pub fn gather(node: &Node, timeout: Duration) -> anyhow::Result<CephFacts> {
     };
     let pools = if status.is_some() { osds::pools(node)? } else { Vec::new() };
     // The names of Ceph's internal pools start with a dot, as in `.mgr` and `.rgw.root`.
-    let (internal_pools, pools): (Vec<_>, Vec<_>) = pools.into_iter().partition(|pool| pool.name.starts_with('.'));
-    let replicas_across_nodes = |pool: osds::Pool| (pool.name, if pool.domain == "host" { pool.size } else { 0 });
+    let (internal_pools, pools): (Vec<_>, Vec<_>) =
+        pools.into_iter().partition(|pool| pool.name.starts_with('.'));
+    let replicas_across_nodes =
+        |pool: osds::Pool| (pool.name, if pool.domain == "host" { pool.size } else { 0 });
     Ok(CephFacts {
         internal_replicas: internal_pools.into_iter().map(replicas_across_nodes).collect(),
         default_replicas: node.pmxcfs().read(CONF)?.and_then(|text| default_pool_size(&text)),
@@ -107,12 +109,15 @@ pub fn status(node: &Node) -> anyhow::Result<Status> {
     // A monitor keeps the name that it was created with, which may differ from the node name.
     let monitor_host = |name: String| {
         let mut monitors_by_host = by_host["mon"].as_object().into_iter().flatten();
-        let host = monitors_by_host.find(|(_, ids)| ids.as_array().is_some_and(|ids| ids.contains(&json!(name))));
+        let host =
+            monitors_by_host.find(|(_, ids)| ids.as_array().is_some_and(|ids| ids.contains(&json!(name))));
         host.map_or(name, |(host, _)| node_name(host).to_owned())
     };
     let records = config_keys::list(node)?;
     let all_osds = osds::list(node)?;
-    let ids = |condition: fn(&osds::Osd) -> bool| all_osds.iter().filter(|osd| condition(osd)).map(|osd| osd.id).collect();
+    let ids = |condition: fn(&osds::Osd) -> bool| {
+        all_osds.iter().filter(|osd| condition(osd)).map(|osd| osd.id).collect()
+    };
     let mut reserved_by_host = BTreeMap::<String, Vec<u32>>::new();
     for osd in all_osds.iter().filter(|osd| osd.is_destroyed) {
         reserved_by_host.entry(node_name(&osd.host).to_owned()).or_default().push(osd.id);
@@ -145,11 +150,17 @@ mod tests {
             let (fake, _) = fake::ceph::member(release);
             let (status, map) = (status(&fake.node()).unwrap(), osds::Map::query(&fake.node()).unwrap());
             let all_nodes = ["pve1", "pve2", "pve3"].map(String::from).to_vec();
-            assert_eq!((status.release, &status.quorum, &status.managers), (Some(release), &all_nodes, &all_nodes));
+            assert_eq!(
+                (status.release, &status.quorum, &status.managers),
+                (Some(release), &all_nodes, &all_nodes)
+            );
             assert_eq!((status.up_in.len(), status.metadata_servers.len()), (3, 2));
             assert!(map.osds.iter().all(|osd| status.osds[&osd.host] == [osd.id] && osd.weight > 0.0));
             let pools = map.pools.iter().filter(|pool| pool.size == 3 && pool.domain == "host");
-            assert_eq!((pools.count(), map.placement_problems(&[0]).len(), map.capacity_shortage(&[0])), (4, 4, None));
+            assert_eq!(
+                (pools.count(), map.placement_problems(&[0]).len(), map.capacity_shortage(&[0])),
+                (4, 4, None)
+            );
             // The Proxmox VE API for Ceph returns different types since 9.1.18, so this code must not depend on it.
             assert!(fake.calls().iter().all(|line| line.starts_with("ceph ")));
         }

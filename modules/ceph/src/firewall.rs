@@ -38,7 +38,8 @@ fn parse_sources(text: &str) -> Vec<String> {
     let mut allowed = Vec::new();
     for rule in text.lines().filter_map(rule) {
         let tokens: Vec<&str> = rule.split('#').next().unwrap_or_default().split_whitespace().collect();
-        let option_value = |key: &str| tokens.iter().position(|token| *token == key).and_then(|index| tokens.get(index + 1));
+        let option_value =
+            |key: &str| tokens.iter().position(|token| *token == key).and_then(|index| tokens.get(index + 1));
         match option_value("-source") {
             Some(sources) => allowed.extend(sources.split(',').map(str::to_owned)),
             // A rule that is limited to one interface or address does not cover all Ceph traffic.
@@ -54,7 +55,8 @@ fn parse_sources(text: &str) -> Vec<String> {
 /// Returns the networks that no allowed source covers, without duplicates.
 pub(super) fn blocked_networks(networks: &[Network], allowed: &[String]) -> Vec<Network> {
     let allowed_networks: Vec<Network> = allowed.iter().filter_map(|source| source.parse().ok()).collect();
-    let is_blocked = |network: &&Network| !allowed_networks.iter().any(|allowed_network| allowed_network.covers(network));
+    let is_blocked =
+        |network: &&Network| !allowed_networks.iter().any(|allowed_network| allowed_network.covers(network));
     let mut blocked: Vec<Network> = Vec::new();
     for network in networks.iter().filter(is_blocked) {
         if !blocked.contains(network) {
@@ -68,7 +70,9 @@ pub(super) fn blocked_networks(networks: &[Network], allowed: &[String]) -> Vec<
 pub(super) fn needs_update(node: &Node, networks: &[Network]) -> anyhow::Result<bool> {
     Ok(match allowed_sources(node)? {
         None => false,
-        Some(allowed) => !blocked_networks(networks, &allowed).is_empty() || first_unloaded(node, networks)?.is_some(),
+        Some(allowed) => {
+            !blocked_networks(networks, &allowed).is_empty() || first_unloaded(node, networks)?.is_some()
+        }
     })
 }
 
@@ -113,9 +117,10 @@ fn is_loaded(node: &Node, network: &Network) -> anyhow::Result<bool> {
     let Some(loaded) = pve_firewall::loaded_rules(node, network.is_ipv6(), HOST_IN)? else { return Ok(true) };
     let allows_ceph = |line: &str| {
         let tokens: Vec<&str> = line.split(' ').collect();
-        let option_value = |key: &str| tokens.iter().position(|token| *token == key).and_then(|index| tokens.get(index + 1));
-        let source =
-            option_value("-s").map_or(Some(true), |source| Some(source.parse::<Network>().ok()?.covers(network)));
+        let option_value =
+            |key: &str| tokens.iter().position(|token| *token == key).and_then(|index| tokens.get(index + 1));
+        let source = option_value("-s")
+            .map_or(Some(true), |source| Some(source.parse::<Network>().ok()?.covers(network)));
         option_value("--dport") == Some(&"3300") && source == Some(true)
     };
     Ok(loaded.lines().any(allows_ceph))
@@ -141,14 +146,20 @@ mod tests {
         let networks = Network::parse_list("10.98.0.0/24 10.99.0.0/24").unwrap();
         let blocked_with = |rules: &str| {
             let text = format!("[OPTIONS]\nenable: 1\n[RULES]\n{rules}\n");
-            blocked_networks(&networks, &parse_sources(&text)).iter().map(Network::to_string).collect::<Vec<_>>().join(" ")
+            blocked_networks(&networks, &parse_sources(&text))
+                .iter()
+                .map(Network::to_string)
+                .collect::<Vec<_>>()
+                .join(" ")
         };
         assert_eq!(blocked_with(""), "10.98.0.0/24 10.99.0.0/24");
         assert_eq!(blocked_with("IN Ceph(ACCEPT) -source 10.98.0.0/16 -log nolog # storage"), "10.99.0.0/24");
         assert_eq!(blocked_with("IN Ceph(ACCEPT) -source 10.98.0.11,10.99.0.7/24"), "10.98.0.0/24");
         assert_eq!(blocked_with("IN Ceph(ACCEPT) -log nolog"), "");
         assert_eq!(blocked_with("|IN Ceph(ACCEPT) -source 10.98.0.0/24 # sddc.pve.ceph"), "10.99.0.0/24");
-        for unrelated_rule in ["|IN Ceph(ACCEPT)", "IN Ceph(DROP)", "IN Ceph(ACCEPT) -i vmbr1", "OUT Ceph(ACCEPT)"] {
+        for unrelated_rule in
+            ["|IN Ceph(ACCEPT)", "IN Ceph(DROP)", "IN Ceph(ACCEPT) -i vmbr1", "OUT Ceph(ACCEPT)"]
+        {
             assert_eq!(blocked_with(unrelated_rule), "10.98.0.0/24 10.99.0.0/24", "{unrelated_rule}");
         }
     }

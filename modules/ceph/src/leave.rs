@@ -15,10 +15,10 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use tools::{ceph, disks, services};
 
-use super::step_log::StepLog;
 use super::osds::{self, Map, Osd};
 use super::plan::Successor;
-use super::{Service, apply, ceph_json, last_lines, reservation, pveceph, run_ceph, config_keys};
+use super::step_log::StepLog;
+use super::{Service, apply, ceph_json, config_keys, last_lines, pveceph, reservation, run_ceph};
 
 const LIST_TIMEOUT: Duration = Duration::from_secs(60);
 /// Timeout for an OSD to be reported as down. A stopped daemon notifies the monitors within seconds.
@@ -44,7 +44,8 @@ pub struct Request {
     /// The disks that hold only these OSDs, which are wiped.
     pub disks: Vec<String>,
     /// Whether the data has been moved off the OSDs. Until then, they are only marked "out".
-    #[serde(rename = "is_emptied")] pub is_drained: bool,
+    #[serde(rename = "is_emptied")]
+    pub is_drained: bool,
 }
 
 impl Request {
@@ -64,7 +65,8 @@ impl Request {
 /// Returns the requested daemons that still exist on this node.
 pub fn existing_services(node: &Node, request: &Request) -> anyhow::Result<Vec<Service>> {
     let daemons = ceph::local_daemons(node)?;
-    let is_local = |service: &Service| ceph::daemon_id(&daemons, service.short_name(), &request.own).is_some();
+    let is_local =
+        |service: &Service| ceph::daemon_id(&daemons, service.short_name(), &request.own).is_some();
     Ok(request.services.iter().copied().filter(is_local).collect())
 }
 
@@ -119,7 +121,8 @@ pub fn problems(map: &Map, request: &Request, progress: &RecoveryProgress, is_dr
              is no longer needed"
         ));
     }
-    let (unplaceable, shortage) = (map.placement_problems(&ids_with_data), map.capacity_shortage(&ids_with_data));
+    let (unplaceable, shortage) =
+        (map.placement_problems(&ids_with_data), map.capacity_shortage(&ids_with_data));
     let (id, reason, remedy) = match shortage {
         _ if !unplaceable.is_empty() => (
             "ceph-hosts",
@@ -151,14 +154,19 @@ pub fn problems(map: &Map, request: &Request, progress: &RecoveryProgress, is_dr
 }
 
 /// Returns the data movement that must finish before the OSDs can be destroyed, or `None` if they can be destroyed now.
-pub fn pending_recovery(node: &Node, map: &Map, request: &Request) -> anyhow::Result<Option<RecoveryProgress>> {
+pub fn pending_recovery(
+    node: &Node,
+    map: &Map,
+    request: &Request,
+) -> anyhow::Result<Option<RecoveryProgress>> {
     let leaving = request.osds_with_data(map);
     if leaving.is_empty() {
         return Ok(None);
     }
     let id_args: Vec<String> = leaving.iter().map(|osd| osd.id.to_string()).collect();
     let ceph_confirms = |subcommand: &str, id_args: &[String]| {
-        let args: Vec<&str> = ["osd", subcommand].into_iter().chain(id_args.iter().map(String::as_str)).collect();
+        let args: Vec<&str> =
+            ["osd", subcommand].into_iter().chain(id_args.iter().map(String::as_str)).collect();
         // The result is reported through the exit status (Ceph manual, "Removing OSDs").
         run_ceph(node, &args).is_ok()
     };
@@ -167,7 +175,8 @@ pub fn pending_recovery(node: &Node, map: &Map, request: &Request) -> anyhow::Re
     }
     let status = ceph_json(node, &["status"])?;
     let leaving_ids: Vec<u32> = leaving.iter().map(|osd| osd.id).collect();
-    let running_ids: Vec<String> = leaving.iter().filter(|osd| osd.is_up).map(|osd| osd.id.to_string()).collect();
+    let running_ids: Vec<String> =
+        leaving.iter().filter(|osd| osd.is_up).map(|osd| osd.id.to_string()).collect();
     let may_lack_replicas = match request.successor {
         Successor::None | Successor::Existing => false,
         Successor::Later => running_ids.is_empty(),
@@ -238,14 +247,19 @@ impl RecoveryProgress {
 
 /// Waits for the data to move off the OSDs. At the deadline, returns the remaining work, or an error if no data has
 /// moved at all.
-pub fn wait_for_recovery(node: &Node, request: &Request, deadline: Deadline) -> anyhow::Result<Option<RecoveryProgress>> {
+pub fn wait_for_recovery(
+    node: &Node,
+    request: &Request,
+    deadline: Deadline,
+) -> anyhow::Result<Option<RecoveryProgress>> {
     let (mut initial_objects, mut last_progress, mut has_moved) = (None, RecoveryProgress::default(), false);
     let outcome = deadline.wait(node, "the data to move to other OSDs", RECOVERY_POLL_INTERVAL, || {
         let map = Map::query(node)?;
         Ok(match pending_recovery(node, &map, request)? {
             None => Progress::Done(()),
             Some(progress) => {
-                has_moved |= progress.rate > 0 || initial_objects.get_or_insert(progress.objects) != &progress.objects;
+                has_moved |=
+                    progress.rate > 0 || initial_objects.get_or_insert(progress.objects) != &progress.objects;
                 last_progress = progress;
                 Progress::Pending(last_progress.summary())
             }
@@ -255,9 +269,9 @@ pub fn wait_for_recovery(node: &Node, request: &Request, deadline: Deadline) -> 
         Ok(()) => Ok(None),
         Err(error) if error.downcast_ref::<Expired>().is_none() => Err(error),
         Err(_) if has_moved => Ok(Some(last_progress)),
-        Err(error) => {
-            Err(error.context("Ceph is not moving any data: check \"ceph -s\" and \"ceph health detail\" for the cause"))
-        }
+        Err(error) => Err(error.context(
+            "Ceph is not moving any data: check \"ceph -s\" and \"ceph health detail\" for the cause",
+        )),
     }
 }
 
@@ -335,10 +349,15 @@ fn destroy_osd(run: &mut Run<'_>, request: &Request, id: u32) -> anyhow::Result<
 /// Stops an OSD and waits until the monitors report it as down.
 pub(super) fn stop_osd(run: &Run<'_>, id: u32) -> anyhow::Result<()> {
     services::systemctl(run.node, &["stop", &format!("ceph-osd@{id}.service")], STOP_TIMEOUT)?;
-    run.deadline.within(run.node, STOP_TIMEOUT).wait(run.node, &format!("osd.{id} to be down"), POLL_INTERVAL, || {
-        let is_up = osds::list(run.node)?.iter().any(|osd| osd.id == id && osd.is_up);
-        Ok(if is_up { Progress::Pending("the OSD is still up".to_owned()) } else { Progress::Done(()) })
-    })
+    run.deadline.within(run.node, STOP_TIMEOUT).wait(
+        run.node,
+        &format!("osd.{id} to be down"),
+        POLL_INTERVAL,
+        || {
+            let is_up = osds::list(run.node)?.iter().any(|osd| osd.id == id && osd.is_up);
+            Ok(if is_up { Progress::Pending("the OSD is still up".to_owned()) } else { Progress::Done(()) })
+        },
+    )
 }
 
 /// Wipes the leftover data of an OSD from its disk. This data has no signature and would prevent the disk from being
@@ -360,7 +379,9 @@ pub(super) fn wipe_disk(node: &Node, request: &Request, path: &str) -> anyhow::R
 
 fn remove_daemon(run: &Run<'_>, request: &Request, service: Service) -> anyhow::Result<String> {
     let (own_name, daemons) = (&request.own, ceph::local_daemons(run.node)?);
-    let Some(id) = ceph::daemon_id(&daemons, service.short_name(), own_name) else { return Ok(String::new()) };
+    let Some(id) = ceph::daemon_id(&daemons, service.short_name(), own_name) else {
+        return Ok(String::new());
+    };
     if service == Service::Mon {
         run_ceph(run.node, &["mon", "ok-to-rm", id])?;
     }
@@ -368,7 +389,9 @@ fn remove_daemon(run: &Run<'_>, request: &Request, service: Service) -> anyhow::
     let still_exists = ceph::local_daemons(run.node)?.contains(&format!("{}.{id}", service.short_name()));
     ensure!(!still_exists, "the daemon still exists: {}", last_lines(&output));
     let description = format!("Ceph to stop listing the {} of {own_name}", service.display_name());
-    apply::wait_for_status(run, &description, |status| !super::missing::has_daemon(status, service, own_name))?;
+    apply::wait_for_status(run, &description, |status| {
+        !super::missing::has_daemon(status, service, own_name)
+    })?;
     Ok(String::new())
 }
 
@@ -381,11 +404,16 @@ mod tests {
     #[test]
     fn flags_that_block_data_movement_are_reported() {
         let flags = |text: &str| {
-            RecoveryProgress::from_status(&json!({"health": {"checks": {"OSDMAP_FLAGS": {"summary": {"message": text}}}}}))
-                .blocking_flags
+            RecoveryProgress::from_status(
+                &json!({"health": {"checks": {"OSDMAP_FLAGS": {"summary": {"message": text}}}}}),
+            )
+            .blocking_flags
         };
         assert_eq!(flags("noout,norebalance,nobackfill flag(s) set"), ["norebalance", "nobackfill"]);
-        assert!(flags("noout flag(s) set").is_empty() && RecoveryProgress::from_status(&json!({})).blocking_flags.is_empty());
+        assert!(
+            flags("noout flag(s) set").is_empty()
+                && RecoveryProgress::from_status(&json!({})).blocking_flags.is_empty()
+        );
     }
 
     #[test]
@@ -397,14 +425,21 @@ mod tests {
         };
         assert!(is_data_available(&status(&["active+clean", "active+undersized+degraded"], 0)));
         assert!(!is_data_available(&status(&["active+clean", "stale+active+clean"], 0)));
-        assert!(!is_data_available(&status(&["active+clean", "down"], 0)) && !is_data_available(&status(&["inactive"], 0)));
+        assert!(
+            !is_data_available(&status(&["active+clean", "down"], 0))
+                && !is_data_available(&status(&["inactive"], 0))
+        );
         assert!(!is_data_available(&status(&["active+recovering"], 1)));
     }
 
     #[test]
     fn progress_includes_an_estimate_of_the_remaining_time() {
-        let summary = |objects, rate| RecoveryProgress { objects, rate, ..RecoveryProgress::default() }.summary();
-        assert_eq!(summary(90_000, 100), "90000 object replicas left to move at 100 per second (about 15 min)");
+        let summary =
+            |objects, rate| RecoveryProgress { objects, rate, ..RecoveryProgress::default() }.summary();
+        assert_eq!(
+            summary(90_000, 100),
+            "90000 object replicas left to move at 100 per second (about 15 min)"
+        );
         assert_eq!(summary(5, 100), "5 object replicas left to move at 100 per second (about 1 min)");
         assert_eq!(summary(5, 0), "5 object replicas left to move");
     }

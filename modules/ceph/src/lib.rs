@@ -4,23 +4,23 @@
 //! create` exits with 0 even when it fails. Only the disks of removed OSDs are ever wiped.
 
 mod apply;
-mod failed_osd;
+mod config_keys;
 pub mod destroy;
-mod step_log;
+pub mod facts;
+mod failed_osd;
 mod firewall;
-pub mod reinstall;
 pub mod keys;
 pub mod leave;
-pub mod facts;
 pub mod lost;
 mod missing;
 pub mod modules;
 pub mod osds;
-mod reservation;
 pub mod plan;
 pub mod refusals;
+pub mod reinstall;
 pub mod release;
-mod config_keys;
+mod reservation;
+mod step_log;
 
 use std::time::Duration;
 
@@ -46,13 +46,16 @@ const JOURNAL_MARK: &str = "ceph";
 #[serde(rename_all = "snake_case")]
 pub enum Change {
     /// Creates whatever is missing.
-    #[serde(rename = "make")] Create(Request),
+    #[serde(rename = "make")]
+    Create(Request),
     /// Removes OSDs and daemons from this node.
     Leave(leave::Request),
     /// Removes the OSDs and daemons of a permanently lost node.
-    #[serde(rename = "forget")] RemoveLostNode(lost::Request),
+    #[serde(rename = "forget")]
+    RemoveLostNode(lost::Request),
     /// Destroys Ceph completely, including its data.
-    #[serde(rename = "end")] Destroy(destroy::Request),
+    #[serde(rename = "end")]
+    Destroy(destroy::Request),
     /// Replaces keys of the old, insecure type.
     Keys(keys::Request),
 }

@@ -15,12 +15,12 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use tools::ceph;
 
-use super::step_log::StepLog;
-use super::leave::is_data_available;
 use super::facts::status;
+use super::leave::is_data_available;
 use super::osds::{self, Osd};
 use super::reservation::CONFIRM_FLAG;
-use super::{ceph_json, last_lines, pveceph, run_ceph, config_keys};
+use super::step_log::StepLog;
+use super::{ceph_json, config_keys, last_lines, pveceph, run_ceph};
 
 /// Timeout for Ceph to detect that a node is offline. Peers report an OSD after 20 s without a response
 /// (`osd_heartbeat_grace`), and other OSDs then take over its data.
@@ -66,7 +66,9 @@ impl Leftovers {
                 .filter_map(|daemon| daemon.strip_prefix("mds."))
                 .map(str::to_owned)
                 .collect(),
-            has_bucket: buckets.into_iter().any(|bucket| bucket["type"] == "host" && bucket["name"] == lost_node),
+            has_bucket: buckets
+                .into_iter()
+                .any(|bucket| bucket["type"] == "host" && bucket["name"] == lost_node),
         })
     }
 
@@ -83,7 +85,13 @@ impl Leftovers {
             (!self.monitors.is_empty(), "the monitor"),
             (self.has_bucket && self.osds.is_empty(), "the CRUSH bucket"),
         ];
-        osds.chain(other_entries.iter().filter(|(exists, _)| *exists).map(|(_, description)| (*description).to_owned())).collect()
+        osds.chain(
+            other_entries
+                .iter()
+                .filter(|(exists, _)| *exists)
+                .map(|(_, description)| (*description).to_owned()),
+        )
+        .collect()
     }
 }
 
@@ -91,10 +99,15 @@ impl Leftovers {
 /// needs half a minute to detect that a node is offline.
 pub fn problems(node: &Node, lost_node: &str) -> anyhow::Result<Vec<String>> {
     let mut problems = Vec::new();
-    let outcome = Deadline::after(node, DETECTION_TIMEOUT).wait(node, "Ceph to detect that the node is offline", POLL_INTERVAL, || {
-        problems = current_problems(node, lost_node, &Leftovers::query(node, lost_node)?)?;
-        Ok(if problems.is_empty() { Progress::Done(()) } else { Progress::Pending(problems.join("; ")) })
-    });
+    let outcome = Deadline::after(node, DETECTION_TIMEOUT).wait(
+        node,
+        "Ceph to detect that the node is offline",
+        POLL_INTERVAL,
+        || {
+            problems = current_problems(node, lost_node, &Leftovers::query(node, lost_node)?)?;
+            Ok(if problems.is_empty() { Progress::Done(()) } else { Progress::Pending(problems.join("; ")) })
+        },
+    );
     match outcome {
         Err(error) if error.downcast_ref::<Expired>().is_none() => Err(error),
         _ => Ok(problems),
@@ -164,6 +177,10 @@ fn remove_daemon(run: &Run<'_>, kind: &str, id: &str) -> anyhow::Result<()> {
     run.node.create_private_dir(&directory)?;
     let output = pveceph(run, &[kind, "destroy", id])?;
     let still_exists = Path::new(&run.node.path(&directory)).exists();
-    ensure!(!still_exists && output.is_success(), "pveceph {kind} destroy did not succeed: {}", last_lines(&output));
+    ensure!(
+        !still_exists && output.is_success(),
+        "pveceph {kind} destroy did not succeed: {}",
+        last_lines(&output)
+    );
     Ok(())
 }

@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use formats::ceph::{Disk, Status, DesiredOsd, DesiredPool};
+use formats::ceph::{DesiredOsd, DesiredPool, Disk, Status};
 use formats::network::Network;
 use formats::storages::LocalCeph;
 use host::Node;
@@ -72,7 +72,8 @@ impl Step {
 
 pub(super) type Stage = fn(&Node, &Request) -> anyhow::Result<Vec<Step>>;
 /// The stages in the order in which they run. The steps of each stage depend on the outcome of the earlier stages.
-pub(super) const STAGES: [Stage; 7] = [ports, packages, configuration, daemons_to_restore, daemons, osds, pools];
+pub(super) const STAGES: [Stage; 7] =
+    [ports, packages, configuration, daemons_to_restore, daemons, osds, pools];
 
 /// Returns all steps that are needed in the current state.
 pub fn pending_steps(node: &Node, request: &Request) -> anyhow::Result<Vec<Step>> {
@@ -112,7 +113,11 @@ fn daemons_to_restore(node: &Node, request: &Request) -> anyhow::Result<Vec<Step
     if !request.reinstalled {
         return Ok(Vec::new());
     }
-    Ok(super::reinstall::missing_daemons(node, &request.own)?.daemons.into_iter().map(Step::Restore).collect())
+    Ok(super::reinstall::missing_daemons(node, &request.own)?
+        .daemons
+        .into_iter()
+        .map(Step::Restore)
+        .collect())
 }
 
 fn daemons(node: &Node, request: &Request) -> anyhow::Result<Vec<Step>> {
@@ -205,14 +210,19 @@ pub(super) fn pools(node: &Node, request: &Request) -> anyhow::Result<Vec<Step>>
 
 /// Returns the settings of a pool that differ from the requested ones. The number of placement groups is only an
 /// initial value and is not compared.
-fn changed_settings(node: &Node, requested: &DesiredPool, pool: &Value) -> anyhow::Result<Vec<(&'static str, String)>> {
+fn changed_settings(
+    node: &Node,
+    requested: &DesiredPool,
+    pool: &Value,
+) -> anyhow::Result<Vec<(&'static str, String)>> {
     let mut changes = Vec::new();
     for (key, value) in [("size", requested.size), ("min_size", requested.min_size)] {
         if let Some(value) = value.filter(|value| pool[key].as_u64() != Some(u64::from(*value))) {
             changes.push((key, value.to_string()));
         }
     }
-    if let Some(mode) = requested.autoscale.as_ref().filter(|mode| pool["pg_autoscale_mode"] != mode.as_str()) {
+    if let Some(mode) = requested.autoscale.as_ref().filter(|mode| pool["pg_autoscale_mode"] != mode.as_str())
+    {
         changes.push(("pg_autoscale_mode", mode.clone()));
     }
     if let Some(ratio) = requested.target_ratio {

@@ -30,7 +30,9 @@ pub(super) fn pools(node: &Node) -> anyhow::Result<Vec<Pool>> {
 pub(super) fn databases(node: &Node, osds: &[u32]) -> anyhow::Result<Vec<Vec<String>>> {
     let metadata = ceph_json(node, &["osd", "metadata"])?;
     let has_separate_database = |osd: &&Value| {
-        let is_requested = osd["id"].as_u64().is_some_and(|id| osds.iter().any(|requested_id| u64::from(*requested_id) == id));
+        let is_requested = osd["id"]
+            .as_u64()
+            .is_some_and(|id| osds.iter().any(|requested_id| u64::from(*requested_id) == id));
         is_requested && osd["bluefs_dedicated_db"] == "1"
     };
     let field = |osd: &Value, key: &str| osd[key].as_str().unwrap_or_default().to_owned();
@@ -56,7 +58,8 @@ pub(super) fn unlisted(node: &Node, osds: &[u32]) -> anyhow::Result<Vec<u32>> {
         let osd = metadata.as_array().into_iter().flatten().find(|osd| osd["id"] == *id);
         let field = |key: &str| osd.and_then(|osd| osd[key].as_str()).unwrap_or_default();
         let device = field("bluestore_bdev_devices");
-        let has_listed_type = LISTED_DEVICE_PREFIXES.iter().any(|kind| device.starts_with(kind)) && !device.contains(',');
+        let has_listed_type =
+            LISTED_DEVICE_PREFIXES.iter().any(|kind| device.starts_with(kind)) && !device.contains(',');
         has_listed_type
             && !field("device_paths")
                 .split(',')
@@ -134,7 +137,10 @@ impl Map {
     /// Counts the failure domains that the OSDs provide for a pool, and returns the count together with the plural noun
     /// for messages. Returns `None` for other domain types such as racks. For those, Ceph itself reports later whether
     /// the data could be placed.
-    fn failure_domains<'m>(pool: &Pool, osds: impl Iterator<Item = &'m Osd>) -> Option<(usize, &'static str)> {
+    fn failure_domains<'m>(
+        pool: &Pool,
+        osds: impl Iterator<Item = &'m Osd>,
+    ) -> Option<(usize, &'static str)> {
         let usable = osds.filter(|osd| pool.can_use(osd));
         match pool.domain.as_str() {
             "osd" => Some((usable.count(), "OSDs")),
@@ -153,9 +159,12 @@ impl Map {
     pub fn placement_problems(&self, leaving: &[u32]) -> Vec<String> {
         let mut problems = Vec::new();
         for pool in &self.pools {
-            let Some((after, domain_noun)) = Self::failure_domains(pool, self.remaining(leaving)) else { continue };
+            let Some((after, domain_noun)) = Self::failure_domains(pool, self.remaining(leaving)) else {
+                continue;
+            };
             let removed = self.osds.iter().filter(|osd| leaving.contains(&osd.id));
-            let before = Self::failure_domains(pool, self.remaining(leaving).chain(removed)).map_or(0, |(before, _)| before);
+            let before = Self::failure_domains(pool, self.remaining(leaving).chain(removed))
+                .map_or(0, |(before, _)| before);
             if after < pool.size && after < before {
                 problems.push(format!(
                     "pool {} needs {} replicas on different {domain_noun}, but only {after} would remain",
@@ -300,8 +309,14 @@ mod tests {
     fn pool_needs_as_many_nodes_as_it_has_replicas() {
         let three_nodes = map(&[2, 1, 1], 3, 0);
         assert_eq!((three_nodes.osds[2].host.as_str(), three_nodes.osds[2].class.as_str()), ("pve2", "hdd"));
-        assert!(three_nodes.placement_problems(&[0]).is_empty(), "the other OSD on the same node can store the replicas");
-        assert_eq!(three_nodes.placement_problems(&[2]), ["pool vm needs 3 replicas on different nodes, but only 2 would remain"]);
+        assert!(
+            three_nodes.placement_problems(&[0]).is_empty(),
+            "the other OSD on the same node can store the replicas"
+        );
+        assert_eq!(
+            three_nodes.placement_problems(&[2]),
+            ["pool vm needs 3 replicas on different nodes, but only 2 would remain"]
+        );
         assert!(map(&[1, 1, 1, 1], 3, 0).placement_problems(&[3]).is_empty());
         assert!(map(&[1, 1, 1], 2, 0).placement_problems(&[0]).is_empty());
         // With two nodes and three replicas, the third replica cannot be placed whichever OSD is removed.
@@ -337,7 +352,10 @@ mod tests {
         // single node cannot.
         let full = map(&[2, 2, 2], 3, 9 << 19);
         let message = full.capacity_shortage(&[0]).unwrap();
-        assert_eq!(message, "9 GiB are in use, but the remaining OSDs on pve1 have a total capacity of only 8 GiB");
+        assert_eq!(
+            message,
+            "9 GiB are in use, but the remaining OSDs on pve1 have a total capacity of only 8 GiB"
+        );
         assert_eq!(map(&[2, 2, 2, 2], 3, 9 << 19).capacity_shortage(&[0]), None);
         assert_eq!(map(&[2, 2, 2], 3, 3 << 20).capacity_shortage(&[0]), None);
     }
@@ -351,7 +369,10 @@ mod tests {
         assert!(map.placement_problems(&[0]).is_empty());
         let rules = json!([{"rule_id": 1, "steps": [{"op": "take", "item_name": "default~ssd"}, {"op": "chooseleaf_firstn", "type": "host"}]}]);
         map.pools = parse_pools(&json!([{"pool_name": "fast", "size": 3, "crush_rule": 1}]), &rules);
-        assert_eq!(map.placement_problems(&[0]), ["pool fast needs 3 replicas on different nodes, but only 2 would remain"]);
+        assert_eq!(
+            map.placement_problems(&[0]),
+            ["pool fast needs 3 replicas on different nodes, but only 2 would remain"]
+        );
         assert!(map.placement_problems(&[1]).is_empty());
     }
 

@@ -46,7 +46,9 @@ pub fn missing_daemons(node: &Node, own_name: &str) -> anyhow::Result<MissingDae
         return Ok(MissingDaemons { daemons, ..MissingDaemons::default() });
     }
     let (local, status, mut missing) = (ceph::local_daemons(node)?, status(node)?, MissingDaemons::default());
-    for daemon in daemons.into_iter().filter(|daemon| !local.contains(daemon) || !is_running(&status, daemon, own_name)) {
+    for daemon in
+        daemons.into_iter().filter(|daemon| !local.contains(daemon) || !is_running(&status, daemon, own_name))
+    {
         match osd_id(&daemon) {
             Some(id) if !local.contains(&daemon) && find_volume(node, id)?.is_none() => {
                 missing.without_disk.push(id)
@@ -60,7 +62,8 @@ pub fn missing_daemons(node: &Node, own_name: &str) -> anyhow::Result<MissingDae
 /// Sets up one daemon again and waits until it is running.
 pub(super) fn restore_daemon(run: &Run<'_>, daemon: &str, own_name: &str) -> anyhow::Result<()> {
     let node = run.node;
-    let (kind, id) = daemon.split_once('.').with_context(|| format!("{daemon:?} is not a valid Ceph daemon name"))?;
+    let (kind, id) =
+        daemon.split_once('.').with_context(|| format!("{daemon:?} is not a valid Ceph daemon name"))?;
     // Every node with a Ceph daemon has this symlink (PVE/Ceph/Tools.pm, `setup_pve_symlinks`).
     if !node.exists(LOCAL_CONF) {
         node.create_public_dir("/etc/ceph")?;
@@ -73,7 +76,9 @@ pub(super) fn restore_daemon(run: &Run<'_>, daemon: &str, own_name: &str) -> any
         None => create_data_directory(node, kind, id)?,
     }
     services::systemctl(node, &["enable", "--now", &format!("ceph-{kind}@{id}.service")], TOOL_TIMEOUT)?;
-    wait_for_status(run, &format!("{daemon} on {own_name} to start"), |status| is_running(status, daemon, own_name))
+    wait_for_status(run, &format!("{daemon} on {own_name} to start"), |status| {
+        is_running(status, daemon, own_name)
+    })
 }
 
 fn osd_id(daemon: &str) -> Option<u32> {
@@ -98,9 +103,13 @@ fn create_data_directory(node: &Node, kind: &str, id: &str) -> anyhow::Result<()
     node.create_private_dir(&staging)?;
     if kind == "mon" {
         let [keyring, monmap] = ["keyring", "monmap"].map(|name| format!("{RUNTIME_DIR}/ceph-{name}"));
-        let mkfs_args = ["--mkfs", "--conf", CONF, "--id", id, "--mon-data", &staging, "--log-file", "/dev/null"];
-        let mkfs =
-            Cmd::new("ceph-mon", mkfs_args.into_iter().chain(["--monmap", &monmap, "--keyring", &keyring]), TOOL_TIMEOUT);
+        let mkfs_args =
+            ["--mkfs", "--conf", CONF, "--id", id, "--mon-data", &staging, "--log-file", "/dev/null"];
+        let mkfs = Cmd::new(
+            "ceph-mon",
+            mkfs_args.into_iter().chain(["--monmap", &monmap, "--keyring", &keyring]),
+            TOOL_TIMEOUT,
+        );
         let result = run_ceph(node, &["auth", "get", "mon.", "-o", &keyring])
             .and_then(|()| run_ceph(node, &["mon", "getmap", "-o", &monmap]))
             .and_then(|()| node.run_ok(&mkfs));
@@ -111,14 +120,16 @@ fn create_data_directory(node: &Node, kind: &str, id: &str) -> anyhow::Result<()
         run_ceph(node, &["auth", "get", &format!("{kind}.{id}"), "-o", &format!("{staging}/keyring")])?;
     }
     node.run_ok(&Cmd::new("chown", ["--recursive", "ceph:ceph", &staging], TOOL_TIMEOUT))?;
-    std::fs::rename(node.path(&staging), node.path(&destination)).with_context(|| format!("cannot create {destination:?}"))
+    std::fs::rename(node.path(&staging), node.path(&destination))
+        .with_context(|| format!("cannot create {destination:?}"))
 }
 
 /// Activates one OSD, and is safe to repeat. Avoids `activate --all`, which would also start the OSDs of another Ceph
 /// cluster.
 fn activate(node: &Node, id: u32) -> anyhow::Result<()> {
     let osd_number = id.to_string();
-    let volume = find_volume(node, id)?.with_context(|| format!("osd.{id} was not found on any disk of this node"))?;
+    let volume =
+        find_volume(node, id)?.with_context(|| format!("osd.{id} was not found on any disk of this node"))?;
     let args = match &volume {
         Volume::Logical { uuid } => vec!["lvm", "activate", &osd_number, uuid],
         Volume::Raw { device } => vec!["raw", "activate", "--device", device, "--no-systemd", "--no-tmpfs"],
@@ -129,9 +140,12 @@ fn activate(node: &Node, id: u32) -> anyhow::Result<()> {
 fn find_volume(node: &Node, id: u32) -> anyhow::Result<Option<Volume>> {
     let osd_map = ceph_json(node, &["osd", "dump"])?;
     let entry = osd_map["osds"].as_array().into_iter().flatten().find(|osd| osd["osd"] == id);
-    let uuid = entry.and_then(|osd| osd["uuid"].as_str()).with_context(|| format!("osd.{id} does not exist in Ceph"))?;
+    let uuid = entry
+        .and_then(|osd| osd["uuid"].as_str())
+        .with_context(|| format!("osd.{id} does not exist in Ceph"))?;
     let list_volumes = |kind: &str| -> anyhow::Result<Value> {
-        let output = node.run_ok(&Cmd::new("ceph-volume", [kind, "list", "--format", "json"], TOOL_TIMEOUT))?;
+        let output =
+            node.run_ok(&Cmd::new("ceph-volume", [kind, "list", "--format", "json"], TOOL_TIMEOUT))?;
         serde_json::from_str(&output.stdout)
             .with_context(|| format!("ceph-volume {kind} list did not print valid JSON"))
     };

@@ -42,14 +42,17 @@ pub(super) fn choose(requested: Option<&str>, existing: Option<u32>) -> Result<O
         .transpose()?;
     let label = |number: u32| name(number).map_or_else(|| format!("release {number}"), str::to_owned);
     match (requested, existing) {
-        (Some(requested), Some(existing)) if requested != existing => {
-            Err(format!("the other nodes have Ceph {} ({existing}), not {}", label(existing), label(requested)))
-        }
+        (Some(requested), Some(existing)) if requested != existing => Err(format!(
+            "the other nodes have Ceph {} ({existing}), not {}",
+            label(existing),
+            label(requested)
+        )),
         (None, None) => Ok(None),
         (requested, existing) => {
             let number = requested.or(existing).unwrap_or_default();
             let release_name = name(number).map(|name| Some(name.to_owned()));
-            release_name.ok_or_else(|| format!("this collection does not know the name of Ceph release {number}"))
+            release_name
+                .ok_or_else(|| format!("this collection does not know the name of Ceph release {number}"))
         }
     }
 }

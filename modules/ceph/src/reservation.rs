@@ -30,7 +30,8 @@ pub struct Reservation {
     /// The weight in the CRUSH map.
     pub weight: f64,
     /// Lower IDs that were free and are temporarily occupied.
-    #[serde(rename = "held")] pub placeholder_ids: Vec<u32>,
+    #[serde(rename = "held")]
+    pub placeholder_ids: Vec<u32>,
 }
 
 impl Reservation {
@@ -53,8 +54,11 @@ pub fn record(run: &mut Run<'_>, osd: &Osd) -> anyhow::Result<()> {
 /// Puts the recorded reservation back into the CRUSH map, unless an OSD has taken its ID. Also releases the temporarily
 /// occupied IDs.
 pub fn restore(run: &mut Run<'_>) -> anyhow::Result<()> {
-    let Some(reservation) = run.mark_value(JOURNAL_MARK).filter(|text| !text.is_empty()) else { return Ok(()) };
-    let reservation: Reservation = serde_json::from_str(reservation).context("cannot parse the journal mark \"ceph-place\"")?;
+    let Some(reservation) = run.mark_value(JOURNAL_MARK).filter(|text| !text.is_empty()) else {
+        return Ok(());
+    };
+    let reservation: Reservation =
+        serde_json::from_str(reservation).context("cannot parse the journal mark \"ceph-place\"")?;
     let node = run.node;
     let existing = osd_ids(node)?;
     for id in reservation.placeholder_ids.iter().filter(|id| existing.contains(id)) {
@@ -84,7 +88,8 @@ pub fn restore(run: &mut Run<'_>) -> anyhow::Result<()> {
 /// the outcome.
 pub fn take(run: &mut Run<'_>, own_name: &str) -> anyhow::Result<Option<Reservation>> {
     let osds = osds::list(run.node)?;
-    let Some(osd) = osds.iter().filter(|osd| osd.is_destroyed && osd.host == own_name).min_by_key(|osd| osd.id)
+    let Some(osd) =
+        osds.iter().filter(|osd| osd.is_destroyed && osd.host == own_name).min_by_key(|osd| osd.id)
     else {
         return Ok(None);
     };

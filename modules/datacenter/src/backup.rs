@@ -34,8 +34,9 @@ pub struct Job {
 /// Validates a retention setting such as `keep-daily=7,keep-weekly=4` and sorts its entries into the order in which
 /// Proxmox VE stores them. The `keep-` prefix is optional in the input.
 pub fn normalise_retention(input: &str) -> anyhow::Result<String> {
-    let error_message =
-        || format!("{input:?} is not a valid backup retention: use the form {DEFAULT_RETENTION} or keep-all=1");
+    let error_message = || {
+        format!("{input:?} is not a valid backup retention: use the form {DEFAULT_RETENTION} or keep-all=1")
+    };
     let mut counts = BTreeMap::new();
     for entry in input.split(',') {
         let (period, count) = entry.split_once('=').with_context(error_message)?;
@@ -45,7 +46,10 @@ pub fn normalise_retention(input: &str) -> anyhow::Result<String> {
         ensure!(counts.insert(period, count).is_none(), error_message());
     }
     counts.retain(|_, count| *count > 0);
-    ensure!(counts.get("all").map_or(!counts.is_empty(), |keep_all| *keep_all == 1 && counts.len() == 1), error_message());
+    ensure!(
+        counts.get("all").map_or(!counts.is_empty(), |keep_all| *keep_all == 1 && counts.len() == 1),
+        error_message()
+    );
     Ok(Vec::from_iter(counts.iter().map(|(period, count)| format!("keep-{period}={count}"))).join(","))
 }
 
@@ -117,7 +121,11 @@ impl Config {
                 .with("notification-mode", "notification-system")
                 .with("repeat-missed", "1"),
         };
-        Some(self.desired_settings(job).into_iter().fold(change, |change, (key, value)| change.with(key, value)))
+        Some(
+            self.desired_settings(job)
+                .into_iter()
+                .fold(change, |change, (key, value)| change.with(key, value)),
+        )
     }
 
     pub(super) fn diff(&self, desired: &Setting<Job>) -> (String, String) {
@@ -143,10 +151,12 @@ impl Config {
     }
 
     fn desired_settings(&self, job: &Job) -> BTreeMap<&'static str, String> {
-        let default_retention = (!storages::controls_retention(&self.storages, &job.storage)).then_some(DEFAULT_RETENTION);
+        let default_retention =
+            (!storages::controls_retention(&self.storages, &job.storage)).then_some(DEFAULT_RETENTION);
         let retention = if self.job.is_some() { self.value("prune-backups") } else { default_retention };
         let retention = job.retention.as_deref().or(retention).map(|retention| ("prune-backups", retention));
-        let settings = [("all", "1"), ("enabled", "1"), ("schedule", &job.schedule), ("storage", &job.storage)];
+        let settings =
+            [("all", "1"), ("enabled", "1"), ("schedule", &job.schedule), ("storage", &job.storage)];
         settings.into_iter().chain(retention).map(|(key, value)| (key, value.to_owned())).collect()
     }
 }
@@ -157,10 +167,17 @@ mod tests {
 
     #[test]
     fn retention_is_validated_and_normalised() {
-        assert_eq!(normalise_retention("weekly=4, keep-daily = 7,last=0").unwrap(), "keep-daily=7,keep-weekly=4");
+        assert_eq!(
+            normalise_retention("weekly=4, keep-daily = 7,last=0").unwrap(),
+            "keep-daily=7,keep-weekly=4"
+        );
         assert_eq!(normalise_retention("keep-all=1").unwrap(), "keep-all=1");
-        for invalid in ["7", "", "days=7", "daily=-1", "daily=0", "daily=1,daily=2", "all=1,daily=7", "all=7"] {
-            assert!(normalise_retention(invalid).unwrap_err().to_string().contains("use the form"), "{invalid}");
+        for invalid in ["7", "", "days=7", "daily=-1", "daily=0", "daily=1,daily=2", "all=1,daily=7", "all=7"]
+        {
+            assert!(
+                normalise_retention(invalid).unwrap_err().to_string().contains("use the form"),
+                "{invalid}"
+            );
         }
     }
 }

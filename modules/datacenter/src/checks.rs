@@ -78,7 +78,9 @@ pub const CHECKS: &[Check<CheckFn>] = &[
     ),
 ];
 
-fn migration_network(&Subject { node, own_name, other_members, desired, .. }: &Subject<'_>) -> anyhow::Result<Finding> {
+fn migration_network(
+    &Subject { node, own_name, other_members, desired, .. }: &Subject<'_>,
+) -> anyhow::Result<Finding> {
     let Some(network) = desired.migration.value() else { return Finding::skipped(NOT_REQUESTED) };
     let addresses = network::possible_addresses(node, TIMEOUT)?;
     match addresses_within(network, &addresses)[..] {
@@ -91,7 +93,10 @@ fn migration_network(&Subject { node, own_name, other_members, desired, .. }: &S
         }
         ref matching => {
             let message = format!("{own_name} has several addresses in {network}: {}", matching.join(", "));
-            return Finding::failed(message, "Proxmox VE requires exactly one address in that network: specify a smaller network");
+            return Finding::failed(
+                message,
+                "Proxmox VE requires exactly one address in that network: specify a smaller network",
+            );
         }
     }
     let mut problems = Vec::new();
@@ -99,7 +104,10 @@ fn migration_network(&Subject { node, own_name, other_members, desired, .. }: &S
         if let [address] = addresses_within(network, &member.addresses)[..]
             && let Err(error) = node.connect(SocketAddr::new(address.parse()?, 22), TIMEOUT)
         {
-            problems.push(format!("{own_name} cannot reach the SSH port of {} at {address}: {error}", member.node));
+            problems.push(format!(
+                "{own_name} cannot reach the SSH port of {} at {address}: {error}",
+                member.node
+            ));
         }
     }
     Finding::failed_if_any(
@@ -111,8 +119,11 @@ fn migration_network(&Subject { node, own_name, other_members, desired, .. }: &S
 /// Returns the distinct addresses within `network`. Proxmox VE also ignores duplicates (PVE/Network.pm,
 /// `get_local_ip_from_cidr`).
 fn addresses_within<'a>(network: &Network, addresses: &'a [Address]) -> Vec<&'a str> {
-    let mut matching: Vec<&str> =
-        addresses.iter().map(|entry| entry.address.as_str()).filter(|entry| network.contains(entry)).collect();
+    let mut matching: Vec<&str> = addresses
+        .iter()
+        .map(|entry| entry.address.as_str())
+        .filter(|entry| network.contains(entry))
+        .collect();
     matching.sort_unstable();
     matching.dedup();
     matching
@@ -139,12 +150,19 @@ fn mail_server(&Subject { node, own_name, desired, .. }: &Subject<'_>) -> anyhow
 fn backup_schedule(&Subject { node, desired, .. }: &Subject<'_>) -> anyhow::Result<Finding> {
     let Some(job) = desired.backup.value() else { return Finding::skipped(NOT_REQUESTED) };
     let hint = "use a schedule such as 02:00 or sat 21:30";
-    match calendar::nth_event_after(node, &job.schedule, 1, &[node.now().duration_since(UNIX_EPOCH)?.as_secs()]) {
+    match calendar::nth_event_after(
+        node,
+        &job.schedule,
+        1,
+        &[node.now().duration_since(UNIX_EPOCH)?.as_secs()],
+    ) {
         Ok(times) if times == [None] => {
             Finding::failed(format!("the schedule {:?} has no next run", job.schedule), hint)
         }
         Ok(_) => Finding::passed(""),
-        Err(error) => Finding::failed(format!("the schedule {:?} was rejected: {error:#}", job.schedule), hint),
+        Err(error) => {
+            Finding::failed(format!("the schedule {:?} was rejected: {error:#}", job.schedule), hint)
+        }
     }
 }
 
@@ -152,11 +170,14 @@ fn backup_storage(&Subject { node, own_name, desired, .. }: &Subject<'_>) -> any
     let Some(job) = desired.backup.value() else { return Finding::skipped(NOT_REQUESTED) };
     let (storage_config, id) = (storage_list(node)?, job.storage.as_str());
     let usable = storages::used_by(&storage_config, own_name).into_iter().map(|(id, _)| id);
-    let usable: Vec<String> = usable.filter(|id| storages::accepts_content(&storage_config, id, "backup")).collect();
+    let usable: Vec<String> =
+        usable.filter(|id| storages::accepts_content(&storage_config, id, "backup")).collect();
     let message = match id {
         _ if usable.iter().any(|usable_id| usable_id == id) => return Finding::passed(""),
         _ if !storages::is_defined(&storage_config, id) => format!("storage {id:?} does not exist"),
-        _ if !storages::accepts_content(&storage_config, id, "backup") => format!("storage {id} does not allow backups"),
+        _ if !storages::accepts_content(&storage_config, id, "backup") => {
+            format!("storage {id} does not allow backups")
+        }
         _ => format!("storage {id} is not enabled on {own_name}"),
     };
     let alternatives =
@@ -189,7 +210,8 @@ fn existing_backups_preserved(
     }
     // Proxmox VE prunes per guest, regardless of which job created a backup, and a job's retention takes precedence
     // over the storage's.
-    let other_job = backup::jobs(node)?.into_iter().find(|other_job| other_job.value("storage").unwrap_or("local") == id);
+    let other_job =
+        backup::jobs(node)?.into_iter().find(|other_job| other_job.value("storage").unwrap_or("local") == id);
     let has_own_retention = current.backup.has_retention(job);
     let reason = match (other_job, storages::retention(&storage_list(node)?, id)) {
         (Some(other_job), storage_retention) if has_own_retention || storage_retention.is_some() => {

@@ -77,7 +77,10 @@ impl Config {
     pub fn diff(&self, desired: &DesiredSettings) -> [(String, (String, String)); 3] {
         [
             ("/etc/pve/datacenter.cfg".to_owned(), self.migration.diff(&desired.migration)),
-            (format!("{}, {}", mail::NOTIFICATIONS_FILE, mail::PASSWORDS_FILE), self.mail.diff(&desired.mail)),
+            (
+                format!("{}, {}", mail::NOTIFICATIONS_FILE, mail::PASSWORDS_FILE),
+                self.mail.diff(&desired.mail),
+            ),
             (backup::JOBS_FILE.to_owned(), self.backup.diff(&desired.backup)),
         ]
     }

@@ -104,7 +104,9 @@ impl Config {
     pub(super) fn plan(&self, desired: &Setting<Route>) -> Vec<Change> {
         match desired {
             Setting::Unchanged => Vec::new(),
-            Setting::Present(route) => self.plan_target(route).into_iter().chain(self.plan_matcher()).collect(),
+            Setting::Present(route) => {
+                self.plan_target(route).into_iter().chain(self.plan_matcher()).collect()
+            }
             // The matcher is removed first, because a target that is in use cannot be removed.
             Setting::Absent => {
                 let managed = [(&self.matcher, "matcher", MATCHERS), (&self.target, "target", ENDPOINTS)];
@@ -155,10 +157,13 @@ impl Config {
         if self.settings() == route.settings() && current_password == desired_password {
             return None;
         }
-        let description = format!("send Proxmox VE notifications to {} via {}", route.to.join(", "), route.server);
+        let description =
+            format!("send Proxmox VE notifications to {} via {}", route.to.join(", "), route.server);
         let mut change = match self.target {
             None => Change::new(description, "create", ENDPOINTS).with("name", TARGET),
-            Some(_) => Change::new(description, "set", format!("{ENDPOINTS}/{TARGET}")).with("delete", "disable"),
+            Some(_) => {
+                Change::new(description, "set", format!("{ENDPOINTS}/{TARGET}")).with("delete", "disable")
+            }
         };
         if self.target.is_some() && route.login.is_none() {
             change = change.with("delete", "username").with("delete", "password");
@@ -176,13 +181,16 @@ impl Config {
     fn plan_matcher(&self) -> Option<Change> {
         let description = format!("route notifications to the target {TARGET}");
         let Some(matcher) = &self.matcher else {
-            return Some(Change::new(description, "create", MATCHERS).with("name", MATCHER).with("target", TARGET));
+            return Some(
+                Change::new(description, "create", MATCHERS).with("name", MATCHER).with("target", TARGET),
+            );
         };
         let targets = || matcher.value("target").unwrap_or_default().lines();
         if !is_disabled(matcher) && targets().any(|target| target == TARGET) {
             return None;
         }
-        let change = Change::new(description, "set", format!("{MATCHERS}/{MATCHER}")).with("delete", "disable");
+        let change =
+            Change::new(description, "set", format!("{MATCHERS}/{MATCHER}")).with("delete", "disable");
         let targets = targets().filter(|target| *target != TARGET).chain([TARGET]);
         Some(targets.fold(change, |change, target| change.with("target", target)))
     }
@@ -197,7 +205,10 @@ fn is_disabled(section: &Section) -> bool {
 /// reject it from another.
 pub fn test_once(node: &Node) -> anyhow::Result<bool> {
     let config = Config::read(node)?;
-    ensure!(config.target.is_some(), "cannot send a test message: the notification target {TARGET} does not exist");
+    ensure!(
+        config.target.is_some(),
+        "cannot send a test message: the notification target {TARGET} does not exist"
+    );
     let password = config.password.as_ref().map_or("", ExposeSecret::expose_secret);
     let settings = zeroize::Zeroizing::new(format!("{:?}{password}", config.settings()));
     let settings_digest = digest(settings.as_bytes());
@@ -213,6 +224,7 @@ pub fn test_once(node: &Node) -> anyhow::Result<bool> {
         pvesh::reason(&output)
     );
     node.create_private_dir(host::paths::STATE_DIR)?;
-    node.write(TESTED_DIGEST_FILE, settings_digest.as_bytes(), FileMode::Private).context("the test message was sent, but this could not be recorded")?;
+    node.write(TESTED_DIGEST_FILE, settings_digest.as_bytes(), FileMode::Private)
+        .context("the test message was sent, but this could not be recorded")?;
     Ok(true)
 }

@@ -89,14 +89,20 @@ fn jobs_with_guests(node: &Node, facts: &NodeFacts) -> anyhow::Result<Vec<(Secti
 }
 
 /// Describes the guests for which the job has missed a backup. Returns `None` if there are none.
-fn describe_missed_backups(node: &Node, facts: &NodeFacts, job: &Section, guests: &[u32]) -> anyhow::Result<Option<String>> {
+fn describe_missed_backups(
+    node: &Node,
+    facts: &NodeFacts,
+    job: &Section,
+    guests: &[u32],
+) -> anyhow::Result<Option<String>> {
     let [storage, schedule] = ["storage", "schedule"].map(|key| job.value(key).unwrap_or_default());
     let mut backups = backup::list_backups(node, &facts.node, storage)?;
     let mut overdue_by_guest = overdue_guests(node, schedule, guests, &backups)?;
     // If the storage is not shared, the backups of a migrated guest remain on the node where it ran before.
     let storage_config = storage_list(node)?;
     for other_node in facts.pmxcfs.online.iter().filter(|name| **name != facts.node) {
-        let has_local_storage = storages::used_by(&storage_config, other_node).contains(&(storage.to_owned(), false));
+        let has_local_storage =
+            storages::used_by(&storage_config, other_node).contains(&(storage.to_owned(), false));
         if !overdue_by_guest.is_empty() && has_local_storage {
             backups.extend(backup::list_backups(node, other_node, storage)?);
             overdue_by_guest = overdue_guests(node, schedule, guests, &backups)?;
@@ -126,12 +132,19 @@ fn overdue_guests(
     let newest = |vmid: u32| {
         backups.iter().filter(|backup| backup.vmid == Some(vmid)).filter_map(|backup| backup.ctime).max()
     };
-    let mut last_backups: BTreeMap<u32, Option<u64>> = guests.iter().map(|vmid| (*vmid, newest(*vmid))).collect();
+    let mut last_backups: BTreeMap<u32, Option<u64>> =
+        guests.iter().map(|vmid| (*vmid, newest(*vmid))).collect();
     let now = node.now().duration_since(UNIX_EPOCH)?.as_secs();
     let is_running = tasks::running(node)?.iter().any(tasks::Task::is_backup);
     let backup_times: Vec<u64> = last_backups.values().flatten().copied().collect();
-    let due_times: BTreeMap<_, _> =
-        backup_times.iter().zip(calendar::nth_event_after(node, schedule, 1 + u8::from(is_running), &backup_times)?).collect();
-    last_backups.retain(|_, last_backup| last_backup.is_none_or(|last_backup| due_times[&last_backup].is_some_and(|due_time| due_time + START_GRACE_SECS <= now)));
+    let due_times: BTreeMap<_, _> = backup_times
+        .iter()
+        .zip(calendar::nth_event_after(node, schedule, 1 + u8::from(is_running), &backup_times)?)
+        .collect();
+    last_backups.retain(|_, last_backup| {
+        last_backup.is_none_or(|last_backup| {
+            due_times[&last_backup].is_some_and(|due_time| due_time + START_GRACE_SECS <= now)
+        })
+    });
     Ok(last_backups)
 }

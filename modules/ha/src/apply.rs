@@ -4,7 +4,7 @@
 use anyhow::{bail, ensure};
 use host::{Cmd, Deadline, Node, Output};
 
-use super::{Config, Plan, Step, HA_MANAGER_TIMEOUT, DesiredConfig, plan};
+use super::{Config, DesiredConfig, HA_MANAGER_TIMEOUT, Plan, Step, plan};
 
 /// Brings the HA configuration into the desired state, and returns the plan that was applied.
 pub fn apply(node: &Node, desired: &DesiredConfig, deadline: Deadline) -> anyhow::Result<Plan> {
@@ -37,7 +37,11 @@ pub fn apply(node: &Node, desired: &DesiredConfig, deadline: Deadline) -> anyhow
 }
 
 fn run_step(node: &Node, step: &Step, deadline: Deadline) -> anyhow::Result<Output> {
-    ensure!(!deadline.is_expired(node), "timed out before the step to {}: run this again to continue", step.description);
+    ensure!(
+        !deadline.is_expired(node),
+        "timed out before the step to {}: run this again to continue",
+        step.description
+    );
     // Without a UTF-8 locale, the command would misread non-ASCII characters in a comment (PVE/JSONSchema.pm,
     // `get_options`).
     let args = std::iter::once("LC_ALL=C.UTF-8").chain(step.command.iter().map(String::as_str));
@@ -46,7 +50,10 @@ fn run_step(node: &Node, step: &Step, deadline: Deadline) -> anyhow::Result<Outp
 
 /// Returns whether a fresh plan still contains this step.
 fn is_pending(node: &Node, desired: &DesiredConfig, step: &Step) -> anyhow::Result<bool> {
-    Ok(plan(&Config::read(node)?, desired).steps.iter().any(|pending| pending.description == step.description))
+    Ok(plan(&Config::read(node)?, desired)
+        .steps
+        .iter()
+        .any(|pending| pending.description == step.description))
 }
 
 fn failure_message(step: &Step, output: &Output) -> String {

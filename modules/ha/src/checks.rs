@@ -4,6 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use formats::capacity::NodeCapacity;
 use formats::check::Check;
 use formats::corosync_conf::CorosyncConf;
 use formats::facts::{ClusterConfig, NodeFacts};
@@ -11,7 +12,6 @@ use formats::finding::Finding;
 use formats::guest_config::GuestConfig;
 use formats::ha_config::{RuleIndex, Section};
 use formats::network::Network;
-use formats::capacity::NodeCapacity;
 use formats::{ceph, timeouts, votequorum};
 use host::Node;
 use tools::guests::{self, Kind};
@@ -142,7 +142,11 @@ fn votes(subject: &Subject<'_>) -> anyhow::Result<Finding> {
     let conf = CorosyncConf::parse(&subject.cluster.text)?;
     let nodes = conf.nodes();
     let (node_votes, device_votes) = (votequorum::votes(&nodes), conf.qdevice_votes());
-    let message = format!("{} votes: {node_votes} from {} nodes, {device_votes} from a quorum device", node_votes + device_votes, nodes.len());
+    let message = format!(
+        "{} votes: {node_votes} from {} nodes, {device_votes} from a quorum device",
+        node_votes + device_votes,
+        nodes.len()
+    );
     match node_votes + device_votes {
         3.. if nodes.len() > 1 => Finding::passed(message),
         _ => Finding::failed(message, "add a node (sddc.pve.site) or a quorum device (sddc.pve.qdevice)"),
@@ -158,7 +162,8 @@ fn links(subject: &Subject<'_>) -> anyhow::Result<Finding> {
     for link in &subject.facts.links {
         let peers = || link.peers.iter().filter(|peer| !peer.connected);
         affected_nodes.extend(peers().map(|peer| node_name(peer.nodeid).to_owned()));
-        disconnected.extend(peers().map(|peer| format!("link {} to {}", link.number, node_name(peer.nodeid))));
+        disconnected
+            .extend(peers().map(|peer| format!("link {} to {}", link.number, node_name(peer.nodeid))));
     }
     if subject.facts.links.is_empty() {
         return Finding::failed("corosync reports no links", "see \"journalctl -u corosync\"");
@@ -166,8 +171,13 @@ fn links(subject: &Subject<'_>) -> anyhow::Result<Finding> {
     if disconnected.is_empty() {
         return Finding::passed(format!("{} links", subject.facts.links.len()));
     }
-    let hint = "bring the node online, or repair its network. \"corosync-cfgtool -n\" shows the state of each link";
-    Finding::failed_by(format!("not connected: {}", disconnected.join(", ")), hint, affected_nodes.into_iter().collect())
+    let hint =
+        "bring the node online, or repair its network. \"corosync-cfgtool -n\" shows the state of each link";
+    Finding::failed_by(
+        format!("not connected: {}", disconnected.join(", ")),
+        hint,
+        affected_nodes.into_iter().collect(),
+    )
 }
 
 fn networks(subject: &Subject<'_>) -> anyhow::Result<Finding> {
@@ -196,7 +206,8 @@ fn networks(subject: &Subject<'_>) -> anyhow::Result<Finding> {
         && links.iter().all(|link| ceph_networks.iter().any(|network| network.contains(&link.address)))
     {
         problems.push(
-            "all corosync links are on Ceph networks, which can become saturated during Ceph recovery".to_owned(),
+            "all corosync links are on Ceph networks, which can become saturated during Ceph recovery"
+                .to_owned(),
         );
     }
     Finding::failed_if_any(
@@ -226,7 +237,9 @@ fn services(subject: &Subject<'_>) -> anyhow::Result<Finding> {
 fn nodes_and_guests(subject: &Subject<'_>) -> anyhow::Result<Cluster> {
     let mut guests = BTreeMap::new();
     for (node, node_guests) in observe::all_guests(subject.node)? {
-        guests.extend(node_guests.iter().map(|guest| (Kind::from_vmlist(&guest.kind).sid(guest.vmid), node.clone())));
+        guests.extend(
+            node_guests.iter().map(|guest| (Kind::from_vmlist(&guest.kind).sid(guest.vmid), node.clone())),
+        );
     }
     Ok(Cluster { nodes: subject.cluster.nodes.iter().map(|node| node.name.clone()).collect(), guests })
 }
@@ -271,13 +284,22 @@ fn guests(subject: &Subject<'_>) -> anyhow::Result<Finding> {
     let (mut problems, mut unknown_options) = (Vec::new(), Vec::new());
     let candidates = recoverable_resources(subject)?;
     for candidate in &candidates {
-        let guest = HostedGuest { vmid: candidate.vmid, kind: candidate.kind, config: &candidate.config, current_node: &candidate.current_node };
+        let guest = HostedGuest {
+            vmid: candidate.vmid,
+            kind: candidate.kind,
+            config: &candidate.config,
+            current_node: &candidate.current_node,
+        };
         let mut nodes_by_missing: BTreeMap<Vec<String>, Vec<&str>> = BTreeMap::new();
         for node in &candidate.targets {
             nodes_by_missing.entry(capabilities.missing_for_recovery(guest, node)).or_default().push(node);
         }
         if !candidate.config.unknown_keys.is_empty() && !candidate.targets.is_empty() {
-            unknown_options.push(format!("{} has {}", candidate.resource.sid(), candidate.config.unknown_keys.join(", ")));
+            unknown_options.push(format!(
+                "{} has {}",
+                candidate.resource.sid(),
+                candidate.config.unknown_keys.join(", ")
+            ));
         }
         for (missing, nodes) in nodes_by_missing.iter().filter(|(missing, _)| !missing.is_empty()) {
             let (sid, nodes) = (candidate.resource.sid(), nodes.join(", "));
@@ -288,7 +310,10 @@ fn guests(subject: &Subject<'_>) -> anyhow::Result<Finding> {
         return Finding::passed(format!("{} resources", candidates.len()));
     }
     if problems.is_empty() {
-        let message = format!("{}, which this version of the collection does not recognise", unknown_options.join("; "));
+        let message = format!(
+            "{}, which this version of the collection does not recognise",
+            unknown_options.join("; ")
+        );
         return Finding::warned(message, "verify that the affected guests can start on the other nodes");
     }
     let hint = format!(
@@ -299,8 +324,11 @@ fn guests(subject: &Subject<'_>) -> anyhow::Result<Finding> {
 }
 
 fn memory(subject: &Subject<'_>) -> anyhow::Result<Finding> {
-    let memory: BTreeMap<String, u64> =
-        subject.capacities.iter().filter_map(|(name, capacity)| Some((name.clone(), capacity.memory?))).collect();
+    let memory: BTreeMap<String, u64> = subject
+        .capacities
+        .iter()
+        .filter_map(|(name, capacity)| Some((name.clone(), capacity.memory?)))
+        .collect();
     if memory.is_empty() {
         return Finding::skipped("the available memory of the nodes is unknown");
     }
@@ -308,20 +336,31 @@ fn memory(subject: &Subject<'_>) -> anyhow::Result<Finding> {
     candidates.retain(|candidate| candidate.resource.state() == "started");
     // Place the largest guests first, because they fit on the fewest nodes.
     candidates.sort_by_key(|candidate| std::cmp::Reverse(candidate.config.memory));
-    let source_nodes: BTreeSet<&String> = candidates.iter().map(|candidate| &candidate.current_node).collect();
+    let source_nodes: BTreeSet<&String> =
+        candidates.iter().map(|candidate| &candidate.current_node).collect();
     let mut problems = Vec::new();
     for current_node in source_nodes {
         let mut available = memory.clone();
         let mut unplaced = Vec::new();
-        for candidate in candidates.iter().filter(|candidate| candidate.current_node == *current_node && !candidate.targets.is_empty()) {
+        for candidate in candidates
+            .iter()
+            .filter(|candidate| candidate.current_node == *current_node && !candidate.targets.is_empty())
+        {
             let targets = candidate.targets.iter().filter_map(|node| Some((*available.get(node)?, node)));
             match targets.max().filter(|(capacity, _)| *capacity >= candidate.config.memory) {
-                Some((capacity, node)) => drop(available.insert(node.clone(), capacity - candidate.config.memory)),
-                None => unplaced.push(format!("{} ({} MiB)", candidate.resource.sid(), candidate.config.memory)),
+                Some((capacity, node)) => {
+                    drop(available.insert(node.clone(), capacity - candidate.config.memory))
+                }
+                None => {
+                    unplaced.push(format!("{} ({} MiB)", candidate.resource.sid(), candidate.config.memory))
+                }
             }
         }
         if !unplaced.is_empty() {
-            problems.push(format!("if {current_node} fails, there is not enough memory for {}", unplaced.join(", ")));
+            problems.push(format!(
+                "if {current_node} fails, there is not enough memory for {}",
+                unplaced.join(", ")
+            ));
         }
     }
     if problems.is_empty() {
@@ -394,11 +433,13 @@ mod tests {
         let facts = gather(&node, TIMEOUT);
         let config =
             Config { resources: parse(b"vm: 100\n\n"), rules: parse(rules.as_bytes()), ..Config::default() };
-        let capacity =
-            |(name, memory): (&str, u64)| (name.to_owned(), NodeCapacity { memory: Some(memory), ..NodeCapacity::default() });
+        let capacity = |(name, memory): (&str, u64)| {
+            (name.to_owned(), NodeCapacity { memory: Some(memory), ..NodeCapacity::default() })
+        };
         let capacities = [("pve1", 9999), ("pve2", 3000), ("pve3", 1000)].map(capacity).into();
         let cluster = facts.cluster.as_ref().unwrap();
-        let subject = Subject { node: &node, facts: &facts, cluster, config: &config, capacities, timeout: TIMEOUT };
+        let subject =
+            Subject { node: &node, facts: &facts, cluster, config: &config, capacities, timeout: TIMEOUT };
         Selection::default().run(CHECKS, &subject)
     }
 

@@ -103,7 +103,8 @@ pub fn disarm(node: &Node, lifetime: u64, deadline: Deadline) -> anyhow::Result<
         return REARM_UNIT.schedule(node, expires, lifetime).map(|()| Disarmed::ByCollection);
     }
     ensure_supported(node)?;
-    let result = REARM_UNIT.schedule(node, expires, lifetime).and_then(|()| mark_and_disarm(node, expires, deadline));
+    let result =
+        REARM_UNIT.schedule(node, expires, lifetime).and_then(|()| mark_and_disarm(node, expires, deadline));
     let Err(error) = result else { return Ok(Disarmed::ByCollection) };
     Err(match arm(node, Deadline::after(node, ARM_TIMEOUT)) {
         Ok(_) => error.context("HA could not be disarmed and remains armed"),
@@ -122,7 +123,8 @@ fn ensure_supported(node: &Node) -> anyhow::Result<()> {
 }
 
 fn supports_disarming(version: &str) -> bool {
-    let numbers: Vec<u32> = version.split(['.', '-', '~', '+']).map_while(|component| component.parse().ok()).collect();
+    let numbers: Vec<u32> =
+        version.split(['.', '-', '~', '+']).map_while(|component| component.parse().ok()).collect();
     numbers.as_slice() >= MIN_VERSION.as_slice()
 }
 
@@ -232,7 +234,11 @@ fn undo_disarm(node: &Node, deadline: Deadline) -> anyhow::Result<()> {
 
 /// Arms HA. `members_while_disarmed` lists the members that may have run guests while HA was disarmed. Fails if one of
 /// them is offline and has HA resources.
-pub fn rearm(node: &Node, members_while_disarmed: &BTreeSet<String>, deadline: Deadline) -> anyhow::Result<()> {
+pub fn rearm(
+    node: &Node,
+    members_while_disarmed: &BTreeSet<String>,
+    deadline: Deadline,
+) -> anyhow::Result<()> {
     let unfenced = unfenced_members(node, members_while_disarmed)?.join(", ");
     if !unfenced.is_empty() {
         bail!(

@@ -3,11 +3,11 @@
 
 use std::collections::BTreeMap;
 
+use formats::capacity::NodeCapacity;
 use formats::guest_config::{GuestConfig, IdMap, Volume};
 use formats::inventory::DesiredNode;
 use formats::mappings::Mappings;
 use formats::replication::{self, Job};
-use formats::capacity::NodeCapacity;
 use formats::{processor, storages};
 use host::Node;
 use tools::guests::Kind;
@@ -59,7 +59,8 @@ impl NodeCapabilities {
         let config = guest.config;
         // A storage that is missing on the guest's current node as well prevents migration to any node, so it is not
         // reported here.
-        let used = config.used_storages().into_iter().filter(|id| self.is_shared(id, guest.current_node).is_some());
+        let used =
+            config.used_storages().into_iter().filter(|id| self.is_shared(id, guest.current_node).is_some());
         let mut missing: Vec<String> = used.filter_map(|id| self.missing_storage(id, node)).collect();
         let devices = config.devices.iter().filter(|device| {
             (self.mappings.for_device(device).is_some() || self.has_device(device, guest.current_node))
@@ -113,7 +114,10 @@ impl NodeCapabilities {
 
     /// Returns whether a storage is shared, or `None` if it is not enabled on `node`.
     pub fn is_shared(&self, id: &str, node: &str) -> Option<bool> {
-        storages::used_by(&self.storages, node).into_iter().find(|(storage_id, _)| storage_id == id).map(|(_, is_shared)| is_shared)
+        storages::used_by(&self.storages, node)
+            .into_iter()
+            .find(|(storage_id, _)| storage_id == id)
+            .map(|(_, is_shared)| is_shared)
     }
 
     /// Returns whether `node` has the device under the same mapping name or path.
@@ -128,11 +132,16 @@ impl NodeCapabilities {
     fn missing_common_requirements(&self, guest: HostedGuest<'_>, node: &str) -> Vec<String> {
         let (config, unreported) = (guest.config, NodeCapacity::default());
         let capacity = self.capacities.get(node).unwrap_or(&unreported);
-        let has_bridge = |bridge: &&String| capacity.interfaces.as_ref().is_none_or(|names| names.contains(bridge));
-        let mut missing: Vec<String> = config.bridges.iter().filter(|bridge| !has_bridge(bridge)).cloned().collect();
+        let has_bridge =
+            |bridge: &&String| capacity.interfaces.as_ref().is_none_or(|names| names.contains(bridge));
+        let mut missing: Vec<String> =
+            config.bridges.iter().filter(|bridge| !has_bridge(bridge)).cloned().collect();
         missing.extend(config.hook_script.iter().filter(|script| !self.has_snippet(script, node)).cloned());
         missing.extend(
-            capacity.processor.as_ref().and_then(|node_cpu| processor::missing_for_cpu_type(&config.cpu_type, node_cpu)),
+            capacity
+                .processor
+                .as_ref()
+                .and_then(|node_cpu| processor::missing_for_cpu_type(&config.cpu_type, node_cpu)),
         );
         // Proxmox VE does not start a VM with more CPUs than the node has (PVE/QemuServer.pm, `config_to_command`).
         let cpus = capacity.cpus.filter(|cpus| guest.kind == Kind::Qemu && *cpus < config.cpus);
@@ -157,7 +166,9 @@ impl NodeCapabilities {
         }
         match (is_shared || volume.is_regenerated, volume.is_replicated && self.has_replica(guest, node)) {
             (true, _) => None,
-            (false, true) => self.replication_problem(guest, node).map(|problem| format!("{name} ({problem})")),
+            (false, true) => {
+                self.replication_problem(guest, node).map(|problem| format!("{name} ({problem})"))
+            }
             (false, false) => Some(name),
         }
     }
@@ -173,9 +184,13 @@ impl NodeCapabilities {
     /// Returns the first subordinate ID range that the guest needs and the node lacks. A container does not start
     /// without it (newuidmap(1)).
     fn missing_id_range(&self, guest: HostedGuest<'_>, capacity: &NodeCapacity) -> Option<String> {
-        let (source_ranges, target_ranges) = (self.capacities.get(guest.current_node)?.id_ranges.as_ref()?, capacity.id_ranges.as_ref()?);
-        let missing =
-            guest.config.id_maps.iter().find(|map| is_within(map, source_ranges) && !is_within(map, target_ranges))?;
+        let (source_ranges, target_ranges) =
+            (self.capacities.get(guest.current_node)?.id_ranges.as_ref()?, capacity.id_ranges.as_ref()?);
+        let missing = guest
+            .config
+            .id_maps
+            .iter()
+            .find(|map| is_within(map, source_ranges) && !is_within(map, target_ranges))?;
         let file = if missing.kind == 'g' { "/etc/subgid" } else { "/etc/subuid" };
         Some(format!("root:{}:{} in {file}", missing.first_id, missing.count))
     }
@@ -200,8 +215,8 @@ fn is_within(map: &IdMap, ranges: &[String]) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use formats::guest_config::parse;
     use formats::capacity::StorageSpace;
+    use formats::guest_config::parse;
 
     use super::*;
 
@@ -222,8 +237,10 @@ mod tests {
     }
 
     fn missing(capabilities: &NodeCapabilities, vmid: u32, config: &str) -> Vec<String> {
-        capabilities
-            .missing_for_recovery(HostedGuest { vmid, kind: Kind::Qemu, config: &parse(config), current_node: "pve1" }, "pve2")
+        capabilities.missing_for_recovery(
+            HostedGuest { vmid, kind: Kind::Qemu, config: &parse(config), current_node: "pve1" },
+            "pve2",
+        )
     }
 
     #[test]
@@ -231,7 +248,8 @@ mod tests {
         let portable_config = "scsi0: nas:100/a.qcow2\nscsi1: tank:vm-100-disk-1\nide2: nas:iso/a.iso,media=cdrom\nide3: \
                           local:100/vm-100-cloudinit\nhostpci0: mapping=gpu,pcie=1\nvirtiofs0: dirid=data\n";
         assert_eq!(missing(&capabilities(), 100, portable_config), [""; 0]);
-        let node_bound_config = "scsi0: near:100/a.qcow2\nhostpci0: 0000:01:00.0\nhostpci1: mapping=nic\nusb0: host=1-2\n";
+        let node_bound_config =
+            "scsi0: near:100/a.qcow2\nhostpci0: 0000:01:00.0\nhostpci1: mapping=nic\nusb0: host=1-2\n";
         assert_eq!(
             missing(&capabilities(), 100, node_bound_config),
             [
@@ -254,7 +272,9 @@ mod tests {
         let mut capabilities = capabilities();
         assert_eq!(missing(&capabilities, 101, "rootfs: tank:subvol-101-disk-0\n"), ["rootfs on tank"]);
         let stale_replicas = [("100-0".to_owned(), "has not created a replica yet".to_owned())].into();
-        capabilities.capacities.insert("pve1".to_owned(), NodeCapacity { stale_replicas, ..NodeCapacity::default() });
+        capabilities
+            .capacities
+            .insert("pve1".to_owned(), NodeCapacity { stale_replicas, ..NodeCapacity::default() });
         assert_eq!(
             missing(&capabilities, 100, "scsi0: tank:a\n"),
             ["scsi0 on tank (replication job 100-0 has not created a replica yet)"]

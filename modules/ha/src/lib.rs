@@ -5,8 +5,8 @@
 mod apply;
 pub mod checks;
 pub mod disarm;
-pub mod modules;
 pub mod eligibility;
+pub mod modules;
 mod plan;
 mod rules;
 
@@ -14,7 +14,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use anyhow::ensure;
-use formats::ha_config::{self, Section, DesiredResource, DesiredRule};
+use formats::ha_config::{self, DesiredResource, DesiredRule, Section};
 use host::Node;
 
 pub use apply::apply;
@@ -50,7 +50,8 @@ impl Config {
             |path| anyhow::Ok(ha_config::parse(&node.pmxcfs().read_bytes(path)?.unwrap_or_default()));
         let options = node.pmxcfs().read(formats::pmxcfs::DATACENTER)?.unwrap_or_default();
         let policy = options.lines().find_map(|line| line.strip_prefix("ha:")).and_then(|line| {
-            line.split(',').find_map(|property| property.trim().strip_prefix("shutdown_policy=").map(str::to_owned))
+            line.split(',')
+                .find_map(|property| property.trim().strip_prefix("shutdown_policy=").map(str::to_owned))
         });
         Ok(Self {
             resources: sections(RESOURCES_FILE)?,

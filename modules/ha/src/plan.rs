@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use formats::ha_config::{Section, DesiredResource, DesiredRule};
+use formats::ha_config::{DesiredResource, DesiredRule, Section};
 
 use super::{Config, DesiredConfig};
 
@@ -102,7 +102,8 @@ fn changed_settings(current: Option<&Section>, desired: &DesiredResource) -> BTr
         Some(current) => current.value(key).unwrap_or(default_value) == value,
         None => default_value == value,
     };
-    let specified = settings.into_iter().filter_map(|(key, value, default_value)| Some((key, value?, default_value)));
+    let specified =
+        settings.into_iter().filter_map(|(key, value, default_value)| Some((key, value?, default_value)));
     specified
         .filter(|(key, value, default_value)| !is_same(key, value, default_value))
         .map(|(key, value, _)| (key, value))
@@ -186,8 +187,10 @@ fn plan_rule(plan: &mut Plan, desired: &DesiredRule) {
         return;
     }
     let verb = if current.is_some() { "set" } else { "add" };
-    let removed =
-        current.iter().flat_map(|current| current.values.keys()).filter(|key| !after.values.contains_key(*key));
+    let removed = current
+        .iter()
+        .flat_map(|current| current.values.keys())
+        .filter(|key| !after.values.contains_key(*key));
     let mut command = owned_args(&["ha-manager", "rules", verb, &after.kind, name]);
     command.extend(options(
         after
@@ -241,7 +244,8 @@ fn plan_resource_removal(plan: &mut Plan, sids: &[&str]) {
     let removed: BTreeSet<&str> = sids.iter().copied().collect();
     plan.after.resources.retain(|resource| !removed.contains(resource.sid().as_str()));
     for rule in &mut plan.after.rules {
-        let remaining: Vec<&str> = rule.list("resources").into_iter().filter(|listed_sid| !removed.contains(listed_sid)).collect();
+        let remaining: Vec<&str> =
+            rule.list("resources").into_iter().filter(|listed_sid| !removed.contains(listed_sid)).collect();
         let remaining = remaining.join(",");
         rule.values.insert("resources".to_owned(), remaining);
     }
@@ -269,7 +273,8 @@ mod tests {
     }
 
     fn desired(resources: &Value, rules: &Value) -> DesiredConfig {
-        let resources = resources.as_array().unwrap().iter().map(|resource| DesiredResource::parse(resource).unwrap());
+        let resources =
+            resources.as_array().unwrap().iter().map(|resource| DesiredResource::parse(resource).unwrap());
         DesiredConfig {
             resources: resources.collect(),
             rules: serde_json::from_value(rules.clone()).unwrap(),
@@ -289,7 +294,8 @@ mod tests {
             &json!([rule]),
         );
         assert_eq!(plan(&current(), &unchanged), Plan { steps: Vec::new(), after: current() });
-        let mut policy_only = DesiredConfig { shutdown_policy: Some("conditional".to_owned()), ..DesiredConfig::default() };
+        let mut policy_only =
+            DesiredConfig { shutdown_policy: Some("conditional".to_owned()), ..DesiredConfig::default() };
         assert!(plan(&current(), &policy_only).steps.is_empty());
         policy_only.shutdown_policy = Some("migrate".to_owned());
         assert_eq!(
@@ -345,7 +351,8 @@ mod tests {
 
     #[test]
     fn only_changes_that_extend_ha_require_the_checks_to_pass() {
-        let extends_ha = |resource: Value| plan(&current(), &desired(&json!([resource]), &json!([]))).extends_ha();
+        let extends_ha =
+            |resource: Value| plan(&current(), &desired(&json!([resource]), &json!([]))).extends_ha();
         assert!(extends_ha(json!("vm:102")));
         assert!(!extends_ha(json!({"name": "vm:102", "state": "ignored"})));
         assert!(!extends_ha(json!({"name": "ct:101", "state": "disabled"})));

@@ -26,7 +26,8 @@ pub(super) fn problems(config: &Config, cluster: &Cluster) -> Vec<String> {
             let guest_id = &resource.id;
             let other_sid = ["vm", "ct"].map(|kind| format!("{kind}:{guest_id}"));
             let other_sid = other_sid.iter().find(|other_sid| cluster.guests.contains_key(*other_sid));
-            let hint = other_sid.map_or(String::new(), |other_sid| format!(": ID {guest_id} belongs to {other_sid}"));
+            let hint = other_sid
+                .map_or(String::new(), |other_sid| format!(": ID {guest_id} belongs to {other_sid}"));
             problems.push(format!("guest {sid} does not exist{hint}"));
         }
     }
@@ -51,7 +52,9 @@ pub(super) fn problems(config: &Config, cluster: &Cluster) -> Vec<String> {
         }
         if rule.kind == "resource-affinity" && rule.is_negative() && resources.len() > cluster.nodes.len() {
             let (count, nodes) = (resources.len(), cluster.nodes.len());
-            problems.push(format!("rule {name} keeps {count} resources apart, but the cluster has only {nodes} nodes"));
+            problems.push(format!(
+                "rule {name} keeps {count} resources apart, but the cluster has only {nodes} nodes"
+            ));
         }
     }
     problems.extend(conflicts(config, &rules, cluster));
@@ -172,8 +175,14 @@ mod tests {
                 format!("{single_node_rule}node-affinity: too\n\tnodes pve2\n\tresources vm:100\n"),
                 "rules on and too both specify",
             ),
-            (format!("{apart}{}", single_node_rule.replace("pve1", "pve1:2,pve2")), "gives its nodes different priorities"),
-            (format!("{apart}{single_node_rule}"), "2 resources apart, but node affinity (on) limits them to 1 node(s)"),
+            (
+                format!("{apart}{}", single_node_rule.replace("pve1", "pve1:2,pve2")),
+                "gives its nodes different priorities",
+            ),
+            (
+                format!("{apart}{single_node_rule}"),
+                "2 resources apart, but node affinity (on) limits them to 1 node(s)",
+            ),
             (
                 format!("{apart}resource-affinity: near\n\taffinity positive\n\tresources vm:100,vm:101\n"),
                 "from a resource that another rule keeps on the same node",
@@ -185,7 +194,8 @@ mod tests {
         }
         assert!(describe(apart).is_empty());
         assert!(
-            describe(&single_node_rule.replace("\tnodes", "\tdisable\n\tnodes").replace("pve1", "pve9")).is_empty()
+            describe(&single_node_rule.replace("\tnodes", "\tdisable\n\tnodes").replace("pve1", "pve9"))
+                .is_empty()
         );
     }
 }

@@ -40,7 +40,8 @@ pub struct Problem {
     /// The nodes that reported the problem.
     pub seen_by: Vec<String>,
     /// The problems that are only consequences of this one.
-    #[serde(rename = "follows")] pub consequences: Vec<Problem>,
+    #[serde(rename = "follows")]
+    pub consequences: Vec<Problem>,
     /// The nodes that the problem is attributed to.
     #[serde(skip)]
     attributed_to: BTreeSet<String>,
@@ -109,7 +110,8 @@ const REQUIRE_QUORUM: [&str; 7] = [
 ];
 
 /// Checks that do not depend on `/etc/pve`.
-const INDEPENDENT_OF_PMXCFS: [&str; 4] = ["time-synchronised", "clocks-agree", "no-remnants", "guests-released"];
+const INDEPENDENT_OF_PMXCFS: [&str; 4] =
+    ["time-synchronised", "clocks-agree", "no-remnants", "guests-released"];
 
 /// Checks whose failure stops guests. They are reported even if their cause is ignored, because more may have failed
 /// since the administrator chose to ignore it.
@@ -130,7 +132,9 @@ pub fn problems(observations: &[NodeObservation], ignore: &[String]) -> Vec<Prob
     for problem in all_problems.iter_mut().filter(|problem| problem.id == "in-cluster") {
         advise_reinstating(problem, observations);
     }
-    all_problems.sort_by_key(|problem| CAUSAL_ORDER.iter().position(|id| *id == problem.id).unwrap_or(CAUSAL_ORDER.len()));
+    all_problems.sort_by_key(|problem| {
+        CAUSAL_ORDER.iter().position(|id| *id == problem.id).unwrap_or(CAUSAL_ORDER.len())
+    });
     let mut causes: Vec<Problem> = Vec::new();
     for problem in all_problems {
         let explains = |cause: &&mut Problem| {
@@ -177,7 +181,10 @@ fn advise_reinstating(problem: &mut Problem, observations: &[NodeObservation]) {
     let facts = || observations.iter().filter_map(|node| node.facts.as_ref());
     let is_fresh = |name: &str| {
         facts().any(|own_facts| {
-            own_facts.node == name && own_facts.cluster.is_none() && own_facts.leftovers.is_empty() && own_facts.problems.is_empty()
+            own_facts.node == name
+                && own_facts.cluster.is_none()
+                && own_facts.leftovers.is_empty()
+                && own_facts.problems.is_empty()
         })
     };
     let was_member = |name: &str| {
@@ -241,9 +248,10 @@ fn unresponsive_nodes(observations: &[NodeObservation]) -> Vec<Problem> {
         };
         (problem.finding, problem.hint) = match problem.id.as_str() {
             _ if problem.finding == NOT_IN_NODE_LIST => (
-                format!("{names} {verb} in the inventory but not in the cluster, and cannot be reached{reason}"),
-                "remove former nodes from the inventory; power on new nodes and run sddc.pve.site"
-                    .to_owned(),
+                format!(
+                    "{names} {verb} in the inventory but not in the cluster, and cannot be reached{reason}"
+                ),
+                "remove former nodes from the inventory; power on new nodes and run sddc.pve.site".to_owned(),
             ),
             NODE_OFF => (
                 format!("{names} {verb} powered off or disconnected from the network{reason}"),
@@ -252,7 +260,8 @@ fn unresponsive_nodes(observations: &[NodeObservation]) -> Vec<Problem> {
             ),
             _ => (
                 format!("{names} {verb} in the cluster, but the controller cannot log in{reason}"),
-                "try to log in with SSH from the controller, and check the address, user, host key and sshd".to_owned(),
+                "try to log in with SSH from the controller, and check the address, user, host key and sshd"
+                    .to_owned(),
             ),
         };
         problem.seen_by.sort();
@@ -264,7 +273,8 @@ fn unresponsive_nodes(observations: &[NodeObservation]) -> Vec<Problem> {
 /// Returns whether at least one member reports a node list, and no such list contains this node.
 fn is_missing_from_node_list(observations: &[NodeObservation], name: &str) -> bool {
     let clusters = || observations.iter().filter_map(|other| other.facts.as_ref()?.cluster.as_ref());
-    clusters().next().is_some() && !clusters().any(|cluster| cluster.nodes.iter().any(|cluster_node| cluster_node.name == name))
+    clusters().next().is_some()
+        && !clusters().any(|cluster| cluster.nodes.iter().any(|cluster_node| cluster_node.name == name))
 }
 
 /// Returns the members that see the node `name` as online, or as offline if `is_online` is false.
@@ -284,10 +294,14 @@ fn is_cause(cause: &Problem, effect: &Problem, observations: &[NodeObservation])
     // If several nodes are down, each can be a separate cause. An effect that involves all of them is reported with the
     // first cause.
     let is_attributed = |is_suspect: &dyn Fn(&String) -> bool| {
-        effect.attributed_to.iter().any(|name| cause.attributed_to.contains(name) || cause.seen_by.contains(name))
+        effect
+            .attributed_to
+            .iter()
+            .any(|name| cause.attributed_to.contains(name) || cause.seen_by.contains(name))
             && effect.attributed_to.iter().all(is_suspect)
     };
-    let is_unresponsive = |name: &String| observations.iter().any(|node| node.node == *name && node.facts.is_none());
+    let is_unresponsive =
+        |name: &String| observations.iter().any(|node| node.node == *name && node.facts.is_none());
     let is_unresponsive_or_reporter = |name: &String| is_unresponsive(name) || cause.seen_by.contains(name);
     let is_down = |unit: &str| {
         let facts = observations
@@ -299,19 +313,25 @@ fn is_cause(cause: &Problem, effect: &Problem, observations: &[NodeObservation])
     match cause.id.as_str() {
         NODE_OFF => is_attributed(&is_unresponsive),
         NODE_UNREACHABLE => {
-            ["views-complete", "migration-login"].contains(&effect.id.as_str()) && is_attributed(&is_unresponsive)
+            ["views-complete", "migration-login"].contains(&effect.id.as_str())
+                && is_attributed(&is_unresponsive)
         }
         "services-enabled" if is_down("pve-cluster") => {
-            is_attributed(&is_unresponsive_or_reporter) || is_seen_by_same_nodes && !INDEPENDENT_OF_PMXCFS.contains(&effect.id.as_str())
+            is_attributed(&is_unresponsive_or_reporter)
+                || is_seen_by_same_nodes && !INDEPENDENT_OF_PMXCFS.contains(&effect.id.as_str())
         }
         "services-enabled" if effect.id == "certificates" => is_seen_by_same_nodes && is_down("pveproxy"),
         "in-cluster" => is_attributed(&is_unresponsive_or_reporter),
-        "services-enabled" | "config-current" if cause.seen_by.iter().all(|name| lacks_quorum(observations, name)) => {
-            is_attributed(&is_unresponsive_or_reporter) || is_seen_by_same_nodes && depends_on_membership(&effect.id)
+        "services-enabled" | "config-current"
+            if cause.seen_by.iter().all(|name| lacks_quorum(observations, name)) =>
+        {
+            is_attributed(&is_unresponsive_or_reporter)
+                || is_seen_by_same_nodes && depends_on_membership(&effect.id)
         }
         "links-connected" => {
             let is_disconnected = |name: &String| is_unresponsive(name) || cause.attributed_to.contains(name);
-            is_attributed(&is_disconnected) || depends_on_membership(&effect.id) && effect.seen_by.iter().all(is_disconnected)
+            is_attributed(&is_disconnected)
+                || depends_on_membership(&effect.id) && effect.seen_by.iter().all(is_disconnected)
         }
         // A resource that the manager has given up on has a separate cause.
         "ha-services" => effect.id == "ha-manager" && effect.finding.contains("manager"),

@@ -19,7 +19,7 @@ use tools::{lrm, names, services, sshd};
 
 use crate::credential::authorized_keys;
 use crate::leave::separation::separate;
-use crate::{side_effects, head_start};
+use crate::{head_start, side_effects};
 
 /// Maximum length of a cluster name in Proxmox VE.
 pub const MAX_NAME_LENGTH: usize = 15;
@@ -91,7 +91,9 @@ pub fn name_problem(name: &str) -> Option<String> {
         0 => "it is empty".to_owned(),
         length if length > MAX_NAME_LENGTH => format!("it has {length} characters"),
         _ if !name.bytes().all(is_allowed_char) => "it contains invalid characters".to_owned(),
-        _ if !is_alphanumeric(first) || !is_alphanumeric(last) => "it starts or ends with a hyphen".to_owned(),
+        _ if !is_alphanumeric(first) || !is_alphanumeric(last) => {
+            "it starts or ends with a hyphen".to_owned()
+        }
         _ => return None,
     };
     Some(format!(
@@ -133,7 +135,8 @@ impl Operation for Request {
         run.step("pvecm create", |run| {
             run.mark("began", &self.cluster_name)?;
             let cmd = Cmd::new("pvecm", self.pvecm_args(), run.deadline.remaining(run.node));
-            let (output, head_start_result) = head_start::with_early_corosync_start(run.node, || run.node.run(&cmd));
+            let (output, head_start_result) =
+                head_start::with_early_corosync_start(run.node, || run.node.run(&cmd));
             let output = output?;
             // The exit code is unreliable, so check for the configuration and report the command's output if it is
             // missing.
@@ -142,7 +145,9 @@ impl Operation for Request {
                 "\"pvecm create\" did not write a configuration: {}",
                 output.tail()
             );
-            let head_start_note = head_start_result.err().map(|error| format!(" | corosync could not be started before pmxcfs: {error:#}"));
+            let head_start_note = head_start_result
+                .err()
+                .map(|error| format!(" | corosync could not be started before pmxcfs: {error:#}"));
             Ok(((), output.tail().replace('\n', " | ") + &head_start_note.unwrap_or_default()))
         })?;
         let deadline = if is_armed { run.deadline.within(run.node, HA_QUORUM_TIMEOUT) } else { run.deadline };
@@ -194,7 +199,8 @@ impl Operation for Request {
             return Ok(false);
         }
         let has_started = run.mark_value("began").is_some();
-        let is_created = run.node.exists(SHARED_CONF) || run.node.exists(LOCAL_CONF) || run.node.exists(AUTHKEY);
+        let is_created =
+            run.node.exists(SHARED_CONF) || run.node.exists(LOCAL_CONF) || run.node.exists(AUTHKEY);
         if has_started && is_created {
             let remove_known_hosts = run.mark_value("had_known_hosts") == Some("no");
             run.step("separate this node again", |run| {
@@ -244,7 +250,10 @@ fn unshare_cloud_init_blocks(run: &mut Run<'_>) -> anyhow::Result<()> {
     let local_keys = run.node.read(sshd::OWN_KEYS)?.unwrap_or_default();
     let shared_keys = run.node.read(root_keys::SHARED)?.unwrap_or_default();
     let mut blocking_lines = root_keys::effective_lines(&shared_keys);
-    blocking_lines.retain(|line| line.is_cloud_init_disable_root() && local_keys.lines().any(|local_line| local_line.trim() == line.text));
+    blocking_lines.retain(|line| {
+        line.is_cloud_init_disable_root()
+            && local_keys.lines().any(|local_line| local_line.trim() == line.text)
+    });
     if blocking_lines.is_empty() {
         return Ok(());
     }
@@ -264,7 +273,9 @@ fn check_configuration(node: &Node, request: &Request) -> anyhow::Result<()> {
         .with_context(|| format!("the new corosync.conf does not list this node {:?}", request.node))?;
     let requested = corosync_conf::by_number(&request.links);
     ensure!(
-        own_entry.links == requested && own_entry.nodeid == request.nodeid && own_entry.votes == request.votes,
+        own_entry.links == requested
+            && own_entry.nodeid == request.nodeid
+            && own_entry.votes == request.votes,
         "the new corosync.conf has links {:?}, node ID {} and {} votes, but links {requested:?}, node ID {} and {} \
          votes were requested",
         own_entry.links,

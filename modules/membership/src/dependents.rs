@@ -52,7 +52,11 @@ pub fn find(node: &Node, facts: &NodeFacts, others_stay: bool) -> anyhow::Result
         dependents.ceph_daemons = ceph::local_daemons(node)?;
         let mut storages = node.pmxcfs().read("/etc/pve/storage.cfg")?.unwrap_or_default();
         // A node with guests keeps its access to Ceph, because their disks may be stored there.
-        if others_stay && dependents.ceph_daemons.is_empty() && facts.guests.is_empty() && ceph::is_used(node)? {
+        if others_stay
+            && dependents.ceph_daemons.is_empty()
+            && facts.guests.is_empty()
+            && ceph::is_used(node)?
+        {
             let local_ceph = LocalCeph { monitors: &ceph::monitors(node)? };
             dependents.ceph_access = Some(local_ceph.storages(&storages));
             storages = local_ceph.without(&storages);
@@ -61,7 +65,8 @@ pub fn find(node: &Node, facts: &NodeFacts, others_stay: bool) -> anyhow::Result
         for guest in &facts.guests {
             let configuration = read_guest_config(node, guest.vmid)?;
             let has_disk = |storage: &&String| guest_config::has_disk_on(&configuration, storage);
-            let used_storages: Vec<String> = dependents.shared_storages.iter().filter(has_disk).cloned().collect();
+            let used_storages: Vec<String> =
+                dependents.shared_storages.iter().filter(has_disk).cloned().collect();
             if !used_storages.is_empty() {
                 dependents.shared_disks.insert(guest.vmid, used_storages);
             }

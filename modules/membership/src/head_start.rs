@@ -15,11 +15,15 @@ use tools::services;
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 const SYSTEMCTL_TIMEOUT: Duration = Duration::from_secs(10);
 const PMXCFS: &str = "pve-cluster";
-const START_WITHOUT_ORDERING: [&str; 4] = ["start", "--no-block", "--job-mode=ignore-dependencies", "corosync"];
+const START_WITHOUT_ORDERING: [&str; 4] =
+    ["start", "--no-block", "--job-mode=ignore-dependencies", "corosync"];
 
 /// Runs `create` and starts corosync as soon as pmxcfs begins to stop. If that moment is missed or the early start
 /// fails, the units start in their usual order, which is merely slower.
-pub(super) fn with_early_corosync_start<T>(node: &Node, create: impl FnOnce() -> T) -> (T, anyhow::Result<()>) {
+pub(super) fn with_early_corosync_start<T>(
+    node: &Node,
+    create: impl FnOnce() -> T,
+) -> (T, anyhow::Result<()>) {
     node.run_with_watcher(POLL_INTERVAL, |is_running| watch(node, is_running), create)
 }
 

@@ -2,18 +2,17 @@
 
 pub mod admission;
 pub mod answer;
-pub mod local_config;
-pub mod node_lock;
 pub mod create;
 pub mod credential;
 pub mod dependents;
-pub mod side_effects;
 pub mod guests;
 mod head_start;
 pub mod join;
 pub mod leave;
 pub mod links;
+pub mod local_config;
 pub mod modules;
+pub mod node_lock;
 pub mod plan;
 mod pmxcfs_down;
 pub mod preflight;
@@ -21,4 +20,5 @@ pub mod qdevice;
 pub mod recovery;
 pub mod reload;
 pub mod revoked_keys;
+pub mod side_effects;
 pub mod trust;

@@ -101,7 +101,9 @@ pub fn common_settings(node: &Node) -> anyhow::Result<Settings> {
 pub fn references(node: &Node) -> anyhow::Result<References> {
     let [_, _, firewall_path, config] = own_files(&tools::names::own_name(node)?);
     let mut references = References::new();
-    let mut add = |path: &str, object_name: String| _ = references.entry(path.to_owned()).or_default().insert(object_name);
+    let mut add = |path: &str, object_name: String| {
+        _ = references.entry(path.to_owned()).or_default().insert(object_name)
+    };
     for object in firewall::references(&read_text(node, &firewall_path)?) {
         add(tools::pve_firewall::PATH, object);
     }
@@ -139,7 +141,11 @@ pub fn summarise_lost(local_settings: &Settings, cluster: Option<&Settings>) -> 
 }
 
 /// Describes what stops working because of lost files, in the cases where the file names do not make that obvious.
-pub fn describe_consequences(local_settings: &Settings, cluster: Option<&Settings>, references: &References) -> Vec<String> {
+pub fn describe_consequences(
+    local_settings: &Settings,
+    cluster: Option<&Settings>,
+    references: &References,
+) -> Vec<String> {
     let (mut warnings, mut acme_objects) = (Vec::new(), Vec::new());
     for path in lost_names(local_settings, cluster).filter_map(|name| name.strip_prefix("file ")) {
         let used_objects = Vec::from_iter(references.get(path).into_iter().flatten().map(String::as_str));
@@ -168,7 +174,12 @@ pub fn describe_consequences(local_settings: &Settings, cluster: Option<&Setting
 }
 
 /// Returns the warnings to show after a join. `local_settings` holds the settings that the node had before it joined.
-pub fn post_join_warnings(node: &Node, name: &str, local_settings: &Settings, references: &References) -> Vec<String> {
+pub fn post_join_warnings(
+    node: &Node,
+    name: &str,
+    local_settings: &Settings,
+    references: &References,
+) -> Vec<String> {
     // The join has succeeded even if the cluster's settings cannot be read right now.
     let cluster = itemised_settings(node).ok().map(|mut cluster| {
         for path in local_settings.keys().filter_map(|name| name.strip_prefix("file ")) {
@@ -178,7 +189,11 @@ pub fn post_join_warnings(node: &Node, name: &str, local_settings: &Settings, re
         cluster
     });
     let lost = summarise_lost(local_settings, cluster.as_ref());
-    let lost = lost.map(|lost| format!("{name} lost these settings when it joined: {lost}. A copy is kept in {BACKUP_DIR} on that node"));
+    let lost = lost.map(|lost| {
+        format!(
+            "{name} lost these settings when it joined: {lost}. A copy is kept in {BACKUP_DIR} on that node"
+        )
+    });
     let consequences = describe_consequences(local_settings, cluster.as_ref(), references).into_iter();
     lost.into_iter().chain(consequences.map(|consequence| format!("{name}: {consequence}"))).collect()
 }
@@ -209,7 +224,10 @@ pub(crate) fn cron_job(line_number: usize) -> String {
     format!("job vzdump.cron:{line_number}")
 }
 
-fn lost_names<'s>(local_settings: &'s Settings, cluster: Option<&'s Settings>) -> impl Iterator<Item = &'s String> {
+fn lost_names<'s>(
+    local_settings: &'s Settings,
+    cluster: Option<&'s Settings>,
+) -> impl Iterator<Item = &'s String> {
     let is_kept = move |name: &String, digest: &Option<String>| match cluster {
         // Proxmox VE defines the storage `local` even if storage.cfg does not (PVE/Storage/Plugin.pm, `parse_config`).
         Some(cluster) if name == INSTALLER_SETTINGS[0] && !cluster.contains_key(name) => true,
@@ -248,7 +266,9 @@ fn itemised_settings(node: &Node) -> anyhow::Result<Settings> {
                         add(name.to_owned(), text);
                     }
                 }
-                ("user.cfg", ["acl", _, path, principal, ..]) => add(format!("permission {path} for {principal}"), line),
+                ("user.cfg", ["acl", _, path, principal, ..]) => {
+                    add(format!("permission {path} for {principal}"), line)
+                }
                 ("user.cfg", [kind @ ("user" | "token" | "group" | "pool" | "role"), name, ..]) => {
                     add(format!("{kind} {name}"), line);
                 }
@@ -279,15 +299,24 @@ fn itemised_settings(node: &Node) -> anyhow::Result<Settings> {
             add(format!("{kind} {}", section.id), &format!("{section:?}"));
         }
     }
-    let digest =
-        |name: &String, text: String| (!secret_storages.contains(name)).then(|| certificate::digest(text.as_bytes()));
+    let digest = |name: &String, text: String| {
+        (!secret_storages.contains(name)).then(|| certificate::digest(text.as_bytes()))
+    };
     Ok(texts.into_iter().map(|(name, text)| (name.clone(), digest(&name, text))).collect())
 }
 
-fn collect_files(node: &Node, dir: &str, kept_files: &[String], settings: &mut Settings) -> anyhow::Result<()> {
+fn collect_files(
+    node: &Node,
+    dir: &str,
+    kept_files: &[String],
+    settings: &mut Settings,
+) -> anyhow::Result<()> {
     for name in node.pmxcfs().list(&format!("/etc/pve/{dir}"))? {
         let (relative, path) = (format!("{dir}{name}"), format!("/etc/pve/{dir}{name}"));
-        if ITEMISED_FILES.contains(&relative.as_str()) || kept_files.contains(&path) || is_regenerated(&relative) {
+        if ITEMISED_FILES.contains(&relative.as_str())
+            || kept_files.contains(&path)
+            || is_regenerated(&relative)
+        {
             continue;
         }
         // The only symbolic links are those that pmxcfs generates.
@@ -295,7 +324,8 @@ fn collect_files(node: &Node, dir: &str, kept_files: &[String], settings: &mut S
             Ok(meta) if meta.is_dir() => collect_files(node, &format!("{relative}/"), kept_files, settings)?,
             Ok(meta) if meta.is_symlink() => {}
             _ => {
-                let content = node.pmxcfs().read_bytes(&path)?.filter(|content| !is_blank(&relative, content));
+                let content =
+                    node.pmxcfs().read_bytes(&path)?.filter(|content| !is_blank(&relative, content));
                 settings.extend(
                     content.map(|content| (format!("file {path}"), Some(certificate::digest(&content)))),
                 );
@@ -348,12 +378,17 @@ mod tests {
     #[test]
     fn advice_is_given_for_storages_that_exist_on_only_one_side() {
         let storage_settings = |ids: [&str; 2]| Settings::from(ids.map(|id| (format!("storage {id}"), None)));
-        let advice = storage_advice("pve3", &storage_settings(["local", "fast"]), &storage_settings(["nas", "tank"]));
+        let advice =
+            storage_advice("pve3", &storage_settings(["local", "fast"]), &storage_settings(["nas", "tank"]));
         assert!(
-            advice[0].starts_with("The data on fast is preserved.") && advice[0].ends_with("restricted to pve3.")
+            advice[0].starts_with("The data on fast is preserved.")
+                && advice[0].ends_with("restricted to pve3.")
         );
         assert!(advice[1].starts_with("pve3 gets the cluster's storages nas, tank."), "{advice:?}");
-        assert!(storage_advice("pve3", &storage_settings(["local", "nas"]), &storage_settings(["local", "nas"])).is_empty());
+        assert!(
+            storage_advice("pve3", &storage_settings(["local", "nas"]), &storage_settings(["local", "nas"]))
+                .is_empty()
+        );
     }
 
     #[test]
@@ -364,7 +399,8 @@ mod tests {
         assert_eq!(summarise_lost(&local_settings, Some(&common_settings(&member.node()).unwrap())), None);
         assert_eq!(summarise_lost(&local_settings, None), None);
         let header = ("vzdump.cron", "# cluster wide vzdump cron schedule\n");
-        let rewritten_settings = settings(&node(&[header, ("user.cfg", "user:root@pam:1:0::::::\n")]).node()).unwrap();
+        let rewritten_settings =
+            settings(&node(&[header, ("user.cfg", "user:root@pam:1:0::::::\n")]).node()).unwrap();
         assert_eq!(summarise_lost(&rewritten_settings, Some(&Settings::new())), None);
     }
 
@@ -386,7 +422,11 @@ mod tests {
             ("vzdump.cron", "0 2 * * 6           root vzdump --all 1\n"),
         ]);
         assert_eq!(
-            summarise_lost(&settings(&local_node.node()).unwrap(), Some(&settings(&node(&[]).node()).unwrap())).unwrap(),
+            summarise_lost(
+                &settings(&local_node.node()).unwrap(),
+                Some(&settings(&node(&[]).node()).unwrap())
+            )
+            .unwrap(),
             "file /etc/pve/firewall/cluster.fw, /etc/pve/priv/tfa.cfg; group g0, g1, g2, g3, g4, g5, g6, g7 and 2 more; job nightly, vzdump.cron:1; \
              permission /vms for jane@pve; setting migration, notes; storage local, local-lvm; token jane@pve!ci; user jane@pve"
         );

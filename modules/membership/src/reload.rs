@@ -22,10 +22,19 @@ const RELOAD_INTERVAL: Duration = Duration::from_secs(2);
 
 /// Writes /etc/pve/corosync.conf with the next config version. Fails if the file would have a problem that is not in
 /// `existing_problems`. The caller must hold the Proxmox VE lock on the file.
-pub(crate) fn write_next_version(node: &Node, mut conf: CorosyncConf, existing_problems: &[String]) -> anyhow::Result<()> {
+pub(crate) fn write_next_version(
+    node: &Node,
+    mut conf: CorosyncConf,
+    existing_problems: &[String],
+) -> anyhow::Result<()> {
     conf.increment_version();
-    let new_problems: Vec<String> = conf.problems().into_iter().filter(|problem| !existing_problems.contains(problem)).collect();
-    ensure!(new_problems.is_empty(), "corosync.conf was not changed, because the result would be invalid: {}", new_problems.join("; "));
+    let new_problems: Vec<String> =
+        conf.problems().into_iter().filter(|problem| !existing_problems.contains(problem)).collect();
+    ensure!(
+        new_problems.is_empty(),
+        "corosync.conf was not changed, because the result would be invalid: {}",
+        new_problems.join("; ")
+    );
     node.write(SHARED_CONF, conf.render().as_bytes(), FileMode::Public).map(drop)
 }
 
@@ -46,7 +55,11 @@ pub fn wait_until_loaded(node: &Node, deadline: Deadline) -> anyhow::Result<u64>
 
 /// Like [`wait_until_loaded`], but also succeeds without quorum if `joining_nodes`, which are in the node list, will
 /// restore quorum by joining.
-pub fn wait_until_loaded_for(node: &Node, joining_nodes: &[String], deadline: Deadline) -> anyhow::Result<u64> {
+pub fn wait_until_loaded_for(
+    node: &Node,
+    joining_nodes: &[String],
+    deadline: Deadline,
+) -> anyhow::Result<u64> {
     let last_request = Cell::new(node.monotonic());
     deadline.wait(
         node,
@@ -63,9 +76,13 @@ pub fn wait_until_loaded_for(node: &Node, joining_nodes: &[String], deadline: De
                 && (conf.nodes().len() == 2
                     || conf.nodes().iter().filter(|conf_node| is_member(conf_node)).count() == 1);
             let joiners_restore_quorum = || {
-                anyhow::Ok(!joining_nodes.is_empty() && MembershipState::query(node, &conf)?.after_joining(joining_nodes).is_quorate)
+                anyhow::Ok(
+                    !joining_nodes.is_empty()
+                        && MembershipState::query(node, &conf)?.after_joining(joining_nodes).is_quorate,
+                )
             };
-            if !quorum.quorate && !is_first_batch && (quorum.members.is_empty() || !joiners_restore_quorum()?) {
+            if !quorum.quorate && !is_first_batch && (quorum.members.is_empty() || !joiners_restore_quorum()?)
+            {
                 return Ok(Progress::Pending("there is no quorum".to_owned()));
             }
             let versions = cmapctl::config_versions(node, TOOL_TIMEOUT)?;
@@ -78,7 +95,9 @@ pub fn wait_until_loaded_for(node: &Node, joining_nodes: &[String], deadline: De
                 .iter()
                 .filter(|id| versions.get(*id) != Some(&version))
                 .map(|id| match versions.get(id) {
-                    Some(loaded_version) => format!("{} has config version {loaded_version}, not {version}", name_of(id)),
+                    Some(loaded_version) => {
+                        format!("{} has config version {loaded_version}, not {version}", name_of(id))
+                    }
                     None => format!("{} reports no config version", name_of(id)),
                 })
                 .collect();

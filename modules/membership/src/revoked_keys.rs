@@ -54,7 +54,9 @@ pub fn still_authorised(node: &Node, members: &BTreeSet<&str>) -> anyhow::Result
         // installation.
         let is_shared = || entries.iter().any(|other| other.path == SHARED && other.key == entry.key);
         let has_rejoined = |name: &str| name != own_name && members.contains(name) && is_shared();
-        let recorded = parse_record(&record).filter(|(recorded_fingerprint, _)| *recorded_fingerprint == fingerprint).last();
+        let recorded = parse_record(&record)
+            .filter(|(recorded_fingerprint, _)| *recorded_fingerprint == fingerprint)
+            .last();
         let recorded = recorded.map(|(_, name)| name).filter(|name| !has_rejoined(name));
         recorded.or(entry.host().filter(|host| deleted_nodes.contains(*host))).map(str::to_owned)
     };

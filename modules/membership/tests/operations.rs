@@ -14,7 +14,9 @@ use formats::corosync_conf::LinkAddress;
 use host::{Output, RunError};
 use membership::create;
 use membership::join::{JoinMethod, Request};
-use operation::{Journal, PreviousOperation, State, Step, UNIT, journal, perform, run_unit, recover_previous, unfinished};
+use operation::{
+    Journal, PreviousOperation, State, Step, UNIT, journal, perform, recover_previous, run_unit, unfinished,
+};
 
 const PASSWORD: &str = "Very-Secret-9!";
 
@@ -206,7 +208,10 @@ fn operation_is_not_considered_dead_while_systemd_restarts() {
     unfinished_join(&fake);
     fake.write(&format!("/run/systemd/transient/{UNIT}"), "");
     let error = recover_previous(&fake.node(), "create", "x", Duration::from_secs(60), false).unwrap_err();
-    assert!(error.to_string().contains("is in progress") && command_lines.lock().unwrap().is_empty(), "{error}");
+    assert!(
+        error.to_string().contains("is in progress") && command_lines.lock().unwrap().is_empty(),
+        "{error}"
+    );
 }
 
 #[test]
@@ -214,7 +219,8 @@ fn operation_is_refused_while_another_is_running() {
     let (fake, command_lines) = with_units(|_| {}, "active");
     unfinished_join(&fake);
     let node = fake.node();
-    let error = recover_previous(&node, "create", "x", Duration::from_secs(60), false).unwrap_err().to_string();
+    let error =
+        recover_previous(&node, "create", "x", Duration::from_secs(60), false).unwrap_err().to_string();
     assert!(error.contains("join of pve2 into \"oracle\" (operation 1-join) is in progress"), "{error}");
     assert!(perform(&node, create_request(), Duration::from_secs(60)).is_err());
     assert!(command_lines.lock().unwrap().is_empty());
@@ -271,7 +277,10 @@ fn partial_rollback_is_retried_by_the_next_run_only() {
     assert_eq!(command_lines.lock().unwrap().len(), 1);
     run_unit(&node, "1-join").unwrap();
     assert_eq!(Journal::load(&node, "1-join").unwrap().unwrap().state, State::RolledBack);
-    assert!(unfinished(&node).unwrap().is_none(), "an operation that was finally rolled back still blocks new operations");
+    assert!(
+        unfinished(&node).unwrap().is_none(),
+        "an operation that was finally rolled back still blocks new operations"
+    );
 
     partial.marks.insert(journal::ROLLBACK_MARK.to_owned(), "failed again".to_owned());
     partial.save(&node).unwrap();

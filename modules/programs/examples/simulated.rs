@@ -21,7 +21,7 @@ use health::validate::View;
 use membership::modules::pve_cluster_member::spec::NodeArgs;
 use membership::modules::{pve_cluster_create, pve_cluster_join, pve_preflight};
 use observe::gather::gather;
-use preparation::link_probe::{Endpoint, ProbeCount, Listener, Path, RoundTrip, Row};
+use preparation::link_probe::{Endpoint, Listener, Path, ProbeCount, RoundTrip, Row};
 use serde_json::{Map, Value, json};
 use site::{Call, Caller};
 
@@ -60,9 +60,11 @@ fn run_and_log(
     run: impl FnOnce(&mut Host) -> Result<Outcome, Failure>,
 ) -> Result<Outcome, Failure> {
     let state_dir = std::env::var_os("SIMULATED").context("SIMULATED is not set")?.into();
-    let mut host = Host { name: call.target_log_info.clone().context("ansible_target_log_info is not set")?, state_dir };
+    let mut host =
+        Host { name: call.target_log_info.clone().context("ansible_target_log_info is not set")?, state_dir };
     let result = run(&mut host);
-    let result_size = result.as_ref().map_or_else(|failure| size(&failure.data), |outcome| size(&outcome.data));
+    let result_size =
+        result.as_ref().map_or_else(|failure| size(&failure.data), |outcome| size(&outcome.data));
     let mut calls =
         File::options().create(true).append(true).open(host.state_dir.join("calls")).context("calls")?;
     let line = format!("{} {}\n", size(&call.params) + result_size, ticks()?);
@@ -121,7 +123,9 @@ impl Caller for Host {
                 self.write("corosync.conf", &golden::file_in("05-single-node/files/corosync-conf-pve"))?;
                 self.become_member()?
             }
-            (Call::Create(_), state) => self.write(&format!("claims/{}", self.name), state).map(|()| unchanged)?,
+            (Call::Create(_), state) => {
+                self.write(&format!("claims/{}", self.name), state).map(|()| unchanged)?
+            }
             (Call::Member(args), "present") => self.admit(&args.nodes)?,
             (Call::Join(_), "requested") => {
                 unchanged.with("join_request", json!({ "public_key": "k".repeat(44) }))
@@ -158,7 +162,8 @@ impl Host {
     }
 
     fn list_dir(&self, dir: &str) -> Result<Vec<String>> {
-        let entries = fs::read_dir(self.state_dir.join(dir)).with_context(|| format!("cannot read the directory {dir}"))?;
+        let entries = fs::read_dir(self.state_dir.join(dir))
+            .with_context(|| format!("cannot read the directory {dir}"))?;
         entries.map(|entry| Ok(entry?.file_name().to_string_lossy().into_owned())).collect()
     }
 
@@ -219,8 +224,10 @@ impl Host {
     }
 
     fn listener(&self, senders: &[String]) -> Result<Value> {
-        let links = vec![Endpoint { number: 0, address: address(&self.name)?, port: 5405, is_fallback_port: false }];
-        let senders = senders.iter().map(|node| ProbeCount { node: node.clone(), link: 0, count: PROBES }).collect();
+        let links =
+            vec![Endpoint { number: 0, address: address(&self.name)?, port: 5405, is_fallback_port: false }];
+        let senders =
+            senders.iter().map(|node| ProbeCount { node: node.clone(), link: 0, count: PROBES }).collect();
         Ok(Listener { node: self.name.clone(), links, probe_counts: senders }.to_json())
     }
 

@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use ansible_module::{Failure, Module, Options, Outcome};
 use anyhow::{Context, Result, bail, ensure};
-use fake::harness::{run_module, fields, invocation};
 use fake::fixtures::with_check_mode;
+use fake::harness::{fields, invocation, run_module};
 use fake::{Fake, golden};
 use formats::excerpts::ComparedFacts;
 use ha::modules::pve_ha;
@@ -32,7 +32,10 @@ fn main() -> Result<()> {
         _ => bail!("there is no measurement for {module}"),
     }?;
     let status = fs::read_to_string("/proc/self/status")?;
-    let peak = status.lines().find_map(|line| line.strip_prefix("VmHWM:")).context("/proc/self/status has no VmHWM")?;
+    let peak = status
+        .lines()
+        .find_map(|line| line.strip_prefix("VmHWM:"))
+        .context("/proc/self/status has no VmHWM")?;
     println!("{} {}", elapsed.as_micros(), peak.trim().trim_end_matches(" kB"));
     Ok(())
 }

@@ -23,9 +23,9 @@ use servicing::outage::{member, shutdown, start};
 fn main() -> ExitCode {
     let argv: Vec<String> = std::env::args().take(32).collect();
     match argv.as_slice() {
-        [_, command, id] if command == operation::COMMAND => {
-            exit_code(operation::run_unit(&Node::real_with_sigterm_handler(), id).context(format!("operation {id}")))
-        }
+        [_, command, id] if command == operation::COMMAND => exit_code(
+            operation::run_unit(&Node::real_with_sigterm_handler(), id).context(format!("operation {id}")),
+        ),
         [_, command] if command == link_probe::unit::COMMAND => {
             exit_code(link_probe::unit::run(&Node::real()).context("link probe"))
         }
@@ -38,14 +38,22 @@ fn main() -> ExitCode {
             eprintln!("{}: run sddc.pve.provision again", Node::real().exec(&cmd));
             ExitCode::FAILURE
         }
-        [_, command] if command == password::COMMAND => print_result(password::restore_as_unit(&Node::real())),
+        [_, command] if command == password::COMMAND => {
+            print_result(password::restore_as_unit(&Node::real()))
+        }
         [_, command] if command == disarm::COMMAND => print_result(disarm::arm_as_unit(&Node::real())),
         [_, command] if command == start::COMMAND => print_result(start::at_boot(&Node::real())),
-        [_, command, step_args @ ..] if command == member::COMMAND => print_result(member::run_step(&Node::real(), step_args)),
+        [_, command, step_args @ ..] if command == member::COMMAND => {
+            print_result(member::run_step(&Node::real(), step_args))
+        }
         [_, command, seconds @ ..] if command == shutdown::COMMAND && seconds.len() < 2 => {
             // Ignore write errors, because the reader of the output may run in one of the guests that are shut down.
             let print_line = |line: String| _ = writeln!(std::io::stdout(), "{line}");
-            exit_code(shutdown::run_on_battery(&Node::real(), seconds.first().map(String::as_str), print_line))
+            exit_code(shutdown::run_on_battery(
+                &Node::real(),
+                seconds.first().map(String::as_str),
+                print_line,
+            ))
         }
         [_, command] if command == trial::COMMAND => print_result(trial::roll_back(&Node::real())),
         [_, command] if command == network::trial::COMMAND => {
@@ -57,7 +65,9 @@ fn main() -> ExitCode {
         [_, command, cluster] if command == address::ALIVE_COMMAND => {
             exit_code(address::ensure_eligible(&Node::real(), cluster))
         }
-        [_, command, cluster] if command == address::RENEW_COMMAND => exit_code(address::renew(&Node::real(), cluster)),
+        [_, command, cluster] if command == address::RENEW_COMMAND => {
+            exit_code(address::renew(&Node::real(), cluster))
+        }
         [_, command, id] if command == protocol::COMMAND => match pvecm::serve(&Node::real(), id) {
             None => send_reply(&answer::respond_to_token_request(&Node::real(), id, &read_request())),
             Some(response) => serve(response),

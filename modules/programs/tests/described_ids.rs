@@ -67,7 +67,11 @@ fn each_refusal_table_has_exactly_the_ids_that_its_code_reports() {
         reported = remaining;
         let table = tables.iter().find(|table| table.title == title).expect(title);
         let table_ids: BTreeSet<&str> = table_ids.iter().map(|(_, id)| id.as_str()).collect();
-        assert_eq!(table_ids, ids(&table.checks), "the IDs in the code (left) and in the table {title:?} (right)");
+        assert_eq!(
+            table_ids,
+            ids(&table.checks),
+            "the IDs in the code (left) and in the table {title:?} (right)"
+        );
     }
     assert!(reported.is_empty(), "no table describes {reported:?}");
 }
@@ -157,7 +161,8 @@ fn resolve(text: &str, is_argument: bool, source: &Source, sources: &[Source]) -
 fn constant(name: &str, source: &Source, sources: &[Source]) -> String {
     let definition = format!("const {name}: &str = \"");
     let same_crate = sources.iter().filter(|other| other.path.iter().next() == source.path.iter().next());
-    let definition_match = std::iter::once(source).chain(same_crate).find_map(|file| file.code.split_once(&definition));
+    let definition_match =
+        std::iter::once(source).chain(same_crate).find_map(|file| file.code.split_once(&definition));
     let Some((_, rest)) = definition_match else {
         panic!("{} reports {name}, which is not a string constant of its crate", source.path.display());
     };

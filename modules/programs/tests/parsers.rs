@@ -24,7 +24,11 @@ const PARSERS: &[Parser] = &[
             // Rendering a parsed file, with nodes and links in order, must give text that parses to the same
             // configuration.
             let rendered = conf.render();
-            assert_eq!(CorosyncConf::parse(&rendered).expect("rendered text can be parsed").render(), rendered, "{text:?}");
+            assert_eq!(
+                CorosyncConf::parse(&rendered).expect("rendered text can be parsed").render(),
+                rendered,
+                "{text:?}"
+            );
         }
     }),
     ("/etc/network/interfaces", |text| {
@@ -137,8 +141,9 @@ fn read_all(dir: &Path, texts: &mut Vec<String>) {
 type Mutation = (u8, f64, usize, usize);
 
 fn apply_mutation(text: &str, (kind, position, length, other): Mutation) -> String {
-    let boundary =
-        |index: usize| (index.min(text.len())..=text.len()).find(|index| text.is_char_boundary(*index)).unwrap_or(0);
+    let boundary = |index: usize| {
+        (index.min(text.len())..=text.len()).find(|index| text.is_char_boundary(*index)).unwrap_or(0)
+    };
     let start = boundary((text.len() as f64 * position) as usize);
     let end = boundary(start + length);
     let (before, middle, after) = (&text[..start], &text[start..end], &text[end..]);
@@ -150,7 +155,8 @@ fn apply_mutation(text: &str, (kind, position, length, other): Mutation) -> Stri
         4 => format!("{before}{}{after}", FRAGMENTS[other % FRAGMENTS.len()]),
         _ => {
             let other = &corpus()[other % corpus().len()];
-            let offset = (0..=other.len() / 2).rev().find(|index| other.is_char_boundary(*index)).unwrap_or(0);
+            let offset =
+                (0..=other.len() / 2).rev().find(|index| other.is_char_boundary(*index)).unwrap_or(0);
             format!("{before}{}{after}", &other[offset..])
         }
     }
@@ -210,13 +216,19 @@ fn huge_inputs(size: usize) -> Vec<(&'static str, String)> {
         ("empty lines", repeated("\n")),
         ("distinct lines", distinct),
         ("nested sections", repeated("a {\n")),
-        ("nested sections that are closed", format!("{}{}", "a {\n".repeat(half / 4), "}\n".repeat(half / 4))),
+        (
+            "nested sections that are closed",
+            format!("{}{}", "a {\n".repeat(half / 4), "}\n".repeat(half / 4)),
+        ),
         ("consecutive sections", repeated("node {\n}\n")),
         ("nested lists", repeated("[")),
         ("nested mappings", repeated("{\"a\":")),
         (
             "links",
-            format!("Local node ID 1, transport knet\n{}", repeated("LINK ID 0 udp\n\tnodeid: 1: connected\n")),
+            format!(
+                "Local node ID 1, transport knet\n{}",
+                repeated("LINK ID 0 udp\n\tnodeid: 1: connected\n")
+            ),
         ),
         ("members", format!("Quorate: Yes\n{}", repeated("0x00000001 1 pve1\n"))),
         ("keys and values", repeated("a: b\n")),

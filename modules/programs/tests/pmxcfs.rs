@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use fake::harness::{run_module, fields, invocation};
 use fake::fixtures::{assert_unchanged, conf_with_second_node, state};
+use fake::harness::{fields, invocation, run_module};
 use fake::{Fake, golden};
 use host::{Deadline, Node, Output, Progress};
 use serde_json::{Map, Value, json};
@@ -41,7 +41,11 @@ fn error_text<T>(result: anyhow::Result<T>) -> String {
 
 fn reset(fake: &Fake) -> Map<String, Value> {
     use membership::modules::pve_cluster_reset::{MODULE, run};
-    fields(run_module(run, &fake.node(), &invocation(&MODULE, json!({"confirm": "oracle", "scope": "cluster"}))))
+    fields(run_module(
+        run,
+        &fake.node(),
+        &invocation(&MODULE, json!({"confirm": "oracle", "scope": "cluster"})),
+    ))
 }
 
 #[test]
@@ -88,7 +92,9 @@ fn battery_shutdown_reports_unknown_members_and_powers_off_in_time() {
 fn node_without_pmxcfs_does_not_count_as_empty_idle_or_started() {
     let fake = unmounted();
     let node = fake.node();
-    assert!(error_text(maintenance::ensure_empty(&node, Deadline::after(&node, LIMIT))).contains(NOT_MOUNTED));
+    assert!(
+        error_text(maintenance::ensure_empty(&node, Deadline::after(&node, LIMIT))).contains(NOT_MOUNTED)
+    );
     assert!(
         error_text(maintenance::idle::wait_until_idle(&node, Deadline::after(&node, LIMIT)))
             .contains(NOT_MOUNTED)
@@ -152,7 +158,9 @@ fn reset_is_refused_while_guests_or_ha_state_are_unknown() {
     with_leftovers.write("/etc/corosync/authkey", "key");
     with_leftovers.machine().stop("pve-cluster.service");
     let lrm = "/etc/pve/nodes/pve1/lrm_status";
-    for (fake, cause) in [(unmounted(), NOT_MOUNTED), (with_leftovers, NOT_MOUNTED), (with_truncated(lrm), lrm)] {
+    for (fake, cause) in
+        [(unmounted(), NOT_MOUNTED), (with_leftovers, NOT_MOUNTED), (with_truncated(lrm), lrm)]
+    {
         let before = state(&fake);
         let result = reset(&fake);
         assert!(result["msg"].to_string().contains(cause), "{result:?}");
@@ -189,7 +197,9 @@ fn node_without_pmxcfs_is_diagnosed_promptly_and_without_extra_findings() {
     let mut snapshot = health::validate::inspect(&fake.node(), &expected, LIMIT);
     health::validate::add_backups(&fake.node(), &expected, &mut snapshot);
     health::validate::add_replication(&fake.node(), &expected, &mut snapshot);
-    assert!(!snapshot.is_healthy() && snapshot.facts.unknown.is_empty() && snapshot.facts.problems.is_empty());
+    assert!(
+        !snapshot.is_healthy() && snapshot.facts.unknown.is_empty() && snapshot.facts.problems.is_empty()
+    );
     assert!(fake.machine().clock < Duration::from_secs(5), "{:#?}", snapshot.checks);
 }
 

@@ -2,7 +2,7 @@
 
 use ansible_module::docs::documentation;
 use ansible_module::validate::{Class, validate};
-use ansible_module::{Kind, MAX_INPUT_BYTES, MAX_INPUT_VALUES, Module, ListLimit, soundness};
+use ansible_module::{Kind, ListLimit, MAX_INPUT_BYTES, MAX_INPUT_VALUES, Module, soundness};
 use module_support::limits;
 use serde_json::{Map, Value};
 
@@ -46,7 +46,8 @@ fn every_timeout_has_a_range() {
 #[test]
 fn list_options_enforce_the_documented_limits() {
     let page = include_str!("../../../docs/limits.md").replace(",0", "0");
-    for ListLimit { count, remedy } in [limits::NODES, limits::GUESTS, limits::INTERFACES, ListLimit::DEFAULT] {
+    for ListLimit { count, remedy } in [limits::NODES, limits::GUESTS, limits::INTERFACES, ListLimit::DEFAULT]
+    {
         assert!(page.contains(&format!("| {count} | {remedy} |")), "{count}: {remedy}");
     }
     for maximum in [MAX_INPUT_BYTES >> 20, MAX_INPUT_VALUES as u64] {

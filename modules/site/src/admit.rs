@@ -12,7 +12,7 @@ use membership::modules::{pve_cluster_join, pve_join_credential};
 use serde::{Deserialize, Serialize};
 
 use super::fields::{Fields, fields, read, share};
-use super::plan::{Key, Method, HostPlan};
+use super::plan::{HostPlan, Key, Method};
 use super::step::Step;
 use super::{lock, resume};
 
@@ -107,7 +107,12 @@ pub(crate) fn admit(step: &mut Step<'_>) -> Result<Fields, Failure> {
         // With `pvecm add`, the member only adds the node to the node list, so obsolete quorum options must be removed
         // first. A brokered admission removes them automatically.
         if join.has_member && step.plan()?.is_outgrown && method.uses_api() {
-            step.apply(member_args(step, host_plan, pve_cluster_member::spec::State::Prepared, vec![requested_node(host_plan)])?)?;
+            step.apply(member_args(
+                step,
+                host_plan,
+                pve_cluster_member::spec::State::Prepared,
+                vec![requested_node(host_plan)],
+            )?)?;
         }
         let prepared = match step.shared(&host_plan.host)?.or_else(|| join.key.clone()).transpose() {
             Err(reason) => Err(Failure::new(reason)),
@@ -133,7 +138,11 @@ pub(crate) fn admit(step: &mut Step<'_>) -> Result<Fields, Failure> {
 }
 
 /// Adds all nodes to the node list in one change, so that they all receive the same, complete corosync.conf.
-fn add_to_node_list(step: &mut Step<'_>, new_nodes: Vec<(&HostPlan, NodeArgs)>, admitted: &mut AdmissionResult) -> Result<(), Failure> {
+fn add_to_node_list(
+    step: &mut Step<'_>,
+    new_nodes: Vec<(&HostPlan, NodeArgs)>,
+    admitted: &mut AdmissionResult,
+) -> Result<(), Failure> {
     #[derive(Deserialize)]
     struct MemberResult {
         #[serde(default)]
@@ -151,8 +160,11 @@ fn add_to_node_list(step: &mut Step<'_>, new_nodes: Vec<(&HostPlan, NodeArgs)>, 
             }
         };
     for host_plan in host_plans {
-        let join_args =
-            JoinArgs { links: host_plan.links(), material: material.remove(&host_plan.node.name), ..JoinArgs::default() };
+        let join_args = JoinArgs {
+            links: host_plan.links(),
+            material: material.remove(&host_plan.node.name),
+            ..JoinArgs::default()
+        };
         admitted.add(host_plan, join_args, admission.clone());
     }
     Ok(())
@@ -174,8 +186,12 @@ fn prepare_join(
 
     let (plan, variables) = (step.plan()?, host_plan.variables()?);
     let peer = plan.primary().map(|primary| primary.node.address.clone());
-    let node_args =
-        JoinArgs { links: host_plan.links(), nodeid: host_plan.node.nodeid, votes: host_plan.node.votes, ..JoinArgs::default() };
+    let node_args = JoinArgs {
+        links: host_plan.links(),
+        nodeid: host_plan.node.nodeid,
+        votes: host_plan.node.votes,
+        ..JoinArgs::default()
+    };
     let join_args = match variables.pve_join_method {
         Method::Brokered => JoinArgs { links: host_plan.links(), ..JoinArgs::default() },
         Method::Token => JoinArgs { method: Method::Token, ..node_args },
@@ -206,7 +222,8 @@ fn prepare_join(
     // if it is never revoked.
     let ttl = |margin: u64| Some((variables.pve_join_timeout + margin).clamp(60, 3600));
     // The node may connect from any of its addresses.
-    let addresses = [host_plan.node.address.clone()].into_iter().chain(host_plan.node.addresses().into_values());
+    let addresses =
+        [host_plan.node.address.clone()].into_iter().chain(host_plan.node.addresses().into_values());
     let issued = step.apply(pve_join_credential::spec::Args {
         cluster_name: plan.cluster_name.clone(),
         r#type: kind,

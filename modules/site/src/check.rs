@@ -42,8 +42,9 @@ pub(crate) fn evaluate(step: &mut Step<'_>) -> Result<Fields, Failure> {
         step.outcome.warnings.extend(warning_lines(&checks));
         let unmet = unmet(checks);
         // The name resolution check may have been skipped because /etc/hosts was about to change.
-        check.left =
-            Some(unmet.iter().map(|finding| finding.id.clone()).chain(["names-resolve".to_owned()]).collect());
+        check.left = Some(
+            unmet.iter().map(|finding| finding.id.clone()).chain(["names-resolve".to_owned()]).collect(),
+        );
         unmet_by_host.push((host_plan, unmet));
     }
     ensure_passed(current_plan, &unmet_by_host, true)?;
@@ -59,7 +60,11 @@ pub(crate) fn evaluate(step: &mut Step<'_>) -> Result<Fields, Failure> {
 
 /// Repeats, on a prepared node, the checks that did not pass. Repeats all checks if another controller has changed the
 /// cluster in the meantime.
-pub(crate) fn recheck(step: &mut Step<'_>, host_plan: &HostPlan, is_outdated: bool) -> Result<Vec<Finding>, Failure> {
+pub(crate) fn recheck(
+    step: &mut Step<'_>,
+    host_plan: &HostPlan,
+    is_outdated: bool,
+) -> Result<Vec<Finding>, Failure> {
     #[derive(Deserialize)]
     struct PreflightResult {
         checks: Vec<Finding>,
@@ -105,10 +110,14 @@ pub(crate) fn ensure_passed(
     unmet_by_host: &[(&HostPlan, Vec<Finding>)],
     may_postpone: bool,
 ) -> Result<(), Failure> {
-    let is_postponed = |host_plan: &HostPlan, id: &str| may_postpone && host_plan.postponed.iter().any(|other| other == id);
-    let rows = || unmet_by_host.iter().flat_map(|(host_plan, unmet)| unmet.iter().map(move |row| (*host_plan, row)));
+    let is_postponed =
+        |host_plan: &HostPlan, id: &str| may_postpone && host_plan.postponed.iter().any(|other| other == id);
+    let rows =
+        || unmet_by_host.iter().flat_map(|(host_plan, unmet)| unmet.iter().map(move |row| (*host_plan, row)));
     let has_closed_ports = rows().any(|(host_plan, row)| {
-        row.status == Status::Failed && CLOSED_PORT_CHECKS.contains(&row.id.as_str()) && is_postponed(host_plan, &row.id)
+        row.status == Status::Failed
+            && CLOSED_PORT_CHECKS.contains(&row.id.as_str())
+            && is_postponed(host_plan, &row.id)
     });
     let mut table: Vec<(Vec<&str>, &Finding)> = Vec::new();
     for (host_plan, row) in rows().filter(|(_, row)| row.severity == Severity::Error) {

@@ -38,8 +38,10 @@ struct StateAfterFailure {
 pub(crate) fn stop(step: &mut Step<'_>) -> Result<Fields, Failure> {
     let host_plan = step.host_plan()?;
     let join_error = step.registered(&host_plan.host)?.and_then(|join| join.reason());
-    let reason =
-        admission_of(step, host_plan).and_then(|admission| admission.failure.clone()).or(join_error).unwrap_or_default();
+    let reason = admission_of(step, host_plan)
+        .and_then(|admission| admission.failure.clone())
+        .or(join_error)
+        .unwrap_or_default();
     let state_after_failure = match resume::recover_join(step, host_plan) {
         // The recovery completed the join after all.
         Ok(result) if result.contains_key("operation") => return Ok(result),
@@ -66,12 +68,15 @@ pub(crate) fn close(step: &mut Step<'_>) -> Result<Fields, Failure> {
         if batch.iter().any(|joiner| joiner.host == host_plan.host) {
             join.needs_key = false;
             // If a failed node shared nothing, the `pve` binary did not exit normally and the node's state is unknown.
-            let unknown_state = stop_result.reason().map(|reason| FailedJoin { reason, left: StateAfterFailure::default() });
+            let unknown_state =
+                stop_result.reason().map(|reason| FailedJoin { reason, left: StateAfterFailure::default() });
             failed.extend(stop_result.shared()?.or(unknown_state).map(|failed| (host_plan, failed)));
         }
     }
-    let is_refused =
-        batch.iter().filter_map(|host_plan| admission_of(step, host_plan)).any(|admission| admission.is_refused);
+    let is_refused = batch
+        .iter()
+        .filter_map(|host_plan| admission_of(step, host_plan))
+        .any(|admission| admission.is_refused);
     let rollback = remove_from_node_list(step, if is_refused { &[] } else { &failed })?;
     for (host_plan, FailedJoin { reason, .. }) in failed {
         let name = &host_plan.node.name;
@@ -141,12 +146,13 @@ fn remove_from_node_list(step: &mut Step<'_>, failed: &[(&HostPlan, FailedJoin)]
     let Some((first, _)) = failed.first().filter(|(host_plan, _)| has_member(host_plan)) else {
         return Ok("not attempted".to_owned());
     };
-    let to_request = |(host_plan, FailedJoin { left: state_after_failure, .. }): &(&HostPlan, FailedJoin)| NodeArgs {
-        name: host_plan.node.name.clone(),
-        proven_stopped: state_after_failure.stopped,
-        nodes_before: state_after_failure.nodes_before,
-        ..NodeArgs::default()
-    };
+    let to_request =
+        |(host_plan, FailedJoin { left: state_after_failure, .. }): &(&HostPlan, FailedJoin)| NodeArgs {
+            name: host_plan.node.name.clone(),
+            proven_stopped: state_after_failure.stopped,
+            nodes_before: state_after_failure.nodes_before,
+            ..NodeArgs::default()
+        };
     let args = admit::member_args(
         step,
         first,

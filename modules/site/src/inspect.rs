@@ -5,8 +5,8 @@ use formats::excerpts::PublicFacts;
 use formats::facts::{ClusterState, NodeFacts};
 use formats::finding::Finding;
 use host::Node;
-use membership::local_config::{self, References, Settings};
 use membership::guests::{ClusterResources, GuestImport, Scope, staging};
+use membership::local_config::{self, References, Settings};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
@@ -69,9 +69,10 @@ fn gather(node: &Node, step: &mut Step<'_>, partial: Inspection) -> Result<Field
     let mut info = json!(PublicFacts::from(facts.clone()));
     info["state"] = json!(facts.state);
     let variables = args.variables.clone().unwrap_or_default();
-    let any_joins_with_guests =
-        Variables::read(&variables).is_ok_and(|value| value.cluster.is_some_and(|value| !value.with_guests().is_empty()));
-    let has_guests = any_joins_with_guests && facts.state == ClusterState::Standalone && !facts.guests.is_empty();
+    let any_joins_with_guests = Variables::read(&variables)
+        .is_ok_and(|value| value.cluster.is_some_and(|value| !value.with_guests().is_empty()));
+    let has_guests =
+        any_joins_with_guests && facts.state == ClusterState::Standalone && !facts.guests.is_empty();
     let key = args.key.clone().unwrap_or_default();
     let (scope, is_standalone) =
         (Scope::Shared(&key), facts.state == ClusterState::Standalone && facts.pmxcfs.mounted);

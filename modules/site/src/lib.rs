@@ -5,10 +5,10 @@
 mod admit;
 mod call;
 mod check;
-mod lock;
 mod close;
 mod fields;
 mod inspect;
+mod lock;
 mod password;
 mod plan;
 mod planner;

@@ -31,13 +31,15 @@ pub(crate) fn test_login(node: &Node, step: &Step<'_>) -> Result<PasswordTest, F
         return Ok(PasswordTest::NotMade);
     };
     // An unreachable API is reported by the peer-ports-reachable check.
-    if let Err(HttpsError::Unreachable { .. }) = api::served_certificate(node, login.address, CONNECT_TIMEOUT) {
+    if let Err(HttpsError::Unreachable { .. }) = api::served_certificate(node, login.address, CONNECT_TIMEOUT)
+    {
         return Ok(PasswordTest::NotMade);
     }
     Ok(match Peer::login(node, login.address, login.fingerprint, password, "password") {
         Ok(_) => PasswordTest::Accepted,
-        Err(error) => {
-            PasswordTest::Refused(format!("cannot log in to {} with pve_join_password: {error:#}", login.member))
-        }
+        Err(error) => PasswordTest::Refused(format!(
+            "cannot log in to {} with pve_join_password: {error:#}",
+            login.member
+        )),
     })
 }

@@ -23,7 +23,8 @@ pub(crate) fn prepare(step: &mut Step<'_>) -> Result<Fields, Failure> {
 
     let (host_plan, connection) = (step.host_plan()?, step.args.connection);
     let Some(preparation) = &host_plan.preparation else { return Ok(Fields::new()) };
-    let args = if connection == 0 { full_args(step, preparation)? } else { firewall_args(step, preparation)? };
+    let args =
+        if connection == 0 { full_args(step, preparation)? } else { firewall_args(step, preparation)? };
     let mut result = step.apply(args)?;
     let PrepareResult { on_trial: blocked_traffic } = read(&result)?;
     if blocked_traffic.is_empty() {

@@ -83,13 +83,18 @@ pub(crate) fn stop_listening(step: &mut Step<'_>) -> Result<ProbeData, Failure> 
 
 /// Fails if the links are unsuitable for corosync. Otherwise returns the table of measurements, which is empty if
 /// nothing was measured.
-pub(crate) fn evaluate(step: &mut Step<'_>, plan: &Plan, probe_data: &[&ProbeData]) -> Result<Vec<String>, Failure> {
+pub(crate) fn evaluate(
+    step: &mut Step<'_>,
+    plan: &Plan,
+    probe_data: &[&ProbeData],
+) -> Result<Vec<String>, Failure> {
     #[derive(Deserialize)]
     struct FindingsResult {
         report: Vec<String>,
     }
 
-    let Some(first) = plan.first().filter(|_| probe_data.iter().any(|host_data| !host_data.row.is_null())) else {
+    let Some(first) = plan.first().filter(|_| probe_data.iter().any(|host_data| !host_data.row.is_null()))
+    else {
         return Ok(Vec::new());
     };
     let variables = first.variables()?;

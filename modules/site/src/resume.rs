@@ -52,7 +52,9 @@ pub(crate) fn update_stale_member(step: &mut Step<'_>) -> Result<Fields, Failure
 /// Disarms HA if the plan requires it. Runs on the member that admits the nodes.
 pub(crate) fn disarm(step: &mut Step<'_>) -> Result<Fields, Failure> {
     let plan = step.plan()?;
-    let Some(primary) = plan.primary().filter(|host_plan| host_plan.disarms) else { return Ok(Fields::new()) };
+    let Some(primary) = plan.primary().filter(|host_plan| host_plan.disarms) else {
+        return Ok(Fields::new());
+    };
     let variables = primary.variables()?;
     step.apply(pve_ha_disarm::spec::Args {
         cluster_name: plan.cluster_name.clone(),

@@ -169,8 +169,12 @@ const RETURNS: &[Ret] = &[
     Ret::new("waves", Kind::List, &["The same as RV(sddc.pve.pve_cluster_plan_info#module:waves)."])
         .elements(Kind::List)
         .returned("with a plan"),
-    Ret::new("share", Kind::Raw, &["The data that the next step needs from this host. Large values are encoded as JSON."])
-        .returned("by steps that gather data"),
+    Ret::new(
+        "share",
+        Kind::Raw,
+        &["The data that the next step needs from this host. Large values are encoded as JSON."],
+    )
+    .returned("by steps that gather data"),
     Ret::new("is_proven", Kind::Bool, &["Whether every member has shared its view of the cluster."])
         .returned("by the V(compare) step"),
     Ret::new("shown", Kind::Str, &["The lines to display to the user."])

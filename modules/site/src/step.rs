@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use super::call::{Arguments, Caller};
-use super::fields::{Fields, fields, read, share, parse_failure};
+use super::fields::{Fields, fields, parse_failure, read, share};
 use super::plan::{HostPlan, Plan};
 use super::spec::Args;
 
@@ -72,8 +72,11 @@ impl<'a> Step<'a> {
 
     /// Returns all nodes in the inventory.
     pub fn nodes(&self) -> Result<Vec<DesiredNode>, Failure> {
-        let nodes =
-            self.args.nodes.as_ref().ok_or_else(|| Failure::new("this step requires the option \"nodes\""))?;
+        let nodes = self
+            .args
+            .nodes
+            .as_ref()
+            .ok_or_else(|| Failure::new("this step requires the option \"nodes\""))?;
         Ok(nodes.iter().map(Into::into).collect())
     }
 
@@ -87,8 +90,10 @@ impl<'a> Step<'a> {
     /// Returns the result that a host registered, or `None` if the host is unreachable.
     pub fn registered(&self, host: &str) -> Result<Option<RegisteredResult>, Failure> {
         let text = self.args.results.as_ref().and_then(|results| results.get(host));
-        text.map(|text| serde_json::from_str(text).map_err(|error| parse_failure("a registered result", &error)))
-            .transpose()
+        text.map(|text| {
+            serde_json::from_str(text).map_err(|error| parse_failure("a registered result", &error))
+        })
+        .transpose()
     }
 
     /// Returns the data that a host shared in the previous step, or `None` if the host is unreachable, was skipped or

@@ -17,7 +17,8 @@ use super::step::Step;
 use super::validate::Verification;
 
 const RERUN_ADVICE: &str = "Correct the problems reported above, then run sddc.pve.site again.";
-const DIAGNOSE_ADVICE: &str = "Run sddc.pve.check to find the causes. Correct them, then run sddc.pve.site again.";
+const DIAGNOSE_ADVICE: &str =
+    "Run sddc.pve.check to find the causes. Correct them, then run sddc.pve.site again.";
 
 /// Builds the summary. Runs once, on a member if any is still in the play.
 pub(crate) fn summarise(step: &mut Step<'_>) -> Result<Fields, Failure> {
@@ -71,11 +72,16 @@ fn any_host_dropped_out(step: &Step<'_>, plan: &Plan) -> Result<bool, Failure> {
 
 /// Returns the cluster's status and the recommended next action. The cluster only counts as healthy if every member has
 /// compared the views of all members.
-fn cluster_status(step: &Step<'_>, plan: &Plan, facts: &NodeFacts) -> Result<(String, &'static str), Failure> {
+fn cluster_status(
+    step: &Step<'_>,
+    plan: &Plan,
+    facts: &NodeFacts,
+) -> Result<(String, &'static str), Failure> {
     let (mut passed, mut failed, mut is_compared) = (Vec::new(), Vec::new(), true);
     for host_plan in &plan.parts {
         let verification = Verification::for_host(step, &host_plan.host)?;
-        is_compared &= verification == Some(Verification::Compared) || !plan.expected.contains(&host_plan.node.name);
+        is_compared &=
+            verification == Some(Verification::Compared) || !plan.expected.contains(&host_plan.node.name);
         match verification {
             Some(Verification::Failed) => failed.push(host_plan.node.name.clone()),
             Some(_) => passed.push(&host_plan.node.name),
@@ -97,7 +103,10 @@ fn cluster_status(step: &Step<'_>, plan: &Plan, facts: &NodeFacts) -> Result<(St
     } else if facts.cluster.is_none() && plan.primary.as_ref() == Some(&facts.node) {
         ("was not created".to_owned(), RERUN_ADVICE)
     } else if passed.is_empty() || any_host_dropped_out(step, plan)? {
-        ("could not be verified as healthy: the run stopped before all members were validated".to_owned(), RERUN_ADVICE)
+        (
+            "could not be verified as healthy: the run stopped before all members were validated".to_owned(),
+            RERUN_ADVICE,
+        )
     } else if !offline.is_empty() {
         let verb = if offline.len() == 1 { "is" } else { "are" };
         let advice = "Bring all members online, then run sddc.pve.site again.";
@@ -106,11 +115,21 @@ fn cluster_status(step: &Step<'_>, plan: &Plan, facts: &NodeFacts) -> Result<(St
         (format!("is not healthy: {} has no quorum", facts.node), DIAGNOSE_ADVICE)
     } else if !unchecked.is_empty() || !is_compared {
         let advice = "Run sddc.pve.check on all nodes, without --limit.";
-        (format!("could not be verified as healthy: this run did not validate {}", describe_unvalidated(&unchecked)), advice)
+        (
+            format!(
+                "could not be verified as healthy: this run did not validate {}",
+                describe_unvalidated(&unchecked)
+            ),
+            advice,
+        )
     } else {
         let advice = match facts.root_pam_problem {
-            None => "Log in to the web interface as root. To check the cluster at any time, run sddc.pve.check.",
-            Some(_) => "Log in to the web interface with your own account: root@pam is disabled or has expired.",
+            None => {
+                "Log in to the web interface as root. To check the cluster at any time, run sddc.pve.check."
+            }
+            Some(_) => {
+                "Log in to the web interface with your own account: root@pam is disabled or has expired."
+            }
         };
         ("is healthy".to_owned(), advice)
     })
@@ -143,9 +162,14 @@ fn failure_tolerance(facts: &NodeFacts, cluster: &ClusterConfig) -> String {
     if cluster.qdevice {
         // A quorum device counts towards the expected votes even if it is not voting.
         let device_votes = cluster.qdevice_votes.unwrap_or(0);
-        membership_state.options.expected_votes = Some(membership_state.options.expected(&membership_state.nodes));
+        membership_state.options.expected_votes =
+            Some(membership_state.options.expected(&membership_state.nodes));
         membership_state.options.device = Some(Some(device_votes));
-        device_note = if device_votes == 0 { "; the quorum device is not voting" } else { "; the quorum device is voting" };
+        device_note = if device_votes == 0 {
+            "; the quorum device is not voting"
+        } else {
+            "; the quorum device is voting"
+        };
     }
     let tolerated = match quorum.quorate {
         true => describe_failures(Votes::from_membership(&membership_state).tolerated_failures),
@@ -167,8 +191,7 @@ fn describe_failures(count: usize) -> String {
 
 /// Returns the row with the web interface URL of the first of these nodes that is in the inventory.
 fn web_interface(plan: &Plan, names: &[String]) -> Option<(&'static str, String)> {
-    let mut nodes =
-        plan.nodes.iter().map(|entry| &entry.node).filter(|node| names.contains(&node.name));
+    let mut nodes = plan.nodes.iter().map(|entry| &entry.node).filter(|node| names.contains(&node.name));
     let address: IpAddr = nodes.find_map(|node| node.address.parse().ok())?;
     Some(("Web interface", format!("https://{}", SocketAddr::new(address, api::PORT))))
 }

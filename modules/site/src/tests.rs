@@ -116,9 +116,10 @@ fn record(call: Call) -> (&'static str, Value) {
                 json!({ "state": state, "nodes": Vec::from_iter(args.nodes.iter().map(node)) }),
             )
         }
-        Call::Credential(args) => {
-            ("join_credential", json!({ "state": state_name(&args.state), "type": args.r#type, "id": args.id }))
-        }
+        Call::Credential(args) => (
+            "join_credential",
+            json!({ "state": state_name(&args.state), "type": args.r#type, "id": args.id }),
+        ),
         Call::Join(args) => ("cluster_join", json!({ "state": state_name(&args.state) })),
         Call::Disarm(args) => ("ha_disarm", json!({ "state": state_name(&args.state) })),
         Call::Recover(_) => ("cluster_recover", json!({})),
@@ -205,7 +206,10 @@ impl TestRun {
         let mut call = invocation(&MODULE, fields::fields(args).into());
         call.check_mode = self.is_check;
         let fake = Fake::standalone(host, "10.88.0.1");
-        self.files.iter().filter(|[file_host, ..]| *file_host == host).for_each(|[_, path, text]| fake.write(path, text));
+        self.files
+            .iter()
+            .filter(|[file_host, ..]| *file_host == host)
+            .for_each(|[_, path, text]| fake.write(path, text));
         screen::stub_logins(&fake, self.api_status);
         fields(run(&fake.node(), &call, &mut HostCaller(self, host))).into()
     }

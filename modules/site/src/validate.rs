@@ -47,7 +47,8 @@ pub(crate) fn try_fast_path(step: &mut Step<'_>) -> Result<Fields, Failure> {
     let is_trusted =
         trust_args(step)?.is_none_or(|args| step.preview(args).is_ok_and(|outcome| !outcome.changed));
     if is_trusted
-        && let Ok(validated) = step.apply(pve_cluster_validate::spec::Args { timeout: 1, ..validate_args(step)? })
+        && let Ok(validated) =
+            step.apply(pve_cluster_validate::spec::Args { timeout: 1, ..validate_args(step)? })
     {
         result.extend(validated.into_iter().filter(|(field, _)| field == "view"));
     }

@@ -160,7 +160,8 @@ pub fn galaxy(project: &Project) -> Result<()> {
         // Like `cp -L`, this follows the link and preserves the mode.
         fs::copy(&link, &copy).with_context(|| format!("{} is a broken link", link.display()))?;
         let spec = Cmd::new(&copy).arg("--argspec").read()?;
-        serde_json::from_str::<Value>(&spec).with_context(|| format!("{name} --argspec did not print valid JSON"))?;
+        serde_json::from_str::<Value>(&spec)
+            .with_context(|| format!("{name} --argspec did not print valid JSON"))?;
         fs::remove_file(&copy)?;
     }
     println!("{} modules, tarball of {size} bytes", modules.len());
@@ -184,7 +185,10 @@ fn run_galaxy_importer(project: &Project, work_dir: &Path, tarball: &Path) -> Re
         output.status.success() && log.contains("completed successfully"),
         "the Galaxy importer rejected the tarball"
     );
-    ensure!(!log.contains("WARNING") && !log.contains("ERROR"), "the Galaxy importer logged warnings or errors");
+    ensure!(
+        !log.contains("WARNING") && !log.contains("ERROR"),
+        "the Galaxy importer logged warnings or errors"
+    );
     Ok(())
 }
 
@@ -212,8 +216,12 @@ fn execution_environment(project: &Project, work_dir: &Path, tarball: &Path) -> 
     let container_file = fs::read_to_string(context.join("Containerfile"))
         .or_else(|_| fs::read_to_string(context.join("Dockerfile")))
         .context("ansible-builder did not generate a Containerfile or Dockerfile")?;
-    ensure!(container_file.contains("ansible-galaxy collection install"), "the generated container file does not install any collection");
-    let dependencies = program(project, "ansible-builder").arg("introspect").arg(work_dir.join("installed")).read()?;
+    ensure!(
+        container_file.contains("ansible-galaxy collection install"),
+        "the generated container file does not install any collection"
+    );
+    let dependencies =
+        program(project, "ansible-builder").arg("introspect").arg(work_dir.join("installed")).read()?;
     ensure!(
         dependencies.contains("openssh-client"),
         "ansible-builder did not detect the collection's dependencies: {dependencies}"
@@ -254,5 +262,6 @@ fn read_yaml(project: &Project, path: &Path) -> Result<Value> {
 
 fn read_json(cmd: Cmd) -> Result<Value> {
     let command_line = cmd.to_string();
-    serde_json::from_str(&cmd.read()?).with_context(|| format!("{command_line}: the output is not valid JSON"))
+    serde_json::from_str(&cmd.read()?)
+        .with_context(|| format!("{command_line}: the output is not valid JSON"))
 }

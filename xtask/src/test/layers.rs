@@ -81,12 +81,18 @@ const fn on_nodes(name: &'static str, description: &'static str, run: LayerFn) -
 pub const LAYERS: &[Layer] = &[
     cargo("build", "the collection and its binaries", stage::for_tests).by_default(),
     tool("venv", "ansible-core and tools at their pinned versions", venv::ensure).by_default(),
-    staged("image", "the Debian base image for the lab nodes", |project| proof::exec(project, &["lab", "base"]))
-        .by_default(),
+    staged("image", "the Debian base image for the lab nodes", |project| {
+        proof::exec(project, &["lab", "base"])
+    })
+    .by_default(),
     cargo("unit", "plans, parsers and modules, run against a fake root", unit).by_default(),
     staged("action", "the plugins", collection::action).by_default(),
-    staged("reference", "the module, variable and check references are up to date", reference::check_up_to_date)
-        .by_default(),
+    staged(
+        "reference",
+        "the module, variable and check references are up to date",
+        reference::check_up_to_date,
+    )
+    .by_default(),
     on_nodes("playbooks", "site.yml and check.yml on three nodes", |project| scenario(project, "playbooks"))
         .by_default(),
     on_nodes("playbooks-three", "the playbooks that maintain a cluster, on three nodes", |project| {
@@ -157,8 +163,12 @@ fn workflow(project: &Project) -> Result<()> {
     let prefix = project.target().join("actionlint");
     let program = tool::find("actionlint").unwrap_or(prefix.join("bin/actionlint"));
     if !program.exists() {
-        let missing_tool_error =
-            || CannotRun("actionlint is missing: install it, or install micromamba so that it can be downloaded".to_owned());
+        let missing_tool_error = || {
+            CannotRun(
+                "actionlint is missing: install it, or install micromamba so that it can be downloaded"
+                    .to_owned(),
+            )
+        };
         Cmd::new(tool::find("micromamba").ok_or_else(missing_tool_error)?)
             .args(["create", "--yes", "--quiet", "--channel", "conda-forge", "actionlint", "--prefix"])
             .arg(&prefix)
@@ -263,7 +273,8 @@ fn integration_tests(project: &Project) -> Result<Vec<String>> {
         .args(["metadata", "--locked", "--no-deps", "--format-version", "1"])
         .dir(project.root())
         .read()?;
-    let metadata: Value = serde_json::from_str(&metadata).context("can't parse the output of cargo metadata")?;
+    let metadata: Value =
+        serde_json::from_str(&metadata).context("can't parse the output of cargo metadata")?;
     let targets = metadata["packages"].as_array().into_iter().flatten();
     let targets = targets.flat_map(|package| package["targets"].as_array().into_iter().flatten());
     let tests = targets.filter(|target| target["kind"][0] == "test" && target["test"] == true);

@@ -39,7 +39,8 @@ pub fn packages(project: &Project) -> Result<()> {
             user.run(&line)?;
         }
         user.run("rm sddc?pve-*")?;
-        check_installation(project, &mut user).with_context(|| format!("after installing from the {name}"))?;
+        check_installation(project, &mut user)
+            .with_context(|| format!("after installing from the {name}"))?;
         readme_commands(project, uninstall)?.iter().try_for_each(|line| user.run(line).map(drop))?;
         let leftovers = user.leftover_files()?;
         ensure!(leftovers.is_empty(), "{uninstall:?} left these files behind: {leftovers:?}");
@@ -75,8 +76,12 @@ fn check_installation(project: &Project, user: &mut Newcomer) -> Result<()> {
         ensure!(output.contains("\"state\": "), "unexpected output from {task}: {output}");
     }
     check_unsupported_hosts(user)?;
-    let former_name_output = user.run("ansible localhost -m sddc.pve.pve_inventory -a 'cluster_name=a'; true")?;
-    ensure!(former_name_output.contains("missing required arguments: hosts"), "unexpected output for a former module name: {former_name_output}");
+    let former_name_output =
+        user.run("ansible localhost -m sddc.pve.pve_inventory -a 'cluster_name=a'; true")?;
+    ensure!(
+        former_name_output.contains("missing required arguments: hosts"),
+        "unexpected output for a former module name: {former_name_output}"
+    );
     let licences = user.run("find . -name THIRD-PARTY-LICENSES.txt -exec grep -h '^serde ' {} +")?;
     ensure!(licences.contains("MIT"), "the package does not include the licences of the crates");
     user.run("rm -r node roles")?;
@@ -91,23 +96,37 @@ fn check_direct_calls(project: &Project, user: &Newcomer) -> Result<()> {
     };
     user.run(&library("pve_cluster_info,pve_preflight_info,pve_inventory"))?;
     let error_output = user.run(&format!("! {}", library("pve_preflight,pve_preflite")))?;
-    ensure!(error_output.contains("there is no module pve_preflite."), "unexpected output for an unknown module name: {error_output}");
+    ensure!(
+        error_output.contains("there is no module pve_preflite."),
+        "unexpected output for an unknown module name: {error_output}"
+    );
     let page = std::fs::read_to_string(project.path("docs/modules.md")).context("docs/modules.md")?;
-    let (_, section) = page.split_once("## Call a module by hand").context("docs/modules.md has no section on calling a module directly")?;
+    let (_, section) = page
+        .split_once("## Call a module by hand")
+        .context("docs/modules.md has no section on calling a module directly")?;
     let blocks: Vec<&str> = section.split("```").skip(1).step_by(2).collect();
-    let [documented_call, expected, ..] = blocks[..] else { bail!("docs/modules.md does not show a call and its result") };
-    let expected: Value = serde_json::from_str(expected.trim_start_matches("json")).context("can't parse the result shown in docs/modules.md")?;
+    let [documented_call, expected, ..] = blocks[..] else {
+        bail!("docs/modules.md does not show a call and its result")
+    };
+    let expected: Value = serde_json::from_str(expected.trim_start_matches("json"))
+        .context("can't parse the result shown in docs/modules.md")?;
     for name in ["pve_preflight", "pve_preflight_info"] {
         let output =
             user.run(&format!("cd roles/mine/library{}", documented_call.replace("pve_preflight", name)))?;
-        let result: Value =
-            serde_json::from_str(&output).with_context(|| format!("unexpected output from {name}: {output}"))?;
+        let result: Value = serde_json::from_str(&output)
+            .with_context(|| format!("unexpected output from {name}: {output}"))?;
         for field in ["changed", "ok", "is_member", "checks"] {
-            ensure!(result[field] == expected[field], "{name} returned {output}, but docs/modules.md shows {expected}");
+            ensure!(
+                result[field] == expected[field],
+                "{name} returned {output}, but docs/modules.md shows {expected}"
+            );
         }
     }
     let help = user.run("roles/mine/library/pve_inventory --help")?;
-    ensure!(help.contains("pve_inventory") && help.contains("cluster_name"), "unexpected output from --help: {help}");
+    ensure!(
+        help.contains("pve_inventory") && help.contains("cluster_name"),
+        "unexpected output from --help: {help}"
+    );
     Ok(())
 }
 

@@ -19,7 +19,10 @@ pub fn check(role: &Role) -> Vec<String> {
     let mut findings = Vec::new();
     let options = &role.specs["argument_specs"]["main"]["options"];
     for (name, value) in role.defaults.as_object().into_iter().flatten() {
-        if !name.starts_with("pve_") && !name.starts_with("__pve_") && !UNPREFIXED_NAMES.contains(&name.as_str()) {
+        if !name.starts_with("pve_")
+            && !name.starts_with("__pve_")
+            && !UNPREFIXED_NAMES.contains(&name.as_str())
+        {
             findings.push(format!("{name} does not have the prefix pve_"));
         }
         match &options[name] {
@@ -99,7 +102,10 @@ mod tests {
             findings_for(json!({"links": option_with_default(json!(2))}), json!({"links": 2})),
             ["links does not have the prefix pve_"]
         );
-        assert_eq!(findings_for(json!({"pve_a": {}}), json!({})), ["pve_a is declared without a description"]);
+        assert_eq!(
+            findings_for(json!({"pve_a": {}}), json!({})),
+            ["pve_a is declared without a description"]
+        );
         let templated_options = json!({"pve_a": {"description": ["As in V({{ pve_b }}/24)."]}});
         assert_eq!(findings_for(templated_options, json!({})).len(), 1);
     }

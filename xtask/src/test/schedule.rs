@@ -73,7 +73,8 @@ pub fn run(jobs: &[Job], runner: &impl Runner) -> Verdicts {
 fn chains<'a>(jobs: impl Iterator<Item = &'a Job>) -> VecDeque<Vec<&'a Job>> {
     let mut chains: VecDeque<Vec<&Job>> = VecDeque::new();
     for job in jobs {
-        match chains.iter_mut().find(|chain| chain.last().map(|last| &last.name) == job.predecessor.as_ref()) {
+        match chains.iter_mut().find(|chain| chain.last().map(|last| &last.name) == job.predecessor.as_ref())
+        {
             Some(chain) => chain.push(job),
             None => chains.push_back(vec![job]),
         }
@@ -106,7 +107,8 @@ struct VerdictStore {
 impl VerdictStore {
     /// Waits for the job's prerequisites, runs the job if they passed, and publishes the verdict.
     fn run_when_ready(&self, job: &Job, runner: &impl Runner, run: impl FnOnce() -> Verdict) -> Verdict {
-        let failed_prerequisite = job.prerequisites.iter().copied().find(|prerequisite| !self.wait_for(prerequisite).is_pass());
+        let failed_prerequisite =
+            job.prerequisites.iter().copied().find(|prerequisite| !self.wait_for(prerequisite).is_pass());
         let verdict = if failed_prerequisite.is_some() { Verdict::NotRun } else { run() };
         runner.finish(job, verdict, failed_prerequisite);
         self.verdicts().push((job.name.clone(), verdict));
@@ -184,7 +186,8 @@ mod tests {
     #[test]
     fn a_test_is_not_run_when_a_prerequisite_has_failed() {
         let dependent = |name, lane| Job { prerequisites: &["build"], ..job(name, lane) };
-        let jobs = [job("build", Lane::Cargo), dependent("lint", Lane::Tools), dependent("scenario", Lane::Lab)];
+        let jobs =
+            [job("build", Lane::Cargo), dependent("lint", Lane::Tools), dependent("scenario", Lane::Lab)];
         let verdicts = run(&jobs, &|name: &str, placement| {
             assert_eq!((name, placement), ("build", Placement::Local));
             Verdict::Failed

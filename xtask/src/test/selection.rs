@@ -51,9 +51,12 @@ impl Selection {
         match Vec::from_iter(args.iter().map(String::as_str))[..] {
             [] => selection.jobs.extend(LAYERS.iter().filter(|layer| layer.is_default).map(Job::from_layer)),
             ["--full"] => {
-                let short_layers = LAYERS.iter().filter(|layer| all_long_tests.iter().all(|test| test.name != layer.name));
+                let short_layers =
+                    LAYERS.iter().filter(|layer| all_long_tests.iter().all(|test| test.name != layer.name));
                 selection.jobs.extend(short_layers.map(Job::from_layer));
-                selection.jobs.extend(all_long_tests.iter().filter(|test| !test.is_current(version)).map(Job::from_long_test));
+                selection.jobs.extend(
+                    all_long_tests.iter().filter(|test| !test.is_current(version)).map(Job::from_long_test),
+                );
             }
             ["--stale", minutes] => {
                 let minutes = minutes.parse::<u32>().ok().filter(|minutes| *minutes > 0);
@@ -101,7 +104,9 @@ impl Selection {
         if let Some(unknown) = areas.iter().find(|area| !known_areas.contains(area)) {
             bail!("there is no area {unknown:?}; the areas are {}", known_areas.join(", "));
         }
-        self.jobs.extend(all_long_tests.iter().filter(|test| areas.contains(&test.area.as_str())).map(Job::from_long_test));
+        self.jobs.extend(
+            all_long_tests.iter().filter(|test| areas.contains(&test.area.as_str())).map(Job::from_long_test),
+        );
         Ok(())
     }
 
@@ -237,9 +242,16 @@ workflow 100 1.0.0 2030-01-03
         let mut in_ci = Vec::new();
         for command in commands {
             let names: Vec<String> = command.split_whitespace().map(str::to_owned).collect();
-            assert!(names.iter().all(|name| Layer::find(name).is_some()), "CI must run a fixed list of layers: {command}");
+            assert!(
+                names.iter().all(|name| Layer::find(name).is_some()),
+                "CI must run a fixed list of layers: {command}"
+            );
             in_ci.extend(
-                Selection::from_args(&names, &all_long_tests, "").unwrap().jobs.into_iter().map(|job| job.name),
+                Selection::from_args(&names, &all_long_tests, "")
+                    .unwrap()
+                    .jobs
+                    .into_iter()
+                    .map(|job| job.name),
             );
         }
         for layer in LAYERS {
@@ -252,8 +264,9 @@ workflow 100 1.0.0 2030-01-03
     fn a_layer_requires_only_earlier_layers_without_nodes() {
         for (index, layer) in LAYERS.iter().enumerate() {
             for prerequisite in layer.prerequisites {
-                let is_earlier =
-                    LAYERS[..index].iter().any(|earlier| earlier.name == *prerequisite && earlier.lane != Lane::Lab);
+                let is_earlier = LAYERS[..index]
+                    .iter()
+                    .any(|earlier| earlier.name == *prerequisite && earlier.lane != Lane::Lab);
                 assert!(is_earlier, "{} needs {prerequisite}", layer.name);
             }
         }

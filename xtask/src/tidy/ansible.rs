@@ -13,7 +13,8 @@ const MAX_TEMPLATE_PROGRAMS: usize = 10;
 pub fn roles_orchestrate(sources: &[Source]) -> Vec<Finding> {
     let patterns = ["ansible.builtin.shell:", "ansible.builtin.raw:", "pvecm ", "pvesh ", "corosync-"];
     let yaml = sources.iter().filter(|source| {
-        source.has_extension("yml") && (source.path.starts_with(ROLES) || source.path.starts_with("playbooks/"))
+        source.has_extension("yml")
+            && (source.path.starts_with(ROLES) || source.path.starts_with("playbooks/"))
     });
     let lines = yaml.flat_map(|source| source.lines().map(move |line| (source, line)));
     lines
@@ -39,7 +40,8 @@ pub fn roles_orchestrate(sources: &[Source]) -> Vec<Finding> {
 /// Reports plays that do not set the linear strategy. If a user's ansible.cfg selects `free`, tasks do not wait for
 /// other hosts and `any_errors_fatal` has no effect.
 pub fn plays_are_linear(sources: &[Source]) -> Vec<Finding> {
-    let playbooks = sources.iter().filter(|source| source.has_extension("yml") && source.path.starts_with("playbooks/"));
+    let playbooks =
+        sources.iter().filter(|source| source.has_extension("yml") && source.path.starts_with("playbooks/"));
     let mut findings = Vec::new();
     for source in playbooks {
         let lines: Vec<(usize, &str)> = source.lines().collect();
@@ -64,10 +66,9 @@ pub fn few_template_programs(sources: &[Source]) -> Vec<Finding> {
         let is_in_role = source.path.starts_with(ROLES) && !source.path.contains("/files/");
         source.has_extension("yml") && (is_in_role || source.path.starts_with("playbooks/"))
     };
-    let locations = sources
-        .iter()
-        .filter(is_role_or_playbook)
-        .flat_map(|source| template_program_lines(source).into_iter().map(move |first_line| (source, first_line)));
+    let locations = sources.iter().filter(is_role_or_playbook).flat_map(|source| {
+        template_program_lines(source).into_iter().map(move |first_line| (source, first_line))
+    });
     let locations: Vec<(&Source, usize)> = locations.collect();
     let message = format!(
         "is one of {} template programs, but at most {MAX_TEMPLATE_PROGRAMS} are allowed: move the logic to a module, and \
@@ -175,7 +176,8 @@ mod tests {
     fn template_programs_are_counted_per_value_and_reported_above_the_limit() {
         let two_programs = "# {% no %}\na: >-\n  {% for x in y %}\n\n  {% endfor %}\nb: >-\n  {{ c }}\nd: \"{% if e %}{% endif %}\"\n";
         let lines = |last_path: &str| -> Vec<usize> {
-            let mut sources: Vec<Source> = (0..5).map(|_| source("playbooks/vars/a.yml", two_programs)).collect();
+            let mut sources: Vec<Source> =
+                (0..5).map(|_| source("playbooks/vars/a.yml", two_programs)).collect();
             sources.push(source(last_path, "a: \"{% if b %}{% endif %}\"\n"));
             few_template_programs(&sources).iter().map(|finding| finding.line).collect()
         };

@@ -18,14 +18,20 @@ pub fn files_opened_through_host_crate(sources: &[Source]) -> Vec<Finding> {
     let openers = ["fs::", "Path::new(", "PathBuf::from(", "File::"];
     check_lines_outside(sources, &["/base/host/", "/ansible-module/"], |text| {
         let opener = openers.iter().find(|opener| text.contains(**opener))?;
-        text.contains("(\"/").then(|| format!("opens an absolute path without going through the host crate: {opener}"))
+        text.contains("(\"/")
+            .then(|| format!("opens an absolute path without going through the host crate: {opener}"))
     })
 }
 
 /// Applies `check` to each line of product code outside the given directories.
-fn check_lines_outside(sources: &[Source], directories: &[&str], check: impl Fn(&str) -> Option<String>) -> Vec<Finding> {
-    let is_in_scope =
-        |path: &str| path.starts_with("modules/") && !directories.iter().any(|directory| path.contains(directory));
+fn check_lines_outside(
+    sources: &[Source],
+    directories: &[&str],
+    check: impl Fn(&str) -> Option<String>,
+) -> Vec<Finding> {
+    let is_in_scope = |path: &str| {
+        path.starts_with("modules/") && !directories.iter().any(|directory| path.contains(directory))
+    };
     let sources = sources.iter().filter(|source| is_in_scope(&source.path) && source.has_extension("rs"));
     let lines = sources.flat_map(|source| source.program_lines().map(move |line| (source, line)));
     lines
@@ -55,9 +61,24 @@ mod tests {
         for text in
             ["fs::read_to_string(\"/etc/hosts\")", "Path::new(\"/etc\")", "fs::remove_dir_all(\"/etc\")"]
         {
-            assert_eq!(count_findings(files_opened_through_host_crate, "modules/ceph/src/a.rs", text), 1, "{text}");
-            assert_eq!(count_findings(files_opened_through_host_crate, "modules/base/host/src/a.rs", text), 0, "{text}");
+            assert_eq!(
+                count_findings(files_opened_through_host_crate, "modules/ceph/src/a.rs", text),
+                1,
+                "{text}"
+            );
+            assert_eq!(
+                count_findings(files_opened_through_host_crate, "modules/base/host/src/a.rs", text),
+                0,
+                "{text}"
+            );
         }
-        assert_eq!(count_findings(files_opened_through_host_crate, "modules/ceph/src/a.rs", "node.read(\"/etc/hosts\")"), 0);
+        assert_eq!(
+            count_findings(
+                files_opened_through_host_crate,
+                "modules/ceph/src/a.rs",
+                "node.read(\"/etc/hosts\")"
+            ),
+            0
+        );
     }
 }

@@ -17,7 +17,8 @@ const PROGRAMS: &str = "apt apt-cache apt-get apt-mark ceph ceph-volume chmod ch
     mkpasswd mv nft pct proxmox-auto-install-assistant proxmox-boot-tool puttygen pve-firewall pveceph pvecm pvenode pvesh pvesm \
     pvesr pvesubscription pveum qm rm systemctl timedatectl touch corosync-cmapctl";
 /// Words that end an unquoted command.
-const TERMINATORS: &str = "and by copies first for here in no of on or then there to where which with without";
+const TERMINATORS: &str =
+    "and by copies first for here in no of on or then there to where which with without";
 /// Words showing that a text is a statement about a program rather than a command to run, as in "pvecm add did not
 /// join".
 const STATEMENT_WORDS: &str = "added and asks can can't could did ended fails gave has is leaves listed made only prints reads \
@@ -40,20 +41,24 @@ const NOT_USER_COMMANDS: &[&str] = &[
 /// Checks that every node command appears in a lab script, and that a scenario runs every mentioned playbook with the
 /// mentioned variables.
 pub fn commands_are_tested(sources: &[Source]) -> Vec<Finding> {
-    let sources_in = |directory: &'static str| sources.iter().filter(move |source| source.path.starts_with(directory));
+    let sources_in =
+        |directory: &'static str| sources.iter().filter(move |source| source.path.starts_with(directory));
     let tested_commands: BTreeSet<&str> =
         sources_in(SCRIPTS).flat_map(|script| script.text.lines().filter_map(tested_command)).collect();
     findings(sources, messages, |_, text| {
         let text = texts::fill_placeholders(text, "{}");
-        let command_problems = node_commands(&text).into_iter().filter(|command| !tested_commands.contains(command.as_str()));
-        let command_problems = command_problems.map(|command| format!("no script in {SCRIPTS} runs {command:?}"));
+        let command_problems =
+            node_commands(&text).into_iter().filter(|command| !tested_commands.contains(command.as_str()));
+        let command_problems =
+            command_problems.map(|command| format!("no script in {SCRIPTS} runs {command:?}"));
         let playbook_problems = playbook_settings(&text).into_iter().filter(|(playbook, setting)| {
             let names = [format!("{playbook}.yml\""), format!(" sddc.pve.{playbook}")];
             !sources_in(SCENARIOS).any(|scenario| {
                 names.iter().any(|name| scenario.text.contains(name)) && scenario.text.contains(setting)
             })
         });
-        let playbook_problems = playbook_problems.map(|(playbook, setting)| format!("no scenario runs {playbook} with -e {setting}"));
+        let playbook_problems = playbook_problems
+            .map(|(playbook, setting)| format!("no scenario runs {playbook} with -e {setting}"));
         command_problems.chain(playbook_problems).collect()
     })
 }
@@ -63,12 +68,20 @@ pub fn scripts_are_run(sources: &[Source]) -> Vec<Finding> {
     let calls = sources.iter().filter(|source| source.path.starts_with(SCENARIOS));
     let calls = calls.flat_map(|scenario| scenario.text.lines());
     let calls = calls.filter(|line| line.contains("typed(") || line.contains("typed_by("));
-    let scripts_run: BTreeSet<&str> = calls.flat_map(|line| texts::quoted(line, '"')).chain(["typed"]).collect();
+    let scripts_run: BTreeSet<&str> =
+        calls.flat_map(|line| texts::quoted(line, '"')).chain(["typed"]).collect();
     let untested = sources.iter().filter(|source| {
-        source.path.strip_prefix(SCRIPTS).is_some_and(|file| !scripts_run.contains(file.trim_end_matches(".sh")))
+        source
+            .path
+            .strip_prefix(SCRIPTS)
+            .is_some_and(|file| !scripts_run.contains(file.trim_end_matches(".sh")))
     });
     untested
-        .map(|script| Finding { path: script.path.clone(), line: 1, message: "no scenario runs this script".into() })
+        .map(|script| Finding {
+            path: script.path.clone(),
+            line: 1,
+            message: "no scenario runs this script".into(),
+        })
         .collect()
 }
 
@@ -134,7 +147,12 @@ fn unquoted_commands(line: &str) -> Vec<String> {
                 command.clear();
             }
             let has_ended = command.is_empty() || command.ends_with([',', ';', ':', '.', ')']);
-            if !is_nested && (has_ended || bare.is_empty() || word.starts_with('(') || is_in_word_list(TERMINATORS, bare)) {
+            if !is_nested
+                && (has_ended
+                    || bare.is_empty()
+                    || word.starts_with('(')
+                    || is_in_word_list(TERMINATORS, bare))
+            {
                 break;
             }
             command = format!("{command} {word}");

@@ -96,8 +96,14 @@ mod tests {
     #[test]
     fn a_silenced_lint_is_reported() {
         let count_in_file = |path| count_findings(no_silenced_lints, path, "#![allow(missing_docs)]\n");
-        assert_eq!(["modules/ha/src/plan.rs", "modules/ha/src/modules/pve_ha/spec.rs"].map(count_in_file), [1, 0]);
-        assert_eq!(count_findings(no_silenced_lints, "modules/ceph/src/a.rs", "#![allow(clippy::unwrap_used)]\n"), 1);
+        assert_eq!(
+            ["modules/ha/src/plan.rs", "modules/ha/src/modules/pve_ha/spec.rs"].map(count_in_file),
+            [1, 0]
+        );
+        assert_eq!(
+            count_findings(no_silenced_lints, "modules/ceph/src/a.rs", "#![allow(clippy::unwrap_used)]\n"),
+            1
+        );
         assert_eq!(
             count_findings(no_silenced_lints, "modules/ceph/tests/a.rs", "#![allow(clippy::unwrap_used)]\n"),
             0
@@ -110,7 +116,10 @@ mod tests {
 
     #[test]
     fn a_registry_host_is_reported() {
-        assert_eq!(count_findings(no_registry_hosts, "README.md", concat!("from https://", "pypi.", "org/simple")), 1);
+        assert_eq!(
+            count_findings(no_registry_hosts, "README.md", concat!("from https://", "pypi.", "org/simple")),
+            1
+        );
         assert_eq!(count_findings(no_registry_hosts, "README.md", "the package docker.io"), 0);
     }
 }

@@ -21,7 +21,9 @@ pub fn links_resolve(sources: &[Source]) -> Vec<Finding> {
         let message = match files.get(path.as_str()) {
             None if is_directory() => return None,
             None => format!("links to {path:?}, which does not exist"),
-            Some(target_page) if !heading.is_empty() && !headings(target_page).any(|candidate| candidate == heading) => {
+            Some(target_page)
+                if !heading.is_empty() && !headings(target_page).any(|candidate| candidate == heading) =>
+            {
                 format!("links to the heading {heading:?}, which does not exist in {path:?}")
             }
             Some(_) => return None,

@@ -15,14 +15,18 @@ pub fn short_messages(sources: &[Source]) -> Vec<Finding> {
             // ansible-doc pages are not messages. Neither are the contents of files and scripts, which are recognised
             // by their unindented lines.
             let is_documentation = source.path.ends_with("/spec.rs");
-            let is_file_content = text.starts_with("# ") || text.lines().skip(2).any(|line| !line.starts_with(' '));
+            let is_file_content =
+                text.starts_with("# ") || text.lines().skip(2).any(|line| !line.starts_with(' '));
             Some(text).filter(|_| !is_documentation && !is_file_content)
         } else {
             ["msg: ", "fail_msg: ", "summary: "].iter().find_map(|key| text.strip_prefix(key))
         };
         let rendered = texts::fill_placeholders(message.unwrap_or_default(), "pve1");
         let lines: usize = rendered.lines().map(|line| line.chars().count().div_ceil(MAX_SIZE.1)).sum();
-        let problem = format!("a message needs {lines} lines of {} columns, but at most {} are allowed", MAX_SIZE.1, MAX_SIZE.0);
+        let problem = format!(
+            "a message needs {lines} lines of {} columns, but at most {} are allowed",
+            MAX_SIZE.1, MAX_SIZE.0
+        );
         (lines > MAX_SIZE.0).then_some(problem).into_iter().collect()
     })
 }
@@ -33,7 +37,8 @@ pub fn names_exist(sources: &[Source]) -> Vec<Finding> {
     let defined_names: BTreeSet<String> = sources.iter().flat_map(public_names).collect();
     findings(sources, texts::user_facing, |source, text| {
         // In YAML, check only sentences, because other values contain the names of task files.
-        let is_sentence = !source.has_extension("yml") || texts::fill_placeholders(text, "").split_whitespace().count() > 4;
+        let is_sentence =
+            !source.has_extension("yml") || texts::fill_placeholders(text, "").split_whitespace().count() > 4;
         let text = texts::fill_placeholders(text, "*");
         let names = text.split(|c: char| !c.is_alphanumeric() && !"_./*".contains(c));
         names

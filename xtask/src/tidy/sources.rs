@@ -33,7 +33,8 @@ impl Source {
 
     fn is_test(&self) -> bool {
         let components: Vec<&str> = self.path.split('/').collect();
-        let is_test = |component: &&str| ["tests", "tests.rs", "fake", "fake.rs", "examples"].contains(component);
+        let is_test =
+            |component: &&str| ["tests", "tests.rs", "fake", "fake.rs", "examples"].contains(component);
         components.iter().any(is_test)
     }
 
@@ -96,6 +97,9 @@ mod tests {
 
     #[test]
     fn declaring_a_separate_test_file_does_not_end_the_program_lines() {
-        assert_eq!(program_line_numbers("modules/ceph/src/x.rs", "#[cfg(test)]\nmod tests;\na();\n"), [1, 2, 3]);
+        assert_eq!(
+            program_line_numbers("modules/ceph/src/x.rs", "#[cfg(test)]\nmod tests;\na();\n"),
+            [1, 2, 3]
+        );
     }
 }

@@ -14,7 +14,8 @@ pub fn values_escaped(sources: &[Source]) -> Vec<Finding> {
             let Some((expression, _)) = source.text[offset + 2..].split_once("}}") else { continue };
             if !is_escaped(expression) && !is_macro(expression, &source.text) {
                 let line = source.text[..offset].lines().count();
-                let message = format!("prints {:?} without applying | e to the whole expression", expression.trim());
+                let message =
+                    format!("prints {:?} without applying | e to the whole expression", expression.trim());
                 findings.push(Finding { path: source.path.clone(), line, message });
             }
         }

@@ -4,8 +4,12 @@ use super::sources::Source;
 
 /// Returns the product's user-facing texts in a file, each with the line on which it begins.
 pub fn user_facing(source: &Source) -> Vec<(usize, String)> {
-    let is_below = |directories: &[&str]| directories.iter().any(|directory| source.path.starts_with(directory));
-    let texts = if source.has_extension("rs") && is_below(&["modules/"]) && !is_below(&["modules/ansible-module/"]) {
+    let is_below =
+        |directories: &[&str]| directories.iter().any(|directory| source.path.starts_with(directory));
+    let texts = if source.has_extension("rs")
+        && is_below(&["modules/"])
+        && !is_below(&["modules/ansible-module/"])
+    {
         literals(source)
     } else if source.has_extension("py") && is_below(&["collection/plugins/"]) {
         let code = source
@@ -53,7 +57,9 @@ fn entries(source: &Source) -> Vec<(usize, String)> {
         let text = line.trim_start_matches([' ', '-']);
         let indentation = line.len() - text.len();
         match texts.last_mut() {
-            Some((_, last)) if key_indentation.is_some_and(|key| indentation > key) => last.extend([" ", line.trim()]),
+            Some((_, last)) if key_indentation.is_some_and(|key| indentation > key) => {
+                last.extend([" ", line.trim()])
+            }
             _ => {
                 key_indentation =
                     (!text.is_empty() && !text.ends_with(':') || is_condition(text)).then_some(indentation);

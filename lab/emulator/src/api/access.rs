@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 
 use super::schema::{self, Kind, Param, optional, required};
-use super::{ApiResult, ApiError, Request};
+use super::{ApiError, ApiResult, Request};
 use crate::{auth, corosync};
 
 const TICKET_SCHEMA: [Param; 6] = [
@@ -29,9 +29,11 @@ pub fn login(request: &Request<'_>) -> ApiResult {
     let to_api_error = |error: String| ApiError::die(format!("{error}\n"));
     if auth::needs_second_factor(request.host, &user, password) {
         // A partial ticket is valid only for the second authentication step, which no client in the lab performs.
-        let ticket = auth::issue_ticket(request.host, "!tfa!%7B%22totp%22%3Atrue%7D").map_err(to_api_error)?;
+        let ticket =
+            auth::issue_ticket(request.host, "!tfa!%7B%22totp%22%3Atrue%7D").map_err(to_api_error)?;
         let csrf = auth::csrf_token(request.host, &user).map_err(to_api_error)?;
-        let partial_response = json!({ "username": user, "ticket": ticket, "CSRFPreventionToken": csrf, "NeedTFA": 1 });
+        let partial_response =
+            json!({ "username": user, "ticket": ticket, "CSRFPreventionToken": csrf, "NeedTFA": 1 });
         return Ok(partial_response.into());
     }
     let ticket = auth::issue_ticket(request.host, &user).map_err(to_api_error)?;

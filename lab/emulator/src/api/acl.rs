@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 
 use super::schema::{self, Kind, Param, is_set, optional, required};
 use super::user_cfg::{Line, UserCfg, field, list};
-use super::{ApiResult, ApiError, Request};
+use super::{ApiError, ApiResult, Request};
 use crate::modelled;
 
 const SCHEMA: [Param; 7] = [
@@ -47,7 +47,8 @@ pub fn change(request: &Request<'_>) -> ApiResult {
     let subjects_of_kind = |kind: &'static str| {
         params.get(&format!("{kind}s")).into_iter().flat_map(|names| list(names)).map(move |id| (kind, id))
     };
-    let subjects: Vec<(&str, &str)> = ["group", "user", "token"].into_iter().flat_map(subjects_of_kind).collect();
+    let subjects: Vec<(&str, &str)> =
+        ["group", "user", "token"].into_iter().flat_map(subjects_of_kind).collect();
     if subjects.is_empty() {
         let problem =
             |key: &str| (key.to_owned(), "either 'users', 'groups' or 'tokens' is required.".to_owned());

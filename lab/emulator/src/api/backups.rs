@@ -5,7 +5,7 @@ use std::path::PathBuf;
 
 use serde_json::{Value, json};
 
-use super::{ApiResult, ApiError, Request, lock, sections};
+use super::{ApiError, ApiResult, Request, lock, sections};
 use crate::ceph;
 use crate::host::Host;
 

@@ -7,7 +7,7 @@ use ring::digest;
 use serde_json::{Value, json};
 
 use super::schema::{self, Kind, optional};
-use super::{ApiResult, ApiError, Params};
+use super::{ApiError, ApiResult, Params};
 use crate::certificates;
 use crate::corosync::{self, CLUSTER_CONF};
 use crate::corosync_conf::{CorosyncConf, node_name, text_map};

@@ -59,7 +59,9 @@ pub fn run(host: &Host, task: &Task, params: &Params) -> Result<(), String> {
 fn random_key() -> Result<Vec<u8>, String> {
     use ring::rand::SecureRandom;
     let mut key = vec![0; 256];
-    ring::rand::SystemRandom::new().fill(&mut key).map_err(|_| "cannot generate random numbers".to_owned())?;
+    ring::rand::SystemRandom::new()
+        .fill(&mut key)
+        .map_err(|_| "cannot generate random numbers".to_owned())?;
     Ok(key)
 }
 

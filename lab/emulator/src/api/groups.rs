@@ -15,7 +15,9 @@ pub fn call(request: &Request<'_>, id: Option<&str>) -> ApiResult {
         ("GET", None) => {
             let privileges = ["User.Modify", "Sys.Audit", "Group.Allocate"];
             let visible = cfg.entries("group").filter(|line| {
-                caller.require_any(host, &format!("/access/groups/{}", line.get(field::ID)), &privileges).is_ok()
+                caller
+                    .require_any(host, &format!("/access/groups/{}", line.get(field::ID)), &privileges)
+                    .is_ok()
             });
             Ok(Value::from_iter(visible.map(|line| {
                 with_comment(
@@ -28,8 +30,11 @@ pub fn call(request: &Request<'_>, id: Option<&str>) -> ApiResult {
         ("GET", Some(id)) => {
             caller.require_any(host, "/access/groups", &["Sys.Audit", "Group.Allocate"])?;
             let line = cfg.existing("group", id)?;
-            Ok(with_comment(json!({"members": line.list(field::GROUP_USERS)}), line.text(field::GROUP_COMMENT))
-                .into())
+            Ok(with_comment(
+                json!({"members": line.list(field::GROUP_USERS)}),
+                line.text(field::GROUP_COMMENT),
+            )
+            .into())
         }
         _ => change(request, id),
     }
@@ -41,7 +46,8 @@ fn change(request: &Request<'_>, id: Option<&str>) -> ApiResult {
     schema::verify(&SCHEMA, &params)?;
     let id = params["groupid"].as_str();
     UserCfg::change(request.host, &format!("{} group failed", request.verb()), |cfg| {
-        let line = if request.method == "POST" { cfg.add(&["group", id])? } else { cfg.existing("group", id)? };
+        let line =
+            if request.method == "POST" { cfg.add(&["group", id])? } else { cfg.existing("group", id)? };
         params
             .get("comment")
             .into_iter()

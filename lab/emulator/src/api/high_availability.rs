@@ -3,7 +3,7 @@
 use serde_json::Value;
 
 use super::schema::{self, Kind, Param, optional, required};
-use super::{ApiResult, ApiError, Request};
+use super::{ApiError, ApiResult, Request};
 use crate::ha::{self, config, rules, status};
 
 /// The states that can be requested for a resource.
@@ -48,7 +48,9 @@ pub fn call(request: &Request<'_>, rest: &[&str]) -> ApiResult {
         ("POST", ["status", "arm-ha"]) => to_reply(ha::queue_command(host, "arm-ha")),
         ("GET", ["resources"]) => {
             let resources = config::resources(host);
-            let matching = resources.iter().filter(|resource| params.get("type").is_none_or(|kind| *kind == resource.kind));
+            let matching = resources
+                .iter()
+                .filter(|resource| params.get("type").is_none_or(|kind| *kind == resource.kind));
             Ok(matching.map(|section| config::to_api_json(host, section)).collect::<Value>().into())
         }
         ("POST", ["resources"]) => {
@@ -59,7 +61,8 @@ pub fn call(request: &Request<'_>, rest: &[&str]) -> ApiResult {
             let sid = config::parse_sid(host, sid)?;
             let resources = config::resources(host);
             let matching_section = resources.iter().find(|section| section.sid() == sid);
-            let section = matching_section.ok_or_else(|| ApiError::die(format!("no such resource '{sid}'\n")))?;
+            let section =
+                matching_section.ok_or_else(|| ApiError::die(format!("no such resource '{sid}'\n")))?;
             Ok(config::to_api_json(host, section).into())
         }
         ("PUT", ["resources", sid]) => {

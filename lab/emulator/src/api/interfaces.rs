@@ -71,7 +71,10 @@ impl Interface {
     fn read_option(&mut self, family: &'static str, line: &str) {
         let Some((key, value)) = line.split_once(char::is_whitespace) else { return };
         let value = value.trim();
-        let api_name = KNOWN_OPTIONS.iter().find(|(option, field)| *option == key || *field == key).map(|(_, field)| *field);
+        let api_name = KNOWN_OPTIONS
+            .iter()
+            .find(|(option, field)| *option == key || *field == key)
+            .map(|(_, field)| *field);
         match (key, api_name) {
             ("address", _) => self.set(&format!("cidr{family}"), value),
             ("netmask", _) => {
@@ -104,9 +107,13 @@ impl Interface {
             ("bridge", "bridge_vids") => configured.or(Some("2-4094")).filter(|_| is_vlan_aware),
             ("bond", "bond_miimon") => configured.or(Some("100")),
             ("bond", "bond_mode") => configured.or(Some("balance-rr")),
-            ("bond", "bond_xmit_hash_policy") => configured.filter(|_| ["balance-xor", "802.3ad"].contains(&mode)),
+            ("bond", "bond_xmit_hash_policy") => {
+                configured.filter(|_| ["balance-xor", "802.3ad"].contains(&mode))
+            }
             ("bond", "bond-primary") => configured.filter(|_| mode == "active-backup"),
-            ("vlan", "vlan-id") => configured.filter(|_| !name.contains('.') && numeric_suffix(name, "vlan").is_none()),
+            ("vlan", "vlan-id") => {
+                configured.filter(|_| !name.contains('.') && numeric_suffix(name, "vlan").is_none())
+            }
             ("vlan", "vlan-raw-device") => configured.filter(|_| !name.contains('.')),
             _ => configured,
         }
@@ -129,7 +136,11 @@ impl Interface {
                     .iter()
                     .try_for_each(|value| writeln!(text, "\t{option} {value}"))?;
             }
-            self.unknown_options.get(family).into_iter().flatten().try_for_each(|line| writeln!(text, "\t{line}"))?;
+            self.unknown_options
+                .get(family)
+                .into_iter()
+                .flatten()
+                .try_for_each(|line| writeln!(text, "\t{line}"))?;
             self.comments.iter().filter(|_| index == 0).try_for_each(|line| writeln!(text, "{line}"))?;
             writeln!(text)?;
         }
@@ -222,8 +233,9 @@ impl Config {
         });
         let (mut text, mut remaining_lines) = (HEADER.to_owned(), &self.other_lines[..]);
         for (name, interface) in ordered {
-            let (earlier, later) =
-                remaining_lines.split_at(remaining_lines.partition_point(|(position, _)| Some(*position) < interface.priority));
+            let (earlier, later) = remaining_lines.split_at(
+                remaining_lines.partition_point(|(position, _)| Some(*position) < interface.priority),
+            );
             earlier.iter().for_each(|(_, line)| text.extend([line, "\n"]));
             text.push_str(if earlier.is_empty() { "" } else { "\n" });
             remaining_lines = later;
@@ -258,7 +270,8 @@ impl Config {
             };
             if kind == "bond" {
                 self.check_mtu(name, port)?;
-            } else if device == port && ["method", "method6"].iter().any(|method| port_interface.get(method) == "static")
+            } else if device == port
+                && ["method", "method6"].iter().any(|method| port_interface.get(method) == "static")
             {
                 return Err(format!(
                     "iface {port} - ip address can't be set on interface if bridged in {name}"
@@ -283,9 +296,9 @@ impl Config {
         let mtu = |name: &str| self.interfaces[name].get("mtu").parse::<u32>().ok();
         let is_bond = self.interfaces[parent].get("type") == "bond";
         match (mtu(parent).or((!is_bond).then_some(1500)), mtu(child)) {
-            (Some(parent_mtu), Some(child_mtu)) if parent_mtu < child_mtu => {
-                Err(format!("interface '{parent}' - mtu {parent_mtu} is lower than '{child}' - mtu {child_mtu}"))
-            }
+            (Some(parent_mtu), Some(child_mtu)) if parent_mtu < child_mtu => Err(format!(
+                "interface '{parent}' - mtu {parent_mtu} is lower than '{child}' - mtu {child_mtu}"
+            )),
             _ => Ok(()),
         }
     }

@@ -124,7 +124,12 @@ pub fn assert_joinable(host: &Host, task: &Task, params: &Params) -> Result<(), 
     Err("Check if node may join a cluster failed!".to_owned())
 }
 
-fn connect(task: &Task, peer: &str, expected_fingerprint: Option<&str>, terminal: &dyn Terminal) -> Result<Client, String> {
+fn connect(
+    task: &Task,
+    peer: &str,
+    expected_fingerprint: Option<&str>,
+    terminal: &dyn Terminal,
+) -> Result<Client, String> {
     let server_fingerprint = Client::probe(peer).map_err(|error| error.to_string())?;
     match expected_fingerprint {
         Some(expected_fingerprint) if expected_fingerprint.eq_ignore_ascii_case(&server_fingerprint) => {}
@@ -153,7 +158,9 @@ fn addition_request(host: &Host, task: &Task, params: &Params) -> Result<Params,
     }
     let local_address = host.own_address().ok_or_else(|| format!("can't resolve '{}'", host.nodename()))?;
     if !params.keys().any(|name| schema::link_number(name).is_some()) {
-        task.line(&format!("No cluster network links passed explicitly, fallback to local node IP '{local_address}'"));
+        task.line(&format!(
+            "No cluster network links passed explicitly, fallback to local node IP '{local_address}'"
+        ));
     }
     request.insert("new_node_ip".to_owned(), local_address);
     Ok(request)
@@ -179,7 +186,8 @@ pub fn finish(host: &Host, task: &Task, join_data: &Value) -> Result<(), String>
         task.warn(&format!("cluster: {warning}"));
     }
     let conf = join_data["corosync_conf"].as_str().ok_or("no corosync config in answer")?;
-    let key = join_data["corosync_authkey"].as_str().and_then(key_bytes).ok_or("no corosync key in answer")?;
+    let key =
+        join_data["corosync_authkey"].as_str().and_then(key_bytes).ok_or("no corosync key in answer")?;
     host.create_dir("/etc/corosync", 0o755).map_err(to_message)?;
     // A real join through the API leaves the key world-readable, unlike cluster creation and a join over SSH.
     host.write(AUTHKEY, &key, 0o644).map_err(to_message)?;
@@ -249,5 +257,9 @@ fn backup_database(host: &Host, task: &Task) -> io::Result<()> {
     host.write(uncompressed_path, dump.as_bytes(), 0o644)?;
     let path = host.path(uncompressed_path).to_string_lossy().into_owned();
     let gzip_output = host.run(&["gzip", "-f", &path]);
-    if gzip_output.succeeded() { Ok(()) } else { Err(io::Error::other(format!("gzip: {}", gzip_output.stderr.trim()))) }
+    if gzip_output.succeeded() {
+        Ok(())
+    } else {
+        Err(io::Error::other(format!("gzip: {}", gzip_output.stderr.trim())))
+    }
 }

@@ -61,8 +61,13 @@ fn add_node(host: &Host, task: &Task, params: &Params, version: u32) -> Result<(
     }
     let links: Vec<_> = params.iter().filter(|(name, _)| schema::link_number(name).is_some()).collect();
     if links.is_empty() {
-        argv.extend([if version == 0 { "--link0" } else { "--new_node_ip" }.to_owned(), local_address.clone()]);
-        task.line(&format!("No cluster network links passed explicitly, fallback to local node IP '{local_address}'"));
+        argv.extend([
+            if version == 0 { "--link0" } else { "--new_node_ip" }.to_owned(),
+            local_address.clone(),
+        ]);
+        task.line(&format!(
+            "No cluster network links passed explicitly, fallback to local node IP '{local_address}'"
+        ));
     }
     for (name, value) in links {
         argv.extend([format!("--{name}"), value.clone()]);

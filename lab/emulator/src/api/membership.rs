@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use serde_json::json;
 
-use super::schema::{self, Kind, Param, optional, required, parse_boolean};
+use super::schema::{self, Kind, Param, optional, parse_boolean, required};
 use super::{ApiError, Params, Reply, lock};
 use crate::corosync::{self, AUTHKEY, CLUSTER_CONF};
 use crate::corosync_conf::{CorosyncConf, Link, Section, node_name};
@@ -186,8 +186,9 @@ pub fn remove(host: &Host, name: &str) -> Result<Reply, ApiError> {
     if host.exists(CLUSTER_CONF) && !corosync::has_quorum(host) {
         return Err(ApiError::die("cluster not ready - no quorum?\n"));
     }
-    let unknown_node_error =
-        |exit_code| ApiError::errno(format!("Node/IP: {name} is not a known host of the cluster.\n"), exit_code);
+    let unknown_node_error = |exit_code| {
+        ApiError::errno(format!("Node/IP: {name} is not a known host of the cluster.\n"), exit_code)
+    };
     if !host.exists(CLUSTER_CONF) {
         return Err(unknown_node_error(2));
     }

@@ -2,6 +2,7 @@
 //! and of command lines.
 
 mod access;
+mod acl;
 mod backups;
 mod cluster;
 mod cluster_config;
@@ -12,15 +13,14 @@ mod interfaces;
 mod join;
 mod join_ssh;
 mod lock;
-mod qemu;
 mod membership;
 mod network;
 mod nodes;
 mod notifications;
 pub mod passwords;
 mod pools;
+mod qemu;
 pub mod resources;
-mod acl;
 mod roles;
 pub mod schema;
 pub mod sections;
@@ -82,7 +82,12 @@ impl Caller {
         Err(ApiError::status(403, format!("Permission check failed ({path}, {})\n", privileges.join("|"))))
     }
 
-    fn require_same_user_or_privilege(&self, host: &Host, user: &str, privilege: &str) -> Result<(), ApiError> {
+    fn require_same_user_or_privilege(
+        &self,
+        host: &Host,
+        user: &str,
+        privilege: &str,
+    ) -> Result<(), ApiError> {
         if self.user == user && !self.is_token {
             return Ok(());
         }
@@ -209,5 +214,8 @@ impl From<Value> for Reply {
 
 /// Returns the error for a call that the emulator does not implement.
 pub fn not_modelled(request: &Request<'_>) -> ApiError {
-    modelled::not_modelled_error(request.host, &format!("{} /{}", request.method, request.path.trim_matches('/')))
+    modelled::not_modelled_error(
+        request.host,
+        &format!("{} /{}", request.method, request.path.trim_matches('/')),
+    )
 }

@@ -6,7 +6,7 @@ use serde_json::{Map, Value, json};
 
 use super::interfaces::{Config, Interface};
 use super::schema::{self, Kind, Param, optional, required};
-use super::{ApiResult, ApiError, Params, Request, start_task};
+use super::{ApiError, ApiResult, Params, Request, start_task};
 use crate::host::Host;
 use crate::tasks::Task;
 
@@ -47,7 +47,10 @@ pub fn call(request: &Request<'_>, node: &str, rest: &[&str]) -> ApiResult {
         ("PUT", [name]) => change(host, Some(name), request.params.clone())?,
         ("DELETE", [name]) => {
             let mut config = read(host);
-            config.interfaces.remove(*name).ok_or_else(|| parameter_error("iface", "interface does not exist"))?;
+            config
+                .interfaces
+                .remove(*name)
+                .ok_or_else(|| parameter_error("iface", "interface does not exist"))?;
             stage(host, config)?;
         }
         _ => return Err(super::not_modelled(request)),
@@ -94,7 +97,10 @@ fn read(host: &Host) -> Config {
     let names = links.filter(|link| link.path().join("device").exists()).map(|link| link.file_name());
     // In a container, /sys/class/net may also show the host's NICs, which do not belong to the node.
     let belongs_to_node = |name: &String| host.run(&["ip", "link", "show", "dev", name]).succeeded();
-    Config::parse(&text, &names.filter_map(|name| name.into_string().ok()).filter(belongs_to_node).collect::<Vec<_>>())
+    Config::parse(
+        &text,
+        &names.filter_map(|name| name.into_string().ok()).filter(belongs_to_node).collect::<Vec<_>>(),
+    )
 }
 
 fn stage(host: &Host, config: Config) -> Result<(), ApiError> {

@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use super::{ApiResult, ApiError, Reply, Request, cluster, network, settings};
+use super::{ApiError, ApiResult, Reply, Request, cluster, network, settings};
 use crate::ceph;
 use crate::host::Host;
 use crate::tasks::{self, Upid};
@@ -34,7 +34,8 @@ pub fn call(request: &Request<'_>, method: &str, node: &str, rest: &[&str]) -> A
 /// Returns this node's load, memory usage and versions.
 pub(super) fn status(host: &Host) -> Value {
     let read = |path: &str| host.read_text(path).unwrap_or_default();
-    let leading_integer = |text: String| text.split([' ', '.']).next().and_then(|word| word.parse::<u64>().ok());
+    let leading_integer =
+        |text: String| text.split([' ', '.']).next().and_then(|word| word.parse::<u64>().ok());
     let meminfo = read("/proc/meminfo");
     let memory = |key: &str| {
         let line = meminfo.lines().find_map(|line| line.strip_prefix(key));
@@ -44,7 +45,8 @@ pub(super) fn status(host: &Host) -> Value {
     };
     let cpuinfo = read("/proc/cpuinfo");
     let cpu = |key: &str| {
-        let line = cpuinfo.lines().find(|line| line.split('\t').next().is_some_and(|name| name.trim() == key));
+        let line =
+            cpuinfo.lines().find(|line| line.split('\t').next().is_some_and(|name| name.trim() == key));
         line.and_then(|line| line.split_once(':')).map_or("", |(_, value)| value.trim()).to_owned()
     };
     let cpus = cpuinfo.lines().filter(|line| line.starts_with("processor")).count();

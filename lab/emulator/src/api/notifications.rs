@@ -8,7 +8,7 @@ use std::time::Duration;
 use serde_json::Value;
 
 use super::sections::{self, LIST_SEPARATOR};
-use super::{ApiResult, ApiError, Params, Request, lock};
+use super::{ApiError, ApiResult, Params, Request, lock};
 
 const CONFIG_FILE: &str = "/etc/pve/notifications.cfg";
 const PASSWORDS_FILE: &str = "/etc/pve/priv/notifications.cfg";
@@ -54,7 +54,8 @@ fn send_test_message(request: &Request<'_>, name: &str) -> ApiResult {
         target.ok_or_else(|| ApiError::status(404, format!("endpoint '{name}' does not exist\n")))?;
     let failure_message =
         |error| format!("Could not test target: could not notify via endpoint(s): {name}: {error}\n");
-    send(&target, name, &request.host.nodename()).map_err(|error| ApiError::status(500, failure_message(error)))?;
+    send(&target, name, &request.host.nodename())
+        .map_err(|error| ApiError::status(500, failure_message(error)))?;
     Ok(Value::Null.into())
 }
 

@@ -4,7 +4,7 @@ use serde_json::Value;
 
 use super::schema::{self, Kind, required};
 use super::user_cfg::UserCfg;
-use super::{ApiResult, ApiError, Request};
+use super::{ApiError, ApiResult, Request};
 use crate::host::Host;
 
 pub(super) const SHADOW_CFG: &str = "/etc/pve/priv/shadow.cfg";

@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 
 use super::schema::{self, Kind, Param, is_set, optional, required};
 use super::user_cfg::{Line, UserCfg, encode_field, field, list};
-use super::{ApiResult, ApiError, Params, Request, with_comment, resources};
+use super::{ApiError, ApiResult, Params, Request, resources, with_comment};
 use crate::modelled;
 
 const SCHEMA: [Param; 6] = [
@@ -24,7 +24,9 @@ pub fn call(request: &Request<'_>, path_id: Option<&str>) -> ApiResult {
     let mut cfg = UserCfg::load(host);
     if request.method == "GET" && !params.contains_key("poolid") {
         return Ok(Value::from_iter(
-            cfg.entries("pool").filter(|pool| require(pool.get(field::ID), "Pool.Audit").is_ok()).map(to_json),
+            cfg.entries("pool")
+                .filter(|pool| require(pool.get(field::ID), "Pool.Audit").is_ok())
+                .map(to_json),
         )
         .into());
     }
@@ -84,12 +86,16 @@ fn change_members(request: &Request<'_>, cfg: &mut UserCfg, params: &Params) -> 
                 &["Permissions.Modify", privilege],
             )?;
             let is_member = cfg.existing("pool", id)?.list(column).contains(name);
-            let other_pool = cfg.entries("pool").find(|pool| key == "vms" && pool.list(column).contains(name));
+            let other_pool =
+                cfg.entries("pool").find(|pool| key == "vms" && pool.list(column).contains(name));
             let problem = match (is_adding, is_member, other_pool) {
                 (true, true, _) => "is already a pool member".to_owned(),
                 (false, false, _) => "is not a pool member".to_owned(),
                 (true, _, Some(other_pool)) if !is_set(params, "allow-move") => {
-                    format!("belongs already to pool '{}' and 'allow-move' is not set", other_pool.get(field::ID))
+                    format!(
+                        "belongs already to pool '{}' and 'allow-move' is not set",
+                        other_pool.get(field::ID)
+                    )
                 }
                 _ => {
                     cfg.entries_mut("pool")

@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use super::resources::{merged, state};
 use super::schema::{self, Kind, Param, is_set, optional, required};
 use super::user_cfg::{UserCfg, encode_field, field, list};
-use super::{ApiResult, ApiError, Params, Reply, Request, digest, start_task};
+use super::{ApiError, ApiResult, Params, Reply, Request, digest, start_task};
 use crate::guests::{self, Guest};
 use crate::host::Host;
 use crate::http::message::percent_decode;
@@ -155,7 +155,8 @@ fn change(request: &Request<'_>, id: &str, mut params: Params) -> ApiResult {
     verify(request, &params)?;
     params.remove("vmid");
     let guest = guests::find(host, false, id)?;
-    let allowed = &SETTINGS[..if guests::is_running(host, guest.id) { LIVE_SETTING_COUNT } else { SETTINGS.len() }];
+    let allowed =
+        &SETTINGS[..if guests::is_running(host, guest.id) { LIVE_SETTING_COUNT } else { SETTINGS.len() }];
     for key in params.keys().map(String::as_str).chain(list(&deleted)) {
         let Some((_, privilege)) = allowed.iter().find(|(param, _)| param.name == key) else {
             return Err(modelled::not_modelled_error(
@@ -198,10 +199,13 @@ fn config_path(host: &Host, id: &str) -> String {
 
 fn read_settings(guest: &Guest) -> Params {
     let current_lines = || guest.config.lines().take_while(|line| !line.starts_with('['));
-    let pairs = current_lines().filter(|line| !line.starts_with('#')).filter_map(|line| line.split_once(": "));
+    let pairs =
+        current_lines().filter(|line| !line.starts_with('#')).filter_map(|line| line.split_once(": "));
     let mut settings: Params = pairs.map(|(key, value)| (key.to_owned(), value.to_owned())).collect();
-    let description: Vec<String> =
-        current_lines().filter_map(|line| line.strip_prefix('#')).map(|line| percent_decode(line, false)).collect();
+    let description: Vec<String> = current_lines()
+        .filter_map(|line| line.strip_prefix('#'))
+        .map(|line| percent_decode(line, false))
+        .collect();
     settings.extend((!description.is_empty()).then(|| ("description".to_owned(), description.join("\n"))));
     settings
 }

@@ -24,7 +24,9 @@ pub fn list(request: &Request<'_>) -> ApiResult {
     let mut list = Vec::new();
     if is_requested("vm") {
         list.extend(
-            guests(host).into_iter().filter(|guest| is_allowed(format!("/vms/{}", guest["vmid"]), "VM.Audit")),
+            guests(host)
+                .into_iter()
+                .filter(|guest| is_allowed(format!("/vms/{}", guest["vmid"]), "VM.Audit")),
         );
     }
     if is_requested("node") {
@@ -35,7 +37,9 @@ pub fn list(request: &Request<'_>) -> ApiResult {
     }
     if is_requested("storage") {
         let path = |storage: &Value| format!("/storage/{}", storage["storage"].as_str().unwrap_or_default());
-        list.extend(storages(host).into_iter().filter(|storage| is_allowed(path(storage), "Datastore.Audit")));
+        list.extend(
+            storages(host).into_iter().filter(|storage| is_allowed(path(storage), "Datastore.Audit")),
+        );
     }
     if is_requested("sdn") {
         list.extend(nodes(host).into_iter().map(zone));
@@ -59,8 +63,10 @@ pub fn list_guests(request: &Request<'_>, is_container: bool) -> ApiResult {
     let is_allowed =
         |guest: &&Guest| request.caller.require(host, &format!("/vms/{}", guest.id), "VM.Audit").is_ok();
     let node_guests = guests::local_guests(host, is_container);
-    Ok(Value::from_iter(node_guests.iter().filter(is_allowed).map(|guest| state(guest, guests::is_running(host, guest.id))))
-        .into())
+    Ok(Value::from_iter(
+        node_guests.iter().filter(is_allowed).map(|guest| state(guest, guests::is_running(host, guest.id))),
+    )
+    .into())
 }
 
 /// Returns a guest's status as reported by the node that hosts it.

@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 
 use super::schema::{self, Kind, Param, is_set, optional, required};
 use super::user_cfg::{UserCfg, built_in_roles, field, list};
-use super::{ApiResult, ApiError, Request};
+use super::{ApiError, ApiResult, Request};
 
 const SCHEMA: [Param; 3] = [
     required("roleid", Kind::Format(name_error)),
@@ -16,14 +16,17 @@ pub fn call(request: &Request<'_>, id: Option<&str>) -> ApiResult {
     let cfg = UserCfg::load(request.host);
     match (request.method, id) {
         ("GET", None) => {
-            let custom = cfg.entries("role").map(|line| (line.get(field::ID), line.get(field::ROLE_PRIVILEGES), 0));
+            let custom =
+                cfg.entries("role").map(|line| (line.get(field::ID), line.get(field::ROLE_PRIVILEGES), 0));
             let roles = built_in_roles()
                 .map(|(name, privileges)| (name, privileges, 1))
                 .collect::<Vec<_>>()
                 .into_iter()
                 .chain(custom);
             Ok(Value::from_iter(
-                roles.map(|(name, privs, special)| json!({"privs": privs, "roleid": name, "special": special})),
+                roles.map(
+                    |(name, privs, special)| json!({"privs": privs, "roleid": name, "special": special}),
+                ),
             )
             .into())
         }

@@ -50,7 +50,8 @@ pub const fn optional(name: &'static str, kind: Kind) -> Param {
     Param { name, kind, is_required: false }
 }
 
-const UNKNOWN_PROPERTY_ERROR: &str = "property is not defined in schema and the schema does not allow additional properties";
+const UNKNOWN_PROPERTY_ERROR: &str =
+    "property is not defined in schema and the schema does not allow additional properties";
 const MISSING_PROPERTY_ERROR: &str = "property is missing and it is not optional";
 
 pub fn link_number(name: &str) -> Option<u8> {

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use serde_json::Value;
 
-use super::{ApiResult, ApiError, Params};
+use super::{ApiError, ApiResult, Params};
 use crate::host::Host;
 
 /// Separates the values of a list parameter. Each value is written on its own line.
@@ -50,9 +50,9 @@ pub fn change(
         sections.insert(header.to_owned(), settings);
     }
     let render_section = |(header, settings): (&String, &Params)| {
-        let lines = settings
-            .iter()
-            .flat_map(|(key, list)| list.split(LIST_SEPARATOR).map(move |value| format!("\t{key} {value}\n")));
+        let lines = settings.iter().flat_map(|(key, list)| {
+            list.split(LIST_SEPARATOR).map(move |value| format!("\t{key} {value}\n"))
+        });
         format!("{header}\n{}\n", lines.collect::<String>())
     };
     let mode = if path.contains("/priv/") { 0o600 } else { 0o640 };

@@ -4,7 +4,7 @@
 use serde_json::{Map, Value, json};
 
 use super::schema::{self, Kind, optional};
-use super::{ApiResult, ApiError, Request, lock};
+use super::{ApiError, ApiResult, Request, lock};
 use crate::certificates;
 use crate::host::Host;
 use crate::tasks::epoch;

@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 
 use super::schema::{self, Kind, Param, is_set, optional, required};
 use super::user_cfg::list;
-use super::{ApiResult, ApiError, Params, Request, digest};
+use super::{ApiError, ApiResult, Params, Request, digest};
 use crate::ceph::{self, Storage};
 use crate::host::Host;
 use crate::modelled;
@@ -43,10 +43,11 @@ pub fn call(request: &Request<'_>, id: Option<&str>) -> ApiResult {
     let storages = ceph::storages(host);
     if let ("GET", None) = (request.method, id) {
         let privileges = ["Datastore.Audit", "Datastore.AllocateSpace"];
-        let visible = storages
-            .iter()
-            .filter(|storage| caller.require_any(host, &format!("/storage/{}", storage.name), &privileges).is_ok());
-        let matching = visible.filter(|storage| request.params.get("type").is_none_or(|kind| *kind == storage.kind));
+        let visible = storages.iter().filter(|storage| {
+            caller.require_any(host, &format!("/storage/{}", storage.name), &privileges).is_ok()
+        });
+        let matching =
+            visible.filter(|storage| request.params.get("type").is_none_or(|kind| *kind == storage.kind));
         return Ok(Value::from_iter(matching.map(|storage| to_json(host, storage))).into());
     }
     let path = id
@@ -106,7 +107,9 @@ fn add(host: &Host, id: &str, mut settings: Params) -> Result<String, ApiError> 
             )))
         }
         Some(path) if !is_set(&settings, "disable") => {
-            let directories = CONTENT_DIRECTORIES.iter().filter(|(content, _)| list(&settings["content"]).contains(content));
+            let directories = CONTENT_DIRECTORIES
+                .iter()
+                .filter(|(content, _)| list(&settings["content"]).contains(content));
             Ok(directories
                 .map(|(_, directory)| host.path(path).join(directory))
                 .try_for_each(std::fs::create_dir_all)?)
@@ -163,6 +166,7 @@ fn path_error(text: &str) -> Option<String> {
 }
 
 fn content_error(text: &str) -> Option<String> {
-    let unknown = list(text).into_iter().find(|name| !CONTENT_DIRECTORIES.iter().any(|(content, _)| content == name));
+    let unknown =
+        list(text).into_iter().find(|name| !CONTENT_DIRECTORIES.iter().any(|(content, _)| content == name));
     unknown.map(|name| format!("invalid content type '{name}'"))
 }

@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 use super::passwords::edit_lines;
 use super::schema::{self, Kind, Param, is_set, optional, required};
 use super::user_cfg::{Line, UserCfg, encode_field, field};
-use super::{ApiResult, ApiError, Request};
+use super::{ApiError, ApiResult, Request};
 use crate::host::Host;
 
 const SECRETS_FILE: &str = "/etc/pve/priv/token.cfg";
@@ -69,7 +69,8 @@ pub fn call(request: &Request<'_>, user: &str, name: Option<&str>) -> ApiResult 
 pub fn check(host: &Host, text: &str) -> Option<String> {
     let (id, secret) = text.split_once('=')?;
     let line = format!("{id} {secret}");
-    let is_known = !secret.is_empty() && host.read_text(SECRETS_FILE).ok()?.lines().any(|stored_line| stored_line == line);
+    let is_known = !secret.is_empty()
+        && host.read_text(SECRETS_FILE).ok()?.lines().any(|stored_line| stored_line == line);
     (is_known && UserCfg::load(host).is_valid(id)).then(|| id.to_owned())
 }
 

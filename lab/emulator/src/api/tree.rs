@@ -9,9 +9,9 @@ use super::not_modelled;
 use super::schema::{self};
 use super::worker::{self, TaskRequest};
 use super::{
-    ApiResult, Params, Reply, Request, access, backups, cluster, cluster_config, create, groups,
-    high_availability, join, qemu, membership, nodes, notifications, passwords, pools, resources, acl,
-    roles, settings, storage, users,
+    ApiResult, Params, Reply, Request, access, acl, backups, cluster, cluster_config, create, groups,
+    high_availability, join, membership, nodes, notifications, passwords, pools, qemu, resources, roles,
+    settings, storage, users,
 };
 
 /// An entry in the listing of a path: its name, whether it is a directory, and whether it supports `create`.
@@ -120,7 +120,8 @@ fn start(request: &Request<'_>, kind: &str, id: &str) -> ApiResult {
 
 /// Starts a task of a kind that `worker` implements, and returns its UPID.
 pub fn start_task(request: &Request<'_>, kind: &str, id: &str, params: Params) -> ApiResult {
-    let task_request = TaskRequest { kind: kind.to_owned(), id: id.to_owned(), user: request.caller.user.clone(), params };
+    let task_request =
+        TaskRequest { kind: kind.to_owned(), id: id.to_owned(), user: request.caller.user.clone(), params };
     Ok(Value::from(worker::start(request.host, &request.caller, task_request)?).into())
 }
 

@@ -30,7 +30,8 @@ fn ensure_cluster_files(host: &Host) -> io::Result<()> {
     // status stays idle.
     let status = host.node_file("lrm_status");
     if !host.exists(&status) {
-        let since_epoch = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH).unwrap_or_default();
+        let since_epoch =
+            std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH).unwrap_or_default();
         let text = format!(
             "{{\"mode\":\"active\",\"results\":{{}},\"state\":\"wait_for_agent_lock\",\"timestamp\":{}}}",
             since_epoch.as_secs()

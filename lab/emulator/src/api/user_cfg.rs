@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{ApiResult, ApiError, ROOT_USER, lock};
+use super::{ApiError, ApiResult, ROOT_USER, lock};
 use crate::host::Host;
 use crate::http::message::percent_decode;
 use crate::tasks::epoch;
@@ -130,7 +130,11 @@ impl UserCfg {
     }
 
     /// Modifies the file while holding its lock. Error messages are prefixed with `prefix`.
-    pub(super) fn change(host: &Host, prefix: &str, work: impl FnOnce(&mut UserCfg) -> ApiResult) -> ApiResult {
+    pub(super) fn change(
+        host: &Host,
+        prefix: &str,
+        work: impl FnOnce(&mut UserCfg) -> ApiResult,
+    ) -> ApiResult {
         let result = lock::with_cluster_lock(host, "file-user_cfg", || {
             let mut cfg = UserCfg::load(host);
             let reply = work(&mut cfg)?;
@@ -208,7 +212,8 @@ impl UserCfg {
 
     /// Returns whether a user or token exists, is enabled and has not expired.
     pub fn is_valid(&self, subject: &str) -> bool {
-        let is_unexpired = |field: &str| field.parse::<u64>().is_ok_and(|expiry| expiry == 0 || expiry >= epoch());
+        let is_unexpired =
+            |field: &str| field.parse::<u64>().is_ok_and(|expiry| expiry == 0 || expiry >= epoch());
         let user = subject.split('!').next().unwrap_or(subject);
         self.find("user", user).is_some_and(|line| {
             line.get(field::USER_ENABLE) == "1" && is_unexpired(line.get(field::USER_EXPIRE))
@@ -247,7 +252,8 @@ impl UserCfg {
     fn granted(&self, subject: &str, path: &str) -> Grants {
         let mut roles = self.roles(subject, path);
         for (index, prefix) in [(field::POOL_GUESTS, "/vms/"), (field::POOL_STORAGES, "/storage/")] {
-            let contains_path = |pool: &&Line| path.strip_prefix(prefix).is_some_and(|id| pool.list(index).contains(id));
+            let contains_path =
+                |pool: &&Line| path.strip_prefix(prefix).is_some_and(|id| pool.list(index).contains(id));
             for role in self
                 .entries("pool")
                 .filter(contains_path)
@@ -271,20 +277,22 @@ impl UserCfg {
         if subject == ROOT_USER {
             return [("Administrator".to_owned(), true)].into();
         }
-        let groups: Vec<String> = self.groups_of(subject).into_iter().map(|group| format!("@{group}")).collect();
+        let groups: Vec<String> =
+            self.groups_of(subject).into_iter().map(|group| format!("@{group}")).collect();
         let own_subject = vec![subject.to_owned()];
         let levels = std::path::Path::new(path).ancestors().filter_map(|level| level.to_str());
-        let roles_by_level = levels.flat_map(|level| [(level, &own_subject), (level, &groups)]).map(|(level, names)| {
-            let applies = |line: &&Line| {
-                line.get(field::ACL_PATH) == level
-                    && names.iter().any(|name| name == line.get(field::ACL_SUBJECT))
-                    && (level == path || line.get(field::ACL_PROPAGATE) == "1")
-            };
-            self.entries("acl")
-                .filter(applies)
-                .map(|line| (line.get(field::ACL_ROLE).to_owned(), line.get(field::ACL_PROPAGATE) == "1"))
-                .collect::<Grants>()
-        });
+        let roles_by_level =
+            levels.flat_map(|level| [(level, &own_subject), (level, &groups)]).map(|(level, names)| {
+                let applies = |line: &&Line| {
+                    line.get(field::ACL_PATH) == level
+                        && names.iter().any(|name| name == line.get(field::ACL_SUBJECT))
+                        && (level == path || line.get(field::ACL_PROPAGATE) == "1")
+                };
+                self.entries("acl")
+                    .filter(applies)
+                    .map(|line| (line.get(field::ACL_ROLE).to_owned(), line.get(field::ACL_PROPAGATE) == "1"))
+                    .collect::<Grants>()
+            });
         roles_by_level.into_iter().find(|roles| !roles.is_empty()).unwrap_or_default()
     }
 }

@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 use super::passwords::{SHADOW_CFG, edit_lines, name_without_realm, set_password};
 use super::schema::{self, Kind, Param, is_set, optional, required};
 use super::user_cfg::{Line, UserCfg, encode_field, field, list};
-use super::{ApiResult, ApiError, Params, Request, tokens};
+use super::{ApiError, ApiResult, Params, Request, tokens};
 
 const SCHEMA: [Param; 10] = [
     required("userid", Kind::Format(user_id_error)),
@@ -34,8 +34,11 @@ pub fn call(request: &Request<'_>, rest: &[&str]) -> ApiResult {
         (_, [user, "token", rest @ ..]) => tokens::call(request, user, rest.first().copied()),
         ("GET", []) => {
             let cfg = UserCfg::load(host);
-            let visible = cfg.entries("user").filter(|line| require_read_access().is_ok() || line.get(field::ID) == caller.user);
-            Ok(Value::from_iter(visible.map(|line| list_entry(&cfg, line, is_set(&request.params, "full")))).into())
+            let visible = cfg
+                .entries("user")
+                .filter(|line| require_read_access().is_ok() || line.get(field::ID) == caller.user);
+            Ok(Value::from_iter(visible.map(|line| list_entry(&cfg, line, is_set(&request.params, "full"))))
+                .into())
         }
         ("GET", [user]) => {
             require_read_access()?;
@@ -91,7 +94,11 @@ fn change(request: &Request<'_>, params: &Params) -> ApiResult {
             }
             for group in cfg.entries_mut("group") {
                 let stays_member = is_set(params, "append") && group.list(field::GROUP_USERS).contains(user);
-                group.set_membership(field::GROUP_USERS, user, stays_member || groups.contains(group.get(field::ID)));
+                group.set_membership(
+                    field::GROUP_USERS,
+                    user,
+                    stays_member || groups.contains(group.get(field::ID)),
+                );
             }
         }
         params.get("password").map(|password| set_password(host, user, password)).transpose()?;
@@ -106,7 +113,12 @@ fn remove(request: &Request<'_>, cfg: &mut UserCfg, user: &str) -> ApiResult {
     cfg.remove("user", user, field::ACL_SUBJECT, user);
     cfg.entries_mut("group").for_each(|group| group.set_membership(field::GROUP_USERS, user, false));
     if realm_of(user) == "pve" {
-        edit_lines(request.host, SHADOW_CFG, |line| !line.starts_with(&format!("{}:", name_without_realm(user))), None)?;
+        edit_lines(
+            request.host,
+            SHADOW_CFG,
+            |line| !line.starts_with(&format!("{}:", name_without_realm(user))),
+            None,
+        )?;
     }
     Ok(Value::Null.into())
 }

@@ -6,7 +6,7 @@ use std::process::{Command, ExitCode, Stdio};
 
 use serde::{Deserialize, Serialize};
 
-use super::{ApiError, Caller, Params, create, join, lock, qemu, network};
+use super::{ApiError, Caller, Params, create, join, lock, network, qemu};
 use crate::ceph;
 use crate::host::Host;
 use crate::tasks::Task;
@@ -47,7 +47,8 @@ pub fn start(host: &Host, caller: &Caller, task_request: TaskRequest) -> Result<
 /// The entry point of the `pve-lab task-worker` process.
 pub fn run_from_stdin(host: &Host) -> ExitCode {
     let mut text = Vec::new();
-    let task_request = std::io::stdin().read_to_end(&mut text).ok().and_then(|_| serde_json::from_slice(&text).ok());
+    let task_request =
+        std::io::stdin().read_to_end(&mut text).ok().and_then(|_| serde_json::from_slice(&text).ok());
     let Some(task_request) = task_request else { return ExitCode::from(2) };
     let announce = |upid: &str| {
         println!("{upid}");

@@ -95,7 +95,8 @@ pub fn mon_command(host: &Host, task: &Task, command: &Value) -> Result<Response
         task.print(&error.stderr);
         error.to_api_error()
     })?;
-    let response = responses.into_iter().next().ok_or_else(|| ApiError::die("no response from the Ceph monitors\n"))?;
+    let response =
+        responses.into_iter().next().ok_or_else(|| ApiError::die("no response from the Ceph monitors\n"))?;
     rados::require_success(command, response)
 }
 

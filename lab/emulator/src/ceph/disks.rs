@@ -7,7 +7,7 @@ use std::os::unix::fs::FileTypeExt;
 use serde_json::{Map, Value, json};
 
 use super::volumes::{self, OsdComponent};
-use crate::api::{ApiResult, ApiError};
+use crate::api::{ApiError, ApiResult};
 use crate::host::Host;
 
 /// A disk as reported by lsblk.
@@ -57,7 +57,10 @@ fn usage(device: &Value) -> Option<String> {
 
 /// Returns the ID of the OSD whose data is on a disk.
 pub fn osd_on(host: &Host, path: &str) -> Option<String> {
-    components_on(host, path).into_iter().find(|component| component.kind == "block").map(|component| component.id)
+    components_on(host, path)
+        .into_iter()
+        .find(|component| component.kind == "block")
+        .map(|component| component.id)
 }
 
 /// Returns the OSD components on a disk, whether they use the whole disk or logical volumes.
@@ -71,14 +74,21 @@ fn components_on(host: &Host, path: &str) -> Vec<OsdComponent> {
         let kinds = ["block", "block.db", "block.wal"].into_iter().filter(is_on_disk);
         components.extend(kinds.map(|kind| OsdComponent { kind, id: id.clone(), is_encrypted: false }));
     }
-    components.extend(volumes::list_volumes(host).into_iter().filter(|(device, _)| device == path).map(|(_, component)| component));
+    components.extend(
+        volumes::list_volumes(host)
+            .into_iter()
+            .filter(|(device, _)| device == path)
+            .map(|(_, component)| component),
+    );
     components
 }
 
 /// `GET /nodes/X/disks/list`.
 pub fn list(host: &Host) -> ApiResult {
-    let list: Vec<Value> =
-        list_disks(host).into_iter().map(|disk| list_entry(&disk, &components_on(host, &disk.path))).collect();
+    let list: Vec<Value> = list_disks(host)
+        .into_iter()
+        .map(|disk| list_entry(&disk, &components_on(host, &disk.path)))
+        .collect();
     Ok(Value::from(list).into())
 }
 
@@ -101,7 +111,8 @@ fn list_entry(disk: &Disk, components: &[OsdComponent]) -> Value {
             entry.insert(key.to_owned(), count.into());
         }
     }
-    let data_components: Vec<&OsdComponent> = components.iter().filter(|component| component.kind == "block").collect();
+    let data_components: Vec<&OsdComponent> =
+        components.iter().filter(|component| component.kind == "block").collect();
     if let Some(last) = data_components.last() {
         let ids: Vec<&str> = data_components.iter().map(|component| component.id.as_str()).collect();
         entry.insert("bluestore".to_owned(), 1.into());

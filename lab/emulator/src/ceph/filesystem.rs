@@ -5,13 +5,14 @@ use serde_json::{Value, json};
 
 use super::conf::CephConf;
 use super::daemon::{self, Daemon};
-use super::{init, rados, pool, storage};
+use super::{init, pool, rados, storage};
 use crate::api::schema::{self, Kind, Param, optional, parse_boolean};
-use crate::api::{ApiResult, ApiError, Params, Request, start_task, with_cluster_lock};
+use crate::api::{ApiError, ApiResult, Params, Request, start_task, with_cluster_lock};
 use crate::host::Host;
 use crate::tasks::Task;
 
-pub const CREATE_SERVER_SCHEMA: [Param; 2] = [optional("name", Kind::Text), optional("hotstandby", Kind::Boolean)];
+pub const CREATE_SERVER_SCHEMA: [Param; 2] =
+    [optional("name", Kind::Text), optional("hotstandby", Kind::Boolean)];
 pub const CREATE_SCHEMA: [Param; 3] = [
     optional("name", Kind::Text),
     optional("pg_num", Kind::Range(8, 32_768)),
@@ -151,7 +152,8 @@ pub fn run_create(host: &Host, task: &Task, params: &Params) -> Result<(), ApiEr
         task.line(&format!("creating {kind} pool '{pool}'..."));
         let pg_count = pg_count.to_string();
         pool::create_with_defaults(host, task, pool, &pg_count)?;
-        let mut settings: Params = [("name".to_owned(), pool.clone()), ("pg_num".to_owned(), pg_count)].into();
+        let mut settings: Params =
+            [("name".to_owned(), pool.clone()), ("pg_num".to_owned(), pg_count)].into();
         if kind == "data" {
             settings.insert("application".to_owned(), "cephfs".to_owned());
         }
@@ -188,7 +190,9 @@ pub fn destroy(request: &Request<'_>, name: &str) -> ApiResult {
 pub fn run_destroy(host: &Host, task: &Task, params: &Params) -> Result<(), ApiError> {
     let name = params["name"].as_str();
     let filesystems = daemon::mon_command(host, task, &json!({"prefix": "fs ls"}))?.json();
-    let Some(filesystem) = filesystems.as_array().and_then(|filesystems| filesystems.iter().find(|fs| fs["name"] == name)) else {
+    let Some(filesystem) =
+        filesystems.as_array().and_then(|filesystems| filesystems.iter().find(|fs| fs["name"] == name))
+    else {
         return Err(ApiError::die(format!("no such cephfs '{name}'\n")));
     };
     let is_active = |server: &Value| server["state"].as_str().is_some_and(|state| state == "up:active");

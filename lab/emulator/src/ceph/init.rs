@@ -9,7 +9,7 @@ use serde_json::Value;
 use super::conf::{self, CephConf};
 use super::rados;
 use crate::api::schema::{self, Kind, Param, optional};
-use crate::api::{ApiResult, ApiError, Params, Request, with_cluster_lock};
+use crate::api::{ApiError, ApiResult, Params, Request, with_cluster_lock};
 use crate::host::Host;
 
 pub const INIT_SCHEMA: [Param; 6] = [

@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 use super::daemon::{self, Daemon};
 use super::{init, rados};
 use crate::api::schema::{self, Kind, Param, optional};
-use crate::api::{ApiResult, ApiError, Params, Request, start_task};
+use crate::api::{ApiError, ApiResult, Params, Request, start_task};
 use crate::host::Host;
 use crate::tasks::Task;
 
@@ -70,7 +70,9 @@ pub fn list(host: &Host) -> ApiResult {
     let responses =
         rados::send_all(host, &[json!({"prefix": "mgr dump"}), json!({"prefix": "mgr metadata"})])
             .map_err(|error| error.to_api_error())?;
-    let [map, metadata] = responses.as_slice() else { return Err(ApiError::die("no response from the Ceph monitors\n")) };
+    let [map, metadata] = responses.as_slice() else {
+        return Err(ApiError::die("no response from the Ceph monitors\n"));
+    };
     let map = map.json();
     let list = metadata.json().as_array().cloned().unwrap_or_default().into_iter().map(|info| {
         let state = if map["active_name"] == info["name"] { "active" } else { "standby" };

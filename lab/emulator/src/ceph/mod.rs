@@ -8,16 +8,16 @@ pub mod filesystem;
 pub mod init;
 pub mod mgr;
 pub mod monitor;
-mod rados;
 pub mod osd;
 pub mod pool;
+mod rados;
 mod status;
 mod storage;
 mod volumes;
 
 use serde_json::Value;
 
-use crate::api::{ApiResult, ApiError, Params, Request, not_modelled};
+use crate::api::{ApiError, ApiResult, Params, Request, not_modelled};
 use crate::host::Host;
 use crate::tasks::Task;
 

@@ -9,7 +9,7 @@ use super::daemon::{self, Daemon};
 use super::init::{self, ADMIN_KEYRING, CRASH_KEYRING, MON_KEYRING};
 use super::{mgr, rados};
 use crate::api::schema::{self, Kind, Param, optional};
-use crate::api::{ApiResult, ApiError, Params, Request, start_task, with_cluster_lock};
+use crate::api::{ApiError, ApiResult, Params, Request, start_task, with_cluster_lock};
 use crate::host::Host;
 use crate::tasks::Task;
 
@@ -256,7 +256,9 @@ pub fn list(host: &Host) -> ApiResult {
     let responses =
         rados::send_all(host, &[json!({"prefix": "quorum_status"}), json!({"prefix": "mon metadata"})])
             .map_err(|error| error.to_api_error())?;
-    let [status, metadata] = responses.as_slice() else { return Err(ApiError::die("no response from the Ceph monitors\n")) };
+    let [status, metadata] = responses.as_slice() else {
+        return Err(ApiError::die("no response from the Ceph monitors\n"));
+    };
     let (status, metadata) = (status.json(), metadata.json());
     let metadata_entries = metadata.as_array().cloned().unwrap_or_default();
     let quorum = status["quorum"].as_array().cloned().unwrap_or_default();

@@ -7,8 +7,8 @@ use serde_json::{Map, Value, json};
 
 use super::daemon::{self, Daemon};
 use super::{disks, init, rados, volumes};
-use crate::api::schema::{self, Kind, Param, optional, required, parse_boolean};
-use crate::api::{ApiResult, ApiError, Params, Request, start_task};
+use crate::api::schema::{self, Kind, Param, optional, parse_boolean, required};
+use crate::api::{ApiError, ApiResult, Params, Request, start_task};
 use crate::host::Host;
 use crate::tasks::Task;
 
@@ -68,7 +68,10 @@ pub fn create(request: &Request<'_>) -> ApiResult {
         return Err(ApiError::die(format!("cannot encrypt '{}': {NO_MAPPER}\n", task_params["dev"])));
     }
     if !has_volumes && param("osds-per-device").is_some_and(|count| count != "1") {
-        return Err(ApiError::die(format!("cannot split '{}' between several OSDs: {NO_MAPPER}\n", task_params["dev"])));
+        return Err(ApiError::die(format!(
+            "cannot split '{}' between several OSDs: {NO_MAPPER}\n",
+            task_params["dev"]
+        )));
     }
     if let Some(class) = param("crush-device-class") {
         task_params.insert("class".to_owned(), class.to_owned());
@@ -91,7 +94,8 @@ pub fn run_create(host: &Host, task: &Task, params: &Params) -> Result<(), ApiEr
         }
     }
     daemon::wipe(host, task, device)?;
-    let mut prepare_argv = vec!["ceph-volume", "raw", "prepare", "--bluestore", "--no-tmpfs", "--data", device];
+    let mut prepare_argv =
+        vec!["ceph-volume", "raw", "prepare", "--bluestore", "--no-tmpfs", "--data", device];
     for (name, option) in
         [("db_dev", "--block.db"), ("wal_dev", "--block.wal"), ("class", "--crush-device-class")]
     {
@@ -104,8 +108,8 @@ pub fn run_create(host: &Host, task: &Task, params: &Params) -> Result<(), ApiEr
         disks::osd_on(host, device).map_or(Ok(()), |id| daemon(&id).remove_directory(host))?;
         return Err(error);
     }
-    let id =
-        disks::osd_on(host, device).ok_or_else(|| ApiError::die(format!("no OSD found on '{device}' after preparing it\n")))?;
+    let id = disks::osd_on(host, device)
+        .ok_or_else(|| ApiError::die(format!("no OSD found on '{device}' after preparing it\n")))?;
     let osd = daemon(&id);
     daemon::run_logged(host, task, &["systemctl", "enable", &osd.unit()])?;
     daemon::run_logged(host, task, &["systemctl", "start", &osd.unit()])?;
@@ -213,7 +217,10 @@ pub fn tree(host: &Host) -> ApiResult {
     };
     let nodes = tree["nodes"].as_array().cloned().unwrap_or_default();
     let lookup = |list: &Value, key: &str, id: &Value| {
-        list.as_array().and_then(|list| list.iter().find(|entry| entry[key] == *id)).cloned().unwrap_or_default()
+        list.as_array()
+            .and_then(|list| list.iter().find(|entry| entry[key] == *id))
+            .cloned()
+            .unwrap_or_default()
     };
     let facts = |id: &Value| Facts {
         state: lookup(&dump["osds"], "osd", id),

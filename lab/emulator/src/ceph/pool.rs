@@ -5,8 +5,8 @@ use serde_json::{Map, Value, json};
 
 use super::daemon;
 use super::{init, rados, storage};
-use crate::api::schema::{self, Kind, Param, optional, required, parse_boolean};
-use crate::api::{ApiResult, ApiError, Params, Request, start_task};
+use crate::api::schema::{self, Kind, Param, optional, parse_boolean, required};
+use crate::api::{ApiError, ApiResult, Params, Request, start_task};
 use crate::corosync;
 use crate::host::Host;
 use crate::tasks::Task;
@@ -112,12 +112,8 @@ pub fn run_create(host: &Host, task: &Task, params: &Params) -> Result<(), ApiEr
 /// Creates a pool with the default size. It is not an error if the pool already exists.
 pub fn create_with_defaults(host: &Host, task: &Task, name: &str, pg_count: &str) -> Result<(), ApiError> {
     let pg_count: u64 = pg_count.parse().unwrap_or(128);
-    daemon::mon_command(
-        host,
-        task,
-        &json!({"prefix": "osd pool create", "pool": name, "pg_num": pg_count}),
-    )
-    .map(drop)
+    daemon::mon_command(host, task, &json!({"prefix": "osd pool create", "pool": name, "pg_num": pg_count}))
+        .map(drop)
 }
 
 /// Applies the settings that differ from the pool's current ones.
@@ -173,7 +169,9 @@ pub fn destroy(request: &Request<'_>, name: &str) -> ApiResult {
     schema::verify(&DESTROY_SCHEMA, &params)?;
     init::check_initialised(request.host)?;
     if !is_set(&params, "force") {
-        let using_storage = storage::storages_using_pool(request.host, name).into_iter().find(|_| has_images(request.host, name));
+        let using_storage = storage::storages_using_pool(request.host, name)
+            .into_iter()
+            .find(|_| has_images(request.host, name));
         if let Some(storage) = using_storage {
             return Err(ApiError::die(format!("ceph pool '{name}' still in use by storage '{storage}'\n")));
         }

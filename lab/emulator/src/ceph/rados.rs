@@ -59,7 +59,9 @@ pub fn send_all(host: &Host, commands: &[Value]) -> Result<Vec<Response>, Connec
                 message: response[2].as_str().unwrap_or_default().to_owned(),
             })
             .collect()),
-        Value::Object(failure) => Err(connect_error(failure.get("errno").and_then(Value::as_u64).unwrap_or(5))),
+        Value::Object(failure) => {
+            Err(connect_error(failure.get("errno").and_then(Value::as_u64).unwrap_or(5)))
+        }
         _ => Err(connect_error(5)),
     }
 }
@@ -78,7 +80,8 @@ pub fn send(host: &Host, command: &Value) -> Result<Response, ApiError> {
         eprint!("{}", error.stderr);
         error.to_api_error()
     })?;
-    let response = responses.into_iter().next().ok_or_else(|| ApiError::die("no response from the Ceph monitors\n"))?;
+    let response =
+        responses.into_iter().next().ok_or_else(|| ApiError::die("no response from the Ceph monitors\n"))?;
     require_success(command, response)
 }
 

@@ -4,7 +4,7 @@
 use serde_json::{Map, Value, json};
 
 use super::{init, rados};
-use crate::api::{ApiResult, ApiError};
+use crate::api::{ApiError, ApiResult};
 use crate::host::Host;
 
 /// `pveceph status`: prints the output of `ceph -s`, with a timeout of fifteen seconds.
@@ -34,9 +34,10 @@ pub fn start_or_stop(host: &Host, verb: &str, service: Option<&str>) -> Result<(
     let output = host.run(&["systemctl", verb, &unit]);
     match output.succeeded() {
         true => Ok(()),
-        false => {
-            Err(ApiError::die(format!("{}\ncommand 'systemctl {verb} {unit}' failed\n", output.stderr.trim())))
-        }
+        false => Err(ApiError::die(format!(
+            "{}\ncommand 'systemctl {verb} {unit}' failed\n",
+            output.stderr.trim()
+        ))),
     }
 }
 
@@ -95,14 +96,15 @@ pub fn metadata(host: &Host) -> ApiResult {
 
 fn by_name(daemons: &Value) -> Map<String, Value> {
     let entries = daemons.as_array().cloned().unwrap_or_default().into_iter();
-    entries.map(|mut daemon| {
-        let text = |key: &str| daemon[key].as_str().unwrap_or_default().to_owned();
-        let key = format!("{}@{}", text("name"), text("hostname"));
-        daemon["direxists"] = json!(1);
-        daemon["service"] = json!(1);
-        (key, daemon)
-    })
-    .collect()
+    entries
+        .map(|mut daemon| {
+            let text = |key: &str| daemon[key].as_str().unwrap_or_default().to_owned();
+            let key = format!("{}@{}", text("name"), text("hostname"));
+            daemon["direxists"] = json!(1);
+            daemon["service"] = json!(1);
+            (key, daemon)
+        })
+        .collect()
 }
 
 /// `GET /nodes/X/ceph/rules`.

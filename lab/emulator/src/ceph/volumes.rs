@@ -60,7 +60,8 @@ pub fn create(host: &Host, task: &Task, params: &Params) -> Result<(), ApiError>
     let (device, count) = (params["dev"].as_str(), params.get("osds-per-device"));
     let verb = if count.is_some() { "batch" } else { "create" };
     let mut command: Vec<String> = ["ceph-volume", "lvm", verb].map(str::to_owned).to_vec();
-    let mut add = |arguments: &[&str]| command.extend(arguments.iter().map(|argument| (*argument).to_owned()));
+    let mut add =
+        |arguments: &[&str]| command.extend(arguments.iter().map(|argument| (*argument).to_owned()));
     if let Some(class) = params.get("class") {
         add(&["--crush-device-class", class]);
     }
@@ -124,7 +125,8 @@ pub fn destroy(host: &Host, task: &Task, id: &str, should_wipe: bool) {
     let zap = ["ceph-volume", "lvm", "zap", "--osd-id", id];
     let zap: Vec<&str> = zap.into_iter().chain(should_wipe.then_some("--destroy")).collect();
     daemon::run_or_warn(host, task, &zap);
-    let devices = components.iter().flat_map(|component| component["devices"].as_array().cloned().unwrap_or_default());
+    let devices =
+        components.iter().flat_map(|component| component["devices"].as_array().cloned().unwrap_or_default());
     for device in devices.filter(|_| should_wipe) {
         let device = device.as_str().unwrap_or_default();
         daemon::run_or_warn(host, task, &["/sbin/pvremove", device]);

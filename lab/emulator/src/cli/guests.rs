@@ -49,9 +49,9 @@ pub fn lxc_stop(host: &Host, args: &[String]) -> Status {
 fn run_subcommand(host: &Host, guest: &Guest, verb: &str, arguments: &[&str]) -> Result<String, ApiError> {
     // An option is true unless it is followed by 0.
     let has_flag = |option: &str| {
-        let index = arguments
-            .iter()
-            .position(|argument| [option, &format!("{option}=1")].contains(&argument.trim_start_matches('-')));
+        let index = arguments.iter().position(|argument| {
+            [option, &format!("{option}=1")].contains(&argument.trim_start_matches('-'))
+        });
         index.is_some_and(|index| arguments.get(index + 1) != Some(&"0"))
     };
     match (verb, arguments) {
@@ -70,8 +70,14 @@ fn run_subcommand(host: &Host, guest: &Guest, verb: &str, arguments: &[&str]) ->
             Ok(std::collections::BTreeSet::from_iter(current_lines.map(format_line)).into_iter().collect())
         }
         ("migrate", _) => {
-            let target = arguments.iter().find(|argument| !argument.starts_with('-')).copied().unwrap_or_default();
-            migration::check(host, guest, target, has_flag("online") || guest.is_container && has_flag("restart"))?;
+            let target =
+                arguments.iter().find(|argument| !argument.starts_with('-')).copied().unwrap_or_default();
+            migration::check(
+                host,
+                guest,
+                target,
+                has_flag("online") || guest.is_container && has_flag("restart"),
+            )?;
             migration::request(
                 host,
                 guest,
@@ -89,8 +95,11 @@ fn run_subcommand(host: &Host, guest: &Guest, verb: &str, arguments: &[&str]) ->
                 .iter()
                 .flat_map(|argument| argument.split('='))
                 .skip_while(|argument| argument.trim_start_matches('-') != "timeout");
-            let mut params: Params =
-                timeout_args.skip(1).take(1).map(|seconds| ("timeout".to_owned(), seconds.to_owned())).collect();
+            let mut params: Params = timeout_args
+                .skip(1)
+                .take(1)
+                .map(|seconds| ("timeout".to_owned(), seconds.to_owned()))
+                .collect();
             params.extend(has_flag("skiplock").then(|| ("skiplock".to_owned(), "1".to_owned())));
             guests::change_power_state(host, guest, verb, &params)
         }
@@ -166,7 +175,8 @@ fn list(host: &Host, is_container: bool, is_full: bool) -> Status {
 
 /// Sets a container's features immediately. On PVE, they stay pending for a running container until its next start.
 fn set_features(host: &Host, guest: &Guest, features: &str) -> Result<(), ApiError> {
-    let previous = guest.value("features").map(|previous| format!("features: {previous}\n")).unwrap_or_default();
+    let previous =
+        guest.value("features").map(|previous| format!("features: {previous}\n")).unwrap_or_default();
     let config = format!("features: {features}\n{}", guest.config.replacen(&previous, "", 1));
     let path = host.node_file(&format!("lxc/{}.conf", guest.id));
     Ok(host.write(&path, config.as_bytes(), 0o640)?)

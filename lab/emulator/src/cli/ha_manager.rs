@@ -5,7 +5,7 @@ use serde_json::Value;
 use super::options::{self, Command};
 use super::output::{self, Column, print, print_error};
 use super::{Status, pmxcfs_failure};
-use crate::api::high_availability::{UPDATE_PARAMS, RESOURCE_SCHEMA, RULE_SCHEMA};
+use crate::api::high_availability::{RESOURCE_SCHEMA, RULE_SCHEMA, UPDATE_PARAMS};
 use crate::api::schema::{Kind, Param, optional, required};
 use crate::api::{self, ApiError, Caller, Params};
 use crate::delays::Step;
@@ -81,7 +81,10 @@ fn run_subcommand(host: &Host, argv: &[&str]) -> Result<String, CommandError> {
             let verbose = parse(rest, &[], vec![optional("verbose", Kind::Boolean)])?.contains_key("verbose");
             let full_state = match verbose {
                 true => {
-                    format!("full cluster state:\n{}\n", output::json_pretty(&ha::status::full_status(host), 0))
+                    format!(
+                        "full cluster state:\n{}\n",
+                        output::json_pretty(&ha::status::full_status(host), 0)
+                    )
                 }
                 false => String::new(),
             };
@@ -91,7 +94,9 @@ fn run_subcommand(host: &Host, argv: &[&str]) -> Result<String, CommandError> {
             let params = parse(rest, &[], vec![optional("type", Kind::Text)])?;
             return Ok(config(&call("GET", "resources".into(), params)?.data));
         }
-        ["add", rest @ ..] => call("POST", "resources".into(), parse(rest, &["sid"], RESOURCE_SCHEMA.to_vec())?)?,
+        ["add", rest @ ..] => {
+            call("POST", "resources".into(), parse(rest, &["sid"], RESOURCE_SCHEMA.to_vec())?)?
+        }
         ["set", rest @ ..] => {
             let mut params = parse(rest, &["sid"], [&RESOURCE_SCHEMA[..], &UPDATE_PARAMS[..]].concat())?;
             let sid = params.remove("sid").unwrap_or_default();
@@ -103,12 +108,15 @@ fn run_subcommand(host: &Host, argv: &[&str]) -> Result<String, CommandError> {
             call("DELETE", format!("resources/{sid}"), params)?
         }
         ["groupconfig", ..] => call("GET", "groups".into(), Params::new())?,
-        ["groupadd", rest @ ..] => call("POST", "groups".into(), parse(rest, &["group"], GROUP_SCHEMA.to_vec())?)?,
+        ["groupadd", rest @ ..] => {
+            call("POST", "groups".into(), parse(rest, &["group"], GROUP_SCHEMA.to_vec())?)?
+        }
         ["rules", "add", rest @ ..] => {
             call("POST", "rules".into(), parse(rest, &["type", "rule"], RULE_SCHEMA.to_vec())?)?
         }
         ["rules", "set", rest @ ..] => {
-            let mut params = parse(rest, &["type", "rule"], [&RULE_SCHEMA[..], &UPDATE_PARAMS[..1]].concat())?;
+            let mut params =
+                parse(rest, &["type", "rule"], [&RULE_SCHEMA[..], &UPDATE_PARAMS[..1]].concat())?;
             let name = params.remove("rule").unwrap_or_default();
             call("PUT", format!("rules/{name}"), params)?
         }
@@ -143,7 +151,10 @@ fn run_subcommand(host: &Host, argv: &[&str]) -> Result<String, CommandError> {
             return Ok(String::new());
         }
         _ => {
-            return Err(CommandError::Usage(format!("ERROR: unknown command 'ha-manager {}'\n", argv.join(" "))));
+            return Err(CommandError::Usage(format!(
+                "ERROR: unknown command 'ha-manager {}'\n",
+                argv.join(" ")
+            )));
         }
     };
     Ok(String::new())

@@ -21,7 +21,8 @@ pub fn parse(command: &Command, args: &[String]) -> Result<Params, String> {
             positional_args.extend(rest.by_ref());
             break;
         }
-        let Some(option) = arg.strip_prefix("--").or_else(|| arg.strip_prefix('-')).filter(|stripped| !stripped.is_empty())
+        let Some(option) =
+            arg.strip_prefix("--").or_else(|| arg.strip_prefix('-')).filter(|stripped| !stripped.is_empty())
         else {
             positional_args.push(arg);
             continue;
@@ -41,7 +42,8 @@ pub fn parse(command: &Command, args: &[String]) -> Result<Params, String> {
         let value = match (inline, param.kind) {
             (Some(value), _) => value,
             (None, Kind::Boolean) => {
-                let next = rest.clone().next().filter(|next| crate::api::schema::parse_boolean(next).is_some());
+                let next =
+                    rest.clone().next().filter(|next| crate::api::schema::parse_boolean(next).is_some());
                 if next.is_some() { rest.next().cloned().unwrap_or_default() } else { "1".to_owned() }
             }
             (None, _) => match rest.next() {

@@ -41,7 +41,8 @@ const fn command(
 }
 
 const DESTROY_SCHEMA: [Param; 2] = [required("id", Kind::Text), optional("cleanup", Kind::Boolean)];
-const OUTPUT_FORMAT_SCHEMA: [Param; 2] = [required("name", Kind::Text), optional("output-format", Kind::Text)];
+const OUTPUT_FORMAT_SCHEMA: [Param; 2] =
+    [required("name", Kind::Text), optional("output-format", Kind::Text)];
 
 const SUBCOMMANDS: &[(&str, &str, Subcommand)] = &[
     (
@@ -151,7 +152,13 @@ const SUBCOMMANDS: &[(&str, &str, Subcommand)] = &[
 
 const fn destroy(path: &'static str, usage: &'static str) -> Subcommand {
     let command = command(&["id"], &DESTROY_SCHEMA, usage);
-    Subcommand { method: "DELETE", path, name: Some(("id", DefaultName::LocalNode)), reports_task_failure: true, command }
+    Subcommand {
+        method: "DELETE",
+        path,
+        name: Some(("id", DefaultName::LocalNode)),
+        reports_task_failure: true,
+        command,
+    }
 }
 
 /// Legacy single-word command names, with their two-word equivalents.
@@ -182,11 +189,11 @@ pub fn run(host: &Host, args: &[String]) -> Status {
     };
     let argv: Vec<&str> = args.iter().map(String::as_str).collect();
     match argv.as_slice() {
-        ["init", ..] => {
-            with_parsed_args(&command(&[], &init::INIT_SCHEMA, "pveceph init  [OPTIONS]"), &args[1..], |params, usage| {
-                call(host, "POST", "ceph/init", params, usage, false)
-            })
-        }
+        ["init", ..] => with_parsed_args(
+            &command(&[], &init::INIT_SCHEMA, "pveceph init  [OPTIONS]"),
+            &args[1..],
+            |params, usage| call(host, "POST", "ceph/init", params, usage, false),
+        ),
         ["install", ..] => super::pveceph_install::run(host, &args[1..]),
         ["status"] => exit_status(ceph::print_status(host)),
         [verb @ ("start" | "stop"), ..] => {
@@ -201,19 +208,26 @@ pub fn run(host: &Host, args: &[String]) -> Status {
                 exit_status(init::purge(host, &params))
             })
         }
-        ["pool", "ls", ..] => with_parsed_args(&command(&[], &OUTPUT_FORMAT_SCHEMA, "pveceph pool ls"), &args[2..], |params, usage| {
-            show(host, "ceph/pool", &params, usage, pool_table)
-        }),
-        ["pool", "get", ..] => {
-            with_parsed_args(&command(&["name"], &OUTPUT_FORMAT_SCHEMA, "pveceph pool get <name>"), &args[2..], |params, usage| {
+        ["pool", "ls", ..] => with_parsed_args(
+            &command(&[], &OUTPUT_FORMAT_SCHEMA, "pveceph pool ls"),
+            &args[2..],
+            |params, usage| show(host, "ceph/pool", &params, usage, pool_table),
+        ),
+        ["pool", "get", ..] => with_parsed_args(
+            &command(&["name"], &OUTPUT_FORMAT_SCHEMA, "pveceph pool get <name>"),
+            &args[2..],
+            |params, usage| {
                 let path = format!("ceph/pool/{}/status", params["name"]);
                 show(host, &path, &params, usage, |data| pvesh::render(data, "text", ""))
-            })
-        }
-        [subject, verb, ..] => match SUBCOMMANDS.iter().find(|(entry_subject, entry_verb, _)| entry_subject == subject && entry_verb == verb) {
-            Some((_, _, subcommand)) => {
-                with_parsed_args(&subcommand.command, &args[2..], |params, usage| run_subcommand(host, subcommand, params, usage))
-            }
+            },
+        ),
+        [subject, verb, ..] => match SUBCOMMANDS
+            .iter()
+            .find(|(entry_subject, entry_verb, _)| entry_subject == subject && entry_verb == verb)
+        {
+            Some((_, _, subcommand)) => with_parsed_args(&subcommand.command, &args[2..], |params, usage| {
+                run_subcommand(host, subcommand, params, usage)
+            }),
             None => unknown_command(&args),
         },
         [] => {
@@ -266,7 +280,14 @@ fn request<'a>(host: &'a Host, method: &'a str, path: &'a str, params: Params) -
 
 /// Calls the API. If the call starts a task and `reports_task_failure` is set, the exit code reflects the task's
 /// result.
-fn call(host: &Host, method: &str, path: &str, params: Params, usage: &str, reports_task_failure: bool) -> Status {
+fn call(
+    host: &Host,
+    method: &str,
+    path: &str,
+    params: Params,
+    usage: &str,
+    reports_task_failure: bool,
+) -> Status {
     let path = format!("/nodes/{}/{path}", host.nodename());
     match api::call(&request(host, method, &path, params)) {
         Ok(reply) => {
@@ -278,7 +299,13 @@ fn call(host: &Host, method: &str, path: &str, params: Params, usage: &str, repo
     }
 }
 
-fn show(host: &Host, path: &str, params: &Params, usage: &str, render_text: impl Fn(&Value) -> String) -> Status {
+fn show(
+    host: &Host,
+    path: &str,
+    params: &Params,
+    usage: &str,
+    render_text: impl Fn(&Value) -> String,
+) -> Status {
     let path = format!("/nodes/{}/{path}", host.nodename());
     match api::call(&request(host, "GET", &path, Params::new())) {
         Ok(reply) => {
@@ -327,7 +354,10 @@ fn pool_table(data: &Value) -> String {
     let column = |(index, (name, key)): (usize, (&str, &str))| {
         let is_right_aligned = !["pool_name", "pg_autoscale_mode", "crush_rule_name"].contains(&key);
         let width = rows.iter().map(|row| row[index].chars().count()).max().unwrap_or(0);
-        Column { name: if is_right_aligned { format!("{name:>width$}") } else { name.to_owned() }, is_right_aligned }
+        Column {
+            name: if is_right_aligned { format!("{name:>width$}") } else { name.to_owned() },
+            is_right_aligned,
+        }
     };
     let columns: Vec<Column> = columns.into_iter().enumerate().map(column).collect();
     output::table(&columns, &rows)

@@ -213,7 +213,9 @@ fn update_certificates(host: &Host, params: &Params) -> Status {
         true => ssh_keys::unmerge_known_hosts(host),
         false => Ok(()),
     };
-    match updatecerts::run(host, force, &report).and_then(|_| unmerge()).and_then(|()| updatecerts::finish(host))
+    match updatecerts::run(host, force, &report)
+        .and_then(|_| unmerge())
+        .and_then(|()| updatecerts::finish(host))
     {
         Ok(()) => 0,
         Err(_) if silent => 0,

@@ -37,7 +37,8 @@ pub fn run(host: &Host, params: &Params) -> Status {
     };
     let use_ssh = params.get("use_ssh").and_then(|text| schema::parse_boolean(text)).unwrap_or(false);
     let result = api::with_local_lock(host, || {
-        let outcome = if use_ssh { api::join_over_ssh(host, &task, params) } else { join(host, &task, params) };
+        let outcome =
+            if use_ssh { api::join_over_ssh(host, &task, params) } else { join(host, &task, params) };
         outcome.map_err(ApiError::die)
     });
     task.finish(result.map_err(|error| error.message));

@@ -161,9 +161,10 @@ fn columns(path: &str) -> Option<&'static [(&'static str, bool)]> {
 
 fn rows(list: &[Value], path: &str) -> String {
     let columns: Vec<Column> = match columns(path) {
-        Some(schema_columns) => {
-            schema_columns.iter().map(|&(name, is_right_aligned)| Column { name: name.to_owned(), is_right_aligned }).collect()
-        }
+        Some(schema_columns) => schema_columns
+            .iter()
+            .map(|&(name, is_right_aligned)| Column { name: name.to_owned(), is_right_aligned })
+            .collect(),
         None => {
             let mut names: Vec<String> =
                 list.iter().filter_map(Value::as_object).flat_map(|map| map.keys().cloned()).collect();

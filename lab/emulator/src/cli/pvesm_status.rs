@@ -67,7 +67,8 @@ fn pool_capacity(host: &Host, pool: &str) -> Capacity {
     let df_output: Value =
         serde_json::from_str(&host.run(&["timeout", "10", "ceph", "df", "-f", "json"]).stdout).ok()?;
     let pool_entry = df_output["pools"].as_array()?.iter().find(|entry| entry["name"] == pool)?;
-    let (stored, free) = (pool_entry["stats"]["stored"].as_u64()?, pool_entry["stats"]["max_avail"].as_u64()?);
+    let (stored, free) =
+        (pool_entry["stats"]["stored"].as_u64()?, pool_entry["stats"]["max_avail"].as_u64()?);
     Some([stored + free, stored, free])
 }
 

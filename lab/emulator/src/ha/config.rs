@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use ring::digest;
 use serde_json::{Map, Value};
 
-use super::{RESOURCES, RULES, with_ha_lock, ensure_ready, read_or_empty, write};
+use super::{RESOURCES, RULES, ensure_ready, read_or_empty, with_ha_lock, write};
 use crate::api::{ApiError, Params};
 use crate::guests;
 use crate::host::Host;
@@ -92,7 +92,8 @@ pub fn parse_sid(host: &Host, text: &str) -> Result<String, ApiError> {
     if text.contains(':') {
         return Ok(text.to_owned());
     }
-    let location = guests::locations_by_sid(host).into_iter().find(|(sid, _)| sid.ends_with(&format!(":{text}")));
+    let location =
+        guests::locations_by_sid(host).into_iter().find(|(sid, _)| sid.ends_with(&format!(":{text}")));
     location.map(|(sid, _)| sid).ok_or_else(|| {
         ApiError::die(format!("unable to detect SID from VMID - VM/CT {text} does not exist\n"))
     })
@@ -155,7 +156,8 @@ pub fn remove(host: &Host, sid: &str, params: &Params) -> Result<(), ApiError> {
             return Ok(());
         }
         for rule in &mut rules {
-            let remaining: Vec<&str> = rule.list("resources").into_iter().filter(|resource| *resource != sid).collect();
+            let remaining: Vec<&str> =
+                rule.list("resources").into_iter().filter(|resource| *resource != sid).collect();
             let remaining = remaining.join(",");
             rule.values.insert("resources".to_owned(), remaining);
         }

@@ -7,7 +7,8 @@ use std::time::Instant;
 use super::config::{Section, resources, rules};
 use super::rules::allowed_nodes;
 use super::{
-    COMMANDS, Disarm, LOCK, LrmStatus, MANAGER, ManagerStatus, Outcome, Service, lrm_status, read_or_empty, write,
+    COMMANDS, Disarm, LOCK, LrmStatus, MANAGER, ManagerStatus, Outcome, Service, lrm_status, read_or_empty,
+    write,
 };
 use crate::api::with_cluster_lock;
 use crate::corosync::MemberState;
@@ -129,10 +130,14 @@ impl Round<'_> {
     /// Adds newly configured resources and drops those that are no longer configured.
     fn update_resources(&self, configured: &[Section], status: &mut ManagerStatus) {
         let locations = guests::locations_by_sid(self.host);
-        let managed: BTreeMap<String, &Section> =
-            configured.iter().filter(|resource| resource.state() != "ignored").map(|resource| (resource.sid(), resource)).collect();
+        let managed: BTreeMap<String, &Section> = configured
+            .iter()
+            .filter(|resource| resource.state() != "ignored")
+            .map(|resource| (resource.sid(), resource))
+            .collect();
         for (sid, section) in &managed {
-            let Some(location) = locations.get(sid).filter(|_| !status.service_status.contains_key(sid)) else {
+            let Some(location) = locations.get(sid).filter(|_| !status.service_status.contains_key(sid))
+            else {
                 continue;
             };
             let state = if section.state() == "started" { "request_start" } else { "request_stop" };
@@ -171,7 +176,8 @@ impl Round<'_> {
                     }
                 }
                 [action @ ("migrate" | "relocate"), sid, target] if self.is_online(target) => {
-                    if let Some(service) = status.service_status.get_mut(sid).filter(|entry| entry.node != target)
+                    if let Some(service) =
+                        status.service_status.get_mut(sid).filter(|entry| entry.node != target)
                     {
                         service.cmd = vec![action.to_owned(), target.to_owned()];
                     }
@@ -220,7 +226,13 @@ impl Round<'_> {
         }
     }
 
-    fn next_state(&self, sid: &str, config: &Section, mut service: Service, status: &ManagerStatus) -> Service {
+    fn next_state(
+        &self,
+        sid: &str,
+        config: &Section,
+        mut service: Service,
+        status: &ManagerStatus,
+    ) -> Service {
         let node = service.node.clone();
         let result: Option<&Outcome> = self.lrms.values().find_map(|lrm| lrm.results.get(&service.uid));
         let requested = if config.state() == "started" { "started" } else { "request_stop" };
@@ -334,7 +346,9 @@ impl Round<'_> {
                 .filter(|resources| resources.contains(&sid))
                 .flatten()
                 .filter(|other| *other != sid);
-            other_resources.filter_map(|other| Some(status.service_status.get(other)?.node.as_str())).collect()
+            other_resources
+                .filter_map(|other| Some(status.service_status.get(other)?.node.as_str()))
+                .collect()
         };
         let excluded = peer_nodes("negative");
         candidates.retain(|node, _| !excluded.contains(node.as_str()));
@@ -345,7 +359,9 @@ impl Round<'_> {
         let mut best: Vec<&String> =
             candidates.iter().filter(|(_, priority)| **priority == best).map(|(node, _)| node).collect();
         best.retain(|node| !must_leave || !service.failed_nodes.contains(node));
-        if let Some(original_node) = service.maintenance_node.as_ref().filter(|original_node| best.contains(original_node)) {
+        if let Some(original_node) =
+            service.maintenance_node.as_ref().filter(|original_node| best.contains(original_node))
+        {
             return Some(original_node.clone());
         }
         if !must_leave && best.contains(&&service.node) {
@@ -357,7 +373,11 @@ impl Round<'_> {
             !status.service_status.contains_key(&guest.sid()) && guests::runs_on(self.host, node, guest.id)
         });
         let occupied_nodes = || {
-            status.service_status.values().map(|other| &other.node).chain(unmanaged_guests.iter().map(|(node, _)| node))
+            status
+                .service_status
+                .values()
+                .map(|other| &other.node)
+                .chain(unmanaged_guests.iter().map(|(node, _)| node))
         };
         let load = |node: &String| occupied_nodes().filter(|other| *other == node).count();
         best.into_iter().min_by_key(|node| (load(node), (*node).clone())).cloned()
@@ -383,7 +403,9 @@ impl Round<'_> {
             let has_expired = epoch() >= last_update + limit;
             let state = if has_expired { "unknown" } else { "fence" };
             status.node_status.insert(node.clone(), state.to_owned());
-            for service in status.service_status.values_mut().filter(|entry| has_expired && entry.node == node) {
+            for service in
+                status.service_status.values_mut().filter(|entry| has_expired && entry.node == node)
+            {
                 if service.state == "fence" {
                     service.change_state("recovery", None);
                 }

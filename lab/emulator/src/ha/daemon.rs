@@ -34,7 +34,9 @@ pub fn run(host: &Host) -> ExitCode {
     let mut last_fed: Option<Instant> = None;
     loop {
         let round_start = Instant::now();
-        let is_paused = || host.exists(STEP_CONTROL_FILE) && host.read_text(STEP_CONTROL_FILE).unwrap_or_default().is_empty();
+        let is_paused = || {
+            host.exists(STEP_CONTROL_FILE) && host.read_text(STEP_CONTROL_FILE).unwrap_or_default().is_empty()
+        };
         while round_start.elapsed() < host.delays.duration(Step::HaRound) || is_paused() {
             if is_terminated.load(Ordering::Relaxed) {
                 resign(host);
@@ -45,7 +47,9 @@ pub fn run(host: &Host) -> ExitCode {
         let is_step = host.exists(STEP_CONTROL_FILE);
         match round(host, &mut crm, &mut lrm) {
             Some(is_armed) => last_fed = is_armed.then(Instant::now),
-            None if last_fed.is_some_and(|last_fed| last_fed.elapsed() >= host.delays.duration(Step::HaFenceDelay)) => {
+            None if last_fed
+                .is_some_and(|last_fed| last_fed.elapsed() >= host.delays.duration(Step::HaFenceDelay)) =>
+            {
                 let earlier_resets = host.read_text(RESETS_FILE).unwrap_or_default();
                 let _ = host.write(RESETS_FILE, format!("{earlier_resets}{}\n", epoch()).as_bytes(), 0o644);
                 host.run(&["systemctl", "reboot"]);

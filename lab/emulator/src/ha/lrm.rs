@@ -35,7 +35,8 @@ impl Lrm {
         }
         .to_owned();
         let involves_node = |entry: &&Service| entry.node == node || entry.target.as_ref() == Some(&node);
-        let active_count = status.service_status.values().filter(involves_node).filter(|entry| is_active(entry)).count();
+        let active_count =
+            status.service_status.values().filter(involves_node).filter(|entry| is_active(entry)).count();
         lrm.state = self.state(&node, &status, &lrm, active_count).to_owned();
         let local_services = || status.service_status.iter().filter(|(_, service)| service.node == node);
         // A result is kept for as long as its request is current.
@@ -50,7 +51,13 @@ impl Lrm {
         lrm.state == "active" || (lrm.state == "maintenance" && active_count > 0)
     }
 
-    fn state(&mut self, node: &str, status: &ManagerStatus, lrm: &LrmStatus, active_count: usize) -> &'static str {
+    fn state(
+        &mut self,
+        node: &str,
+        status: &ManagerStatus,
+        lrm: &LrmStatus,
+        active_count: usize,
+    ) -> &'static str {
         match (lrm.state.as_str(), lrm.mode.as_str()) {
             (_, "disarm") => "wait_for_agent_lock",
             ("active" | "maintenance", "maintenance") => "maintenance",
@@ -66,7 +73,8 @@ impl Lrm {
 }
 
 fn apply_request(host: &Host, node: &str, sid: &str, service: &Service, lrm: &mut LrmStatus) {
-    let local_guests: Vec<Guest> = [false, true].into_iter().flat_map(|is_container| guests::local_guests(host, is_container)).collect();
+    let local_guests: Vec<Guest> =
+        [false, true].into_iter().flat_map(|is_container| guests::local_guests(host, is_container)).collect();
     let Some(guest) = local_guests.iter().find(|guest| guest.sid() == sid) else { return };
     let succeeded = match service.state.as_str() {
         "started" => guests::is_running(host, guest.id) || guests::start(host, guest).is_ok(),
@@ -84,7 +92,8 @@ fn apply_request(host: &Host, node: &str, sid: &str, service: &Service, lrm: &mu
             let options = Options { with_local_disks: true, force: true };
             // The LRM must keep updating its timestamp during the migration.
             std::thread::scope(|scope| {
-                let worker = scope.spawn(|| migration::migrate(host, guest, target, options, &|_| ()).is_ok());
+                let worker =
+                    scope.spawn(|| migration::migrate(host, guest, target, options, &|_| ()).is_ok());
                 while !worker.is_finished() {
                     publish(host, node, lrm);
                     std::thread::sleep(std::time::Duration::from_millis(500));
@@ -94,7 +103,8 @@ fn apply_request(host: &Host, node: &str, sid: &str, service: &Service, lrm: &mu
         }
         _ => return,
     };
-    let outcome = Outcome { sid: sid.to_owned(), state: service.state.clone(), exit_code: u8::from(!succeeded) };
+    let outcome =
+        Outcome { sid: sid.to_owned(), state: service.state.clone(), exit_code: u8::from(!succeeded) };
     if lrm.results.insert(service.uid.clone(), outcome).is_none() {
         publish(host, node, lrm);
     }

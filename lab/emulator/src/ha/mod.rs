@@ -93,7 +93,8 @@ pub struct Outcome {
 /// Whether a guest is managed by HA.
 pub fn is_managed(host: &Host, sid: &str) -> bool {
     let is_ignored = manager_status(host).disarm.is_some_and(|disarm| disarm.mode == "ignore");
-    let is_match = |section: &config::Section| section.sid() == sid && section.value("state") != Some("ignored");
+    let is_match =
+        |section: &config::Section| section.sid() == sid && section.value("state") != Some("ignored");
     !is_ignored && config::resources(host).iter().any(is_match)
 }
 
@@ -124,7 +125,11 @@ fn write(host: &Host, path: &str, text: &str) -> Result<(), ApiError> {
 }
 
 /// Runs `work` under the HA lock. Errors are prefixed with `context`.
-fn with_ha_lock<T>(host: &Host, context: &str, work: impl FnOnce() -> Result<T, ApiError>) -> Result<T, ApiError> {
+fn with_ha_lock<T>(
+    host: &Host,
+    context: &str,
+    work: impl FnOnce() -> Result<T, ApiError>,
+) -> Result<T, ApiError> {
     with_cluster_lock(host, LOCK, work).map_err(|error| {
         let status = error.status.map_or(String::new(), |status| format!("{status} "));
         ApiError { status: None, message: format!("{context}: {status}{}", error.message), ..error }
@@ -146,7 +151,8 @@ pub fn manager_status(host: &Host) -> ManagerStatus {
 
 /// Returns the status that a node's LRM wrote last.
 pub fn lrm_status(host: &Host, node: &str) -> LrmStatus {
-    serde_json::from_str(&read_or_empty(host, &format!("/etc/pve/nodes/{node}/lrm_status"))).unwrap_or_default()
+    serde_json::from_str(&read_or_empty(host, &format!("/etc/pve/nodes/{node}/lrm_status")))
+        .unwrap_or_default()
 }
 
 /// Converts one of the status types to the JSON that the API reports.

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde_json::{Map, Value};
 
 use super::config::{Section, digest_of, render, resources, rules};
-use super::{RULES, with_ha_lock, ensure_ready, write};
+use super::{RULES, ensure_ready, with_ha_lock, write};
 use crate::api::{ApiError, Params};
 use crate::corosync;
 use crate::host::Host;
@@ -60,8 +60,11 @@ fn apply(rule: &mut Section, params: &Params) {
 
 fn check_names(host: &Host, rule: &Section) -> Result<(), ApiError> {
     let managed: Vec<String> = resources(host).iter().map(Section::sid).collect();
-    let unknown: Vec<&str> =
-        rule.list("resources").into_iter().filter(|sid| !managed.iter().any(|managed_sid| managed_sid == sid)).collect();
+    let unknown: Vec<&str> = rule
+        .list("resources")
+        .into_iter()
+        .filter(|sid| !managed.iter().any(|managed_sid| managed_sid == sid))
+        .collect();
     if !unknown.is_empty() {
         return Err(ApiError::die(format!("cannot use unmanaged resource(s) {}.\n", unknown.join(", "))));
     }
@@ -80,11 +83,16 @@ fn conflicts(rule: &Section, all_rules: &[Section], node_count: usize) -> Vec<St
     let rule_resources = rule.list("resources");
     let others = || {
         let other = |candidate: &&Section| candidate.id != rule.id && candidate.value("disable").is_none();
-        all_rules.iter().filter(other).filter(|candidate| candidate.list("resources").iter().any(|sid| rule_resources.contains(sid)))
+        all_rules
+            .iter()
+            .filter(other)
+            .filter(|candidate| candidate.list("resources").iter().any(|sid| rule_resources.contains(sid)))
     };
     let has_multiple_priorities = |candidate: &Section| {
-        let priorities =
-            candidate.list("nodes").into_iter().map(|node| node.split_once(':').map_or("0", |(_, priority_text)| priority_text));
+        let priorities = candidate
+            .list("nodes")
+            .into_iter()
+            .map(|node| node.split_once(':').map_or("0", |(_, priority_text)| priority_text));
         priorities.collect::<BTreeSet<_>>().len() > 1
     };
     if rule.kind == "node-affinity" {
@@ -182,7 +190,11 @@ pub fn list(host: &Host, params: &Params) -> Vec<Value> {
         map.insert("order".to_owned(), (order + 1).into());
         map.insert("rule".to_owned(), rule.id.as_str().into());
         map.insert("type".to_owned(), rule.kind.as_str().into());
-        let errors = if rule.value("disable").is_none() { conflicts(rule, &all_rules, node_count) } else { Vec::new() };
+        let errors = if rule.value("disable").is_none() {
+            conflicts(rule, &all_rules, node_count)
+        } else {
+            Vec::new()
+        };
         if !errors.is_empty() {
             map.insert("errors".to_owned(), serde_json::json!({ "resources": errors }));
         }
@@ -202,7 +214,10 @@ pub fn allowed_nodes(rules: &[Section], sid: &str, online: &[String]) -> BTreeMa
     let listed_priorities: BTreeMap<&str, i64> = rule
         .iter()
         .flat_map(|rule| rule.list("nodes"))
-        .map(|node| node.split_once(':').map_or((node, 0), |(name, priority_text)| (name, priority_text.parse().unwrap_or(0))))
+        .map(|node| {
+            node.split_once(':')
+                .map_or((node, 0), |(name, priority_text)| (name, priority_text.parse().unwrap_or(0)))
+        })
         .collect();
     let is_strict = rule.is_some_and(|rule| rule.value("strict") == Some("1"));
     // Since pve-ha-manager 5.2.5, a rule can list the nodes to avoid.
@@ -227,7 +242,10 @@ mod tests {
     fn negative_rule_lists_the_nodes_to_avoid() {
         let rules =
             sections("node-affinity: a\n\taffinity negative\n\tnodes pve1\n\tresources vm:100\n\tstrict 1\n");
-        assert_eq!(allowed_nodes(&rules, "vm:100", &["pve1".into(), "pve2".into()]), [("pve2".into(), 0)].into());
+        assert_eq!(
+            allowed_nodes(&rules, "vm:100", &["pve1".into(), "pve2".into()]),
+            [("pve2".into(), 0)].into()
+        );
     }
 
     #[test]

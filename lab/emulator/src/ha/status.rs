@@ -34,8 +34,9 @@ pub fn rows(host: &Host) -> Vec<Value> {
             false => "old timestamp - dead?",
         };
         let disarm_note = status.disarm.as_ref();
-        let disarm_note =
-            disarm_note.map(|entry| format!(" - {}, resource mode: {}", entry.state, entry.mode)).unwrap_or_default();
+        let disarm_note = disarm_note
+            .map(|entry| format!(" - {}, resource mode: {}", entry.state, entry.mode))
+            .unwrap_or_default();
         rows.push(json!({
             "id": "master", "node": master, "status": format!("{master} ({state}, {}){disarm_note}", date(time)),
             "timestamp": time, "type": "master",
@@ -44,7 +45,8 @@ pub fn rows(host: &Host) -> Vec<Value> {
     rows.push(fencing(&status, &own_name));
     for node in status.node_status.keys() {
         let lrm = lrm_status(host, node);
-        let has_active_resources = status.service_status.values().any(|entry| entry.node == *node && entry.state != "stopped");
+        let has_active_resources =
+            status.service_status.values().any(|entry| entry.node == *node && entry.state != "stopped");
         let text = format!("{node} ({}, {})", lrm_summary(&lrm, has_active_resources), date(lrm.timestamp));
         rows.push(json!({"id": format!("lrm:{node}"), "node": node, "status": text, "timestamp": lrm.timestamp, "type": "lrm"}));
     }
@@ -114,7 +116,8 @@ fn service_row(host: &Host, sid: &str, section: Option<&Section>, status: &Manag
     let node =
         service.map(|service| service.node.clone()).or(location.clone()).unwrap_or_else(|| "---".to_owned());
     let is_ignored = status.disarm.as_ref().is_some_and(|disarm| disarm.mode == "ignore");
-    let state = if is_ignored { "ignore".to_owned() } else { verbose_state(section, service, location.is_some()) };
+    let state =
+        if is_ignored { "ignore".to_owned() } else { verbose_state(section, service, location.is_some()) };
     let mut row = Map::new();
     let mut put = |key: &str, value: Value| drop(row.insert(key.to_owned(), value));
     put("id", format!("service:{sid}").into());

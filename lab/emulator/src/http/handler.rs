@@ -3,7 +3,7 @@
 
 use serde_json::Map;
 
-use super::message::{Response, Request, failure, json_response, percent_decode};
+use super::message::{Request, Response, failure, json_response, percent_decode};
 use super::proxy;
 use crate::api::{self, Caller, Reply, tokens};
 use crate::auth;
@@ -14,7 +14,10 @@ use crate::host::Host;
 pub fn handle(host: &Host, request: &Request) -> Response {
     let Some(path) = request.path.strip_prefix("/api2/json") else {
         if request.path.starts_with("/api2/") {
-            return failure(&crate::modelled::not_modelled_error(host, &format!("{} {}", request.method, request.path)));
+            return failure(&crate::modelled::not_modelled_error(
+                host,
+                &format!("{} {}", request.method, request.path),
+            ));
         }
         return page(request);
     };

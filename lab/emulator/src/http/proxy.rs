@@ -4,7 +4,7 @@
 use std::io::Write;
 
 use super::client::{self, ClientError};
-use super::message::{self, Response, JSON, Request, failure};
+use super::message::{self, JSON, Request, Response, failure};
 use crate::api::ApiError;
 use crate::certificates;
 use crate::corosync;
@@ -32,17 +32,20 @@ pub fn address_of(host: &Host, node: &str) -> Result<String, ApiError> {
 }
 
 fn send_upstream(host: &Host, node: &str, address: &str, request: &Request) -> Result<Response, ClientError> {
-    let proxy_error = |status: u16, message: String| ClientError { status, message, ..ClientError::default() };
-    let certificate_error = || proxy_error(596, "error:0A000086:SSL routines::certificate verify failed".to_owned());
+    let proxy_error =
+        |status: u16, message: String| ClientError { status, message, ..ClientError::default() };
+    let certificate_error =
+        || proxy_error(596, "error:0A000086:SSL routines::certificate verify failed".to_owned());
     let expected_fingerprint = certificates::node_fingerprint(host, node).map_err(|_| certificate_error())?;
-    let mut stream = client::open(address, Some(&expected_fingerprint)).map_err(|error| match error.status {
-        596 => certificate_error(),
-        // Extract the reason from "Can't connect to X:8006 (reason)".
-        _ => proxy_error(
-            595,
-            error.message.rsplit('(').next().unwrap_or_default().trim_end_matches(')').to_owned(),
-        ),
-    })?;
+    let mut stream =
+        client::open(address, Some(&expected_fingerprint)).map_err(|error| match error.status {
+            596 => certificate_error(),
+            // Extract the reason from "Can't connect to X:8006 (reason)".
+            _ => proxy_error(
+                595,
+                error.message.rsplit('(').next().unwrap_or_default().trim_end_matches(')').to_owned(),
+            ),
+        })?;
     let target = match request.query.as_str() {
         "" => request.path.clone(),
         query => format!("{}?{query}", request.path),

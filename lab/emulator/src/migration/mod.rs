@@ -22,7 +22,8 @@ pub struct Options {
 
 /// Storage types that are always shared, regardless of their configuration.
 const SHARED_TYPES: [&str; 7] = ["iscsi", "nfs", "cifs", "rbd", "cephfs", "iscsidirect", "pbs"];
-const DISK_KEYS: [&str; 9] = ["scsi", "sata", "ide", "virtio", "efidisk", "tpmstate", "mp", "rootfs", "unused"];
+const DISK_KEYS: [&str; 9] =
+    ["scsi", "sata", "ide", "virtio", "efidisk", "tpmstate", "mp", "rootfs", "unused"];
 
 /// Runs the checks that precede the migration task. `allows_running` is true if the request allows a running guest to
 /// be migrated.
@@ -80,7 +81,8 @@ fn volumes(config: &str) -> Vec<Volume<'_>> {
     let mut parsed = Vec::new();
     for line in config.lines() {
         is_in_snapshot |= line.starts_with('[') && line != "[PENDING]";
-        let Some((key, value)) = line.split_once(": ").filter(|(key, _)| DISK_KEYS.contains(&kind(key))) else {
+        let Some((key, value)) = line.split_once(": ").filter(|(key, _)| DISK_KEYS.contains(&kind(key)))
+        else {
             continue;
         };
         let path = value.split(',').next().unwrap_or_default().trim_start_matches("file=");
@@ -213,7 +215,8 @@ fn scan_volumes(host: &Host, guest: &Guest, options: Options, log: &Log<'_>) -> 
     let is_online = !guest.is_container && guests::is_running(host, guest.id);
     let mut problems = Vec::new();
     for volume in &volumes(&guest.config) {
-        let storage = volume.storage.and_then(|id| configured_storages.iter().find(|storage| storage.name == id));
+        let storage =
+            volume.storage.and_then(|id| configured_storages.iter().find(|storage| storage.name == id));
         if storage.is_some_and(is_shared) {
             continue;
         }
@@ -267,7 +270,8 @@ fn start_error_on(host: &Host, guest: &Guest, target: &str) -> Option<String> {
         format!("UserKnownHostsFile=/etc/pve/nodes/{target}/ssh_known_hosts"),
     );
     let (login, paths) = (format!("root@{address}"), required.iter().map(|(path, _)| path.as_str()));
-    let options = ["-o", "BatchMode=yes", "-o", &alias, "-o", &known_hosts_option, "-o", "GlobalKnownHostsFile=none"];
+    let options =
+        ["-o", "BatchMode=yes", "-o", &alias, "-o", &known_hosts_option, "-o", "GlobalKnownHostsFile=none"];
     let command = ["ls", "-d"].into_iter().chain(paths).collect::<Vec<_>>().join(" ");
     let output = host.run(&[&["ssh"], &options[..], &[&login, &command]].concat());
     if output.status == 255 {
@@ -346,7 +350,11 @@ mod tests {
         fn run(&self, argv: &[&str], _: Option<&[u8]>) -> Output {
             let has_bridge = argv.last().is_some_and(|command| command.contains("/vmbr0"));
             let stdout = if has_bridge { "/sys/class/net/vmbr0\n" } else { "" };
-            Output { status: if has_bridge { 0 } else { 2 }, stdout: stdout.to_owned(), stderr: String::new() }
+            Output {
+                status: if has_bridge { 0 } else { 2 },
+                stdout: stdout.to_owned(),
+                stderr: String::new(),
+            }
         }
 
         fn run_interactive(&self, argv: &[&str]) -> Output {
@@ -430,7 +438,10 @@ mod tests {
             ),
         ] {
             let (output, on_source, on_target) = run_migration(is_container, &config, with_disks);
-            assert!(output.contains(text) && on_source && !on_target, "{config}: {output} {on_source} {on_target}");
+            assert!(
+                output.contains(text) && on_source && !on_target,
+                "{config}: {output} {on_source} {on_target}"
+            );
         }
         let (output, on_source, _) = run_migration(false, "scsi0: thin:vm-100-disk-0\n", Options::default());
         assert!(output.contains("without with-local-disks option") && on_source);
@@ -455,7 +466,8 @@ mod tests {
 
     #[test]
     fn container_ends_up_stopped_on_a_target_that_lacks_its_bridge() {
-        let (output, on_source, on_target) = run_migration(true, "net0: name=eth0,bridge=vmbr7\n", Options::default());
+        let (output, on_source, on_target) =
+            run_migration(true, "net0: name=eth0,bridge=vmbr7\n", Options::default());
         assert!(
             output.contains("start container on target node failed") && !on_source && !on_target,
             "{output}"

@@ -352,7 +352,8 @@ impl Cfs {
                 (true, true) => Some(self.address.clone()),
                 (true, false) => self.shared_store().ok().and_then(|store| store.address_if_running(name)),
             };
-            let member = Member { id: *id, is_online: live_address.is_some(), address: live_address.or(last_address) };
+            let member =
+                Member { id: *id, is_online: live_address.is_some(), address: live_address.or(last_address) };
             members.insert(name.clone(), member);
         }
         if members != state.members {

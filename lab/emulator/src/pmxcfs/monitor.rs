@@ -100,7 +100,8 @@ fn track_state(cfs: &Cfs, events: &Receiver<()>) {
             }
             next_quorum_poll = Instant::now() + time_since_event.min(MAX_QUORUM_POLL_INTERVAL);
         }
-        next_poll = Instant::now() + if time_since_event < FAST_POLL_PERIOD { FAST_POLL_INTERVAL } else { SLOW_POLL_INTERVAL };
+        next_poll = Instant::now()
+            + if time_since_event < FAST_POLL_PERIOD { FAST_POLL_INTERVAL } else { SLOW_POLL_INTERVAL };
     }
 }
 

@@ -32,7 +32,10 @@ pub struct CfsFuse {
 fn virtual_names() -> impl Iterator<Item = (u64, Object, &'static str)> {
     let files = virtual_files::FILES.iter().map(|&(name, mode)| (Object::File(name, mode), name));
     let links = virtual_files::link_names().map(|name| (Object::Link(name), name));
-    files.chain(links).enumerate().map(|(index, (object, name))| (FIRST_VIRTUAL_INODE + index as u64, object, name))
+    files
+        .chain(links)
+        .enumerate()
+        .map(|(index, (object, name))| (FIRST_VIRTUAL_INODE + index as u64, object, name))
 }
 
 pub(super) fn object(ino: INodeNo) -> Option<Object> {
@@ -140,7 +143,11 @@ impl CfsFuse {
 
     /// Resolves the parent inode and name of an entry that is to be created, moved or removed. The names of virtual
     /// files are reserved.
-    pub(super) fn resolve_entry<'a>(&self, parent: INodeNo, name: &'a OsStr) -> Result<(u64, &'a str), Errno> {
+    pub(super) fn resolve_entry<'a>(
+        &self,
+        parent: INodeNo,
+        name: &'a OsStr,
+    ) -> Result<(u64, &'a str), Errno> {
         let name = name.to_str().ok_or(Errno::EINVAL)?;
         if parent == INodeNo::ROOT && virtual_names().any(|(_, _, virtual_name)| virtual_name == name) {
             return Err(Errno::EACCES);
@@ -148,7 +155,12 @@ impl CfsFuse {
         Ok((tree_inode(parent)?, name))
     }
 
-    pub(super) fn create_entry(&self, parent: INodeNo, name: &OsStr, is_directory: bool) -> Result<FileAttr, Errno> {
+    pub(super) fn create_entry(
+        &self,
+        parent: INodeNo,
+        name: &OsStr,
+        is_directory: bool,
+    ) -> Result<FileAttr, Errno> {
         let (directory, name) = self.resolve_entry(parent, name)?;
         let inode = self
             .cfs

@@ -37,8 +37,10 @@ pub trait Backend {
 
 /// Returns the address that a node has on a link in all transcripts.
 pub fn address(node: &str, link: u8) -> String {
-    let number: u8 =
-        node.strip_prefix("pve").and_then(|number| number.parse().ok()).expect("node names have the form pveN");
+    let number: u8 = node
+        .strip_prefix("pve")
+        .and_then(|number| number.parse().ok())
+        .expect("node names have the form pveN");
     format!("10.{}.0.{}", 88 + link, 10 + number)
 }
 

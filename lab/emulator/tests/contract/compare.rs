@@ -47,7 +47,10 @@ pub fn run(backend: &dyn Backend, issued: &mut IssuedValues, transcript: &Transc
         }
         Transport::Https(request) => https(backend, issued, transcript, &request),
         Transport::Other => {
-            panic!("{}: this recording is not a single command and cannot be replayed: list it in not_modelled.txt", transcript.path)
+            panic!(
+                "{}: this recording is not a single command and cannot be replayed: list it in not_modelled.txt",
+                transcript.path
+            )
         }
     };
     issued.remember(&outcome);
@@ -113,9 +116,17 @@ fn exchange(backend: &dyn Backend, address: &str, request: &str) -> Outcome {
     Outcome { exit: format!("HTTP {status}"), stdout: head.replace('\r', ""), stderr: body.to_owned() }
 }
 
-fn https(backend: &dyn Backend, issued: &mut IssuedValues, transcript: &Transcript, request: &str) -> Outcome {
+fn https(
+    backend: &dyn Backend,
+    issued: &mut IssuedValues,
+    transcript: &Transcript,
+    request: &str,
+) -> Outcome {
     let host = Regex::new(r"(?m)^Host: (.+)$").expect("valid regex");
-    let host = host.captures(request).map(|captures| captures[1].to_owned()).expect("every request has a Host header");
+    let host = host
+        .captures(request)
+        .map(|captures| captures[1].to_owned())
+        .expect("every request has a Host header");
     let (head, body) = request.split_once("\n\n").unwrap_or((request.trim_end_matches('\n'), ""));
     let mut head = substitute(backend, issued, head);
     let body = substitute(backend, issued, body);
@@ -170,7 +181,8 @@ pub fn fingerprint(backend: &dyn Backend, host: &str) -> Option<String> {
 
 /// Substitutes the current fingerprints, token secrets and task IDs into a recorded command or request.
 fn substitute(backend: &dyn Backend, issued: &IssuedValues, text: &str) -> String {
-    let fingerprint_pattern = Regex::new(r"(?i)(?:[0-9a-f]{2}(?::|%3A)){31}[0-9a-f]{2}").expect("valid regex");
+    let fingerprint_pattern =
+        Regex::new(r"(?i)(?:[0-9a-f]{2}(?::|%3A)){31}[0-9a-f]{2}").expect("valid regex");
     let target = Regex::new(r"(?:pvecm add |hostname[= ])(\S+?)(?:[& ]|$)").expect("valid regex");
     let mut text = text.to_owned();
     if let (Some(matched), Some(host)) = (fingerprint_pattern.find(&text), target.captures(&text)) {
@@ -213,7 +225,8 @@ impl IssuedValues {
         let task = Regex::new(r"UPID:(\w+):\w+:\w+:\w+:(\w+):").expect("valid regex");
         for text in [&outcome.stdout, &outcome.stderr] {
             for captures in task.captures_iter(text) {
-                self.tasks.insert(format!("{} {}", &captures[1], &captures[2]), captures[0].replace(':', "%3A"));
+                self.tasks
+                    .insert(format!("{} {}", &captures[1], &captures[2]), captures[0].replace(':', "%3A"));
             }
         }
         if let Ok(value) = serde_json::from_str::<serde_json::Value>(&outcome.stdout)

@@ -75,9 +75,11 @@ pub fn install(root: &Path, node: &str) {
     ] {
         symlink(target, root.join(link)).expect("writable temporary directory");
     }
-    fs::set_permissions(root.join("tmp"), fs::Permissions::from_mode(0o1777)).expect("writable temporary directory");
+    fs::set_permissions(root.join("tmp"), fs::Permissions::from_mode(0o1777))
+        .expect("writable temporary directory");
     for directory in ["root", "root/.ssh"] {
-        fs::set_permissions(root.join(directory), fs::Permissions::from_mode(0o700)).expect("writable temporary directory");
+        fs::set_permissions(root.join(directory), fs::Permissions::from_mode(0o700))
+            .expect("writable temporary directory");
     }
     // Accounts, name services, libraries and terminals are copied from this host.
     for name in [
@@ -91,7 +93,8 @@ pub fn install(root: &Path, node: &str) {
         "security",
         "login.defs",
     ] {
-        let copy_status = Command::new("cp").arg("-a").arg(format!("/etc/{name}")).arg(root.join("etc")).status();
+        let copy_status =
+            Command::new("cp").arg("-a").arg(format!("/etc/{name}")).arg(root.join("etc")).status();
         assert!(copy_status.is_ok_and(|status| status.success()), "cannot copy /etc/{name}");
     }
     let address = address(node, 0);
@@ -118,7 +121,8 @@ pub fn install(root: &Path, node: &str) {
         fs::write(root.join(path), text).expect("writable temporary directory");
     }
     for path in ["root/.ssh/authorized_keys", "etc/shadow"] {
-        fs::set_permissions(root.join(path), fs::Permissions::from_mode(0o600)).expect("writable temporary directory");
+        fs::set_permissions(root.join(path), fs::Permissions::from_mode(0o600))
+            .expect("writable temporary directory");
     }
     for directory in ["ssh_config.d", "sshd_config.d"] {
         fs::create_dir(root.join("etc/ssh").join(directory)).expect("writable temporary directory");
@@ -130,7 +134,10 @@ pub fn install(root: &Path, node: &str) {
             .args(["-q", "-t", kind, "-b", bits, "-N", "", "-C", &comment, "-f"])
             .arg(file)
             .status();
-        assert!(keygen_status.is_ok_and(|status| status.success()), "ssh-keygen failed to generate a host key");
+        assert!(
+            keygen_status.is_ok_and(|status| status.success()),
+            "ssh-keygen failed to generate a host key"
+        );
     }
 }
 

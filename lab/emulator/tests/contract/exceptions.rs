@@ -28,7 +28,9 @@ impl Exceptions {
         let lines = text.lines().filter(|line| !line.is_empty() && !line.starts_with('#'));
         Exceptions(
             lines
-                .map(|line| Line::parse(line).unwrap_or_else(|| panic!("not_modelled.txt: invalid line {line:?}")))
+                .map(|line| {
+                    Line::parse(line).unwrap_or_else(|| panic!("not_modelled.txt: invalid line {line:?}"))
+                })
                 .collect(),
         )
     }

@@ -9,9 +9,9 @@ mod backend;
 mod compare;
 mod containers;
 mod disk;
+mod exceptions;
 mod fakes;
 mod https;
-mod exceptions;
 mod namespaces;
 mod normalise;
 mod scenarios;
@@ -25,7 +25,7 @@ use std::process::ExitCode;
 use std::sync::Mutex;
 use std::time::Instant;
 
-use exceptions::{Kind, Exceptions};
+use exceptions::{Exceptions, Kind};
 use session::{Session, Verdict};
 
 fn main() -> ExitCode {
@@ -57,7 +57,10 @@ fn main() -> ExitCode {
 }
 
 /// Runs the scenarios: one at a time in the lab, of which there is only one, or one per processor in namespaces.
-fn run_scenarios(selected: &[&scenarios::Scenario], exceptions: &Exceptions) -> (BTreeMap<String, Verdict>, Vec<String>) {
+fn run_scenarios(
+    selected: &[&scenarios::Scenario],
+    exceptions: &Exceptions,
+) -> (BTreeMap<String, Verdict>, Vec<String>) {
     let in_lab = std::env::var_os("PVE_LAB").is_some();
     let workers = if in_lab { 1 } else { std::thread::available_parallelism().map_or(1, usize::from) };
     let disks = namespaces::DiskCache::default();
@@ -129,7 +132,8 @@ fn report(verdicts: &BTreeMap<String, Verdict>, findings: &[String], exceptions:
         println!("\n{finding}");
     }
     let matching = verdicts.values().filter(|verdict| matches!(verdict, Verdict::Matches)).count();
-    let known_to_differ = verdicts.values().filter(|verdict| matches!(verdict, Verdict::KnownToDiffer)).count();
+    let known_to_differ =
+        verdicts.values().filter(|verdict| matches!(verdict, Verdict::KnownToDiffer)).count();
     let total = transcript::all().len();
     let count_of = |kind| transcript::all().iter().filter(|path| exceptions.kind(path) == Some(kind)).count();
     println!(

@@ -92,7 +92,8 @@ struct Node {
 
 impl<'a> Namespaces<'a> {
     pub fn new(disks: &'a DiskCache) -> Namespaces<'a> {
-        let directory = tempfile::Builder::new().prefix("pve-contract").tempdir().expect("writable temporary directory");
+        let directory =
+            tempfile::Builder::new().prefix("pve-contract").tempdir().expect("writable temporary directory");
         for name in ["shared", "fabric", "bin"] {
             fs::create_dir(directory.path().join(name)).expect("writable temporary directory");
         }
@@ -146,8 +147,10 @@ impl Backend for Namespaces<'_> {
     fn mark_ready(&mut self, node: &str) {
         let mut disks = self.disks.lock();
         if !disks.contains_key(node) {
-            let disk =
-                tempfile::Builder::new().prefix("pve-contract-disk").tempdir().expect("writable temporary directory");
+            let disk = tempfile::Builder::new()
+                .prefix("pve-contract-disk")
+                .tempdir()
+                .expect("writable temporary directory");
             copy(&self.root(node), disk.path());
             disks.insert(node.to_owned(), disk);
         }

@@ -13,7 +13,11 @@ const TEXT_PATTERNS: &[(&str, &str, &str)] = &[
     (r"(?:[0-9A-F]{2}:){31}[0-9A-F]{2}", "<FINGERPRINT>", "each node generates its own certificate"),
     (r"SHA256:[A-Za-z0-9+/]{43}", "<HOST KEY>", "each node generates its own SSH keys"),
     (r"ssh-(?:rsa|ed25519) AAAA[A-Za-z0-9+/=]+", "<SSH KEY>", "each node generates its own SSH keys"),
-    (r"PVE:([a-z@]+):[0-9A-F]{8}::[A-Za-z0-9+/=]+", "PVE:$1:<TICKET>", "a ticket contains a time and a signature"),
+    (
+        r"PVE:([a-z@]+):[0-9A-F]{8}::[A-Za-z0-9+/=]+",
+        "PVE:$1:<TICKET>",
+        "a ticket contains a time and a signature",
+    ),
     (r"[0-9A-F]{8}:[A-Za-z0-9+/]{43}", "<CSRF TOKEN>", "a token contains a time and a signature"),
     (
         r"[0-9a-f]{8}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{12}",
@@ -36,7 +40,11 @@ const TEXT_PATTERNS: &[(&str, &str, &str)] = &[
         "depends on the current time",
     ),
     (r"\b(?:1[6-9]|2[0-9])\d{8}\b(?:\.\d+)?", "<SECONDS>", "depends on the current time"),
-    (r"[A-Z][a-z]{2} [ 0-9]\d  ?(?:\d\d:\d\d| ?\d{4})", "<DATE>", "dates printed by ls depend on the current time"),
+    (
+        r"[A-Z][a-z]{2} [ 0-9]\d  ?(?:\d\d:\d\d| ?\d{4})",
+        "<DATE>",
+        "dates printed by ls depend on the current time",
+    ),
     (r"(?m)^total \d+$", "total <BLOCKS>", "block counts depend on the node's underlying file system"),
     (
         r"(?m)^([bcdlps-][rwxsStT-]{9}) +\d+ +(\S+) +(\S+) +\d+ (<DATE>)",
@@ -69,11 +77,7 @@ const TEXT_PATTERNS: &[(&str, &str, &str)] = &[
         "$1<RING>",
         "corosync counts membership changes since the cluster was created",
     ),
-    (
-        r#""(pid|pstart|starttime|endtime)" ?: ?\d+"#,
-        r#""$1": <NUMBER>"#,
-        "PIDs are assigned by the kernel",
-    ),
+    (r#""(pid|pstart|starttime|endtime)" ?: ?\d+"#, r#""$1": <NUMBER>"#, "PIDs are assigned by the kernel"),
     (r"\[\d+(?:\.\d+)? ms\]|: \d+\.\d ms each", "<TIME>", "depends on the speed of the host"),
     (
         r"\.fuse_hidden[0-9a-f]+",
@@ -236,7 +240,10 @@ const UNORDERED: &[&str] = &["content"];
 type Rules = Vec<(Regex, &'static str)>;
 
 fn compile(rules: &[(&str, &'static str, &str)]) -> Rules {
-    rules.iter().map(|(pattern, replacement, _)| (Regex::new(pattern).expect("valid regex"), *replacement)).collect()
+    rules
+        .iter()
+        .map(|(pattern, replacement, _)| (Regex::new(pattern).expect("valid regex"), *replacement))
+        .collect()
 }
 
 static TEXT_RULES: LazyLock<Rules> = LazyLock::new(|| compile(TEXT_PATTERNS));
@@ -249,7 +256,11 @@ static COUNTER_RULES: LazyLock<Rules> = LazyLock::new(|| compile(COUNTER_PATTERN
 /// Reduces an outcome to the parts that must match.
 pub fn outcome(path: &str, outcome: &Outcome) -> Outcome {
     let normalised = |text: &str| normalise_stream(path, text);
-    Outcome { exit: outcome.exit.clone(), stdout: normalised(&outcome.stdout), stderr: normalised(&outcome.stderr) }
+    Outcome {
+        exit: outcome.exit.clone(),
+        stdout: normalised(&outcome.stdout),
+        stderr: normalised(&outcome.stderr),
+    }
 }
 
 fn normalise_stream(path: &str, text: &str) -> String {
@@ -282,7 +293,9 @@ fn normalise_stream(path: &str, text: &str) -> String {
 }
 
 fn apply(rules: &Rules, text: String) -> String {
-    rules.iter().fold(text, |text, (pattern, replacement)| pattern.replace_all(&text, *replacement).into_owned())
+    rules
+        .iter()
+        .fold(text, |text, (pattern, replacement)| pattern.replace_all(&text, *replacement).into_owned())
 }
 
 /// Normalises lines that are JSON documents of their own, as in the combined output of several commands.

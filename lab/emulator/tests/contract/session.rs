@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use crate::backend::{Backend, address};
 use crate::compare::{self, IssuedValues, fingerprint, run_ok, shell, wait_until};
-use crate::exceptions::{Kind, Exceptions};
+use crate::exceptions::{Exceptions, Kind};
 use crate::normalise;
 use crate::transcript::{Outcome, Transcript, all, glob_matches};
 
@@ -66,7 +66,9 @@ impl<'a> Session<'a> {
     fn compare(&mut self, path: &str, timeout: Duration, advance: impl Fn(&Self)) {
         match self.exceptions.kind(path) {
             Some(Kind::NeedsRealPrograms) if !self.backend.uses_real_programs() => return,
-            Some(Kind::OutOfScope) => panic!("{path} is listed as \"outside\" in not_modelled.txt, but a scenario replays it"),
+            Some(Kind::OutOfScope) => {
+                panic!("{path} is listed as \"outside\" in not_modelled.txt, but a scenario replays it")
+            }
             _ => {}
         }
         let transcript = Transcript::load(path);
@@ -86,9 +88,9 @@ impl<'a> Session<'a> {
         let verdict = match (actual == recorded, is_listed) {
             (true, false) => Verdict::Matches,
             (false, true) => Verdict::KnownToDiffer,
-            (true, true) => {
-                Verdict::Mismatch("matches, but not_modelled.txt lists it as \"deviates\": remove that entry".into())
-            }
+            (true, true) => Verdict::Mismatch(
+                "matches, but not_modelled.txt lists it as \"deviates\": remove that entry".into(),
+            ),
             (false, false) => Verdict::Mismatch(difference(&recorded, &actual)),
         };
         // Print the verdict immediately, so that an interrupted run still shows its results.
@@ -191,7 +193,8 @@ impl<'a> Session<'a> {
 
     /// Turns the emulation of PVE's delays on or off for these nodes.
     pub fn set_delays(&self, nodes: &[&str], is_enabled: bool) {
-        let command = if is_enabled { "rm /var/lib/pve-lab/delays" } else { "echo off >/var/lib/pve-lab/delays" };
+        let command =
+            if is_enabled { "rm /var/lib/pve-lab/delays" } else { "echo off >/var/lib/pve-lab/delays" };
         nodes.iter().for_each(|node| drop(self.run_ok(node, command)));
     }
 
@@ -216,9 +219,15 @@ fn check_sensitivity(path: &str, raw: &Outcome, recorded: &Outcome) {
         "{path}: the comparison does not detect a different exit status"
     );
     let extra = format!("{}extra\n", raw.stdout);
-    assert!(is_detected(Outcome { stdout: extra, ..raw.clone() }), "{path}: the comparison does not detect an extra line");
+    assert!(
+        is_detected(Outcome { stdout: extra, ..raw.clone() }),
+        "{path}: the comparison does not detect an extra line"
+    );
     let extra = format!("{}extra\n", raw.stderr);
-    assert!(is_detected(Outcome { stderr: extra, ..raw.clone() }), "{path}: the comparison does not detect an extra line");
+    assert!(
+        is_detected(Outcome { stderr: extra, ..raw.clone() }),
+        "{path}: the comparison does not detect an extra line"
+    );
     let lines: Vec<&str> = raw.stdout.split_inclusive('\n').collect();
     for removed_index in (0..lines.len()).filter(|index| !lines[*index].trim().is_empty()).take(30) {
         let rest = [&lines[..removed_index], &lines[removed_index + 1..]].concat().concat();
@@ -249,14 +258,21 @@ fn difference(recorded: &Outcome, actual: &Outcome) -> String {
             continue;
         }
         out.push_str(&format!("  {name}:\n"));
-        let (recorded_lines, actual_lines): (Vec<&str>, Vec<&str>) = (recorded.lines().collect(), actual.lines().collect());
+        let (recorded_lines, actual_lines): (Vec<&str>, Vec<&str>) =
+            (recorded.lines().collect(), actual.lines().collect());
         let common_prefix = recorded_lines.iter().zip(&actual_lines).take_while(|(a, b)| a == b).count();
-        let common_suffix =
-            recorded_lines[common_prefix..].iter().rev().zip(actual_lines[common_prefix..].iter().rev()).take_while(|(a, b)| a == b).count();
+        let common_suffix = recorded_lines[common_prefix..]
+            .iter()
+            .rev()
+            .zip(actual_lines[common_prefix..].iter().rev())
+            .take_while(|(a, b)| a == b)
+            .count();
         recorded_lines[..recorded_lines.len() - common_suffix][common_prefix..]
             .iter()
             .for_each(|line| out.push_str(&format!("    - {line}\n")));
-        actual_lines[..actual_lines.len() - common_suffix][common_prefix..].iter().for_each(|line| out.push_str(&format!("    + {line}\n")));
+        actual_lines[..actual_lines.len() - common_suffix][common_prefix..]
+            .iter()
+            .for_each(|line| out.push_str(&format!("    + {line}\n")));
         if recorded_lines == actual_lines {
             let end = |text: &str| format!("{:?}", text.chars().rev().take(20).collect::<Vec<_>>());
             out.push_str(&format!(

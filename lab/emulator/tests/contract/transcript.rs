@@ -95,7 +95,10 @@ impl Transcript {
     }
 
     pub fn section(&self, name: &str) -> Option<&str> {
-        self.sections.iter().find(|(section_name, _)| section_name.starts_with(name)).map(|(_, text)| text.as_str())
+        self.sections
+            .iter()
+            .find(|(section_name, _)| section_name.starts_with(name))
+            .map(|(_, text)| text.as_str())
     }
 
     pub fn transport(&self) -> Transport {
@@ -166,7 +169,9 @@ pub fn glob_matches(pattern: &str, path: &str) -> bool {
     match pattern.split_once('*') {
         None => pattern == path,
         Some((prefix, rest)) => path.strip_prefix(prefix).is_some_and(|remainder| {
-            (0..=remainder.len()).filter(|index| remainder.is_char_boundary(*index)).any(|index| glob_matches(rest, &remainder[index..]))
+            (0..=remainder.len())
+                .filter(|index| remainder.is_char_boundary(*index))
+                .any(|index| glob_matches(rest, &remainder[index..]))
         }),
     }
 }

@@ -29,7 +29,12 @@ fn run(args: &Args, is_check: bool) -> Result<Outcome> {
     let _lock = (!is_check).then(|| lock::acquire(&directory)).transpose()?;
     match args.state.as_str() {
         "present" => start(is_check, args, &directory, inventory.as_deref(), existing_inventory),
-        _ => remove(is_check, args.force, &directory, inventory.as_deref().filter(|_| existing_inventory.is_some())),
+        _ => remove(
+            is_check,
+            args.force,
+            &directory,
+            inventory.as_deref().filter(|_| existing_inventory.is_some()),
+        ),
     }
 }
 
@@ -84,8 +89,10 @@ fn start(
     let outcome = outcome(is_check, &changes, "the lab is running")
         .with("inventory", inventory.unwrap_or(lab.inventory()));
     let warning = |node: Node| {
-        format!("{node} has different packages or was built from another release: take the lab down and start it again \
-             to rebuild the node")
+        format!(
+            "{node} has different packages or was built from another release: take the lab down and start it again \
+             to rebuild the node"
+        )
     };
     Ok(outdated_nodes.into_iter().map(warning).fold(outcome, Outcome::warn))
 }
@@ -94,8 +101,14 @@ fn gather(lab: &Lab<'_>) -> Result<Vec<ExistingNode>> {
     let running = Lab::running()?;
     let standalone = lab.standalone(&running)?;
     let inspect_node = |node: Node| {
-        let is_up = running.contains(&node) && lab.fault_state_is(node, &Fault::CableUnplugged(None), false)?;
-        Ok(ExistingNode { node, disks: lab.disks().count(node), is_up, is_standalone: standalone.contains(&node) })
+        let is_up =
+            running.contains(&node) && lab.fault_state_is(node, &Fault::CableUnplugged(None), false)?;
+        Ok(ExistingNode {
+            node,
+            disks: lab.disks().count(node),
+            is_up,
+            is_standalone: standalone.contains(&node),
+        })
     };
     Lab::nodes()?.into_iter().map(inspect_node).collect()
 }
@@ -131,7 +144,10 @@ fn outcome(is_check: bool, changes: &[Change], unchanged_msg: &str) -> Outcome {
 fn read_lab_inventory(path: &Path) -> Result<Option<String>> {
     match fs::read_to_string(path) {
         Ok(text) if text.starts_with(INVENTORY_HEADER) => Ok(Some(text)),
-        Ok(_) => bail!("{} was not written by the lab: specify a different file for the lab's inventory", path.display()),
+        Ok(_) => bail!(
+            "{} was not written by the lab: specify a different file for the lab's inventory",
+            path.display()
+        ),
         Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
         Err(error) => Err(error).with_context(|| format!("can't read {}", path.display())),
     }

@@ -26,16 +26,26 @@ pub(super) fn describe(changes: &[Change], is_check: bool) -> String {
 }
 
 /// Returns the required changes, one entry per kind. Fails if a node would have to be removed or recreated.
-pub(super) fn plan(current: &[ExistingNode], nodes: &[Node], disks: u8, is_cluster: bool) -> Result<Vec<Change>> {
+pub(super) fn plan(
+    current: &[ExistingNode],
+    nodes: &[Node],
+    disks: u8,
+    is_cluster: bool,
+) -> Result<Vec<Change>> {
     const REMEDY: &str = "take the lab down first, or use a different lab number";
     if let Some(surplus) = current.iter().find(|existing| !nodes.contains(&existing.node)) {
         bail!("the lab contains {}, but only {} nodes were requested: {REMEDY}", surplus.node, nodes.len());
     }
     if let Some(mismatched) = current.iter().find(|existing| existing.disks != disks) {
-        bail!("{} has {} disks, but the requested number is {disks}: {REMEDY}", mismatched.node, mismatched.disks);
+        bail!(
+            "{} has {} disks, but the requested number is {disks}: {REMEDY}",
+            mismatched.node,
+            mismatched.disks
+        );
     }
     let change_for = |verb: [&'static str; 2], applies: &dyn Fn(Option<&ExistingNode>) -> bool| {
-        let affected = nodes.iter().filter(|node| applies(current.iter().find(|existing| existing.node == **node)));
+        let affected =
+            nodes.iter().filter(|node| applies(current.iter().find(|existing| existing.node == **node)));
         let names: Vec<String> = affected.map(|node| node.name()).collect();
         (!names.is_empty()).then(|| Change(verb, names.join(", ")))
     };
@@ -44,7 +54,9 @@ pub(super) fn plan(current: &[ExistingNode], nodes: &[Node], disks: u8, is_clust
         change_for(["restore power and network on", "restored power and network on"], &|current| {
             current.is_some_and(|existing| !existing.is_up)
         }),
-        change_for(["set up clustering on"; 2], &|current| is_cluster && current.is_none_or(|existing| existing.is_standalone)),
+        change_for(["set up clustering on"; 2], &|current| {
+            is_cluster && current.is_none_or(|existing| existing.is_standalone)
+        }),
     ];
     Ok(changes.into_iter().flatten().collect())
 }
@@ -81,7 +93,10 @@ mod tests {
     fn a_plan_that_would_remove_or_recreate_a_node_is_refused() {
         let error_for =
             |count, disks| plan(&members(3), &Node::first(count), disks, true).unwrap_err().to_string();
-        assert!(error_for(2, 0).starts_with("the lab contains pve3, but only 2 nodes were requested: take the lab down"));
+        assert!(
+            error_for(2, 0)
+                .starts_with("the lab contains pve3, but only 2 nodes were requested: take the lab down")
+        );
         assert!(error_for(3, 1).starts_with("pve1 has 0 disks, but the requested number is 1"));
     }
 }

@@ -61,8 +61,12 @@ const TABLE: Spec = Spec {
     examples: EXAMPLES,
     returns: &[
         MSG,
-        Ret::new("inventory", Kind::Str, &["The path of the inventory. The nodes are in the group C(proxmox_nodes)."])
-            .returned("when O(state=present)"),
+        Ret::new(
+            "inventory",
+            Kind::Str,
+            &["The path of the inventory. The nodes are in the group C(proxmox_nodes)."],
+        )
+        .returned("when O(state=present)"),
     ],
     notes: &[
         "systemd, sshd, corosync and Ceph are real. The Proxmox VE layer is emulated, and any call that the emulator \

@@ -48,7 +48,10 @@ fn fault_from_args(args: &Args) -> Result<Fault> {
         ("vmid", args.vmid.is_some(), "guest_stuck"),
     ];
     for (option, is_given, fault_name) in fault_options {
-        ensure!(!is_given || args.fault == fault_name, "option {option:?} applies only to the fault {fault_name}: remove it");
+        ensure!(
+            !is_given || args.fault == fault_name,
+            "option {option:?} applies only to the fault {fault_name}: remove it"
+        );
     }
     Ok(match args.fault.as_str() {
         "power_off" => Fault::PowerOff,

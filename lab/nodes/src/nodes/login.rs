@@ -20,7 +20,9 @@ impl Lab<'_> {
         std::thread::scope(|scope| {
             let logins: Vec<_> =
                 nodes.iter().map(|node| scope.spawn(|| self.verify_new_connection(*node, when))).collect();
-            logins.into_iter().try_for_each(|login| login.join().unwrap_or_else(|_| bail!("a login thread panicked")))
+            logins
+                .into_iter()
+                .try_for_each(|login| login.join().unwrap_or_else(|_| bail!("a login thread panicked")))
         })
     }
 

@@ -30,9 +30,15 @@ fn tokens(scene: &Scene<'_>, member: Node) -> Result<()> {
     };
     let first_token = succeed("issue", &["pve_token=issue", "pve_token_node=pve9", "pve_token_ttl=600"])?;
     let first_token = issued_token_id(&first_token)?;
-    ensure!(scene.sh(member, LIST_TOKEN_KEYS)?.contains(&first_token), "token {first_token} is missing from authorized_keys");
+    ensure!(
+        scene.sh(member, LIST_TOKEN_KEYS)?.contains(&first_token),
+        "token {first_token} is missing from authorized_keys"
+    );
     let listing = succeed("list", &[])?;
-    ensure!(listing.output.contains(&first_token) && !listing.output.contains("proxmox."), "the list omits the token or reveals its secret");
+    ensure!(
+        listing.output.contains(&first_token) && !listing.output.contains("proxmox."),
+        "the list omits the token or reveals its secret"
+    );
 
     // The reason for a failure must be shown even though task results are hidden.
     for (label, args, fragment) in [
@@ -42,12 +48,20 @@ fn tokens(scene: &Scene<'_>, member: Node) -> Result<()> {
         ("no-id", &["pve_token=revoke"], "pve_token_id"),
     ] {
         let run = play(label, args)?;
-        ensure!(!run.is_success && run.messages().contains(fragment), "{label} did not fail with the expected message: {}", run.messages());
+        ensure!(
+            !run.is_success && run.messages().contains(fragment),
+            "{label} did not fail with the expected message: {}",
+            run.messages()
+        );
     }
     let before = scene.sh(member, LIST_TOKEN_KEYS)?;
-    let rotated = issued_token_id(&succeed("rotate", &["pve_token=rotate", &format!("pve_token_id={first_token}")])?)?;
+    let rotated =
+        issued_token_id(&succeed("rotate", &["pve_token=rotate", &format!("pve_token_id={first_token}")])?)?;
     let after = scene.sh(member, LIST_TOKEN_KEYS)?;
-    ensure!(after.contains(&rotated) && !after.contains(&first_token), "the token was not rotated: the keys were {before} and are now {after}");
+    ensure!(
+        after.contains(&rotated) && !after.contains(&first_token),
+        "the token was not rotated: the keys were {before} and are now {after}"
+    );
     succeed("revoke", &["pve_token=revoke", &format!("pve_token_id={rotated}")])?;
     ensure_eq("keys after the last token was revoked", &String::new(), &scene.sh(member, LIST_TOKEN_KEYS)?)?;
     let pruned = succeed("prune", &["pve_token=prune"])?;
@@ -77,7 +91,8 @@ fn audit_logs(scene: &Scene<'_>, node: Node) -> Result<()> {
         let run = play(label)?;
         scene.sh(node, &format!("cp -p /root/trail {AUDIT_LOG}"))?;
         let failed_nodes: Vec<&String> = run.failed.keys().collect();
-        ensure_eq("nodes whose audit log fails verification", &vec![&node.name()], &failed_nodes).context(label)?;
+        ensure_eq("nodes whose audit log fails verification", &vec![&node.name()], &failed_nodes)
+            .context(label)?;
         ensure!(run.output.contains("does not follow"), "{label}: {}", run.output);
     }
     let restored = play("again")?;

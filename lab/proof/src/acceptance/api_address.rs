@@ -7,7 +7,7 @@ use anyhow::{Context, Result};
 
 use super::Scenario;
 use super::firewall::PVE_FIREWALL;
-use super::scene::{Scene, ensure_failed, ensure_refused, ensure_eq};
+use super::scene::{Scene, ensure_eq, ensure_failed, ensure_refused};
 use crate::lab::{LINKS, Node};
 use crate::wait;
 use xtask::command::Cmd;
@@ -47,10 +47,18 @@ fn address_fails_over(scene: &Scene<'_>) -> Result<()> {
     };
     edit_vrrp_block("-I")?;
     ensure_failed(&play("vrrp-blocked", &address).run()?, &["do not hear each other"])?;
-    ensure_eq("nodes that hold the address", &1, &networks()?.concat().matches(&format!("{address}/")).count())?;
+    ensure_eq(
+        "nodes that hold the address",
+        &1,
+        &networks()?.concat().matches(&format!("{address}/")).count(),
+    )?;
     let print_state = "systemctl show --value -p ActiveState -p UnitFileState sddc-pve-api-address | xargs";
     let states: Vec<String> = nodes.iter().map(|node| scene.sh(*node, print_state)).collect::<Result<_>>()?;
-    ensure_eq("keepalived", &"active enabled\ninactive disabled\ninactive disabled", &states.concat().trim())?;
+    ensure_eq(
+        "keepalived",
+        &"active enabled\ninactive disabled\ninactive disabled",
+        &states.concat().trim(),
+    )?;
     edit_vrrp_block("-D")?;
 
     enable_firewall(scene, &nodes)?;
@@ -59,13 +67,23 @@ fn address_fails_over(scene: &Scene<'_>) -> Result<()> {
         let rules = scene.sh(*node, "iptables -w -S PVEFW-HOST-IN | grep -cE -- '-p (112|vrrp) '")?;
         ensure_eq("number of VRRP rules", &"3", &rules.trim())?;
     }
-    ensure_eq("changes in the second run", &Vec::<String>::new(), &play("again", &address).succeed()?.changed)?;
+    ensure_eq(
+        "changes in the second run",
+        &Vec::<String>::new(),
+        &play("again", &address).succeed()?.changed,
+    )?;
     disable_firewall(scene, &nodes)?;
     ensure_eq("changes made by site.yml", &Vec::<String>::new(), &scene.site("site", &[])?.changed)?;
     let ca_file = scene.dir().join("ca.pem");
     fs::write(&ca_file, scene.sh(nodes[0], "cat /etc/pve/pve-root-ca.pem")?)?;
     let await_owner = |excluded: &str| -> Result<Node> {
-        let query = || Cmd::new("sh").args(["-c", PRINT_ADDRESS_OWNER, "ask", &address]).arg(&ca_file).arg(excluded).read();
+        let query = || {
+            Cmd::new("sh")
+                .args(["-c", PRINT_ADDRESS_OWNER, "ask", &address])
+                .arg(&ca_file)
+                .arg(excluded)
+                .read()
+        };
         let name = wait::until_ok(&format!("a node responds at {address}"), query)?;
         nodes
             .iter()
@@ -89,7 +107,10 @@ fn address_fails_over(scene: &Scene<'_>) -> Result<()> {
     // Simulate Proxmox VE renewing the node's certificate.
     let print_serial = "openssl x509 -in /etc/pve/local/pveproxy-ssl.pem -noout -serial";
     let renew = "pvecm updatecerts --force && systemctl start sddc-pve-api-certificate";
-    scene.sh(nodes[0], &format!("was=$({print_serial}) && {renew} && [ \"$was\" != \"$({print_serial})\" ]"))?;
+    scene.sh(
+        nodes[0],
+        &format!("was=$({print_serial}) && {renew} && [ \"$was\" != \"$({print_serial})\" ]"),
+    )?;
     scene.play("check.yml", "check").succeed()?;
 
     play("absent", "absent").succeed()?;

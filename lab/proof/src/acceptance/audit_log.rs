@@ -4,7 +4,7 @@
 use anyhow::{Result, ensure};
 use serde_json::json;
 
-use super::credentials::{issue_token, join_args, links, run_task, assert_join_refused};
+use super::credentials::{assert_join_refused, issue_token, join_args, links, run_task};
 use super::scene::{Scene, ensure_eq};
 use crate::lab::Node;
 
@@ -34,8 +34,13 @@ pub fn stays_verifiable(scene: &Scene<'_>) -> Result<()> {
     ] {
         scene.sh(node, break_log)?;
         let before = scene.baseline(&[member])?;
-        let outcome_of_join =
-            assert_join_refused(scene, label, joiner, &token, &["audit trail can't be written", "nothing was done"]);
+        let outcome_of_join = assert_join_refused(
+            scene,
+            label,
+            joiner,
+            &token,
+            &["audit trail can't be written", "nothing was done"],
+        );
         scene.sh(node, repair)?;
         outcome_of_join?;
         scene.ensure_unchanged(&before)?;
@@ -63,8 +68,14 @@ pub fn stays_verifiable(scene: &Scene<'_>) -> Result<()> {
     let files = scene.sh(member, &format!("ls {LOG}* | tr '\\n' ' '; stat -c '%a %U' {LOG}"))?;
     ensure_eq("audit log files", &format!("{LOG} {LOG}.1 {LOG}.2.gz {LOG}.3.gz 600 root\n"), &files)?;
     for (description, break_log) in [
-        ("an operation name changed in the current file", format!("sed -i '1s/issue_token/revoke_token/' {LOG}")),
-        ("an operation name changed in a rotated file", format!("sed -i '1s/issue_token/revoke_token/' {LOG}.1")),
+        (
+            "an operation name changed in the current file",
+            format!("sed -i '1s/issue_token/revoke_token/' {LOG}"),
+        ),
+        (
+            "an operation name changed in a rotated file",
+            format!("sed -i '1s/issue_token/revoke_token/' {LOG}.1"),
+        ),
         (
             "a compressed file changed",
             format!("gzip -dc {LOG}.2.gz | sed '1s/_token/_thing/' | gzip >/root/x; cat /root/x >{LOG}.2.gz"),
@@ -72,8 +83,10 @@ pub fn stays_verifiable(scene: &Scene<'_>) -> Result<()> {
         ("a compressed file removed", format!("rm {LOG}.2.gz")),
         ("the last line removed", format!("sed -i '$d' {LOG}")),
     ] {
-        scene
-            .sh(member, &format!("rm -rf /root/kept; mkdir /root/kept; cp -p {LOG}* /root/kept/; {break_log}"))?;
+        scene.sh(
+            member,
+            &format!("rm -rf /root/kept; mkdir /root/kept; cp -p {LOG}* /root/kept/; {break_log}"),
+        )?;
         let outcome = ensure_verdict(scene, member, false);
         scene.sh(member, &format!("rm {LOG}*; cp -p /root/kept/* /var/log/"))?;
         outcome.map_err(|error| error.context(description))?;

@@ -5,7 +5,7 @@ use anyhow::{Result, ensure};
 
 use super::scene::{Scene, ensure_eq};
 use crate::lab::Node;
-use crate::quorum_watch::{FAST_INTERVAL, stop_and_verify, start};
+use crate::quorum_watch::{FAST_INTERVAL, start, stop_and_verify};
 
 /// Builds a nine-node cluster in three runs. In the first, two nodes join and then a batch of two fails completely. The
 /// second run joins those two, and the third joins four more in one batch.

@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 
 use super::Scenario;
 use super::interfaces::PRINT_NETWORK;
-use super::scene::{Scene, ensure_failed, ensure_eq};
+use super::scene::{Scene, ensure_eq, ensure_failed};
 use crate::lab::{LINKS, Node, Rack};
 
 pub(super) const SCENARIOS: &[Scenario] = &[Scenario {
@@ -87,10 +87,17 @@ fn cables_fail_in_turn(rack: &Rack) -> Result<()> {
     {
         for (is_plugged, status) in [(false, "down"), (true, "up")] {
             cable_ends.iter().try_for_each(|node| rack.set_plugged(*node, nic, is_plugged))?;
-            rack.wait_until(first, &format!("grep -qx {status} /sys/class/net/{nic}/bonding_slave/mii_status"))?;
+            rack.wait_until(
+                first,
+                &format!("grep -qx {status} /sys/class/net/{nic}/bonding_slave/mii_status"),
+            )?;
             // This takes longer than corosync's token timeout.
             rack.sh(first, &format!("ping -q -c 8 {}", second.address(LINKS[link])))?;
-            ensure_eq(&format!("corosync state after {nic} went {status}"), &before, &rack.sh(first, PRINT_LINK_STATE)?)?;
+            ensure_eq(
+                &format!("corosync state after {nic} went {status}"),
+                &before,
+                &rack.sh(first, PRINT_LINK_STATE)?,
+            )?;
         }
     }
     // Show that this test can fail: with both of its cables unplugged, the link does go down.

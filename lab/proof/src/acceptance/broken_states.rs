@@ -1,6 +1,6 @@
 //! Lists the scenarios that start from a broken state, inject a failure at every step, or use an unusual network.
 
-use super::{Scenario, ipv6, stuck_states, rollback};
+use super::{Scenario, ipv6, rollback, stuck_states};
 
 pub(super) const SCENARIOS: &[Scenario] = &[
     Scenario {

@@ -5,10 +5,10 @@ use anyhow::{Result, anyhow, ensure};
 use serde_json::{Value, json};
 
 use super::Scenario;
-use super::recommended_commands::typed;
 use super::cluster_formation::await_members;
 use super::health::assert_single_cause;
 use super::play::Run;
+use super::recommended_commands::typed;
 use super::scene::{Scene, ensure_eq};
 use crate::lab::Node;
 use crate::stop_at_step::{self, Step};
@@ -90,7 +90,11 @@ fn assert_refused(scene: &Scene<'_>, label: &str, osds: &Value, fragments: &[&st
     let run = scene.play("ceph.yml", label).args(["-e", &variables]).run()?;
     ensure!(!run.is_success, "{label}: the run was not refused");
     for fragment in fragments {
-        ensure!(run.output.contains(fragment), "{label}: {fragment:?} is missing from the output:\n{}", run.output);
+        ensure!(
+            run.output.contains(fragment),
+            "{label}: {fragment:?} is missing from the output:\n{}",
+            run.output
+        );
     }
     ensure_eq("changes", &Vec::<String>::new(), &run.changed)
 }
@@ -101,7 +105,11 @@ pub(super) fn form_with_disks<'a>(scene: &Scene<'a>, count: u8) -> Result<(Scene
 }
 
 /// Forms a cluster of `count` nodes with the given number of disks each.
-pub(super) fn form_with_disk_count<'a>(scene: &Scene<'a>, count: u8, disks: u8) -> Result<(Scene<'a>, Vec<Node>)> {
+pub(super) fn form_with_disk_count<'a>(
+    scene: &Scene<'a>,
+    count: u8,
+    disks: u8,
+) -> Result<(Scene<'a>, Vec<Node>)> {
     scene.lab.down(false)?;
     let scene = scene.with_disks(disks)?;
     let nodes = scene.fresh(count)?;
@@ -123,7 +131,10 @@ fn set_up(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
         ensure!(preview.output.contains(&disk(*node, 2)), "the preview does not list {}", disk(*node, 2));
     }
     let (last_node, data_disk) = (nodes[2], disk(nodes[2], 2));
-    scene.sh(last_node, &format!("echo precious | dd of={data_disk} bs=1M seek=100 conv=notrunc status=none"))?;
+    scene.sh(
+        last_node,
+        &format!("echo precious | dd of={data_disk} bs=1M seek=100 conv=notrunc status=none"),
+    )?;
     let hash = || scene.sh(last_node, &format!("head -c 256M {data_disk} | sha256sum"));
     let before = hash()?;
     assert_refused(
@@ -151,8 +162,11 @@ fn faults(scene: &Scene<'_>) -> Result<()> {
     let assert_fails = |label: &str, extra_args: &[&str], fragment: &str| -> Result<()> {
         let mut osds = serde_json::from_str::<Value>(&osd_variables(&nodes))?;
         osds["pve_ceph_osds"]["pve1"] = json!([disk(nodes[0], 1), disk(nodes[0], 2)]);
-        let run =
-            scene.play("ceph.yml", label).args(["-e", &osds.to_string()]).args(extra_args.iter().copied()).run()?;
+        let run = scene
+            .play("ceph.yml", label)
+            .args(["-e", &osds.to_string()])
+            .args(extra_args.iter().copied())
+            .run()?;
         ensure!(
             !run.is_success && run.output.contains(fragment),
             "{label}: the run did not fail with {fragment:?}:\n{}",
@@ -165,7 +179,8 @@ fn faults(scene: &Scene<'_>) -> Result<()> {
 
     // An operation is recorded in this directory before it starts.
     let journal_dir = "/var/lib/sddc-pve/operations";
-    let fill = format!("mount -t tmpfs -o size=4k tmpfs {journal_dir} && head -c 4k /dev/zero >{journal_dir}/full");
+    let fill =
+        format!("mount -t tmpfs -o size=4k tmpfs {journal_dir} && head -c 4k /dev/zero >{journal_dir}/full");
     scene.sh(nodes[0], &fill)?;
     assert_fails("full-disk", &[], "No space left on device")?;
     scene.sh(nodes[0], &format!("umount {journal_dir}"))?;
@@ -191,7 +206,8 @@ fn failed_disk_is_replaced(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
     scene.lab.set_disk_failed(node, 1, true)?;
     // An OSD on a failed disk only exits when it has to write.
     let written = hash_objects(scene, client, "write")?;
-    scene.wait_until(client, &format!("ceph osd tree down --format json | grep -q '\"name\":\"osd.{id}\"'"))?;
+    scene
+        .wait_until(client, &format!("ceph osd tree down --format json | grep -q '\"name\":\"osd.{id}\"'"))?;
     let check = scene.play("check.yml", "died").run()?;
     ensure!(
         !check.is_success && check.output.contains("[ceph-osds"),
@@ -222,7 +238,12 @@ fn used_disks_are_refused(scene: &Scene<'_>, node: Node) -> Result<()> {
         )?;
         let hash = || scene.sh(node, &format!("sha256sum {disk}"));
         let before = hash()?;
-        assert_refused(scene, &description.replace(' ', "-"), &json!({ node.name(): [disk] }), &["ceph-disks", fragment])?;
+        assert_refused(
+            scene,
+            &description.replace(' ', "-"),
+            &json!({ node.name(): [disk] }),
+            &["ceph-disks", fragment],
+        )?;
         ensure_eq(description, &before, &hash()?)?;
     }
     scene.sh(node, "rm /etc/pve/local/qemu-server/100.conf").map(drop)
@@ -239,8 +260,9 @@ pub(super) fn run_and_kill(
     let watcher = stop_at_step::watch(node, "ceph", step)?;
     let run = std::thread::scope(|threads| {
         let play = threads.spawn(|| scene.play("ceph.yml", label).args(["-e", variables]).run());
-        let paused =
-            watcher.await_paused()?.ok_or_else(|| anyhow!("{label}: the operation finished before it reached the step at which it was to be killed"))?;
+        let paused = watcher.await_paused()?.ok_or_else(|| {
+            anyhow!("{label}: the operation finished before it reached the step at which it was to be killed")
+        })?;
         println!("  killed on {node} at: {}", paused.name);
         stop_at_step::kill(&scene.lab, node)?;
         play.join().map_err(|_| anyhow!("the playbook thread panicked"))?
@@ -258,7 +280,8 @@ pub(super) fn kill_during_osd_creation(scene: &Scene<'_>, node: Node, variables:
         return Ok(());
     }
     let command = next_run.output.split('"').find(|part| part.starts_with("ceph-volume lvm zap --destroy "));
-    let command = command.ok_or_else(|| anyhow!("the output does not contain a remedy:\n{}", next_run.output))?;
+    let command =
+        command.ok_or_else(|| anyhow!("the output does not contain a remedy:\n{}", next_run.output))?;
     // The output is JSON, so the closing quote is preceded by a backslash.
     let command = command.trim_end_matches('\\');
     println!("  the next run refused the disk and suggested {command:?}");

@@ -5,7 +5,7 @@ use anyhow::{Result, ensure};
 use serde_json::{Value, json};
 
 use super::Scenario;
-use super::ceph::{await_ceph_healthy, form_with_disk_count, disk, assert_ceph_healthy};
+use super::ceph::{assert_ceph_healthy, await_ceph_healthy, disk, form_with_disk_count};
 use super::scene::{Scene, ensure_eq};
 use crate::lab::Node;
 
@@ -93,7 +93,8 @@ fn filesystem(scene: &Scene<'_>) -> Result<()> {
     // Find the node that runs the active metadata server.
     let reported: Value =
         serde_json::from_str(&scene.sh(nodes[0], "ceph fs status --format json 2>/dev/null")?)?;
-    let active = reported["mdsmap"].as_array().into_iter().flatten().find(|daemon| daemon["state"] == "active");
+    let active =
+        reported["mdsmap"].as_array().into_iter().flatten().find(|daemon| daemon["state"] == "active");
     let active = active.and_then(|daemon| daemon["name"].as_str()).unwrap_or_default();
     println!("  draining {active}, which runs the active metadata server");
     play("drain", &replacement_disk, &json!({ "pve_ceph_drain": active }))?;

@@ -5,8 +5,11 @@ use anyhow::Result;
 use serde_json::{Value, json};
 
 use super::Scenario;
-use super::ceph::{await_ceph_healthy, form_with_disks, disk, assert_ceph_healthy, run_and_kill, kill_during_osd_creation, hash_objects, osd_variables};
-use super::scene::{Scene, ensure_refused, ensure_eq};
+use super::ceph::{
+    assert_ceph_healthy, await_ceph_healthy, disk, form_with_disks, hash_objects, kill_during_osd_creation,
+    osd_variables, run_and_kill,
+};
+use super::scene::{Scene, ensure_eq, ensure_refused};
 use crate::lab::Node;
 
 /// The steps that the first node runs before Ceph has an OSD.

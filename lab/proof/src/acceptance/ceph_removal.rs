@@ -7,8 +7,8 @@ use serde_json::{Value, json};
 
 use super::Scenario;
 use super::ceph::run_and_kill;
-use super::ceph::{await_ceph_healthy, form_with_disks, disk, hash_objects, osd_variables};
-use super::scene::{QUICK_ARGS, Scene, ensure_refused, ensure_eq};
+use super::ceph::{await_ceph_healthy, disk, form_with_disks, hash_objects, osd_variables};
+use super::scene::{QUICK_ARGS, Scene, ensure_eq, ensure_refused};
 use crate::lab::Node;
 
 pub(super) const SCENARIOS: &[Scenario] = &[
@@ -110,8 +110,10 @@ fn drain(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
         .args(["-e", &merged(osds.clone(), &json!({"pve_ceph_drain": "pve3,pve4"}))])
         .run()?;
     ensure_refused(&too_few_hosts, &["ceph-hosts"])?;
-    let run =
-        scene.play("remove.yml", "remove-too-early").args(["-e", &format!("pve_remove={last_node}")]).run()?;
+    let run = scene
+        .play("remove.yml", "remove-too-early")
+        .args(["-e", &format!("pve_remove={last_node}")])
+        .run()?;
     ensure_refused(&run, &["ceph-services", "pve_ceph_drain=pve4"])?;
 
     let variables = merged(osds.clone(), &json!({ "pve_ceph_drain": last_node.name() }));

@@ -7,12 +7,12 @@ use anyhow::{Result, ensure};
 use serde_json::{Value, json};
 
 use super::Scenario;
-use super::ceph::{await_ceph_healthy, form_with_disk_count, disk, hash_objects, osd_variables};
-use super::recommended_commands::NODE_PACKAGES;
-use super::major_upgrade::{kill_at_ceph_step, ensure_outcome};
+use super::ceph::{await_ceph_healthy, disk, form_with_disk_count, hash_objects, osd_variables};
+use super::major_upgrade::{ensure_outcome, kill_at_ceph_step};
 use super::monitoring::{HOST_PACKAGES, RECEIVER_SCRIPT};
 use super::play::Run;
 use super::qdevice::inventory;
+use super::recommended_commands::NODE_PACKAGES;
 use super::scene::{QUICK_ARGS, Scene, ensure_eq};
 use super::update::publish;
 use crate::lab::Node;
@@ -147,7 +147,11 @@ fn upgrade_under_load(scene: &Scene<'_>) -> Result<()> {
     for step in PHASES {
         kill_at_ceph_step(&scene, &nodes, step, &TARGET_RELEASE)?;
     }
-    ensure_outcome(&upgrade(&scene, "rest", &[])?, true, &["Running VMs keep the old library", "keys insecure"])?;
+    ensure_outcome(
+        &upgrade(&scene, "rest", &[])?,
+        true,
+        &["Running VMs keep the old library", "keys insecure"],
+    )?;
     scene.sh(client, "systemctl is-active client && touch /root/stop")?;
     scene.wait_until(client, "! systemctl is-active client")?;
     print!("  {}", scene.sh(client, "python3 /root/client.py read")?);
@@ -156,7 +160,11 @@ fn upgrade_under_load(scene: &Scene<'_>) -> Result<()> {
     scene.sh(first, "ceph osd dump | grep -qx 'require_osd_release tentacle'")?;
     scene.sh(first, "ceph fs get files | grep -q allow_standby_replay")?;
     let second_run = upgrade(&scene, "again", &[])?;
-    ensure!(second_run.is_success && second_run.changed.is_empty(), "the second run failed or made changes:\n{}", second_run.output);
+    ensure!(
+        second_run.is_success && second_run.changed.is_empty(),
+        "the second run failed or made changes:\n{}",
+        second_run.output
+    );
     replace_old_keys(&scene, &nodes)?;
     scene.lab.down(false)
 }
@@ -172,7 +180,11 @@ fn replace_old_keys(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
     };
     let check = scene.play("check.yml", "old-keys").run()?;
     ensure_outcome(&check, true, &["ceph-keys", "CVE-2025-30156", "pve_ceph_keys=daemons"])?;
-    ensure!(!check.output.contains("AUTH_INSECURE"), "the old keys are reported in more than one finding:\n{}", check.output);
+    ensure!(
+        !check.output.contains("AUTH_INSECURE"),
+        "the old keys are reported in more than one finding:\n{}",
+        check.output
+    );
     ensure_outcome(&replace_keys("daemons", &[])?, false, &["nothing was changed", "pve-manager>=9.2.19"])?;
 
     let set_version =
@@ -185,7 +197,11 @@ fn replace_old_keys(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
     let orphan = "client.osd-lockbox.00000000-0000-4000-8000-000000000001";
     scene.sh(first, &format!("ceph auth get-or-create {orphan}"))?;
     ensure_outcome(&replace_keys("clients", &[])?, false, &["the daemons go first"])?;
-    ensure_outcome(&replace_keys("daemons", &["--check"])?, true, &["would replace the keys of Ceph's daemons"])?;
+    ensure_outcome(
+        &replace_keys("daemons", &["--check"])?,
+        true,
+        &["would replace the keys of Ceph's daemons"],
+    )?;
     ensure_outcome(&replace_keys("daemons", &[])?, true, &["Next: pve_ceph_keys=clients,"])?;
     scene.wait_until(
         first,
@@ -193,7 +209,11 @@ fn replace_old_keys(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
     )?;
     ensure_eq("changes in the second run", &Vec::<String>::new(), &replace_keys("daemons", &[])?.changed)?;
     ensure_outcome(&replace_keys("clients-refreshed", &[])?, false, &["client.admin has no new key yet"])?;
-    ensure_outcome(&replace_keys("clients", &[])?, true, &["migrate each VM on Ceph", "ceph auth rm", orphan])?;
+    ensure_outcome(
+        &replace_keys("clients", &[])?,
+        true,
+        &["migrate each VM on Ceph", "ceph auth rm", orphan],
+    )?;
     scene.sh(first, &format!("ceph auth rm {orphan}"))?;
     ensure!(has_old_key(), "the old key was revoked without confirmation");
     ensure_outcome(&replace_keys("clients-refreshed", &[])?, true, &["All keys are new"])?;
@@ -247,10 +267,17 @@ fn routine_playbooks(scene: &Scene<'_>) -> Result<()> {
     assert_runs_ceph_20(&scene, nodes[0])?;
     ensure_eq("changes in the second run", &Vec::<String>::new(), &ceph("again", 3)?.changed)?;
     let check = play("check", "check", json!({}))?;
-    ensure!(!check.output.contains("ceph-"), "check.yml reports findings for a healthy Ceph:\n{}", check.output);
+    ensure!(
+        !check.output.contains("ceph-"),
+        "check.yml reports findings for a healthy Ceph:\n{}",
+        check.output
+    );
     let report_file = scene.dir().join("report.html");
     play("report", "report", json!({"pve_report_file": report_file}))?;
-    ensure!(std::fs::read_to_string(&report_file)?.contains("6 OSDs"), "the report does not show the number of OSDs");
+    ensure!(
+        std::fs::read_to_string(&report_file)?.contains("6 OSDs"),
+        "the report does not show the number of OSDs"
+    );
 
     scene.lab.write(host, "/root/receiver.py", RECEIVER_SCRIPT)?;
     scene.sh(host, "systemd-run --quiet --unit receiver python3 /root/receiver.py")?;

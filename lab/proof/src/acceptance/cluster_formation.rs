@@ -5,7 +5,7 @@ use anyhow::{Context, Result, ensure};
 
 use super::scene::{QUICK_ARGS, Scene, ensure_eq};
 use crate::lab::{LINKS, Node};
-use crate::{quorum_watch, independent_check};
+use crate::{independent_check, quorum_watch};
 
 /// The maximum number of tasks that a first run on three nodes may print.
 const MAX_TASKS: usize = 23;
@@ -29,7 +29,11 @@ pub fn fresh(scene: &Scene<'_>) -> Result<()> {
 
     let second_run = scene.site("again", &[])?;
     ensure_eq("changes in the second run", &Vec::<String>::new(), &second_run.changed)?;
-    println!("  first run {:.1} s, second run {:.1} s", first_run.elapsed.as_secs_f64(), second_run.elapsed.as_secs_f64());
+    println!(
+        "  first run {:.1} s, second run {:.1} s",
+        first_run.elapsed.as_secs_f64(),
+        second_run.elapsed.as_secs_f64()
+    );
 
     let before = scene.baseline(&nodes)?;
     let run = scene.site("check-formed", &["--check", "--diff"])?;
@@ -54,10 +58,16 @@ fn check_mode(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
     let ring0 = format!("ring0_addr: {}", nodes[1].address(LINKS[0]));
     let ring1 = format!("ring1_addr: {}", nodes[2].address(LINKS[1]));
     let batch_fragments = ["wave 1: pve2, pve3 ", "of 3 votes, quorum 2, survives 1 failure"];
-    for fragment in [["create", "join", "config_version", &ring0, &ring1].as_slice(), &batch_fragments].concat() {
+    for fragment in
+        [["create", "join", "config_version", &ring0, &ring1].as_slice(), &batch_fragments].concat()
+    {
         ensure!(run.output.contains(fragment), "the output of check mode does not contain {fragment:?}");
     }
-    ensure_eq("diffs of the host keys", &1, &run.output.matches("+++ after: /etc/ssh/ssh_known_hosts2").count())?;
+    ensure_eq(
+        "diffs of the host keys",
+        &1,
+        &run.output.matches("+++ after: /etc/ssh/ssh_known_hosts2").count(),
+    )?;
     let count_predicted = |task: &str| run.changed.iter().filter(|line| line.ends_with(task)).count();
     ensure_eq("predicted creations", &1, &count_predicted("Create the cluster"))?;
     ensure_eq("predicted joins", &2, &count_predicted("Join the cluster"))?;
@@ -109,7 +119,10 @@ pub fn reset(scene: &Scene<'_>) -> Result<()> {
     ];
     for (label, args, fragment) in refusals {
         let run = play(label, args)?;
-        ensure!(!run.is_success && run.output.contains(fragment), "{label}: the run was not refused with {fragment:?}");
+        ensure!(
+            !run.is_success && run.output.contains(fragment),
+            "{label}: the run was not refused with {fragment:?}"
+        );
         scene.ensure_unchanged(&before)?;
     }
     let limited = [confirm[0], confirm[1], "--limit", "pve3"];
@@ -123,9 +136,15 @@ pub fn reset(scene: &Scene<'_>) -> Result<()> {
             *node,
             "grep -lw pve3 /etc/pve/corosync.conf /etc/pve/priv/authorized_keys; ls /etc/pve/nodes",
         )?;
-        ensure!(!leftovers.contains("pve3") && !leftovers.contains('/'), "{node} still has references to pve3: {leftovers}");
+        ensure!(
+            !leftovers.contains("pve3") && !leftovers.contains('/'),
+            "{node} still has references to pve3: {leftovers}"
+        );
     }
-    ensure!(scene.sh(nodes[2], independent_check::LIST_CLUSTER_FILES)?.is_empty(), "pve3 still has cluster files");
+    ensure!(
+        scene.sh(nodes[2], independent_check::LIST_CLUSTER_FILES)?.is_empty(),
+        "pve3 still has cluster files"
+    );
     let second_run = play("limit-again", &limited)?;
     ensure_eq("changes in the second limited reset", &Vec::<String>::new(), &second_run.changed)?;
     scene.site("joins-again", &QUICK_ARGS)?;
@@ -134,7 +153,10 @@ pub fn reset(scene: &Scene<'_>) -> Result<()> {
 
     scene.sh(nodes[1], &format!("echo 'memory: 512' >{guest_config}"))?;
     let run = play("guest", &confirm)?;
-    ensure!(!run.is_success && run.output.contains("107"), "the reset of a node with a guest was not refused");
+    ensure!(
+        !run.is_success && run.output.contains("107"),
+        "the reset of a node with a guest was not refused"
+    );
     scene.sh(nodes[1], &format!("rm {guest_config}"))?;
     play("check", &[confirm[0], confirm[1], "--check", "--diff"])?;
     scene.ensure_unchanged(&before)?;
@@ -179,7 +201,10 @@ pub fn no_second_cluster(scene: &Scene<'_>) -> Result<()> {
     for limit in ["pve1", "pve2", "pve1,pve2"] {
         let run = scene.play("site.yml", &format!("limit-{limit}")).args(["--limit", limit]).run()?;
         ensure!(!run.is_success, "--limit {limit} on fresh nodes succeeded");
-        ensure!(run.output.contains("pve3"), "the run with --limit {limit} does not mention the excluded host");
+        ensure!(
+            run.output.contains("pve3"),
+            "the run with --limit {limit} does not mention the excluded host"
+        );
         assert_no_cluster(&format!("--limit {limit}"))?;
     }
     scene.lab.kill(nodes[2])?;

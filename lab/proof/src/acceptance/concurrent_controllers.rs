@@ -8,10 +8,12 @@ use anyhow::{Result, ensure};
 use serde_json::{Value, json};
 
 use super::Scenario;
-use super::concurrent_runs::{ConcurrentRun, run_concurrently, inventory, await_single_cluster, ensure_converges};
+use super::concurrent_runs::{
+    ConcurrentRun, await_single_cluster, ensure_converges, inventory, run_concurrently,
+};
 use super::scene::{QUICK_ARGS, Scene, ensure_eq};
 use crate::lab::{LINKS, Node};
-use crate::quorum_watch::{FAST_INTERVAL, stop_and_verify, start};
+use crate::quorum_watch::{FAST_INTERVAL, start, stop_and_verify};
 
 /// The scenarios with two concurrent controllers.
 pub const SCENARIOS: &[Scenario] = &[
@@ -44,8 +46,13 @@ fn site_twice(scene: &Scene<'_>) -> Result<()> {
         let nodes = scene.fresh(3)?;
         start(&scene.lab, &nodes, FAST_INTERVAL)?;
         let (first_label, second_label) = (format!("first-{offset}"), format!("second-{offset}"));
-        let runs =
-            run_concurrently(scene, &[ConcurrentRun::new(&first_label, "site.yml"), ConcurrentRun::new(&second_label, "site.yml").delay(offset)])?;
+        let runs = run_concurrently(
+            scene,
+            &[
+                ConcurrentRun::new(&first_label, "site.yml"),
+                ConcurrentRun::new(&second_label, "site.yml").delay(offset),
+            ],
+        )?;
         ensure!(runs.iter().any(|run| run.is_success), "neither controller succeeded");
         await_single_cluster(scene, &nodes)?;
         ensure_converges(scene, &format!("{offset}"), &nodes)?;
@@ -69,7 +76,10 @@ fn competing_creators(scene: &Scene<'_>) -> Result<()> {
         let (first_label, second_label) = (format!("first-{offset}"), format!("second-{offset}"));
         let runs = run_concurrently(
             scene,
-            &[ConcurrentRun::new(&first_label, "site.yml"), ConcurrentRun::new(&second_label, "site.yml").with_inventory(rotated_inventory).delay(offset)],
+            &[
+                ConcurrentRun::new(&first_label, "site.yml"),
+                ConcurrentRun::new(&second_label, "site.yml").with_inventory(rotated_inventory).delay(offset),
+            ],
         )?;
         await_single_cluster(scene, &nodes)?;
         ensure!(runs.iter().any(|run| run.is_success), "neither controller succeeded");
@@ -113,8 +123,13 @@ fn joined_twice(scene: &Scene<'_>) -> Result<()> {
         let created = scene.task(&label, nodes[0], "pve_cluster_create", &args, &[])?;
         ensure!(created.is_success, "cannot create the cluster: {}", created.messages());
         let (first_label, second_label) = (format!("join-first-{offset}"), format!("join-second-{offset}"));
-        let runs =
-            run_concurrently(scene, &[ConcurrentRun::new(&first_label, "site.yml"), ConcurrentRun::new(&second_label, "site.yml").delay(offset)])?;
+        let runs = run_concurrently(
+            scene,
+            &[
+                ConcurrentRun::new(&first_label, "site.yml"),
+                ConcurrentRun::new(&second_label, "site.yml").delay(offset),
+            ],
+        )?;
         ensure!(runs.iter().any(|run| run.is_success), "neither controller succeeded");
         await_single_cluster(scene, &nodes)?;
         ensure_converges(scene, &format!("join-{offset}"), &nodes)?;
@@ -159,7 +174,9 @@ fn joined_and_reset(scene: &Scene<'_>) -> Result<()> {
             scene,
             &[
                 ConcurrentRun::new(&first_label, "site.yml").delay(join_delay),
-                ConcurrentRun::new(&second_label, "reset.yml").var("pve_reset_confirm=sddc-cluster").delay(reset_delay),
+                ConcurrentRun::new(&second_label, "reset.yml")
+                    .var("pve_reset_confirm=sddc-cluster")
+                    .delay(reset_delay),
             ],
         )?;
         await_single_cluster(scene, &nodes)?;

@@ -11,9 +11,9 @@ use super::Scenario;
 use super::credentials::issue_token;
 use super::play::{Play, Run};
 use super::scene::{PASSWORD, Scene, ensure_eq};
-use crate::lab::Node;
-use crate::quorum_watch::{FAST_INTERVAL, stop_and_verify, start};
 use crate::independent_check;
+use crate::lab::Node;
+use crate::quorum_watch::{FAST_INTERVAL, start, stop_and_verify};
 
 /// The scenarios for concurrent joins.
 pub const SCENARIOS: &[Scenario] = &[
@@ -173,7 +173,10 @@ fn corosync_exits(scene: &Scene<'_>) -> Result<()> {
         let failed = attempts.find(|run| !run.as_ref().is_ok_and(|run| run.is_success));
         let failed = failed.with_context(|| format!("{method}: corosync never exited"))??.messages();
         for fragment in ["corosync has exited", "different than my config version", "everything was undone"] {
-            ensure!(failed.contains(fragment), "{method}: the failure message does not contain {fragment:?}: {failed}");
+            ensure!(
+                failed.contains(fragment),
+                "{method}: the failure message does not contain {fragment:?}: {failed}"
+            );
         }
         let conf = scene.sh(nodes[0], "cat /etc/pve/corosync.conf")?;
         ensure!(!conf.contains("pve3"), "{method}: pve3 is still in the node list: {conf}");

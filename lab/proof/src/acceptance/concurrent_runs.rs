@@ -39,11 +39,23 @@ impl ConcurrentRun {
     /// Creates a run of one of the project's playbooks against the lab's inventory, without a start delay.
     pub fn new(label: &str, playbook: &str) -> ConcurrentRun {
         let playbook = PathBuf::from("playbooks").join(playbook);
-        ConcurrentRun { label: label.to_owned(), playbook, args: Vec::new(), inventory: None, delay: Duration::ZERO }
+        ConcurrentRun {
+            label: label.to_owned(),
+            playbook,
+            args: Vec::new(),
+            inventory: None,
+            delay: Duration::ZERO,
+        }
     }
 
     /// Creates a run of a single task on one host.
-    pub fn task(scene: &Scene<'_>, label: &str, host: Node, module: &str, args: &Value) -> Result<ConcurrentRun> {
+    pub fn task(
+        scene: &Scene<'_>,
+        label: &str,
+        host: Node,
+        module: &str,
+        args: &Value,
+    ) -> Result<ConcurrentRun> {
         let task = json!({ "name": label, format!("sddc.pve.{module}"): args });
         let plays = json!([{ "hosts": host.name(), "gather_facts": false, "tasks": [task] }]);
         let playbook = scene.dir().join(format!("{label}.yml"));
@@ -88,7 +100,11 @@ pub fn run_concurrently(scene: &Scene<'_>, specs: &[ConcurrentRun]) -> Result<Ve
             run.changed.len()
         );
         for fragment in FORBIDDEN_OUTPUT {
-            ensure!(!run.output.contains(fragment), "the output of {} contains {fragment:?}: {output}", spec.label);
+            ensure!(
+                !run.output.contains(fragment),
+                "the output of {} contains {fragment:?}: {output}",
+                spec.label
+            );
         }
         ensure!(run.is_success || !output.is_empty(), "{} failed without a message", spec.label);
     }
@@ -183,7 +199,8 @@ fn find_problems(states: &[(Node, NodeState)]) -> Vec<String> {
         .filter(|(_, state)| state.files.keys().any(|file| file != "pve/pve-root-ca.pem"))
         .collect();
     for file in ["corosync/authkey", "corosync/corosync.conf", "pve/corosync.conf", "pve/pve-root-ca.pem"] {
-        let checksums: BTreeSet<Option<&String>> = members.iter().map(|(_, state)| state.files.get(file)).collect();
+        let checksums: BTreeSet<Option<&String>> =
+            members.iter().map(|(_, state)| state.files.get(file)).collect();
         if checksums.len() > 1 || checksums.contains(&None) {
             problems.push(format!("{file} differs between the members or is missing: {checksums:?}"));
         }
@@ -203,7 +220,10 @@ fn find_problems(states: &[(Node, NodeState)]) -> Vec<String> {
             problems.push(format!("{node} is not quorate"));
         }
         let count = Some((state.configured.len() / 2).to_string());
-        if state.members != count || state.expected_votes != count || members.len() * 2 != state.configured.len() {
+        if state.members != count
+            || state.expected_votes != count
+            || members.len() * 2 != state.configured.len()
+        {
             problems.push(format!(
                 "{node} lists {:?}, sees {:?} nodes and expects {:?} votes; {} nodes have cluster state",
                 state.configured,
@@ -244,9 +264,15 @@ mod tests {
     #[test]
     fn split_clusters_duplicate_ids_and_unlisted_nodes_are_detected() {
         let standalone = "pve/pve-root-ca.pem dd  -\n";
-        assert!(problems_in(&[MEMBER, MEMBER, standalone]).is_empty(), "{:?}", problems_in(&[MEMBER, MEMBER, standalone]));
+        assert!(
+            problems_in(&[MEMBER, MEMBER, standalone]).is_empty(),
+            "{:?}",
+            problems_in(&[MEMBER, MEMBER, standalone])
+        );
         assert!(problems_in(&[standalone, standalone]).is_empty());
-        let reported = |texts: &[&str], fragment: &str| problems_in(texts).iter().any(|problem| problem.contains(fragment));
+        let reported = |texts: &[&str], fragment: &str| {
+            problems_in(texts).iter().any(|problem| problem.contains(fragment))
+        };
         assert!(reported(&[MEMBER, &MEMBER.replace("aa", "ee")], "corosync/authkey"));
         assert!(reported(&[MEMBER, &MEMBER.replace("cc", "ee")], "pve-root-ca"));
         assert!(reported(&[MEMBER, &MEMBER.replace("nodeid: 2", "nodeid: 1")], "twice"));

@@ -23,7 +23,9 @@ pub fn newer_cores(scene: &Scene<'_>) -> Result<()> {
         let in_container = scene.in_container(Container::with_core(scene.project, version)?)?;
         let nodes = in_container.fresh(3)?;
         delivery::with_pipelining(&in_container).with_context(|| format!("ansible-core {version}"))?;
-        in_container.site(&format!("site-{version}"), &[]).with_context(|| format!("ansible-core {version}"))?;
+        in_container
+            .site(&format!("site-{version}"), &[])
+            .with_context(|| format!("ansible-core {version}"))?;
         in_container.await_healthy(&nodes)?;
         let second_run = in_container.site(&format!("again-{version}"), &[])?;
         ensure_eq("changes in the second run", &Vec::<String>::new(), &second_run.changed)?;
@@ -67,8 +69,10 @@ pub fn runner(scene: &Scene<'_>) -> Result<()> {
     let files = tree::list(&artifacts)?;
     let read = |name: &str| {
         let file = files.iter().find(|path| path.file_name().is_some_and(|file| file == name));
-        fs::read_to_string(file.with_context(|| format!("there is no file {name} below {}", artifacts.display()))?)
-            .with_context(|| name.to_owned())
+        fs::read_to_string(
+            file.with_context(|| format!("there is no file {name} below {}", artifacts.display()))?,
+        )
+        .with_context(|| name.to_owned())
     };
     ensure_eq("status of the run", &"successful", &read("status")?.trim())?;
     ensure_eq("exit code of the run", &"0", &read("rc")?.trim())?;

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result, bail, ensure};
 use serde_json::{Value, json};
 
-use super::scene::{PASSWORD, Scene, ensure_refused, ensure_eq};
+use super::scene::{PASSWORD, Scene, ensure_eq, ensure_refused};
 use super::secrets::join_and_search;
 use crate::lab::{LINKS, Node};
 
@@ -44,7 +44,8 @@ pub fn ticket(scene: &Scene<'_>) -> Result<()> {
     assert_no_credentials(scene, &nodes)?;
 
     scene.lab.reset(&nodes[2..])?;
-    let print_fingerprint = "openssl x509 -in /etc/pve/local/pve-ssl.pem -noout -fingerprint -sha256 | cut -d= -f2";
+    let print_fingerprint =
+        "openssl x509 -in /etc/pve/local/pve-ssl.pem -noout -fingerprint -sha256 | cut -d= -f2";
     let password_args = json!({ "cluster_name": CLUSTER, "method": "api", "peer": nodes[0].address(LINKS[0]),
         "password": PASSWORD, "fingerprint": scene.sh(nodes[0], print_fingerprint)?.trim(), "links": links(nodes[2]) });
     let run = scene.task("password", nodes[2], "pve_cluster_join", &password_args, &[])?;
@@ -70,8 +71,15 @@ pub fn token(scene: &Scene<'_>) -> Result<()> {
     scene.play("site.yml", "prepare").args(["--check"]).run()?;
     let binary_path = scene.sh(joiner, "find /root/.ansible -type f -name pve | head -1")?;
     let token_text = issue_token(scene, nodes[1], "alone", json!({ "node": joiner.name() }))?;
-    scene.sh(joiner, &format!("cp {} /usr/local/bin/pve; chmod 0755 /usr/local/bin/pve", binary_path.trim()))?;
-    ensure!(token_text.len() <= 700, "the token for three members is too long: {} characters", token_text.len());
+    scene.sh(
+        joiner,
+        &format!("cp {} /usr/local/bin/pve; chmod 0755 /usr/local/bin/pve", binary_path.trim()),
+    )?;
+    ensure!(
+        token_text.len() <= 700,
+        "the token for three members is too long: {} characters",
+        token_text.len()
+    );
     // Format the token as it would appear in an email saved on Windows.
     let save_as_email = "fold -w 76 | sed '1s/^/\\xef\\xbb\\xbfjoin_string: \"/; $s/$/\"/; s/$/\\r/'";
     scene.sh(joiner, &format!("umask 077; echo '{token_text}' | {save_as_email} >/root/join-token"))?;
@@ -237,21 +245,39 @@ fn key_is_restricted(scene: &Scene<'_>, member: Node, joiner: Node, token_text: 
 }
 
 /// Replaces the members' host keys, as if another host responded in their place, and verifies that the join is refused.
-fn changed_host_key_is_refused(scene: &Scene<'_>, member: Node, second_member: Node, joiner: Node, token_text: &str) -> Result<()> {
+fn changed_host_key_is_refused(
+    scene: &Scene<'_>,
+    member: Node,
+    second_member: Node,
+    joiner: Node,
+    token_text: &str,
+) -> Result<()> {
     let swap = "mkdir -p /root/keys; cp -p /etc/ssh/ssh_host_* /root/keys; rm /etc/ssh/ssh_host_*; ssh-keygen -qA; \
         systemctl restart ssh";
     let restore = "cp -p /root/keys/* /etc/ssh/; rm -r /root/keys; systemctl restart ssh";
     for node in [member, second_member] {
         scene.sh(node, swap)?;
     }
-    let outcome = assert_join_refused(scene, "other-host-key", joiner, token_text, &["another host key", "nothing was sent"]);
+    let outcome = assert_join_refused(
+        scene,
+        "other-host-key",
+        joiner,
+        token_text,
+        &["another host key", "nothing was sent"],
+    );
     for node in [member, second_member] {
         scene.sh(node, restore)?;
     }
     outcome
 }
 
-pub(super) fn assert_join_refused(scene: &Scene<'_>, label: &str, joiner: Node, token_text: &str, fragments: &[&str]) -> Result<()> {
+pub(super) fn assert_join_refused(
+    scene: &Scene<'_>,
+    label: &str,
+    joiner: Node,
+    token_text: &str,
+    fragments: &[&str],
+) -> Result<()> {
     let before = scene.baseline(&[joiner])?;
     let run = scene.task(label, joiner, "pve_cluster_join", &join_args(token_text, joiner), &[])?;
     ensure_refused(&run, fragments).with_context(|| label.to_owned())?;

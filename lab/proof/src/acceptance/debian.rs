@@ -11,7 +11,7 @@ use super::Scenario;
 use super::interfaces::{PRINT_NETWORK, assert_no_trial};
 use super::play::{Play, Run};
 use super::qdevice::inventory;
-use super::scene::{Scene, ensure_failed, ensure_refused, ensure_eq};
+use super::scene::{Scene, ensure_eq, ensure_failed, ensure_refused};
 use crate::lab::{LINKS, Node};
 
 pub(super) const SCENARIOS: &[Scenario] = &[Scenario {
@@ -58,8 +58,12 @@ fn rented_servers(scene: &Scene<'_>) -> Result<()> {
         "pve_debian_undo_after": 60,
         "pve_networks": [{"name": "nic1", "address": "{{ pve_link1 }}/24"}],
     });
-    let servers =
-        Servers { scene, nodes, inventory: inventory(scene, "servers", "hoster", nodes, provider)?, variables };
+    let servers = Servers {
+        scene,
+        nodes,
+        inventory: inventory(scene, "servers", "hoster", nodes, provider)?,
+        variables,
+    };
     refusals(&servers)?;
     rolls_back(&servers)?;
 
@@ -89,10 +93,7 @@ fn rented_servers(scene: &Scene<'_>) -> Result<()> {
         )?;
         let state = scene.sh(*node, PRINT_NETWORK)?;
         let route = format!("198.51.100.0/24 via {} dev vmbr0", LINKS[0].gateway());
-        ensure!(
-            state.contains(&route) && state.contains("default via"),
-            "{node} has lost routes:\n{state}"
-        );
+        ensure!(state.contains(&route) && state.contains("default via"), "{node} has lost routes:\n{state}");
     }
     scene.sh(
         nodes[0],
@@ -100,7 +101,10 @@ fn rented_servers(scene: &Scene<'_>) -> Result<()> {
     )?;
     let simulated_install = scene
         .sh(nodes[0], "apt-get --simulate --install-recommends install proxmox-kernel-6.17.4-1-pve-signed")?;
-    ensure!(!simulated_install.contains("Inst grub"), "a newer kernel would install another boot loader:\n{simulated_install}");
+    ensure!(
+        !simulated_install.contains("Inst grub"),
+        "a newer kernel would install another boot loader:\n{simulated_install}"
+    );
     let second_run = servers.play("deploy.yml", "again", &[])?;
     ensure!(second_run.is_success, "the second run failed: {}", second_run.messages());
     ensure_eq("changes in the second run", &Vec::<String>::new(), &second_run.changed)?;
@@ -188,7 +192,10 @@ fn rolls_back(servers: &Servers<'_>) -> Result<()> {
     );
     scene.lab.write(node, "/root/strike", &hook)?;
     scene.sh(node, "chmod +x /root/strike")?;
-    ensure_failed(&play("package-blocks-ssh")?, &["after the packages were installed", "went back to the network"])?;
+    ensure_failed(
+        &play("package-blocks-ssh")?,
+        &["after the packages were installed", "went back to the network"],
+    )?;
     ensure_eq("network state", &state, &scene.sh(node, PRINT_NETWORK)?)?;
     ensure_failed(&play("network-blocks-ssh")?, &["went back to the network that it had before"])?;
     ensure_eq("network state", &state, &scene.sh(node, PRINT_NETWORK)?)?;

@@ -54,10 +54,17 @@ fn compare(scene: &Scene<'_>, methods: &[Method]) -> Result<()> {
         let (run, rows) = play(scene, method, &test_tasks(), environment)?;
         assert_results(&rows, &run).with_context(|| format!("with the delivery method {method}"))?;
         let cached_count = scene.sh(nodes[0], &format!("ls -d {CACHE} 2>/dev/null | wc -l"))?;
-        ensure!(cached_count.trim() == "1", "{} copies of the binary are cached on {} instead of one", cached_count.trim(), nodes[0]);
+        ensure!(
+            cached_count.trim() == "1",
+            "{} copies of the binary are cached on {} instead of one",
+            cached_count.trim(),
+            nodes[0]
+        );
         match &reference {
             None => reference = Some(rows),
-            Some(reference) => assert_equal(reference, &rows).with_context(|| format!("the results with {method} differ"))?,
+            Some(reference) => {
+                assert_equal(reference, &rows).with_context(|| format!("the results with {method} differ"))?
+            }
         }
     }
     println!("  {} tasks, {} delivery methods", test_tasks().len(), methods.len());
@@ -100,8 +107,7 @@ pub fn every_cache_state(scene: &Scene<'_>) -> Result<()> {
 
 /// Tests other cache locations through remote_tmp: one that is mounted noexec, and one that is full.
 fn cache_locations(scene: &Scene<'_>, node: Node, expected: &Value) -> Result<()> {
-    let task_with_remote_tmp =
-        |directory: &str| json!({ "sddc.pve.pve_cluster_info": {}, "vars": { "ansible_remote_tmp": directory } });
+    let task_with_remote_tmp = |directory: &str| json!({ "sddc.pve.pve_cluster_info": {}, "vars": { "ansible_remote_tmp": directory } });
     scene.sh(node, "mount -o remount,noexec /tmp")?;
     let result = run_one(scene, "noexec-elsewhere", &json!({ "sddc.pve.pve_cluster_info": {} }))?;
     ensure_eq("noexec /tmp", &normalise(expected), &normalise(&result))?;
@@ -269,10 +275,14 @@ fn play(
     let mut tasks: Vec<Value> = rows
         .iter()
         .map(|(row, task)| {
-            merged(task.clone(), json!({ "name": row, "register": variable_name(row), "ignore_errors": true }))
+            merged(
+                task.clone(),
+                json!({ "name": row, "register": variable_name(row), "ignore_errors": true }),
+            )
         })
         .collect();
-    let mut results: Vec<String> = rows.iter().map(|(row, _)| format!("'{row}': {}", variable_name(row))).collect();
+    let mut results: Vec<String> =
+        rows.iter().map(|(row, _)| format!("'{row}': {}", variable_name(row))).collect();
     if rows.iter().any(|(row, _)| *row == "once") {
         results.push("'once_elsewhere': hostvars.pve2.row_once".to_owned());
     }
@@ -335,7 +345,9 @@ pub fn normalise(value: &Value) -> Value {
     match value {
         Value::Object(map) => Value::Object(
             map.iter()
-                .filter(|(key, value)| !VOLATILE_FIELDS.contains(&key.as_str()) && !is_become_warning(key, value))
+                .filter(|(key, value)| {
+                    !VOLATILE_FIELDS.contains(&key.as_str()) && !is_become_warning(key, value)
+                })
                 .map(|(key, value)| (key.clone(), normalise(value)))
                 .collect(),
         ),
@@ -360,7 +372,8 @@ fn normalise_text(text: &str) -> Option<String> {
 
 /// Returns whether a field holds only the warning that Ansible emits when its own mechanism becomes another user.
 fn is_become_warning(key: &str, value: &Value) -> bool {
-    let is_world_readable = |warning: &Value| warning.as_str().is_some_and(|text| text.contains("world-readable"));
+    let is_world_readable =
+        |warning: &Value| warning.as_str().is_some_and(|text| text.contains("world-readable"));
     key == "warnings" && value.as_array().is_some_and(|warnings| warnings.iter().all(is_world_readable))
 }
 

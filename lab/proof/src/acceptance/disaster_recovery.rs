@@ -10,7 +10,7 @@ use serde_json::json;
 
 use super::cluster_formation::await_members;
 use super::play::{Play, Run};
-use super::scene::{QUICK_ARGS, Scene, ensure_refused, ensure_eq};
+use super::scene::{QUICK_ARGS, Scene, ensure_eq, ensure_refused};
 use super::{Scenario, ceph, ha, qdevice};
 use crate::lab::{LINKS, Lab, Node};
 use crate::{stop_at_step, wait};
@@ -80,7 +80,8 @@ fn kill_at_step(scene: &Scene<'_>, play: Play<'_>, node: Node, kind: &str, step:
 
 /// Writes a backup archive to the scenario's directory and returns its path.
 pub(super) fn back_up(scene: &Scene<'_>, play: Play<'_>) -> Result<PathBuf> {
-    play.args(["-e", ARCHIVE_PASSWORD_ARG, "-e", &json!({"pve_archive_dir": scene.dir()}).to_string()]).succeed()?;
+    play.args(["-e", ARCHIVE_PASSWORD_ARG, "-e", &json!({"pve_archive_dir": scene.dir()}).to_string()])
+        .succeed()?;
     latest_archive(scene)
 }
 
@@ -106,7 +107,8 @@ fn decrypt_with_age(scene: &Scene<'_>, file: &std::path::Path) -> Result<String>
 
 /// Verifies that a backup is refused if YAML parsed the password as a number, or if the archive file already exists.
 fn refused_backups(scene: &Scene<'_>) -> Result<()> {
-    let numeric_password = scene.play("backup.yml", "number").args(["-e", "{pve_archive_password: 012345670123456}"]);
+    let numeric_password =
+        scene.play("backup.yml", "number").args(["-e", "{pve_archive_password: 012345670123456}"]);
     ensure_refused(&numeric_password.run()?, &["put pve_archive_password in quotes"])?;
     let dir = scene.dir().join("taken");
     fs::create_dir(&dir)?;
@@ -139,15 +141,20 @@ fn restore(scene: &Scene<'_>) -> Result<()> {
         .sh(nodes[0], "pvesh create /cluster/backup --id nightly --all 1 --storage local --schedule 02:00")?;
     let token =
         scene.sh(nodes[0], "pveum user token add root@pam before --privsep 0 --output-format json")?;
-    let token =
-        serde_json::from_str::<serde_json::Value>(&token)?["value"].as_str().context("pveum printed no token")?.to_owned();
+    let token = serde_json::from_str::<serde_json::Value>(&token)?["value"]
+        .as_str()
+        .context("pveum printed no token")?
+        .to_owned();
     let state_command = "cd /etc/pve; sha256sum .env pve-root-ca.pem user.cfg storage.cfg nodes/*/lxc/* /etc/corosync/authkey; pvecm nodes | cut -c-26";
     let (before, old_key) =
         (scene.sh(nodes[1], state_command)?, scene.sh(nodes[2], "cut -d' ' -f2 /root/.ssh/id_rsa.pub")?);
     refused_backups(scene)?;
     let file = back_up(scene, scene.play("backup.yml", "backup"))?;
     let text = decrypt_with_age(scene, &file)?;
-    ensure!(text.contains("anna@pve") && text.contains("pve2"), "the decrypted archive has unexpected content: {text}");
+    ensure!(
+        text.contains("anna@pve") && text.contains("pve2"),
+        "the decrypted archive has unexpected content: {text}"
+    );
     let restore_from = |file: &PathBuf, label| {
         scene.play("restore.yml", label).args([
             "-e",
@@ -212,7 +219,8 @@ fn reinstate(scene: &Scene<'_>) -> Result<()> {
     scene.sh(lost_node, ha::DEFINE_STORAGES)?;
     start_guest(scene, lost_node, 100, "shared")?;
     start_guest(scene, lost_node, 101, "local")?;
-    let (old_key, version) = (scene.sh(lost_node, "cat /root/.ssh/id_rsa")?, scene.config_version(lost_node)?);
+    let (old_key, version) =
+        (scene.sh(lost_node, "cat /root/.ssh/id_rsa")?, scene.config_version(lost_node)?);
     scene.lab.write(nodes[2], "/root/old", &old_key)?;
     let login = format!(
         "chmod 600 /root/old; ssh -i /root/old -o IdentitiesOnly=yes -o BatchMode=yes -o StrictHostKeyChecking=no {} true",
@@ -242,7 +250,11 @@ fn reinstate(scene: &Scene<'_>) -> Result<()> {
     ensure_eq("config_version", &version, &scene.config_version(lost_node)?)?;
     ensure_eq("guests", &vec!["100".to_owned()], &running_guests(scene, &[lost_node])?)?;
     scene.sh(nodes[2], &format!("! {{ {login}; }}"))?;
-    ensure_eq("changes in the second run", &Vec::<String>::new(), &reinstate_play("again").succeed()?.changed)?;
+    ensure_eq(
+        "changes in the second run",
+        &Vec::<String>::new(),
+        &reinstate_play("again").succeed()?.changed,
+    )?;
     scene.lab.down(false)
 }
 
@@ -255,7 +267,8 @@ fn reinstate_ceph(scene: &Scene<'_>) -> Result<()> {
     let before = scene.sh(nodes[0], print_identity)?;
     scene.lab.reinstall(lost_node)?;
     let objects_hash = ceph::hash_objects(&scene, nodes[0], "write")?;
-    let reinstate_play = |label| scene.play("reinstate.yml", label).args(QUICK_ARGS).args(["-e", "pve_reinstate=pve3"]);
+    let reinstate_play =
+        |label| scene.play("reinstate.yml", label).args(QUICK_ARGS).args(["-e", "pve_reinstate=pve3"]);
     kill_at_step(&scene, reinstate_play("killed"), lost_node, "ceph", "bring mon")?;
     reinstate_play("reinstate").succeed()?;
     ceph::await_ceph_healthy(&scene, lost_node)?;
@@ -339,19 +352,23 @@ fn cold_start(scene: &Scene<'_>) -> Result<()> {
     nodes.iter().try_for_each(|node| scene.lab.start(*node))?;
     scene.play("start.yml", "start").args(["--forks", "1"]).succeed()?;
     ensure_restored()?;
-    let start_time = |guest| scene.sh(nodes[0], &format!("stat -c %Y /var/lib/pve-lab/shared/running/{guest}"));
+    let start_time =
+        |guest| scene.sh(nodes[0], &format!("stat -c %Y /var/lib/pve-lab/shared/running/{guest}"));
     let (first_start, second_start): (u64, u64) =
         (start_time("pve2/101")?.trim().parse()?, start_time("pve1/100")?.trim().parse()?);
-    ensure!(second_start >= first_start + 4, "guest 100 started at {second_start}, before the startup delay of guest 101 (started at {first_start}) had passed");
+    ensure!(
+        second_start >= first_start + 4,
+        "guest 100 started at {second_start}, before the startup delay of guest 101 (started at {first_start}) had passed"
+    );
 
     // Neither the shutdown nor the start needs a controller.
     scene.play("shutdown.yml", "prepare").args(["-e", "pve_shutdown_prepare=true"]).succeed()?;
     scene.sh(nodes[1], &format!("systemd-run --quiet {UPS_SHUTDOWN_COMMAND}"))?;
     await_off(&nodes)?;
     nodes.iter().try_for_each(|node| scene.lab.start(*node))?;
-    nodes
-        .iter()
-        .try_for_each(|node| scene.wait_until(*node, "! test -e /etc/systemd/system/sddc-pve-start.service"))?;
+    nodes.iter().try_for_each(|node| {
+        scene.wait_until(*node, "! test -e /etc/systemd/system/sddc-pve-start.service")
+    })?;
     ensure_restored()?;
     scene.lab.down(false)
 }

@@ -8,12 +8,12 @@ use std::path::Path;
 use anyhow::{Context, Result, ensure};
 
 use super::Scenario;
-use super::recommended_commands::NODE_PACKAGES;
-use super::ha::{CREATE_CONTAINER, INSTALL_SENDMAIL_STUB, DEFINE_STORAGES};
+use super::ha::{CREATE_CONTAINER, DEFINE_STORAGES, INSTALL_SENDMAIL_STUB};
 use super::monitoring::{HOST_PACKAGES, RECEIVER_SCRIPT};
+use super::recommended_commands::NODE_PACKAGES;
 use super::scene::{Scene, ensure_eq};
-use crate::lab::{LINKS, Node};
 use crate::independent_check;
+use crate::lab::{LINKS, Node};
 use xtask::newcomer::{Newcomer, inventories, readme_commands};
 use xtask::package;
 use xtask::tree;
@@ -69,8 +69,12 @@ const DAILY: &[DocumentedCommand] = &[
     documented_command(
         "ansible-playbook -i hosts.ini sddc.pve.token -e pve_token=issue -e pve_token_node=node4 -e pve_token_ttl=3600",
     ),
-    documented_command("ansible-playbook -i hosts.ini sddc.pve.token -e pve_token=rotate -e pve_token_id=k3x9mqp2ab"),
-    documented_command("ansible-playbook -i hosts.ini sddc.pve.token -e pve_token=revoke -e pve_token_id=k3x9mqp2ab"),
+    documented_command(
+        "ansible-playbook -i hosts.ini sddc.pve.token -e pve_token=rotate -e pve_token_id=k3x9mqp2ab",
+    ),
+    documented_command(
+        "ansible-playbook -i hosts.ini sddc.pve.token -e pve_token=revoke -e pve_token_id=k3x9mqp2ab",
+    ),
     documented_command("ansible-playbook -i hosts.ini sddc.pve.token -e pve_token=prune"),
     documented_command("ansible-playbook -i hosts.ini sddc.pve.site -e pve_join_method=ticket"),
     documented_command("ansible-playbook -i hosts.ini sddc.pve.cluster_admin"),
@@ -117,12 +121,16 @@ const CHANGES: &[DocumentedCommand] = &[
         },
     },
     documented_command("ansible-playbook -i hosts.ini sddc.pve.ha"),
-    documented_command(r#"ansible-playbook -i hosts.ini sddc.pve.ha -e '{"pve_ha_resources": ["vm:100", "ct:101"]}'"#),
+    documented_command(
+        r#"ansible-playbook -i hosts.ini sddc.pve.ha -e '{"pve_ha_resources": ["vm:100", "ct:101"]}'"#,
+    ),
     DocumentedCommand {
         command: "ansible-playbook -i hosts.ini sddc.pve.reset -e pve_reset_confirm=sddc-cluster",
         prepare: |reader| {
-            reader
-                .write_file("group_vars/proxmox_nodes.yml", "pve_ha_disarm: true\npve_reset_guests: [100, 101]\n")
+            reader.write_file(
+                "group_vars/proxmox_nodes.yml",
+                "pve_ha_disarm: true\npve_reset_guests: [100, 101]\n",
+            )
         },
     },
 ];
@@ -368,7 +376,8 @@ impl<'s, 'a> Reader<'s, 'a> {
             let mut command = self.adapt(line.command)?;
             if command.contains("k3x9mqp2ab") {
                 let print_token_ids = "sed -n 's/.* sddc-pve-token-//p' /etc/pve/priv/authorized_keys";
-                command = command.replace("k3x9mqp2ab", self.scene.sh(self.nodes[0], print_token_ids)?.trim());
+                command =
+                    command.replace("k3x9mqp2ab", self.scene.sh(self.nodes[0], print_token_ids)?.trim());
             }
             let start = std::time::Instant::now();
             let output = self.user.run(&command)?;
@@ -383,7 +392,8 @@ impl<'s, 'a> Reader<'s, 'a> {
 fn first_steps(scene: &Scene<'_>) -> Result<()> {
     let reader = Reader::new(scene, 3)?;
     let page = fs::read_to_string(scene.project.path("docs/provisioning.md"))?;
-    let documented = inventories(&page).pop().context("docs/provisioning.md does not contain an inventory")?;
+    let documented =
+        inventories(&page).pop().context("docs/provisioning.md does not contain an inventory")?;
     reader.write_file("hosts.ini", &reader.adapt(&documented)?)?;
     reader.write_file("group_vars/all.yml", "vault_root_password: From the vault\n")?;
     reader.run_commands(PROVISIONING)?;
@@ -448,7 +458,10 @@ mod tests {
         let in_trouble = TROUBLESHOOTING_ROWS.iter().map(|(_, command, _)| (*command).to_owned());
         let in_trouble = in_trouble.filter(|command| command.starts_with("ansible-playbook "));
         let documented: BTreeSet<String> = in_blocks.chain(in_trouble).collect();
-        let covered = [PROVISIONING, FORMING, DAILY, CHANGES].into_iter().flatten().map(|entry| entry.command.to_owned());
+        let covered = [PROVISIONING, FORMING, DAILY, CHANGES]
+            .into_iter()
+            .flatten()
+            .map(|entry| entry.command.to_owned());
         let covered = covered.chain(RUN_BY_OTHER_SCENARIOS.iter().map(|(entry, _)| (*entry).to_owned()));
         let covered: BTreeSet<String> = covered.collect();
         let missing: Vec<_> = documented.difference(&covered).collect();
@@ -465,10 +478,14 @@ mod tests {
             let mut cells = row.trim_start_matches("| ").split(" | ");
             (cells.next().unwrap(), cells.next().unwrap().trim_matches('`'))
         });
-        let covered: Vec<_> = TROUBLESHOOTING_ROWS.iter().map(|(symptom, command, _)| (*symptom, *command)).collect();
+        let covered: Vec<_> =
+            TROUBLESHOOTING_ROWS.iter().map(|(symptom, command, _)| (*symptom, *command)).collect();
         assert_eq!(rows.collect::<Vec<_>>(), covered);
         for name in TROUBLESHOOTING_ROWS.iter().flat_map(|(.., names)| *names) {
-            assert!(crate::acceptance::scenarios().any(|scenario| scenario.name == *name), "there is no scenario {name:?}");
+            assert!(
+                crate::acceptance::scenarios().any(|scenario| scenario.name == *name),
+                "there is no scenario {name:?}"
+            );
         }
     }
 

@@ -48,7 +48,10 @@ pub fn run_all(scene: &Scene<'_>) -> Result<()> {
     let mut modules = BTreeMap::new();
     for (module, text) in examples(scene)? {
         let tasks = tasks(scene, &text, &nodes).with_context(|| format!("examples of {module}"))?;
-        ensure!(tasks.iter().any(|task| action(task).is_some()), "{module} has no example that uses a module of the collection");
+        ensure!(
+            tasks.iter().any(|task| action(task).is_some()),
+            "{module} has no example that uses a module of the collection"
+        );
         modules.insert(module, tasks);
     }
     let collection = play(scene, "collection", &modules, false)?;
@@ -61,7 +64,9 @@ pub fn run_all(scene: &Scene<'_>) -> Result<()> {
             let title = task["name"].as_str().unwrap_or(name);
             let result =
                 collection[module].get(index).with_context(|| format!("{module}: {title} has no result"))?;
-            if let Some(reason) = refusal_reason(title, result).with_context(|| format!("{module}: {title}"))? {
+            if let Some(reason) =
+                refusal_reason(title, result).with_context(|| format!("{module}: {title}"))?
+            {
                 refused.push(format!("  {module}: {title}: {reason}"));
             }
             count += 1;
@@ -86,7 +91,10 @@ fn refusal_reason(title: &str, result: &Value) -> Result<Option<String>> {
     }
     ensure!(result["module_stdout"].is_null(), "the module did not exit cleanly: {result}");
     if let Some((_, fragment)) = EXPECTED_REFUSALS.iter().find(|(name, _)| *name == title) {
-        ensure!(msg.contains(fragment), "the example was refused, but the message does not contain {fragment:?}: {msg}");
+        ensure!(
+            msg.contains(fragment),
+            "the example was refused, but the message does not contain {fragment:?}: {msg}"
+        );
     }
     Ok(Some(msg.lines().next().unwrap_or_default().to_owned()))
 }
@@ -235,8 +243,8 @@ fn play(
             .env("ANSIBLE_LIBRARY", &role.join("library").display().to_string());
     }
     let run = play.run()?;
-    let text =
-        fs::read_to_string(&file).with_context(|| format!("the playbook did not finish: {}", run.messages()))?;
+    let text = fs::read_to_string(&file)
+        .with_context(|| format!("the playbook did not finish: {}", run.messages()))?;
     match normalise(&serde_json::from_str(&text)?) {
         Value::Object(results) => Ok(results),
         other => anyhow::bail!("{}: {other}", file.display()),

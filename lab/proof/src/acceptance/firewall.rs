@@ -56,7 +56,11 @@ fn assert_check_mode(scene: &Scene<'_>, node: Node) -> Result<()> {
     let rules = || scene.sh(node, "iptables -w -S; ip6tables -w -S");
     let before = (scene.baseline(&[node])?, rules()?);
     let run = prepare(scene, "check", &["--check", "--diff"])?;
-    ensure!(run.is_success && !run.changed.is_empty(), "check mode failed or did not predict a change: {}", run.messages());
+    ensure!(
+        run.is_success && !run.changed.is_empty(),
+        "check mode failed or did not predict a change: {}",
+        run.messages()
+    );
     scene.ensure_unchanged(&before.0)?;
     ensure_eq("rules after check mode", &before.1, &rules()?)
 }
@@ -70,7 +74,10 @@ fn assert_reachable(scene: &Scene<'_>, node: Node, phase: &str) -> Result<()> {
 pub fn access_is_preserved(scene: &Scene<'_>) -> Result<()> {
     let node = scene.fresh(1)?[0];
     let iptables_path = scene.sh(node, "readlink -f $(command -v iptables)")?;
-    ensure!(iptables_path.contains("legacy"), "a real node uses legacy iptables, but this one uses {iptables_path}");
+    ensure!(
+        iptables_path.contains("legacy"),
+        "a real node uses legacy iptables, but this one uses {iptables_path}"
+    );
     assert_prepares(scene, node, "plain")?;
 
     // The administrator's firewall relies on the ports that an earlier release opened.
@@ -132,7 +139,8 @@ fn trial_ignores_slow_node(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
     let run = std::thread::scope(|threads| {
         let run = threads.spawn(|| scene.tasks("slow", play, &[]));
         // If the trial is not confirmed, the previous rules are restored and this condition never holds.
-        let confirmed = scene.wait_until(node, &format!("! cmp -s {UNIT} /root/former && [ ! -e {TRIAL_FILE} ]"));
+        let confirmed =
+            scene.wait_until(node, &format!("! cmp -s {UNIT} /root/former && [ ! -e {TRIAL_FILE} ]"));
         scene.sh(nodes[1], "touch /srv/slow/done")?;
         confirmed.map_err(|error| {
             anyhow!("{node} does not confirm its rules while another node is installing a package: {error:#}")
@@ -160,10 +168,17 @@ pub fn lockout_is_rolled_back(scene: &Scene<'_>) -> Result<()> {
     let run = prepare(scene, "lockout", &[])?;
     ensure!(!run.is_success, "the role succeeded although the node refuses new connections");
     for fragment in ["loads its former rules again within two minutes", "TCP port 22 from"] {
-        ensure!(run.messages().contains(fragment), "the error does not contain {fragment:?}: {}", run.messages());
+        ensure!(
+            run.messages().contains(fragment),
+            "the error does not contain {fragment:?}: {}",
+            run.messages()
+        );
     }
     let remaining = scene.seconds_until_due(node, "sddc-pve-undo-firewall")?;
-    ensure!(remaining <= 120, "the previous rules will be restored in {remaining} s, but the limit is two minutes");
+    ensure!(
+        remaining <= 120,
+        "the previous rules will be restored in {remaining} s, but the limit is two minutes"
+    );
     scene.wait_until(node, &format!("[ ! -e {TRIAL_FILE} ]"))?;
     assert_reachable(scene, node, "after the rollback")
 }

@@ -3,7 +3,7 @@
 
 use anyhow::{Result, ensure};
 
-use super::scene::{Scene, ensure_failed, ensure_refused, ensure_eq};
+use super::scene::{Scene, ensure_eq, ensure_failed, ensure_refused};
 use crate::lab::Node;
 
 const STORAGES: &str = "dir: local\n\tpath /var/lib/vz\n\tcontent images,snippets\n\ndir: shared\n\tpath /srv\n\tshared 1\n\n\
@@ -41,7 +41,10 @@ fn snippets(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
         "cicustom: user=local:snippets/user.yml\\nide2: shared:200/vm-200-cloudinit.qcow2,media=cdrom\\n";
     start_vm(scene, nodes[0], 200, config)?;
     let ha = |label| scene.play("ha.yml", label).args(["-e", r#"{"pve_ha_resources": ["vm:200"]}"#]);
-    ensure_refused(&ha("no-snippet").run()?, &["vm:200 can't start on pve2, pve3 without local:snippets/user.yml"])?;
+    ensure_refused(
+        &ha("no-snippet").run()?,
+        &["vm:200 can't start on pve2, pve3 without local:snippets/user.yml"],
+    )?;
     nodes.iter().try_for_each(install_snippet)?;
     ha("with-snippet").succeed()?;
     scene.sh(nodes[1], &format!("rm {SNIPPET}"))?;
@@ -52,7 +55,11 @@ fn snippets(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
 fn assert_check_fails(scene: &Scene<'_>, label: &str, text: &str) -> Result<()> {
     let run = scene.play("check.yml", label).run()?;
     let output = run.output.split_whitespace().collect::<Vec<_>>().join(" ");
-    ensure!(!run.is_success && output.contains(text), "check.yml did not fail with {text:?}:\n{}", run.output);
+    ensure!(
+        !run.is_success && output.contains(text),
+        "check.yml did not fail with {text:?}:\n{}",
+        run.output
+    );
     Ok(())
 }
 
@@ -92,6 +99,10 @@ fn local_disk(scene: &Scene<'_>, node: Node) -> Result<()> {
     ensure!(run.output.contains("VM 202 migrates to"), "the plan is not shown:\n{}", run.output);
 
     play("back", "pve_maintenance_state=absent").succeed()?;
-    ensure_eq("status of VM 202 on its original node", &"status: running", &scene.sh(node, "qm status 202")?.trim())?;
+    ensure_eq(
+        "status of VM 202 on its original node",
+        &"status: running",
+        &scene.sh(node, "qm status 202")?.trim(),
+    )?;
     scene.lab.down(false)
 }

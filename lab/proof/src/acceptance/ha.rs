@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 
 use super::Scenario;
 use super::recommended_commands::typed;
-use super::scene::{QUICK_ARGS, Scene, ensure_refused, ensure_eq};
+use super::scene::{QUICK_ARGS, Scene, ensure_eq, ensure_refused};
 use crate::lab::Node;
 
 /// Shell command that defines a local and a shared storage.
@@ -17,7 +17,8 @@ pub(super) const CREATE_CONTAINER: &str =
 const CREATE_LOCAL_VM: &str =
     "printf 'memory: 64\\nscsi0: local:102/a.qcow2\\n' >/etc/pve/nodes/pve1/qemu-server/102.conf";
 /// Shell command that installs a stub sendmail, because the lab's Debian has no mail program.
-pub(super) const INSTALL_SENDMAIL_STUB: &str = "printf '#!/bin/sh\\n' >/usr/sbin/sendmail; chmod 755 /usr/sbin/sendmail";
+pub(super) const INSTALL_SENDMAIL_STUB: &str =
+    "printf '#!/bin/sh\\n' >/usr/sbin/sendmail; chmod 755 /usr/sbin/sendmail";
 
 pub(super) const SCENARIOS: &[Scenario] = &[Scenario {
     name: "ha",
@@ -37,12 +38,23 @@ struct Fault {
     repair: fn(&Scene<'_>, Node) -> Result<()>,
 }
 
-const NO_FAULT: Fault =
-    Fault { id: "", expected_text: "", resource: None, args: &[], inject: |_, _| Ok(()), repair: |_, _| Ok(()) };
+const NO_FAULT: Fault = Fault {
+    id: "",
+    expected_text: "",
+    resource: None,
+    args: &[],
+    inject: |_, _| Ok(()),
+    repair: |_, _| Ok(()),
+};
 const FAULTS: [Fault; 6] = [
     Fault { id: "ha-guests", expected_text: "scsi0 on local", resource: Some("vm:102"), ..NO_FAULT },
     Fault { id: "ha-rules", expected_text: "no guest vm:777", resource: Some("vm:777"), ..NO_FAULT },
-    Fault { id: "ha-nodes", expected_text: "pve3 could not be checked", args: &["--limit", "pve1,pve2"], ..NO_FAULT },
+    Fault {
+        id: "ha-nodes",
+        expected_text: "pve3 could not be checked",
+        args: &["--limit", "pve1,pve2"],
+        ..NO_FAULT
+    },
     Fault {
         id: "ha-services",
         expected_text: "pve-ha-crm is inactive",
@@ -128,7 +140,11 @@ fn set_up(scene: &Scene<'_>) -> Result<()> {
     scene.sh(nodes[0], "ha-manager crm-command disarm-ha freeze")?;
     await_ha(scene, nodes[0], "ha-manager status | grep -q 'fencing disarmed'")?;
     let run = scene.play("check.yml", "disarmed").run()?;
-    ensure!(!run.is_success && run.output.contains("[ha-manager"), "check.yml does not report that HA is disarmed:\n{}", run.output);
+    ensure!(
+        !run.is_success && run.output.contains("[ha-manager"),
+        "check.yml does not report that HA is disarmed:\n{}",
+        run.output
+    );
     scene.sh(nodes[0], "ha-manager crm-command arm-ha")?;
     await_ha(scene, nodes[0], "ha-manager status | grep -q 'fencing armed'")?;
     typed(scene, nodes[0], &["ha", "node", "cluster"])?;

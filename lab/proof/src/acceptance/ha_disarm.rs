@@ -123,7 +123,13 @@ fn join(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
     scene.play("site.yml", "join-check").args(["--check"]).args(ALLOW_DISARM).succeed()?;
     await_armed(scene, nodes[0])?;
     // The same run completes the join or rolls it back.
-    run_and_kill(scene, scene.play("site.yml", "join-killed").args(ALLOW_DISARM), nodes[1], "join", JOIN_STEP)?;
+    run_and_kill(
+        scene,
+        scene.play("site.yml", "join-killed").args(ALLOW_DISARM),
+        nodes[1],
+        "join",
+        JOIN_STEP,
+    )?;
     await_armed(scene, nodes[0])?;
     scene.site("join-again", &ALLOW_DISARM)?;
     scene.await_healthy(nodes)?;
@@ -140,7 +146,9 @@ fn reset(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
     ensure!(!run.is_success, "the reset succeeded although it was killed");
     // The other node has left, so HA cannot be armed for lack of quorum until the reset is complete.
     play("reset-again").args(ALLOW_DISARM).succeed()?;
-    nodes.iter().try_for_each(|node| ensure_eq("leftover files for arming HA", &String::new(), &scene.sh(*node, LIST_LEFTOVERS)?))?;
+    nodes.iter().try_for_each(|node| {
+        ensure_eq("leftover files for arming HA", &String::new(), &scene.sh(*node, LIST_LEFTOVERS)?)
+    })?;
     without_controller(scene, nodes)?;
     scene.site("formed", &ALLOW_DISARM)?;
     scene.await_healthy(nodes)?;
@@ -153,8 +161,9 @@ fn without_controller(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
     let watcher = stop_at_step::watch(nodes[1], "join", 3)?;
     let marker = format!("controller={}", scene.dir().display());
     thread::scope(|threads| {
-        let play = threads
-            .spawn(|| scene.play("site.yml", "controller-killed").args(["-e", &marker]).args(ALLOW_DISARM).run());
+        let play = threads.spawn(|| {
+            scene.play("site.yml", "controller-killed").args(["-e", &marker]).args(ALLOW_DISARM).run()
+        });
         watcher.await_paused()?.context("the join finished before the controller could be killed")?;
         kill_victim(scene, nodes, Victim::Controller, &marker)?;
         play.join().map_err(|_| anyhow!("the playbook thread panicked"))?.map(drop)

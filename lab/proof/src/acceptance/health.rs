@@ -103,8 +103,9 @@ pub(super) fn assert_single_cause(run: &Run, id: &str, fragments: &[&str]) -> Re
     ensure!(!run.is_success, "check.yml succeeded instead of reporting {id}");
     let causes = run.output.lines().filter(|line| line.starts_with("ERROR ")).count();
     let text = run.output.split_whitespace().collect::<Vec<_>>().join(" ");
-    let is_reported =
-        causes == 1 && text.contains(&format!("[{id}")) && fragments.iter().all(|fragment| text.contains(fragment));
+    let is_reported = causes == 1
+        && text.contains(&format!("[{id}"))
+        && fragments.iter().all(|fragment| text.contains(fragment));
     ensure!(is_reported, "expected {id} as the only cause, with {fragments:?}:\n{}", run.output);
     let count = run.output.lines().count();
     ensure!(count <= MAX_LINES, "check.yml prints too many lines ({count}):\n{}", run.output);
@@ -120,7 +121,8 @@ pub fn faults_are_reported(scene: &Scene<'_>) -> Result<()> {
             let run = scene.play("check.yml", label).run()?;
             Ok(if run.is_success { Ok(run.output) } else { Err(run.output) })
         })?;
-        let is_reported = output.lines().any(|command| command.ends_with("is healthy: 3 nodes, 3 of 3 votes"));
+        let is_reported =
+            output.lines().any(|command| command.ends_with("is healthy: 3 nodes, 3 of 3 votes"));
         ensure!(is_reported, "the output does not report that the cluster is healthy:\n{output}");
         Ok(())
     };
@@ -140,7 +142,12 @@ pub fn faults_are_reported(scene: &Scene<'_>) -> Result<()> {
         assert_single_cause(&run, fault.id, &[&target.name(), &format!("[{}{seen_by}]", fault.id)])?;
         // A frozen chrony cannot be queried.
         let was_evaluated = fault.id == "time-synchronised" || !run.output.contains("could not check");
-        ensure!(was_evaluated, "{} could not be evaluated, so it did not detect the fault:\n{}", fault.id, run.output);
+        ensure!(
+            was_evaluated,
+            "{} could not be evaluated, so it did not detect the fault:\n{}",
+            fault.id,
+            run.output
+        );
         println!("  {}: {}", fault.description, fault.id);
         await_healthy(&format!("repaired-{}", fault.id))?;
     }

@@ -11,7 +11,7 @@ use super::Scenario;
 use super::ha::CREATE_CONTAINER;
 use super::monitoring::RECEIVER_SCRIPT;
 use super::play::Play;
-use super::scene::{Scene, ensure_refused, ensure_eq};
+use super::scene::{Scene, ensure_eq, ensure_refused};
 use crate::lab::{LINKS, Node};
 use xtask::command::Cmd;
 use xtask::venv;
@@ -116,14 +116,29 @@ fn api_tokens(scene: &Scene<'_>, node: Node, home: &Path) -> Result<()> {
 
     let rotated = play("rotate", &["-e", "pve_access_rotate=ansible", "-vvv", "--diff"])?;
     let new_secret = read_secret()?;
-    ensure!(rotated.output.contains("api_user: ansible@pve"), "the output does not show the settings to paste");
+    ensure!(
+        rotated.output.contains("api_user: ansible@pve"),
+        "the output does not show the settings to paste"
+    );
     let logs =
         scene.sh(Node::first(1)[0], "journalctl; cat /var/log/pve-cluster-audit.jsonl")? + &rotated.output;
     ensure!(!logs.contains(&old_secret) && !logs.contains(&new_secret), "a secret was logged");
-    ensure_eq("HTTP status with the old secret", &"401", &http_status(&old_secret, "GET", "/version")?.trim())?;
-    ensure_eq("HTTP status with the new secret", &"200", &http_status(&new_secret, "GET", "/version")?.trim())?;
+    ensure_eq(
+        "HTTP status with the old secret",
+        &"401",
+        &http_status(&old_secret, "GET", "/version")?.trim(),
+    )?;
+    ensure_eq(
+        "HTTP status with the new secret",
+        &"200",
+        &http_status(&new_secret, "GET", "/version")?.trim(),
+    )?;
     // Status 400 means that the request was authorised and only lacks parameters.
-    ensure_eq("HTTP status for a purpose that the rotation did not specify", &"400", &http_status(&new_secret, "POST", "/storage")?.trim())?;
+    ensure_eq(
+        "HTTP status for a purpose that the rotation did not specify",
+        &"400",
+        &http_status(&new_secret, "POST", "/storage")?.trim(),
+    )?;
 
     let vault = ["-e", "pve_access_vault_password=open"];
     play("vault", &vault)?;
@@ -137,13 +152,23 @@ fn api_tokens(scene: &Scene<'_>, node: Node, home: &Path) -> Result<()> {
     ensure_eq("changes in the second run", &Vec::<String>::new(), &play("vault-again", &vault)?.changed)?;
 
     let encrypted = fs::read(&file)?;
-    let refusal = play("no-vault", &["-e", "pve_access_rotate=ansible"]).err().context("the rotation without a vault password was not refused")?;
+    let refusal = play("no-vault", &["-e", "pve_access_rotate=ansible"])
+        .err()
+        .context("the rotation without a vault password was not refused")?;
     ensure!(format!("{refusal:#}").contains("would be replaced by plain text"), "{refusal:#}");
     ensure_eq("content of the encrypted file", &encrypted, &fs::read(&file)?)?;
-    ensure_eq("HTTP status after the refused rotation", &"200", &http_status(&new_secret, "GET", "/version")?.trim())?;
+    ensure_eq(
+        "HTTP status after the refused rotation",
+        &"200",
+        &http_status(&new_secret, "GET", "/version")?.trim(),
+    )?;
 
     play("revoke", &["-e", "pve_access_revoke=ansible"])?;
-    ensure_eq("HTTP status with the revoked secret", &"401", &http_status(&new_secret, "GET", "/version")?.trim())?;
+    ensure_eq(
+        "HTTP status with the revoked secret",
+        &"401",
+        &http_status(&new_secret, "GET", "/version")?.trim(),
+    )?;
     ensure!(!file.exists(), "the file of the revoked token still exists");
     scene.sh(node, "! grep ansible /etc/pve/user.cfg /etc/pve/priv/token.cfg").map(drop)
 }
@@ -162,7 +187,10 @@ fn settings(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
     };
     start_receiver(nodes[0])?;
     let before = scene.baseline(nodes)?;
-    ensure_refused(&play("datacenter.yml", "no-mail-server").run()?, &["[ERROR mail-server] pve2 can't reach"])?;
+    ensure_refused(
+        &play("datacenter.yml", "no-mail-server").run()?,
+        &["[ERROR mail-server] pve2 can't reach"],
+    )?;
     scene.ensure_unchanged(&before)?;
 
     start_receiver(nodes[1])?;
@@ -176,7 +204,11 @@ fn settings(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
     ensure_eq("changes in the second run", &Vec::<String>::new(), &second_run.changed)?;
     ensure!(!second_run.output.contains(PASSWORD), "the output contains the mail server password");
     for node in nodes {
-        ensure_eq("test messages", &"1", &scene.sh(*node, "grep -c '^To: admin@example.org' /root/mail")?.trim())?;
+        ensure_eq(
+            "test messages",
+            &"1",
+            &scene.sh(*node, "grep -c '^To: admin@example.org' /root/mail")?.trim(),
+        )?;
     }
     let stored = scene.sh(nodes[1], "cd /etc/pve; cat datacenter.cfg jobs.cfg priv/notifications.cfg")?;
     for line in [&format!("network={}", LINKS[1].subnet()), "prune-backups keep-last=3", PASSWORD] {
@@ -190,7 +222,11 @@ fn backups(scene: &Scene<'_>, node: Node) -> Result<()> {
         let name = format!("vzdump-lxc-101-$(date -d '{date}' +%Y_%m_%d-%H_%M_%S).tar.zst");
         scene.sh(node, &format!("mkdir -p /mnt/backup/dump && touch /mnt/backup/dump/{name}"))?;
         let output = scene.play("check.yml", "check").succeed()?.output;
-        ensure_eq(&format!("whether a backup dated \"{date}\" causes a warning"), &is_reported, &output.contains("backups-recent"))?;
+        ensure_eq(
+            &format!("whether a backup dated \"{date}\" causes a warning"),
+            &is_reported,
+            &output.contains("backups-recent"),
+        )?;
     }
     Ok(())
 }

@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 
 use super::Scenario;
 use super::play::Run;
-use super::scene::{Scene, ensure_failed, ensure_refused, ensure_eq};
+use super::scene::{Scene, ensure_eq, ensure_failed, ensure_refused};
 use crate::lab::{LINKS, Node};
 
 pub(super) const SCENARIOS: &[Scenario] = &[Scenario {
@@ -72,7 +72,11 @@ fn on_members(scene: &Scene<'_>) -> Result<()> {
     {
         let run = play(label, &json!([{"name": bridge, "ports": []}]), &[])?;
         ensure_failed(&run, &["previous network configuration was restored", reason])?;
-        ensure_eq("nodes on which the change was attempted", &vec!["pve1"], &run.failed.keys().map(String::as_str).collect())?;
+        ensure_eq(
+            "nodes on which the change was attempted",
+            &vec!["pve1"],
+            &run.failed.keys().map(String::as_str).collect(),
+        )?;
         ensure_eq("content of /etc/network/interfaces", &file_content, &scene.sh(member, PRINT_INTERFACES)?)?;
         ensure_eq("network state", &state, &scene.sh(member, PRINT_NETWORK)?)?;
         scene.await_healthy(&nodes)?;
@@ -85,13 +89,19 @@ fn on_members(scene: &Scene<'_>) -> Result<()> {
     ensure_eq("network state", &initial_state, &scene.sh(member, PRINT_NETWORK)?)?;
     assert_no_trial(scene, &nodes)?;
     scene.await_healthy(&nodes)?;
-    hand_written_file(scene, member, &|label, networks| succeeded(play(label, networks, &["--limit", &member.name()])?))?;
+    hand_written_file(scene, member, &|label, networks| {
+        succeeded(play(label, networks, &["--limit", &member.name()])?)
+    })?;
     scene.lab.down(false)
 }
 
 /// Verifies that a hand-written configuration is preserved. It has two uplinks, a routed bridge that repeats the
 /// address of a NIC, and custom lines.
-fn hand_written_file(scene: &Scene<'_>, node: Node, play: &dyn Fn(&str, &Value) -> Result<Run>) -> Result<()> {
+fn hand_written_file(
+    scene: &Scene<'_>,
+    node: Node,
+    play: &dyn Fn(&str, &Value) -> Result<Run>,
+) -> Result<()> {
     let ([first_address, second_address], [gateway, next_hop]) =
         ([0, 1].map(|link| node.address(LINKS[link])), [0, 1].map(|link| LINKS[link].gateway()));
     let file_content = format!(
@@ -110,13 +120,20 @@ fn hand_written_file(scene: &Scene<'_>, node: Node, play: &dyn Fn(&str, &Value) 
         {"name": "nic1", "routes": [{"to": "203.0.113.0/24", "via": next_hop}]},
     ]);
     play("by-hand", &networks)?;
-    for (description, before, current) in [("content of /etc/network/interfaces", &file_content, PRINT_INTERFACES), ("network state", &state, PRINT_NETWORK)] {
+    for (description, before, current) in [
+        ("content of /etc/network/interfaces", &file_content, PRINT_INTERFACES),
+        ("network state", &state, PRINT_NETWORK),
+    ] {
         let current = scene.sh(node, current)?;
         let (added, rest): (Vec<&str>, Vec<&str>) =
             current.lines().partition(|line| line.contains("203.0.113.0/24"));
         ensure_eq(description, &(1, before.lines().collect()), &(added.len(), rest))?;
     }
-    ensure_eq("backup of the previous file", &file_content, &scene.sh(node, "cat /etc/network/interfaces.before-sddc-pve")?)
+    ensure_eq(
+        "backup of the previous file",
+        &file_content,
+        &scene.sh(node, "cat /etc/network/interfaces.before-sddc-pve")?,
+    )
 }
 
 fn succeeded(run: Run) -> Result<Run> {
@@ -127,5 +144,7 @@ fn succeeded(run: Run) -> Result<Run> {
 pub(super) fn assert_no_trial(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
     let find_leftovers = "find /etc/systemd/system /etc/network /etc/default /var/lib/sddc-pve -name '*sddc-pve-undo*' -o -name '*.new' \
                 -o -name 'zz-sddc*' -o -name '*-trial.json'";
-    nodes.iter().try_for_each(|node| ensure_eq("leftovers of trials", &String::new(), &scene.sh(*node, find_leftovers)?))
+    nodes.iter().try_for_each(|node| {
+        ensure_eq("leftovers of trials", &String::new(), &scene.sh(*node, find_leftovers)?)
+    })
 }

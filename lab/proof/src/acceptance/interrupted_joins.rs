@@ -15,7 +15,7 @@ use nix::unistd::Pid;
 use serde_json::json;
 
 use super::Scenario;
-use super::credentials::{issue_token, join_args, links, run_task, assert_no_credentials};
+use super::credentials::{assert_no_credentials, issue_token, join_args, links, run_task};
 use super::passwords::{LIST_PASSWORD_LEFTOVERS, read_shadow};
 use super::play::Run;
 use super::scene::{Scene, ensure_eq};
@@ -109,7 +109,10 @@ fn restore_nodes(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
 /// corosync has noticed that the node is gone and pmxcfs has noticed the new vote count.
 fn remove_from_node_list(scene: &Scene<'_>, member: Node, joiner: Node) -> Result<()> {
     let is_in_node_list = format!("grep -q 'name: {joiner}$' /etc/pve/corosync.conf");
-    scene.wait_until(member, &format!("! {is_in_node_list} || {{ pvecm expected 1 && pvecm delnode {joiner}; }}"))
+    scene.wait_until(
+        member,
+        &format!("! {is_in_node_list} || {{ pvecm expected 1 && pvecm delnode {joiner}; }}"),
+    )
 }
 
 fn with_token<'s>(scene: &'s Scene<'_>, nodes: &[Node], timeout: u64) -> Result<Join<'s>> {
@@ -127,7 +130,10 @@ fn with_auto<'s>(scene: &'s Scene<'_>, _: &[Node], timeout: u64) -> Result<Join<
         // The probe is skipped, because the links have not changed since the previous case.
         let timeout = format!("pve_join_timeout={timeout}");
         let args = ["-e", "pve_join_method=auto", "-e", &timeout, "-e", "pve_probe=false"];
-        scene.play("site.yml", label).args(args.iter().chain(&SSH_TIMEOUT_ARGS).chain(extra_args).copied()).run()
+        scene
+            .play("site.yml", label)
+            .args(args.iter().chain(&SSH_TIMEOUT_ARGS).chain(extra_args).copied())
+            .run()
     }))
 }
 
@@ -177,7 +183,9 @@ fn interrupt_join(
         paused?.with_context(|| format!("the join finished before that step: {}", run.messages()))?;
         if victim == Victim::Operation && run.is_success {
             // site.yml recovers the join immediately, whereas the module alone leaves that to the next run.
-            scene.await_healthy(nodes).context("the join reported success although its process was killed")?;
+            scene
+                .await_healthy(nodes)
+                .context("the join reported success although its process was killed")?;
         }
         stop_at_step::await_finished(&scene.lab, joiner)
     })
@@ -262,7 +270,10 @@ fn apply_remedy(
     let output = refused.messages();
     let expected_votes_command = "pvecm expected 1";
     let delnode_command = format!("pvecm delnode {}", nodes[1]);
-    ensure!(output.contains(expected_votes_command) && output.contains(&delnode_command), "the error does not contain the remedy: {output}");
+    ensure!(
+        output.contains(expected_votes_command) && output.contains(&delnode_command),
+        "the error does not contain the remedy: {output}"
+    );
     remove_from_node_list(scene, nodes[0], nodes[1])?;
     println!("    the administrator had to run {expected_votes_command:?} and {delnode_command:?}");
     let rerun = join(&format!("{number}-remedied"), &[])?;
@@ -286,6 +297,10 @@ fn assert_password_restored(scene: &Scene<'_>, member: Node, before: &str) -> Re
     }
     wait::until_ok("the password is restored by the join or by its timer", || {
         ensure_eq("root's entry in /etc/shadow", &before.to_owned(), &read_shadow(scene, member)?)?;
-        ensure_eq("leftovers of the temporary password", &String::new(), &scene.sh(member, LIST_PASSWORD_LEFTOVERS)?)
+        ensure_eq(
+            "leftovers of the temporary password",
+            &String::new(),
+            &scene.sh(member, LIST_PASSWORD_LEFTOVERS)?,
+        )
     })
 }

@@ -6,9 +6,9 @@ mod builder;
 mod controller;
 mod faults;
 mod forms;
+mod invalid;
 mod members;
 mod on_node;
-mod invalid;
 
 use super::Scenario;
 

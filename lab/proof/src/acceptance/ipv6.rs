@@ -7,7 +7,7 @@ use anyhow::{Context, Result, ensure};
 
 use super::link_probe::{ensure_outcome, plays};
 use super::scene::{PASSWORD, Scene, ensure_eq};
-use crate::lab::{NetworkImpairments, LINKS, Node};
+use crate::lab::{LINKS, NetworkImpairments, Node};
 
 /// Probes fresh nodes with and without injected faults, and forms a cluster. The last node then joins again through the
 /// API's IPv6 address.
@@ -21,14 +21,21 @@ pub fn cluster(scene: &Scene<'_>) -> Result<()> {
 
     let play = |playbook: &str, label: &str| scene.play(playbook, label).inventory(inventory.clone());
     let preview = play("site.yml", "check").args(["--check", "--diff"]).succeed()?;
-    ensure!(preview.output.contains(&nodes[2].address_v6(LINKS[1])), "the plan does not show the IPv6 address");
+    ensure!(
+        preview.output.contains(&nodes[2].address_v6(LINKS[1])),
+        "the plan does not show the IPv6 address"
+    );
     play("site.yml", "form").succeed()?;
     assert_uses_ipv6(scene, &nodes)?;
     let second_run = play("site.yml", "again").succeed()?;
     ensure_eq("changes in the second run", &Vec::<String>::new(), &second_run.changed)?;
     play("check.yml", "check-yml").succeed()?;
     let recover_run = play("recover.yml", "recover").succeed()?;
-    ensure!(!recover_run.output.contains("by hand"), "recover.yml reports a problem on a healthy cluster: {}", recover_run.output);
+    ensure!(
+        !recover_run.output.contains("by hand"),
+        "recover.yml reports a problem on a healthy cluster: {}",
+        recover_run.output
+    );
 
     // Remove the last node, and join it again with a method that connects to the member's API over IPv6.
     let secrets = scene.dir().join("secrets.yml");
@@ -43,12 +50,15 @@ pub fn cluster(scene: &Scene<'_>) -> Result<()> {
 /// Writes a copy of the lab's inventory that uses IPv6 addresses for the links and the API.
 fn inventory(scene: &Scene<'_>, nodes: &[Node]) -> Result<PathBuf> {
     let source = scene.project.lab_inventory();
-    let mut text = fs::read_to_string(&source).with_context(|| format!("cannot read {}", source.display()))?;
+    let mut text =
+        fs::read_to_string(&source).with_context(|| format!("cannot read {}", source.display()))?;
     for node in nodes {
         for link in LINKS {
             let link_variable = |address: String| format!(" pve_link{}={address}", link.0);
-            text = text
-                .replace(&format!("{} ", link_variable(node.address(link))), &format!("{} ", link_variable(node.address_v6(link))));
+            text = text.replace(
+                &format!("{} ", link_variable(node.address(link))),
+                &format!("{} ", link_variable(node.address_v6(link))),
+            );
         }
         let host = format!("{node} ansible_host=");
         text =
@@ -89,7 +99,10 @@ fn assert_uses_ipv6(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
     for node in nodes {
         let output = scene.sh(*node, "corosync-cfgtool -n | grep LINK:")?;
         let (own_address, link_count) = (node.address_v6(LINKS[0]), output.lines().count());
-        ensure!(output.contains(&format!("({own_address}%")), "{node} does not use the address {own_address}: {output}");
+        ensure!(
+            output.contains(&format!("({own_address}%")),
+            "{node} does not use the address {own_address}: {output}"
+        );
         ensure_eq(
             "links over IPv6",
             &(2 * (nodes.len() - 1)),

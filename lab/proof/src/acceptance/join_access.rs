@@ -12,8 +12,8 @@ use anyhow::{Result, anyhow, ensure};
 
 use super::play::Run;
 use super::scene::{Scene, ensure_eq};
-use crate::lab::{LINKS, Node};
 use crate::independent_check;
+use crate::lab::{LINKS, Node};
 use crate::wait;
 use xtask::command::Cmd;
 
@@ -36,7 +36,8 @@ pub fn keys_survive(scene: &Scene<'_>) -> Result<()> {
     scene.sh(joiner, &authorise)?;
     ensure!(can_log_in(scene, &key, joiner), "the key does not work before the join");
 
-    let (run, denied) = with_login_attempts(scene, &key, joiner, || scene.site("join", &["--limit", "pve1,pve2,pve3"]))?;
+    let (run, denied) =
+        with_login_attempts(scene, &key, joiner, || scene.site("join", &["--limit", "pve1,pve2,pve3"]))?;
     run?;
     scene.await_healthy(&nodes)?;
     ensure_eq("logins refused while pve2 was joining", &Vec::<String>::new(), &denied)?;
@@ -48,7 +49,8 @@ pub fn keys_survive(scene: &Scene<'_>) -> Result<()> {
     scene.sh(joiner, &authorise)?;
     let before = scene.baseline(&[joiner])?;
     scene.sh(joiner, "chmod 0644 /usr/sbin/corosync")?;
-    let (run, denied) = with_login_attempts(scene, &key, joiner, || scene.play("site.yml", "join-fails").run())?;
+    let (run, denied) =
+        with_login_attempts(scene, &key, joiner, || scene.play("site.yml", "join-fails").run())?;
     let run = run?;
     ensure!(!run.is_success, "the join succeeded although corosync cannot start");
     ensure!(run.messages().contains("corosync"), "the error does not mention corosync: {}", run.messages());
@@ -127,7 +129,11 @@ pub fn join_is_killed(scene: &Scene<'_>) -> Result<()> {
         Ok(run)
     };
     let run = interrupt("sigterm", &format!("systemctl stop {UNIT}"))?;
-    ensure!(run.output.contains("it was stopped (SIGTERM)"), "the error does not report the cause: {}", run.messages());
+    ensure!(
+        run.output.contains("it was stopped (SIGTERM)"),
+        "the error does not report the cause: {}",
+        run.messages()
+    );
     let leftovers = scene.sh(joiner, independent_check::LIST_CLUSTER_FILES)?;
     ensure!(leftovers.is_empty(), "the join that received SIGTERM left files behind: {leftovers}");
     // Remove the journal of the finished operation, so that it is not mistaken for the next join.
@@ -187,7 +193,11 @@ pub fn disk_is_full(scene: &Scene<'_>) -> Result<()> {
     let run = scene.play("site.yml", "full").run()?;
     ensure!(!run.is_success, "the join succeeded although there is no space for its files");
     let mentions = run.messages().matches("No space left").count();
-    ensure!(mentions == 1, "the error reports the cause {mentions} times instead of once: {}", run.messages());
+    ensure!(
+        mentions == 1,
+        "the error reports the cause {mentions} times instead of once: {}",
+        run.messages()
+    );
     let leftovers =
         scene.sh(joiner, "find /etc/corosync -type f; systemctl is-active corosync pve-cluster || true")?;
     ensure_eq("files and unit states after the failed join", &"inactive\nactive\n".to_owned(), &leftovers)?;
@@ -263,12 +273,26 @@ fn can_log_in(scene: &Scene<'_>, key: &Path, node: Node) -> bool {
 
 /// Verifies that the key gives access to no node other than `key_owner`, and that it is not in the cluster's
 /// authorized_keys.
-fn assert_key_is_local(scene: &Scene<'_>, key: &Path, public_key: &str, nodes: &[Node], key_owner: Node) -> Result<()> {
+fn assert_key_is_local(
+    scene: &Scene<'_>,
+    key: &Path,
+    public_key: &str,
+    nodes: &[Node],
+    key_owner: Node,
+) -> Result<()> {
     let key_data = public_key.split_whitespace().nth(1).unwrap_or(public_key);
     for node in nodes {
-        let count = scene.sh(*node, &format!("grep -c '{key_data}' /etc/pve/priv/authorized_keys || true"))?;
-        ensure_eq("occurrences of the joining node's key in the cluster's authorized_keys", &"0", &count.trim())?;
-        ensure!(*node == key_owner || !can_log_in(scene, key, *node), "the joining node's key gives root access to {node}");
+        let count =
+            scene.sh(*node, &format!("grep -c '{key_data}' /etc/pve/priv/authorized_keys || true"))?;
+        ensure_eq(
+            "occurrences of the joining node's key in the cluster's authorized_keys",
+            &"0",
+            &count.trim(),
+        )?;
+        ensure!(
+            *node == key_owner || !can_log_in(scene, key, *node),
+            "the joining node's key gives root access to {node}"
+        );
     }
     Ok(())
 }

@@ -8,7 +8,7 @@ use anyhow::{Context, Result, anyhow, ensure};
 use serde_json::{Value, json};
 
 use super::cluster_formation::await_members;
-use super::scene::{Scene, ensure_refused, ensure_eq};
+use super::scene::{Scene, ensure_eq, ensure_refused};
 use crate::lab::{LINKS, Node};
 use crate::{quorum_watch, stop_at_step};
 
@@ -27,7 +27,10 @@ pub fn remove(scene: &Scene<'_>) -> Result<()> {
     await_members(scene, first, 3)?;
     refusals_while_offline(scene, &nodes)?;
 
-    ensure!(!leftovers(scene, first, leaving_node)?.is_empty(), "the search finds no reference to the node even before its removal");
+    ensure!(
+        !leftovers(scene, first, leaving_node)?.is_empty(),
+        "the search finds no reference to the node even before its removal"
+    );
     // Add a second entry for the node's key to a local file on one member.
     let copy_key = format!(
         "sed -n 's/^\\(.*\\) root@{leaving_node}$/no-pty \\1 sync/p' /etc/pve/priv/authorized_keys >>{LOCAL_KEYS}"
@@ -98,7 +101,12 @@ pub fn rejoin(scene: &Scene<'_>) -> Result<()> {
     ensure_eq("changes made by site.yml", &Vec::<String>::new(), &second_run.changed)
 }
 
-fn remove_member(scene: &Scene<'_>, label: &str, member: Node, extra_args: Value) -> Result<super::play::Run> {
+fn remove_member(
+    scene: &Scene<'_>,
+    label: &str,
+    member: Node,
+    extra_args: Value,
+) -> Result<super::play::Run> {
     let mut args = json!({ "cluster_name": CLUSTER, "state": "absent", "nodes": [{ "name": "pve4" }] });
     if let (Some(args), Value::Object(extra_args)) = (args.as_object_mut(), extra_args) {
         args.extend(extra_args);
@@ -139,8 +147,9 @@ fn refusals_while_offline(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
         r#"{"node_status":{"pve4":"unknown"},"service_status":{"vm:100":{"node":"pve4","state":"fence"}}}"#;
     let link0_address = nodes[3].address(LINKS[0]).replace(".14", ".15");
     let link1_address = nodes[3].address(LINKS[1]).replace(".14", ".15");
-    let admit_pve5 =
-        format!("pvesh create /cluster/config/nodes/pve5 --link0 {link0_address} --link1 {link1_address} --apiversion 1");
+    let admit_pve5 = format!(
+        "pvesh create /cluster/config/nodes/pve5 --link0 {link0_address} --link1 {link1_address} --apiversion 1"
+    );
     let cases: [(&str, &str, &str, String, String); 5] = [
         (
             "guests",
@@ -171,7 +180,13 @@ fn refusals_while_offline(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
             "printf 'local: 100-0\\n\\ttarget pve4\\n' >/etc/pve/replication.cfg".into(),
             "rm /etc/pve/replication.cfg".into(),
         ),
-        ("pending-admission", "pve5", "{}", admit_pve5, "pvecm delnode pve5; rm -r /etc/pve/nodes/pve5".into()),
+        (
+            "pending-admission",
+            "pve5",
+            "{}",
+            admit_pve5,
+            "pvecm delnode pve5; rm -r /etc/pve/nodes/pve5".into(),
+        ),
     ];
     // The HA manager would correct the state that is faked here.
     let control_ha_managers = |action: &str| {
@@ -231,7 +246,8 @@ fn leftovers(scene: &Scene<'_>, member: Node, removed: Node) -> Result<String> {
 /// Verifies that no member has leftovers of the removed node, and that the members form one cluster.
 fn ensure_removed(scene: &Scene<'_>, remaining: &[Node], leaving_node: Node) -> Result<()> {
     scene.await_healthy(remaining)?;
-    let versions: Vec<u64> = remaining.iter().map(|node| scene.config_version(*node)).collect::<Result<_>>()?;
+    let versions: Vec<u64> =
+        remaining.iter().map(|node| scene.config_version(*node)).collect::<Result<_>>()?;
     ensure!(versions.iter().all(|version| *version == versions[0]), "config versions differ: {versions:?}");
     for node in remaining {
         let files = leftovers(scene, *node, leaving_node)?;

@@ -7,7 +7,7 @@ use std::path::PathBuf;
 use anyhow::{Context, Result, ensure};
 
 use super::play::Run;
-use super::scene::{Scene, ensure_refused, ensure_eq};
+use super::scene::{Scene, ensure_eq, ensure_refused};
 use crate::lab::{LINKS, Node};
 
 /// Forms a cluster on the lab's networks from an inventory that contains no link addresses.
@@ -49,7 +49,10 @@ pub fn links_by_network(scene: &Scene<'_>) -> Result<()> {
 /// Returns the addresses of a link in the running corosync configuration.
 fn ring_addresses(scene: &Scene<'_>, node: Node, link: u8) -> Result<Vec<String>> {
     let output = scene.sh(node, &format!("corosync-cmapctl nodelist. | grep ring{link}_addr"))?;
-    output.lines().map(|line| line.rsplit(' ').next().map(str::to_owned).context("the line contains no address")).collect()
+    output
+        .lines()
+        .map(|line| line.rsplit(' ').next().map(str::to_owned).context("the line contains no address"))
+        .collect()
 }
 
 /// Writes a copy of the lab's inventory without any link variables, and returns its path.

@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 
 use super::play::Run;
 use super::scene::{Scene, ensure_eq};
-use crate::lab::{NetworkImpairments, LINKS, Node};
+use crate::lab::{LINKS, NetworkImpairments, Node};
 
 const UNIT: &str = "sddc-pve-link-probe.service";
 /// The key for the probes that this scenario runs directly. The scenario searches for it in places where it must not
@@ -59,7 +59,11 @@ fn output(run: &Run) -> String {
 
 pub(super) fn ensure_outcome(run: &Run, is_refused: bool, fragments: &[&str]) -> Result<()> {
     let output = output(run);
-    ensure!(run.is_success != is_refused, "the run was refused: {}, expected: {is_refused}: {output}", !run.is_success);
+    ensure!(
+        run.is_success != is_refused,
+        "the run was refused: {}, expected: {is_refused}: {output}",
+        !run.is_success
+    );
     for fragment in fragments {
         ensure!(output.contains(fragment), "the output does not contain {fragment:?}: {output}");
     }
@@ -79,12 +83,15 @@ fn faults(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
     let address = |node: Node, link: usize| node.address(LINKS[link]);
     let before = scene.baseline(nodes)?;
     let new_impairments = || NetworkImpairments::new(&scene.lab);
-    let ensure_reported = |run: &Run, is_refused: bool, description: &str, fragments: &[&str]| -> Result<()> {
-        ensure_outcome(run, is_refused, fragments).with_context(|| description.to_owned())?;
-        scene.ensure_unchanged_except(&before, &["/root/.ansible"]).with_context(|| description.to_owned())?;
-        println!("  {description}: {}", fragments.join(" … "));
-        Ok(())
-    };
+    let ensure_reported =
+        |run: &Run, is_refused: bool, description: &str, fragments: &[&str]| -> Result<()> {
+            ensure_outcome(run, is_refused, fragments).with_context(|| description.to_owned())?;
+            scene
+                .ensure_unchanged_except(&before, &["/root/.ansible"])
+                .with_context(|| description.to_owned())?;
+            println!("  {description}: {}", fragments.join(" … "));
+            Ok(())
+        };
 
     let mut impairments = new_impairments()?;
     impairments.delay(first, second, 15, 0)?;
@@ -111,7 +118,12 @@ fn faults(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
     ))?;
     let run = probe(scene, "loss", nodes, 100)?;
     drop(impairments);
-    ensure_reported(&run, true, "loss", &["[ERROR link-loss] link 0: ", "% of what pve1 sends to pve3 is lost"])?;
+    ensure_reported(
+        &run,
+        true,
+        "loss",
+        &["[ERROR link-loss] link 0: ", "% of what pve1 sends to pve3 is lost"],
+    )?;
 
     let impairments = new_impairments()?;
     impairments.drop_matching(&format!("ip daddr {} udp dport 5405", address(third, 0)))?;
@@ -137,7 +149,11 @@ fn faults(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
         address(first, 1)
     );
     ensure_reported(&run, true, "one-way block", &[&blocked_fragment, "1 of 6 checks failed"])?;
-    ensure!(!output(&run).contains("nothing from pve1"), "the working direction is also reported as blocked: {}", run.output);
+    ensure!(
+        !output(&run).contains("nothing from pve1"),
+        "the working direction is also reported as blocked: {}",
+        run.output
+    );
 
     let mut impairments = new_impairments()?;
     impairments.limit_mtu(third, LINKS[1], 1400)?;
@@ -157,7 +173,8 @@ fn faults(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
     }
     let run = probe(scene, "cut", nodes, 20);
     scene.lab.plug_in(third, Some(LINKS[1]))?;
-    let cut_fragment = format!("the address of {third}: it is up, so its cable, VLAN or address is not right");
+    let cut_fragment =
+        format!("the address of {third}: it is up, so its cable, VLAN or address is not right");
     ensure_reported(&run?, true, "cable cut", &["[ERROR links-pass] link 1: no host answers", &cut_fragment])
 }
 
@@ -226,7 +243,10 @@ fn responder(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
     ensure!(!run.output.contains(KEY), "the key appears in the output: {}", run.output);
     let sockets = scene.sh(first, "ss --no-header -ulpne 'sport >= 5405 and sport <= 5412'")?;
     ensure_eq("number of responder sockets", &1, &sockets.lines().count())?;
-    ensure!(sockets.contains(&format!("{}:5405", first.address(LINKS[0]))), "the responder listens on the wrong address: {sockets}");
+    ensure!(
+        sockets.contains(&format!("{}:5405", first.address(LINKS[0]))),
+        "the responder listens on the wrong address: {sockets}"
+    );
     // The key is read from a file outside the searched directories, so that the search itself does not leak it.
     scene.lab.write(first, "/dev/shm/key", KEY)?;
     let search = format!(
@@ -252,16 +272,26 @@ fn responder(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
     scene.wait_until(second, "grep -q replayed /dev/shm/replayed")?;
     let script_output = scene.sh(second, "cat /dev/shm/replayed")?;
     let lines: Vec<&str> = script_output.lines().collect();
-    let [forged, genuine, replayed] = lines[..] else { anyhow::bail!("the replay script did not finish: {script_output}") };
+    let [forged, genuine, replayed] = lines[..] else {
+        anyhow::bail!("the replay script did not finish: {script_output}")
+    };
     ensure_eq("replies to forged requests", &"forged None None None", &forged)?;
     ensure_eq("replies to a replayed request", &"replayed None None", &replayed)?;
     let fields: Vec<&str> = genuine.split(' ').collect();
     let lengths = [fields[1], fields[3]].map(str::parse::<usize>);
-    let [Ok(reply_size), Ok(request_size)] = lengths else { anyhow::bail!("the genuine request got no reply: {script_output}") };
-    ensure!(reply_size <= request_size, "the reply ({reply_size} bytes) is larger than the request ({request_size} bytes)");
+    let [Ok(reply_size), Ok(request_size)] = lengths else {
+        anyhow::bail!("the genuine request got no reply: {script_output}")
+    };
+    ensure!(
+        reply_size <= request_size,
+        "the reply ({reply_size} bytes) is larger than the request ({request_size} bytes)"
+    );
     println!("  responder: {forged}; {genuine}; {replayed}");
 
-    scene.wait_until(first, &format!("systemctl show --property=LoadState {UNIT} | grep -x LoadState=not-found"))?;
+    scene.wait_until(
+        first,
+        &format!("systemctl show --property=LoadState {UNIT} | grep -x LoadState=not-found"),
+    )?;
     ensure_no_listeners(scene, &[first])
 }
 
@@ -287,7 +317,10 @@ fn role(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
         true,
         &["[ERROR links-pass] link 1: nothing from pve1, pve2 reaches pve3", "configuration was not changed"],
     )?;
-    ensure!(check_run.is_success && !check_run.output.contains("JITTER"), "check mode failed or ran the probe");
+    ensure!(
+        check_run.is_success && !check_run.output.contains("JITTER"),
+        "check mode failed or ran the probe"
+    );
     for node in nodes {
         let list_conf_files = "ls /etc/pve/corosync.conf /etc/corosync/corosync.conf 2>/dev/null; true";
         ensure_eq("corosync configuration files", &String::new(), &scene.sh(*node, list_conf_files)?)?;
@@ -309,7 +342,10 @@ fn role(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
         run.changed
     );
     let second_run = scene.site("site-again", &[])?;
-    ensure!(!second_run.output.contains("JITTER"), "the links were probed although the cluster needs no change");
+    ensure!(
+        !second_run.output.contains("JITTER"),
+        "the links were probed although the cluster needs no change"
+    );
     ensure_eq("changes in the second run", &Vec::<String>::new(), &second_run.changed)
 }
 

@@ -7,9 +7,9 @@ use std::thread;
 
 use anyhow::{Context, Result, ensure};
 
-use super::ha::{CREATE_CONTAINER, INSTALL_SENDMAIL_STUB, DEFINE_STORAGES};
+use super::ha::{CREATE_CONTAINER, DEFINE_STORAGES, INSTALL_SENDMAIL_STUB};
 use super::play::Play;
-use super::scene::{Scene, ensure_refused, ensure_eq};
+use super::scene::{Scene, ensure_eq, ensure_refused};
 use crate::lab::{LINKS, Node};
 use crate::stop_at_step;
 
@@ -29,14 +29,21 @@ pub fn change(scene: &Scene<'_>) -> Result<()> {
     scene.sh(nodes[0], "ha-manager add ct:101 && ha-manager rules add node-affinity near --resources ct:101 --nodes pve1:2,pve2")?;
     scene.wait_until(nodes[0], "ha-manager status | grep -q 'lrm pve1 (active'")?;
     let cluster = InventoriedCluster::new(scene, nodes)?;
-    ensure!(cluster.inventory.contains(r#""nodes": ["pve1:2", "pve2"]"#), "the HA rule is missing from the inventory:\n{}", cluster.inventory);
+    ensure!(
+        cluster.inventory.contains(r#""nodes": ["pve1:2", "pve2"]"#),
+        "the HA rule is missing from the inventory:\n{}",
+        cluster.inventory
+    );
     for playbook in ["site.yml", "ha.yml", "links.yml"] {
         let preview =
             cluster.play(playbook, &format!("preview-{playbook}"), &[])?.args(["--check"]).succeed()?;
         ensure_eq(&format!("changes predicted by {playbook}"), &Vec::<String>::new(), &preview.changed)?;
     }
     let linkless_inventory = super::link_networks::without_links(scene)?;
-    ensure_refused(&scene.play("links.yml", "bare").inventory(linkless_inventory).run()?, &["names no link"])?;
+    ensure_refused(
+        &scene.play("links.yml", "bare").inventory(linkless_inventory).run()?,
+        &["names no link"],
+    )?;
 
     let ring_ids = cluster.ring_ids()?;
     let [first_prefix, second_prefix] = LINKS.map(|link| prefix(&cluster.nodes[0].address(link)));
@@ -127,7 +134,10 @@ impl<'s, 'a> InventoriedCluster<'s, 'a> {
     /// Prepares a playbook run against a copy of the inventory with the given replacements.
     fn play(&self, playbook: &str, label: &str, edits: &[(&str, &str)]) -> Result<Play<'a>> {
         let path: PathBuf = self.scene.dir().join(format!("{label}.ini"));
-        fs::write(&path, edits.iter().fold(self.inventory.clone(), |text, (old, new)| text.replace(old, new)))?;
+        fs::write(
+            &path,
+            edits.iter().fold(self.inventory.clone(), |text, (old, new)| text.replace(old, new)),
+        )?;
         let config = format!("-F {}", self.scene.dir().join("ssh_config").display());
         Ok(self.scene.play(playbook, label).inventory(path).env("ANSIBLE_SSH_COMMON_ARGS", &config))
     }
@@ -149,7 +159,11 @@ impl<'s, 'a> InventoriedCluster<'s, 'a> {
             };
             let command = r"corosync-cfgtool -s | awk '/^LINK/ {print $3} /addr/ {print $3} /connected/ {print $NF}' | xargs";
             let expected = Vec::from_iter(links.iter().map(link)).join(" ");
-            ensure_eq(&format!("links of {node}"), &expected.as_str(), &self.scene.sh(*node, command)?.trim())?;
+            ensure_eq(
+                &format!("links of {node}"),
+                &expected.as_str(),
+                &self.scene.sh(*node, command)?.trim(),
+            )?;
         }
         Ok(())
     }

@@ -10,7 +10,7 @@ use super::Scenario;
 use super::ceph::{await_ceph_healthy, form_with_disk_count, hash_objects, osd_variables};
 use super::play::Run;
 use super::scene::{Scene, ensure_eq};
-use super::update::{start_guests, ensure_available_during};
+use super::update::{ensure_available_during, start_guests};
 use crate::lab::Node;
 use crate::stop_at_step;
 
@@ -58,7 +58,12 @@ fn upgrade(scene: &Scene<'_>, label: &str, args: &[&str]) -> Result<Run> {
 }
 
 pub(super) fn ensure_outcome(run: &Run, is_success: bool, fragments: &[&str]) -> Result<()> {
-    ensure!(run.is_success == is_success, "unexpected outcome (success: {}):\n{}", run.is_success, run.output);
+    ensure!(
+        run.is_success == is_success,
+        "unexpected outcome (success: {}):\n{}",
+        run.is_success,
+        run.output
+    );
     // Ansible wraps long lines.
     let output = run.output.split_whitespace().collect::<Vec<_>>().join(" ");
     fragments.iter().try_for_each(|fragment| {
@@ -79,7 +84,11 @@ fn full_upgrade(scene: &Scene<'_>) -> Result<()> {
             kill_at_step(&scene, nodes[0], "upgrade", step, &[])?;
         }
         let first_run = upgrade(&scene, "first", &["-e", "pve_upgrade_nodes=pve1"])?;
-        ensure_outcome(&first_run, true, &["pve2: waits for a later run", "Compare /etc/lab-edited.conf.dpkg-dist"])?;
+        ensure_outcome(
+            &first_run,
+            true,
+            &["pve2: waits for a later run", "Compare /etc/lab-edited.conf.dpkg-dist"],
+        )?;
         mixed_releases(&scene, &nodes)?;
         dpkg_is_killed_and_fails(&scene, nodes[1])?;
         let fragments = ["there is no way back", "Deprecated config", "Reload the web interface"];
@@ -165,7 +174,11 @@ fn ensure_upgraded(scene: &Scene<'_>, nodes: &[Node], objects_hash: &str) -> Res
     scene.sh(nodes[0], "ceph fs get files | grep -q allow_standby_replay")?;
     let print_restart_order =
         "grep -v ' 18' /var/lib/pve-lab/shared/ceph/log | sed '/^required/q' | cut -c1-3 | uniq | xargs";
-    ensure_eq("restart order of the Ceph daemons", &"mon mgr osd mds req", &scene.sh(nodes[0], print_restart_order)?.trim())?;
+    ensure_eq(
+        "restart order of the Ceph daemons",
+        &"mon mgr osd mds req",
+        &scene.sh(nodes[0], print_restart_order)?.trim(),
+    )?;
     ensure_eq("objects", &objects_hash, &hash_objects(scene, nodes[2], "read")?.as_str())
 }
 
@@ -222,7 +235,10 @@ pub(super) fn kill_at_ceph_step(scene: &Scene<'_>, nodes: &[Node], step: &str, a
 fn kill_at_step(scene: &Scene<'_>, node: Node, kind: &str, step: &str, args: &[&str]) -> Result<()> {
     let watcher = stop_at_step::watch(node, kind, step)?;
     kill_upgrade_when(scene, node, step, args, || {
-        watcher.await_paused()?.map(drop).ok_or_else(|| anyhow!("the operation finished before step {step:?}"))
+        watcher
+            .await_paused()?
+            .map(drop)
+            .ok_or_else(|| anyhow!("the operation finished before step {step:?}"))
     })
 }
 
@@ -245,8 +261,16 @@ fn dpkg_is_killed_and_fails(scene: &Scene<'_>, node: Node) -> Result<()> {
         Ok(())
     })?;
     scene.sh(node, "touch /root/postinst-fails")?;
-    ensure_outcome(&upgrade(scene, "postinst", &[])?, false, &["do not reboot", "a storage plugin does not load"])?;
+    ensure_outcome(
+        &upgrade(scene, "postinst", &[])?,
+        false,
+        &["do not reboot", "a storage plugin does not load"],
+    )?;
     let end_maintenance = ["-e", "pve_maintenance=pve2", "-e", "pve_maintenance_state=absent"];
-    ensure_outcome(&scene.play("maintenance.yml", "half").args(end_maintenance).run()?, false, &["is not finished"])?;
+    ensure_outcome(
+        &scene.play("maintenance.yml", "half").args(end_maintenance).run()?,
+        false,
+        &["is not finished"],
+    )?;
     scene.sh(node, "rm /root/postinst-fails").map(drop)
 }

@@ -67,23 +67,35 @@ pub fn leaks_no_secret(scene: &Scene<'_>) -> Result<()> {
     let pin = |node: Node, file: &str| -> Result<String> {
         Ok(scene.sh(node, &PRINT_FINGERPRINT.replace("FILE", file))?.trim().to_owned())
     };
-    let (member_pin, listener_pin) = (pin(member, "/etc/pve/local/pve-ssl.pem")?, pin(interceptor, "/root/middle.crt")?);
+    let (member_pin, listener_pin) =
+        (pin(member, "/etc/pve/local/pve-ssl.pem")?, pin(interceptor, "/root/middle.crt")?);
     let token = issue_token(scene, member, "token", json!({ "node": joiner.name() }))?;
     invalid_tickets(&setup, &member_pin)?;
     setup.redirect("-A")?;
 
     // With the listener's certificate pinned, the password is sent to it. This shows that a leak would be recorded.
-    let control_run = setup.join_via_api("listener-pinned", "api", &listener_pin, json!({ "password": PASSWORD }))?;
+    let control_run =
+        setup.join_via_api("listener-pinned", "api", &listener_pin, json!({ "password": PASSWORD }))?;
     ensure_refused(&control_run, &["password"])?;
-    ensure!(setup.recorded()?.contains("Secret123"), "the listener did not record the password: {}", setup.recorded()?);
+    ensure!(
+        setup.recorded()?.contains("Secret123"),
+        "the listener did not record the password: {}",
+        setup.recorded()?
+    );
     scene.sh(interceptor, ": >/root/heard")?;
 
     let before = scene.baseline(&[member, joiner])?;
     for method in ["api", "expect"] {
-        let run = setup.join_via_api(&format!("middle-{method}"), method, &member_pin, json!({ "password": PASSWORD }))?;
+        let run = setup.join_via_api(
+            &format!("middle-{method}"),
+            method,
+            &member_pin,
+            json!({ "password": PASSWORD }),
+        )?;
         ensure_refused(&run, &["certificate", &listener_pin])?;
     }
-    let token_run = scene.task("middle-token", joiner, "pve_cluster_join", &join_args(&token, joiner), &[])?;
+    let token_run =
+        scene.task("middle-token", joiner, "pve_cluster_join", &join_args(&token, joiner), &[])?;
     ensure_refused(&token_run, &["another host key", "nothing was sent"])?;
     scene.ensure_unchanged(&before)?;
     for (kind, method) in [("ticket", "ticket"), ("temporary_password", "expect")] {
@@ -99,14 +111,20 @@ pub fn leaks_no_secret(scene: &Scene<'_>) -> Result<()> {
         "journalctl -u ssh -o cat --no-pager | grep -F ' {} ' | grep -c 'publickey\\|authenticating user' || true",
         joiner.address(LINKS[0])
     );
-    ensure!(scene.sh(interceptor, &count_offered_keys)?.trim() == "0", "a key was offered to the man in the middle");
+    ensure!(
+        scene.sh(interceptor, &count_offered_keys)?.trim() == "0",
+        "a key was offered to the man in the middle"
+    );
     let unverified_login = format!(
         "ssh-keygen -q -t ed25519 -N '' -f /root/careless; ssh -i /root/careless -o BatchMode=yes \
          -o StrictHostKeyChecking=no -o UserKnownHostsFile=/dev/null root@{} true || true",
         member.address(LINKS[0])
     );
     scene.sh(joiner, &unverified_login)?;
-    ensure!(scene.sh(interceptor, &count_offered_keys)?.trim() != "0", "the journal does not record offered keys, so the previous check proves nothing");
+    ensure!(
+        scene.sh(interceptor, &count_offered_keys)?.trim() != "0",
+        "the journal does not record offered keys, so the previous check proves nothing"
+    );
 
     // Without the redirection the same token is accepted.
     setup.redirect("-D")?;
@@ -179,7 +197,8 @@ impl Setup<'_, '_> {
                 "node": joiner, "public_key": "{{ request.join_request.public_key }}" },
                 "delegate_to": member, "register": "issued" }),
         ];
-        let join_task = json!({ "name": "join", "sddc.pve.pve_cluster_join": args, "delegate_to": node.name() });
+        let join_task =
+            json!({ "name": "join", "sddc.pve.pve_cluster_join": args, "delegate_to": node.name() });
         let revoke = json!([{ "name": "end", "sddc.pve.pve_join_credential": { "cluster_name": CLUSTER, "type": kind,
             "state": "absent" }, "delegate_to": member }]);
         tasks.push(match kind {

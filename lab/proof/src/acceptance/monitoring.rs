@@ -9,10 +9,10 @@ use anyhow::{Context, Result, anyhow, ensure};
 use serde_json::Value;
 
 use super::Scenario;
+use super::qdevice::inventory;
 use super::recommended_commands::NODE_PACKAGES;
 use super::recommended_commands::typed;
-use super::qdevice::inventory;
-use super::scene::{QUICK_ARGS, Scene, Baseline, ensure_refused, ensure_eq};
+use super::scene::{Baseline, QUICK_ARGS, Scene, ensure_eq, ensure_refused};
 use crate::lab::Node;
 use crate::wait;
 
@@ -222,7 +222,8 @@ impl<'s, 'a> MonitoredCluster<'s, 'a> {
         let start = Instant::now();
         wait::until(&format!("the firing alerts are {expected:?}"), || {
             let firing = self.alerts()?;
-            let unexpected = firing.iter().find(|name| !expected.is_empty() && !expected.contains(&name.as_str()));
+            let unexpected =
+                firing.iter().find(|name| !expected.is_empty() && !expected.contains(&name.as_str()));
             if let Some(unexpected) = unexpected {
                 return Err(anyhow!("{unexpected} is firing, expected only {expected:?}"));
             }
@@ -296,7 +297,10 @@ fn notifications(cluster: &MonitoredCluster<'_, '_>) -> Result<()> {
     let expected_subject = format!("{node} is off, or cut off from the other nodes");
     let first_subjects = await_notifications(1)?;
     println!("  a powered-off node was reported after {:.0} s", start.elapsed().as_secs_f64());
-    ensure!(first_subjects.len() == 1 && first_subjects[0].ends_with(&expected_subject), "got {first_subjects:?}, expected one notification that {expected_subject}");
+    ensure!(
+        first_subjects.len() == 1 && first_subjects[0].ends_with(&expected_subject),
+        "got {first_subjects:?}, expected one notification that {expected_subject}"
+    );
     cluster.await_alerts(&["PveNodeMissing"])?;
     // No node rule waits longer than this, so any follow-up alert would have been sent by then.
     std::thread::sleep(Duration::from_secs(300));
@@ -308,7 +312,9 @@ fn notifications(cluster: &MonitoredCluster<'_, '_>) -> Result<()> {
     std::thread::sleep(Duration::from_secs(90).saturating_sub(returned_at.elapsed()));
     let all_subjects = await_notifications(2)?;
     ensure!(
-        all_subjects.len() == 2 && all_subjects[1].contains("resolved: ") && all_subjects[1].ends_with(&expected_subject),
+        all_subjects.len() == 2
+            && all_subjects[1].contains("resolved: ")
+            && all_subjects[1].ends_with(&expected_subject),
         "expected one alert and its resolution for a powered-off node, got {all_subjects:?}"
     );
     cluster.await_alerts(&[]).map(drop)

@@ -50,8 +50,10 @@ pub fn every_method(scene: &Scene<'_>) -> Result<()> {
             "url" => vec![install.to_owned()],
             _ => readme_commands(scene.project, install)?,
         };
-        let line =
-            commands.iter().find(|line| name != "checkout" || *line == install).context("the README does not contain the install command")?;
+        let line = commands
+            .iter()
+            .find(|line| name != "checkout" || *line == install)
+            .context("the README does not contain the install command")?;
         let suggested = if name == "url" { Some(suggested_command(&user, &url, line)?) } else { None };
         user.run_in(&work_dir, &suggested.as_ref().unwrap_or(line).replace("git+URL", &url))?;
         form_cluster(scene, &mut user, &work_dir).with_context(|| format!("installed from the {name}"))?;

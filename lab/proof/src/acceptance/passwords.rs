@@ -4,7 +4,7 @@
 use anyhow::{Result, ensure};
 use serde_json::{Value, json};
 
-use super::scene::{Scene, ensure_refused, ensure_eq};
+use super::scene::{Scene, ensure_eq, ensure_refused};
 use super::secrets::join_and_search;
 use crate::lab::{LINKS, Node};
 use crate::wait;
@@ -12,7 +12,8 @@ use crate::wait;
 const CLUSTER: &str = "sddc-cluster";
 pub(super) const LIST_PASSWORD_LEFTOVERS: &str = "ls /var/lib/sddc-pve/temporary-password.json /etc/systemd/system/sddc-pve-restore-password.* \
     /etc/systemd/system/*/sddc-pve-restore-password.* /etc/.shadow.sddc 2>/dev/null; true";
-const ADD_SECOND_FACTOR: &str = "echo '{\"users\":{\"root@pam\":{\"totp\":[{\"id\":\"x\"}]}}}' >/etc/pve/priv/tfa.cfg";
+const ADD_SECOND_FACTOR: &str =
+    "echo '{\"users\":{\"root@pam\":{\"totp\":[{\"id\":\"x\"}]}}}' >/etc/pve/priv/tfa.cfg";
 /// Holds the password file lock in the same way as lckpwdf(3).
 const HOLD_LOCK: &str = "systemd-run --quiet --collect --unit=hold python3 -c 'import fcntl, signal; f = open(\"/etc/.pwd.lock\", \"w\"); \
     fcntl.lockf(f, fcntl.LOCK_EX); open(\"/run/held\", \"w\"); signal.pause()'";
@@ -29,7 +30,11 @@ pub fn auto(scene: &Scene<'_>) -> Result<()> {
     ensure_eq("changes in the second run", &Vec::<String>::new(), &second_run.changed)?;
     let ensure_restored = |node: usize| -> Result<()> {
         ensure_eq("root's entry in /etc/shadow", &entries[node], &read_shadow(scene, nodes[node])?)?;
-        ensure_eq("leftovers of a temporary password", &String::new(), &scene.sh(nodes[node], LIST_PASSWORD_LEFTOVERS)?)
+        ensure_eq(
+            "leftovers of a temporary password",
+            &String::new(),
+            &scene.sh(nodes[node], LIST_PASSWORD_LEFTOVERS)?,
+        )
     };
     (0..3).try_for_each(ensure_restored)?;
 
@@ -37,10 +42,17 @@ pub fn auto(scene: &Scene<'_>) -> Result<()> {
     issue_password(scene, nodes[0], 60)?;
     issue_password(scene, nodes[2], 3600)?;
     for node in [0, 2] {
-        ensure!(read_shadow(scene, nodes[node])? != entries[node], "{} has no temporary password", nodes[node]);
+        ensure!(
+            read_shadow(scene, nodes[node])? != entries[node],
+            "{} has no temporary password",
+            nodes[node]
+        );
     }
     let second_attempt = scene.sh(nodes[0], &issue_command(60))?;
-    ensure!(second_attempt.contains("not stacked"), "a second temporary password was not refused: {second_attempt}");
+    ensure!(
+        second_attempt.contains("not stacked"),
+        "a second temporary password was not refused: {second_attempt}"
+    );
     scene.lab.kill(nodes[2])?;
     scene.lab.start(nodes[2])?;
     wait::until_ok("the reboot restores the password", || ensure_restored(2))?;
@@ -56,7 +68,10 @@ pub fn auto(scene: &Scene<'_>) -> Result<()> {
 
     scene.sh(nodes[0], ADD_SECOND_FACTOR)?;
     let output = scene.sh(nodes[0], &issue_command(60))?;
-    ensure!(output.contains("second factor") && output.contains("ticket"), "a temporary password was not refused although root has a second factor: {output}");
+    ensure!(
+        output.contains("second factor") && output.contains("ticket"),
+        "a temporary password was not refused although root has a second factor: {output}"
+    );
     ensure_restored(0)
 }
 

@@ -129,7 +129,8 @@ impl<'a> Play<'a> {
             && self.playbook.starts_with("playbooks")
             && !self.playbook.ends_with("shutdown.yml")
         {
-            exposure::check_lab(self.project).with_context(|| format!("after {}", self.playbook.display()))?;
+            exposure::check_lab(self.project)
+                .with_context(|| format!("after {}", self.playbook.display()))?;
         }
         Ok(run)
     }
@@ -178,8 +179,9 @@ fn host_of<'l>(line: &'l str, prefix: &str) -> Option<&'l str> {
 
 /// Returns the `msg` of the result in this line, or the whole line if there is none.
 fn message(line: &str) -> String {
-    let result =
-        line.find("=> {").and_then(|index| serde_json::from_str::<serde_json::Value>(&line[index + 3..]).ok());
+    let result = line
+        .find("=> {")
+        .and_then(|index| serde_json::from_str::<serde_json::Value>(&line[index + 3..]).ok());
     match result.as_ref().and_then(|result| result["msg"].as_str()) {
         Some(msg) => msg.to_owned(),
         None => line.to_owned(),

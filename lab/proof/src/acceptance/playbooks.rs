@@ -101,7 +101,8 @@ impl<'a> StageContext<'a> {
 
     /// Verifies that a shell command succeeds on the node and that its output contains `expected`.
     fn ensure_prints(&self, node: Node, command: &str, expected: &str) -> Result<()> {
-        ensure_contains(&self.scene.sh(node, command)?, expected).with_context(|| format!("{command:?} on {node}"))
+        ensure_contains(&self.scene.sh(node, command)?, expected)
+            .with_context(|| format!("{command:?} on {node}"))
     }
 
     /// Creates container 101 on shared storage and starts it on the node.

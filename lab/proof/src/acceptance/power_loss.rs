@@ -32,7 +32,10 @@ pub fn lost_during_join(scene: &Scene<'_>) -> Result<()> {
         output.contains(&format!("{joiner} could not be reached any more while joining")),
         "the failure message does not report {joiner} as unreachable: {output}"
     );
-    ensure!(!output.contains("members-complete"), "findings of the other nodes are reported as well: {output}");
+    ensure!(
+        !output.contains("members-complete"),
+        "findings of the other nodes are reported as well: {output}"
+    );
     scene.lab.start(joiner)?;
     scene.site("once-more", &[])?;
     scene.await_healthy(&nodes)

@@ -47,7 +47,8 @@ fn every_change_is_previewed(scene: &Scene<'_>) -> Result<()> {
         nodes = scene.fresh(2)?;
         nodes.iter().try_for_each(|node| scene.sh(*node, HARDEN_NODE).map(drop))?;
         scene.sh(nodes[1], ADD_LOCAL_CONFIG)?;
-        let effective_config = || nodes.iter().map(|node| scene.sh(*node, PRINT_EFFECTIVE_CONFIG)).collect::<Result<Vec<_>>>();
+        let effective_config =
+            || nodes.iter().map(|node| scene.sh(*node, PRINT_EFFECTIVE_CONFIG)).collect::<Result<Vec<_>>>();
         let before = effective_config()?;
         let variables = json!({"pve_join_method": method, "pve_join_password": PASSWORD}).to_string();
         for output in preview_and_run(scene, &nodes, "site", &variables)? {
@@ -60,7 +61,11 @@ fn every_change_is_previewed(scene: &Scene<'_>) -> Result<()> {
         let serves_own_certificate = "openssl s_client -connect localhost:8006 </dev/null 2>/dev/null | grep -q '^subject=CN *= *bought'";
         scene.wait_until(nodes[1], serves_own_certificate)?;
         let list_backups = "stat -c %a /var/lib/pve-cluster/backup; ls /var/lib/pve-cluster/backup | wc -l";
-        ensure_eq("mode of the backup directory and number of backups", &"700\n1", &scene.sh(nodes[1], list_backups)?.trim())?;
+        ensure_eq(
+            "mode of the backup directory and number of backups",
+            &"700\n1",
+            &scene.sh(nodes[1], list_backups)?.trim(),
+        )?;
     }
     for node in &nodes {
         scene.sh(*node, "sh /usr/lib/pve-lab/own-network; mkdir -p /run/network; ifup -a")?;
@@ -89,7 +94,12 @@ fn every_change_is_previewed(scene: &Scene<'_>) -> Result<()> {
 
 /// Runs a playbook with `--check --diff` and then for real, and verifies that the preview mentions every file that
 /// changed. Returns the output of both runs.
-fn preview_and_run(scene: &Scene<'_>, nodes: &[Node], playbook: &str, variables: &str) -> Result<[String; 2]> {
+fn preview_and_run(
+    scene: &Scene<'_>,
+    nodes: &[Node],
+    playbook: &str,
+    variables: &str,
+) -> Result<[String; 2]> {
     let play = |label: &str| {
         scene.play(&format!("{playbook}.yml"), &format!("{playbook}{label}")).args(["-e", variables])
     };
@@ -124,14 +134,21 @@ fn preview_and_run(scene: &Scene<'_>, nodes: &[Node], playbook: &str, variables:
         }
     }
     ensure!(changes > 0, "{playbook} did not change anything");
-    ensure!(unmentioned.is_empty(), "the preview of {playbook} does not mention these changes:\n{}", unmentioned.join("\n"));
+    ensure!(
+        unmentioned.is_empty(),
+        "the preview of {playbook} does not mention these changes:\n{}",
+        unmentioned.join("\n")
+    );
     Ok([preview, run])
 }
 
 fn stays_on_private_network(scene: &Scene<'_>) -> Result<()> {
     let nodes = scene.fresh(3)?;
     let private_addresses: Vec<String> = nodes.iter().map(|node| node.address(LINKS[1])).collect();
-    let hosts_entries = format!("{} pve1.example.net pve1\n{} pve2.example.net pve2", private_addresses[0], private_addresses[1]);
+    let hosts_entries = format!(
+        "{} pve1.example.net pve1\n{} pve2.example.net pve2",
+        private_addresses[0], private_addresses[1]
+    );
     for node in &nodes[..2] {
         scene.sh(
             *node,
@@ -168,7 +185,11 @@ fn stays_on_private_network(scene: &Scene<'_>) -> Result<()> {
             *node,
             "for name in pve1 pve2 pve3; do getent ahostsv4 $name | awk '{ print $1; exit }'; done",
         )?;
-        ensure_eq("addresses that the node names resolve to", &private_addresses, &resolved.lines().map(str::to_owned).collect())?;
+        ensure_eq(
+            "addresses that the node names resolve to",
+            &private_addresses,
+            &resolved.lines().map(str::to_owned).collect(),
+        )?;
         let links = scene.sh(*node, "awk '/ring0_addr/ { print $2 }' /etc/pve/corosync.conf")?;
         ensure_eq("addresses of link 0", &private_addresses, &links.lines().map(str::to_owned).collect())?;
     }

@@ -9,10 +9,10 @@ use anyhow::{Context, Result, anyhow, ensure};
 use serde_json::{Value, json};
 
 use super::Scenario;
-use super::recommended_commands::typed;
 use super::play::Run;
 use super::qdevice;
-use super::scene::{Scene, ensure_failed, ensure_refused, ensure_eq};
+use super::recommended_commands::typed;
+use super::scene::{Scene, ensure_eq, ensure_failed, ensure_refused};
 use crate::lab::{LINKS, Node};
 
 const STATE_DIR: &str = "/var/lib/sddc-pve/provision";
@@ -118,7 +118,8 @@ impl Site<'_> {
         let answer = self.fetch_answer(node)?;
         let value = |name: &str| {
             let line = answer.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(" = \""));
-            line.and_then(|text| text.strip_suffix('"')).with_context(|| format!("the answer file has no {name}"))
+            line.and_then(|text| text.strip_suffix('"'))
+                .with_context(|| format!("the answer file has no {name}"))
         };
         let report = json!({
             "$schema": {"version": "1.2"},
@@ -127,7 +128,11 @@ impl Site<'_> {
             "reboot-mode": "reboot",
             "token": value("auth-token")?,
         });
-        ensure_eq("HTTP status of the installation report", &"200".to_owned(), &self.post(node, value("url")?, &report, "")?.0)
+        ensure_eq(
+            "HTTP status of the installation report",
+            &"200".to_owned(),
+            &self.post(node, value("url")?, &report, "")?.0,
+        )
     }
 
     fn fetch_answer(&self, node: Node) -> Result<String> {
@@ -166,8 +171,16 @@ fn three_machines(scene: &Scene<'_>) -> Result<()> {
     let run = site.play_with("one-never-reports", || {
         site.install(first, &host_key(scene, first)?)?;
         let mac = mac(scene, first)?;
-        ensure_eq("HTTP status of the second request", &"403".to_owned(), &site.request_answer(first, &mac)?.0)?;
-        ensure_eq("HTTP status for an unknown host", &"404".to_owned(), &site.request_answer(second, "52:54:00:00:00:99")?.0)?;
+        ensure_eq(
+            "HTTP status of the second request",
+            &"403".to_owned(),
+            &site.request_answer(first, &mac)?.0,
+        )?;
+        ensure_eq(
+            "HTTP status for an unknown host",
+            &"404".to_owned(),
+            &site.request_answer(second, "52:54:00:00:00:99")?.0,
+        )?;
         scene.sh(service, "systemctl restart sddc-pve-provision")?;
         site.install(second, &host_key(scene, second)?)?;
         site.fetch_answer(third).map(drop)
@@ -186,7 +199,11 @@ fn three_machines(scene: &Scene<'_>) -> Result<()> {
         !run.is_success && run.output.contains("Host key verification failed"),
         "the host key was not checked"
     );
-    ensure_eq("hosts whose installation was triggered", &"/root/started-pve3".to_owned(), &scene.sh(service, list_triggered)?)?;
+    ensure_eq(
+        "hosts whose installation was triggered",
+        &"/root/started-pve3".to_owned(),
+        &scene.sh(service, list_triggered)?,
+    )?;
 
     let run = site.play_with("all-ready", || site.install(third, &host_key(scene, third)?))?;
     ensure!(run.is_success, "the nodes are not ready: {}", run.messages());
@@ -194,8 +211,13 @@ fn three_machines(scene: &Scene<'_>) -> Result<()> {
     ensure!(next_run.is_success, "the next run failed: {}", next_run.messages());
     ensure_eq("changes in the next run", &Vec::<String>::new(), &next_run.changed)?;
 
-    let count_leaks = format!("journalctl --no-pager | grep -c Hidden; grep -rl Hidden {STATE_DIR} /var/log | wc -l");
-    ensure_eq("journal lines and files that contain the hash", &"0\n0\n".to_owned(), &scene.sh(service, &count_leaks)?)?;
+    let count_leaks =
+        format!("journalctl --no-pager | grep -c Hidden; grep -rl Hidden {STATE_DIR} /var/log | wc -l");
+    ensure_eq(
+        "journal lines and files that contain the hash",
+        &"0\n0\n".to_owned(),
+        &scene.sh(service, &count_leaks)?,
+    )?;
     let removal = site.play("removed", &json!({"pve_provision_state": "absent"}), &[])?;
     ensure!(removal.is_success, "removing the service failed: {}", removal.messages());
     scene.sh(service, &format!("test ! -e {STATE_DIR} && ! systemctl is-active sddc-pve-provision"))?;

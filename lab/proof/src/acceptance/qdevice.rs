@@ -9,9 +9,9 @@ use anyhow::{Context, Result, ensure};
 
 use super::cluster_formation::await_members;
 use super::play::Run;
-use super::scene::{Scene, ensure_refused, ensure_eq};
+use super::scene::{Scene, ensure_eq, ensure_refused};
 use crate::lab::{LINKS, Node};
-use crate::quorum_watch::{FAST_INTERVAL, stop_and_verify, start};
+use crate::quorum_watch::{FAST_INTERVAL, start, stop_and_verify};
 use crate::wait;
 
 const ABSENT: [&str; 2] = ["-e", "pve_qdevice_state=absent"];
@@ -20,7 +20,8 @@ const LIST_LEFTOVERS: &str = "ls -d /etc/corosync/qdevice /run/sddc-pve/qdevice 
                       systemctl is-enabled corosync-qdevice | grep -v disabled; systemctl is-active corosync-qdevice | grep -v \
                       inactive; corosync-quorumtool -s | grep -i qdevice; true";
 /// Lists exported copies of a key, which must never leave its database.
-const LIST_EXPORTED_KEYS: &str = "find /etc /run /root /tmp /var/tmp /var/lib -xdev -name '*.p12' 2>/dev/null; true";
+const LIST_EXPORTED_KEYS: &str =
+    "find /etc /run /root /tmp /var/tmp /var/lib -xdev -name '*.p12' 2>/dev/null; true";
 
 /// A function that runs a playbook against the two nodes, given its name, a label and arguments.
 type PlaybookRunner<'p> = dyn Fn(&str, &str, &[&str]) -> Result<Run> + 'p;
@@ -40,7 +41,10 @@ pub fn run_all(scene: &Scene<'_>) -> Result<()> {
         Ok(run)
     };
     let formation = succeed("site.yml", "form", &[])?;
-    ensure!(formation.output.contains("sddc.pve.qdevice"), "the plan for two nodes does not mention the qdevice playbook");
+    ensure!(
+        formation.output.contains("sddc.pve.qdevice"),
+        "the plan for two nodes does not mention the qdevice playbook"
+    );
     scene.await_healthy(pair)?;
 
     let before = scene.baseline(&nodes[..3])?;
@@ -53,7 +57,10 @@ pub fn run_all(scene: &Scene<'_>) -> Result<()> {
         ensure_refused(&run, &[id])?;
     }
     let preview = succeed("qdevice.yml", "check", &["--check", "--diff"])?;
-    ensure!(preview.output.contains("algorithm: ffsplit"), "check mode does not show the change to corosync.conf");
+    ensure!(
+        preview.output.contains("algorithm: ffsplit"),
+        "check mode does not show the change to corosync.conf"
+    );
     ensure!(!preview.changed.is_empty(), "check mode predicts no changes");
     scene.ensure_unchanged(&before)?;
 
@@ -110,12 +117,18 @@ pub fn grows(scene: &Scene<'_>) -> Result<()> {
     play("qdevice.yml", "device", 2, &[])?;
     let before = scene.baseline(&nodes)?;
     let preview = play("site.yml", "check", 3, &["--check", "--diff"])?;
-    ensure!(preview.output.contains("algorithm: ffsplit"), "the preview does not show the removal of the device");
+    ensure!(
+        preview.output.contains("algorithm: ffsplit"),
+        "the preview does not show the removal of the device"
+    );
     scene.ensure_unchanged(&before)?;
 
     start(&scene.lab, pair, FAST_INTERVAL)?;
     let without_qnetd_group = inventory(scene, "unnamed", "others", &nodes[..4], host)?;
-    ensure_refused(&scene.play("site.yml", "unnamed").inventory(without_qnetd_group).run()?, &["name the QNetd host"])?;
+    ensure_refused(
+        &scene.play("site.yml", "unnamed").inventory(without_qnetd_group).run()?,
+        &["name the QNetd host"],
+    )?;
     await_voting(scene, pair)?;
     play("site.yml", "four", 4, &[])?;
     await_voting(scene, &nodes[..4])?;
@@ -242,10 +255,13 @@ pub fn inventory(
     members: &[Node],
     host: Node,
 ) -> Result<PathBuf> {
-    let lab_inventory = fs::read_to_string(scene.project.lab_inventory()).context("cannot read the lab's inventory")?;
+    let lab_inventory =
+        fs::read_to_string(scene.project.lab_inventory()).context("cannot read the lab's inventory")?;
     let is_line_of = |line: &str, node: &Node| line.split(' ').next() == Some(node.name().as_str());
     let is_node = |line: &&str| Node::first(9).iter().any(|node| is_line_of(line, node));
-    let line_of = |node: &Node| lab_inventory.lines().find(|line| is_line_of(line, node)).unwrap_or_default().to_owned();
+    let line_of = |node: &Node| {
+        lab_inventory.lines().find(|line| is_line_of(line, node)).unwrap_or_default().to_owned()
+    };
     let mut text = format!("[{group}]\n") + &line_of(&host) + "\n";
     for line in lab_inventory.lines().filter(|line| !is_node(line)) {
         text += &line.replace("[proxmox_nodes:vars]", "[all:vars]");

@@ -9,8 +9,8 @@ use anyhow::{Context, Result, ensure};
 use super::Scenario;
 use super::scene::Scene;
 use crate::lab::Node;
-use xtask::command::Cmd;
 use xtask::cannot_run::CannotRun;
+use xtask::command::Cmd;
 
 pub(super) const NODE_PACKAGES: [&str; 1] = ["prometheus-node-exporter"];
 
@@ -47,12 +47,11 @@ pub(super) fn typed_by(scene: &Scene<'_>, name: &str, sh: impl Fn(&str) -> Resul
 
 fn commands_on_real_node(scene: &Scene<'_>) -> Result<()> {
     let ssh_args = env::var("SDDC_PVE_GENUINE").map_err(|_| {
-        CannotRun(
-            "set SDDC_PVE_GENUINE to the ssh arguments for a disposable node, such as root@pve1"
-                .into(),
-        )
+        CannotRun("set SDDC_PVE_GENUINE to the ssh arguments for a disposable node, such as root@pve1".into())
     })?;
-    typed_by(scene, "proxmox", |command| Cmd::new("ssh").args(ssh_args.split_whitespace()).arg(command).read())
+    typed_by(scene, "proxmox", |command| {
+        Cmd::new("ssh").args(ssh_args.split_whitespace()).arg(command).read()
+    })
 }
 
 /// Verifies the recommended variables. The lab cannot reach the Proxmox package sources, so `pve_repository` is only

@@ -4,8 +4,8 @@
 use anyhow::{Result, ensure};
 use serde_json::json;
 
-use super::credentials::links;
 use super::cluster_formation::await_members;
+use super::credentials::links;
 use super::play::Run;
 use super::scene::Scene;
 use crate::lab::{LINKS, Node};
@@ -92,7 +92,10 @@ fn not_reloaded(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
     };
     scene.wait_until(first, &has_loaded("1"))?;
     scene.sh(lagging_node, &format!("umount {file} && cat /etc/pve/corosync.conf >{file}"))?;
-    ensure!(scene.sh(first, &has_loaded("2")).is_err(), "corosync on {lagging_node} has already loaded the new file");
+    ensure!(
+        scene.sh(first, &has_loaded("2")).is_err(),
+        "corosync on {lagging_node} has already loaded the new file"
+    );
     ensure_reported(
         &diagnose(scene, "behind", nodes)?,
         &["pve2 [not-reloaded]", "safe to apply: corosync-cfgtool -R"],
@@ -183,7 +186,11 @@ fn no_quorum(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
     ensure_reported(&diagnosis, &["[no-quorum]", "-e pve_gone=pve2,pve3", "pve2 [unreachable]"])?;
     let before = scene.baseline(&nodes[..1])?;
     let run = scene.play("recover.yml", "apply-no-quorum").args(["-e", "pve_recover=apply"]).run()?;
-    ensure!(!run.is_success && run.changed.is_empty(), "the run succeeded or made changes: {:?}", run.changed);
+    ensure!(
+        !run.is_success && run.changed.is_empty(),
+        "the run succeeded or made changes: {:?}",
+        run.changed
+    );
     scene.ensure_unchanged(&before)?;
     for node in &nodes[1..] {
         scene.lab.start(*node)?;
@@ -202,9 +209,16 @@ fn partition(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
     scene.sh(last_node, &drop_rules("-A"))?;
     await_members(scene, nodes[0], 2)?;
     await_members(scene, last_node, 1)?;
-    ensure_reported(&diagnose(scene, "partition", nodes)?, &["pve3 [cut-off]", "by hand: repair the network"])?;
+    ensure_reported(
+        &diagnose(scene, "partition", nodes)?,
+        &["pve3 [cut-off]", "by hand: repair the network"],
+    )?;
     let run = scene.play("recover.yml", "apply-partition").args(["-e", "pve_recover=apply"]).run()?;
-    ensure!(!run.is_success && run.changed.is_empty(), "the run succeeded or made changes: {:?}", run.changed);
+    ensure!(
+        !run.is_success && run.changed.is_empty(),
+        "the run succeeded or made changes: {:?}",
+        run.changed
+    );
     scene.sh(last_node, &drop_rules("-D"))?;
     scene.await_healthy(nodes)
 }
@@ -216,7 +230,10 @@ fn removed_while_off(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
     await_members(scene, nodes[0], 2)?;
     scene.sh(nodes[0], "pvecm delnode pve3")?;
     scene.lab.start(last_node)?;
-    ensure_reported(&diagnose(scene, "removed", nodes)?, &["pve3 [removed]", "sddc.pve.rejoin -e pve_rejoin=pve3"])?;
+    ensure_reported(
+        &diagnose(scene, "removed", nodes)?,
+        &["pve3 [removed]", "sddc.pve.rejoin -e pve_rejoin=pve3"],
+    )?;
     scene.play("rejoin.yml", "rejoin").args(["-e", "pve_rejoin=pve3"]).succeed()?;
     scene.await_healthy(nodes)
 }

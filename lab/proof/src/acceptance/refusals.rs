@@ -69,7 +69,8 @@ fn brokered_play(member: Node, joiner: Node, node_overrides: &Value) -> Value {
 }
 
 fn api_args(scene: &Scene<'_>, peer: Node) -> Result<Value> {
-    let print_fingerprint = "openssl x509 -in /etc/pve/local/pve-ssl.pem -noout -fingerprint -sha256 | cut -d= -f2";
+    let print_fingerprint =
+        "openssl x509 -in /etc/pve/local/pve-ssl.pem -noout -fingerprint -sha256 | cut -d= -f2";
     Ok(
         json!({ "cluster_name": CLUSTER, "method": "api", "peer": peer.address(LINKS[0]), "password": PASSWORD,
         "fingerprint": scene.sh(peer, print_fingerprint)?.trim(), "timeout": 60 }),
@@ -100,8 +101,7 @@ fn api_joins(scene: &Scene<'_>, setup: Setup) -> Result<()> {
     let unused_address = LINKS[0].address(99);
     let (member_address, second_member_address, joiner_address) =
         (member.address(LINKS[0]), second_member.address(LINKS[0]), joiner.address(LINKS[0]));
-    let foreign_links =
-        json!([{ "number": 0, "address": unused_address }, { "number": 1, "address": joiner.address(LINKS[1]) }]);
+    let foreign_links = json!([{ "number": 0, "address": unused_address }, { "number": 1, "address": joiner.address(LINKS[1]) }]);
     let taken_links = json!([{ "number": 0, "address": second_member.address(LINKS[0]) }, { "number": 1, "address": joiner.address(LINKS[1]) }]);
     let single_link = json!([{ "number": 0, "address": joiner.address(LINKS[0]) }]);
     let cases = [
@@ -135,8 +135,24 @@ fn api_joins(scene: &Scene<'_>, setup: Setup) -> Result<()> {
     scene.lab.kill(second_member)?;
     await_members(scene, member, 1)?;
     let dead_peer_args = with_overrides(&valid_args, json!({ "peer": second_member.address(LINKS[0]) }));
-    ensure_task_refused_on(scene, "dead-peer", &[member, joiner], joiner, "pve_cluster_join", &dead_peer_args, &[&second_member_address])?;
-    ensure_task_refused_on(scene, "no-quorum", &[member, joiner], joiner, "pve_cluster_join", &valid_args, &["quor"])?;
+    ensure_task_refused_on(
+        scene,
+        "dead-peer",
+        &[member, joiner],
+        joiner,
+        "pve_cluster_join",
+        &dead_peer_args,
+        &[&second_member_address],
+    )?;
+    ensure_task_refused_on(
+        scene,
+        "no-quorum",
+        &[member, joiner],
+        joiner,
+        "pve_cluster_join",
+        &valid_args,
+        &["quor"],
+    )?;
     scene.lab.start(second_member)?;
     await_members(scene, member, 2)?;
 
@@ -147,7 +163,13 @@ fn api_joins(scene: &Scene<'_>, setup: Setup) -> Result<()> {
     // The member's API relies on pmxcfs, which may see the node slightly later than corosync does.
     let is_online = "grep -Eq '\"pve2\".*\"online\": 1' /etc/pve/.members";
     scene.wait_until(member, is_online)?;
-    run_task(scene, "odd-password", joiner, "pve_cluster_join", &with_overrides(&valid_args, json!({ "password": unusual_password })))?;
+    run_task(
+        scene,
+        "odd-password",
+        joiner,
+        "pve_cluster_join",
+        &with_overrides(&valid_args, json!({ "password": unusual_password })),
+    )?;
     scene.await_healthy(&setup.nodes())
 }
 
@@ -155,7 +177,8 @@ fn api_joins(scene: &Scene<'_>, setup: Setup) -> Result<()> {
 fn brokered_joins(scene: &Scene<'_>, setup: Setup) -> Result<()> {
     let Setup { member, second_member, joiner } = setup;
     let (unused_address, second_member_address) = (LINKS[0].address(99), second_member.address(LINKS[0]));
-    let foreign_links = json!([{ "number": 0, "address": unused_address }, { "number": 1, "address": LINKS[1].address(99) }]);
+    let foreign_links =
+        json!([{ "number": 0, "address": unused_address }, { "number": 1, "address": LINKS[1].address(99) }]);
     let taken_links = json!([{ "number": 0, "address": second_member.address(LINKS[0]) }, { "number": 1, "address": joiner.address(LINKS[1]) }]);
     let single_link = json!([{ "number": 0, "address": joiner.address(LINKS[0]) }]);
     let cases = [
@@ -172,21 +195,58 @@ fn brokered_joins(scene: &Scene<'_>, setup: Setup) -> Result<()> {
     }
     let join = json!({ "cluster_name": CLUSTER, "method": "brokered", "material": "bm8gbWF0ZXJpYWw=" });
     let foreign_link_args = with_overrides(&join, json!({ "links": foreign_links }));
-    ensure_task_refused(scene, "link-not-local", &setup, joiner, "pve_cluster_join", &foreign_link_args, &[&unused_address])?;
+    ensure_task_refused(
+        scene,
+        "link-not-local",
+        &setup,
+        joiner,
+        "pve_cluster_join",
+        &foreign_link_args,
+        &[&unused_address],
+    )?;
     let garbled = with_overrides(&join, json!({ "links": links(joiner) }));
-    ensure_task_refused(scene, "garbled-material", &setup, joiner, "pve_cluster_join", &garbled, &["material"])?;
+    ensure_task_refused(
+        scene,
+        "garbled-material",
+        &setup,
+        joiner,
+        "pve_cluster_join",
+        &garbled,
+        &["material"],
+    )?;
     ensure_refused_with_guest(scene, &setup, "guests-brokered", &garbled)?;
 
     let create = json!({ "cluster_name": "elsewhere", "links": links(member) });
-    ensure_task_refused(scene, "create-on-member", &setup, member, "pve_cluster_create", &create, &["elsewhere", CLUSTER])?;
+    ensure_task_refused(
+        scene,
+        "create-on-member",
+        &setup,
+        member,
+        "pve_cluster_create",
+        &create,
+        &["elsewhere", CLUSTER],
+    )?;
     let create = json!({ "cluster_name": "much-too-long-a-name", "links": links(joiner) });
     ensure_task_refused(scene, "create-long-name", &setup, joiner, "pve_cluster_create", &create, &["15"])?;
     let create = json!({ "cluster_name": "second", "links": foreign_links });
-    ensure_task_refused(scene, "create-not-local", &setup, joiner, "pve_cluster_create", &create, &[&unused_address])
+    ensure_task_refused(
+        scene,
+        "create-not-local",
+        &setup,
+        joiner,
+        "pve_cluster_create",
+        &create,
+        &[&unused_address],
+    )
 }
 
 /// Verifies that a join is refused while the joining node has a guest, and removes the guest afterwards.
-fn ensure_refused_with_guest(scene: &Scene<'_>, setup: &Setup, name: &'static str, args: &Value) -> Result<()> {
+fn ensure_refused_with_guest(
+    scene: &Scene<'_>,
+    setup: &Setup,
+    name: &'static str,
+    args: &Value,
+) -> Result<()> {
     scene.sh(setup.joiner, "echo 'memory: 512' >/etc/pve/nodes/pve3/qemu-server/107.conf")?;
     ensure_task_refused(scene, name, setup, setup.joiner, "pve_cluster_join", args, &["107", "guest"])?;
     scene.sh(setup.joiner, "rm /etc/pve/nodes/pve3/qemu-server/107.conf").map(drop)

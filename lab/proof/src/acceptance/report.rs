@@ -21,7 +21,10 @@ pub fn every_cluster_state(scene: &Scene<'_>) -> Result<()> {
     let before = scene.baseline(&nodes)?;
     let healthy = generate(scene, "healthy", &[])?;
     scene.ensure_unchanged_except(&before, &["/etc/pve/priv/sddc-pve-seen"])?;
-    ensure_contains(&healthy, &["<strong>Healthy</strong>", "Every check of the cluster passed on every node"])?;
+    ensure_contains(
+        &healthy,
+        &["<strong>Healthy</strong>", "Every check of the cluster passed on every node"],
+    )?;
     verify_figures(scene, &nodes, &healthy)?;
 
     hostile_input(scene, &nodes)?;
@@ -29,14 +32,23 @@ pub fn every_cluster_state(scene: &Scene<'_>) -> Result<()> {
     scene.lab.kill(nodes[2])?;
     super::cluster_formation::await_members(scene, nodes[0], 2)?;
     let degraded = generate(scene, "degraded", &[])?;
-    ensure_contains(&degraded, &["<strong>Needs attention</strong>", "1 of 3 nodes does not answer", "members-complete"])?;
-    ensure_contains(&degraded, &[">2 of 3</span>", "2 present ≥ 2 needed: the next vote that is lost costs quorum"])?;
+    ensure_contains(
+        &degraded,
+        &["<strong>Needs attention</strong>", "1 of 3 nodes does not answer", "members-complete"],
+    )?;
+    ensure_contains(
+        &degraded,
+        &[">2 of 3</span>", "2 present ≥ 2 needed: the next vote that is lost costs quorum"],
+    )?;
     ensure!(degraded.contains(">down</span>"), "the report shows no path as down");
 
     scene.lab.kill(nodes[1])?;
     scene.wait_until(nodes[0], "corosync-quorumtool -s | grep 'Quorate:.*No'")?;
     let without_quorum = generate(scene, "no-quorum", &[])?;
-    ensure_contains(&without_quorum, &["<strong>Without quorum</strong>", "1 present &lt; 2 needed: 1 vote is missing"])?;
+    ensure_contains(
+        &without_quorum,
+        &["<strong>Without quorum</strong>", "1 present &lt; 2 needed: 1 vote is missing"],
+    )?;
 
     scene.lab.kill(nodes[0])?;
     let unreachable = generate(scene, "unreachable", &[])?;
@@ -72,7 +84,10 @@ fn generate(scene: &Scene<'_>, label: &str, args: &[&str]) -> Result<String> {
     let file_arg = format!("pve_report_file={}", file.display());
     let run = scene.play("report.yml", label).args(["-e", &file_arg]).args(args.iter().copied()).succeed()?;
     println!("  {label}: {:.1} s", run.elapsed.as_secs_f32());
-    let mode = fs::metadata(&file).with_context(|| format!("{} was not written", file.display()))?.permissions().mode();
+    let mode = fs::metadata(&file)
+        .with_context(|| format!("{} was not written", file.display()))?
+        .permissions()
+        .mode();
     ensure_eq("file mode of the report", &0o600, &(mode & 0o777))?;
     check_legible(scene.project, scene.dir().join(format!("{label}-pictures")), &file)?;
     Ok(fs::read_to_string(&file)?)
@@ -96,11 +111,19 @@ fn verify_figures(scene: &Scene<'_>, nodes: &[Node], report: &str) -> Result<()>
     for node in nodes {
         let print_days_left = "end=$(openssl x509 -noout -enddate -in /etc/pve/nodes/$(hostname)/pve-ssl.pem | cut -d= -f2); \
                     echo $((($(date -d \"$end\" +%s) - $(date +%s)) / 86400))";
-        let days: i64 = scene.sh(*node, print_days_left)?.trim().parse().context("cannot parse the days until the certificate expires")?;
+        let days: i64 = scene
+            .sh(*node, print_days_left)?
+            .trim()
+            .parse()
+            .context("cannot parse the days until the certificate expires")?;
         let row = format!("{node}<small>pve-ssl.pem</small></th>\n<td class=\"number\">");
         let reported = report.split_once(&row).and_then(|(_, rest)| rest.split_once(" days"));
-        let reported: i64 = reported.context("the report does not show when the certificate expires")?.0.parse()?;
-        ensure!((reported - days).abs() <= 1, "{node}: the report shows {reported} days, but openssl shows {days}");
+        let reported: i64 =
+            reported.context("the report does not show when the certificate expires")?.0.parse()?;
+        ensure!(
+            (reported - days).abs() <= 1,
+            "{node}: the report shows {reported} days, but openssl shows {days}"
+        );
     }
     // knet's averages fluctuate, so only check that they are within a plausible range.
     let averages = scene
@@ -112,9 +135,15 @@ fn verify_figures(scene: &Scene<'_>, nodes: &[Node], report: &str) -> Result<()>
         .filter_map(|cell| cell.split_once("<span>")?.1.split_once("</span>")?.0.parse().ok())
         .collect();
     ensure_eq("round-trip times in the report", &12, &cells.len())?;
-    ensure!(cells.iter().all(|milliseconds| (0.01..1000.0).contains(milliseconds)), "implausible round-trip times: {cells:?} ms");
+    ensure!(
+        cells.iter().all(|milliseconds| (0.01..1000.0).contains(milliseconds)),
+        "implausible round-trip times: {cells:?} ms"
+    );
     let joins = scene.sh(nodes[1], "grep -c '\"operation\":\"join\"' /var/log/pve-cluster-audit.jsonl")?;
-    ensure!(joins.trim() != "0" && report.contains("<strong>join</strong>"), "the report does not show the audit log");
+    ensure!(
+        joins.trim() != "0" && report.contains("<strong>join</strong>"),
+        "the report does not show the audit log"
+    );
     Ok(())
 }
 
@@ -138,5 +167,8 @@ fn hostile_input(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
     // A node name is cut off at the first dot, so match only the beginning of the text.
     let count = report.matches("&lt;script&gt;document").count();
     ensure!(count >= 10, "the escaped text appears only {count} times");
-    ensure_contains(&report, &["hostname-kept", "is not as it was written", &format!("<strong>{ESCAPED}</strong>")])
+    ensure_contains(
+        &report,
+        &["hostname-kept", "is not as it was written", &format!("<strong>{ESCAPED}</strong>")],
+    )
 }

@@ -8,9 +8,9 @@ use anyhow::{Context, Result, ensure};
 use serde_json::json;
 
 use super::play::Run;
-use super::scene::{QUICK_ARGS, PASSWORD, Scene, ensure_eq};
-use crate::lab::Node;
+use super::scene::{PASSWORD, QUICK_ARGS, Scene, ensure_eq};
 use crate::independent_check;
+use crate::lab::Node;
 
 /// One method for each way in which the joining node is changed: by our own steps, by `pvecm add` over the API, and by
 /// `pvecm add` over SSH. All three also put a credential on the member, which must be removed again. The unit tests of
@@ -54,9 +54,18 @@ pub fn joins(scene: &Scene<'_>) -> Result<()> {
         let cluster_state = scene.sh(member, PRINT_CLUSTER_STATE)?;
         let run = join(method, method)?;
         ensure!(!run.is_success, "method {method} joined without corosync");
-        ensure!(run.messages().contains("corosync"), "method {method} does not report the cause: {}", run.messages());
+        ensure!(
+            run.messages().contains("corosync"),
+            "method {method} does not report the cause: {}",
+            run.messages()
+        );
         scene.ensure_unchanged(&before).with_context(context)?;
-        ensure_eq("pmxcfs database, corosync state and root password", &node_state, &scene.sh(joiner, PRINT_NODE_STATE)?).with_context(context)?;
+        ensure_eq(
+            "pmxcfs database, corosync state and root password",
+            &node_state,
+            &scene.sh(joiner, PRINT_NODE_STATE)?,
+        )
+        .with_context(context)?;
         independent_check::await_healthy(&scene.lab, &nodes[..1], 2).with_context(context)?;
         let conf = scene.sh(member, "cat /etc/pve/corosync.conf")?;
         ensure!(!conf.contains("pve2"), "method {method}: pve2 is still in the node list: {conf}");
@@ -82,7 +91,11 @@ fn failed_creation(scene: &Scene<'_>, node: Node) -> Result<()> {
     let without_database = |text: &str| {
         text.lines().filter(|line| !line.contains("config.db")).map(str::to_owned).collect::<Vec<_>>()
     };
-    ensure_eq("corosync state and root password", &without_database(&node_state), &without_database(&scene.sh(node, PRINT_NODE_STATE)?))?;
+    ensure_eq(
+        "corosync state and root password",
+        &without_database(&node_state),
+        &without_database(&scene.sh(node, PRINT_NODE_STATE)?),
+    )?;
     scene.sh(node, "chmod 0755 /usr/sbin/corosync")?;
     println!("  create: rolled back after {:.1} s", run.elapsed.as_secs_f64());
     Ok(())

@@ -152,7 +152,14 @@ impl<'a> Scene<'a> {
 
     /// Runs a single task on one host in a generated playbook. This tests the module itself, without the safeguards of
     /// the roles.
-    pub fn task(&self, label: &str, host: Node, module: &str, args: &Value, extra_args: &[&str]) -> Result<Run> {
+    pub fn task(
+        &self,
+        label: &str,
+        host: Node,
+        module: &str,
+        args: &Value,
+        extra_args: &[&str],
+    ) -> Result<Run> {
         self.tasks(
             label,
             json!([{ "hosts": host.name(), "gather_facts": false, "tasks": [
@@ -271,16 +278,23 @@ impl<'a> Scene<'a> {
     /// Returns the seconds until a systemd timer is due. The result is zero or negative if the timer is not set.
     pub fn seconds_until_due(&self, node: Node, timer: &str) -> Result<i64> {
         let due_time = format!("$(systemctl show -P NextElapseUSecRealtime {timer}.timer)");
-        let remaining =
-            self.sh(node, &format!("due=$(date +%s -d \"{due_time}\") || due=0; echo $((due - $(date +%s)))"))?;
-        remaining.trim().parse().with_context(|| format!("cannot parse the time until {timer} is due: {remaining:?}"))
+        let remaining = self
+            .sh(node, &format!("due=$(date +%s -d \"{due_time}\") || due=0; echo $((due - $(date +%s)))"))?;
+        remaining
+            .trim()
+            .parse()
+            .with_context(|| format!("cannot parse the time until {timer} is due: {remaining:?}"))
     }
 
     /// Returns totem.config_version from the node's corosync.conf.
     pub fn config_version(&self, node: Node) -> Result<u64> {
         let conf = self.sh(node, "cat /etc/corosync/corosync.conf")?;
         let version = conf.lines().find_map(|line| line.trim().strip_prefix("config_version:"));
-        version.context("corosync.conf has no config_version")?.trim().parse().context("config_version is not a number")
+        version
+            .context("corosync.conf has no config_version")?
+            .trim()
+            .parse()
+            .context("config_version is not a number")
     }
 }
 
@@ -317,7 +331,8 @@ pub fn ensure_failed(run: &Run, fragments: &[&str]) -> Result<()> {
 
 /// Returns the lines that appear in only one of two listings, in diff notation.
 fn diff_lines(before: &str, after: &str) -> Vec<String> {
-    let (old_lines, new_lines): (BTreeSet<&str>, BTreeSet<&str>) = (before.lines().collect(), after.lines().collect());
+    let (old_lines, new_lines): (BTreeSet<&str>, BTreeSet<&str>) =
+        (before.lines().collect(), after.lines().collect());
     let removed = before.lines().filter(|line| !new_lines.contains(line));
     let added = after.lines().filter(|line| !old_lines.contains(line));
     removed.map(|line| format!("- {line}")).chain(added.map(|line| format!("+ {line}"))).collect()

@@ -126,9 +126,14 @@ pub(super) fn join_and_search(scene: &Scene<'_>, nodes: &[Node], method: &str) -
         ensure!(!run.output.contains(secret), "the output at -vvvv contains a secret");
     }
     for node in nodes {
-        let expected_locations = ["/run/canary", "/tmp/canary", "/var/tmp/canary", "a process", "the journal"];
+        let expected_locations =
+            ["/run/canary", "/tmp/canary", "/var/tmp/canary", "a process", "the journal"];
         let expected_locations: BTreeSet<String> = expected_locations.map(str::to_owned).into();
-        ensure_eq("places where the canary was found", &expected_locations, &find_occurrences(scene, *node, CANARY)?)?;
+        ensure_eq(
+            "places where the canary was found",
+            &expected_locations,
+            &find_occurrences(scene, *node, CANARY)?,
+        )?;
         let node_canary = format!("{CANARY}-{node}");
         scene.sh(*node, &format!("echo {node_canary} >/etc/pve/nodes/{node}/canary"))?;
         ensure!(
@@ -151,9 +156,14 @@ pub(super) fn join_and_search(scene: &Scene<'_>, nodes: &[Node], method: &str) -
         // A temporary password is entered through a terminal, so the join is logged as `expect`.
         let join_entry =
             format!(r#""operation":"join","method":"{}""#, if method == "auto" { "expect" } else { method });
-        let joins =
-            audit.lines().filter(|line| line.contains(&join_entry) && line.contains(r#""result":"succeeded""#));
-        ensure_eq(&format!("joins of {node} with this method"), &usize::from(*node != nodes[0]), &joins.count())?;
+        let joins = audit
+            .lines()
+            .filter(|line| line.contains(&join_entry) && line.contains(r#""result":"succeeded""#));
+        ensure_eq(
+            &format!("joins of {node} with this method"),
+            &usize::from(*node != nodes[0]),
+            &joins.count(),
+        )?;
         scene.sh(*node, "cd /usr/local/sbin && rm -r openssl perl ssh /root/taps")?;
         scene.lab.write(*node, "/root/left.sh", LEFTOVERS_SCRIPT)?;
         ensure_eq(&format!("leftovers on {node}"), &String::new(), &scene.sh(*node, "bash /root/left.sh")?)?;
@@ -176,7 +186,9 @@ fn captured_secrets(scene: &Scene<'_>, nodes: &[Node], method: &str) -> Result<V
             .iter()
             .filter_map(|ticket| Some(ticket.split_once("::")?.1.get(..60)?.to_owned()))
             .collect(),
-        "token" | "ssh" => nodes[1..].iter().map(|node| scene.sh(*node, PRINT_SEED)).collect::<Result<_>>()?,
+        "token" | "ssh" => {
+            nodes[1..].iter().map(|node| scene.sh(*node, PRINT_SEED)).collect::<Result<_>>()?
+        }
         _ => return Ok(Vec::new()),
     };
     ensure_eq("number of captured secrets", &2, &captured.len())?;
@@ -193,7 +205,8 @@ fn is_in_memory(scene: &Scene<'_>, node: Node, needle: &str) -> Result<bool> {
 
 /// Returns the places on a node that contain a string.
 fn find_occurrences(scene: &Scene<'_>, node: Node, needle: &str) -> Result<BTreeSet<String>> {
-    let hits = scene.sh(node, &format!("{LIST_CHANGED_FILES} | xargs -0 -r grep -lF -- '{needle}' || true"))?;
+    let hits =
+        scene.sh(node, &format!("{LIST_CHANGED_FILES} | xargs -0 -r grep -lF -- '{needle}' || true"))?;
     // Skip the journal's own files, because the journal is searched with journalctl below.
     let files = hits.lines().filter(|path| !path.contains("/log/journal/"));
     let mut locations: BTreeSet<String> = files.map(str::to_owned).collect();

@@ -4,7 +4,7 @@
 use anyhow::{Context, Result, ensure};
 
 use super::Scenario;
-use super::scene::{Scene, ensure_refused, ensure_eq};
+use super::scene::{Scene, ensure_eq, ensure_refused};
 use crate::large::Simulation;
 
 pub(super) const SCENARIOS: &[Scenario] = &[

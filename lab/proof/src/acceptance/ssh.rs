@@ -4,7 +4,7 @@
 use anyhow::{Context, Result, ensure};
 use serde_json::json;
 
-use super::credentials::{run_task, assert_no_credentials};
+use super::credentials::{assert_no_credentials, run_task};
 use super::scene::{Scene, ensure_eq};
 use super::secrets::join_and_search;
 use crate::lab::{LINKS, Node};
@@ -34,10 +34,15 @@ pub fn method(scene: &Scene<'_>) -> Result<()> {
     ensure_eq("predicted joins", &2, &predicted)?;
 
     let initial_state: Vec<String> = leftovers(scene, &nodes)?;
-    let run = scene.play("site.yml", "other-host-key").args(METHOD_ARGS).args(["-e", WRONG_HOST_KEY]).run()?;
+    let run =
+        scene.play("site.yml", "other-host-key").args(METHOD_ARGS).args(["-e", WRONG_HOST_KEY]).run()?;
     ensure!(!run.is_success, "a wrong host key was accepted");
     for fragment in ["another host key", "nothing was sent"] {
-        ensure!(run.messages().contains(fragment), "the refusal does not contain {fragment:?}: {}", run.messages());
+        ensure!(
+            run.messages().contains(fragment),
+            "the refusal does not contain {fragment:?}: {}",
+            run.messages()
+        );
     }
     ensure_eq("config_version", &1, &scene.config_version(nodes[0])?)?;
     let accepted = logins(scene, nodes[0], nodes[1])?;
@@ -85,7 +90,8 @@ fn key_is_limited_to_its_join(scene: &Scene<'_>, member: Node, attacker: Node) -
     let output = scene.sh(attacker, &format!("{ssh} pvecm apiver </dev/null"))?;
     ensure_eq("output of the permitted command", &"1", &output.trim())?;
     let conf = scene.sh(member, "cat /etc/pve/corosync.conf")?;
-    let fetch_authkey = "rsync --server --sender -logpqe.LsfxCIvu . /etc/corosync/authkey /etc/pve/corosync.conf";
+    let fetch_authkey =
+        "rsync --server --sender -logpqe.LsfxCIvu . /etc/corosync/authkey /etc/pve/corosync.conf";
     for (description, command) in [
         ("a shell", format!("{ssh} </dev/null")),
         ("a terminal", format!("{ssh} -tt </dev/null")),
@@ -115,7 +121,10 @@ fn key_is_limited_to_its_join(scene: &Scene<'_>, member: Node, attacker: Node) -
             "the key allowed {description}: {output}"
         );
     }
-    ensure!(scene.sh(attacker, "ls /root/stolen.shadow 2>/dev/null; true")?.is_empty(), "the key allowed /etc/shadow to be copied");
+    ensure!(
+        scene.sh(attacker, "ls /root/stolen.shadow 2>/dev/null; true")?.is_empty(),
+        "the key allowed /etc/shadow to be copied"
+    );
     ensure_eq("corosync.conf", &conf, &scene.sh(member, "cat /etc/pve/corosync.conf")?)?;
     // From another source address, sshd itself rejects the key.
     let other_address_output = scene.sh(
@@ -125,7 +134,10 @@ fn key_is_limited_to_its_join(scene: &Scene<'_>, member: Node, attacker: Node) -
             ssh.replace(&member.address(LINKS[0]).to_string(), &member.address(LINKS[1]).to_string())
         ),
     )?;
-    ensure!(other_address_output.contains("Permission denied"), "the key was not rejected from another address: {other_address_output}");
+    ensure!(
+        other_address_output.contains("Permission denied"),
+        "the key was not rejected from another address: {other_address_output}"
+    );
     scene.sh(attacker, "rm -f /root/stolen*").map(drop)
 }
 
@@ -138,27 +150,47 @@ pub fn user(scene: &Scene<'_>) -> Result<()> {
     for state in ["present", "absent"] {
         let state = format!("pve_admin_state={state}");
         let existing_account = admin("taken", &["-e", "pve_admin_user=backup", "-e", &state])?;
-        ensure!(existing_account.messages().contains("an account of pve1 already"), "an existing account was not refused: {}", existing_account.messages());
+        ensure!(
+            existing_account.messages().contains("an account of pve1 already"),
+            "an existing account was not refused: {}",
+            existing_account.messages()
+        );
     }
     ensure_eq("leftovers after the refusal", &before, &leftovers(scene, &nodes)?)?;
     ensure!(admin("check", &["--check", "--diff"])?.is_success, "check mode failed");
     ensure_eq("leftovers after check mode", &before, &leftovers(scene, &nodes)?)?;
     let incomplete = admin("cut", &["-e", "pve_admin_keys=ssh-ed25519"])?;
-    ensure!(incomplete.messages().contains("not a public key"), "an incomplete key was not refused: {}", incomplete.messages());
+    ensure!(
+        incomplete.messages().contains("not a public key"),
+        "an incomplete key was not refused: {}",
+        incomplete.messages()
+    );
     ensure_eq("leftovers after a refused key", &before, &leftovers(scene, &nodes)?)?;
     // Pass two keys in one file that was saved on Windows. sshd must restrict both keys to the one command.
-    let keys = json!({ "pve_admin_keys": [format!("\u{feff}{EXTRA_KEY} a\r\n\r\n{EXTRA_KEY} b\r\n")] })
-        .to_string();
+    let keys =
+        json!({ "pve_admin_keys": [format!("\u{feff}{EXTRA_KEY} a\r\n\r\n{EXTRA_KEY} b\r\n")] }).to_string();
     let creation = admin("present", &["-e", &keys])?;
     ensure!(creation.is_success, "the role failed: {}", creation.messages());
     let key_lines = "grep -c '^restrict,command=.* ssh-ed25519 .* [ab]$' /var/lib/sddc-pve-admin/.ssh/authorized_keys; \
         grep -v '^restrict,command=\\|^#' /var/lib/sddc-pve-admin/.ssh/authorized_keys; true";
-    ensure_eq("number of extra keys, and lines without a forced command", &"2", &scene.sh(nodes[0], key_lines)?.trim())?;
+    ensure_eq(
+        "number of extra keys, and lines without a forced command",
+        &"2",
+        &scene.sh(nodes[0], key_lines)?.trim(),
+    )?;
     ensure_eq("changes in the second run", &Vec::<String>::new(), &admin("again", &["-e", &keys])?.changed)?;
     // If a second line in a node's public key file were copied, it would allow a login without a forced command.
     scene.sh(nodes[1], &format!("echo '{EXTRA_KEY} c' >>/etc/sddc-pve/admin/key.pub"))?;
-    ensure_eq("changes after adding a second line", &Vec::<String>::new(), &admin("second-line", &["-e", &keys])?.changed)?;
-    ensure_eq("number of extra keys, and lines without a forced command", &"2", &scene.sh(nodes[0], key_lines)?.trim())?;
+    ensure_eq(
+        "changes after adding a second line",
+        &Vec::<String>::new(),
+        &admin("second-line", &["-e", &keys])?.changed,
+    )?;
+    ensure_eq(
+        "number of extra keys, and lines without a forced command",
+        &"2",
+        &scene.sh(nodes[0], key_lines)?.trim(),
+    )?;
 
     let check = scene.site("join-check", &[&AS_USER_ARGS[..], &["--check", "--diff"]].concat())?;
     ensure!(check.is_success, "check mode failed");
@@ -247,7 +279,10 @@ fn node_key_is_restricted(scene: &Scene<'_>, member: Node, attacker: Node) -> Re
         member.address(LINKS[0])
     );
     let permitted = scene.sh(attacker, &format!("echo '{{}}' | {ssh} anything; true"))?;
-    ensure!(permitted.contains(EMPTY_REQUEST_ERROR), "the key does not reach its forced command with the pinned host keys: {permitted}");
+    ensure!(
+        permitted.contains(EMPTY_REQUEST_ERROR),
+        "the key does not reach its forced command with the pinned host keys: {permitted}"
+    );
     for (description, command) in [
         ("a shell", format!("{ssh} </dev/null")),
         ("a terminal", format!("{ssh} -tt </dev/null")),
@@ -281,7 +316,10 @@ fn node_key_is_restricted(scene: &Scene<'_>, member: Node, attacker: Node) -> Re
         ssh.replace(&format!("{admin_dir}/key"), "/root/stolen")
     );
     let output = scene.sh(attacker, &command)?;
-    ensure!(output.contains("Permission denied"), "another node's key was not rejected from this address: {output}");
+    ensure!(
+        output.contains("Permission denied"),
+        "another node's key was not rejected from this address: {output}"
+    );
     Ok(())
 }
 

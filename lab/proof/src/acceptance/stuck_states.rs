@@ -23,13 +23,13 @@
 use anyhow::{Context, Result, ensure};
 use serde_json::json;
 
-use super::credentials::links;
 use super::cluster_formation::await_members;
+use super::credentials::links;
 use super::play::Run;
 use super::recover::{apply, diagnose, ensure_reported};
 use super::scene::{PASSWORD, Scene};
-use crate::lab::{LINKS, Node};
 use crate::independent_check;
+use crate::lab::{LINKS, Node};
 
 const CLUSTER: &str = "sddc-cluster";
 const IS_WRITABLE: &str =
@@ -75,8 +75,10 @@ fn run_printed_playbook(scene: &Scene<'_>, diagnosis: &Run, command: &str) -> Re
 /// Extracts the command that is printed between two texts, undoing Ansible's JSON escaping.
 fn printed_command(diagnosis: &Run, from: &str, to: &str) -> Result<String> {
     let text = diagnosis.output.replace("\\\"", "\u{1}").replace("\\\\", "\\");
-    let start = text.find(from).with_context(|| format!("the output does not contain {from:?}: {text}"))? + from.len();
-    let end = text[start..].find(to).with_context(|| format!("the output has no {to:?} after {from:?}: {text}"))?;
+    let start = text.find(from).with_context(|| format!("the output does not contain {from:?}: {text}"))?
+        + from.len();
+    let end =
+        text[start..].find(to).with_context(|| format!("the output has no {to:?} after {from:?}: {text}"))?;
     Ok(text[start..start + end].replace('\u{1}', "\""))
 }
 
@@ -94,8 +96,10 @@ fn create_manually(scene: &Scene<'_>, node: Node) -> Result<()> {
 /// Runs `pvecm add` with the root password, as an administrator would. It exits with 0 whatever the outcome.
 fn join_manually(scene: &Scene<'_>, joiner: Node, member: Node, extra_args: &str) -> Result<()> {
     let certificate = format!("/etc/pve/nodes/{member}/pve-ssl.pem");
-    let fingerprint = scene.sh(member, &format!("openssl x509 -noout -fingerprint -sha256 -in {certificate}"))?;
-    let fingerprint = fingerprint.trim().split('=').nth(1).context("openssl printed no fingerprint")?.to_owned();
+    let fingerprint =
+        scene.sh(member, &format!("openssl x509 -noout -fingerprint -sha256 -in {certificate}"))?;
+    let fingerprint =
+        fingerprint.trim().split('=').nth(1).context("openssl printed no fingerprint")?.to_owned();
     let (address, links) = (member.address(LINKS[0]), link_options(joiner));
     scene.sh(
         joiner,
@@ -146,7 +150,8 @@ fn unreachable_address(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
 fn pending_admission(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
     let (first, second) = (nodes[0], nodes[1]);
     create_manually(scene, first)?;
-    let admit = format!("pvesh create /cluster/config/nodes/{second} {} --apiversion 1", link_options(second));
+    let admit =
+        format!("pvesh create /cluster/config/nodes/{second} {} --apiversion 1", link_options(second));
     scene.sh(first, &admit)?;
     scene.wait_until(first, IS_READ_ONLY)?;
     ensure_reported(&diagnose(scene, "waits", nodes)?, &["[no-quorum]", "pve2 [half-member]"])?;
@@ -171,7 +176,10 @@ fn pending_admission(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
     let run = scene.tasks("admit-and-forget", plays, &[])?;
     ensure!(run.is_success, "the admission failed: {}", run.messages());
     scene.wait_until(first, IS_READ_ONLY)?;
-    ensure_reported(&diagnose(scene, "waits-for-us", nodes)?, &["[no-quorum]", "pve2 [half-member]", "safe to apply"])?;
+    ensure_reported(
+        &diagnose(scene, "waits-for-us", nodes)?,
+        &["[no-quorum]", "pve2 [half-member]", "safe to apply"],
+    )?;
     apply(scene, "waits-for-us", &nodes[..1])
 }
 
@@ -219,7 +227,10 @@ fn duplicate_id(scene: &Scene<'_>, nodes: &[Node], all_nodes: &[Node]) -> Result
 /// Golden file 30/07: a member has no certificate.
 fn missing_certificate(scene: &Scene<'_>, all_nodes: &[Node]) -> Result<()> {
     scene.sh(all_nodes[3], "rm /etc/pve/nodes/pve4/pve-ssl.pem /etc/pve/nodes/pve4/pve-ssl.key")?;
-    ensure_reported(&diagnose(scene, "certificate", all_nodes)?, &["pve4 [incomplete-member]", "safe to apply"])?;
+    ensure_reported(
+        &diagnose(scene, "certificate", all_nodes)?,
+        &["pve4 [incomplete-member]", "safe to apply"],
+    )?;
     apply(scene, "certificate", all_nodes)?;
     scene
         .sh(all_nodes[0], "openssl verify -CAfile /etc/pve/pve-root-ca.pem /etc/pve/nodes/pve4/pve-ssl.pem")
@@ -268,8 +279,10 @@ fn deleted_online(scene: &Scene<'_>, nodes: &[Node], all_nodes: &[Node]) -> Resu
 /// Golden file 22: two nodes were admitted at the same time, and one received a node list without the other.
 fn older_configuration(scene: &Scene<'_>, all_nodes: &[Node]) -> Result<()> {
     let (first, last_node) = (all_nodes[0], all_nodes[3]);
-    scene
-        .sh(first, &format!("pvesh create /cluster/config/nodes/{last_node} {} --apiversion 1", link_options(last_node)))?;
+    scene.sh(
+        first,
+        &format!("pvesh create /cluster/config/nodes/{last_node} {} --apiversion 1", link_options(last_node)),
+    )?;
     let older_conf = scene.sh(first, "base64 -w0 /etc/pve/corosync.conf")?;
     let key = scene.sh(first, "base64 -w0 /etc/corosync/authkey")?;
     let raise_version = "perl -pe 's/(?<=config_version: )[0-9]+/$&+1/e' /etc/pve/corosync.conf >/etc/pve/corosync.conf.new \

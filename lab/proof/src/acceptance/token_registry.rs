@@ -4,7 +4,9 @@
 use anyhow::{Result, ensure};
 use serde_json::json;
 
-use super::credentials::{issue_token, join_args, links, run_task, assert_no_credentials, assert_join_refused};
+use super::credentials::{
+    assert_join_refused, assert_no_credentials, issue_token, join_args, links, run_task,
+};
 use super::scene::{Scene, ensure_eq};
 use crate::lab::Node;
 
@@ -29,7 +31,10 @@ pub fn survives_faults(scene: &Scene<'_>) -> Result<()> {
     ensure_not_in_node_list(scene, first, joiner)?;
     let half_spent = token_id(&token).to_owned();
     let token = issue_token(scene, first, "instead", json!({ "replaces": [half_spent] }))?;
-    ensure!(!scene.sh(second, "ls /etc/pve/priv/sddc-pve/tokens")?.contains(&half_spent), "the replaced token was not revoked");
+    ensure!(
+        !scene.sh(second, "ls /etc/pve/priv/sddc-pve/tokens")?.contains(&half_spent),
+        "the replaced token was not revoked"
+    );
 
     clock_skew(scene, second, joiner, &token)?;
 
@@ -63,7 +68,10 @@ fn clock_skew(scene: &Scene<'_>, member: Node, joiner: Node, token: &str) -> Res
     let (file, id) = (format!("{}/token.json", token_dir(token)), token_id(token));
     let before = scene.sh(member, &format!("cat {file}"))?;
     scene.sh(member, &format!("cp {file} /root/token.json; sed -i \"s/\\\"expires\\\":[0-9]*/\\\"expires\\\":$(($(date +%s) - 600))/\" {file}"))?;
-    ensure!(scene.sh(member, &format!("cat {file}"))? != before, "the expiry time in the registry was not changed");
+    ensure!(
+        scene.sh(member, &format!("cat {file}"))? != before,
+        "the expiry time in the registry was not changed"
+    );
     assert_join_refused(scene, "ahead-command", joiner, token, &["expired", id])?;
     scene.sh(member, &format!("tee {file} </root/token.json"))?;
 

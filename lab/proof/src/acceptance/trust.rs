@@ -5,7 +5,7 @@
 use anyhow::{Context, Result, ensure};
 
 use super::play::Run;
-use super::scene::{Scene, ensure_refused, ensure_eq};
+use super::scene::{Scene, ensure_eq, ensure_refused};
 use crate::lab::{LINKS, Node};
 use crate::wait;
 
@@ -73,7 +73,13 @@ fn run_trust(scene: &Scene<'_>, label: &str, args: &[&str]) -> Result<Run> {
 
 /// Verifies that check mode shows the problem without changing anything, that a real run changes only the given nodes,
 /// and that a second run changes nothing.
-fn repair(scene: &Scene<'_>, nodes: &[Node], label: &str, changed: &[Node], expected_texts: &[&str]) -> Result<Run> {
+fn repair(
+    scene: &Scene<'_>,
+    nodes: &[Node],
+    label: &str,
+    changed: &[Node],
+    expected_texts: &[&str],
+) -> Result<Run> {
     let before = scene.baseline(nodes)?;
     let check = run_trust(scene, &format!("{label}-check"), &["--check", "--diff"])?;
     scene.ensure_unchanged_except(&before, &["/root/.ansible", "/var/log", "/run"])?;
@@ -97,20 +103,24 @@ fn host_keys(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
     let (first, target) = (nodes[0], nodes[1]);
     let read_on_first = |line: &str| -> Result<String> { Ok(scene.sh(first, line)?.trim().to_owned()) };
     let correct_key = scene.sh(target, "cut -d' ' -f1,2 /etc/ssh/ssh_host_rsa_key.pub")?.trim().to_owned();
-    let wrong_key = read_on_first("rm -f /root/w /root/w.pub; ssh-keygen -q -t rsa -b 2048 -N '' -C '' -f /root/w; \
-                     cut -d' ' -f1,2 /root/w.pub")?;
+    let wrong_key = read_on_first(
+        "rm -f /root/w /root/w.pub; ssh-keygen -q -t rsa -b 2048 -N '' -C '' -f /root/w; \
+                     cut -d' ' -f1,2 /root/w.pub",
+    )?;
     let (name, addresses) = (target.name(), LINKS.map(|link| target.address(link)));
     let unrelated = format!(
         "# kept\nother {wrong_key}\n{name}x {wrong_key} a  comment\n[{name}]:2222 {wrong_key}\n@revoked {name} {wrong_key}\n"
     );
     let shared = read_on_first("cat /etc/pve/priv/known_hosts")?;
-    let wrong_entries = |hosts: &[&str]| -> String { hosts.iter().map(|host| format!("{host} {wrong_key}\n")).collect() };
+    let wrong_entries =
+        |hosts: &[&str]| -> String { hosts.iter().map(|host| format!("{host} {wrong_key}\n")).collect() };
     let mut corrupted = Vec::new();
     let mut corrupt = |path: &str, text: String, hosts: &[&str]| -> Result<()> {
         scene.sh(first, &format!("cat >{path} <<'END'\n{text}END"))?;
         let is_wrong_entry = |line: &str| hosts.iter().any(|host| line == format!("{host} {wrong_key}"));
         let line = |line: &str| {
-            let line = if is_wrong_entry(line) { line.replace(&wrong_key, &correct_key) } else { line.to_owned() };
+            let line =
+                if is_wrong_entry(line) { line.replace(&wrong_key, &correct_key) } else { line.to_owned() };
             format!("{line}\n")
         };
         let expected = text.lines().map(line).collect();
@@ -119,11 +129,23 @@ fn host_keys(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
         Ok(())
     };
     let name_and_address = [name.as_str(), addresses[0].as_str()];
-    corrupt("/etc/pve/priv/known_hosts", format!("{shared}\n{}{unrelated}", wrong_entries(&name_and_address)), &name_and_address)?;
-    corrupt("/root/.ssh/known_hosts2", format!("{unrelated}{}", wrong_entries(&[&addresses[1]])), &[&addresses[1]])?;
+    corrupt(
+        "/etc/pve/priv/known_hosts",
+        format!("{shared}\n{}{unrelated}", wrong_entries(&name_and_address)),
+        &name_and_address,
+    )?;
+    corrupt(
+        "/root/.ssh/known_hosts2",
+        format!("{unrelated}{}", wrong_entries(&[&addresses[1]])),
+        &[&addresses[1]],
+    )?;
     corrupt(&format!("/etc/pve/nodes/{name}/ssh_known_hosts"), wrong_entries(&[&name]), &[&name])?;
     // OpenSSH itself hashes the host names in this file.
-    corrupt("/root/.ssh/known_hosts", format!("{}other {wrong_key}\n", wrong_entries(&name_and_address)), &name_and_address)?;
+    corrupt(
+        "/root/.ssh/known_hosts",
+        format!("{}other {wrong_key}\n", wrong_entries(&name_and_address)),
+        &name_and_address,
+    )?;
     let hashed = read_on_first(
         "ssh-keygen -q -H -f /root/.ssh/known_hosts >/dev/null 2>&1; rm -f /root/.ssh/known_hosts.old; \
                       cat /root/.ssh/known_hosts",
@@ -133,7 +155,10 @@ fn host_keys(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
         .enumerate()
         .map(|(index, line)| if index < 2 { line.replace(&wrong_key, &correct_key) } else { line.to_owned() } + "\n")
         .collect();
-    ensure!(hashed.lines().all(|line| line.starts_with("|1|")), "ssh-keygen did not hash every line: {hashed}");
+    ensure!(
+        hashed.lines().all(|line| line.starts_with("|1|")),
+        "ssh-keygen did not hash every line: {hashed}"
+    );
     corrupted.last_mut().context("no known_hosts file was corrupted")?.expected = repaired.concat();
 
     for file in &corrupted {
@@ -163,7 +188,11 @@ fn host_keys(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
         let content = scene.sh(first, &format!("cat {}", file.path))?;
         ensure_eq(&format!("{} after the repair", file.path), &file.expected, &content)?;
         for host in &file.hosts {
-            ensure!(can_log_in(scene, first, host, &name, &file.path)?, "{}: cannot connect to {host}", file.path);
+            ensure!(
+                can_log_in(scene, first, host, &name, &file.path)?,
+                "{}: cannot connect to {host}",
+                file.path
+            );
         }
     }
     let second_run = run_trust(scene, "host-keys-again", &[])?;
@@ -197,14 +226,24 @@ fn can_log_in(scene: &Scene<'_>, from: Node, host: &str, name: &str, file: &str)
     Ok(scene.lab.exec(from, &argv)?.status.success())
 }
 
-fn certificate(scene: &Scene<'_>, nodes: &[Node], label: &str, expected_text: &str, command: &str) -> Result<()> {
+fn certificate(
+    scene: &Scene<'_>,
+    nodes: &[Node],
+    label: &str,
+    expected_text: &str,
+    command: &str,
+) -> Result<()> {
     let (first, target) = (nodes[0], nodes[1]);
     let print_other_checksums =
         "sha256sum /etc/pve/nodes/pve[13]/pve-ssl.* /etc/pve/pve-root-ca.pem /etc/pve/priv/pve-root-ca.key";
     let before = scene.sh(first, print_other_checksums)?;
     scene.sh(target, &format!("{SIGN_FUNCTION}{command}"))?;
     repair(scene, nodes, label, &[target], &[expected_text])?;
-    ensure_eq("certificates of the other nodes and the CA", &before, &scene.sh(first, print_other_checksums)?)?;
+    ensure_eq(
+        "certificates of the other nodes and the CA",
+        &before,
+        &scene.sh(first, print_other_checksums)?,
+    )?;
     let node_dir = format!("/etc/pve/nodes/{target}");
     scene.sh(
         target,
@@ -237,7 +276,11 @@ fn root_keys(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
     scene.sh(target, &corrupt)?;
     let before = scene.sh(first, &format!("cat {SHARED_KEYS}"))?;
     repair(scene, nodes, "authorised-keys", &[target], &["a file of its own"])?;
-    ensure_eq("link target of root's authorized_keys", &SHARED_KEYS, &scene.sh(target, "readlink /root/.ssh/authorized_keys")?.trim())?;
+    ensure_eq(
+        "link target of root's authorized_keys",
+        &SHARED_KEYS,
+        &scene.sh(target, "readlink /root/.ssh/authorized_keys")?.trim(),
+    )?;
     ensure_eq("the cluster's authorised keys", &before, &scene.sh(first, &format!("cat {SHARED_KEYS}"))?)?;
     scene
         .sh(target, "grep -q desk /root/.ssh/authorized_keys2")
@@ -250,12 +293,20 @@ fn root_keys(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
     let key_pattern = format!("root@{target}$");
     scene.sh(
         first,
-        &format!("grep -v '{key_pattern}' {SHARED_KEYS} >/root/keys; cat /root/keys >{SHARED_KEYS}; rm /root/keys"),
+        &format!(
+            "grep -v '{key_pattern}' {SHARED_KEYS} >/root/keys; cat /root/keys >{SHARED_KEYS}; rm /root/keys"
+        ),
     )?;
     let file = "/etc/pve/nodes/pve1/ssh_known_hosts";
-    ensure!(!can_log_in(scene, target, &first.name(), &first.name(), file)?, "the node can log in although its key was removed");
+    ensure!(
+        !can_log_in(scene, target, &first.name(), &first.name(), file)?,
+        "the node can log in although its key was removed"
+    );
     repair(scene, nodes, "own-key", &[target], &["root's key of"])?;
-    ensure!(can_log_in(scene, target, &first.name(), &first.name(), file)?, "the node cannot log in after its key was restored");
+    ensure!(
+        can_log_in(scene, target, &first.name(), &first.name(), file)?,
+        "the node cannot log in after its key was restored"
+    );
     Ok(())
 }
 

@@ -6,10 +6,10 @@ use std::fs;
 use anyhow::{Context, Result, ensure};
 
 use super::Scenario;
-use super::recommended_commands::NODE_PACKAGES;
 use super::documented::Reader;
 use super::documented::TUTORIAL;
 use super::ha::INSTALL_SENDMAIL_STUB;
+use super::recommended_commands::NODE_PACKAGES;
 use super::scene::Scene;
 use crate::lab::LINKS;
 use crate::page;
@@ -48,7 +48,11 @@ impl<'p> Block<'p> {
         Ok(match language {
             "ini" | "yaml" => {
                 let path = text.lines().next().and_then(|line| line.strip_prefix("# "));
-                Block::File { path: path.with_context(|| format!("a file block does not start with its path: {text}"))?, text }
+                Block::File {
+                    path: path
+                        .with_context(|| format!("a file block does not start with its path: {text}"))?,
+                    text,
+                }
             }
             "sh" => Block::Commands(text),
             "text" => {
@@ -67,7 +71,8 @@ fn follow(scene: &Scene<'_>) -> Result<()> {
     let substitutions = substitutions();
     let to_lab_values =
         |text: &str| substitutions.iter().fold(text.to_owned(), |text, (page, lab)| text.replace(page, lab));
-    let to_page_values = |text: String| substitutions.iter().fold(text, |text, (page, lab)| text.replace(lab, page));
+    let to_page_values =
+        |text: String| substitutions.iter().fold(text, |text, (page, lab)| text.replace(lab, page));
 
     let mut parts: Vec<String> =
         fs::read_to_string(scene.project.path(TUTORIAL))?.split("```").map(str::to_owned).collect();
@@ -90,7 +95,9 @@ fn follow(scene: &Scene<'_>) -> Result<()> {
         }
     }
     scene.await_healthy(&reader.nodes)?;
-    scene.sh(reader.host, "test -s /root/mail && test -s /root/hook").context("a test notification is missing")?;
+    scene
+        .sh(reader.host, "test -s /root/mail && test -s /root/hook")
+        .context("a test notification is missing")?;
     let report = scene.dir().join("report.html");
     fs::write(&report, to_page_values(fs::read_to_string(directory.join("prod-report.html"))?))?;
 
@@ -105,7 +112,10 @@ fn follow(scene: &Scene<'_>) -> Result<()> {
     for (name, text) in pages {
         let stored = fs::read_to_string(scene.project.path(name))?;
         let first_difference = stored.lines().zip(text.lines()).find(|(stored, output)| stored != output);
-        ensure!(stored == text, "{name} differs from the actual output at {first_difference:?}: set {REWRITE}=1 to rewrite the page");
+        ensure!(
+            stored == text,
+            "{name} differs from the actual output at {first_difference:?}: set {REWRITE}=1 to rewrite the page"
+        );
     }
     Ok(())
 }
@@ -137,7 +147,8 @@ fn substitutions() -> [(&'static str, String); 4] {
 /// line.
 fn excerpt(output: &str, from: Option<&str>) -> Result<String> {
     let Some(from) = from else { return Ok(format!("{}\n", output.trim_end())) };
-    let ends_message = |line: &str| line.is_empty() || line.starts_with("ok: [") || line.starts_with("changed: [");
+    let ends_message =
+        |line: &str| line.is_empty() || line.starts_with("ok: [") || line.starts_with("changed: [");
     let lines = output.lines().skip_while(|line| !line.contains(from)).take_while(|line| !ends_message(line));
     let message: String = lines.map(|line| format!("{}\n", line.trim_end())).collect();
     ensure!(!message.is_empty(), "{from:?} was not printed");

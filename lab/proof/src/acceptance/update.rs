@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Result, anyhow, ensure};
 
 use super::play::Run;
-use super::scene::{Scene, ensure_failed, ensure_refused, ensure_eq};
+use super::scene::{Scene, ensure_eq, ensure_failed, ensure_refused};
 use crate::lab::Node;
 use crate::{stop_at_step, wait};
 
@@ -125,7 +125,8 @@ pub(super) fn start_guests(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
 fn with_guests(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
     start_guests(scene, nodes)?;
     publish(scene, nodes, "3")?;
-    let boot_times: Vec<String> = nodes.iter().map(|node| scene.sh(*node, PRINT_BOOT_TIME)).collect::<Result<_>>()?;
+    let boot_times: Vec<String> =
+        nodes.iter().map(|node| scene.sh(*node, PRINT_BOOT_TIME)).collect::<Result<_>>()?;
 
     let run = ensure_available_during(scene, nodes, || scene.play("update.yml", "rolling").succeed())?;
     println!("  three nodes updated in {:.0} s", run.elapsed.as_secs_f64());
@@ -156,9 +157,13 @@ pub(super) fn ensure_available_during<T: Send>(
     ensure_eq("longest downtime of the VM", &Duration::ZERO, &longest_downtime(&samples, 0))?;
     let downtime = longest_downtime(&samples, 1);
     // A container is stopped while it moves. If it stays stopped until a node returns, it was not moved.
-    let was_down_until_node_returned =
-        |pair: &[Sample]| pair[0].quorate_nodes < pair[1].quorate_nodes && pair.iter().all(|sample| !sample.guests_running[1]);
-    ensure!(!samples.windows(2).any(was_down_until_node_returned), "the container was stopped until a node returned: {samples:?}");
+    let was_down_until_node_returned = |pair: &[Sample]| {
+        pair[0].quorate_nodes < pair[1].quorate_nodes && pair.iter().all(|sample| !sample.guests_running[1])
+    };
+    ensure!(
+        !samples.windows(2).any(was_down_until_node_returned),
+        "the container was stopped until a node returned: {samples:?}"
+    );
     println!("  {} samples; the container was stopped for at most {downtime:.1?}", samples.len());
     Ok(result)
 }

@@ -4,9 +4,9 @@
 
 mod b4dcb61;
 mod c968fe2;
+mod existing_setup;
 mod interrupted;
 mod user_home;
-mod existing_setup;
 
 use anyhow::{Result, bail};
 
@@ -71,7 +71,10 @@ fn run_use_cases(scene: &Scene<'_>, release: &str, use_cases: &[UseCase]) -> Res
         match outcome {
             Ok(()) => println!("  {:20} ok     {elapsed:5.1} s  {}", use_case.name, use_case.description),
             Err(error) => {
-                println!("  {:20} BROKEN {elapsed:5.1} s  {}: {error:#}", use_case.name, use_case.description);
+                println!(
+                    "  {:20} BROKEN {elapsed:5.1} s  {}: {error:#}",
+                    use_case.name, use_case.description
+                );
                 failed.push(use_case.name);
             }
         }

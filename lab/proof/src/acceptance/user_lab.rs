@@ -38,7 +38,9 @@ fn molecule(scene: &Scene<'_>) -> Result<()> {
     let page = fs::read_to_string(scene.project.path("docs/lab.md"))?;
     let blocks: Vec<&str> =
         page.split("```yaml\n").skip(1).filter_map(|rest| rest.split("```").next()).collect();
-    let [tasks, check, ..] = blocks[..] else { anyhow::bail!("docs/lab.md does not contain a role and a check for it") };
+    let [tasks, check, ..] = blocks[..] else {
+        anyhow::bail!("docs/lab.md does not contain a role and a check for it")
+    };
     // Provide the base layer, which a user would build from the Debian image in a registry.
     scene.lab.ensure_base_layer()?;
     let mut user = user_with_tarball(scene)?;
@@ -56,7 +58,10 @@ fn molecule(scene: &Scene<'_>) -> Result<()> {
     fs::write(role.join("tasks/main.yml"), tasks)?;
     let verify = role.join("molecule/default/verify.yml");
     fs::write(&verify, fs::read_to_string(&verify)? + check)?;
-    ensure!(run_in_role("ansible-playbook sddc.pve.scenario")?.contains("unchanged"), "an existing Molecule scenario was overwritten");
+    ensure!(
+        run_in_role("ansible-playbook sddc.pve.scenario")?.contains("unchanged"),
+        "an existing Molecule scenario was overwritten"
+    );
     run_in_role("molecule test --destroy never")?;
     fs::write(role.join("molecule/default/side_effect.yml"), FAULTS_PLAYBOOK)?;
     run_in_role("molecule side-effect")?;
@@ -73,7 +78,10 @@ fn molecule(scene: &Scene<'_>) -> Result<()> {
         run_in_role("molecule converge")?;
         let output = run_in_role("! molecule verify")?;
         let last_task = output.rsplit("TASK [").next().unwrap_or_default();
-        ensure!(last_task.contains(expected_error), "a broken role does not fail with {expected_error:?}:\n{output}");
+        ensure!(
+            last_task.contains(expected_error),
+            "a broken role does not fail with {expected_error:?}:\n{output}"
+        );
     }
     run_in_role("molecule destroy")?;
     ensure_no_leftovers("docker")
@@ -94,7 +102,10 @@ fn playbook(scene: &Scene<'_>) -> Result<()> {
 
     user.run("echo '[proxmox_nodes]' >hosts.ini")?;
     let refusal = user.run(&format!("! {LAB_UP} -e pve_lab_inventory=hosts.ini"))?;
-    ensure!(refusal.contains("was not written by the lab"), "overwriting a foreign inventory was not refused: {refusal}");
+    ensure!(
+        refusal.contains("was not written by the lab"),
+        "overwriting a foreign inventory was not refused: {refusal}"
+    );
     ensure!(
         user.run(&format!("{LAB_UP} --check"))?.contains("would make pve1, pve2, pve3"),
         "--check shows no plan"
@@ -180,7 +191,11 @@ fn ensure_no_leftovers(engine: &str) -> Result<()> {
     let prefix = if engine == "docker" { crate::lab::layout::prefix() } else { "sddc-pve".to_owned() };
     let filter = format!("--filter=name={prefix}");
     for listing in [["ps", "--all"], ["volume", "ls"]] {
-        ensure_eq(listing[0], &"", &Cmd::new(engine).args(listing).args(["--quiet", &filter]).read()?.trim())?;
+        ensure_eq(
+            listing[0],
+            &"",
+            &Cmd::new(engine).args(listing).args(["--quiet", &filter]).read()?.trim(),
+        )?;
     }
     Ok(())
 }

@@ -8,8 +8,8 @@ use super::Scenario;
 use super::interfaces::PRINT_NETWORK;
 use super::major_upgrade::ensure_outcome;
 use super::play::{Play, Run};
-use super::scene::{Scene, ensure_failed, ensure_eq};
-use crate::lab::{LINKS, ServerKind, Server};
+use super::scene::{Scene, ensure_eq, ensure_failed};
+use crate::lab::{LINKS, Server, ServerKind};
 
 pub(super) const SCENARIOS: &[Scenario] = &[
     Scenario {
@@ -72,7 +72,10 @@ impl<'a> RentedServer<'a> {
         let (project, log) = (self.scene.project, self.scene.dir().join(format!("{label}.log")));
         let play = Play::new(project, project.path(&format!("playbooks/{playbook}")), log);
         let extra_vars = extra_vars.iter().flat_map(|variable| ["-e", variable]);
-        play.inventory(self.server.inventory()?).args(["-e", &self.variables.to_string()]).args(extra_vars).run()
+        play.inventory(self.server.inventory()?)
+            .args(["-e", &self.variables.to_string()])
+            .args(extra_vars)
+            .run()
     }
 
     /// Runs an installation that must fail with the given message, and verifies that the server comes back with the
@@ -81,7 +84,11 @@ impl<'a> RentedServer<'a> {
         let network = self.server.sh(PRINT_NETWORK)?;
         ensure_failed(&self.play("provision.yml", label, &[])?, &[text])?;
         self.server.wait_until_booted()?;
-        ensure_eq("whether the Proxmox kernel is running", &is_on_proxmox_kernel, &(self.kernel()? == KERNEL))?;
+        ensure_eq(
+            "whether the Proxmox kernel is running",
+            &is_on_proxmox_kernel,
+            &(self.kernel()? == KERNEL),
+        )?;
         ensure_eq("network state", &network, &self.server.sh(PRINT_NETWORK)?)
     }
 
@@ -109,7 +116,8 @@ impl<'a> RentedServer<'a> {
         let fault = format!(
             "ExecStartPre=/bin/sh -c \"test ! -L /etc/systemd/system/{manager}.service || {command}\""
         );
-        self.server.sh(&format!("mkdir -p {directory}; printf '[Service]\\n{fault}\\n' >{directory}/lab.conf"))?;
+        self.server
+            .sh(&format!("mkdir -p {directory}; printf '[Service]\\n{fault}\\n' >{directory}/lab.conf"))?;
         self.assert_rolls_back("no-network", "after booting with ifupdown2's network", true)?;
         self.server.sh(&format!("systemctl is-active {manager} && rm -r {directory}")).map(drop)
     }
@@ -157,7 +165,9 @@ fn cloud(scene: &Scene<'_>) -> Result<()> {
     let flush_addresses = "post-up test ! -e /usr/share/ifupdown2 || ip address flush dev bond0";
     server.run_commands(&[
         has_both_nics,
-        &format!("grep -q bond-master {file} && sed -i '/^iface bond0 inet /a\\    {flush_addresses}' {file}"),
+        &format!(
+            "grep -q bond-master {file} && sed -i '/^iface bond0 inet /a\\    {flush_addresses}' {file}"
+        ),
     ])?;
     server.assert_rolls_back("cut-off", "after the packages were installed", true)?;
     server.assert_installs("deploy.yml", "bond0")?;
@@ -174,7 +184,9 @@ fn uefi(scene: &Scene<'_>) -> Result<()> {
     let server = RentedServer::boot(scene, ServerKind::Netplan)?;
     server.run_commands(&[BOOTED_BY_SECOND_LOADER])?;
     ensure_failed(&server.play("provision.yml", "refused", &[])?, &["debian-efi", SECOND_LOADER])?;
-    server.run_commands(&["test $(hostname) = rented && mount /dev/vda2 /mnt && rm -r /mnt/EFI && umount /mnt"])?;
+    server.run_commands(&[
+        "test $(hostname) = rented && mount /dev/vda2 /mnt && rm -r /mnt/EFI && umount /mnt",
+    ])?;
 
     // Without the FAT driver, /boot/efi cannot be mounted and systemd does not start any service.
     server.break_kernel_with("mv /lib/modules/$1/kernel/fs/fat /root")?;

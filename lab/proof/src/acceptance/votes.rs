@@ -9,9 +9,9 @@ use anyhow::{Result, ensure};
 
 use super::cluster_formation::await_members;
 use super::qdevice::inventory;
-use super::scene::{QUICK_ARGS, Scene, ensure_refused, ensure_eq};
+use super::scene::{QUICK_ARGS, Scene, ensure_eq, ensure_refused};
 use crate::lab::Node;
-use crate::quorum_watch::{FAST_INTERVAL, stop_and_verify, start};
+use crate::quorum_watch::{FAST_INTERVAL, start, stop_and_verify};
 use crate::wait;
 
 /// The settings that administrators of two-node clusters add to `quorum { }` so that either node may be offline.
@@ -35,7 +35,10 @@ pub fn two_node(scene: &Scene<'_>) -> Result<()> {
     start(&scene.lab, pair, FAST_INTERVAL)?;
     play("qdevice.yml", "device", &pair_inventory, &[]).succeed()?;
     let text = scene.sh(nodes[1], "cat /etc/corosync/corosync.conf; corosync-quorumtool -s")?;
-    ensure!(text.contains("Qdevice") && !text.contains("two_node"), "the device did not replace two_node: {text}");
+    ensure!(
+        text.contains("Qdevice") && !text.contains("two_node"),
+        "the device did not replace two_node: {text}"
+    );
     play("qdevice.yml", "no-device", &pair_inventory, &["-e", "pve_qdevice_state=absent"]).succeed()?;
     stop_and_verify(&scene.lab, pair)?;
     edit_corosync_conf(scene, pair, ADD_TWO_NODE)?;
@@ -60,7 +63,8 @@ pub fn two_node(scene: &Scene<'_>) -> Result<()> {
     edit_corosync_conf(scene, &nodes, ADD_TWO_NODE)?;
     let unhealthy = play("check.yml", "unhealthy", &full_inventory, &[]).run()?;
     ensure_refused(&unhealthy, &["is not healthy: 1 problem"])?;
-    let is_reported = unhealthy.output.contains("ERROR quorum has") && unhealthy.output.contains("[config-current");
+    let is_reported =
+        unhealthy.output.contains("ERROR quorum has") && unhealthy.output.contains("[config-current");
     ensure!(is_reported, "two_node is not reported:\n{}", unhealthy.output);
     edit_corosync_conf(scene, &nodes, "/two_node/d")?;
     play("check.yml", "healthy", &full_inventory, &[]).succeed().map(drop)
@@ -105,7 +109,10 @@ pub fn member_offline(scene: &Scene<'_>) -> Result<()> {
     let others: Vec<Node> = all_nodes.iter().copied().filter(|node| *node != offline).collect();
     start(&scene.lab, &others, FAST_INTERVAL)?;
     let run = scene.site("join", &["--limit", &format!("!{offline}")])?;
-    ensure!(run.output.contains(&format!("{offline} not online")), "the output does not report {offline} as offline");
+    ensure!(
+        run.output.contains(&format!("{offline} not online")),
+        "the output does not report {offline} as offline"
+    );
     await_members(scene, nodes[0], 4)?;
 
     scene.lab.start(offline)?;

@@ -2,7 +2,7 @@
 
 use anyhow::{Result, ensure};
 
-use super::scene::{Scene, ensure_refused, ensure_eq};
+use super::scene::{Scene, ensure_eq, ensure_refused};
 use crate::lab::Node;
 
 const WITH_GUESTS: [&str; 2] = ["-e", "pve_join_with_guests=pve2,pve3"];
@@ -27,7 +27,10 @@ pub fn join(scene: &Scene<'_>) -> Result<()> {
     let before = scene.baseline(&nodes)?;
     ensure_refused(&scene.play("site.yml", "not-requested").run()?, &["-e pve_join_with_guests=pve2"])?;
     let run = scene.play("site.yml", "collides").args(WITH_GUESTS).run()?;
-    ensure_refused(&run, &["guest 102 is in use on pve2", "storage one is defined differently in the cluster"])?;
+    ensure_refused(
+        &run,
+        &["guest 102 is in use on pve2", "storage one is defined differently in the cluster"],
+    )?;
     scene.ensure_unchanged(&before)?;
 
     create_guest(scene, nodes[2], 103, "three")?;
@@ -41,7 +44,8 @@ pub fn join(scene: &Scene<'_>) -> Result<()> {
     };
     (0..3).try_for_each(|index| scene.sh(nodes[index], &format!("pct start {}", 101 + index)).map(drop))?;
     let (guests, before) = ([guest_state(1)?, guest_state(2)?], scene.baseline(&nodes)?);
-    let preview = scene.play("site.yml", "preview").args(WITH_GUESTS).args(["--check", "--diff"]).succeed()?.output;
+    let preview =
+        scene.play("site.yml", "preview").args(WITH_GUESTS).args(["--check", "--diff"]).succeed()?.output;
     for fragment in [
         "pve3 takes along: guests 103; storages local, three; backup jobs nightly",
         "+vzdump: nightly-pve2",

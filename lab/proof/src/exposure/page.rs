@@ -47,7 +47,11 @@ impl Page {
                 "unit" => &mut page.units,
                 _ => continue,
             };
-            ensure!(cells.len() == headings.len(), "a row has the wrong number of cells ({}): {line}", cells.len());
+            ensure!(
+                cells.len() == headings.len(),
+                "a row has the wrong number of cells ({}): {line}",
+                cells.len()
+            );
             let first = cells[0].clone();
             table.push(Row { first_cell: first, cells: headings.iter().cloned().zip(cells).collect() });
         }
@@ -116,7 +120,8 @@ impl Page {
             Some(format!("{path} has mode {mode:04o}, but the documented mode is {allowed:04o}"))
         } else {
             let documented = row.cell("owner");
-            (owner != documented).then(|| format!("{path} is owned by {owner}, but the documented owner is {documented}"))
+            (owner != documented)
+                .then(|| format!("{path} is owned by {owner}, but the documented owner is {documented}"))
         }
     }
 
@@ -156,7 +161,8 @@ impl Row {
             let (first, last) = word.split_once('–').unwrap_or((word, word));
             (first.parse::<u16>().ok(), last.parse::<u16>().ok())
         });
-        self.first_cell.contains(protocol) && ranges.any(|(first, last)| first <= Some(port) && Some(port) <= last)
+        self.first_cell.contains(protocol)
+            && ranges.any(|(first, last)| first <= Some(port) && Some(port) <= last)
     }
 }
 
@@ -247,7 +253,10 @@ limit exporter.service
                 "socket TCP LISTEN 0 5 *:9100 *:*",
                 "TCP port 9100 at *: exporter.service does not restrict its clients",
             ),
-            ("file root 755 /var/lib/sddc-pve", "/var/lib/sddc-pve has mode 0755, but the documented mode is 0700"),
+            (
+                "file root 755 /var/lib/sddc-pve",
+                "/var/lib/sddc-pve has mode 0755, but the documented mode is 0700",
+            ),
             (
                 "file root 600 /var/lib/sddc-pve/password.json",
                 "/var/lib/sddc-pve/password.json exists, but should only be kept while a node joins",

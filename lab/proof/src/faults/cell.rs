@@ -9,10 +9,10 @@ use serde_json::Value;
 
 use super::column::{self, Column};
 use super::controller::{Attempt, Controller};
-use super::verify;
+use super::group::{self, Group, TIMEOUT_SECONDS};
 use super::record::{Cell, Outcome};
 use super::rows::{Operation, Row};
-use super::group::{self, Group, TIMEOUT_SECONDS};
+use super::verify;
 use crate::lab::{Lab, Node};
 use crate::quorum_watch;
 use crate::stop_at_step::{self, Paused};
@@ -69,14 +69,19 @@ pub fn run_cell(group: &mut Group<'_>, row: Row, column: Column) -> Result<Cell>
     }
     match operation {
         Operation::Reset => {
-            let (controller, mut attempt) = (Controller::new(cell_run.lab, TIMEOUT_SECONDS), Attempt::default());
-            let is_removed = controller.remove(&mut attempt, &cell_run.nodes[..2], cell_run.nodes[2], true)?;
+            let (controller, mut attempt) =
+                (Controller::new(cell_run.lab, TIMEOUT_SECONDS), Attempt::default());
+            let is_removed =
+                controller.remove(&mut attempt, &cell_run.nodes[..2], cell_run.nodes[2], true)?;
             ensure!(is_removed, "cannot remove the node that was reset: {}", attempt.text());
         }
-        Operation::JoinGuests => _ = verify::sh(cell_run.lab, cell_run.target, &format!("rm {GUEST_CONFIG}"))?,
+        Operation::JoinGuests => {
+            _ = verify::sh(cell_run.lab, cell_run.target, &format!("rm {GUEST_CONFIG}"))?
+        }
         Operation::Remove => {
             cell_run.lab.plug_in(cell_run.nodes[2], None)?;
-            let (controller, mut attempt) = (Controller::new(cell_run.lab, TIMEOUT_SECONDS), Attempt::default());
+            let (controller, mut attempt) =
+                (Controller::new(cell_run.lab, TIMEOUT_SECONDS), Attempt::default());
             let is_reset = controller.reset_node(&mut attempt, cell_run.nodes[2], "cluster")?;
             ensure!(is_reset, "cannot reset the node that was removed: {}", attempt.text());
             verify::standalone(cell_run.lab, cell_run.nodes[2])?;
@@ -106,7 +111,8 @@ impl CellRun<'_> {
         }
         if operation == Operation::Links {
             let mut attempt = Attempt::default();
-            let is_ready = Controller::new(lab, TIMEOUT_SECONDS).renumber_second_link(&mut attempt, &self.nodes, 2)?;
+            let is_ready =
+                Controller::new(lab, TIMEOUT_SECONDS).renumber_second_link(&mut attempt, &self.nodes, 2)?;
             ensure!(is_ready, "changing the links failed without an injected fault: {}", attempt.text());
         }
         verify::write_shared(lab, self.nodes[0], "nonce", &self.nonce)?;
@@ -140,7 +146,9 @@ impl CellRun<'_> {
                 self.apply_remedy(&mut cell)?;
             }
         }
-        self.verify_goal().with_context(|| format!("the final state is wrong; first attempt: {}; rerun: {}", cell.first_attempt, cell.rerun))?;
+        self.verify_goal().with_context(|| {
+            format!("the final state is wrong; first attempt: {}; rerun: {}", cell.first_attempt, cell.rerun)
+        })?;
         verify::watched_quorum(lab, &bystanders, must_keep_quorum)?;
         self.verify_data()?;
         lab.verify_root_login(&self.powered_on, "at the end")?;
@@ -162,8 +170,10 @@ impl CellRun<'_> {
             if injected.is_err() {
                 let _ = stop_at_step::resume(lab, self.target);
             }
-            let first_attempt = first_attempt.join().map_err(|_| anyhow!("the controller's thread panicked"))??;
-            let paused = injected.with_context(|| format!("the first attempt reported: {}", first_attempt.text()))?;
+            let first_attempt =
+                first_attempt.join().map_err(|_| anyhow!("the controller's thread panicked"))??;
+            let paused =
+                injected.with_context(|| format!("the first attempt reported: {}", first_attempt.text()))?;
             if self.column == Column::Clock {
                 column::shift_timestamps(lab, self.target, if self.jumps_backwards() { DAY } else { -DAY })?;
             }
@@ -177,8 +187,17 @@ impl CellRun<'_> {
         let (lab, column) = (self.lab, self.column);
         let name =
             self.nodes.iter().fold(paused.name.clone(), |name, node| name.replace(&node.name(), "NODE"));
-        ensure!(paused.steps_late == 0, "the operation was paused {} steps too late: this host is too busy", paused.steps_late);
-        ensure!(name == self.row.name(), "step {} is {name:?}, expected {:?}", self.row.step, self.row.name());
+        ensure!(
+            paused.steps_late == 0,
+            "the operation was paused {} steps too late: this host is too busy",
+            paused.steps_late
+        );
+        ensure!(
+            name == self.row.name(),
+            "step {} is {name:?}, expected {:?}",
+            self.row.step,
+            self.row.name()
+        );
         column.inject(lab, &self.powered_on, self.target, self.peer)?;
         if matches!(column, Column::ControllerKilled | Column::NodeOff) {
             controller.kill()?;
@@ -189,7 +208,8 @@ impl CellRun<'_> {
         if column != Column::NodeOff {
             stop_at_step::await_finished(lab, self.target)?;
         }
-        let reachable: Vec<Node> = self.powered_on.iter().copied().filter(|node| !self.is_unreachable(*node)).collect();
+        let reachable: Vec<Node> =
+            self.powered_on.iter().copied().filter(|node| !self.is_unreachable(*node)).collect();
         let login_result = lab.verify_root_login(&reachable, "during the fault");
         column.clear(lab, &self.powered_on, self.target, self.peer)?;
         login_result
@@ -198,15 +218,19 @@ impl CellRun<'_> {
     /// Verifies the conditions that must hold as soon as the fault has been cleared.
     fn verify_after_fault(&self, state: &str) -> Result<()> {
         let lab = self.lab;
-        let unreachable: Vec<Node> = self.powered_on.iter().copied().filter(|node| self.is_unreachable(*node)).collect();
+        let unreachable: Vec<Node> =
+            self.powered_on.iter().copied().filter(|node| self.is_unreachable(*node)).collect();
         lab.verify_root_login(&unreachable, "after the fault")?;
         verify::shared_file(lab, self.nodes[0], "nonce", &self.nonce)?;
-        if let Some(joiner) = self.joining_node().filter(|joiner| *joiner == self.target && state == "rolled_back") {
+        if let Some(joiner) =
+            self.joining_node().filter(|joiner| *joiner == self.target && state == "rolled_back")
+        {
             verify::shared_file(lab, joiner, "nonce-own", &format!("own-{}", self.nonce))?;
         }
         if matches!(self.column, Column::NodeOff | Column::PeerOff | Column::LinkCut) {
             // A single member that has admitted a second node does not regain quorum by waiting.
-            let is_single_member = matches!(self.row.operation, Operation::AdmitSecond | Operation::JoinSecond);
+            let is_single_member =
+                matches!(self.row.operation, Operation::AdmitSecond | Operation::JoinSecond);
             let period = Duration::from_secs(if is_single_member { 6 } else { 25 });
             wait::at_most(lab, self.nodes[0], verify::IS_WRITABLE, period)?;
         }
@@ -272,7 +296,9 @@ impl CellRun<'_> {
                 let file = format!("nodes/{}/lxc/300.conf", self.target);
                 verify::shared_file(lab, nodes[0], &file, &format!("hostname: {}", self.nonce))
             }
-            Operation::Reset => verify::archive_contains(lab, nodes[2], "/var/lib/sddc-pve/resets", "etc/pve/nonce"),
+            Operation::Reset => {
+                verify::archive_contains(lab, nodes[2], "/var/lib/sddc-pve/resets", "etc/pve/nonce")
+            }
             Operation::Remove => {
                 let file = format!("etc/pve/nodes/{}/pve-ssl.key", nodes[2]);
                 verify::archive_contains(lab, nodes[0], "/var/lib/sddc-pve/removed", &file)

@@ -151,7 +151,10 @@ impl Column {
             Self::ApiFails => inject_api_fault(r#"{"path":"/","status":500}"#),
             Self::ApiHangs => inject_api_fault(r#"{"path":"/","hang":true}"#),
             Self::ApiWrongCertificate => nodes.iter().try_for_each(|node| {
-                lab.set_emulator_faults(*node, Some(&format!("{{\"wrong_certificate\":\"{WRONG_CERTIFICATE}\"}}")))?;
+                lab.set_emulator_faults(
+                    *node,
+                    Some(&format!("{{\"wrong_certificate\":\"{WRONG_CERTIFICATE}\"}}")),
+                )?;
                 shell(*node, "systemctl reload-or-restart pveproxy")
             }),
             Self::Clock => {
@@ -172,7 +175,9 @@ impl Column {
             Self::DiskFull => shell(target, &format!("rm {SMALL_DISK}/filler")),
             Self::ReadOnly => lab.set_emulator_faults(target, None),
             Self::CorosyncFailsToStart => shell(target, "chmod 0755 /usr/sbin/corosync"),
-            Self::ApiFails | Self::ApiHangs => nodes.iter().try_for_each(|node| lab.set_emulator_faults(*node, None)),
+            Self::ApiFails | Self::ApiHangs => {
+                nodes.iter().try_for_each(|node| lab.set_emulator_faults(*node, None))
+            }
             Self::ApiWrongCertificate => nodes.iter().try_for_each(|node| {
                 lab.set_emulator_faults(*node, None)?;
                 shell(*node, "systemctl reload-or-restart pveproxy")

@@ -111,7 +111,8 @@ impl<'l> Controller<'l> {
         is_proven_stopped: bool,
     ) -> Result<bool> {
         for member in members {
-            let nodes = json!([{ "name": node.name(), "links": links(node), "proven_stopped": is_proven_stopped }]);
+            let nodes =
+                json!([{ "name": node.name(), "links": links(node), "proven_stopped": is_proven_stopped }]);
             let args = json!({ "cluster_name": CLUSTER, "state": "absent", "nodes": nodes });
             if self.call_checked(attempt, *member, "pve_cluster_member", args)?.is_none() {
                 return Ok(false);
@@ -125,7 +126,8 @@ impl<'l> Controller<'l> {
         let mut attempt = Attempt::default();
         let mut nodes = Vec::new();
         for member in members {
-            let Some(result) = self.call_checked(&mut attempt, *member, "pve_cluster_info", json!({}))? else {
+            let Some(result) = self.call_checked(&mut attempt, *member, "pve_cluster_info", json!({}))?
+            else {
                 return Ok(attempt);
             };
             let address = member.address(LINKS[0]);
@@ -174,7 +176,8 @@ impl<'l> Controller<'l> {
             Response::Unreachable(reason) => return attempt.fail(reason),
         };
         let nodes = json!([{ "name": joiner.name(), "proven_stopped": stopped }]);
-        let args = json!({ "cluster_name": CLUSTER, "state": "absent", "only_pending": true, "nodes": nodes });
+        let args =
+            json!({ "cluster_name": CLUSTER, "state": "absent", "only_pending": true, "nodes": nodes });
         match self.call(member, "pve_cluster_member", args)? {
             Response::Replied(result) => attempt.record(&result),
             Response::Unreachable(reason) => attempt.messages.push(reason),
@@ -195,7 +198,13 @@ impl<'l> Controller<'l> {
 
     /// Calls a module and records its messages. Returns `None` if the call failed, in which case later calls are
     /// pointless.
-    fn call_checked(&self, attempt: &mut Attempt, node: Node, module: &str, args: Value) -> Result<Option<Value>> {
+    fn call_checked(
+        &self,
+        attempt: &mut Attempt,
+        node: Node,
+        module: &str,
+        args: Value,
+    ) -> Result<Option<Value>> {
         match self.call(node, module, args)? {
             Response::Replied(result) => {
                 attempt.record(&result);

@@ -7,8 +7,8 @@ use anyhow::{Context, Result, ensure};
 use serde_json::Value;
 
 use super::controller::{Attempt, Controller, PROGRAM};
-use super::verify::{self, sh};
 use super::rows::Operation;
+use super::verify::{self, sh};
 use crate::lab::{Lab, Node};
 
 /// Timeout in seconds for an operation without a fault, allowing for a busy host.
@@ -67,7 +67,9 @@ impl<'l> Group<'l> {
     pub fn adopt_existing(&mut self) -> Result<()> {
         let existing = Lab::nodes()?;
         let is_intact = |node: &Node| {
-            existing.contains(node) && self.lab.plug_in(*node, None).is_ok() && sh(self.lab, *node, HAS_NO_FAULT).is_ok()
+            existing.contains(node)
+                && self.lab.plug_in(*node, None).is_ok()
+                && sh(self.lab, *node, HAS_NO_FAULT).is_ok()
         };
         if !self.nodes.iter().all(is_intact) {
             return Ok(());
@@ -104,7 +106,8 @@ impl<'l> Group<'l> {
 
     fn recreate(&self, nodes: &[Node]) -> Result<()> {
         let existing = Lab::nodes()?;
-        let (to_reset, to_add): (Vec<Node>, Vec<Node>) = nodes.iter().copied().partition(|node| existing.contains(node));
+        let (to_reset, to_add): (Vec<Node>, Vec<Node>) =
+            nodes.iter().copied().partition(|node| existing.contains(node));
         if !to_reset.is_empty() {
             self.lab.reset(&to_reset)?;
         }
@@ -122,7 +125,12 @@ impl<'l> Group<'l> {
     fn grow(&self, members: usize) -> Result<usize> {
         let operation = [Operation::Create, Operation::JoinSecond, Operation::JoinThird][members];
         let attempt = Controller::new(self.lab, TIMEOUT_SECONDS).perform(operation, &self.nodes)?;
-        ensure!(attempt.is_success, "{} failed without an injected fault: {}", operation.id(), attempt.text());
+        ensure!(
+            attempt.is_success,
+            "{} failed without an injected fault: {}",
+            operation.id(),
+            attempt.text()
+        );
         if members > 0 {
             self.verify_rows(Operation::AdmitSecond)?;
         }
@@ -146,7 +154,11 @@ impl<'l> Group<'l> {
     fn dissolve(&self, members: usize) -> Result<usize> {
         let (controller, mut attempt) = (Controller::new(self.lab, TIMEOUT_SECONDS), Attempt::default());
         for node in &self.nodes[..members] {
-            ensure!(controller.reset_node(&mut attempt, *node, "cluster")?, "dissolving the cluster failed: {}", attempt.text());
+            ensure!(
+                controller.reset_node(&mut attempt, *node, "cluster")?,
+                "dissolving the cluster failed: {}",
+                attempt.text()
+            );
         }
         self.nodes[..members].iter().try_for_each(|node| verify::standalone(self.lab, *node))?;
         Ok(0)
@@ -161,7 +173,8 @@ impl<'l> Group<'l> {
             let name = step["name"].as_str().unwrap_or_default().to_owned();
             names.clone().fold(name, |name, node| name.replace(&node, "NODE"))
         };
-        let steps: Vec<String> = journal["steps"].as_array().into_iter().flatten().map(normalised_name).collect();
+        let steps: Vec<String> =
+            journal["steps"].as_array().into_iter().flatten().map(normalised_name).collect();
         ensure!(
             steps == operation.steps(),
             "the matrix rows do not match the steps of {}: {steps:?}",

@@ -15,17 +15,22 @@ use xtask::project::Project;
 #[serde(rename_all = "snake_case")]
 pub enum Outcome {
     /// The operation succeeded despite the fault.
-    #[serde(rename = "by_itself")] Unaffected,
+    #[serde(rename = "by_itself")]
+    Unaffected,
     /// The operation had succeeded. The rerun detected this and performed the remaining steps.
-    #[serde(rename = "done")] AlreadySucceeded,
+    #[serde(rename = "done")]
+    AlreadySucceeded,
     /// The operation rolled itself back, and the rerun succeeded.
     RolledBack,
     /// The operation was interrupted, and the rerun completed it.
-    #[serde(rename = "finished")] CompletedByRerun,
+    #[serde(rename = "finished")]
+    CompletedByRerun,
     /// The operation was interrupted. The rerun rolled it back and repeated it.
-    #[serde(rename = "undone")] RolledBackByRerun,
+    #[serde(rename = "undone")]
+    RolledBackByRerun,
     /// The operation failed or was interrupted, and kept its changes. The rerun continued from there.
-    #[serde(rename = "went_on")] Continued,
+    #[serde(rename = "went_on")]
+    Continued,
     /// The rerun was refused. After the remedy from the refusal was applied, the next run succeeded.
     Remedied,
     /// Something was lost, or the operation did not reach its goal.
@@ -45,7 +50,8 @@ pub struct Cell {
     pub outcome: Outcome,
     /// The messages of the first attempt.
     #[serde(default, skip_serializing_if = "String::is_empty")]
-    #[serde(rename = "first")] pub first_attempt: String,
+    #[serde(rename = "first")]
+    pub first_attempt: String,
     /// The messages of the rerun.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub rerun: String,

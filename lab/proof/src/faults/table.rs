@@ -30,9 +30,14 @@ pub fn label(outcome: Outcome) -> &'static str {
 /// Writes the totals to the page if all cells have been run.
 pub fn write(project: &Project, record: &Record) -> Result<()> {
     let all_cells = super::all_cells();
-    let completed: Vec<Cell> = all_cells.iter().filter_map(|(row, column)| record.get(*row, *column)).collect();
+    let completed: Vec<Cell> =
+        all_cells.iter().filter_map(|(row, column)| record.get(*row, *column)).collect();
     if completed.len() < all_cells.len() {
-        println!("only {} of {} cells have been run: {FILE} is updated when all have", completed.len(), all_cells.len());
+        println!(
+            "only {} of {} cells have been run: {FILE} is updated when all have",
+            completed.len(),
+            all_cells.len()
+        );
         return Ok(());
     }
     let path = project.path(FILE);
@@ -65,8 +70,14 @@ mod tests {
     #[test]
     fn every_cell_is_counted_once() {
         let cell_with = |outcome| Cell { outcome, date: "2026-12-01".to_owned(), ..Cell::default() };
-        let cells =
-            [Outcome::Unaffected, Outcome::AlreadySucceeded, Outcome::RolledBackByRerun, Outcome::Remedied, Outcome::Failed].map(cell_with);
+        let cells = [
+            Outcome::Unaffected,
+            Outcome::AlreadySucceeded,
+            Outcome::RolledBackByRerun,
+            Outcome::Remedied,
+            Outcome::Failed,
+        ]
+        .map(cell_with);
         let text = totals(&cells);
         let counts: Vec<&str> =
             text.lines().skip(2).filter_map(|row| row.trim_start_matches("| ").split(' ').next()).collect();

@@ -4,7 +4,7 @@
 use anyhow::{Result, ensure};
 
 use crate::lab::{Lab, Node};
-use crate::{quorum_watch, independent_check, wait};
+use crate::{independent_check, quorum_watch, wait};
 
 /// Command that succeeds on a node that is quorate and can write to /etc/pve.
 pub const IS_WRITABLE: &str =
@@ -48,7 +48,10 @@ pub fn healthy_cluster(lab: &Lab<'_>, nodes: &[Node]) -> Result<()> {
             sh(lab, *node, "sed -n 's/^ *name: //p' /etc/pve/corosync.conf | sort; ls /etc/pve/nodes")?;
         let expected = [names.as_slice(), names.as_slice()].concat();
         let actual: Vec<&str> = actual.lines().collect();
-        ensure!(actual == expected, "corosync.conf and /etc/pve/nodes on {node} list {actual:?}, but each should list {names:?}");
+        ensure!(
+            actual == expected,
+            "corosync.conf and /etc/pve/nodes on {node} list {actual:?}, but each should list {names:?}"
+        );
         sh(lab, *node, "cmp /etc/pve/corosync.conf /etc/corosync/corosync.conf")?;
     }
     Ok(())
@@ -57,7 +60,9 @@ pub fn healthy_cluster(lab: &Lab<'_>, nodes: &[Node]) -> Result<()> {
 /// Verifies that a node is standalone and that no operation is running on it.
 pub fn standalone(lab: &Lab<'_>, node: Node) -> Result<()> {
     until_empty(&format!("{node} has no leftovers"), || {
-        Ok(sh(lab, node, independent_check::LIST_CLUSTER_FILES)? + &sh(lab, node, LIST_STANDALONE_PROBLEMS)? + &sh(lab, node, LIST_LEFTOVERS)?)
+        Ok(sh(lab, node, independent_check::LIST_CLUSTER_FILES)?
+            + &sh(lab, node, LIST_STANDALONE_PROBLEMS)?
+            + &sh(lab, node, LIST_LEFTOVERS)?)
     })
 }
 

@@ -28,8 +28,12 @@ impl<'a> NetworkImpairments<'a> {
     pub fn new(lab: &'a Lab<'a>) -> Result<NetworkImpairments<'a>> {
         tool::require("nft", "nftables")?;
         let impairments = NetworkImpairments { lab, limited_links: Vec::new(), relays: Vec::new() };
-        impairments.nft(&format!("add table bridge {0}; delete table bridge {0}; add table bridge {0}", table()))?;
-        impairments.nft(&format!("add chain bridge {} forward {{ type filter hook forward priority 0; }}", table()))?;
+        impairments
+            .nft(&format!("add table bridge {0}; delete table bridge {0}; add table bridge {0}", table()))?;
+        impairments.nft(&format!(
+            "add chain bridge {} forward {{ type filter hook forward priority 0; }}",
+            table()
+        ))?;
         Ok(impairments)
     }
 

@@ -14,7 +14,7 @@ use lab_nodes::access::Access;
 use lab_nodes::engine::client;
 use lab_nodes::image::{self, Kind};
 use lab_nodes::layout::{CLUSTER, LINKS, Node, prefix};
-use lab_nodes::{ready, log_progress};
+use lab_nodes::{log_progress, ready};
 use xtask::command::Cmd;
 use xtask::project::Project;
 use xtask::tool;

@@ -67,11 +67,14 @@ impl Rack {
     /// Connects or disconnects the cable of a NIC, such as `ens3`.
     pub fn set_plugged(&self, node: Node, nic: &str, is_plugged: bool) -> Result<()> {
         let mut monitor = UnixStream::connect(self.file(node, "qmp"))?;
-        let request = serde_json::json!({"execute": "set_link", "arguments": {"name": nic, "up": is_plugged}});
+        let request =
+            serde_json::json!({"execute": "set_link", "arguments": {"name": nic, "up": is_plugged}});
         writeln!(monitor, "{{\"execute\": \"qmp_capabilities\"}}{request}")?;
         // QEMU sends a greeting, followed by one response per command.
-        let lines =
-            BufReader::new(monitor).lines().map_while(Result::ok).filter(|command| !command.contains("\"event\""));
+        let lines = BufReader::new(monitor)
+            .lines()
+            .map_while(Result::ok)
+            .filter(|command| !command.contains("\"event\""));
         let response = lines.take(3).last().context("QEMU did not respond")?;
         ensure!(response.contains("\"return\""), "unexpected response from QEMU: {response}");
         Ok(())
@@ -169,6 +172,10 @@ fn set_name_and_address(root: &Path, node: Node) -> Result<()> {
     let (address, gateway) = (node.address(LINKS[0]), LINKS[0].gateway());
     fs::write(root.join("etc/hostname"), format!("{node}\n"))?;
     fs::write(root.join("etc/hosts"), format!("127.0.0.1 localhost\n{address} {node}.sddc.test {node}\n"))?;
-    let nic_stanza = format!("auto ens3\niface ens3 inet static\n\taddress {address}/24\n\tgateway {gateway}\n");
-    Ok(fs::write(root.join("etc/network/interfaces"), format!("auto lo\niface lo inet loopback\n\n{nic_stanza}"))?)
+    let nic_stanza =
+        format!("auto ens3\niface ens3 inet static\n\taddress {address}/24\n\tgateway {gateway}\n");
+    Ok(fs::write(
+        root.join("etc/network/interfaces"),
+        format!("auto lo\niface lo inet loopback\n\n{nic_stanza}"),
+    )?)
 }

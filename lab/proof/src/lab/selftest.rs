@@ -78,7 +78,10 @@ fn root_can_log_in(lab: &Lab<'_>, nodes: &[Node]) -> Result<()> {
     for node in nodes {
         let sshd = lab.exec_checked(*node, &["sshd", "-T"])?;
         for setting in ["permitrootlogin yes", "passwordauthentication yes"] {
-            ensure!(sshd.lines().any(|line| line == setting), "{node}: the sshd configuration lacks {setting:?}");
+            ensure!(
+                sshd.lines().any(|line| line == setting),
+                "{node}: the sshd configuration lacks {setting:?}"
+            );
         }
         // "P" means that the account has a usable password.
         let account = lab.exec_checked(*node, &["passwd", "--status", "root"])?;
@@ -115,7 +118,8 @@ fn units_and_apt_work(lab: &Lab<'_>, nodes: &[Node]) -> Result<()> {
     let command = ["systemd-run", "--wait", "--pipe", "--quiet", "--unit=lab-selftest", "echo", "ran"];
     let output = lab.exec_checked(nodes[0], &command)?;
     ensure!(output == "ran\n", "systemd-run printed {output:?}");
-    let journal = lab.exec_checked(nodes[0], &["journalctl", "--no-pager", "-o", "cat", "-u", "lab-selftest"])?;
+    let journal =
+        lab.exec_checked(nodes[0], &["journalctl", "--no-pager", "-o", "cat", "-u", "lab-selftest"])?;
     ensure!(journal.contains("Started lab-selftest"), "unexpected journal content: {journal:?}");
     lab.exec_checked(nodes[0], &["apt-get", "update", "-qq"])?;
     lab.exec_checked(nodes[0], &["apt-get", "install", "-y", "-qq", "chrony", "sudo"])?;
@@ -129,7 +133,10 @@ fn cluster_forms(lab: &Lab<'_>, nodes: &[Node]) -> Result<()> {
     let conf = corosync_conf(nodes);
     let key: String = (0..64).map(|number| format!("{:04x}", number * 977)).collect();
     for node in nodes {
-        lab.exec_checked(*node, &["sh", "-c", "umask 077; printf %s \"$1\" >/etc/corosync/authkey", "sh", &key])?;
+        lab.exec_checked(
+            *node,
+            &["sh", "-c", "umask 077; printf %s \"$1\" >/etc/corosync/authkey", "sh", &key],
+        )?;
         lab.write(*node, "/etc/corosync/corosync.conf", &conf)?;
         lab.exec_checked(*node, &["systemctl", "start", "--no-block", "corosync"])?;
     }
@@ -186,7 +193,10 @@ fn node_rejoins_after_shutdown(lab: &Lab<'_>, nodes: &[Node]) -> Result<()> {
 fn reset_is_fresh(lab: &Lab<'_>, nodes: &[Node]) -> Result<()> {
     let before = lab.exec_checked(nodes[2], &["cat", "/etc/machine-id"])?;
     lab.reset(&nodes[2..3])?;
-    ensure!(before != lab.exec_checked(nodes[2], &["cat", "/etc/machine-id"])?, "the machine ID did not change");
+    ensure!(
+        before != lab.exec_checked(nodes[2], &["cat", "/etc/machine-id"])?,
+        "the machine ID did not change"
+    );
     ensure!(!lab.exec(nodes[2], &["test", "-e", "/etc/corosync/corosync.conf"])?.status.success());
     Ok(())
 }
@@ -215,7 +225,8 @@ fn await_members(lab: &Lab<'_>, node: Node, is_quorate: bool, count: usize) -> R
                 .lines()
                 .any(|line| line.split_once(':').is_some_and(|(k, v)| k.trim() == key && v.trim() == value))
         };
-        let is_met = has_field("Quorate", if is_quorate { "Yes" } else { "No" }) && has_field("Nodes", &count.to_string());
+        let is_met = has_field("Quorate", if is_quorate { "Yes" } else { "No" })
+            && has_field("Nodes", &count.to_string());
         Ok(if is_met { Ok(()) } else { Err(output) })
     })
 }

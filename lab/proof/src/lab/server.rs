@@ -12,7 +12,7 @@ use super::vm_network::{self, VmNetwork};
 use lab_nodes::access::Access;
 use lab_nodes::image::Kind;
 use lab_nodes::layout::{LINKS, Node};
-use lab_nodes::{base, ready, log_progress};
+use lab_nodes::{base, log_progress, ready};
 use xtask::command::{Cmd, tail};
 use xtask::project::Project;
 use xtask::tool;
@@ -89,7 +89,8 @@ impl Server {
         tool::ensure_installed("UEFI firmware for QEMU", "ovmf", || Path::new(FIRMWARE).exists())?;
         fs::create_dir_all(&dir)?;
         let access = Access::prepare(&project.lab())?;
-        let mut server = Server { kind, network: VmNetwork { dir, key: access.key() }, processes: Vec::new() };
+        let mut server =
+            Server { kind, network: VmNetwork { dir, key: access.key() }, processes: Vec::new() };
         server.make_disks(project, &access)?;
         let netdevs = kind.slots().iter().map(|slot| vm_network::create_tap(Server::node(), *slot));
         let netdevs = netdevs.collect::<Result<Vec<_>>>()?;
@@ -101,8 +102,9 @@ impl Server {
         server.start(&netdevs, &["-kernel", "kernel", "-initrd", "initrd", "-append", &command_line])?;
         server.sh("/root/install-grub && update-grub && systemd-run --on-active=1 --timer-property=AccuracySec=1 poweroff")?;
         let mut qemu = server.processes.pop().context("QEMU was not started")?;
-        let exited =
-            ready::until("the server has powered off", || Ok(qemu.try_wait()?.ok_or("QEMU is still running".to_owned())));
+        let exited = ready::until("the server has powered off", || {
+            Ok(qemu.try_wait()?.ok_or("QEMU is still running".to_owned()))
+        });
         exited.inspect_err(|_| drop(qemu.kill()))?;
         log_progress("starting the server from its disk");
         server.start(&netdevs, &[])?;
@@ -123,7 +125,8 @@ impl Server {
     pub fn console(&self) -> Result<String> {
         let output = String::from_utf8_lossy(&fs::read(self.network.dir.join("console.log"))?).into_owned();
         // Strip escape sequences, because the BIOS moves the cursor in the middle of words.
-        let strip_escape = |segment: &'_ str| segment.split_once(char::is_alphabetic).unwrap_or_default().1.to_owned();
+        let strip_escape =
+            |segment: &'_ str| segment.split_once(char::is_alphabetic).unwrap_or_default().1.to_owned();
         Ok(output.split('\x1b').map(strip_escape).collect())
     }
 

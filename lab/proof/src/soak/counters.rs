@@ -61,14 +61,21 @@ pub type NodeCounters = BTreeMap<String, Counters>;
 
 /// Polls every node until no counter exceeds the baseline, because API workers and connections exit shortly after a
 /// round. Counters that still exceed it at the timeout are returned as leaks.
-pub fn collect(lab: &Lab<'_>, nodes: &[Node], earlier: &[&NodeCounters]) -> Result<(NodeCounters, Vec<String>)> {
+pub fn collect(
+    lab: &Lab<'_>,
+    nodes: &[Node],
+    earlier: &[&NodeCounters],
+) -> Result<(NodeCounters, Vec<String>)> {
     let mut leaking = None;
     let result = wait::until("the counters return to their baseline", || {
         leaking = None;
         let mut current = NodeCounters::new();
         for node in nodes {
             let output = lab.exec_checked(*node, &["sh", "-c", COUNT_SCRIPT])?;
-            current.insert(node.name(), parse(&output).with_context(|| format!("cannot parse the counters of {node}"))?);
+            current.insert(
+                node.name(),
+                parse(&output).with_context(|| format!("cannot parse the counters of {node}"))?,
+            );
         }
         let leaks = leaks(earlier, &current);
         if leaks.is_empty() {
@@ -95,8 +102,9 @@ pub fn leaks(earlier: &[&NodeCounters], current: &NodeCounters) -> Vec<String> {
     let mut problems = Vec::new();
     for (node, counters) in current {
         for (name, value) in counters {
-            let value_in =
-                |round: &&NodeCounters| round.get(node).and_then(|counters| counters.get(name)).copied().unwrap_or(0);
+            let value_in = |round: &&NodeCounters| {
+                round.get(node).and_then(|counters| counters.get(name)).copied().unwrap_or(0)
+            };
             if let Some((_, limit)) = ROTATED.iter().find(|(rotated, _)| rotated == name) {
                 if value > limit {
                     problems.push(format!("{node}: {name}: {value}, limit {limit}"));
@@ -110,7 +118,9 @@ pub fn leaks(earlier: &[&NodeCounters], current: &NodeCounters) -> Vec<String> {
                 let last = values.last().copied().unwrap_or(0);
                 let growth = value.saturating_sub(last);
                 if growth > usual_growth {
-                    problems.push(format!("{node}: {name}: grew by {growth} in this round, usually by {usual_growth}"));
+                    problems.push(format!(
+                        "{node}: {name}: grew by {growth} in this round, usually by {usual_growth}"
+                    ));
                 }
             } else {
                 let baseline = earlier[..BASELINE_ROUNDS].iter().map(value_in).max().unwrap_or(0);
@@ -146,7 +156,10 @@ mod tests {
         let extended = [&baseline[..], &[round(4)]].concat();
         assert_eq!(find_leaks(&extended, &round(4)).len(), 1);
         // A counter that is missing from the first rounds has a baseline of zero.
-        assert_eq!(find_leaks(&baseline, &counters_of(&[("processes pve", 1)])), ["pve1: processes pve: 1, baseline 0"]);
+        assert_eq!(
+            find_leaks(&baseline, &counters_of(&[("processes pve", 1)])),
+            ["pve1: processes pve: 1, baseline 0"]
+        );
         // Nothing is reported until the baseline is complete.
         assert!(find_leaks(&baseline[..2], &round(9)).is_empty());
     }

@@ -19,7 +19,8 @@ pub const COMPARED_ROUNDS: usize = 10;
 #[derive(Default, Deserialize, Serialize)]
 pub struct Record {
     /// The checksum of the tested collection.
-    #[serde(rename = "tested")] checksum: String,
+    #[serde(rename = "tested")]
+    checksum: String,
     /// The completed rounds.
     pub rounds: Vec<Round>,
     /// The failed rounds, each with its reason.
@@ -34,20 +35,24 @@ pub struct Record {
 pub struct Round {
     pub number: usize,
     /// The machine IDs of the nodes that the round ran on.
-    #[serde(rename = "nodes")] pub machine_ids: String,
+    #[serde(rename = "nodes")]
+    pub machine_ids: String,
     /// The elapsed time.
     pub seconds: f64,
     /// The CPU time of the nodes and the controller.
-    #[serde(rename = "process_seconds")] pub cpu_seconds: f64,
+    #[serde(rename = "process_seconds")]
+    pub cpu_seconds: f64,
     /// The host's load average.
     pub load_before: f64,
     pub load_after: f64,
     /// The elapsed time of each play.
     pub plays: Vec<(String, f64)>,
     /// The counters while the nodes formed a cluster.
-    #[serde(rename = "together")] pub clustered: NodeCounters,
+    #[serde(rename = "together")]
+    pub clustered: NodeCounters,
     /// The counters after the nodes were reset.
-    #[serde(rename = "apart")] pub standalone: NodeCounters,
+    #[serde(rename = "apart")]
+    pub standalone: NodeCounters,
     /// The counters that exceeded the baseline.
     pub leaks: Vec<String>,
 }
@@ -92,7 +97,8 @@ impl Record {
     /// Opens the record for the build with the given checksum. Stored rounds are discarded if they belong to another
     /// build or if `should_restart` is set.
     pub fn open(path: PathBuf, checksum: &str, should_restart: bool) -> Result<Record> {
-        let stored = fs::read_to_string(&path).ok().and_then(|text| serde_json::from_str::<Record>(&text).ok());
+        let stored =
+            fs::read_to_string(&path).ok().and_then(|text| serde_json::from_str::<Record>(&text).ok());
         let stored = stored.filter(|stored| stored.checksum == checksum && !should_restart);
         let record = stored.unwrap_or(Record { checksum: checksum.to_owned(), ..Record::default() });
         Ok(Record { path, ..record })
@@ -129,7 +135,8 @@ impl Record {
     pub fn comparison(&self) -> Option<Comparison> {
         let count = COMPARED_ROUNDS.min(self.rounds.len() / 2);
         let samples = [self.rounds.get(..count)?, &self.rounds[self.rounds.len() - count..]];
-        let medians = |metric: fn(&Round) -> f64| samples.map(|rounds| median(rounds.iter().map(metric).collect()));
+        let medians =
+            |metric: fn(&Round) -> f64| samples.map(|rounds| median(rounds.iter().map(metric).collect()));
         (count > 0).then(|| Comparison {
             count,
             seconds: medians(|round| round.seconds),
@@ -141,7 +148,10 @@ impl Record {
     /// Returns all problems found: failed rounds, leaks, and growing CPU time.
     pub fn problems(&self) -> Vec<String> {
         let mut problems = [self.failures.clone(), self.leaks()].concat();
-        if let Some(comparison) = self.comparison().filter(|comparison| comparison.count == COMPARED_ROUNDS && comparison.drift() > TOLERANCE) {
+        if let Some(comparison) = self
+            .comparison()
+            .filter(|comparison| comparison.count == COMPARED_ROUNDS && comparison.drift() > TOLERANCE)
+        {
             problems.push(format!(
                 "the last {COMPARED_ROUNDS} rounds used {:.0} % more CPU time than the first ones: {:.1} s compared with {:.1} s",
                 comparison.drift() * 100.0,
@@ -187,7 +197,9 @@ mod tests {
         let path = dir.path().join("record.json");
         let mut record = Record::open(path.clone(), "one", false).unwrap();
         record.add(Round { number: 1, ..Round::default() }).unwrap();
-        let count = |checksum, should_restart| Record::open(path.clone(), checksum, should_restart).unwrap().rounds.len();
+        let count = |checksum, should_restart| {
+            Record::open(path.clone(), checksum, should_restart).unwrap().rounds.len()
+        };
         assert_eq!((count("one", false), count("two", false), count("one", true)), (1, 0, 0));
         fs::write(&path, "half a rec").unwrap();
         assert_eq!(count("one", false), 0);
@@ -195,7 +207,8 @@ mod tests {
 
     #[test]
     fn growing_cpu_time_is_a_problem() {
-        let slower = |fraction: f64| (0..50).map(move |round| 10.0 * (1.0 + fraction * f64::from(round) / 40.0));
+        let slower =
+            |fraction: f64| (0..50).map(move |round| 10.0 * (1.0 + fraction * f64::from(round) / 40.0));
         assert!(example(slower(0.2)).problems().is_empty());
         let problems = example(slower(0.4)).problems();
         assert!(problems[0].contains("more CPU time"), "{problems:?}");

@@ -49,8 +49,11 @@ fn render(record: &Record, date: &str) -> String {
     let row = |label: &str, values: [String; 3]| format!("| {label} | {} |\n", values.join(" | "));
     let seconds = |values: [f64; 2]| values.map(|value| format!("{value:.1} s"));
     let percent = |values: [f64; 2]| format!("{:+.0} %", (values[1] / values[0] - 1.0) * 100.0);
-    let _ =
-        write!(text, "| median per round | first {0} | last {0} | change |\n|---|---|---|---|\n", comparison.count);
+    let _ = write!(
+        text,
+        "| median per round | first {0} | last {0} | change |\n|---|---|---|---|\n",
+        comparison.count
+    );
     let [first, last] = seconds(comparison.cpu_seconds);
     text += &row("CPU time", [first, last, percent(comparison.cpu_seconds)]);
     let [first, last] = seconds(comparison.seconds);
@@ -77,7 +80,11 @@ fn render(record: &Record, date: &str) -> String {
         _ => writeln!(text, "Leaks:\n\n- {}", leaks[..leaks.len().min(MAX_LISTED_LEAKS)].join("\n- ")),
     };
     if comparison.count < COMPARED_ROUNDS {
-        let _ = writeln!(text, "At least {} rounds are needed to detect a drift in CPU time.", 2 * COMPARED_ROUNDS);
+        let _ = writeln!(
+            text,
+            "At least {} rounds are needed to detect a drift in CPU time.",
+            2 * COMPARED_ROUNDS
+        );
     }
     text
 }
@@ -93,7 +100,8 @@ mod tests {
         let output = render(&record, "2026-11-30");
         assert!(output.contains("| CPU time | 10.1 s | 10.9 s | +8 % |\n"), "{output}");
         assert!(
-            output.contains("50 rounds on the same nodes, the shortest 20.0 s, the longest 22.0 s; 0 failed."),
+            output
+                .contains("50 rounds on the same nodes, the shortest 20.0 s, the longest 22.0 s; 0 failed."),
             "{output}"
         );
         assert!(output.contains("Leaks: none."), "{output}");

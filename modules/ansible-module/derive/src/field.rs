@@ -26,8 +26,10 @@ pub struct Field<'a> {
 
 impl<'a> Field<'a> {
     pub fn parse(field: &'a syn::Field) -> syn::Result<Self> {
-        let ident =
-            field.ident.as_ref().ok_or_else(|| Error::new_spanned(field, "an option must be a named field"))?;
+        let ident = field
+            .ident
+            .as_ref()
+            .ok_or_else(|| Error::new_spanned(field, "an option must be a named field"))?;
         let (is_optional, inner) = unwrap_type(&field.ty, "Option");
         let (is_or_default, inner) = unwrap_type(inner, "OrDefault");
         let (is_list, element) = unwrap_type(inner, "Vec");
@@ -49,7 +51,10 @@ impl<'a> Field<'a> {
             attribute.parse_nested_meta(|meta| parsed.parse_attribute(&meta))?;
         }
         if parsed.like.is_some() != parsed.description.is_empty() {
-            return Err(Error::new_spanned(ident, "an option must have either a doc comment or `like`, but not both"));
+            return Err(Error::new_spanned(
+                ident,
+                "an option must have either a doc comment or `like`, but not both",
+            ));
         }
         Ok(parsed)
     }

@@ -289,9 +289,14 @@ fn parse_number(token: &str, is_negative: bool) -> Option<Value> {
         }
         let integer = i128::from(u64::from_str_radix(digits, radix).ok()?);
         let integer = if is_negative { -integer } else { integer };
-        return i64::try_from(integer).map(Value::from).or_else(|_| u64::try_from(integer).map(Value::from)).ok();
+        return i64::try_from(integer)
+            .map(Value::from)
+            .or_else(|_| u64::try_from(integer).map(Value::from))
+            .ok();
     }
-    if radix != 10 || !normalised.bytes().all(|b| b.is_ascii_digit() || matches!(b, b'.' | b'e' | b'+' | b'-')) {
+    if radix != 10
+        || !normalised.bytes().all(|b| b.is_ascii_digit() || matches!(b, b'.' | b'e' | b'+' | b'-'))
+    {
         return None;
     }
     let float: f64 = normalised.parse().ok()?;

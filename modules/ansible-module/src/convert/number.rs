@@ -91,7 +91,8 @@ fn parse_float(text: &str) -> Option<f64> {
     };
     let bytes = text.as_bytes();
     for (index, byte) in bytes.iter().enumerate() {
-        let is_digit = |index: Option<usize>| index.and_then(|index| bytes.get(index)).is_some_and(u8::is_ascii_digit);
+        let is_digit =
+            |index: Option<usize>| index.and_then(|index| bytes.get(index)).is_some_and(u8::is_ascii_digit);
         match byte {
             b'_' if is_digit(index.checked_sub(1)) && is_digit(Some(index + 1)) => {}
             b'0'..=b'9' | b'.' | b'+' | b'-' | b'e' | b'E' => {}

@@ -116,7 +116,9 @@ fn options(options: &[Opt]) -> Value {
 fn option(opt: &Opt) -> Value {
     let mut description: Vec<String> =
         opt.description.iter().map(|&paragraph| paragraph.to_owned()).collect();
-    if let (Some(first_paragraph), Some((lowest, highest))) = (description.first_mut(), opt.documented_range()) {
+    if let (Some(first_paragraph), Some((lowest, highest))) =
+        (description.first_mut(), opt.documented_range())
+    {
         first_paragraph.push_str(&format!(" Range: {lowest} to {highest}."));
     }
     if let (Some(first_paragraph), Some(limit)) = (description.first_mut(), opt.most) {

@@ -2,7 +2,7 @@
 
 use serde_json::{Map, Value};
 
-use super::{Validator, Class};
+use super::{Class, Validator};
 use crate::spec::{Kind, ListLimit, Opt};
 
 impl Validator {
@@ -15,7 +15,8 @@ impl Validator {
                 Value::String(text) => text.split(',').count(),
                 _ => 1,
             };
-            let (name, ListLimit { count, remedy }) = (option.name, option.most.unwrap_or(ListLimit::DEFAULT));
+            let (name, ListLimit { count, remedy }) =
+                (option.name, option.most.unwrap_or(ListLimit::DEFAULT));
             if entries > count {
                 *value = Value::Array(Vec::new());
                 let msg =

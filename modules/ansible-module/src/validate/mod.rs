@@ -15,7 +15,7 @@ use serde_json::{Map, Value};
 
 use crate::spec::{Opt, Relations};
 
-pub(crate) use values::{typed_literal, typed_literal_for, default_value};
+pub(crate) use values::{default_value, typed_literal, typed_literal_for};
 
 pub use crate::convert::boolean;
 pub use ranges::out_of_range;

@@ -7,7 +7,9 @@ use crate::spec::Opt;
 /// Returns an error message for the first number in the converted arguments that is out of range.
 #[must_use]
 pub fn out_of_range(options: &[Opt], params: &Map<String, Value>) -> Option<String> {
-    params.iter().find_map(|(name, value)| range_error(options.iter().find(|option| option.name == name)?, value))
+    params
+        .iter()
+        .find_map(|(name, value)| range_error(options.iter().find(|option| option.name == name)?, value))
 }
 
 fn range_error(option: &Opt, value: &Value) -> Option<String> {

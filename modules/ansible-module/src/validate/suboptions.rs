@@ -3,7 +3,7 @@
 use serde_json::{Map, Value};
 
 use super::secrets::has_suboptions;
-use super::{Validator, Class};
+use super::{Class, Validator};
 use crate::spec::{Opt, Relations};
 
 impl Validator {

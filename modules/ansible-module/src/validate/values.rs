@@ -3,25 +3,26 @@
 use serde_json::{Map, Value};
 
 use super::secrets::{collect_texts, is_truthy};
-use super::{Validator, Class};
+use super::{Class, Validator};
 use crate::convert::{boolean, convert};
 use crate::python::{equal, text, type_name};
-use crate::spec::{Kind, Opt, DefaultValue};
+use crate::spec::{DefaultValue, Kind, Opt};
 
 /// Returns a default as a JSON value, before type conversion.
 pub fn default_value(default: DefaultValue) -> Value {
     match default {
         DefaultValue::Text(text) => Value::String(text.to_owned()),
-        DefaultValue::Json(json) => serde_json::from_str(json).unwrap_or_else(|_| Value::String(json.to_owned())),
+        DefaultValue::Json(json) => {
+            serde_json::from_str(json).unwrap_or_else(|_| Value::String(json.to_owned()))
+        }
     }
 }
 
 /// Converts a literal from the spec, such as a choice or the value in a condition, to the given type.
 pub fn typed_literal(kind: Kind, literal: &str) -> Value {
     match kind {
-        Kind::Int | Kind::Float | Kind::Bool => {
-            convert(kind, &Value::String(literal.to_owned())).unwrap_or_else(|_| Value::String(literal.to_owned()))
-        }
+        Kind::Int | Kind::Float | Kind::Bool => convert(kind, &Value::String(literal.to_owned()))
+            .unwrap_or_else(|_| Value::String(literal.to_owned())),
         _ => Value::String(literal.to_owned()),
     }
 }
@@ -118,7 +119,8 @@ impl Validator {
                 continue;
             };
             let kind = option.elements.unwrap_or(option.kind);
-            let choices: Vec<Value> = option.choices.iter().map(|choice| typed_literal(kind, choice)).collect();
+            let choices: Vec<Value> =
+                option.choices.iter().map(|choice| typed_literal(kind, choice)).collect();
             let is_choice = |value: &Value| choices.iter().any(|choice| equal(choice, value));
             let choice_list = || choices.iter().map(text).collect::<Vec<_>>().join(", ");
             let msg = if let Value::Array(items) = value {

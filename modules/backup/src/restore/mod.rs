@@ -40,7 +40,8 @@ pub struct Request {
     cluster_name: String,
     own: String,
     /// The SHA-256 digest of the archive file.
-    #[serde(rename = "archive")] archive_digest: String,
+    #[serde(rename = "archive")]
+    archive_digest: String,
     /// File contents in base64, by absolute path. A directory is `None`.
     files: BTreeMap<String, Option<String>>,
     authkey: String,
@@ -96,12 +97,21 @@ impl Request {
         let files =
             files.into_iter().map(|(path, content)| (path, content.as_deref().map(base64::encode))).collect();
         let authkey = base64::encode(archive.file(archive::AUTHKEY).unwrap_or_default());
-        Self { cluster_name: archive.manifest.cluster.clone(), own: own_name, archive_digest: digest, files, authkey, conf }
+        Self {
+            cluster_name: archive.manifest.cluster.clone(),
+            own: own_name,
+            archive_digest: digest,
+            files,
+            authkey,
+            conf,
+        }
     }
 
     fn write_files(&self, node: &Node) -> anyhow::Result<()> {
         let existing_files = cluster_files(node)?.into_iter().filter(|(_, content)| content.is_some());
-        for path in existing_files.map(|(path, _)| format!("/{path}")).filter(|path| !self.files.contains_key(path)) {
+        for path in
+            existing_files.map(|(path, _)| format!("/{path}")).filter(|path| !self.files.contains_key(path))
+        {
             node.remove(&path)?;
         }
         for (path, content) in &self.files {
@@ -146,7 +156,8 @@ impl Operation for Request {
                     Ok(((), membership::join::backup::dump_database(node)?))
                 })?;
             }
-            let hold = Hold { awaits_user: true, archive: Some(self.archive_digest.clone()), ..Hold::default() };
+            let hold =
+                Hold { awaits_user: true, archive: Some(self.archive_digest.clone()), ..Hold::default() };
             run.step("hold the guests", |_| hold.activate(node).map(no_detail))?;
             run.step("write the cluster's files", |_| self.write_files(node).map(no_detail))?;
             run.step("pvecm updatecerts --force", |run| {

@@ -61,7 +61,10 @@ pub fn plan(archive: &Archive, request: &Request<'_>) -> Result<Plan, Vec<String
         }
     }
     if archived_conf.node(request.own_name).is_none() {
-        problems.push(format!("{} is not a member of the archived cluster: give the nodes their previous names", request.own_name));
+        problems.push(format!(
+            "{} is not a member of the archived cluster: give the nodes their previous names",
+            request.own_name
+        ));
     }
     let major = packages::major(&archive.manifest.pve_manager);
     for conf_node in conf.nodes() {
@@ -88,9 +91,13 @@ pub fn plan(archive: &Archive, request: &Request<'_>) -> Result<Plan, Vec<String
     }
     if problems.is_empty() {
         problems.extend(conf.problems());
-        let first_node_only = MembershipState { online: [request.own_name.to_owned()].into(), ..MembershipState::from_conf(&conf) };
-        let other_nodes =
-            Vec::from_iter(conf.nodes().into_iter().map(|node| node.name).filter(|name| name != request.own_name));
+        let first_node_only = MembershipState {
+            online: [request.own_name.to_owned()].into(),
+            ..MembershipState::from_conf(&conf)
+        };
+        let other_nodes = Vec::from_iter(
+            conf.nodes().into_iter().map(|node| node.name).filter(|name| name != request.own_name),
+        );
         problems.extend(reinstate::quorum_problem(
             &MembershipState { is_quorate: first_node_only.can_establish_quorum(), ..first_node_only },
             &other_nodes,
@@ -101,11 +108,18 @@ pub fn plan(archive: &Archive, request: &Request<'_>) -> Result<Plan, Vec<String
         return Err(problems);
     }
     warnings.extend(not_restored_warnings(archive, &archived_conf, request.lost_nodes));
-    let used_addresses =
-        BTreeSet::from_iter(all_facts().flat_map(|facts| &facts.addresses).map(|assigned| assigned.address.as_str()));
-    let unused =
-        archived_conf.addresses().into_iter().filter(|(address, _)| !used_addresses.iter().any(|assigned| addresses_equal(assigned, address)));
-    Ok(Plan { conf, unused_addresses: unused.map(|(address, (name, _))| (name, address)).collect(), warnings })
+    let used_addresses = BTreeSet::from_iter(
+        all_facts().flat_map(|facts| &facts.addresses).map(|assigned| assigned.address.as_str()),
+    );
+    let unused = archived_conf
+        .addresses()
+        .into_iter()
+        .filter(|(address, _)| !used_addresses.iter().any(|assigned| addresses_equal(assigned, address)));
+    Ok(Plan {
+        conf,
+        unused_addresses: unused.map(|(address, (name, _))| (name, address)).collect(),
+        warnings,
+    })
 }
 
 /// Returns the node's entry for the new corosync.conf. A link keeps its archived address if the new node has that
@@ -121,7 +135,11 @@ fn with_new_addresses(conf_node: &ConfNode, node: &DesiredNode, facts: &NodeFact
     updated
 }
 
-fn not_restored_warnings(archive: &Archive, archived_conf: &CorosyncConf, lost_nodes: &[String]) -> Vec<String> {
+fn not_restored_warnings(
+    archive: &Archive,
+    archived_conf: &CorosyncConf,
+    lost_nodes: &[String],
+) -> Vec<String> {
     let mut warnings = Vec::new();
     for name in lost_nodes.iter().filter(|name| archive.guests().values().any(|guest| guest.node == *name)) {
         warnings.push(format!(

@@ -37,8 +37,9 @@ fn backup_archives_all_persistent_files_and_leaves_the_node_unchanged() {
     assert_eq!(archive.text("nodes/pve2/etc/hostname"), "pve\n");
     assert_eq!(archive.file("etc/corosync/authkey"), Some(&[7; 256][..]));
     let transient = ["/.", "_status", "tmp", "lock"];
-    let unexpected =
-        Vec::from_iter(archive.entries.keys().filter(|path| transient.iter().any(|fragment| path.contains(fragment))));
+    let unexpected = Vec::from_iter(
+        archive.entries.keys().filter(|path| transient.iter().any(|fragment| path.contains(fragment))),
+    );
     assert!(unexpected.is_empty(), "{unexpected:?}");
 }
 
@@ -61,7 +62,9 @@ fn version_1_archive_opens_despite_changed_line_endings() {
     );
     assert_eq!(archive.guests()[&100].config, GUEST.as_bytes());
     assert_eq!(archive.text("etc/pve/storage.cfg"), STORAGES);
-    for copy in ["\r\n", "\r", " \n"].map(|line_ending| format!("\u{feff}\n{}\n", stored.replace('\n', line_ending))) {
+    for copy in
+        ["\r\n", "\r", " \n"].map(|line_ending| format!("\u{feff}\n{}\n", stored.replace('\n', line_ending)))
+    {
         assert!(Archive::open(copy.as_bytes(), &password()).unwrap() == archive);
     }
 }
@@ -80,7 +83,10 @@ fn invalid_archive_is_rejected_with_the_specific_reason() {
         (tar(&[("a", b"b")]), "it is not encrypted with age"),
         (text.as_bytes()[..text.len() / 2].to_vec(), "damaged or truncated"),
         (archive.to_encrypted(&"another password".into()).unwrap().into_bytes(), "the password is wrong"),
-        (encrypt(b"a letter", &password()).unwrap().into_bytes(), "not an archive created by sddc.pve.backup"),
+        (
+            encrypt(b"a letter", &password()).unwrap().into_bytes(),
+            "not an archive created by sddc.pve.backup",
+        ),
         (encrypted(&tar(&[("a", b"b")])), "not an archive created by sddc.pve.backup"),
         (encrypted(&tar(&[("etc/pve/../shadow", b"b")])), "it contains the unsafe path"),
         (encrypted(&tar(&[("/etc/shadow", b"b")])), "it contains the unsafe path"),

@@ -1,12 +1,12 @@
 //! Shared fixtures for the backup and restore tests: a three-node cluster and its archive.
 
-mod round_trip;
 mod archive_format;
 mod reinstatement;
 mod restoring;
+mod round_trip;
 mod selective;
 
-use fake::harness::{run_module, fields, invocation};
+use fake::harness::{fields, invocation, run_module};
 use fake::{Fake, golden};
 use formats::base64;
 use formats::inventory::DesiredNode;

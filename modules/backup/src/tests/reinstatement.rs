@@ -9,20 +9,31 @@ use crate::modules::pve_reinstate::{MODULE, run};
 use crate::reinstate::{Request, plan};
 
 /// Returns the nodes that join, as planned on pve1 while the nodes in `online` are online.
-fn planned_joins(online: &[&str], nodes: &[&Fake], names: &[&str], forks: usize) -> Result<Vec<String>, String> {
+fn planned_joins(
+    online: &[&str],
+    nodes: &[&Fake],
+    names: &[&str],
+    forks: usize,
+) -> Result<Vec<String>, String> {
     let fake = member();
     fake.machine().online = Some(online.iter().map(|name| (*name).to_owned()).collect());
     fake.machine().start("pve-cluster.service");
-    let (member_nodes, names) = (desired_nodes(&[&fake]), Vec::from_iter(names.iter().map(|name| (*name).to_owned())));
+    let (member_nodes, names) =
+        (desired_nodes(&[&fake]), Vec::from_iter(names.iter().map(|name| (*name).to_owned())));
     let request = Request { nodes: &desired_nodes(nodes), names: &names, forks };
     let planned = plan(member_nodes[0].facts().unwrap(), &BTreeSet::from(["pve5".to_owned()]), &request);
-    planned.map(|joins| joins.into_iter().map(|join| join.name).collect()).map_err(|problems| problems.join("\n"))
+    planned
+        .map(|joins| joins.into_iter().map(|join| join.name).collect())
+        .map_err(|problems| problems.join("\n"))
 }
 
 #[test]
 fn configured_member_rejoins_even_when_it_is_needed_for_quorum() {
     assert_eq!(planned_joins(&["pve1", "pve3"], &[&fresh_node(2)], &["pve2"], 5).unwrap(), ["pve2"]);
-    assert_eq!(planned_joins(&["pve1"], &[&fresh_node(2), &fresh_node(3)], &["pve2", "pve3"], 1).unwrap(), ["pve2", "pve3"]);
+    assert_eq!(
+        planned_joins(&["pve1"], &[&fresh_node(2), &fresh_node(3)], &["pve2", "pve3"], 1).unwrap(),
+        ["pve2", "pve3"]
+    );
     assert!(planned_joins(&["pve1", "pve3"], &[&fresh_node(5)], &["pve5"], 5).unwrap().is_empty());
 }
 
@@ -46,7 +57,8 @@ fn unsuitable_node_is_refused_with_the_specific_reason() {
 #[test]
 fn only_the_old_keys_of_the_specified_members_are_revoked() {
     let fake = member();
-    let remaining_keys = "ssh-rsa AAAAnew root@pve2\nssh-rsa AAAAother root@pve22\nssh-ed25519 AAAAadmin admin@pve2\n";
+    let remaining_keys =
+        "ssh-rsa AAAAnew root@pve2\nssh-rsa AAAAother root@pve22\nssh-ed25519 AAAAadmin admin@pve2\n";
     let files = ["/etc/pve/priv/authorized_keys", OWN_KEYS];
     for path in files {
         fake.write(path, format!("ssh-rsa AAAAold root@pve2\n{remaining_keys}"));
@@ -74,14 +86,18 @@ fn key_of_a_lost_member_is_revoked_in_every_file_whatever_its_comment() {
     // Another member has cleaned up the shared file in the meantime.
     fake.write("/etc/pve/priv/authorized_keys", "");
     fake.write("/root/.ssh/authorized_keys", "no-pty ssh-rsa AAAAgone backup\nssh-rsa AAAAadmin admin\n");
-    run_step(&fake, json!({"step": "revoke", "gone": ["pve3"], "known_keys": known_keys, "root_keys": ["AAAAnew"]}));
+    run_step(
+        &fake,
+        json!({"step": "revoke", "gone": ["pve3"], "known_keys": known_keys, "root_keys": ["AAAAnew"]}),
+    );
     assert_eq!(fake.machine().read("/root/.ssh/authorized_keys"), "ssh-rsa AAAAadmin admin\n");
 }
 
 #[test]
 fn plan_reports_an_existing_member_and_a_restored_cluster() {
     let fake = member();
-    let plan = || run_step(&fake, json!({"step": "plan", "names": ["pve1"], "nodes": [inventory_entry(&fake)]}));
+    let plan =
+        || run_step(&fake, json!({"step": "plan", "names": ["pve1"], "nodes": [inventory_entry(&fake)]}));
     assert_msg_contains(&plan(), "pve1 is already a member");
     assert!(plan()["warnings"].to_string().contains("pve3 is not part of this run, so its local key files"));
     assert_eq!(plan()["is_restored"], false);

@@ -1,7 +1,7 @@
 //! Tests for restoring the first node of a cluster, and for restoring individual items into a running cluster.
 
+use fake::fixtures::{CONTROLLER_KEY, assert_unchanged, killed_at, records, state, with_check_mode};
 use fake::harness::read_tree;
-use fake::fixtures::{CONTROLLER_KEY, assert_unchanged, with_check_mode, killed_at, records, state};
 use host::paths::HELD_HA;
 use servicing::outage::Hold;
 
@@ -35,9 +35,7 @@ fn assert_restored(fake: &Fake, original: &Fake) {
     }
     let members = |fake: &Fake| fake.machine().corosync_conf().unwrap().nodes();
     assert_eq!(members(fake), members(original));
-    assert!(
-        fake.machine().is_active("corosync.service") && Hold::active(&fake.node()).unwrap().awaits_user
-    );
+    assert!(fake.machine().is_active("corosync.service") && Hold::active(&fake.node()).unwrap().awaits_user);
     assert_eq!(read(fake, &format!("{HELD_HA}/resources.cfg")), read(original, "/etc/pve/ha/resources.cfg"));
     assert!(
         !fake.path("/etc/pve/ha/resources.cfg").exists()
@@ -50,8 +48,11 @@ fn assert_restored(fake: &Fake, original: &Fake) {
 fn restore_on_a_fresh_node_is_idempotent_and_holds_the_guests() {
     let (original, fake) = (member(), fresh_node(1));
     let (text, nodes, before) = (archive_text(&original), inventory(&fake), state(&fake));
-    let preview =
-        fields(run_module(run, &fake.node(), &with_check_mode(invocation(&MODULE, arguments(&text, &nodes)), true)));
+    let preview = fields(run_module(
+        run,
+        &fake.node(),
+        &with_check_mode(invocation(&MODULE, arguments(&text, &nodes)), true),
+    ));
     assert_msg_contains(&preview, "pve1 would restore cluster \"oracle\"");
     assert_unchanged(&fake, &before);
 
@@ -86,14 +87,16 @@ fn restore_killed_at_any_point_is_finished_by_the_next_run() {
 #[test]
 fn refused_restore_reports_the_reason_and_changes_nothing() {
     let (text, fake) = (archive_text(&member()), fresh_node(1));
-    let with_third_node = |third: Value| json!({"nodes": [inventory_entry(&fake), inventory_entry(&fresh_node(2)), third]});
+    let with_third_node =
+        |third: Value| json!({"nodes": [inventory_entry(&fake), inventory_entry(&fresh_node(2)), third]});
     let with_arg = |mut args: Value, key: &str, value: Value| {
         args[key] = value;
         args
     };
     let (with_guests, survivor) = (fresh_node(3), Fake::member("pve3", "10.88.0.13", &three_node_conf()));
     with_guests.machine().put_guest(900, "qemu", "pve3", "");
-    let (unreachable, before) = (with_third_node(json!({"name": "pve3", "address": "10.88.0.13"})), state(&fake));
+    let (unreachable, before) =
+        (with_third_node(json!({"name": "pve3", "address": "10.88.0.13"})), state(&fake));
     for (extra_args, reason) in [
         (with_third_node(inventory_entry(&survivor)), "pve3 is still a member of \"oracle\""),
         (with_third_node(inventory_entry(&with_guests)), "900"),
@@ -120,8 +123,11 @@ fn cluster_is_restored_without_a_lost_member_and_with_new_addresses() {
     for endpoint in ["10.88.0.12:22", "10.88.0.12:8006", "10.88.0.13:22", "10.88.0.13:8006"] {
         fake.machine().ports.insert(endpoint.parse().unwrap(), fake::Port::Silent);
     }
-    let result =
-        restore(&fake, &text, &json!({"nodes": [inventory_entry(&fake), inventory_entry(&moved)], "gone": ["pve3"]}));
+    let result = restore(
+        &fake,
+        &text,
+        &json!({"nodes": [inventory_entry(&fake), inventory_entry(&moved)], "gone": ["pve3"]}),
+    );
     assert_msg_contains(&result, "pve1 has restored cluster");
     assert_eq!((&result["members"], &result["gone"]), (&json!(["pve1", "pve2"]), &json!(["pve3"])));
     assert!(fake.machine().read("/etc/pve/corosync.conf").contains("ring0_addr: 10.88.0.22"));
@@ -142,9 +148,13 @@ fn selective_restore_writes_only_the_requested_items() {
     for path in ["firewall/100.fw", "priv/storage/far.pw", "priv/storage/far.away.pw"] {
         std::fs::remove_file(fake.path(&format!("/etc/pve/{path}"))).unwrap();
     }
-    assert_msg_contains(&restore(&fake, &text, &items), "100 is running on pve1 with a different configuration");
+    assert_msg_contains(
+        &restore(&fake, &text, &items),
+        "100 is running on pve1 with a different configuration",
+    );
     fake.machine().guests.running.clear();
-    let preview = run_module(run, &fake.node(), &with_check_mode(invocation(&MODULE, arguments(&text, &items)), true));
+    let preview =
+        run_module(run, &fake.node(), &with_check_mode(invocation(&MODULE, arguments(&text, &items)), true));
     let shown = format!("{:?}", preview.unwrap());
     assert!(shown.contains("memory: 512") && !shown.contains("$5$") && !shown.contains("of far"), "{shown}");
 
@@ -155,7 +165,9 @@ fn selective_restore_writes_only_the_requested_items() {
         fake.machine().read("/etc/pve/storage.cfg").trim(),
         "nfs: later\n\tserver 10.0.0.8\n\npbs: far\n\tserver 10.0.0.9"
     );
-    assert!(read_tree(&fake.path("/var/lib/sddc-pve/replaced")).values().any(|content| content == b"name: web\n"));
+    assert!(
+        read_tree(&fake.path("/var/lib/sddc-pve/replaced")).values().any(|content| content == b"name: web\n")
+    );
     assert_eq!(restore(&fake, &text, &items)["changed"], false);
 }
 
@@ -176,7 +188,10 @@ fn selective_restore_refuses_cluster_identity_files_and_unknown_items() {
         assert_unchanged(&fake, &before);
     }
     let other_cluster = Fake::member("pve2", "10.88.0.12", &three_node_conf());
-    assert_msg_contains(&restore(&other_cluster, &text, &json!({"only": ["100"]})), "a different certificate authority");
+    assert_msg_contains(
+        &restore(&other_cluster, &text, &json!({"only": ["100"]})),
+        "a different certificate authority",
+    );
 }
 
 #[test]

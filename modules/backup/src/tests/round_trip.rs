@@ -101,7 +101,9 @@ fn restored_cluster_runs_no_jobs_and_has_no_backup_locks() {
     );
     assert_eq!(fake.node().list("/etc/pve/priv/sddc-pve/held-replication").unwrap(), ["100-0", "100-1"]);
     assert_eq!(read("nodes/pve1/qemu-server/100.conf"), "name: web\n\n[old]\nlock: backup\n");
-    for expected in ["jobs 100-0, 100-1 are restored as disabled", "pvesr delete 101-0", "101 was locked (rollback)"] {
+    for expected in
+        ["jobs 100-0, 100-1 are restored as disabled", "pvesr delete 101-0", "101 was locked (rollback)"]
+    {
         assert!(warnings.contains(expected), "{expected}: {warnings}");
     }
 }

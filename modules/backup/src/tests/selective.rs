@@ -39,7 +39,13 @@ fn different_guest_with_the_same_id_is_not_overwritten() {
         ("101", CT, &nic(1), &nic(2), "its MAC addresses differ"),
         ("101", CT, &nic(1), "hostname: other\n", "its name differs"),
         ("100", VM, "name: web\n", "name: web\nlock: migrate\n", "VM 100 is locked (migrate)"),
-        ("storage:far", "/etc/pve/priv/storage/far.enc", "old key", "new key", "differs from the archived one"),
+        (
+            "storage:far",
+            "/etc/pve/priv/storage/far.enc",
+            "old key",
+            "new key",
+            "differs from the archived one",
+        ),
     ] {
         assert_msg_contains(&restore_over(only, path, archived, current).1, reason);
     }

@@ -27,7 +27,8 @@ pub fn member(release: u32) -> (Fake, Answers) {
     }
     let path = format!("{}/ceph/{release}.json", env!("CARGO_MANIFEST_DIR"));
     let text = std::fs::read_to_string(path).expect("the release should have a recording");
-    let answers: Answers = Arc::new(Mutex::new(serde_json::from_str(&text).expect("the recording should be valid JSON")));
+    let answers: Answers =
+        Arc::new(Mutex::new(serde_json::from_str(&text).expect("the recording should be valid JSON")));
     let responses = answers.clone();
     fake.on(move |_, cmd| {
         let command = cmd.args.get(4..).filter(|_| cmd.program == "ceph")?.join(" ");

@@ -69,8 +69,10 @@ impl Machine {
         let flags_of = self.device_flags(&parsed.conf);
         for node in parsed.nodes.iter().filter(|node| quorum.members.contains(&node.nodeid)) {
             let local = if node.name == self.hostname { " (local)" } else { "" };
-            let device =
-                flags_of.as_ref().map(|flags_of| format!("{:>10} ", flags_of(&node.name))).unwrap_or_default();
+            let device = flags_of
+                .as_ref()
+                .map(|flags_of| format!("{:>10} ", flags_of(&node.name)))
+                .unwrap_or_default();
             let _ = writeln!(text, "{:>10} {:>10} {device}{}{local}", node.nodeid, node.votes, node.name);
         }
         if flags_of.is_some() {
@@ -106,7 +108,8 @@ impl Machine {
         for (number, address) in &local_node.links {
             let _ = writeln!(text, "LINK ID {number} udp\n\taddr\t= {address}\n\tstatus:");
             for node in &parsed.nodes {
-                let is_up = quorum.members.contains(&node.nodeid) && !self.down_links.contains(&(*number, node.nodeid));
+                let is_up = quorum.members.contains(&node.nodeid)
+                    && !self.down_links.contains(&(*number, node.nodeid));
                 let state = match (node.nodeid == local_node.nodeid, is_up) {
                     (true, _) => "localhost",
                     (false, true) => "connected",

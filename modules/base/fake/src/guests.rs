@@ -115,7 +115,11 @@ fn ha_status(machine: &mut Machine) -> String {
     }
     let guests = &mut machine.guests;
     let is_evacuating = !guests.maintenance.is_empty();
-    guests.polls_until_evacuated = if is_evacuating { guests.polls_until_evacuated.saturating_sub(1) } else { guests.polls_until_evacuated };
+    guests.polls_until_evacuated = if is_evacuating {
+        guests.polls_until_evacuated.saturating_sub(1)
+    } else {
+        guests.polls_until_evacuated
+    };
     for (sid, node) in &mut guests.managed {
         let vmid = sid.split(':').next_back().and_then(|id| id.parse::<u32>().ok());
         if *node == machine.hostname && !guests.running.iter().any(|running| Some(*running) == vmid) {
@@ -123,7 +127,10 @@ fn ha_status(machine: &mut Machine) -> String {
             continue;
         }
         let must_migrate = guests.maintenance.contains(node);
-        text.push_str(&format!("service {sid} ({node}, {})\n", if must_migrate { "migrate" } else { "started" }));
+        text.push_str(&format!(
+            "service {sid} ({node}, {})\n",
+            if must_migrate { "migrate" } else { "started" }
+        ));
         if must_migrate && guests.polls_until_evacuated == 0 {
             *node = "pve1".to_owned();
             guests.running.retain(|running| Some(*running) != vmid);

@@ -22,13 +22,15 @@ pub(super) fn run(machine: &Machine, is_ipv6: bool, args: &[&str]) -> Output {
         let rules =
             unit.lines().filter_map(|line| line.strip_prefix("StandardInputText=")?.strip_prefix(family));
         for rule in rules {
-            let Some((chain_args, (sources, match_args))) =
-                rule.split_once(" -s ").and_then(|(chain_args, rest)| Some((chain_args, rest.split_once(' ')?)))
+            let Some((chain_args, (sources, match_args))) = rule
+                .split_once(" -s ")
+                .and_then(|(chain_args, rest)| Some((chain_args, rest.split_once(' ')?)))
             else {
                 continue;
             };
             for source in sources.split(',') {
-                let prefix_length = if source.contains('/') { String::new() } else { format!("/{prefix_length}") };
+                let prefix_length =
+                    if source.contains('/') { String::new() } else { format!("/{prefix_length}") };
                 text.push_str(&format!("{chain_args} -s {source}{prefix_length} {match_args}\n"));
             }
         }

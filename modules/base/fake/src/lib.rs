@@ -9,16 +9,16 @@
 //! Work that a real node does in several threads runs sequentially here, and time is virtual, so a test makes the same
 //! calls in the same order on every run.
 
-pub mod harness;
 pub mod ceph;
+mod conf_cache;
 mod corosync;
 pub mod fixtures;
 pub mod golden;
 mod guests;
+pub mod harness;
 mod iptables;
 mod machine;
 mod network;
-mod conf_cache;
 mod programs;
 mod pve;
 mod qdevice;
@@ -29,7 +29,7 @@ use std::path::PathBuf;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, SystemTime};
 
-use host::https::{Purpose, Exchange, Fingerprint, HttpsError, Reply};
+use host::https::{Exchange, Fingerprint, HttpsError, Purpose, Reply};
 use host::{Cmd, Host, Node, Output, PromptResponder, RunError};
 
 pub use guests::Guests;
@@ -132,7 +132,8 @@ impl Fake {
     pub fn set_peer_date(&self, address: &'static str, date: &str) {
         let date = date.to_owned();
         self.on_https(move |_, exchange| {
-            let is_match = matches!(exchange.purpose, Purpose::Date) && exchange.address.ip().to_string() == address;
+            let is_match =
+                matches!(exchange.purpose, Purpose::Date) && exchange.address.ip().to_string() == address;
             let certificate = Fingerprint([0; 32]);
             let reply = Reply { certificate, status: None, date: Some(date.clone()), body: String::new() };
             is_match.then_some(Ok(reply))

@@ -246,7 +246,8 @@ impl Machine {
         let names: Vec<String> =
             entries.map(|entry| entry.file_name().to_string_lossy().into_owned()).collect();
         self.units.retain(|unit, _| !unit.starts_with("sddc-") || names.contains(unit));
-        let is_unit = |name: &String| [".service", ".socket", ".timer"].iter().any(|suffix| name.ends_with(suffix));
+        let is_unit =
+            |name: &String| [".service", ".socket", ".timer"].iter().any(|suffix| name.ends_with(suffix));
         for name in names.into_iter().filter(is_unit) {
             let unit = FakeUnit { active: "inactive".to_owned(), enabled: "disabled".to_owned() };
             self.units.entry(name).or_insert(unit);
@@ -311,7 +312,8 @@ impl Machine {
 
     /// Simulates this node's pveproxy. Only the certificate that it presents is modelled.
     pub(super) fn serve_local_api(&self, exchange: &Exchange) -> Result<Reply, HttpsError> {
-        let is_local = self.addresses.iter().any(|assigned| assigned.address == exchange.address.ip().to_string());
+        let is_local =
+            self.addresses.iter().any(|assigned| assigned.address == exchange.address.ip().to_string());
         let served = self.served_fingerprint.clone().unwrap_or_else(|| {
             let pem = self.read(&format!("/etc/pve/nodes/{}/pve-ssl.pem", self.hostname));
             formats::certificate::fingerprint_of_pem(&pem).unwrap_or_default()
@@ -356,7 +358,8 @@ impl Machine {
         let has_database = self.path(DATABASE).exists();
         if has_database && self.stored_files_dir().exists() {
             fs::remove_dir_all(self.path("/etc/pve")).expect("the fake root should be writable");
-            fs::rename(self.stored_files_dir(), self.path("/etc/pve")).expect("the fake root should be writable");
+            fs::rename(self.stored_files_dir(), self.path("/etc/pve"))
+                .expect("the fake root should be writable");
             return;
         }
         self.database_count += 1;
@@ -394,11 +397,13 @@ impl Machine {
         let needs_update =
             !shared_text.is_empty() && shared_text != local_text && version(&local) <= version(&shared);
         if needs_update && quorum.as_ref().is_none_or(|quorum| quorum.quorate) {
-            let nodes_of =
-                |conf: &Option<Rc<ParsedConf>>| conf.as_ref().map(|conf| conf.nodes.clone()).unwrap_or_default();
+            let nodes_of = |conf: &Option<Rc<ParsedConf>>| {
+                conf.as_ref().map(|conf| conf.nodes.clone()).unwrap_or_default()
+            };
             // Nodes that were already configured stay online, but a new node is not up yet.
             let previous_nodes = nodes_of(&local);
-            let is_new = |node: &ConfNode| previous_nodes.iter().all(|previous| previous.nodeid != node.nodeid);
+            let is_new =
+                |node: &ConfNode| previous_nodes.iter().all(|previous| previous.nodeid != node.nodeid);
             if !previous_nodes.is_empty() && nodes_of(&shared).iter().any(is_new) {
                 self.online.get_or_insert(previous_nodes.into_iter().map(|node| node.name).collect());
             }

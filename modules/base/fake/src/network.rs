@@ -19,14 +19,20 @@ impl Fake {
         self.on(|machine, cmd| {
             let line = cmd.line();
             let args: Vec<&str> = line.split(' ').collect();
-            let loaded = || Interfaces::parse(&machine.read(LOADED)).expect("the loaded interfaces file should be valid");
+            let loaded = || {
+                Interfaces::parse(&machine.read(LOADED)).expect("the loaded interfaces file should be valid")
+            };
             let stdout = match args[..] {
                 ["ip", "-json", "-details", "address"] => links(&loaded()).to_string(),
                 ["ip", "-json", "route", "get", _] => {
                     let file = loaded();
-                    let default_route = file.by_name.iter().find(|(_, interface)| interface.gateways[0].is_some());
-                    Value::from_iter(default_route.map(|(name, interface)| json!({"dev": name, "gateway": interface.gateways[0]})))
-                        .to_string()
+                    let default_route =
+                        file.by_name.iter().find(|(_, interface)| interface.gateways[0].is_some());
+                    Value::from_iter(
+                        default_route
+                            .map(|(name, interface)| json!({"dev": name, "gateway": interface.gateways[0]})),
+                    )
+                    .to_string()
                 }
                 ["ip", "-json", family @ ("-4" | "-6"), "route"] => {
                     routes(&loaded(), usize::from(family == "-6")).to_string()
@@ -36,7 +42,8 @@ impl Fake {
                 }
                 ["ifreload", "-a"] => load(machine),
                 ["env", _, "pvesh", "set", path] if path.ends_with("/network") => {
-                    std::fs::rename(machine.path(STAGED), machine.path(FILE)).expect("an interfaces file should be staged");
+                    std::fs::rename(machine.path(STAGED), machine.path(FILE))
+                        .expect("an interfaces file should be staged");
                     load(machine)
                 }
                 _ => return None,
@@ -66,9 +73,11 @@ fn links(file: &Interfaces) -> Value {
     members.chain(NICS).for_each(|name| _ = interfaces_by_name.entry(name.to_owned()).or_default());
     let link = |(index, (name, interface)): (usize, (&String, &Interface))| {
         let kind = [(Kind::Bond, "bond"), (Kind::Bridge, "bridge"), (Kind::Vlan, "vlan")];
-        let kind = kind.into_iter().find(|(kind, _)| *kind == interface.kind(name)).map(|(_, kind_name)| kind_name);
+        let kind =
+            kind.into_iter().find(|(kind, _)| *kind == interface.kind(name)).map(|(_, kind_name)| kind_name);
         let addresses = interface.addresses.iter().flatten();
-        let addresses = addresses.map(|address| json!({"local": address.addr(), "prefixlen": address.prefix_len()}));
+        let addresses =
+            addresses.map(|address| json!({"local": address.addr(), "prefixlen": address.prefix_len()}));
         json!({
             "ifname": name, "link_type": "ether", "address": format!("52:54:00:00:00:{index:02}"), "flags": ["UP"],
             "mtu": interface.mtu().unwrap_or(1500), "master": file.master(name), "addr_info": Value::from_iter(addresses),
@@ -84,8 +93,8 @@ fn routes(file: &Interfaces, family: usize) -> Value {
             .map(|via| json!({"dst": "default", "protocol": "kernel", "gateway": via, "dev": name}));
         let additional = [interface.routes.concat(), interface.custom_routes(name)].concat().into_iter();
         let additional = additional.filter(|route| interfaces::family(route.destination.addr()) == family);
-        let additional =
-            additional.map(|route| json!({"dst": route.destination.to_string(), "gateway": route.via, "dev": name}));
+        let additional = additional
+            .map(|route| json!({"dst": route.destination.to_string(), "gateway": route.via, "dev": name}));
         default.into_iter().chain(additional).collect::<Vec<_>>()
     };
     file.by_name.iter().flat_map(interface_routes).collect()

@@ -4,7 +4,7 @@
 use std::fs;
 
 use formats::corosync_conf::{ConfNode, CorosyncConf, LinkAddress, NewCluster};
-use host::{Cmd, Output, PromptResponder, RunError, PromptAction};
+use host::{Cmd, Output, PromptAction, PromptResponder, RunError};
 
 use super::Machine;
 use super::machine::certificate;

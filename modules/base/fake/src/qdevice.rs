@@ -88,8 +88,7 @@ pub(super) fn run(machine: &mut Machine, program: &str, args: &[&str]) -> Result
             }
             let ca = super::machine::certificate("QNet CA of", &machine.hostname);
             machine.write(&format!("{QNETD_DB}/cert9.db"), "");
-            machine
-                .write(&format!("{QNETD_DB}/qnetd-cacert.crt"), format!("Certificate:\n    Data:\n{ca}"));
+            machine.write(&format!("{QNETD_DB}/qnetd-cacert.crt"), format!("Certificate:\n    Data:\n{ca}"));
             machine.write(&format!("{QNETD_DB}/QNetd Cert"), "\"CN=Qnetd Server\"");
             Ok(success("Creating new CA\n".to_owned()))
         }

@@ -38,7 +38,8 @@ fn member_output_matches_the_recorded_output() {
             .join("\n")
     };
     let simulated = run(&fake, "corosync-quorumtool -s").stdout;
-    let simulated: Vec<&str> = simulated.lines().filter(|line| !line.starts_with("Date:")).map(str::trim_end).collect();
+    let simulated: Vec<&str> =
+        simulated.lines().filter(|line| !line.starts_with("Date:")).map(str::trim_end).collect();
     assert_eq!(simulated.join("\n"), text("12-three-nodes/pve1/quorumtool-s"));
     assert_eq!(run(&fake, "corosync-cfgtool -s").stdout, golden::stdout("12-three-nodes/pve1/cfgtool-s"));
 }

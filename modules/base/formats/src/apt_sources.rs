@@ -163,10 +163,12 @@ fn parse_stanza(lines: &[&str], range: Range<usize>) -> Option<Source> {
     }
     let field =
         |name: &str| fields.iter().rev().find(|(key, _)| key == name).map(|(_, value)| value.as_str());
-    let list_field = |name: &str| field(name).unwrap_or_default().split_whitespace().map(str::to_owned).collect();
+    let list_field =
+        |name: &str| field(name).unwrap_or_default().split_whitespace().map(str::to_owned).collect();
     field("uris").or(field("types"))?;
     Some(Source {
-        is_enabled: !field("enabled").is_some_and(|setting| DISABLED_VALUES.contains(&setting.to_ascii_lowercase().as_str())),
+        is_enabled: !field("enabled")
+            .is_some_and(|setting| DISABLED_VALUES.contains(&setting.to_ascii_lowercase().as_str())),
         uris: list_field("uris"),
         suites: list_field("suites"),
         components: list_field("components"),
@@ -234,7 +236,9 @@ mod tests {
     fn stanzas_are_parsed_the_way_apt_parses_them() {
         let entries = sources(MIXED);
         assert_eq!(entries.len(), 2);
-        assert!(entries[0].uses_host("enterprise.proxmox.com") && entries[0].provides("trixie", "pve-enterprise"));
+        assert!(
+            entries[0].uses_host("enterprise.proxmox.com") && entries[0].provides("trixie", "pve-enterprise")
+        );
         assert!(!entries[0].provides("bookworm", "pve-enterprise"));
         assert_eq!(entries[1].uris, ["http://mirror.example/pve"]);
         assert!(!entries[1].is_enabled);
@@ -273,8 +277,9 @@ mod tests {
     fn formatted_entry_round_trips() {
         let key = Some("/x.gpg".to_owned());
         let source = Source::new("http://a.example/x".to_owned(), "trixie", "main".to_owned(), key);
-        let summary =
-            |entries: &[Source]| format!("{:?}", (&entries[0].uris, &entries[0].suites, &entries[0].signed_by));
+        let summary = |entries: &[Source]| {
+            format!("{:?}", (&entries[0].uris, &entries[0].suites, &entries[0].signed_by))
+        };
         assert_eq!(summary(&sources(&format_stanza(&source))), summary(std::slice::from_ref(&source)));
         assert_eq!(summary(&parse("a.list", &format_line(&source))), summary(&[source]));
     }

@@ -17,7 +17,8 @@ pub struct CephFacts {
     /// The version of the Ceph daemons, or `None` if they are not installed.
     pub version: Option<String>,
     /// The required packages that are not installed.
-    #[serde(rename = "missing")] pub missing_packages: Vec<String>,
+    #[serde(rename = "missing")]
+    pub missing_packages: Vec<String>,
     /// The `[global]` section of the cluster's ceph.conf, or `None` before `pveceph init` has run.
     pub conf: Option<GlobalConf>,
     /// The daemons on this node, such as `osd.2`.
@@ -26,7 +27,8 @@ pub struct CephFacts {
     pub addresses: Vec<Address>,
     /// The networks from which the Proxmox VE firewall accepts Ceph traffic, or `None` if it does not filter on this
     /// node.
-    #[serde(rename = "let_in")] pub firewall_networks: Option<Vec<String>>,
+    #[serde(rename = "let_in")]
+    pub firewall_networks: Option<Vec<String>>,
     /// The offset of the clock from its time source in seconds, or `None` if it has no time source.
     pub clock_offset: Option<f64>,
     /// The node's memory in MiB.
@@ -34,17 +36,21 @@ pub struct CephFacts {
     /// The node's disks, as listed by Proxmox VE.
     pub disks: Vec<Disk>,
     /// The node's OSDs on disks that Proxmox VE does not list, such as multipath and iSCSI disks.
-    #[serde(rename = "unlisted")] pub unlisted_osds: Vec<u32>,
+    #[serde(rename = "unlisted")]
+    pub unlisted_osds: Vec<u32>,
     /// The status that Ceph reports, or `None` if it has no monitor or does not respond.
     pub status: Option<Status>,
     /// The pools, excluding Ceph's internal pools.
     pub pools: Vec<String>,
     /// For each pool, the number of replicas that must be on different nodes.
-    #[serde(rename = "copies")] pub replicas: BTreeMap<String, usize>,
+    #[serde(rename = "copies")]
+    pub replicas: BTreeMap<String, usize>,
     /// Like `replicas`, but for Ceph's internal pools. The value is 0 if the replicas may share a node.
-    #[serde(rename = "own_copies")] pub internal_replicas: BTreeMap<String, usize>,
+    #[serde(rename = "own_copies")]
+    pub internal_replicas: BTreeMap<String, usize>,
     /// The default number of replicas for a new pool, or `None` if ceph.conf does not set it.
-    #[serde(rename = "default_copies")] pub default_replicas: Option<usize>,
+    #[serde(rename = "default_copies")]
+    pub default_replicas: Option<usize>,
     /// The clients that have a new key in addition to their old one.
     pub staged_keys: Vec<String>,
 }
@@ -86,7 +92,8 @@ pub struct Disk {
     /// The number of OSD write-ahead logs on the disk.
     pub logs: u32,
     /// The reason why the disk cannot be used, or `None` if it is empty.
-    #[serde(rename = "fault")] pub problem: Option<String>,
+    #[serde(rename = "fault")]
+    pub problem: Option<String>,
 }
 
 /// The cluster status as reported by Ceph.
@@ -106,17 +113,23 @@ pub struct Status {
     /// The OSDs of each host.
     pub osds: BTreeMap<String, Vec<u32>>,
     /// The OSDs that are up and marked "in", so that they receive data.
-    #[serde(rename = "working")] pub up_in: Vec<u32>,
+    #[serde(rename = "working")]
+    pub up_in: Vec<u32>,
     /// The OSDs that are up but marked "out". They receive no new data but may still hold some.
-    #[serde(rename = "idle")] pub up_out: Vec<u32>,
+    #[serde(rename = "idle")]
+    pub up_out: Vec<u32>,
     /// The destroyed OSDs whose IDs are reserved for a replacement disk.
-    #[serde(rename = "kept")] pub destroyed: Vec<u32>,
+    #[serde(rename = "kept")]
+    pub destroyed: Vec<u32>,
     /// The OSDs in `destroyed`, grouped by host. Ceph omits them from its own list of daemons.
-    #[serde(rename = "kept_by_host")] pub destroyed_by_host: BTreeMap<String, Vec<u32>>,
+    #[serde(rename = "kept_by_host")]
+    pub destroyed_by_host: BTreeMap<String, Vec<u32>>,
     /// The OSDs that are due for removal and whose replacements already exist.
-    #[serde(rename = "succeeded")] pub replaced: Vec<u32>,
+    #[serde(rename = "succeeded")]
+    pub replaced: Vec<u32>,
     /// The nodes and OSDs that an earlier run removed permanently.
-    #[serde(rename = "gone")] pub removed: Vec<String>,
+    #[serde(rename = "gone")]
+    pub removed: Vec<String>,
     /// The number of encrypted OSDs.
     pub encrypted: usize,
 }
@@ -192,7 +205,11 @@ impl DesiredOsd {
             db_device.starts_with("/dev/"),
             "db_device {db_device:?} is not a disk path: specify it as /dev/disk/by-id/NAME"
         );
-        ensure!(osd.osds.is_none_or(|count| (1..=8).contains(&count)), "{}: the number of OSDs on a disk must be between 1 and 8", osd.device);
+        ensure!(
+            osd.osds.is_none_or(|count| (1..=8).contains(&count)),
+            "{}: the number of OSDs on a disk must be between 1 and 8",
+            osd.device
+        );
         // PVE/API2/Ceph/OSD.pm, `createosd`
         ensure!(
             osd.db_device.is_none() || osd.osds.unwrap_or(1) == 1,
@@ -236,8 +253,10 @@ impl DesiredPool {
         }
         let (size, min_size) = (self.initial_size(), self.initial_min_size());
         if !(1..=7).contains(&size) || min_size > size || min_size == 0 {
-            return Some(format!("pool {name}: min_size={min_size} with size={size} is invalid: \"size\" must be between 1 and 7, and \
-                 \"min_size\" must be between 1 and \"size\""));
+            return Some(format!(
+                "pool {name}: min_size={min_size} with size={size} is invalid: \"size\" must be between 1 and 7, and \
+                 \"min_size\" must be between 1 and \"size\""
+            ));
         }
         // Data that was written to only one replica is lost if that disk fails (pveceph.adoc, "Pools").
         (min_size == 1 && size > 1).then(|| {
@@ -304,7 +323,8 @@ mod tests {
         assert_eq!(conf.monitors, ["10.88.0.11", "10.88.0.12"]);
         assert_eq!(parse_conf("[client]\n\tfsid = 1\n"), None);
         // A hand-written file for an external Ceph cluster.
-        let handwritten = parse_conf("[global]\nmon-host = 10.0.0.1\npublic  network = 10.0.0.0/24\n").unwrap();
+        let handwritten =
+            parse_conf("[global]\nmon-host = 10.0.0.1\npublic  network = 10.0.0.0/24\n").unwrap();
         assert_eq!((handwritten.monitors.len(), handwritten.public_network.as_str()), (1, "10.0.0.0/24"));
     }
 

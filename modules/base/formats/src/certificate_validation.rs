@@ -15,20 +15,14 @@ use super::dates::format_openssl;
 
 /// Returns the certificate's expiry date in OpenSSL's format (`Dec 20 03:25:36 2028 GMT`), or `None` if there is any
 /// doubt about its validity. Both the certificate and its CA must be valid at the Unix times `now` and `until`.
-pub fn expiry_if_valid(
-    pem: &str,
-    key: &str,
-    ca: &str,
-    name: &str,
-    now: u64,
-    until: u64,
-) -> Option<String> {
+pub fn expiry_if_valid(pem: &str, key: &str, ca: &str, name: &str, now: u64, until: u64) -> Option<String> {
     let (der, ca) = (first_der_in_pem(pem).ok()?, first_der_in_pem(ca).ok()?);
     let (_, certificate) = X509Certificate::from_der(&der).ok()?;
     let (_, ca) = X509Certificate::from_der(&ca).ok()?;
     let (now, until) = (i64::try_from(now).ok()?, i64::try_from(until).ok()?);
     let is_within_validity = |candidate: &X509Certificate<'_>| {
-        candidate.validity().not_before.timestamp() <= now && until < candidate.validity().not_after.timestamp()
+        candidate.validity().not_before.timestamp() <= now
+            && until < candidate.validity().not_after.timestamp()
     };
     let key = PrivateKeyDer::from_pem_slice(key.as_bytes()).ok()?;
     let key = any_supported_type(&key).ok()?;

@@ -32,12 +32,22 @@ impl<CheckFn: Copy> Check<CheckFn> {
     }
 
     /// Creates a check whose failure stops the run and cannot be ignored.
-    pub const fn mandatory(id: &'static str, doc: &'static str, remedy: &'static str, function: CheckFn) -> Self {
+    pub const fn mandatory(
+        id: &'static str,
+        doc: &'static str,
+        remedy: &'static str,
+        function: CheckFn,
+    ) -> Self {
         Self { is_mandatory: true, ..Self::error(id, doc, remedy, function) }
     }
 
     /// Creates a check whose failure is only a warning.
-    pub const fn warning(id: &'static str, doc: &'static str, remedy: &'static str, function: CheckFn) -> Self {
+    pub const fn warning(
+        id: &'static str,
+        doc: &'static str,
+        remedy: &'static str,
+        function: CheckFn,
+    ) -> Self {
         Self { severity: Severity::Warning, ..Self::error(id, doc, remedy, function) }
     }
 
@@ -148,8 +158,11 @@ impl<'a> Selection<'a> {
     where
         CheckFn: Fn(&Subject) -> anyhow::Result<Finding>,
     {
-        let result =
-            if self.skips(check) { Finding::skipped("skipped as requested") } else { (check.function)(subject) };
+        let result = if self.skips(check) {
+            Finding::skipped("skipped as requested")
+        } else {
+            (check.function)(subject)
+        };
         self.evaluate(check, result)
     }
 
@@ -192,7 +205,10 @@ mod tests {
         assert_eq!(statuses(Selection::default()), [Failed, Failed, CouldNotCheck]);
         assert_eq!(statuses(Selection::ignoring(&all_ids)), [Ignored, Failed, Ignored]);
         assert_eq!(statuses(skip), [Skipped, Failed, Skipped]);
-        assert_eq!(statuses(Selection { only: Some(&all_ids[2..]), ..Selection::default() }), [CouldNotCheck]);
+        assert_eq!(
+            statuses(Selection { only: Some(&all_ids[2..]), ..Selection::default() }),
+            [CouldNotCheck]
+        );
         assert!(skip.skips_all(&TABLE[..1]) && !skip.skips_all(TABLE));
     }
 

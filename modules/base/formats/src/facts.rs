@@ -5,11 +5,11 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
+use crate::capacity::StorageSpace;
 use crate::corosync_conf::ConfNode;
 use crate::host_key;
 pub use crate::host_key::HostKey;
 use crate::network::addresses_equal;
-use crate::capacity::StorageSpace;
 
 /// All facts gathered from one node.
 ///
@@ -92,7 +92,8 @@ pub struct NodeFacts {
     /// The systemd units that this collection depends on.
     pub services: BTreeMap<String, Service>,
     /// Leftovers from an earlier cluster or from an unfinished join.
-    #[serde(rename = "remnants")] pub leftovers: Vec<Leftover>,
+    #[serde(rename = "remnants")]
+    pub leftovers: Vec<Leftover>,
     /// An unfinished operation of this collection, which is either still running or was killed.
     pub operation: Option<UnfinishedOperation>,
     /// A message for each fact that could not be read, with the reason. Empty on a healthy node.
@@ -112,7 +113,8 @@ pub enum ClusterState {
     /// The node is not in a cluster and has no leftovers from one.
     Standalone,
     /// The node is not in a cluster but has leftovers from one.
-    #[serde(rename = "remnants")] Leftovers,
+    #[serde(rename = "remnants")]
+    Leftovers,
     /// The node is in a cluster and has quorum, and pmxcfs responds.
     Member,
     /// The node is in a cluster but has no quorum, or corosync or pmxcfs is down.
@@ -250,7 +252,8 @@ pub struct Pmxcfs {
     pub address: Option<String>,
     /// The entries in /etc/pve while it is not mounted. They prevent pmxcfs from starting.
     #[serde(default)]
-    #[serde(rename = "in_the_way")] pub blocking_files: Vec<String>,
+    #[serde(rename = "in_the_way")]
+    pub blocking_files: Vec<String>,
 }
 
 /// A summary of a certificate on the node.
@@ -261,7 +264,8 @@ pub struct Certificate {
     /// The SHA-256 fingerprint.
     pub fingerprint: String,
     /// The expiry date, such as `2028-11-22T15:00:00Z`, or `None` if it cannot be read.
-    #[serde(rename = "ends")] pub expires: Option<String>,
+    #[serde(rename = "ends")]
+    pub expires: Option<String>,
 }
 
 /// A virtual machine or container.
@@ -376,7 +380,8 @@ impl ClusterConfig {
     /// Returns the members on which corosync has not loaded the current file, each with the config version that it is
     /// using.
     pub fn outdated_nodes(&self) -> impl Iterator<Item = (&ClusterNode, u64)> {
-        let outdated_version = |node: &ClusterNode| node.config_version.filter(|version| *version != self.config_version);
+        let outdated_version =
+            |node: &ClusterNode| node.config_version.filter(|version| *version != self.config_version);
         self.nodes.iter().filter_map(move |node| Some((node, outdated_version(node)?)))
     }
 }
@@ -392,7 +397,8 @@ impl NodeFacts {
     /// and address, so a renamed node is still a member.
     pub fn entry_under_former_name(&self) -> Option<&ClusterNode> {
         let nodes = &self.cluster.as_ref()?.nodes;
-        let is_local_address = |address: &String| self.addresses.iter().any(|local| addresses_equal(&local.address, address));
+        let is_local_address =
+            |address: &String| self.addresses.iter().any(|local| addresses_equal(&local.address, address));
         match nodes.iter().any(|entry| entry.name == self.node) {
             true => None,
             false => nodes.iter().find(|entry| entry.links.values().any(is_local_address)),

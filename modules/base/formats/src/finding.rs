@@ -21,7 +21,8 @@ pub struct Finding {
     pub hint: String,
     /// The other nodes that cause the problem, if they are its only cause.
     #[serde(default)]
-    #[serde(rename = "about")] pub caused_by: Vec<String>,
+    #[serde(rename = "about")]
+    pub caused_by: Vec<String>,
     /// The node on which to apply the remedy, or empty for the cluster as a whole.
     #[serde(skip)]
     pub node: String,
@@ -64,11 +65,14 @@ pub enum Status {
 pub enum Action {
     /// There is no automatic remedy, so the administrator must decide.
     #[default]
-    #[serde(rename = "person")] Manual,
+    #[serde(rename = "person")]
+    Manual,
     /// Resume or roll back the operation recorded in the node's journal.
-    #[serde(rename = "settle")] RecoverOperation,
+    #[serde(rename = "settle")]
+    RecoverOperation,
     /// Copy the cluster's corosync.conf to the node and restart corosync.
-    #[serde(rename = "adopt")] SyncConfig,
+    #[serde(rename = "adopt")]
+    SyncConfig,
     /// Reload corosync.conf on all nodes.
     Reload,
     /// Start services on the node.

@@ -143,7 +143,8 @@ pub enum ConfigSection {
 }
 
 /// The configuration keys for disks, without their numeric suffix.
-const DISK_KEYS: [&str; 9] = ["scsi", "sata", "ide", "virtio", "efidisk", "tpmstate", "mp", "rootfs", "unused"];
+const DISK_KEYS: [&str; 9] =
+    ["scsi", "sata", "ide", "virtio", "efidisk", "tpmstate", "mp", "rootfs", "unused"];
 /// The keys that place no requirements on the node, without their numeric suffix (`$confdesc` in PVE/QemuServer.pm and
 /// PVE/LXC/Config.pm).
 const NODE_INDEPENDENT_KEYS: &[&str] = &[
@@ -203,7 +204,11 @@ pub fn parse(text: &str) -> GuestConfig {
         let key = if key.trim() == "cdrom" { "ide2" } else { key.trim() };
         let value = value.trim();
         let kind = key.trim_end_matches(|character: char| character.is_ascii_digit());
-        let section = if kind == "unused" && section == ConfigSection::Current { ConfigSection::Unused } else { section };
+        let section = if kind == "unused" && section == ConfigSection::Current {
+            ConfigSection::Unused
+        } else {
+            section
+        };
         if section != ConfigSection::Current {
             if DISK_KEYS.contains(&kind) || kind == "vmstate" {
                 match parse_volume(key, value) {
@@ -243,10 +248,14 @@ pub fn parse(text: &str) -> GuestConfig {
                 config.snippets.extend(files);
             }
             "sockets" | "cores" => config.cpus = config.cpus.saturating_mul(value.parse().unwrap_or(1)),
-            "args" => config.devices.extend(local_resources_in_args(value).map(|resource| format!("args: {resource}"))),
+            "args" => config
+                .devices
+                .extend(local_resources_in_args(value).map(|resource| format!("args: {resource}"))),
             "hookscript" => config.hook_script = Some(value.to_owned()),
             "vga" => config.has_vnc_clipboard = option(value, "clipboard") == Some("vnc"),
-            "ivshmem" | "amd-sev" | "intel-tdx" => config.live_migration_blockers.push(format!("{key}: {value}")),
+            "ivshmem" | "amd-sev" | "intel-tdx" => {
+                config.live_migration_blockers.push(format!("{key}: {value}"))
+            }
             _ if DISK_KEYS.contains(&kind) => add_disk(&mut config, key, value),
             "dev" if exists_on_every_node(first.strip_prefix("path=").unwrap_or(first)) => {}
             "hostpci" | "virtiofs" | "dev" | "parallel" => config.devices.push(format!("{key}: {value}")),
@@ -254,7 +263,10 @@ pub fn parse(text: &str) -> GuestConfig {
                 config.devices.push(format!("{key}: {value}"))
             }
             "serial" if first.starts_with('/') => config.devices.push(format!("{key}: {value}")),
-            _ if NODE_INDEPENDENT_KEYS.iter().flat_map(|keys| keys.split(' ')).any(|candidate| candidate == kind) => {}
+            _ if NODE_INDEPENDENT_KEYS
+                .iter()
+                .flat_map(|keys| keys.split(' '))
+                .any(|candidate| candidate == kind) => {}
             _ => config.unknown_keys.push(key.to_owned()),
         }
     }
@@ -274,7 +286,8 @@ fn parse_lxc_line(config: &mut GuestConfig, line: &str) {
     let (key, value) = line.split_at(end);
     let value = value.trim_start_matches([':', '=', ' ', '\t']);
     let path = value.split_whitespace().next().unwrap_or_default();
-    let refers_to_node_path = key == "lxc.mount.entry" || key.starts_with("lxc.hook.") || key == "lxc.include";
+    let refers_to_node_path =
+        key == "lxc.mount.entry" || key.starts_with("lxc.hook.") || key == "lxc.include";
     if refers_to_node_path && path.starts_with('/') && !exists_on_every_node(path) {
         config.devices.push(format!("{key}: {path}"));
     }
@@ -384,7 +397,8 @@ fn is_cloud_init(path: &str) -> bool {
 /// Converts a size such as `32G`, `1.5T` or a number of bytes to MiB (PVE/JSONSchema.pm, `parse_size`).
 fn parse_size_mib(size: &str) -> Option<u64> {
     let unit = ['K', 'M', 'G', 'T'].into_iter().zip(1..).find(|(character, _)| size.ends_with(*character));
-    let (number, power) = unit.map_or((size, 0), |(character, power)| (size.trim_end_matches(character), power));
+    let (number, power) =
+        unit.map_or((size, 0), |(character, power)| (size.trim_end_matches(character), power));
     Some((number.parse::<f64>().ok()? * 1024_f64.powi(power - 2)).ceil() as u64)
 }
 
@@ -467,7 +481,10 @@ mod tests {
                 ("scsi1", "nas", false)
             ]
         );
-        assert_eq!((config.image_storages, config.bridges), (vec!["local".to_owned()], vec!["vmbr1".to_owned()]));
+        assert_eq!(
+            (config.image_storages, config.bridges),
+            (vec!["local".to_owned()], vec!["vmbr1".to_owned()])
+        );
         assert_eq!(
             config.devices,
             ["hostpci0: 0000:01:00.0,pcie=1", "usb1: host=1-2", "virtio0: /dev/disk/by-id/x"]
@@ -530,8 +547,12 @@ mod tests {
             (config.has_vnc_clipboard, config.hook_script.as_deref()),
             (true, Some("local:snippets/gpu.sh"))
         );
-        assert_eq!(config.volumes.iter().map(|volume| volume.is_linked_clone).collect::<Vec<_>>(), [true, true, false]);
-        let pending: Vec<_> = config.inactive_volumes.iter().map(|volume| (volume.storage.as_str(), volume.section)).collect();
+        assert_eq!(
+            config.volumes.iter().map(|volume| volume.is_linked_clone).collect::<Vec<_>>(),
+            [true, true, false]
+        );
+        let pending: Vec<_> =
+            config.inactive_volumes.iter().map(|volume| (volume.storage.as_str(), volume.section)).collect();
         assert_eq!(pending, [("late", ConfigSection::Pending)]);
     }
 
@@ -542,8 +563,12 @@ mod tests {
              none,media=cdrom\nscsi2: /dev/sdc,shared=1\nmp0: /srv,mp=/srv\n",
         );
         assert_eq!(config.devices, ["ide2: cdrom"]);
-        let paths: Vec<_> = config.inactive_paths.iter().map(|(section, path)| (*section, path.as_str())).collect();
-        assert_eq!(paths, [(ConfigSection::Pending, "scsi1: /dev/sdb"), (ConfigSection::Snapshot, "ide2: cdrom")]);
+        let paths: Vec<_> =
+            config.inactive_paths.iter().map(|(section, path)| (*section, path.as_str())).collect();
+        assert_eq!(
+            paths,
+            [(ConfigSection::Pending, "scsi1: /dev/sdb"), (ConfigSection::Snapshot, "ide2: cdrom")]
+        );
     }
 
     #[test]

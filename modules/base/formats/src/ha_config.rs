@@ -208,8 +208,9 @@ impl<'r> RuleIndex<'r> {
         let (mut colocated, mut seen, mut queue) = (BTreeSet::new(), BTreeSet::new(), vec![sid]);
         while let Some(resource) = queue.pop() {
             colocated.insert(resource.to_owned());
-            let colocating =
-                self.for_resource(resource).filter(|rule| is_colocating(rule) && seen.insert(std::ptr::from_ref(*rule)));
+            let colocating = self
+                .for_resource(resource)
+                .filter(|rule| is_colocating(rule) && seen.insert(std::ptr::from_ref(*rule)));
             queue.extend(colocating.flat_map(|rule| rule.list("resources")));
         }
         colocated
@@ -218,8 +219,10 @@ impl<'r> RuleIndex<'r> {
     /// Returns the node affinity rules that apply to any of `resources`, without duplicates and in their original
     /// order.
     pub fn node_affinity_rules(&self, resources: &BTreeSet<String>) -> Vec<&'r Section> {
-        let matching =
-            resources.iter().flat_map(|sid| self.for_resource(sid)).filter(|rule| rule.kind == "node-affinity");
+        let matching = resources
+            .iter()
+            .flat_map(|sid| self.for_resource(sid))
+            .filter(|rule| rule.kind == "node-affinity");
         BTreeMap::from_iter(matching.map(|rule| (std::ptr::from_ref(rule), rule))).into_values().collect()
     }
 
@@ -311,11 +314,7 @@ impl DesiredResource {
             "{name:?} is not a resource ID: use the form vm:100 for a virtual machine or ct:101 for a container"
         );
         let state = desired.state.as_deref().unwrap_or("started");
-        ensure!(
-            STATES.contains(&state),
-            "{name}: invalid state {state:?}: use one of {}",
-            STATES.join(", ")
-        );
+        ensure!(STATES.contains(&state), "{name}: invalid state {state:?}: use one of {}", STATES.join(", "));
         check_comment(name, desired.comment.as_deref())?;
         Ok(desired)
     }
@@ -384,14 +383,18 @@ impl DesiredRule {
         }
         ensure!(!self.resources.is_empty(), "rule {name} does not list any resources");
         for resource in &self.resources {
-            DesiredResource::parse(&Value::from(resource.as_str())).with_context(|| format!("rule {name}"))?;
+            DesiredResource::parse(&Value::from(resource.as_str()))
+                .with_context(|| format!("rule {name}"))?;
         }
         ensure!(
             !self.nodes.is_empty() || self.affinity.is_some(),
             "rule {name} requires either the option \"nodes\", to specify where its resources run, or \"affinity\", \
              to keep them together or apart"
         );
-        ensure!(!self.strict || !self.nodes.is_empty(), "rule {name}: the option \"strict\" can only be used together with \"nodes\"");
+        ensure!(
+            !self.strict || !self.nodes.is_empty(),
+            "rule {name}: the option \"strict\" can only be used together with \"nodes\""
+        );
         for node in &self.nodes {
             ensure!(
                 !(self.avoids_nodes() && node.contains(':')),
@@ -446,7 +449,10 @@ mod tests {
     fn candidates_are_the_online_nodes_with_the_highest_priority() {
         let rule = "node-affinity: one\n\tnodes pve1:2,pve2:2,pve3\n\tresources vm:100\n";
         let (non_strict, strict) = (parse(rule.as_bytes()), parse(format!("{rule}\tstrict 1\n").as_bytes()));
-        assert_eq!(candidate_nodes(&non_strict, "vm:100", &["pve1", "pve2", "pve3", "pve4"]), ["pve1", "pve2"]);
+        assert_eq!(
+            candidate_nodes(&non_strict, "vm:100", &["pve1", "pve2", "pve3", "pve4"]),
+            ["pve1", "pve2"]
+        );
         assert_eq!(candidate_nodes(&non_strict, "vm:100", &["pve3", "pve4"]), ["pve3"]);
         assert_eq!(candidate_nodes(&non_strict, "vm:100", &["pve4", "pve5"]), ["pve4", "pve5"]);
         assert!(candidate_nodes(&strict, "vm:100", &["pve4"]).is_empty());
@@ -460,7 +466,8 @@ mod tests {
         assert_eq!(candidate_nodes(&non_strict, "vm:100", &["pve1", "pve2", "pve3"]), ["pve2", "pve3"]);
         assert_eq!(candidate_nodes(&non_strict, "vm:100", &["pve1"]), ["pve1"]);
         assert!(
-            !RuleIndex::new(&strict).may_run("vm:100", "pve1") && RuleIndex::new(&strict).may_run("vm:100", "pve2")
+            !RuleIndex::new(&strict).may_run("vm:100", "pve1")
+                && RuleIndex::new(&strict).may_run("vm:100", "pve2")
         );
         assert!(separated_from(&non_strict, "vm:100").is_empty());
         assert_eq!(
@@ -512,7 +519,10 @@ mod tests {
                     node-affinity: c\n\tdisable\n\tnodes pve3\n\tresources vm:102\n\tstrict 1\n\n\
                     node-affinity: d\n\tnodes pve3\n\tresources vm:102\n\n";
         let rules = parse(text.as_bytes());
-        assert!(RuleIndex::new(&rules).may_run("vm:100", "pve2") && !RuleIndex::new(&rules).may_run("vm:100", "pve3"));
+        assert!(
+            RuleIndex::new(&rules).may_run("vm:100", "pve2")
+                && !RuleIndex::new(&rules).may_run("vm:100", "pve3")
+        );
         assert!(!RuleIndex::new(&rules).may_run("vm:101", "pve3"));
         assert!(RuleIndex::new(&rules).may_run("vm:102", "pve1"));
     }
@@ -522,16 +532,26 @@ mod tests {
         let groups = parse(b"group: san\n\tnodes pve1,pve2:1\n\trestricted 1\n\ngroup: any\n\tnodes pve1\n");
         let resources = parse(b"vm: 100\n\tgroup san\n\nvm: 101\n\tgroup any\n\nct: 102\n");
         let rules = groups_to_rules(&groups, &resources);
-        assert!(RuleIndex::new(&rules).may_run("vm:100", "pve2") && !RuleIndex::new(&rules).may_run("vm:100", "pve3"));
-        assert!(RuleIndex::new(&rules).may_run("vm:101", "pve3") && RuleIndex::new(&rules).may_run("ct:102", "pve3"));
+        assert!(
+            RuleIndex::new(&rules).may_run("vm:100", "pve2")
+                && !RuleIndex::new(&rules).may_run("vm:100", "pve3")
+        );
+        assert!(
+            RuleIndex::new(&rules).may_run("vm:101", "pve3")
+                && RuleIndex::new(&rules).may_run("ct:102", "pve3")
+        );
     }
 
     #[test]
     fn resource_is_specified_as_an_id_or_a_mapping() {
         let parse_resource = |value: Value| DesiredResource::parse(&value);
         assert_eq!(parse_resource(json!("vm:100")).unwrap().name, "vm:100");
-        let desired = parse_resource(json!({"name": "ct:101", "state": "stopped", "comment": "a\tb: c"})).unwrap();
-        assert_eq!((desired.state.as_deref(), desired.comment.as_deref()), (Some("stopped"), Some("a\tb: c")));
+        let desired =
+            parse_resource(json!({"name": "ct:101", "state": "stopped", "comment": "a\tb: c"})).unwrap();
+        assert_eq!(
+            (desired.state.as_deref(), desired.comment.as_deref()),
+            (Some("stopped"), Some("a\tb: c"))
+        );
         for invalid_value in [
             json!("100"),
             json!("vm:1x"),

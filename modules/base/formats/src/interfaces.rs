@@ -184,7 +184,8 @@ impl Interface {
 
     /// Returns the value of an option that Proxmox VE does not recognise.
     pub fn option(&self, key: &str) -> Option<&str> {
-        let mut options = self.custom_lines.iter().flatten().filter_map(|line| line.split_once(char::is_whitespace));
+        let mut options =
+            self.custom_lines.iter().flatten().filter_map(|line| line.split_once(char::is_whitespace));
         options.find(|(option_name, _)| option_name.replace('_', "-") == key).map(|(_, value)| value.trim())
     }
 
@@ -202,7 +203,8 @@ impl Interface {
     pub fn adopt_legacy_routes(&mut self, name: &str) {
         for family in 0..2 {
             for line in std::mem::take(&mut self.custom_lines[family]) {
-                let has_legacy_format = |route: &Route| self.route_line(*route, name) == format!("{line} {ROUTE_MARKER}");
+                let has_legacy_format =
+                    |route: &Route| self.route_line(*route, name) == format!("{line} {ROUTE_MARKER}");
                 match commands::route(&line, name).filter(has_legacy_format) {
                     Some(route) => self.routes[self::family(route.destination.addr())].push(route),
                     None => self.custom_lines[family].push(line),
@@ -237,7 +239,9 @@ impl Interface {
         if settings.contains_key(SLAVES) {
             settings.entry("bond-miimon").or_insert_with(|| "100".to_owned());
             settings.entry("bond-mode").or_insert_with(|| "0".to_owned());
-            for (key, names) in [("bond-mode", &BOND_MODES[..]), ("bond-xmit-hash-policy", &HASH_POLICIES[..])] {
+            for (key, names) in
+                [("bond-mode", &BOND_MODES[..]), ("bond-xmit-hash-policy", &HASH_POLICIES[..])]
+            {
                 let name = settings.get(key).and_then(|value| names.get(value.parse::<usize>().ok()?));
                 settings.extend(name.map(|name| (key, (*name).to_owned())));
             }
@@ -275,7 +279,11 @@ impl Interface {
 
     fn iface_line(&self, name: &str, family: usize) -> String {
         let default_method = if self.addresses[family].is_empty() { "manual" } else { "static" };
-        format!("iface {name} {} {}", FAMILIES[family], self.methods[family].as_deref().unwrap_or(default_method))
+        format!(
+            "iface {name} {} {}",
+            FAMILIES[family],
+            self.methods[family].as_deref().unwrap_or(default_method)
+        )
     }
 
     fn route_line(&self, Route { destination, via }: Route, name: &str) -> String {
@@ -328,7 +336,9 @@ impl Interfaces {
         for (position, line) in lines.iter().enumerate() {
             let Some(stanza) = &line.stanza else {
                 match line.kind {
-                    LineKind::Auto => line.tokens()[1..].iter().for_each(|name| file.entry(name).is_auto = true),
+                    LineKind::Auto => {
+                        line.tokens()[1..].iter().for_each(|name| file.entry(name).is_auto = true)
+                    }
                     LineKind::TopLevel => file.top_level_lines.push((position, line.text.clone())),
                     _ => {}
                 }
@@ -348,7 +358,10 @@ impl Interfaces {
                 LineKind::Setting(key, value) => {
                     let is_list = [PORTS, SLAVES, "bridge-vids"].contains(key);
                     let previous = interface.settings.remove(key).filter(|_| is_list);
-                    interface.settings.insert(*key, previous.map_or(value.clone(), |existing| format!("{existing} {value}")));
+                    interface.settings.insert(
+                        *key,
+                        previous.map_or(value.clone(), |existing| format!("{existing} {value}")),
+                    );
                 }
                 LineKind::Custom => interface.custom_lines[stanza.family].push(line.text.clone()),
                 LineKind::Comment => interface.comments.push(line.text.clone()),
@@ -373,7 +386,10 @@ impl Interfaces {
 
     /// Returns the bond or bridge that the interface is a member of.
     pub fn master(&self, name: &str) -> Option<&str> {
-        self.by_name.iter().find(|(_, interface)| interface.members().contains(&name)).map(|(master, _)| master.as_str())
+        self.by_name
+            .iter()
+            .find(|(_, interface)| interface.members().contains(&name))
+            .map(|(master, _)| master.as_str())
     }
 
     /// Returns the bonds and bridges of all interfaces, for callers that look up many of them.
@@ -421,16 +437,19 @@ impl Interfaces {
 
     /// Returns the addresses that an interface gets from the administrator's own commands and from its aliases.
     pub fn extra_addresses(&self, name: &str) -> Vec<IpNet> {
-        let lines = self.by_name.get(name).into_iter().flat_map(|interface| interface.custom_lines.iter().flatten());
+        let lines =
+            self.by_name.get(name).into_iter().flat_map(|interface| interface.custom_lines.iter().flatten());
         let aliases = self.with_aliases(name).filter(|(candidate, _)| *candidate != name);
-        let alias_addresses = aliases.flat_map(|(_, interface)| interface.addresses.iter().flatten().copied());
+        let alias_addresses =
+            aliases.flat_map(|(_, interface)| interface.addresses.iter().flatten().copied());
         lines.filter_map(|line| commands::address(line, name)).chain(alias_addresses).collect()
     }
 
     /// Returns the interfaces that have the given address, however it is configured.
     pub fn owners(&self, address: IpAddr) -> Vec<&str> {
         let has_address = |name: &&str| {
-            self.by_name[*name].has_address(address) || self.extra_addresses(name).iter().any(|network| network.addr() == address)
+            self.by_name[*name].has_address(address)
+                || self.extra_addresses(name).iter().any(|network| network.addr() == address)
         };
         self.by_name.keys().map(String::as_str).filter(has_address).collect()
     }
@@ -477,8 +496,11 @@ impl fmt::Display for Interfaces {
         f.write_str(HEADER)?;
         let mut top_level = self.top_level_lines.iter().peekable();
         for name in self.sorted_names() {
-            let (interface, stanza_position) = (&self.by_name[name], self.positions.get(name).copied().unwrap_or(0));
-            let preceding: Vec<_> = std::iter::from_fn(|| top_level.next_if(|(position, _)| *position < stanza_position)).collect();
+            let (interface, stanza_position) =
+                (&self.by_name[name], self.positions.get(name).copied().unwrap_or(0));
+            let preceding: Vec<_> =
+                std::iter::from_fn(|| top_level.next_if(|(position, _)| *position < stanza_position))
+                    .collect();
             preceding.iter().try_for_each(|(_, line)| writeln!(f, "{line}"))?;
             if !preceding.is_empty() {
                 writeln!(f)?;

@@ -3,8 +3,10 @@
 
 pub mod apt_sources;
 pub mod base64;
+pub mod capacity;
 pub mod ceph;
 pub mod certificate;
+pub mod certificate_validation;
 pub mod check;
 pub mod corosync_conf;
 pub mod dates;
@@ -26,10 +28,8 @@ pub mod pasted_text;
 pub mod pmxcfs;
 pub mod processor;
 pub mod replication;
-pub mod capacity;
 pub mod root_keys;
 pub mod section_config;
-pub mod certificate_validation;
 pub mod storages;
 pub mod timeouts;
 pub mod user_config;

@@ -80,12 +80,20 @@ mod tests {
             ..Mappings::default()
         };
         let gpu = mappings.for_device("hostpci0: mapping=gpu,pcie=1").unwrap();
-        assert!(gpu.is_available_on("pve1") && gpu.is_available_on("pve2") && !gpu.is_available_on("pve3") && gpu.supports_live_migration());
+        assert!(
+            gpu.is_available_on("pve1")
+                && gpu.is_available_on("pve2")
+                && !gpu.is_available_on("pve3")
+                && gpu.supports_live_migration()
+        );
         let nic = mappings.for_device("hostpci1: mapping=nic").unwrap();
-        assert!(nic.is_available_on("pve1") && !nic.is_available_on("pve2") && !nic.supports_live_migration());
+        assert!(
+            nic.is_available_on("pve1") && !nic.is_available_on("pve2") && !nic.supports_live_migration()
+        );
         assert!(mappings.for_device("virtiofs0: dirid=data").unwrap().is_available_on("pve2"));
         assert!(
-            mappings.for_device("hostpci0: 0000:01:00.0").is_none() && mappings.for_device("dev0: /dev/ttyUSB0").is_none()
+            mappings.for_device("hostpci0: 0000:01:00.0").is_none()
+                && mappings.for_device("dev0: /dev/ttyUSB0").is_none()
         );
     }
 }

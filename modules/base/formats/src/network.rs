@@ -73,7 +73,11 @@ mod tests {
 
     #[test]
     fn different_notations_of_an_address_are_equal() {
-        assert!(addresses_equal("fd00::1", "FD00:0:0::1") && !addresses_equal("10.0.0.1", "10.0.0.11") && addresses_equal("a", "a"));
+        assert!(
+            addresses_equal("fd00::1", "FD00:0:0::1")
+                && !addresses_equal("10.0.0.1", "10.0.0.11")
+                && addresses_equal("a", "a")
+        );
     }
 
     #[test]

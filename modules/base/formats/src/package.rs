@@ -72,7 +72,9 @@ impl<'t> PackageSpec<'t> {
         if self.constraint == VersionConstraint::Release || self.name.contains(['*', '?', '^', '$']) {
             return InstallState::Unknown;
         }
-        let package = installed.iter().find(|candidate| candidate.name == self.name && self.matches_architecture(candidate.architecture));
+        let package = installed.iter().find(|candidate| {
+            candidate.name == self.name && self.matches_architecture(candidate.architecture)
+        });
         match (self.constraint, package) {
             (VersionConstraint::Any | VersionConstraint::Release, Some(_)) => InstallState::Installed,
             (VersionConstraint::Any | VersionConstraint::Release, None) => {
@@ -86,7 +88,9 @@ impl<'t> PackageSpec<'t> {
                 };
                 if is_match { InstallState::Installed } else { InstallState::Missing }
             }
-            (VersionConstraint::AtLeast(requested), Some(candidate)) => InstallState::InstalledIfAtLeast(candidate.version, requested),
+            (VersionConstraint::AtLeast(requested), Some(candidate)) => {
+                InstallState::InstalledIfAtLeast(candidate.version, requested)
+            }
             (VersionConstraint::Version(_) | VersionConstraint::AtLeast(_), None) => InstallState::Missing,
         }
     }
@@ -97,8 +101,9 @@ impl<'t> PackageSpec<'t> {
     }
 
     fn matches_architecture(&self, architecture: &str) -> bool {
-        self.architecture
-            .is_none_or(|requested| ["any", "native", architecture].contains(&requested) || architecture == "all")
+        self.architecture.is_none_or(|requested| {
+            ["any", "native", architecture].contains(&requested) || architecture == "all"
+        })
     }
 }
 
@@ -114,7 +119,8 @@ mod tests {
             architecture: "amd64",
             provides: vec!["time-daemon"],
         };
-        let installed = [chrony, InstalledPackage { name: "tzdata", architecture: "all", ..InstalledPackage::default() }];
+        let installed =
+            [chrony, InstalledPackage { name: "tzdata", architecture: "all", ..InstalledPackage::default() }];
         let state = |text| PackageSpec::parse(text).install_state(&installed);
         for text in [
             "chrony",

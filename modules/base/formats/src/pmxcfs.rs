@@ -132,8 +132,6 @@ mod tests {
 
     #[test]
     fn parse_error_includes_the_file_name() {
-        assert!(
-            Members::parse("{").unwrap_err().to_string().starts_with("cannot parse /etc/pve/.members")
-        );
+        assert!(Members::parse("{").unwrap_err().to_string().starts_with("cannot parse /etc/pve/.members"));
     }
 }

@@ -29,7 +29,8 @@ pub fn missing_for_cpu_type(model: &str, processor: &[String]) -> Option<String>
         "x86-64-v4" => &[V2, V3, V4],
         _ => &[],
     };
-    let vendor = MODEL_PREFIXES.iter().find(|(_, names)| names.split(' ').any(|name| model.starts_with(name)));
+    let vendor =
+        MODEL_PREFIXES.iter().find(|(_, names)| names.split(' ').any(|name| model.starts_with(name)));
     let flags = levels.iter().flat_map(|level| level.split(' '));
     describe_missing(model, vendor.map(|(vendor, _)| *vendor), flags, processor)
 }

@@ -102,7 +102,10 @@ impl States {
     /// Returns the state of a job, or the default state if none is recorded.
     pub fn for_job(&self, job: &Job) -> State {
         let guest_states = self.0.get(&job.vmid.to_string());
-        guest_states.and_then(|states| states.get(&format!("local/{}", job.target))).cloned().unwrap_or_default()
+        guest_states
+            .and_then(|states| states.get(&format!("local/{}", job.target)))
+            .cloned()
+            .unwrap_or_default()
     }
 }
 

@@ -124,11 +124,17 @@ fn split_unquoted<'a>(text: &'a str, separators: &[u8]) -> (&'a str, &'a str) {
 /// The keys that Proxmox VE adds end with root@NODE (PVE/Cluster/Setup.pm, `ssh_merge_keys`), but so does the key of an
 /// administrator who works as root on another host. To tell them apart, `known_nodes` holds the names of all nodes that
 /// have ever been members.
-pub fn keys_of_former_nodes(keys: &str, current_nodes: &BTreeSet<&str>, known_nodes: &BTreeSet<String>) -> Vec<String> {
+pub fn keys_of_former_nodes(
+    keys: &str,
+    current_nodes: &BTreeSet<&str>,
+    known_nodes: &BTreeSet<String>,
+) -> Vec<String> {
     let comments =
         keys.lines().filter(|line| !line.starts_with('#')).filter_map(|line| line.split_whitespace().last());
     let former = comments.filter(|comment| {
-        comment.strip_prefix("root@").is_some_and(|name| !current_nodes.contains(name) && known_nodes.contains(name))
+        comment
+            .strip_prefix("root@")
+            .is_some_and(|name| !current_nodes.contains(name) && known_nodes.contains(name))
     });
     let mut stale_comments: Vec<String> = former.map(str::to_owned).collect();
     stale_comments.dedup();
@@ -185,9 +191,13 @@ mod tests {
     #[test]
     fn only_the_exact_cloud_init_command_is_recognised_as_disable_root() {
         assert!(effective_lines(DISABLE_ROOT_LINE)[0].is_cloud_init_disable_root());
-        let modified = DISABLE_ROOT_LINE.replace("echo 'Please login as the user", "/usr/local/bin/log-in-as");
+        let modified =
+            DISABLE_ROOT_LINE.replace("echo 'Please login as the user", "/usr/local/bin/log-in-as");
         assert!(!effective_lines(&modified)[0].is_cloud_init_disable_root());
-        assert!(!effective_lines("ssh-ed25519 AAAAadmin Please login as the user")[0].is_cloud_init_disable_root());
+        assert!(
+            !effective_lines("ssh-ed25519 AAAAadmin Please login as the user")[0]
+                .is_cloud_init_disable_root()
+        );
     }
 
     #[test]

@@ -42,7 +42,10 @@ pub fn upsert(text: &str, section: &str) -> String {
     let (id, section) = (Section::parse(section).map(|parsed| parsed.id), section.trim_matches('\n'));
     let mut blocks: Vec<&str> =
         text.split("\n\n").map(|block| block.trim_matches('\n')).filter(|block| !block.is_empty()).collect();
-    match blocks.iter_mut().find(|block| Section::parse(block).is_some_and(|existing| Some(existing.id) == id)) {
+    match blocks
+        .iter_mut()
+        .find(|block| Section::parse(block).is_some_and(|existing| Some(existing.id) == id))
+    {
         Some(block) => *block = section,
         None => blocks.push(section),
     }

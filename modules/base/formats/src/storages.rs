@@ -103,7 +103,8 @@ pub fn local_snippet_dirs(text: &str, node: &str) -> Vec<(String, String)> {
     });
     let directory = |section: Section<'_>| {
         let directories = section.value("content-dirs").unwrap_or_default().split(',');
-        let configured = directories.filter_map(|directory| directory.trim().strip_prefix("snippets=")).next();
+        let configured =
+            directories.filter_map(|directory| directory.trim().strip_prefix("snippets=")).next();
         let directory =
             format!("{}/{}", section.value("path")?.trim_end_matches('/'), configured.unwrap_or("snippets"));
         Some((section.id.to_owned(), directory))
@@ -157,13 +158,18 @@ impl LocalCeph<'_> {
             .flat_map(|entry| entry.split([',', ';']))
             .flat_map(monitor_address)
             .collect();
-        let local_monitors: Vec<String> = self.monitors.iter().flat_map(|entry| monitor_address(entry)).collect();
-        (monitor_hosts.is_empty() || monitor_hosts.iter().any(|address| local_monitors.contains(address))).then_some((id, tokens))
+        let local_monitors: Vec<String> =
+            self.monitors.iter().flat_map(|entry| monitor_address(entry)).collect();
+        (monitor_hosts.is_empty() || monitor_hosts.iter().any(|address| local_monitors.contains(address)))
+            .then_some((id, tokens))
     }
 
     /// Returns the IDs of the storages on this Ceph cluster.
     pub fn storages(&self, text: &str) -> Vec<String> {
-        text.split("\n\n").filter_map(|section| self.parse_section(section)).map(|(id, _)| id.to_owned()).collect()
+        text.split("\n\n")
+            .filter_map(|section| self.parse_section(section))
+            .map(|(id, _)| id.to_owned())
+            .collect()
     }
 
     /// Returns the mount points of the CephFS storages on this Ceph cluster (PVE/Storage/CephFSPlugin.pm).
@@ -231,12 +237,18 @@ mod tests {
         let text = "nfs: nas\n\tserver x\n\tnodes pve1,pve2\n\ndir: local\n\tpath /var/lib/vz/\n\ndir: usb\n\tpath /mnt/usb\n\tcontent-dirs \
                     iso=x,snippets=hooks\n\tnodes pve2\n\ndir: all\n\tpath /srv\n\tshared 1\n\nzfspool: tank\n\tpool tank\n";
         assert!(
-            is_shared_path(text, "pve1", "/mnt/pve/nas/films") && !is_shared_path(text, "pve3", "/mnt/pve/nas/films")
+            is_shared_path(text, "pve1", "/mnt/pve/nas/films")
+                && !is_shared_path(text, "pve3", "/mnt/pve/nas/films")
         );
-        assert!(!is_shared_path(text, "pve1", "/mnt/pve/nas2") && !is_shared_path(text, "pve1", "/var/lib/vz/x"));
+        assert!(
+            !is_shared_path(text, "pve1", "/mnt/pve/nas2") && !is_shared_path(text, "pve1", "/var/lib/vz/x")
+        );
         let local = ("local".to_owned(), "/var/lib/vz/snippets".to_owned());
         assert_eq!(local_snippet_dirs(text, "pve1"), std::slice::from_ref(&local));
-        assert_eq!(local_snippet_dirs(text, "pve2"), [local, ("usb".to_owned(), "/mnt/usb/hooks".to_owned())]);
+        assert_eq!(
+            local_snippet_dirs(text, "pve2"),
+            [local, ("usb".to_owned(), "/mnt/usb/hooks".to_owned())]
+        );
         assert!(
             accepts_content("dir: a\n\tcontent iso, images\n", "a", "images")
                 && !accepts_content("dir: a\n\tcontent iso\n", "a", "images")
@@ -279,7 +291,8 @@ mod tests {
 
     #[test]
     fn storage_that_lists_the_local_monitors_is_local() {
-        let local_monitors = ["[v2:10.0.0.1:3300/0".to_owned(), "v1:10.0.0.1:6789/0]".to_owned(), "fd00::1".to_owned()];
+        let local_monitors =
+            ["[v2:10.0.0.1:3300/0".to_owned(), "v1:10.0.0.1:6789/0]".to_owned(), "fd00::1".to_owned()];
         let ceph = LocalCeph { monitors: &local_monitors };
         for hosts in ["10.0.0.1", "10.0.0.9 10.0.0.1:6789", "10.0.0.9;10.0.0.1", "[FD00::1]:6789", "fd00::1"]
         {

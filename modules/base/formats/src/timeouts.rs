@@ -25,13 +25,16 @@ fn totem_setting(conf: &CorosyncConf, name: &str) -> Option<u64> {
 /// the consensus timeout.
 fn recovery_time(conf: &CorosyncConf, nodes: usize) -> Duration {
     let coefficient = totem_setting(conf, "token_coefficient").unwrap_or(DEFAULT_COEFFICIENT);
-    let token = totem_setting(conf, "token").unwrap_or(DEFAULT_TOKEN) + coefficient * nodes.saturating_sub(2) as u64;
+    let token =
+        totem_setting(conf, "token").unwrap_or(DEFAULT_TOKEN) + coefficient * nodes.saturating_sub(2) as u64;
     // `consensus` defaults to 1.2 times the token timeout.
     Duration::from_millis(token + totem_setting(conf, "consensus").unwrap_or(token * 6 / 5))
 }
 
 fn remedy(conf: &CorosyncConf) -> String {
-    let change = match totem_setting(conf, "token_coefficient").unwrap_or(DEFAULT_COEFFICIENT) > RECOMMENDED_COEFFICIENT {
+    let change = match totem_setting(conf, "token_coefficient").unwrap_or(DEFAULT_COEFFICIENT)
+        > RECOMMENDED_COEFFICIENT
+    {
         true => "set \"token_coefficient: 125\"",
         false => "lower \"token\" and \"consensus\"",
     };
@@ -48,7 +51,8 @@ fn describe(nodes: usize, duration: Duration) -> String {
 /// Returns the reason why the configured timeouts are unsafe for a cluster of this size, if any.
 pub fn problem(conf: &CorosyncConf, nodes: usize) -> Option<String> {
     let duration = recovery_time(conf, nodes);
-    (duration >= MAX_RECOVERY_TIME).then(|| format!("{}: {}, then run this again", describe(nodes, duration), remedy(conf)))
+    (duration >= MAX_RECOVERY_TIME)
+        .then(|| format!("{}: {}, then run this again", describe(nodes, duration), remedy(conf)))
 }
 
 /// Checks the timeouts of a cluster that uses HA, based on its current number of nodes.

@@ -68,8 +68,12 @@ impl UserConfig {
                         .iter()
                         .flat_map(|path| split_list(field(3)).into_iter().map(move |grantee| (path, grantee)))
                     {
-                        let grant =
-                            |role| Grant { grantee: grantee.clone(), role, path: path.clone(), propagates: id == "1" };
+                        let grant = |role| Grant {
+                            grantee: grantee.clone(),
+                            role,
+                            path: path.clone(),
+                            propagates: id == "1",
+                        };
                         config.grants.extend(split_list(field(4)).into_iter().map(grant));
                     }
                 }

@@ -77,7 +77,9 @@ impl Deadline {
             });
             match progress? {
                 Progress::Done(value) => return Ok(value),
-                Progress::Pending(last_state) if is_last_attempt => return Err(expired(node, description, last_state, started)),
+                Progress::Pending(last_state) if is_last_attempt => {
+                    return Err(expired(node, description, last_state, started));
+                }
                 Progress::Pending(_) => node.sleep(interval.min(self.remaining(node))),
             }
         }

@@ -202,7 +202,8 @@ impl Node {
         self.ensure_mounted(path)?;
         let attributes = |meta: &fs::Metadata| (meta.uid(), meta.gid(), meta.mode() & 0o7777);
         let (target, (owner, group, bits)) = (self.path(path), attributes(&reference));
-        let has_same_attributes = fs::metadata(&target).is_ok_and(|meta| attributes(&meta) == attributes(&reference));
+        let has_same_attributes =
+            fs::metadata(&target).is_ok_and(|meta| attributes(&meta) == attributes(&reference));
         if has_same_attributes && self.read_bytes(path)?.as_deref() == Some(content) {
             return Ok(WriteOutcome::Unchanged);
         }
@@ -259,7 +260,9 @@ impl Node {
         match fs::remove_file(self.path(path)) {
             Ok(()) => Ok(true),
             Err(error) if is_absent(&error) => Ok(false),
-            Err(error) => Err(explain_write_error(error, path)).with_context(|| format!("cannot remove {path:?}")),
+            Err(error) => {
+                Err(explain_write_error(error, path)).with_context(|| format!("cannot remove {path:?}"))
+            }
         }
     }
 
@@ -422,7 +425,8 @@ mod tests {
 
     #[test]
     fn a_large_pmxcfs_file_is_accepted_only_if_two_reads_match() {
-        let read = |file: &str| read_consistently(Path::new(file), "/etc/pve/.vmlist", 2 * PMXCFS_READ_SIZE as u64);
+        let read =
+            |file: &str| read_consistently(Path::new(file), "/etc/pve/.vmlist", 2 * PMXCFS_READ_SIZE as u64);
         assert_eq!(read("/dev/zero").unwrap().len(), 2 * PMXCFS_READ_SIZE);
         assert!(read("/dev/urandom").is_err());
     }
@@ -433,7 +437,8 @@ mod tests {
         let text = format!("{:#}", explain("/etc/pve/priv/lock/a"));
         assert!(text.contains("\"systemctl restart pve-cluster\"") && text.contains("os error 5"), "{text}");
         assert!(!format!("{:#}", explain("/etc/corosync/authkey")).contains("pmxcfs"));
-        let permission_error = explain_write_error(io::Error::from_raw_os_error(nix::libc::EACCES), "/etc/pve/a");
+        let permission_error =
+            explain_write_error(io::Error::from_raw_os_error(nix::libc::EACCES), "/etc/pve/a");
         assert!(!format!("{permission_error:#}").contains("pmxcfs"));
     }
 

@@ -27,7 +27,7 @@ use crate::https::{Exchange, HttpsError, Reply};
 pub use datagrams::Socket;
 pub use deadline::{Deadline, Progress};
 pub use files::{FileMode, WriteOutcome};
-pub use files::{replace, explain_write_error};
+pub use files::{explain_write_error, replace};
 pub use lock::{Lock, PasswordLock};
 pub use real::RealHost;
 
@@ -266,7 +266,11 @@ impl Node {
     }
 
     /// Runs a program on its own pseudo-terminal and lets `responder` answer its prompts.
-    pub fn run_interactive(&self, cmd: &Cmd, responder: &mut PromptResponder<'_>) -> Result<Output, RunError> {
+    pub fn run_interactive(
+        &self,
+        cmd: &Cmd,
+        responder: &mut PromptResponder<'_>,
+    ) -> Result<Output, RunError> {
         self.host.run_interactive(cmd, responder)
     }
 

@@ -39,16 +39,18 @@ impl Node {
             l_len: 0,
             l_pid: 0,
         };
-        deadline.wait(self, "the system's password file lock", Duration::from_millis(100), || match fcntl(
-            &file,
-            FcntlArg::F_SETLK(&whole_file),
-        ) {
-            Ok(_) => Ok(Progress::Done(())),
-            Err(Errno::EACCES | Errno::EAGAIN) => {
-                Ok(Progress::Pending("passwd or a similar program holds the lock".to_owned()))
-            }
-            Err(error) => Err(error).with_context(|| format!("cannot lock {PATH:?}")),
-        })?;
+        deadline.wait(
+            self,
+            "the system's password file lock",
+            Duration::from_millis(100),
+            || match fcntl(&file, FcntlArg::F_SETLK(&whole_file)) {
+                Ok(_) => Ok(Progress::Done(())),
+                Err(Errno::EACCES | Errno::EAGAIN) => {
+                    Ok(Progress::Pending("passwd or a similar program holds the lock".to_owned()))
+                }
+                Err(error) => Err(error).with_context(|| format!("cannot lock {PATH:?}")),
+            },
+        )?;
         Ok(PasswordLock { _file: file })
     }
 

@@ -154,7 +154,9 @@ pub(super) fn drain(stream: Option<impl Read + Send + 'static>) -> mpsc::Receive
 fn receive(stream: &mpsc::Receiver<Vec<u8>>, cmd: &Cmd, deadline: &mut Instant) -> (String, bool) {
     let mut bytes = Vec::new();
     loop {
-        match stream.recv_timeout(deadline.saturating_duration_since(Instant::now()).min(CANCEL_POLL_INTERVAL)) {
+        match stream
+            .recv_timeout(deadline.saturating_duration_since(Instant::now()).min(CANCEL_POLL_INTERVAL))
+        {
             Ok(chunk) => {
                 bytes.extend(chunk);
                 if cmd.has_idle_timeout {
@@ -272,7 +274,10 @@ mod tests {
         let flag = Arc::new(AtomicBool::new(true));
         let cmd = Cmd::new("sleep", ["600"], Duration::from_secs(900)).cancelled_by(&flag);
         assert!(matches!(RealHost::default().run(&cmd), Err(RunError::TimedOut { .. })));
-        assert_eq!(RealHost::default().run_interactive(&cmd, &mut |_, _| crate::PromptAction::Wait).unwrap().code, None);
+        assert_eq!(
+            RealHost::default().run_interactive(&cmd, &mut |_, _| crate::PromptAction::Wait).unwrap().code,
+            None
+        );
     }
 
     #[test]
@@ -282,8 +287,8 @@ mod tests {
             format!("trap 'echo tidied >{}; exit' TERM; while :; do sleep 0.05; done", file.path().display());
         let started = Instant::now();
         assert_with_increasing_timeouts(|timeout_ms| {
-            let cmd =
-                Cmd::new("sh", ["-c", &script], Duration::from_millis(timeout_ms)).grace(Duration::from_secs(600));
+            let cmd = Cmd::new("sh", ["-c", &script], Duration::from_millis(timeout_ms))
+                .grace(Duration::from_secs(600));
             assert!(matches!(RealHost::default().run(&cmd).unwrap_err(), RunError::TimedOut { .. }));
             std::fs::read_to_string(file.path()).unwrap() == "tidied\n"
         });

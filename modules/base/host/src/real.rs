@@ -34,7 +34,11 @@ impl RealHost {
 
 impl Default for RealHost {
     fn default() -> Self {
-        Self { started: Instant::now(), terminating: Arc::default(), is_termination_acknowledged: AtomicBool::new(false) }
+        Self {
+            started: Instant::now(),
+            terminating: Arc::default(),
+            is_termination_acknowledged: AtomicBool::new(false),
+        }
     }
 }
 

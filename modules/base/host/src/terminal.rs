@@ -17,7 +17,7 @@ use secrecy::ExposeSecret;
 use zeroize::Zeroizing;
 
 use super::process::{command, drain, wait_until};
-use super::{Cmd, Output, PromptResponder, RunError, PromptAction};
+use super::{Cmd, Output, PromptAction, PromptResponder, RunError};
 
 /// How long a program must be silent before unrecognised output is treated as a prompt.
 const PROMPT_SILENCE: Duration = Duration::from_secs(5);
@@ -133,10 +133,11 @@ mod tests {
     #[test]
     fn a_program_is_killed_on_request_or_on_timeout() {
         let started = Instant::now();
-        let output = run_interactive(&cmd("printf 'Token: '; read x; sleep 600", 100), &mut |text, _| match text {
-            "Token: " => PromptAction::Kill,
-            _ => PromptAction::Wait,
-        });
+        let output =
+            run_interactive(&cmd("printf 'Token: '; read x; sleep 600", 100), &mut |text, _| match text {
+                "Token: " => PromptAction::Kill,
+                _ => PromptAction::Wait,
+            });
         assert_eq!(output.unwrap().code, None);
         let error = run_interactive(&cmd("sleep 600", 1), &mut |_, _| PromptAction::Wait).unwrap_err();
         assert!(matches!(error, RunError::TimedOut { .. }));
@@ -158,7 +159,8 @@ mod tests {
 
     #[test]
     fn non_ascii_output_is_read_correctly() {
-        let output = run_interactive(&cmd("printf 'Schlüssel\\n'", 100), &mut |_, _| PromptAction::Wait).unwrap();
+        let output =
+            run_interactive(&cmd("printf 'Schlüssel\\n'", 100), &mut |_, _| PromptAction::Wait).unwrap();
         assert_eq!(output.stdout, "Schlüssel\n");
     }
 

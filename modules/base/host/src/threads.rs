@@ -69,8 +69,9 @@ impl Node {
         }
         let (done_sender, done_receiver) = mpsc::channel::<()>();
         thread::scope(|scope| {
-            let watcher = scope
-                .spawn(move || watch(&|| done_receiver.recv_timeout(interval) == Err(RecvTimeoutError::Timeout)));
+            let watcher = scope.spawn(move || {
+                watch(&|| done_receiver.recv_timeout(interval) == Err(RecvTimeoutError::Timeout))
+            });
             let result = work();
             drop(done_sender);
             (result, watcher.join().unwrap_or_else(|panic| panic::resume_unwind(panic)))
@@ -78,7 +79,11 @@ impl Node {
     }
 }
 
-fn parallel_map<'a, T: Sync, R: Send>(items: &'a [T], max_threads: usize, work: impl Fn(&'a T) -> R + Sync) -> Vec<R> {
+fn parallel_map<'a, T: Sync, R: Send>(
+    items: &'a [T],
+    max_threads: usize,
+    work: impl Fn(&'a T) -> R + Sync,
+) -> Vec<R> {
     let next_index = AtomicUsize::new(0);
     let worker = || {
         let indices = iter::repeat_with(|| next_index.fetch_add(1, Ordering::Relaxed));
@@ -86,8 +91,8 @@ fn parallel_map<'a, T: Sync, R: Send>(items: &'a [T], max_threads: usize, work: 
     };
     let mut results = thread::scope(|scope| {
         // If the system runs out of threads, the threads already started do all the work.
-        let spawned =
-            (1..items.len().min(max_threads)).map_while(|_| thread::Builder::new().spawn_scoped(scope, worker).ok());
+        let spawned = (1..items.len().min(max_threads))
+            .map_while(|_| thread::Builder::new().spawn_scoped(scope, worker).ok());
         let handles = Vec::from_iter(spawned);
         let mut results = worker();
         for handle in handles {
@@ -136,7 +141,13 @@ mod tests {
             }
         };
         let node = Node::real();
-        assert_eq!(node.run_with_watcher(Duration::from_millis(1), watch, || polls.iter().take(3).count()).0, 3);
-        assert_eq!(node.run_with_watcher(Duration::from_secs(3600), |is_running| is_running(), || 7), (7, false));
+        assert_eq!(
+            node.run_with_watcher(Duration::from_millis(1), watch, || polls.iter().take(3).count()).0,
+            3
+        );
+        assert_eq!(
+            node.run_with_watcher(Duration::from_secs(3600), |is_running| is_running(), || 7),
+            (7, false)
+        );
     }
 }

@@ -69,7 +69,11 @@ pub struct Response {
 impl Response {
     /// Creates a response with one line of plain text.
     pub fn text(status: u16, line: impl AsRef<str>) -> Self {
-        Self { status, content_type: "text/plain; charset=utf-8", body: format!("{}\n", line.as_ref()).into() }
+        Self {
+            status,
+            content_type: "text/plain; charset=utf-8",
+            body: format!("{}\n", line.as_ref()).into(),
+        }
     }
 }
 
@@ -152,7 +156,12 @@ pub fn serve(
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     runtime.block_on(async {
         tokio::spawn(accept(listener(http_listener)?, None, handler.clone(), on_rejection.clone()));
-        tokio::spawn(accept(listener(https_listener)?, Some(acceptor), handler.clone(), on_rejection.clone()));
+        tokio::spawn(accept(
+            listener(https_listener)?,
+            Some(acceptor),
+            handler.clone(),
+            on_rejection.clone(),
+        ));
         loop {
             let periodic_task = periodic_task.clone();
             tokio::task::spawn_blocking(move || periodic_task()).await?;
@@ -258,7 +267,8 @@ fn header_value<'a>(headers: &'a HeaderMap, name: &HeaderName) -> Option<&'a str
 
 async fn read_body(mut body: Incoming, headers: &HeaderMap) -> Result<Vec<u8>, Response> {
     let too_long = || Response::text(413, format!("the request is larger than {BODY_LIMIT} bytes"));
-    let length = header_value(headers, &CONTENT_LENGTH).and_then(|length| length.parse::<usize>().ok()).unwrap_or(0);
+    let length =
+        header_value(headers, &CONTENT_LENGTH).and_then(|length| length.parse::<usize>().ok()).unwrap_or(0);
     // A client that sends `Expect` has not sent its body yet, so there is nothing to discard.
     if length > DISCARD_LIMIT || length > BODY_LIMIT && headers.contains_key(EXPECT) {
         return Err(too_long());
@@ -316,7 +326,7 @@ mod tests {
     use std::sync::mpsc::Receiver;
 
     use super::*;
-    use crate::https::{Purpose, Exchange, Request};
+    use crate::https::{Exchange, Purpose, Request};
 
     /// Starts a server on free ports for the rest of the test. Returns both addresses, the fingerprint, and a channel
     /// of the clients that rejected the certificate.
@@ -336,7 +346,15 @@ mod tests {
         let (sender, rejections) = std::sync::mpsc::channel();
         let on_rejection: RejectionHandler = Arc::new(move |peer| sender.send(peer).unwrap());
         std::thread::spawn(move || {
-            serve(http_listener, https_listener, &identity, &handler, &on_rejection, Duration::from_secs(60), || ())
+            serve(
+                http_listener,
+                https_listener,
+                &identity,
+                &handler,
+                &on_rejection,
+                Duration::from_secs(60),
+                || (),
+            )
         });
         (http_address, https_address, fingerprint, rejections)
     }
@@ -360,7 +378,8 @@ mod tests {
     #[test]
     fn a_request_is_served_with_and_without_tls() {
         let (http_address, https_address, pin, _) = start_server();
-        let output = send_raw(http_address, b"POST /a/b?c=d HTTP/1.1\r\nHost: x\r\nContent-Length: 3\r\n\r\nabc");
+        let output =
+            send_raw(http_address, b"POST /a/b?c=d HTTP/1.1\r\nHost: x\r\nContent-Length: 3\r\n\r\nabc");
         assert!(
             output.starts_with("HTTP/1.1 200 OK\r\n") && output.ends_with("\r\n\r\nPOST /a/b 3 false\n"),
             "{output}"
@@ -410,7 +429,8 @@ mod tests {
     #[test]
     fn idle_connections_do_not_block_other_clients() {
         let (http_address, https_address, ..) = start_server();
-        let idle_connections: Vec<TcpStream> = (0..20).map(|_| TcpStream::connect(http_address).unwrap()).collect();
+        let idle_connections: Vec<TcpStream> =
+            (0..20).map(|_| TcpStream::connect(http_address).unwrap()).collect();
         let _idle_tls_connection = TcpStream::connect(https_address).unwrap();
         assert!(send_raw(http_address, b"GET / HTTP/1.0\r\n\r\n").contains("200 OK"));
         drop(idle_connections);

@@ -123,7 +123,8 @@ mod tests {
             .record_result::<()>(&node, Entry::default(), Err(anyhow::anyhow!("no")), &mut warnings)
             .unwrap_err();
         let audit_log = operation::audit::log::read(&node).unwrap();
-        let lines: Vec<_> = audit_log.entries.iter().map(|entry| (&entry["node"], &entry["result"])).collect();
+        let lines: Vec<_> =
+            audit_log.entries.iter().map(|entry| (&entry["node"], &entry["result"])).collect();
         assert_eq!(lines, [(&"pve1".into(), &"succeeded".into()), (&"pve1".into(), &"failed".into())]);
         assert_eq!(warnings, [""; 0]);
     }

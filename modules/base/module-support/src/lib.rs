@@ -7,5 +7,5 @@ pub mod limits;
 pub mod requirements;
 pub mod session;
 pub mod settings;
-pub mod steps;
 pub mod shared_spec;
+pub mod steps;

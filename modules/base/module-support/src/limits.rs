@@ -4,7 +4,8 @@ use ansible_module::ListLimit;
 
 /// Maximum number of nodes in a cluster. Much of a node's input and output lists every other node, so the total size
 /// grows quadratically.
-pub const NODES: ListLimit = ListLimit { count: 128, remedy: "form several clusters, each from its own inventory group" };
+pub const NODES: ListLimit =
+    ListLimit { count: 128, remedy: "form several clusters, each from its own inventory group" };
 /// Maximum number of guests in one list.
 pub const GUESTS: ListLimit = ListLimit { count: 10_000, remedy: "specify fewer guests per run" };
 /// Maximum number of network interfaces on one node.

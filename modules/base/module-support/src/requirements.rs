@@ -20,13 +20,16 @@ pub fn with_proxmox(
     node: &Node,
     work: impl FnOnce() -> Result<Outcome, Failure>,
 ) -> Result<Outcome, Failure> {
-    let requirement = format!("this module needs Proxmox VE {} to {}", SUPPORTED_MAJORS.start(), SUPPORTED_MAJORS.end());
+    let requirement =
+        format!("this module needs Proxmox VE {} to {}", SUPPORTED_MAJORS.start(), SUPPORTED_MAJORS.end());
     match packages::unpacked_version(node, "pve-manager")? {
         None => Err(Failure::new(format!(
             "Proxmox VE is not installed on this host: {requirement}. Run the module on a Proxmox VE node, or install \
              Proxmox VE with sddc.pve.provision"
         ))),
-        Some(version) if packages::major(&version).is_some_and(|major| SUPPORTED_MAJORS.contains(&major)) => work(),
+        Some(version) if packages::major(&version).is_some_and(|major| SUPPORTED_MAJORS.contains(&major)) => {
+            work()
+        }
         // Only warn, because users may ignore the pve-version-supported check.
         Some(version) => {
             let warning = format!("{requirement}, but this host has version {version}");
@@ -68,7 +71,10 @@ mod tests {
         for status in
             ["install ok installed", "install reinstreq half-installed", "install ok triggers-pending"]
         {
-            assert_eq!(Value::from(run_with_package(status, "9.1.9")), json!({"changed": false, "msg": "ran"}));
+            assert_eq!(
+                Value::from(run_with_package(status, "9.1.9")),
+                json!({"changed": false, "msg": "ran"})
+            );
         }
     }
 }

@@ -8,7 +8,7 @@ use formats::corosync_conf::LinkAddress;
 use formats::facts::NodeFacts;
 use host::{Deadline, Node, Progress};
 use observe::gather::gather;
-use operation::{Failed, Report, PreviousOperation, State};
+use operation::{Failed, PreviousOperation, Report, State};
 use serde_json::{Value, json};
 use tools::names;
 
@@ -116,7 +116,8 @@ impl<'a> Session<'a> {
     pub fn perform(&mut self, operation: impl operation::Operation) -> Result<Value, Failure> {
         self.prepare_operation()?;
         let remaining = self.deadline.remaining(self.node).max(Duration::from_secs(1));
-        let report = operation::perform(self.node, operation, remaining).map_err(|error| self.failure(error))?;
+        let report =
+            operation::perform(self.node, operation, remaining).map_err(|error| self.failure(error))?;
         Ok(self.merge_report(report))
     }
 
@@ -212,7 +213,12 @@ impl<'a> Session<'a> {
     }
 
     fn all_steps(&self) -> Vec<Value> {
-        self.steps.recorded().iter().map(|step| json!(step)).chain(self.operation_steps.iter().cloned()).collect()
+        self.steps
+            .recorded()
+            .iter()
+            .map(|step| json!(step))
+            .chain(self.operation_steps.iter().cloned())
+            .collect()
     }
 }
 

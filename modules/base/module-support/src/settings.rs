@@ -18,7 +18,10 @@ pub fn ensure_member(node: &Node, cluster_name: &str) -> anyhow::Result<()> {
     names::ensure_root(node)?;
     let conf = observe::shared_conf(node)?;
     match conf.as_ref().and_then(|conf| conf.cluster_name()) {
-        Some(actual_name) => ensure!(actual_name == cluster_name, "this node is in cluster {actual_name:?}, not in {cluster_name:?}"),
+        Some(actual_name) => ensure!(
+            actual_name == cluster_name,
+            "this node is in cluster {actual_name:?}, not in {cluster_name:?}"
+        ),
         None => anyhow::bail!("this node is not in a cluster: run sddc.pve.site first"),
     }
     ensure!(

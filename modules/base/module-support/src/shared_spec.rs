@@ -8,7 +8,8 @@ use ansible_module::{Kind, Opt, Ret};
 pub const AUTHOR: &[&str] = &["The sddc.pve contributors (@sddc-pve)"];
 
 /// The requirement of every module that reads or changes a node.
-pub const REQUIRES_ROOT: &str = "Runs as root (C(become: true)) on a Proxmox VE node. Python is not required on the node.";
+pub const REQUIRES_ROOT: &str =
+    "Runs as root (C(become: true)) on a Proxmox VE node. Python is not required on the node.";
 
 /// The diff heading for changes that accompany the requested one.
 pub const SIDE_EFFECTS: &str = "other changes on the node";
@@ -60,8 +61,12 @@ pub const LINK: &[Opt] = &[
 /// The suboptions of a node in the desired cluster.
 pub const NODE: [Opt; 8] = [
     Opt::new("name", Kind::Str, &["Node name, which is the host name up to the first dot."]).required(),
-    Opt::new("address", Kind::Str, &["Address at which the other nodes reach this node's SSH server and API."])
-        .required(),
+    Opt::new(
+        "address",
+        Kind::Str,
+        &["Address at which the other nodes reach this node's SSH server and API."],
+    )
+    .required(),
     Opt::new("links", Kind::List, &["The node's corosync links. Defaults to link 0 on O(nodes[].address)."])
         .elements(Kind::Dict)
         .options(LINK),

@@ -69,7 +69,11 @@ impl Steps {
     }
 
     /// Adds the steps, elapsed time and warnings to the result of the run.
-    pub fn finish(&self, node: &Node, result: Result<Outcome, impl Into<Failure>>) -> Result<Outcome, Failure> {
+    pub fn finish(
+        &self,
+        node: &Node,
+        result: Result<Outcome, impl Into<Failure>>,
+    ) -> Result<Outcome, Failure> {
         let elapsed = self.elapsed(node);
         match result {
             Ok(outcome) => {

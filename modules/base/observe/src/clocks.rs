@@ -5,7 +5,7 @@ use std::time::{Duration, UNIX_EPOCH};
 
 use formats::finding::Finding;
 use host::Node;
-use host::https::{Purpose, Exchange};
+use host::https::{Exchange, Purpose};
 use tools::api::PORT;
 use tools::time_sync::parse_http_date;
 
@@ -24,7 +24,8 @@ pub fn compare(node: &Node, peers: &[(&str, IpAddr)]) -> anyhow::Result<Finding>
     if queried.is_empty() {
         return Finding::skipped("there is no other node to compare with");
     }
-    let offsets = node.parallel_map(queried, PEER_COUNT, |(name, address)| Some((*name, offset(node, *address)?)));
+    let offsets =
+        node.parallel_map(queried, PEER_COUNT, |(name, address)| Some((*name, offset(node, *address)?)));
     let measured: Vec<(&str, f64)> = offsets.into_iter().flatten().collect();
     let Some((name, largest)) = measured.iter().copied().max_by(|a, b| a.1.abs().total_cmp(&b.1.abs()))
     else {
@@ -32,9 +33,13 @@ pub fn compare(node: &Node, peers: &[(&str, IpAddr)]) -> anyhow::Result<Finding>
     };
     let direction = if largest > 0.0 { "ahead of" } else { "behind" };
     let finding = format!("the clock is at least {:.1} s {direction} that of {name}", largest.abs());
-    let hint = "configure chrony on both nodes to use the same servers, then run \"systemctl restart chrony\"";
+    let hint =
+        "configure chrony on both nodes to use the same servers, then run \"systemctl restart chrony\"";
     if largest.abs() >= TICKET_TOLERANCE_SECS {
-        return Finding::failed(format!("{finding}: tickets are rejected at an offset of {TICKET_TOLERANCE_SECS:.0} s or more"), hint);
+        return Finding::failed(
+            format!("{finding}: tickets are rejected at an offset of {TICKET_TOLERANCE_SECS:.0} s or more"),
+            hint,
+        );
     }
     if largest.abs() >= 1.0 {
         return Finding::warned(finding, hint);
@@ -45,7 +50,8 @@ pub fn compare(node: &Node, peers: &[(&str, IpAddr)]) -> anyhow::Result<Finding>
 /// Returns how far this clock is ahead of a peer's, in seconds. The magnitude is a lower bound, because the peer's date
 /// has a resolution of one second.
 fn offset(node: &Node, address: IpAddr) -> Option<f64> {
-    let exchange = Exchange { address: SocketAddr::new(address, PORT), purpose: Purpose::Date, timeout: TIMEOUT };
+    let exchange =
+        Exchange { address: SocketAddr::new(address, PORT), purpose: Purpose::Date, timeout: TIMEOUT };
     let clock = || node.now().duration_since(UNIX_EPOCH).map_or(0.0, |elapsed| elapsed.as_secs_f64());
     let before = clock();
     let date_header = node.https(&exchange).ok()?.date?;

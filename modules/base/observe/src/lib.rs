@@ -3,9 +3,9 @@
 
 pub mod clocks;
 pub mod gather;
+pub mod membership_state;
 pub mod node_certificate;
 pub mod replicas;
-pub mod membership_state;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -99,8 +99,11 @@ fn poll_pmxcfs(node: &Node, cluster: &str, peers: &[String]) -> anyhow::Result<P
         return Ok(Progress::Pending("pmxcfs does not report the cluster yet".to_owned()));
     };
     let online = members.online();
-    let missing: Vec<&str> =
-        peers.iter().map(String::as_str).filter(|name| !online.iter().any(|online_name| online_name == name)).collect();
+    let missing: Vec<&str> = peers
+        .iter()
+        .map(String::as_str)
+        .filter(|name| !online.iter().any(|online_name| online_name == name))
+        .collect();
     if reported.quorate != 1 || !missing.is_empty() {
         return Ok(Progress::Pending(format!(
             "pmxcfs reports quorate: {}, offline nodes: {}",
@@ -108,7 +111,11 @@ fn poll_pmxcfs(node: &Node, cluster: &str, peers: &[String]) -> anyhow::Result<P
             if missing.is_empty() { "none".to_owned() } else { missing.join(", ") }
         )));
     }
-    Ok(Progress::Done(ClusterView { cluster: reported.name.clone(), config_version: reported.version, members: online }))
+    Ok(Progress::Done(ClusterView {
+        cluster: reported.name.clone(),
+        config_version: reported.version,
+        members: online,
+    }))
 }
 
 /// Waits until corosync on this node is quorate, regardless of the state of pmxcfs.
@@ -210,10 +217,12 @@ pub fn wait_for_api(node: &Node, address: IpAddr, deadline: Deadline) -> anyhow:
         return Ok(api);
     }
     let description = format!("the API on {address} to serve certificate {expected}");
-    deadline.wait(node, &description, API_POLL_INTERVAL, || match api::served_certificate(node, address, TOOL_TIMEOUT) {
-        Ok(served) if served == expected => Ok(Progress::Done(api)),
-        Ok(served) => Ok(Progress::Pending(format!("the API serves {served}"))),
-        Err(error) => Ok(Progress::Pending(error.to_string())),
+    deadline.wait(node, &description, API_POLL_INTERVAL, || {
+        match api::served_certificate(node, address, TOOL_TIMEOUT) {
+            Ok(served) if served == expected => Ok(Progress::Done(api)),
+            Ok(served) => Ok(Progress::Pending(format!("the API serves {served}"))),
+            Err(error) => Ok(Progress::Pending(error.to_string())),
+        }
     })
 }
 

@@ -65,7 +65,9 @@ impl MembershipState {
         let mut state = Self { is_quorate: status.quorum.quorate, ..Self::from_conf(conf) };
         for configured in &state.nodes {
             let name = &configured.name;
-            if status.quorum.members.contains(&configured.nodeid) && (*name == own_name || !conf.has_duplicate_id(name)) {
+            if status.quorum.members.contains(&configured.nodeid)
+                && (*name == own_name || !conf.has_duplicate_id(name))
+            {
                 state.online.insert(name.clone());
             } else if !node.exists(&certificate_path(name)) {
                 state.pending.insert(name.clone());
@@ -77,7 +79,8 @@ impl MembershipState {
     /// Returns the state after the named nodes have joined. Names that are not in the node list are ignored.
     pub fn after_joining(&self, names: &[String]) -> Self {
         let mut joined = self.clone();
-        for name in names.iter().filter(|name| self.nodes.iter().any(|configured| configured.name == **name)) {
+        for name in names.iter().filter(|name| self.nodes.iter().any(|configured| configured.name == **name))
+        {
             joined.pending.remove(name);
             joined.online.insert(name.clone());
         }
@@ -113,7 +116,9 @@ impl MembershipState {
         let online = self.online_nodes();
         let remaining: Vec<&ConfNode> =
             online.iter().copied().filter(|node| !names.contains(&node.name.as_str())).collect();
-        self.is_quorate && remaining.len() < online.len() && !self.options.is_quorate(&self.nodes, &online, &remaining)
+        self.is_quorate
+            && remaining.len() < online.len()
+            && !self.options.is_quorate(&self.nodes, &online, &remaining)
     }
 
     /// Whether the online nodes can establish quorum when the cluster had none before.

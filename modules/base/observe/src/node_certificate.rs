@@ -3,8 +3,8 @@
 
 use std::time::{Duration, UNIX_EPOCH};
 
-use formats::finding::Finding;
 use formats::certificate_validation;
+use formats::finding::Finding;
 use host::{Cmd, Node, Output, RunError, SecretString};
 
 /// The path of the cluster CA certificate.
@@ -41,7 +41,12 @@ pub fn check(node: &Node, own_name: &str, timeout: Duration) -> anyhow::Result<F
 
 /// Inspects the certificate of the node named `own_name`. The certificate counts as expiring if it expires within
 /// `warning_days` days.
-pub fn inspect(node: &Node, own_name: &str, warning_days: u32, timeout: Duration) -> anyhow::Result<CertificateState> {
+pub fn inspect(
+    node: &Node,
+    own_name: &str,
+    warning_days: u32,
+    timeout: Duration,
+) -> anyhow::Result<CertificateState> {
     let path = format!("/etc/pve/nodes/{own_name}/pve-ssl.pem");
     if let Some(expires) = expiry_if_clearly_valid(node, own_name, &path, warning_days)? {
         return Ok(CertificateState { expires, problem: None });
@@ -52,7 +57,12 @@ pub fn inspect(node: &Node, own_name: &str, warning_days: u32, timeout: Duration
 }
 
 /// Returns the expiry date if the certificate is clearly valid. This saves running four programs on a healthy node.
-fn expiry_if_clearly_valid(node: &Node, own_name: &str, path: &str, warning_days: u32) -> anyhow::Result<Option<String>> {
+fn expiry_if_clearly_valid(
+    node: &Node,
+    own_name: &str,
+    path: &str,
+    warning_days: u32,
+) -> anyhow::Result<Option<String>> {
     let key = node.read(&format!("/etc/pve/nodes/{own_name}/pve-ssl.key"))?.map(zeroize::Zeroizing::new);
     let (Some(pem), Some(key), Some(ca)) = (node.read(path)?, key, node.read(CA_CERTIFICATE)?) else {
         return Ok(None);
@@ -73,17 +83,18 @@ fn find_problem(
     let invalid = |text: String| Ok(Some(Finding::error(INVALID, text)));
     let run_openssl = |args: &[&str], input: &str| openssl(node, args, input, timeout);
     // Check the key first, because a certificate recreated with an unusable key would be invalid too.
-    let public_key = match node.read(&format!("/etc/pve/nodes/{own_name}/pve-ssl.key"))?.map(zeroize::Zeroizing::new) {
-        None => None,
-        Some(key) => {
-            let public_key = run_openssl(&["pkey", "-pubout"], &key)?;
-            if !public_key.is_success() {
-                let text = "openssl cannot read the certificate's key, pve-ssl.key".to_owned();
-                return Ok(Some(Finding::error(BAD_KEY, text)));
+    let public_key =
+        match node.read(&format!("/etc/pve/nodes/{own_name}/pve-ssl.key"))?.map(zeroize::Zeroizing::new) {
+            None => None,
+            Some(key) => {
+                let public_key = run_openssl(&["pkey", "-pubout"], &key)?;
+                if !public_key.is_success() {
+                    let text = "openssl cannot read the certificate's key, pve-ssl.key".to_owned();
+                    return Ok(Some(Finding::error(BAD_KEY, text)));
+                }
+                Some(public_key.stdout)
             }
-            Some(public_key.stdout)
-        }
-    };
+        };
     let Some(pem) = node.read(path)? else {
         return invalid(format!("{path} is missing"));
     };
@@ -124,9 +135,7 @@ pub fn ca_problem(node: &Node, days: u32, timeout: Duration) -> anyhow::Result<O
         return Ok(Some(format!("the cluster CA certificate, {CA_CERTIFICATE}, is missing")));
     };
     if !node.exists("/etc/pve/priv/pve-root-ca.key") {
-        return Ok(Some(
-            "the cluster CA key, /etc/pve/priv/pve-root-ca.key, is missing".to_owned(),
-        ));
+        return Ok(Some("the cluster CA key, /etc/pve/priv/pve-root-ca.key, is missing".to_owned()));
     }
     // A certificate expires at the latest two days before its CA, and the CA signs nothing during its last two weeks
     // (PVE/Cluster/Setup.pm, `gen_pve_ssl_cert`).

@@ -32,7 +32,9 @@ impl Replica {
     /// Whether a current or recent run of this job may have caused a migration of its guest to fail.
     pub fn may_have_blocked_migration(&self, node: &Node) -> bool {
         let State { last_try, duration, .. } = self.state;
-        self.is_running || (duration >= LOCK_WAIT_SECS && last_try as f64 + duration + HA_REPORT_SECS >= unix_time(node) as f64)
+        self.is_running
+            || (duration >= LOCK_WAIT_SECS
+                && last_try as f64 + duration + HA_REPORT_SECS >= unix_time(node) as f64)
     }
 }
 
@@ -70,9 +72,15 @@ pub fn stale(node: &Node, replicas: &[Replica]) -> anyhow::Result<BTreeMap<Strin
             State { last_sync: 0, fail_count: 0, .. } => "has not created a replica yet".to_owned(),
             State { last_sync: 0, .. } => format!("has never succeeded ({})", state.error.trim()),
             State { fail_count: 1.., .. } if !state.was_target_briefly_unreachable() => {
-                format!("is failing, and its replica dates from {} ({})", format_utc(state.last_sync), state.error.trim())
+                format!(
+                    "is failing, and its replica dates from {} ({})",
+                    format_utc(state.last_sync),
+                    state.error.trim()
+                )
             }
-            State { fail_count: 0, .. } if !is_running && state.last_sync + START_DELAY_SECS <= unix_time(node) => {
+            State { fail_count: 0, .. }
+                if !is_running && state.last_sync + START_DELAY_SECS <= unix_time(node) =>
+            {
                 by_schedule.entry(&job.schedule).or_default().push(replica);
                 continue;
             }
@@ -83,7 +91,8 @@ pub fn stale(node: &Node, replicas: &[Replica]) -> anyhow::Result<BTreeMap<Strin
     for (schedule, replicas) in by_schedule {
         let last_syncs: Vec<u64> = replicas.iter().map(|replica| replica.state.last_sync).collect();
         // One missed run is tolerated.
-        for (replica, due) in replicas.iter().zip(calendar::nth_event_after(node, schedule, 2, &last_syncs)?) {
+        for (replica, due) in replicas.iter().zip(calendar::nth_event_after(node, schedule, 2, &last_syncs)?)
+        {
             if due.is_some_and(|due| due + START_DELAY_SECS <= unix_time(node)) {
                 let text = format!("has not run since {}", format_utc(replica.state.last_sync));
                 problems.insert(replica.job.id.clone(), text);

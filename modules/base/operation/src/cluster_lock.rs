@@ -97,8 +97,11 @@ pub fn release(node: &Node, mark: &str) -> bool {
 pub fn release_stale(node: &Node) -> anyhow::Result<()> {
     let journals = Journal::all(node)?;
     let has_finished = |journal: &&Journal| !matches!(journal.state, State::Running | State::Unknown);
-    for mark in
-        journals.iter().filter(has_finished).flat_map(|finished| MARKS.map(|mark| finished.marks.get(mark))).flatten()
+    for mark in journals
+        .iter()
+        .filter(has_finished)
+        .flat_map(|finished| MARKS.map(|mark| finished.marks.get(mark)))
+        .flatten()
     {
         release(node, mark);
     }
@@ -178,7 +181,8 @@ mod tests {
 
     #[test]
     fn a_lock_stuck_in_a_broken_pmxcfs_fails_without_waiting() {
-        let handle_errno = |code| handle_existing_lock(Err(io::Error::from_raw_os_error(code)), "/etc/pve/priv/lock/a");
+        let handle_errno =
+            |code| handle_existing_lock(Err(io::Error::from_raw_os_error(code)), "/etc/pve/priv/lock/a");
         let error = format!("{:#}", handle_errno(nix::libc::EIO).err().unwrap());
         assert!(error.contains("\"systemctl restart pve-cluster\""), "{error}");
         for code in [nix::libc::ENOENT, nix::libc::EACCES] {

@@ -39,7 +39,8 @@ pub struct Journal {
     /// The node or cluster that the operation affects. The same request always yields the same text.
     pub target: String,
     /// The version of the program that runs the operation.
-    #[serde(rename = "program")] pub program_version: String,
+    #[serde(rename = "program")]
+    pub program_version: String,
     /// The start time, as a Unix timestamp.
     pub started: u64,
     /// The time at which the operation times out, as a Unix timestamp.
@@ -233,7 +234,11 @@ mod tests {
         fake.write(&temp_file, "{\"id\"");
         prune(&node).unwrap();
         assert!(!node.exists(&temp_file), "the temporary file of a pruned journal was not removed");
-        let remaining: Vec<String> = Journal::all(&node).unwrap().into_iter().map(|journal| journal.id).collect();
-        assert_eq!((remaining.len(), [&*remaining[0], &*remaining[1], &*remaining[50]]), (51, ["00", "10", "59"]));
+        let remaining: Vec<String> =
+            Journal::all(&node).unwrap().into_iter().map(|journal| journal.id).collect();
+        assert_eq!(
+            (remaining.len(), [&*remaining[0], &*remaining[1], &*remaining[50]]),
+            (51, ["00", "10", "59"])
+        );
     }
 }

@@ -43,7 +43,12 @@ pub trait Operation: DeserializeOwned + Serialize {
 
     /// Fails if recovering an interrupted operation would irreversibly destroy something on the node. `kind` and
     /// `target` describe the newly requested operation.
-    fn ensure_recoverable(_node: &Node, _journal: &Journal, _kind: &str, _target: &str) -> anyhow::Result<()> {
+    fn ensure_recoverable(
+        _node: &Node,
+        _journal: &Journal,
+        _kind: &str,
+        _target: &str,
+    ) -> anyhow::Result<()> {
         Ok(())
     }
 

@@ -6,11 +6,11 @@
 
 pub mod audit;
 pub mod cluster_lock;
-pub mod safety_copy;
 mod deferred;
 pub mod journal;
 mod kind;
 mod run;
+pub mod safety_copy;
 pub mod snapshot;
 mod unit;
 
@@ -28,10 +28,11 @@ pub use deferred::Deferred;
 #[doc(hidden)]
 pub use inventory::submit;
 pub use journal::{Journal, State, Step};
-pub use kind::{RemoteRollback, Kind, Operation};
+pub use kind::{Kind, Operation, RemoteRollback};
 pub use run::Run;
 pub use unit::{
-    COMMAND, INSTALLER, NAME as UNIT, install, install_as, installer_path, program_path, run_unit, wait_until_unloaded,
+    COMMAND, INSTALLER, NAME as UNIT, install, install_as, installer_path, program_path, run_unit,
+    wait_until_unloaded,
 };
 
 const LOCK: &str = "/run/sddc-pve/operation.lock";
@@ -72,7 +73,9 @@ impl Failed {
         let step = step.or_else(|| self.journal.steps.iter().rev().find(|step| step.status == "failed"));
         let context = step.map_or(&self.journal.kind, |step| &step.name);
         let node_state = match (self.journal.state, self.journal.remote_leftovers()) {
-            (State::RolledBack, None) => "; all changes were rolled back, and this node is in its previous state",
+            (State::RolledBack, None) => {
+                "; all changes were rolled back, and this node is in its previous state"
+            }
             (State::RolledBack, Some(_)) => "; this node is in its previous state",
             _ => "",
         };
@@ -159,8 +162,13 @@ pub fn recover_previous(
     // A resumed operation gets its original timeout again, because packages and guests may need it.
     let original_timeout = Duration::from_secs(journal.deadline.saturating_sub(journal.started));
     // Such a long timeout means that the operation was interrupted while its deadline was suspended.
-    let original_timeout = if original_timeout >= run::MAX_WORK_DURATION { timeout } else { original_timeout };
-    let recovery_timeout = if previous_kind.resumes_after_crash { ROLLBACK_TIMEOUT.max(original_timeout) } else { ROLLBACK_TIMEOUT };
+    let original_timeout =
+        if original_timeout >= run::MAX_WORK_DURATION { timeout } else { original_timeout };
+    let recovery_timeout = if previous_kind.resumes_after_crash {
+        ROLLBACK_TIMEOUT.max(original_timeout)
+    } else {
+        ROLLBACK_TIMEOUT
+    };
     unit::start_recovery(node, &journal, &Origin::detect(node), recovery_timeout)?;
     drop(lock);
     // Allow time for finishing the operation, and then for a rollback if that fails.
@@ -170,15 +178,20 @@ pub fn recover_previous(
         }
         Err(error) => match error.downcast_ref::<Failed>().map(|closed| &closed.journal) {
             Some(closed) if closed.state == State::RolledBack => {
-                let action =
-                    if closed.remote_leftovers().is_some() { "this node was restored first" } else { "it was rolled back first" };
+                let action = if closed.remote_leftovers().is_some() {
+                    "this node was restored first"
+                } else {
+                    "it was rolled back first"
+                };
                 let warnings = [&[action.to_owned()][..], &closed.warnings].concat().join("; ");
                 Ok(PreviousOperation::Recovered(format!("{title} was interrupted: {warnings}")))
             }
             // The changes made so far are visible in the cluster configuration, and are taken into account.
-            Some(closed) if !closed.marks.contains_key(journal::ROLLBACK_MARK) => Ok(PreviousOperation::Recovered(format!(
-                "{title} was interrupted, and its changes so far remain in place: run it again to finish it"
-            ))),
+            Some(closed) if !closed.marks.contains_key(journal::ROLLBACK_MARK) => {
+                Ok(PreviousOperation::Recovered(format!(
+                    "{title} was interrupted, and its changes so far remain in place: run it again to finish it"
+                )))
+            }
             _ => Err(error.context(format!("{title} was interrupted and cannot be rolled back"))),
         },
     }
@@ -194,7 +207,10 @@ pub fn begin<T: Operation>(node: &Node, operation: T, timeout: Duration) -> anyh
     node.create_private_dir(host::paths::RUNTIME_DIR)?;
     let lock = node.lock(LOCK, Deadline::after(node, Duration::from_secs(10)))?;
     if let Some(concurrent) = unfinished(node)? {
-        bail!("{} started at the same time: try again; if it is the same operation, the next run will wait for it", concurrent.title());
+        bail!(
+            "{} started at the same time: try again; if it is the same operation, the next run will wait for it",
+            concurrent.title()
+        );
     }
     T::stop_conflicting(node)?;
     let started = journal::unix_seconds(node);
@@ -222,7 +238,8 @@ pub fn follow(node: &Node, id: &str, timeout: Duration) -> anyhow::Result<Progre
     let (mut journal, deadline) = (Journal::load_existing(node, id)?, Deadline::after(node, timeout));
     while journal.state == State::Running {
         let operation_timeout =
-            Duration::from_secs(journal.deadline.saturating_sub(journal::unix_seconds(node))) + ROLLBACK_TIMEOUT;
+            Duration::from_secs(journal.deadline.saturating_sub(journal::unix_seconds(node)))
+                + ROLLBACK_TIMEOUT;
         let is_overdue = journal::unix_seconds(node) > journal.deadline + ROLLBACK_TIMEOUT.as_secs();
         journal = match wait_for_update(node, &journal, operation_timeout.min(deadline.remaining(node))) {
             Err(error) if deadline.is_expired(node) && !is_overdue => {
@@ -248,7 +265,8 @@ fn wait_for_completion(node: &Node, id: &str, timeout: Duration) -> anyhow::Resu
     let (mut current, mut remaining) = (Journal::load_existing(node, id)?, timeout);
     while current.state == State::Running {
         current = wait_for_update(node, &current, remaining)?;
-        remaining = Duration::from_secs(current.deadline.saturating_sub(journal::unix_seconds(node))) + ROLLBACK_TIMEOUT;
+        remaining = Duration::from_secs(current.deadline.saturating_sub(journal::unix_seconds(node)))
+            + ROLLBACK_TIMEOUT;
     }
     match current.state {
         State::Succeeded => {

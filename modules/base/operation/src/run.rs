@@ -8,8 +8,8 @@ use host::deadline::Expired;
 use host::{Cmd, Deadline, Node, Progress, RunError};
 use serde_json::Value;
 
-use super::journal::{self, Journal, LEFTOVERS_MARK, State, Step, ROLLBACK_MARK};
-use super::{RemoteRollback, Operation};
+use super::journal::{self, Journal, LEFTOVERS_MARK, ROLLBACK_MARK, State, Step};
+use super::{Operation, RemoteRollback};
 use crate::audit::{self, Entry, Origin};
 use crate::cluster_lock;
 
@@ -71,7 +71,12 @@ impl<'a> Run<'a> {
         Ok(step_start)
     }
 
-    fn end_step(&mut self, step_start: &(usize, Duration), status: &str, detail: String) -> anyhow::Result<()> {
+    fn end_step(
+        &mut self,
+        step_start: &(usize, Duration),
+        status: &str,
+        detail: String,
+    ) -> anyhow::Result<()> {
         let elapsed = self.node.monotonic().saturating_sub(step_start.1).as_secs_f64();
         let step = &mut self.journal.steps[step_start.0];
         step.elapsed = (elapsed * 1000.0).round() / 1000.0;
@@ -215,7 +220,9 @@ impl<'a> Run<'a> {
             // SIGTERM ended the waits early, so their results are meaningless. The next run will retry the recovery.
             Ok(None) if self.node.is_terminating() => return Err(anyhow::anyhow!(SIGTERM_MESSAGE)),
             Err(error) if self.node.is_terminating() => return Err(error.context(SIGTERM_MESSAGE)),
-            Ok(None) => self.fail::<T>(&anyhow::anyhow!("its process was killed before it finished"), None)?,
+            Ok(None) => {
+                self.fail::<T>(&anyhow::anyhow!("its process was killed before it finished"), None)?
+            }
             Err(error) => {
                 let text = "its process was killed, and the operation could not be finished afterwards";
                 self.fail::<T>(&error.context(text), None)?;
@@ -252,12 +259,20 @@ impl<'a> Run<'a> {
             }
             Ok(false) => self.conclude(State::Failed, Value::Null, Some(text)),
             // Nothing can be started during a shutdown.
-            Err(rollback) if is_shutting_down(self.node) => return Err(rollback.context("this node is shutting down")),
+            Err(rollback) if is_shutting_down(self.node) => {
+                return Err(rollback.context("this node is shutting down"));
+            }
             Err(rollback) => {
                 let snapshot_dir = format!("{}/{}", crate::snapshot::DIR, self.journal.id);
-                let text = format!("{text}. The rollback failed too: {rollback:#}. The original files are in {snapshot_dir}");
+                let text = format!(
+                    "{text}. The rollback failed too: {rollback:#}. The original files are in {snapshot_dir}"
+                );
                 // The next run retries the rollback once. There are no further attempts.
-                let mark_value = if self.journal.is_rollback_incomplete() { "failed again" } else { journal::ROLLBACK_FAILED_ONCE };
+                let mark_value = if self.journal.is_rollback_incomplete() {
+                    "failed again"
+                } else {
+                    journal::ROLLBACK_FAILED_ONCE
+                };
                 self.journal.marks.insert(ROLLBACK_MARK.to_owned(), mark_value.to_owned());
                 self.conclude(State::Failed, Value::Null, Some(text));
             }
@@ -318,7 +333,8 @@ fn is_corosync_timeout(error: &anyhow::Error) -> bool {
         });
     awaited.is_some_and(|awaited| {
         let mentions_any = |keywords: &[&str]| keywords.iter().any(|keyword| awaited.contains(keyword));
-        mentions_any(&["corosync", "quor", "votes", "pvecm add", "pvecm create"]) && !mentions_any(&["ceph", "monitor"])
+        mentions_any(&["corosync", "quor", "votes", "pvecm add", "pvecm create"])
+            && !mentions_any(&["ceph", "monitor"])
     })
 }
 
@@ -347,11 +363,17 @@ mod tests {
     #[test]
     fn only_a_corosync_timeout_includes_the_corosync_log() {
         let is_corosync_wait = |description: &str| {
-            let expired =
-                Expired { description: description.to_owned(), last_state: "no quorum".to_owned(), waited: Duration::ZERO };
+            let expired = Expired {
+                description: description.to_owned(),
+                last_state: "no quorum".to_owned(),
+                waited: Duration::ZERO,
+            };
             is_corosync_timeout(&anyhow::Error::new(expired).context("a step"))
         };
         assert!(is_corosync_wait("this node to have quorum"));
-        assert!(!is_corosync_wait("guest 100 to stop") && !is_corosync_wait("the monitor of pve1 to be in quorum"));
+        assert!(
+            !is_corosync_wait("guest 100 to stop")
+                && !is_corosync_wait("the monitor of pve1 to be in quorum")
+        );
     }
 }

@@ -80,7 +80,9 @@ mod tests {
         for second in 10..25 {
             fake.write(&format!("/var/backup/config-17000000{second}.sql.gz"), "x");
         }
-        for unrelated in ["/var/backup/README", "/var/backup/another.gz", "/var/backup/config-1.sql.gz.partial"] {
+        for unrelated in
+            ["/var/backup/README", "/var/backup/another.gz", "/var/backup/config-1.sql.gz.partial"]
+        {
             fake.write(unrelated, "x");
         }
         prune(&node, "/var/backup", "config-", SUFFIX).unwrap();

@@ -14,7 +14,8 @@ fn a_lock_is_not_acquired_if_the_journal_cannot_record_it() {
     let _existing_lock = ClusterLock::acquire(&node, "sddc-pve", short_deadline()).unwrap();
     let unwritable = Journal { id: "no-such-directory/1-admit".into(), ..Journal::default() };
     let mut run = Run::new(&node, unwritable, Duration::from_secs(60));
-    let error = format!("{:#}", ClusterLock::acquire_for(&mut run, "sddc-pve", short_deadline()).err().unwrap());
+    let error =
+        format!("{:#}", ClusterLock::acquire_for(&mut run, "sddc-pve", short_deadline()).err().unwrap());
     assert!(error.contains("no-such-directory"), "{error}");
 }
 

@@ -10,7 +10,7 @@ use host::{Cmd, Deadline, FileMode, Node, Progress, RunError};
 use serde::{Deserialize, Serialize};
 use zeroize::Zeroizing;
 
-use super::{Journal, Kind, Operation, Run, ROLLBACK_TIMEOUT};
+use super::{Journal, Kind, Operation, ROLLBACK_TIMEOUT, Run};
 use crate::audit::Origin;
 
 /// The name of the unit. It is fixed, so only one operation can run at a time.
@@ -156,8 +156,10 @@ fn read_request<T: Operation>(node: &Node, id: &str) -> anyhow::Result<UnitReque
     let path = request_path(id);
     let text = node.read_bytes(&path)?.map(Zeroizing::new);
     node.remove(&path)?;
-    let text = text.with_context(|| format!("there is no request for operation {id:?} in {RUNTIME_DIR:?}"))?;
-    let text = std::str::from_utf8(&text).with_context(|| format!("the request for operation {id:?} is not valid UTF-8"))?;
+    let text =
+        text.with_context(|| format!("there is no request for operation {id:?} in {RUNTIME_DIR:?}"))?;
+    let text = std::str::from_utf8(&text)
+        .with_context(|| format!("the request for operation {id:?} is not valid UTF-8"))?;
     serde_json::from_str(text).map_err(|error| {
         let kind = error.classify();
         anyhow::anyhow!("operation {id:?} has a format that this program does not support ({kind:?} error)")
@@ -207,7 +209,8 @@ pub fn install(node: &Node) -> anyhow::Result<String> {
 pub fn install_as(node: &Node, name: &str) -> anyhow::Result<String> {
     let path = format!("{PROGRAM_DIR}/{name}");
     if let Some(source) = node.current_exe() {
-        let bytes = std::fs::read(&source).with_context(|| format!("cannot read the running executable {source:?}"))?;
+        let bytes = std::fs::read(&source)
+            .with_context(|| format!("cannot read the running executable {source:?}"))?;
         ensure!(bytes.starts_with(b"\x7fELF"), "the running executable {source:?} is not an ELF binary");
         node.create_public_dir(PROGRAM_DIR)?;
         if path == program_path() {
@@ -256,7 +259,8 @@ mod tests {
             (cmd.program == "systemd-run").then(|| Ok(Output { code: Some(0), ..Output::default() }))
         });
         let (node, journal) = (fake.node(), Journal { id: "1-maintenance".into(), ..Journal::default() });
-        start_unit(&node, &journal, None::<()>, &Origin::detect(&node), Duration::ZERO, Duration::ZERO).unwrap();
+        start_unit(&node, &journal, None::<()>, &Origin::detect(&node), Duration::ZERO, Duration::ZERO)
+            .unwrap();
         let calls = fake.calls();
         assert!(calls.iter().any(|line| line.contains(" --property=UMask=0022 ")), "{calls:?}");
     }

@@ -7,7 +7,7 @@ use std::time::{Duration, UNIX_EPOCH};
 use anyhow::{Context, bail};
 use formats::corosync_conf::ConfNode;
 use formats::join_lock::JoinLock;
-use host::https::{Purpose, Exchange, Fingerprint, HttpsError, Reply, Request, percent_encode};
+use host::https::{Exchange, Fingerprint, HttpsError, Purpose, Reply, Request, percent_encode};
 use host::{Deadline, Node, Progress};
 use secrecy::{ExposeSecret, SecretString};
 use serde::Deserialize;
@@ -90,7 +90,8 @@ impl<'a> Peer<'a> {
             form: Some(form),
             ..Request::default()
         };
-        let exchange = Exchange { address, purpose: Purpose::Request { pin, request }, timeout: REQUEST_TIMEOUT };
+        let exchange =
+            Exchange { address, purpose: Purpose::Request { pin, request }, timeout: REQUEST_TIMEOUT };
         let reply = retry(
             node,
             || node.https(&exchange),
@@ -188,7 +189,8 @@ impl<'a> Peer<'a> {
             nodes: nodes.iter().map(conf_node).collect(),
             online,
             has_pending_node: join_info_error.is_some(),
-            node_without_certificate: join_info_error.and_then(|join_info_error| parse_node_without_certificate(&join_info_error.to_string())),
+            node_without_certificate: join_info_error
+                .and_then(|join_info_error| parse_node_without_certificate(&join_info_error.to_string())),
             has_qdevice: device.as_object().is_some_and(|device| !device.is_empty()),
             is_ha_active,
             // The locks are read last, so that a join that changed any of the values above still holds its lock.
@@ -225,7 +227,8 @@ impl<'a> Peer<'a> {
     }
 
     fn get(&self, path: &str) -> anyhow::Result<Value> {
-        let reply = retry(self.node, || self.get_reply(path), |reply| reply.as_ref().is_ok_and(is_server_error))?;
+        let reply =
+            retry(self.node, || self.get_reply(path), |reply| reply.as_ref().is_ok_and(is_server_error))?;
         response_data(&reply, path, self.address)
     }
 
@@ -233,12 +236,13 @@ impl<'a> Peer<'a> {
     /// changing.
     fn get_reply(&self, path: &str) -> anyhow::Result<Reply> {
         let deadline = Deadline::after(self.node, RETRY_TIMEOUT);
-        let reply =
-            deadline.wait(self.node, "the peer to respond", RETRY_INTERVAL, || match self.send("GET", path, None) {
+        let reply = deadline.wait(self.node, "the peer to respond", RETRY_INTERVAL, || {
+            match self.send("GET", path, None) {
                 Ok(reply) => Ok(Progress::Done(reply)),
                 Err(error @ HttpsError::CertificateMismatch { .. }) => Err(with_remedy(error, self.address)),
                 Err(error) => Ok(Progress::Pending(with_remedy(error, self.address).to_string())),
-            });
+            }
+        });
         // The error is flattened so that it is not mistaken for a timeout of the join, whose message would quote
         // corosync's log.
         reply.map_err(|error| anyhow::anyhow!("{error:#}"))
@@ -309,7 +313,11 @@ fn is_armed(entries: &[Value]) -> bool {
         let status_contains = |fragment: &str| status.contains(fragment);
         match status_contains("(maintenance mode,") && !status_contains("watchdog standby") {
             true => is_busy(&entry["node"]),
-            false => status_contains("watchdog active") || status_contains("(active,") || status_contains("(lost_agent_lock,"),
+            false => {
+                status_contains("watchdog active")
+                    || status_contains("(active,")
+                    || status_contains("(lost_agent_lock,")
+            }
         }
     })
 }
@@ -322,7 +330,9 @@ fn response_data(reply: &Reply, path: &str, address: SocketAddr) -> anyhow::Resu
     }
     let (code, reason) = reply.status.clone().unwrap_or_default();
     if code != 200 {
-        bail!("{address} returned {code} {reason:?} for {path}: see the pveproxy and pvedaemon journals on that node");
+        bail!(
+            "{address} returned {code} {reason:?} for {path}: see the pveproxy and pvedaemon journals on that node"
+        );
     }
     let envelope: Envelope = serde_json::from_str(&reply.body)
         .map_err(|_| anyhow::anyhow!("{address} returned invalid JSON for {path}"))?;

@@ -17,8 +17,12 @@ pub const ENTERPRISE_HOST: &str = "enterprise.proxmox.com";
 
 /// Returns the paths of all files from which apt reads sources.
 pub fn source_files(node: &Node) -> anyhow::Result<Vec<String>> {
-    let file_names = node.list(SOURCES_DIR)?.into_iter().filter(|name| apt_sources::is_source_file_name(name));
-    Ok([SOURCES_LIST.to_owned()].into_iter().chain(file_names.map(|name| format!("{SOURCES_DIR}/{name}"))).collect())
+    let file_names =
+        node.list(SOURCES_DIR)?.into_iter().filter(|name| apt_sources::is_source_file_name(name));
+    Ok([SOURCES_LIST.to_owned()]
+        .into_iter()
+        .chain(file_names.map(|name| format!("{SOURCES_DIR}/{name}")))
+        .collect())
 }
 
 /// Returns all enabled package sources.
@@ -26,7 +30,8 @@ pub fn sources(node: &Node) -> anyhow::Result<Vec<Source>> {
     let mut enabled_sources = Vec::new();
     for path in source_files(node)? {
         let text = node.read(&path)?.unwrap_or_default();
-        enabled_sources.extend(apt_sources::parse(&path, &text).into_iter().filter(|source| source.is_enabled));
+        enabled_sources
+            .extend(apt_sources::parse(&path, &text).into_iter().filter(|source| source.is_enabled));
     }
     Ok(enabled_sources)
 }

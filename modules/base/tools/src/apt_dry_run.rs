@@ -33,7 +33,8 @@ impl<'a> DryRun<'a> {
     /// Adds a source file. `path` is the location that the file would have on the node.
     pub fn add_source_file(&self, path: &str, text: &[u8]) -> anyhow::Result<()> {
         // The sources directory may contain a file that is also called sources.list.
-        let name = if path == apt::SOURCES_LIST { "0.main.list" } else { path.rsplit('/').next().unwrap_or(path) };
+        let name =
+            if path == apt::SOURCES_LIST { "0.main.list" } else { path.rsplit('/').next().unwrap_or(path) };
         // The file is private because a URI may contain a password.
         self.node.write(&format!("{DIR}/sources/{name}"), text, FileMode::Private).map(drop)
     }

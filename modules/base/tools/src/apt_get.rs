@@ -50,9 +50,18 @@ pub fn remove(node: &Node, names: &[String], timeout: Duration) -> anyhow::Resul
     if names.is_empty() {
         return Ok(());
     }
-    let args = NONINTERACTIVE_ENV.into_iter().chain(["dpkg", "--remove", "--"]).chain(names.iter().map(String::as_str));
-    let output = retry_while_locked(node, timeout, |remaining| Ok(node.run(&Cmd::new("env", args.clone(), remaining))?))?;
-    anyhow::ensure!(output.is_success(), "cannot remove the packages: {}", output.tail().replace('\n', " | "));
+    let args = NONINTERACTIVE_ENV
+        .into_iter()
+        .chain(["dpkg", "--remove", "--"])
+        .chain(names.iter().map(String::as_str));
+    let output = retry_while_locked(node, timeout, |remaining| {
+        Ok(node.run(&Cmd::new("env", args.clone(), remaining))?)
+    })?;
+    anyhow::ensure!(
+        output.is_success(),
+        "cannot remove the packages: {}",
+        output.tail().replace('\n', " | ")
+    );
     Ok(())
 }
 
@@ -84,11 +93,18 @@ fn lock_holder(node: &Node, output: &Output) -> anyhow::Result<Option<String>> {
     let Some(line) = output.stderr.lines().find(is_lock_error).filter(|_| !output.is_success()) else {
         return Ok(None);
     };
-    let suffixes = [" process ", " pid "].iter().filter_map(|marker| line.rsplit_once(marker)).map(|(_, rest)| rest);
-    let leading_number = |rest: &str| rest.split(|character: char| !character.is_ascii_digit()).next()?.parse::<u32>().ok();
-    let Some(pid) = suffixes.filter_map(leading_number).next() else { return Ok(Some(line.trim().to_owned())) };
+    let suffixes =
+        [" process ", " pid "].iter().filter_map(|marker| line.rsplit_once(marker)).map(|(_, rest)| rest);
+    let leading_number =
+        |rest: &str| rest.split(|character: char| !character.is_ascii_digit()).next()?.parse::<u32>().ok();
+    let Some(pid) = suffixes.filter_map(leading_number).next() else {
+        return Ok(Some(line.trim().to_owned()));
+    };
     let name = node.read(&format!("/proc/{pid}/comm"))?.unwrap_or_default();
-    Ok(Some(format!("{} (process {pid}) holds the locks", if name.is_empty() { "a program" } else { name.trim() })))
+    Ok(Some(format!(
+        "{} (process {pid}) holds the locks",
+        if name.is_empty() { "a program" } else { name.trim() }
+    )))
 }
 
 #[cfg(test)]

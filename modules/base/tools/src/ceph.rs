@@ -72,7 +72,10 @@ pub fn daemons_on(node: &Node, name: &str) -> anyhow::Result<Vec<String>> {
 /// servers that are down.
 pub fn all_daemons_on(node: &Node, name: &str) -> anyhow::Result<Vec<String>> {
     let daemons = daemons_on(node, name)?;
-    anyhow::ensure!(!daemons.iter().any(|entry| entry == UNKNOWN_OSDS), "Ceph does not respond: see \"ceph -s\"");
+    anyhow::ensure!(
+        !daemons.iter().any(|entry| entry == UNKNOWN_OSDS),
+        "Ceph does not respond: see \"ceph -s\""
+    );
     let mut stopped_daemons = daemons_in_conf(&node.pmxcfs().read(CONF)?.unwrap_or_default(), name);
     stopped_daemons.retain(|daemon| daemon.starts_with("mds."));
     let manager = format!("mgr.{name}");
@@ -228,9 +231,9 @@ pub fn bulk_restarts(node: &Node) -> anyhow::Result<Vec<String>> {
     let now = node.now().duration_since(UNIX_EPOCH)?.as_secs();
     let describe = |(key, text): (&String, &Value)| {
         let entry: Value = serde_json::from_str(text.as_str()?).ok()?;
-        let (_, lifetime) = BULK_RESTART_LIFETIMES
-            .iter()
-            .find(|(kind, _)| key.strip_prefix(BULK_RESTART_PREFIX).is_some_and(|rest| rest.starts_with(kind)))?;
+        let (_, lifetime) = BULK_RESTART_LIFETIMES.iter().find(|(kind, _)| {
+            key.strip_prefix(BULK_RESTART_PREFIX).is_some_and(|rest| rest.starts_with(kind))
+        })?;
         (now.saturating_sub(entry["timestamp"].as_u64()?) < *lifetime).then(|| {
             format!("Proxmox VE is restarting Ceph daemons: wait until it has finished or, if its task was killed, run \
                  \"ceph config-key rm {key}\"")
@@ -321,7 +324,11 @@ fn ceph_json(node: &Node, args: &[&str]) -> anyhow::Result<Value> {
 pub fn set_node_noout(node: &Node, name: &str, is_set: bool) -> anyhow::Result<()> {
     let verb = if is_set { "set-group" } else { "unset-group" };
     let output = ceph_output(node, &["osd", verb, "noout", name])?;
-    anyhow::ensure!(output.is_success(), "ceph osd {verb} did not succeed: {}", output.tail().replace('\n', " | "));
+    anyhow::ensure!(
+        output.is_success(),
+        "ceph osd {verb} did not succeed: {}",
+        output.tail().replace('\n', " | ")
+    );
     Ok(())
 }
 
@@ -334,7 +341,8 @@ fn ceph_output(node: &Node, args: &[&str]) -> anyhow::Result<host::Output> {
 /// have no quorum.
 pub fn command(args: &[&str], timeout: Duration) -> Cmd {
     let connect_timeout = timeout.saturating_sub(STARTUP_TIME).as_secs().max(1).to_string();
-    let args = ["--conf", CONF, "--connect-timeout", &connect_timeout].into_iter().chain(args.iter().copied());
+    let args =
+        ["--conf", CONF, "--connect-timeout", &connect_timeout].into_iter().chain(args.iter().copied());
     Cmd::new("ceph", args, timeout)
 }
 
@@ -443,7 +451,10 @@ mod tests {
         fake.write("/var/lib/ceph/mds/ceph-pve2/keyring", "");
         let mds = "ceph --conf /etc/pve/ceph.conf --connect-timeout 10 mds ok-to-stop pve2";
         fake.answer(mds, 16, "it is the last one");
-        assert_eq!(stop_blockers(&fake.node(), "pve2").unwrap(), ["5 PGs would be inactive", "it is the last one"]);
+        assert_eq!(
+            stop_blockers(&fake.node(), "pve2").unwrap(),
+            ["5 PGs would be inactive", "it is the last one"]
+        );
     }
 
     #[test]
@@ -474,7 +485,11 @@ mod tests {
             answers[format!("config-key dump {BULK_RESTART_PREFIX}")] =
                 serde_json::json!({format!("{BULK_RESTART_PREFIX}{key}"): entry});
             drop(answers);
-            assert_eq!(bulk_restarts(&fake.node()).unwrap().concat().contains(key), is_reported, "{key} {age}");
+            assert_eq!(
+                bulk_restarts(&fake.node()).unwrap().concat().contains(key),
+                is_reported,
+                "{key} {age}"
+            );
         }
     }
 

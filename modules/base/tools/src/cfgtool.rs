@@ -49,7 +49,9 @@ pub fn parse_status(text: &str) -> Option<LinkStatus> {
         } else if let Some(rest) = line.strip_prefix("nodeid").or_else(|| line.strip_prefix("node ")) {
             let local_id = status.as_ref()?.nodeid;
             let link = status.as_mut()?.links.last_mut()?;
-            if let Some(peer) = parse_peer(rest).filter(|peer| peer.nodeid != local_id && peer.status != "localhost") {
+            if let Some(peer) =
+                parse_peer(rest).filter(|peer| peer.nodeid != local_id && peer.status != "localhost")
+            {
                 link.peers.push(peer);
             }
         }
@@ -99,7 +101,10 @@ mod tests {
     #[test]
     fn parses_each_link_and_its_peers_without_the_local_node() {
         let single_node = status("05-single-node/cfgtool-s");
-        assert_eq!((single_node.nodeid, single_node.links[0].address.as_str(), peers(&single_node, 0)), (1, "10.88.0.11", vec![]));
+        assert_eq!(
+            (single_node.nodeid, single_node.links[0].address.as_str(), peers(&single_node, 0)),
+            (1, "10.88.0.11", vec![])
+        );
         let dual_link = status("30-dual-link/11-link1-of-pve3-down-pve3/cfgtool-s");
         assert_eq!((dual_link.nodeid, dual_link.links[1].address.as_str()), (7, "10.89.0.13"));
         assert_eq!(

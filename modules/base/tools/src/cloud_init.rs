@@ -139,7 +139,11 @@ mod tests {
         for text in
             ["manage_etc_hosts: false", "# manage_etc_hosts: true", "x:\n  manage_etc_hosts: true", ""]
         {
-            assert_eq!(managed_hosts_after(|fake| fake.write(CONFIG, format!("{text}\n{MODULES}"))), None, "{text}");
+            assert_eq!(
+                managed_hosts_after(|fake| fake.write(CONFIG, format!("{text}\n{MODULES}"))),
+                None,
+                "{text}"
+            );
         }
     }
 
@@ -150,9 +154,15 @@ mod tests {
         let enable = |path: &'static str| move |fake: &Fake| fake.write(path, "manage_etc_hosts: true\n");
         let disable = |path: &'static str| move |fake: &Fake| fake.write(path, "manage_etc_hosts: false\n");
         assert_eq!(managed_hosts_after(enable(first_drop_in)).unwrap().1, first_drop_in);
-        assert_eq!(managed_hosts_after(|fake| (enable(first_drop_in)(fake), disable(last_drop_in)(fake)).1), None);
+        assert_eq!(
+            managed_hosts_after(|fake| (enable(first_drop_in)(fake), disable(last_drop_in)(fake)).1),
+            None
+        );
         let user_data = "/var/lib/cloud/instance/cloud-config.txt";
-        assert_eq!(managed_hosts_after(|fake| (enable(user_data)(fake), disable(last_drop_in)(fake)).1).unwrap().1, user_data);
+        assert_eq!(
+            managed_hosts_after(|fake| (enable(user_data)(fake), disable(last_drop_in)(fake)).1).unwrap().1,
+            user_data
+        );
     }
 
     #[test]
@@ -163,7 +173,10 @@ mod tests {
             assert_eq!(managed_hosts_after(|fake| (enable(fake), fake.write(path, "")).1), None, "{path}");
         }
         let removed = "Package: cloud-init\nStatus: deinstall ok config-files\nVersion: 25.1.4-1\n";
-        assert_eq!(managed_hosts_after(|fake| (enable(fake), fake.write("/var/lib/dpkg/status", removed)).1), None);
+        assert_eq!(
+            managed_hosts_after(|fake| (enable(fake), fake.write("/var/lib/dpkg/status", removed)).1),
+            None
+        );
         let without_module = "manage_etc_hosts: true\ncloud_init_modules:\n  # - update_etc_hosts\n";
         assert_eq!(managed_hosts_after(|fake| fake.write(CONFIG, without_module)), None);
     }
@@ -177,12 +190,18 @@ mod tests {
             let config = read(&fake.node()).unwrap().unwrap();
             new_hostname(&fake.node(), &config, "pve1").unwrap().map(|setting| setting.value)
         };
-        assert_eq!(next_hostname("preserve_hostname: false\nhostname: debian", ""), Some("debian".to_owned()));
+        assert_eq!(
+            next_hostname("preserve_hostname: false\nhostname: debian", ""),
+            Some("debian".to_owned())
+        );
         assert_eq!(
             next_hostname("fqdn: debian.example.org", "{\"hostname\": \"old\"}"),
             Some("debian.example.org".to_owned())
         );
-        assert_eq!(next_hostname("hostname: debian", "{\"hostname\": \"debian\", \"fqdn\": \"debian\"}"), None);
+        assert_eq!(
+            next_hostname("hostname: debian", "{\"hostname\": \"debian\", \"fqdn\": \"debian\"}"),
+            None
+        );
         assert_eq!(next_hostname("preserve_hostname: true\nhostname: debian", ""), None);
         assert_eq!(next_hostname("hostname: pve1.example.org", ""), None);
         assert_eq!(next_hostname("preserve_hostname: false", ""), None);

@@ -50,8 +50,10 @@ fn last_change(log: &str, members: &[u32]) -> Option<Duration> {
     });
     let changes: Vec<_> = CHANGE.captures_iter(log).collect();
     let logged_members = changes.iter().rev().find_map(|change| change.name("members"))?;
-    let logged_members: Vec<u32> = logged_members.as_str().split_whitespace().filter_map(|id| id.parse().ok()).collect();
-    let has_same_members = logged_members.len() == members.len() && logged_members.iter().all(|id| members.contains(id));
+    let logged_members: Vec<u32> =
+        logged_members.as_str().split_whitespace().filter_map(|id| id.parse().ok()).collect();
+    let has_same_members =
+        logged_members.len() == members.len() && logged_members.iter().all(|id| members.contains(id));
     let last = changes.last().filter(|_| has_same_members)?;
     Duration::try_from_secs_f64(last[1].parse().ok()?).ok()
 }
@@ -94,12 +96,17 @@ mod tests {
     fn journal_from(start_time: u64) -> String {
         let text = golden::stdout("30-dual-link/05c-pve2-state");
         let lines = text.lines().filter(|line| line.starts_with("  [")).enumerate();
-        lines.map(|(change_time, line)| format!("{}.250000 pve2 corosync[614]: {line}\n", start_time + change_time as u64)).collect()
+        lines
+            .map(|(change_time, line)| {
+                format!("{}.250000 pve2 corosync[614]: {line}\n", start_time + change_time as u64)
+            })
+            .collect()
     }
 
     #[test]
     fn last_change_covers_both_members_and_links() {
-        let change_time = |log: &str, members: &[u32]| last_change(log, members).map(|time| time.as_secs_f64());
+        let change_time =
+            |log: &str, members: &[u32]| last_change(log, members).map(|time| time.as_secs_f64());
         let log = journal_from(1_796_000_000);
         assert_eq!(change_time(&log, &[2, 1]), Some(1_796_000_013.25), "{log}");
         assert_eq!(change_time(&log, &[1, 2, 3]), None);

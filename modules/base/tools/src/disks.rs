@@ -224,7 +224,9 @@ fn active_use(node: &Node, disk: &Disk) -> anyhow::Result<Option<String>> {
     }
     let storages = node.pmxcfs().read("/etc/pve/storage.cfg")?.unwrap_or_default();
     let mut storage_groups = storages.lines().filter_map(|line| line.trim().strip_prefix("vgname "));
-    if let Some(group) = storage_groups.find(|group| groups.iter().any(|used_group| used_group == group.trim())) {
+    if let Some(group) =
+        storage_groups.find(|group| groups.iter().any(|used_group| used_group == group.trim()))
+    {
         return Ok(Some(format!("it holds a Proxmox VE storage, in volume group {}", group.trim())));
     }
     let opened = OpenOptions::new().read(true).custom_flags(libc::O_EXCL).open(node.path(&disk.device));
@@ -263,7 +265,8 @@ fn guest_devices(node: &Node, own_name: &str) -> anyhow::Result<Vec<(String, Str
             let directory = format!("/etc/pve/nodes/{host}/{}", kind.directory());
             for file in node.pmxcfs().list(&directory)? {
                 let text = node.pmxcfs().read(&format!("{directory}/{file}"))?.unwrap_or_default();
-                let tokens = text.split(|character: char| character.is_whitespace() || [',', '='].contains(&character));
+                let tokens = text
+                    .split(|character: char| character.is_whitespace() || [',', '='].contains(&character));
                 let devices = tokens.filter(|token| token.starts_with("/dev/"));
                 for device in devices.filter(|device| host == own_name || device.starts_with(NAME_DIRS[0])) {
                     if let Some(device) = node.canonicalize(device) {

@@ -111,14 +111,19 @@ fn other_partitions(node: &Node) -> anyhow::Result<Vec<Device>> {
 /// Finds the copies of GRUB on the partition at `mount_point`.
 fn loaders_in(node: &Node, mount_point: &str, current_images: &[Vec<u8>]) -> anyhow::Result<Vec<Loader>> {
     let mut grub_copies = Vec::new();
-    let directories = node.list(&format!("{mount_point}/EFI"))?.into_iter().map(|name| format!("{mount_point}/EFI/{name}"));
+    let directories =
+        node.list(&format!("{mount_point}/EFI"))?.into_iter().map(|name| format!("{mount_point}/EFI/{name}"));
     for directory in directories.filter(|directory| node.path(directory).is_dir()) {
         let is_boot_file = |name: &String| ["grubx64.efi", "bootx64.efi"].contains(&&*name.to_lowercase());
         for name in node.list(&directory)?.into_iter().filter(is_boot_file) {
             let location = format!("{directory}/{name}");
             let image = node.read_bytes(&location)?.unwrap_or_default();
             if image.windows(GRUB_SYMBOL.len()).any(|bytes| bytes == GRUB_SYMBOL) {
-                grub_copies.push(Loader { location, is_on_primary: mount_point == PRIMARY_MOUNT, is_current: current_images.contains(&image) });
+                grub_copies.push(Loader {
+                    location,
+                    is_on_primary: mount_point == PRIMARY_MOUNT,
+                    is_current: current_images.contains(&image),
+                });
             }
         }
     }

@@ -73,7 +73,8 @@ pub fn set_default_kernel(node: &Node, version: Option<&str>) -> anyhow::Result<
 pub fn boot_once(node: &Node, version: &str, known_good: &str) -> anyhow::Result<()> {
     let mut variables = vec![format!("next_entry={}", required_entry(node, version)?)];
     variables.extend(
-        entry_position(&node.read(MENU)?.unwrap_or_default(), known_good).map(|number| format!("fallback={number}")),
+        entry_position(&node.read(MENU)?.unwrap_or_default(), known_good)
+            .map(|number| format!("fallback={number}")),
     );
     edit_env(node, "set", variables)
 }
@@ -81,7 +82,8 @@ pub fn boot_once(node: &Node, version: &str, known_good: &str) -> anyhow::Result
 /// Returns the position of a kernel's entry in the top-level menu. `fallback` does not accept an ID
 /// (`grub-core/normal/menu.c`).
 fn entry_position(menu: &str, version: &str) -> Option<usize> {
-    let mut top_level_entries = menu.lines().filter(|line| line.starts_with("menuentry ") || line.starts_with("submenu "));
+    let mut top_level_entries =
+        menu.lines().filter(|line| line.starts_with("menuentry ") || line.starts_with("submenu "));
     top_level_entries.position(|line| line.contains(&format!("'gnulinux-{version}-advanced-")))
 }
 
@@ -120,14 +122,15 @@ pub fn install_device_problem(node: &Node) -> anyhow::Result<Option<String>> {
     let Ok(output) = node.run(&Cmd::new("debconf-show", ["grub-pc"], TIMEOUT)) else { return Ok(None) };
     let value = |key: &str| output.stdout.lines().find_map(|line| Some(line.split_once(key)?.1.trim()));
     let Some(disks) = value("grub-pc/install_devices:") else { return Ok(None) };
-    let reason = match disks.split([',', ' ']).find(|disk| !disk.is_empty() && node.canonicalize(disk).is_none()) {
-        _ if value("grub-pc/cloud_style_installation:") == Some("true") => return Ok(None),
-        Some(disk) => format!("{disk} no longer exists"),
-        None if disks.is_empty() && value("grub-pc/install_devices_empty:") != Some("true") => {
-            "none is selected".to_owned()
-        }
-        None => return Ok(None),
-    };
+    let reason =
+        match disks.split([',', ' ']).find(|disk| !disk.is_empty() && node.canonicalize(disk).is_none()) {
+            _ if value("grub-pc/cloud_style_installation:") == Some("true") => return Ok(None),
+            Some(disk) => format!("{disk} no longer exists"),
+            None if disks.is_empty() && value("grub-pc/install_devices_empty:") != Some("true") => {
+                "none is selected".to_owned()
+            }
+            None => return Ok(None),
+        };
     Ok(Some(format!(
         "the grub-pc package does not know the disks to install GRUB on ({reason}), so updating it would fail"
     )))
@@ -163,6 +166,9 @@ mod tests {
         );
         assert_eq!(find_entry(&menu, "6.1.0-40-amd64").unwrap(), "gnulinux-6.1.0-40-amd64-advanced-U");
         assert_eq!(find_entry(&menu, "6.17.2"), None);
-        assert_eq!([entry_position(&menu, "6.1.0-40-amd64"), entry_position(&menu, "6.17.2-1-pve")], [Some(2), None]);
+        assert_eq!(
+            [entry_position(&menu, "6.1.0-40-amd64"), entry_position(&menu, "6.17.2-1-pve")],
+            [Some(2), None]
+        );
     }
 }

@@ -63,7 +63,8 @@ impl Kind {
 
 /// Reads the configuration of a guest on the node `owner`.
 pub fn config(node: &Node, owner: &str, kind: Kind, vmid: u32) -> anyhow::Result<GuestConfig> {
-    let bytes = node.pmxcfs().read_bytes(&format!("/etc/pve/nodes/{owner}/{}/{vmid}.conf", kind.directory()))?;
+    let bytes =
+        node.pmxcfs().read_bytes(&format!("/etc/pve/nodes/{owner}/{}/{vmid}.conf", kind.directory()))?;
     Ok(guest_config::parse(&String::from_utf8_lossy(&bytes.unwrap_or_default())))
 }
 
@@ -94,19 +95,27 @@ pub fn disable_on_boot(node: &Node, kind: Kind, vmid: u32) -> anyhow::Result<()>
 /// list` queries QEMU only with `--full`.
 pub fn paused(node: &Node, timeout: Duration) -> anyhow::Result<Vec<u32>> {
     let list = node.run_ok(&Cmd::new("qm", ["list", "--full"], timeout))?.stdout;
-    Ok(states(Kind::Qemu, &list).filter(|(_, state)| PAUSED_STATES.contains(state)).map(|(vmid, _)| vmid).collect())
+    Ok(states(Kind::Qemu, &list)
+        .filter(|(_, state)| PAUSED_STATES.contains(state))
+        .map(|(vmid, _)| vmid)
+        .collect())
 }
 
 /// Returns the IDs of the guests of one type that are running or paused on this node.
 pub fn running(node: &Node, kind: Kind, timeout: Duration) -> anyhow::Result<Vec<u32>> {
     let list = Cmd::new(kind.program(), ["list"], timeout);
-    Deadline::after(node, LIST_RETRY_TIMEOUT).wait(node, &format!("\"{} list\"", kind.program()), POLL_INTERVAL, || {
-        let output = node.run(&list)?;
-        Ok(match output.is_success() {
-            true => Progress::Done(parse_running(kind, &output.stdout)),
-            false => Progress::Pending(output.tail()),
-        })
-    })
+    Deadline::after(node, LIST_RETRY_TIMEOUT).wait(
+        node,
+        &format!("\"{} list\"", kind.program()),
+        POLL_INTERVAL,
+        || {
+            let output = node.run(&list)?;
+            Ok(match output.is_success() {
+                true => Progress::Done(parse_running(kind, &output.stdout)),
+                false => Progress::Pending(output.tail()),
+            })
+        },
+    )
 }
 
 /// Parses the ID and state of each guest. In `pct list`, the state is the second column. In `qm list`, it is the fourth
@@ -148,7 +157,8 @@ pub struct MigrationOptions {
 /// Whether both this node and another member can migrate the connection tracking state.
 pub fn can_migrate_connections_to(node: &Node, name: &str) -> anyhow::Result<bool> {
     Ok(node.exists(CONNTRACK_HELPER)
-        && super::member_ssh::run(node, name, &["test", "-f", CONNTRACK_HELPER], COMMAND_TIMEOUT)?.is_success())
+        && super::member_ssh::run(node, name, &["test", "-f", CONNTRACK_HELPER], COMMAND_TIMEOUT)?
+            .is_success())
 }
 
 /// Migrates a running guest to another node. A virtual machine is migrated live; a container is restarted on the
@@ -170,14 +180,17 @@ pub fn migrate(
         args.extend(options.local_disks.then_some("--with-local-disks"));
         args.extend(options.connections.then_some("--with-conntrack-state"));
     }
-    Ok(node.run(&Cmd::new(kind.program(), args, idle_timeout).with_idle_timeout().grace(MIGRATION_CLEANUP_TIMEOUT))?)
+    Ok(node.run(
+        &Cmd::new(kind.program(), args, idle_timeout).with_idle_timeout().grace(MIGRATION_CLEANUP_TIMEOUT),
+    )?)
 }
 
 /// Returns the state of a guest on another member: `stopped`, `running` or another QEMU state.
 pub fn state_on(node: &Node, name: &str, kind: Kind, vmid: u32) -> anyhow::Result<String> {
     let output = run_on(node, name, kind, &["status", &vmid.to_string()], COMMAND_TIMEOUT)?;
     let state = output.stdout.lines().find_map(|line| line.strip_prefix("status: "));
-    let state = state.with_context(|| format!("{name} did not report whether the guest is running: {}", output.tail()))?;
+    let state = state
+        .with_context(|| format!("{name} did not report whether the guest is running: {}", output.tail()))?;
     Ok(state.trim().to_owned())
 }
 
@@ -215,10 +228,14 @@ pub fn shut_down(node: &Node, kind: Kind, vmid: u32, timeout: Duration) -> anyho
 pub fn shut_down_locked(node: &Node, kind: Kind, vmid: u32, timeout: Duration) -> anyhow::Result<Output> {
     let (vmid, seconds) = (vmid.to_string(), timeout.as_secs().max(1).to_string());
     let cmd = match kind {
-        Kind::Qemu => {
-            Cmd::new("qm", ["shutdown", &vmid, "--timeout", &seconds, "--skiplock", "1"], timeout + COMMAND_TIMEOUT)
+        Kind::Qemu => Cmd::new(
+            "qm",
+            ["shutdown", &vmid, "--timeout", &seconds, "--skiplock", "1"],
+            timeout + COMMAND_TIMEOUT,
+        ),
+        Kind::Lxc => {
+            Cmd::new("lxc-stop", ["-n", &vmid, "--nokill", "--timeout", &seconds], timeout + COMMAND_TIMEOUT)
         }
-        Kind::Lxc => Cmd::new("lxc-stop", ["-n", &vmid, "--nokill", "--timeout", &seconds], timeout + COMMAND_TIMEOUT),
     };
     Ok(node.run(&cmd)?)
 }

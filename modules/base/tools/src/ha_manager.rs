@@ -42,8 +42,10 @@ impl Status {
     /// excluded, because they will not move.
     pub fn active_on(&self, node: &str) -> Vec<String> {
         let inactive = ["stopped", "disabled", "ignored", "error"];
-        let active =
-            self.services.iter().filter(|(_, (location, state))| location == node && !inactive.contains(&state.as_str()));
+        let active = self
+            .services
+            .iter()
+            .filter(|(_, (location, state))| location == node && !inactive.contains(&state.as_str()));
         active.map(|(sid, (_, state))| format!("{sid} ({state})")).collect()
     }
 
@@ -69,8 +71,9 @@ impl Status {
     }
 
     fn in_transition_where(&self, is_selected: impl Fn(&str) -> bool) -> Vec<String> {
-        let moving =
-            self.services.iter().filter(|(_, (location, state))| is_selected(location) && TRANSITIONAL_STATES.contains(&state.as_str()));
+        let moving = self.services.iter().filter(|(_, (location, state))| {
+            is_selected(location) && TRANSITIONAL_STATES.contains(&state.as_str())
+        });
         moving.map(|(sid, (location, state))| format!("{sid} ({location}, {state})")).collect()
     }
 }
@@ -140,9 +143,15 @@ mod tests {
 
     #[test]
     fn parses_every_state_of_the_ha_manager() {
-        assert!(captured_status("09-disarm/status-12s").is_disarmed && !captured_status("03-resources/status").is_disarmed);
+        assert!(
+            captured_status("09-disarm/status-12s").is_disarmed
+                && !captured_status("03-resources/status").is_disarmed
+        );
         assert!(!captured_status("08-no-quorum/status").is_quorate);
         assert_eq!(captured_status("07-one-node-down/status").nodes["pve3"], "old timestamp - dead?");
-        assert_eq!(captured_status("02-cluster/status-empty"), Status { is_quorate: true, ..Status::default() });
+        assert_eq!(
+            captured_status("02-cluster/status-empty"),
+            Status { is_quorate: true, ..Status::default() }
+        );
     }
 }

@@ -2,13 +2,11 @@
 
 pub mod api;
 pub mod apt;
-pub mod apt_get;
 pub mod apt_dry_run;
+pub mod apt_get;
 pub mod calendar;
-pub mod nic_names;
 pub mod ceph;
 pub mod cfgtool;
-pub mod upgrade_checklist;
 pub mod cloud_init;
 pub mod cmapctl;
 pub mod corosync_log;
@@ -25,6 +23,7 @@ pub mod member_ssh;
 pub mod mounts;
 pub mod names;
 pub mod network;
+pub mod nic_names;
 pub mod packages;
 pub mod packet_filter;
 pub mod pmxcfs;
@@ -42,3 +41,4 @@ pub mod sshd;
 pub mod systemd_boot;
 pub mod tasks;
 pub mod time_sync;
+pub mod upgrade_checklist;

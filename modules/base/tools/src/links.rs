@@ -100,7 +100,9 @@ pub fn links(node: &Node) -> anyhow::Result<Vec<Link>> {
 pub fn routes(node: &Node) -> anyhow::Result<Vec<Route>> {
     let mut main_routes = Vec::new();
     for (family, default_destination) in [("-4", "0.0.0.0/0"), ("-6", "::/0")] {
-        main_routes.extend(ip(node, &[family, "route"])?.iter().filter_map(|entry| parse_route(entry, default_destination)));
+        main_routes.extend(
+            ip(node, &[family, "route"])?.iter().filter_map(|entry| parse_route(entry, default_destination)),
+        );
     }
     Ok(main_routes)
 }
@@ -110,8 +112,11 @@ pub fn advanced_routing(node: &Node) -> anyhow::Result<Vec<AdvancedRouting>> {
     let mut routing_entries = Vec::new();
     for family in ["-4", "-6"] {
         // The query fails if the kernel does not support rules or this address family.
-        routing_entries.extend(ip(node, &[family, "rule"]).unwrap_or_default().iter().filter_map(parse_advanced_rule));
-        routing_entries.extend(ip(node, &[family, "route", "show", "table", "all"])?.iter().filter_map(parse_advanced_route));
+        routing_entries
+            .extend(ip(node, &[family, "rule"]).unwrap_or_default().iter().filter_map(parse_advanced_rule));
+        routing_entries.extend(
+            ip(node, &[family, "route", "show", "table", "all"])?.iter().filter_map(parse_advanced_route),
+        );
     }
     Ok(routing_entries)
 }
@@ -151,8 +156,9 @@ fn parse_link(entry: &Value) -> Option<Link> {
             && addr_info["temporary"] != true
             && addr_info["label"] != keepalived::LABEL
     };
-    let address =
-        |addr_info: &Value| IpNet::new(parse_value(&addr_info["local"])?, addr_info["prefixlen"].as_u64()?.try_into().ok()?).ok();
+    let address = |addr_info: &Value| {
+        IpNet::new(parse_value(&addr_info["local"])?, addr_info["prefixlen"].as_u64()?.try_into().ok()?).ok()
+    };
     let stable = || items(&entry["addr_info"]).filter(is_stable);
     Some(Link {
         name,
@@ -177,7 +183,9 @@ fn parse_route(entry: &Value, default_destination: &str) -> Option<Route> {
     if entry["protocol"] == "kernel" && entry["gateway"].is_null() || entry["type"].is_string() {
         return None;
     }
-    let destination = entry["dst"].as_str().map(|destination| if destination == "default" { default_destination } else { destination })?;
+    let destination = entry["dst"]
+        .as_str()
+        .map(|destination| if destination == "default" { default_destination } else { destination })?;
     let destination = destination.parse().or_else(|_| destination.parse::<IpAddr>().map(IpNet::from)).ok()?;
     let hop = items(&entry["nexthops"]).next().unwrap_or(entry);
     Some(Route {

@@ -239,7 +239,10 @@ mod tests {
     fn lrm_without_a_heartbeat_for_two_minutes_holds_no_watchdog() {
         assert!(is_armed_with(&lrm("active", NOW - 119), ""));
         assert!(!is_armed_with(&lrm("active", NOW - 120), ""));
-        assert!(is_armed_with(&lrm("active", NOW + 3600), ""), "a timestamp in the future must count as recent");
+        assert!(
+            is_armed_with(&lrm("active", NOW + 3600), ""),
+            "a timestamp in the future must count as recent"
+        );
         assert!(is_armed_with(r#"{"state":"active"}"#, ""), "a missing timestamp must count as recent");
     }
 }

@@ -35,7 +35,8 @@ pub fn ceph_mounts(node: &Node, fsid: &str, monitors: &[String]) -> anyhow::Resu
     let is_this_cluster = |source: &str| {
         let hosts = source.split_once(":/").map_or(source, |(hosts, _)| hosts);
         let mut hosts = hosts.split(',').filter_map(monitor_address);
-        source.contains(fsid) || hosts.any(|host| cluster_monitors.iter().any(|monitor|addresses_equal(monitor, &host)))
+        source.contains(fsid)
+            || hosts.any(|host| cluster_monitors.iter().any(|monitor| addresses_equal(monitor, &host)))
     };
     let mounts = text.lines().map(|line| line.split(' ').collect::<Vec<_>>());
     let matching = mounts.filter(|fields| {
@@ -54,7 +55,8 @@ pub fn unmount<'p>(node: &Node, paths: impl Iterator<Item = &'p str>) -> Vec<&'p
     // pvestatd mounts the storages that were configured when its current cycle began, so it is restarted first.
     let _ = services::systemctl(node, &["try-restart", "pvestatd"], COMMAND_TIMEOUT);
     let umount = |args: &[&str]| {
-        node.run(&Cmd::new("umount", args.iter().copied(), UNMOUNT_TIMEOUT)).is_ok_and(|output| output.is_success())
+        node.run(&Cmd::new("umount", args.iter().copied(), UNMOUNT_TIMEOUT))
+            .is_ok_and(|output| output.is_success())
     };
     let is_busy = |path: &&str| {
         let is_busy = !umount(&[path]);

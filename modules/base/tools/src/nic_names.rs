@@ -35,9 +35,9 @@ pub fn inspect(node: &Node) -> anyhow::Result<UnpinnedNics> {
         if let Some(file) = link_file(node, name)? {
             // The file may also match other NICs, so adding a drop-in that sets the name is not safe.
             if nic.is_up && !assigns_name(node, &file, name)? {
-                nics
-                    .problems
-                    .push(format!("{name} is configured by {file}, which must have Name={name} and no NamePolicy"));
+                nics.problems.push(format!(
+                    "{name} is configured by {file}, which must have Name={name} and no NamePolicy"
+                ));
             }
             continue;
         }
@@ -51,7 +51,10 @@ pub fn inspect(node: &Node) -> anyhow::Result<UnpinnedNics> {
                 "is named by the kernel, in the order in which it detects the NICs"
             }
             () if is_random => "gets a different MAC address at each boot",
-            () if all_nics.iter().any(|other| other.name != *name && other.permanent_mac == nic.permanent_mac) => {
+            () if all_nics
+                .iter()
+                .any(|other| other.name != *name && other.permanent_mac == nic.permanent_mac) =>
+            {
                 "shares its MAC address with another NIC"
             }
             () => {
@@ -90,7 +93,8 @@ fn link_file(node: &Node, name: &str) -> anyhow::Result<Option<String>> {
         node.read(&format!("/run/udev/data/n{}", attribute(node, name, "ifindex")?))?.unwrap_or_default();
     let applied = entry.lines().find_map(|line| line.strip_prefix("E:ID_NET_LINK_FILE="));
     // Only the file name is used, because the initramfs keeps all link files in one directory.
-    let file_name = applied.and_then(|path| path.rsplit('/').next()).filter(|file_name| *file_name != DEFAULT_LINK_FILE);
+    let file_name =
+        applied.and_then(|path| path.rsplit('/').next()).filter(|file_name| *file_name != DEFAULT_LINK_FILE);
     Ok(file_name.and_then(|file_name| {
         LINK_DIRS.iter().map(|directory| format!("{directory}/{file_name}")).find(|path| node.exists(path))
     }))

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use formats::facts::PveVersion;
-use formats::package::{InstalledPackage, InstallState, PackageSpec};
+use formats::package::{InstallState, InstalledPackage, PackageSpec};
 use host::{Cmd, Node};
 
 /// The supported major versions of Proxmox VE. Version 9 is tested; 7 and 8 are supported on a best-effort basis.
@@ -20,7 +20,10 @@ pub fn versions(node: &Node, names: &[&str]) -> anyhow::Result<BTreeMap<String, 
 
 /// Returns the names of all installed packages.
 pub fn installed_names(node: &Node) -> anyhow::Result<Vec<String>> {
-    Ok(installed(&node.read(DPKG_STATUS)?.unwrap_or_default()).iter().map(|package| package.name.to_owned()).collect())
+    Ok(installed(&node.read(DPKG_STATUS)?.unwrap_or_default())
+        .iter()
+        .map(|package| package.name.to_owned())
+        .collect())
 }
 
 /// Returns the requested packages that are not installed. They are specified in apt-get's syntax.
@@ -96,7 +99,8 @@ pub fn pve_version(node: &Node) -> anyhow::Result<Option<PveVersion>> {
 /// being upgraded.
 pub fn pve_version_of_member(node: &Node) -> anyhow::Result<Option<PveVersion>> {
     let Some(manager) = unpacked_version(node, "pve-manager")? else { return Ok(None) };
-    let (pve_cluster, corosync) = (unpacked_version(node, "pve-cluster")?, unpacked_version(node, "corosync")?);
+    let (pve_cluster, corosync) =
+        (unpacked_version(node, "pve-cluster")?, unpacked_version(node, "corosync")?);
     Ok(Some(PveVersion { major: major(&manager).unwrap_or(0), manager, pve_cluster, corosync }))
 }
 
@@ -104,7 +108,8 @@ pub fn pve_version_of_member(node: &Node) -> anyhow::Result<Option<PveVersion>> 
 /// absent or only its configuration files remain.
 pub fn unpacked_version(node: &Node, name: &str) -> anyhow::Result<Option<String>> {
     let status = node.read(DPKG_STATUS)?.unwrap_or_default();
-    let is_match = |paragraph: &&str| paragraph.lines().any(|line| line.strip_prefix("Package: ") == Some(name));
+    let is_match =
+        |paragraph: &&str| paragraph.lines().any(|line| line.strip_prefix("Package: ") == Some(name));
     let paragraph = status.split("\n\n").find(is_match);
     let field = |key: &str| paragraph?.lines().find_map(|line| line.strip_prefix(key));
     let is_absent = |status: &&str| status.ends_with("config-files") || status.ends_with("not-installed");
@@ -156,7 +161,8 @@ pub fn major(version: &str) -> Option<u32> {
 /// that.
 pub fn token_coefficient(version: Option<&PveVersion>) -> Option<u32> {
     let cluster_version = version.and_then(|version| version.pve_cluster.as_deref()).unwrap_or("9.1.0");
-    let mut numbers = cluster_version.split(['.', '-', '~', '+']).map(|component| component.parse().unwrap_or(0));
+    let mut numbers =
+        cluster_version.split(['.', '-', '~', '+']).map(|component| component.parse().unwrap_or(0));
     let version: (u32, u32) = (numbers.next().unwrap_or(0), numbers.next().unwrap_or(0));
     (version >= (9, 1)).then_some(125)
 }

@@ -32,9 +32,10 @@ pub fn members(node: &Node) -> anyhow::Result<Members> {
     if let Some(members) = read_members()? {
         return Ok(members);
     }
-    let result = Deadline::after(node, CONNECT_TIMEOUT).wait(node, "the member list", CONNECT_TIMEOUT / 10, || {
-        Ok(read_members()?.map_or(Progress::Pending(String::new()), Progress::Done))
-    });
+    let result =
+        Deadline::after(node, CONNECT_TIMEOUT).wait(node, "the member list", CONNECT_TIMEOUT / 10, || {
+            Ok(read_members()?.map_or(Progress::Pending(String::new()), Progress::Done))
+        });
     result.map_err(|error| if error.is::<Expired>() { Unavailable::NotConnected.into() } else { error })
 }
 

@@ -122,7 +122,9 @@ fn replace_lines(lines: &[&str], marker: &str, marked_indices: &[usize], desired
         }
         match rules_end {
             None => edited.push_str("\n[RULES]\n\n"),
-            Some(rules_end) if marked_indices.is_empty() && lines[rules_end - 1].trim().starts_with('[') => edited.push('\n'),
+            Some(rules_end) if marked_indices.is_empty() && lines[rules_end - 1].trim().starts_with('[') => {
+                edited.push('\n')
+            }
             Some(_) => {}
         }
         desired.iter().for_each(|line| edited.extend([line, "\n"]));

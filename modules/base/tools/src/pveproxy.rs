@@ -94,7 +94,8 @@ fn entry_matches(entry: &str, address: IpAddr) -> bool {
     }
     let Some((base, prefix)) = entry.split_once('/') else { return ip(entry) == Some(address) };
     // Trailing zeros may be omitted: 10.88/16 means 10.88.0.0/16.
-    let missing_octets = if base.contains(':') { 0 } else { 3usize.saturating_sub(base.matches('.').count()) };
+    let missing_octets =
+        if base.contains(':') { 0 } else { 3usize.saturating_sub(base.matches('.').count()) };
     let network = format!("{base}{}/{prefix}", ".0".repeat(missing_octets)).parse::<Network>();
     network.is_ok_and(|network| network.contains(&address.to_string()))
 }
@@ -118,7 +119,11 @@ mod tests {
         ] {
             let lists = "ALLOW_FROM=\"10.0.0.1,10.0.0.4\"\nDENY_FROM=\"10.0.0.2,10.0.0.4\"\n";
             assert_eq!(allows(&format!("{lists}POLICY=\"deny\"\n"), address), with_deny_policy, "{address}");
-            assert_eq!(allows(&format!("{lists}POLICY=\"allow\"\n"), address), with_allow_policy, "{address}");
+            assert_eq!(
+                allows(&format!("{lists}POLICY=\"allow\"\n"), address),
+                with_allow_policy,
+                "{address}"
+            );
             assert_eq!(allows(lists, address), with_allow_policy, "{address}");
         }
         assert!(allows("", "10.0.0.1"));

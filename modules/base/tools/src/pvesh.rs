@@ -57,10 +57,12 @@ impl Change {
         let args = self.args.iter().map(String::as_str);
         let cmd = match &self.secret {
             None => Cmd::new("env", [LOCALE, "pvesh"].into_iter().chain(args), TIMEOUT),
-            Some((key, value)) => {
-                Cmd::new("env", [LOCALE, "perl", "-e", PVESH_WITH_STDIN, "--"].into_iter().chain(args), TIMEOUT)
-                    .stdin(format!("--{key}\0{}", value.expose_secret()).into())
-            }
+            Some((key, value)) => Cmd::new(
+                "env",
+                [LOCALE, "perl", "-e", PVESH_WITH_STDIN, "--"].into_iter().chain(args),
+                TIMEOUT,
+            )
+            .stdin(format!("--{key}\0{}", value.expose_secret()).into()),
         };
         let mut output = node.run(&cmd)?;
         for _ in 0..MAX_RETRIES {
@@ -88,7 +90,10 @@ pub fn apply(
         ensure!(!is_pending, "Proxmox VE failed to {description}: {}", reason(&output));
     }
     if let Some(pending) = plan()?.first() {
-        bail!("another user or process is changing the same settings, so it is still necessary to {}: run this again", pending.description);
+        bail!(
+            "another user or process is changing the same settings, so it is still necessary to {}: run this again",
+            pending.description
+        );
     }
     Ok(())
 }
@@ -100,8 +105,7 @@ pub fn get<T: DeserializeOwned>(node: &Node, path: &str, parameters: &[&str]) ->
     ensure!(output.is_success(), "{}", reason(&output));
     // A storage plugin may print other lines before the response.
     let response = output.stdout.lines().last().unwrap_or_default();
-    serde_json::from_str(response)
-        .with_context(|| format!("cannot parse the API response for {path}"))
+    serde_json::from_str(response).with_context(|| format!("cannot parse the API response for {path}"))
 }
 
 /// Returns the error message of a failed call, without the usage text that follows an invalid parameter.

@@ -109,9 +109,15 @@ mod tests {
         let three_nodes = status("12-three-nodes/pve3/quorumtool-s");
         let expected =
             Quorum { quorate: true, expected_votes: 3, total_votes: 3, quorum: 2, members: vec![1, 2, 3] };
-        assert_eq!((three_nodes.quorum, three_nodes.nodeid, three_nodes.ring_id.as_str()), (expected, 3, "1.d"));
+        assert_eq!(
+            (three_nodes.quorum, three_nodes.nodeid, three_nodes.ring_id.as_str()),
+            (expected, 3, "1.d")
+        );
         let one_node_down = status("14-one-down/quorumtool-s").quorum;
-        assert_eq!((one_node_down.quorate, one_node_down.total_votes, one_node_down.members), (true, 2, vec![1, 2]));
+        assert_eq!(
+            (one_node_down.quorate, one_node_down.total_votes, one_node_down.members),
+            (true, 2, vec![1, 2])
+        );
     }
 
     #[test]

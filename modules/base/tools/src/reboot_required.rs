@@ -73,7 +73,9 @@ fn outdated_services(node: &Node) -> anyhow::Result<BTreeSet<String>> {
     let is_process = |name: &String| name.bytes().all(|byte| byte.is_ascii_digit());
     for pid in node.list("/proc")?.into_iter().filter(is_process) {
         // The read fails if the process has exited in the meantime.
-        let read = |file_name: &str| node.read(&format!("/proc/{pid}/{file_name}")).ok().flatten().unwrap_or_default();
+        let read = |file_name: &str| {
+            node.read(&format!("/proc/{pid}/{file_name}")).ok().flatten().unwrap_or_default()
+        };
         if read("maps").lines().any(is_replaced) {
             services.extend(service(&read("cgroup")).filter(|name| !name.contains("getty")));
         }

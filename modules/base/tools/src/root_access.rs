@@ -88,7 +88,9 @@ impl KeyFiles {
                 // The comment may have a node's fully qualified name. Only this node's domain is stripped, because the
                 // same name in another domain is a different host.
                 let without_domain = domain.as_ref().and_then(|domain| comment.strip_suffix(domain.as_str()));
-                let comment = without_domain.filter(|without_domain| without_domain.starts_with("root@")).unwrap_or(comment);
+                let comment = without_domain
+                    .filter(|without_domain| without_domain.starts_with("root@"))
+                    .unwrap_or(comment);
                 Some(Entry { path: path.clone(), key: key.to_owned(), comment: comment.to_owned() })
             }));
         }
@@ -110,7 +112,8 @@ impl KeyFiles {
 
 /// Returns this node's domain from /etc/hosts, including the leading dot.
 fn own_domain(node: &Node) -> anyhow::Result<Option<String>> {
-    let (own_name, hosts) = (crate::names::own_name(node)?, node.read_bytes("/etc/hosts")?.unwrap_or_default());
+    let (own_name, hosts) =
+        (crate::names::own_name(node)?, node.read_bytes("/etc/hosts")?.unwrap_or_default());
     let hosts = String::from_utf8_lossy(&hosts);
     let mut fields =
         hosts.lines().flat_map(|line| line.split('#').next().unwrap_or_default().split_whitespace());

@@ -107,15 +107,20 @@ fn ensure_safe(node: &Node, config: &Value) -> anyhow::Result<()> {
         "{INTERFACES} lacks the line that sources /etc/network/interfaces.d/*"
     );
     let generated = Interfaces::parse(&node.read(GENERATED)?.unwrap_or_default())?;
-    for assigned in network::addresses(node, RELOAD_TIMEOUT)?.iter().filter(|assigned| !assigned.address.starts_with("fe80:")) {
+    for assigned in network::addresses(node, RELOAD_TIMEOUT)?
+        .iter()
+        .filter(|assigned| !assigned.address.starts_with("fe80:"))
+    {
         // A joining node may still be using an SDN network of its own.
         ensure!(
-            !generated.by_name.contains_key(&assigned.interface) || !config["vnets"]["ids"][&assigned.interface].is_null(),
+            !generated.by_name.contains_key(&assigned.interface)
+                || !config["vnets"]["ids"][&assigned.interface].is_null(),
             "a reload may remove {}, which has the address {} and is not a VNet of the cluster",
             assigned.interface,
             assigned.address
         );
-        let (Ok(address), Some(interface)) = (assigned.address.parse::<IpAddr>(), file.by_name.get(&assigned.interface))
+        let (Ok(address), Some(interface)) =
+            (assigned.address.parse::<IpAddr>(), file.by_name.get(&assigned.interface))
         else {
             continue;
         };

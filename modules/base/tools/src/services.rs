@@ -29,8 +29,9 @@ pub const MEMBER_UNITS: [&str; 5] = ["pve-cluster", "corosync", "pvedaemon", "pv
 /// Queries the state of units. Services are named without the `.service` suffix.
 pub fn query(node: &Node, units: &[&str], timeout: Duration) -> anyhow::Result<BTreeMap<String, Service>> {
     let has_suffix = |unit: &str| unit.ends_with(".timer") || unit.ends_with(".socket");
-    let names =
-        units.iter().map(|unit| if has_suffix(unit) { (*unit).to_owned() } else { format!("{unit}.service") });
+    let names = units
+        .iter()
+        .map(|unit| if has_suffix(unit) { (*unit).to_owned() } else { format!("{unit}.service") });
     let args =
         ["show", "--property=Id,ActiveState,UnitFileState"].into_iter().map(str::to_owned).chain(names);
     let output = node.run_ok(&Cmd::new("systemctl", args, timeout))?;

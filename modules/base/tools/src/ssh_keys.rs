@@ -66,8 +66,11 @@ fn keys_in(text: &str) -> anyhow::Result<Vec<String>> {
     const REMEDY: &str = "specify \"<algorithm> <base64>\", as in /etc/ssh/ssh_host_*_key.pub on the peer";
     ensure!(!text.contains("PRIVATE KEY"), "one of the host keys is a private key: {REMEDY}");
     let text = pasted_text::normalise_lines(text);
-    let tokens: Vec<&str> =
-        text.lines().filter(|line| !line.trim_start().starts_with('#')).flat_map(pasted_text::words).collect();
+    let tokens: Vec<&str> = text
+        .lines()
+        .filter(|line| !line.trim_start().starts_with('#'))
+        .flat_map(pasted_text::words)
+        .collect();
     for marker in ["@revoked", "@cert-authority"] {
         ensure!(!tokens.contains(&marker), "host key {:?} is marked {marker}: {REMEDY}", text.trim());
     }
@@ -76,13 +79,15 @@ fn keys_in(text: &str) -> anyhow::Result<Vec<String>> {
     while let Some(start) = (position..tokens.len()).find(|index| tokens[*index].starts_with("AAAA")) {
         let max_end = tokens.len().min(start + MAX_KEY_LINES);
         let end = (start + 1..=max_end).find(|end| is_complete(&tokens[start..*end].concat()));
-        let key = end.and_then(|end| parse(&format!("{} {}", tokens[start - 1], tokens[start..end].concat())));
+        let key =
+            end.and_then(|end| parse(&format!("{} {}", tokens[start - 1], tokens[start..end].concat())));
         let key =
             key.with_context(|| format!("host key {:?} is truncated or altered: {REMEDY}", text.trim()))?;
         keys.push(format!("{} {}", key.algorithm, key.key));
         position = end.unwrap_or(start) + 1;
     }
-    if keys.is_empty() && tokens.iter().any(|token| token.starts_with("SHA256:") || token.starts_with("MD5:")) {
+    if keys.is_empty() && tokens.iter().any(|token| token.starts_with("SHA256:") || token.starts_with("MD5:"))
+    {
         bail!("host key {:?} is the fingerprint of a key, not the key itself: {REMEDY}", text.trim());
     }
     ensure!(!keys.is_empty() || tokens.is_empty(), "host key {:?} is not a key: {REMEDY}", text.trim());

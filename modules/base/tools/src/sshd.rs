@@ -148,17 +148,21 @@ pub fn keep_keys_not_in(node: &Node, other_keys: &str) -> anyhow::Result<String>
 }
 
 fn keep_keys_except(node: &Node, other_keys: &str, excluded_keys: &[String]) -> anyhow::Result<String> {
-    let Some(settings) = local_settings(node)? else { return Ok("sshd is not installed on this node".to_owned()) };
+    let Some(settings) = local_settings(node)? else {
+        return Ok("sshd is not installed on this node".to_owned());
+    };
     let local_keys = node.read(OWN_KEYS)?.unwrap_or_default();
     let authorised = read_through_link(node, AUTHORIZED_KEYS)?;
     let node_key = node.read("/root/.ssh/id_rsa.pub")?.unwrap_or_default();
     let other_keys = root_keys::effective_lines(other_keys);
     // A key with a forced command does not grant shell access.
-    let grants_access = |token: &str| other_keys.iter().any(|line| line.key == token && line.command.is_none());
+    let grants_access =
+        |token: &str| other_keys.iter().any(|line| line.key == token && line.command.is_none());
     let missing_in = |local_keys: &str| {
         let mut missing = missing_keys(&authorised, local_keys, &node_key);
-        missing
-            .retain(|line| !line.split_whitespace().any(grants_access) && !root_access::authorises(line, excluded_keys));
+        missing.retain(|line| {
+            !line.split_whitespace().any(grants_access) && !root_access::authorises(line, excluded_keys)
+        });
         missing
     };
     if missing_in("").is_empty() {
@@ -192,8 +196,8 @@ fn missing_keys(authorised: &str, local_keys: &str, node_key: &str) -> Vec<Strin
     let lines = authorised.lines().map(str::trim).filter(|line| !line.is_empty() && !line.starts_with('#'));
     let mut missing: Vec<String> = Vec::new();
     for line in lines {
-        let is_known =
-            local_keys.lines().any(|existing| existing.trim() == line) || missing.iter().any(|existing| existing == line);
+        let is_known = local_keys.lines().any(|existing| existing.trim() == line)
+            || missing.iter().any(|existing| existing == line);
         if !is_known && !line.split_whitespace().any(|token| token == node_key) {
             missing.push(line.to_owned());
         }
@@ -293,8 +297,10 @@ mod tests {
         symlink("/etc/pve/priv/authorized_keys", fake.path(AUTHORIZED_KEYS)).unwrap();
         fake.on(move |machine, cmd| {
             let drop_in = machine.read(DROP_IN);
-            let files =
-                drop_in.lines().find_map(|line| line.strip_prefix("AuthorizedKeysFile ")).unwrap_or(key_files);
+            let files = drop_in
+                .lines()
+                .find_map(|line| line.strip_prefix("AuthorizedKeysFile "))
+                .unwrap_or(key_files);
             let stdout = format!("port 22\npermitrootlogin yes\nauthorizedkeysfile {files}\n");
             (cmd.program == "sshd").then_some(Ok(Output { code: Some(0), stdout, stderr: String::new() }))
         });
@@ -334,7 +340,10 @@ mod tests {
             keep_keys_not_in(&fake.node(), other_keys).unwrap();
             fake.machine().read(OWN_KEYS)
         };
-        assert_eq!(copied_keys("command=\"backup\" ssh-ed25519 AAAAC3controller b\n"), format!("{CONTROLLER}\n"));
+        assert_eq!(
+            copied_keys("command=\"backup\" ssh-ed25519 AAAAC3controller b\n"),
+            format!("{CONTROLLER}\n")
+        );
         assert_eq!(copied_keys("ssh-ed25519 AAAAC3controller b\n"), "");
     }
 

@@ -24,7 +24,8 @@ pub fn is_removable(node: &Node) -> anyhow::Result<bool> {
 /// Removes the package. The loader and bootctl are marked as manually installed, so that apt does not remove them
 /// afterwards.
 pub fn remove(node: &Node, timeout: Duration) -> anyhow::Result<()> {
-    let required_packages = packages::versions(node, &["systemd-boot-efi", "systemd-boot-efi-signed", TOOLS])?;
+    let required_packages =
+        packages::versions(node, &["systemd-boot-efi", "systemd-boot-efi-signed", TOOLS])?;
     let args = ["manual"].into_iter().chain(required_packages.keys().map(String::as_str));
     node.run_ok(&Cmd::new("apt-mark", args, TIMEOUT))?;
     apt_get::remove(node, &[PACKAGE.to_owned()], timeout)

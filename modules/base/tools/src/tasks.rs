@@ -80,10 +80,13 @@ pub fn running(node: &Node) -> anyhow::Result<Vec<Task>> {
     let parse_task = |line: &str| {
         // The line of a finished task has more fields.
         let [upid, _] = line.split(' ').collect::<Vec<_>>()[..] else { return None };
-        let ["UPID", _, pid, ticks, start_time, task_type, id, ..] = upid.split(':').collect::<Vec<_>>()[..] else {
+        let ["UPID", _, pid, ticks, start_time, task_type, id, ..] = upid.split(':').collect::<Vec<_>>()[..]
+        else {
             return None;
         };
-        let (kind, _) = KINDS.iter().find(|(_, task_types)| task_types.split(' ').any(|known_type| known_type == task_type))?;
+        let (kind, _) = KINDS
+            .iter()
+            .find(|(_, task_types)| task_types.split(' ').any(|known_type| known_type == task_type))?;
         let (pid, ticks) = (u32::from_str_radix(pid, 16).ok()?, u64::from_str_radix(ticks, 16).ok()?);
         let log = format!("{DIR}/{}/{upid}", start_time.chars().last()?);
         let vmid = id.split('-').next().and_then(|number| number.parse().ok());

@@ -51,7 +51,9 @@ pub fn parse(output: &str) -> anyhow::Result<Vec<Message>> {
         if let Some(level) = level {
             messages.push(Message { level, text: rest.to_owned() });
             is_in_message = true;
-        } else if let Some(index) = ["WARNINGS", "FAILURES", "TOTAL"].iter().position(|known_label| *known_label == label) {
+        } else if let Some(index) =
+            ["WARNINGS", "FAILURES", "TOTAL"].iter().position(|known_label| *known_label == label)
+        {
             // pbs3to4 omits counts that are 0.
             summary_counts.get_or_insert([0; 3])[index] = rest.trim().parse::<usize>().unwrap_or_default();
         } else if ["PASS", "INFO", "SKIP"].contains(&label) || line.starts_with("= ") {
@@ -61,9 +63,12 @@ pub fn parse(output: &str) -> anyhow::Result<Vec<Message>> {
         }
     }
     let [summary_counts @ .., _] = summary_counts.context("it exited before printing its summary")?;
-    let parsed_counts =
-        [Level::Warn, Level::Fail].map(|level| messages.iter().filter(|message| message.level == level).count());
-    ensure!(summary_counts == parsed_counts, "its summary counts {summary_counts:?} warnings and failures, but its output contains {parsed_counts:?}");
+    let parsed_counts = [Level::Warn, Level::Fail]
+        .map(|level| messages.iter().filter(|message| message.level == level).count());
+    ensure!(
+        summary_counts == parsed_counts,
+        "its summary counts {summary_counts:?} warnings and failures, but its output contains {parsed_counts:?}"
+    );
     for message in &mut messages {
         message.text = message.text.split_whitespace().collect::<Vec<_>>().join(" ");
     }

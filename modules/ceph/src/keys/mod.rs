@@ -78,7 +78,10 @@ pub fn target(own_name: &str) -> String {
 /// Inspects the keys and checks whether the step can run. The dry run of the migration tool is not used, because it
 /// takes a lock and may make changes.
 pub fn plan(node: &Node, step: Step) -> anyhow::Result<Plan> {
-    ensure!(ceph::is_used(node)?, "Ceph is not set up on this cluster: run without pve_ceph_keys to set it up");
+    ensure!(
+        ceph::is_used(node)?,
+        "Ceph is not set up on this cluster: run without pve_ceph_keys to set it up"
+    );
     let Some(keys) = Keys::read(node)? else {
         let problem = "the monitors do not support the new key type. They need Ceph 19.2.6 or 20.2.4: run sddc.pve.update, \
              then restart all Ceph daemons";
@@ -86,12 +89,16 @@ pub fn plan(node: &Node, step: Step) -> anyhow::Result<Plan> {
     };
     let mut plan = decide(&keys, step);
     if !plan.actions.is_empty() {
-        if !node.exists(MIGRATION_TOOL) || !tools::packages::missing(node, &[REQUIRED_PACKAGE.to_owned()])?.is_empty() {
-            plan.problems.push(format!("the Proxmox migration tool needs {REQUIRED_PACKAGE}: run sddc.pve.update"));
+        if !node.exists(MIGRATION_TOOL)
+            || !tools::packages::missing(node, &[REQUIRED_PACKAGE.to_owned()])?.is_empty()
+        {
+            plan.problems
+                .push(format!("the Proxmox migration tool needs {REQUIRED_PACKAGE}: run sddc.pve.update"));
         }
         // Skip the health check after an interruption, because only the tool can restart the daemons that it stopped.
         if !keys.is_interrupted {
-            plan.problems.extend(ceph::risks(node)?.iter().map(|risk| format!("Ceph is not healthy: {risk}")));
+            plan.problems
+                .extend(ceph::risks(node)?.iter().map(|risk| format!("Ceph is not healthy: {risk}")));
         }
         plan.problems.extend(ceph::bulk_restarts(node)?);
     }
@@ -113,7 +120,10 @@ fn decide(keys: &Keys, step: Step) -> Plan {
             );
         }
         Step::Daemons => {}
-        _ if keys.has_old_daemon_keys => problem = Some("the daemon keys must be replaced first: run with pve_ceph_keys=daemons".to_owned()),
+        _ if keys.has_old_daemon_keys => {
+            problem =
+                Some("the daemon keys must be replaced first: run with pve_ceph_keys=daemons".to_owned())
+        }
         Step::Clients if !keys.storage_users.is_empty() => {
             let action = format!("give {} a new key beside the old one", keys.storage_users.join(", "));
             add_action("--rotate-all-storage-keys", action);
@@ -125,7 +135,8 @@ fn decide(keys: &Keys, step: Step) -> Plan {
         Step::Clients => {}
         Step::ClientsRefreshed if !keys.storage_users.is_empty() => {
             let names = keys.storage_users.join(", ");
-            problem = Some(format!("there is no new key for {names} yet: run with pve_ceph_keys=clients first"));
+            problem =
+                Some(format!("there is no new key for {names} yet: run with pve_ceph_keys=clients first"));
         }
         Step::ClientsRefreshed if keys.has_stale_mounts => problem = Some(BUSY_MOUNT_MESSAGE.to_owned()),
         Step::ClientsRefreshed => {
@@ -188,7 +199,9 @@ pub(super) fn execute(run: &mut Run<'_>, request: &Request) -> anyhow::Result<Va
     if !pending.actions.is_empty() {
         log.step(run, pending.actions.join(", "), |run| {
             let args = ["--apply", "--assume-yes"].into_iter().chain(pending.options.iter().copied());
-            let output = run.node.run(&Cmd::new(MIGRATION_TOOL, args, run.deadline.remaining(run.node)).grace(GRACE_PERIOD))?;
+            let output = run
+                .node
+                .run(&Cmd::new(MIGRATION_TOOL, args, run.deadline.remaining(run.node)).grace(GRACE_PERIOD))?;
             ensure!(
                 output.is_success(),
                 "the Proxmox migration tool failed: {}. Fix the cause, then run this step again",
@@ -197,7 +210,12 @@ pub(super) fn execute(run: &mut Run<'_>, request: &Request) -> anyhow::Result<Va
             let mut remaining = plan(run.node, request.step)?.actions;
             // The tool skips a busy mount, which `next_instructions` reports.
             remaining.retain(|action| action != REMOUNT_ACTION);
-            ensure!(remaining.is_empty(), "the Proxmox migration tool did not {}: {}", remaining.join(", "), failure_reason(&output));
+            ensure!(
+                remaining.is_empty(),
+                "the Proxmox migration tool did not {}: {}",
+                remaining.join(", "),
+                failure_reason(&output)
+            );
             Ok(String::new())
         })?;
     }

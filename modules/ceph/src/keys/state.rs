@@ -49,7 +49,9 @@ impl Keys {
     /// Reads the state from Ceph and the journal. Returns `None` if the monitors support only one key type.
     pub(super) fn read(node: &Node) -> anyhow::Result<Option<Self>> {
         let monitor_map = ceph_json(node, &["mon", "dump"])?;
-        let Some(ticket_cipher) = monitor_map["auth_service_cipher"]["name"].as_str() else { return Ok(None) };
+        let Some(ticket_cipher) = monitor_map["auth_service_cipher"]["name"].as_str() else {
+            return Ok(None);
+        };
         let (journal, users) =
             (journal(node)?, users(&node.pmxcfs().read("/etc/pve/storage.cfg")?.unwrap_or_default()));
         let is_unconfirmed = |name: &&String| journal["client_refresh"][name]["cleared"].is_null();
@@ -116,7 +118,8 @@ fn journal(node: &Node) -> anyhow::Result<Value> {
 fn users(storages: &str) -> Vec<String> {
     let local_storages = sections(storages)
         .filter(|section| ["rbd", "cephfs"].contains(&section.kind) && section.value("monhost").is_none());
-    let configured_users = local_storages.filter_map(|section| section.value("username")).map(|name| format!("client.{name}"));
+    let configured_users =
+        local_storages.filter_map(|section| section.value("username")).map(|name| format!("client.{name}"));
     configured_users.chain([ADMIN_CLIENT.to_owned()]).collect()
 }
 
@@ -124,13 +127,14 @@ fn users(storages: &str) -> Vec<String> {
 /// (PVE/Ceph/KeyMigration.pm, `unfinished_entities`).
 fn has_unfinished_rotation(journal: &Value) -> bool {
     let started_entities = [names(&journal["rotated"]), names(&journal["previous_keys"])].concat();
-    started_entities.iter().filter(|name| ["mgr.", "mds.", "osd."].iter().any(|kind| name.starts_with(kind))).any(
-        |name| {
+    started_entities
+        .iter()
+        .filter(|name| ["mgr.", "mds.", "osd."].iter().any(|kind| name.starts_with(kind)))
+        .any(|name| {
             let started_at =
                 journal["rotated"][name].as_u64().max(journal["previous_keys"][name]["saved"].as_u64());
             journal["done"][name].as_u64().is_none_or(|finished_at| Some(finished_at) < started_at)
-        },
-    )
+        })
 }
 
 /// Returns whether a CephFS mount still has to be refreshed.

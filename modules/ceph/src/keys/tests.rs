@@ -2,9 +2,9 @@
 //! Proxmox source.
 
 use fake::Fake;
-use fake::harness::{run_module, fields, invocation};
 use fake::ceph::{Answers, member};
 use fake::fixtures::with_check_mode;
+use fake::harness::{fields, invocation, run_module};
 use serde_json::{Map, json};
 
 use super::*;
@@ -90,9 +90,11 @@ fn steps_run_once_in_order_and_only_the_last_revokes_keys() {
     let (fake, _) = cluster();
     assert!(refusal(&fake, "clients").contains("the daemon keys must be replaced first"));
     assert!(refusal(&fake, "clients-refreshed").contains("the daemon keys must be replaced first"));
-    for (step, next) in
-        [("daemons", "=clients,"), ("clients", "locks out"), ("clients-refreshed", "All keys have been replaced")]
-    {
+    for (step, next) in [
+        ("daemons", "=clients,"),
+        ("clients", "locks out"),
+        ("clients-refreshed", "All keys have been replaced"),
+    ] {
         let before = tool_options(&fake);
         assert_eq!((&call(&fake, step, true)["changed"], tool_options(&fake)), (&json!(true), before));
         let result = call(&fake, step, false);
@@ -116,8 +118,12 @@ fn steps_run_once_in_order_and_only_the_last_revokes_keys() {
 #[test]
 fn old_key_type_stays_allowed_while_an_external_client_uses_it() {
     let (fake, answers) = cluster();
-    let external_client = json!({"entity": {"type_str": "client", "id": "k8s"}, "auth": {"key": {"type_str": "aes"}}});
-    answers.lock().unwrap()["auth dump-keys"]["data"]["secrets"].as_array_mut().unwrap().push(external_client);
+    let external_client =
+        json!({"entity": {"type_str": "client", "id": "k8s"}, "auth": {"key": {"type_str": "aes"}}});
+    answers.lock().unwrap()["auth dump-keys"]["data"]["secrets"]
+        .as_array_mut()
+        .unwrap()
+        .push(external_client);
     let results = ["daemons", "clients", "clients-refreshed"].map(|step| call(&fake, step, false));
     assert_eq!(tool_options(&fake)[2], "--confirm-all-clients-refreshed");
     assert!(results[2]["next"].to_string().contains("No storage of this cluster uses client.k8s"));

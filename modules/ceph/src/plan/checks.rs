@@ -8,7 +8,7 @@ use formats::finding::Finding;
 use formats::network::Network;
 
 use super::disks::RefusedDisks;
-use super::{SelectedDisks, Host, Plan, Service, Successor, DesiredState, undersized};
+use super::{DesiredState, Host, Plan, SelectedDisks, Service, Successor, undersized};
 
 type CheckFn = fn(&Subject<'_>) -> anyhow::Result<Finding>;
 
@@ -122,7 +122,10 @@ fn nodes(subject: &Subject<'_>) -> anyhow::Result<Finding> {
             "run \"ceph -s\" on a node to find the cause. Nodes that only use an external Ceph cluster do not need \
              sddc.pve.ceph",
         ),
-        None => Finding::failed_if_any(&unchecked_nodes(subject.desired), "bring these nodes online, and run the playbook without --limit"),
+        None => Finding::failed_if_any(
+            &unchecked_nodes(subject.desired),
+            "bring these nodes online, and run the playbook without --limit",
+        ),
     }
 }
 
@@ -134,17 +137,26 @@ fn reinstalled(&Subject { desired, plan, .. }: &Subject<'_>) -> anyhow::Result<F
         if is_down && !facts.daemons.iter().any(|daemon| daemon.starts_with("mon.")) {
             problems.push(format!("{} has lost its monitor", host.name));
         }
-        let is_removed = |id: &u32| plan.leaving.get(&host.name).is_some_and(|leaving| leaving.osds.contains(id));
-        for id in
-            status.osds.get(&host.name).into_iter().flatten().filter(|id| !status.is_up(**id) && !is_removed(id))
+        let is_removed =
+            |id: &u32| plan.leaving.get(&host.name).is_some_and(|leaving| leaving.osds.contains(id));
+        for id in status
+            .osds
+            .get(&host.name)
+            .into_iter()
+            .flatten()
+            .filter(|id| !status.is_up(**id) && !is_removed(id))
         {
             let has_disk = facts.disks.iter().any(|disk| disk.osds.contains(id));
             if has_disk && !facts.daemons.contains(&format!("osd.{id}")) {
-                problems.push(format!("{} has the disk of osd.{id}, but the OSD is not set up on it", host.name));
+                problems
+                    .push(format!("{} has the disk of osd.{id}, but the OSD is not set up on it", host.name));
             }
         }
     }
-    Finding::failed_if_any(&problems, "if the node was reinstalled, run sddc.pve.reinstate -e pve_reinstate=NODE")
+    Finding::failed_if_any(
+        &problems,
+        "if the node was reinstalled, run sddc.pve.reinstate -e pve_reinstate=NODE",
+    )
 }
 
 fn networks(&Subject { desired, plan, .. }: &Subject<'_>) -> anyhow::Result<Finding> {
@@ -156,12 +168,15 @@ fn networks(&Subject { desired, plan, .. }: &Subject<'_>) -> anyhow::Result<Find
              another network"
         }
     };
-    let problems = [multiple_initial_networks(desired), multiple_osd_networks(desired, plan), changed, address_errors].concat();
+    let problems =
+        [multiple_initial_networks(desired), multiple_osd_networks(desired, plan), changed, address_errors]
+            .concat();
     Finding::failed_if_any(&problems, hint)
 }
 
 fn disks(subject: &Subject<'_>) -> anyhow::Result<Finding> {
-    let problems: Vec<String> = subject.refused.iter().map(|(name, reason)| format!("{name}: {reason}")).collect();
+    let problems: Vec<String> =
+        subject.refused.iter().map(|(name, reason)| format!("{name}: {reason}")).collect();
     let hint = "correct pve_ceph_osds: \"sddc.pve.ceph --check\" lists the usable disks of each node";
     Finding::failed_if_any(&problems, hint)
 }
@@ -207,7 +222,9 @@ fn multiple_initial_networks(desired: &DesiredState) -> Vec<String> {
         [("pve_ceph_network", &desired.network), ("pve_ceph_cluster_network", &desired.cluster_network)];
     let options = options.iter().filter(|(_, networks)| !is_configured && networks.len() > 1);
     options
-        .map(|(variable, _)| format!("a new Ceph cluster must start with a single network, but {variable} lists several"))
+        .map(|(variable, _)| {
+            format!("a new Ceph cluster must start with a single network, but {variable} lists several")
+        })
         .collect()
 }
 
@@ -218,7 +235,10 @@ fn multiple_osd_networks(desired: &DesiredState, plan: &Plan) -> Vec<String> {
     let is_configured =
         desired.hosts.iter().filter_map(|host| host.facts.as_ref()).any(|facts| facts.conf.is_some());
     let network_list = if plan.cluster_network.is_empty() { &plan.network } else { &plan.cluster_network };
-    if !is_configured || plan.osds.is_empty() || Network::parse_list(network_list).map_or(0, |networks| networks.len()) < 2 {
+    if !is_configured
+        || plan.osds.is_empty()
+        || Network::parse_list(network_list).map_or(0, |networks| networks.len()) < 2
+    {
         return Vec::new();
     }
     vec![format!(
@@ -236,7 +256,10 @@ fn changed_networks(desired: &DesiredState, plan: &Plan) -> Vec<String> {
         ("cluster", "pve_ceph_cluster_network", &desired.cluster_network, &plan.cluster_network),
     ] {
         let existing_networks = Network::parse_list(existing).unwrap_or_default();
-        if let Some(requested) = requested.iter().find(|requested| !existing_networks.is_empty() && !existing_networks.contains(requested)) {
+        if let Some(requested) = requested
+            .iter()
+            .find(|requested| !existing_networks.is_empty() && !existing_networks.contains(requested))
+        {
             problems.push(format!(
                 "the Ceph {network_kind} network is {existing}, not {requested}: correct or unset {variable}"
             ));
@@ -251,11 +274,11 @@ fn address_problems(desired: &DesiredState, plan: &Plan) -> Vec<String> {
     let mut problems = Vec::new();
     for host in desired.hosts.iter().filter(|host| !desired.drain.contains(&host.name)) {
         let Some(facts) = &host.facts else { continue };
-        let has_osds =
-            facts.daemons.iter().any(|daemon| daemon.starts_with("osd.")) || plan.osds.contains_key(&host.name);
+        let has_osds = facts.daemons.iter().any(|daemon| daemon.starts_with("osd."))
+            || plan.osds.contains_key(&host.name);
         let services = plan.services.get(&host.name).map_or(&[][..], Vec::as_slice);
-        let is_new_monitor =
-            services.contains(&Service::Mon) && !facts.daemons.iter().any(|daemon| daemon.starts_with("mon."));
+        let is_new_monitor = services.contains(&Service::Mon)
+            && !facts.daemons.iter().any(|daemon| daemon.starts_with("mon."));
         for (network_kind, network_list, is_needed) in [
             ("public", &plan.network, has_osds || !services.is_empty()),
             ("cluster", &plan.cluster_network, has_osds),
@@ -271,12 +294,22 @@ fn address_problems(desired: &DesiredState, plan: &Plan) -> Vec<String> {
             // A new monitor needs exactly one address in each public network (PVE/API2/Ceph/MON.pm).
             let needs_every_network = is_new_monitor && network_kind == "public";
             let has_no_address = |network: &Network| addresses_in(network).is_empty();
-            if networks.iter().all(has_no_address) || needs_every_network && networks.iter().any(has_no_address) {
-                problems.push(format!("{} has no address in the {network_kind} network {network_list}", host.name));
+            if networks.iter().all(has_no_address)
+                || needs_every_network && networks.iter().any(has_no_address)
+            {
+                problems.push(format!(
+                    "{} has no address in the {network_kind} network {network_list}",
+                    host.name
+                ));
             }
-            for network in networks.iter().filter(|network| needs_every_network && addresses_in(network).len() > 1) {
+            for network in
+                networks.iter().filter(|network| needs_every_network && addresses_in(network).len() > 1)
+            {
                 let address_list = addresses_in(network).join(", ");
-                problems.push(format!("{} has more than one address in the public network {network}: {address_list}", host.name));
+                problems.push(format!(
+                    "{} has more than one address in the public network {network}: {address_list}",
+                    host.name
+                ));
             }
         }
     }
@@ -306,10 +339,15 @@ fn memory(&Subject { desired, osds, .. }: &Subject<'_>) -> anyhow::Result<Findin
     for host in &desired.hosts {
         let Some(facts) = &host.facts else { continue };
         let existing = facts.daemons.iter().filter(|daemon| daemon.starts_with("osd.")).count();
-        let new_osds: u32 = osds.get(&host.name).into_iter().flatten().map(|(osd, _)| osd.osds.unwrap_or(1)).sum();
+        let new_osds: u32 =
+            osds.get(&host.name).into_iter().flatten().map(|(osd, _)| osd.osds.unwrap_or(1)).sum();
         let count = existing as u64 + u64::from(new_osds);
         if count > 0 && facts.memory < count * OSD_MEMORY_MIB {
-            problems.push(format!("{} has only {} GiB of memory for {count} OSDs", host.name, facts.memory >> 10));
+            problems.push(format!(
+                "{} has only {} GiB of memory for {count} OSDs",
+                host.name,
+                facts.memory >> 10
+            ));
         }
     }
     Finding::failed_if_any(&problems, "add memory, or lower osd_memory_target")
@@ -338,7 +376,9 @@ fn encryption(&Subject { desired, osds, .. }: &Subject<'_>) -> anyhow::Result<Fi
     Finding::failed_if_any(&problems, hint)
 }
 
-fn undersized_pool_check(&Subject { undersized_pools, osd_host_count: hosts, .. }: &Subject<'_>) -> anyhow::Result<Finding> {
+fn undersized_pool_check(
+    &Subject { undersized_pools, osd_host_count: hosts, .. }: &Subject<'_>,
+) -> anyhow::Result<Finding> {
     let Some(max_replicas) = undersized_pools.values().max() else { return Finding::passed("") };
     let names = Vec::from_iter(undersized_pools.keys().map(String::as_str)).join(", ");
     // Ceph rejects a pool size of 1, so do not suggest it.
@@ -354,8 +394,10 @@ fn undersized_pool_check(&Subject { undersized_pools, osd_host_count: hosts, .. 
             "Ceph cannot become healthy: {max_replicas} nodes need OSDs to hold the replicas of {names}, but only {hosts} \
              would have any"
         ),
-        format!("add disks on more nodes to pve_ceph_osds{alternative}. Until then, the update and upgrade playbooks refuse to \
-             run"),
+        format!(
+            "add disks on more nodes to pve_ceph_osds{alternative}. Until then, the update and upgrade playbooks refuse to \
+             run"
+        ),
     )
 }
 
@@ -365,7 +407,8 @@ fn staged_keys(&Subject { desired, plan, .. }: &Subject<'_>) -> anyhow::Result<F
     let mut problems = Vec::new();
     for (host, facts) in desired.hosts.iter().filter_map(|host| Some((host, host.facts.as_ref()?))) {
         let has_monitor = facts.daemons.iter().any(|daemon| daemon.starts_with("mon."));
-        let gets_monitor = plan.services.get(&host.name).is_some_and(|assigned| assigned.contains(&Service::Mon));
+        let gets_monitor =
+            plan.services.get(&host.name).is_some_and(|assigned| assigned.contains(&Service::Mon));
         if gets_monitor && !has_monitor && !facts.staged_keys.is_empty() {
             problems.push(format!(
                 "{} would get a monitor while {} has both an old and a new key",
@@ -380,7 +423,9 @@ fn staged_keys(&Subject { desired, plan, .. }: &Subject<'_>) -> anyhow::Result<F
     )
 }
 
-fn hosts(&Subject { desired, plan, osd_host_count: hosts, undersized_pools, .. }: &Subject<'_>) -> anyhow::Result<Finding> {
+fn hosts(
+    &Subject { desired, plan, osd_host_count: hosts, undersized_pools, .. }: &Subject<'_>,
+) -> anyhow::Result<Finding> {
     if plan.has_no_disks {
         return Finding::passed("");
     }
@@ -390,7 +435,9 @@ fn hosts(&Subject { desired, plan, osd_host_count: hosts, undersized_pools, .. }
     // even if they are not in the request.
     let mut sizes: BTreeMap<&str, usize> = BTreeMap::new();
     if plan.leaving.values().any(|leaving| leaving.successor == Successor::None) {
-        sizes.extend(all_facts.iter().flat_map(|facts| &facts.replicas).map(|(name, size)| (name.as_str(), *size)));
+        sizes.extend(
+            all_facts.iter().flat_map(|facts| &facts.replicas).map(|(name, size)| (name.as_str(), *size)),
+        );
     }
     for pool in &desired.pools {
         let exists = all_facts.iter().any(|facts| facts.pools.contains(&pool.name));
@@ -402,11 +449,13 @@ fn hosts(&Subject { desired, plan, osd_host_count: hosts, undersized_pools, .. }
     }
     // No metadata server could ever serve a new CephFS whose pools are inactive.
     let filesystem_pools = undersized::new_filesystem_pools(desired);
-    let inactive =
-        undersized_pools.iter().filter(|(name, size)| filesystem_pools.contains(name) && undersized::is_inactive(**size, hosts));
+    let inactive = undersized_pools
+        .iter()
+        .filter(|(name, size)| filesystem_pools.contains(name) && undersized::is_inactive(**size, hosts));
     sizes.extend(inactive.map(|(name, size)| (name.as_str(), *size)));
     // A pool that already has too few nodes is no worse off as long as it loses none of them.
-    let current_hosts = all_facts.iter().find_map(|facts| facts.status.as_ref()).map_or(0, |status| status.osds.len());
+    let current_hosts =
+        all_facts.iter().find_map(|facts| facts.status.as_ref()).map_or(0, |status| status.osds.len());
     let is_unaffected = |name: &str, size: usize| hosts >= current_hosts && current_size(name) == Some(size);
     let too_large = sizes.into_iter().filter(|(name, size)| *size > hosts && !is_unaffected(name, *size));
     let problems: Vec<String> = too_large

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use formats::ceph::{Disk, Status, DesiredOsd};
+use formats::ceph::{DesiredOsd, Disk, Status};
 use tools::disks;
 
 use super::DesiredState;
@@ -38,10 +38,11 @@ pub(super) fn osds(desired: &DesiredState, status: Option<&Status>) -> (Selected
                 Ok(None) => {}
                 // The missing disk may belong to the OSD that is being removed.
                 Err(_)
-                    if is_missing_or_unreadable(&facts.disks, &osd.device) && removes_failed_osd(desired, status, &host.name) => {
-                }
+                    if is_missing_or_unreadable(&facts.disks, &osd.device)
+                        && removes_failed_osd(desired, status, &host.name) => {}
                 Err(error) => {
-                    let diskless = status.map_or_else(Vec::new, |status| without_disk(facts, status, &host.name));
+                    let diskless =
+                        status.map_or_else(Vec::new, |status| without_disk(facts, status, &host.name));
                     refuse(format!("{error:#}{}", missing_disk_advice(&diskless)));
                 }
             }
@@ -86,7 +87,9 @@ fn is_missing_or_unreadable(all_disks: &[Disk], name: &str) -> bool {
 fn removes_failed_osd(desired: &DesiredState, status: Option<&Status>, name: &str) -> bool {
     let Some(status) = status else { return false };
     let ids = desired.replace.iter().chain(&desired.drain).filter_map(|requested| parse_osd_id(requested));
-    let is_on_node = |osds: &BTreeMap<String, Vec<u32>>, id| osds.get(name).is_some_and(|host_osds| host_osds.contains(&id));
+    let is_on_node = |osds: &BTreeMap<String, Vec<u32>>, id| {
+        osds.get(name).is_some_and(|host_osds| host_osds.contains(&id))
+    };
     let mut failed = ids.filter(|id| status.destroyed.contains(id) || !status.up_in.contains(id));
     failed.any(|id| is_on_node(&status.osds, id) || is_on_node(&status.destroyed_by_host, id))
 }
@@ -134,7 +137,11 @@ pub(crate) fn find<'d>(
 }
 
 /// Finds a database disk, which must be empty or already hold databases of other OSDs.
-pub(crate) fn database<'d>(all_disks: &'d [Disk], name: &str, has_ceph_volume: bool) -> anyhow::Result<&'d Disk> {
+pub(crate) fn database<'d>(
+    all_disks: &'d [Disk],
+    name: &str,
+    has_ceph_volume: bool,
+) -> anyhow::Result<&'d Disk> {
     let disk = disks::find(all_disks, name)?;
     if disk.databases == 0 {
         ensure_empty(disk, name, has_ceph_volume)?;

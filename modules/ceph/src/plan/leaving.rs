@@ -2,11 +2,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use formats::ceph::{CephFacts, Status, DesiredOsd};
+use formats::ceph::{CephFacts, DesiredOsd, Status};
 use serde::{Deserialize, Serialize};
 use tools::{ceph, disks};
 
-use super::{Host, Service, DesiredState};
+use super::{DesiredState, Host, Service};
 
 /// Whether and when an OSD is replaced by one on another disk.
 #[derive(Clone, Copy, Debug, Default, Deserialize, Serialize, PartialEq, Eq)]
@@ -22,7 +22,8 @@ pub enum Successor {
     /// The replacement OSD already exists and takes over the data. The documented value is `existing`, but journals and
     /// plans keep the spelling `there`.
     #[serde(alias = "existing")]
-    #[serde(rename = "there")] Existing,
+    #[serde(rename = "there")]
+    Existing,
 }
 
 /// The OSDs and daemons to remove from a node.
@@ -79,7 +80,11 @@ fn node_of(status: &Status, id: u32) -> Option<&String> {
 }
 
 /// Plans the removals for drained nodes and OSDs and for replaced disks.
-pub(super) fn leaving(desired: &DesiredState, status: &Status, new_osds: &BTreeMap<String, Vec<DesiredOsd>>) -> Removals {
+pub(super) fn leaving(
+    desired: &DesiredState,
+    status: &Status,
+    new_osds: &BTreeMap<String, Vec<DesiredOsd>>,
+) -> Removals {
     let mut removals = Removals::default();
     for requested in &desired.drain {
         drain(desired, status, requested, &mut removals);
@@ -101,10 +106,12 @@ pub(super) fn leaving(desired: &DesiredState, status: &Status, new_osds: &BTreeM
 fn drain(desired: &DesiredState, status: &Status, requested: &str, removals: &mut Removals) {
     let host = desired.hosts.iter().find(|host| host.name == requested);
     if let Some(facts) = host.and_then(|host| host.facts.as_ref()) {
-        let is_present = |kind: Service| ceph::daemon_id(&facts.daemons, kind.short_name(), requested).is_some();
+        let is_present =
+            |kind: Service| ceph::daemon_id(&facts.daemons, kind.short_name(), requested).is_some();
         let services: Vec<Service> =
             [Service::Mds, Service::Mgr, Service::Mon].into_iter().filter(|kind| is_present(*kind)).collect();
-        let osds = status.osds.get(requested).into_iter().chain(status.destroyed_by_host.get(requested)).flatten();
+        let osds =
+            status.osds.get(requested).into_iter().chain(status.destroyed_by_host.get(requested)).flatten();
         let osds: Vec<u32> = osds.copied().collect();
         if !osds.is_empty() || !services.is_empty() {
             removals
@@ -189,15 +196,19 @@ fn replace(
         [single_match] => single_match.clone(),
         // Nodes with identical hardware have the same by-path disk names.
         multiple_matches => {
-            let matches: Vec<String> =
-                multiple_matches.iter().map(|(name, osds)| format!("{} on {name}", format_osds(osds))).collect();
+            let matches: Vec<String> = multiple_matches
+                .iter()
+                .map(|(name, osds)| format!("{} on {name}", format_osds(osds)))
+                .collect();
             return removals.problems.push(format!(
                 "{requested} matches the disks of {}: specify the OSD by its ID",
                 matches.join(" and ")
             ));
         }
     };
-    if let Some(neighbours) = find_host(&name).and_then(|host| unspecified_neighbours(host, &osds, &desired.replace)) {
+    if let Some(neighbours) =
+        find_host(&name).and_then(|host| unspecified_neighbours(host, &osds, &desired.replace))
+    {
         return removals.problems.push(format!(
             "the disk of OSD {requested} also holds {neighbours}: to replace the disk, list all of its OSDs in \
              pve_ceph_replace"
@@ -207,7 +218,9 @@ fn replace(
         _ if osds.iter().all(|id| status.replaced.contains(id)) => Successor::Existing,
         None => Successor::Later,
         // If both OSDs can exist side by side, no replica is missing at any time.
-        Some(new_osds) if osds.iter().any(|id| status.is_up(*id)) && !shares_database(find_host(&name), new_osds) => {
+        Some(new_osds)
+            if osds.iter().any(|id| status.is_up(*id)) && !shares_database(find_host(&name), new_osds) =>
+        {
             Successor::Existing
         }
         Some(_) => Successor::Now,
@@ -227,7 +240,13 @@ fn replace(
 
 /// Returns the OSDs with missing disks that new disks replace implicitly, one for each new disk that does not already
 /// replace another OSD. This lets the administrator swap a disk in its bay and simply rerun the playbook.
-fn implicitly_replaced(desired: &DesiredState, status: &Status, name: &str, planned: &[u32], new_disk_count: usize) -> Vec<u32> {
+fn implicitly_replaced(
+    desired: &DesiredState,
+    status: &Status,
+    name: &str,
+    planned: &[u32],
+    new_disk_count: usize,
+) -> Vec<u32> {
     let facts = desired.hosts.iter().find(|host| host.name == name).and_then(|host| host.facts.as_ref());
     let diskless = facts.map_or_else(Vec::new, |facts| without_disk(facts, status, name));
     let reserved_count = status.destroyed_by_host.get(name).map_or(0, Vec::len);
@@ -245,7 +264,10 @@ pub(super) fn without_disk(facts: &CephFacts, status: &Status, name: &str) -> Ve
         return Vec::new();
     }
     let is_missing = |id: &&u32| {
-        !is_on_a_disk(id) && !status.is_up(**id) && !status.destroyed.contains(id) && !facts.unlisted_osds.contains(id)
+        !is_on_a_disk(id)
+            && !status.is_up(**id)
+            && !status.destroyed.contains(id)
+            && !facts.unlisted_osds.contains(id)
     };
     node_osds().filter(is_missing).copied().collect()
 }

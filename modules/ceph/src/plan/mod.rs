@@ -4,13 +4,13 @@
 mod checks;
 mod disks;
 mod leaving;
-mod undersized;
 #[cfg(test)]
 mod tests;
+mod undersized;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use formats::ceph::{CephFacts, Status, DesiredOsd, DesiredPool};
+use formats::ceph::{CephFacts, DesiredOsd, DesiredPool, Status};
 use formats::check::{self, Check, Selection};
 use formats::finding::Finding;
 use formats::network::Network;
@@ -82,9 +82,11 @@ pub struct Plan {
     /// The release to install on those nodes. `None` if no node has Ceph yet and Proxmox VE chooses the release.
     pub release: Option<String>,
     /// The networks for which the Proxmox VE firewall needs a rule.
-    #[serde(rename = "let_in")] pub networks_to_allow: Vec<String>,
+    #[serde(rename = "let_in")]
+    pub networks_to_allow: Vec<String>,
     /// The node that gets the first monitor, if there is no monitor yet.
-    #[serde(rename = "first")] pub first_monitor_host: Option<String>,
+    #[serde(rename = "first")]
+    pub first_monitor_host: Option<String>,
     /// The daemons, other than OSDs, that each node should run afterwards.
     pub services: BTreeMap<String, Vec<Service>>,
     /// The nodes that get new OSDs.
@@ -93,17 +95,21 @@ pub struct Plan {
     pub osds: BTreeMap<String, Vec<DesiredOsd>>,
     /// Whether the nodes must create their OSDs one at a time. Ceph gives the lowest free ID in the cluster to the
     /// first request, but the IDs of replaced OSDs must stay with their nodes.
-    #[serde(rename = "osds_in_turn")] pub create_osds_sequentially: bool,
+    #[serde(rename = "osds_in_turn")]
+    pub create_osds_sequentially: bool,
     /// The OSDs and daemons to remove from each node.
     pub leaving: BTreeMap<String, Leaving>,
     /// The permanently lost nodes that still have entries in Ceph.
     pub lost: Vec<String>,
     /// The nodes and OSDs to be drained that an earlier run has already removed.
-    #[serde(rename = "unknown")] pub already_removed: Vec<String>,
+    #[serde(rename = "unknown")]
+    pub already_removed: Vec<String>,
     /// Whether no OSD exists and none was requested.
-    #[serde(rename = "is_without_disks")] pub has_no_disks: bool,
+    #[serde(rename = "is_without_disks")]
+    pub has_no_disks: bool,
     /// The validation checks that cannot pass with so few nodes. The caller should not wait for them.
-    #[serde(rename = "out_of_reach")] pub unsatisfiable_checks: Vec<&'static str>,
+    #[serde(rename = "out_of_reach")]
+    pub unsatisfiable_checks: Vec<&'static str>,
     /// A one-line description of each planned change.
     pub steps: Vec<String>,
     /// A listing of each node's usable disks, with the reason why each other disk cannot be used.
@@ -117,15 +123,19 @@ pub fn plan(desired: &DesiredState) -> Plan {
     let conf = inspected_hosts().find_map(|(_, facts)| facts.conf.clone());
     let mut plan = Plan { services: services(desired, &status), ..Plan::default() };
     let host_network = |host: &Host| {
-        let address = host.facts.as_ref()?.addresses.iter().find(|candidate| candidate.address == host.address)?;
+        let address =
+            host.facts.as_ref()?.addresses.iter().find(|candidate| candidate.address == host.address)?;
         Network::containing(&address.address, address.prefix)
     };
-    let join_networks = |networks: &[Network]| networks.iter().map(Network::to_string).collect::<Vec<_>>().join(",");
+    let join_networks =
+        |networks: &[Network]| networks.iter().map(Network::to_string).collect::<Vec<_>>().join(",");
     (plan.network, plan.cluster_network) = match &conf {
         Some(conf) => (conf.public_network.clone(), conf.cluster_network.clone()),
         None => {
-            let default_network = desired.hosts.iter().find_map(host_network).filter(|_| desired.network.is_empty());
-            let network = join_networks(&desired.network.iter().copied().chain(default_network).collect::<Vec<_>>());
+            let default_network =
+                desired.hosts.iter().find_map(host_network).filter(|_| desired.network.is_empty());
+            let network =
+                join_networks(&desired.network.iter().copied().chain(default_network).collect::<Vec<_>>());
             let cluster_network = if desired.cluster_network.is_empty() {
                 network.clone()
             } else {
@@ -134,20 +144,24 @@ pub fn plan(desired: &DesiredState) -> Plan {
             (network, cluster_network)
         }
     };
-    plan.install =
-        inspected_hosts().filter(|(_, facts)| !facts.missing_packages.is_empty()).map(|(host, _)| host.name.clone()).collect();
+    plan.install = inspected_hosts()
+        .filter(|(_, facts)| !facts.missing_packages.is_empty())
+        .map(|(host, _)| host.name.clone())
+        .collect();
     let release = match plan.install.is_empty() {
         true => Ok(None),
         false => {
-            let in_use = status.release.or_else(|| release::in_use(inspected_hosts().map(|(_, facts)| facts)));
+            let in_use =
+                status.release.or_else(|| release::in_use(inspected_hosts().map(|(_, facts)| facts)));
             release::choose(desired.release.as_deref(), in_use)
         }
     };
     plan.release = release.clone().unwrap_or_default();
     let conf_is_absent = conf.is_none();
     if conf.is_none_or(|conf| conf.monitors.is_empty()) {
-        let has_monitor =
-            |host: &&Host| plan.services.get(&host.name).is_some_and(|assigned| assigned.contains(&Service::Mon));
+        let has_monitor = |host: &&Host| {
+            plan.services.get(&host.name).is_some_and(|assigned| assigned.contains(&Service::Mon))
+        };
         plan.first_monitor_host = desired.hosts.iter().find(has_monitor).map(|host| host.name.clone());
     }
     // If Ceph is configured but does not respond, any OSD on a disk may belong to it.
@@ -159,7 +173,8 @@ pub fn plan(desired: &DesiredState) -> Plan {
     plan.osd_hosts = plan.osds.keys().cloned().collect();
     plan.networks_to_allow = networks_to_allow(desired, &plan);
     let removals = leaving::leaving(desired, &status, &plan.osds);
-    (plan.leaving, plan.lost, plan.already_removed) = (removals.by_node, removals.lost, removals.already_removed);
+    (plan.leaving, plan.lost, plan.already_removed) =
+        (removals.by_node, removals.lost, removals.already_removed);
     plan.create_osds_sequentially =
         !status.destroyed.is_empty() || plan.leaving.values().any(|leaving| !leaving.osds.is_empty());
     let is_permanent = |leaving: &&Leaving| leaving.successor == Successor::None;
@@ -167,8 +182,9 @@ pub fn plan(desired: &DesiredState) -> Plan {
         plan.leaving.get(name).filter(is_permanent).is_some_and(|leaving| leaving.osds.contains(id))
     };
     // Removing a node that is already lost does not reduce the number of nodes available for data.
-    let is_lost =
-        |name: &String| plan.lost.contains(name) && plan.leaving.values().any(|leaving| is_permanent(&leaving));
+    let is_lost = |name: &String| {
+        plan.lost.contains(name) && plan.leaving.values().any(|leaving| is_permanent(&leaving))
+    };
     let keeps_an_osd =
         |(name, ids): &(&String, &Vec<u32>)| !is_lost(name) && ids.iter().any(|id| !is_removed(name, id));
     let hosts = status.osds.iter().filter(keeps_an_osd).map(|(name, _)| name);
@@ -177,12 +193,18 @@ pub fn plan(desired: &DesiredState) -> Plan {
         hosts.chain(&plan.osd_hosts).chain(refused.iter().map(|(name, _)| name)).collect();
     plan.has_no_disks = hosts.is_empty() && refused.is_empty();
     // A node also counts if it has an OSD ID reserved for a replacement disk.
-    let host_count = hosts.iter().copied().chain(status.destroyed_by_host.keys()).collect::<BTreeSet<_>>().len();
+    let host_count =
+        hosts.iter().copied().chain(status.destroyed_by_host.keys()).collect::<BTreeSet<_>>().len();
     let new_osds = plan.osds.values().flatten().map(|osd| osd.osds.unwrap_or(1) as usize);
-    let undersized_pools = undersized::pools(desired, host_count, status.osds.values().map(Vec::len).chain(new_osds).sum());
+    let undersized_pools =
+        undersized::pools(desired, host_count, status.osds.values().map(Vec::len).chain(new_osds).sum());
     plan.unsatisfiable_checks.extend((!undersized_pools.is_empty()).then_some("ceph-copies"));
-    plan.unsatisfiable_checks
-        .extend(undersized_pools.values().any(|size| undersized::is_inactive(*size, host_count)).then_some("ceph-data"));
+    plan.unsatisfiable_checks.extend(
+        undersized_pools
+            .values()
+            .any(|size| undersized::is_inactive(*size, host_count))
+            .then_some("ceph-data"),
+    );
     let subject = Subject {
         undersized_pools: &undersized_pools,
         desired,
@@ -195,7 +217,8 @@ pub fn plan(desired: &DesiredState) -> Plan {
     };
     plan.checks = Selection::ignoring(&desired.ignore).run(CHECKS, &subject);
     plan.steps = steps(desired, &plan, &osds);
-    plan.disks = inspected_hosts().flat_map(|(host, facts)| disks::candidates(&host.name, &facts.disks)).collect();
+    plan.disks =
+        inspected_hosts().flat_map(|(host, facts)| disks::candidates(&host.name, &facts.disks)).collect();
     plan
 }
 
@@ -206,8 +229,10 @@ pub fn checks() -> Vec<Check> {
 
 /// Returns the Ceph networks that an enabled firewall still blocks.
 fn networks_to_allow(desired: &DesiredState, plan: &Plan) -> Vec<String> {
-    let mut firewall_sources = desired.hosts.iter().filter_map(|host| host.facts.as_ref()?.firewall_networks.as_ref());
-    let networks = Network::parse_list(&format!("{},{}", plan.network, plan.cluster_network)).unwrap_or_default();
+    let mut firewall_sources =
+        desired.hosts.iter().filter_map(|host| host.facts.as_ref()?.firewall_networks.as_ref());
+    let networks =
+        Network::parse_list(&format!("{},{}", plan.network, plan.cluster_network)).unwrap_or_default();
     let blocked = firewall_sources.next().map(|allowed| firewall::blocked_networks(&networks, allowed));
     blocked.unwrap_or_default().iter().map(Network::to_string).collect()
 }
@@ -238,7 +263,9 @@ fn services(desired: &DesiredState, status: &Status) -> BTreeMap<String, Vec<Ser
         None => Vec::new(),
     });
     let mut services: BTreeMap<String, Vec<Service>> = BTreeMap::new();
-    for (kind, hosts) in [(Service::Mon, monitors), (Service::Mgr, managers), (Service::Mds, metadata_servers)] {
+    for (kind, hosts) in
+        [(Service::Mon, monitors), (Service::Mgr, managers), (Service::Mds, metadata_servers)]
+    {
         for name in hosts.into_iter().filter(|name| is_retained(&name)) {
             services.entry(name).or_default().push(kind);
         }
@@ -249,7 +276,10 @@ fn services(desired: &DesiredState, status: &Status) -> BTreeMap<String, Vec<Ser
 fn steps(desired: &DesiredState, plan: &Plan, osds: &SelectedDisks) -> Vec<String> {
     let mut steps = Vec::new();
     if !plan.networks_to_allow.is_empty() {
-        steps.push(format!("allow Ceph traffic from {} in the Proxmox VE firewall", plan.networks_to_allow.join(", ")));
+        steps.push(format!(
+            "allow Ceph traffic from {} in the Proxmox VE firewall",
+            plan.networks_to_allow.join(", ")
+        ));
     }
     steps.extend(plan.lost.iter().map(|name| format!("remove the lost node {name} from Ceph")));
     for host in &desired.hosts {

@@ -1,6 +1,6 @@
 //! Tests Ceph planning with the facts of small clusters.
 
-use formats::ceph::{GlobalConf, Disk};
+use formats::ceph::{Disk, GlobalConf};
 use formats::facts::Address;
 use formats::finding::fatal_lines;
 
@@ -145,7 +145,8 @@ fn each_check_fails_with_the_expected_finding() {
     for (id, break_state, expected) in cases {
         let mut desired = fresh_cluster(3);
         break_state(&mut desired);
-        let find_check = |desired: &DesiredState| plan(desired).checks.into_iter().find(|check| check.id == id).unwrap();
+        let find_check =
+            |desired: &DesiredState| plan(desired).checks.into_iter().find(|check| check.id == id).unwrap();
         let check = find_check(&desired);
         assert!(check.is_fatal() && check.finding.contains(expected), "{id}: {check:?}");
         desired.ignore = vec![id.to_owned()];
@@ -223,7 +224,10 @@ fn monitor_of_a_drained_node_is_moved_to_another_node() {
     desired.drain = vec!["pve2".to_owned()];
     let plan = plan(&desired);
     assert!(fatal_lines(&plan.checks).is_empty(), "{:?}", plan.checks);
-    assert_eq!(plan.steps, ["pve2: remove osd.1, the manager, the monitor", "pve4: add a monitor, a manager"]);
+    assert_eq!(
+        plan.steps,
+        ["pve2: remove osd.1, the manager, the monitor", "pve4: add a monitor, a manager"]
+    );
     desired.drain = vec!["pve9".to_owned()];
     let errors = fatal_lines(&super::plan(&desired).checks).concat();
     assert!(errors.contains("no node or OSD named pve9: it has pve1 (osd.0), pve2 (osd.1)"), "{errors}");
@@ -232,7 +236,11 @@ fn monitor_of_a_drained_node_is_moved_to_another_node() {
     // Draining one of three nodes leaves too few nodes for three replicas.
     desired.hosts.truncate(3);
     desired.drain = vec!["pve4".to_owned(), "pve3".to_owned()];
-    assert!(fatal_lines(&super::plan(&desired).checks).iter().any(|line| line.contains("but only 2 would have OSDs")));
+    assert!(
+        fatal_lines(&super::plan(&desired).checks)
+            .iter()
+            .any(|line| line.contains("but only 2 would have OSDs"))
+    );
 }
 
 #[test]
@@ -246,7 +254,10 @@ fn sizes_of_existing_pools_are_checked_before_any_node_is_drained() {
     assert!(fatal_lines(&plan(&desired).checks).is_empty());
     desired.drain = vec!["pve3".to_owned(), "pve4".to_owned()];
     let message = fatal_lines(&plan(&desired).checks).concat();
-    assert!(message.contains("pool old needs 3 replicas on different nodes, but only 2 would have OSDs"), "{message}");
+    assert!(
+        message.contains("pool old needs 3 replicas on different nodes, but only 2 would have OSDs"),
+        "{message}"
+    );
     assert!(!message.contains("pool vm"), "{message}");
 }
 
@@ -285,10 +296,7 @@ fn replaced_osd_waits_for_a_new_disk_or_is_replaced_immediately() {
     assert!(fatal_lines(&super::plan(&desired).checks)[0].contains("OSD 7 does not exist"));
     desired.replace = vec!["/dev/disk/by-id/a".to_owned()];
     let errors = fatal_lines(&super::plan(&desired).checks).concat();
-    assert!(
-        errors.contains("osd.0 on pve1 and osd.1 on pve2") && errors.contains("by its ID"),
-        "{errors}"
-    );
+    assert!(errors.contains("osd.0 on pve1 and osd.1 on pve2") && errors.contains("by its ID"), "{errors}");
     // The ID is already reserved.
     desired.replace = vec!["7".to_owned()];
     desired.hosts.iter_mut().flat_map(|host| &mut host.facts).flat_map(|facts| &mut facts.status).for_each(
@@ -329,7 +337,8 @@ fn missing_disk_does_not_prevent_replacing_its_osd() {
     assert!(fatal_lines(&plan.checks).is_empty(), "{:?}", plan.checks);
     assert_eq!(plan.leaving["pve3"].successor, Successor::Later);
     // In the next run, before the new disk is added, the ID is reserved and Ceph no longer lists a daemon for it.
-    for status in desired.hosts.iter_mut().flat_map(|host| &mut host.facts).flat_map(|facts| &mut facts.status)
+    for status in
+        desired.hosts.iter_mut().flat_map(|host| &mut host.facts).flat_map(|facts| &mut facts.status)
     {
         status.osds.remove("pve3");
         status.destroyed = vec![2];
@@ -373,10 +382,7 @@ fn disk_swapped_in_the_same_bay_replaces_the_failed_osd() {
     // The disk is missing and has no replacement yet.
     facts(&mut desired, 1).disks.clear();
     let errors = fatal_lines(&super::plan(&desired).checks).concat();
-    assert!(
-        errors.contains("-e pve_ceph_replace=1") && errors.contains("pve_ceph_drain=osd.1"),
-        "{errors}"
-    );
+    assert!(errors.contains("-e pve_ceph_replace=1") && errors.contains("pve_ceph_drain=osd.1"), "{errors}");
 }
 
 #[test]
@@ -412,7 +418,9 @@ fn lost_node_is_removed_from_ceph() {
     assert_eq!(plan.steps, ["remove the lost node pve4 from Ceph"]);
     // The OSDs of a lost node cannot be specified individually, because their loss cannot be verified.
     desired.drain = vec!["osd.3".to_owned()];
-    assert!(fatal_lines(&super::plan(&desired).checks)[0].contains("osd.3 is on pve4, which was not checked"));
+    assert!(
+        fatal_lines(&super::plan(&desired).checks)[0].contains("osd.3 is on pve4, which was not checked")
+    );
 }
 
 #[test]
@@ -443,7 +451,9 @@ fn new_osds_are_refused_if_ceph_conf_lists_several_osd_networks() {
     }
     assert!(fatal_lines(&plan(&desired).checks).is_empty(), "{:?}", plan(&desired).checks);
     facts(&mut desired, 0).disks[1].problem = None;
-    desired.hosts[0].osds.push(DesiredOsd { device: "/dev/disk/by-id/b".to_owned(), ..DesiredOsd::default() });
+    desired.hosts[0]
+        .osds
+        .push(DesiredOsd { device: "/dev/disk/by-id/b".to_owned(), ..DesiredOsd::default() });
     let errors = fatal_lines(&plan(&desired).checks).concat();
     assert!(errors.contains("several networks for OSDs (10.88.0.0/24, 10.89.0.0/24)"), "{errors}");
 }
@@ -516,10 +526,7 @@ fn remedy_warns_against_wiping_a_disk_that_was_moved_with_its_data() {
     facts(&mut desired, 0).disks[1].osds = vec![2];
     desired.hosts[0].osds[0].device = "/dev/disk/by-id/b".to_owned();
     let errors = fatal_lines(&plan(&desired).checks).concat();
-    assert!(
-        errors.contains("Ceph lists osd.2 on pve3") && errors.contains("do not wipe it"),
-        "{errors}"
-    );
+    assert!(errors.contains("Ceph lists osd.2 on pve3") && errors.contains("do not wipe it"), "{errors}");
     assert!(errors.contains("\"ceph-volume lvm activate --all\" on pve1"), "{errors}");
 }
 
@@ -644,7 +651,8 @@ fn pools_that_cannot_become_healthy_are_reported_and_not_waited_for() {
         formats::ceph::default_pool_size("[global]\n\tosd pool default size = 2\n");
     assert!(reported(&with_lower_default).1.is_empty());
 
-    let with_filesystem = |count| reported(&DesiredState { filesystem: Some("files".to_owned()), ..small_cluster(count, 1) });
+    let with_filesystem =
+        |count| reported(&DesiredState { filesystem: Some("files".to_owned()), ..small_cluster(count, 1) });
     assert!(with_filesystem(2).0.contains("files_data, files_metadata") && with_filesystem(2).2.is_empty());
     assert!(with_filesystem(1).2.contains("[ERROR ceph-hosts] pool files_data needs 3 replicas"));
 }

@@ -22,7 +22,8 @@ pub(super) fn pools(desired: &DesiredState, host_count: usize, osd_count: usize)
         pools.entry(MANAGER_POOL.to_owned()).or_insert(default_size);
     }
     pools.extend(new_filesystem_pools(desired).into_iter().map(|name| (name, default_size)));
-    let has_requested_size = |name: &String| desired.pools.iter().any(|pool| pool.name == *name && pool.size.is_some());
+    let has_requested_size =
+        |name: &String| desired.pools.iter().any(|pool| pool.name == *name && pool.size.is_some());
     pools.retain(|name, size| host_count > 0 && *size > host_count && !has_requested_size(name));
     pools
 }
@@ -30,8 +31,8 @@ pub(super) fn pools(desired: &DesiredState, host_count: usize, osd_count: usize)
 /// Returns the names of the pools that `pveceph fs create` is going to create.
 pub(super) fn new_filesystem_pools(desired: &DesiredState) -> Vec<String> {
     let mut all_facts = desired.hosts.iter().filter_map(|host| host.facts.as_ref());
-    let is_new =
-        !all_facts.any(|facts| facts.status.as_ref().is_some_and(|status| !status.metadata_servers.is_empty()));
+    let is_new = !all_facts
+        .any(|facts| facts.status.as_ref().is_some_and(|status| !status.metadata_servers.is_empty()));
     let names = desired.filesystem.iter().filter(|_| is_new);
     names.flat_map(|name| [format!("{name}_data"), format!("{name}_metadata")]).collect()
 }

@@ -105,25 +105,35 @@ impl DesiredLogins {
     pub fn validate(&self, current: &Config) -> anyhow::Result<()> {
         let mut seen = BTreeSet::new();
         for name in self.logins.iter().map(|login| &login.name).chain(&self.revoked) {
-            let has_valid_characters = name.chars().all(|letter| letter.is_ascii_alphanumeric() || "-_".contains(letter));
+            let has_valid_characters =
+                name.chars().all(|letter| letter.is_ascii_alphanumeric() || "-_".contains(letter));
             ensure!(
-                has_valid_characters && name.len() <= 32 && name.starts_with(|letter: char| letter.is_ascii_alphabetic()),
+                has_valid_characters
+                    && name.len() <= 32
+                    && name.starts_with(|letter: char| letter.is_ascii_alphabetic()),
                 "{name:?} is not a valid login name: it must start with a letter and consist of at most 32 letters, \
                  digits, hyphens and underscores"
             );
             ensure!(seen.insert(name), "login {name:?} is specified more than once");
             ensure!(
-                !current.users.users.contains_key(&user(name)) || current.names().any(|managed_name| managed_name == name),
+                !current.users.users.contains_key(&user(name))
+                    || current.names().any(|managed_name| managed_name == name),
                 "user {} already exists and is not managed by sddc.pve: choose another name",
                 user(name)
             );
         }
         for login in &self.logins {
             let name = &login.name;
-            ensure!(!login.effective_privileges(self.version).is_empty(), "login {name:?} has no purpose: specify at least one");
-            let is_valid =
-                |privilege: &&String| privilege.chars().all(|letter| letter.is_ascii_alphabetic() || letter == '.');
-            if let Some(privilege) = login.privileges.iter().find(|privilege| privilege.is_empty() || !is_valid(privilege)) {
+            ensure!(
+                !login.effective_privileges(self.version).is_empty(),
+                "login {name:?} has no purpose: specify at least one"
+            );
+            let is_valid = |privilege: &&String| {
+                privilege.chars().all(|letter| letter.is_ascii_alphabetic() || letter == '.')
+            };
+            if let Some(privilege) =
+                login.privileges.iter().find(|privilege| privilege.is_empty() || !is_valid(privilege))
+            {
                 anyhow::bail!(
                     "{privilege:?} is not a privilege: specify a list of names, for example [VM.Snapshot, Pool.Allocate]"
                 );

@@ -3,7 +3,7 @@
 use secrecy::ExposeSecret;
 use tools::pvesh::Change;
 
-use super::{Config, Login, MARKER, TOKEN_NAME, DesiredLogins, role, token, user};
+use super::{Config, DesiredLogins, Login, MARKER, TOKEN_NAME, role, token, user};
 
 /// Returns the changes in the order in which they must be applied. A requested rotation is planned only while the login
 /// still has the secret that it had in `before`.
@@ -15,7 +15,11 @@ pub fn plan(current: &Config, before: &Config, desired: &DesiredLogins) -> Vec<C
     let grants = desired.logins.iter().flat_map(|Login { name, .. }| {
         let [current_secret, original_secret] =
             [current, before].map(|config| config.secret(name).ok().map(ExposeSecret::expose_secret));
-        grant(current, name, current_secret.is_none() || (desired.rotated.contains(name) && current_secret == original_secret))
+        grant(
+            current,
+            name,
+            current_secret.is_none() || (desired.rotated.contains(name) && current_secret == original_secret),
+        )
     });
     revoked.chain(roles).chain(grants).collect()
 }
@@ -27,7 +31,8 @@ pub fn warnings(current: &Config, desired: &DesiredLogins) -> Vec<String> {
     for Login { name, .. } in &desired.logins {
         let user = user(name);
         let additional = current.users.grants_of(&user).filter(|grant| grant.role != role(name));
-        let additional: Vec<String> = additional.map(|grant| format!("{} on {}", grant.role, grant.path)).collect();
+        let additional: Vec<String> =
+            additional.map(|grant| format!("{} on {}", grant.role, grant.path)).collect();
         if !additional.is_empty() {
             warnings.push(format!(
                 "{user} has more permissions than its purposes require: it also has {}",
@@ -43,7 +48,9 @@ pub fn warnings(current: &Config, desired: &DesiredLogins) -> Vec<String> {
     for name in desired.revoked.iter().filter(|name| revoke(current, name).is_empty()) {
         let names: Vec<&str> = current.names().collect();
         let names = if names.is_empty() { "none".to_owned() } else { names.join(", ") };
-        warnings.push(format!("cannot revoke login {name:?} because it does not exist (existing logins: {names})"));
+        warnings.push(format!(
+            "cannot revoke login {name:?} because it does not exist (existing logins: {names})"
+        ));
     }
     warnings
 }
@@ -66,7 +73,9 @@ fn grant(current: &Config, name: &str, needs_secret: bool) -> Vec<Change> {
         changes.push(create.with("userid", &user).with("comment", MARKER));
     }
     let mut grants = current.users.grants.iter();
-    if !grants.any(|grant| grant.grantee == user && grant.role == role && grant.path == "/" && grant.propagates) {
+    if !grants
+        .any(|grant| grant.grantee == user && grant.role == role && grant.path == "/" && grant.propagates)
+    {
         let assign = Change::new(format!("assign {user} its role"), "set", "/access/acl");
         changes.push(assign.with("path", "/").with("users", &user).with("roles", role));
     }
@@ -84,19 +93,11 @@ fn revoke(current: &Config, name: &str) -> Vec<Change> {
     // The token is removed explicitly, because removing a user leaves the secrets of its tokens behind.
     let mut changes = Vec::from_iter(remove_token(current, name));
     if current.users.users.contains_key(&user) {
-        changes.push(Change::new(
-            format!("remove user {user}"),
-            "delete",
-            format!("/access/users/{user}"),
-        ));
+        changes.push(Change::new(format!("remove user {user}"), "delete", format!("/access/users/{user}")));
     }
     let is_in_use = current.users.grants.iter().any(|grant| grant.role == role && grant.grantee != user);
     if current.users.roles.contains_key(&role) && !is_in_use {
-        changes.push(Change::new(
-            format!("remove role {role}"),
-            "delete",
-            format!("/access/roles/{role}"),
-        ));
+        changes.push(Change::new(format!("remove role {role}"), "delete", format!("/access/roles/{role}")));
     }
     changes
 }

@@ -80,7 +80,10 @@ mod tests {
 
     #[test]
     fn backup_login_can_restore_a_deleted_guest_with_a_nic() {
-        assert!(privileges_of("backups", 9).contains("SDN.Use") && privileges_of("backups", 9).contains("VM.Allocate"));
+        assert!(
+            privileges_of("backups", 9).contains("SDN.Use")
+                && privileges_of("backups", 9).contains("VM.Allocate")
+        );
     }
 
     #[test]
@@ -96,13 +99,20 @@ mod tests {
             ("backups", "`rootfs`", "VM.Config.Disk"),
         ] {
             let is_documented = |row: &str| row.contains(request) && row.contains(&format!("`{privilege}`"));
-            assert!(!privileges_of(purpose, 9).contains(privilege) && page.lines().any(is_documented), "{request}");
+            assert!(
+                !privileges_of(purpose, 9).contains(privilege) && page.lines().any(is_documented),
+                "{request}"
+            );
         }
     }
 
     #[test]
     fn only_templates_on_version_8_get_the_monitor_privilege() {
         let has_monitor_privilege = |purpose, version| privileges_of(purpose, version).contains("VM.Monitor");
-        assert!(has_monitor_privilege("templates", 8) && !has_monitor_privilege("templates", 9) && !has_monitor_privilege("guests", 8));
+        assert!(
+            has_monitor_privilege("templates", 8)
+                && !has_monitor_privilege("templates", 9)
+                && !has_monitor_privilege("guests", 8)
+        );
     }
 }

@@ -44,7 +44,8 @@ pub(super) fn is_current(node: &Node, address: Option<Ipv4Addr>) -> anyhow::Resu
     // For a few seconds after a reload, old workers may still respond with the previous certificate.
     let is_served = || {
         anyhow::Ok(
-            observe::wait_for_api(node, names::own_address(node)?, Deadline::after(node, RELOAD_TIMEOUT)).is_ok(),
+            observe::wait_for_api(node, names::own_address(node)?, Deadline::after(node, RELOAD_TIMEOUT))
+                .is_ok(),
         )
     };
     Ok(is_custom(node)? || (served_contains(node, &organisational_unit(node, address)?)? && is_served()?))
@@ -80,11 +81,15 @@ pub(super) fn update(node: &Node, address: Option<Ipv4Addr>, deadline: Deadline)
 
 fn served_contains(node: &Node, text: &str) -> anyhow::Result<bool> {
     let Some(pem) = node.read(SERVED_CERTIFICATE)? else { return Ok(false) };
-    Ok(first_der_in_pem(&pem).context(SERVED_CERTIFICATE)?.windows(text.len()).any(|window| window == text.as_bytes()))
+    Ok(first_der_in_pem(&pem)
+        .context(SERVED_CERTIFICATE)?
+        .windows(text.len())
+        .any(|window| window == text.as_bytes()))
 }
 
 fn organisational_unit(node: &Node, address: Ipv4Addr) -> anyhow::Result<String> {
-    let node_certificate = node.read(NODE_CERTIFICATE)?.with_context(|| format!("{NODE_CERTIFICATE} does not exist"))?;
+    let node_certificate =
+        node.read(NODE_CERTIFICATE)?.with_context(|| format!("{NODE_CERTIFICATE} does not exist"))?;
     Ok(format!("{MARKER} {}", &digest(format!("{node_certificate}{address}").as_bytes())[..16]))
 }
 
@@ -92,7 +97,11 @@ fn issue(node: &Node, address: Ipv4Addr) -> anyhow::Result<String> {
     let [node_certificate, ca, key] =
         [NODE_CERTIFICATE, CA_CERTIFICATE, CA_KEY].map(|path| node.path(path).to_string_lossy().into_owned());
     let san_output = node
-        .run_ok(&Cmd::new("openssl", ["x509", "-in", &node_certificate, "-noout", "-ext", "subjectAltName"], TIMEOUT))?
+        .run_ok(&Cmd::new(
+            "openssl",
+            ["x509", "-in", &node_certificate, "-noout", "-ext", "subjectAltName"],
+            TIMEOUT,
+        ))?
         .stdout;
     let alt_names = san_output
         .lines()

@@ -76,7 +76,8 @@ pub fn instance(address: Ipv4Addr, name: &str, nodes: &[NodeFacts]) -> anyhow::R
             "{address} is already assigned to {node}: choose an unused address"
         );
         let is_in_same_network = |node_address: &&Address| {
-            Network::containing(&node_address.address, node_address.prefix).is_some_and(|network| network.contains(&address_text))
+            Network::containing(&node_address.address, node_address.prefix)
+                .is_some_and(|network| network.contains(&address_text))
         };
         let node_address = facts.addresses.iter().find(is_in_same_network);
         let node_address = node_address.with_context(|| {
@@ -95,11 +96,22 @@ pub fn instance(address: Ipv4Addr, name: &str, nodes: &[NodeFacts]) -> anyhow::R
         .iter()
         .find(|(node, _)| *node == name)
         .with_context(|| format!("{name} is not one of the cluster's nodes"))?;
-    let mut peers: Vec<String> =
-        node_addresses.iter().filter(|(node, _)| *node != name).map(|(_, node_address)| node_address.address.clone()).collect();
+    let mut peers: Vec<String> = node_addresses
+        .iter()
+        .filter(|(node, _)| *node != name)
+        .map(|(_, node_address)| node_address.address.clone())
+        .collect();
     peers.sort();
-    ensure!(!peers.is_empty(), "a single-node cluster does not need a cluster address: use the address of {name}");
-    Ok(Instance { address, interface: node_address.interface.clone(), own_address: node_address.address.clone(), peers })
+    ensure!(
+        !peers.is_empty(),
+        "a single-node cluster does not need a cluster address: use the address of {name}"
+    );
+    Ok(Instance {
+        address,
+        interface: node_address.interface.clone(),
+        own_address: node_address.address.clone(),
+        peers,
+    })
 }
 
 /// Checks that the address is unused. This relies on ARP, because even a host that drops all packets answers ARP
@@ -119,13 +131,22 @@ fn address_unused(&Subject { node, address, .. }: &Subject<'_>) -> anyhow::Resul
                 ["-json", "neighbour", "show", "nud", "all", "to", &address_text],
                 QUERY_TIMEOUT,
             ))?;
-            let neighbours: Vec<Value> =
-                serde_json::from_str(&neighbours.stdout).context("cannot parse the output of ip -json neighbour")?;
-            let has_state = |neighbour: &Value, states: &[&str]| states.iter().any(|state| neighbour["state"][0] == *state);
+            let neighbours: Vec<Value> = serde_json::from_str(&neighbours.stdout)
+                .context("cannot parse the output of ip -json neighbour")?;
+            let has_state = |neighbour: &Value, states: &[&str]| {
+                states.iter().any(|state| neighbour["state"][0] == *state)
+            };
             Ok(match neighbours.iter().find(|neighbour| has_state(neighbour, &["REACHABLE", "PERMANENT"])) {
-                Some(neighbour) => Progress::Done(Some(neighbour["lladdr"].as_str().unwrap_or_default().to_owned())),
+                Some(neighbour) => {
+                    Progress::Done(Some(neighbour["lladdr"].as_str().unwrap_or_default().to_owned()))
+                }
                 // `INCOMPLETE` is sufficient, because one full lookup has already failed during the API query above.
-                None if neighbours.iter().any(|neighbour| has_state(neighbour, &["FAILED", "INCOMPLETE"])) => Progress::Done(None),
+                None if neighbours
+                    .iter()
+                    .any(|neighbour| has_state(neighbour, &["FAILED", "INCOMPLETE"])) =>
+                {
+                    Progress::Done(None)
+                }
                 None => Progress::Pending(format!("{neighbours:?}")),
             })
         })?;
@@ -194,7 +215,10 @@ fn api_compatible(&Subject { node, address, .. }: &Subject<'_>) -> anyhow::Resul
         () if has_key && !certificate::is_custom(node)? => "TLS_KEY_FILE without a certificate",
         () => return Finding::passed(""),
     };
-    Finding::failed(format!("{} contains {setting}", pveproxy::FILE), "remove that setting and restart pveproxy")
+    Finding::failed(
+        format!("{} contains {setting}", pveproxy::FILE),
+        "remove that setting and restart pveproxy",
+    )
 }
 
 fn custom_certificate(&Subject { node, address, .. }: &Subject<'_>) -> anyhow::Result<Finding> {

@@ -24,8 +24,10 @@ struct Direction {
     iptables_option: &'static str,
 }
 
-const IN: Direction = Direction { keyword: "IN", peer_option: "-source", chain: HOST_IN, iptables_option: "-s" };
-const OUT: Direction = Direction { keyword: "OUT", peer_option: "-dest", chain: HOST_OUT, iptables_option: "-d" };
+const IN: Direction =
+    Direction { keyword: "IN", peer_option: "-source", chain: HOST_IN, iptables_option: "-s" };
+const OUT: Direction =
+    Direction { keyword: "OUT", peer_option: "-dest", chain: HOST_OUT, iptables_option: "-d" };
 
 /// Returns the desired content of the firewall file if the rules for VRRP are missing or not yet loaded. Returns `None`
 /// if there is nothing to do.
@@ -82,14 +84,20 @@ fn content_with_rules(text: &str, instance: &Instance) -> String {
 
 /// Returns the line of each rule, together with its direction and its addresses.
 fn rules<'a>(text: &str, instance: &'a Instance) -> Vec<(String, &'static Direction, Vec<&'a str>)> {
-    let mut addresses: Vec<&str> = instance.peers.iter().chain([&instance.own_address]).map(String::as_str).collect();
+    let mut addresses: Vec<&str> =
+        instance.peers.iter().chain([&instance.own_address]).map(String::as_str).collect();
     addresses.sort_unstable();
     let blocks_outgoing =
         pve_firewall::option(text, "policy_out").is_some_and(|policy| !policy.eq_ignore_ascii_case("ACCEPT"));
     let mut rules = Vec::new();
     for direction in [&IN].into_iter().chain(blocks_outgoing.then_some(&OUT)) {
         for chunk in addresses.chunks(MAX_ADDRESSES_PER_RULE) {
-            let line = format!("{} ACCEPT {} {} -p 112 {MARKER}", direction.keyword, direction.peer_option, chunk.join(","));
+            let line = format!(
+                "{} ACCEPT {} {} -p 112 {MARKER}",
+                direction.keyword,
+                direction.peer_option,
+                chunk.join(",")
+            );
             rules.push((line, direction, chunk.to_vec()));
         }
     }
@@ -107,8 +115,12 @@ fn missing_rule(node: &Node, instance: &Instance) -> anyhow::Result<Option<Strin
         let Some(loaded) = pve_firewall::loaded_rules(node, false, direction.chain)? else { continue };
         // Depending on its version, iptables lists the protocol by number or by name.
         let is_loaded = |address: &str| {
-            let rule =
-                |protocol| format!("-A {} {} {address}/32 -p {protocol} -j RETURN", direction.chain, direction.iptables_option);
+            let rule = |protocol| {
+                format!(
+                    "-A {} {} {address}/32 -p {protocol} -j RETURN",
+                    direction.chain, direction.iptables_option
+                )
+            };
             ["112", "vrrp"].map(rule).iter().any(|rule| loaded.lines().any(|existing| existing == rule))
         };
         if let Some(address) = addresses.into_iter().find(|address| !is_loaded(address)) {

@@ -114,7 +114,10 @@ fn stop(node: &Node) -> anyhow::Result<()> {
 pub fn ensure_eligible(node: &Node, cluster: &str) -> anyhow::Result<()> {
     ensure!(quorum_in(node, cluster)? == Some(true), "this node has no quorum in cluster {cluster:?}");
     ensure!(is_running(node, "pvedaemon")?, "pvedaemon is not running");
-    ensure!(node.exists(certificate::SERVED_CERTIFICATE), "the API has no certificate for the cluster address");
+    ensure!(
+        node.exists(certificate::SERVED_CERTIFICATE),
+        "the API has no certificate for the cluster address"
+    );
     api::served_certificate(node, names::own_address(node)?, QUERY_TIMEOUT)?;
     Ok(())
 }
@@ -135,7 +138,9 @@ pub fn renew(node: &Node, cluster: &str) -> anyhow::Result<()> {
 }
 
 fn is_running(node: &Node, unit: &str) -> anyhow::Result<bool> {
-    Ok(services::query(node, &[unit], QUERY_TIMEOUT)?.values().all(|unit| unit.is_active() || unit.is_reloading()))
+    Ok(services::query(node, &[unit], QUERY_TIMEOUT)?
+        .values()
+        .all(|unit| unit.is_active() || unit.is_reloading()))
 }
 
 /// Returns whether this node has quorum, or `None` if it is not a member of this cluster.
@@ -157,7 +162,10 @@ fn holder(node: &Node, address: Ipv4Addr) -> anyhow::Result<String> {
             matching_nodes.push(name);
         }
     }
-    ensure!(!matching_nodes.is_empty(), "the server that responds at {address} is not the API of a cluster member");
+    ensure!(
+        !matching_nodes.is_empty(),
+        "the server that responds at {address} is not the API of a cluster member"
+    );
     // Several nodes may share one custom certificate.
     Ok(matching_nodes.join(" or "))
 }
@@ -173,8 +181,10 @@ pub fn wait_for_holder(node: &Node, address: Ipv4Addr, deadline: Deadline) -> an
                 return Ok(Progress::Pending(format!("{error:#}")));
             }
         };
-        let since =
-            last_seen.take().filter(|(previous_name, _)| *previous_name == name).map_or(node.monotonic(), |(_, since)| since);
+        let since = last_seen
+            .take()
+            .filter(|(previous_name, _)| *previous_name == name)
+            .map_or(node.monotonic(), |(_, since)| since);
         last_seen = Some((name.clone(), since));
         let is_stable = node.monotonic().saturating_sub(since) >= STABLE_PERIOD;
         Ok(if is_stable {

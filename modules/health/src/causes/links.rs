@@ -12,8 +12,11 @@ const HINT: &str = "check the link's cable, switch and firewall (UDP port 5405 p
 /// Replaces the findings about links between responding nodes with a single problem.
 pub(super) fn merge(problems: &mut Vec<Problem>, observations: &[NodeObservation]) {
     let concerns_peers = |problem: &Problem| problem.id == ID && !problem.attributed_to.is_empty();
-    let reporters: BTreeSet<&String> =
-        problems.iter().filter(|problem| concerns_peers(problem)).flat_map(|problem| &problem.seen_by).collect();
+    let reporters: BTreeSet<&String> = problems
+        .iter()
+        .filter(|problem| concerns_peers(problem))
+        .flat_map(|problem| &problem.seen_by)
+        .collect();
     let failed = failed_links(observations, &reporters);
     let Some((first_number, ..)) = failed.first() else { return };
     let (seen_by, severity) = (
@@ -21,7 +24,8 @@ pub(super) fn merge(problems: &mut Vec<Problem>, observations: &[NodeObservation
         problems.iter().find(|problem| concerns_peers(problem)).map(|problem| problem.severity),
     );
     let numbers: BTreeSet<u8> = failed.iter().map(|(number, ..)| *number).collect();
-    let endpoints: BTreeSet<&String> = failed.iter().flat_map(|(_, node_a, node_b)| [node_a, node_b]).collect();
+    let endpoints: BTreeSet<&String> =
+        failed.iter().flat_map(|(_, node_a, node_b)| [node_a, node_b]).collect();
     let common_nodes: Vec<&&String> = endpoints
         .iter()
         .filter(|name| failed.iter().all(|(_, node_a, node_b)| node_a == **name || node_b == **name))
@@ -54,7 +58,10 @@ pub(super) fn merge(problems: &mut Vec<Problem>, observations: &[NodeObservation
 }
 
 /// Returns the number and both ends of each link that is down between two responding nodes.
-fn failed_links(observations: &[NodeObservation], reporters: &BTreeSet<&String>) -> BTreeSet<(u8, String, String)> {
+fn failed_links(
+    observations: &[NodeObservation],
+    reporters: &BTreeSet<&String>,
+) -> BTreeSet<(u8, String, String)> {
     let responds = |name: &str| observations.iter().any(|node| node.node == name && node.facts.is_some());
     let mut failed = BTreeSet::new();
     for node in observations.iter().filter(|node| reporters.contains(&node.node)) {

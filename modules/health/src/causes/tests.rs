@@ -16,7 +16,8 @@ fn cluster() -> Vec<NodeObservation> {
         online: Some(true),
         ..ClusterNode::default()
     });
-    let cluster = ClusterConfig { name: "prod".into(), nodes: cluster_nodes.collect(), ..ClusterConfig::default() };
+    let cluster =
+        ClusterConfig { name: "prod".into(), nodes: cluster_nodes.collect(), ..ClusterConfig::default() };
     let links = |own_id: u32| {
         let peers = || {
             let peer = |nodeid| LinkPeer { nodeid, connected: true, ..LinkPeer::default() };
@@ -41,7 +42,11 @@ fn cluster() -> Vec<NodeObservation> {
 
 fn add_failure(node: &mut NodeObservation, id: &str, finding: &str, caused_by: &[&str]) {
     let caused_by = caused_by.iter().map(|name| (*name).to_owned()).collect();
-    node.checks.push(Finding::from_check(id, Severity::Error, Finding::failed_by(finding, "do it", caused_by)));
+    node.checks.push(Finding::from_check(
+        id,
+        Severity::Error,
+        Finding::failed_by(finding, "do it", caused_by),
+    ));
 }
 
 /// Returns a cluster whose last node does not respond and is offline for the other members.
@@ -92,7 +97,10 @@ fn stopped_service_is_reported_as_one_problem() {
         let mut observations = cluster();
         let stopped_service = formats::facts::Service { active: "inactive".into(), ..Default::default() };
         observations[1].facts.as_mut().unwrap().services.insert(unit.to_owned(), stopped_service);
-        on_own_node.iter().chain(&["services-enabled"]).for_each(|id| add_failure(&mut observations[1], id, "here", &[]));
+        on_own_node
+            .iter()
+            .chain(&["services-enabled"])
+            .for_each(|id| add_failure(&mut observations[1], id, "here", &[]));
         on_other_nodes.iter().for_each(|id| add_failure(&mut observations[0], id, "of pve2", &["pve2"]));
         assert_eq!(ids(&problems(&observations, &[])), ["services-enabled"], "{unit}");
         add_failure(&mut observations[1], "time-synchronised", "it is not", &[]);
@@ -102,9 +110,7 @@ fn stopped_service_is_reported_as_one_problem() {
 
 #[test]
 fn missing_ha_manager_is_a_consequence_of_its_stopped_service() {
-    for (finding, count) in
-        [("no HA manager is active", 1), ("HA cannot run vm:100 (error)", 2)]
-    {
+    for (finding, count) in [("no HA manager is active", 1), ("HA cannot run vm:100 (error)", 2)] {
         let mut observations = cluster();
         add_failure(&mut observations[0], "ha-manager", finding, &[]);
         add_failure(&mut observations[1], "ha-services", "pve-ha-crm is inactive", &[]);
@@ -124,7 +130,10 @@ fn node_that_is_off_explains_all_findings_about_it() {
         ]
     );
     let page = include_str!("../../../../docs/trouble.md").replace("node3", "pve3");
-    assert!(page.contains(&lines(&causes, 2).join("\n")), "the example in docs/trouble.md differs from the actual output");
+    assert!(
+        page.contains(&lines(&causes, 2).join("\n")),
+        "the example in docs/trouble.md differs from the actual output"
+    );
 }
 
 #[test]
@@ -181,8 +190,18 @@ fn failed_link_is_reported_once_with_the_node_at_its_end() {
     let mut observations = cluster();
     for (node, peers) in [(0, vec![3]), (1, vec![3]), (2, vec![1, 2])] {
         let names: Vec<&str> = peers.iter().map(|id| NODES[*id as usize - 1]).collect();
-        add_failure(&mut observations[node], "links-connected", &format!("link 1 to {}", names.join(" ")), &names);
-        add_failure(&mut observations[node], "ha-links", &format!("not connected: {}", names.join(" ")), &names);
+        add_failure(
+            &mut observations[node],
+            "links-connected",
+            &format!("link 1 to {}", names.join(" ")),
+            &names,
+        );
+        add_failure(
+            &mut observations[node],
+            "ha-links",
+            &format!("not connected: {}", names.join(" ")),
+            &names,
+        );
         let facts = observations[node].facts.as_mut().unwrap();
         for peer in facts.links[1].peers.iter_mut().filter(|peer| peers.contains(&peer.nodeid)) {
             peer.connected = false;
@@ -220,7 +239,8 @@ fn stopped_corosync_explains_the_findings_of_the_other_members() {
 #[test]
 fn node_that_only_the_controller_cannot_reach_is_not_reported_as_off() {
     let mut observations = cluster();
-    (observations[2].facts, observations[2].connection_error) = (None, "pve3: Permission denied (publickey).".into());
+    (observations[2].facts, observations[2].connection_error) =
+        (None, "pve3: Permission denied (publickey).".into());
     add_failure(&mut observations[0], "views-complete", "no view was supplied for pve3", &["pve3"]);
     let causes = problems(&observations, &[]);
     assert_eq!(ids(&causes), ["node-unreachable"]);
@@ -276,7 +296,8 @@ fn only_the_last_line_of_an_ssh_error_is_reported() {
 fn reinstate_is_suggested_for_a_reinstalled_member_but_not_for_a_new_node() {
     for was_member in [true, false] {
         let mut observations = cluster();
-        observations[0].facts.as_mut().unwrap().cluster.as_mut().unwrap().nodes[2].has_certificate = was_member;
+        observations[0].facts.as_mut().unwrap().cluster.as_mut().unwrap().nodes[2].has_certificate =
+            was_member;
         observations[2].facts.as_mut().unwrap().cluster = None;
         add_failure(&mut observations[2], "in-cluster", "the node is not in a cluster", &[]);
         let hint = problems(&observations, &[]).remove(0).hint;

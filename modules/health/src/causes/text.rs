@@ -30,7 +30,8 @@ pub fn lines(problems: &[Problem], responding: usize) -> Vec<String> {
         if !problem.hint.is_empty() {
             wrap(&mut lines, INDENT, &format!("Remedy: {}", problem.hint));
         }
-        let consequences: BTreeSet<&str> = problem.consequences.iter().map(|effect| effect.id.as_str()).collect();
+        let consequences: BTreeSet<&str> =
+            problem.consequences.iter().map(|effect| effect.id.as_str()).collect();
         if !consequences.is_empty() {
             lines.push(consequences_line(&Vec::from_iter(consequences)));
         }
@@ -38,7 +39,11 @@ pub fn lines(problems: &[Problem], responding: usize) -> Vec<String> {
     if !deferred.is_empty() {
         let deferred: BTreeSet<&str> = deferred.iter().map(|problem| problem.id.as_str()).collect();
         let deferred: Vec<&str> = deferred.into_iter().collect();
-        wrap(&mut lines, "", &format!("Warnings (details are shown once all errors are fixed): {}", deferred.join(", ")));
+        wrap(
+            &mut lines,
+            "",
+            &format!("Warnings (details are shown once all errors are fixed): {}", deferred.join(", ")),
+        );
     }
     lines
 }

@@ -44,7 +44,9 @@ pub fn is_set_up(node: &Node, clients: &[IpNet]) -> anyhow::Result<bool> {
         return Ok(true);
     }
     let settings = settings(node)?;
-    Ok(settings.is_loopback_only() && !settings.lacks_counters(node)? && proxy_for(node, clients)?.is_set_up(node)?)
+    Ok(settings.is_loopback_only()
+        && !settings.lacks_counters(node)?
+        && proxy_for(node, clients)?.is_set_up(node)?)
 }
 
 /// Enables the exporter on all managers and starts the proxy on this node.
@@ -125,8 +127,10 @@ impl Settings {
 
 fn settings(node: &Node) -> anyhow::Result<Settings> {
     let output = ceph_output(node, &["config", "dump", "--format", "json"])?;
-    let entries: Value = serde_json::from_str(output.stdout.trim()).context("\"ceph config dump\" did not print valid JSON")?;
-    let mut settings = Settings { shared_address: None, manager_overrides: Vec::new(), exclude_counters: None };
+    let entries: Value = serde_json::from_str(output.stdout.trim())
+        .context("\"ceph config dump\" did not print valid JSON")?;
+    let mut settings =
+        Settings { shared_address: None, manager_overrides: Vec::new(), exclude_counters: None };
     for entry in entries.as_array().into_iter().flatten().filter(|entry| entry["section"] == "mgr") {
         match entry["name"].as_str() {
             Some(ADDRESS_SETTING) => settings.shared_address = entry["value"].as_str().map(str::to_owned),
@@ -142,8 +146,8 @@ fn settings(node: &Node) -> anyhow::Result<Settings> {
 
 fn is_enabled(node: &Node) -> anyhow::Result<bool> {
     let output = ceph_output(node, &["mgr", "module", "ls", "--format", "json"])?;
-    let modules: Value =
-        serde_json::from_str(output.stdout.trim()).context("\"ceph mgr module ls\" did not print valid JSON")?;
+    let modules: Value = serde_json::from_str(output.stdout.trim())
+        .context("\"ceph mgr module ls\" did not print valid JSON")?;
     Ok(modules["enabled_modules"].as_array().into_iter().flatten().any(|name| name == MODULE))
 }
 
@@ -182,7 +186,9 @@ mod tests {
     fn exporter_state_is_detected_on_every_ceph_release() {
         for release in fake::ceph::RELEASES {
             let (fake, responses) = fake::ceph::member(release);
-            assert!(!is_enabled(&fake.node()).unwrap() && !settings(&fake.node()).unwrap().is_loopback_only());
+            assert!(
+                !is_enabled(&fake.node()).unwrap() && !settings(&fake.node()).unwrap().is_loopback_only()
+            );
             responses.lock().unwrap()["mgr module ls"]["enabled_modules"]
                 .as_array_mut()
                 .unwrap()

@@ -25,8 +25,10 @@ impl MetricsText {
     ) {
         let mut lines = String::new();
         for (labels, value) in values {
-            let labels: Vec<String> =
-                labels.iter().map(|(name, value)| format!("{name}=\"{}\"", escape_label_value(value))).collect();
+            let labels: Vec<String> = labels
+                .iter()
+                .map(|(name, value)| format!("{name}=\"{}\"", escape_label_value(value)))
+                .collect();
             let labels = if labels.is_empty() { String::new() } else { format!("{{{}}}", labels.join(",")) };
             let _ = writeln!(lines, "sddc_pve_{name}{labels} {value}");
         }
@@ -68,8 +70,16 @@ pub(super) fn render(
     );
     if let Some(quorum) = &facts.quorum {
         let spare_votes = f64::from(quorum.total_votes) - f64::from(quorum.quorum);
-        metrics.add_unlabelled("votes_expected", "Total votes of all configured nodes.", quorum.expected_votes.into());
-        metrics.add_unlabelled("votes_present", "Votes that are currently present.", quorum.total_votes.into());
+        metrics.add_unlabelled(
+            "votes_expected",
+            "Total votes of all configured nodes.",
+            quorum.expected_votes.into(),
+        );
+        metrics.add_unlabelled(
+            "votes_present",
+            "Votes that are currently present.",
+            quorum.total_votes.into(),
+        );
         metrics.add_unlabelled("votes_needed", "Votes needed for quorum.", quorum.quorum.into());
         metrics.add_unlabelled("votes_spare", "Votes that can be lost without losing quorum.", spare_votes);
     }
@@ -82,13 +92,17 @@ pub(super) fn render(
     metrics.add("check_failed", "Whether a check of pve_cluster_validate failed.", failed);
     let findings = inspection.checks.iter().filter(|check| check.is_unmet());
     let findings = findings.map(|check| {
-        let normalise_whitespace = |normalise_whitespace: &String| normalise_whitespace.split_whitespace().collect::<Vec<_>>().join(" ");
+        let normalise_whitespace = |normalise_whitespace: &String| {
+            normalise_whitespace.split_whitespace().collect::<Vec<_>>().join(" ")
+        };
         let (finding, hint) = (normalise_whitespace(&check.finding), normalise_whitespace(&check.hint));
         (vec![("check", check.id.clone()), ("finding", finding), ("hint", hint)], 1.0)
     });
     metrics.add("finding", "The finding and remedy of each failed check.", findings);
-    let services =
-        facts.services.iter().map(|(name, unit)| (vec![("service", name.clone())], gauge_value(unit.is_active())));
+    let services = facts
+        .services
+        .iter()
+        .map(|(name, unit)| (vec![("service", name.clone())], gauge_value(unit.is_active())));
     metrics.add("service_active", "Whether a cluster service is active.", services);
     let expiry = facts.certificates.iter().filter_map(|certificate| {
         let expiry = dates::parse_utc(certificate.expires.as_deref()?)?;
@@ -98,7 +112,11 @@ pub(super) fn render(
     if let Some(offset) = offset {
         metrics.add_unlabelled("clock_offset_seconds", "Offset of the clock from its time source.", offset);
     }
-    metrics.add_unlabelled("ha_active", "Whether the node is fenced when it loses quorum.", gauge_value(facts.ha.active));
+    metrics.add_unlabelled(
+        "ha_active",
+        "Whether the node is fenced when it loses quorum.",
+        gauge_value(facts.ha.active),
+    );
     metrics.add_unlabelled(
         "ha_resources",
         "Number of HA resources in the cluster.",
@@ -115,10 +133,15 @@ fn add_member_metrics(metrics: &mut MetricsText, facts: &NodeFacts, out_of_servi
     });
     let help = "Whether a cluster node, including this one, is out of service for maintenance.";
     metrics.add("in_maintenance", help, in_maintenance);
-    metrics.add_unlabelled("config_version", "The config_version of corosync.conf.", cluster.config_version as f64);
+    metrics.add_unlabelled(
+        "config_version",
+        "The config_version of corosync.conf.",
+        cluster.config_version as f64,
+    );
     let others = cluster.nodes.iter().filter(|node| node.name != facts.node);
     // If corosync did not respond, the state of the other nodes is unknown.
-    let online = others.filter_map(|node| Some((vec![("peer", node.name.clone())], gauge_value(node.online?))));
+    let online =
+        others.filter_map(|node| Some((vec![("peer", node.name.clone())], gauge_value(node.online?))));
     metrics.add("peer_online", "Whether another node is in the corosync membership.", online);
     let name_of = |id: u32| cluster.nodes.iter().find(|node| node.nodeid == id).map(|node| node.name.clone());
     let (mut link_states, mut latencies) = (Vec::new(), Vec::new());
@@ -196,7 +219,8 @@ mod tests {
     fn inspection_is_rendered_as_metrics() {
         let out_of_service = BTreeSet::from(["pve3".to_owned()]);
         let now = UNIX_EPOCH + Duration::from_secs(100);
-        let text = render(&sample_inspection(), &out_of_service, Some(-0.004), Duration::from_millis(250), now);
+        let text =
+            render(&sample_inspection(), &out_of_service, Some(-0.004), Duration::from_millis(250), now);
         for line in [
             "sddc_pve_last_look_timestamp_seconds 100",
             "sddc_pve_look_duration_seconds 0.25",

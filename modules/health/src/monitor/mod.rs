@@ -2,8 +2,8 @@
 //! writes a file that the exporter reads. This requires no user account, secret or additional port.
 
 pub mod ceph;
-mod proxy;
 mod metrics;
+mod proxy;
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -112,7 +112,11 @@ pub fn set_up(node: &Node, interval: u64) -> anyhow::Result<()> {
     // The timer first fires half a minute after boot, so write the file right away.
     let output =
         node.run(&Cmd::new("systemctl", ["start", &format!("{UNIT}.service")], Duration::from_secs(60)))?;
-    ensure!(output.is_success() && node.exists(METRICS_FILE), "{UNIT}.service did not write {METRICS_FILE}: {}", output.tail());
+    ensure!(
+        output.is_success() && node.exists(METRICS_FILE),
+        "{UNIT}.service did not write {METRICS_FILE}: {}",
+        output.tail()
+    );
     Ok(())
 }
 

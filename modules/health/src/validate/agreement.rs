@@ -24,7 +24,10 @@ pub(super) fn replicated(subject: &Subject<'_>) -> anyhow::Result<Finding> {
         }
     }
     if missing.is_empty() {
-        return Finding::passed(format!("the test files of {} other members are readable on this node", views_with_nonce.len()));
+        return Finding::passed(format!(
+            "the test files of {} other members are readable on this node",
+            views_with_nonce.len()
+        ));
     }
     Finding::failed_by(
         format!("the test file written by {} has not been replicated to this node", missing.join(", ")),
@@ -63,7 +66,12 @@ pub(super) fn views_agree(subject: &Subject<'_>) -> anyhow::Result<Finding> {
     for view in views.iter().filter(|view| view.node != own_view.node) {
         let differences = own_view.differences(view);
         if !differences.is_empty() {
-            problems.push(format!("{} and {} differ in {}", own_view.node, view.node, differences.join(", ")));
+            problems.push(format!(
+                "{} and {} differ in {}",
+                own_view.node,
+                view.node,
+                differences.join(", ")
+            ));
             differing_nodes.push(view.node.clone());
         }
     }

@@ -45,7 +45,9 @@ pub(super) const CHECKS: &[Check<CheckFn>] = &[
         "ceph-space",
         "No OSD, pool or monitor is nearly full.",
         "Add disks to `pve_ceph_osds`, or delete data that you no longer need.",
-        |ceph| health(ceph, "ceph-space", "add disks (pve_ceph_osds), or delete data that is no longer needed"),
+        |ceph| {
+            health(ceph, "ceph-space", "add disks (pve_ceph_osds), or delete data that is no longer needed")
+        },
     ),
     Check::warning(
         "ceph-keys",
@@ -130,7 +132,8 @@ fn osds(ceph: &Subject<'_>) -> anyhow::Result<Finding> {
     let [total, num_up, num_in] =
         ["num_osds", "num_up_osds", "num_in_osds"].map(|key| as_count(&status["osdmap"][key]));
     if num_up < total || num_in < total {
-        let total = total.saturating_sub(ceph.tree().iter().filter(|osd| awaits_replacement(osd)).count() as u64);
+        let total =
+            total.saturating_sub(ceph.tree().iter().filter(|osd| awaits_replacement(osd)).count() as u64);
         if num_up < total || num_in < total {
             let hint = if num_up < total { down_hint } else { out_hint };
             let finding = format!("of {total} OSDs, {num_up} are up and {num_in} are in");
@@ -168,12 +171,16 @@ fn health(ceph: &Subject<'_>, id: &str, hint: &str) -> anyhow::Result<Finding> {
 /// Reports insecure keys as one finding, although Ceph has six health checks for this one cause.
 fn keys(ceph: &Subject<'_>) -> anyhow::Result<Finding> {
     let Ok(status) = &ceph.status else { return Finding::skipped(NO_RESPONSE) };
-    let has_warning = |name: &str| status["health"]["checks"].get(name).is_some_and(|check| check["muted"] != true);
+    let has_warning =
+        |name: &str| status["health"]["checks"].get(name).is_some_and(|check| check["muted"] != true);
     let command_for = |step: &str| format!("sddc.pve.ceph -e pve_ceph_keys={step}");
     if has_warning("AUTH_INSECURE_SERVICE_KEY_TYPE") || has_warning("AUTH_INSECURE_SERVICE_TICKETS") {
         let finding = "the Ceph daemons use insecure keys: anyone with a key and access to the Ceph network can gain \
              administrator rights (CVE-2025-30156). Ceph keeps working but reports HEALTH_ERR";
-        return Finding::failed(finding, format!("run {} to replace them; clients are not affected", command_for("daemons")));
+        return Finding::failed(
+            finding,
+            format!("run {} to replace them; clients are not affected", command_for("daemons")),
+        );
     }
     if has_warning("AUTH_INSECURE_CLIENT_KEY_TYPE") {
         let finding = "Ceph clients use insecure keys, so their messages can be forged (CVE-2025-30156)";
@@ -187,7 +194,10 @@ fn keys(ceph: &Subject<'_>) -> anyhow::Result<Finding> {
             "Ceph still accepts keys of the old type, which allow messages to be forged (CVE-2025-30156)";
         return Finding::failed(
             finding,
-            format!("run {} to reject them; this locks out any client that still uses one", command_for("clients-refreshed")),
+            format!(
+                "run {} to reject them; this locks out any client that still uses one",
+                command_for("clients-refreshed")
+            ),
         );
     }
     // AUTH_INSECURE_ROTATING_SERVICE_KEY_TYPE needs no action, because those keys expire within hours.
@@ -208,7 +218,8 @@ impl Subject<'_> {
         for (name, check) in status["health"]["checks"].as_object().into_iter().flatten() {
             if check_id_for(name) == id && check["muted"] != true {
                 is_due_to_lost_host &= HOST_DOWN_CHECKS.iter().any(|prefix| name.starts_with(prefix));
-                messages.push(format!("{name}: {}", check["summary"]["message"].as_str().unwrap_or_default()));
+                messages
+                    .push(format!("{name}: {}", check["summary"]["message"].as_str().unwrap_or_default()));
             }
         }
         (!messages.is_empty()).then(|| {
@@ -266,7 +277,10 @@ const HOST_DOWN_CHECKS: [&str; 13] = [
 
 /// Runs a Ceph command and returns its JSON output, or null if the command fails.
 fn ceph_json(node: &Node, args: &[&str], timeout: Duration) -> Value {
-    let output = node.run(&ceph::command_with_clamped_timeout(args, timeout)).ok().filter(|output| output.is_success());
+    let output = node
+        .run(&ceph::command_with_clamped_timeout(args, timeout))
+        .ok()
+        .filter(|output| output.is_success());
     output.and_then(|output| serde_json::from_str(output.stdout.trim()).ok()).unwrap_or_default()
 }
 
@@ -413,7 +427,8 @@ mod tests {
         assert!(osd_out[1].hint.contains("ceph osd in ID"), "{osd_out:?}");
         let unresponsive = run_checks("", 1);
         assert!(
-            unresponsive[0].is_fatal() && unresponsive[1..].iter().all(|check| check.status == Status::Skipped),
+            unresponsive[0].is_fatal()
+                && unresponsive[1..].iter().all(|check| check.status == Status::Skipped),
             "{unresponsive:?}"
         );
     }

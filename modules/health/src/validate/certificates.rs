@@ -35,14 +35,20 @@ pub(super) fn certificates(subject: &Subject<'_>) -> anyhow::Result<Finding> {
         match api::served_certificate(subject.node, address, timeout) {
             Ok(served) if Some(served) == own_fingerprint => {}
             Ok(served) => {
-                let text = format!("the API on {address} serves {served}, which is not the node's certificate");
+                let text =
+                    format!("the API on {address} serves {served}, which is not the node's certificate");
                 return Finding::failed(text, hint);
             }
-            Err(error) => return Finding::failed(format!("{error}"), "check the output of systemctl status pveproxy"),
+            Err(error) => {
+                return Finding::failed(format!("{error}"), "check the output of systemctl status pveproxy");
+            }
         }
     }
     if local_finding.is_unmet() {
         return Ok(local_finding);
     }
-    Finding::passed(format!("{} certificates; the API on {address} serves the node's certificate", view.fingerprints.len()))
+    Finding::passed(format!(
+        "{} certificates; the API on {address} serves the node's certificate",
+        view.fingerprints.len()
+    ))
 }

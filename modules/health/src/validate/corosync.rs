@@ -74,15 +74,23 @@ pub(super) fn config_current(subject: &Subject<'_>) -> anyhow::Result<Finding> {
         let local_version = local_conf.config_version().unwrap_or(0);
         let finding = match local_version == version {
             true => {
-                format!("{LOCAL_CONF} differs from /etc/pve/corosync.conf, although both have version {local_version}")
+                format!(
+                    "{LOCAL_CONF} differs from /etc/pve/corosync.conf, although both have version {local_version}"
+                )
             }
-            false => format!("{LOCAL_CONF} has version {local_version}, but /etc/pve/corosync.conf has version {version}"),
+            false => format!(
+                "{LOCAL_CONF} has version {local_version}, but /etc/pve/corosync.conf has version {version}"
+            ),
         };
-        return Finding::failed(finding, "to update corosync's copy of the file, run systemctl restart pve-cluster");
+        return Finding::failed(
+            finding,
+            "to update corosync's copy of the file, run systemctl restart pve-cluster",
+        );
     }
     let outdated = subject.cluster.outdated_nodes();
-    let outdated: Vec<String> =
-        outdated.map(|(node, running)| format!("corosync on {} is running with version {running}", node.name)).collect();
+    let outdated: Vec<String> = outdated
+        .map(|(node, running)| format!("corosync on {} is running with version {running}", node.name))
+        .collect();
     if !outdated.is_empty() {
         return Finding::failed(
             format!("corosync.conf has version {version}, but {}", outdated.join(", ")),

@@ -17,7 +17,9 @@ pub(super) fn no_former_members(subject: &Subject<'_>) -> anyhow::Result<Finding
     let member_names: BTreeSet<&str> = subject.cluster.nodes.iter().map(|node| node.name.as_str()).collect();
     let (mut leftovers, mut stranded_guests) = (Vec::new(), Vec::new());
     let guests = observe::all_guests(subject.node)?;
-    for name in subject.node.list("/etc/pve/nodes")?.iter().filter(|name| !member_names.contains(name.as_str())) {
+    for name in
+        subject.node.list("/etc/pve/nodes")?.iter().filter(|name| !member_names.contains(name.as_str()))
+    {
         leftovers.push(format!("/etc/pve/nodes/{name}"));
         for guest in guests.get(name).into_iter().flatten() {
             stranded_guests.push(format!("{} in /etc/pve/nodes/{name}", guest.vmid));
@@ -60,7 +62,8 @@ pub(super) fn root_keys_linked(subject: &Subject<'_>) -> anyhow::Result<Finding>
     let node = subject.node;
     let state = match std::fs::read_link(node.path(AUTHORIZED_KEYS)) {
         Ok(target)
-            if target.as_os_str() == SHARED || node.canonicalize(AUTHORIZED_KEYS).as_deref() == Some(SHARED) =>
+            if target.as_os_str() == SHARED
+                || node.canonicalize(AUTHORIZED_KEYS).as_deref() == Some(SHARED) =>
         {
             return Finding::passed(format!("a link to {SHARED}"));
         }

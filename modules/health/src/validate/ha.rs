@@ -3,10 +3,10 @@
 
 use std::time::Duration;
 
+use formats::capacity::NodeCapacity;
 use formats::check::{Check, describe};
 use formats::facts::{ClusterConfig, NodeFacts};
 use formats::finding::Finding;
-use formats::capacity::NodeCapacity;
 use ha::checks::{CHECKS, Subject};
 use ha::{Config, disarm};
 use host::Node;
@@ -50,8 +50,11 @@ pub(super) fn run(
         Err(error) => return vec![selection.evaluate(&MANAGER_CHECK, Err(error))],
     };
     let views = expected.views.iter().flatten();
-    let capacity_of =
-        |view: &View| view.capacity.clone().unwrap_or(NodeCapacity { memory: view.memory_available, ..NodeCapacity::default() });
+    let capacity_of = |view: &View| {
+        view.capacity
+            .clone()
+            .unwrap_or(NodeCapacity { memory: view.memory_available, ..NodeCapacity::default() })
+    };
     let capacities = views.map(|view| (view.node.clone(), capacity_of(view))).collect();
     selection.run(&table, &Subject { node, facts, cluster, config: &config, capacities, timeout })
 }
@@ -75,7 +78,11 @@ fn manager(&Subject { node, cluster, config, .. }: &Subject<'_>) -> anyhow::Resu
         let hint = match offline_with_guests.is_empty() {
             true => "run ha-manager crm-command arm-ha".to_owned(),
             false => {
-                format!("{} may still be running guests: {}", offline_with_guests.join(", "), disarm::offline_remedy(&manager))
+                format!(
+                    "{} may still be running guests: {}",
+                    offline_with_guests.join(", "),
+                    disarm::offline_remedy(&manager)
+                )
             }
         };
         return Finding::failed(
@@ -155,7 +162,9 @@ mod tests {
 
     #[test]
     fn manager_must_be_active_and_manage_every_resource() {
-        let status = |extra_fields: &str, timestamp: u64| format!(r#"{{"master_node":"pve2","timestamp":{timestamp}{extra_fields}}}"#);
+        let status = |extra_fields: &str, timestamp: u64| {
+            format!(r#"{{"master_node":"pve2","timestamp":{timestamp}{extra_fields}}}"#)
+        };
         let service =
             |state: &str| format!(r#","service_status":{{"ct:100":{{"node":"pve1","state":"{state}"}}}}"#);
         let disarmed = r#","disarm":{"mode":"freeze","state":"disarmed"}"#;
@@ -195,7 +204,8 @@ mod tests {
         let check = |node_name: &str, disarm: &str| {
             let fake = member();
             fake.machine().online = Some(["pve2".to_owned()].into());
-            let services = format!(r#""service_status":{{"ct:100":{{"node":"{node_name}","state":"freeze"}}}}"#);
+            let services =
+                format!(r#""service_status":{{"ct:100":{{"node":"{node_name}","state":"freeze"}}}}"#);
             let status = format!(r#"{{"timestamp":{NOW},{services}{disarm}}}"#);
             run_checks_on(&fake, "ct: 100\n\n", &status, &Expected::default()).remove(0)
         };

@@ -30,13 +30,15 @@ pub(super) fn not_in_cluster(facts: &NodeFacts, expected: &str) -> anyhow::Resul
 /// Returns whether a member is offline and was declared absent.
 pub(super) fn is_known_offline(subject: &Subject<'_>, name: &str) -> bool {
     let is_offline = |node: &formats::facts::ClusterNode| node.name == name && node.online != Some(true);
-    subject.expected.known_offline.iter().any(|absent| absent == name) && subject.cluster.nodes.iter().any(is_offline)
+    subject.expected.known_offline.iter().any(|absent| absent == name)
+        && subject.cluster.nodes.iter().any(is_offline)
 }
 
 /// Checks that exactly the expected nodes are configured and online.
 pub(super) fn complete(subject: &Subject<'_>) -> anyhow::Result<Finding> {
     subject.facts.ensure_known(&["quorum"])?;
-    let configured_names: BTreeSet<&str> = subject.cluster.nodes.iter().map(|node| node.name.as_str()).collect();
+    let configured_names: BTreeSet<&str> =
+        subject.cluster.nodes.iter().map(|node| node.name.as_str()).collect();
     let mut problems = Vec::new();
     let mut affected_nodes = Vec::new();
     let mut report = |label: &str, names: Vec<&str>| {
@@ -48,16 +50,26 @@ pub(super) fn complete(subject: &Subject<'_>) -> anyhow::Result<Finding> {
     if let Some(names) = &subject.expected.nodes {
         let expected: BTreeSet<&str> = names.iter().map(String::as_str).collect();
         report("missing from the node list", expected.difference(&configured_names).copied().collect());
-        report("in the node list but not expected", configured_names.difference(&expected).copied().collect());
+        report(
+            "in the node list but not expected",
+            configured_names.difference(&expected).copied().collect(),
+        );
     }
     let nodes = || subject.cluster.nodes.iter();
     let offline = || nodes().filter(|node| node.online != Some(true)).map(|node| node.name.as_str());
     report("offline", offline().filter(|name| !is_known_offline(subject, name)).collect());
     let is_online_in_pmxcfs = |name: &str| subject.facts.pmxcfs.online.iter().any(|online| online == name);
-    let missing_in_pmxcfs = nodes().filter(|node| node.online == Some(true) && !is_online_in_pmxcfs(&node.name));
-    report("online in corosync but not in pmxcfs", missing_in_pmxcfs.map(|node| node.name.as_str()).collect());
+    let missing_in_pmxcfs =
+        nodes().filter(|node| node.online == Some(true) && !is_online_in_pmxcfs(&node.name));
+    report(
+        "online in corosync but not in pmxcfs",
+        missing_in_pmxcfs.map(|node| node.name.as_str()).collect(),
+    );
     if let Some(count) = subject.expected.node_count.filter(|count| *count != configured_names.len()) {
-        problems.push(format!("the cluster has {} nodes instead of the expected {count}", configured_names.len()));
+        problems.push(format!(
+            "the cluster has {} nodes instead of the expected {count}",
+            configured_names.len()
+        ));
     }
     let offline_names: Vec<&str> = offline().collect();
     match (problems.is_empty(), offline_names.is_empty()) {
@@ -138,7 +150,8 @@ pub(super) fn announced_address(subject: &Subject<'_>) -> anyhow::Result<Finding
     if subject.facts.addresses.iter().any(|local| addresses_equal(&local.address, announced)) {
         return Finding::passed(announced.clone());
     }
-    let local_addresses: Vec<&str> = subject.facts.addresses.iter().map(|local| local.address.as_str()).collect();
+    let local_addresses: Vec<&str> =
+        subject.facts.addresses.iter().map(|local| local.address.as_str()).collect();
     Finding::failed(
         format!(
             "pmxcfs announces {announced} for this node, but that is not one of the node's addresses ({})",

@@ -31,7 +31,8 @@ const LOGIN_TIMEOUT: Duration = Duration::from_secs(30);
 pub(super) fn run(node: &Node, facts: &NodeFacts) -> Option<anyhow::Result<Finding>> {
     let online = &facts.pmxcfs.online;
     let own_index = online.iter().position(|name| *name == facts.node)?;
-    let next_member = online.iter().cycle().nth(own_index + 1).filter(|next_member| **next_member != facts.node)?;
+    let next_member =
+        online.iter().cycle().nth(own_index + 1).filter(|next_member| **next_member != facts.node)?;
     Some(try_login(node, facts, next_member))
 }
 
@@ -52,20 +53,27 @@ fn find_problem(node: &Node, facts: &NodeFacts, name: &str) -> anyhow::Result<Op
     let (source_address, target_address) =
         (facts.pmxcfs.address.as_deref().unwrap_or_default(), member_ssh::address(node, name)?);
     let Some(network) = migration::network(node)? else {
-        return Ok(diagnose(&log_in(node, name, &target_address, &settings_command(source_address, &target_address)?)?, name));
+        return Ok(diagnose(
+            &log_in(node, name, &target_address, &settings_command(source_address, &target_address)?)?,
+            name,
+        ));
     };
     let output = log_in(node, name, &target_address, "ip -json address")?;
     let Some(address_json) = output.stdout.strip_prefix(&format!("{MARKER}\n")) else {
         return Ok(diagnose(&output, name));
     };
-    let in_network =
-        |addresses: &[Address]| addresses.iter().map(|entry| entry.address.clone()).find(|entry| network.contains(entry));
+    let in_network = |addresses: &[Address]| {
+        addresses.iter().map(|entry| entry.address.clone()).find(|entry| network.contains(entry))
+    };
     let Some(target_address) = in_network(&network::parse(address_json)?) else {
         let hint = "assign it an address in that network, or correct pve_migration_network".to_owned();
         return Ok(Some((format!("that node has no address in the migration network {network}"), hint)));
     };
     let source_address = in_network(&facts.addresses).unwrap_or_else(|| source_address.to_owned());
-    let diagnosis = diagnose(&log_in(node, name, &target_address, &settings_command(&source_address, &target_address)?)?, name);
+    let diagnosis = diagnose(
+        &log_in(node, name, &target_address, &settings_command(&source_address, &target_address)?)?,
+        name,
+    );
     Ok(diagnosis.map(|(problem, hint)| (format!("in the migration network, {problem}"), hint)))
 }
 
@@ -77,7 +85,8 @@ fn settings_command(from: &str, to: &str) -> anyhow::Result<String> {
 }
 
 fn log_in(node: &Node, name: &str, address: &str, command: &str) -> anyhow::Result<Output> {
-    let attempt = || member_ssh::run_at(node, name, address, &[&format!("echo {MARKER}; {command}")], LOGIN_TIMEOUT);
+    let attempt =
+        || member_ssh::run_at(node, name, address, &[&format!("echo {MARKER}; {command}")], LOGIN_TIMEOUT);
     // Retry once, because sshd drops connections at random under load and while it reloads.
     match attempt()? {
         first_attempt if first_attempt.code == Some(SSH_FAILED) => attempt(),
@@ -141,7 +150,8 @@ mod tests {
 
     #[test]
     fn login_to_the_next_member_uses_the_ssh_options_of_proxmox_ve() {
-        let (finding, calls) = run_with_ssh_output(0, "sddc-pve\nallowtcpforwarding local\npermitopen any\n", "a banner");
+        let (finding, calls) =
+            run_with_ssh_output(0, "sddc-pve\nallowtcpforwarding local\npermitopen any\n", "a banner");
         assert!(!finding.is_unmet(), "{finding:?}");
         let options = "ssh -e none -o BatchMode=yes -o HostKeyAlias=pve1 -o UserKnownHostsFile=/etc/pve/nodes/pve1/ssh_known_hosts -o \
                        GlobalKnownHostsFile=none ";

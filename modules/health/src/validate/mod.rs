@@ -134,7 +134,12 @@ pub fn inspect(node: &Node, expected: &Expected, timeout: Duration) -> Inspectio
 
 /// Inspects the cluster, reusing the nonce of an earlier inspection if one is given. The nonce file holds only the last
 /// few entries, so a new nonce for every attempt would push out those of concurrent validations.
-fn inspect_with_nonce(node: &Node, expected: &Expected, timeout: Duration, earlier_nonce: Option<String>) -> Inspection {
+fn inspect_with_nonce(
+    node: &Node,
+    expected: &Expected,
+    timeout: Duration,
+    earlier_nonce: Option<String>,
+) -> Inspection {
     let facts = gather(node, timeout);
     // No nonce is written while views are compared, because the other members still have to read the one in the view.
     let nonce = match (&facts.cluster, expected.is_read_only || expected.views.is_some()) {
@@ -143,11 +148,13 @@ fn inspect_with_nonce(node: &Node, expected: &Expected, timeout: Duration, earli
         }
         _ => None,
     };
-    let view =
-        View::from_facts(node, &facts, &expected.cluster_name).map(|view| view.map(|view| View { nonce, ..view }));
+    let view = View::from_facts(node, &facts, &expected.cluster_name)
+        .map(|view| view.map(|view| View { nonce, ..view }));
     let selection = expected.selection();
     let checks = match facts.cluster.as_ref().filter(|cluster| cluster.name == expected.cluster_name) {
-        None => vec![selection.evaluate(&IN_CLUSTER, members::not_in_cluster(&facts, &expected.cluster_name))],
+        None => {
+            vec![selection.evaluate(&IN_CLUSTER, members::not_in_cluster(&facts, &expected.cluster_name))]
+        }
         Some(cluster) => {
             let subject = Subject { node, facts: &facts, cluster, view: &view, expected, timeout };
             let mut checks = selection.run(CHECKS, &subject);
@@ -174,7 +181,9 @@ pub fn add_migration(node: &Node, expected: &Expected, is_report: bool, inspecti
     let is_quorate = inspection.view.is_some() && inspection.facts.pmxcfs.quorate == Some(true);
     // A member that compares views already ran this check when it produced its own view.
     if is_quorate && expected.views.is_none() && !selection.skips_all(&[check]) {
-        inspection.checks.extend(migration::run(node, &inspection.facts).map(|result| selection.evaluate(&check, result)));
+        inspection
+            .checks
+            .extend(migration::run(node, &inspection.facts).map(|result| selection.evaluate(&check, result)));
     }
 }
 
@@ -182,9 +191,12 @@ pub fn add_migration(node: &Node, expected: &Expected, is_report: bool, inspecti
 /// querying the storages takes seconds and retrying would not help.
 pub fn add_backups(node: &Node, expected: &Expected, inspection: &mut Inspection) {
     let selection = expected.selection();
-    if inspection.view.is_some() && inspection.facts.pmxcfs.mounted && !selection.skips_all(&[overdue::CHECK]) {
-        inspection.checks
-            .extend(overdue::check_guests(node, &inspection.facts).map(|result| selection.evaluate(&overdue::CHECK, result)));
+    if inspection.view.is_some() && inspection.facts.pmxcfs.mounted && !selection.skips_all(&[overdue::CHECK])
+    {
+        inspection.checks.extend(
+            overdue::check_guests(node, &inspection.facts)
+                .map(|result| selection.evaluate(&overdue::CHECK, result)),
+        );
     }
 }
 
@@ -193,8 +205,9 @@ pub fn add_backups(node: &Node, expected: &Expected, inspection: &mut Inspection
 pub fn add_replication(node: &Node, expected: &Expected, inspection: &mut Inspection) {
     let (selection, check) = (expected.selection(), replication::CHECK);
     if inspection.view.is_some() && inspection.facts.pmxcfs.mounted && !selection.skips_all(&[check]) {
-        inspection.checks
-            .extend(replication::run(node, &inspection.facts.node).map(|result| selection.evaluate(&check, result)));
+        inspection.checks.extend(
+            replication::run(node, &inspection.facts.node).map(|result| selection.evaluate(&check, result)),
+        );
     }
 }
 
@@ -233,11 +246,15 @@ pub fn wait_until_healthy(
     let wait_result = deadline.wait(node, "the cluster to be healthy", POLL_INTERVAL, || {
         let timeout = deadline.remaining(node).clamp(min_timeout, max_timeout);
         // A nonce written while the cluster was unhealthy may not have reached the other members.
-        let earlier_nonce = last_inspection.take().filter(Inspection::is_healthy).and_then(|inspection| inspection.view?.nonce);
+        let earlier_nonce = last_inspection
+            .take()
+            .filter(Inspection::is_healthy)
+            .and_then(|inspection| inspection.view?.nonce);
         let current = inspect_with_nonce(node, expected, timeout, earlier_nonce);
         attempts += 1;
         let is_healthy = current.is_healthy();
-        let healthy_start = if is_healthy { *healthy_since.get_or_insert(node.monotonic()) } else { node.monotonic() };
+        let healthy_start =
+            if is_healthy { *healthy_since.get_or_insert(node.monotonic()) } else { node.monotonic() };
         if !is_healthy {
             healthy_since = None;
         }
@@ -263,7 +280,8 @@ pub fn wait_until_healthy(
             Ok(WaitResult { inspection, attempts, is_unverified })
         }
         // This happens only if the wait itself failed before the first inspection.
-        None => wait_result.and_then(|()| anyhow::bail!("the cluster was never inspected: please report this as a bug")),
+        None => wait_result
+            .and_then(|()| anyhow::bail!("the cluster was never inspected: please report this as a bug")),
     }
 }
 

@@ -27,13 +27,16 @@ fn evaluate(node: &Node, local_jobs: &[Replica]) -> anyhow::Result<Finding> {
     let stale = replicas::stale(node, local_jobs)?;
     let (mut lines, mut is_error) = (Vec::new(), false);
     for Replica { job, state, is_running } in local_jobs {
-        let retry_note = state.was_target_briefly_unreachable().then_some("could not reach that node and will be retried");
+        let retry_note =
+            state.was_target_briefly_unreachable().then_some("could not reach that node and will be retried");
         let Some(problem) = stale.get(&job.id).map(String::as_str).or(retry_note) else { continue };
-        let is_initial_sync = state.last_sync == 0 && state.fail_count == 0 && (*is_running || state.last_try == 0);
+        let is_initial_sync =
+            state.last_sync == 0 && state.fail_count == 0 && (*is_running || state.last_try == 0);
         is_error |= stale.contains_key(&job.id) && !is_initial_sync;
         lines.push(format!("replication job {} to {} {problem}", job.id, job.target));
     }
-    let hint = "read the job's log in the guest's Replication panel, fix the cause, and click \"Schedule now\"";
+    let hint =
+        "read the job's log in the guest's Replication panel, fix the cause, and click \"Schedule now\"";
     match (lines.is_empty(), is_error) {
         (true, _) => Finding::passed(format!("{} jobs", local_jobs.len())),
         (false, true) => Finding::failed(lines.join("; "), hint),

@@ -68,8 +68,12 @@ pub(super) fn services_enabled(subject: &Subject<'_>) -> anyhow::Result<Finding>
 }
 
 pub(super) fn no_remnants(subject: &Subject<'_>) -> anyhow::Result<Finding> {
-    let leftovers: Vec<String> =
-        subject.facts.leftovers.iter().map(|leftover| format!("{}: {}", leftover.path, leftover.detail)).collect();
+    let leftovers: Vec<String> = subject
+        .facts
+        .leftovers
+        .iter()
+        .map(|leftover| format!("{}: {}", leftover.path, leftover.detail))
+        .collect();
     if leftovers.is_empty() {
         return Finding::passed("no operation is unfinished");
     }
@@ -89,7 +93,8 @@ pub(super) fn guests_released(subject: &Subject<'_>) -> anyhow::Result<Finding> 
         return Finding::failed("this node's guests and scheduled jobs are on hold", hint);
     }
     if !not_started.is_empty() {
-        let hint = "run sddc.pve.start to retry and see the reason, or use pve_start_skip to leave a guest stopped";
+        let hint =
+            "run sddc.pve.start to retry and see the reason, or use pve_start_skip to leave a guest stopped";
         return Finding::failed(format!("these guests did not start: {}", not_started.join(", ")), hint);
     }
     if node.exists(outage::restored::HELD_JOBS) {
@@ -108,7 +113,10 @@ pub(super) fn guests_released(subject: &Subject<'_>) -> anyhow::Result<Finding> 
             outage::failback::HELD_FAILBACK
         );
         return Finding::failed(
-            format!("failback is disabled for HA resources that are waiting for {}", awaited_nodes.join(", ")),
+            format!(
+                "failback is disabled for HA resources that are waiting for {}",
+                awaited_nodes.join(", ")
+            ),
             hint,
         );
     }
@@ -136,8 +144,12 @@ pub(super) fn time_synchronised(subject: &Subject<'_>) -> anyhow::Result<Finding
     let hint = "install and start chrony, and configure a time server that the node can reach";
     match time_sync::query(subject.node, subject.timeout)? {
         None => Finding::failed("neither chrony nor systemd reports whether the clock is synchronised", hint),
-        Some(sync) if sync.is_synchronised => Finding::passed(format!("the clock is synchronised by {}", sync.source)),
-        Some(sync) => Finding::failed(format!("the clock is not synchronised according to {}", sync.source), hint),
+        Some(sync) if sync.is_synchronised => {
+            Finding::passed(format!("the clock is synchronised by {}", sync.source))
+        }
+        Some(sync) => {
+            Finding::failed(format!("the clock is not synchronised according to {}", sync.source), hint)
+        }
     }
 }
 

@@ -5,9 +5,9 @@ use std::fs;
 use std::path::Path;
 
 use anyhow::Context;
+use formats::capacity::NodeCapacity;
 use formats::certificate;
 use formats::facts::NodeFacts;
-use formats::capacity::NodeCapacity;
 use host::Node;
 use host::paths::NONCES;
 use serde::{Deserialize, Serialize};
@@ -44,7 +44,8 @@ pub struct View {
     /// The names of the nodes in the corosync membership.
     pub members: Vec<String>,
     /// Address of each node on each link.
-    #[serde(rename = "rings")] pub link_addresses: BTreeMap<String, BTreeMap<u8, String>>,
+    #[serde(rename = "rings")]
+    pub link_addresses: BTreeMap<String, BTreeMap<u8, String>>,
     /// Fingerprint of the cluster CA.
     pub ca_fingerprint: Option<String>,
     /// Fingerprint of each node's own certificate.
@@ -56,7 +57,8 @@ pub struct View {
     /// Memory that is still available for guests, in MiB. This differs between nodes.
     pub memory_available: Option<u64>,
     /// The node's capacity for guests, if the cluster has HA resources. This differs between nodes.
-    #[serde(rename = "room")] pub capacity: Option<NodeCapacity>,
+    #[serde(rename = "room")]
+    pub capacity: Option<NodeCapacity>,
 }
 
 impl View {
@@ -86,7 +88,11 @@ impl View {
             config_version: cluster.config_version,
             digest: cluster.digest.clone(),
             members,
-            link_addresses: cluster.nodes.iter().map(|node| (node.name.clone(), node.links.clone())).collect(),
+            link_addresses: cluster
+                .nodes
+                .iter()
+                .map(|node| (node.name.clone(), node.links.clone()))
+                .collect(),
             ca_fingerprint: facts.ca_fingerprint.clone(),
             fingerprints,
             pve_digest: pve_digest(node)?,
@@ -126,7 +132,8 @@ pub(super) fn write_nonce(node: &Node, name: &str) -> Option<String> {
     node.create_private_dir(NONCES).ok()?;
     // Keep the nonces of the last few runs, so that a concurrent validation still finds its own.
     let previous_nonces = node.read(&nonce_path(name)).ok()?.unwrap_or_default();
-    let lines: Vec<&str> = std::iter::once(nonce.as_str()).chain(previous_nonces.lines()).take(NONCES_KEPT).collect();
+    let lines: Vec<&str> =
+        std::iter::once(nonce.as_str()).chain(previous_nonces.lines()).take(NONCES_KEPT).collect();
     // An atomic rename is unnecessary: the file is small, is rewritten on every run, and has only one node writing to
     // it.
     fs::write(path, format!("{}\n", lines.join("\n"))).ok()?;
@@ -160,7 +167,8 @@ pub fn pve_digest(node: &Node) -> anyhow::Result<String> {
 /// Returns whether this is a volatile file or its temporary copy. Proxmox VE replaces such a file through a sibling
 /// such as `lrm_status.tmp.1234`, which an inspection may encounter.
 fn is_volatile_file(name: &str) -> bool {
-    let is_temporary_copy = |volatile: &&str| name.strip_prefix(*volatile).is_some_and(|rest| rest.starts_with(".tmp."));
+    let is_temporary_copy =
+        |volatile: &&str| name.strip_prefix(*volatile).is_some_and(|rest| rest.starts_with(".tmp."));
     VOLATILE_FILES.contains(&name) || VOLATILE_FILES.iter().any(is_temporary_copy)
 }
 
@@ -175,7 +183,11 @@ fn hash_directory(hasher: &mut Sha256, dir: &Path, prefix: &str) -> anyhow::Resu
     for (name, entry) in entries {
         let path = format!("{prefix}{name}");
         let kind = entry.file_type().with_context(|| read_error(&path))?;
-        if name.starts_with('.') || kind.is_symlink() || is_volatile_file(&name) || is_volatile_directory(&path) {
+        if name.starts_with('.')
+            || kind.is_symlink()
+            || is_volatile_file(&name)
+            || is_volatile_directory(&path)
+        {
             continue;
         }
         if kind.is_dir() {

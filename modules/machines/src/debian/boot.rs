@@ -140,21 +140,29 @@ pub fn run_rollback_unit(node: &Node) -> anyhow::Result<String> {
         return Ok("the host is a member of a cluster".to_owned());
     }
     if has_booted && record.is_installing && record.stage == Stage::Kernel {
-        return end_trial(node, &mut record, None).map(|()| "the host has booted with its previous configuration".to_owned());
+        return end_trial(node, &mut record, None)
+            .map(|()| "the host has booted with its previous configuration".to_owned());
     }
     let (component, fallback) = match record.stage {
         Stage::Kernel => (format!("kernel {}", record.kernel), "the Debian kernel".to_owned()),
         _ => {
             conversion::roll_back(node, &record)?;
-            let fallback =
-                format!("its previous network configuration (the failed one is in {})", conversion::FAILED_CONFIG);
+            let fallback = format!(
+                "its previous network configuration (the failed one is in {})",
+                conversion::FAILED_CONFIG
+            );
             ("the ifupdown2 network configuration".to_owned(), fallback)
         }
     };
-    let trigger =
-        if has_booted { format!("booting with {component}") } else { "the packages were installed".to_owned() };
-    let reason =
-        format!("no new connection was made within {} s after {trigger}, so the host rolled back to {fallback}", record.confirm_timeout);
+    let trigger = if has_booted {
+        format!("booting with {component}")
+    } else {
+        "the packages were installed".to_owned()
+    };
+    let reason = format!(
+        "no new connection was made within {} s after {trigger}, so the host rolled back to {fallback}",
+        record.confirm_timeout
+    );
     end_trial(node, &mut record, Some(reason.clone()))?;
     services::systemctl(node, &["reboot"], TIMEOUT).map(|()| reason)
 }

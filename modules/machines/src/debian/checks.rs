@@ -7,7 +7,7 @@ use formats::check::Check;
 use formats::finding::Finding;
 use formats::interfaces::edit;
 use host::{Cmd, Node};
-use tools::{nic_names, efi, grub, packages};
+use tools::{efi, grub, nic_names, packages};
 
 use super::conversion::NetworkConversion;
 use super::name::HostName;
@@ -180,8 +180,9 @@ impl<'a> Subject<'a> {
     }
 
     fn dry_run(&self) -> &Result<DryRunResult, String> {
-        self.dry_run
-            .get_or_init(|| sources::simulate_installation(self.node, self.request).map_err(|error| format!("{error:#}")))
+        self.dry_run.get_or_init(|| {
+            sources::simulate_installation(self.node, self.request).map_err(|error| format!("{error:#}"))
+        })
     }
 
     fn output(&self, program: &str, args: &[&str]) -> anyhow::Result<String> {
@@ -192,7 +193,8 @@ impl<'a> Subject<'a> {
     fn efi_variable(&self, name: &str) -> anyhow::Result<Option<Vec<u8>>> {
         let directory = format!("{EFI}/efivars");
         let file = self.node.list(&directory)?.into_iter().find(|file| file.split('-').next() == Some(name));
-        let bytes = file.map(|file| self.node.read_bytes(&format!("{directory}/{file}"))).transpose()?.flatten();
+        let bytes =
+            file.map(|file| self.node.read_bytes(&format!("{directory}/{file}"))).transpose()?.flatten();
         Ok(bytes.map(|bytes| bytes.into_iter().skip(4).collect()))
     }
 }
@@ -204,7 +206,9 @@ fn check_release(subject: &Subject<'_>) -> anyhow::Result<Finding> {
         Err(error) => return Finding::failed(format!("{error:#}"), HINT),
     };
     match subject.output("dpkg", &["--print-architecture"])?.as_str() {
-        "amd64" => Finding::passed(format!("Debian {} is the base for Proxmox VE {}", release.suite, release.pve)),
+        "amd64" => {
+            Finding::passed(format!("Debian {} is the base for Proxmox VE {}", release.suite, release.pve))
+        }
         other => Finding::failed(format!("the host runs Debian for {other}"), HINT),
     }
 }
@@ -212,7 +216,10 @@ fn check_release(subject: &Subject<'_>) -> anyhow::Result<Finding> {
 fn check_supported(subject: &Subject<'_>) -> anyhow::Result<Finding> {
     match sources::release(subject.node) {
         Ok(release) if !release.is_supported => Finding::failed(
-            format!("Debian {} is the base for Proxmox VE {}, which no longer receives updates", release.suite, release.pve),
+            format!(
+                "Debian {} is the base for Proxmox VE {}, which no longer receives updates",
+                release.suite, release.pve
+            ),
             "install Debian 13, or ignore this check to join a cluster that runs that version",
         ),
         Ok(_) => Finding::passed(""),
@@ -232,7 +239,8 @@ fn check_not_container(subject: &Subject<'_>) -> anyhow::Result<Finding> {
 
 fn check_boot(subject: &Subject<'_>) -> anyhow::Result<Finding> {
     let (node, kernel) = (subject.node, running_kernel(subject.node)?);
-    let is_installed = |package: &str| packages::versions(node, &[package]).map(|versions| !versions.is_empty());
+    let is_installed =
+        |package: &str| packages::versions(node, &[package]).map(|versions| !versions.is_empty());
     // The value is encoded in UTF-16.
     let loader: Vec<u8> =
         subject.efi_variable("LoaderInfo")?.unwrap_or_default().into_iter().step_by(2).collect();
@@ -290,7 +298,8 @@ fn check_fallback(subject: &Subject<'_>) -> anyhow::Result<Finding> {
 fn check_modules(subject: &Subject<'_>) -> anyhow::Result<Finding> {
     let mut dkms_modules = subject.node.list("/var/lib/dkms")?;
     dkms_modules.retain(|name| subject.node.path(&format!("/var/lib/dkms/{name}")).is_dir());
-    let dkms_modules: Vec<String> = dkms_modules.iter().map(|name| format!("kernel module {name} was built by DKMS")).collect();
+    let dkms_modules: Vec<String> =
+        dkms_modules.iter().map(|name| format!("kernel module {name} was built by DKMS")).collect();
     Finding::failed_if_any(
         &dkms_modules,
         "the Proxmox kernel will not have these modules. If the host works without them, ignore this check",
@@ -298,8 +307,11 @@ fn check_modules(subject: &Subject<'_>) -> anyhow::Result<Finding> {
 }
 
 fn check_space(subject: &Subject<'_>) -> anyhow::Result<Finding> {
-    let args =
-        [&["--output=avail,target", "--block-size=1M", "--"][..], &REQUIRED_SPACE.map(|(location, _)| location)].concat();
+    let args = [
+        &["--output=avail,target", "--block-size=1M", "--"][..],
+        &REQUIRED_SPACE.map(|(location, _)| location),
+    ]
+    .concat();
     let stdout = subject.output("df", &args)?;
     let rows = stdout.lines().skip(1).filter_map(|line| line.trim().split_once(' ')).zip(REQUIRED_SPACE);
     let rows: Vec<(u64, &str, u64)> = rows
@@ -318,9 +330,10 @@ fn check_space(subject: &Subject<'_>) -> anyhow::Result<Finding> {
 fn check_name(subject: &Subject<'_>) -> anyhow::Result<Finding> {
     match HostName::find(subject.node, subject.request) {
         Ok(name) => Finding::passed(format!("{} with address {}", name.fqdn, name.address)),
-        Err(error) => {
-            Finding::failed(format!("{error:#}"), "set pve_node_name to a name that consists of letters, digits and hyphens")
-        }
+        Err(error) => Finding::failed(
+            format!("{error:#}"),
+            "set pve_node_name to a name that consists of letters, digits and hyphens",
+        ),
     }
 }
 
@@ -337,7 +350,10 @@ fn check_links(subject: &Subject<'_>) -> anyhow::Result<Finding> {
     let manager =
         if conversion.managers.is_empty() { "DHCP".to_owned() } else { conversion.managers.join(" and ") };
     let at_risk = conversion.not_converted(subject.node)?;
-    let at_risk: Vec<String> = at_risk.iter().map(|item| format!("{item} may be lost when the host stops using {manager}")).collect();
+    let at_risk: Vec<String> = at_risk
+        .iter()
+        .map(|item| format!("{item} may be lost when the host stops using {manager}"))
+        .collect();
     Finding::failed_if_any(
         &at_risk,
         "ignore this check if another service creates the item, if you do not need it, or if you will add it \
@@ -355,22 +371,30 @@ fn check_nic_names(subject: &Subject<'_>) -> anyhow::Result<Finding> {
 
 fn check_lease(subject: &Subject<'_>) -> anyhow::Result<Finding> {
     let (_, NetworkConversion { file, links, .. }) = subject.plan_conversion()?;
-    let leased = links.iter().flat_map(|link| &link.leased).filter(|lease_address| file.owner(lease_address.addr()).is_some());
+    let leased = links
+        .iter()
+        .flat_map(|link| &link.leased)
+        .filter(|lease_address| file.owner(lease_address.addr()).is_some());
     let leased: Vec<String> =
         leased.map(|address| format!("the DHCP address {address} will become static")).collect();
-    Finding::failed_if_any(&leased, "make sure that the DHCP server does not assign the address to another host")
+    Finding::failed_if_any(
+        &leased,
+        "make sure that the DHCP server does not assign the address to another host",
+    )
 }
 
 fn check_ports(subject: &Subject<'_>) -> anyhow::Result<Finding> {
     let listeners =
         subject.usage.ports.iter().flat_map(|(program, ports)| ports.iter().map(move |port| (program, port)));
     let conflicts = listeners.filter(|(_, port)| [85, 3128, 8006].contains(*port));
-    let conflicts: Vec<String> = conflicts.map(|(program, port)| format!("{program} is listening on port {port}")).collect();
+    let conflicts: Vec<String> =
+        conflicts.map(|(program, port)| format!("{program} is listening on port {port}")).collect();
     Finding::failed_if_any(&conflicts, "Proxmox VE needs this port, so move the service to another one")
 }
 
 fn check_unused(subject: &Subject<'_>) -> anyhow::Result<Finding> {
-    let findings = [("has ports opened by", subject.usage.services()), ("has data in", subject.usage.data.clone())];
+    let findings =
+        [("has ports opened by", subject.usage.services()), ("has data in", subject.usage.data.clone())];
     let findings = findings
         .iter()
         .filter(|(_, items)| !items.is_empty())
@@ -390,8 +414,12 @@ fn check_installable(subject: &Subject<'_>) -> anyhow::Result<Finding> {
         return Finding::skipped("the Debian release is not recognised");
     }
     match subject.dry_run() {
-        Ok(DryRunResult { changes, .. }) => Finding::passed(format!("{} packages would change", changes.len())),
-        Err(error) => Finding::failed(error, "correct the APT source given in the message, or set pve_mirror"),
+        Ok(DryRunResult { changes, .. }) => {
+            Finding::passed(format!("{} packages would change", changes.len()))
+        }
+        Err(error) => {
+            Finding::failed(error, "correct the APT source given in the message, or set pve_mirror")
+        }
     }
 }
 
@@ -400,7 +428,8 @@ fn check_removals(subject: &Subject<'_>) -> anyhow::Result<Finding> {
         return Finding::skipped("the installation could not be simulated");
     };
     let removed = changes.iter().filter(|change| change.to.is_none()).map(|change| &*change.name);
-    match removed.filter(|name| !REPLACED.iter().any(|prefix| name.starts_with(prefix))).collect::<Vec<_>>()[..] {
+    match removed.filter(|name| !REPLACED.iter().any(|prefix| name.starts_with(prefix))).collect::<Vec<_>>()[..]
+    {
         [] => Finding::passed(""),
         ref removed => Finding::failed(
             format!("apt would remove {}", removed.join(", ")),
@@ -413,7 +442,9 @@ fn check_kernels(subject: &Subject<'_>) -> anyhow::Result<Finding> {
     let Ok(DryRunResult { dependants, .. }) = subject.dry_run() else {
         return Finding::skipped("the installation could not be simulated");
     };
-    let lines: Vec<String> =
-        dependants.iter().map(|name| format!("{name} depends on the Debian kernel or on os-prober")).collect();
+    let lines: Vec<String> = dependants
+        .iter()
+        .map(|name| format!("{name} depends on the Debian kernel or on os-prober"))
+        .collect();
     Finding::failed_if_any(&lines, "remove that package first")
 }

@@ -6,8 +6,8 @@ use std::net::IpAddr;
 use std::time::Duration;
 
 use formats::interfaces::{
-    FILE, Interface, Interfaces, Kind, MTU, PARENT, PORTS, Route, SLAVES, STAGED, vlan_parent_from_name, edit, family,
-    without_alias,
+    FILE, Interface, Interfaces, Kind, MTU, PARENT, PORTS, Route, SLAVES, STAGED, edit, family,
+    vlan_parent_from_name, without_alias,
 };
 use host::{FileMode, Node};
 use tools::links::{self, Link};
@@ -56,7 +56,8 @@ impl NetworkConversion {
         let (mut file, mut changed_files) = (before.clone(), Vec::new());
         for (path, mut sourced) in files::sourced(node, &before)? {
             let is_converted = |name: &String| kernel_state.by_name.contains_key(without_alias(name));
-            let moved: Vec<String> = sourced.by_name.keys().filter(|name| is_converted(name)).cloned().collect();
+            let moved: Vec<String> =
+                sourced.by_name.keys().filter(|name| is_converted(name)).cloned().collect();
             if moved.iter().any(|name| name != "lo") {
                 sourced.by_name.retain(|name, _| !is_converted(name));
                 file.by_name.extend(moved.iter().map(|name| (name.clone(), combined.by_name[name].clone())));
@@ -98,12 +99,15 @@ impl NetworkConversion {
             has_addressing && link.kind != "bridge" && !self.file.by_name.contains_key(&link.name)
         };
         let links = self.links.iter().filter(is_omitted).map(|link| link.name.clone());
-        let routes = self.unsupported_routes.iter().filter(|route| self.converted.contains(&route.link)).map(|route| {
-            let hop = route.via.map(|via| format!(" via {via}")).unwrap_or_default();
-            format!("the route to {}{hop} on {}", route.destination, route.link)
-        });
-        let is_lost =
-            |routing: &links::AdvancedRouting| routing.link.as_ref().map_or(has_manager, |link| self.converted.contains(link));
+        let routes = self.unsupported_routes.iter().filter(|route| self.converted.contains(&route.link)).map(
+            |route| {
+                let hop = route.via.map(|via| format!(" via {via}")).unwrap_or_default();
+                format!("the route to {}{hop} on {}", route.destination, route.link)
+            },
+        );
+        let is_lost = |routing: &links::AdvancedRouting| {
+            routing.link.as_ref().map_or(has_manager, |link| self.converted.contains(link))
+        };
         let advanced = links::advanced_routing(node)?.into_iter().filter(is_lost).map(|routing| routing.text);
         Ok(links.chain(routes).chain(advanced).collect())
     }
@@ -149,7 +153,8 @@ pub(super) fn roll_back(node: &Node, record: &Record) -> anyhow::Result<()> {
         node.write_like(FAILED_CONFIG, &node.read_bytes(FILE)?.unwrap_or_default(), FILE)?;
     }
     // The rollback must not fail because a file cannot be parsed.
-    let text = rollback_file_with_manager(record).ok().flatten().unwrap_or_else(|| record.kernel_config.clone());
+    let text =
+        rollback_file_with_manager(record).ok().flatten().unwrap_or_else(|| record.kernel_config.clone());
     node.rewrite(FILE, text.as_bytes())?;
     systemctl_managers(node, record, "unmask")
 }
@@ -166,7 +171,11 @@ fn rollback_file_with_manager(record: &Record) -> anyhow::Result<Option<String>>
         for (name, iface) in &Interfaces::parse(text)?.by_name {
             let name = without_alias(name);
             let has_addressing = iface.methods != [None, None] || !iface.addresses.concat().is_empty();
-            let affected = kernel_state.all_lower(name).into_iter().chain([name]).filter(|_| has_addressing && name != "lo");
+            let affected = kernel_state
+                .all_lower(name)
+                .into_iter()
+                .chain([name])
+                .filter(|_| has_addressing && name != "lo");
             for (name, live) in affected.filter_map(|name| kernel_state.by_name.get_key_value(name)) {
                 after.by_name.retain(|key, _| without_alias(key) != name);
                 after.by_name.insert(name.clone(), live.clone());
@@ -207,7 +216,11 @@ fn is_misnamed(link: &Link) -> bool {
 
 /// Builds an interfaces file from the kernel state. It contains every bond, every NIC, VLAN and bridge that has an
 /// address, and the interfaces below them. Also returns the routes that the file cannot express.
-fn from_kernel(links: &[Link], routes: &[links::Route], node_address: IpAddr) -> (Interfaces, Vec<links::Route>) {
+fn from_kernel(
+    links: &[Link],
+    routes: &[links::Route],
+    node_address: IpAddr,
+) -> (Interfaces, Vec<links::Route>) {
     let mut interfaces = Interfaces::default();
     let host_links = || links.iter().filter(|link| is_host_interface(link));
     for link in host_links() {
@@ -245,8 +258,9 @@ fn from_kernel(links: &[Link], routes: &[links::Route], node_address: IpAddr) ->
             None => iface.routes[family].push(Route { destination: route.destination, via: route.via }),
         }
     }
-    let is_used =
-        |name: &str, iface: &Interface| iface.kind(name) == Kind::Bond || !iface.addresses.concat().is_empty();
+    let is_used = |name: &str, iface: &Interface| {
+        iface.kind(name) == Kind::Bond || !iface.addresses.concat().is_empty()
+    };
     let used = interfaces.by_name.iter().filter(|(name, iface)| is_used(name, iface));
     let used = used.flat_map(|(name, _)| interfaces.all_lower(name).into_iter().chain([name.as_str()]));
     let used: Vec<String> = used.map(str::to_owned).collect();
@@ -326,8 +340,11 @@ fn merge(name: &str, configured: &mut Interface, live: &Interface, links: &[Link
             configured.addresses[family].clone_from(&live.addresses[family]);
             configured.gateways[family] = live.gateways[family];
             let existing_routes = configured.custom_routes(name);
-            configured.routes[family] =
-                live.routes[family].iter().copied().filter(|route| !existing_routes.contains(route)).collect();
+            configured.routes[family] = live.routes[family]
+                .iter()
+                .copied()
+                .filter(|route| !existing_routes.contains(route))
+                .collect();
             // DHCP may also have set the MTU.
             configured.settings.extend(live.settings.get(MTU).map(|mtu| (MTU, mtu.clone())));
         }
@@ -346,13 +363,17 @@ fn merge_members(name: &str, configured: &mut Interface, live: &Interface, links
     if live.members().iter().all(|member| configured.members().contains(member)) {
         return;
     }
-    let is_unmanaged = |member: &&str| links.iter().any(|link| link.is_named(member) && !is_host_interface(link));
+    let is_unmanaged =
+        |member: &&str| links.iter().any(|link| link.is_named(member) && !is_host_interface(link));
     let members = live.members().into_iter().chain(configured.members().into_iter().filter(is_unmanaged));
     let members = members.collect::<Vec<_>>().join(" ");
-    let bond_settings = live.settings.iter().filter(|(key, _)| key.starts_with("bond-") && **key != "bond-miimon");
+    let bond_settings =
+        live.settings.iter().filter(|(key, _)| key.starts_with("bond-") && **key != "bond-miimon");
     configured.settings.extend(bond_settings.map(|(key, value)| (*key, value.clone())));
     configured.settings.insert(if live.kind(name) == Kind::Bond { SLAVES } else { PORTS }, members);
-    if let Some(rate) = live.option("bond-lacp-rate").filter(|_| configured.option("bond-lacp-rate").is_none()) {
+    if let Some(rate) =
+        live.option("bond-lacp-rate").filter(|_| configured.option("bond-lacp-rate").is_none())
+    {
         configured.custom_lines[0].push(format!("bond-lacp-rate {rate}"));
     }
     configured.normalise();

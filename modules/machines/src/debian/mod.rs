@@ -2,9 +2,9 @@
 //! after each of the first two stages, and rolls back automatically unless a new connection confirms that it is still
 //! reachable.
 
-mod conversion;
 pub mod boot;
 pub mod checks;
+mod conversion;
 mod name;
 mod record;
 mod sources;
@@ -51,7 +51,9 @@ fn is_member(node: &Node) -> bool {
 }
 
 fn running_kernel(node: &Node) -> anyhow::Result<String> {
-    let release = node.read("/proc/sys/kernel/osrelease")?.context("cannot determine the version of the running kernel")?;
+    let release = node
+        .read("/proc/sys/kernel/osrelease")?
+        .context("cannot determine the version of the running kernel")?;
     Ok(release.trim().to_owned())
 }
 

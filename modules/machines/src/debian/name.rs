@@ -38,7 +38,8 @@ impl HostName {
         let preferred = request.address.as_deref().into_iter().chain(connection.split(' ').nth(2));
         let local_addresses: Vec<IpAddr> =
             links::links(node)?.iter().flat_map(|link| &link.addresses).map(|net| net.addr()).collect();
-        let address = preferred.filter_map(|text| text.parse().ok()).find(|address| local_addresses.contains(address));
+        let address =
+            preferred.filter_map(|text| text.parse().ok()).find(|address| local_addresses.contains(address));
         let address = address.or(local_addresses.first().copied()).context("the host has no IP address")?;
         Ok(Self { short: short.to_owned(), fqdn, address })
     }
@@ -57,7 +58,8 @@ impl HostName {
 
     fn hosts(&self, text: &str, cluster: &str) -> String {
         let Self { short, fqdn, address } = self;
-        let entries = [NodeEntry { name: short.clone(), address: address.to_string(), other_addresses: Vec::new() }];
+        let entries =
+            [NodeEntry { name: short.clone(), address: address.to_string(), other_addresses: Vec::new() }];
         let text = hosts_file::with_nodes(text, cluster, short, &entries);
         match hosts_file::addresses(&text, fqdn).contains(&entries[0].address) {
             true => text,

@@ -35,9 +35,11 @@ pub struct Record {
     /// Whether the stage's packages may have run their scripts, with no new connection since.
     pub(super) is_installing: bool,
     /// How long to wait for a new connection before rolling back, in seconds.
-    #[serde(rename = "patience")] pub(super) confirm_timeout: u64,
+    #[serde(rename = "patience")]
+    pub(super) confirm_timeout: u64,
     /// Why the last trial failed. Cleared once it has been reported.
-    #[serde(rename = "undone")] pub(super) rollback_reason: Option<String>,
+    #[serde(rename = "undone")]
+    pub(super) rollback_reason: Option<String>,
     /// The version of the Proxmox kernel.
     pub(super) kernel: String,
     /// The original content of the network configuration files, by path.
@@ -45,9 +47,11 @@ pub struct Record {
     /// The units that previously managed the network.
     pub(super) managers: Vec<String>,
     /// An /etc/network/interfaces generated solely from the kernel state.
-    #[serde(rename = "plain")] pub(super) kernel_config: String,
+    #[serde(rename = "plain")]
+    pub(super) kernel_config: String,
     /// The content of /etc/resolv.conf with the name servers provided by the network managers or DHCP.
-    #[serde(rename = "resolver")] pub(super) resolv_conf: Option<String>,
+    #[serde(rename = "resolver")]
+    pub(super) resolv_conf: Option<String>,
 }
 
 impl Record {

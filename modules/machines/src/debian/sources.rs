@@ -145,7 +145,9 @@ impl Repository {
     /// Installs the signing key and the APT source.
     pub(super) fn install(&self, node: &Node) -> anyhow::Result<()> {
         let dry_run = DryRun::begin(node)?;
-        let key = node.read_bytes(&self.fetch_key(node, &dry_run)?)?.context("the downloaded key file is missing")?;
+        let key = node
+            .read_bytes(&self.fetch_key(node, &dry_run)?)?
+            .context("the downloaded key file is missing")?;
         node.create_public_dir(self.key_path.rsplit_once('/').unwrap_or_default().0)?;
         node.write(&self.key_path, &key, FileMode::Public)?;
         node.write(FILE, self.text(&self.key_path).as_bytes(), FileMode::Public).map(drop)

@@ -9,10 +9,10 @@ use operation::audit::Entry;
 use operation::{Operation, Run};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
-use tools::{apt, apt_get, nic_names, efi, grub, names, packages, reboot_required, services};
+use tools::{apt, apt_get, efi, grub, names, nic_names, packages, reboot_required, services};
 
-use super::conversion::{self, NetworkConversion};
 use super::boot;
+use super::conversion::{self, NetworkConversion};
 use super::name::HostName;
 use super::record::{Record, Stage};
 use super::sources::{self, Repository};
@@ -73,7 +73,8 @@ impl Request {
         let has_credentials = |url: &String| {
             let rest = url.split_once("://").map_or("", |(_, rest)| rest);
             // A password may contain a slash.
-            rest.split_once('@').is_some_and(|(user_info, _)| user_info.contains(':') || !user_info.contains('/'))
+            rest.split_once('@')
+                .is_some_and(|(user_info, _)| user_info.contains(':') || !user_info.contains('/'))
         };
         ensure!(
             !self.key.iter().chain([&self.mirror]).any(has_credentials),
@@ -96,7 +97,8 @@ impl Request {
             // This fails for packages whose dependencies are not unpacked yet. apt later completes those packages or
             // reports the error itself.
             run.step("finish what dpkg had begun", |run| {
-                let result = apt_get::configure_pending(run.node, run.deadline.remaining(run.node) + GRACE_PERIOD);
+                let result =
+                    apt_get::configure_pending(run.node, run.deadline.remaining(run.node) + GRACE_PERIOD);
                 Ok(((), result.err().map(|error| format!("{error:#}")).unwrap_or_default()))
             })?;
         }
@@ -133,7 +135,8 @@ impl Request {
         step(run, "install Proxmox's kernel", |node, timeout| {
             // Ansible's reboot module requires Python.
             apt::install(node, &["--no-install-recommends", sources::KERNEL, "python3"], timeout)?;
-            record.kernel = reboot_required::next_kernel(node)?.context("no Proxmox kernel was found in /boot")?;
+            record.kernel =
+                reboot_required::next_kernel(node)?.context("no Proxmox kernel was found in /boot")?;
             let mut stale_loaders = efi::outdated_loaders(node)?;
             stale_loaders.retain(|path| !accepted.iter().any(|line| line.ends_with(path)));
             ensure!(
@@ -199,7 +202,10 @@ fn cleanup(run: &mut Run<'_>, record: &mut Record) -> anyhow::Result<()> {
     })?;
     step(run, "remove Debian's kernels and os-prober", |node, timeout| {
         let kernel = super::running_kernel(node)?;
-        ensure!(kernel.ends_with("-pve"), "the host is running kernel {kernel}: reboot it into the Proxmox kernel");
+        ensure!(
+            kernel.ends_with("-pve"),
+            "the host is running kernel {kernel}: reboot it into the Proxmox kernel"
+        );
         apt_get::remove(node, &sources::packages_to_remove(node)?, timeout)?;
         grub::set_default_kernel(node, None)
     })?;
@@ -212,5 +218,7 @@ fn step(
     name: &str,
     work: impl FnOnce(&Node, Duration) -> anyhow::Result<()>,
 ) -> anyhow::Result<()> {
-    run.step(name, |run| work(run.node, run.deadline.remaining(run.node) + GRACE_PERIOD).map(|()| ((), String::new())))
+    run.step(name, |run| {
+        work(run.node, run.deadline.remaining(run.node) + GRACE_PERIOD).map(|()| ((), String::new()))
+    })
 }

@@ -32,8 +32,10 @@ fn host_with_links(links: serde_json::Value) -> Fake {
 
 fn dhcp_host() -> Fake {
     let address = |local: &str, length: u8| json!({"local": local, "prefixlen": length, "dynamic": true});
-    host_with_links(json!([{"ifname": "eth0", "link_type": "ether", "address": "52:54:00:00:00:01", "mtu": 1450,
-        "addr_info": [address("10.88.0.11", 24), address("2001:db8::5054:ff:fe00:1", 64)]}]))
+    host_with_links(
+        json!([{"ifname": "eth0", "link_type": "ether", "address": "52:54:00:00:00:01", "mtu": 1450,
+        "addr_info": [address("10.88.0.11", 24), address("2001:db8::5054:ff:fe00:1", 64)]}]),
+    )
 }
 
 #[test]
@@ -55,7 +57,8 @@ fn dhcp_address_in_a_sourced_file_becomes_static_but_slaac_address_does_not() {
 fn first_bridge_inherits_the_mtu_from_dhcp() {
     let fake = dhcp_host();
     fake.write(FILE, "auto eth0\niface eth0 inet dhcp\n");
-    let NetworkConversion { file, links, .. } = NetworkConversion::plan(&fake.node(), "10.88.0.11".parse().unwrap()).unwrap();
+    let NetworkConversion { file, links, .. } =
+        NetworkConversion::plan(&fake.node(), "10.88.0.11".parse().unwrap()).unwrap();
     assert_eq!(
         crate::network::predict(&file, &[], Some("vmbr0"), &links).unwrap().by_name["vmbr0"].mtu(),
         Some(1450)
@@ -125,7 +128,8 @@ fn extra_gateways_rules_and_tables_of_a_network_manager_are_reported() {
 
 #[test]
 fn rollback_with_a_network_manager_keeps_the_ifupdown_uplink_static() {
-    let (main, cloud_init_file) = ("source /etc/network/interfaces.d/*\n", "/etc/network/interfaces.d/50-cloud-init");
+    let (main, cloud_init_file) =
+        ("source /etc/network/interfaces.d/*\n", "/etc/network/interfaces.d/50-cloud-init");
     for uses_ifupdown in [true, false] {
         let fake = dhcp_host();
         fake.write(FILE, main);

@@ -4,12 +4,12 @@
 use std::net::IpAddr;
 
 use anyhow::{bail, ensure};
-use formats::interfaces::{Masters, Interfaces, Kind, family, without_alias};
+use formats::interfaces::{Interfaces, Kind, Masters, family, without_alias};
 use ipnet::IpNet;
 use tools::links::Link;
 
+use super::desired::{DesiredInterface, State};
 use super::plan::new_members;
-use super::desired::{State, DesiredInterface};
 
 /// Keywords that mark a user-defined line as belonging to the addresses rather than to the NIC.
 const ADDRESS_KEYWORDS: [&str; 12] = [
@@ -57,7 +57,8 @@ pub(super) fn take_over_members(
             let mac = links.iter().find(|link| link.is_named(&from)).map(|link| &link.mac);
             let new = file.entry(&top);
             if had_gateway && !before.by_name.contains_key(&top) && new.option("hwaddress").is_none() {
-                new.custom_lines[0].extend(mac.filter(|mac| !mac.is_empty()).map(|mac| format!("hwaddress {mac}")));
+                new.custom_lines[0]
+                    .extend(mac.filter(|mac| !mac.is_empty()).map(|mac| format!("hwaddress {mac}")));
             }
         }
     }
@@ -75,11 +76,14 @@ pub(super) fn assign_addresses(
     for iface in present() {
         let name = &iface.name;
         for address in iface.addresses()? {
-            if file.by_name[name].has_address(address.addr()) || file.extra_addresses(name).contains(&address) {
+            if file.by_name[name].has_address(address.addr()) || file.extra_addresses(name).contains(&address)
+            {
                 continue;
             }
             if let Some(master) = masters.first(name) {
-                bail!("{name} is a member of {master} and cannot have an address: assign the address to {master}");
+                bail!(
+                    "{name} is a member of {master} and cannot have an address: assign the address to {master}"
+                );
             }
             let owners = file.by_name.iter().filter(|(_, other)| other.has_address(address.addr()));
             for from in owners.map(|(from, _)| from.clone()).collect::<Vec<_>>() {
@@ -141,7 +145,11 @@ pub(super) fn is_without_ports(file: &Interfaces, name: &str) -> bool {
     file.by_name.get(name).is_some_and(|iface| iface.kind(name) == Kind::Bridge && iface.members().is_empty())
 }
 
-fn requested_gateway(desired: &[DesiredInterface], name: &str, family: usize) -> anyhow::Result<Option<Option<IpAddr>>> {
+fn requested_gateway(
+    desired: &[DesiredInterface],
+    name: &str,
+    family: usize,
+) -> anyhow::Result<Option<Option<IpAddr>>> {
     desired.iter().find(|iface| iface.name == name).map_or(Ok(None), |iface| Ok(iface.gateways()?[family]))
 }
 

@@ -1,7 +1,7 @@
 //! Checks that a change does not break what the remaining interfaces depend on. Performs no I/O.
 
 use anyhow::{bail, ensure};
-use formats::interfaces::{Masters, Interface, Interfaces, Kind, vlan_parent_from_name};
+use formats::interfaces::{Interface, Interfaces, Kind, Masters, vlan_parent_from_name};
 
 /// Fragments of commands that only work on an interface that has an address.
 const ROUTING_FRAGMENTS: [&str; 9] = [
@@ -25,14 +25,18 @@ pub(super) fn ensure_met(before: &Interfaces, after: &Interfaces) -> anyhow::Res
     // A bond receives all packets of its slaves, so a VLAN on a slave receives none.
     let (masters, old_masters) = (after.masters(), before.masters());
     let slave_parent_and_bond = |file: &Interfaces, masters: &Masters, name: &str| {
-        let parent = file.by_name.get(name).and_then(|iface| iface.parent(name)).or(vlan_parent_from_name(name))?;
+        let parent =
+            file.by_name.get(name).and_then(|iface| iface.parent(name)).or(vlan_parent_from_name(name))?;
         let bond = masters.first(parent).filter(|master| file.by_name[*master].kind(master) == Kind::Bond)?;
         Some((parent.to_owned(), bond.to_owned()))
     };
-    for name in after.by_name.iter().flat_map(|(name, iface)| iface.members().into_iter().chain([name.as_str()])) {
+    for name in
+        after.by_name.iter().flat_map(|(name, iface)| iface.members().into_iter().chain([name.as_str()]))
+    {
         let existed_before = (before.by_name.contains_key(name) || old_masters.first(name).is_some())
             && slave_parent_and_bond(before, &old_masters, name).is_some();
-        if let Some((parent, bond)) = slave_parent_and_bond(after, &masters, name).filter(|_| !existed_before) {
+        if let Some((parent, bond)) = slave_parent_and_bond(after, &masters, name).filter(|_| !existed_before)
+        {
             bail!(
                 "VLAN {name} would receive no packets because {parent} is a slave of {bond}: put the VLAN on {bond}"
             );
@@ -48,18 +52,24 @@ pub(super) fn metric(iface: &Interface) -> u32 {
 
 /// Refuses to remove an interface, or all of its addresses, if a user-defined line depends on it.
 fn check_custom_lines(before: &Interfaces, after: &Interfaces, name: &str) -> anyhow::Result<()> {
-    let has_addressing = |iface: &Interface| iface.methods != [None, None] || !iface.addresses.concat().is_empty();
+    let has_addressing =
+        |iface: &Interface| iface.methods != [None, None] || !iface.addresses.concat().is_empty();
     let (effect, is_removed) = match (before.by_name.get(name), after.by_name.get(name)) {
         (Some(_), None) => ("be removed", true),
         (Some(old), Some(new)) if has_addressing(old) && !has_addressing(new) => ("have no address", false),
         _ => return Ok(()),
     };
     for (dependant, iface) in &after.by_name {
-        let refers_to_interface = |line: &&String| mentions(line, name) || dependant == name && mentions(line, "IFACE");
-        let would_break = |line: &&String| is_removed || ROUTING_FRAGMENTS.iter().any(|fragment| line.contains(fragment));
-        if let Some(line) = iface.custom_lines.iter().flatten().filter(refers_to_interface).find(would_break) {
-            bail!("{name} would {effect}, but the line {line:?} of {dependant} depends on it: change or remove that line \
-                 first");
+        let refers_to_interface =
+            |line: &&String| mentions(line, name) || dependant == name && mentions(line, "IFACE");
+        let would_break =
+            |line: &&String| is_removed || ROUTING_FRAGMENTS.iter().any(|fragment| line.contains(fragment));
+        if let Some(line) = iface.custom_lines.iter().flatten().filter(refers_to_interface).find(would_break)
+        {
+            bail!(
+                "{name} would {effect}, but the line {line:?} of {dependant} depends on it: change or remove that line \
+                 first"
+            );
         }
     }
     Ok(())
@@ -90,8 +100,10 @@ fn check_gateways(before: &Interfaces, after: &Interfaces, name: &str) -> anyhow
             iface.gateways[family].is_some()
                 && (metric(iface), iface.option("vrf")) == (metric(new), new.option("vrf"))
         };
-        let [old_count, new_count] = [before, after].map(|file| file.by_name.values().filter(|iface| conflicts(iface)).count());
-        let conflicting = after.by_name.iter().find(|(other_name, iface)| *other_name != name && conflicts(iface));
+        let [old_count, new_count] =
+            [before, after].map(|file| file.by_name.values().filter(|iface| conflicts(iface)).count());
+        let conflicting =
+            after.by_name.iter().find(|(other_name, iface)| *other_name != name && conflicts(iface));
         let is_added = new_count > old_count && !before.by_name.get(name).is_some_and(conflicts);
         let conflicting = conflicting.map_or("", |(conflicting, _)| conflicting);
         ensure!(

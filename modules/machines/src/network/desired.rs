@@ -4,7 +4,9 @@ use std::collections::BTreeSet;
 use std::net::IpAddr;
 
 use anyhow::{Context, bail, ensure};
-use formats::interfaces::{Interface, Kind, MTU, PARENT, PORTS, Route, SLAVES, vlan_parent_from_name, family};
+use formats::interfaces::{
+    Interface, Kind, MTU, PARENT, PORTS, Route, SLAVES, family, vlan_parent_from_name,
+};
 use ipnet::IpNet;
 use serde::{Deserialize, Serialize};
 
@@ -83,8 +85,12 @@ impl DesiredInterface {
         }
         let previous = iface.clone();
         let previous_mode = iface.settings.get("bond-mode").cloned();
-        let has_vlans =
-            |ids: &String| previous.settings.get("bridge-vids").is_some_and(|current| expand_vlan_ids(current) == expand_vlan_ids(ids));
+        let has_vlans = |ids: &String| {
+            previous
+                .settings
+                .get("bridge-vids")
+                .is_some_and(|current| expand_vlan_ids(current) == expand_vlan_ids(ids))
+        };
         let has_by_default = |policy: &str| {
             policy == "layer2"
                 && previous_mode.is_some()
@@ -93,7 +99,8 @@ impl DesiredInterface {
         let is_vlan_aware = self.vlan_aware.or(self.vlans.as_ref().map(|_| true));
         let mode = self.mode.as_deref().map(|mode| if mode == "lacp" { LACP } else { mode });
         // active-backup is the default because it needs no switch configuration.
-        let mode = mode.or(Some("active-backup").filter(|_| self.slaves.is_some() && previous_mode.is_none()));
+        let mode =
+            mode.or(Some("active-backup").filter(|_| self.slaves.is_some() && previous_mode.is_none()));
         let requested = [
             (PORTS, self.ports.as_ref().map(|ports| ports.join(" "))),
             (
@@ -140,11 +147,18 @@ impl DesiredInterface {
             "{name} is not a bridge, so it cannot be VLAN-aware: specify its ports"
         );
         let has_bond_options = self.mode.is_some() || self.primary.is_some() || self.hash_policy.is_some();
-        ensure!(iface.settings.contains_key(SLAVES) || !has_bond_options, "{name} is not a bond, so the options \"mode\", \"primary\" and \"hash_policy\" do not apply: specify \
-             its slaves");
-        let is_same = self.vlan_id.is_none_or(|requested| vlan_id_in_name(name).is_none_or(|id| requested == id))
-            && self.parent.as_deref().is_none_or(|requested| Some(requested) == iface.parent(name));
-        ensure!(is_same, "the name {name} contradicts the option \"parent\" or \"vlan_id\": omit those options");
+        ensure!(
+            iface.settings.contains_key(SLAVES) || !has_bond_options,
+            "{name} is not a bond, so the options \"mode\", \"primary\" and \"hash_policy\" do not apply: specify \
+             its slaves"
+        );
+        let is_same =
+            self.vlan_id.is_none_or(|requested| vlan_id_in_name(name).is_none_or(|id| requested == id))
+                && self.parent.as_deref().is_none_or(|requested| Some(requested) == iface.parent(name));
+        ensure!(
+            is_same,
+            "the name {name} contradicts the option \"parent\" or \"vlan_id\": omit those options"
+        );
         Ok(())
     }
 
@@ -160,12 +174,20 @@ impl DesiredInterface {
             "{name} cannot be more than one of bridge, bond and VLAN"
         );
         let has_bond_name = name.strip_prefix("bond").is_some_and(|number| number.parse::<u16>().is_ok());
-        ensure!(keeps_kind || is_bond == has_bond_name, "{name}: a bond must have both slaves and a name such as bond0");
+        ensure!(
+            keeps_kind || is_bond == has_bond_name,
+            "{name}: a bond must have both slaves and a name such as bond0"
+        );
         ensure!(is_vlan || vlan_id_in_name(name).or(self.vlan_id).is_none(), "VLAN {name} needs a parent");
         if is_vlan {
             let id = vlan_id_in_name(name).or_else(|| iface.settings.get("vlan-id")?.parse().ok());
-            let id = id.with_context(|| format!("VLAN {name} needs the option \"vlan_id\", or a name such as vlan20"))?;
-            ensure!((1..=4094).contains(&id), "VLAN {name} has the invalid ID {id}: it must be from 1 to 4094");
+            let id = id.with_context(|| {
+                format!("VLAN {name} needs the option \"vlan_id\", or a name such as vlan20")
+            })?;
+            ensure!(
+                (1..=4094).contains(&id),
+                "VLAN {name} has the invalid ID {id}: it must be from 1 to 4094"
+            );
         }
         Ok(())
     }
@@ -174,7 +196,10 @@ impl DesiredInterface {
     /// is removed if it is left over from an earlier configuration.
     fn apply_bond_mode(&self, iface: &mut Interface, previous_mode: Option<&str>) -> anyhow::Result<()> {
         let (name, mode) = (&self.name, iface.settings["bond-mode"].clone());
-        ensure!(self.slaves.as_ref().is_none_or(|slaves| !slaves.is_empty()), "bond {name} needs at least one slave");
+        ensure!(
+            self.slaves.as_ref().is_none_or(|slaves| !slaves.is_empty()),
+            "bond {name} needs at least one slave"
+        );
         let primary = iface.settings.get("bond-primary").map_or("", String::as_str);
         if mode != "active-backup" || !iface.members().contains(&primary) {
             ensure!(
@@ -184,7 +209,10 @@ impl DesiredInterface {
             iface.settings.remove("bond-primary");
         }
         if ![LACP, "balance-xor"].contains(&mode.as_str()) {
-            ensure!(self.hash_policy.is_none(), "mode={mode} of {name} does not support the option \"hash_policy\"");
+            ensure!(
+                self.hash_policy.is_none(),
+                "mode={mode} of {name} does not support the option \"hash_policy\""
+            );
             iface.settings.remove("bond-xmit-hash-policy");
         }
         if previous_mode != Some(&mode) {
@@ -200,7 +228,10 @@ impl DesiredInterface {
         let mut parsed: Vec<IpNet> = Vec::new();
         for text in self.address.iter().chain(self.addresses.iter().flatten()) {
             let address = text.trim().parse().ok().with_context(|| {
-                format!("address {text:?} of {} is not in CIDR notation: use a form such as \"10.10.2.21/24\"", self.name)
+                format!(
+                    "address {text:?} of {} is not in CIDR notation: use a form such as \"10.10.2.21/24\"",
+                    self.name
+                )
             })?;
             parsed.extend(Some(address).filter(|address| !parsed.contains(address)));
         }
@@ -210,7 +241,8 @@ impl DesiredInterface {
     /// Returns whether the requested settings leave the interface without this address.
     pub(super) fn drops_address(&self, address: IpAddr) -> anyhow::Result<bool> {
         let requested: Vec<IpAddr> = self.addresses()?.iter().map(IpNet::addr).collect();
-        let is_family_specified = self.addresses.is_some() || requested.iter().any(|other| family(*other) == family(address));
+        let is_family_specified =
+            self.addresses.is_some() || requested.iter().any(|other| family(*other) == family(address));
         Ok(self.state == State::Absent || is_family_specified && !requested.contains(&address))
     }
 
@@ -220,8 +252,10 @@ impl DesiredInterface {
         let mut parsed = [None; 2];
         for (index, text) in [&self.gateway, &self.gateway6].into_iter().enumerate() {
             let Some(text) = text else { continue };
-            let gateway =
-                Some(text).filter(|text| !text.is_empty()).map(|text| self.parse_gateway(text)).transpose()?;
+            let gateway = Some(text)
+                .filter(|text| !text.is_empty())
+                .map(|text| self.parse_gateway(text))
+                .transpose()?;
             parsed[gateway.map_or(index, family)] = Some(gateway);
         }
         Ok(parsed)
@@ -251,12 +285,20 @@ impl DesiredInterface {
 
     /// Applies the requested addresses, gateways and routes. Skips those that the interface already has as
     /// `extra_addresses` or through user-defined lines. A gateway is removed with the last address of its family.
-    pub(super) fn apply_addressing(&self, iface: &mut Interface, extra_addresses: &[IpNet]) -> anyhow::Result<()> {
-        let (name, addresses, custom_routes) = (&self.name, self.addresses()?, iface.custom_routes(&self.name));
+    pub(super) fn apply_addressing(
+        &self,
+        iface: &mut Interface,
+        extra_addresses: &[IpNet],
+    ) -> anyhow::Result<()> {
+        let (name, addresses, custom_routes) =
+            (&self.name, self.addresses()?, iface.custom_routes(&self.name));
         let routes = self.routes.iter().flatten().map(|route| self.parse_route(route));
         let mut routes: Vec<Route> = routes.collect::<anyhow::Result<_>>()?;
         routes.retain(|route| !custom_routes.contains(route));
-        if let Some(route) = routes.iter().find(|route| custom_routes.iter().any(|custom| custom.destination == route.destination)) {
+        if let Some(route) = routes
+            .iter()
+            .find(|route| custom_routes.iter().any(|custom| custom.destination == route.destination))
+        {
             bail!(
                 "a custom line in the interfaces file already gives {name} a different route to {}: change or remove \
                  that line",
@@ -265,13 +307,17 @@ impl DesiredInterface {
         }
         for (family_index, gateway) in self.gateways()?.into_iter().enumerate() {
             let is_same_family = |address: &IpNet| family(address.addr()) == family_index;
-            let is_new = |address: &IpNet| !extra_addresses.contains(address) || iface.addresses[family_index].contains(address);
-            let requested: Vec<IpNet> = addresses.iter().copied().filter(is_same_family).filter(is_new).collect();
+            let is_new = |address: &IpNet| {
+                !extra_addresses.contains(address) || iface.addresses[family_index].contains(address)
+            };
+            let requested: Vec<IpNet> =
+                addresses.iter().copied().filter(is_same_family).filter(is_new).collect();
             let current = &iface.addresses[family_index];
             let is_same = requested.first() == current.first() && same_items(&requested, current);
             let is_replaced = (self.addresses.is_some() || !requested.is_empty()) && !is_same;
             if is_replaced || self.addresses.is_some() && addresses.is_empty() {
-                iface.methods[family_index].take_if(|method| ["dhcp", "dhcp6", "auto"].contains(&method.as_str()));
+                iface.methods[family_index]
+                    .take_if(|method| ["dhcp", "dhcp6", "auto"].contains(&method.as_str()));
             }
             if is_replaced {
                 if requested.is_empty() {
@@ -280,16 +326,22 @@ impl DesiredInterface {
                 }
                 iface.addresses[family_index] = requested;
             }
-            let is_custom =
-                |via: IpAddr| custom_routes.iter().any(|custom| custom.destination.prefix_len() == 0 && custom.via == Some(via));
-            if let Some(gateway) = gateway.filter(|via| *via != iface.gateways[family_index] && !via.is_some_and(is_custom))
+            let is_custom = |via: IpAddr| {
+                custom_routes
+                    .iter()
+                    .any(|custom| custom.destination.prefix_len() == 0 && custom.via == Some(via))
+            };
+            if let Some(gateway) =
+                gateway.filter(|via| *via != iface.gateways[family_index] && !via.is_some_and(is_custom))
             {
-                let is_usable =
-                    gateway.is_none() || !iface.addresses[family_index].is_empty() || extra_addresses.iter().any(is_same_family);
+                let is_usable = gateway.is_none()
+                    || !iface.addresses[family_index].is_empty()
+                    || extra_addresses.iter().any(is_same_family);
                 ensure!(is_usable, "{name} has a gateway but no address of the same family");
                 iface.gateways[family_index] = gateway;
             }
-            let requested: Vec<Route> = routes.iter().copied().filter(|route| is_same_family(&route.destination)).collect();
+            let requested: Vec<Route> =
+                routes.iter().copied().filter(|route| is_same_family(&route.destination)).collect();
             if self.routes.is_some() && !same_items(&requested, &iface.routes[family_index]) {
                 iface.routes[family_index] = requested;
             }

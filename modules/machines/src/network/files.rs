@@ -35,7 +35,9 @@ pub fn sourced(node: &Node, main: &Interfaces) -> anyhow::Result<Vec<(String, In
         let pattern = if pattern.starts_with('/') { pattern } else { format!("/etc/network/{pattern}") };
         let (directory, pattern) = pattern.rsplit_once('/').unwrap_or_default();
         let is_match = |name: &String| match pattern.split_once('*') {
-            Some((prefix, suffix)) => name.starts_with(prefix) && name.ends_with(suffix) && !name.starts_with('.'),
+            Some((prefix, suffix)) => {
+                name.starts_with(prefix) && name.ends_with(suffix) && !name.starts_with('.')
+            }
             None => name == pattern,
         };
         for name in node.list(directory)?.into_iter().filter(is_match) {

@@ -17,21 +17,34 @@ const DOWN: &str = "did not come up";
 
 /// Applies the staged file through the API. Then waits until the changed interfaces match the file and the other
 /// interfaces have no mismatches beyond `known_mismatches`.
-pub(super) fn apply_staged(node: &Node, path: &str, change: &Change, known_mismatches: &[String]) -> anyhow::Result<()> {
+pub(super) fn apply_staged(
+    node: &Node,
+    path: &str,
+    change: &Change,
+    known_mismatches: &[String],
+) -> anyhow::Result<()> {
     let output = pvesh::Change::new("apply the network", "set", path).run(node)?;
     anyhow::ensure!(!node.exists(STAGED), "Proxmox VE did not apply the staged file: {}", output.tail());
     let after = Interfaces::parse(&change.edited)?;
     remove_obsolete(node, &Interfaces::parse(&change.text)?, &after)?;
-    let is_relevant = |mismatch: &Mismatch| change.changed_names.contains(&mismatch.name) || !known_mismatches.contains(&mismatch.text);
+    let is_relevant = |mismatch: &Mismatch| {
+        change.changed_names.contains(&mismatch.name) || !known_mismatches.contains(&mismatch.text)
+    };
     // An unchanged interface that was down before may come up only partially, which is ignored.
     let was_up = |mismatch: &Mismatch| {
-        change.changed_names.contains(&mismatch.name) || !known_mismatches.contains(&format!("{} {DOWN}", mismatch.name))
+        change.changed_names.contains(&mismatch.name)
+            || !known_mismatches.contains(&format!("{} {DOWN}", mismatch.name))
     };
-    let wait_result = Deadline::after(node, SETTLE_TIMEOUT).wait(node, "the network configuration to take effect", Duration::from_millis(200), || {
-        let pending = mismatches(node, &after)?.into_iter().filter(is_relevant).filter(was_up);
-        let pending: Vec<String> = pending.map(|entry| entry.text).collect();
-        Ok(if pending.is_empty() { Progress::Done(()) } else { Progress::Pending(pending.join("; ")) })
-    });
+    let wait_result = Deadline::after(node, SETTLE_TIMEOUT).wait(
+        node,
+        "the network configuration to take effect",
+        Duration::from_millis(200),
+        || {
+            let pending = mismatches(node, &after)?.into_iter().filter(is_relevant).filter(was_up);
+            let pending: Vec<String> = pending.map(|entry| entry.text).collect();
+            Ok(if pending.is_empty() { Progress::Done(()) } else { Progress::Pending(pending.join("; ")) })
+        },
+    );
     let errors = output.stdout.lines().chain(output.stderr.lines()).map(str::trim);
     let errors: Vec<&str> = errors.filter(|line| line.contains("error")).take(2).collect();
     match errors.is_empty() {
@@ -42,7 +55,12 @@ pub(super) fn apply_staged(node: &Node, path: &str, change: &Change, known_misma
 
 /// Restores a previous file without using the API, because a rollback cannot rely on the services that the API needs.
 /// Returns the remaining mismatches, other than `known_mismatches`.
-pub(super) fn restore(node: &Node, text: &str, new_text: &str, known_mismatches: &[String]) -> anyhow::Result<Vec<String>> {
+pub(super) fn restore(
+    node: &Node,
+    text: &str,
+    new_text: &str,
+    known_mismatches: &[String],
+) -> anyhow::Result<Vec<String>> {
     node.remove(STAGED)?;
     // Release 1.0.0 recorded the new file only after staging it.
     if node.read(FILE)?.as_deref() == Some(text) && new_text.is_empty() {
@@ -56,8 +74,11 @@ pub(super) fn restore(node: &Node, text: &str, new_text: &str, known_mismatches:
     for _ in 0..3 {
         node.run(&Cmd::new("ifreload", ["-a"], RELOAD_TIMEOUT))?;
         remove_obsolete(node, &new_file, &file)?;
-        remaining =
-            mismatches(node, &file)?.into_iter().map(|entry| entry.text).filter(|text| !known_mismatches.contains(text)).collect();
+        remaining = mismatches(node, &file)?
+            .into_iter()
+            .map(|entry| entry.text)
+            .filter(|text| !known_mismatches.contains(text))
+            .collect();
         if remaining.is_empty() {
             break;
         }
@@ -73,13 +94,16 @@ fn remove_obsolete(node: &Node, old: &Interfaces, new: &Interfaces) -> anyhow::R
         let new_iface = new.by_name.get(name).unwrap_or(&empty);
         let Some(link) = links.iter().find(|link| link.is_named(name)) else { continue };
         let delete = |kind: &str, object: String| {
-            node.run_ok(&Cmd::new("ip", [kind, "delete", &object, "dev", &link.name], SETTLE_TIMEOUT)).map(drop)
+            node.run_ok(&Cmd::new("ip", [kind, "delete", &object, "dev", &link.name], SETTLE_TIMEOUT))
+                .map(drop)
         };
         let routes = |iface: &Interface| [iface.routes.concat(), iface.custom_routes(name)].concat();
         for route in routes(old_iface).into_iter().filter(|route| route.destination.prefix_len() > 0) {
             let is_desired = routes(new_iface).iter().any(|other| other.destination == route.destination);
             if !is_desired
-                && links::routes(node)?.iter().any(|live| live.destination == route.destination && live.link == link.name)
+                && links::routes(node)?
+                    .iter()
+                    .any(|live| live.destination == route.destination && live.link == link.name)
             {
                 delete("route", route.destination.to_string())?;
             }
@@ -87,8 +111,10 @@ fn remove_obsolete(node: &Node, old: &Interfaces, new: &Interfaces) -> anyhow::R
         // Addresses are removed in reverse order, because removing the first address of a network also removes the
         // others.
         for address in link.addresses.iter().rev() {
-            let has_address = |iface: &Interface| iface.addresses.iter().flatten().any(|configured| configured == address);
-            let is_kept = has_address(new_iface) || new.extra_addresses(without_alias(name)).contains(address);
+            let has_address =
+                |iface: &Interface| iface.addresses.iter().flatten().any(|configured| configured == address);
+            let is_kept =
+                has_address(new_iface) || new.extra_addresses(without_alias(name)).contains(address);
             if (has_address(old_iface) || old.extra_addresses(name).contains(address)) && !is_kept {
                 delete("address", address.to_string())?;
             }
@@ -106,7 +132,8 @@ pub(super) struct Mismatch {
 /// Compares the kernel state with `file` and returns all mismatches.
 pub(super) fn mismatches(node: &Node, file: &Interfaces) -> anyhow::Result<Vec<Mismatch>> {
     let (links, routes) = (links::links(node)?, links::routes(node)?);
-    let auto_interfaces = file.by_name.iter().filter(|(name, iface)| iface.is_auto && iface.kind(name) != Kind::Loopback);
+    let auto_interfaces =
+        file.by_name.iter().filter(|(name, iface)| iface.is_auto && iface.kind(name) != Kind::Loopback);
     let mismatches_of = |(name, iface): (&String, &Interface)| {
         let name = name.clone();
         let texts = differences(without_alias(&name), iface, &links, &routes);
@@ -119,11 +146,18 @@ fn differences(name: &str, iface: &Interface, links: &[Link], routes: &[Route]) 
     let find = |name: &str| links.iter().find(|link| link.is_named(name));
     let Some(link) = find(name).filter(|link| link.is_up) else { return vec![DOWN.to_owned()] };
     let mut found = Vec::new();
-    let is_attached =
-        |member: &&str| find(member).is_some_and(|member_link| member_link.is_up && member_link.master.as_ref() == Some(&link.name));
-    let has_explicit_members = ["bond", "bridge"].contains(&link.kind.as_str()) && !unmanaged::has_pattern(iface);
+    let is_attached = |member: &&str| {
+        find(member)
+            .is_some_and(|member_link| member_link.is_up && member_link.master.as_ref() == Some(&link.name))
+    };
+    let has_explicit_members =
+        ["bond", "bridge"].contains(&link.kind.as_str()) && !unmanaged::has_pattern(iface);
     found.extend(
-        iface.members().into_iter().filter(|port| has_explicit_members && !is_attached(port)).map(|port| format!("did not get {port}")),
+        iface
+            .members()
+            .into_iter()
+            .filter(|port| has_explicit_members && !is_attached(port))
+            .map(|port| format!("did not get {port}")),
     );
     let missing = iface.addresses.iter().flatten().filter(|address| !link.addresses.contains(address));
     found.extend(missing.map(|address| format!("did not get the address {address}")));

@@ -5,16 +5,16 @@
 //! The API endpoints for individual interfaces are not used. Each of them rewrites the whole file, losing information,
 //! and they reject files that ifupdown2 accepts.
 
+mod addressing;
+mod dependencies;
+mod desired;
 pub mod files;
-mod unmanaged;
-mod safety;
 mod load;
 mod mtus;
-mod dependencies;
-mod addressing;
 mod plan;
+mod safety;
 pub mod trial;
-mod desired;
+mod unmanaged;
 
 use anyhow::Context;
 use formats::interfaces::{FILE, Interface, Interfaces, STAGED, edit};
@@ -22,8 +22,8 @@ use host::Node;
 use operation::audit::log;
 use tools::{links, names};
 
-use trial::Trial;
 pub use desired::DesiredInterface;
+use trial::Trial;
 
 /// The operation name recorded in the audit log.
 pub const OPERATION: &str = "network";
@@ -93,8 +93,9 @@ fn mark_legacy_routes(node: &Node, file: &mut Interfaces) {
     let entries = log::read(node).unwrap_or_default().entries;
     for name in names {
         let last_change = entries.iter().rfind(|entry| {
-            let concerns_interface =
-                entry["subjects"].as_array().is_some_and(|subjects| subjects.iter().any(|subject| *subject == *name));
+            let concerns_interface = entry["subjects"]
+                .as_array()
+                .is_some_and(|subjects| subjects.iter().any(|subject| *subject == *name));
             concerns_interface && entry["operation"] == OPERATION && entry["result"] == "succeeded"
         });
         if last_change.is_some_and(|entry| entry["method"].is_null()) {
@@ -116,7 +117,8 @@ impl Change {
     /// Returns the interfaces that change, except for NICs that only get an empty stanza.
     pub fn subjects(&self) -> Vec<String> {
         let is_empty = |name: &String| {
-            !self.before.by_name.contains_key(name) && self.after.by_name.get(name) == Some(&Interface::default())
+            !self.before.by_name.contains_key(name)
+                && self.after.by_name.get(name) == Some(&Interface::default())
         };
         self.changed_names.iter().filter(|name| !is_empty(name)).cloned().collect()
     }

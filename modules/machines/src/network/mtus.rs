@@ -3,7 +3,7 @@
 //! silently. Performs no I/O.
 
 use anyhow::ensure;
-use formats::interfaces::{Masters, Interface, Interfaces, Kind, MTU, vlan_parent_from_name};
+use formats::interfaces::{Interface, Interfaces, Kind, MTU, Masters, vlan_parent_from_name};
 use tools::links::Link;
 
 use super::desired::DesiredInterface;
@@ -20,7 +20,8 @@ pub(super) fn inherit(
     links: &[Link],
 ) {
     let iface = &file.by_name[name];
-    if iface.mtu().is_some() || before.by_name.get(name).is_some_and(|old| old.kind(name) == iface.kind(name)) {
+    if iface.mtu().is_some() || before.by_name.get(name).is_some_and(|old| old.kind(name) == iface.kind(name))
+    {
         return;
     }
     let has_address = |name: &str| {
@@ -33,7 +34,9 @@ pub(super) fn inherit(
     let with_address = members
         .iter()
         .filter(|member| has_address(member) || file.all_lower(member).into_iter().any(has_address));
-    let mtu_of = |member: &&str| live_nic_mtu(file, member, links).unwrap_or_else(|| effective_mtu(file, masters, member));
+    let mtu_of = |member: &&str| {
+        live_nic_mtu(file, member, links).unwrap_or_else(|| effective_mtu(file, masters, member))
+    };
     let mtu = with_address.map(mtu_of).min().or_else(|| members.iter().map(mtu_of).min());
     file.entry(name).settings.extend(mtu.filter(|mtu| *mtu != DEFAULT_MTU).map(|mtu| (MTU, mtu.to_string())));
 }
@@ -67,15 +70,18 @@ pub(super) fn adjust(
     }
     for (upper, _) in file.by_name.iter().filter(|(_, iface)| !iface.is_ovs()) {
         for lower in file.lower(upper) {
-            let mtu_pair = |file, masters| (effective_mtu(file, masters, upper), effective_mtu(file, masters, lower));
+            let mtu_pair =
+                |file, masters| (effective_mtu(file, masters, upper), effective_mtu(file, masters, lower));
             let (upper_mtu, configured_mtu) = mtu_pair(file, masters);
-            let is_new_member = masters.first(lower) == Some(upper) && old_masters.first(lower) != Some(upper);
+            let is_new_member =
+                masters.first(lower) == Some(upper) && old_masters.first(lower) != Some(upper);
             let lower_mtu = live_nic_mtu(file, lower, links)
                 .filter(|_| is_new_member)
                 .map_or(configured_mtu, |live| live.min(configured_mtu));
             ensure!(
                 upper_mtu <= lower_mtu
-                    || before.lower(upper).contains(&lower) && mtu_pair(before, old_masters) == (upper_mtu, lower_mtu),
+                    || before.lower(upper).contains(&lower)
+                        && mtu_pair(before, old_masters) == (upper_mtu, lower_mtu),
                 "the MTU {lower_mtu} of {lower} is incompatible with the MTU {upper_mtu} of {upper}, which is built on it: \
                  set the option \"mtu\" on both"
             );
@@ -103,9 +109,14 @@ fn adjust_lower(
         let configured_mtu = file.by_name.get(&lower).and_then(Interface::mtu).unwrap_or(DEFAULT_MTU);
         let is_slave = is_bond && masters.first(&lower) == Some(name);
         let is_requested = present.iter().any(|other| other.name == lower && other.mtu.is_some());
-        let smallest = live_nic_mtu(file, &lower, links).filter(|_| !is_requested).unwrap_or(configured_mtu).min(configured_mtu);
+        let smallest = live_nic_mtu(file, &lower, links)
+            .filter(|_| !is_requested)
+            .unwrap_or(configured_mtu)
+            .min(configured_mtu);
         // An MTU below the default was lowered deliberately, because the network cannot carry larger packets.
-        let is_lowered = smallest < DEFAULT_MTU && smallest < mtu && !(is_slave && old_masters.first(&lower) == Some(name));
+        let is_lowered = smallest < DEFAULT_MTU
+            && smallest < mtu
+            && !(is_slave && old_masters.first(&lower) == Some(name));
         let is_incompatible = configured_mtu < mtu || configured_mtu > mtu && is_slave;
         ensure!(
             !(is_lowered || is_incompatible && is_requested),
@@ -130,7 +141,9 @@ fn live_nic_mtu(file: &Interfaces, name: &str, links: &[Link]) -> Option<u32> {
 fn effective_mtu<'a>(file: &'a Interfaces, masters: &'a Masters, mut name: &'a str) -> u32 {
     for _ in 0..=file.by_name.len() {
         let iface = file.by_name.get(name);
-        if let Some(mtu) = iface.and_then(|iface| iface.mtu().or_else(|| iface.option("ovs-mtu")?.parse().ok())) {
+        if let Some(mtu) =
+            iface.and_then(|iface| iface.mtu().or_else(|| iface.option("ovs-mtu")?.parse().ok()))
+        {
             return mtu;
         }
         let bond = masters.first(name).filter(|master| file.by_name[*master].kind(master) == Kind::Bond);

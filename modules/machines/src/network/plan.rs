@@ -4,18 +4,21 @@
 use std::collections::BTreeSet;
 
 use anyhow::{bail, ensure};
-use formats::interfaces::{Masters, Interface, Interfaces, Kind, vlan_parent_from_name, without_alias};
+use formats::interfaces::{Interface, Interfaces, Kind, Masters, vlan_parent_from_name, without_alias};
 use tools::links::Link;
 
-use super::desired::{State, DesiredInterface};
-use super::{unmanaged, mtus, dependencies, addressing};
+use super::desired::{DesiredInterface, State};
+use super::{addressing, dependencies, mtus, unmanaged};
 
 /// Returns a bridge on the interface with the preferred default gateway, or `None` if the node already has a bridge.
 pub(super) fn first_bridge(file: &Interfaces, name: &str) -> Option<DesiredInterface> {
-    let has_bridge =
-        file.by_name.iter().any(|(key, iface)| key == name || iface.kind(key) == Kind::Bridge || iface.is_ovs());
+    let has_bridge = file
+        .by_name
+        .iter()
+        .any(|(key, iface)| key == name || iface.kind(key) == Kind::Bridge || iface.is_ovs());
     let preferred_with = |predicate: fn(&Interface) -> bool| {
-        let candidates = file.by_name.iter().filter(|(key, iface)| without_alias(key) != "lo" && predicate(iface));
+        let candidates =
+            file.by_name.iter().filter(|(key, iface)| without_alias(key) != "lo" && predicate(iface));
         candidates.min_by_key(|(_, iface)| dependencies::metric(iface))
     };
     let (port, _) = preferred_with(|iface| iface.gateways[0].is_some())
@@ -25,7 +28,11 @@ pub(super) fn first_bridge(file: &Interfaces, name: &str) -> Option<DesiredInter
 }
 
 /// Returns the interfaces that result from applying `desired` to `before`.
-pub(super) fn plan(before: &Interfaces, desired: &[DesiredInterface], links: &[Link]) -> anyhow::Result<Interfaces> {
+pub(super) fn plan(
+    before: &Interfaces,
+    desired: &[DesiredInterface],
+    links: &[Link],
+) -> anyhow::Result<Interfaces> {
     let mut names = BTreeSet::new();
     if let Some(duplicate) = desired.iter().find(|iface| !names.insert(&iface.name)) {
         bail!("{} is listed twice: put all of its settings in one entry", duplicate.name);
@@ -78,8 +85,16 @@ pub(super) fn new_members(file: &Interfaces, before: &Interfaces, name: &str) ->
 
 /// Checks that the new members of an interface are suitable and belong to no other interface, and makes new slaves
 /// start at boot.
-fn attach_members(file: &mut Interfaces, before: &Interfaces, masters: &Masters, name: &str) -> anyhow::Result<()> {
-    ensure!(!file.all_lower(name).contains(&name), "{name} would be built on itself: check its ports and slaves");
+fn attach_members(
+    file: &mut Interfaces,
+    before: &Interfaces,
+    masters: &Masters,
+    name: &str,
+) -> anyhow::Result<()> {
+    ensure!(
+        !file.all_lower(name).contains(&name),
+        "{name} would be built on itself: check its ports and slaves"
+    );
     let is_bond = file.by_name[name].kind(name) == Kind::Bond;
     for member in new_members(file, before, name) {
         if let Some(master) = masters.all(&member).iter().find(|other| *other != name) {
@@ -90,10 +105,7 @@ fn attach_members(file: &mut Interfaces, before: &Interfaces, masters: &Masters,
         }
         if is_bond {
             let slave = file.entry(&member);
-            ensure!(
-                slave.kind(&member) <= Kind::Bond,
-                "{member} cannot be a slave of {name}: specify a NIC"
-            );
+            ensure!(slave.kind(&member) <= Kind::Bond, "{member} cannot be a slave of {name}: specify a NIC");
             slave.is_auto = true;
         }
     }
@@ -110,7 +122,9 @@ fn remove(
 ) -> anyhow::Result<()> {
     let Some(old_iface) = before.by_name.get(name) else { return Ok(()) };
     let is_kept = |upper: &&String| !absent.iter().any(|removed| removed.name == **upper);
-    if let Some(upper) = file.by_name.keys().filter(|upper| file.all_lower(upper).contains(&name)).find(is_kept) {
+    if let Some(upper) =
+        file.by_name.keys().filter(|upper| file.all_lower(upper).contains(&name)).find(is_kept)
+    {
         bail!("{upper} is built on {name}: change or remove that interface too");
     }
     file.by_name.retain(|key, _| key != name && without_alias(key) != name);
@@ -123,27 +137,40 @@ fn remove(
 
 /// Makes an interface start at boot and checks that the NICs it needs exist. An interface that is unchanged and
 /// complete is left alone.
-fn enable_at_boot(file: &mut Interfaces, before: &Interfaces, name: &str, links: &[Link]) -> anyhow::Result<()> {
+fn enable_at_boot(
+    file: &mut Interfaces,
+    before: &Interfaces,
+    name: &str,
+    links: &[Link],
+) -> anyhow::Result<()> {
     let (empty, old, new) = (Interface::default(), before.by_name.get(name), &file.by_name[name]);
     let old_lower = old.map(|_| before.all_lower(name)).unwrap_or_default();
-    let is_used_by_auto_interface =
-        |file: &Interfaces| file.by_name.iter().any(|(upper, iface)| iface.is_auto && file.all_lower(upper).contains(&name));
+    let is_used_by_auto_interface = |file: &Interfaces| {
+        file.by_name.iter().any(|(upper, iface)| iface.is_auto && file.all_lower(upper).contains(&name))
+    };
     let is_bare = new.kind(name) == Kind::Nic && new.addresses.iter().all(Vec::is_empty);
-    let is_unchanged =
-        old.unwrap_or(&empty) == new && (new.is_auto || new.is_ovs() || is_bare || is_used_by_auto_interface(before));
-    let mut needed: Vec<&str> =
-        file.all_lower(name).into_iter().filter(|interface_name| !is_unchanged && !old_lower.contains(interface_name)).collect();
+    let is_unchanged = old.unwrap_or(&empty) == new
+        && (new.is_auto || new.is_ovs() || is_bare || is_used_by_auto_interface(before));
+    let mut needed: Vec<&str> = file
+        .all_lower(name)
+        .into_iter()
+        .filter(|interface_name| !is_unchanged && !old_lower.contains(interface_name))
+        .collect();
     needed.extend((!is_unchanged || old.is_none()).then_some(name));
-    let needed: Vec<String> =
-        needed.into_iter().filter(|interface_name| vlan_parent_from_name(interface_name).is_none()).map(str::to_owned).collect();
-    let is_unused = is_unchanged && old.is_none() && (!is_used_by_auto_interface(file) || is_used_by_auto_interface(before));
+    let needed: Vec<String> = needed
+        .into_iter()
+        .filter(|interface_name| vlan_parent_from_name(interface_name).is_none())
+        .map(str::to_owned)
+        .collect();
+    let is_unused = is_unchanged
+        && old.is_none()
+        && (!is_used_by_auto_interface(file) || is_used_by_auto_interface(before));
     for interface_name in needed {
         let entry = file.entry(&interface_name);
         // An interface with user-defined lines may be created by those lines, as a tunnel is.
         let is_nic = entry.kind(&interface_name) == Kind::Nic && entry.custom_lines.iter().all(Vec::is_empty);
         if is_nic && !links.iter().any(|link| link.is_named(&interface_name)) {
-            let nics: Vec<&str> =
-                links.iter().filter(|link| link.is_nic()).map(|link| &*link.name).collect();
+            let nics: Vec<&str> = links.iter().filter(|link| link.is_nic()).map(|link| &*link.name).collect();
             bail!("this node has no NIC named {interface_name}: its NICs are {}", nics.join(", "));
         }
     }

@@ -14,7 +14,7 @@ use tools::links::{self, Link};
 use tools::{cfgtool, guests, names, packages};
 
 use super::addressing::is_without_ports;
-use super::{Change, files, load, dependencies, plan};
+use super::{Change, dependencies, files, load, plan};
 
 const TIMEOUT: Duration = Duration::from_secs(10);
 
@@ -47,9 +47,7 @@ pub(super) fn ensure_safe(node: &Node, change: &Change, links: &[Link]) -> anyho
             bail!("{name} is in use by guest port {}: move that guest to another bridge first", guest.name);
         }
         if let Some(guest) = guest_using_bridge(node, &node_name, name)? {
-            bail!(
-                "{guest} has a NIC on {name} and would no longer start: move it to another bridge first"
-            );
+            bail!("{guest} has a NIC on {name} and would no longer start: move it to another bridge first");
         }
     }
     for name in &change.changed_names {
@@ -83,12 +81,13 @@ fn ensure_default_routes_kept(node: &Node, change: &Change) -> anyhow::Result<()
         let count = |file: &Interfaces| file.by_name.keys().filter(|name| has_gateway(file, name)).count();
         let keeps_route = |link: &String| {
             !changed_names.contains(link)
-                || after
-                    .by_name
-                    .get(link)
-                    .is_some_and(|iface| iface.methods[family].is_some() || !iface.addresses[family].is_empty())
+                || after.by_name.get(link).is_some_and(|iface| {
+                    iface.methods[family].is_some() || !iface.addresses[family].is_empty()
+                })
         };
-        for name in changed_names.iter().filter(|name| has_gateway(after, name) && count(after) > count(before)) {
+        for name in
+            changed_names.iter().filter(|name| has_gateway(after, name) && count(after) > count(before))
+        {
             let (new, metric) = (&after.by_name[name], u64::from(dependencies::metric(&after.by_name[name])));
             let is_replaced = |route: &links::Route| {
                 route.destination.prefix_len() == 0
@@ -134,13 +133,17 @@ fn ensure_networks_kept(node: &Node, change: &Change) -> anyhow::Result<()> {
         anyhow::Ok(fields.filter_map(|field| field.parse().ok()).collect::<Vec<IpNet>>())
     };
     let addresses = |file: &Interfaces| {
-        let subnets =
-            file.by_name.iter().flat_map(|(name, iface)| [iface.addresses.concat(), file.extra_addresses(name)].concat());
+        let subnets = file
+            .by_name
+            .iter()
+            .flat_map(|(name, iface)| [iface.addresses.concat(), file.extra_addresses(name)].concat());
         subnets.collect::<Vec<IpNet>>()
     };
     let (old_addresses, new_addresses) = (addresses(&change.before), addresses(&change.after));
-    let mut needed =
-        vec![("is used for guest migration", networks("/etc/pve/datacenter.cfg", &["migration:", "replication:"])?)];
+    let mut needed = vec![(
+        "is used for guest migration",
+        networks("/etc/pve/datacenter.cfg", &["migration:", "replication:"])?,
+    )];
     if !node.list("/var/lib/ceph/osd")?.is_empty() {
         needed
             .push(("its OSDs use", networks("/etc/pve/ceph.conf", &["public_network", "cluster_network"])?));
@@ -156,8 +159,11 @@ fn ensure_networks_kept(node: &Node, change: &Change) -> anyhow::Result<()> {
         }
     }
     let mounts = node.read("/proc/mounts")?.unwrap_or_default();
-    let routes =
-        change.after.by_name.iter().flat_map(|(name, iface)| [iface.routes.concat(), iface.custom_routes(name)].concat());
+    let routes = change
+        .after
+        .by_name
+        .iter()
+        .flat_map(|(name, iface)| [iface.routes.concat(), iface.custom_routes(name)].concat());
     let reachable: Vec<IpNet> = routes.map(|route| route.destination).chain(new_addresses).collect();
     for mount in mounts.lines() {
         let server =
@@ -179,9 +185,13 @@ fn ensure_addresses_kept(node: &Node, node_name: &str, change: &Change) -> anyho
         cfgtool::query(node, TIMEOUT)?.unwrap_or_default().links.into_iter().map(|link| link.address);
     let corosync_addresses: Vec<String> = corosync_addresses.collect();
     let ceph = node.pmxcfs().read("/etc/pve/ceph.conf")?.unwrap_or_default();
-    let monitor_addresses = ceph.lines().filter_map(|line| line.trim().strip_prefix("public_addr")?.split('=').nth(1));
+    let monitor_addresses =
+        ceph.lines().filter_map(|line| line.trim().strip_prefix("public_addr")?.split('=').nth(1));
     let needed = [
-        ("this connection uses", connection_addresses(node).map(|(_, server)| server.to_string()).into_iter().collect()),
+        (
+            "this connection uses",
+            connection_addresses(node).map(|(_, server)| server.to_string()).into_iter().collect(),
+        ),
         ("the node's name resolves to", names::resolve(node, node_name, TIMEOUT)?),
         ("corosync uses", corosync_addresses.clone()),
         ("a Ceph monitor uses", monitor_addresses.map(|address| address.trim().to_owned()).collect()),
@@ -200,10 +210,15 @@ fn ensure_addresses_kept(node: &Node, node_name: &str, change: &Change) -> anyho
             );
         }
     }
-    let owners =
-        corosync_addresses.iter().filter_map(|text| text.parse().ok()).flat_map(|ip| change.before.owners(ip));
-    let mut corosync_interfaces = owners.flat_map(|owner| change.before.all_lower(owner).into_iter().chain([owner]));
-    if let Some(name) = corosync_interfaces.find(|name| change.changed_names.iter().any(|changed| changed == name)) {
+    let owners = corosync_addresses
+        .iter()
+        .filter_map(|text| text.parse().ok())
+        .flat_map(|ip| change.before.owners(ip));
+    let mut corosync_interfaces =
+        owners.flat_map(|owner| change.before.all_lower(owner).into_iter().chain([owner]));
+    if let Some(name) =
+        corosync_interfaces.find(|name| change.changed_names.iter().any(|changed| changed == name))
+    {
         ensure!(
             !is_ha_active(node, node_name)?,
             "{name} carries corosync traffic, and HA would reset {node_name} if that traffic is interrupted: disarm HA \
@@ -230,7 +245,9 @@ pub(super) fn may_break_connection(node: &Node, change: &Change) -> anyhow::Resu
         return Ok(true);
     }
     let is_risky = |name: &String| {
-        let (old, Some(new)) = (change.before.by_name.get(name), change.after.by_name.get(name)) else { return true };
+        let (old, Some(new)) = (change.before.by_name.get(name), change.after.by_name.get(name)) else {
+            return true;
+        };
         let was_used =
             old.is_some_and(|old| *old != Interface::default()) || change.before.master(name).is_some();
         let routes = new.routes.iter().flatten().map(|route| &route.destination);
@@ -243,7 +260,8 @@ pub(super) fn may_break_connection(node: &Node, change: &Change) -> anyhow::Resu
                 .iter()
                 .any(|lower| change.before.master(lower).is_some() || *lower == link)
             || new.gateways.iter().any(Option::is_some)
-            || networks.any(|network| network.contains(&client) || hop.is_some_and(|hop| network.contains(&hop)))
+            || networks
+                .any(|network| network.contains(&client) || hop.is_some_and(|hop| network.contains(&hop)))
     };
     Ok(change.changed_names.iter().any(is_risky))
 }

@@ -36,7 +36,11 @@ fn planned_with_links(
     };
     let edited = run(text, links)?;
     if edited != text {
-        assert_eq!(run(&edited, &links_of(&edited)).unwrap(), edited, "the second run changed the file again");
+        assert_eq!(
+            run(&edited, &links_of(&edited)).unwrap(),
+            edited,
+            "the second run changed the file again"
+        );
     }
     Ok(edited)
 }
@@ -73,7 +77,10 @@ fn planned_file_matches_what_proxmox_ve_writes() {
     let edited = planned(&recorded[recorded.find("auto lo").unwrap()..], desired, None).unwrap();
     let mut after = Interfaces::parse(&edited.replace("eno1", "nic0").replace("eno2", "nic1")).unwrap();
     assert_eq!(after.entry("bond0").custom_lines[0].remove(0), "bond-lacp-rate fast");
-    assert_eq!(after.by_name, Interfaces::parse(&golden::stdout("70-network/bond-and-vlans")).unwrap().by_name);
+    assert_eq!(
+        after.by_name,
+        Interfaces::parse(&golden::stdout("70-network/bond-and-vlans")).unwrap().by_name
+    );
 }
 
 #[test]
@@ -129,7 +136,10 @@ fn stacked_interfaces_can_be_removed_in_any_order() {
         planned(&text, json!([absent("bond0"), absent("bond0.7"), absent("vmbr9")]), None).unwrap(),
         INSTALLED
     );
-    assert_eq!(refusal(&text, json!([absent("bond0")])), "bond0.7 is built on bond0: change or remove that interface too");
+    assert_eq!(
+        refusal(&text, json!([absent("bond0")])),
+        "bond0.7 is built on bond0: change or remove that interface too"
+    );
 }
 
 #[test]
@@ -154,7 +164,8 @@ fn nics_share_or_move_an_address_only_if_both_are_listed() {
 
 #[test]
 fn address_does_not_move_implicitly_between_vlans_of_the_same_nic() {
-    let existing = |length: u8| format!("auto eno2.10\niface eno2.10 inet static\n address 10.0.0.1/{length}\n");
+    let existing =
+        |length: u8| format!("auto eno2.10\niface eno2.10 inet static\n address 10.0.0.1/{length}\n");
     let request = |name: &str, length: u8| json!([{"name": name, "address": format!("10.0.0.1/{length}")}]);
     assert_refused(&existing(24), request("eno2.20", 24), "list eno2.10 too");
     for name in ["eno2.20", "eno2"] {
@@ -192,7 +203,11 @@ fn gateway_never_displaces_another_gateway() {
         "{bridged}"
     );
     let second = json!({"name": "eno2", "address": "10.89.0.11/24", "gateway": "10.89.0.1"});
-    assert_refused(INSTALLED, json!([second]), "eno2 would add a second default gateway in addition to that of vmbr0");
+    assert_refused(
+        INSTALLED,
+        json!([second]),
+        "eno2 would add a second default gateway in addition to that of vmbr0",
+    );
     assert!(
         !stanza(INSTALLED, json!([second, {"name": "vmbr0", "gateway": ""}]), "vmbr0").contains("gateway")
     );
@@ -255,7 +270,8 @@ fn bridge_with_a_larger_mtu_than_its_port_is_refused() {
     }
     let from_dhcp = links_of(&format!("{INSTALLED}auto eno2\niface eno2 inet manual\n mtu 1450\n"));
     let error =
-        planned_with_links(&from_dhcp, INSTALLED, json!([{"name": "vmbr0", "ports": ["eno2"]}]), None).unwrap_err();
+        planned_with_links(&from_dhcp, INSTALLED, json!([{"name": "vmbr0", "ports": ["eno2"]}]), None)
+            .unwrap_err();
     assert!(error.to_string().starts_with("the MTU 1450 of eno2 is incompatible"), "{error}");
 }
 
@@ -266,7 +282,11 @@ fn change_that_breaks_another_interface_is_refused() {
          MASQUERADE\n post-up ethtool -K eno2 tso off\n post-up iptables -A FORWARD -o vmbr2 -j DROP\n\niface vmbr2\n \
          bridge-ports none\n\niface eno3.20 inet manual\n"
     );
-    assert_refused(&nat, json!([{"name": "vmbr0", "ports": ["eno1"]}]), "MASQUERADE\" of vmbr1 depends on it");
+    assert_refused(
+        &nat,
+        json!([{"name": "vmbr0", "ports": ["eno1"]}]),
+        "MASQUERADE\" of vmbr1 depends on it",
+    );
     assert_refused(&nat, json!([{"name": "vmbr2", "state": "absent"}]), "vmbr2 would be removed");
     assert_refused(&nat, json!([{"name": "bond0", "slaves": ["eno3"]}]), "put the VLAN on bond0");
     planned(&nat, json!([{"name": "vmbr0", "ports": ["eno2"]}]), None).unwrap();
@@ -309,17 +329,17 @@ fn invalid_requests_are_refused() {
     for (desired, reason) in [
         (json!([{"name": "vmbr1\niface x", "ports": []}]), "is not a valid interface name"),
         (json!([{"name": "vmbr1", "ports": ["eno1"]}]), "eno1 belongs to vmbr0"),
-        (
-            json!([{"name": "vmbr1", "ports": ["eno9"]}]),
-            "no NIC named eno9: its NICs are eno1, eno2, eno3",
-        ),
+        (json!([{"name": "vmbr1", "ports": ["eno9"]}]), "no NIC named eno9: its NICs are eno1, eno2, eno3"),
         (json!([{"name": "eno9.20"}]), "no NIC named eno9"),
         (json!([{"name": "vmbr1", "ports": ["vmbr1.7"]}]), "built on itself"),
         (json!([{"name": "eno1", "address": "10.1.0.1/24"}]), "assign the address to vmbr0"),
         (json!([{"name": "eno2", "address": "10.1.0.1"}]), "is not in CIDR notation"),
         (json!([{"name": "eno2"}, {"name": "eno2"}]), "listed twice"),
         (json!([{"name": "eno2", "gateway": "10.1.0.1"}]), "no address of the same family"),
-        (json!([{"name": "eno2", "routes": [{"to": "0.0.0.0/0"}]}]), "For a default route, use the gateway option"),
+        (
+            json!([{"name": "eno2", "routes": [{"to": "0.0.0.0/0"}]}]),
+            "For a default route, use the gateway option",
+        ),
         (
             json!([{"name": "eno2", "routes": [{"to": "10.0.0.0/8", "via": "fd00::1"}]}]),
             "mixes IPv4 and IPv6",

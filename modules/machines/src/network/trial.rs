@@ -40,15 +40,19 @@ pub(super) struct Trial {
     attempt: String,
     /// The `SSH_CONNECTION` value of the caller that made the change. Set once the node has loaded the new file.
     connection: Option<String>,
-    #[serde(rename = "former")] previous_text: String,
+    #[serde(rename = "former")]
+    previous_text: String,
     /// The content of the new file.
-    #[serde(rename = "tried")] new_text: String,
+    #[serde(rename = "tried")]
+    new_text: String,
     /// The mismatches between the kernel state and the previous file that existed before the change.
-    #[serde(rename = "faults")] known_mismatches: Vec<String>,
+    #[serde(rename = "faults")]
+    known_mismatches: Vec<String>,
     /// The corosync links that were connected before the change, as link number and peer node ID.
     links: Vec<(u8, u32)>,
     /// Why the change was rolled back.
-    #[serde(rename = "undone")] rollback_reason: Option<String>,
+    #[serde(rename = "undone")]
+    rollback_reason: Option<String>,
     /// Whether the rollback has been reported to the attempt that made the change.
     is_reported: bool,
 }
@@ -84,7 +88,9 @@ pub fn resolve_pending(node: &Node, attempt: &str) -> anyhow::Result<TrialStatus
     if trial.rollback_reason.is_none() {
         match &trial.connection {
             None => trial.roll_back(node, "the change was interrupted")?,
-            Some(original) if audit::ssh_connection(node).as_ref() == Some(original) => return Ok(TrialStatus::OnTrial),
+            Some(original) if audit::ssh_connection(node).as_ref() == Some(original) => {
+                return Ok(TrialStatus::OnTrial);
+            }
             Some(_) => return trial.confirm(node).map(|()| TrialStatus::Confirmed),
         }
     }
@@ -92,7 +98,10 @@ pub fn resolve_pending(node: &Node, attempt: &str) -> anyhow::Result<TrialStatus
         return Err(trial.report(node)?);
     }
     node.remove(STATE_FILE)?;
-    Ok(trial.rollback_reason.filter(|_| !trial.is_reported).map_or(TrialStatus::Clear, TrialStatus::RolledBack))
+    Ok(trial
+        .rollback_reason
+        .filter(|_| !trial.is_reported)
+        .map_or(TrialStatus::Clear, TrialStatus::RolledBack))
 }
 
 /// The entry point of the rollback unit. Restores the previous file and returns a message for the log.
@@ -102,9 +111,7 @@ pub fn run_rollback_unit(node: &Node) -> anyhow::Result<String> {
         return ROLLBACK.clear(node).map(|()| "no network change is awaiting confirmation".to_owned());
     };
     let reason = match trial.connection {
-        Some(_) => {
-            "no new connection was made after the change. Check the VLANs, cables, gateway and switch"
-        }
+        Some(_) => "no new connection was made after the change. Check the VLANs, cables, gateway and switch",
         None => "the change was interrupted",
     };
     trial.roll_back(node, reason)?;
@@ -149,8 +156,11 @@ impl Trial {
     /// Keeps the new configuration if all previously connected corosync links are up, and otherwise rolls it back.
     pub(super) fn confirm(&mut self, node: &Node) -> anyhow::Result<()> {
         let mut stable_since = node.monotonic();
-        let wait_result =
-            Deadline::after(node, LINK_TIMEOUT).wait(node, "the corosync links to reconnect", Duration::from_millis(250), || {
+        let wait_result = Deadline::after(node, LINK_TIMEOUT).wait(
+            node,
+            "the corosync links to reconnect",
+            Duration::from_millis(250),
+            || {
                 let current = connected_links(node)?;
                 if let Some((link, id)) = self.links.iter().find(|link| !current.contains(link)) {
                     stable_since = node.monotonic();
@@ -162,7 +172,8 @@ impl Trial {
                 } else {
                     Progress::Pending("a link reconnected too recently to be considered stable".to_owned())
                 })
-            });
+            },
+        );
         if let Err(error) = wait_result {
             return Err(self.fail(node, &error));
         }
@@ -194,7 +205,10 @@ impl Trial {
         let remaining = load::restore(node, &self.previous_text, &self.new_text, &self.known_mismatches)?;
         self.rollback_reason = Some(match remaining.is_empty() {
             true => format!("the previous network configuration was restored: {reason}"),
-            false => format!("{reason}. The previous file was restored, but {}: reboot the node", remaining.join("; ")),
+            false => format!(
+                "{reason}. The previous file was restored, but {}: reboot the node",
+                remaining.join("; ")
+            ),
         });
         self.save(node)?;
         ROLLBACK.clear(node)
@@ -202,7 +216,9 @@ impl Trial {
 
     fn read(node: &Node) -> anyhow::Result<Option<Self>> {
         let Some(text) = node.read(STATE_FILE)? else { return Ok(None) };
-        serde_json::from_str(&text).map(Some).with_context(|| format!("cannot parse {STATE_FILE:?}: remove the file"))
+        serde_json::from_str(&text)
+            .map(Some)
+            .with_context(|| format!("cannot parse {STATE_FILE:?}: remove the file"))
     }
 
     fn save(&self, node: &Node) -> anyhow::Result<()> {

@@ -6,17 +6,23 @@ use anyhow::{bail, ensure};
 use formats::interfaces::{Interface, Interfaces, Kind};
 use tools::links::Link;
 
-use super::desired::{State, DesiredInterface, same_items};
+use super::desired::{DesiredInterface, State, same_items};
 
 /// Link types that the interfaces file cannot take over from the program that created them.
 const EXTERNAL_KINDS: [&str; 5] = ["bridge", "bond", "openvswitch", "wireguard", "tun"];
 
 /// Returns the desired settings without those that merely describe an unmanaged interface as it already is. Fails if
 /// the request would change how that interface is defined.
-pub(super) fn without_unmanaged(desired: &DesiredInterface, file: &Interfaces, links: &[Link]) -> anyhow::Result<DesiredInterface> {
+pub(super) fn without_unmanaged(
+    desired: &DesiredInterface,
+    file: &Interfaces,
+    links: &[Link],
+) -> anyhow::Result<DesiredInterface> {
     let find = |name: &str| links.iter().find(|link| link.is_named(name));
     for name in desired.names().filter(|name| !file.by_name.contains_key(*name)) {
-        if let Some(configured_name) = find(name).and_then(|link| file.by_name.keys().find(|key| link.is_named(key))) {
+        if let Some(configured_name) =
+            find(name).and_then(|link| file.by_name.keys().find(|key| link.is_named(key)))
+        {
             bail!("{name} is called {configured_name} in this node's interfaces file: use that name instead");
         }
     }
@@ -24,7 +30,8 @@ pub(super) fn without_unmanaged(desired: &DesiredInterface, file: &Interfaces, l
     let (empty, link) = (Interface::default(), find(name));
     let iface = file.by_name.get(name).unwrap_or(&empty);
     let kind = link.map_or("", |link| &link.kind);
-    let is_created_by_commands = file.by_name.contains_key(name) && iface.kind(name) == Kind::Nic && *iface != empty;
+    let is_created_by_commands =
+        file.by_name.contains_key(name) && iface.kind(name) == Kind::Nic && *iface != empty;
     let reason = match kind {
         _ if desired.state == State::Absent => return Ok(desired),
         _ if iface.is_ovs() => "is managed by Open vSwitch",
@@ -48,14 +55,19 @@ pub(super) fn without_unmanaged(desired: &DesiredInterface, file: &Interfaces, l
     let live_members: Vec<&str> = links.iter().filter(is_member).map(|link| &*link.name).collect();
     let members = if iface.is_ovs() { iface.members() } else { live_members };
     for requested in [&mut desired.ports, &mut desired.slaves] {
-        requested.take_if(|requested| same_items(&requested.iter().map(String::as_str).collect::<Vec<_>>(), &members));
+        requested.take_if(|requested| {
+            same_items(&requested.iter().map(String::as_str).collect::<Vec<_>>(), &members)
+        });
     }
     if iface.is_ovs() {
         desired.mtu.take_if(|mtu| iface.option("ovs-mtu").unwrap_or("1500") == mtu.to_string());
     }
     // A pattern only prevents changes to the members.
-    let is_changed =
-        if has_pattern(iface) { desired.ports.is_some() || desired.slaves.is_some() } else { desired.has_link_settings() };
+    let is_changed = if has_pattern(iface) {
+        desired.ports.is_some() || desired.slaves.is_some()
+    } else {
+        desired.has_link_settings()
+    };
     ensure!(!is_changed, "{name} {reason} and cannot be changed by this module: change it manually");
     Ok(desired)
 }

@@ -49,7 +49,9 @@ fn check_global(global: &Global, locales: &Locales, problems: &mut Vec<String>) 
         ));
     }
     if !locales.countries.contains(country) {
-        problems.push(format!("country {country:?} is not valid: use a two-letter lower-case code, such as \"at\""));
+        problems.push(format!(
+            "country {country:?} is not valid: use a two-letter lower-case code, such as \"at\""
+        ));
     }
     if !locales.zones.contains(timezone) {
         problems.push(format!(
@@ -79,7 +81,9 @@ fn check_global(global: &Global, locales: &Locales, problems: &mut Vec<String>) 
     }
     for key in &global.root_ssh_keys {
         let is_single_line = !key.trim().contains(['\n', '\r']);
-        if !is_single_line || !ssh_keys::parse_pins(std::slice::from_ref(key)).is_ok_and(|keys| keys.len() == 1) {
+        if !is_single_line
+            || !ssh_keys::parse_pins(std::slice::from_ref(key)).is_ok_and(|keys| keys.len() == 1)
+        {
             let prefix: String = key.chars().take(40).collect();
             problems.push(format!(
                 "SSH key \"{prefix}…\" is not a single, complete public key: use the line from a .pub file"
@@ -123,8 +127,9 @@ fn is_subscription_key(text: &str) -> bool {
         return false;
     };
     let sockets = product.trim_end_matches(['c', 'b', 's', 'p']);
-    let consists_of =
-        |text: &str, alphabet: &str| !text.is_empty() && text.chars().all(|character| alphabet.contains(character));
+    let consists_of = |text: &str, alphabet: &str| {
+        !text.is_empty() && text.chars().all(|character| alphabet.contains(character))
+    };
     product.len() == sockets.len() + 1
         && consists_of(sockets, "0123456789")
         && number.len() == 10
@@ -141,11 +146,16 @@ fn fqdn_problem(fqdn: &str) -> Option<String> {
         ));
     }
     if host.bytes().all(|character| character.is_ascii_digit()) {
-        return Some(format!("the first label of host name {fqdn:?} is purely numeric, which the installer rejects"));
+        return Some(format!(
+            "the first label of host name {fqdn:?} is purely numeric, which the installer rejects"
+        ));
     }
     let is_valid = fqdn.len() <= 253 && fqdn.split('.').all(is_label);
-    (!is_valid)
-        .then(|| format!("host name {fqdn:?} is not valid: each label must consist of 1 to 63 letters, digits and hyphens"))
+    (!is_valid).then(|| {
+        format!(
+            "host name {fqdn:?} is not valid: each label must consist of 1 to 63 letters, digits and hyphens"
+        )
+    })
 }
 
 fn is_label(text: &str) -> bool {
@@ -159,7 +169,8 @@ fn is_label(text: &str) -> bool {
 /// Applies the installer's rule for email addresses, which is the one that browsers use in forms. The installer also
 /// rejects its own example address.
 fn is_mail_address(text: &str) -> bool {
-    let is_allowed = |character: u8| character.is_ascii_alphanumeric() || b".!#$%&'*+/=?^_`{|}~-".contains(&character);
+    let is_allowed =
+        |character: u8| character.is_ascii_alphanumeric() || b".!#$%&'*+/=?^_`{|}~-".contains(&character);
     let Some((name, domain)) = text.split_once('@') else { return false };
     let is_address = !name.is_empty() && name.bytes().all(is_allowed) && domain.split('.').all(is_label);
     is_address && text != "mail@example.invalid"
@@ -178,13 +189,16 @@ fn is_password_hash(text: &str) -> bool {
 
 /// Checks the name of a udev property and the pattern for its value.
 fn check_property(name: &str, pattern: &str, problems: &mut Vec<String>) {
-    let is_allowed = |character: u8| character.is_ascii_uppercase() || character.is_ascii_digit() || character == b'_';
+    let is_allowed =
+        |character: u8| character.is_ascii_uppercase() || character.is_ascii_digit() || character == b'_';
     if name.is_empty() || !name.bytes().all(is_allowed) {
         problems.push(format!("{name:?} is not a udev property: use a name such as \"ID_SERIAL_SHORT\""));
     }
     // The installer cannot parse these patterns.
     if pattern.is_empty() || pattern.contains("**") || !are_brackets_closed(pattern) {
-        problems.push(format!("{name}={pattern} is not a valid pattern: the supported wildcards are *, ? and [abc]"));
+        problems.push(format!(
+            "{name}={pattern} is not a valid pattern: the supported wildcards are *, ? and [abc]"
+        ));
     }
 }
 
@@ -215,8 +229,11 @@ fn check_webhook(webhook: &Webhook, problems: &mut Vec<String>) {
 fn fingerprint_problem(fingerprint: &str) -> Option<String> {
     let is_canonical = |parsed: Fingerprint| parsed.to_string().eq_ignore_ascii_case(fingerprint);
     let is_valid = fingerprint.parse().is_ok_and(is_canonical);
-    (!is_valid)
-        .then(|| format!("fingerprint {fingerprint:?} is not a SHA-256 certificate fingerprint of the form \"AB:CD:…\""))
+    (!is_valid).then(|| {
+        format!(
+            "fingerprint {fingerprint:?} is not a SHA-256 certificate fingerprint of the form \"AB:CD:…\""
+        )
+    })
 }
 
 fn check_first_boot(script: &FirstBoot, problems: &mut Vec<String>) {
@@ -224,17 +241,18 @@ fn check_first_boot(script: &FirstBoot, problems: &mut Vec<String>) {
     match script.source.as_str() {
         "from-iso" => {}
         "from-url" if script.url.as_ref().is_some_and(is_url) => {}
-        "from-url" => {
-            problems.push("first-boot.source is \"from-url\", but there is no HTTP or HTTPS URL: set first-boot.url".to_owned())
-        }
+        "from-url" => problems.push(
+            "first-boot.source is \"from-url\", but there is no HTTP or HTTPS URL: set first-boot.url"
+                .to_owned(),
+        ),
         other => {
-            problems.push(format!(
-                "first-boot.source is {other:?}: use \"from-iso\" or \"from-url\""
-            ));
+            problems.push(format!("first-boot.source is {other:?}: use \"from-iso\" or \"from-url\""));
         }
     }
     let orderings = ["before-network", "network-online", "fully-up"];
-    if let Some(ordering) = script.ordering.as_ref().filter(|ordering| !orderings.contains(&ordering.as_str())) {
+    if let Some(ordering) =
+        script.ordering.as_ref().filter(|ordering| !orderings.contains(&ordering.as_str()))
+    {
         problems.push(format!("first-boot.ordering is {ordering:?}: use one of {}", orderings.join(", ")));
     }
     problems.extend(script.cert_fingerprint.as_deref().and_then(fingerprint_problem));

@@ -145,7 +145,9 @@ impl DesiredNode {
 
     /// Returns a problem if the node's machine cannot be identified unambiguously.
     fn identity_problem(&self) -> Option<String> {
-        if let Some(serial) = self.serial.as_ref().filter(|serial| machine::normalise_serial(serial).is_none()) {
+        if let Some(serial) =
+            self.serial.as_ref().filter(|serial| machine::normalise_serial(serial).is_none())
+        {
             return Some(format!(
                 "serial number {serial:?} is a placeholder that many machines share, so the wrong machine could be \
                  wiped: set pve_install_mac instead"
@@ -168,13 +170,20 @@ impl DesiredNode {
         if is_medium_public && !has_password && self.password_hash.is_none() {
             return Some(
                 "others can read the installation medium, so the playbook sets the root password after the \
-                 installation: set pve_install_password".to_owned(),
+                 installation: set pve_install_password"
+                    .to_owned(),
             );
         }
         (keys.is_empty() && (is_medium_public || !has_password)).then(|| {
-            let alternative = if is_medium_public { "" } else { ", or set pve_install_password to the password that you log in with" };
-            format!("no SSH key is set, so the node could not be configured after the installation: set \
-                 pve_install_ssh_keys{alternative}")
+            let alternative = if is_medium_public {
+                ""
+            } else {
+                ", or set pve_install_password to the password that you log in with"
+            };
+            format!(
+                "no SSH key is set, so the node could not be configured after the installation: set \
+                 pve_install_ssh_keys{alternative}"
+            )
         })
     }
 
@@ -189,7 +198,8 @@ impl DesiredNode {
         }
         let mut keys: Vec<String> = self.ssh_keys.iter().map(|key| key.trim().to_owned()).collect();
         let file_keys = draft.get("global", "root-ssh-keys").and_then(toml::Value::as_array);
-        let file_keys = file_keys.into_iter().flatten().filter_map(|key| Some(key.as_str()?.trim().to_owned()));
+        let file_keys =
+            file_keys.into_iter().flatten().filter_map(|key| Some(key.as_str()?.trim().to_owned()));
         // A template that has not been filled in contains an empty key.
         for key in file_keys.filter(|key| !key.is_empty()).collect::<Vec<_>>() {
             if !keys.contains(&key) {
@@ -216,7 +226,9 @@ impl DesiredNode {
         };
         let settings = [("gateway", &self.gateway), ("dns", &self.dns)];
         let has_static_settings = self.network.is_some() || settings.iter().any(|(_, value)| value.is_some());
-        if !has_static_settings && draft.get_str("network", "source").is_none_or(|source| source == "from-dhcp") {
+        if !has_static_settings
+            && draft.get_str("network", "source").is_none_or(|source| source == "from-dhcp")
+        {
             draft.remove("network", &["cidr", "gateway", "dns", "filter"]);
             draft.set("network", "source", "from-dhcp");
             return Ok(());
@@ -260,7 +272,8 @@ impl DesiredNode {
         let specification = if self.disks.is_null() { file_disks() } else { Some(self.disks.clone()) };
         let inspected = self.ceph.as_ref().map_or(&[][..], |ceph| &ceph.disks);
         let mut count = None;
-        if let Some(specification) = specification.filter(|specification| specification.as_array().is_none_or(|names| !names.is_empty()))
+        if let Some(specification) = specification
+            .filter(|specification| specification.as_array().is_none_or(|names| !names.is_empty()))
         {
             let selection = select(&specification, inspected)?;
             draft.remove("disk-setup", &["disk-list", "filter", "filter-match"]);

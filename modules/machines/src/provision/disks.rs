@@ -69,19 +69,22 @@ pub fn select(specification: &Value, inspected: &[Disk]) -> Result<Selection, St
         let disk = inspected.iter().find(|disk| disk.device == device)?;
         disk.names.first().cloned()
     };
-    let resolved_names: Vec<String> = names.iter().map(|name| stable_name(name).unwrap_or_else(|| name.clone())).collect();
+    let resolved_names: Vec<String> =
+        names.iter().map(|name| stable_name(name).unwrap_or_else(|| name.clone())).collect();
     names.iter().chain(&resolved_names).try_for_each(|name| ensure_not_mmc(name))?;
     if resolved_names.iter().all(|name| !name.contains('=') && !name.starts_with("/dev/disk/")) {
         let kernel_names = names.iter().map(|name| name.trim_start_matches("/dev/").to_owned());
         return Ok(Selection::Names(kernel_names.collect()));
     }
-    let alternatives: Option<Vec<Vec<Filter>>> = resolved_names.iter().map(|name| filters_for(name)).collect();
+    let alternatives: Option<Vec<Vec<Filter>>> =
+        resolved_names.iter().map(|name| filters_for(name)).collect();
     let Some(alternatives) = alternatives else {
         return Err("some disks are specified by kernel name and others are not: specify all of them by serial number, such \
              as ID_SERIAL_SHORT=S4XX01"
             .to_owned());
     };
-    let count = resolved_names.iter().all(|name| !name.contains(['*', '?', '['])).then_some(resolved_names.len());
+    let count =
+        resolved_names.iter().all(|name| !name.contains(['*', '?', '['])).then_some(resolved_names.len());
     match merge_filters(&alternatives, &Filter::new()) {
         Some(filter) => Ok(Selection::Filter(filter, count)),
         None => Err(format!(
@@ -97,8 +100,10 @@ pub fn select(specification: &Value, inspected: &[Disk]) -> Result<Selection, St
 fn merge_filters(alternatives: &[Vec<Filter>], merged: &Filter) -> Option<Filter> {
     let Some((first, rest)) = alternatives.split_first() else { return Some(merged.clone()) };
     first.iter().find_map(|alternative| {
-        let is_compatible = alternative.iter().all(|(name, pattern)| merged.get(name).is_none_or(|other| other == pattern));
-        let combined = is_compatible.then(|| merged.clone().into_iter().chain(alternative.clone()).collect())?;
+        let is_compatible =
+            alternative.iter().all(|(name, pattern)| merged.get(name).is_none_or(|other| other == pattern));
+        let combined =
+            is_compatible.then(|| merged.clone().into_iter().chain(alternative.clone()).collect())?;
         merge_filters(rest, &combined)
     })
 }
@@ -120,7 +125,10 @@ fn filters_for(name: &str) -> Option<Vec<Filter>> {
             "nvme" => {
                 let with_namespace = format!("*/nvme-{id}_[0-9]*");
                 let short_serial = id.rsplit('_').find(|part| part.len() > 2).unwrap_or(id);
-                vec![filter_of(&[("ID_SERIAL_SHORT", short_serial)]), filter_of(&[("ID_SERIAL", id), ("DEVLINKS", &with_namespace)])]
+                vec![
+                    filter_of(&[("ID_SERIAL_SHORT", short_serial)]),
+                    filter_of(&[("ID_SERIAL", id), ("DEVLINKS", &with_namespace)]),
+                ]
             }
             _ => vec![filter_of(&[("ID_SERIAL", id)])],
         });
@@ -159,7 +167,9 @@ pub fn unreliable_selector(disks: &Disks, is_counted: bool) -> Option<String> {
         return Some(name.clone());
     }
     let unstable = disks.filter.iter().find(|pair| !is_stable(pair));
-    unstable.or(disks.filter.iter().next().filter(|_| disks.filter.len() > 1 && !is_counted)).map(format_selector)
+    unstable
+        .or(disks.filter.iter().next().filter(|_| disks.filter.len() > 1 && !is_counted))
+        .map(format_selector)
 }
 
 #[cfg(test)]

@@ -27,7 +27,9 @@ impl Draft {
         let mut duplicates = Vec::new();
         let table = normalise_keys(table, &mut duplicates);
         match duplicates.first() {
-            Some(key) => Err(format!("the answer file has {key} twice, once spelt with an underscore: remove one of them")),
+            Some(key) => Err(format!(
+                "the answer file has {key} twice, once spelt with an underscore: remove one of them"
+            )),
             None => Ok(Self(table)),
         }
     }
@@ -73,9 +75,12 @@ impl Draft {
         let known_sections = ["global", "network", "disk-setup", "post-installation-webhook", "first-boot"];
         let unknown = self.0.keys().filter(|name| !known_sections.contains(&name.as_str()));
         let mut problems: Vec<String> = unknown
-            .map(|name| format!("the installer does not support section {name:?} in an answer file: remove it"))
+            .map(|name| {
+                format!("the installer does not support section {name:?} in an answer file: remove it")
+            })
             .collect();
-        let (global, network) = (self.parse_section("global", &mut problems), self.parse_section("network", &mut problems));
+        let (global, network) =
+            (self.parse_section("global", &mut problems), self.parse_section("network", &mut problems));
         let disks = self.parse_section("disk-setup", &mut problems);
         let webhook = self.parse_section("post-installation-webhook", &mut problems);
         let first_boot = self.parse_section("first-boot", &mut problems);
@@ -127,7 +132,9 @@ fn normalise_keys(table: Table, duplicates: &mut Vec<String>) -> Table {
     for (key, value) in table {
         let key = key.replace('_', "-");
         let value = match value {
-            Value::Table(inner) if !FREE_FORM_TABLES.contains(&key.as_str()) => normalise_keys(inner, duplicates).into(),
+            Value::Table(inner) if !FREE_FORM_TABLES.contains(&key.as_str()) => {
+                normalise_keys(inner, duplicates).into()
+            }
             other => other,
         };
         if normalised.insert(key.clone(), value).is_some() {
@@ -163,7 +170,8 @@ mod tests {
         };
         assert!(problem("[global]\nroot-password = Secret1\n").contains("in line 2"));
         assert!(
-            problem("[global]\nroot-password = \"a\"\nroot_password = \"b\"\n").contains("root-password twice")
+            problem("[global]\nroot-password = \"a\"\nroot_password = \"b\"\n")
+                .contains("root-password twice")
         );
         let message = problem(
             "[global]\nroot-password = 12345678\n[cluster]\n[first-boot]\nsource = \"from-iso\"\nexecutable = \"x\"\n",

@@ -57,9 +57,11 @@ pub struct InstallJob {
     pub serial: Option<String>,
     /// MAC addresses of the other nodes. A machine with one of them never matches this job, whatever serial number it
     /// reports.
-    #[serde(rename = "others")] pub other_macs: Vec<String>,
+    #[serde(rename = "others")]
+    pub other_macs: Vec<String>,
     /// Whether the machine keeps the address that it gets from DHCP, which must then equal `address`.
-    #[serde(rename = "is_by_dhcp")] pub uses_dhcp: bool,
+    #[serde(rename = "is_by_dhcp")]
+    pub uses_dhcp: bool,
     /// The answer file. It is removed once the machine has fetched it.
     #[serde(serialize_with = "expose")]
     pub answer: Option<SecretString>,
@@ -68,29 +70,39 @@ pub struct InstallJob {
     pub token: Option<SecretString>,
     /// Whether the installation medium is readable by others, in which case its token does not authenticate the
     /// machine.
-    #[serde(rename = "is_open")] pub is_medium_public: bool,
+    #[serde(rename = "is_open")]
+    pub is_medium_public: bool,
     /// Number of requests with the right MAC address but a wrong serial number.
-    #[serde(rename = "misses")] pub wrong_serial_count: u32,
+    #[serde(rename = "misses")]
+    pub wrong_serial_count: u32,
     /// Timeouts for the stages of the installation.
-    #[serde(rename = "limits")] pub timeouts: Timeouts,
+    #[serde(rename = "limits")]
+    pub timeouts: Timeouts,
     /// Time at which the node was armed. All times in this struct are in seconds since 1970.
-    #[serde(rename = "armed")] pub armed_at: u64,
+    #[serde(rename = "armed")]
+    pub armed_at: u64,
     /// Time at which the machine fetched the answer file.
-    #[serde(rename = "taken")] pub fetched_at: Option<u64>,
+    #[serde(rename = "taken")]
+    pub fetched_at: Option<u64>,
     /// Time at which the machine reported that the installation had finished.
-    #[serde(rename = "reported")] pub reported_at: Option<u64>,
+    #[serde(rename = "reported")]
+    pub reported_at: Option<u64>,
     /// SSH host keys that the machine reported, each as type and key.
     pub host_keys: Vec<String>,
     /// Time at which a later run restarted the wait for the node's API.
-    #[serde(rename = "awaited")] pub boot_wait_restarted_at: Option<u64>,
+    #[serde(rename = "awaited")]
+    pub boot_wait_restarted_at: Option<u64>,
     /// What prevents the node from coming up, with a remedy.
     pub obstacle: Option<String>,
     /// Time at which the node's API first responded.
-    #[serde(rename = "up")] pub ready_at: Option<u64>,
+    #[serde(rename = "up")]
+    pub ready_at: Option<u64>,
     /// Description of the most recent event.
-    #[serde(rename = "seen")] pub last_event: String,
+    #[serde(rename = "seen")]
+    pub last_event: String,
     /// The most recent refusal of a request for the answer file, with a remedy.
-    #[serde(rename = "refused")] pub last_refusal: Option<String>,
+    #[serde(rename = "refused")]
+    pub last_refusal: Option<String>,
 }
 
 fn expose<S: serde::Serializer>(secret: &Option<SecretString>, serializer: S) -> Result<S::Ok, S::Error> {
@@ -120,7 +132,9 @@ impl InstallJob {
         match (self.fetched_at, self.reported_at) {
             (None, _) => (self.armed_at, self.timeouts.start),
             (Some(fetched_at), None) => (fetched_at, self.timeouts.install),
-            (_, Some(reported_at)) => (self.boot_wait_restarted_at.unwrap_or(reported_at), self.timeouts.boot),
+            (_, Some(reported_at)) => {
+                (self.boot_wait_restarted_at.unwrap_or(reported_at), self.timeouts.boot)
+            }
         }
     }
 
@@ -128,9 +142,13 @@ impl InstallJob {
     pub fn detail(&self, now: u64) -> String {
         let (pending, timeout) = match (self.fetched_at, self.reported_at) {
             _ if self.ready_at.is_some() => return self.last_event.clone(),
-            (None, _) if self.last_refusal.is_some() => ("the answer file has not been given to any machine", self.timeouts.start),
+            (None, _) if self.last_refusal.is_some() => {
+                ("the answer file has not been given to any machine", self.timeouts.start)
+            }
             (None, _) => ("the machine has not requested its answer file", self.timeouts.start),
-            (Some(_), None) => ("the machine has not reported a finished installation", self.timeouts.install),
+            (Some(_), None) => {
+                ("the machine has not reported a finished installation", self.timeouts.install)
+            }
             (_, Some(_)) => ("the node is installed, but its API has not responded", self.timeouts.boot),
         };
         let time_note = match self.phase(now) {
@@ -169,7 +187,9 @@ impl InstallJob {
 
     /// Writes the job to its file.
     pub fn save(&self, node: &Node) -> anyhow::Result<()> {
-        let text = zeroize::Zeroizing::new(serde_json::to_vec(self).context("cannot serialise the installation job")?);
+        let text = zeroize::Zeroizing::new(
+            serde_json::to_vec(self).context("cannot serialise the installation job")?,
+        );
         node.create_private_dir(JOBS_DIR)?;
         node.write(&format!("{JOBS_DIR}/{}.json", self.name), &text, FileMode::Private).map(drop)
     }
@@ -194,8 +214,7 @@ pub fn load_all(node: &Node) -> anyhow::Result<Vec<InstallJob>> {
         let Some(text) = node.read(&path)?.map(zeroize::Zeroizing::new) else { continue };
         // The parser's error is discarded, because it may quote secrets from the file.
         let job = serde_json::from_str::<InstallJob>(&text).ok();
-        jobs
-            .push(job.with_context(|| format!("{path:?} is corrupt: remove it and arm the node again"))?);
+        jobs.push(job.with_context(|| format!("{path:?} is corrupt: remove it and arm the node again"))?);
     }
     Ok(jobs)
 }

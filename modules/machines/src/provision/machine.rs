@@ -70,7 +70,9 @@ mod tests {
         }
         assert_eq!(normalise_serial(" ABC123 ").as_deref(), Some("abc123"));
         assert!(
-            ["", "To Be Filled By O.E.M.", "0000-0000", "None"].iter().all(|text| normalise_serial(text).is_none())
+            ["", "To Be Filled By O.E.M.", "0000-0000", "None"]
+                .iter()
+                .all(|text| normalise_serial(text).is_none())
         );
     }
 

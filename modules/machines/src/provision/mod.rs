@@ -8,15 +8,15 @@
 
 mod answer;
 mod check;
+pub mod desired;
 mod disks;
 mod draft;
-mod machine;
 pub mod job;
 mod locales;
+mod machine;
 pub mod plan;
 mod sender;
 mod service;
 pub mod unit;
-pub mod desired;
 
 pub use locales::Locales;

@@ -2,8 +2,8 @@
 
 use formats::facts::{ClusterState, FORMER_NAME, NodeFacts};
 
-use super::job::{InstallJob, Phase};
 use super::desired::DesiredNode;
+use super::job::{InstallJob, Phase};
 
 /// The planned action for each requested node.
 #[derive(Debug, Default, PartialEq, Eq)]
@@ -41,7 +41,10 @@ pub fn plan(
         let is_not_up_yet = job.is_some_and(|job| job.reported_at.is_some() && job.ready_at.is_none());
         if phase == Some(Phase::Installing) || is_not_up_yet && !reinstall_again {
             plan.running.push(node.name.clone());
-        } else if phase == Some(Phase::Ready) && !reinstall_again && has_installed_host_key(node, job, &open_port) {
+        } else if phase == Some(Phase::Ready)
+            && !reinstall_again
+            && has_installed_host_key(node, job, &open_port)
+        {
             plan.installed.push(node.name.clone());
         } else {
             let reasons = refusal_reasons(node, nodes, &open_port);
@@ -64,13 +67,18 @@ fn has_installed_host_key(
     info.host_keys.iter().any(|key| job.host_keys.contains(&format!("{} {}", key.algorithm, key.key)))
 }
 
-fn refusal_reasons(node: &DesiredNode, nodes: &[DesiredNode], open_port: impl Fn(&DesiredNode) -> Option<String>) -> Vec<String> {
+fn refusal_reasons(
+    node: &DesiredNode,
+    nodes: &[DesiredNode],
+    open_port: impl Fn(&DesiredNode) -> Option<String>,
+) -> Vec<String> {
     let mut reasons = Vec::new();
     let cluster_listing_node = |info: &NodeFacts| {
         let cluster = info.cluster.as_ref()?;
         cluster.nodes.iter().any(|member| member.name == node.name).then(|| cluster.name.clone())
     };
-    let membership = nodes.iter().find_map(|other| Some((other, cluster_listing_node(other.info.as_deref()?)?)));
+    let membership =
+        nodes.iter().find_map(|other| Some((other, cluster_listing_node(other.info.as_deref()?)?)));
     if let Some((other, cluster)) = &membership {
         reasons.push(format!(
             "it is a member of cluster {cluster:?} according to {}: remove it with sddc.pve.remove first",
@@ -150,7 +158,9 @@ mod tests {
     }
 
     fn refused(nodes: &[DesiredNode], open_port: Option<&str>) -> String {
-        plan(nodes, &["node1".into()], &[], false, 0, |_| open_port.map(str::to_owned)).refusal_reasons.join("\n")
+        plan(nodes, &["node1".into()], &[], false, 0, |_| open_port.map(str::to_owned))
+            .refusal_reasons
+            .join("\n")
     }
 
     #[test]
@@ -181,7 +191,8 @@ mod tests {
     #[test]
     fn offline_member_is_recognised_from_the_other_members() {
         let cluster_node = ClusterNode { name: "node1".into(), ..ClusterNode::default() };
-        let cluster = ClusterConfig { name: "prod".into(), nodes: vec![cluster_node], ..ClusterConfig::default() };
+        let cluster =
+            ClusterConfig { name: "prod".into(), nodes: vec![cluster_node], ..ClusterConfig::default() };
         let other = NodeFacts { cluster: Some(cluster), ..installed() };
         let text = refused(&[node("node1", None), node("node2", Some(other))], None);
         assert!(text.contains("member of cluster \"prod\" according to node2"), "{text}");
@@ -190,7 +201,13 @@ mod tests {
     #[test]
     fn running_installation_continues_and_finished_one_is_kept() {
         let limits = super::super::job::Timeouts { start: 10, install: 10, boot: 10 };
-        let job = InstallJob { name: "node1".into(), timeouts: limits, armed_at: 1, fetched_at: Some(5), ..InstallJob::default() };
+        let job = InstallJob {
+            name: "node1".into(),
+            timeouts: limits,
+            armed_at: 1,
+            fetched_at: Some(5),
+            ..InstallJob::default()
+        };
         let nodes = [node("node1", Some(installed()))];
         let decide = |job: &InstallJob, reinstall_again: bool, now: u64| {
             plan(&nodes, &["node1".into()], std::slice::from_ref(job), reinstall_again, now, |_| None)

@@ -6,8 +6,8 @@ use std::net::IpAddr;
 
 use host::Node;
 
-use super::machine;
 use super::job::InstallJob;
+use super::machine;
 
 /// The ARP table, which maps IPv4 addresses to MAC addresses. Reading it does not need netlink, which the service's
 /// unit blocks.
@@ -46,6 +46,7 @@ pub fn peer_mac(node: &Node, peer: IpAddr) -> anyhow::Result<Option<String>> {
 /// (proc_net(5)).
 fn mac_in_table(table: &str, peer: IpAddr) -> Option<String> {
     let lines = table.lines().map(|line| line.split_whitespace().collect::<Vec<_>>());
-    let mut entries = lines.filter(|columns| columns.first().is_some_and(|address| address.parse() == Ok(peer)));
+    let mut entries =
+        lines.filter(|columns| columns.first().is_some_and(|address| address.parse() == Ok(peer)));
     machine::normalise_mac(entries.next()?.get(3)?)
 }

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use formats::host_key::HostKey;
 use host::Node;
-use host::https::{Purpose, Exchange};
+use host::https::{Exchange, Purpose};
 use host::web::{HttpRequest, Response};
 use secrecy::{ExposeSecret, SecretString};
 use serde::Deserialize;
@@ -73,7 +73,8 @@ pub fn handle_request(node: &Node, config: &ServiceConfig, request: &HttpRequest
     let endpoint = request.path.split('/').nth(1).unwrap_or_default();
     if endpoint != "api" {
         let reason = if response.status < 400 { "" } else { response.body.expose_secret().trim_end() };
-        let endpoint: String = endpoint.chars().filter(|character| character.is_ascii_alphanumeric()).take(16).collect();
+        let endpoint: String =
+            endpoint.chars().filter(|character| character.is_ascii_alphanumeric()).take(16).collect();
         eprintln!("{}: {endpoint}: {} {reason}", request.peer, response.status);
     }
     response
@@ -116,14 +117,14 @@ fn serve_answer(node: &Node, config: &ServiceConfig, request: &HttpRequest) -> a
     let macs: Vec<String> =
         machine.network_interfaces.iter().filter_map(|nic| machine::normalise_mac(&nic.mac)).collect();
     let System { serial, uuid } = &machine.dmi.system;
-    let serials: Vec<String> = [serial, uuid].into_iter().filter_map(|text| machine::normalise_serial(text)).collect();
+    let serials: Vec<String> =
+        [serial, uuid].into_iter().filter_map(|text| machine::normalise_serial(text)).collect();
     if macs.is_empty() && serials.is_empty() {
         return Ok(Response::text(400, "the request has neither a MAC address nor a serial number"));
     }
-    let has_valid_token = config
-        .token
-        .as_ref()
-        .is_none_or(|token| request.bearer.as_ref().is_some_and(|presented| token_matches(token, presented.expose_secret())));
+    let has_valid_token = config.token.as_ref().is_none_or(|token| {
+        request.bearer.as_ref().is_some_and(|presented| token_matches(token, presented.expose_secret()))
+    });
     let _lock = job::lock(node)?;
     let now = job::now(node);
     let (matching, other_jobs): (Vec<InstallJob>, Vec<InstallJob>) =
@@ -146,13 +147,20 @@ fn serve_answer(node: &Node, config: &ServiceConfig, request: &HttpRequest) -> a
     let mut armed: Vec<InstallJob> =
         matching.into_iter().filter(|job| job.phase(now) == Phase::Waiting).collect();
     let Some(mut job) = armed.pop() else {
-        let is_trusted =
-            |job: &InstallJob| sender::rejection_reason(node, job, request.peer).is_ok_and(|reason| reason.is_none());
+        let is_trusted = |job: &InstallJob| {
+            sender::rejection_reason(node, job, request.peer).is_ok_and(|reason| reason.is_none())
+        };
         if let Some(mut interrupted) = in_progress.filter(|job| has_valid_token && is_trusted(job)) {
             // Failing the job lets the next run arm the node again. If the machine still sends its report, it counts as
             // installed.
             interrupted.timeouts.install = 0;
-            interrupted.record_event(now, &format!("{} requested the answer file again, so its installation was interrupted", request.peer));
+            interrupted.record_event(
+                now,
+                &format!(
+                    "{} requested the answer file again, so its installation was interrupted",
+                    request.peer
+                ),
+            );
             interrupted.save(node)?;
         }
         if let Some(installed) = installed {
@@ -160,7 +168,9 @@ fn serve_answer(node: &Node, config: &ServiceConfig, request: &HttpRequest) -> a
         }
         return Ok(Response::text(
             403,
-            format!("{node_name} is not armed for installation: list it in pve_reinstall and run sddc.pve.provision"),
+            format!(
+                "{node_name} is not armed for installation: list it in pve_reinstall and run sddc.pve.provision"
+            ),
         ));
     };
     if let Some(other) = armed.pop() {
@@ -170,7 +180,13 @@ fn serve_answer(node: &Node, config: &ServiceConfig, request: &HttpRequest) -> a
         ));
     }
     if !has_valid_token {
-        job.record_refusal(now, format!("{} sent a request without the correct token: prepare its installation medium again", request.peer));
+        job.record_refusal(
+            now,
+            format!(
+                "{} sent a request without the correct token: prepare its installation medium again",
+                request.peer
+            ),
+        );
         job.save(node)?;
         return Ok(Response::text(
             401,
@@ -198,7 +214,10 @@ fn serve_answer(node: &Node, config: &ServiceConfig, request: &HttpRequest) -> a
         return Ok(response);
     }
     let Some(text) = job.answer.take() else {
-        return Ok(Response::text(403, format!("the answer file for {} is no longer available: arm the node again", job.name)));
+        return Ok(Response::text(
+            403,
+            format!("the answer file for {} is no longer available: arm the node again", job.name),
+        ));
     };
     job.fetched_at = Some(now);
     job.record_event(now, &format!("{} fetched the answer file", request.peer));
@@ -217,7 +236,8 @@ fn handle_repeated_boot(
     has_valid_token: bool,
     peer: IpAddr,
 ) -> anyhow::Result<Response> {
-    let remedy = "remove the installation medium or set the machine to boot from its disk first, then restart it";
+    let remedy =
+        "remove the installation medium or set the machine to boot from its disk first, then restart it";
     if has_valid_token && job.ready_at.is_none() {
         job.obstacle = Some(format!("the machine booted the installation medium again: {remedy}"));
         job.record_event(now, &format!("{peer} requested an answer file again"));
@@ -231,20 +251,35 @@ fn handle_wrong_serial(node: &Node, mut job: InstallJob, now: u64, peer: IpAddr)
     job.wrong_serial_count += 1;
     job.record_refusal(
         now,
-        format!("{peer} sent the node's MAC address with a different serial number: correct pve_install_serial"),
+        format!(
+            "{peer} sent the node's MAC address with a different serial number: correct pve_install_serial"
+        ),
     );
     if job.wrong_serial_count >= MAX_WRONG_SERIALS {
         (job.answer, job.token, job.armed_at, job.timeouts.start) = (None, None, 0, 0);
-        job.record_refusal(now, format!("{peer} tried {MAX_WRONG_SERIALS} wrong serial numbers, so the answer file was discarded"));
+        job.record_refusal(
+            now,
+            format!(
+                "{peer} tried {MAX_WRONG_SERIALS} wrong serial numbers, so the answer file was discarded"
+            ),
+        );
     }
     job.save(node)?;
     Ok(Response::text(
         404,
-        format!("{} has this MAC address but a different serial number: correct pve_install_serial", job.name),
+        format!(
+            "{} has this MAC address but a different serial number: correct pve_install_serial",
+            job.name
+        ),
     ))
 }
 
-fn receive_report(node: &Node, name: &str, presented: Option<&str>, request: &HttpRequest) -> anyhow::Result<Response> {
+fn receive_report(
+    node: &Node,
+    name: &str,
+    presented: Option<&str>,
+    request: &HttpRequest,
+) -> anyhow::Result<Response> {
     let Ok(report) = serde_json::from_slice::<Value>(&request.body) else {
         return Ok(Response::text(400, "the report is not valid JSON"));
     };
@@ -273,13 +308,19 @@ fn receive_report(node: &Node, name: &str, presented: Option<&str>, request: &Ht
     job.reported_at = Some(now);
     job.token = None;
     if report["reboot-mode"] == "power-off" {
-        job.obstacle =
-            Some("the machine powered itself off: remove the installation medium and power the machine on".to_owned());
+        job.obstacle = Some(
+            "the machine powered itself off: remove the installation medium and power the machine on"
+                .to_owned(),
+        );
     }
     let fingerprints: Vec<&str> = keys.iter().map(|key| key.fingerprint.as_str()).collect();
     job.record_event(
         now,
-        &format!("{} reported a finished installation, with host key {}", request.peer, fingerprints.join(", ")),
+        &format!(
+            "{} reported a finished installation, with host key {}",
+            request.peer,
+            fingerprints.join(", ")
+        ),
     );
     job.save(node)?;
     Ok(Response::text(200, "thank you"))
@@ -289,13 +330,19 @@ fn token_matches(token: &SecretString, presented: &str) -> bool {
     token.expose_secret().as_bytes().ct_eq(presented.as_bytes()).into()
 }
 
-fn serve_boot_script(node: &Node, config: &ServiceConfig, mac: &str, peer: IpAddr) -> anyhow::Result<Response> {
+fn serve_boot_script(
+    node: &Node,
+    config: &ServiceConfig,
+    mac: &str,
+    peer: IpAddr,
+) -> anyhow::Result<Response> {
     let Some(mac) = machine::normalise_mac(mac) else {
         return Ok(Response::text(400, "this is not a MAC address: request /boot/${net0/mac}"));
     };
     let _lock = job::lock(node)?;
     let now = job::now(node);
-    let is_armed_for_mac = |job: &InstallJob| job.mac.as_ref() == Some(&mac) && job.phase(now) == Phase::Waiting;
+    let is_armed_for_mac =
+        |job: &InstallJob| job.mac.as_ref() == Some(&mac) && job.phase(now) == Phase::Waiting;
     let script = match (job::load_all(node)?.into_iter().find(is_armed_for_mac), &config.medium) {
         (Some(mut job), Some(medium)) => {
             job.record_event(now, &format!("{peer} fetched the installer's boot script"));
@@ -330,7 +377,8 @@ pub fn record_certificate_rejection(node: &Node, peer: IpAddr) -> anyhow::Result
     let Some(mac) = sender::peer_mac(node, peer)? else { return Ok(()) };
     let _lock = job::lock(node)?;
     let now = job::now(node);
-    let is_armed_for_mac = |job: &InstallJob| job.phase(now) == Phase::Waiting && job.mac.as_ref() == Some(&mac);
+    let is_armed_for_mac =
+        |job: &InstallJob| job.phase(now) == Phase::Waiting && job.mac.as_ref() == Some(&mac);
     if let Some(mut job) = job::load_all(node)?.into_iter().find(is_armed_for_mac) {
         job.record_refusal(
             now,
@@ -345,7 +393,9 @@ pub fn record_certificate_rejection(node: &Node, peer: IpAddr) -> anyhow::Result
 /// Probes the API of each installed node, and marks the nodes that respond as ready.
 pub fn probe_installed_nodes(node: &Node) -> anyhow::Result<()> {
     // This includes nodes that have exceeded their boot timeout.
-    for pending in job::load_all(node)?.iter().filter(|job| job.reported_at.is_some() && job.ready_at.is_none()) {
+    for pending in
+        job::load_all(node)?.iter().filter(|job| job.reported_at.is_some() && job.ready_at.is_none())
+    {
         let Ok(address) = pending.address.parse::<IpAddr>() else { continue };
         let exchange = Exchange {
             address: SocketAddr::new(address, API_PORT),

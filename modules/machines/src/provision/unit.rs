@@ -8,7 +8,7 @@ use std::time::Duration;
 use anyhow::{Context, ensure};
 use crypto_box::aead::OsRng;
 use crypto_box::aead::rand_core::RngCore;
-use host::web::{self, RequestHandler, RejectionHandler, Identity};
+use host::web::{self, Identity, RejectionHandler, RequestHandler};
 use host::{Deadline, FileMode, Node, Progress, WriteOutcome};
 use secrecy::{ExposeSecret, SecretString};
 use serde::{Deserialize, Serialize};
@@ -51,16 +51,17 @@ pub struct Settings {
     pub identity: Identity,
     /// SHA-256 of the binary, so that the service is restarted when the binary changes.
     #[serde(default)]
-    #[serde(rename = "program")] pub program_sha256: String,
+    #[serde(rename = "program")]
+    pub program_sha256: String,
 }
 
 /// Loads the settings that an earlier run saved, if any.
 pub fn load_settings(node: &Node) -> anyhow::Result<Option<Settings>> {
     let Some(text) = node.read(SETTINGS)?.map(zeroize::Zeroizing::new) else { return Ok(None) };
     let settings = serde_json::from_str(&text).ok();
-    settings
-        .map(Some)
-        .with_context(|| format!("{SETTINGS:?} is corrupt: remove it and prepare the installation medium again"))
+    settings.map(Some).with_context(|| {
+        format!("{SETTINGS:?} is corrupt: remove it and prepare the installation medium again")
+    })
 }
 
 /// Returns a random string of letters and digits.
@@ -89,7 +90,9 @@ pub fn ensure_running(node: &Node, mut settings: Settings) -> anyhow::Result<boo
     settings.program_sha256 = Sha256::digest(bytes).iter().map(|byte| format!("{byte:02x}")).collect();
     node.create_private_dir(DIR)?;
     token(node)?;
-    let text = zeroize::Zeroizing::new(serde_json::to_vec(&settings).context("cannot serialise the service settings")?);
+    let text = zeroize::Zeroizing::new(
+        serde_json::to_vec(&settings).context("cannot serialise the service settings")?,
+    );
     let unit = format!(
         "# Written by sddc.pve.provision.\n[Unit]\nDescription=Answers for machines that install Proxmox VE (sddc.pve)\n\
          Wants=network-online.target\nAfter=network-online.target\nStartLimitIntervalSec=0\n\n[Service]\nExecStart={program} {COMMAND}\nRestart=always\n\
@@ -157,12 +160,21 @@ pub fn run(node: Node) -> anyhow::Result<()> {
             eprintln!("{error:#}");
         }
     });
-    web::serve(http_listener, https_listener, &settings.identity, &handler, &on_rejection, POLL_INTERVAL, move || {
-        let result = job::drop_expired(&polling_node).and_then(|()| service::probe_installed_nodes(&polling_node));
-        if let Err(error) = result {
-            eprintln!("{error:#}");
-        }
-    })
+    web::serve(
+        http_listener,
+        https_listener,
+        &settings.identity,
+        &handler,
+        &on_rejection,
+        POLL_INTERVAL,
+        move || {
+            let result =
+                job::drop_expired(&polling_node).and_then(|()| service::probe_installed_nodes(&polling_node));
+            if let Err(error) = result {
+                eprintln!("{error:#}");
+            }
+        },
+    )
 }
 
 /// Returns the installation jobs of all nodes.

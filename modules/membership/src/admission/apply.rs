@@ -6,11 +6,14 @@ use std::time::Duration;
 use anyhow::{Context, ensure};
 use formats::corosync_conf::{AUTHKEY, ConfNode, CorosyncConf, SHARED_CONF};
 use host::{Deadline, Node};
-use operation::cluster_lock::{ClusterLock, COROSYNC_CONF_LOCK};
+use operation::cluster_lock::{COROSYNC_CONF_LOCK, ClusterLock};
 use operation::{Journal, Run};
 use serde_json::{Value, json};
 
-use super::{NODELIST_LOCK, NewNode, RELOAD_TIMEOUT, Request, MembershipState, decide, new_node_problems, quorum_options, join_lock};
+use super::{
+    MembershipState, NODELIST_LOCK, NewNode, RELOAD_TIMEOUT, Request, decide, join_lock, new_node_problems,
+    quorum_options,
+};
 use crate::credential::is_same_secret;
 use crate::credential::seal::{AuthKey, JoinData};
 use crate::reload;
@@ -42,7 +45,8 @@ pub fn run(run: &mut Run<'_>, request: &Request) -> anyhow::Result<Value> {
         request.cluster_name
     );
     let membership = MembershipState::query(run.node, &conf)?;
-    let decision = decide(&membership, &request.nodes).map_err(|problems| anyhow::anyhow!(problems.join("; ")))?;
+    let decision =
+        decide(&membership, &request.nodes).map_err(|problems| anyhow::anyhow!(problems.join("; ")))?;
     let nodes_before = membership.nodes.len();
     run.mark("nodes_before", &nodes_before.to_string())?;
     if let Some(key) = &request.requester_key {
@@ -60,7 +64,8 @@ pub fn run(run: &mut Run<'_>, request: &Request) -> anyhow::Result<Value> {
     let add_result = add_nodes(run, &decision.to_admit, lock.as_ref());
     if add_result.is_err() && !decision.incompatible_options.is_empty() {
         // Restore the quorum options, unless one of the new nodes was added after all.
-        quorum_options::restore(run).context("cannot restore the quorum options that were removed from corosync.conf")?;
+        quorum_options::restore(run)
+            .context("cannot restore the quorum options that were removed from corosync.conf")?;
     }
     add_result?;
     let names: Vec<&String> = decision.to_admit.iter().map(|new_node| &new_node.name).collect();
@@ -80,7 +85,8 @@ fn add_nodes(run: &mut Run<'_>, new_nodes: &[NewNode], lock: Option<&ClusterLock
         //
         // A single-node cluster (the case without a lock) regains quorum only through the new nodes. They are passed
         // explicitly because the certificates of former members are still in /etc/pve.
-        let awaited_nodes = Vec::from_iter(names.iter().filter(|_| lock.is_none()).map(|name| (*name).to_owned()));
+        let awaited_nodes =
+            Vec::from_iter(names.iter().filter(|_| lock.is_none()).map(|name| (*name).to_owned()));
         let deadline = run.deadline.within(run.node, RELOAD_TIMEOUT);
         let version = reload::wait_until_loaded_for(run.node, &awaited_nodes, deadline)?;
         marks.iter().try_for_each(|mark| run.mark(mark, &version.to_string()))?;
@@ -99,7 +105,8 @@ fn add_to_nodelist(run: &mut Run<'_>, new_nodes: &[NewNode]) -> anyhow::Result<(
     // A single-node cluster has no other writers, and the lock could not be released without quorum.
     let is_single_node = read_shared_conf()?.nodes().len() == 1;
     let deadline = run.deadline;
-    let _cluster_lock = (!is_single_node).then(|| ClusterLock::acquire_for(run, COROSYNC_CONF_LOCK, deadline)).transpose()?;
+    let _cluster_lock =
+        (!is_single_node).then(|| ClusterLock::acquire_for(run, COROSYNC_CONF_LOCK, deadline)).transpose()?;
     let mut conf = read_shared_conf()?;
     let existing_problems = conf.problems();
     let previous_nodes = conf.nodes();
@@ -128,7 +135,8 @@ fn add_to_nodelist(run: &mut Run<'_>, new_nodes: &[NewNode]) -> anyhow::Result<(
 /// Whether this member's most recent admission of the node `name` was requested by the owner of `public_key`.
 pub fn was_requested_by(node: &Node, name: &str, public_key: &str) -> anyhow::Result<bool> {
     let mark = format!("admitted_{name}");
-    let last_admission = Journal::all(node)?.into_iter().rev().find(|journal| journal.marks.contains_key(&mark));
+    let last_admission =
+        Journal::all(node)?.into_iter().rev().find(|journal| journal.marks.contains_key(&mark));
     let requester_key = last_admission.and_then(|journal| journal.marks.get(REQUESTER_KEY_MARK).cloned());
     Ok(requester_key.is_some_and(|key| is_same_secret(key.as_bytes(), public_key.as_bytes())))
 }

@@ -11,7 +11,7 @@ use formats::pmxcfs::certificate_path;
 use host::{Cmd, Deadline, Node};
 use operation::journal::unix_seconds;
 
-use super::{NO_QUORUM, MembershipState};
+use super::{MembershipState, NO_QUORUM};
 
 /// A node that still has no certificate this long after the last admission is no longer considered to be joining. By
 /// then, a join with the default timeout has been rolled back.
@@ -22,7 +22,10 @@ pub(crate) const STABILISATION_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// Runs `attempt`, and retries it for a short time if it fails for lack of quorum. A write that pmxcfs refuses counts
 /// as such a failure, because pmxcfs is read-only without quorum.
-pub(crate) fn retry_until_quorate<T>(node: &Node, attempt: impl Fn() -> anyhow::Result<T>) -> anyhow::Result<T> {
+pub(crate) fn retry_until_quorate<T>(
+    node: &Node,
+    attempt: impl Fn() -> anyhow::Result<T>,
+) -> anyhow::Result<T> {
     let deadline = Deadline::after(node, STABILISATION_TIMEOUT);
     let is_quorum_error = |cause: &(dyn std::error::Error + 'static)| {
         cause.downcast_ref::<io::Error>().is_some_and(|error| error.kind() == io::ErrorKind::PermissionDenied)
@@ -39,11 +42,17 @@ pub(crate) fn retry_until_quorate<T>(node: &Node, attempt: impl Fn() -> anyhow::
 }
 
 /// Returns the nodes other than `name` that are currently joining.
-pub fn other_joining_nodes(node: &Node, membership: &MembershipState, name: &str) -> anyhow::Result<Vec<String>> {
+pub fn other_joining_nodes(
+    node: &Node,
+    membership: &MembershipState,
+    name: &str,
+) -> anyhow::Result<Vec<String>> {
     let mut joining_nodes = joining_over_api(node, name)?;
     if has_changed_recently(node) {
         let configured = membership.nodes.iter().map(|configured| &configured.name);
-        joining_nodes.extend(configured.filter(|other| *other != name && !node.exists(&certificate_path(other))).cloned());
+        joining_nodes.extend(
+            configured.filter(|other| *other != name && !node.exists(&certificate_path(other))).cloned(),
+        );
     }
     joining_nodes.sort();
     joining_nodes.dedup();
@@ -53,7 +62,10 @@ pub fn other_joining_nodes(node: &Node, membership: &MembershipState, name: &str
 /// Returns the nodes other than `name` that hold a join lock in the API and do not have a certificate yet.
 pub(super) fn joining_over_api(node: &Node, name: &str) -> anyhow::Result<Vec<String>> {
     let blocking_locks = read_locks(node)?.into_iter().filter(|lock| lock.blocks(name, unix_seconds(node)));
-    Ok(blocking_locks.map(|lock| lock.node).filter(|lock_owner| !node.exists(&certificate_path(lock_owner))).collect())
+    Ok(blocking_locks
+        .map(|lock| lock.node)
+        .filter(|lock_owner| !node.exists(&certificate_path(lock_owner)))
+        .collect())
 }
 
 /// Whether the node `name` has taken a join lock in the API and not released it.
@@ -78,5 +90,8 @@ fn read_locks(node: &Node) -> anyhow::Result<Vec<JoinLock>> {
 /// clock may be ahead.
 fn has_changed_recently(node: &Node) -> bool {
     let modified = std::fs::metadata(node.path(SHARED_CONF)).and_then(|file| file.modified());
-    modified.is_ok_and(|modified_at| node.now().duration_since(modified_at).unwrap_or_else(|clock_skew| clock_skew.duration()) < MAX_JOIN_DURATION)
+    modified.is_ok_and(|modified_at| {
+        node.now().duration_since(modified_at).unwrap_or_else(|clock_skew| clock_skew.duration())
+            < MAX_JOIN_DURATION
+    })
 }

@@ -3,8 +3,8 @@
 //! checks are needed because corosync and Proxmox VE accept changes that break both the cluster and the new node.
 
 mod apply;
-pub(crate) mod quorum_options;
 pub mod join_lock;
+pub(crate) mod quorum_options;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -36,7 +36,8 @@ pub struct Request {
     /// Public key of a node that requests its own admission. The node can later use this key to request a rollback of
     /// the admission.
     #[serde(default)]
-    #[serde(rename = "asked_by")] pub requester_key: Option<String>,
+    #[serde(rename = "asked_by")]
+    pub requester_key: Option<String>,
     /// Whether the nodes will join by running `pvecm add`. That command admits them, so corosync.conf is only prepared
     /// for them.
     #[serde(default)]
@@ -136,12 +137,15 @@ pub fn decide(membership: &MembershipState, new_nodes: &[NewNode]) -> Result<Dec
             votes: new_node.votes.unwrap_or(1),
             ..ConfNode::default()
         });
-        let resulting_nodes: Vec<ConfNode> = membership.nodes.iter().cloned().chain(resulting_nodes).collect();
+        let resulting_nodes: Vec<ConfNode> =
+            membership.nodes.iter().cloned().chain(resulting_nodes).collect();
         decision.incompatible_options = membership.options.incompatible_options(&resulting_nodes);
         decision.offline_members = membership.offline_members();
         problems.extend(quorum_problems(membership, &decision));
         if !membership.has_qdevice {
-            problems.extend(membership.options.without(&decision.incompatible_options).problems(&resulting_nodes));
+            problems.extend(
+                membership.options.without(&decision.incompatible_options).problems(&resulting_nodes),
+            );
         }
     }
     if problems.is_empty() { Ok(decision) } else { Err(problems) }
@@ -149,7 +153,11 @@ pub fn decide(membership: &MembershipState, new_nodes: &[NewNode]) -> Result<Dec
 
 /// Returns the problems that rule out a node that is not in corosync.conf yet. The node must not conflict with any of
 /// `existing_nodes`, and must have the same links as `members`.
-pub fn new_node_problems(existing_nodes: &[ConfNode], members: &[ConfNode], new_node: &NewNode) -> Vec<String> {
+pub fn new_node_problems(
+    existing_nodes: &[ConfNode],
+    members: &[ConfNode],
+    new_node: &NewNode,
+) -> Vec<String> {
     let mut problems = Vec::new();
     let name = &new_node.name;
     if let Some(other) = existing_nodes.iter().find(|other| other.name.eq_ignore_ascii_case(name)) {
@@ -229,11 +237,14 @@ fn quorum_problems(membership: &MembershipState, decision: &Decision) -> Vec<Str
     // If a node with several votes joined a member with a single vote, the new node alone would determine quorum: the
     // cluster would lose quorum whenever that node is offline.
     let has_multi_vote_node = decision.to_admit.iter().any(|node| node.votes.is_some_and(|votes| votes > 1));
-    let capacity = if has_multi_vote_node { membership.majority_margin() } else { membership.admissible_votes() };
+    let capacity =
+        if has_multi_vote_node { membership.majority_margin() } else { membership.admissible_votes() };
     if i64::from(new_votes) > capacity {
         let remedy = match offline_members.as_str() {
             "" => "admit fewer nodes at a time".to_owned(),
-            offline_members => format!("bring {offline_members} online first, or admit fewer nodes at a time"),
+            offline_members => {
+                format!("bring {offline_members} online first, or admit fewer nodes at a time")
+            }
         };
         problems.push(format!(
             "adding {new_votes} votes now would break quorum until the new nodes are online (currently online: \

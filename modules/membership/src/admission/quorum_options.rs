@@ -3,7 +3,7 @@
 //! restored if it is withdrawn.
 
 use anyhow::Context;
-use operation::cluster_lock::{ClusterLock, COROSYNC_CONF_LOCK};
+use operation::cluster_lock::{COROSYNC_CONF_LOCK, ClusterLock};
 use operation::{Journal, Operation, Run};
 
 use super::RELOAD_TIMEOUT;
@@ -27,8 +27,13 @@ pub(super) fn remove(run: &mut Run<'_>, keys: &[&str]) -> anyhow::Result<Vec<Str
 /// Restores the options that this node's last admission removed, provided that the cluster is small enough for them
 /// again.
 pub(crate) fn restore(run: &mut Run<'_>) -> anyhow::Result<Option<String>> {
-    let last_admission = Journal::all(run.node)?.into_iter().rev().find(|journal| journal.kind == super::Request::KIND);
-    let Some(lines) = last_admission.and_then(|last_admission| last_admission.marks.get(REMOVED_LINES_MARK).cloned()) else { return Ok(None) };
+    let last_admission =
+        Journal::all(run.node)?.into_iter().rev().find(|journal| journal.kind == super::Request::KIND);
+    let Some(lines) =
+        last_admission.and_then(|last_admission| last_admission.marks.get(REMOVED_LINES_MARK).cloned())
+    else {
+        return Ok(None);
+    };
     let lines: Vec<String> = lines.lines().map(str::to_owned).collect();
     let lock = ClusterLock::acquire_for(run, COROSYNC_CONF_LOCK, run.deadline)?;
     let mut conf = observe::shared_conf(run.node)?.context("this node is not in a cluster")?;

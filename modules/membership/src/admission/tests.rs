@@ -36,7 +36,11 @@ fn batch_size_is_limited_to_what_quorum_allows() {
         for batch in 1..=max_batch + 1 {
             let nodes: Vec<NewNode> = (members + 1..=members + batch).map(new_node).collect();
             let decision = decide(&cluster(members, members), &nodes);
-            assert_eq!(decision.is_ok(), batch <= max_batch, "{batch} nodes added to {members}: {decision:?}");
+            assert_eq!(
+                decision.is_ok(),
+                batch <= max_batch,
+                "{batch} nodes added to {members}: {decision:?}"
+            );
         }
     }
 }
@@ -68,17 +72,31 @@ fn a_member_may_be_offline_if_the_others_have_enough_votes() {
 fn admission_is_refused_with_an_unfinished_admission_or_a_quorum_device() {
     let joining = MembershipState { pending: ["pve4".to_owned()].into(), ..cluster(4, 3) };
     let problems = decide(&joining, &[new_node(5)]).unwrap_err();
-    assert!(problems[0].starts_with("the join of pve4 is unfinished (admitted, but never online). If another node is admitted"), "{problems:?}");
+    assert!(
+        problems[0].starts_with(
+            "the join of pve4 is unfinished (admitted, but never online). If another node is admitted"
+        ),
+        "{problems:?}"
+    );
     let with_qdevice = MembershipState { has_qdevice: true, ..cluster(3, 3) };
     assert!(decide(&with_qdevice, &[new_node(4)]).unwrap_err().join("\n").contains("quorum device"));
 }
 
 #[test]
 fn two_node_is_removed_for_a_third_node_unless_a_member_is_offline() {
-    let with_options = |options: Options, membership: MembershipState| MembershipState { options, ..membership };
+    let with_options =
+        |options: Options, membership: MembershipState| MembershipState { options, ..membership };
     let two_node = || Options { two_node: true, ..Options::default() };
-    assert_eq!(decide(&with_options(two_node(), cluster(2, 2)), &[new_node(3)]).unwrap().incompatible_options, ["two_node"]);
-    assert!(decide(&with_options(two_node(), cluster(1, 1)), &[new_node(2)]).unwrap().incompatible_options.is_empty());
+    assert_eq!(
+        decide(&with_options(two_node(), cluster(2, 2)), &[new_node(3)]).unwrap().incompatible_options,
+        ["two_node"]
+    );
+    assert!(
+        decide(&with_options(two_node(), cluster(1, 1)), &[new_node(2)])
+            .unwrap()
+            .incompatible_options
+            .is_empty()
+    );
     let problems = decide(&with_options(two_node(), cluster(4, 3)), &[new_node(5)]).unwrap_err();
     assert!(problems[0].starts_with("pve4 would come back online with two_node"), "{problems:?}");
     // With these two options and an odd number of nodes, corosync does not start on any node, and there is no way to
@@ -89,7 +107,10 @@ fn two_node_is_removed_for_a_third_node_unless_a_member_is_offline() {
         decide(&with_options(tie_breaker.clone(), cluster(2, 2)), &[new_node(3)]).unwrap_err()[0]
             .contains("last_man_standing: 1")
     );
-    assert!(decide(&with_options(Options { wait_for_all: true, ..tie_breaker }, cluster(2, 2)), &[new_node(3)]).is_ok());
+    assert!(
+        decide(&with_options(Options { wait_for_all: true, ..tie_breaker }, cluster(2, 2)), &[new_node(3)])
+            .is_ok()
+    );
 }
 
 #[test]
@@ -127,7 +148,12 @@ fn different_spellings_of_an_address_count_as_the_same_address() {
     let mut membership = cluster(1, 1);
     membership.nodes[0].links.insert(0, "fd00::11".into());
     let duplicate = NewNode { links: BTreeMap::from([(0, "fd00:0:0::11".to_owned())]), ..new_node(2) };
-    assert!(decide(&membership, &[duplicate]).unwrap_err().join("\n").contains("is already used by link 0 of \"pve1\""));
+    assert!(
+        decide(&membership, &[duplicate])
+            .unwrap_err()
+            .join("\n")
+            .contains("is already used by link 0 of \"pve1\"")
+    );
 }
 
 /// Another process changes the node list during the wait. A joining node with the older list would hang.

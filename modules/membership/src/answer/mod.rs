@@ -96,10 +96,17 @@ fn parse_and_handle(request: &str, handle: &dyn Fn(&PeerRequest) -> anyhow::Resu
 /// Validates the values that end up in command lines, journals and corosync.conf, before any of them is used.
 fn validate(request: &PeerRequest) -> anyhow::Result<()> {
     let name = &request.node;
-    ensure!(name.len() <= MAX_NAME_LENGTH && is_node_name(name), "the request does not contain a valid node name");
+    ensure!(
+        name.len() <= MAX_NAME_LENGTH && is_node_name(name),
+        "the request does not contain a valid node name"
+    );
     for link in &request.links {
         let is_address = link.address.parse::<std::net::IpAddr>().is_ok();
-        ensure!(link.number <= MAX_LINK_NUMBER && is_address, "link {} of {name:?} does not have a valid number and IP address", link.number);
+        ensure!(
+            link.number <= MAX_LINK_NUMBER && is_address,
+            "link {} of {name:?} does not have a valid number and IP address",
+            link.number
+        );
     }
     Ok(())
 }
@@ -129,7 +136,10 @@ fn handle_token_request(node: &Node, id: &str, request: &PeerRequest) -> anyhow:
         }
         Action::Precheck => precheck(node, request),
         Action::Join => {
-            ensure!(!token.for_pvecm, "key {id} is only valid for \"pvecm add\": use a token to request join data");
+            ensure!(
+                !token.for_pvecm,
+                "key {id} is only valid for \"pvecm add\": use a token to request join data"
+            );
             join(node, Some(&token), request)
         }
         // Only the node that spent the token gets this far, and it can only withdraw itself.
@@ -155,13 +165,15 @@ fn spender_key<'a>(token: &'a RegisteredToken, request: &'a PeerRequest) -> &'a 
 /// lock passes.
 fn precheck(node: &Node, request: &PeerRequest) -> anyhow::Result<Reply> {
     let conf = observe::shared_conf(node)?.context("this member is not in a cluster")?;
-    let outcome = retry_until_quorate(node, || decide(node, &requested_node(request))).and_then(|(decision, _)| {
-        ensure!(decision.online.is_empty(), "node {:?} is already a member", request.node);
-        Ok(())
-    });
+    let outcome =
+        retry_until_quorate(node, || decide(node, &requested_node(request))).and_then(|(decision, _)| {
+            ensure!(decision.online.is_empty(), "node {:?} is already a member", request.node);
+            Ok(())
+        });
     Ok(match outcome {
         Err(error) if !error.is::<Busy>() => {
-            let links = conf.node(&names::own_name(node)?).map(|own_entry| own_entry.links).unwrap_or_default();
+            let links =
+                conf.node(&names::own_name(node)?).map(|own_entry| own_entry.links).unwrap_or_default();
             Reply { error: Some(format!("{error:#}")), links, ..Reply::default() }
         }
         _ => Reply { ok: true, nodes: conf.nodes().len(), ..Reply::default() },
@@ -209,11 +221,16 @@ fn decide(node: &Node, new_node: &NewNode) -> anyhow::Result<(Decision, usize)> 
     let membership = observe::membership_state::MembershipState::query(node, &conf)?;
     let joining_nodes = admission::join_lock::other_joining_nodes(node, &membership, &new_node.name)?;
     // Problems that waiting would not resolve are reported immediately.
-    let decision = admission::decide(&membership.after_joining(&joining_nodes), std::slice::from_ref(new_node))
-        .map_err(|problems| anyhow::anyhow!(problems.join("; ")))?;
-    ensure!(joining_nodes.is_empty() || decision.to_admit.is_empty(), Busy(format!("{} is joining", joining_nodes.join(", "))));
+    let decision =
+        admission::decide(&membership.after_joining(&joining_nodes), std::slice::from_ref(new_node))
+            .map_err(|problems| anyhow::anyhow!(problems.join("; ")))?;
+    ensure!(
+        joining_nodes.is_empty() || decision.to_admit.is_empty(),
+        Busy(format!("{} is joining", joining_nodes.join(", ")))
+    );
     if !decision.to_admit.is_empty()
-        && let Some(problem) = admission::ha_problem(gather(node, Duration::from_secs(10)).ha.active, &membership)
+        && let Some(problem) =
+            admission::ha_problem(gather(node, Duration::from_secs(10)).ha.active, &membership)
     {
         anyhow::bail!(problem);
     }
@@ -264,8 +281,14 @@ fn admit_locked(
         requester_key: Some(requested_by.to_owned()),
         for_pvecm: false,
     };
-    operation::recover_previous(node, admission::Request::KIND, &operation_request.target(), ADMISSION_TIMEOUT, false)
-        .map_err(|error| Busy(format!("{error:#}")))?;
+    operation::recover_previous(
+        node,
+        admission::Request::KIND,
+        &operation_request.target(),
+        ADMISSION_TIMEOUT,
+        false,
+    )
+    .map_err(|error| Busy(format!("{error:#}")))?;
     // This is checked before the token is spent, so that an impossible join does not waste the token.
     let (decision, node_count) = decide(node, &new_node)?;
     ensure!(decision.online.is_empty(), "node {name:?} is already a member");
@@ -293,9 +316,18 @@ fn admit_locked(
     let audit_result = match spender {
         Some((token, key)) if is_first_request => {
             registry::spend(node, &token.id, &name, key)?;
-            append_audit_entry(node, cluster_name, "spend_token", token.kind().as_str(), Some(token.id.clone()), &name)
+            append_audit_entry(
+                node,
+                cluster_name,
+                "spend_token",
+                token.kind().as_str(),
+                Some(token.id.clone()),
+                &name,
+            )
         }
-        None if is_first_request => append_audit_entry(node, cluster_name, "admit_by_sudo", "ssh", None, &name),
+        None if is_first_request => {
+            append_audit_entry(node, cluster_name, "admit_by_sudo", "ssh", None, &name)
+        }
         _ => Ok(()),
     };
     // It is too late to refuse, so the joining node is warned that the audit log lacks this entry.
@@ -332,9 +364,11 @@ fn ensure_audited(node: &Node, token: Option<&RegisteredToken>) -> anyhow::Resul
 /// Runs an operation. Returns `Busy` if another operation occupies the member, to distinguish that from a failure of
 /// this one.
 fn perform(node: &Node, member_operation: impl Operation) -> anyhow::Result<Report> {
-    operation::perform(node, member_operation, ADMISSION_TIMEOUT).map_err(|error| match error.is::<operation::Failed>() {
-        true => error,
-        false => Busy(format!("{error:#}")).into(),
+    operation::perform(node, member_operation, ADMISSION_TIMEOUT).map_err(|error| {
+        match error.is::<operation::Failed>() {
+            true => error,
+            false => Busy(format!("{error:#}")).into(),
+        }
     })
 }
 
@@ -351,8 +385,14 @@ fn withdraw(
         also_stopped: Vec::new(),
         nodes_before: None,
     };
-    operation::recover_previous(node, withdrawal::Request::KIND, &operation_request.target(), ADMISSION_TIMEOUT, false)
-        .map_err(|error| Busy(format!("{error:#}")))?;
+    operation::recover_previous(
+        node,
+        withdrawal::Request::KIND,
+        &operation_request.target(),
+        ADMISSION_TIMEOUT,
+        false,
+    )
+    .map_err(|error| Busy(format!("{error:#}")))?;
     let warnings = match withdrawal::decide(node, &operation_request)? {
         withdrawal::Method::NotInNodeList => Vec::new(),
         _ => {

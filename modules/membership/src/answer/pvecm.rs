@@ -54,7 +54,9 @@ fn serve_command(node: &Node, id: &str, command: &str) -> anyhow::Result<Respons
     let bound_node = token.node.as_deref().context("the key is not bound to a node")?;
     match parse_command(command)? {
         PvecmCommand::LoginTest => Ok(Response::Output(String::new())),
-        PvecmCommand::Version => Ok(Response::Output(node.run_ok(&Cmd::new("pvecm", ["apiver"], TOOL_TIMEOUT))?.stdout)),
+        PvecmCommand::Version => {
+            Ok(Response::Output(node.run_ok(&Cmd::new("pvecm", ["apiver"], TOOL_TIMEOUT))?.stdout))
+        }
         PvecmCommand::Admission(new_node) => {
             ensure!(
                 new_node.name.eq_ignore_ascii_case(bound_node),
@@ -87,11 +89,15 @@ fn parse_command(command: &str) -> anyhow::Result<PvecmCommand> {
         // ssh-copy-id tests whether it can log in.
         ["exit"] => Ok(PvecmCommand::LoginTest),
         ["pvecm", "apiver"] => Ok(PvecmCommand::Version),
-        ["pvecm", "addnode", name, options @ ..] => Ok(PvecmCommand::Admission(parse_addnode(name, options)?)),
+        ["pvecm", "addnode", name, options @ ..] => {
+            Ok(PvecmCommand::Admission(parse_addnode(name, options)?))
+        }
         ["rsync", "--server", "--sender", flags, ".", AUTHKEY, SHARED_CONF] if are_allowed_flags(flags) => {
             Ok(PvecmCommand::DownloadFiles((*flags).to_owned()))
         }
-        _ => bail!("this key is only valid for a single \"pvecm add --use_ssh\": the command {command:?} is not allowed"),
+        _ => bail!(
+            "this key is only valid for a single \"pvecm add --use_ssh\": the command {command:?} is not allowed"
+        ),
     }
 }
 
@@ -155,7 +161,8 @@ mod tests {
             votes: Some(2),
         };
         assert_eq!(parse_command(line).unwrap(), PvecmCommand::Admission(expected));
-        let PvecmCommand::Admission(new_node) = parse_command("pvecm addnode pve2 --force 1 --new_node_ip 10.88.0.12").unwrap()
+        let PvecmCommand::Admission(new_node) =
+            parse_command("pvecm addnode pve2 --force 1 --new_node_ip 10.88.0.12").unwrap()
         else {
             panic!()
         };

@@ -28,12 +28,15 @@ const MAX_ATTEMPTS: u32 = 3;
 /// Adds the entry for a token, replacing any entry with the same ID.
 pub fn add(node: &Node, token: &RegisteredToken, program: &str) -> anyhow::Result<()> {
     let RegisteredToken { id, public_key, expires, from, .. } = token;
-    let time: String =
-        operation::audit::format_utc(*expires).chars().filter(|character| !"-:T".contains(*character)).collect();
+    let time: String = operation::audit::format_utc(*expires)
+        .chars()
+        .filter(|character| !"-:T".contains(*character))
+        .collect();
     let command = format!("{program} {} {id}", crate::credential::protocol::COMMAND);
     let from = if from.is_empty() { String::new() } else { format!(",from=\"{}\"", from.join(",")) };
-    let line =
-        format!("restrict,expiry-time=\"{time}\",command=\"{command}\"{from} {public_key} {TOKEN_COMMENT_PREFIX}{id}");
+    let line = format!(
+        "restrict,expiry-time=\"{time}\",command=\"{command}\"{from} {public_key} {TOKEN_COMMENT_PREFIX}{id}"
+    );
     edit_and_verify(node, lock(node)?, |lines| {
         remove_token_lines(lines, std::slice::from_ref(id));
         lines.push(line.clone().into_bytes());
@@ -88,7 +91,9 @@ pub fn shadowing_lines(node: &Node) -> anyhow::Result<Vec<ShadowingLine>> {
 /// to.
 pub fn remove_cloud_init_blocks(node: &Node, keys: &[String], deadline: Deadline) -> anyhow::Result<()> {
     let lock = ClusterLock::acquire(node, LOCK, deadline.within(node, LOCK_TIMEOUT))?;
-    edit_and_verify(node, lock, |lines| lines.retain(|line| !is_cloud_init_block_for(&decode_line(line), keys)))
+    edit_and_verify(node, lock, |lines| {
+        lines.retain(|line| !is_cloud_init_block_for(&decode_line(line), keys))
+    })
 }
 
 /// Like [`remove_cloud_init_blocks`], but within an operation.
@@ -96,7 +101,9 @@ pub fn remove_cloud_init_blocks_in(run: &mut Run<'_>, keys: &[String]) -> anyhow
     let remaining = run.deadline.remaining(run.node).saturating_sub(RESERVED_TIME);
     let deadline = Deadline::after(run.node, LOCK_TIMEOUT.min(remaining));
     let lock = ClusterLock::acquire_for(run, LOCK, deadline)?;
-    edit_and_verify(run.node, lock, |lines| lines.retain(|line| !is_cloud_init_block_for(&decode_line(line), keys)))
+    edit_and_verify(run.node, lock, |lines| {
+        lines.retain(|line| !is_cloud_init_block_for(&decode_line(line), keys))
+    })
 }
 
 fn is_cloud_init_block_for(line: &str, keys: &[String]) -> bool {
@@ -147,12 +154,20 @@ pub fn revoke(
 }
 
 /// Removes all lines that match the predicate.
-pub fn remove_matching(node: &Node, is_match: impl Fn(&str) -> bool, deadline: Deadline) -> anyhow::Result<()> {
+pub fn remove_matching(
+    node: &Node,
+    is_match: impl Fn(&str) -> bool,
+    deadline: Deadline,
+) -> anyhow::Result<()> {
     let lock = ClusterLock::acquire(node, LOCK, deadline.within(node, LOCK_TIMEOUT))?;
     edit_and_verify(node, lock, |lines| lines.retain(|line| !is_match(&decode_line(line))))
 }
 
-fn edit_and_verify(node: &Node, lock: ClusterLock<'_>, edit: impl Fn(&mut Vec<Vec<u8>>)) -> anyhow::Result<()> {
+fn edit_and_verify(
+    node: &Node,
+    lock: ClusterLock<'_>,
+    edit: impl Fn(&mut Vec<Vec<u8>>),
+) -> anyhow::Result<()> {
     for _ in 0..MAX_ATTEMPTS {
         let mut lines = lines(node)?;
         edit(&mut lines);

@@ -92,7 +92,12 @@ pub struct Refused {
 }
 
 /// Sends a request until a member accepts it. If all members refuse, the error lists the reason for each.
-pub fn send(node: &Node, access: &SshAccess, peer_request: &PeerRequest, deadline: Deadline) -> anyhow::Result<Reply> {
+pub fn send(
+    node: &Node,
+    access: &SshAccess,
+    peer_request: &PeerRequest,
+    deadline: Deadline,
+) -> anyhow::Result<Reply> {
     let mut pending = PendingRequest::begin(node, access, peer_request)?;
     deadline.wait(node, "a member to respond", RETRY_INTERVAL, || pending.try_members(deadline))
 }
@@ -115,7 +120,14 @@ impl<'a> PendingRequest<'a> {
     pub fn begin(node: &'a Node, access: &'a SshAccess, peer_request: &PeerRequest) -> anyhow::Result<Self> {
         let request_json = serde_json::to_string(peer_request).context("cannot serialise the request")?;
         let retry_reason = "sshd on the members is dropping connections".to_owned();
-        Ok(Self { node, access, files: SshFiles::write(node, "token", access)?, request_json, dropped_rounds: 0, retry_reason })
+        Ok(Self {
+            node,
+            access,
+            files: SshFiles::write(node, "token", access)?,
+            request_json,
+            dropped_rounds: 0,
+            retry_reason,
+        })
     }
 
     /// Tries each member once, stopping at the first that accepts the request. A pending result carries the reason
@@ -124,7 +136,14 @@ impl<'a> PendingRequest<'a> {
         let (mut reasons, mut links, mut busy_reason) = (Vec::new(), BTreeMap::new(), None);
         for member in &self.access.members {
             // A failure, such as a full disk, may affect only this member, so the next one is still tried.
-            let reason = match send_to_member(self.node, &mut self.files, self.access, member, &self.request_json, deadline) {
+            let reason = match send_to_member(
+                self.node,
+                &mut self.files,
+                self.access,
+                member,
+                &self.request_json,
+                deadline,
+            ) {
                 Ok(reply) if reply.ok => return Ok(Progress::Done(reply)),
                 Ok(reply) => {
                     links.extend(links.is_empty().then_some(reply.links).into_iter().flatten());
@@ -138,7 +157,9 @@ impl<'a> PendingRequest<'a> {
         let reasons = reasons.join("; ");
         match busy_reason {
             Some(busy_reason) => (self.retry_reason, self.dropped_rounds) = (busy_reason, 0),
-            None if reasons.contains(CONNECTION_DROPPED) && self.dropped_rounds < MAX_DROPPED_ROUNDS => self.dropped_rounds += 1,
+            None if reasons.contains(CONNECTION_DROPPED) && self.dropped_rounds < MAX_DROPPED_ROUNDS => {
+                self.dropped_rounds += 1
+            }
             None => return Err(Refused { reasons, links }.into()),
         }
         Ok(Progress::Pending(self.retry_reason.clone()))
@@ -172,7 +193,9 @@ fn send_to_member(
             )
         }
         Some(SSH_FAILED) if message.contains("Host key verification failed") => {
-            bail!("it presented another host key instead of the pinned one, so nothing was sent to it: {message}")
+            bail!(
+                "it presented another host key instead of the pinned one, so nothing was sent to it: {message}"
+            )
         }
         Some(COMMAND_NOT_FOUND) => {
             bail!("the pve binary is not installed on it: list a member that has the binary first")
@@ -203,7 +226,13 @@ impl<'a> SshFiles<'a> {
                 None => (file.clone(), None),
             },
         };
-        let files = Self { node, key_path, known_hosts_path: path("hosts"), is_key_temporary: text.is_some(), known_host_lines: Vec::new() };
+        let files = Self {
+            node,
+            key_path,
+            known_hosts_path: path("hosts"),
+            is_key_temporary: text.is_some(),
+            known_host_lines: Vec::new(),
+        };
         node.write(&files.known_hosts_path, b"", FileMode::Private)?;
         if let Some(text) = text {
             node.write(&files.key_path, text.as_bytes(), FileMode::Private)?;
@@ -223,12 +252,17 @@ impl<'a> SshFiles<'a> {
         }
         let keys = host_key::pinned_keys(self.node, member)?;
         self.known_host_lines.extend(keys.iter().map(|key| format!("{host}{key}\n")));
-        self.node.write(&self.known_hosts_path, self.known_host_lines.concat().as_bytes(), FileMode::Private).map(drop)
+        self.node
+            .write(&self.known_hosts_path, self.known_host_lines.concat().as_bytes(), FileMode::Private)
+            .map(drop)
     }
 
     /// Returns the options for ssh(1), in a form that is valid both on the command line and in ssh_config(5).
     pub fn options(&self) -> Vec<String> {
-        let files = [format!("IdentityFile={}", self.key_path), format!("UserKnownHostsFile={}", self.known_hosts_path)];
+        let files = [
+            format!("IdentityFile={}", self.key_path),
+            format!("UserKnownHostsFile={}", self.known_hosts_path),
+        ];
         let fixed_options = [
             "GlobalKnownHostsFile=/dev/null",
             "StrictHostKeyChecking=yes",

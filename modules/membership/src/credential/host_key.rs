@@ -45,9 +45,8 @@ fn scan(node: &Node, member: &Member) -> anyhow::Result<String> {
             has_mismatch = true;
         }
         reason = match (has_mismatch, output.stderr.trim()) {
-            (true, _) => {
-                "it presented another host key instead of the pinned one, so nothing was sent to it".to_owned()
-            }
+            (true, _) => "it presented another host key instead of the pinned one, so nothing was sent to it"
+                .to_owned(),
             (false, "") => format!("its sshd presented no host key on port {port}"),
             (false, message) => {
                 format!("its sshd presented no host key on port {port}: {}", message.replace('\n', " | "))
@@ -102,12 +101,21 @@ mod tests {
         let fetch = |fake: &Fake, member: &Member| {
             pinned_keys(&fake.node(), member).map(|keys| keys.concat()).map_err(|error| error.to_string())
         };
-        assert_eq!(fetch(&fake_with_host_keys(&[rsa.clone(), ecdsa.clone()]), &with_both_pins), Ok(ecdsa.clone()));
+        assert_eq!(
+            fetch(&fake_with_host_keys(&[rsa.clone(), ecdsa.clone()]), &with_both_pins),
+            Ok(ecdsa.clone())
+        );
         // sshd no longer offers one of the pinned key types.
         assert_eq!(fetch(&fake_with_host_keys(std::slice::from_ref(&rsa)), &with_both_pins), Ok(rsa.clone()));
         let error = "it presented another host key instead of the pinned one, so nothing was sent to it";
-        assert_eq!(fetch(&fake_with_host_keys(&[other, ecdsa]), &member(vec![pin(&rsa)])), Err(error.to_owned()));
-        assert_eq!(fetch(&fake_with_host_keys(&[]), &with_both_pins), Err("its sshd presented no host key on port 2222".to_owned()));
+        assert_eq!(
+            fetch(&fake_with_host_keys(&[other, ecdsa]), &member(vec![pin(&rsa)])),
+            Err(error.to_owned())
+        );
+        assert_eq!(
+            fetch(&fake_with_host_keys(&[]), &with_both_pins),
+            Err("its sshd presented no host key on port 2222".to_owned())
+        );
         // No scan is needed when a complete key is pinned.
         assert_eq!(fetch(&fake_with_host_keys(&[]), &member(vec![Pin::Key(rsa.clone())])), Ok(rsa));
     }

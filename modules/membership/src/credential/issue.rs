@@ -129,7 +129,10 @@ fn source_addresses(node: &Node, options: &TokenOptions, own_address: &str) -> a
         return Ok(options.from.clone());
     }
     let resolved = options.node.as_ref().map(|name| names::resolve(node, name, Duration::from_secs(10)));
-    Ok(resolved.transpose()?.filter(|addresses| !addresses.is_empty()).unwrap_or_else(|| vec![own_address.to_owned()]))
+    Ok(resolved
+        .transpose()?
+        .filter(|addresses| !addresses.is_empty())
+        .unwrap_or_else(|| vec![own_address.to_owned()]))
 }
 
 /// Creates a token, registers it in the cluster and authorises its key.

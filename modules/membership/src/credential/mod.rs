@@ -3,8 +3,8 @@
 //! This file implements what all kinds have in common: the handover, in which a credential is encrypted for the joining
 //! node's public key. The individual kinds are implemented in the submodules.
 
-pub mod client;
 pub mod authorized_keys;
+pub mod client;
 mod host_key;
 pub mod issue;
 mod issuing;
@@ -103,7 +103,13 @@ impl Handover {
 
 /// Decrypts a credential with this node's join key. Fails if it is of the wrong kind, was issued for a different node
 /// or cluster, or has expired.
-pub fn open(node: &Node, kind: Kind, cluster_name: &str, name: &str, sealed: &str) -> anyhow::Result<Decrypted> {
+pub fn open(
+    node: &Node,
+    kind: Kind,
+    cluster_name: &str,
+    name: &str,
+    sealed: &str,
+) -> anyhow::Result<Decrypted> {
     let kind_name = kind.as_str();
     let remedy = format!(
         "create a new join request on this node (pve_cluster_join state=requested) and issue another {kind_name} for it \
@@ -114,10 +120,17 @@ pub fn open(node: &Node, kind: Kind, cluster_name: &str, name: &str, sealed: &st
     let handover: Option<Handover> =
         std::str::from_utf8(&plaintext).ok().and_then(|text| serde_json::from_str(text).ok());
     let handover = handover.filter(|handover| handover.version == 1);
-    let handover = handover
-        .with_context(|| format!("the credential has an unsupported format: {remedy}"))?;
-    ensure!(handover.kind == kind, "the credential is a {}, not a {kind_name}: {remedy}", handover.kind.as_str());
-    ensure!(handover.node == name, "the credential is for node {:?}, but this is {name:?}: {remedy}", handover.node);
+    let handover = handover.with_context(|| format!("the credential has an unsupported format: {remedy}"))?;
+    ensure!(
+        handover.kind == kind,
+        "the credential is a {}, not a {kind_name}: {remedy}",
+        handover.kind.as_str()
+    );
+    ensure!(
+        handover.node == name,
+        "the credential is for node {:?}, but this is {name:?}: {remedy}",
+        handover.node
+    );
     ensure!(
         handover.cluster_name == cluster_name,
         "the credential is for cluster {:?}, not {cluster_name:?}: {remedy}",

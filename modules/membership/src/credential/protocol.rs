@@ -30,7 +30,8 @@ pub struct PeerRequest {
     pub is_stopped: bool,
     /// For [`Action::Precheck`] with a key for `pvecm add`: whether to add the node to corosync.conf as well. A member
     /// running 1.0.0 only performs the check, and adds the node when pvecm requests it.
-    #[serde(rename = "lists_for_pvecm")] pub admit_for_pvecm: bool,
+    #[serde(rename = "lists_for_pvecm")]
+    pub admit_for_pvecm: bool,
 }
 
 /// The actions that a joining node can request.
@@ -39,7 +40,8 @@ pub struct PeerRequest {
 pub enum Action {
     /// Check whether the node would be admitted, without changing anything.
     #[default]
-    #[serde(rename = "look")] Precheck,
+    #[serde(rename = "look")]
+    Precheck,
     /// Admit the node and return the join data.
     Join,
     /// Roll back an admission after the join has failed.

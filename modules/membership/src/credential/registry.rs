@@ -147,6 +147,9 @@ pub fn unregister(node: &Node, id: &str) -> anyhow::Result<bool> {
 }
 
 fn dir(id: &str) -> anyhow::Result<String> {
-    ensure!(root_keys::is_token_id(id), "{id:?} is not a valid token ID: list the tokens with pve_join_credential_info");
+    ensure!(
+        root_keys::is_token_id(id),
+        "{id:?} is not a valid token ID: list the tokens with pve_join_credential_info"
+    );
     Ok(format!("{TOKENS}/{id}"))
 }

@@ -77,7 +77,8 @@ struct KeyFile {
     expires: Option<u64>,
     /// What the key was generated for, such as a token ID.
     #[serde(default)]
-    #[serde(rename = "of")] purpose: Option<String>,
+    #[serde(rename = "of")]
+    purpose: Option<String>,
 }
 
 impl AuthKey {
@@ -148,15 +149,19 @@ impl JoinData {
 
     /// Decrypts join data with this node's join key. Fails if it is intended for a different node or has expired.
     pub fn open(node: &Node, name: &str, sealed: &str) -> anyhow::Result<Self> {
-        let remedy = "create a new join request on this node and obtain new join data from pve_cluster_member";
+        let remedy =
+            "create a new join request on this node and obtain new join data from pve_cluster_member";
         let plaintext = open_bytes(node, "the join data", sealed)
             .map_err(|error| anyhow::anyhow!("{error:#}: {remedy}"))?;
         let data: Option<Self> =
             std::str::from_utf8(&plaintext).ok().and_then(|text| serde_json::from_str(text).ok());
-        let data = data.ok_or_else(|| {
-            anyhow::anyhow!("the join data has an unsupported format: {remedy}")
-        })?;
-        ensure!(data.version == 1, "the join data has version {}, but only version 1 is supported: {remedy}", data.version);
+        let data =
+            data.ok_or_else(|| anyhow::anyhow!("the join data has an unsupported format: {remedy}"))?;
+        ensure!(
+            data.version == 1,
+            "the join data has version {}, but only version 1 is supported: {remedy}",
+            data.version
+        );
         ensure!(
             data.node == name,
             "the join data is for node {:?}, but this is {name:?}: {remedy}",
@@ -191,8 +196,8 @@ pub fn open_bytes(node: &Node, description: &str, sealed: &str) -> anyhow::Resul
         "this node has no join key in {KEY_PATH:?} to decrypt {description} (the key was used, has expired or was lost in a \
          reboot)"
     );
-    let bytes =
-        base64::decode(&pasted_text::keep_characters(sealed, "+/=")).with_context(|| format!("{description} is truncated"))?;
+    let bytes = base64::decode(&pasted_text::keep_characters(sealed, "+/="))
+        .with_context(|| format!("{description} is truncated"))?;
     for key in &keys {
         if let Ok(plaintext) = secret_key(key)?.unseal(&bytes) {
             return Ok(Zeroizing::new(plaintext));
@@ -272,10 +277,12 @@ pub fn sample_request(name: &str) -> JoinRequest {
 
 /// Parses an X25519 public key from base64.
 pub fn parse_public_key(text: &str) -> anyhow::Result<PublicKey> {
-    let bytes =
-        base64::decode(&pasted_text::keep_characters(text, "+/=")).and_then(|bytes| <[u8; 32]>::try_from(bytes).ok());
+    let bytes = base64::decode(&pasted_text::keep_characters(text, "+/="))
+        .and_then(|bytes| <[u8; 32]>::try_from(bytes).ok());
     let bytes = bytes.with_context(|| {
-        format!("public key {text:?} is not 32 bytes of base64: use the key from the joining node's join_request")
+        format!(
+            "public key {text:?} is not 32 bytes of base64: use the key from the joining node's join_request"
+        )
     })?;
     Ok(PublicKey::from(bytes))
 }
@@ -304,9 +311,7 @@ fn secret_key(file: &KeyFile) -> anyhow::Result<SecretKey> {
     let bytes = base64::decode(&file.secret).map(Zeroizing::new);
     let bytes = bytes.and_then(|bytes| <[u8; 32]>::try_from(bytes.as_slice()).ok().map(Zeroizing::new));
     Ok(SecretKey::from(*bytes.with_context(|| {
-        format!(
-            "the join key in {KEY_PATH:?}, {TOKEN_KEY_PATH:?} or {USER_KEY_PATH:?} is damaged: remove it"
-        )
+        format!("the join key in {KEY_PATH:?}, {TOKEN_KEY_PATH:?} or {USER_KEY_PATH:?} is damaged: remove it")
     })?))
 }
 
@@ -377,8 +382,9 @@ mod tests {
         let join_request = request(&node, "pve2").unwrap();
         let mut stale = join_data(&node, "pve2");
         stale.expires = stale.created - 301;
-        let error =
-            JoinData::open(&node, "pve2", &stale.seal(&join_request.public_key).unwrap()).unwrap_err().to_string();
+        let error = JoinData::open(&node, "pve2", &stale.seal(&join_request.public_key).unwrap())
+            .unwrap_err()
+            .to_string();
         assert!(error.contains("expired"), "{error}");
     }
 

@@ -74,7 +74,8 @@ impl ClusterResources {
     /// Adds a node's import to the resources, skipping anything that conflicts or is already present.
     pub fn add(&mut self, import: &GuestImport) -> Assessment {
         let name = &import.node;
-        let (mut conflicts, mut warnings) = (import.problems.clone(), Vec::from_iter(import.warnings.clone()));
+        let (mut conflicts, mut warnings) =
+            (import.problems.clone(), Vec::from_iter(import.warnings.clone()));
         for vmid in import.guests.keys() {
             conflicts.extend(self.guests.insert(*vmid, name.clone()).map(|owner| {
                 format!("the ID of its guest {vmid} is in use on {owner}: back up one of the two guests and restore it \
@@ -85,8 +86,9 @@ impl ClusterResources {
                      {vmid}: remove it from the cluster")
             }));
             let grants = self.grants.get(vmid).into_iter().flatten();
-            warnings
-                .extend(grants.map(|grant| format!("the cluster's {grant} will apply to this node's guest {vmid}")));
+            warnings.extend(
+                grants.map(|grant| format!("the cluster's {grant} will apply to this node's guest {vmid}")),
+            );
         }
         let mut conflicting = Vec::new();
         for (id, storage) in &import.storages {
@@ -122,7 +124,9 @@ impl ClusterResources {
             _ => text.to_owned(),
         };
         let changed = self.files().into_iter().zip(after.files()).filter(|(before, after)| before != after);
-        changed.map(|((path, before), (_, after))| (path, redact(path, before), redact(path, after))).collect()
+        changed
+            .map(|((path, before), (_, after))| (path, redact(path, before), redact(path, after)))
+            .collect()
     }
 
     /// Returns the path and content of each file that an import edits.

@@ -66,7 +66,8 @@ pub(super) struct Definition {
 #[serde(default)]
 pub(super) struct Dependency {
     /// A description of what refers to the object, such as `its guest 100`.
-    #[serde(rename = "user")] pub referrer: String,
+    #[serde(rename = "user")]
+    pub referrer: String,
     /// The object's definition on the joining node. A name that has no definition there, such as that of a plain
     /// bridge, must be undefined in the cluster too.
     pub definition: Option<Properties>,
@@ -98,7 +99,9 @@ pub(super) fn references<'c>(settings: impl Iterator<Item = (&'c str, &'c str)>)
         let (kind, id) = match key {
             "net" => ("the VNet", option("bridge")?),
             raw if raw.starts_with("lxc.net.") && raw.ends_with(".link") => ("the VNet", value.trim()),
-            "cpu" => ("the CPU model", option("cputype").or(unnamed_value).filter(|id| id.starts_with("custom-"))?),
+            "cpu" => {
+                ("the CPU model", option("cputype").or(unnamed_value).filter(|id| id.starts_with("custom-"))?)
+            }
             "virtiofs" => (mapping()?, option("dirid").or(unnamed_value)?),
             _ => (mapping()?, option("mapping")?),
         };
@@ -149,11 +152,13 @@ fn difference(name: &str, own_definition: &Properties, cluster: &Properties, nod
     }
     let is_node_list = |key: &str| key.trim_end_matches(APPLIED) == "nodes";
     let mut differences = properties::differences(own_definition, cluster);
-    differences
-        .retain(|difference| !is_node_list(difference.key) && (!difference.key.starts_with("map ") || difference.key == own_entry));
+    differences.retain(|difference| {
+        !is_node_list(difference.key) && (!difference.key.starts_with("map ") || difference.key == own_entry)
+    });
     if !differences.is_empty() {
-        let describe =
-            |difference: &Difference<'_>| if is_secret(difference.key) { difference.describe_key() } else { difference.describe() };
+        let describe = |difference: &Difference<'_>| {
+            if is_secret(difference.key) { difference.describe_key() } else { difference.describe() }
+        };
         let summary =
             properties::summary(&Vec::from_iter(differences.iter().map(describe))).replace('\n', " ");
         let is_applied = differences.iter().any(|difference| difference.key.ends_with(APPLIED));
@@ -181,7 +186,8 @@ fn add_mappings(definitions: &mut Definitions, kind: &str, file: &str) {
             name = format!("{kind} {}", line.trim());
             definitions.entry(name.clone()).or_default();
         }
-        let (Some((key, value)), Some(mapping)) = (properties::entry(line), definitions.get_mut(&name)) else {
+        let (Some((key, value)), Some(mapping)) = (properties::entry(line), definitions.get_mut(&name))
+        else {
             continue;
         };
         if key == "map" {
@@ -214,7 +220,11 @@ fn add_sdn(definitions: &mut Definitions, node: &Node, scope: Scope<'_>) -> anyh
         });
         let applied = running[file]["ids"].as_object().into_iter().flatten().map(|(id, settings)| {
             let settings = settings.as_object().into_iter().flatten().filter(|(_, value)| !value.is_null());
-            (id.as_str(), settings.map(|(key, value)| (key.clone(), value_to_text(key, value))).collect(), APPLIED)
+            (
+                id.as_str(),
+                settings.map(|(key, value)| (key.clone(), value_to_text(key, value))).collect(),
+                APPLIED,
+            )
         });
         for (id, settings, suffix) in pending.chain(applied) {
             let (id, prefix) = match settings.get("vnet").filter(|_| file == "subnets") {

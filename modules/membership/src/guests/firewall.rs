@@ -20,7 +20,11 @@ const VNET_SETS: [&str; 4] = ["-all", "-no-gateway", "-gateway", "-dhcp"];
 pub(super) fn definitions(file: &str) -> Definitions {
     let mut definitions = objects(file);
     let enable = if is_enabled(file) { "1" } else { "0" };
-    definitions.entry(DATACENTER.to_owned()).or_default().properties.insert("enable".to_owned(), enable.to_owned());
+    definitions
+        .entry(DATACENTER.to_owned())
+        .or_default()
+        .properties
+        .insert("enable".to_owned(), enable.to_owned());
     let forwarding = &mut definitions.entry(FORWARDING.to_owned()).or_default().properties;
     for (key, default) in [("ebtables", "1"), ("policy_forward", "accept")] {
         forwarding.insert(key.to_owned(), pve_firewall::option(file, key).unwrap_or(default).to_lowercase());
@@ -85,7 +89,10 @@ fn objects(file: &str) -> Definitions {
             _ if heading == "aliases" => {
                 for (id, address) in lines.iter().filter_map(|line| line.split_once(' ')) {
                     let properties = Properties::from([("address".to_owned(), address.to_owned())]);
-                    definitions.insert(format!("the alias {id}"), Definition { properties, ..Definition::default() });
+                    definitions.insert(
+                        format!("the alias {id}"),
+                        Definition { properties, ..Definition::default() },
+                    );
                 }
                 continue;
             }

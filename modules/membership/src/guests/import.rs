@@ -41,12 +41,14 @@ pub struct GuestImport {
     pub(super) dependencies: BTreeMap<String, Dependency>,
     /// The form in which 1.1.0 stored the dependencies: only their names, each with the ID of a guest that uses it.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
-    #[serde(rename = "names")] pub(super) legacy_dependencies: BTreeMap<String, u32>,
+    #[serde(rename = "names")]
+    pub(super) legacy_dependencies: BTreeMap<String, u32>,
     pub(super) leases: Vec<Lease>,
     /// The guests' entries in SDN's MAC address cache.
     pub(super) cached_macs: BTreeMap<String, Value>,
     /// Problems that prevent the node from importing its guests into any cluster.
-    #[serde(rename = "faults")] pub problems: Vec<String>,
+    #[serde(rename = "faults")]
+    pub problems: Vec<String>,
     /// Warnings that apply regardless of which cluster the node joins.
     pub warnings: BTreeSet<String>,
 }
@@ -255,14 +257,21 @@ impl Reader {
     fn depend_on(&mut self, names: impl IntoIterator<Item = String>, referrer: &str, is_advisory: bool) {
         let mut pending = Vec::from_iter(names);
         while let Some(name) = pending.pop() {
-            if self.import.dependencies.get(&name).is_some_and(|existing| is_advisory || !existing.is_advisory) {
+            if self
+                .import
+                .dependencies
+                .get(&name)
+                .is_some_and(|existing| is_advisory || !existing.is_advisory)
+            {
                 continue;
             }
             let local_definition = self.definitions.get(&name);
             pending.extend(local_definition.into_iter().flat_map(|definition| definition.references.clone()));
             let definition = local_definition.map(|definition| definition.properties.clone());
             // The entry of a directory mapping contains a path, which may require a storage.
-            let entry = definition.as_ref().and_then(|properties| properties.get(&format!("map {}", self.import.node)));
+            let entry = definition
+                .as_ref()
+                .and_then(|properties| properties.get(&format!("map {}", self.import.node)));
             self.add_paths(entry.map_or("", String::as_str), &name);
             self.import
                 .dependencies

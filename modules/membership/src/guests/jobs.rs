@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use formats::section_config::{find, upsert, sections, with_value};
+use formats::section_config::{find, sections, upsert, with_value};
 use formats::user_config::UserConfig;
 use host::Node;
 
@@ -106,7 +106,8 @@ pub(super) fn add(cluster: &mut ClusterResources, import: &GuestImport, conflict
         let mut ids =
             [id.clone(), renamed.clone()].into_iter().chain((2_u32..).map(|n| format!("{renamed}-{n}")));
         let is_usable = |id: &String| {
-            find(&cluster.jobs, id).is_none_or(|other| is_same_job(&properties::parse_section(other.text), &job))
+            find(&cluster.jobs, id)
+                .is_none_or(|other| is_same_job(&properties::parse_section(other.text), &job))
         };
         let new_id = ids.find(is_usable).expect("a finite file cannot contain every candidate ID");
         let text = text.replacen(&format!("vzdump: {id}"), &format!("vzdump: {new_id}"), 1);
@@ -138,12 +139,15 @@ pub(super) fn pruning_warnings(cluster: &ClusterResources, import: &GuestImport)
     let jobs = cluster_jobs.chain(cron.filter_map(|line| Some(("in vzdump.cron", parse_cron_line(line)?))));
     let warning = |(name, job): (&str, Properties)| {
         let defaults = &import.vzdump_defaults;
-        let is_off =
-            |key: &str| job.get(key).or(defaults.get(key)).is_some_and(|value| properties::boolean(value) == "0");
+        let is_off = |key: &str| {
+            job.get(key).or(defaults.get(key)).is_some_and(|value| properties::boolean(value) == "0")
+        };
         let lists_guest = |key: &str, vmid: &u32| {
             job.get(key).is_some_and(|list| properties::items(list).any(|id| id == vmid.to_string()))
         };
-        let covers = |vmid: &u32| lists_guest("vmid", vmid) || covers_all_guests(&job) && !lists_guest("exclude", vmid);
+        let covers = |vmid: &u32| {
+            lists_guest("vmid", vmid) || covers_all_guests(&job) && !lists_guest("exclude", vmid)
+        };
         let applies = job.get("node").is_none_or(|node| *node == import.node)
             && import.guests.keys().any(covers)
             && !own_jobs.iter().any(|own_job| is_same_job(own_job, &job));
@@ -164,7 +168,10 @@ pub(super) fn pruning_warnings(cluster: &ClusterResources, import: &GuestImport)
 
 /// Returns the storage that a job writes to, or `None` if it writes to a directory (PVE/VZDump.pm, `new`).
 fn target_storage<'p>(job: &'p Properties, defaults: &'p Properties) -> Option<&'p str> {
-    match [job, defaults].into_iter().find(|settings| settings.contains_key("storage") || settings.contains_key("dumpdir")) {
+    match [job, defaults]
+        .into_iter()
+        .find(|settings| settings.contains_key("storage") || settings.contains_key("dumpdir"))
+    {
         Some(source) => source.get("storage").map(String::as_str),
         None => Some("local"),
     }

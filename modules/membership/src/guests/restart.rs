@@ -55,15 +55,16 @@ pub(super) fn record_reboot(
 /// Starts the recorded guests that have `onboot` set, in their startup order, and reports those that remain stopped. A
 /// failure here does not fail the join.
 pub(crate) fn after_reboot(run: &mut Run<'_>) {
-    let Some(recorded) = run.mark_value(MARK).and_then(|text| serde_json::from_str::<Vec<Guest>>(text).ok()) else {
+    let Some(recorded) = run.mark_value(MARK).and_then(|text| serde_json::from_str::<Vec<Guest>>(text).ok())
+    else {
         return;
     };
     let started = run.step("start the guests", |run| {
         let report = start(run, &recorded)?;
         Ok((report.clone(), report))
     });
-    let report =
-        started.unwrap_or_else(|error| format!("its guests may be stopped and should be checked ({error:#})"));
+    let report = started
+        .unwrap_or_else(|error| format!("its guests may be stopped and should be checked ({error:#})"));
     if !report.is_empty() {
         run.warn(format!("this node rebooted during the join: {report}"));
     }
@@ -72,7 +73,8 @@ pub(crate) fn after_reboot(run: &mut Run<'_>) {
 fn start(run: &Run<'_>, recorded: &[Guest]) -> anyhow::Result<String> {
     let (node, name) = (run.node, tools::names::own_name(run.node)?);
     let kinds = Vec::from_iter(recorded.iter().map(|guest| guest.kind));
-    let list_running = || running(node, &kinds).ok_or_else(|| anyhow::anyhow!("cannot list the running guests"));
+    let list_running =
+        || running(node, &kinds).ok_or_else(|| anyhow::anyhow!("cannot list the running guests"));
     let (before, mut stopped) = (list_running()?, Vec::new());
     for guest in recorded.iter().filter(|guest| !before.contains(&guest.vmid)) {
         let config = guests::config(node, &name, guest.kind, guest.vmid)?;
@@ -85,7 +87,8 @@ fn start(run: &Run<'_>, recorded: &[Guest]) -> anyhow::Result<String> {
     }
     stopped.sort_by_key(|(guest, config)| config.startup.sort_key(guest.vmid));
     let mut delay = Deadline::after(node, Duration::ZERO);
-    for (guest, config) in stopped.iter().filter(|(guest, config)| guest.was_running && config.starts_on_boot) {
+    for (guest, config) in stopped.iter().filter(|(guest, config)| guest.was_running && config.starts_on_boot)
+    {
         // Leave enough time to report the remaining guests.
         if run.deadline.remaining(node) < delay.remaining(node) + LIST_TIMEOUT {
             break;

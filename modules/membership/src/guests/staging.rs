@@ -35,13 +35,15 @@ struct Staged {
     /// The content of each file in base64, by path.
     files: BTreeMap<String, String>,
     /// Whether part of the import may already have been written to the cluster.
-    #[serde(rename = "is_arriving")] has_started: bool,
+    #[serde(rename = "is_arriving")]
+    has_started: bool,
     /// The guests that were running, if that is known.
     #[serde(default)]
     running: Option<Vec<u32>>,
     /// The settings that are not imported. They are stored for the final report, which a later run may have to produce.
     #[serde(default)]
-    #[serde(rename = "left_behind")] not_imported: Settings,
+    #[serde(rename = "left_behind")]
+    not_imported: Settings,
     #[serde(default)]
     references: References,
 }
@@ -134,7 +136,10 @@ pub(crate) fn export(run: &mut Run<'_>, name: &str) -> anyhow::Result<()> {
         let node = run.node;
         // The running guests are listed first because that takes several seconds.
         let own_guests = observe::all_guests(node)?.remove(name).unwrap_or_default();
-        let running = restart::running(node, &Vec::from_iter(own_guests.iter().map(|guest| Kind::from_vmlist(&guest.kind))));
+        let running = restart::running(
+            node,
+            &Vec::from_iter(own_guests.iter().map(|guest| Kind::from_vmlist(&guest.kind))),
+        );
         let settings = local_config::settings_with_digests(node)?;
         let (import, mut files) = (GuestImport::read(node, name, Scope::Local)?, BTreeMap::new());
         ensure!(import.problems.is_empty(), "{}", import.problems.join("; "));
@@ -142,8 +147,9 @@ pub(crate) fn export(run: &mut Run<'_>, name: &str) -> anyhow::Result<()> {
         // started.
         let own_files = local_config::own_files(name);
         for path in import.files().chain(own_files.iter().filter(|path| node.exists(path))) {
-            let content =
-                node.read_bytes(path)?.with_context(|| format!("{path:?} no longer exists: run this again"))?;
+            let content = node
+                .read_bytes(path)?
+                .with_context(|| format!("{path:?} no longer exists: run this again"))?;
             files.insert(path.clone(), base64::encode(&content));
         }
         let (detail, not_imported) = (import.describe(), import.not_imported(&settings));

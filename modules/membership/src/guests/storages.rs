@@ -84,12 +84,14 @@ pub(super) fn add(
         return Ok(Vec::new());
     };
 
-    let [own_properties, cluster_properties] = [own_section, existing].map(|section| canonical(section, import));
+    let [own_properties, cluster_properties] =
+        [own_section, existing].map(|section| canonical(section, import));
     let holds_backups = required.contents.contains("backup")
         || contents(own_section).is_none_or(|contents| contents.contains("backup"));
-    let (tuning, conflicts): (Vec<_>, Vec<_>) = properties::differences(&own_properties, &cluster_properties)
-        .into_iter()
-        .partition(|difference| contains_key(TUNING, difference.key) || difference.key == RETENTION && !holds_backups);
+    let (tuning, conflicts): (Vec<_>, Vec<_>) =
+        properties::differences(&own_properties, &cluster_properties).into_iter().partition(|difference| {
+            contains_key(TUNING, difference.key) || difference.key == RETENTION && !holds_backups
+        });
     if !conflicts.is_empty() || !secrets.is_empty() {
         return Err(describe_conflict(id, &conflicts, &secrets));
     }
@@ -102,7 +104,8 @@ pub(super) fn add(
             Vec::from_iter(tuning.iter().map(describe)).join("; ")
         ));
     }
-    if let (Some(before), Some(after)) = (contents(own_section), Section::parse(&extended).and_then(contents)) {
+    if let (Some(before), Some(after)) = (contents(own_section), Section::parse(&extended).and_then(contents))
+    {
         let missing = Vec::from_iter(before.difference(&after).copied()).join(", ");
         warnings.extend((!missing.is_empty()).then(|| {
             format!(
@@ -120,7 +123,9 @@ pub(super) fn add(
 fn describe_conflict(id: &str, settings: &[Difference<'_>], secrets: &[Difference<'_>]) -> String {
     let descriptions =
         Vec::from_iter(settings.iter().map(describe).chain(secrets.iter().map(Difference::describe_key)));
-    let is_same_location = settings.iter().all(|difference| difference.key == RETENTION || contains_key(CREDENTIALS, difference.key));
+    let is_same_location = settings
+        .iter()
+        .all(|difference| difference.key == RETENTION || contains_key(CREDENTIALS, difference.key));
     let remedy = if !is_same_location {
         "make the two definitions match, or add this node's storage under a new ID and move its disks and backup \
          jobs there"
@@ -130,11 +135,19 @@ fn describe_conflict(id: &str, settings: &[Difference<'_>], secrets: &[Differenc
         "this node would lose its credentials or encryption key, so add its storage again under a new ID with the \
          same credentials and key file, and use that ID in its guests and backup jobs"
     };
-    format!("storage {id} is defined differently in the cluster ({}): {remedy}", properties::summary(&descriptions))
+    format!(
+        "storage {id} is defined differently in the cluster ({}): {remedy}",
+        properties::summary(&descriptions)
+    )
 }
 
 /// Returns the cluster's section, extended with the joining node and the content types that its guests and jobs need.
-fn extended(existing: Section<'_>, own_section: Section<'_>, name: &str, required: &BTreeSet<String>) -> String {
+fn extended(
+    existing: Section<'_>,
+    own_section: Section<'_>,
+    name: &str,
+    required: &BTreeSet<String>,
+) -> String {
     let mut text = existing.text.to_owned();
     if let Some(nodes) = existing.nodes().map(Vec::from_iter).filter(|nodes| !nodes.contains(&name)) {
         text = with_value(&text, "nodes", Some(&format!("{},{name}", nodes.join(","))));

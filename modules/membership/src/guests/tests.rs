@@ -35,7 +35,8 @@ fn required_storages_are_added_for_the_node_and_matching_ones_are_extended() {
     );
     let cluster = format!("{LOCAL}zfspool: tank\n\tpool tank\n\tnodes pve1\n\tmountpoint /tank\n");
     let config = "scsi0: local:200/a.qcow2\nscsi1: fast:vm-200-disk-0\nunused0: tank:vm-200-disk-1\n[old]\nvmstate: states:200/b\n";
-    let (resources, conflicts) = import_into(&[("storage.cfg", &cluster)], config, &[("storage.cfg", &own_config)]);
+    let (resources, conflicts) =
+        import_into(&[("storage.cfg", &cluster)], config, &[("storage.cfg", &own_config)]);
     assert_eq!(conflicts, "");
     assert_eq!(
         resources.storages,
@@ -66,7 +67,8 @@ fn backup_jobs_keep_covering_the_same_guests() {
     );
 
     let fake = fake_node("pve2", &[(200, "")], &files);
-    let (import, after_first_add) = (GuestImport::read(&fake.node(), "pve2", Scope::Local).unwrap(), resources.clone());
+    let (import, after_first_add) =
+        (GuestImport::read(&fake.node(), "pve2", Scope::Local).unwrap(), resources.clone());
     resources.add(&import);
     assert_eq!(resources, after_first_add);
     let lost = import.not_imported(&local_config::settings(&fake.node()).unwrap());
@@ -183,7 +185,8 @@ fn retention_falls_back_to_node_defaults_and_tuning_only_causes_a_warning() {
         format!("{LOCAL}zfspool: tank\n\tpool tank\n").replace("backup\n", &format!("backup\n{line}"))
     };
     let assess = |cluster_storages: &str, own_storages: &str, defaults: &str| {
-        let own_config = [("storage.cfg", own_storages), ("vzdump.cron", "0 2 * * 6 root vzdump 200 --storage=local\n")];
+        let own_config =
+            [("storage.cfg", own_storages), ("vzdump.cron", "0 2 * * 6 root vzdump 200 --storage=local\n")];
         let fake = fake_node("pve2", &[(200, "scsi0: tank:a\n")], &own_config);
         fake.write("/etc/vzdump.conf", defaults);
         let cluster = fake_node("pve1", &[], &[("storage.cfg", cluster_storages)]);

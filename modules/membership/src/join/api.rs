@@ -52,9 +52,16 @@ pub(super) fn run(
 ) -> anyhow::Result<()> {
     let (name, links) = (request.node.clone(), by_number(&request.links));
     let peer = options.login(run.node, password)?;
-    lock::acquire(run, request, &peer, &NewNode { name, links, nodeid: options.nodeid, votes: options.votes })?;
+    lock::acquire(
+        run,
+        request,
+        &peer,
+        &NewNode { name, links, nodeid: options.nodeid, votes: options.votes },
+    )?;
     run.set_remote_leftovers(Some(LEFTOVER_ENTRY_HINT));
-    add(run, request, api_restart, &mut |run, has_exited| run_pvecm_add(run, request, options, password, has_exited))?;
+    add(run, request, api_restart, &mut |run, has_exited| {
+        run_pvecm_add(run, request, options, password, has_exited)
+    })?;
     run.step("end this node's turn", |_| {
         // If this fails, the lock is released later, when the node is a member. That is merely slower.
         Ok((
@@ -108,7 +115,9 @@ pub(super) fn add(
     })?;
     match (finish::is_complete(run.node, &request.node), api_restart) {
         (false, _) => finish::complete(run, &request.node, api_restart),
-        (true, _) if finish::restore_own_files(run, &request.node)? => finish::restart_api(run, &["pveproxy"]),
+        (true, _) if finish::restore_own_files(run, &request.node)? => {
+            finish::restart_api(run, &["pveproxy"])
+        }
         (true, ApiRestart::Awaited) => finish::wait_for_api(run),
         (true, ApiRestart::Triggered) => Ok(()),
     }
@@ -135,7 +144,9 @@ fn run_pvecm_add(
     }
     let peer = options.peer.to_string();
     let mut responder = PromptResponder::new(&peer, options.fingerprint, password);
-    let output = run.node.run_interactive(&cmd, &mut |terminal_output, is_silent| responder.respond(terminal_output, is_silent))?;
+    let output = run.node.run_interactive(&cmd, &mut |terminal_output, is_silent| {
+        responder.respond(terminal_output, is_silent)
+    })?;
     match responder.abort_reason() {
         Some(reason) => anyhow::bail!("{reason}"),
         None => Ok(output),
@@ -169,7 +180,10 @@ fn copy_idle_database(run: &Run<'_>, snapshot: &mut Snapshot<'_>) -> anyhow::Res
     let files = &DATABASE[..2];
     let sizes_and_mtimes = || -> Vec<Option<(u64, std::time::SystemTime)>> {
         let metadata_of = |path: &&str| std::fs::metadata(run.node.path(path)).ok();
-        files.iter().map(|path| metadata_of(path).and_then(|meta| Some((meta.len(), meta.modified().ok()?)))).collect()
+        files
+            .iter()
+            .map(|path| metadata_of(path).and_then(|meta| Some((meta.len(), meta.modified().ok()?))))
+            .collect()
     };
     run.deadline.wait(run.node, "pmxcfs to be idle for a moment", Duration::from_millis(50), || {
         let before = sizes_and_mtimes();
@@ -219,7 +233,8 @@ fn task_log(run: &Run<'_>) -> String {
             let fields: Vec<&str> = upid.split(':').collect();
             let start =
                 fields.get(4).and_then(|start| u64::from_str_radix(start, 16).ok()).unwrap_or_default();
-            let is_later = start >= started && latest.as_ref().is_none_or(|(latest_start, _)| *latest_start < start);
+            let is_later =
+                start >= started && latest.as_ref().is_none_or(|(latest_start, _)| *latest_start < start);
             if fields.get(5) == Some(&"clusterjoin") && is_later {
                 latest = Some((start, format!("{dir}/{digit}/{upid}")));
             }

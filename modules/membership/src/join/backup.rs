@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use anyhow::Context;
 use host::{Cmd, FileMode, Node};
-use operation::{safety_copy, journal};
+use operation::{journal, safety_copy};
 
 use super::DATABASE;
 use crate::local_config::BACKUP_DIR as DIR;
@@ -65,7 +65,9 @@ fn new_backup_path(node: &Node) -> anyhow::Result<String> {
 }
 
 fn prune(node: &Node) -> anyhow::Result<()> {
-    [DUMP_SUFFIX, FILE_SUFFIXES[0], FILE_SUFFIXES[1]].iter().try_for_each(|suffix| safety_copy::prune(node, DIR, PREFIX, suffix))
+    [DUMP_SUFFIX, FILE_SUFFIXES[0], FILE_SUFFIXES[1]]
+        .iter()
+        .try_for_each(|suffix| safety_copy::prune(node, DIR, PREFIX, suffix))
 }
 
 #[cfg(test)]
@@ -98,7 +100,11 @@ mod tests {
         }
         dump_database(&node).unwrap();
         let backups = node.list(DIR).unwrap();
-        assert_eq!(backups.iter().filter(|name| name.ends_with(".db")).count(), safety_copy::MAX_COPIES, "{backups:?}");
+        assert_eq!(
+            backups.iter().filter(|name| name.ends_with(".db")).count(),
+            safety_copy::MAX_COPIES,
+            "{backups:?}"
+        );
         assert!(contents(&node).contains(&"everything that this node had".to_owned()), "{backups:?}");
     }
 

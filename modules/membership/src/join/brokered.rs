@@ -17,7 +17,12 @@ use crate::guests::staging;
 
 const SERVICE_TIMEOUT: Duration = Duration::from_secs(60);
 
-pub(super) fn run(run: &mut Run<'_>, request: &Request, encrypted: &str, api_restart: ApiRestart) -> anyhow::Result<()> {
+pub(super) fn run(
+    run: &mut Run<'_>,
+    request: &Request,
+    encrypted: &str,
+    api_restart: ApiRestart,
+) -> anyhow::Result<()> {
     let join_data = JoinData::open(run.node, &request.node, encrypted)?;
     check::validate_join_data(&join_data, &request.cluster_name, &request.links)?;
     // knet needs two seconds to find the other nodes, and pmxcfs takes almost as long to stop, so the two overlap. This
@@ -71,7 +76,11 @@ fn clear_database(run: &mut Run<'_>) -> anyhow::Result<()> {
         let id = run.id().to_owned();
         let mut snapshot = Snapshot::open(run.node, &id)?.context("the snapshot is missing")?;
         snapshot.take(&DATABASE)?;
-        ensure!(run.node.exists(DATABASE[0]), "{:?} is missing, so this is not a Proxmox VE node", DATABASE[0]);
+        ensure!(
+            run.node.exists(DATABASE[0]),
+            "{:?} is missing, so this is not a Proxmox VE node",
+            DATABASE[0]
+        );
         let backup = backup::dump_database(run.node)?;
         for path in DATABASE {
             run.node.remove(path)?;

@@ -42,14 +42,18 @@ pub fn node_problems(facts: &NodeFacts, links: &[LinkAddress], ignores_guests: b
             true => "move them first",
             false => "separate the node as described in the pvecm manual",
         };
-        problems.push(format!("{} is left over from an earlier cluster: {}; {remedy}", leftover.path, leftover.detail));
+        problems.push(format!(
+            "{} is left over from an earlier cluster: {}; {remedy}",
+            leftover.path, leftover.detail
+        ));
     }
     if facts.quorum.is_some() && facts.cluster.is_none() {
         problems.push("corosync is running although this node is not in a cluster: stop corosync".to_owned());
     }
     problems.extend(link_problems(facts, links));
-    let is_own_address =
-        |address: &&String| facts.addresses.iter().any(|own_address| network::addresses_equal(&own_address.address, address));
+    let is_own_address = |address: &&String| {
+        facts.addresses.iter().any(|own_address| network::addresses_equal(&own_address.address, address))
+    };
     let usable_address = facts.name_addresses.iter().find(is_own_address);
     if usable_address.is_none() || facts.name_addresses.iter().any(|address| is_loopback(address)) {
         problems.push(format!(
@@ -66,7 +70,8 @@ pub fn node_problems(facts: &NodeFacts, links: &[LinkAddress], ignores_guests: b
 pub fn link_problems(facts: &NodeFacts, links: &[LinkAddress]) -> Vec<String> {
     let mut problems = Vec::new();
     if links.is_empty() {
-        problems.push("no link is specified: specify at least link 0 with an address of this node".to_owned());
+        problems
+            .push("no link is specified: specify at least link 0 with an address of this node".to_owned());
     }
     for (index, link) in links.iter().enumerate() {
         let number = link.number;
@@ -76,7 +81,11 @@ pub fn link_problems(facts: &NodeFacts, links: &[LinkAddress]) -> Vec<String> {
                 formats::corosync_conf::MAX_LINK
             ));
         }
-        if !facts.addresses.iter().any(|own_address| network::addresses_equal(&own_address.address, &link.address)) {
+        if !facts
+            .addresses
+            .iter()
+            .any(|own_address| network::addresses_equal(&own_address.address, &link.address))
+        {
             problems.push(format!(
                 "address {} of link {number} is not configured on any interface of this node, whose addresses are {}",
                 link.address,
@@ -94,8 +103,13 @@ pub fn link_problems(facts: &NodeFacts, links: &[LinkAddress]) -> Vec<String> {
 }
 
 /// Fails unless the join data is for this cluster and lists this node with the given links.
-pub fn validate_join_data(join_data: &JoinData, cluster_name: &str, links: &[LinkAddress]) -> anyhow::Result<()> {
-    let conf = CorosyncConf::parse(&join_data.corosync_conf).context("cannot parse corosync.conf in the join data")?;
+pub fn validate_join_data(
+    join_data: &JoinData,
+    cluster_name: &str,
+    links: &[LinkAddress],
+) -> anyhow::Result<()> {
+    let conf = CorosyncConf::parse(&join_data.corosync_conf)
+        .context("cannot parse corosync.conf in the join data")?;
     ensure!(
         join_data.cluster_name == cluster_name && conf.cluster_name() == Some(cluster_name),
         "the join data is for cluster {:?}, not {cluster_name:?}: request it from a member of the correct cluster",
@@ -104,7 +118,10 @@ pub fn validate_join_data(join_data: &JoinData, cluster_name: &str, links: &[Lin
     let problems = conf.problems();
     ensure!(problems.is_empty(), "the cluster's corosync.conf is invalid: {}", problems.join("; "));
     let entry = conf.node(&join_data.node).with_context(|| {
-        format!("the join data does not list node {:?}: request new join data with pve_cluster_member", join_data.node)
+        format!(
+            "the join data does not list node {:?}: request new join data with pve_cluster_member",
+            join_data.node
+        )
     })?;
     let requested_links = corosync_conf::by_number(links);
     ensure!(
@@ -151,8 +168,10 @@ pub fn readiness(
     new_node: &NewNode,
 ) -> anyhow::Result<Readiness> {
     let Some(cluster) = cluster else {
-        bail!("peer {peer} is not in a cluster: create {cluster_name:?} there first, or specify a member of that \
-             cluster");
+        bail!(
+            "peer {peer} is not in a cluster: create {cluster_name:?} there first, or specify a member of that \
+             cluster"
+        );
     };
     ensure!(
         cluster.name == cluster_name,
@@ -189,7 +208,8 @@ pub fn readiness(
         ensure_removable(peer, cluster, name)
             .with_context(|| format!("node {name:?} is already in the node list of {cluster_name:?}"))?;
     }
-    let lock_holders = cluster.join_locks.iter().filter(|lock| lock.blocks(name, cluster.now)).map(|lock| &lock.node);
+    let lock_holders =
+        cluster.join_locks.iter().filter(|lock| lock.blocks(name, cluster.now)).map(|lock| &lock.node);
     let mut blocking_nodes: Vec<String> = lock_holders.cloned().collect();
     if blocking_nodes.is_empty() {
         blocking_nodes.extend(membership.pending.iter().filter(|pending| *pending != name).cloned());
@@ -229,7 +249,8 @@ pub(super) fn ensure_removable(peer: IpAddr, cluster: &PeerCluster, name: &str) 
 pub fn matching_links(member_links: &BTreeMap<u8, String>, facts: &NodeFacts) -> Option<Vec<LinkAddress>> {
     let matching_link = |(number, member_address): (&u8, &String)| {
         let is_in_same_network = |own_address: &&Address| {
-            Network::containing(&own_address.address, own_address.prefix).is_some_and(|network| network.contains(member_address))
+            Network::containing(&own_address.address, own_address.prefix)
+                .is_some_and(|network| network.contains(member_address))
         };
         let candidates: Vec<&Address> = facts.addresses.iter().filter(is_in_same_network).collect();
         let [own_address] = candidates[..] else { return None };

@@ -50,7 +50,8 @@ impl<'a> PromptResponder<'a> {
                 Err(error) => self.abort(format!("{error:#}")),
             };
         }
-        let is_prompt = last_line.ends_with(": ") || last_line.ends_with("? ") || !last_line.trim().is_empty();
+        let is_prompt =
+            last_line.ends_with(": ") || last_line.ends_with("? ") || !last_line.trim().is_empty();
         if is_silent && is_prompt && !NOT_PROMPTS.contains(&last_line.trim()) {
             let prompt_text = last_line.trim().to_owned();
             return self.abort(format!("pvecm add shows an unexpected prompt: {prompt_text:?}"));
@@ -111,8 +112,16 @@ mod tests {
         let prompt = "Please enter superuser (root) password for '10.88.0.11': ";
         assert_eq!(typed_text(&responder.respond(prompt, false)), Some("geheim"));
         assert!(matches!(responder.respond("******\n", false), PromptAction::Wait));
-        assert_eq!(typed_text(&responder.respond(&format!("******\n{BEFORE_FINGERPRINT}{pin}{AFTER_FINGERPRINT}"), false)), Some("yes"));
-        assert!(matches!(responder.respond("Login succeeded.\nwaiting for quorum...", true), PromptAction::Wait));
+        assert_eq!(
+            typed_text(
+                &responder.respond(&format!("******\n{BEFORE_FINGERPRINT}{pin}{AFTER_FINGERPRINT}"), false)
+            ),
+            Some("yes")
+        );
+        assert!(matches!(
+            responder.respond("Login succeeded.\nwaiting for quorum...", true),
+            PromptAction::Wait
+        ));
         // A second prompt means that the password was rejected, so typing it again is pointless.
         assert!(matches!(responder.respond(prompt, true), PromptAction::Kill));
     }
@@ -121,7 +130,10 @@ mod tests {
     fn wrong_fingerprint_or_unexpected_prompt_aborts_the_session() {
         let (pin, password) = (Fingerprint([7; 32]), SecretString::from("geheim"));
         for (output, reason) in [
-            (format!("{BEFORE_FINGERPRINT}{}{AFTER_FINGERPRINT}", Fingerprint([8; 32])), "not the expected 07:07"),
+            (
+                format!("{BEFORE_FINGERPRINT}{}{AFTER_FINGERPRINT}", Fingerprint([8; 32])),
+                "not the expected 07:07",
+            ),
             (format!("{BEFORE_FINGERPRINT}nonsense{AFTER_FINGERPRINT}"), "an invalid fingerprint"),
             ("Really (yes/no)? ".to_owned(), "without showing a fingerprint"),
             ("Enter OTP code for user root@pam: ".to_owned(), "unexpected prompt: \"Enter OTP code"),

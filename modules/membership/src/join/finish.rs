@@ -11,8 +11,8 @@ use operation::snapshot::Snapshot;
 use tools::{names, services};
 
 use super::{root_keys, watch};
-use crate::local_config;
 use crate::guests::staging;
+use crate::local_config;
 
 /// Maximum number of attempts to run `pvecm updatecerts`. The command can lose a race with other nodes on
 /// /etc/pve/priv/authorized_keys, and then leaves the member without a certificate.
@@ -59,7 +59,14 @@ pub(super) fn wait_for_membership(run: &mut Run<'_>, cluster_name: &str, name: &
         let view = wait_until_quorate(run.node, cluster_name, run.deadline)?;
         let other_nodes = wait_for_files(run, name)?;
         run.mark(MEMBER_MARK, cluster_name)?;
-        Ok(((), format!("config version {}, received the files of {}", view.config_version, other_nodes.join(", "))))
+        Ok((
+            (),
+            format!(
+                "config version {}, received the files of {}",
+                view.config_version,
+                other_nodes.join(", ")
+            ),
+        ))
     })?;
     root_keys::unblock(run)
 }
@@ -70,7 +77,9 @@ pub(super) fn wait_until_quorate(
     cluster_name: &str,
     deadline: Deadline,
 ) -> anyhow::Result<observe::ClusterView> {
-    watch::while_running(node, deadline, |short_deadline| observe::wait_until_quorate(node, cluster_name, &[], short_deadline))
+    watch::while_running(node, deadline, |short_deadline| {
+        observe::wait_until_quorate(node, cluster_name, &[], short_deadline)
+    })
 }
 
 fn wait_for_files(run: &Run<'_>, own_name: &str) -> anyhow::Result<Vec<String>> {
@@ -155,7 +164,9 @@ fn trigger_restart(run: &mut Run<'_>, units: &[&str]) -> anyhow::Result<()> {
         for error in units.iter().filter_map(|unit| trigger_reload(run.node, unit).err()) {
             run.warn(format!("the API may not have been restarted: {error:#}"));
         }
-        let worker_error = retire_workers(run.node).err().map(|error| format!(" | cannot stop the old pveproxy workers: {error:#}"));
+        let worker_error = retire_workers(run.node)
+            .err()
+            .map(|error| format!(" | cannot stop the old pveproxy workers: {error:#}"));
         Ok(((), units.join(", ") + &worker_error.unwrap_or_default()))
     })
 }
@@ -166,8 +177,11 @@ fn trigger_restart(run: &mut Run<'_>, units: &[&str]) -> anyhow::Result<()> {
 /// then the workers would occasionally serve the old certificate. New connections queue at the socket.
 fn retire_workers(node: &Node) -> anyhow::Result<()> {
     let Some(pid) = node.read(PROXY_PID)? else { return Ok(()) };
-    let output =
-        node.run(&Cmd::new("pkill", ["--parent", pid.trim(), "--full", "^pveproxy worker"], COMMAND_TIMEOUT))?;
+    let output = node.run(&Cmd::new(
+        "pkill",
+        ["--parent", pid.trim(), "--full", "^pveproxy worker"],
+        COMMAND_TIMEOUT,
+    ))?;
     // Exit code 1 means that no process matched (pkill(1)).
     ensure!(matches!(output.code, Some(0 | 1)), "{}", output.tail());
     Ok(())
@@ -180,7 +194,9 @@ fn retire_workers(node: &Node) -> anyhow::Result<()> {
 fn trigger_reload(node: &Node, unit: &str) -> anyhow::Result<()> {
     match services::query(node, &[unit], COMMAND_TIMEOUT)?[unit].is_active() {
         // systemd 247 in PVE 7 does not have `--kill-whom`. Later versions accept this option as an abbreviation of it.
-        true => services::systemctl(node, &["kill", "--signal=HUP", "--kill-who=main", unit], COMMAND_TIMEOUT),
+        true => {
+            services::systemctl(node, &["kill", "--signal=HUP", "--kill-who=main", unit], COMMAND_TIMEOUT)
+        }
         false => services::systemctl(node, &["reload-or-restart", "--no-block", unit], COMMAND_TIMEOUT),
     }
 }

@@ -53,8 +53,15 @@ pub(super) fn acquire(
     let (readiness, node_count) = run.step("wait for this node's turn", |run| {
         let (cluster_name, join_timeout) = (request.cluster_name.as_str(), run.deadline.remaining(run.node));
         let last_full_query = run.node.monotonic();
-        let mut waiter =
-            LockWaiter { peer, cluster_name, new_node, join_timeout, last_full_query, stalled: None, failed_attempts: 0 };
+        let mut waiter = LockWaiter {
+            peer,
+            cluster_name,
+            new_node,
+            join_timeout,
+            last_full_query,
+            stalled: None,
+            failed_attempts: 0,
+        };
         let (readiness, node_count) = run.wait_for_other_nodes(|run| waiter.poll(run))?;
         Ok(((readiness, node_count), format!("the cluster's node list has {node_count} nodes")))
     })?;
@@ -69,7 +76,10 @@ pub(super) fn acquire(
 
 /// Releases the lock, so that the next node can join.
 pub(super) fn release(peer: &Peer<'_>, name: &str) -> anyhow::Result<()> {
-    peer.join_locks()?.iter().filter(|lock| lock.node == name).try_for_each(|lock| peer.remove_join_lock(lock))
+    peer.join_locks()?
+        .iter()
+        .filter(|lock| lock.node == name)
+        .try_for_each(|lock| peer.remove_join_lock(lock))
 }
 
 impl LockWaiter<'_> {
@@ -89,7 +99,11 @@ impl LockWaiter<'_> {
         }
         ensure_no_guests(run.node, name)?;
         run.mark(ACQUIRED_MARK, &peer.address().to_string())?;
-        let own_lock = JoinLock::after(&cluster.join_locks, name, peer.now() + (self.join_timeout + ROLLBACK_MARGIN).as_secs());
+        let own_lock = JoinLock::after(
+            &cluster.join_locks,
+            name,
+            peer.now() + (self.join_timeout + ROLLBACK_MARGIN).as_secs(),
+        );
         if let Err(error) = peer.add_join_lock(&own_lock) {
             return self.handle_add_failure(error);
         }
@@ -123,9 +137,8 @@ impl LockWaiter<'_> {
         self.failed_attempts += 1;
         match self.failed_attempts < MAX_ATTEMPTS {
             true => Ok(Progress::Pending(format!("{error:#}"))),
-            false => {
-                Err(error.context("cannot create the group that prevents other nodes from joining at the same time"))
-            }
+            false => Err(error
+                .context("cannot create the group that prevents other nodes from joining at the same time")),
         }
     }
 
@@ -137,7 +150,8 @@ impl LockWaiter<'_> {
         blocking_nodes: &[String],
         now: Duration,
     ) -> anyhow::Result<()> {
-        let is_lock_held = cluster.join_locks.iter().any(|lock| lock.blocks(&self.new_node.name, cluster.now));
+        let is_lock_held =
+            cluster.join_locks.iter().any(|lock| lock.blocks(&self.new_node.name, cluster.now));
         let previous_stall = self.stalled.take().filter(|(names, _)| names == blocking_nodes);
         if is_lock_held && cluster.is_quorate {
             return Ok(());

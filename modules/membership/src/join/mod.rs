@@ -10,11 +10,11 @@ mod brokered;
 pub mod check;
 mod expect;
 mod finish;
-mod root_keys;
+mod lock;
 mod rollback;
+mod root_keys;
 mod ssh;
 mod token;
-mod lock;
 mod watch;
 mod withdraw;
 
@@ -84,7 +84,8 @@ pub struct Request {
     #[serde(default)]
     pub with_guests: bool,
     /// The join method and its parameters.
-    #[serde(rename = "how")] pub method: JoinMethod,
+    #[serde(rename = "how")]
+    pub method: JoinMethod,
 }
 
 /// The methods by which a node can join a cluster.
@@ -131,7 +132,8 @@ pub enum ApiSecret {
     /// A ticket, passed in place of the password.
     Ticket,
     /// Root's password, typed at the prompt on a terminal.
-    #[serde(rename = "dialogue")] InteractivePassword,
+    #[serde(rename = "dialogue")]
+    InteractivePassword,
 }
 
 impl JoinMethod {
@@ -148,7 +150,9 @@ impl Request {
     /// Returns the ID of the credential that this join uses, for the audit log.
     pub fn credential(&self) -> Option<String> {
         match &self.method {
-            JoinMethod::Token(join_method) => crate::credential::token::Token::parse(&join_method.token).ok().map(|token| token.id),
+            JoinMethod::Token(join_method) => {
+                crate::credential::token::Token::parse(&join_method.token).ok().map(|token| token.id)
+            }
             JoinMethod::Ssh(join_method) => join_method.credential(),
             JoinMethod::Api { credential, .. } => credential.clone(),
             _ => None,
@@ -241,7 +245,8 @@ impl Operation for Request {
             JoinMethod::Token(join_method) => token::run(run, &self, join_method, api_restart)?,
             JoinMethod::Ssh(join_method) => ssh::run(run, &self, join_method, api_restart)?,
             join_method @ JoinMethod::Api { .. } => {
-                let (options, password) = join_method.api_options().context("this join does not use the API")?;
+                let (options, password) =
+                    join_method.api_options().context("this join does not use the API")?;
                 api::run(run, &self, &options, password, api_restart)?;
             }
             JoinMethod::Finish => {
@@ -270,7 +275,9 @@ fn conclude(run: &mut Run<'_>, cluster_name: &str, name: &str) -> anyhow::Result
     root_keys::report_forced_commands(run)?;
     side_effects::restore_root_login_setting(run)?;
     if let Err(error) = admission::join_lock::release(run.node, name, run.deadline) {
-        run.warn(format!("cannot release the join lock, so other nodes may have to wait until it expires: {error:#}"));
+        run.warn(format!(
+            "cannot release the join lock, so other nodes may have to wait until it expires: {error:#}"
+        ));
     }
     let result = run.step("look from this side", |run| {
         let view = observe::wait_until_quorate(run.node, cluster_name, &[], run.deadline)?;
@@ -355,7 +362,8 @@ pub fn stopped_evidence(node: &Node, name: &str) -> anyhow::Result<StoppedEviden
 /// journal.
 pub fn nodes_before(node: &Node, name: &str) -> Option<usize> {
     let last_journal = Journal::all(node).ok()?.pop()?;
-    let is_this_join = last_journal.kind == Request::KIND && last_journal.target.starts_with(&format!("{name} into "));
+    let is_this_join =
+        last_journal.kind == Request::KIND && last_journal.target.starts_with(&format!("{name} into "));
     last_journal.marks.get("nodes_before").filter(|_| is_this_join)?.parse().ok().filter(|count| *count > 0)
 }
 

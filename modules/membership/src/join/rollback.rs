@@ -38,7 +38,8 @@ pub fn roll_back(run: &mut Run<'_>) -> anyhow::Result<bool> {
     // leave the node half joined.
     let guests = guests_if_mounted(run.node)?;
     let is_standalone = !run.node.exists(SHARED_CONF);
-    let has_own_database = is_standalone && staging::guests(run.node)?.iter().any(|vmid| guests.contains(vmid));
+    let has_own_database =
+        is_standalone && staging::guests(run.node)?.iter().any(|vmid| guests.contains(vmid));
     // pmxcfs is not changed until the guests have been exported.
     let is_before_export = run.mark_value("with_guests").is_some() && run.mark_value("pmxcfs").is_none();
     if !guests.is_empty() && is_standalone && !has_own_database && !is_before_export {

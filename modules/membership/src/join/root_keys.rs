@@ -12,7 +12,8 @@ use crate::credential::authorized_keys;
 /// Removes the cloud-init lines that block keys which worked before the join. Does nothing if there are none.
 pub(super) fn unblock(run: &mut Run<'_>) -> anyhow::Result<()> {
     let shadows = authorized_keys::shadowing_lines(run.node)?.into_iter();
-    let blocked: Vec<String> = shadows.filter(|shadow| shadow.is_cloud_init_block).map(|shadow| shadow.key).collect();
+    let blocked: Vec<String> =
+        shadows.filter(|shadow| shadow.is_cloud_init_block).map(|shadow| shadow.key).collect();
     if blocked.is_empty() {
         return Ok(());
     }

@@ -18,7 +18,7 @@ use tools::ssh_keys;
 use super::finish::ApiRestart;
 use super::{Request, api, brokered, expose, token};
 use crate::answer;
-use crate::credential::client::{SshAccess, SshFiles, Key};
+use crate::credential::client::{Key, SshAccess, SshFiles};
 use crate::credential::protocol::{Action, PeerRequest};
 use crate::credential::token::pin::Pin;
 use crate::credential::token::{Member, Token};
@@ -104,21 +104,37 @@ pub fn check_user_key(node: &Node, key: &str) -> anyhow::Result<()> {
     ssh_keys::repaired_private_key(node, key).map(drop)
 }
 
-pub(super) fn run(run: &mut Run<'_>, request: &Request, ssh_join: &SshJoin, api_restart: ApiRestart) -> anyhow::Result<()> {
+pub(super) fn run(
+    run: &mut Run<'_>,
+    request: &Request,
+    ssh_join: &SshJoin,
+    api_restart: ApiRestart,
+) -> anyhow::Result<()> {
     match ssh_join.user {
         None => with_pvecm(run, request, ssh_join, api_restart),
         Some(_) => with_sudo(run, request, ssh_join, api_restart),
     }
 }
 
-fn with_pvecm(run: &mut Run<'_>, request: &Request, ssh_join: &SshJoin, api_restart: ApiRestart) -> anyhow::Result<()> {
+fn with_pvecm(
+    run: &mut Run<'_>,
+    request: &Request,
+    ssh_join: &SshJoin,
+    api_restart: ApiRestart,
+) -> anyhow::Result<()> {
     let access = ssh_join.ssh_access()?;
     // pvecm cannot wait for the join lock, so the node is admitted first. pvecm then finds the node already in the node
     // list, which the key for pvecm allows.
     run.step("ask a member over ssh", |run| {
-        let base_request = ssh_join.peer_request(run.node, &request.cluster_name, &request.node, &request.links, false)?;
+        let base_request =
+            ssh_join.peer_request(run.node, &request.cluster_name, &request.node, &request.links, false)?;
         let peer_request = PeerRequest { admit_for_pvecm: true, ..base_request };
-        let reply = token::request_admission(run, &access, &peer_request, &ssh_join.credential().unwrap_or_default())?;
+        let reply = token::request_admission(
+            run,
+            &access,
+            &peer_request,
+            &ssh_join.credential().unwrap_or_default(),
+        )?;
         Ok(((), format!("admitted to a cluster of {} nodes", reply.nodes)))
     })?;
     api::add(run, request, api_restart, &mut |run, has_exited| {
@@ -143,9 +159,15 @@ fn with_pvecm(run: &mut Run<'_>, request: &Request, ssh_join: &SshJoin, api_rest
     })
 }
 
-fn with_sudo(run: &mut Run<'_>, request: &Request, ssh_join: &SshJoin, api_restart: ApiRestart) -> anyhow::Result<()> {
+fn with_sudo(
+    run: &mut Run<'_>,
+    request: &Request,
+    ssh_join: &SshJoin,
+    api_restart: ApiRestart,
+) -> anyhow::Result<()> {
     let join_data = run.step("ask a member over ssh", |run| {
-        let base_request = ssh_join.peer_request(run.node, &request.cluster_name, &request.node, &request.links, false)?;
+        let base_request =
+            ssh_join.peer_request(run.node, &request.cluster_name, &request.node, &request.links, false)?;
         let peer_request = PeerRequest { action: Action::Join, ..base_request };
         // There is no credential ID, because the user has a permanent key that a join does not spend.
         let reply = token::request_admission(run, &ssh_join.ssh_access()?, &peer_request, "")?;

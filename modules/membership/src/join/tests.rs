@@ -37,7 +37,13 @@ fn healthy_node_may_join_and_every_problem_is_reported() {
     broken.guests = vec![formats::facts::Guest { vmid: 100, kind: "qemu".into() }];
     let problems = check::node_problems(&broken, &[link(0, "10.88.0.12"), link(0, "10.88.0.13")], false);
     let text = problems.join("\n");
-    for reason in ["not installed", "guests (100)", "127.0.1.1", "not configured on any interface", "link 0 is specified twice"] {
+    for reason in [
+        "not installed",
+        "guests (100)",
+        "127.0.1.1",
+        "not configured on any interface",
+        "link 0 is specified twice",
+    ] {
         assert!(text.contains(reason), "expected {reason} in {text}");
     }
     assert!(!check::node_problems(&broken, &links, true).join("\n").contains("guests"));

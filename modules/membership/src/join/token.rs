@@ -51,7 +51,12 @@ pub fn peer_request(
     })
 }
 
-pub(super) fn run(run: &mut Run<'_>, request: &Request, token_join: &TokenJoin, api_restart: ApiRestart) -> anyhow::Result<()> {
+pub(super) fn run(
+    run: &mut Run<'_>,
+    request: &Request,
+    token_join: &TokenJoin,
+    api_restart: ApiRestart,
+) -> anyhow::Result<()> {
     let token = Token::parse(&token_join.token)?;
     let admission_request = PeerRequest {
         action: Action::Join,
@@ -90,7 +95,9 @@ pub(super) fn request_admission(
 
 /// Revokes the token that this join spent, if it used one.
 pub(super) fn revoke_spent(run: &mut Run<'_>) -> anyhow::Result<()> {
-    let Some(id) = run.mark_value(REQUESTED_MARK).filter(|id| !id.is_empty()).map(str::to_owned) else { return Ok(()) };
+    let Some(id) = run.mark_value(REQUESTED_MARK).filter(|id| !id.is_empty()).map(str::to_owned) else {
+        return Ok(());
+    };
     run.step("forget the spent token", |run| {
         let revoked = issue::revoke_in(run, std::slice::from_ref(&id));
         // A failure is harmless: no other node can use the token, and pruning removes it later.

@@ -43,7 +43,10 @@ pub(super) fn cancel_on_exit<T>(
     let (previous_start, has_exited) = (last_start_if_stopped(node), Arc::new(AtomicBool::new(false)));
     let watch = |is_running: &dyn Fn() -> bool| {
         while is_running() {
-            if node.exists(AUTHKEY) && last_start_if_stopped(node).is_some_and(|start| start != 0 && Some(start) != previous_start) {
+            if node.exists(AUTHKEY)
+                && last_start_if_stopped(node)
+                    .is_some_and(|start| start != 0 && Some(start) != previous_start)
+            {
                 return has_exited.store(true, Ordering::SeqCst);
             }
         }

@@ -13,7 +13,7 @@ use secrecy::SecretString;
 use tools::api::Peer;
 
 use super::api::Options;
-use super::{JoinMethod, Request, SshJoin, TokenJoin, check, stopped_evidence, token, lock};
+use super::{JoinMethod, Request, SshJoin, TokenJoin, check, lock, stopped_evidence, token};
 use crate::credential::client::{self, SshAccess};
 use crate::credential::protocol::{Action, PeerRequest};
 use crate::credential::token::Token;
@@ -44,7 +44,9 @@ impl Withdrawal {
         let method = match &request.method {
             JoinMethod::Token(method) => Channel::Token(method.clone()),
             JoinMethod::Ssh(method) => Channel::Ssh(method.clone()),
-            method => method.api_options().map(|(options, password)| Channel::Api(options, password.clone()))?,
+            method => {
+                method.api_options().map(|(options, password)| Channel::Api(options, password.clone()))?
+            }
         };
         let (cluster_name, node) = (request.cluster_name.clone(), request.node.clone());
         Some(Self { cluster_name, node, links: request.links.clone(), channel: method })
@@ -60,11 +62,15 @@ impl Withdrawal {
             let (access, base_request) = match &self.channel {
                 Channel::Token(method) => {
                     let token = Token::parse(&method.token)?;
-                    (SshAccess::from_token(&token), token::peer_request(node, &token, name, &self.links, false)?)
+                    (
+                        SshAccess::from_token(&token),
+                        token::peer_request(node, &token, name, &self.links, false)?,
+                    )
                 }
-                Channel::Ssh(method) => {
-                    (method.ssh_access()?, method.peer_request(node, &self.cluster_name, name, &self.links, false)?)
-                }
+                Channel::Ssh(method) => (
+                    method.ssh_access()?,
+                    method.peer_request(node, &self.cluster_name, name, &self.links, false)?,
+                ),
                 Channel::Api(options, password) => {
                     let peer = options.login(node, password)?;
                     return self.withdraw_through_api(run, &peer, deadline).map(|()| ((), String::new()));
@@ -91,13 +97,20 @@ impl Withdrawal {
         }
     }
 
-    fn withdraw_through_api(&self, run: &mut Run<'_>, peer: &Peer<'_>, deadline: Deadline) -> anyhow::Result<()> {
+    fn withdraw_through_api(
+        &self,
+        run: &mut Run<'_>,
+        peer: &Peer<'_>,
+        deadline: Deadline,
+    ) -> anyhow::Result<()> {
         // If the entry cannot be removed, the lock is kept too, because no other node may join while the entry exists.
         if run.has_remote_leftovers() {
             self.remove(run, peer, deadline)?;
         }
         if let Err(error) = lock::release(peer, &self.node) {
-            run.warn(format!("cannot release the join lock, so other nodes have to wait until it expires: {error:#}"));
+            run.warn(format!(
+                "cannot release the join lock, so other nodes have to wait until it expires: {error:#}"
+            ));
         }
         Ok(())
     }
@@ -105,8 +118,11 @@ impl Withdrawal {
     fn remove(&self, run: &Run<'_>, peer: &Peer<'_>, deadline: Deadline) -> anyhow::Result<()> {
         let name = &self.node;
         let query_cluster = || peer.cluster()?.context("the peer is no longer in a cluster");
-        let cluster =
-            deadline.wait(run.node, "the cluster to report this node as offline", Duration::from_secs(1), || {
+        let cluster = deadline.wait(
+            run.node,
+            "the cluster to report this node as offline",
+            Duration::from_secs(1),
+            || {
                 let cluster = query_cluster()?;
                 let is_online = cluster.online.contains(name);
                 Ok(if is_online {
@@ -114,7 +130,8 @@ impl Withdrawal {
                 } else {
                     Progress::Done(cluster)
                 })
-            })?;
+            },
+        )?;
         if !cluster.has_node(name) {
             return Ok(());
         }

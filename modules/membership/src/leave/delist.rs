@@ -4,7 +4,7 @@
 use anyhow::Context;
 use host::Cmd;
 use operation::Run;
-use operation::cluster_lock::{ClusterLock, COROSYNC_CONF_LOCK};
+use operation::cluster_lock::{COROSYNC_CONF_LOCK, ClusterLock};
 
 /// Removes a node from the node list. Returns a description of the change or the output of `pvecm`. Neither proves that
 /// the removal succeeded.

@@ -57,7 +57,8 @@ pub fn separate(run: &mut Run<'_>, cleanup: impl FnOnce(&Node) -> anyhow::Result
             None => Progress::Pending("/etc/pve is empty".to_owned()),
         })
     })?;
-    let reappeared: Vec<&str> = [SHARED_CONF, LOCAL_CONF].into_iter().filter(|path| node.exists(path)).collect();
+    let reappeared: Vec<&str> =
+        [SHARED_CONF, LOCAL_CONF].into_iter().filter(|path| node.exists(path)).collect();
     ensure!(
         reappeared.is_empty(),
         "{} reappeared because the pmxcfs database could not be written: check that /var/lib/pve-cluster has free \

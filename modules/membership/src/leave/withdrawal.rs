@@ -29,7 +29,8 @@ pub struct Request {
     pub name: String,
     /// Whether the caller has verified, over a direct connection to the node, that its corosync is stopped and its
     /// configuration is removed.
-    #[serde(rename = "is_proven_stopped")] pub is_verified_stopped: bool,
+    #[serde(rename = "is_proven_stopped")]
+    pub is_verified_stopped: bool,
     /// Number of nodes in the cluster before the admission, according to the journal of the node's join.
     pub nodes_before: Option<usize>,
     /// Other nodes that have been verified to be stopped, and will be withdrawn as well.

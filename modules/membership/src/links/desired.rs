@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 
-use formats::corosync_conf::{CorosyncConf, Links, ClusterLink};
+use formats::corosync_conf::{ClusterLink, CorosyncConf, Links};
 use formats::inventory::{DesiredLink, DesiredNode};
 use formats::network::{Network, addresses_equal};
 
@@ -82,10 +82,9 @@ fn desired_link(
         }
         if address.parse::<IpAddr>().is_err() {
             problems.push(format!("link {number} of {name} is set to {address:?}: use an IP address"));
-        } else if node
-            .facts()
-            .is_some_and(|facts| !facts.addresses.iter().any(|local| addresses_equal(&local.address, address)))
-        {
+        } else if node.facts().is_some_and(|facts| {
+            !facts.addresses.iter().any(|local| addresses_equal(&local.address, address))
+        }) {
             problems.push(format!(
                 "{name} does not have {address}, its address for link {number}: first configure it in addition to \
                  the old address (see sddc.pve.network)"
@@ -113,9 +112,9 @@ fn address_family_problem(conf: &CorosyncConf, number: u8, link: &ClusterLink) -
         BTreeSet::from_iter(addresses.map(|address| if address.is_ipv4() { "ipv4" } else { "ipv6" }));
     let ip_version = conf.totem()?.value("ip_version").filter(|version| ["ipv4", "ipv6"].contains(version));
     match (Vec::from_iter(families).as_slice(), ip_version) {
-        ([_, _], _) => {
-            Some(format!("link {number} mixes IPv4 and IPv6 addresses: use the same address family on all nodes"))
-        }
+        ([_, _], _) => Some(format!(
+            "link {number} mixes IPv4 and IPv6 addresses: use the same address family on all nodes"
+        )),
         ([family], Some(ip_version)) if *family != ip_version => Some(format!(
             "link {number} has {family} addresses, but corosync is running with ip_version {ip_version}: use addresses of \
              that family"

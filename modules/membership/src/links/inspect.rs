@@ -68,11 +68,14 @@ pub fn inspect(node: &Node, cluster_name: &str) -> anyhow::Result<LinkStatus> {
             failures.extend(unreachable_peers(&link, member, &nodes).map(|failure| (link.number, failure)));
             let cluster_link = links.entry(link.number).or_default();
             let configured = configured.get(&link.number);
-            cluster_link.settings = configured.map(|configured| configured.settings.clone()).unwrap_or_default();
+            cluster_link.settings =
+                configured.map(|configured| configured.settings.clone()).unwrap_or_default();
             // Keep the notation that corosync.conf uses for the address.
             let configured_address = configured.and_then(|configured| configured.addresses.get(&member.name));
-            let address =
-                configured_address.filter(|configured_address| addresses_equal(configured_address, &link.address)).cloned().unwrap_or(link.address);
+            let address = configured_address
+                .filter(|configured_address| addresses_equal(configured_address, &link.address))
+                .cloned()
+                .unwrap_or(link.address);
             cluster_link.addresses.insert(member.name.clone(), address);
         }
     }
@@ -93,7 +96,8 @@ fn query_links(node: &Node, own_name: &str, name: &str) -> anyhow::Result<Vec<Li
     }
     let output = member_ssh::run(node, name, &["corosync-cfgtool", "-s"], TOOL_TIMEOUT)?;
     let status = cfgtool::parse_status(&output.stdout);
-    let message = || format!("cannot query the links of {name} over SSH ({}): run sddc.pve.trust", output.tail());
+    let message =
+        || format!("cannot query the links of {name} over SSH ({}): run sddc.pve.trust", output.tail());
     Ok(status.with_context(message)?.links)
 }
 

@@ -3,9 +3,9 @@
 //! It makes one change to corosync.conf at a time and verifies it on every member before the next. A rollback uses the
 //! same procedure with the previous links as the target.
 
+mod desired;
 mod inspect;
 mod order;
-mod desired;
 
 use std::time::Duration;
 
@@ -13,15 +13,15 @@ use anyhow::{Context, ensure};
 use formats::corosync_conf::{CorosyncConf, Links};
 use host::{Node, Progress};
 use operation::audit::Entry;
-use operation::cluster_lock::{ClusterLock, COROSYNC_CONF_LOCK};
+use operation::cluster_lock::{COROSYNC_CONF_LOCK, ClusterLock};
 use operation::{Operation, Run};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use crate::{admission, reload};
-pub use inspect::{LinkStatus, inspect};
-pub use order::{Change, ActiveLinks};
 pub use desired::desired_links;
+pub use inspect::{LinkStatus, inspect};
+pub use order::{ActiveLinks, Change};
 
 /// Timeout for a link to connect. knet considers a link connected after a few pings, which it sends four times per
 /// token timeout.
@@ -38,9 +38,11 @@ pub struct Request {
     /// The name of the cluster.
     pub cluster_name: String,
     /// The links in use before the change.
-    #[serde(rename = "former")] pub previous: Links,
+    #[serde(rename = "former")]
+    pub previous: Links,
     /// The desired links.
-    #[serde(rename = "wanted")] pub desired: Links,
+    #[serde(rename = "wanted")]
+    pub desired: Links,
     /// The config version from which both sets of links were derived.
     pub config_version: u64,
 }
@@ -79,15 +81,18 @@ impl Operation for Request {
     }
 
     fn finish(run: &mut Run<'_>) -> anyhow::Result<Option<Value>> {
-        Self::resumable_request(run)?.map(|request| request.apply_changes(run, Direction::Forward)).transpose()
+        Self::resumable_request(run)?
+            .map(|request| request.apply_changes(run, Direction::Forward))
+            .transpose()
     }
 
     fn roll_back(run: &mut Run<'_>) -> anyhow::Result<bool> {
         if run.mark_value(VERSION_MARK).is_none() {
             return Ok(true);
         }
-        let rollback = Self::resumable_request(run)
-            .and_then(|resumable| resumable.map(|request| request.apply_changes(run, Direction::Rollback)).transpose());
+        let rollback = Self::resumable_request(run).and_then(|resumable| {
+            resumable.map(|request| request.apply_changes(run, Direction::Rollback)).transpose()
+        });
         // Even after a failed rollback the cluster has a working link, so the next run can continue from there.
         let reason = match rollback {
             Ok(Some(_)) => return Ok(true),
@@ -115,8 +120,10 @@ impl Request {
         let (Some(text), Some(conf)) = (run.mark_value(REQUEST_MARK), observe::shared_conf(run.node)?) else {
             return Ok(None);
         };
-        let request: Self = serde_json::from_str(text).context("the link request in the journal cannot be parsed")?;
-        Ok((request.has_no_foreign_changes(run, &conf) && ha_armed_members(run.node, &conf)?.is_empty()).then_some(request))
+        let request: Self =
+            serde_json::from_str(text).context("the link request in the journal cannot be parsed")?;
+        Ok((request.has_no_foreign_changes(run, &conf) && ha_armed_members(run.node, &conf)?.is_empty())
+            .then_some(request))
     }
 
     /// Returns whether only this operation has changed corosync.conf. Each version is recorded before it is written, so
@@ -143,7 +150,9 @@ impl Request {
                     (change.to_string(), status.running.after(&change).links, Some(number))
                 }
                 Some(change) => (change.to_string(), status.running.after(&change).links, None),
-                None if status.is_rejected => ("write the links that run".to_owned(), target_links.clone(), None),
+                None if status.is_rejected => {
+                    ("write the links that run".to_owned(), target_links.clone(), None)
+                }
                 None => return Ok(json!({ "config_version": status.conf.config_version() })),
             };
             let version = run.step(&step_name, |run| {
@@ -153,12 +162,15 @@ impl Request {
             status = run.step("prove it on every member", |run| {
                 reload::wait_until_loaded(run.node, run.deadline.within(run.node, CONNECT_TIMEOUT))?;
                 // In a rollback, a restored link need not connect, because it may not have worked before.
-                let verified = self.verify(run, &links, added_link.filter(|_| direction == Direction::Forward))?;
-                let detail = format!("config version {version}, working links {:?}", verified.running.working);
+                let verified =
+                    self.verify(run, &links, added_link.filter(|_| direction == Direction::Forward))?;
+                let detail =
+                    format!("config version {version}, working links {:?}", verified.running.working);
                 Ok((verified, detail))
             })?;
             if let Some(number) = added_link.filter(|number| !status.running.working.contains(number)) {
-                status = self.verify(run, &links, Some(number)).or_else(|_| self.verify(run, &links, None))?;
+                status =
+                    self.verify(run, &links, Some(number)).or_else(|_| self.verify(run, &links, None))?;
             }
         }
     }
@@ -199,7 +211,8 @@ impl Request {
             if status.running.links != *links {
                 return Some("a member is using links that differ from corosync.conf".to_owned());
             }
-            let failures = status.failures.iter().filter(|(link, _)| added_link.is_none_or(|number| number == *link));
+            let failures =
+                status.failures.iter().filter(|(link, _)| added_link.is_none_or(|number| number == *link));
             let is_connected = added_link.map_or(!working.is_empty(), |number| working.contains(&number));
             (!is_connected).then(|| Vec::from_iter(failures.map(|(_, failure)| failure.as_str())).join("; "))
         })

@@ -9,7 +9,7 @@ use std::collections::BTreeSet;
 use std::fmt;
 
 use anyhow::{Context, ensure};
-use formats::corosync_conf::{Links, MAX_LINK, ClusterLink};
+use formats::corosync_conf::{ClusterLink, Links, MAX_LINK};
 
 /// The links that corosync is currently using.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -77,10 +77,16 @@ impl ActiveLinks {
             return Ok(Some(Change::Add(*number, link.clone())));
         }
         let is_removable = |number: u8| self.working.iter().any(|other| *other != number);
-        let moved_links = desired.iter().filter(|(number, link)| self.links[*number].addresses != link.addresses);
+        let moved_links =
+            desired.iter().filter(|(number, link)| self.links[*number].addresses != link.addresses);
         // Move a broken link first, because it may work on its new addresses.
         if let Some((number, link)) = moved_links.min_by_key(|(number, _)| self.working.contains(number)) {
-            return if is_removable(*number) { Ok(Change::Remove(*number)) } else { self.add_temporary_link(link) }.map(Some);
+            return if is_removable(*number) {
+                Ok(Change::Remove(*number))
+            } else {
+                self.add_temporary_link(link)
+            }
+            .map(Some);
         }
         if let Some((number, link)) = desired.iter().find(|(number, link)| self.links[*number] != **link) {
             return Ok(Some(Change::Reconfigure(*number, link.clone())));
@@ -105,8 +111,9 @@ impl ActiveLinks {
             "a link on the new addresses does not connect all members: run sddc.pve.check to find the problem"
         );
         let free_number = (0..=MAX_LINK).find(|number| !self.links.contains_key(number));
-        let number =
-            free_number.context("only one link works, and no link number is free for a temporary link: remove a link first")?;
+        let number = free_number.context(
+            "only one link works, and no link number is free for a temporary link: remove a link first",
+        )?;
         Ok(Change::Add(number, ClusterLink { addresses: moved.addresses.clone(), ..ClusterLink::default() }))
     }
 }

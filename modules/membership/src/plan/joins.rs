@@ -11,12 +11,17 @@ use observe::membership_state::MembershipState;
 
 use super::forecast::advice;
 use super::members::Cluster;
-use super::{Action, Decisions, Decision, DeviceOutcome, Forecast, Plan, Request, refusal};
+use super::{Action, Decision, Decisions, DeviceOutcome, Forecast, Plan, Request, refusal};
 use crate::admission::{self, NewNode};
 use crate::qdevice;
 
 /// Plans the joins to an existing cluster.
-pub(super) fn plan_joins(request: &Request, cluster: &Cluster<'_>, decisions: &mut Decisions, plan: &mut Plan) {
+pub(super) fn plan_joins(
+    request: &Request,
+    cluster: &Cluster<'_>,
+    decisions: &mut Decisions,
+    plan: &mut Plan,
+) {
     let conf = match CorosyncConf::parse(&cluster.view.text) {
         Ok(conf) => conf,
         Err(error) => {
@@ -32,7 +37,14 @@ pub(super) fn plan_joins(request: &Request, cluster: &Cluster<'_>, decisions: &m
             && facts.state == ClusterState::Member
     });
     let ha = Ha { active: members.into_iter().any(|facts| facts.ha.active), ..cluster.facts.ha.clone() };
-    let batch = Batch { conf, before: membership.clone(), after: membership, ha, nodes: Vec::new(), adds_nodes: false };
+    let batch = Batch {
+        conf,
+        before: membership.clone(),
+        after: membership,
+        ha,
+        nodes: Vec::new(),
+        adds_nodes: false,
+    };
     simulate(request, cluster.primary, batch, decisions, plan);
 }
 
@@ -111,12 +123,19 @@ impl Batch {
     }
 }
 
-fn simulate(request: &Request, primary: &DesiredNode, mut batch: Batch, decisions: &mut Decisions, plan: &mut Plan) {
+fn simulate(
+    request: &Request,
+    primary: &DesiredNode,
+    mut batch: Batch,
+    decisions: &mut Decisions,
+    plan: &mut Plan,
+) {
     let unfinished = |node: &&DesiredNode| {
         let operation = node.facts().and_then(|facts| facts.operation.as_ref());
         operation.is_some_and(|operation| operation.kind == "join")
     };
-    let unfinished: Vec<&str> = request.nodes.iter().filter(unfinished).map(|node| node.name.as_str()).collect();
+    let unfinished: Vec<&str> =
+        request.nodes.iter().filter(unfinished).map(|node| node.name.as_str()).collect();
     let may_lose_quorum = batch.before.quorum_depends_on(&unfinished);
     // An unfinished join of a node that is already a member is resumed, which may fail.
     if may_lose_quorum && batch.ha.active && request.may_disarm {
@@ -237,7 +256,10 @@ fn simulate(request: &Request, primary: &DesiredNode, mut batch: Batch, decision
     if pauses_device || request.may_pause_device && is_paused && !plan.joins.is_empty() {
         let (device, afterwards) = match qdevice::is_useful(&batch.after.nodes) {
             true => (DeviceOutcome::Restored, "and set up again afterwards"),
-            false => (DeviceOutcome::Removed, "and not set up again, because an odd number of nodes does not need one"),
+            false => (
+                DeviceOutcome::Removed,
+                "and not set up again, because an odd number of nodes does not need one",
+            ),
         };
         plan.notes.push(format!("the quorum device will be removed before the nodes join, {afterwards}"));
         (plan.device, batch.after.has_qdevice) = (Some(device), device == DeviceOutcome::Restored);
@@ -271,7 +293,9 @@ fn pause_device(request: &Request, batch: &mut Batch, plan: &mut Plan) -> Vec<St
         ));
     }
     if batch.conf.qdevice_host().is_none() {
-        problems.push("the cluster's quorum device does not use the net model: remove the device first".to_owned());
+        problems.push(
+            "the cluster's quorum device does not use the net model: remove the device first".to_owned(),
+        );
     }
     if batch.ha.active && !request.may_disarm {
         problems.push(
@@ -295,7 +319,11 @@ fn pause_device(request: &Request, batch: &mut Batch, plan: &mut Plan) -> Vec<St
 /// Returns the joining nodes in join order. Nodes that are already admitted come first, because no other node can be
 /// admitted until they are online. Nodes that request a specific node ID come next, so that the ID is not assigned to
 /// another node.
-fn join_order<'a>(request: &'a Request, membership: &MembershipState, decisions: &Decisions) -> Vec<&'a DesiredNode> {
+fn join_order<'a>(
+    request: &'a Request,
+    membership: &MembershipState,
+    decisions: &Decisions,
+) -> Vec<&'a DesiredNode> {
     let mut nodes: Vec<&DesiredNode> = request
         .nodes
         .iter()

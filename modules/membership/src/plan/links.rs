@@ -104,7 +104,8 @@ pub(crate) fn links_of(node: &DesiredNode, networks: &[(u8, Network)]) -> Result
                 links.push(DesiredLink { number: *number, address: (*address).to_owned(), priority: None });
             }
             [] => {
-                let all_addresses: Vec<&str> = facts.addresses.iter().map(|own_address| own_address.address.as_str()).collect();
+                let all_addresses: Vec<&str> =
+                    facts.addresses.iter().map(|own_address| own_address.address.as_str()).collect();
                 return Err(format!(
                     "it has no address in {network}, the network of link {number} (its addresses are {}): configure \
                      an address in that network, or correct the network",

@@ -9,7 +9,7 @@ use formats::facts::{ClusterConfig, ClusterNode, ClusterState, NodeFacts, Quorum
 use formats::inventory::DesiredNode;
 use formats::network::addresses_equal;
 
-use super::{Action, Decisions, Decision, Request, refusal};
+use super::{Action, Decision, Decisions, Request, refusal};
 
 const LINKS_REMEDY: &str = ". To change its links, run sddc.pve.links";
 
@@ -186,8 +186,9 @@ pub(super) fn decide(
 }
 
 fn no_quorum_reason(facts: &NodeFacts, cluster: &Cluster<'_>) -> String {
-    let state =
-        |unit: &str| facts.services.get(unit).map_or("in an unknown state", |unit| unit.active.as_str()).to_owned();
+    let state = |unit: &str| {
+        facts.services.get(unit).map_or("in an unknown state", |unit| unit.active.as_str()).to_owned()
+    };
     if !facts.pmxcfs.mounted {
         return format!(
             "the node is a member, but /etc/pve is not mounted (pve-cluster is {}): start pve-cluster",
@@ -203,7 +204,10 @@ fn no_quorum_reason(facts: &NodeFacts, cluster: &Cluster<'_>) -> String {
             )
         }
         None => {
-            format!("the node is a member, but corosync does not respond (the service is {}): start corosync", state("corosync"))
+            format!(
+                "the node is a member, but corosync does not respond (the service is {}): start corosync",
+                state("corosync")
+            )
         }
         Some(votes) if !votes.quorate => {
             let missing: Vec<&str> = cluster
@@ -245,12 +249,13 @@ pub(super) fn difference(node: &DesiredNode, entry: &ClusterNode) -> Option<Stri
 /// link addresses. The plan does not resolve them, so a name matches any address.
 fn links_match(node: &DesiredNode, entry: &ClusterNode) -> bool {
     let desired = node.addresses();
-    let is_match = |desired_address: &String, entry: &String| entry.parse::<IpAddr>().is_err() || addresses_equal(desired_address, entry);
+    let is_match = |desired_address: &String, entry: &String| {
+        entry.parse::<IpAddr>().is_err() || addresses_equal(desired_address, entry)
+    };
     desired.len() == entry.links.len()
-        && entry
-            .links
-            .iter()
-            .all(|(number, address)| desired.get(number).is_some_and(|desired_address| is_match(desired_address, address)))
+        && entry.links.iter().all(|(number, address)| {
+            desired.get(number).is_some_and(|desired_address| is_match(desired_address, address))
+        })
 }
 
 fn priority_difference(node: &DesiredNode, cluster: &ClusterConfig) -> Option<String> {
@@ -258,6 +263,9 @@ fn priority_difference(node: &DesiredNode, cluster: &ClusterConfig) -> Option<St
     node.links().iter().find_map(|desired_link| {
         let entry = links.iter().find(|link| link.number == desired_link.number)?.priority.unwrap_or(0);
         let desired = desired_link.priority.filter(|desired| *desired != entry)?;
-        Some(format!("link {} has priority {entry} in the cluster, but {desired} in the inventory", desired_link.number))
+        Some(format!(
+            "link {} has priority {entry} in the cluster, but {desired} in the inventory",
+            desired_link.number
+        ))
     })
 }

@@ -8,8 +8,8 @@ mod forecast;
 mod joins;
 pub(crate) mod links;
 mod members;
-mod report;
 mod outdated;
+mod report;
 
 use std::collections::BTreeMap;
 
@@ -44,9 +44,11 @@ pub enum Action {
 #[serde(rename_all = "snake_case")]
 pub enum DeviceOutcome {
     /// The device is set up again.
-    #[serde(rename = "returns")] Restored,
+    #[serde(rename = "returns")]
+    Restored,
     /// The device stays removed, because it would be harmful with an odd number of votes.
-    #[serde(rename = "goes")] Removed,
+    #[serde(rename = "goes")]
+    Removed,
 }
 
 /// The action planned for a node, with the reason for it.
@@ -204,7 +206,8 @@ pub fn plan(request: &Request) -> Plan {
 /// Returns the nodes that are not offline, with their links and the facts that preflight checks compare between nodes.
 pub fn peers(request: &Request, plan: &Plan) -> Vec<NodeWithFacts<ComparedFacts>> {
     let to_peer = |node: &DesiredNode| {
-        let facts = request.nodes.iter().find(|requested| requested.name == node.name).and_then(DesiredNode::facts);
+        let facts =
+            request.nodes.iter().find(|requested| requested.name == node.name).and_then(DesiredNode::facts);
         let mut info = facts.cloned().map(ComparedFacts::from);
         // A joining node's keys are replaced by those of the primary.
         if let Some(info) = info.as_mut().filter(|_| plan.primary.as_ref() != Some(&node.name)) {
@@ -251,8 +254,11 @@ fn ineligibility_reason(request: &Request, node: &DesiredNode, facts: &NodeFacts
         ));
     }
     if facts.state == ClusterState::Leftovers && !facts.is_in_transition() {
-        let leftovers: Vec<String> =
-            facts.leftovers.iter().map(|leftover| format!("{} ({})", leftover.path, leftover.detail)).collect();
+        let leftovers: Vec<String> = facts
+            .leftovers
+            .iter()
+            .map(|leftover| format!("{} ({})", leftover.path, leftover.detail))
+            .collect();
         return Some(format!(
             "the node has leftovers from an earlier cluster: {}: {}",
             leftovers.join(", "),
@@ -355,7 +361,8 @@ fn refuse_all(request: &Request, decisions: &mut Decisions, reason: &str) {
 
 fn record_decisions(request: &Request, mut decisions: Decisions, plan: &mut Plan) {
     for node in &request.nodes {
-        let undecided = || refusal("the plan has no decision for this node: please report this as a bug".to_owned());
+        let undecided =
+            || refusal("the plan has no decision for this node: please report this as a bug".to_owned());
         // A name that is listed twice gets only one decision.
         if let Some(decision) = decisions.remove(&node.name).or_else(|| {
             let is_new = !plan.decisions.iter().any(|(name, _)| *name == node.name);

@@ -4,7 +4,7 @@
 use formats::finding;
 
 use super::members::Cluster;
-use super::{Action, Decisions, Decision, Request, refusal};
+use super::{Action, Decision, Decisions, Request, refusal};
 use crate::recovery;
 
 /// Makes the decisions for members that [`recovery`] diagnoses as outdated rather than partitioned. Returns the names
@@ -20,7 +20,10 @@ pub(super) fn decide(request: &Request, cluster: &Cluster<'_>, decisions: &mut D
         let decision = match is_safe {
             true => Decision {
                 action: Action::None,
-                reason: format!("{}: it will receive the cluster's corosync.conf and rejoin", diagnosis.finding),
+                reason: format!(
+                    "{}: it will receive the cluster's corosync.conf and rejoin",
+                    diagnosis.finding
+                ),
             },
             false => refusal(format!("{}: {}", diagnosis.finding, diagnosis.hint)),
         };

@@ -8,7 +8,9 @@ pub fn lines(plan: &Plan) -> Vec<String> {
     let mut lines: Vec<String> = plan
         .decisions
         .iter()
-        .map(|(name, decision)| format!("{name:width$}  {:6}  {}", action_name(decision.action), decision.reason))
+        .map(|(name, decision)| {
+            format!("{name:width$}  {:6}  {}", action_name(decision.action), decision.reason)
+        })
         .collect();
     let mut batch_number = 0;
     for step in &plan.forecast {
@@ -25,7 +27,11 @@ pub fn lines(plan: &Plan) -> Vec<String> {
                 format!("batch {batch_number}: {} {verb}", step.nodes.join(", "))
             }
         };
-        lines.push(format!("{label}: {} -> {}{quorum}", format_votes(&step.before), format_votes(&step.after)));
+        lines.push(format!(
+            "{label}: {} -> {}{quorum}",
+            format_votes(&step.before),
+            format_votes(&step.after)
+        ));
     }
     lines.extend(plan.notes.iter().map(|note| format!("note: {note}")));
     lines

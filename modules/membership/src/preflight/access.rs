@@ -11,7 +11,8 @@ use super::{Context, Purpose};
 use crate::credential::authorized_keys;
 
 pub(super) fn sshd_allows_root_login(context: &Context<'_>) -> anyhow::Result<Finding> {
-    let own_address = context.facts.addresses.first().map_or("127.0.0.1", |own_address| own_address.address.as_str());
+    let own_address =
+        context.facts.addresses.first().map_or("127.0.0.1", |own_address| own_address.address.as_str());
     let peers: Vec<(&str, &str)> = context
         .peers()
         .filter(|peer| peer.address.parse::<IpAddr>().is_ok())
@@ -76,14 +77,18 @@ pub(super) fn root_keys_stay_valid(context: &Context<'_>) -> anyhow::Result<Find
         let is_shared = |state| !matches!(state, ClusterState::Standalone | ClusterState::Leftovers);
         let Some(facts) = peer.facts().filter(|facts| is_shared(facts.state)) else { continue };
         let forced = facts.forced_keys.iter().filter(|(key, _)| own_keys.contains(key));
-        restricted_keys.extend(forced.map(|(key, line)| format!("{key}, in {path} line {line} on {}", peer.name)));
+        restricted_keys
+            .extend(forced.map(|(key, line)| format!("{key}, in {path} line {line} on {}", peer.name)));
     }
     restricted_keys.dedup();
     if restricted_keys.is_empty() {
         return Finding::passed(format!("{} authorised keys for root remain valid", own_keys.len()));
     }
     Finding::failed(
-        format!("keys that allow root to log in to this node would be restricted to a forced command in the cluster: {}", restricted_keys.join("; ")),
+        format!(
+            "keys that allow root to log in to this node would be restricted to a forced command in the cluster: {}",
+            restricted_keys.join("; ")
+        ),
         "remove that line, or remove the key from root's authorized_keys on this node and log in with another key",
     )
 }
@@ -92,7 +97,9 @@ fn check_member_keys(context: &Context<'_>) -> anyhow::Result<Finding> {
     let shadows = authorized_keys::shadowing_lines(context.node)?;
     let lines: Vec<String> = shadows.iter().map(|shadow| shadow.line.to_string()).collect();
     if lines.is_empty() {
-        return Finding::passed("the cluster's authorized_keys file does not restrict any of this node's keys");
+        return Finding::passed(
+            "the cluster's authorized_keys file does not restrict any of this node's keys",
+        );
     }
     let hint = match shadows.iter().all(|shadow| shadow.is_cloud_init_block) {
         true => "pve_cluster_trust removes the lines that cloud-init wrote: run sddc.pve.trust",

@@ -34,7 +34,12 @@ pub(super) fn time_source_reachable(context: &Context<'_>) -> anyhow::Result<Fin
 }
 
 pub(super) fn clock_matches_peers(context: &Context<'_>) -> anyhow::Result<Finding> {
-    let own_index = context.requirements.nodes.iter().position(|node| node.name == context.requirements.own_name).unwrap_or(0);
+    let own_index = context
+        .requirements
+        .nodes
+        .iter()
+        .position(|node| node.name == context.requirements.own_name)
+        .unwrap_or(0);
     let ring = context.requirements.nodes.iter().cycle().skip(own_index + 1);
     let peers: Vec<(&str, IpAddr)> = ring
         .take(context.requirements.nodes.len().saturating_sub(1))

@@ -36,7 +36,9 @@ pub(super) fn inventory_consistent(context: &Context<'_>) -> anyhow::Result<Find
 }
 
 pub(super) fn versions_match(context: &Context<'_>) -> anyhow::Result<Finding> {
-    let Some(own_version) = &context.facts.version else { return Finding::skipped("Proxmox VE is not installed") };
+    let Some(own_version) = &context.facts.version else {
+        return Finding::skipped("Proxmox VE is not installed");
+    };
     let peer_versions: Vec<(&str, &str)> =
         context.peers().filter_map(|peer| Some((peer.name.as_str(), peer.version()?))).collect();
     if peer_versions.is_empty() {
@@ -48,7 +50,11 @@ pub(super) fn versions_match(context: &Context<'_>) -> anyhow::Result<Finding> {
         .map(|(name, version)| format!("{name} runs {version}"))
         .collect();
     if mismatches.is_empty() {
-        return Finding::passed(format!("{} other nodes also run version {}", peer_versions.len(), own_version.major));
+        return Finding::passed(format!(
+            "{} other nodes also run version {}",
+            peer_versions.len(),
+            own_version.major
+        ));
     }
     Finding::failed(
         format!("this node runs {}, but {}", own_version.manager, mismatches.join(", ")),
@@ -86,8 +92,10 @@ pub(super) fn no_name_clash(context: &Context<'_>) -> anyhow::Result<Finding> {
                 // The entry belongs to this node's own unfinished join, which will be completed.
                 continue;
             }
-            let conflicting_link =
-                own_node.links().into_iter().find(|link| entry.links.values().any(|address| addresses_equal(address, &link.address)));
+            let conflicting_link = own_node
+                .links()
+                .into_iter()
+                .find(|link| entry.links.values().any(|address| addresses_equal(address, &link.address)));
             match conflicting_link {
                 _ if is_same_name => {
                     return Finding::failed(
@@ -120,9 +128,9 @@ pub(super) fn no_name_clash(context: &Context<'_>) -> anyhow::Result<Finding> {
 fn links_match(own_node: &DesiredNode, entry: &ClusterNode) -> bool {
     let links = own_node.addresses();
     links.len() == entry.links.len()
-        && links
-            .iter()
-            .all(|(number, address)| entry.links.get(number).is_some_and(|entry_address| addresses_equal(entry_address, address)))
+        && links.iter().all(|(number, address)| {
+            entry.links.get(number).is_some_and(|entry_address| addresses_equal(entry_address, address))
+        })
 }
 
 pub(super) fn no_guests(context: &Context<'_>) -> anyhow::Result<Finding> {
@@ -135,10 +143,14 @@ pub(super) fn no_guests(context: &Context<'_>) -> anyhow::Result<Finding> {
         return Finding::skipped(IN_TRANSITION);
     }
     if guests.is_empty() {
-        anyhow::ensure!(context.facts.pmxcfs.mounted, "cannot list the guests, because /etc/pve is not mounted");
+        anyhow::ensure!(
+            context.facts.pmxcfs.mounted,
+            "cannot list the guests, because /etc/pve is not mounted"
+        );
         return Finding::passed("no guests");
     }
-    let descriptions: Vec<String> = guests.iter().map(|guest| format!("{} ({})", guest.vmid, guest.kind)).collect();
+    let descriptions: Vec<String> =
+        guests.iter().map(|guest| format!("{} ({})", guest.vmid, guest.kind)).collect();
     if context.requirements.with_guests {
         return Finding::passed(format!("the node's guests will be imported: {}", descriptions.join(", ")));
     }

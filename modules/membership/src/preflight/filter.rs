@@ -38,7 +38,9 @@ pub(super) fn packet_filter_open(context: &Context<'_>) -> anyhow::Result<Findin
             REQUIRED_PORTS.into_iter().for_each(|port| evaluate(packet(port), &peer.name));
             for ports in OPTIONAL_PORTS {
                 let dropped = ports.filter(|port| filter.evaluate(&packet(*port)) == Decision::Dropped);
-                closed_optional.extend(format_ranges(dropped).into_iter().map(|range| format!("tcp {range} from {}", peer.name)));
+                closed_optional.extend(
+                    format_ranges(dropped).into_iter().map(|range| format!("tcp {range} from {}", peer.name)),
+                );
             }
         }
         for (number, address) in peer.addresses() {
@@ -56,7 +58,10 @@ pub(super) fn packet_filter_open(context: &Context<'_>) -> anyhow::Result<Findin
         return Finding::failed(format!("the packet filter drops {}", abbreviated_list(&closed)), hint);
     }
     if !closed_optional.is_empty() {
-        return Finding::warned(format!("the packet filter drops {}", abbreviated_list(&closed_optional)), hint);
+        return Finding::warned(
+            format!("the packet filter drops {}", abbreviated_list(&closed_optional)),
+            hint,
+        );
     }
     match undetermined.is_empty() {
         true => Finding::passed("the rules accept the cluster's packets"),
@@ -76,12 +81,14 @@ fn format_ranges(numbers: impl Iterator<Item = u16>) -> Vec<String> {
             _ => ranges.push((number, number)),
         }
     }
-    let format_range = |(first, last)| if first == last { format!("{first}") } else { format!("{first}-{last}") };
+    let format_range =
+        |(first, last)| if first == last { format!("{first}") } else { format!("{first}-{last}") };
     ranges.into_iter().map(format_range).collect()
 }
 
 fn interface_of(context: &Context<'_>, address: &str) -> Option<String> {
-    let own_address = context.facts.addresses.iter().find(|own_address| addresses_equal(&own_address.address, address));
+    let own_address =
+        context.facts.addresses.iter().find(|own_address| addresses_equal(&own_address.address, address));
     own_address.map(|own_address| own_address.interface.clone())
 }
 
@@ -101,7 +108,10 @@ pub(super) fn pve_firewall_open(context: &Context<'_>) -> anyhow::Result<Finding
         return Finding::passed("pve-firewall is enabled and accepts incoming packets by default");
     }
     // The built-in cluster rule covers only UDP ports 5404 and 5405, but link N uses port 5405 + N.
-    let links = context.own_node().map(|own_node| own_node.addresses().into_keys().collect::<Vec<_>>()).unwrap_or_default();
+    let links = context
+        .own_node()
+        .map(|own_node| own_node.addresses().into_keys().collect::<Vec<_>>())
+        .unwrap_or_default();
     let is_closed = |link: &u8| {
         let sources: Vec<String> = context.peers().filter_map(|peer| peer.addresses().remove(link)).collect();
         let port = FIRST_PORT + u16::from(*link);
@@ -148,7 +158,8 @@ fn is_port_open(text: &str, port: u16, sources: &[String]) -> bool {
     let rules = text.lines().map(str::trim).filter(|line| line.starts_with("IN ACCEPT"));
     rules.into_iter().any(|rule| {
         let words: Vec<&str> = rule.split_whitespace().collect();
-        let value = |flag: &str| words.iter().position(|word| *word == flag).and_then(|index| words.get(index + 1));
+        let value =
+            |flag: &str| words.iter().position(|word| *word == flag).and_then(|index| words.get(index + 1));
         let value = |name: &str| value(&format!("-{name}")).or_else(|| value(&format!("--{name}")));
         let is_udp = value("p").or_else(|| value("proto")).is_none_or(|protocol| *protocol == "udp");
         let ports = value("dport").map(|ports| {

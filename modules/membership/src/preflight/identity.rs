@@ -24,8 +24,12 @@ pub(super) fn hostname_persists(context: &Context<'_>) -> anyhow::Result<Finding
         return Finding::passed(format!("the host name is {current:?} and will be the same after a reboot"));
     }
     Finding::failed(
-        format!("the host name is {current:?}, but /etc/hostname will change it to {after_boot:?} at the next boot"),
-        format!("run hostnamectl set-hostname {current}, or reboot first if {after_boot:?} is the correct name"),
+        format!(
+            "the host name is {current:?}, but /etc/hostname will change it to {after_boot:?} at the next boot"
+        ),
+        format!(
+            "run hostnamectl set-hostname {current}, or reboot first if {after_boot:?} is the correct name"
+        ),
     )
 }
 
@@ -41,10 +45,12 @@ pub(super) fn hosts_file_persists(context: &Context<'_>) -> anyhow::Result<Findi
     };
     if let Some(setting) = cloud_init::managed_hosts(&config) {
         let template = context.node.read("/etc/cloud/templates/hosts.debian.tmpl")?.unwrap_or_default();
-        let is_in_template = |node: &DesiredNode| template.split_whitespace().any(|field| field == node.address);
+        let is_in_template =
+            |node: &DesiredNode| template.split_whitespace().any(|field| field == node.address);
         let nodes = &context.requirements.nodes;
         // A template that contains all nodes is a valid alternative to disabling the setting.
-        let template_has_all_nodes = setting.value != "localhost" && !nodes.is_empty() && nodes.iter().all(is_in_template);
+        let template_has_all_nodes =
+            setting.value != "localhost" && !nodes.is_empty() && nodes.iter().all(is_in_template);
         if !template_has_all_nodes {
             return Finding::failed(
                 format!(
@@ -74,7 +80,9 @@ pub(super) fn address_current(context: &Context<'_>) -> anyhow::Result<Finding> 
     else {
         return Finding::skipped("the node is not in a cluster");
     };
-    let is_own_address = |address: &str| facts.addresses.iter().any(|own_address| addresses_equal(&own_address.address, address));
+    let is_own_address = |address: &str| {
+        facts.addresses.iter().any(|own_address| addresses_equal(&own_address.address, address))
+    };
     // A ring address that is a name is resolved by corosync and is not checked here.
     let is_missing = |address: &str| address.parse::<std::net::IpAddr>().is_ok() && !is_own_address(address);
     if let Some((link, address)) = entry.links.iter().find(|(_, address)| is_missing(address)) {
@@ -103,7 +111,8 @@ pub(super) fn address_current(context: &Context<'_>) -> anyhow::Result<Finding> 
     let certificate =
         context.node.read(&format!("/etc/pve/nodes/{}/pve-ssl.pem", facts.node))?.unwrap_or_default();
     let command = Cmd::new("openssl", ["x509", "-noout", "-checkip", current.as_str()], context.timeout);
-    match context.node.run(&command.stdin(SecretString::from(certificate)))?.stdout.contains("does NOT match") {
+    match context.node.run(&command.stdin(SecretString::from(certificate)))?.stdout.contains("does NOT match")
+    {
         false => Finding::passed(format!("the address {current} is used consistently")),
         true => Finding::warned(
             format!("the node's certificate does not include its address {current}"),
@@ -124,7 +133,9 @@ pub(super) fn local_directory_matches_name(context: &Context<'_>) -> anyhow::Res
     let target_name = link.file_name().map(|name| name.to_string_lossy().into_owned()).unwrap_or_default();
     if target_name != *own_name {
         return Finding::failed(
-            format!("/etc/pve/local points to the directory of {target_name:?}, but the node is named {own_name:?}"),
+            format!(
+                "/etc/pve/local points to the directory of {target_name:?}, but the node is named {own_name:?}"
+            ),
             hint,
         );
     }
@@ -165,7 +176,8 @@ pub(super) fn addresses_unique(context: &Context<'_>) -> anyhow::Result<Finding>
     if peers.is_empty() {
         return Finding::skipped("no facts are available from the other nodes");
     }
-    let mut own_addresses: Vec<String> = own_node.addresses().into_values().chain([own_node.address.clone()]).collect();
+    let mut own_addresses: Vec<String> =
+        own_node.addresses().into_values().chain([own_node.address.clone()]).collect();
     own_addresses.sort();
     own_addresses.dedup();
     let mut conflicts = Vec::new();
@@ -174,8 +186,13 @@ pub(super) fn addresses_unique(context: &Context<'_>) -> anyhow::Result<Finding>
             conflicts.push(format!("{} also has the host name {:?}", peer.name, facts.node));
         }
         for address in &own_addresses {
-            if let Some(peer_address) = facts.addresses.iter().find(|peer_address| addresses_equal(&peer_address.address, address)) {
-                conflicts.push(format!("{address} is also configured on {} of {}", peer_address.interface, peer.name));
+            if let Some(peer_address) =
+                facts.addresses.iter().find(|peer_address| addresses_equal(&peer_address.address, address))
+            {
+                conflicts.push(format!(
+                    "{address} is also configured on {} of {}",
+                    peer_address.interface, peer.name
+                ));
             }
         }
     }
@@ -196,7 +213,10 @@ pub(super) fn known_hosts_match(context: &Context<'_>) -> anyhow::Result<Finding
         let content = context.node.read_bytes(path)?.unwrap_or_default();
         let Some(repair) = known_hosts::repair(&content, &identities) else { continue };
         for conflict in repair.conflicts {
-            problems.push(format!("{path} contains a different {} key for {}", conflict.algorithm, conflict.node));
+            problems.push(format!(
+                "{path} contains a different {} key for {}",
+                conflict.algorithm, conflict.node
+            ));
         }
     }
     problems.dedup();

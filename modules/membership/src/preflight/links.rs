@@ -18,9 +18,18 @@ const MAX_INTERFACE_DEPTH: usize = 4;
 /// Returns this node's links whose addresses are configured locally, each with its address.
 fn local_links<'a>(context: &'a Context<'_>) -> Vec<(DesiredLink, &'a Address)> {
     let links = context.own_node().map(formats::inventory::DesiredNode::links).unwrap_or_default();
-    let own_address =
-        |link: &DesiredLink| context.facts.addresses.iter().find(|own_address| addresses_equal(&own_address.address, &link.address));
-    links.into_iter().filter_map(|link| Some((own_address(&link)?, link))).map(|(own_address, link)| (link, own_address)).collect()
+    let own_address = |link: &DesiredLink| {
+        context
+            .facts
+            .addresses
+            .iter()
+            .find(|own_address| addresses_equal(&own_address.address, &link.address))
+    };
+    links
+        .into_iter()
+        .filter_map(|link| Some((own_address(&link)?, link)))
+        .map(|(own_address, link)| (link, own_address))
+        .collect()
 }
 
 pub(super) fn link_interfaces(context: &Context<'_>) -> anyhow::Result<Finding> {
@@ -44,9 +53,13 @@ pub(super) fn link_interfaces(context: &Context<'_>) -> anyhow::Result<Finding> 
         return Finding::failed(problems.join(", "), hint);
     }
     for (index, (link, own_address)) in links.iter().enumerate() {
-        if let Some((other, _)) = links[..index].iter().find(|(_, other)| other.interface == own_address.interface) {
-            let finding =
-                format!("links {} and {} share interface {}", other.number, link.number, own_address.interface);
+        if let Some((other, _)) =
+            links[..index].iter().find(|(_, other)| other.interface == own_address.interface)
+        {
+            let finding = format!(
+                "links {} and {} share interface {}",
+                other.number, link.number, own_address.interface
+            );
             return Finding::warned(
                 finding,
                 "move one link to a separate interface and network, or omit the second link, because it would fail \
@@ -54,8 +67,10 @@ pub(super) fn link_interfaces(context: &Context<'_>) -> anyhow::Result<Finding> 
             );
         }
     }
-    let names: Vec<String> =
-        links.iter().map(|(link, own_address)| format!("link {} on {}", link.number, own_address.interface)).collect();
+    let names: Vec<String> = links
+        .iter()
+        .map(|(link, own_address)| format!("link {} on {}", link.number, own_address.interface))
+        .collect();
     Finding::passed(names.join(", "))
 }
 
@@ -70,13 +85,18 @@ pub(super) fn link_addresses(context: &Context<'_>) -> anyhow::Result<Finding> {
         for other in &context.facts.addresses {
             let is_same_address = addresses_equal(&other.address, &own_address.address);
             if is_same_address && other.interface != own_address.interface {
-                problems.push(format!("address {} of link {} is also configured on {}", own_address.address, link.number, other.interface));
+                problems.push(format!(
+                    "address {} of link {} is also configured on {}",
+                    own_address.address, link.number, other.interface
+                ));
             // An interface gets several IPv6 addresses automatically. A second link in the network is reported by
             // link-networks.
             } else if !is_same_address
                 && network.contains(&other.address)
                 && !other.address.contains(':')
-                && !links.iter().any(|(_, link_address)| addresses_equal(&link_address.address, &other.address))
+                && !links
+                    .iter()
+                    .any(|(_, link_address)| addresses_equal(&link_address.address, &other.address))
             {
                 problems.push(format!(
                     "address {} on {} is also in {network}, the network of link {}",
@@ -86,7 +106,10 @@ pub(super) fn link_addresses(context: &Context<'_>) -> anyhow::Result<Finding> {
         }
     }
     if problems.is_empty() {
-        return Finding::passed(format!("each of the {} links has exactly one address on this node", links.len()));
+        return Finding::passed(format!(
+            "each of the {} links has exactly one address on this node",
+            links.len()
+        ));
     }
     // See `get_migration_ip` in PVE/QemuServer/StateFile.pm.
     Finding::warned(
@@ -108,15 +131,20 @@ pub(super) fn link_networks(context: &Context<'_>) -> anyhow::Result<Finding> {
             if let Some(peer_address) =
                 peer.addresses().get(&link.number).filter(|peer_address| !network.contains(peer_address))
             {
-                problems.push(format!("link {} of {} has the address {peer_address}, which is outside {network}", link.number, peer.name));
+                problems.push(format!(
+                    "link {} of {} has the address {peer_address}, which is outside {network}",
+                    link.number, peer.name
+                ));
             }
         }
         let same_network = links
             .iter()
             .find(|(other, address)| other.number < link.number && network.contains(&address.address));
         if let Some((other, _)) = same_network {
-            problems
-                .push(format!("links {} and {} are in the same network {network}", other.number, link.number));
+            problems.push(format!(
+                "links {} and {} are in the same network {network}",
+                other.number, link.number
+            ));
         }
     }
     if problems.is_empty() {
@@ -133,11 +161,15 @@ pub(super) fn link_mtu(context: &Context<'_>) -> anyhow::Result<Finding> {
             let (Some(facts), Some(address)) = (peer.facts(), peer.addresses().remove(&link.number)) else {
                 continue;
             };
-            let peer_address = facts.addresses.iter().find(|candidate| addresses_equal(&candidate.address, &address));
+            let peer_address =
+                facts.addresses.iter().find(|candidate| addresses_equal(&candidate.address, &address));
             let Some(peer_mtu) = peer_address.and_then(|address| address.mtu) else { continue };
             count += 1;
             if peer_mtu != mtu {
-                problems.push(format!("link {} has MTU {mtu} on this node, but {peer_mtu} on {}", link.number, peer.name));
+                problems.push(format!(
+                    "link {} has MTU {mtu} on this node, but {peer_mtu} on {}",
+                    link.number, peer.name
+                ));
             }
         }
     }
@@ -189,7 +221,8 @@ fn underlying_bonds(context: &Context<'_>, name: &str, depth: usize) -> anyhow::
     }
     let mut lower_interfaces = context.node.list(&format!("{dir}/brif"))?;
     let entries = context.node.list(&dir)?;
-    lower_interfaces.extend(entries.iter().filter_map(|entry| entry.strip_prefix("lower_").map(str::to_owned)));
+    lower_interfaces
+        .extend(entries.iter().filter_map(|entry| entry.strip_prefix("lower_").map(str::to_owned)));
     lower_interfaces.sort();
     lower_interfaces.dedup();
     let mut bonds = Vec::new();
@@ -217,7 +250,8 @@ pub(super) fn corosync_ports_free(context: &Context<'_>) -> anyhow::Result<Findi
         let text = context.node.read(file)?.unwrap_or_default();
         // Each line starts with `sl local_address`. The address and port are in hexadecimal (proc_net(5)).
         let local_addresses = text.lines().skip(1).filter_map(|line| line.split_whitespace().nth(1));
-        let ports = local_addresses.filter_map(|address| u16::from_str_radix(address.rsplit(':').next()?, 16).ok());
+        let ports =
+            local_addresses.filter_map(|address| u16::from_str_radix(address.rsplit(':').next()?, 16).ok());
         used_ports.extend(ports.filter(|port| required_ports.contains(port)));
     }
     used_ports.sort();

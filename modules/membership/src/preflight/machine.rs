@@ -48,10 +48,14 @@ pub(super) fn disk_space(context: &Context<'_>) -> anyhow::Result<Finding> {
     let (mount_point, free_kib) = free.into_iter().min_by_key(|(_, free_kib)| *free_kib).unwrap_or(("/", 0));
     let finding = format!("{} MiB left on {mount_point}", free_kib >> 10);
     match free_kib {
-        0..MIN_SPACE_KIB => {
-            Finding::failed(finding, "free up disk space, because pmxcfs cannot write its database to a full disk")
-        }
-        MIN_SPACE_KIB..LOW_SPACE_KIB => Finding::warned(finding, "free up disk space soon. To find the largest directories, run du -xh / | sort -h | tail"),
+        0..MIN_SPACE_KIB => Finding::failed(
+            finding,
+            "free up disk space, because pmxcfs cannot write its database to a full disk",
+        ),
+        MIN_SPACE_KIB..LOW_SPACE_KIB => Finding::warned(
+            finding,
+            "free up disk space soon. To find the largest directories, run du -xh / | sort -h | tail",
+        ),
         _ => Finding::passed(finding),
     }
 }
@@ -71,7 +75,11 @@ pub(super) fn no_pending_upgrade(context: &Context<'_>) -> anyhow::Result<Findin
     };
     let sources = apt::sources(context.node)?;
     let suites = sources.iter().flat_map(|source| &source.suites);
-    let newer: Vec<&str> = suites.filter_map(|suite| release_index(suite)).filter(|index| *index > installed).map(release_name).collect();
+    let newer: Vec<&str> = suites
+        .filter_map(|suite| release_index(suite))
+        .filter(|index| *index > installed)
+        .map(release_name)
+        .collect();
     match newer.first() {
         None => Finding::passed(format!("the packages are from Debian {}", release_name(installed))),
         Some(newer) => Finding::warned(
@@ -107,7 +115,8 @@ pub(super) fn apt_usable(context: &Context<'_>) -> anyhow::Result<Finding> {
 
 pub(super) fn subscription(context: &Context<'_>) -> anyhow::Result<Finding> {
     let has_subscription = apt::has_subscription(context.node)?;
-    let uses_enterprise_repository = apt::sources(context.node)?.iter().any(|source| source.uses_host(apt::ENTERPRISE_HOST));
+    let uses_enterprise_repository =
+        apt::sources(context.node)?.iter().any(|source| source.uses_host(apt::ENTERPRISE_HOST));
     match (has_subscription, uses_enterprise_repository) {
         (true, _) => Finding::passed("the node has a subscription"),
         (false, true) => Finding::failed(
@@ -128,9 +137,15 @@ pub(super) fn repository_configured(context: &Context<'_>) -> anyhow::Result<Fin
         .filter(|address| address.contains("proxmox.com") && address.contains("/pve"))
         .collect();
     match pve_uris.first() {
-        Some(first) => Finding::passed(format!("{} repositories are enabled, and Proxmox VE packages come from {first}", sources.len())),
+        Some(first) => Finding::passed(format!(
+            "{} repositories are enabled, and Proxmox VE packages come from {first}",
+            sources.len()
+        )),
         None => Finding::failed(
-            format!("none of the {} repositories provides Proxmox VE, so it receives no updates", sources.len()),
+            format!(
+                "none of the {} repositories provides Proxmox VE, so it receives no updates",
+                sources.len()
+            ),
             "add the enterprise or the no-subscription repository, and use the same one on all nodes",
         ),
     }

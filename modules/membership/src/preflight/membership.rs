@@ -63,7 +63,9 @@ pub(super) fn ha_inactive(context: &Context<'_>) -> anyhow::Result<Finding> {
     let resources = ha.resources.join(", ");
     match (context.purpose, ha.active, ha.resources.is_empty()) {
         (Purpose::Join, _, false) => Finding::warned(
-            format!("HA is configured for {resources}, and joining replaces this with the cluster's HA configuration"),
+            format!(
+                "HA is configured for {resources}, and joining replaces this with the cluster's HA configuration"
+            ),
             "configure the HA resources again after the join",
         ),
         (Purpose::Join, ..) => Finding::passed("HA is not configured on this node"),
@@ -86,7 +88,11 @@ fn has_joining_nodes(context: &Context<'_>) -> bool {
                 || member.links.values().any(|address| address == name)
         })
     };
-    context.peers().map(|peer| &peer.name).chain(&context.requirements.unresolved_nodes).any(|name| !is_member(name.as_str()))
+    context
+        .peers()
+        .map(|peer| &peer.name)
+        .chain(&context.requirements.unresolved_nodes)
+        .any(|name| !is_member(name.as_str()))
 }
 
 pub(super) fn no_replication(context: &Context<'_>) -> anyhow::Result<Finding> {
@@ -96,7 +102,10 @@ pub(super) fn no_replication(context: &Context<'_>) -> anyhow::Result<Finding> {
     match (jobs.is_empty(), context.purpose) {
         (true, _) => Finding::passed("no replication jobs"),
         (false, Purpose::Join) => Finding::failed(
-            format!("the node has replication jobs ({}), and joining replaces them with the cluster's jobs", jobs.join(", ")),
+            format!(
+                "the node has replication jobs ({}), and joining replaces them with the cluster's jobs",
+                jobs.join(", ")
+            ),
             "create the jobs again after the join",
         ),
         (false, _) => Finding::passed(format!("{} replication jobs", jobs.len())),
@@ -118,9 +127,10 @@ pub(super) fn root_enabled(context: &Context<'_>) -> anyhow::Result<Finding> {
     match &context.facts.root_pam_problem {
         None => Finding::passed("root@pam is enabled"),
         Some(_) if !is_joining => Finding::skipped("no node is about to join"),
-        Some(problem) => {
-            Finding::failed(format!("{problem}, but the join method \"{method}\" logs in as this user"), ticket::ENABLE_ROOT)
-        }
+        Some(problem) => Finding::failed(
+            format!("{problem}, but the join method \"{method}\" logs in as this user"),
+            ticket::ENABLE_ROOT,
+        ),
     }
 }
 
@@ -139,13 +149,18 @@ pub(super) fn root_without_second_factor(context: &Context<'_>) -> anyhow::Resul
         return Finding::passed("root@pam has no second factor");
     }
     Finding::failed(
-        format!("root@pam has a second factor ({}), which the join method \"{method}\" cannot provide", factors.join(", ")),
+        format!(
+            "root@pam has a second factor ({}), which the join method \"{method}\" cannot provide",
+            factors.join(", ")
+        ),
         "use the join method \"brokered\" or \"ticket\", neither of which needs a password",
     )
 }
 
 pub(super) fn package_versions_match(context: &Context<'_>) -> anyhow::Result<Finding> {
-    let Some(own_versions) = &context.facts.version else { return Finding::skipped("Proxmox VE is not installed") };
+    let Some(own_versions) = &context.facts.version else {
+        return Finding::skipped("Proxmox VE is not installed");
+    };
     let (mut differing, mut count) = (Vec::new(), 0);
     for peer in context.peers() {
         let Some(peer_versions) = peer.facts().and_then(|facts| facts.version.as_ref()) else { continue };
@@ -159,7 +174,10 @@ pub(super) fn package_versions_match(context: &Context<'_>) -> anyhow::Result<Fi
             if let (Some(own_version), Some(peer_version)) = (own_version, peer_version)
                 && own_version != peer_version
             {
-                differing.push(format!("{package} is {own_version} on this node, but {peer_version} on {}", peer.name));
+                differing.push(format!(
+                    "{package} is {own_version} on this node, but {peer_version} on {}",
+                    peer.name
+                ));
             }
         }
     }

@@ -110,14 +110,19 @@ pub fn run(
     purpose: Purpose,
     timeout: Duration,
 ) -> anyhow::Result<Vec<Finding>> {
-    let selection = Selection { only: requirements.only.as_deref(), skip: &requirements.skip, ignore: &requirements.ignore };
+    let selection = Selection {
+        only: requirements.only.as_deref(),
+        skip: &requirements.skip,
+        ignore: &requirements.ignore,
+    };
     selection.ensure_known(CHECKS)?;
     let context = Context { node, facts, requirements, purpose, timeout };
     let mut findings = match node.is_sequential() {
         true => selection.run(CHECKS, &context),
         false => selection.run_in_parallel(CHECKS, &context),
     };
-    for finding in findings.iter_mut().filter(|finding| requirements.advisory.contains(&finding.id.as_str())) {
+    for finding in findings.iter_mut().filter(|finding| requirements.advisory.contains(&finding.id.as_str()))
+    {
         finding.severity = Severity::Warning;
     }
     Ok(findings)

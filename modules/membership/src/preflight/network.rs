@@ -30,21 +30,29 @@ pub(super) fn node_name_matches(context: &Context<'_>) -> anyhow::Result<Finding
     }
     let unresolved_nodes = &context.requirements.unresolved_nodes;
     match context.own_node() {
-        Some(_) if !unresolved_nodes.is_empty() && context.peers().next().is_none() && !unresolved_nodes.contains(node) => {
+        Some(_)
+            if !unresolved_nodes.is_empty()
+                && context.peers().next().is_none()
+                && !unresolved_nodes.contains(node) =>
+        {
             Finding::warned(
                 format!("node {node:?} is not one of {}", unresolved_nodes.join(", ")),
                 "a cluster identifies its nodes by host name, so pass the host names to pve_cluster_validate",
             )
         }
         Some(_) => Finding::passed(format!("{node:?}")),
-        None => Finding::failed(format!("node {node:?} is not one of the requested nodes"), "add it to the list of nodes"),
+        None => Finding::failed(
+            format!("node {node:?} is not one of the requested nodes"),
+            "add it to the list of nodes",
+        ),
     }
 }
 
 pub(super) fn own_name_resolves(context: &Context<'_>) -> anyhow::Result<Finding> {
     let (name, resolved) = (&context.facts.node, &context.facts.name_addresses);
     let address = context.own_node().map_or("ADDRESS", |own_node| own_node.address.as_str());
-    let hint = format!("add \"{address} {name}\" to /etc/hosts, and remove the name from the line for 127.0.1.1");
+    let hint =
+        format!("add \"{address} {name}\" to /etc/hosts, and remove the name from the line for 127.0.1.1");
     if resolved.is_empty() {
         return Finding::failed(format!("{name:?} does not resolve"), hint);
     }
@@ -69,8 +77,9 @@ pub(super) fn names_resolve(context: &Context<'_>) -> anyhow::Result<Finding> {
     if nodes.is_empty() {
         return Finding::skipped("no nodes were specified");
     }
-    let results =
-        context.node.parallel_map(nodes, NETWORK_CONCURRENCY, |node| resolution_problem(context, &node.name, &node.address));
+    let results = context.node.parallel_map(nodes, NETWORK_CONCURRENCY, |node| {
+        resolution_problem(context, &node.name, &node.address)
+    });
     let (mut problems, mut is_unreachable) = (Vec::new(), false);
     for result in results {
         let Some(ResolutionProblem { text, is_address_unresolved }) = result? else { continue };
@@ -91,7 +100,11 @@ struct ResolutionProblem {
     is_address_unresolved: bool,
 }
 
-fn resolution_problem(context: &Context<'_>, name: &str, address: &str) -> anyhow::Result<Option<ResolutionProblem>> {
+fn resolution_problem(
+    context: &Context<'_>,
+    name: &str,
+    address: &str,
+) -> anyhow::Result<Option<ResolutionProblem>> {
     let resolved = names::resolve(context.node, name, context.timeout)?;
     let expected = match address.parse::<IpAddr>() {
         Ok(_) => vec![address.to_owned()],
@@ -101,7 +114,10 @@ fn resolution_problem(context: &Context<'_>, name: &str, address: &str) -> anyho
         Some(format!("the address {address:?} of {name:?} does not resolve"))
     } else if resolved.is_empty() {
         Some(format!("{name:?} does not resolve"))
-    } else if resolved.iter().any(|resolved| expected.iter().any(|expected| addresses_equal(resolved, expected))) {
+    } else if resolved
+        .iter()
+        .any(|resolved| expected.iter().any(|expected| addresses_equal(resolved, expected)))
+    {
         None
     } else {
         Some(format!("{name:?} resolves to {} instead of {}", resolved.join(", "), expected.join(", ")))
@@ -165,7 +181,9 @@ pub(super) fn firewall_open(context: &Context<'_>) -> anyhow::Result<Finding> {
         }
         return match context.is_requested("firewall-open") {
             true => Finding::failed(format!("{unit} is not installed"), hint),
-            false => Finding::skipped(format!("{unit} is not installed, so the firewall is managed by other means")),
+            false => Finding::skipped(format!(
+                "{unit} is not installed, so the firewall is managed by other means"
+            )),
         };
     }
     if !state.is_active() || !state.is_enabled() {
@@ -173,7 +191,10 @@ pub(super) fn firewall_open(context: &Context<'_>) -> anyhow::Result<Finding> {
     }
     let command = Cmd::new("iptables", ["-w", "-C", "INPUT", "-j", "SDDC-PVE"], context.timeout);
     if !context.node.run(&command)?.is_success() {
-        return Finding::failed("chain INPUT does not jump to SDDC-PVE", format!("run systemctl restart {unit}"));
+        return Finding::failed(
+            "chain INPUT does not jump to SDDC-PVE",
+            format!("run systemctl restart {unit}"),
+        );
     }
     match firewall::is_open_to_all(context.node)? {
         false => Finding::passed("the firewall rules are active"),
@@ -198,14 +219,19 @@ pub(super) fn peer_ports_reachable(context: &Context<'_>) -> anyhow::Result<Find
         let Some(ip) = address else {
             anyhow::bail!("the address {:?} of {:?} does not resolve", peer.address, peer.name)
         };
-        targets
-            .extend(context.requirements.ports.iter().map(|port| (peer.name.as_str(), SocketAddr::new(ip, *port))));
+        targets.extend(
+            context.requirements.ports.iter().map(|port| (peer.name.as_str(), SocketAddr::new(ip, *port))),
+        );
     }
     // Nodes that are specified only by name are not resolved. The name may not resolve, or may not resolve to the
     // address that the join uses.
     let has_known_addresses = !targets.is_empty();
-    for (name, ip) in context.requirements.unresolved_nodes.iter().filter_map(|name| Some((name, name.parse().ok()?))) {
-        targets.extend(context.requirements.ports.iter().map(|port| (name.as_str(), SocketAddr::new(ip, *port))));
+    for (name, ip) in
+        context.requirements.unresolved_nodes.iter().filter_map(|name| Some((name, name.parse().ok()?)))
+    {
+        targets.extend(
+            context.requirements.ports.iter().map(|port| (name.as_str(), SocketAddr::new(ip, *port))),
+        );
     }
     if targets.is_empty() {
         return Finding::skipped("there are no other nodes or no ports to check");
@@ -220,9 +246,13 @@ pub(super) fn peer_ports_reachable(context: &Context<'_>) -> anyhow::Result<Find
         return Finding::passed(format!("{} connections succeeded", targets.len()));
     }
     let hint = match context.purpose {
-        Purpose::Member => "check that the node is online, that its service is running, and that the firewalls between the nodes \
-             allow the port",
-        _ => "start the service (ssh, pveproxy) on that node, or open the port in the firewalls between the nodes",
+        Purpose::Member => {
+            "check that the node is online, that its service is running, and that the firewalls between the nodes \
+             allow the port"
+        }
+        _ => {
+            "start the service (ssh, pveproxy) on that node, or open the port in the firewalls between the nodes"
+        }
     };
     if has_known_addresses {
         Finding::failed(failures.join("; "), hint)

@@ -16,7 +16,10 @@ pub(super) fn running_as_root(context: &Context<'_>) -> anyhow::Result<Finding> 
     // The line lists the real, effective, saved and file system user IDs (proc_pid_status(5)).
     match ids.and_then(|ids| ids.split_whitespace().nth(1)) {
         Some("0") => Finding::passed("runs as root"),
-        Some(uid) => Finding::failed(format!("runs as user ID {uid}"), "run the module as root, for example with become"),
+        Some(uid) => Finding::failed(
+            format!("runs as user ID {uid}"),
+            "run the module as root, for example with become",
+        ),
         None => anyhow::bail!("/proc/self/status does not contain a user ID"),
     }
 }
@@ -41,7 +44,10 @@ pub(super) fn pve_version_supported(context: &Context<'_>) -> anyhow::Result<Fin
         major if SUPPORTED_MAJORS.contains(&major) => Finding::passed(format!(
             "version {manager} has no known problems, but only version {TESTED_MAJOR_VERSION} is tested"
         )),
-        _ => Finding::failed(format!("version {manager} is not supported (supported versions: {range})"), "upgrade Proxmox VE"),
+        _ => Finding::failed(
+            format!("version {manager} is not supported (supported versions: {range})"),
+            "upgrade Proxmox VE",
+        ),
     }
 }
 
@@ -82,7 +88,8 @@ pub(super) fn files_current(context: &Context<'_>) -> anyhow::Result<Finding> {
 }
 
 pub(super) fn pmxcfs_running(context: &Context<'_>) -> anyhow::Result<Finding> {
-    let state = context.facts.services.get("pve-cluster").map_or("in an unknown state", |unit| unit.active.as_str());
+    let state =
+        context.facts.services.get("pve-cluster").map_or("in an unknown state", |unit| unit.active.as_str());
     if context.facts.pmxcfs.mounted {
         return Finding::passed("/etc/pve is mounted");
     }
@@ -106,7 +113,11 @@ pub(super) fn time_synchronised(context: &Context<'_>) -> anyhow::Result<Finding
             Finding::passed("chrony uses the node's own clock as the reference (local stratum)")
         }
         Some(sync) => Finding::passed(match sync.offset {
-            Some(offset) => format!("{} reports an offset of {:.3} ms from the reference", sync.source, offset.abs() * 1000.0),
+            Some(offset) => format!(
+                "{} reports an offset of {:.3} ms from the reference",
+                sync.source,
+                offset.abs() * 1000.0
+            ),
             None => format!("{} reports that the clock is synchronised", sync.source),
         }),
     }

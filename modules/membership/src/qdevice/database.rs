@@ -15,11 +15,17 @@ const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Returns the fingerprint of a CA certificate in PEM format.
 pub(super) fn fingerprint(pem: &str) -> anyhow::Result<String> {
-    certificate::fingerprint_of_pem(pem).context("option \"ca\" is not a valid certificate: pass the value that state=serving returned")
+    certificate::fingerprint_of_pem(pem)
+        .context("option \"ca\" is not a valid certificate: pass the value that state=serving returned")
 }
 
 /// Returns the `certutil` listing of a certificate, or an empty string if the database has no certificate of that name.
-pub(super) fn list_certificate(node: &Node, db: &str, name: &str, extra_args: &[&str]) -> anyhow::Result<String> {
+pub(super) fn list_certificate(
+    node: &Node,
+    db: &str,
+    name: &str,
+    extra_args: &[&str],
+) -> anyhow::Result<String> {
     if !node.exists(db) {
         return Ok(String::new());
     }

@@ -19,12 +19,12 @@ use formats::votequorum::votes;
 use host::paths::QDEVICE_PAUSED;
 use host::{Deadline, FileMode, Node, Progress};
 use observe::gather;
-use operation::cluster_lock::{ClusterLock, COROSYNC_CONF_LOCK};
+use operation::cluster_lock::{COROSYNC_CONF_LOCK, ClusterLock};
 use tools::quorumtool::{self, QuorumStatus};
 use tools::{names, services};
 
 use crate::admission::NODELIST_LOCK;
-pub use refusals::{REFUSALS, removal_refusals, setup_refusals, offline_nodes};
+pub use refusals::{REFUSALS, offline_nodes, removal_refusals, setup_refusals};
 
 /// The TCP port of QNetd (corosync-qnetd(8)).
 pub const PORT: u16 = 5403;
@@ -69,7 +69,10 @@ pub struct Facts {
 impl Facts {
     /// Returns whether no part of a quorum device is present on this member.
     pub fn is_absent(&self, node: &Node) -> bool {
-        self.conf.qdevice_votes() == 0 && !self.is_running() && !self.daemon.is_enabled() && !node.exists(CONFIG_DIR)
+        self.conf.qdevice_votes() == 0
+            && !self.is_running()
+            && !self.daemon.is_enabled()
+            && !node.exists(CONFIG_DIR)
     }
 
     fn is_running(&self) -> bool {
@@ -137,7 +140,10 @@ pub fn request_certificate(
     facts: &Facts,
     deadline: Deadline,
 ) -> anyhow::Result<String> {
-    let ca = request.ca.as_deref().context("option \"ca\" is required: pass the value that state=serving returned")?;
+    let ca = request
+        .ca
+        .as_deref()
+        .context("option \"ca\" is required: pass the value that state=serving returned")?;
     // Validate the CA certificate before anything is removed.
     database::fingerprint(ca)?;
     // A running daemon would keep using the certificate that it has already loaded.
@@ -183,7 +189,9 @@ pub fn set_up(
             let rollback_deadline = Deadline::after(node, Duration::from_secs(60));
             let rollback = match remove_and_restore(node, request, &removed_lines, rollback_deadline) {
                 Ok(lines) => format!("the change was rolled back: {}", lines.join(", ")),
-                Err(rollback_error) => format!("the rollback also failed: {rollback_error:#}: run this module with state=absent"),
+                Err(rollback_error) => {
+                    format!("the rollback also failed: {rollback_error:#}: run this module with state=absent")
+                }
             };
             bail!("{error:#}; {rollback}")
         }
@@ -207,7 +215,8 @@ fn start_daemon(node: &Node, facts: &Facts, deadline: Deadline) -> anyhow::Resul
 }
 
 const CONF_LOADED: &str = "corosync to load the new corosync.conf";
-const DEVICE_VOTING: &str = "the quorum device to vote (see \"corosync-quorumtool -s\" and \"journalctl -u corosync-qdevice\")";
+const DEVICE_VOTING: &str =
+    "the quorum device to vote (see \"corosync-quorumtool -s\" and \"journalctl -u corosync-qdevice\")";
 
 /// Waits until the local corosync counts votes according to the cluster's corosync.conf. With `DEVICE_VOTING`, also
 /// waits until this member casts the device's vote.
@@ -279,7 +288,8 @@ fn remove_and_restore(
         actions.push("certificates removed".to_owned());
     }
     let status = quorumtool::query(node, TOOL_TIMEOUT)?.unwrap_or_default();
-    let is_connected_peer = |(nodeid, flags): &&(u32, String)| *nodeid != status.nodeid && flags.starts_with("A,");
+    let is_connected_peer =
+        |(nodeid, flags): &&(u32, String)| *nodeid != status.nodeid && flags.starts_with("A,");
     match status.qdevices.iter().find(is_connected_peer) {
         Some((nodeid, _)) => {
             let nodes = facts.conf.nodes();
@@ -308,7 +318,10 @@ fn update_conf(
     restored_lines: &[String],
     deadline: Deadline,
 ) -> anyhow::Result<Option<Vec<String>>> {
-    let _locks = [ClusterLock::acquire(node, NODELIST_LOCK, deadline)?, ClusterLock::acquire(node, COROSYNC_CONF_LOCK, deadline)?];
+    let _locks = [
+        ClusterLock::acquire(node, NODELIST_LOCK, deadline)?,
+        ClusterLock::acquire(node, COROSYNC_CONF_LOCK, deadline)?,
+    ];
     let mut conf = shared_conf(node, request)?;
     let Some(removed_lines) = apply_request(&mut conf, request, restored_lines) else { return Ok(None) };
     super::reload::write_next_version(node, conf, &[])?;
@@ -319,7 +332,11 @@ fn update_conf(
 /// request has no host, removes the device and puts `restored_lines` back instead.
 ///
 /// Returns the removed lines, or `None` if there is nothing to change.
-fn apply_request(conf: &mut CorosyncConf, request: &Request, restored_lines: &[String]) -> Option<Vec<String>> {
+fn apply_request(
+    conf: &mut CorosyncConf,
+    request: &Request,
+    restored_lines: &[String],
+) -> Option<Vec<String>> {
     if request.host.is_empty() {
         let was_present = conf.remove_qdevice();
         conf.restore_quorum_options(restored_lines);
@@ -346,5 +363,8 @@ fn remove_dir(node: &Node) -> anyhow::Result<()> {
 /// Parses the IP address of the QNetd host. corosync-qdevice can resolve names, but a cluster must not depend on a name
 /// server.
 fn qnetd_address(request: &Request) -> anyhow::Result<IpAddr> {
-    request.host.parse().with_context(|| format!("option \"host\" is {:?}, which is not an IP address", request.host))
+    request
+        .host
+        .parse()
+        .with_context(|| format!("option \"host\" is {:?}, which is not an IP address", request.host))
 }

@@ -70,7 +70,8 @@ pub fn serve(
         result.actions.push(format!("certificate signed for {name}"));
         if !is_check {
             let request = request.as_str().unwrap_or_default();
-            let signed = sign(node, cluster, request).with_context(|| format!("cannot sign the certificate request of {name}"))?;
+            let signed = sign(node, cluster, request)
+                .with_context(|| format!("cannot sign the certificate request of {name}"))?;
             result.certificates.insert(name.clone(), signed.into());
         }
     }

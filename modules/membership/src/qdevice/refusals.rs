@@ -12,7 +12,7 @@ use formats::votequorum::{Options, votes};
 use host::Node;
 use tools::lrm::DISARM_HINT;
 
-use super::{Facts, PORT, Request, UNIT, qnetd_address, is_useful};
+use super::{Facts, PORT, Request, UNIT, is_useful, qnetd_address};
 
 /// Describes each check that can prevent adding or removing a quorum device, for the documentation.
 pub const REFUSALS: &[Check] = &[
@@ -142,7 +142,8 @@ pub fn setup_refusals(node: &Node, facts: &Facts, request: &Request) -> anyhow::
         "the cluster has no quorum: bring its nodes online first".to_owned(),
     );
     let address = qnetd_address(request)?;
-    let has_host_address = |node: &ConfNode| node.links.values().any(|link_address| addresses_equal(link_address, host));
+    let has_host_address =
+        |node: &ConfNode| node.links.values().any(|link_address| addresses_equal(link_address, host));
     refuse_if(
         nodes.iter().any(has_host_address),
         "host-is-member",

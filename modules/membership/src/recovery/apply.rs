@@ -8,7 +8,7 @@ use formats::corosync_conf::{CorosyncConf, LOCAL_CONF, SHARED_CONF};
 use formats::finding::{Action, Finding};
 use host::{Deadline, FileMode, Node, Progress};
 use operation::PreviousOperation;
-use operation::cluster_lock::{ClusterLock, COROSYNC_CONF_LOCK};
+use operation::cluster_lock::{COROSYNC_CONF_LOCK, ClusterLock};
 use tools::services::{self, MEMBER_UNITS};
 use tools::{names, quorumtool};
 
@@ -54,19 +54,28 @@ pub fn apply(
 
 fn recover_operation(node: &Node, deadline: Deadline) -> anyhow::Result<String> {
     Ok(match operation::recover_previous(node, "", "", deadline.remaining(node), false)? {
-        PreviousOperation::Finished(_, text) | PreviousOperation::Recovered(text) | PreviousOperation::Unfinished(text) => text,
-        PreviousOperation::Clear | PreviousOperation::Attached(_) => "the operation has finished in the meantime".to_owned(),
+        PreviousOperation::Finished(_, text)
+        | PreviousOperation::Recovered(text)
+        | PreviousOperation::Unfinished(text) => text,
+        PreviousOperation::Clear | PreviousOperation::Attached(_) => {
+            "the operation has finished in the meantime".to_owned()
+        }
     })
 }
 
 /// Replaces the local corosync.conf with `newest_conf` and restarts corosync.
 ///
 /// corosync is stopped first, so an interruption at any point leaves it stopped, with either the old or the new file.
-pub(super) fn replace_local_conf(node: &Node, newest_conf: &str, deadline: Deadline) -> anyhow::Result<String> {
+pub(super) fn replace_local_conf(
+    node: &Node,
+    newest_conf: &str,
+    deadline: Deadline,
+) -> anyhow::Result<String> {
     let own_name = names::own_name(node)?;
     let conf = CorosyncConf::parse(newest_conf)?;
     let is_in_nodelist = conf.node(&own_name).is_some();
-    let local_conf = node.read(LOCAL_CONF)?.and_then(|text| CorosyncConf::parse(&text).ok()).unwrap_or_default();
+    let local_conf =
+        node.read(LOCAL_CONF)?.and_then(|text| CorosyncConf::parse(&text).ok()).unwrap_or_default();
     ensure!(
         is_in_nodelist
             && local_conf.cluster_name() == conf.cluster_name()

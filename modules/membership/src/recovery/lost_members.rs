@@ -13,7 +13,7 @@ use formats::inventory::DesiredNode;
 use host::{Deadline, Node, Progress};
 use tools::{quorumtool, services};
 
-use super::apply::{replace_local_conf, is_quorate, write_shared_conf};
+use super::apply::{is_quorate, replace_local_conf, write_shared_conf};
 use crate::leave::removal;
 use crate::{qdevice, reload};
 
@@ -34,11 +34,18 @@ pub struct Plan {
 /// Gathers this node's facts after giving corosync time to notice members that were lost only a moment ago.
 pub fn gather_stable_facts(node: &Node, lost_names: &[String]) -> anyhow::Result<NodeFacts> {
     let deadline = Deadline::after(node, NEW_RING_TIMEOUT);
-    deadline.wait(node, "corosync to notice that the lost members are offline", Duration::from_secs(1), || {
-        let own_facts = observe::gather::gather(node, TOOL_TIMEOUT);
-        let is_done = lost_names.contains(&own_facts.node) || still_online(&own_facts, lost_names).next().is_none() || deadline.is_expired(node);
-        Ok(if is_done { Progress::Done(own_facts) } else { Progress::Pending(String::new()) })
-    })
+    deadline.wait(
+        node,
+        "corosync to notice that the lost members are offline",
+        Duration::from_secs(1),
+        || {
+            let own_facts = observe::gather::gather(node, TOOL_TIMEOUT);
+            let is_done = lost_names.contains(&own_facts.node)
+                || still_online(&own_facts, lost_names).next().is_none()
+                || deadline.is_expired(node);
+            Ok(if is_done { Progress::Done(own_facts) } else { Progress::Pending(String::new()) })
+        },
+    )
 }
 
 fn still_online<'a>(own_facts: &'a NodeFacts, lost_names: &'a [String]) -> impl Iterator<Item = &'a String> {
@@ -75,8 +82,10 @@ pub fn plan(
     }
     let mut problems = Vec::new();
     for facts in reachable_facts().filter(|facts| to_remove.contains(&facts.node)) {
-        problems
-            .push(format!("{} is reachable, so it is not lost: run sddc.pve.recover to diagnose it", facts.node));
+        problems.push(format!(
+            "{} is reachable, so it is not lost: run sddc.pve.recover to diagnose it",
+            facts.node
+        ));
     }
     for member in before.nodes().iter().filter(|member| !lost_names.contains(&member.name)) {
         if !survivors.iter().any(|(facts, _)| facts.node == member.name) {
@@ -86,15 +95,20 @@ pub fn plan(
             ));
         }
     }
-    problems.extend(still_online(own_facts, &to_remove).map(|name| format!("corosync on {} reports {name} as online", own_facts.node)));
+    problems.extend(
+        still_online(own_facts, &to_remove)
+            .map(|name| format!("corosync on {} reports {name} as online", own_facts.node)),
+    );
     // If fewer votes are expected than configured, the quorum is the result of an earlier, interrupted run.
     let has_quorum = own_facts
         .quorum
         .as_ref()
         .is_some_and(|quorum| quorum.quorate && quorum.expected_votes >= before.expected_votes());
     if problems.is_empty() && has_quorum {
-        problems
-            .push(format!("the cluster has quorum: run sddc.pve.remove -e pve_remove={} instead", to_remove.join(",")));
+        problems.push(format!(
+            "the cluster has quorum: run sddc.pve.remove -e pve_remove={} instead",
+            to_remove.join(",")
+        ));
     }
     let mut after = before.clone();
     remove_members(&mut after, &to_remove);
@@ -125,11 +139,15 @@ impl Plan {
         let mut messages = Vec::new();
         for member in self.before.nodes().into_iter().filter(|member| self.after.node(&member.name).is_none())
         {
-            let inventory_addresses = nodes.iter().filter(|entry| entry.name == member.name).map(|entry| entry.address.clone());
-            let addresses = std::collections::BTreeSet::from_iter(member.links.into_values().chain(inventory_addresses));
+            let inventory_addresses =
+                nodes.iter().filter(|entry| entry.name == member.name).map(|entry| entry.address.clone());
+            let addresses =
+                std::collections::BTreeSet::from_iter(member.links.into_values().chain(inventory_addresses));
             let endpoints = removal::responding_addresses(node, &Vec::from_iter(addresses));
             messages.extend(
-                endpoints.first().map(|endpoint| format!("{} still responds at {endpoint}: power it off", member.name)),
+                endpoints
+                    .first()
+                    .map(|endpoint| format!("{} still responds at {endpoint}: power it off", member.name)),
             );
         }
         messages

@@ -23,7 +23,8 @@ pub(super) fn check_duplicate_ids(
         let facts = all_facts.iter().find(|facts| facts.node == conf_node.name);
         facts.map_or(0, |facts| 2 * u8::from(facts.quorum.is_some()) + u8::from(facts.fingerprint.is_some()))
     };
-    let owner_of = |id: u32| conf.nodes.iter().rev().filter(|conf_node| conf_node.nodeid == id).max_by_key(rank);
+    let owner_of =
+        |id: u32| conf.nodes.iter().rev().filter(|conf_node| conf_node.nodeid == id).max_by_key(rank);
     let conflicts: Vec<(&str, &str)> = conf
         .nodes
         .iter()
@@ -32,11 +33,18 @@ pub(super) fn check_duplicate_ids(
         .collect();
     let is_quorate = reference.state == ClusterState::Member;
     let duplicate_nodes: Vec<&str> = conflicts.iter().map(|(name, _)| *name).collect();
-    let repaired = if is_quorate || duplicate_nodes.is_empty() { None } else { conf_without(&duplicate_nodes, conf, all_facts) };
+    let repaired = if is_quorate || duplicate_nodes.is_empty() {
+        None
+    } else {
+        conf_without(&duplicate_nodes, conf, all_facts)
+    };
     if let Some(repaired) = &repaired {
         diagnosis.newest_conf = Some(repaired.render());
         for member in repaired.nodes() {
-            let finding = format!("corosync.conf lists {} with the node ID of another node", duplicate_nodes.join(", "));
+            let finding = format!(
+                "corosync.conf lists {} with the node ID of another node",
+                duplicate_nodes.join(", ")
+            );
             let remedy = "run sddc.pve.recover -e pve_recover=apply";
             diagnosis.add(Action::SyncConfig, DUPLICATE_NODEID, &member.name, finding, remedy);
         }
@@ -53,7 +61,8 @@ pub(super) fn check_duplicate_ids(
                  /etc/pve/corosync.conf; then {rejoin}"
             ),
         };
-        let finding = format!("the node has the same node ID as {owner}, so corosync cannot start on either of them");
+        let finding =
+            format!("the node has the same node ID as {owner}, so corosync cannot start on either of them");
         diagnosis.add(Action::Manual, DUPLICATE_NODEID, name, finding, remedy);
     }
 }
@@ -61,7 +70,11 @@ pub(super) fn check_duplicate_ids(
 /// Returns the next configuration without `duplicate_nodes`, if removing them is safe. That requires that every
 /// configured node has responded, that the nodes to remove never became members, and that all other nodes have the same
 /// file and would not be fenced when corosync restarts.
-fn conf_without(duplicate_nodes: &[&str], conf: &ClusterConfig, all_facts: &[&NodeFacts]) -> Option<CorosyncConf> {
+fn conf_without(
+    duplicate_nodes: &[&str],
+    conf: &ClusterConfig,
+    all_facts: &[&NodeFacts],
+) -> Option<CorosyncConf> {
     let mut repaired = CorosyncConf::parse(&conf.text).ok()?;
     for conf_node in &conf.nodes {
         let facts = all_facts.iter().find(|facts| facts.node == conf_node.name)?;
@@ -69,7 +82,8 @@ fn conf_without(duplicate_nodes: &[&str], conf: &ClusterConfig, all_facts: &[&No
             repaired.remove_node(&conf_node.name);
             facts.quorum.is_none() && facts.fingerprint.is_none() && facts.guests.is_empty()
         } else {
-            facts.fingerprint.is_some() && facts.cluster.as_ref().is_some_and(|node_conf| node_conf.text == conf.text)
+            facts.fingerprint.is_some()
+                && facts.cluster.as_ref().is_some_and(|node_conf| node_conf.text == conf.text)
         };
         if !is_safe || facts.ha.active || facts.operation.is_some() {
             return None;
@@ -92,10 +106,9 @@ pub(super) fn report_no_quorum(
     partitions.dedup();
     // The other nodes should be reconnected to the largest partition. A tie goes to the partition with the
     // authoritative configuration.
-    let reference = members
-        .iter()
-        .map(|(facts, _)| *facts)
-        .fold(reference, |best, facts| if online_ids(facts).len() > online_ids(best).len() { facts } else { best });
+    let reference = members.iter().map(|(facts, _)| *facts).fold(reference, |best, facts| {
+        if online_ids(facts).len() > online_ids(best).len() { facts } else { best }
+    });
     let reference_online = online_ids(reference);
     if reference_online.is_empty() {
         let finding = "corosync is not running on any reachable member";
@@ -125,7 +138,8 @@ pub(super) fn check_authkey(
     conf: &ClusterConfig,
     key_source: Option<&NodeFacts>,
 ) -> bool {
-    let Some(key_source) = key_source.filter(|key_source| key_source.authkey_bytes != facts.authkey_bytes) else {
+    let Some(key_source) = key_source.filter(|key_source| key_source.authkey_bytes != facts.authkey_bytes)
+    else {
         return false;
     };
     let is_member = facts.cluster.as_ref().is_some_and(|node_conf| node_conf.name == conf.name);
@@ -169,7 +183,8 @@ pub(super) fn check_configured_node(
         }
         let is_configured =
             facts.leftovers.iter().any(|leftover| ["corosync-conf", "authkey"].contains(&&*leftover.id));
-        let was_member = conf.nodes.iter().any(|conf_node| conf_node.name == name && conf_node.has_certificate);
+        let was_member =
+            conf.nodes.iter().any(|conf_node| conf_node.name == name && conf_node.has_certificate);
         let (action, remedy) = match is_active("corosync") {
             false if is_configured => (
                 Action::Manual,
@@ -178,10 +193,13 @@ pub(super) fn check_configured_node(
                      problem remains, run sddc.pve.rejoin -e pve_rejoin={name}"
                 ),
             ),
-            true => (Action::Manual, "corosync is running on the node: stop it, then run this again".to_owned()),
-            false if was_member && facts.leftovers.is_empty() => {
-                (Action::Manual, format!("the node was a member before: run sddc.pve.reinstate -e pve_reinstate={name}"))
+            true => {
+                (Action::Manual, "corosync is running on the node: stop it, then run this again".to_owned())
             }
+            false if was_member && facts.leftovers.is_empty() => (
+                Action::Manual,
+                format!("the node was a member before: run sddc.pve.reinstate -e pve_reinstate={name}"),
+            ),
             false => (
                 Action::Withdraw,
                 format!(
@@ -190,8 +208,7 @@ pub(super) fn check_configured_node(
                 ),
             ),
         };
-        let finding =
-            "the node is in the cluster's corosync.conf but is not a member, because of an unfinished join or a \
+        let finding = "the node is in the cluster's corosync.conf but is not a member, because of an unfinished join or a \
              reinstallation";
         diagnosis.add(action, "half-member", name, finding, remedy);
         return;
@@ -240,8 +257,9 @@ pub(super) fn check_configured_node(
         return;
     }
     // With a duplicate node ID, corosync does not start on any node.
-    let can_start =
-        |unit: &&str| *unit != "corosync" || !diagnosis.diagnoses.iter().any(|existing| existing.id == DUPLICATE_NODEID);
+    let can_start = |unit: &&str| {
+        *unit != "corosync" || !diagnosis.diagnoses.iter().any(|existing| existing.id == DUPLICATE_NODEID)
+    };
     let stopped: Vec<&str> =
         MEMBER_UNITS.into_iter().filter(|unit| !is_active(unit)).filter(can_start).collect();
     let start_problem = pmxcfs_down::start_problem(facts)
@@ -256,7 +274,13 @@ pub(super) fn check_configured_node(
         if facts.services.get("pve-cluster").is_some_and(|service| service.active == "failed") {
             remedy = format!("{remedy}; {}", pmxcfs_down::DATABASE_REMEDY);
         }
-        diagnosis.add(Action::Start, "service-down", name, format!("services not running: {stopped}"), remedy);
+        diagnosis.add(
+            Action::Start,
+            "service-down",
+            name,
+            format!("services not running: {stopped}"),
+            remedy,
+        );
     } else if !is_online && is_active("corosync") {
         let down_links = facts.links.iter().filter(|link| link.peers.iter().any(|peer| !peer.connected));
         let down_links: Vec<&str> = down_links.map(|link| link.address.as_str()).collect();

@@ -20,7 +20,7 @@ use observe::membership_state::MembershipState;
 use crate::pmxcfs_down;
 pub use apply::apply;
 pub use diagnoses::DIAGNOSES;
-use members::{check_duplicate_ids, check_configured_node, check_authkey, report_no_quorum};
+use members::{check_authkey, check_configured_node, check_duplicate_ids, report_no_quorum};
 
 /// The ID of the diagnosis for two nodes with the same node ID.
 const DUPLICATE_NODEID: &str = "duplicate-nodeid";
@@ -157,7 +157,8 @@ fn find_problems(cluster: &str, nodes: &[DesiredNode]) -> Diagnosis {
     let reference_online = online_ids(reference);
     if has_quorum {
         // Facts gathered at different moments may disagree about a member, but two partitions have no member in common.
-        let is_disjoint = |facts: &NodeFacts| !online_ids(facts).iter().any(|id| reference_online.contains(id));
+        let is_disjoint =
+            |facts: &NodeFacts| !online_ids(facts).iter().any(|id| reference_online.contains(id));
         let other = members.iter().find(|(facts, _)| is_quorate(facts) && is_disjoint(facts));
         if let Some((other, _)) = other {
             diagnosis.add(
@@ -182,7 +183,10 @@ fn find_problems(cluster: &str, nodes: &[DesiredNode]) -> Diagnosis {
             "unknown-node",
             &conf_node.name,
             "the node is in corosync.conf, but is offline and not in the inventory",
-            format!("bring the node online and add it to the inventory; {}", lost_node_remedy(&conf_node.name)),
+            format!(
+                "bring the node online and add it to the inventory; {}",
+                lost_node_remedy(&conf_node.name)
+            ),
         );
     }
     for (conf_node, loaded) in conf.outdated_nodes() {
@@ -190,7 +194,10 @@ fn find_problems(cluster: &str, nodes: &[DesiredNode]) -> Diagnosis {
             Action::Reload,
             "not-reloaded",
             &conf_node.name,
-            format!("corosync is running with config version {loaded}, but corosync.conf has version {}", conf.config_version),
+            format!(
+                "corosync is running with config version {loaded}, but corosync.conf has version {}",
+                conf.config_version
+            ),
             "run \"corosync-cfgtool -R\" on any member",
         );
     }
@@ -198,7 +205,13 @@ fn find_problems(cluster: &str, nodes: &[DesiredNode]) -> Diagnosis {
         match conf.nodes.iter().find(|conf_node| conf_node.name == facts.node) {
             Some(_) if check_authkey(&mut diagnosis, facts, conf, key_source) => {}
             Some(conf_node) => {
-                check_configured_node(&mut diagnosis, facts, conf, reference_online.contains(&conf_node.nodeid), is_certain);
+                check_configured_node(
+                    &mut diagnosis,
+                    facts,
+                    conf,
+                    reference_online.contains(&conf_node.nodeid),
+                    is_certain,
+                );
                 check_announced_address(&mut diagnosis, facts);
             }
             None if facts.entry_under_former_name().is_some() => report_renamed(&mut diagnosis, facts),
@@ -221,7 +234,8 @@ fn find_problems(cluster: &str, nodes: &[DesiredNode]) -> Diagnosis {
 
 /// Reports a member that was renamed after it joined. Its guests are still stored under its previous name.
 fn report_renamed(diagnosis: &mut Diagnosis, facts: &NodeFacts) {
-    let (name, former) = (&facts.node, facts.entry_under_former_name().map_or("", |conf_node| conf_node.name.as_str()));
+    let (name, former) =
+        (&facts.node, facts.entry_under_former_name().map_or("", |conf_node| conf_node.name.as_str()));
     diagnosis.add(
         Action::Manual,
         "renamed",
@@ -237,10 +251,13 @@ fn report_renamed(diagnosis: &mut Diagnosis, facts: &NodeFacts) {
 
 /// Reports a node for which pmxcfs announces an address that the node no longer has.
 fn check_announced_address(diagnosis: &mut Diagnosis, facts: &NodeFacts) {
-    let is_own = |address: &String| facts.addresses.iter().any(|local| addresses_equal(&local.address, address));
+    let is_own =
+        |address: &String| facts.addresses.iter().any(|local| addresses_equal(&local.address, address));
     // Skip this if the node has already been reported for a link address that it does not have.
-    let is_reported =
-        diagnosis.diagnoses.iter().any(|existing| existing.node == facts.node && existing.id == "address-not-local");
+    let is_reported = diagnosis
+        .diagnoses
+        .iter()
+        .any(|existing| existing.node == facts.node && existing.id == "address-not-local");
     let announced = facts.pmxcfs.address.as_ref().filter(|announced| !is_reported && !is_own(announced));
     let Some(announced) = announced else { return };
     let (action, remedy) = match facts.name_addresses.first().is_some_and(is_own) {
@@ -291,7 +308,10 @@ fn check_node(diagnosis: &mut Diagnosis, cluster: &str, facts: &NodeFacts, all_f
                 "run sddc.pve.site -e pve_ha_disarm=true, because rolling the operation back would cost a member its \
                  quorum, and that member would fence itself while HA is armed",
             ),
-            false => (Action::RecoverOperation, "if the operation's process is no longer running, resume it or roll it back from its journal"),
+            false => (
+                Action::RecoverOperation,
+                "if the operation's process is no longer running, resume it or roll it back from its journal",
+            ),
         };
         diagnosis.add(
             action,
@@ -350,7 +370,10 @@ fn check_node(diagnosis: &mut Diagnosis, cluster: &str, facts: &NodeFacts, all_f
             // Guests are dealt with first, so that they are not deleted along with the leftovers.
             let (finding, remedy) = match leftover.id == FORMER_NAME {
                 true => (
-                    format!("the node is not in a cluster, but has leftovers in {}: {}", leftover.path, leftover.detail),
+                    format!(
+                        "the node is not in a cluster, but has leftovers in {}: {}",
+                        leftover.path, leftover.detail
+                    ),
                     format!("move the guests on {name} with the command shown, then run this again"),
                 ),
                 false => (

@@ -38,7 +38,11 @@ fn standalone(name: &str) -> NodeFacts {
 
 fn problems(facts: Vec<NodeFacts>, unreachable: &[&str]) -> Vec<(&'static str, String, Action)> {
     let diagnosis = diagnose_facts(facts, unreachable);
-    diagnosis.diagnoses.into_iter().map(|finding| (&*finding.id.leak(), finding.node, finding.action)).collect()
+    diagnosis
+        .diagnoses
+        .into_iter()
+        .map(|finding| (&*finding.id.leak(), finding.node, finding.action))
+        .collect()
 }
 
 fn diagnose_facts(facts: Vec<NodeFacts>, unreachable: &[&str]) -> Diagnosis {
@@ -47,7 +51,8 @@ fn diagnose_facts(facts: Vec<NodeFacts>, unreachable: &[&str]) -> Diagnosis {
         info: Some(Box::new(facts)),
         ..DesiredNode::default()
     });
-    let unreachable = unreachable.iter().map(|name| DesiredNode { name: (*name).to_owned(), ..DesiredNode::default() });
+    let unreachable =
+        unreachable.iter().map(|name| DesiredNode { name: (*name).to_owned(), ..DesiredNode::default() });
     diagnose("oracle", &reachable.chain(unreachable).collect::<Vec<_>>())
 }
 
@@ -84,15 +89,22 @@ fn offline_removed_and_reinstalled_nodes_are_diagnosed() {
     first.ha.active = true;
     let operation = UnfinishedOperation { kind: "join".to_owned(), ..UnfinishedOperation::default() };
     let joining = NodeFacts { operation: Some(operation), ..standalone("pve3") };
-    assert_eq!(problems(vec![first, joining], &[]), [problem("unfinished-operation", "pve3", Action::Manual)]);
+    assert_eq!(
+        problems(vec![first, joining], &[]),
+        [problem("unfinished-operation", "pve3", Action::Manual)]
+    );
     let mut configured = survivors();
     let starting = Fake::standalone("pve3", "10.88.0.13");
     starting.write("/etc/corosync/authkey", "key");
     configured.push(gather(&starting.node(), std::time::Duration::from_secs(1)));
     let configured_problems = problems(configured, &[]);
-    assert!(configured_problems.contains(&problem("half-member", "pve3", Action::Manual)), "{configured_problems:?}");
+    assert!(
+        configured_problems.contains(&problem("half-member", "pve3", Action::Manual)),
+        "{configured_problems:?}"
+    );
     let newer = conf(11, &online_names);
-    let mut removed: Vec<NodeFacts> = online_names.iter().map(|name| member(name, &newer, &online_names)).collect();
+    let mut removed: Vec<NodeFacts> =
+        online_names.iter().map(|name| member(name, &newer, &online_names)).collect();
     removed.push(member("pve3", &text, &[]));
     assert_eq!(problems(removed, &[]), [problem("removed", "pve3", Action::Manual)]);
 }
@@ -102,7 +114,8 @@ fn offline_removed_and_reinstalled_nodes_are_diagnosed() {
 fn stuck_join_with_an_outdated_configuration_gets_the_current_one() {
     let (newest, older) = (conf(4, &["pve1", "pve2", "pve3", "pve4"]), conf(3, &["pve1", "pve2", "pve4"]));
     let online_names = ["pve1", "pve2", "pve3"];
-    let mut facts: Vec<NodeFacts> = online_names.iter().map(|name| member(name, &newest, &online_names)).collect();
+    let mut facts: Vec<NodeFacts> =
+        online_names.iter().map(|name| member(name, &newest, &online_names)).collect();
     let mut stuck = member("pve4", &older, &[]);
     facts.push(stuck.clone());
     let diagnosis = diagnose_facts(facts.clone(), &[]);
@@ -167,7 +180,8 @@ fn broken_states_that_proxmox_ve_allows_are_diagnosed() {
     let text = golden::file_in(THREE_NODE_CONF);
     let all_names = ["pve1", "pve2", "pve3"];
     let with_first_changed = |change: &dyn Fn(&mut NodeFacts)| {
-        let mut facts: Vec<NodeFacts> = all_names.iter().map(|name| member(name, &text, &all_names)).collect();
+        let mut facts: Vec<NodeFacts> =
+            all_names.iter().map(|name| member(name, &text, &all_names)).collect();
         change(&mut facts[0]);
         problems(facts, &[])
     };
@@ -179,10 +193,12 @@ fn broken_states_that_proxmox_ve_allows_are_diagnosed() {
         facts.cluster_problem = Some("cannot read \"/etc/pve/corosync.conf\": line 1".into());
     });
     assert_eq!(unparsable, [problem("broken-configuration", "pve1", Action::Manual)]);
-    let down = with_first_changed(&|facts| facts.services.get_mut("pveproxy").unwrap().active = "failed".into());
+    let down =
+        with_first_changed(&|facts| facts.services.get_mut("pveproxy").unwrap().active = "failed".into());
     assert_eq!(down, [problem("service-down", "pve1", Action::Start)]);
-    let unfinished =
-        with_first_changed(&|facts| facts.operation = Some(UnfinishedOperation { kind: "admit".into(), ..Default::default() }));
+    let unfinished = with_first_changed(&|facts| {
+        facts.operation = Some(UnfinishedOperation { kind: "admit".into(), ..Default::default() })
+    });
     assert_eq!(unfinished, [problem("unfinished-operation", "pve1", Action::RecoverOperation)]);
     let foreign = with_first_changed(&|facts| facts.cluster.as_mut().unwrap().name = "prod".into());
     assert!(foreign.contains(&problem("other-cluster", "pve1", Action::Manual)), "{foreign:?}");
@@ -212,7 +228,8 @@ fn remedy_for_a_lost_corosync_key_copies_it_from_another_member() {
     );
     // corosync is running, but with a different key.
     let (text, online_names) = (golden::file_in(THREE_NODE_CONF), ["pve1", "pve2"]);
-    let mut facts: Vec<NodeFacts> = online_names.iter().map(|name| member(name, &text, &online_names)).collect();
+    let mut facts: Vec<NodeFacts> =
+        online_names.iter().map(|name| member(name, &text, &online_names)).collect();
     facts.push(NodeFacts { authkey_bytes: Some(128), ..member("pve3", &text, &[]) });
     let diagnosis = diagnose_facts(facts, &[]);
     let finding = "/etc/corosync/authkey has 128 bytes, but the key on pve2 has 256: corosync only accepts members with the \
@@ -250,7 +267,10 @@ fn renamed_member_is_not_diagnosed_as_removed() {
         (finding.id.as_str(), finding.node.as_str(), finding.action),
         ("renamed", "pve-999", Action::Manual)
     );
-    assert!(finding.finding.contains("knows it as pve3") && !finding.hint.contains("sddc.pve.remove"), "{finding:?}");
+    assert!(
+        finding.finding.contains("knows it as pve3") && !finding.hint.contains("sddc.pve.remove"),
+        "{finding:?}"
+    );
 }
 
 #[test]
@@ -299,7 +319,9 @@ fn joiner_with_a_duplicate_node_id_is_distinguished_from_the_original_owner() {
         let ids: Vec<(&str, &str)> =
             diagnosis.diagnoses.iter().map(|finding| (finding.id.as_str(), finding.node.as_str())).collect();
         assert_eq!(ids, [("duplicate-nodeid", joiner)]);
-        assert!(diagnosis.diagnoses[0].hint.starts_with(&format!("run sddc.pve.rejoin -e pve_rejoin={joiner}")));
+        assert!(
+            diagnosis.diagnoses[0].hint.starts_with(&format!("run sddc.pve.rejoin -e pve_rejoin={joiner}"))
+        );
         // The original owner's corosync was restarted and has also failed.
         let mut down = owner_facts;
         (down.quorum, down.state) = (None, ClusterState::NoQuorum);
@@ -335,7 +357,8 @@ fn duplicate_node_id_is_repaired_only_when_the_facts_are_unambiguous() {
 #[test]
 fn quorum_remedy_comes_first_and_remove_is_not_advised_without_quorum() {
     // pve2 does not respond, and pve3 is not in the inventory.
-    let diagnoses = diagnose_facts(vec![member("pve1", &golden::file_in(THREE_NODE_CONF), &[])], &["pve2"]).diagnoses;
+    let diagnoses =
+        diagnose_facts(vec![member("pve1", &golden::file_in(THREE_NODE_CONF), &[])], &["pve2"]).diagnoses;
     let ids = Vec::from_iter(diagnoses.iter().map(|finding| finding.id.as_str()));
     assert_eq!(ids, ["no-quorum", "unreachable", "unknown-node"]);
     assert!(diagnoses.iter().all(|finding| !finding.hint.contains("sddc.pve.remove")), "{diagnoses:?}");

@@ -50,8 +50,8 @@ pub fn apply(node: &Node, request: &Request, deadline: Deadline) -> anyhow::Resu
 }
 
 fn apply_edit(node: &Node, edit: &Edit) -> anyhow::Result<()> {
-    let is_world_readable =
-        std::fs::metadata(node.path(&edit.path)).is_ok_and(|metadata| metadata.permissions().mode() & 0o004 != 0);
+    let is_world_readable = std::fs::metadata(node.path(&edit.path))
+        .is_ok_and(|metadata| metadata.permissions().mode() & 0o004 != 0);
     let mode = if is_world_readable { FileMode::Public } else { FileMode::Private };
     node.write(&edit.path, &edit.after, mode)?;
     ensure!(
@@ -75,7 +75,8 @@ fn update_certificates(
     args.extend(repairs.certificate_problem.as_ref().map(|_| "--force"));
     let (mut problems, mut message) = (Vec::new(), String::new());
     for _ in 0..MAX_ATTEMPTS {
-        let cmd = Cmd::new("pvecm", args.iter().copied(), deadline.remaining(node).max(Duration::from_secs(1)));
+        let cmd =
+            Cmd::new("pvecm", args.iter().copied(), deadline.remaining(node).max(Duration::from_secs(1)));
         message = node.run(&cmd)?.tail().replace('\n', " | ");
         lock.renew();
         let current_facts = inspect::inspect_files(node, request)?;
@@ -88,7 +89,11 @@ fn update_certificates(
             break;
         }
     }
-    bail!("\"pvecm {}\" did not fix these problems: {}; its output was: {message}", args.join(" "), problems.join("; "))
+    bail!(
+        "\"pvecm {}\" did not fix these problems: {}; its output was: {message}",
+        args.join(" "),
+        problems.join("; ")
+    )
 }
 
 /// Reloads pveproxy and waits until it serves the node's certificate.

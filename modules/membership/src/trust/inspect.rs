@@ -96,7 +96,8 @@ fn identities(
     let own_facts = own_facts(node)?;
     for member in members {
         let entry = request.nodes.iter().find(|desired| desired.name == member.name);
-        let facts = if member.name == own_name { Some(&own_facts) } else { entry.and_then(DesiredNode::facts) };
+        let facts =
+            if member.name == own_name { Some(&own_facts) } else { entry.and_then(DesiredNode::facts) };
         let Some(facts) = facts.filter(|facts| !facts.host_keys.is_empty()) else {
             unverified.push(member.name.clone());
             continue;
@@ -109,7 +110,9 @@ fn identities(
         );
         let mut identity = match entry {
             Some(entry) => Identity::new(entry, facts),
-            None => Identity::new(&DesiredNode { name: member.name.clone(), ..DesiredNode::default() }, facts),
+            None => {
+                Identity::new(&DesiredNode { name: member.name.clone(), ..DesiredNode::default() }, facts)
+            }
         };
         member.links.values().for_each(|address| identity.add_name(address));
         verified.push(identity);
@@ -179,7 +182,8 @@ fn check_root_keys(
     let key_of =
         |line: &str| line.split_whitespace().find(|field| field.starts_with("AAAA")).map(str::to_owned);
     match node.read(ROOT_KEY)?.as_deref().and_then(key_of) {
-        None => problems.push(format!("root's key {ROOT_KEY}, which is needed to log in to the other nodes, is missing")),
+        None => problems
+            .push(format!("root's key {ROOT_KEY}, which is needed to log in to the other nodes, is missing")),
         Some(key) => {
             let mut lines = authorized.lines().filter(|line| !line.starts_with('#'));
             if !lines.clone().any(|line| key_of(line).as_ref() == Some(&key)) {
@@ -247,9 +251,15 @@ fn inspect_local_key_file(node: &Node, members: &[ConfNode]) -> anyhow::Result<(
 
 /// Returns a problem if this node's host key is not published for the other nodes. Before Proxmox VE 9, a missing file
 /// is accepted, because the node may not use it.
-fn published_key_problem(node: &Node, own_name: &str, identities: &[Identity]) -> anyhow::Result<Option<String>> {
+fn published_key_problem(
+    node: &Node,
+    own_name: &str,
+    identities: &[Identity],
+) -> anyhow::Result<Option<String>> {
     let path = published_key_path(own_name);
-    let Some(identity) = identities.iter().find(|identity| identity.node == own_name) else { return Ok(None) };
+    let Some(identity) = identities.iter().find(|identity| identity.node == own_name) else {
+        return Ok(None);
+    };
     let Some(content) = node.read(&path)? else {
         let version =
             packages::pve_version(node)?.and_then(|version| version.pve_cluster).unwrap_or_default();
@@ -279,7 +289,13 @@ fn check_api_certificate(node: &Node, deadline: Deadline) -> ApiCertificate {
         }
         let expected = observe::own_certificate(node)?.context("this node has no certificate in /etc/pve")?;
         let served = api::served_certificate(node, address, TOOL_TIMEOUT)?;
-        Ok(if served == expected { ApiCertificate::Expected } else { ApiCertificate::Different(served.to_string()) })
+        Ok(if served == expected {
+            ApiCertificate::Expected
+        } else {
+            ApiCertificate::Different(served.to_string())
+        })
     };
-    served().unwrap_or_else(|error| ApiCertificate::Unknown(format!("the API certificate cannot be checked: {error:#}")))
+    served().unwrap_or_else(|error| {
+        ApiCertificate::Unknown(format!("the API certificate cannot be checked: {error:#}"))
+    })
 }

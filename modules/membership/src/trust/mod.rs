@@ -13,7 +13,7 @@ use formats::finding::Finding;
 use formats::inventory::DesiredNode;
 use formats::known_hosts::{self, Conflict, Identity, Repaired};
 use formats::root_keys;
-use observe::node_certificate::{EXPIRING, CertificateState};
+use observe::node_certificate::{CertificateState, EXPIRING};
 use tools::sshd;
 
 use crate::credential::authorized_keys::ShadowingLine;
@@ -148,7 +148,8 @@ const CA_REMEDY: &str = "a new CA invalidates every node's certificate, so it is
 
 /// Plans the repairs. Fails if a problem cannot be repaired on this node without harming other nodes.
 pub fn plan(facts: &Facts) -> anyhow::Result<Plan> {
-    let mut plan = Plan { key_problems: facts.key_problems.clone(), notes: facts.key_notes.clone(), ..Plan::default() };
+    let mut plan =
+        Plan { key_problems: facts.key_problems.clone(), notes: facts.key_notes.clone(), ..Plan::default() };
     for shadow in &facts.shadowing_entries {
         match shadow.is_cloud_init_block {
             true => plan.cloud_init_blocks.push(shadow.clone()),

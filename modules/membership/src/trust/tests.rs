@@ -48,10 +48,15 @@ fn symlinked_known_hosts_file_is_reported_and_not_rewritten() {
     assert!(!planned.has_work());
     assert_eq!(
         planned.notes,
-        ["/root/.ssh/known_hosts is a symlink to /srv/hosts, which has a wrong key for pve2: correct that file"]
+        [
+            "/root/.ssh/known_hosts is a symlink to /srv/hosts, which has a wrong key for pve2: correct that file"
+        ]
     );
     facts.known_hosts_files[0].link_target = None;
-    assert_eq!(plan(&facts).unwrap().descriptions(), ["/root/.ssh/known_hosts line 1: wrong ssh-rsa key for pve2"]);
+    assert_eq!(
+        plan(&facts).unwrap().descriptions(),
+        ["/root/.ssh/known_hosts line 1: wrong ssh-rsa key for pve2"]
+    );
 }
 
 #[test]

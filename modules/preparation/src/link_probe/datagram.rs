@@ -162,7 +162,8 @@ mod tests {
         let bytes = probe.encode(&key, 0);
         assert_eq!(bytes.len(), HEADER_LENGTH + 4 + TAG_LENGTH);
         assert_eq!(bytes[..bytes.len() - TAG_LENGTH], *b"SPL1\x01\x01\0\0\0\0\0\0\0\x02\0\0\0\x03\x01a\x01b");
-        let tag: String = bytes[bytes.len() - TAG_LENGTH..].iter().map(|byte| format!("{byte:02x}")).collect();
+        let tag: String =
+            bytes[bytes.len() - TAG_LENGTH..].iter().map(|byte| format!("{byte:02x}")).collect();
         // The expected value was computed with Python's hmac.new(key, body, "sha256").
         assert_eq!(tag, "0764f5fa62a5e9d6e1d927f3f833ce635f4b5dc4b9d42b10732b23236e32fd77");
     }

@@ -13,8 +13,8 @@ use host::{Cmd, Deadline, Node, Socket};
 use serde_json::Value;
 use tools::{cfgtool, network};
 
-use super::prober::{Prober, DueProbe};
 use super::datagram::{Datagram, Key, Kind};
+use super::prober::{DueProbe, Prober};
 use super::responder::MAX_DATAGRAM_SIZE;
 use super::{CorosyncLink, Endpoint, Limits, Listener, Path, Row, SilenceReason, parse_address};
 
@@ -52,22 +52,34 @@ struct Measurement {
 pub fn measure(node: &Node, request: &Request, deadline: Deadline) -> anyhow::Result<Row> {
     let own_listener = request.listeners.iter().find(|listener| listener.node == request.own_name);
     let Some(own_listener) = own_listener else {
-        anyhow::bail!("there is no listener for node {:?}: run state=listening on every node first", request.own_name);
+        anyhow::bail!(
+            "there is no listener for node {:?}: run state=listening on every node first",
+            request.own_name
+        );
     };
     let addresses = network::addresses(node, COMMAND_TIMEOUT)?;
     let (mut measurements, mut sockets) = (Vec::new(), Vec::new());
     for listener in request.listeners.iter().filter(|listener| listener.node != request.own_name) {
         for endpoint in &listener.links {
-            let Some(local) = own_listener.links.iter().find(|local| local.number == endpoint.number) else { continue };
+            let Some(local) = own_listener.links.iter().find(|local| local.number == endpoint.number) else {
+                continue;
+            };
             let address = parse_address(&endpoint.address)?;
-            let mut measurement =
-                Measurement { prober: None, endpoint: endpoint.clone(), peer_name: listener.node.clone(), address, silence_reason: None };
+            let mut measurement = Measurement {
+                prober: None,
+                endpoint: endpoint.clone(),
+                peer_name: listener.node.clone(),
+                address,
+                silence_reason: None,
+            };
             match connect(node, parse_address(&local.address)?, SocketAddr::new(address, endpoint.port)) {
                 Ok(socket) => {
                     measurement.prober = Some(measurement.prober(node, request, local, &addresses));
                     sockets.push(socket);
                 }
-                Err(error) => measurement.silence_reason = silence_reason(&error).or(Some(SilenceReason::NoRoute)),
+                Err(error) => {
+                    measurement.silence_reason = silence_reason(&error).or(Some(SilenceReason::NoRoute))
+                }
             }
             measurements.push(measurement);
         }
@@ -96,11 +108,19 @@ fn connect(node: &Node, local: IpAddr, peer: SocketAddr) -> Result<Socket, Error
 }
 
 /// Sends probes and receives replies until every path is measured or the deadline passes.
-fn exchange_probes(node: &Node, key: &Key, measurements: &mut [Measurement], sockets: &[Socket], deadline: Deadline) {
+fn exchange_probes(
+    node: &Node,
+    key: &Key,
+    measurements: &mut [Measurement],
+    sockets: &[Socket],
+    deadline: Deadline,
+) {
     let mut buffer = vec![0; MAX_DATAGRAM_SIZE];
     while !deadline.is_expired(node) {
         let mut wakeup: Option<Duration> = None;
-        for (measurement, socket) in measurements.iter_mut().filter(|measurement| measurement.prober.is_some()).zip(sockets) {
+        for (measurement, socket) in
+            measurements.iter_mut().filter(|measurement| measurement.prober.is_some()).zip(sockets)
+        {
             let Some(prober) = &mut measurement.prober else { continue };
             while let Some(probe) = prober.next_due_probe(key, node.monotonic()) {
                 measurement.silence_reason = send(socket, &probe).or(measurement.silence_reason);
@@ -109,7 +129,9 @@ fn exchange_probes(node: &Node, key: &Key, measurements: &mut [Measurement], soc
                 match socket.receive(&mut buffer) {
                     Ok(Some((length, _))) => prober.receive(key, &buffer[..length], node.monotonic()),
                     Ok(None) => break,
-                    Err(error) => measurement.silence_reason = silence_reason(&error).or(measurement.silence_reason),
+                    Err(error) => {
+                        measurement.silence_reason = silence_reason(&error).or(measurement.silence_reason)
+                    }
                 }
             }
             let next_wakeup = prober.next_wakeup(node.monotonic());
@@ -151,11 +173,16 @@ fn silence_reason(error: &Error) -> Option<SilenceReason> {
 
 /// Determines why paths got no reply, by checking whether the target hosts are reachable at all.
 fn diagnose_silent_paths(node: &Node, measurements: &mut [Measurement]) {
-    let is_undiagnosed = |reason: Option<SilenceReason>| matches!(reason, None | Some(SilenceReason::HostUnreachable));
-    let mut silent: Vec<&mut Measurement> =
-        measurements.iter_mut().filter(|measurement| measurement.is_silent() && is_undiagnosed(measurement.silence_reason)).collect();
-    let addresses = Vec::from_iter(silent.iter().map(|measurement| SocketAddr::new(measurement.address, SSH_PORT)));
-    let connect_results = node.parallel_map(&addresses, NETWORK_CONCURRENCY, |address| node.connect(*address, CONNECT_TIMEOUT));
+    let is_undiagnosed =
+        |reason: Option<SilenceReason>| matches!(reason, None | Some(SilenceReason::HostUnreachable));
+    let mut silent: Vec<&mut Measurement> = measurements
+        .iter_mut()
+        .filter(|measurement| measurement.is_silent() && is_undiagnosed(measurement.silence_reason))
+        .collect();
+    let addresses =
+        Vec::from_iter(silent.iter().map(|measurement| SocketAddr::new(measurement.address, SSH_PORT)));
+    let connect_results =
+        node.parallel_map(&addresses, NETWORK_CONCURRENCY, |address| node.connect(*address, CONNECT_TIMEOUT));
     for (measurement, connect_result) in silent.iter_mut().zip(connect_results) {
         // A firewall rejection is also reported as "unreachable", even though the host is up.
         let is_rejected = measurement.silence_reason == Some(SilenceReason::HostUnreachable);
@@ -171,8 +198,10 @@ fn diagnose_silent_paths(node: &Node, measurements: &mut [Measurement]) {
     }
     let missing = missing_neighbours(node);
     for measurement in silent {
-        let is_missing = missing.iter().any(|address| addresses_equal(address, &measurement.endpoint.address));
-        measurement.silence_reason = Some(if is_missing { SilenceReason::HostUnreachable } else { SilenceReason::Unknown });
+        let is_missing =
+            missing.iter().any(|address| addresses_equal(address, &measurement.endpoint.address));
+        measurement.silence_reason =
+            Some(if is_missing { SilenceReason::HostUnreachable } else { SilenceReason::Unknown });
     }
 }
 
@@ -191,7 +220,8 @@ fn missing_neighbours(node: &Node) -> Vec<String> {
 
 impl Measurement {
     fn prober(&self, node: &Node, request: &Request, local: &Endpoint, addresses: &[Address]) -> Prober {
-        let local_address = addresses.iter().find(|local_address| addresses_equal(&local_address.address, &local.address));
+        let local_address =
+            addresses.iter().find(|local_address| addresses_equal(&local_address.address, &local.address));
         let template = Datagram {
             kind: Kind::Probe,
             link: local.number,

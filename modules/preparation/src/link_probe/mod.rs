@@ -6,14 +6,14 @@
 //! evaluates the rows of all nodes. Probes that are not authenticated with the key of the current run, or that are
 //! replayed, get no reply (`datagram`, `replay`).
 
-pub mod prober;
 pub mod compare;
 pub mod datagram;
-mod statistics;
 pub mod measure;
+pub mod prober;
 mod record;
 mod replay;
 pub mod responder;
+mod statistics;
 pub mod unit;
 
 use std::net::IpAddr;
@@ -219,7 +219,10 @@ impl Path {
         if round_trip.fastest >= limits.latency || self.loss >= limits.loss || self.has_mtu_mismatch() {
             return Grade::Bad;
         }
-        match round_trip.median < GOOD_LATENCY_MS.min(limits.latency) && round_trip.jitter < GOOD_LATENCY_MS && self.loss == 0.0 {
+        match round_trip.median < GOOD_LATENCY_MS.min(limits.latency)
+            && round_trip.jitter < GOOD_LATENCY_MS
+            && self.loss == 0.0
+        {
             true => Grade::Good,
             false => Grade::Fair,
         }

@@ -4,7 +4,7 @@
 
 use serde_json::{Value, json};
 
-use super::{CorosyncLink, Endpoint, ProbeCount, Listener, Path, RoundTrip, Row, SilenceReason};
+use super::{CorosyncLink, Endpoint, Listener, Path, ProbeCount, RoundTrip, Row, SilenceReason};
 
 impl Listener {
     /// Converts the listener to JSON.
@@ -33,7 +33,8 @@ impl Listener {
             link: number(&counts["link"]) as u8,
             count: number(&counts["count"]),
         });
-        Some(Self { node: text(&value["node"]), links, probe_counts: counts }).filter(|listener| !listener.node.is_empty())
+        Some(Self { node: text(&value["node"]), links, probe_counts: counts })
+            .filter(|listener| !listener.node.is_empty())
     }
 }
 

@@ -11,7 +11,7 @@ use host::{Deadline, Node, Socket};
 
 use super::datagram::{Datagram, Key, Kind};
 use super::replay::Window;
-use super::{Endpoint, ProbeCount, Listener, parse_address, ports};
+use super::{Endpoint, Listener, ProbeCount, parse_address, ports};
 
 /// Maximum number of sessions. Sessions are never evicted, because their probes could then be replayed. Once the limit
 /// is reached, new sessions get no reply.
@@ -64,8 +64,9 @@ impl Responder {
     }
 
     fn session(&mut self, probe: &Datagram) -> Option<&mut Session> {
-        let is_same_session =
-            |existing: &Session| existing.id == probe.session && existing.link == probe.link && existing.from == probe.from;
+        let is_same_session = |existing: &Session| {
+            existing.id == probe.session && existing.link == probe.link && existing.from == probe.from
+        };
         let index = match self.sessions.iter().position(is_same_session) {
             Some(index) => index,
             None if self.sessions.len() >= MAX_SESSIONS => return None,
@@ -79,10 +80,13 @@ impl Responder {
     }
 
     fn count(&mut self, probe: &Datagram) {
-        let existing = self.probe_counts.iter_mut().find(|entry| entry.node == probe.from && entry.link == probe.link);
+        let existing =
+            self.probe_counts.iter_mut().find(|entry| entry.node == probe.from && entry.link == probe.link);
         match existing {
             Some(entry) => entry.count += 1,
-            None => self.probe_counts.push(ProbeCount { node: probe.from.clone(), link: probe.link, count: 1 }),
+            None => {
+                self.probe_counts.push(ProbeCount { node: probe.from.clone(), link: probe.link, count: 1 })
+            }
         }
     }
 }
@@ -99,7 +103,12 @@ pub(super) fn listen(node: &Node, links: &[LinkAddress]) -> anyhow::Result<Vec<(
             socket => (own_name, socket),
         };
         let socket = socket.map_err(|error| bind_error(link, own_name, port, &error))?;
-        let endpoint = Endpoint { number: link.number, address: link.address.clone(), port, is_fallback_port: port != own_name };
+        let endpoint = Endpoint {
+            number: link.number,
+            address: link.address.clone(),
+            port,
+            is_fallback_port: port != own_name,
+        };
         bound_sockets.push((endpoint, socket));
     }
     Ok(bound_sockets)
@@ -211,7 +220,8 @@ mod tests {
     #[test]
     fn new_sessions_are_ignored_once_the_session_limit_is_reached() {
         let mut responder = Responder::new("pve1", key());
-        let probe_in_session = |session: usize| Datagram { session: session as u64, ..probe(0) }.encode(&key(), 0);
+        let probe_in_session =
+            |session: usize| Datagram { session: session as u64, ..probe(0) }.encode(&key(), 0);
         assert!((0..MAX_SESSIONS).all(|session| responder.reply(0, &probe_in_session(session)).is_some()));
         assert_eq!(responder.reply(0, &probe_in_session(MAX_SESSIONS)), None);
         assert_eq!(responder.reply(0, &probe_in_session(0)), None);

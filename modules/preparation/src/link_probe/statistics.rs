@@ -44,9 +44,15 @@ mod tests {
     fn round_trip_statistics_are_computed_from_samples() {
         assert_eq!(from_millis(&[]), None);
         assert_eq!(from_millis(&[3]), Some(RoundTrip { fastest: 3.0, median: 3.0, p99: 3.0, jitter: 0.0 }));
-        assert_eq!(from_millis(&[4, 1, 9, 2]), Some(RoundTrip { fastest: 1.0, median: 2.0, p99: 9.0, jitter: 6.0 }));
+        assert_eq!(
+            from_millis(&[4, 1, 9, 2]),
+            Some(RoundTrip { fastest: 1.0, median: 2.0, p99: 9.0, jitter: 6.0 })
+        );
         let samples: Vec<u64> = (1..=200).collect();
-        assert_eq!(from_millis(&samples), Some(RoundTrip { fastest: 1.0, median: 100.0, p99: 198.0, jitter: 1.0 }));
+        assert_eq!(
+            from_millis(&samples),
+            Some(RoundTrip { fastest: 1.0, median: 100.0, p99: 198.0, jitter: 1.0 })
+        );
     }
 
     #[test]

@@ -78,7 +78,9 @@ fn reserve_ipv6_port() -> UnixListener {
         Ok(UnixListener::bind_addr(&name)
             .map_or_else(|error| Progress::Pending(error.to_string()), Progress::Done))
     };
-    Deadline::after(&node, 10 * MINUTE).wait(&node, "the IPv6 test port to become free", Duration::from_millis(50), try_lock).unwrap()
+    Deadline::after(&node, 10 * MINUTE)
+        .wait(&node, "the IPv6 test port to become free", Duration::from_millis(50), try_lock)
+        .unwrap()
 }
 
 /// Returns a loopback address derived from the process ID, so that concurrent test processes do not collide.
@@ -104,7 +106,9 @@ fn with_responder(address: &str, test: impl FnOnce(Listener, &mpsc::Receiver<Lis
     let node = node_with(SLOWDOWN, should_stop.clone());
     let responder_thread = thread::spawn(move || {
         let deadline = Deadline::after(&node, MINUTE);
-        responder::serve(&node, "pve2", key(), bound_sockets, deadline, |report| Ok(state.send(report.clone())?))
+        responder::serve(&node, "pve2", key(), bound_sockets, deadline, |report| {
+            Ok(state.send(report.clone())?)
+        })
     });
     let initial_state = reports.recv_timeout(MINUTE).unwrap();
     let port = initial_state.links[0].port;
@@ -147,11 +151,22 @@ fn path_is_measured_over_ipv4_and_ipv6() {
             assert!(!listener.links[0].is_fallback_port && listener.links[0].port == 5405);
             let path = &measure_row(SLOWDOWN, &local, listener).paths[0];
             assert_eq!((path.to.as_str(), path.sent, path.answered, path.loss), ("pve2", 10, 10, 0.0));
-            assert_eq!((path.path_mtu, path.interface_mtu, path.silence_reason), (Some(1500), Some(1500), None));
+            assert_eq!(
+                (path.path_mtu, path.interface_mtu, path.silence_reason),
+                (Some(1500), Some(1500), None)
+            );
             let round_trip = path.round_trip.unwrap();
-            assert!(round_trip.fastest > 0.0 && round_trip.fastest <= round_trip.median && round_trip.median <= round_trip.p99, "{round_trip:?}");
+            assert!(
+                round_trip.fastest > 0.0
+                    && round_trip.fastest <= round_trip.median
+                    && round_trip.median <= round_trip.p99,
+                "{round_trip:?}"
+            );
             let expected_counts = [ProbeCount { node: "pve1".into(), link: 0, count: 10 }];
-            assert!(std::iter::from_fn(|| reports.recv_timeout(MINUTE).ok()).any(|state| state.probe_counts == expected_counts));
+            assert!(
+                std::iter::from_fn(|| reports.recv_timeout(MINUTE).ok())
+                    .any(|state| state.probe_counts == expected_counts)
+            );
         });
     }
 }
@@ -200,7 +215,8 @@ fn forged_and_replayed_datagrams_get_no_reply() {
 #[test]
 fn closed_port_and_missing_local_address_are_diagnosed() {
     let silent_peer = |address: &str| {
-        let endpoint = Endpoint { number: 0, address: address.to_owned(), port: 5405, is_fallback_port: false };
+        let endpoint =
+            Endpoint { number: 0, address: address.to_owned(), port: 5405, is_fallback_port: false };
         Listener { node: "pve2".into(), links: vec![endpoint], ..Listener::default() }
     };
     let refused = &measure_row(1, &loopback_address(1), silent_peer(&loopback_address(5))).paths[0];

@@ -99,14 +99,19 @@ pub fn start(
     let wait_result = start_result.and_then(|()| {
         deadline.wait(node, "the responder to start listening", POLL_INTERVAL, || match read_state(node)? {
             Some(report) => Ok(Progress::Done(report)),
-            None => Ok(Progress::Pending(format!("the responder has not reported its state yet: see \"journalctl -u {NAME}\""))),
+            None => Ok(Progress::Pending(format!(
+                "the responder has not reported its state yet: see \"journalctl -u {NAME}\""
+            ))),
         })
     });
     let report = wait_result.context("cannot start the responder as a transient systemd unit");
     let start_error = match report.map(|report| (Listener::from_json(&report), report)) {
         Ok((Some(listener), _)) => return Ok(listener),
         Ok((None, report)) => {
-            anyhow::anyhow!("{}", report["error"].as_str().unwrap_or("the responder failed without reporting a reason"))
+            anyhow::anyhow!(
+                "{}",
+                report["error"].as_str().unwrap_or("the responder failed without reporting a reason")
+            )
         }
         Err(error) => error,
     };
@@ -148,17 +153,21 @@ pub fn run(node: &Node) -> anyhow::Result<()> {
     };
     let deadline = Deadline::after(node, Duration::from_secs(settings.lifetime));
     match responder::listen(node, &settings.links) {
-        Ok(bound_sockets) => responder::serve(node, &settings.node, settings.key, bound_sockets, deadline, |listener| {
-            write_state(node, &listener.to_json())
-        }),
+        Ok(bound_sockets) => {
+            responder::serve(node, &settings.node, settings.key, bound_sockets, deadline, |listener| {
+                write_state(node, &listener.to_json())
+            })
+        }
         Err(error) => write_state(node, &json!({"error": format!("{error:#}")})),
     }
 }
 
 fn read_state(node: &Node) -> anyhow::Result<Option<Value>> {
     let text = node.read(STATE_FILE)?;
-    text.map(|text| serde_json::from_str(&text).with_context(|| format!("{STATE_FILE:?} is corrupt: remove it")))
-        .transpose()
+    text.map(|text| {
+        serde_json::from_str(&text).with_context(|| format!("{STATE_FILE:?} is corrupt: remove it"))
+    })
+    .transpose()
 }
 
 fn write_state(node: &Node, report: &Value) -> anyhow::Result<()> {
@@ -179,7 +188,10 @@ mod tests {
         });
         let text = Settings::render(&key, "pve1", 300, &links);
         let settings = Settings::parse(&text).unwrap();
-        assert_eq!((settings.key.expose(), settings.node.as_str(), settings.lifetime), (key.expose(), "pve1", 300));
+        assert_eq!(
+            (settings.key.expose(), settings.node.as_str(), settings.lifetime),
+            (key.expose(), "pve1", 300)
+        );
         assert_eq!(settings.links, links);
         for text in ["", "short\npve1\n300\n", &text.replace("300", "long"), &format!("{}odd\n", *text)] {
             assert!(Settings::parse(text).is_none(), "{text:?}");

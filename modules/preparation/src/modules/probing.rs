@@ -86,9 +86,12 @@ pub(super) const ROW: Ret = Ret::new("row", Kind::Dict, &["The measurements take
 ]);
 
 pub(super) const OK: Ret = Ret::new("ok", Kind::Bool, &["Whether every link is fit for corosync."]);
-pub(super) const REPORT: Ret =
-    Ret::new("report", Kind::List, &["The lines of a table that shows the worst values for each node and link."])
-        .elements(Kind::Str);
+pub(super) const REPORT: Ret = Ret::new(
+    "report",
+    Kind::List,
+    &["The lines of a table that shows the worst values for each node and link."],
+)
+.elements(Kind::Str);
 
 pub(super) fn own_name(node: &Node, specified_name: Option<String>) -> anyhow::Result<String> {
     specified_name.map_or_else(|| names::own_name(node), Ok)

@@ -22,7 +22,10 @@ pub(super) fn pending_changes(node: &Node, request: &Request, own_name: &str) ->
     let mut desired = Vec::new();
     if request.names {
         let text = read(node, HOSTS)?;
-        desired.push((HOSTS, hosts_file::with_nodes(&text, &request.cluster_name, own_name, &hosts_entries(request))));
+        desired.push((
+            HOSTS,
+            hosts_file::with_nodes(&text, &request.cluster_name, own_name, &hosts_entries(request)),
+        ));
     }
     // Write the keys only if all nodes were reached. Otherwise, keys would disappear and reappear from one run to the
     // next.
@@ -49,7 +52,9 @@ pub(super) fn read(node: &Node, path: &str) -> anyhow::Result<String> {
     let mut text = String::with_capacity(bytes.len());
     for chunk in bytes.utf8_chunks() {
         text.push_str(chunk.valid());
-        text.extend(chunk.invalid().iter().filter_map(|byte| char::from_u32(RAW_BYTE_BASE + u32::from(*byte))));
+        text.extend(
+            chunk.invalid().iter().filter_map(|byte| char::from_u32(RAW_BYTE_BASE + u32::from(*byte))),
+        );
     }
     Ok(text)
 }

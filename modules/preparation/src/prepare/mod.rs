@@ -105,7 +105,10 @@ fn verify_inventory(request: &Request, own_name: &str) -> anyhow::Result<()> {
     }
     if !request.nodes.iter().any(|node| node.name == own_name) {
         let names: Vec<String> = request.nodes.iter().map(DesiredNode::describe).collect();
-        problems.push(format!("this node is {own_name:?}, which is not one of the specified nodes: {}", names.join(", ")));
+        problems.push(format!(
+            "this node is {own_name:?}, which is not one of the specified nodes: {}",
+            names.join(", ")
+        ));
     }
     anyhow::ensure!(
         problems.is_empty(),
@@ -116,12 +119,7 @@ fn verify_inventory(request: &Request, own_name: &str) -> anyhow::Result<()> {
 }
 
 /// Applies the plan and returns any warnings for the administrator.
-pub fn apply(
-    node: &Node,
-    request: &Request,
-    plan: &Plan,
-    deadline: Deadline,
-) -> anyhow::Result<Vec<String>> {
+pub fn apply(node: &Node, request: &Request, plan: &Plan, deadline: Deadline) -> anyhow::Result<Vec<String>> {
     let mut warnings = Vec::new();
     if !plan.repositories.is_empty() {
         write(node, &plan.repositories)?;

@@ -2,7 +2,7 @@
 //! entries, and only those that the requested repository replaces.
 
 use anyhow::{Context, bail, ensure};
-use formats::apt_sources::{self, Source, host_of, host_and_path};
+use formats::apt_sources::{self, Source, host_and_path, host_of};
 use host::Node;
 use tools::{apt, packages};
 
@@ -22,7 +22,8 @@ pub enum Repository {
 }
 
 /// The managed file, in deb822 format and in one-line format.
-const MANAGED_FILES: [&str; 2] = ["/etc/apt/sources.list.d/sddc-pve.sources", "/etc/apt/sources.list.d/sddc-pve.list"];
+const MANAGED_FILES: [&str; 2] =
+    ["/etc/apt/sources.list.d/sddc-pve.sources", "/etc/apt/sources.list.d/sddc-pve.list"];
 /// Proxmox VE 9 uses the deb822 format and the keyring below. In earlier releases, the Proxmox keys are among those
 /// that apt trusts for every source.
 const FIRST_DEB822_RELEASE: u32 = 9;
@@ -54,8 +55,9 @@ pub(super) fn pending_changes(node: &Node, desired: Repository) -> anyhow::Resul
     let version = packages::pve_version(node)?.context("Proxmox VE is not installed on this node")?;
     let release = node.read("/etc/os-release")?.unwrap_or_default();
     let release = release.lines().find_map(|line| line.strip_prefix("VERSION_CODENAME="));
-    let release =
-        release.map(|value| value.trim_matches('"')).context("/etc/os-release does not specify a Debian release codename")?;
+    let release = release
+        .map(|value| value.trim_matches('"'))
+        .context("/etc/os-release does not specify a Debian release codename")?;
     let mut existing = Vec::new();
     for path in apt::source_files(node)? {
         let text = files::read(node, &path)?;
@@ -81,7 +83,8 @@ fn plan(desired: Repository, release: &str, major: u32, existing: &[File]) -> an
     existing.iter().filter(is_managed).flat_map(|file| &file.sources).for_each(&mut add_products);
     for file in existing.iter().filter(|file| !is_managed(file) && desired == Repository::NoSubscription) {
         let mut after = file.text.clone();
-        for source in file.sources.iter().filter(|source| source.is_enabled && source.uses_host(apt::ENTERPRISE_HOST))
+        for source in
+            file.sources.iter().filter(|source| source.is_enabled && source.uses_host(apt::ENTERPRISE_HOST))
         {
             if let Some(other_uri) = source.uris.iter().find(|uri| host_of(uri) != apt::ENTERPRISE_HOST) {
                 bail!(
@@ -93,9 +96,9 @@ fn plan(desired: Repository, release: &str, major: u32, existing: &[File]) -> an
             add_products(source);
             // An insertion shifts the positions of the entries, so parse the text again for each one.
             let current = apt_sources::parse(&file.path, &after);
-            let current_entry = current
-                .iter()
-                .find(|candidate| candidate.is_enabled && candidate.uris == source.uris && candidate.suites == source.suites);
+            let current_entry = current.iter().find(|candidate| {
+                candidate.is_enabled && candidate.uris == source.uris && candidate.suites == source.suites
+            });
             if let Some(current_entry) = current_entry {
                 after = apt_sources::disable_entry(&after, current_entry);
             }
@@ -106,8 +109,10 @@ fn plan(desired: Repository, release: &str, major: u32, existing: &[File]) -> an
     }
     let unmanaged_sources: Vec<&Source> =
         existing.iter().filter(|file| !is_managed(file)).flat_map(|file| &file.sources).collect();
-    let entries: Vec<Source> =
-        products.iter().filter_map(|product| entry(desired, release, major, product, &unmanaged_sources)).collect();
+    let entries: Vec<Source> = products
+        .iter()
+        .filter_map(|product| entry(desired, release, major, product, &unmanaged_sources))
+        .collect();
     let [deb822, one_line] = MANAGED_FILES;
     let (managed_path, obsolete) =
         if major >= FIRST_DEB822_RELEASE { (deb822, one_line) } else { (one_line, deb822) };
@@ -130,7 +135,13 @@ fn plan(desired: Repository, release: &str, major: u32, existing: &[File]) -> an
 }
 
 /// Returns the entry for a product in the managed file, or `None` if another file already provides it from any mirror.
-fn entry(desired: Repository, release: &str, major: u32, product: &str, unmanaged_sources: &[&Source]) -> Option<Source> {
+fn entry(
+    desired: Repository,
+    release: &str,
+    major: u32,
+    product: &str,
+    unmanaged_sources: &[&Source],
+) -> Option<Source> {
     let (base, kind) = match desired {
         Repository::Enterprise => (format!("https://{}/debian", apt::ENTERPRISE_HOST), "enterprise"),
         _ => (PUBLIC_URI.to_owned(), "no-subscription"),
@@ -254,7 +265,10 @@ mod tests {
         fake.write(&format!("{DIR}/pbs-enterprise.sources"), text);
         apply(&fake, Repository::NoSubscription);
         let managed = fake.machine().read(MANAGED_FILES[0]);
-        assert!(managed.contains("debian/pbs\nSuites: trixie\nComponents: pbs-no-subscription\n"), "{managed}");
+        assert!(
+            managed.contains("debian/pbs\nSuites: trixie\nComponents: pbs-no-subscription\n"),
+            "{managed}"
+        );
     }
 
     #[test]
@@ -286,7 +300,8 @@ mod tests {
         assert_eq!(fake.machine().read(apt::SOURCES_LIST), format!("# {sources_list}"));
         let managed = fake.machine().read(MANAGED_FILES[1]);
         assert!(
-            managed.ends_with(").\ndeb http://download.proxmox.com/debian/pve bookworm pve-no-subscription\n"),
+            managed
+                .ends_with(").\ndeb http://download.proxmox.com/debian/pve bookworm pve-no-subscription\n"),
             "{managed}"
         );
         // Simulate an upgrade to Proxmox VE 9.
@@ -305,6 +320,9 @@ mod tests {
                     pve-enterprise\n";
         fake.write(&format!("{DIR}/pve-enterprise.sources"), text);
         let error = pending_changes(&fake.node(), Repository::NoSubscription).unwrap_err().to_string();
-        assert!(error.contains("pve-enterprise.sources lists both") && error.contains("mirror.example"), "{error}");
+        assert!(
+            error.contains("pve-enterprise.sources lists both") && error.contains("mirror.example"),
+            "{error}"
+        );
     }
 }

@@ -83,8 +83,11 @@ fn installed_package_is_recognised_by_any_apt_specification() {
     fake.on(|_, cmd| {
         let line = cmd.line();
         let is_installed = !line.ends_with("/trixie-backports");
-        let text =
-            if is_installed { "" } else { "Inst chrony [4.6.1-3] (4.7-1~bpo13+1 Debian Backports:13 [amd64])\n" };
+        let text = if is_installed {
+            ""
+        } else {
+            "Inst chrony [4.6.1-3] (4.7-1~bpo13+1 Debian Backports:13 [amd64])\n"
+        };
         let is_handled =
             line.starts_with("apt-get --simulate") || line == "dpkg --compare-versions 4.6.1-3 ge 4.0";
         is_handled.then(|| Ok(host::Output { code: Some(0), stdout: text.to_owned(), stderr: String::new() }))
@@ -112,7 +115,10 @@ fn unsynchronised_clock_starts_a_time_service_and_waits_for_it() {
     let request = request(&[&fake]);
     let warnings = inspect_and_apply(&fake, &request);
     assert!(fake.calls().contains(&"systemctl enable --now chrony.service".to_owned()));
-    assert!(warnings[0].starts_with("chrony.service was started: gave up waiting for the clock"), "{warnings:?}");
+    assert!(
+        warnings[0].starts_with("chrony.service was started: gave up waiting for the clock"),
+        "{warnings:?}"
+    );
     assert_eq!(
         inspect(&fake.node(), &request, SECOND).unwrap().clock.as_deref(),
         Some("not synchronised according to chrony")
@@ -153,7 +159,10 @@ fn values_that_would_corrupt_the_hosts_file_are_rejected() {
             request.nodes[1].address = address.to_owned();
             request.nodes[1].info = None;
         });
-        assert!(error.ends_with("which is not an IP address: set its pve_address to an IP address"), "{error}");
+        assert!(
+            error.ends_with("which is not an IP address: set its pve_address to an IP address"),
+            "{error}"
+        );
     }
     let error = error_after(&|request| request.cluster_name = "a\n10.0.0.9 b".to_owned());
     assert!(error.contains("cluster name"), "{error}");
@@ -175,6 +184,9 @@ fn host_keys_are_written_only_when_all_nodes_reported_theirs() {
 fn request_must_include_the_local_node() {
     let (pve1, pve2) = (Fake::standalone("pve1", "10.88.0.11"), Fake::standalone("pve2", "10.88.0.12"));
     let error = inspect(&pve2.node(), &request(&[&pve1]), SECOND).unwrap_err().to_string();
-    assert!(error.ends_with("this node is \"pve2\", which is not one of the specified nodes: pve1"), "{error}");
+    assert!(
+        error.ends_with("this node is \"pve2\", which is not one of the specified nodes: pve1"),
+        "{error}"
+    );
     assert_eq!(json!(pve2.calls()), json!([]));
 }

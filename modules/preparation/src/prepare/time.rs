@@ -40,5 +40,7 @@ pub(super) fn synchronise(node: &Node, deadline: Deadline) -> anyhow::Result<Opt
             Some(state) => Progress::Pending(state),
         })
     });
-    Ok(wait_result.err().map(|error| format!("{service} was started: {error:#}: check that it can reach its time servers")))
+    Ok(wait_result
+        .err()
+        .map(|error| format!("{service} was started: {error:#}: check that it can reach its time servers")))
 }

@@ -13,7 +13,7 @@ use membership::credential::protocol::{self, Action, PeerRequest, Reply};
 use membership::credential::registry::RegisteredToken;
 use membership::credential::token::Token;
 use membership::credential::{client, issue, seal};
-use membership::{admission, answer, node_lock, join, qdevice};
+use membership::{admission, answer, join, node_lock, qdevice};
 use preparation::link_probe;
 use serde_json::json;
 use tools::services;
@@ -91,8 +91,12 @@ fn token_admits_its_node() {
     member.machine().online = None;
 
     // sshd finds the token's line in authorized_keys and runs its forced command.
-    let line =
-        Fixture::read("credentials").text(KEYS).lines().find(|line| line.contains(UNUSED)).unwrap().to_owned();
+    let line = Fixture::read("credentials")
+        .text(KEYS)
+        .lines()
+        .find(|line| line.contains(UNUSED))
+        .unwrap()
+        .to_owned();
     assert!(line.contains(&token.public_key()));
     assert!(line.contains(&format!("/pve {} {UNUSED}\"", protocol::COMMAND)), "{line}");
     let request = serde_json::to_string(&join_request(&node, &token, "pve4")).unwrap();
@@ -106,13 +110,15 @@ fn used_token_can_be_reused_only_by_the_same_node() {
     let (node, token) = (joiner.node(), token("/root/join-token.used"));
     let request = join_request(&node, &token, "pve3");
     assert!(admission::was_requested_by(&member.node(), "pve3", &request.public_key).unwrap());
-    let reply = answer::respond_to_token_request(&member.node(), USED, &serde_json::to_string(&request).unwrap());
+    let reply =
+        answer::respond_to_token_request(&member.node(), USED, &serde_json::to_string(&request).unwrap());
     assert!(has_join_data(&node, "pve3", &reply));
 
     let other_node = Fake::standalone("pve3", "10.90.0.13");
     other_node.machine().booted = joiner.machine().booted;
     let request = join_request(&other_node.node(), &token, "pve3");
-    let reply = answer::respond_to_token_request(&member.node(), USED, &serde_json::to_string(&request).unwrap());
+    let reply =
+        answer::respond_to_token_request(&member.node(), USED, &serde_json::to_string(&request).unwrap());
     assert!(reply.error.unwrap().contains("was used already, by node \"pve3\""));
 }
 
@@ -191,8 +197,11 @@ fn link_probe_responder_reports_its_results() {
     let fake = member();
     let deadline = Deadline::after(&fake.node(), Duration::from_secs(5));
     let result = link_probe::unit::stop(&fake.node(), deadline).unwrap().unwrap();
-    let sockets: Vec<_> =
-        result.links.iter().map(|socket| (socket.number, socket.address.as_str(), socket.port, socket.is_fallback_port)).collect();
+    let sockets: Vec<_> = result
+        .links
+        .iter()
+        .map(|socket| (socket.number, socket.address.as_str(), socket.port, socket.is_fallback_port))
+        .collect();
     assert_eq!(
         (result.node.as_str(), sockets),
         ("pve1", vec![(0, "10.90.0.11", 5412, true), (1, "10.91.0.11", 5411, true)])

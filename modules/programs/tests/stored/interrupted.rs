@@ -18,7 +18,8 @@ const LOCK: &str = "/etc/pve/priv/lock/sddc-pve-nodelist";
 fn recover(fake: &Fake) -> PreviousOperation {
     let node = fake.node();
     let unfinished = operation::unfinished(&node).unwrap().expect("there is an unfinished operation");
-    operation::recover_previous(&node, &unfinished.kind, &unfinished.target, Duration::from_secs(120), false).unwrap()
+    operation::recover_previous(&node, &unfinished.kind, &unfinished.target, Duration::from_secs(120), false)
+        .unwrap()
 }
 
 fn assert_finished(fake: &Fake) -> Value {
@@ -64,7 +65,10 @@ fn assert_restored(fixture: &Fixture, fake: &Fake) {
         let exists = fs::symlink_metadata(fake.path(root)).is_ok();
         assert_eq!(exists, entries.iter().any(|entry| entry["path"] == root), "{root}");
     }
-    assert!(fake.node().list("/var/lib/sddc-pve/snapshots").unwrap().is_empty(), "the snapshot was not removed, although it contains keys");
+    assert!(
+        fake.node().list("/var/lib/sddc-pve/snapshots").unwrap().is_empty(),
+        "the snapshot was not removed, although it contains keys"
+    );
 }
 
 #[test]
@@ -185,7 +189,10 @@ fn early_reset_is_closed_as_failed_and_remembered() {
     let target = membership::leave::reset::target("pve2", "sddc-cluster");
     assert_eq!(assert_closed(&fake), ("reset".to_owned(), State::Failed));
     assert!(node.exists("/etc/pve/corosync.conf"));
-    assert!(node.list("/var/lib/sddc-pve/resets").unwrap().is_empty(), "the partial copy was not removed, although it contains keys");
+    assert!(
+        node.list("/var/lib/sddc-pve/resets").unwrap().is_empty(),
+        "the partial copy was not removed, although it contains keys"
+    );
     let request = membership::leave::reset::failed_request(&node, &target).unwrap().unwrap();
     let other = (request.others[0].name.as_str(), &request.others[0].addresses[..]);
     assert_eq!(other, ("pve1", &["10.90.0.11".to_owned(), "10.91.0.11".to_owned()][..]));

@@ -79,7 +79,10 @@ fn journals_are_read_in_order_and_without_loss() {
         journals(&fixture).for_each(|file| assert_round_trip::<Journal>(&file.text));
         let loaded = Journal::all(&fixture.fake_node().node()).unwrap();
         assert_eq!(loaded.len(), journals(&fixture).count());
-        loaded.iter().map(|journal| format!("{} {}", journal.kind, journal.state.as_str())).collect::<Vec<_>>()
+        loaded
+            .iter()
+            .map(|journal| format!("{} {}", journal.kind, journal.state.as_str()))
+            .collect::<Vec<_>>()
     };
     let expected = [
         "create rolled_back",
@@ -123,7 +126,8 @@ fn concluded_operation_is_closed_with_its_recorded_outcome() {
 
 #[test]
 fn failed_rollback_is_retried_once() {
-    let is_unfinished = |mark: &str| operation::unfinished(&with_mark(mark, "failed").node()).unwrap().is_some();
+    let is_unfinished =
+        |mark: &str| operation::unfinished(&with_mark(mark, "failed").node()).unwrap().is_some();
     assert!(is_unfinished("\"undo\":\"failed\""));
     assert!(!is_unfinished("\"undo\":\"failed again\""));
 }

@@ -52,7 +52,12 @@ impl Fixture {
 
     /// Returns the content of a file.
     pub fn text(&self, path: &str) -> &str {
-        &self.files.iter().find(|file| file.path == path).unwrap_or_else(|| panic!("the fixture has no file {path}")).text
+        &self
+            .files
+            .iter()
+            .find(|file| file.path == path)
+            .unwrap_or_else(|| panic!("the fixture has no file {path}"))
+            .text
     }
 
     /// Returns the files below a directory.
@@ -67,7 +72,8 @@ impl Fixture {
         let is_running = |unit: &str| self.running.iter().any(|running| running == unit);
         let mut machine = fake.machine();
         machine.booted = UNIX_EPOCH + Duration::from_secs(self.time);
-        let second_address = Address { address: format!("10.91.0.1{number}"), ..machine.addresses[0].clone() };
+        let second_address =
+            Address { address: format!("10.91.0.1{number}"), ..machine.addresses[0].clone() };
         machine.addresses.push(second_address);
         if !is_running("pve-cluster") {
             machine.stop("pve-cluster.service");
@@ -142,7 +148,11 @@ fn assert_subset(before: &Value, after: &Value, location: &str) {
         (Value::Object(before), Value::Object(after)) => {
             for (key, value) in before {
                 let location = format!("{location}.{key}");
-                assert_subset(value, after.get(key).unwrap_or_else(|| panic!("{location} was lost in the round trip")), &location);
+                assert_subset(
+                    value,
+                    after.get(key).unwrap_or_else(|| panic!("{location} was lost in the round trip")),
+                    &location,
+                );
             }
         }
         (Value::Array(before), Value::Array(after)) if before.len() == after.len() => {

@@ -4,8 +4,8 @@
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
-use formats::guest_config::GuestConfig;
 use formats::capacity::NodeCapacity;
+use formats::guest_config::GuestConfig;
 
 /// Amount of data to copy, in MiB, by storage ID.
 pub(super) type CopySizes<'a> = BTreeMap<&'a str, u64>;
@@ -34,8 +34,9 @@ impl Budget {
     /// Describes the shortfall if even the best node has too little memory for the guest.
     pub(super) fn memory_shortfall(&self, best_node: &str, guest: &GuestConfig) -> Option<String> {
         let (available, needed) = (self.memory(best_node, guest)?, guest.memory);
-        (available < needed)
-            .then(|| format!("needs {needed} MiB of memory, but no other node has more than {available} MiB available"))
+        (available < needed).then(|| {
+            format!("needs {needed} MiB of memory, but no other node has more than {available} MiB available")
+        })
     }
 
     /// Describes the shortfall if the copied disks do not fit on the node. Proxmox VE copies into a thin pool without
@@ -54,11 +55,13 @@ impl Budget {
         let Some(capacity) = self.0.get_mut(node) else { return };
         let huge_pages = if guest.has_huge_pages { capacity.huge_pages.min(guest.memory) } else { 0 };
         capacity.huge_pages -= huge_pages;
-        capacity.memory = capacity.memory.map(|available| available.saturating_sub(guest.memory - huge_pages));
+        capacity.memory =
+            capacity.memory.map(|available| available.saturating_sub(guest.memory - huge_pages));
     }
 
     pub(super) fn reserve_space(&mut self, node: &str, copy_sizes: &CopySizes<'_>) {
-        for (id, space) in self.0.get_mut(node).and_then(|capacity| capacity.storages.as_mut()).into_iter().flatten()
+        for (id, space) in
+            self.0.get_mut(node).and_then(|capacity| capacity.storages.as_mut()).into_iter().flatten()
         {
             space.free = space.free.saturating_sub(copy_sizes.get(id.as_str()).copied().unwrap_or(0));
         }

@@ -1,7 +1,7 @@
 //! Chooses the target node for one guest: the suitable node with the most available memory, or any node that HA may
 //! select. Performs no I/O.
 
-use formats::ha_config::{separated_from, candidate_nodes};
+use formats::ha_config::{candidate_nodes, separated_from};
 
 use super::Request;
 use super::budget::Budget;
@@ -44,9 +44,12 @@ pub(super) fn target_nodes<'a>(
 
 fn unknown_settings(candidate: &Candidate<'_>) -> Option<String> {
     let (sid, keys) = (candidate.guest.sid(), &candidate.guest.config.unknown_keys);
-    let mut rules = candidate.facts.rules.iter().filter(|rule| rule.list("resources").contains(&sid.as_str()));
+    let mut rules =
+        candidate.facts.rules.iter().filter(|rule| rule.list("resources").contains(&sid.as_str()));
     let problem = match keys.is_empty() {
-        true => rules.find_map(|rule| Some(format!("its HA rule {} has {}", rule.id, rule.unrecognised()?)))?,
+        true => {
+            rules.find_map(|rule| Some(format!("its HA rule {} has {}", rule.id, rule.unrecognised()?)))?
+        }
         false => format!("it has {}", keys.join(", ")),
     };
     Some(format!(
@@ -63,7 +66,8 @@ fn rejection_reason(
     node: &str,
     migrates_back: bool,
 ) -> Option<String> {
-    let (capabilities, own_name, copy_sizes) = (&candidate.facts.capabilities, &candidate.facts.own_name, candidate.copy_sizes_for(node));
+    let (capabilities, own_name, copy_sizes) =
+        (&candidate.facts.capabilities, &candidate.facts.own_name, candidate.copy_sizes_for(node));
     let unless_ignored = |id: &str, text: Option<String>| text.filter(|_| !request.is_ignored(id));
     let release = |name: &str| capabilities.capacities.get(name)?.release;
     // Proxmox does not support migration to an older major release. A guest that moves to a different release makes
@@ -110,9 +114,13 @@ fn unmanaged_targets<'a>(
     budget: &Budget,
 ) -> Result<Vec<&'a str>, Vec<String>> {
     let config = &candidate.guest.config;
-    let mut nodes: Vec<&str> = other_nodes.iter().copied().filter(|name| candidate.missing_on(name).is_empty()).collect();
+    let mut nodes: Vec<&str> =
+        other_nodes.iter().copied().filter(|name| candidate.missing_on(name).is_empty()).collect();
     if nodes.is_empty() {
-        return Err(vec![format!("no other online node provides everything it needs ({})", describe_missing(candidate, other_nodes))]);
+        return Err(vec![format!(
+            "no other online node provides everything it needs ({})",
+            describe_missing(candidate, other_nodes)
+        )]);
     }
     nodes.retain(|name| candidate.replication_allows(name));
     if nodes.is_empty() {
@@ -125,18 +133,22 @@ fn unmanaged_targets<'a>(
         nodes.retain(|name| candidate.copy_sizes_for(name).is_empty());
     }
     budget.sort(&mut nodes, config);
-    let reason_to_reject = |name: &str| rejection_reason(candidate, request, budget, name, request.migrates_back);
+    let reason_to_reject =
+        |name: &str| rejection_reason(candidate, request, budget, name, request.migrates_back);
     let first_reason = reason_to_reject(nodes[0]);
     nodes.retain(|name| reason_to_reject(name).is_none());
     let Some(best) = nodes.first() else { return Err(Vec::from_iter(first_reason)) };
-    if let Some(text) = budget.memory_shortfall(best, config).filter(|_| !request.is_ignored(MEMORY_FORECAST)) {
+    if let Some(text) = budget.memory_shortfall(best, config).filter(|_| !request.is_ignored(MEMORY_FORECAST))
+    {
         return Err(vec![format!("it {text}")]);
     }
     // A node that did not report its memory is only considered if no node did.
     let best = *best;
     nodes.retain(|name| *name == best || budget.has_memory(name, config));
     // Prefer nodes on which the guest could also be restarted.
-    nodes.sort_by_key(|name| !candidate.facts.capabilities.missing_snippets(candidate.hosted_guest(), name).is_empty());
+    nodes.sort_by_key(|name| {
+        !candidate.facts.capabilities.missing_snippets(candidate.hosted_guest(), name).is_empty()
+    });
     Ok(nodes)
 }
 
@@ -170,14 +182,20 @@ fn ha_targets<'a>(
     }
     // HA forces the migration, which destroys the snapshot that the replication job continues from (PVE/QemuMigrate.pm,
     // `phase3_cleanup`).
-    let unreplicated_target = nodes.iter().find(|name| !candidate.replication_allows(name) && !candidate.copy_sizes_for(name).is_empty());
+    let unreplicated_target = nodes
+        .iter()
+        .find(|name| !candidate.replication_allows(name) && !candidate.copy_sizes_for(name).is_empty());
     let broken_replication = unreplicated_target.map(|name| {
         format!(
             "HA may move it to {name}, which is not a replication target, and that would break its replication \
              permanently: add a replication job to {name}, or exclude that node with a strict rule in pve_ha_rules"
         )
     });
-    reasons.extend(broken_replication.or_else(|| nodes.iter().find_map(|name| rejection_reason(candidate, request, budget, name, true))));
+    reasons.extend(
+        broken_replication.or_else(|| {
+            nodes.iter().find_map(|name| rejection_reason(candidate, request, budget, name, true))
+        }),
+    );
     if reasons.is_empty() { Ok(nodes) } else { Err(reasons) }
 }
 
@@ -187,7 +205,8 @@ fn ha_candidates<'a>(facts: &Facts, sid: &str, other_nodes: &[&'a str]) -> Vec<&
     // HA avoids nodes that run a resource from which this one must be kept apart.
     let is_occupied = |name: &str| {
         let services = facts.ha.iter().flat_map(|ha| &ha.services);
-        let mut active_services = services.filter(|(_, (host, state))| host == name && !INACTIVE_STATES.contains(&state.as_str()));
+        let mut active_services =
+            services.filter(|(_, (host, state))| host == name && !INACTIVE_STATES.contains(&state.as_str()));
         active_services.any(|(other, _)| separated.contains(other.as_str()))
     };
     let mut nodes = candidate_nodes(&facts.rules, sid, other_nodes);

@@ -12,7 +12,7 @@ use tools::{ceph, ha_manager, lrm};
 use super::inspect::{has_ha, running_guests, split_by_ha};
 use super::migration::{IncompatibleCpu, migrate};
 use super::power::shut_down_all;
-use super::{POLL_INTERVAL, MovedGuest, Record, Request, TOOL_TIMEOUT, busy};
+use super::{MovedGuest, POLL_INTERVAL, Record, Request, TOOL_TIMEOUT, busy};
 
 /// Number of failed migrations of an HA guest after which the operation gives up.
 const MAX_FAILED_MIGRATIONS: usize = 2;
@@ -46,8 +46,11 @@ pub(super) fn evacuate(run: &mut Run<'_>, request: &Request) -> anyhow::Result<V
             Ok(((), "no HA guests remain".to_owned()))
         })?;
     }
-    let moved: Vec<MovedGuest> =
-        request.moves.iter().map(|guest| migrate_with_fallback(run, request, guest.clone())).collect::<Result<_, _>>()?;
+    let moved: Vec<MovedGuest> = request
+        .moves
+        .iter()
+        .map(|guest| migrate_with_fallback(run, request, guest.clone()))
+        .collect::<Result<_, _>>()?;
     // The unmanaged guests are shut down last, to keep their downtime short and to avoid it entirely if another guest
     // fails to migrate.
     shut_down_all(run, own_name, &unmanaged)?;
@@ -57,7 +60,11 @@ pub(super) fn evacuate(run: &mut Run<'_>, request: &Request) -> anyhow::Result<V
             .filter(|(vmid, _)| !request.remaining_guests.contains(vmid))
             .map(|(vmid, _)| vmid.to_string())
             .collect();
-        ensure!(remaining.is_empty(), "new guests are running on {own_name} ({}): run again to move them", remaining.join(", "));
+        ensure!(
+            remaining.is_empty(),
+            "new guests are running on {own_name} ({}): run again to move them",
+            remaining.join(", ")
+        );
         Ok(((), "no guests remain to be moved".to_owned()))
     })?;
     if ceph::has_osd(&ceph::local_daemons(run.node)?) {
@@ -80,11 +87,17 @@ pub(super) fn evacuate(run: &mut Run<'_>, request: &Request) -> anyhow::Result<V
 
 /// Migrates a guest to its planned target. If the target's CPU lacks features of the guest's CPU type, tries the
 /// fallback targets in order.
-fn migrate_with_fallback(run: &mut Run<'_>, request: &Request, mut guest: MovedGuest) -> anyhow::Result<MovedGuest> {
+fn migrate_with_fallback(
+    run: &mut Run<'_>,
+    request: &Request,
+    mut guest: MovedGuest,
+) -> anyhow::Result<MovedGuest> {
     let mut fallbacks = request.fallback_targets.get(&guest.vmid).into_iter().flatten();
     loop {
         let Err(error) = migrate(run, request, &guest, &guest.to) else { return Ok(guest) };
-        let (Some(incompatible), Some(next_target)) = (error.downcast_ref::<IncompatibleCpu>(), fallbacks.next()) else {
+        let (Some(incompatible), Some(next_target)) =
+            (error.downcast_ref::<IncompatibleCpu>(), fallbacks.next())
+        else {
             return Err(error);
         };
         run.warn(format!("migrating VM {} to {next_target} instead: {incompatible}", guest.vmid));
@@ -99,7 +112,8 @@ fn migrate_with_fallback(run: &mut Run<'_>, request: &Request, mut guest: MovedG
 /// Waits until HA has moved its guests off the node. Fails if no migration makes progress for `stall_timeout`.
 fn wait_for_ha_guests(run: &Run<'_>, own_name: &str, stall_timeout: Duration) -> anyhow::Result<()> {
     let (node, description) = (run.node, format!("HA to move its guests off {own_name}"));
-    let (mut failures, mut last_progress, mut stall_deadline) = (BTreeMap::new(), Vec::new(), Deadline::after(node, stall_timeout));
+    let (mut failures, mut last_progress, mut stall_deadline) =
+        (BTreeMap::new(), Vec::new(), Deadline::after(node, stall_timeout));
     run.deadline.wait(node, &description, POLL_INTERVAL, || {
         check_failed_migrations(node, own_name, &mut failures)?;
         let status = ha_manager::status(node, TOOL_TIMEOUT)?;

@@ -24,9 +24,7 @@ pub fn busy_reasons(node: &Node) -> anyhow::Result<Vec<String>> {
         reasons.extend(
             status.in_transition().into_iter().map(|service| format!("HA is still working on {service}")),
         );
-        reasons.extend(
-            status.failed().into_iter().map(|service| format!("HA has given up on {service}")),
-        );
+        reasons.extend(status.failed().into_iter().map(|service| format!("HA has given up on {service}")));
     }
     reasons.extend(ceph::risks(node)?.into_iter().map(|risk| format!("Ceph: {risk}")));
     if reasons.is_empty() {

@@ -6,13 +6,15 @@ use anyhow::Context;
 use formats::inventory::DesiredNode;
 use ha::eligibility::{self, NodeCapabilities};
 use host::{Deadline, Node, Progress};
-use observe::replicas;
 use observe::membership_state::MembershipState;
+use observe::replicas;
 use operation::audit;
 use tools::guests::{self, Kind};
 use tools::{ceph, ha_manager, lrm, names, tasks};
 
-use super::{Action, Facts, Guest, POLL_INTERVAL, MovedGuest, Record, Request, StoppedGuest, TOOL_TIMEOUT, record};
+use super::{
+    Action, Facts, Guest, MovedGuest, POLL_INTERVAL, Record, Request, StoppedGuest, TOOL_TIMEOUT, record,
+};
 
 const RESOURCES: &str = "/etc/pve/ha/resources.cfg";
 
@@ -34,7 +36,11 @@ pub fn gather_facts(node: &Node, nodes: &[DesiredNode], action: &Action) -> anyh
     let paused = if has_vms { guests::paused(node, TOOL_TIMEOUT * 4)? } else { Vec::new() };
     for (vmid, kind) in running {
         let config = guests::config(node, &own_name, kind, vmid)?;
-        let machine_type = if config.has_vnc_clipboard { guests::running_machine_type(node, vmid, TOOL_TIMEOUT)? } else { None };
+        let machine_type = if config.has_vnc_clipboard {
+            guests::running_machine_type(node, vmid, TOOL_TIMEOUT)?
+        } else {
+            None
+        };
         local_guests.push(Guest { vmid, kind, config, machine_type, is_paused: paused.contains(&vmid) });
     }
     let mut capacities = eligibility::capacities(nodes);
@@ -55,7 +61,11 @@ pub fn gather_facts(node: &Node, nodes: &[DesiredNode], action: &Action) -> anyh
         controller_addresses: controller_addresses(node)?,
         // Only needed when the node leaves. After a reboot, Ceph may have no manager for a while and cannot answer this
         // query.
-        ceph_blockers: if matches!(action, Action::Leave) { ceph::stop_blockers(node, &own_name)? } else { Vec::new() },
+        ceph_blockers: if matches!(action, Action::Leave) {
+            ceph::stop_blockers(node, &own_name)?
+        } else {
+            Vec::new()
+        },
         ceph_restarts: match action {
             Action::Leave if !ceph::local_daemons(node)?.is_empty() => ceph::bulk_restarts(node)?,
             _ => Vec::new(),
@@ -69,7 +79,8 @@ pub fn is_done(node: &Node, request: &Request, facts: &Facts) -> anyhow::Result<
     let is_in_ha_maintenance = facts.ha.as_ref().is_some_and(|ha| ha.is_in_maintenance(&facts.own_name));
     Ok(match &request.action {
         Action::Leave => {
-            let is_recorded = Record::load(node, &facts.own_name)?.is_some_and(|record| !record.is_in_service);
+            let is_recorded =
+                Record::load(node, &facts.own_name)?.is_some_and(|record| !record.is_in_service);
             let is_empty = facts.guests.iter().all(|guest| request.remaining_guests.contains(&guest.vmid));
             is_recorded && is_empty && (facts.ha.is_none() || is_in_ha_maintenance)
         }
@@ -82,7 +93,8 @@ pub fn is_done(node: &Node, request: &Request, facts: &Facts) -> anyhow::Result<
 pub fn ensure_empty(node: &Node, deadline: Deadline) -> anyhow::Result<()> {
     let own_name = names::own_name(node)?;
     deadline.wait(node, &format!("all guests to leave {own_name}"), POLL_INTERVAL, || {
-        let remaining: Vec<String> = running_guests(node, &own_name)?.iter().map(|(vmid, _)| vmid.to_string()).collect();
+        let remaining: Vec<String> =
+            running_guests(node, &own_name)?.iter().map(|(vmid, _)| vmid.to_string()).collect();
         Ok(if remaining.is_empty() { Progress::Done(()) } else { Progress::Pending(remaining.join(", ")) })
     })
 }
@@ -112,7 +124,10 @@ pub(super) fn has_ha(node: &Node) -> anyhow::Result<bool> {
 }
 
 /// Splits guests into those that HA manages and the rest.
-pub(super) fn split_by_ha(node: &Node, guests: Vec<StoppedGuest>) -> anyhow::Result<(Vec<StoppedGuest>, Vec<StoppedGuest>)> {
+pub(super) fn split_by_ha(
+    node: &Node,
+    guests: Vec<StoppedGuest>,
+) -> anyhow::Result<(Vec<StoppedGuest>, Vec<StoppedGuest>)> {
     if guests.is_empty() || !has_ha(node)? {
         return Ok((Vec::new(), guests));
     }
@@ -124,7 +139,11 @@ pub(super) fn split_by_ha(node: &Node, guests: Vec<StoppedGuest>) -> anyhow::Res
 pub fn guests_of(node: &Node, name: &str, own_name: &str) -> anyhow::Result<Vec<MovedGuest>> {
     let local_guests = observe::guests(node, own_name)?;
     let record = Record::load(node, name)?.unwrap_or_default();
-    Ok(record.moved.into_iter().filter(|guest| guest.to == own_name && local_guests.contains(&guest.vmid)).collect())
+    Ok(record
+        .moved
+        .into_iter()
+        .filter(|guest| guest.to == own_name && local_guests.contains(&guest.vmid))
+        .collect())
 }
 
 /// Returns the IP address from which Ansible connects, and the MAC address at which this node reaches it (proc(5),
@@ -135,6 +154,7 @@ fn controller_addresses(node: &Node) -> anyhow::Result<Vec<String>> {
     let arp_table = node.read("/proc/net/arp")?.unwrap_or_default();
     let neighbours = arp_table.lines().map(|line| line.split_whitespace().collect::<Vec<_>>());
     let mac_addresses = neighbours.filter(|columns| columns.first() == Some(&address.as_str()));
-    let mac_addresses: Vec<String> = mac_addresses.filter_map(|columns| Some(columns.get(3)?.to_lowercase())).collect();
+    let mac_addresses: Vec<String> =
+        mac_addresses.filter_map(|columns| Some(columns.get(3)?.to_lowercase())).collect();
     Ok([address].into_iter().chain(mac_addresses).collect())
 }

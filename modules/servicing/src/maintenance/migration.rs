@@ -22,13 +22,21 @@ pub(super) struct IncompatibleCpu(String);
 
 /// Migrates a guest to another node, with no time limit as long as the migration makes progress. A guest that does not
 /// start on the target is moved back and restarted on this node.
-pub(super) fn migrate(run: &mut Run<'_>, request: &Request, guest: &MovedGuest, to: &str) -> anyhow::Result<()> {
+pub(super) fn migrate(
+    run: &mut Run<'_>,
+    request: &Request,
+    guest: &MovedGuest,
+    to: &str,
+) -> anyhow::Result<()> {
     let (own_name, guest) = (&request.own, StoppedGuest { vmid: guest.vmid, kind: guest.kind });
     run.step(&format!("migrate {} to {to}", guest.display_name()), |run| {
         if !is_on_node(run.node, own_name, guest.vmid)? {
             return Ok(((), "the guest is no longer on this node".to_owned()));
         }
-        ensure!(!run.deadline.is_expired(run.node), "timed out, and the guest is still running on {own_name}: run again to continue");
+        ensure!(
+            !run.deadline.is_expired(run.node),
+            "timed out, and the guest is still running on {own_name}: run again to continue"
+        );
         run.with_deadline_suspended(|run, timeout| {
             let started = run.node.monotonic();
             let output = migrate_with_retry(run.node, request, &guest, to, timeout)?;
@@ -39,19 +47,32 @@ pub(super) fn migrate(run: &mut Run<'_>, request: &Request, guest: &MovedGuest, 
 }
 
 /// Runs the migration, and retries it while a backup or a replication job has the guest locked.
-fn migrate_with_retry(node: &Node, request: &Request, guest: &StoppedGuest, to: &str, timeout: Duration) -> anyhow::Result<Output> {
+fn migrate_with_retry(
+    node: &Node,
+    request: &Request,
+    guest: &StoppedGuest,
+    to: &str,
+    timeout: Duration,
+) -> anyhow::Result<Output> {
     let (own_name, vmid) = (&request.own, guest.vmid);
-    let has_firewall = guest.kind == Kind::Qemu && guests::config(node, own_name, guest.kind, vmid)?.has_firewall;
+    let has_firewall =
+        guest.kind == Kind::Qemu && guests::config(node, own_name, guest.kind, vmid)?.has_firewall;
     let options = MigrationOptions {
         // If the target has a replica, only the changes since the last replication are copied.
         local_disks: request.local_disks || replication::job_to(&replicas::jobs(node)?, vmid, to).is_some(),
         connections: has_firewall && guests::can_migrate_connections_to(node, to)?,
     };
-    let description = format!("a backup or replication of {} to finish (the guest is still running on {own_name})", guest.display_name());
+    let description = format!(
+        "a backup or replication of {} to finish (the guest is still running on {own_name})",
+        guest.display_name()
+    );
     Deadline::after(node, timeout).wait(node, &description, POLL_INTERVAL, || {
-        let output =
-            guests::migrate(node, guest.kind, vmid, to, options, timeout.max(SHUTDOWN_TIMEOUT)).with_context(|| {
-                format!("the migration of {} made no progress within pve_maintenance_timeout", guest.display_name())
+        let output = guests::migrate(node, guest.kind, vmid, to, options, timeout.max(SHUTDOWN_TIMEOUT))
+            .with_context(|| {
+                format!(
+                    "the migration of {} made no progress within pve_maintenance_timeout",
+                    guest.display_name()
+                )
             })?;
         // PVE/GuestHelpers.pm, `guest_migration_lock`; PVE/AbstractConfig.pm, `check_lock`.
         let is_locked = output.stderr.contains(&format!("pve-migrate-{vmid}'"))
@@ -72,7 +93,8 @@ fn verify_migration(
     let (node, own_name, vmid, guest_name) = (run.node, &request.own, guest.vmid, guest.display_name());
     let message = output.tail().replace('\n', " | ");
     if !is_on_node(node, to, vmid)? {
-        let error_message = format!("{guest_name} failed to migrate and is still running on {own_name}: {message}");
+        let error_message =
+            format!("{guest_name} failed to migrate and is still running on {own_name}: {message}");
         // QEMU prints this message when its `enforce` CPU option finds a missing feature.
         ensure!(output.stdout.contains("doesn't support requested feature"), error_message);
         return Err(anyhow::Error::new(IncompatibleCpu(to.to_owned())).context(error_message));
@@ -115,14 +137,16 @@ fn move_back_after_failed_start(
 ) -> anyhow::Result<()> {
     let guest_name = guest.display_name();
     // Copying local disks back takes as long as the outbound migration did.
-    let output = guests::migrate_from(run.node, from, guest.kind, guest.vmid, own_name, elapsed + SHUTDOWN_TIMEOUT)?;
+    let output =
+        guests::migrate_from(run.node, from, guest.kind, guest.vmid, own_name, elapsed + SHUTDOWN_TIMEOUT)?;
     ensure!(
         is_on_node(run.node, own_name, guest.vmid)?,
         "{guest_name} failed to start on {from} ({message}), is stopped there, and could not be moved back to {own_name}: {}",
         output.tail().replace('\n', " | ")
     );
     run.deadline = run.deadline.within(run.node, SHUTDOWN_TIMEOUT);
-    start(run, own_name, guest)
-        .with_context(|| format!("{guest_name} failed to start on {from} ({message}) and was moved back to {own_name}"))?;
+    start(run, own_name, guest).with_context(|| {
+        format!("{guest_name} failed to start on {from} ({message}) and was moved back to {own_name}")
+    })?;
     bail!("{guest_name} failed to start on {from} and is running on {own_name} again: {message}")
 }

@@ -7,21 +7,21 @@
 
 mod budget;
 pub mod busy;
-mod reinstatement;
-mod evacuation;
 mod destination;
+mod evacuation;
 mod facts;
-mod prechecks;
-mod return_plan;
 pub mod idle;
 mod inspect;
 mod migration;
 mod obstacles;
 mod plan;
 mod power;
+mod prechecks;
 pub mod reboots;
 mod record;
 mod refusals;
+mod reinstatement;
+mod return_plan;
 #[cfg(test)]
 mod tests;
 pub mod update;
@@ -35,18 +35,18 @@ use operation::{Operation, Run};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-pub use reinstatement::cannot_return_message;
-use reinstatement::{reinstate, return_to_service, send_back};
-use evacuation::evacuate;
 pub use destination::RELEASE_FORECAST;
+use evacuation::evacuate;
 pub use facts::{Facts, Guest};
-pub use return_plan::plan_return;
 pub(crate) use inspect::running_guests;
-pub use inspect::{ensure_empty, guests_of, is_done, gather_facts, out_of_service};
+pub use inspect::{ensure_empty, gather_facts, guests_of, is_done, out_of_service};
 pub use plan::{Plan, plan};
 pub(crate) use power::SHUTDOWN_TIMEOUT;
 pub use record::{MovedGuest, Record, StoppedGuest, all as in_maintenance};
 pub use refusals::REFUSALS;
+pub use reinstatement::cannot_return_message;
+use reinstatement::{reinstate, return_to_service, send_back};
+pub use return_plan::plan_return;
 
 /// Name of the journal mark that stores the request.
 const MARK: &str = "maintenance";
@@ -72,7 +72,8 @@ pub struct Request {
     /// Whether disks on local storages may be copied.
     pub local_disks: bool,
     /// Whether the guests will be migrated back afterwards.
-    #[serde(rename = "brings_home")] pub migrates_back: bool,
+    #[serde(rename = "brings_home")]
+    pub migrates_back: bool,
     /// IDs of the checks to ignore.
     pub ignore: Vec<String>,
     /// Guests to migrate, each with its planned target node.
@@ -80,9 +81,11 @@ pub struct Request {
     /// Guests to shut down.
     pub stops: Vec<StoppedGuest>,
     /// Guests that keep running on this node.
-    #[serde(rename = "stays")] pub remaining_guests: Vec<u32>,
+    #[serde(rename = "stays")]
+    pub remaining_guests: Vec<u32>,
     /// Fallback targets by guest ID, tried if the CPU of the planned target turns out to be incompatible.
-    #[serde(rename = "alternatives")] pub fallback_targets: BTreeMap<u32, Vec<String>>,
+    #[serde(rename = "alternatives")]
+    pub fallback_targets: BTreeMap<u32, Vec<String>>,
     /// Guests that are paused and must remain paused.
     pub paused: Vec<u32>,
     /// Human-readable description of the plan.
@@ -104,7 +107,8 @@ pub enum Action {
         with_guests: bool,
     },
     /// Migrates guests from this node back to their original node, which is in service again.
-    #[serde(rename = "send_home")] MigrateBack {
+    #[serde(rename = "send_home")]
+    MigrateBack {
         /// Name of the original node.
         to: String,
     },

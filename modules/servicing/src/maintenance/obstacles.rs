@@ -35,7 +35,12 @@ impl<'a> Candidate<'a> {
 
     pub(super) fn hosted_guest(&self) -> HostedGuest<'a> {
         let guest = self.guest;
-        HostedGuest { vmid: guest.vmid, kind: guest.kind, config: &guest.config, current_node: &self.facts.own_name }
+        HostedGuest {
+            vmid: guest.vmid,
+            kind: guest.kind,
+            config: &guest.config,
+            current_node: &self.facts.own_name,
+        }
     }
 
     fn is_vm(&self) -> bool {
@@ -55,8 +60,13 @@ impl<'a> Candidate<'a> {
     /// Returns the reasons that prevent migration regardless of the target node.
     pub(super) fn obstacles(&self) -> Vec<String> {
         let config = &self.guest.config;
-        let node_bound = config.devices.iter().filter(|device| self.is_node_bound(device)).chain(&config.live_migration_blockers);
-        let mut reasons: Vec<String> = node_bound.map(|device| format!("it uses {device} on this node")).collect();
+        let node_bound = config
+            .devices
+            .iter()
+            .filter(|device| self.is_node_bound(device))
+            .chain(&config.live_migration_blockers);
+        let mut reasons: Vec<String> =
+            node_bound.map(|device| format!("it uses {device} on this node")).collect();
         if !self.is_vm() && self.facts.is_controller(self.guest) {
             reasons.push(
                 "this playbook runs in it or reaches the nodes through it, and a container is stopped during \
@@ -92,13 +102,16 @@ impl<'a> Candidate<'a> {
         );
         reasons.extend(self.clipboard_obstacle());
         let content = if self.is_vm() { "images" } else { "rootdir" };
-        let rejects_content = |id: &&String| !storages::accepts_content(&self.facts.capabilities.storages, id, content);
+        let rejects_content =
+            |id: &&String| !storages::accepts_content(&self.facts.capabilities.storages, id, content);
         reasons.extend(config.storages.iter().filter(rejects_content).map(|id| {
             format!("its disks are on {id}, which no longer allows that content type: add {content} to the storage's \
                  content types")
         }));
-        let mut inactive_volumes =
-            config.inactive_volumes.iter().filter(|inactive| inactive.section != ConfigSection::Unused && self.is_local(&inactive.storage));
+        let mut inactive_volumes = config
+            .inactive_volumes
+            .iter()
+            .filter(|inactive| inactive.section != ConfigSection::Unused && self.is_local(&inactive.storage));
         // See `scan_local_volumes`. Containers have no CD images.
         reasons.extend(inactive_volumes.clone().find(|inactive| inactive.is_image).map(|inactive| {
             let (source, remedy) = match inactive.section {
@@ -108,7 +121,9 @@ impl<'a> Candidate<'a> {
             format!("{source} has a CD image on local storage {}: {remedy}", inactive.storage)
         }));
         reasons.extend(config.inactive_paths.first().map(|(section, path)| match section {
-            ConfigSection::Snapshot => format!("one of its snapshots uses {path} on this node: remove that snapshot"),
+            ConfigSection::Snapshot => {
+                format!("one of its snapshots uses {path} on this node: remove that snapshot")
+            }
             _ => {
                 format!("a pending change uses {path} on this node: revert that change")
             }
@@ -125,7 +140,11 @@ impl<'a> Candidate<'a> {
                 inactive.key, inactive.storage
             )
         }));
-        let misnamed = config.volumes.iter().chain(&config.inactive_volumes).find(|inactive| self.belongs_to_other_guest(inactive));
+        let misnamed = config
+            .volumes
+            .iter()
+            .chain(&config.inactive_volumes)
+            .find(|inactive| self.belongs_to_other_guest(inactive));
         reasons.extend(misnamed.map(|inactive| {
             format!(
                 "its disk {} on local storage {} is named after guest {}, and Proxmox VE does not copy another \
@@ -135,7 +154,11 @@ impl<'a> Candidate<'a> {
                 inactive.owner.unwrap_or_default()
             )
         }));
-        let snapshot = inactive_volumes.find(|inactive| inactive.section == ConfigSection::Snapshot && !inactive.is_image && self.snapshot_blocks_migration(inactive));
+        let snapshot = inactive_volumes.find(|inactive| {
+            inactive.section == ConfigSection::Snapshot
+                && !inactive.is_image
+                && self.snapshot_blocks_migration(inactive)
+        });
         reasons.extend(snapshot.map(|inactive| {
             format!(
                 "it has snapshots of disks on local storage {}, which Proxmox VE cannot migrate with a running {}: \
@@ -169,8 +192,8 @@ impl<'a> Candidate<'a> {
             Some((numbers.next()?, numbers.next()?))
         };
         let machine = self.guest.machine_type.as_deref();
-        let is_blocked =
-            self.guest.config.has_vnc_clipboard && machine.and_then(version).is_none_or(|found_version| found_version < MIN_CLIPBOARD_MACHINE);
+        let is_blocked = self.guest.config.has_vnc_clipboard
+            && machine.and_then(version).is_none_or(|found_version| found_version < MIN_CLIPBOARD_MACHINE);
         is_blocked.then(|| {
             format!(
                 "it uses the VNC clipboard, which prevents migration before machine version 10.1, and its machine \
@@ -196,10 +219,13 @@ impl<'a> Candidate<'a> {
     pub(super) fn missing_on(&self, node: &str) -> Vec<String> {
         let (capabilities, config) = (&self.facts.capabilities, &self.guest.config);
         let mut missing = capabilities.missing_for_migration(self.hosted_guest(), node);
-        if !capabilities.capacities.contains_key(node) && capabilities.capacities.values().any(|capacity| capacity.interfaces.is_some())
+        if !capabilities.capacities.contains_key(node)
+            && capabilities.capacities.values().any(|capacity| capacity.interfaces.is_some())
         {
             let requirements = config.bridges.iter().chain(&config.hook_script);
-            missing.extend(requirements.map(|requirement| format!("{requirement} (Ansible has no facts for that node)")));
+            missing.extend(
+                requirements.map(|requirement| format!("{requirement} (Ansible has no facts for that node)")),
+            );
         }
         missing
     }
@@ -208,7 +234,8 @@ impl<'a> Candidate<'a> {
     pub(super) fn copy_sizes_for(&self, node: &str) -> CopySizes<'a> {
         let config = &self.guest.config;
         let has_replica = self.has_replica(node);
-        let inactive_volumes = config.inactive_volumes.iter().filter(|inactive| inactive.section != ConfigSection::Snapshot);
+        let inactive_volumes =
+            config.inactive_volumes.iter().filter(|inactive| inactive.section != ConfigSection::Snapshot);
         // The cloud-init drive is regenerated on the target.
         let is_copied = |volume: &&Volume| {
             // The TPM state disk is only 4 MiB and is transferred separately from the VM (`scan_local_volumes`).

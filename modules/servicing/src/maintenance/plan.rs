@@ -41,9 +41,15 @@ pub fn plan(facts: &Facts, request: &Request) -> Result<Plan, Vec<Finding>> {
         return Err(findings);
     }
     let own_name = &facts.own_name;
-    let is_available = |name: &&str| *name != own_name && !facts.in_maintenance.iter().any(|other| other == name);
-    let other_nodes: Vec<&str> =
-        facts.membership.online_nodes().into_iter().map(|node| node.name.as_str()).filter(is_available).collect();
+    let is_available =
+        |name: &&str| *name != own_name && !facts.in_maintenance.iter().any(|other| other == name);
+    let other_nodes: Vec<&str> = facts
+        .membership
+        .online_nodes()
+        .into_iter()
+        .map(|node| node.name.as_str())
+        .filter(is_available)
+        .collect();
     let mut budget = Budget(facts.capabilities.capacities.clone());
     let mut plan = Plan::default();
     let mut guests: Vec<&Guest> = facts.guests.iter().collect();
@@ -52,9 +58,9 @@ pub fn plan(facts: &Facts, request: &Request) -> Result<Plan, Vec<Finding>> {
     for guest in guests {
         let candidate = Candidate::new(facts, guest);
         let finding = match target_nodes(&candidate, request, &other_nodes, &budget) {
-            Ok(nodes) => {
-                plan.add_move(&candidate, &nodes, &mut budget).filter(|_| !request.is_ignored(MEMORY_FORECAST))
-            }
+            Ok(nodes) => plan
+                .add_move(&candidate, &nodes, &mut budget)
+                .filter(|_| !request.is_ignored(MEMORY_FORECAST)),
             Err(reasons) => plan.add_stop(facts, request, guest, &reasons.join("; ")),
         };
         findings.extend(finding);
@@ -65,14 +71,21 @@ pub fn plan(facts: &Facts, request: &Request) -> Result<Plan, Vec<Finding>> {
 impl Plan {
     /// Adds a guest that can be migrated to the plan. Returns a finding if HA would move it to a node with too little
     /// memory.
-    fn add_move(&mut self, candidate: &Candidate<'_>, nodes: &[&str], budget: &mut Budget) -> Option<Finding> {
-        let (guest, guest_name, is_managed) = (candidate.guest, candidate.guest.display_name(), candidate.facts.is_managed(candidate.guest));
+    fn add_move(
+        &mut self,
+        candidate: &Candidate<'_>,
+        nodes: &[&str],
+        budget: &mut Budget,
+    ) -> Option<Finding> {
+        let (guest, guest_name, is_managed) =
+            (candidate.guest, candidate.guest.display_name(), candidate.facts.is_managed(candidate.guest));
         let (to, fallbacks) = nodes.split_first()?;
         let shortfall = budget.memory_shortfall(to, &guest.config).filter(|_| is_managed);
         budget.reserve_memory(to, &guest.config);
         for node in if is_managed { nodes } else { &nodes[..1] } {
             budget.reserve_space(node, &candidate.copy_sizes_for(node));
-            let snippets = candidate.facts.capabilities.missing_snippets(candidate.hosted_guest(), node).join(", ");
+            let snippets =
+                candidate.facts.capabilities.missing_snippets(candidate.hosted_guest(), node).join(", ");
             if !snippets.is_empty() {
                 self.warnings.push(format!(
                     "{guest_name} can run on {node}, but cannot be restarted there without {snippets}"
@@ -87,7 +100,8 @@ impl Plan {
             self.report.push(format!("{guest_name} migrates to {to}{restart_note}"));
             self.moves.push(MovedGuest { vmid: guest.vmid, kind: guest.kind, to: (*to).to_owned() });
             if !guest.config.cpu_type.is_empty() {
-                self.fallback_targets.insert(guest.vmid, fallbacks.iter().map(|name| (*name).to_owned()).collect());
+                self.fallback_targets
+                    .insert(guest.vmid, fallbacks.iter().map(|name| (*name).to_owned()).collect());
             }
         }
         let message = format!("{guest_name} {}, and HA would move it regardless", shortfall?);
@@ -95,10 +109,18 @@ impl Plan {
     }
 
     /// Plans the shutdown of a guest that cannot be migrated. Returns a finding if it cannot be shut down either.
-    fn add_stop(&mut self, facts: &Facts, request: &Request, guest: &Guest, reasons: &str) -> Option<Finding> {
+    fn add_stop(
+        &mut self,
+        facts: &Facts,
+        request: &Request,
+        guest: &Guest,
+        reasons: &str,
+    ) -> Option<Finding> {
         let (guest_name, vmid, is_managed) = (guest.display_name(), guest.vmid, facts.is_managed(guest));
         let message = if !request.shut_down.contains(&vmid) {
-            format!("{guest_name} cannot be migrated: {reasons}. To shut it down instead, set pve_maintenance_shutdown={vmid}")
+            format!(
+                "{guest_name} cannot be migrated: {reasons}. To shut it down instead, set pve_maintenance_shutdown={vmid}"
+            )
         } else if is_managed && guest.kind == Kind::Qemu {
             // PVE/HA/Resources/PVEVM.pm, `shutdown`.
             format!(

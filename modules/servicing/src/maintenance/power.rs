@@ -19,7 +19,11 @@ use super::record::{Record, StoppedGuest};
 pub(crate) const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(180);
 
 /// Returns the guests in startup order, each with its startup settings.
-fn in_startup_order(node: &Node, own_name: &str, guests: &[StoppedGuest]) -> anyhow::Result<Vec<(StoppedGuest, Startup)>> {
+fn in_startup_order(
+    node: &Node,
+    own_name: &str,
+    guests: &[StoppedGuest],
+) -> anyhow::Result<Vec<(StoppedGuest, Startup)>> {
     let mut ordered = Vec::new();
     for guest in guests {
         ordered.push((guest.clone(), guests::config(node, own_name, guest.kind, guest.vmid)?.startup));
@@ -33,18 +37,28 @@ pub(super) fn is_running(node: &Node, own_name: &str, vmid: u32) -> anyhow::Resu
 }
 
 /// Shuts guests down in reverse startup order, each in its own step.
-pub(super) fn shut_down_all(run: &mut Run<'_>, own_name: &str, guests: &[StoppedGuest]) -> anyhow::Result<()> {
+pub(super) fn shut_down_all(
+    run: &mut Run<'_>,
+    own_name: &str,
+    guests: &[StoppedGuest],
+) -> anyhow::Result<()> {
     for (guest, startup) in in_startup_order(run.node, own_name, guests)?.iter().rev() {
         let timeout = startup.down.map_or(SHUTDOWN_TIMEOUT, Duration::from_secs);
         run.step(&format!("shut {} down", guest.display_name()), |run| {
-            run.with_deadline_suspended(|run, _| shut_down(run.node, own_name, guest, timeout)).map(|detail| ((), detail.to_owned()))
+            run.with_deadline_suspended(|run, _| shut_down(run.node, own_name, guest, timeout))
+                .map(|detail| ((), detail.to_owned()))
         })?;
     }
     Ok(())
 }
 
 /// Shuts a guest down gracefully. Never forces it off.
-fn shut_down(node: &Node, own_name: &str, guest: &StoppedGuest, timeout: Duration) -> anyhow::Result<&'static str> {
+fn shut_down(
+    node: &Node,
+    own_name: &str,
+    guest: &StoppedGuest,
+    timeout: Duration,
+) -> anyhow::Result<&'static str> {
     let record_request = |requested_at: Option<u64>| {
         Record::update(node, own_name, |record| match requested_at {
             Some(time) => drop(record.shutdown_requests.insert(guest.vmid, time)),
@@ -114,7 +128,8 @@ pub(super) fn start(run: &mut Run<'_>, own_name: &str, guest: &StoppedGuest) -> 
     let message = guests::start(node, guest.kind, guest.vmid, run.deadline.remaining(node))
         .with_context(|| format!("{} failed to start", guest.display_name()))?
         .tail();
-    let description = format!("{} to start (command output: {})", guest.display_name(), message.replace('\n', " | "));
+    let description =
+        format!("{} to start (command output: {})", guest.display_name(), message.replace('\n', " | "));
     run.deadline.within(node, Duration::from_secs(60)).wait(node, &description, POLL_INTERVAL, || {
         Ok(match is_running(node, own_name, guest.vmid)? {
             true => Progress::Done(((), "the guest is running".to_owned())),

@@ -56,11 +56,14 @@ pub(super) fn refusals(facts: &Facts, request: &Request) -> Vec<Finding> {
 
 fn describe_quorum_loss(facts: &Facts) -> String {
     let (expected, online) = facts.membership.votes();
-    let own_votes = facts.membership.nodes.iter().find(|node| node.name == facts.own_name).map_or(1, |node| node.votes);
+    let own_votes =
+        facts.membership.nodes.iter().find(|node| node.name == facts.own_name).map_or(1, |node| node.votes);
     let offline = facts.membership.offline_members();
     let remedy = match offline.is_empty() {
         false => format!("bring {} online first", offline.join(", ")),
-        true => "add a quorum device (sddc.pve.qdevice) to give a two-node cluster an additional vote".to_owned(),
+        true => {
+            "add a quorum device (sddc.pve.qdevice) to give a two-node cluster an additional vote".to_owned()
+        }
     };
     format!(
         "without {}, the other nodes would have {} of {expected} votes and lose quorum: {remedy}",

@@ -42,7 +42,8 @@ pub struct Reasons {
 /// cause.
 fn is_changed_since_boot(node: &Node) -> anyhow::Result<bool> {
     let stat = node.read("/proc/stat")?.unwrap_or_default();
-    let boot_time = stat.lines().find_map(|line| line.strip_prefix("btime ")?.trim().parse().ok()).unwrap_or(0);
+    let boot_time =
+        stat.lines().find_map(|line| line.strip_prefix("btime ")?.trim().parse().ok()).unwrap_or(0);
     let modified = std::fs::metadata(node.path(DPKG_STATUS)).and_then(|file| file.modified());
     Ok(modified.is_ok_and(|modified| modified > UNIX_EPOCH + Duration::from_secs(boot_time)))
 }

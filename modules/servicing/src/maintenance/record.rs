@@ -20,15 +20,18 @@ pub struct Record {
     pub stopped: Vec<StoppedGuest>,
     /// Guests that were asked to shut down but have not been seen stopped yet, each with the time of the request in
     /// seconds since 1970.
-    #[serde(rename = "asked")] pub shutdown_requests: BTreeMap<u32, u64>,
+    #[serde(rename = "asked")]
+    pub shutdown_requests: BTreeMap<u32, u64>,
     /// Whether local disks were allowed to be copied. This also applies when the guests migrate back.
     pub local_disks: bool,
     /// IDs of the checks that were ignored. They are also ignored when the guests migrate back.
     pub ignore: Vec<String>,
     /// Whether this maintenance set Ceph's `noout` flag for the node, and therefore has to clear it.
-    #[serde(rename = "is_ceph_waiting")] pub has_set_noout: bool,
+    #[serde(rename = "is_ceph_waiting")]
+    pub has_set_noout: bool,
     /// Whether the node is back in service and only its guests remain to be migrated back.
-    #[serde(rename = "is_back")] pub is_in_service: bool,
+    #[serde(rename = "is_back")]
+    pub is_in_service: bool,
 }
 
 /// A guest that was migrated to another node.

@@ -14,7 +14,7 @@ use tools::{ceph, ha_manager};
 use super::inspect::{guests_of, has_ha, split_by_ha};
 use super::migration::migrate;
 use super::power::{is_running, start_all};
-use super::{POLL_INTERVAL, MovedGuest, Record, Request, StoppedGuest, TOOL_TIMEOUT};
+use super::{MovedGuest, POLL_INTERVAL, Record, Request, StoppedGuest, TOOL_TIMEOUT};
 
 /// How long HA must be idle to count as stable. This is longer than one ten-second round of the HA manager.
 const HA_IDLE_PERIOD: Duration = Duration::from_secs(12);
@@ -47,7 +47,11 @@ pub(super) fn return_to_service(
     let own_name = &request.own;
     let mut record = Record::load(run.node, own_name)?.unwrap_or_default();
     let guests_by_node = observe::all_guests(run.node)?;
-    let is_local = |vmid: u32| guests_by_node.get(own_name).is_some_and(|local_guests| local_guests.iter().any(|entry| entry.vmid == vmid));
+    let is_local = |vmid: u32| {
+        guests_by_node
+            .get(own_name)
+            .is_some_and(|local_guests| local_guests.iter().any(|entry| entry.vmid == vmid))
+    };
     // A container whose migration was interrupted is stopped but still on this node.
     let interrupted = record.moved.iter().filter(|guest| guest.kind == Kind::Lxc && is_local(guest.vmid));
     let interrupted: Vec<StoppedGuest> =
@@ -65,11 +69,14 @@ pub(super) fn return_to_service(
             let mut idle_since = None;
             run.deadline.wait(run.node, &description, POLL_INTERVAL, || {
                 let status = ha_manager::status(run.node, TOOL_TIMEOUT)?;
-                let moving = if waits_for_ha { status.in_transition() } else { status.in_transition_on(own_name) };
+                let moving =
+                    if waits_for_ha { status.in_transition() } else { status.in_transition_on(own_name) };
                 if status.is_in_maintenance(own_name) || !moving.is_empty() {
                     idle_since = None;
-                    let mode =
-                        format!("{own_name} is {}", status.nodes.get(own_name).map_or("unknown", String::as_str));
+                    let mode = format!(
+                        "{own_name} is {}",
+                        status.nodes.get(own_name).map_or("unknown", String::as_str)
+                    );
                     return Ok(Progress::Pending(if moving.is_empty() { mode } else { moving.join(", ") }));
                 }
                 let since = *idle_since.get_or_insert(run.node.monotonic());
@@ -98,7 +105,9 @@ pub(super) fn return_to_service(
     let guests_by_node = observe::all_guests(run.node)?;
     // A guest that the administrator has moved in the meantime is left where it is.
     let is_on_target = |guest: &MovedGuest| {
-        guests_by_node.get(&guest.to).is_some_and(|target_guests| target_guests.iter().any(|entry| entry.vmid == guest.vmid))
+        guests_by_node
+            .get(&guest.to)
+            .is_some_and(|target_guests| target_guests.iter().any(|entry| entry.vmid == guest.vmid))
     };
     record.moved.retain(|guest| with_guests && is_on_target(guest));
     record.is_in_service = true;
@@ -110,7 +119,8 @@ pub(super) fn return_to_service(
         failed.is_empty(),
         "{own_name} is back in service, but some guests did not start: {}. Fix the cause and run again to start them and \
          migrate the other guests back. To leave them stopped, set pve_maintenance_ignore={GUEST_OFF}",
-        Vec::from_iter(failed.iter().map(|(guest, reason)| format!("{}: {reason}", guest.display_name()))).join("; ")
+        Vec::from_iter(failed.iter().map(|(guest, reason)| format!("{}: {reason}", guest.display_name())))
+            .join("; ")
     );
     Ok(record.moved)
 }
@@ -124,8 +134,10 @@ fn split_by_pending_shutdown(
 ) -> anyhow::Result<(Vec<StoppedGuest>, Vec<StoppedGuest>)> {
     let (mut pending, mut others) = (Vec::new(), Vec::new());
     for guest in record.stopped.iter().cloned() {
-        let is_recent =
-            record.shutdown_requests.get(&guest.vmid).is_some_and(|requested_at| unix_seconds(run.node) < requested_at + SHUTDOWN_PENDING_SECONDS);
+        let is_recent = record
+            .shutdown_requests
+            .get(&guest.vmid)
+            .is_some_and(|requested_at| unix_seconds(run.node) < requested_at + SHUTDOWN_PENDING_SECONDS);
         if is_recent && is_running(run.node, own_name, guest.vmid)? {
             run.warn(format!(
                 "{} was asked to shut down and may still power off. If it does, start it with sddc.pve.maintenance \
@@ -159,7 +171,9 @@ pub(super) fn send_back(run: &mut Run<'_>, request: &Request, to: &str) -> anyho
         remove_from_record(run, &|other| other.vmid == guest.vmid)?;
     }
     // Guests that have been moved off this node in the meantime are left where they are.
-    remove_from_record(run, &|guest| guest.to == *own_name && !request.remaining_guests.contains(&guest.vmid))?;
+    remove_from_record(run, &|guest| {
+        guest.to == *own_name && !request.remaining_guests.contains(&guest.vmid)
+    })?;
     ensure!(request.obstacles.is_empty(), cannot_return_message(&request.obstacles));
     Ok(json!({ "moved": guests, "stopped": [], "report": request.report }))
 }

@@ -16,30 +16,50 @@ pub fn plan_return(facts: &Facts, request: &Request, original_node: &str, guests
         // A guest that has been stopped in the meantime is migrated offline.
         let Some(guest) = facts.guests.iter().find(|guest| guest.vmid == moved.vmid) else { continue };
         let candidate = Candidate::new(facts, guest);
-        let (mut reasons, mut missing, copy_sizes) = (candidate.obstacles(), candidate.missing_on(original_node), candidate.copy_sizes_for(original_node));
+        let (mut reasons, mut missing, copy_sizes) = (
+            candidate.obstacles(),
+            candidate.missing_on(original_node),
+            candidate.copy_sizes_for(original_node),
+        );
         if request.is_ignored(PROCESSOR_FORECAST) {
-            let accepted = facts.capabilities.missing_cpu_features(candidate.hosted_guest(), &facts.own_name, original_node);
+            let accepted = facts.capabilities.missing_cpu_features(
+                candidate.hosted_guest(),
+                &facts.own_name,
+                original_node,
+            );
             missing.retain(|requirement| Some(requirement) != accepted.as_ref());
         }
         if !missing.is_empty() {
             reasons.push(format!("{original_node} lacks {}", missing.join(", ")));
         }
         if !candidate.replication_allows(original_node) {
-            reasons.push(format!("it is replicated, but not to {original_node}: add a replication job for that node"));
+            reasons.push(format!(
+                "it is replicated, but not to {original_node}: add a replication job for that node"
+            ));
         }
         if guest.kind == Kind::Qemu && !copy_sizes.is_empty() && !request.local_disks {
             reasons.push(
                 "it has disks on local storage: set pve_maintenance_local_disks=true to copy them".to_owned(),
             );
         }
-        let space_shortfall = budget.space_shortfall(original_node, &copy_sizes).filter(|_| !request.is_ignored(SPACE_FORECAST));
-        reasons.extend(space_shortfall.map(|text| format!("{text} (accept the risk with pve_maintenance_ignore={SPACE_FORECAST})")));
+        let space_shortfall = budget
+            .space_shortfall(original_node, &copy_sizes)
+            .filter(|_| !request.is_ignored(SPACE_FORECAST));
+        reasons
+            .extend(space_shortfall.map(|text| {
+                format!("{text} (accept the risk with pve_maintenance_ignore={SPACE_FORECAST})")
+            }));
         if reasons.is_empty() {
             budget.reserve_space(original_node, &copy_sizes);
             plan.report.push(format!("{} migrates back to {original_node}", guest.display_name()));
         } else {
             plan.remaining_guests.push(guest.vmid);
-            plan.obstacles.push(format!("{} stays on {}: {}", guest.display_name(), facts.own_name, reasons.join("; ")));
+            plan.obstacles.push(format!(
+                "{} stays on {}: {}",
+                guest.display_name(),
+                facts.own_name,
+                reasons.join("; ")
+            ));
         }
     }
     plan

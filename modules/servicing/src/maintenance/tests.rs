@@ -1,11 +1,11 @@
 //! Tests the maintenance plan against literal guest configurations.
 
 use fake::golden;
+use formats::capacity::{NodeCapacity, StorageSpace};
 use formats::corosync_conf::CorosyncConf;
 use formats::guest_config;
 use formats::ha_config::parse;
 use formats::replication::jobs;
-use formats::capacity::{NodeCapacity, StorageSpace};
 use observe::membership_state::MembershipState;
 use tools::guests::Kind;
 use tools::ha_manager::Status;
@@ -98,8 +98,15 @@ fn local_volumes_in_a_snapshot_prevent_migration() {
     let facts = facts(vec![guest(3, image), guest(4, disk)]);
     let request = Request { local_disks: true, ..Request::default() };
     let lines = describe_plan(&facts, &request);
-    assert!(lines[0].contains("VM 3 cannot be migrated: one of its snapshots has a CD image on local storage local"), "{lines:?}");
-    assert!(lines[1].contains("VM 4 cannot be migrated: it has snapshots of disks on local storage local"), "{lines:?}");
+    assert!(
+        lines[0]
+            .contains("VM 3 cannot be migrated: one of its snapshots has a CD image on local storage local"),
+        "{lines:?}"
+    );
+    assert!(
+        lines[1].contains("VM 4 cannot be migrated: it has snapshots of disks on local storage local"),
+        "{lines:?}"
+    );
 }
 
 #[test]
@@ -108,7 +115,9 @@ fn maintenance_is_refused_when_quorum_depends_on_the_node() {
     facts.membership.online.remove("pve1");
     let text = describe_plan(&facts, &Request::default()).join("");
     assert!(
-        text.contains("without pve3, the other nodes would have 1 of 3 votes and lose quorum: bring pve1 online first"),
+        text.contains(
+            "without pve3, the other nodes would have 1 of 3 votes and lose quorum: bring pve1 online first"
+        ),
         "{text}"
     );
     let request = Request { ignore: vec!["quorum-forecast".to_owned()], ..Request::default() };
@@ -122,7 +131,8 @@ fn quorum_check_assumes_all_out_of_service_nodes_are_powered_off() {
     let mut facts = facts(Vec::new());
     facts.out_of_service = vec!["pve2".to_owned()];
     assert!(
-        describe_plan(&facts, &Request::default())[0].starts_with("[maintenance-forecast] pve2 is already out of service")
+        describe_plan(&facts, &Request::default())[0]
+            .starts_with("[maintenance-forecast] pve2 is already out of service")
     );
     let request = Request { ignore: vec!["maintenance-forecast".to_owned()], ..Request::default() };
     assert!(plan(&facts, &request).is_ok());
@@ -139,7 +149,9 @@ fn replicated_guest_migrates_to_its_replication_target() {
     facts.capabilities.jobs = jobs(b"local: 1-0\n\ttarget pve2\n");
     assert_eq!(describe_plan(&facts, &Request::default()), ["VM 1 migrates to pve2"]);
     facts.capabilities.jobs = jobs(b"local: 1-0\n\ttarget pve9\n");
-    assert!(describe_plan(&facts, &Request::default())[0].contains("it is not replicated to any online node"));
+    assert!(
+        describe_plan(&facts, &Request::default())[0].contains("it is not replicated to any online node")
+    );
 }
 
 #[test]
@@ -167,8 +179,9 @@ fn ha_moves_its_guests_if_its_rules_allow_a_target() {
     let preference_rule = "node-affinity: one\n\tnodes pve3:2\n\tresources vm:100\n";
     facts.rules = parse(preference_rule.as_bytes());
     assert_eq!(describe_plan(&facts, &Request::default()), ["VM 100 is moved by HA"]);
-    let strict_rules =
-        format!("{preference_rule}\tstrict 1\n\nnode-affinity: two\n\tnodes pve1\n\tresources vm:9\n\tstrict 1\n");
+    let strict_rules = format!(
+        "{preference_rule}\tstrict 1\n\nnode-affinity: two\n\tnodes pve1\n\tresources vm:9\n\tstrict 1\n"
+    );
     facts.rules = parse(strict_rules.as_bytes());
     assert!(describe_plan(&facts, &Request::default())[0].contains("the HA rules do not allow it to run"));
     // Once vm:7 and vm:8 are placed, every other node runs a resource from which vm:100 must be kept apart.
@@ -237,9 +250,17 @@ fn guests_that_proxmox_ve_cannot_migrate_are_refused() {
             "scsi0: thin:vm-1-disk-0\n\n[clean]\nscsi0: thin:vm-1-disk-0\n",
             "it has snapshots of disks on local storage thin",
         ),
-        (vm, "scsi0: nas:1/a\n\n[clean]\nscsi0: thin:vm-1-disk-0\n", "it has snapshots of disks on local storage thin"),
+        (
+            vm,
+            "scsi0: nas:1/a\n\n[clean]\nscsi0: thin:vm-1-disk-0\n",
+            "it has snapshots of disks on local storage thin",
+        ),
         (vm, "scsi0: tank:base-9-disk-0/vm-1-disk-0\n", "scsi0 is a linked clone on local storage tank"),
-        (ct, "rootfs: tank:basevol-9-disk-0/subvol-1-disk-0\n", "rootfs is a linked clone on local storage tank"),
+        (
+            ct,
+            "rootfs: tank:basevol-9-disk-0/subvol-1-disk-0\n",
+            "rootfs is a linked clone on local storage tank",
+        ),
         (
             ct,
             "rootfs: nas:1/a\nunused0: tank:basevol-9-disk-0/subvol-1-disk-0\n",
@@ -278,10 +299,15 @@ fn guest_migrates_if_another_node_provides_what_it_needs() {
     let request = Request { local_disks: true, ..Request::default() };
     let describe_guest = |guest: Guest| describe_plan(&facts_with(guest, false), &request).join("\n");
     assert_eq!(describe_guest(guest(1, "hookscript: local:snippets/a.sh\n")), "VM 1 migrates to pve1");
-    assert_eq!(describe_guest(guest(1, "hostpci0: mapping=gpu\nnet0: virtio=1,bridge=vmbr0\n")), "VM 1 migrates to pve1");
-    let with_snapshot = container(1, "rootfs: tank:subvol-1-disk-0\n\n[clean]\nrootfs: tank:subvol-1-disk-0\n");
+    assert_eq!(
+        describe_guest(guest(1, "hostpci0: mapping=gpu\nnet0: virtio=1,bridge=vmbr0\n")),
+        "VM 1 migrates to pve1"
+    );
+    let with_snapshot =
+        container(1, "rootfs: tank:subvol-1-disk-0\n\n[clean]\nrootfs: tank:subvol-1-disk-0\n");
     assert_eq!(describe_guest(with_snapshot), "container 1 migrates to pve1, where it is restarted");
-    let with_bind_mount = container(1, "rootfs: nas:1/a\nlxc.mount.entry: /mnt/pve/half/films films none bind\n");
+    let with_bind_mount =
+        container(1, "rootfs: nas:1/a\nlxc.mount.entry: /mnt/pve/half/films films none bind\n");
     assert!(describe_guest(with_bind_mount).contains("migrates to pve2"));
     let clipboard =
         Guest { machine_type: Some("pc-q35-10.1+pve0".into()), ..guest(1, "vga: qxl,clipboard=vnc\n") };
@@ -326,10 +352,9 @@ fn memory_is_also_checked_for_ha_guests() {
     assert_eq!(describe_plan(&facts, &request), ["VM 1 is moved by HA"]);
     // The memory that the HA guest takes is not available to the next guest.
     facts.guests = vec![guest(1, "memory: 4000\n"), guest(2, "memory: 3500\n")];
-    assert!(
-        describe_plan(&facts, &Request::default())[0]
-            .contains("VM 2 cannot be migrated: it needs 3500 MiB of memory, but no other node has more than 3000")
-    );
+    assert!(describe_plan(&facts, &Request::default())[0].contains(
+        "VM 2 cannot be migrated: it needs 3500 MiB of memory, but no other node has more than 3000"
+    ));
     assert_eq!(describe_plan(&facts, &request).len(), 2);
 }
 
@@ -342,10 +367,7 @@ fn problems_that_the_proxmox_ve_disk_scan_would_find_are_reported_up_front() {
             "one of its snapshots uses ide2: cdrom on this node",
         ),
         ("scsi0: nas:1/a\n\n[PENDING]\nscsi1: /dev/sdb\n", "a pending change uses scsi1: /dev/sdb"),
-        (
-            "scsi0: thin:vm-7-disk-0\n",
-            "its disk scsi0 on local storage thin is named after guest 7",
-        ),
+        ("scsi0: thin:vm-7-disk-0\n", "its disk scsi0 on local storage thin is named after guest 7"),
         ("scsi0: off:1/a\n", "it uses storage off, which is disabled or restricted to other nodes"),
         ("lock: backup\n", "remove the lock with \"qm unlock 1\""),
         ("args: -device vfio-pci,host=01:00.0\n", "it uses args: vfio-pci on this node"),
@@ -364,7 +386,10 @@ fn problems_that_the_proxmox_ve_disk_scan_would_find_are_reported_up_front() {
 fn local_tpm_state_and_cloud_init_drive_do_not_prevent_migration() {
     let config = "scsi0: nas:1/a\ntpmstate0: thin:vm-1-disk-1,size=4M\nide0: thin:vm-1-cloudinit,media=cdrom\n\n[clean]\nscsi0: nas:1/a\nide0: \
                  thin:vm-1-cloudinit,media=cdrom\n";
-    assert_eq!(describe_plan(&facts_with(guest(1, config), false), &Request::default()), ["VM 1 migrates to pve1"]);
+    assert_eq!(
+        describe_plan(&facts_with(guest(1, config), false), &Request::default()),
+        ["VM 1 migrates to pve1"]
+    );
 }
 
 #[test]
@@ -419,7 +444,9 @@ fn guest_that_hosts_the_controller_is_never_stopped() {
     facts.controller_addresses = vec!["10.0.0.5".to_owned(), "bc:24:11:00:00:02".to_owned()];
     assert!(describe_plan(&facts, &Request::default())[0].contains("run the playbook from another host"));
     let request = Request { shut_down: vec![1], ..Request::default() };
-    assert!(describe_plan(&facts, &request)[0].contains("cannot be shut down, because this playbook runs in it"));
+    assert!(
+        describe_plan(&facts, &request)[0].contains("cannot be shut down, because this playbook runs in it")
+    );
     // A VM keeps running during its migration.
     facts.guests = vec![guest(1, "net0: virtio=BC:24:11:00:00:02,bridge=vmbr0\n")];
     assert_eq!(describe_plan(&facts, &Request::default()), ["VM 1 migrates to pve1"]);
@@ -435,21 +462,26 @@ fn guests_stay_within_their_major_release_during_an_upgrade() {
         describe_plan(&facts, request).concat()
     };
     assert_eq!(describe_with_releases([9, 8, 8], &Request::default()), "VM 1 migrates to pve2");
-    assert!(describe_with_releases([8, 8, 9], &Request::default()).contains("to pve1 and back between two major releases of Proxmox VE"));
+    assert!(
+        describe_with_releases([8, 8, 9], &Request::default())
+            .contains("to pve1 and back between two major releases of Proxmox VE")
+    );
     let request = Request { ignore: vec!["release-forecast".to_owned()], ..Request::default() };
     assert_eq!(describe_with_releases([9, 9, 8], &request), "VM 1 migrates to pve1");
 }
 
 /// Gives a node the active storages `nas` and `thin`. The latter has 100 GiB, of which `free` GiB are free.
 fn set_thin_pool(facts: &mut Facts, name: &str, free: u64) {
-    let spaces = [("nas", StorageSpace::default()), ("thin", StorageSpace { total: 100 << 10, free: free << 10 })];
+    let spaces =
+        [("nas", StorageSpace::default()), ("thin", StorageSpace { total: 100 << 10, free: free << 10 })];
     capacity_of(facts, name).storages = Some(spaces.map(|(id, space)| (id.to_owned(), space)).into());
 }
 
 #[test]
 fn copied_disks_must_not_fill_the_target_pool() {
     let disk = |vmid| guest(vmid, &format!("scsi0: thin:vm-{vmid}-disk-0,size=30G\n"));
-    let (mut facts, request) = (facts_with(disk(1), false), Request { local_disks: true, ..Request::default() });
+    let (mut facts, request) =
+        (facts_with(disk(1), false), Request { local_disks: true, ..Request::default() });
     set_thin_pool(&mut facts, "pve1", 40);
     set_thin_pool(&mut facts, "pve2", 40);
     facts.guests.push(disk(2));
@@ -457,11 +489,14 @@ fn copied_disks_must_not_fill_the_target_pool() {
     facts.guests.push(disk(3));
     let refusal = describe_plan(&facts, &request).concat();
     assert!(
-        refusal.contains("VM 3 cannot be migrated: its disks on thin need 30720 MiB, but pve1 can spare only 5120 MiB"),
+        refusal.contains(
+            "VM 3 cannot be migrated: its disks on thin need 30720 MiB, but pve1 can spare only 5120 MiB"
+        ),
         "{refusal}"
     );
     assert_eq!(
-        describe_plan(&facts, &Request { ignore: vec!["space-forecast".to_owned()], ..request.clone() }).len(),
+        describe_plan(&facts, &Request { ignore: vec!["space-forecast".to_owned()], ..request.clone() })
+            .len(),
         3
     );
     // HA may select either node, so both need enough space.
@@ -496,7 +531,10 @@ fn vm_prefers_a_node_with_its_snippets_and_otherwise_gets_a_warning() {
         false,
     );
     let warnings = plan(&facts, &Request::default()).unwrap().warnings;
-    assert_eq!(warnings, ["VM 1 can run on pve1, but cannot be restarted there without local:snippets/u.yml"]);
+    assert_eq!(
+        warnings,
+        ["VM 1 can run on pve1, but cannot be restarted there without local:snippets/u.yml"]
+    );
     capacity_of(&mut facts, "pve2").snippets = word_list("local:snippets/u.yml");
     let plan = plan(&facts, &Request::default()).unwrap();
     assert_eq!((plan.moves[0].to.as_str(), plan.warnings.len()), ("pve2", 0));
@@ -510,7 +548,8 @@ fn target_of_a_failing_replication_job_is_rejected() {
     assert_eq!(describe_plan(&facts, &Request::default()), ["VM 1 migrates to pve2"]);
     facts.capabilities.jobs.pop();
     assert!(
-        describe_plan(&facts, &Request::default())[0].contains("its replication job 1-0 fails: repair the job first")
+        describe_plan(&facts, &Request::default())[0]
+            .contains("its replication job 1-0 fails: repair the job first")
     );
 }
 
@@ -521,7 +560,10 @@ fn negative_node_affinity_is_honoured_and_unknown_settings_are_refused() {
         parse(b"node-affinity: away\n\taffinity negative\n\tnodes pve2\n\tresources vm:1\n\tstrict 1\n");
     assert_eq!(describe_plan(&facts, &Request::default()), ["VM 1 is moved by HA"]);
     facts.rules.extend(parse(b"rack-affinity: racks\n\tresources vm:1\n"));
-    assert!(describe_plan(&facts, &Request::default())[0].contains("its HA rule racks has the type rack-affinity"));
+    assert!(
+        describe_plan(&facts, &Request::default())[0]
+            .contains("its HA rule racks has the type rack-affinity")
+    );
     facts.guests[0].config.unknown_keys.push("warp0".to_owned());
     assert!(describe_plan(&facts, &Request::default())[0].contains("it has warp0, which this version"));
     assert!(
@@ -531,8 +573,10 @@ fn negative_node_affinity_is_honoured_and_unknown_settings_are_refused() {
 
 #[test]
 fn migration_back_is_checked_like_the_outbound_migration() {
-    let mut facts =
-        facts_with(guest(1, "cpu: host\nnet0: virtio=1,bridge=vmbr7\nscsi0: thin:vm-1-disk-0,size=30G\n"), false);
+    let mut facts = facts_with(
+        guest(1, "cpu: host\nnet0: virtio=1,bridge=vmbr7\nscsi0: thin:vm-1-disk-0,size=30G\n"),
+        false,
+    );
     set_thin_pool(&mut facts, "pve1", 20);
     capacity_of(&mut facts, "pve1").processor = word_list("GenuineIntel aes");
     capacity_of(&mut facts, "pve3").processor = word_list("GenuineIntel aes avx2");

@@ -40,7 +40,8 @@ const RELEASE_PACKAGES: [(&str, &str, &str); 5] = [
     ("ceph-osd", "Ceph", CEPH_UPGRADE_HINT),
 ];
 const PVE_UPGRADE_HINT: &str = "upgrade with sddc.pve.upgrade";
-const CEPH_UPGRADE_HINT: &str = "upgrade with sddc.pve.upgrade -e pve_upgrade_ceph=RELEASE, which starts with the monitors";
+const CEPH_UPGRADE_HINT: &str =
+    "upgrade with sddc.pve.upgrade -e pve_upgrade_ceph=RELEASE, which starts with the monitors";
 
 /// A request to update this node's packages.
 #[derive(Clone, Debug, Default, Deserialize, Serialize)]
@@ -114,7 +115,13 @@ pub fn find_updates(node: &Node, timeout: Duration) -> anyhow::Result<PendingUpd
     if !reboot_after.is_empty() {
         ensure_space_for_kernel(node)?;
     }
-    Ok(PendingUpdates { packages: changes, reboot: reboots::current_reasons(node)?, reboot_after, unfinished, kept_back })
+    Ok(PendingUpdates {
+        packages: changes,
+        reboot: reboots::current_reasons(node)?,
+        reboot_after,
+        unfinished,
+        kept_back,
+    })
 }
 
 /// Returns the essential Proxmox VE packages that these changes would remove.
@@ -132,8 +139,11 @@ fn ensure_space_for_kernel(node: &Node) -> anyhow::Result<()> {
     let args = ["--portability", "--block-size=1024", "--", "/", "/boot"];
     let output = node.run(&Cmd::new("df", args, TOOL_TIMEOUT))?;
     for line in output.stdout.lines().skip(1) {
-        let [_, _, _, free, _, mount_point] = line.split_whitespace().collect::<Vec<_>>()[..] else { continue };
-        let needed = KERNEL_SPACE_MIB.iter().find(|(path, _)| *path == mount_point).map_or(0, |(_, needed)| *needed);
+        let [_, _, _, free, _, mount_point] = line.split_whitespace().collect::<Vec<_>>()[..] else {
+            continue;
+        };
+        let needed =
+            KERNEL_SPACE_MIB.iter().find(|(path, _)| *path == mount_point).map_or(0, |(_, needed)| *needed);
         let free = free.parse::<u64>().map_or(needed, |free| free >> 10);
         ensure!(
             free >= needed,
@@ -278,14 +288,17 @@ mod tests {
         let fake = node_with_updates("Inst grub-pc (2.12-9 P [amd64])\n");
         find_updates(&fake.node(), TOOL_TIMEOUT).unwrap();
         fake.write("/boot/grub/i386-pc/core.img", "");
-        assert!(find_updates(&fake.node(), TOOL_TIMEOUT).unwrap_err().to_string().contains("Pin-Priority -1"));
+        assert!(
+            find_updates(&fake.node(), TOOL_TIMEOUT).unwrap_err().to_string().contains("Pin-Priority -1")
+        );
     }
 
     #[test]
     fn update_that_would_remove_proxmox_ve_is_refused() {
-        let error = find_updates(&node_with_updates("Remv proxmox-ve [9.1.0]\nRemv vim [9]\n").node(), TOOL_TIMEOUT)
-            .unwrap_err()
-            .to_string();
+        let error =
+            find_updates(&node_with_updates("Remv proxmox-ve [9.1.0]\nRemv vim [9]\n").node(), TOOL_TIMEOUT)
+                .unwrap_err()
+                .to_string();
         assert!(error.starts_with("the update would remove proxmox-ve: "), "{error}");
     }
 
@@ -296,16 +309,26 @@ mod tests {
             ("Inst base-files [12.4+deb12u12] (13.8 D [all])\n", "provide Debian 13"),
             ("Inst ceph-osd [18.2.7-pve1] (19.2.3-pve1 P [all])\n", "provide Ceph 19, but this node has 18"),
         ] {
-            let error = find_updates(&node_with_updates(simulated).node(), TOOL_TIMEOUT).unwrap_err().to_string();
+            let error =
+                find_updates(&node_with_updates(simulated).node(), TOOL_TIMEOUT).unwrap_err().to_string();
             assert!(error.contains(expected), "{error}");
         }
-        assert!(find_updates(&node_with_updates("Inst proxmox-ve [9.0.0] (9.1.0 P [all])\n").node(), TOOL_TIMEOUT).is_ok());
+        assert!(
+            find_updates(
+                &node_with_updates("Inst proxmox-ve [9.0.0] (9.1.0 P [all])\n").node(),
+                TOOL_TIMEOUT
+            )
+            .is_ok()
+        );
     }
 
     #[test]
     fn source_that_requires_a_subscription_is_reported_with_a_remedy() {
         let fake = Fake::standalone("pve1", "10.88.0.11");
-        fake.write(apt::SOURCES_LIST, "deb https://enterprise.proxmox.com/debian/pve trixie pve-enterprise\n");
+        fake.write(
+            apt::SOURCES_LIST,
+            "deb https://enterprise.proxmox.com/debian/pve trixie pve-enterprise\n",
+        );
         let stderr = "E: Failed to fetch https://enterprise.proxmox.com/debian/pve/dists/trixie/InRelease  401  Unauthorized\n";
         fake.on(move |_, _| {
             Some(Ok(Output { code: Some(100), stdout: String::new(), stderr: stderr.to_owned() }))

@@ -21,12 +21,18 @@ struct ContentEntry {
 
 /// Returns the guests with a missing disk, each with the reason. Only the content of local storages is checked, because
 /// a reinstallation does not wipe shared ones.
-pub(super) fn guests_with_missing_disks(node: &Node, own_name: &str, candidates: &[StoppedGuest]) -> anyhow::Result<Vec<(StoppedGuest, String)>> {
+pub(super) fn guests_with_missing_disks(
+    node: &Node,
+    own_name: &str,
+    candidates: &[StoppedGuest],
+) -> anyhow::Result<Vec<(StoppedGuest, String)>> {
     if candidates.is_empty() {
         return Ok(Vec::new());
     }
-    let (active, shared) =
-        (pvesm::active(node, STORAGE_STATUS_TIMEOUT)?, storages::shared(&observe::storage_list(node)?, own_name));
+    let (active, shared) = (
+        pvesm::active(node, STORAGE_STATUS_TIMEOUT)?,
+        storages::shared(&observe::storage_list(node)?, own_name),
+    );
     let mut content: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
     let mut problem_with = |Volume { storage, name, .. }: &Volume| -> anyhow::Result<Option<String>> {
         if !active.contains_key(storage) {
@@ -47,8 +53,9 @@ pub(super) fn guests_with_missing_disks(node: &Node, own_name: &str, candidates:
     for guest in candidates {
         let config = guests::config(node, own_name, guest.kind, guest.vmid)?;
         let volumes = config.volumes.iter().filter(|volume| !volume.is_regenerated);
-        let problems =
-            volumes.filter_map(|volume| problem_with(volume).transpose()).collect::<anyhow::Result<BTreeSet<_>>>()?;
+        let problems = volumes
+            .filter_map(|volume| problem_with(volume).transpose())
+            .collect::<anyhow::Result<BTreeSet<_>>>()?;
         if !problems.is_empty() {
             affected.push((guest.clone(), Vec::from_iter(problems).join(", ")));
         }

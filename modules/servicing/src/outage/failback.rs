@@ -42,7 +42,9 @@ pub fn resources_failing_back(node: &Node, name: &str) -> anyhow::Result<Failbac
     for resource in config.resources.iter().filter(|resource| resource.state() == "started") {
         let sid = resource.sid();
         let runs_on = |host: &&str| {
-            guests.get(*host).is_some_and(|node_guests| node_guests.iter().any(|guest| guest.vmid.to_string() == resource.id))
+            guests.get(*host).is_some_and(|node_guests| {
+                node_guests.iter().any(|guest| guest.vmid.to_string() == resource.id)
+            })
         };
         let preferred = ha_config::candidate_nodes(&rules, &sid, &available_nodes);
         // A resource in the error state does not move and cannot be modified.
@@ -51,7 +53,8 @@ pub fn resources_failing_back(node: &Node, name: &str) -> anyhow::Result<Failbac
         if !can_move || !preferred.contains(&name) || preferred.iter().any(runs_on) {
             continue;
         }
-        let forbids_failback = |section: &Section| section.value("nofailback").is_some_and(|value| value != "0");
+        let forbids_failback =
+            |section: &Section| section.value("nofailback").is_some_and(|value| value != "0");
         match resource.value("group") {
             Some(id) if config.groups.iter().any(|group| group.id == id && forbids_failback(group)) => {}
             Some(_) => resources.in_groups.push(sid),
@@ -95,7 +98,10 @@ fn ensure_ready(node: &Node, resources: &BTreeSet<String>) -> anyhow::Result<()>
     ensure!(!sdn::is_outdated(node)?, "the node has not loaded the SDN configuration");
     let mut needed = BTreeSet::new();
     for (host, node_guests) in observe::all_guests(node)? {
-        for guest in node_guests.iter().filter(|guest| resources.contains(&Kind::from_vmlist(&guest.kind).sid(guest.vmid))) {
+        for guest in node_guests
+            .iter()
+            .filter(|guest| resources.contains(&Kind::from_vmlist(&guest.kind).sid(guest.vmid)))
+        {
             needed.extend(guests::config(node, &host, Kind::from_vmlist(&guest.kind), guest.vmid)?.storages);
         }
     }

@@ -30,8 +30,10 @@ const REPORT_TIMEOUT: Duration = Duration::from_secs(10);
 /// Runs the step that `step_args` specifies. Returns the step's response, or its notes for the administrator, one per
 /// line.
 pub fn run_step(node: &Node, step_args: &[String]) -> anyhow::Result<String> {
-    let parse_number = |argument: &String| argument.parse::<u64>().with_context(|| format!("{argument:?} is not a number"));
-    let deadline_after = |argument: &String| anyhow::Ok(Deadline::after(node, Duration::from_secs(parse_number(argument)?)));
+    let parse_number =
+        |argument: &String| argument.parse::<u64>().with_context(|| format!("{argument:?} is not a number"));
+    let deadline_after =
+        |argument: &String| anyhow::Ok(Deadline::after(node, Duration::from_secs(parse_number(argument)?)));
     match step_args {
         [step] if step == "ready" => abort_start(node)?,
         [step, seconds, osds] if step == "guests" => {
@@ -60,7 +62,9 @@ pub fn run_step(node: &Node, step_args: &[String]) -> anyhow::Result<String> {
             return Ok(serde_json::to_string(&Status::local(node, parse_number(age)?)?)?);
         }
         [step, rest @ ..] if step == "off" => begin_power_off(node, rest)?,
-        [step, seconds, predecessors] if step == "last" => power_off(node, predecessors, deadline_after(seconds)?)?,
+        [step, seconds, predecessors] if step == "last" => {
+            power_off(node, predecessors, deadline_after(seconds)?)?
+        }
         _ => bail!("{step_args:?} is not a valid shutdown step"),
     }
     Ok(String::new())
@@ -108,7 +112,9 @@ fn stop_guests(node: &Node, osds: u64, deadline: Deadline) -> anyhow::Result<Str
     let (running_guests, mut notes) = stop_jobs(node, &own_name)?;
     // A full disk must not cause guests to keep running until the power is cut.
     if let Err(error) = record_guests(node, &running_guests, osds) {
-        notes.push(format!("could not record the running guests, so those with onboot will start instead: {error:#}"));
+        notes.push(format!(
+            "could not record the running guests, so those with onboot will start instead: {error:#}"
+        ));
     }
     shutdown.notes = notes;
     shutdown.shut_down_all()?;
@@ -127,7 +133,9 @@ fn stop_jobs(node: &Node, own_name: &str) -> anyhow::Result<(Vec<StoppedGuest>, 
         node.run(&Cmd::new("vzdump", ["--stop"], TOOL_TIMEOUT))?;
         notes.push("a running backup was stopped".to_owned());
     }
-    let running_guests = Vec::from_iter(running_guests(node, own_name)?.into_iter().map(|(vmid, kind)| StoppedGuest { vmid, kind }));
+    let running_guests = Vec::from_iter(
+        running_guests(node, own_name)?.into_iter().map(|(vmid, kind)| StoppedGuest { vmid, kind }),
+    );
     Ok((running_guests, notes))
 }
 
@@ -187,8 +195,8 @@ fn power_off(node: &Node, predecessors: &str, deadline: Deadline) -> anyhow::Res
     let _ = operation::wait_until_unloaded(node, operation::UNIT, Deadline::after(node, REPORT_TIMEOUT));
     let _ = node.lock(REPORT_LOCK, Deadline::after(node, REPORT_TIMEOUT));
     let _ = deadline.wait(node, "other nodes to power off first", POLL_INTERVAL, || {
-        let is_waiting =
-            predecessors != "-" && online(node)?.iter().any(|name| predecessors.split(',').any(|other| other == name));
+        let is_waiting = predecessors != "-"
+            && online(node)?.iter().any(|name| predecessors.split(',').any(|other| other == name));
         Ok(if is_waiting { Progress::Pending(predecessors.to_owned()) } else { Progress::Done(()) })
     });
     services::systemctl(node, &["poweroff"], TOOL_TIMEOUT)

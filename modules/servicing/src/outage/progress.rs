@@ -31,7 +31,8 @@ pub(super) struct Attempt {
     /// The startup order of the most recently started guest, and the Unix time at which its `up` delay expires.
     pub(super) delay: (u64, u64),
     /// The Unix time at which the attempt finished.
-    #[serde(rename = "ended")] pub(super) finished_at: Option<u64>,
+    #[serde(rename = "ended")]
+    pub(super) finished_at: Option<u64>,
 }
 
 impl Attempt {
@@ -132,8 +133,9 @@ pub(super) struct OtherMembers {
 impl OtherMembers {
     pub(super) fn find(node: &Node, own_name: &str) -> anyhow::Result<Self> {
         let (mut next_orders, online) = (BTreeMap::new(), online(node)?);
-        for (name, node_guests) in
-            observe::all_guests(node)?.into_iter().filter(|(name, _)| name != own_name && online.contains(name))
+        for (name, node_guests) in observe::all_guests(node)?
+            .into_iter()
+            .filter(|(name, _)| name != own_name && online.contains(name))
         {
             let order = |guest: &formats::facts::Guest| {
                 Ok(guests::config(node, &name, Kind::from_vmlist(&guest.kind), guest.vmid)?.startup.order())
@@ -146,7 +148,11 @@ impl OtherMembers {
 
     /// Returns the member with the lowest unfinished startup order below `order`, together with its order.
     pub(super) fn lowest_before(&self, order: u64) -> Option<(String, u64)> {
-        let lowest = self.next_orders.iter().filter(|(_, next_order)| **next_order < order).min_by_key(|(_, next_order)| **next_order);
+        let lowest = self
+            .next_orders
+            .iter()
+            .filter(|(_, next_order)| **next_order < order)
+            .min_by_key(|(_, next_order)| **next_order);
         lowest.map(|(name, next_order)| (name.clone(), *next_order))
     }
 

@@ -21,11 +21,14 @@ const ARM_TIMEOUT: Duration = Duration::from_secs(100);
 pub(super) struct Outage {
     version: u32,
     /// Whether the shutdown disarmed HA.
-    #[serde(rename = "is_disarmed")] pub(super) has_disarmed_ha: bool,
+    #[serde(rename = "is_disarmed")]
+    pub(super) has_disarmed_ha: bool,
     /// Whether the shutdown set the Ceph flag `noout`.
-    #[serde(rename = "is_noout")] pub(super) has_set_noout: bool,
+    #[serde(rename = "is_noout")]
+    pub(super) has_set_noout: bool,
     /// Members that may be running guests without a watchdog.
-    #[serde(rename = "unwatched")] pub(super) without_watchdog: BTreeSet<String>,
+    #[serde(rename = "unwatched")]
+    pub(super) without_watchdog: BTreeSet<String>,
 }
 
 impl Outage {

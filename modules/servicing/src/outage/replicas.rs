@@ -76,10 +76,13 @@ pub(super) fn compare(node: &Node, own_name: &str, guests: &[u32]) -> anyhow::Re
         .filter(|vmid| jobs.iter().all(|job| job.vmid != *vmid) && has_replica(vmid))
         .collect();
     let targets = BTreeSet::from_iter(jobs.iter().map(|job| job.target.clone()));
-    let remote = BTreeMap::from_iter(targets.iter().map(|name| (name, list_datasets(node, Some(name), &pools))));
+    let remote =
+        BTreeMap::from_iter(targets.iter().map(|name| (name, list_datasets(node, Some(name), &pools))));
     let evaluate = |job: Job| {
         let verdict = match (&local, &remote[&job.target]) {
-            _ if job.target == own_name => Verdict::Unknown("the job does not record which node has the other copy".to_owned()),
+            _ if job.target == own_name => {
+                Verdict::Unknown("the job does not record which node has the other copy".to_owned())
+            }
             (Ok(source), Ok(target)) => evaluate_job(&job, source, target),
             (Err(error), _) | (_, Err(error)) => Verdict::Unknown(format!("{error:#}")),
         };
@@ -102,7 +105,9 @@ fn evaluate_job(job: &Job, source: &Datasets, target: &Datasets) -> Verdict {
     let is_newer = |name: &String| {
         let (replica, last_snapshot) = (&target[name], target[name].snapshots.last());
         replica.has_changes
-            || !source.get(name).zip(last_snapshot).is_some_and(|(source_dataset, last_snapshot)| source_dataset.snapshots.contains(last_snapshot))
+            || !source.get(name).zip(last_snapshot).is_some_and(|(source_dataset, last_snapshot)| {
+                source_dataset.snapshots.contains(last_snapshot)
+            })
     };
     if target.keys().filter(is_guest_disk).any(is_newer) {
         return Verdict::TargetIsNewer;
@@ -143,9 +148,11 @@ fn list_datasets(node: &Node, member: Option<&str>, pools: &BTreeSet<&str>) -> a
         match snapshot {
             Some(snapshot) => dataset.snapshots.push(snapshot.to_owned()),
             None => {
-                let bytes: u64 = written
-                    .parse()
-                    .with_context(|| format!("ZFS reports the invalid value {written:?} for the property \"written\" of {name}"))?;
+                let bytes: u64 = written.parse().with_context(|| {
+                    format!(
+                        "ZFS reports the invalid value {written:?} for the property \"written\" of {name}"
+                    )
+                })?;
                 dataset.has_changes = bytes > 0;
             }
         }

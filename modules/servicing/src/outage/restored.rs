@@ -112,7 +112,8 @@ fn merge(path: &str, held: &[u8], current: &[u8]) -> Vec<u8> {
                 .filter(|line| line.contains(" root ") && !held.lines().any(|held_line| held_line == *line));
             held.lines().chain(added).flat_map(|line| [line, "\n"]).collect()
         }
-        _ => section_config::sections(&current).fold(held, |text, section| section_config::upsert(&text, section.text)),
+        _ => section_config::sections(&current)
+            .fold(held, |text, section| section_config::upsert(&text, section.text)),
     })
 }
 
@@ -123,12 +124,21 @@ pub fn is_held(node: &Node) -> anyhow::Result<bool> {
 
 /// Returns the HA resources that are held back.
 pub(super) fn resources(node: &Node) -> anyhow::Result<Vec<ha_config::Section>> {
-    Ok(ha_config::parse(&node.pmxcfs().read_bytes(&held_path(ha::RESOURCES_FILE, HELD_HA))?.unwrap_or_default()))
+    Ok(ha_config::parse(
+        &node.pmxcfs().read_bytes(&held_path(ha::RESOURCES_FILE, HELD_HA))?.unwrap_or_default(),
+    ))
 }
 
 /// Sets the request state of an HA resource that is held back.
 pub(super) fn set_state(node: &Node, vmid: u32, state: &str) -> anyhow::Result<()> {
-    set_value(node, &held_path(ha::RESOURCES_FILE, HELD_HA), "domain-ha", &vmid.to_string(), "state", Some(state))
+    set_value(
+        node,
+        &held_path(ha::RESOURCES_FILE, HELD_HA),
+        "domain-ha",
+        &vmid.to_string(),
+        "state",
+        Some(state),
+    )
 }
 
 /// Enables a replication job, as `pvesr enable` does.

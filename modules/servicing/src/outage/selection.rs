@@ -58,7 +58,9 @@ impl Selection {
     fn add_guests_after_reinstallation(&mut self, node: &Node, own_name: &str) -> anyhow::Result<()> {
         let local_guests = observe::all_guests(node)?.remove(own_name).unwrap_or_default();
         let local_guests = Vec::from_iter(
-            local_guests.iter().map(|guest| StoppedGuest { vmid: guest.vmid, kind: Kind::from_vmlist(&guest.kind) }),
+            local_guests
+                .iter()
+                .map(|guest| StoppedGuest { vmid: guest.vmid, kind: Kind::from_vmlist(&guest.kind) }),
         );
         let mut unstartable = self.compare_replicas(node, own_name, &local_guests)?;
         self.outdated.extend(local_guests.iter().filter(|guest| unstartable.contains(&guest.vmid)).cloned());
@@ -95,7 +97,8 @@ impl Selection {
         if !restored::is_held(node)? {
             return Ok(BTreeSet::new());
         }
-        let comparison = replicas::compare(node, own_name, &Vec::from_iter(local_guests.iter().map(|guest| guest.vmid)))?;
+        let comparison =
+            replicas::compare(node, own_name, &Vec::from_iter(local_guests.iter().map(|guest| guest.vmid)))?;
         let (verdicts, was_enabled) = (comparison.jobs, node.pmxcfs().list(HELD_REPLICATION)?);
         self.notes.extend(comparison.without_job.iter().map(|vmid| {
             format!("guest {vmid} was replicated by a job that is not in the archive: another node may have a newer copy \

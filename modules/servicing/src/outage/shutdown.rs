@@ -32,8 +32,10 @@ const POWER_OFF_TIME: Duration = Duration::from_secs(60);
 
 type Step = (&'static str, fn(&mut Shutdown<'_>) -> anyhow::Result<String>);
 
-const PREPARATORY_STEPS: [Step; 2] =
-    [("reach every member", |shutdown| shutdown.check_members()), ("disarm high availability", |shutdown| shutdown.disarm())];
+const PREPARATORY_STEPS: [Step; 2] = [
+    ("reach every member", |shutdown| shutdown.check_members()),
+    ("disarm high availability", |shutdown| shutdown.disarm()),
+];
 const FINAL_STEPS: [Step; 3] = [
     ("shut the guests down", |shutdown| shutdown.stop_guests()),
     ("set Ceph's flag noout", |shutdown| shutdown.set_noout()),
@@ -71,7 +73,9 @@ impl Operation for Request {
     fn run(self, run: &mut Run<'_>) -> anyhow::Result<Value> {
         let mut shutdown = Shutdown::new(run.node, run.deadline)?;
         let aborts_on_failure = PREPARATORY_STEPS.iter().map(|step| (step, !self.is_forced));
-        for ((name, step), aborts_on_failure) in aborts_on_failure.chain(FINAL_STEPS.iter().map(|step| (step, false))) {
+        for ((name, step), aborts_on_failure) in
+            aborts_on_failure.chain(FINAL_STEPS.iter().map(|step| (step, false)))
+        {
             match run.step(name, |_| step(&mut shutdown).map(|detail| ((), detail))) {
                 Err(error) if aborts_on_failure => {
                     Outage::end(run.node, Deadline::after(run.node, 4 * TOOL_TIMEOUT)).with_context(
@@ -93,10 +97,15 @@ impl Operation for Request {
 pub fn find_problems(node: &Node) -> anyhow::Result<Vec<String>> {
     let (mut problems, online_members) = (Vec::new(), online(node)?);
     if let Some(conf) = observe::shared_conf(node)? {
-        let offline =
-            Vec::from_iter(conf.nodes().into_iter().map(|member_node| member_node.name).filter(|name| !online_members.contains(name)));
-        problems
-            .extend((!offline.is_empty()).then(|| format!("these nodes are not online and may be running guests: {}", offline.join(", "))));
+        let offline = Vec::from_iter(
+            conf.nodes()
+                .into_iter()
+                .map(|member_node| member_node.name)
+                .filter(|name| !online_members.contains(name)),
+        );
+        problems.extend((!offline.is_empty()).then(|| {
+            format!("these nodes are not online and may be running guests: {}", offline.join(", "))
+        }));
         problems.extend((!observe::is_pmxcfs_quorate(node)?).then(|| "the cluster has no quorum".to_owned()));
     }
     if ManagerStatus::read(node)?.is_frozen() {
@@ -114,11 +123,17 @@ pub fn has_begun(node: &Node) -> bool {
 
 /// Shuts the cluster down on behalf of a UPS daemon. The shutdown is forced, and runs in this process so that no other
 /// operation can block it. `report` receives a line for each step.
-pub fn run_on_battery(node: &Node, seconds: Option<&str>, mut report: impl FnMut(String)) -> anyhow::Result<()> {
-    let seconds =
-        seconds.map_or(Some(DEFAULT_BATTERY_SECONDS), |text| text.parse().ok()).filter(|seconds| *seconds >= MIN_SECONDS);
-    let seconds =
-        seconds.with_context(|| format!("usage: pve {COMMAND} [SECONDS], where SECONDS is at least {MIN_SECONDS}"))?;
+pub fn run_on_battery(
+    node: &Node,
+    seconds: Option<&str>,
+    mut report: impl FnMut(String),
+) -> anyhow::Result<()> {
+    let seconds = seconds
+        .map_or(Some(DEFAULT_BATTERY_SECONDS), |text| text.parse().ok())
+        .filter(|seconds| *seconds >= MIN_SECONDS);
+    let seconds = seconds.with_context(|| {
+        format!("usage: pve {COMMAND} [SECONDS], where SECONDS is at least {MIN_SECONDS}")
+    })?;
     names::ensure_root(node)?;
     let mut shutdown = Shutdown::new(node, Deadline::after(node, Duration::from_secs(seconds)))?;
     shutdown.is_on_battery = true;
@@ -131,9 +146,12 @@ pub fn run_on_battery(node: &Node, seconds: Option<&str>, mut report: impl FnMut
         result: "begun".to_owned(),
         ..Entry::for_cluster(&cluster, Vec::new())
     };
-    let entry = Entry { node: shutdown.own_name.clone(), caller: operation::audit::Origin::detect(node), ..entry };
+    let entry =
+        Entry { node: shutdown.own_name.clone(), caller: operation::audit::Origin::detect(node), ..entry };
     shutdown.notes.extend(
-        operation::audit::append(node, entry).err().map(|error| operation::audit::not_audited_message(&error)),
+        operation::audit::append(node, entry)
+            .err()
+            .map(|error| operation::audit::not_audited_message(&error)),
     );
     // A failure of the preparatory steps does not make the shutdown incomplete, because the later steps compensate for
     // it.
@@ -217,7 +235,8 @@ impl<'n> Shutdown<'n> {
         work: impl Fn(&Self, &str) -> anyhow::Result<String> + Sync,
     ) -> BTreeMap<String, String> {
         let names = Vec::from_iter(self.members.keys());
-        let responses = self.node.parallel_map(&names, names.len(), |name| ((*name).clone(), work(self, name)));
+        let responses =
+            self.node.parallel_map(&names, names.len(), |name| ((*name).clone(), work(self, name)));
         let mut failed = BTreeMap::new();
         for (name, response) in responses {
             match response {
@@ -238,7 +257,9 @@ impl<'n> Shutdown<'n> {
 
     fn check_members(&mut self) -> anyhow::Result<String> {
         let timeout = TOOL_TIMEOUT.min(self.guest_deadline.remaining(self.node) / 4);
-        let failed = self.run_on_all_members(|shutdown, name| shutdown.run_on_member(name, &["ready".to_owned()], timeout));
+        let failed = self.run_on_all_members(|shutdown, name| {
+            shutdown.run_on_member(name, &["ready".to_owned()], timeout)
+        });
         self.unprepared = failed.keys().filter(|name| **name != self.own_name).cloned().collect();
         if let Some(error) = self.members_error.take() {
             return Err(error.context("cannot determine the other members, so they will not be shut down"));
@@ -298,14 +319,22 @@ impl<'n> Shutdown<'n> {
         if self.members.keys().filter(|name| self.is_prepared(name)).count() < 2 {
             return;
         }
-        let (args, timeout) =
-            (["record".to_owned(), osds.to_string()], (2 * TOOL_TIMEOUT).min(self.guest_deadline.remaining(node) / 4));
+        let (args, timeout) = (
+            ["record".to_owned(), osds.to_string()],
+            (2 * TOOL_TIMEOUT).min(self.guest_deadline.remaining(node) / 4),
+        );
         let mut failed = self.run_on_all_members(|shutdown, name| {
-            if shutdown.is_prepared(name) { shutdown.run_on_member(name, &args, timeout) } else { Ok(String::new()) }
+            if shutdown.is_prepared(name) {
+                shutdown.run_on_member(name, &args, timeout)
+            } else {
+                Ok(String::new())
+            }
         });
         let mut orders: BTreeMap<u64, BTreeSet<String>> = BTreeMap::new();
         self.notes.retain(|note| {
-            let Some((name, list)) = note.split_once(&format!(": {}", member::ORDERS_PREFIX)) else { return true };
+            let Some((name, list)) = note.split_once(&format!(": {}", member::ORDERS_PREFIX)) else {
+                return true;
+            };
             for order in list.split_whitespace().filter_map(|value| value.parse().ok()) {
                 orders.entry(order).or_default().insert(name.to_owned());
             }
@@ -323,10 +352,13 @@ impl<'n> Shutdown<'n> {
                     timeout.as_secs().to_string(),
                     remaining.as_secs().to_string(),
                 ];
-                let recipients = Vec::from_iter(names.iter().filter(|name| !failed.contains_key(*name)).cloned());
-                failed.extend(self.run_on_all_members(|shutdown, name| match recipients.iter().any(|other| other == name) {
-                    true => shutdown.run_on_member(name, &args, timeout + TOOL_TIMEOUT / 2),
-                    false => Ok(String::new()),
+                let recipients =
+                    Vec::from_iter(names.iter().filter(|name| !failed.contains_key(*name)).cloned());
+                failed.extend(self.run_on_all_members(|shutdown, name| {
+                    match recipients.iter().any(|other| other == name) {
+                        true => shutdown.run_on_member(name, &args, timeout + TOOL_TIMEOUT / 2),
+                        false => Ok(String::new()),
+                    }
                 }));
             }
         }
@@ -355,8 +387,9 @@ impl<'n> Shutdown<'n> {
 
     fn monitor_nodes(&self) -> anyhow::Result<Vec<String>> {
         let conf = self.node.pmxcfs().read(ceph::CONF)?.unwrap_or_default();
-        let has_monitor =
-            |name: &&String| ceph::daemons_in_conf(&conf, name).iter().any(|daemon| daemon.starts_with("mon."));
+        let has_monitor = |name: &&String| {
+            ceph::daemons_in_conf(&conf, name).iter().any(|daemon| daemon.starts_with("mon."))
+        };
         Ok(self.members.keys().filter(has_monitor).cloned().collect())
     }
 
@@ -367,18 +400,25 @@ impl<'n> Shutdown<'n> {
             let powers_off_last = |name: &str| self.is_on_battery && name == self.own_name;
             let powers_off_earlier = |other: &&String| match powers_off_last(name) {
                 true => *other != name,
-                false => monitors.iter().any(|monitor_node| monitor_node == name) && !monitors.contains(other) && !powers_off_last(other),
+                false => {
+                    monitors.iter().any(|monitor_node| monitor_node == name)
+                        && !monitors.contains(other)
+                        && !powers_off_last(other)
+                }
             };
-            let predecessors = Vec::from_iter(self.members.keys().filter(powers_off_earlier).map(String::as_str)).join(",");
+            let predecessors =
+                Vec::from_iter(self.members.keys().filter(powers_off_earlier).map(String::as_str)).join(",");
             let timeout = if powers_off_last(name) { remaining * 3 / 4 } else { remaining / 2 };
             // "-" stands for an empty list, and cannot be a node name.
             ["off", &timeout.as_secs().to_string(), if predecessors.is_empty() { "-" } else { &predecessors }]
                 .map(str::to_owned)
         };
         let args = BTreeMap::from_iter(self.members.keys().map(|name| (name.clone(), args(name))));
-        let mut failed = self.run_on_all_members(|shutdown, name| match name != shutdown.own_name && shutdown.is_prepared(name) {
-            true => shutdown.run_on_member(name, &args[name], TOOL_TIMEOUT / 2),
-            false => Ok(String::new()),
+        let mut failed = self.run_on_all_members(|shutdown, name| {
+            match name != shutdown.own_name && shutdown.is_prepared(name) {
+                true => shutdown.run_on_member(name, &args[name], TOOL_TIMEOUT / 2),
+                false => Ok(String::new()),
+            }
         });
         let local_result = member::run_step(self.node, &args[&self.own_name]);
         failed.extend(local_result.err().map(|error| (self.own_name.clone(), format!("{error:#}"))));

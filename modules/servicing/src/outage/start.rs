@@ -59,9 +59,11 @@ pub struct Request {
     /// This node's name.
     pub own: String,
     /// How long to wait for the guests' storages.
-    #[serde(rename = "patience")] pub storage_timeout: Duration,
+    #[serde(rename = "patience")]
+    pub storage_timeout: Duration,
     /// Whether this is the last automatic attempt, in which case HA no longer waits for guests that fail.
-    #[serde(rename = "is_last")] pub is_last_attempt: bool,
+    #[serde(rename = "is_last")]
+    pub is_last_attempt: bool,
 }
 
 /// Returns the target of a start, as recorded in its journal.
@@ -122,7 +124,9 @@ impl Operation for Request {
         });
         if !failures.is_empty() {
             let reasons = Vec::from_iter(
-                failures.iter().map(|(guest, reason)| format!("{} is not running: {reason}", guest.display_name())),
+                failures
+                    .iter()
+                    .map(|(guest, reason)| format!("{} is not running: {reason}", guest.display_name())),
             );
             released
                 .unwrap_or_else(|error| Some(format!("{error:#}")))
@@ -166,7 +170,8 @@ impl Request {
         if !is_outage && !is_restored {
             return Ok(None);
         }
-        let (ha_guests, members) = (resources::guests_in_state(node, |state| state == "started")?, online(node)?);
+        let (ha_guests, members) =
+            (resources::guests_in_state(node, |state| state == "started")?, online(node)?);
         let (mut unstarted, mut awaiting_user, mut problems) = (Vec::new(), Vec::new(), Vec::new());
         for name in members.iter().filter(|_| is_restored || !ha_guests.is_empty()) {
             match if *name == self.own {
@@ -183,7 +188,8 @@ impl Request {
                 }
             }
         }
-        let held_back = if is_restored { "HA and the scheduled jobs stay held back" } else { "HA stays disarmed" };
+        let held_back =
+            if is_restored { "HA and the scheduled jobs stay held back" } else { "HA stays disarmed" };
         if !unstarted.is_empty() {
             return Ok(Some(format!(
                 "{held_back} until the HA guests of {} are running or have been skipped",
@@ -210,7 +216,9 @@ impl Request {
         }
         if is_outage {
             if let Some(reason) = unavailable_ceph_data(node) {
-                bail!("{reason}: run sddc.pve.start again when \"ceph -s\" shows all placement groups as active");
+                bail!(
+                    "{reason}: run sddc.pve.start again when \"ceph -s\" shows all placement groups as active"
+                );
             }
             Outage::end(node, run.deadline)?;
         }
@@ -322,30 +330,43 @@ pub fn at_boot(node: &Node) -> anyhow::Result<String> {
     let (own_name, storage_deadline, retry_deadline) =
         (names::own_name(node)?, Deadline::after(node, BOOT_TIMEOUT), Deadline::after(node, RETRY_PERIOD));
     // The deadline of this wait is later than the end of the retries, to leave time for the last attempt.
-    let result = Deadline::after(node, RETRY_PERIOD + 2 * START_TIMEOUT).wait(node, "the guests to start", RETRY_INTERVAL, || {
-        let _lock = lock(node)?;
-        let (storage_timeout, is_last_attempt) = (storage_deadline.remaining(node), retry_deadline.is_expired(node));
-        let request = Request { cluster_name: cluster_name.clone(), own: own_name.clone(), storage_timeout, is_last_attempt };
-        let attempt = operation::recover_previous(node, KIND, &request.target(), START_TIMEOUT, false).and_then(|_| {
-            Ok(if is_due(node, false)? {
-                operation::perform(node, request, START_TIMEOUT)?.warnings
-            } else {
-                Vec::new()
+    let result = Deadline::after(node, RETRY_PERIOD + 2 * START_TIMEOUT).wait(
+        node,
+        "the guests to start",
+        RETRY_INTERVAL,
+        || {
+            let _lock = lock(node)?;
+            let (storage_timeout, is_last_attempt) =
+                (storage_deadline.remaining(node), retry_deadline.is_expired(node));
+            let request = Request {
+                cluster_name: cluster_name.clone(),
+                own: own_name.clone(),
+                storage_timeout,
+                is_last_attempt,
+            };
+            let attempt = operation::recover_previous(node, KIND, &request.target(), START_TIMEOUT, false)
+                .and_then(|_| {
+                    Ok(if is_due(node, false)? {
+                        operation::perform(node, request, START_TIMEOUT)?.warnings
+                    } else {
+                        Vec::new()
+                    })
+                });
+            Ok(match attempt {
+                Ok(warnings) => {
+                    node.write(WARNINGS_FILE, warnings.join("\n").as_bytes(), FileMode::Private)?;
+                    Progress::Done([warnings, vec!["the guests have been started".to_owned()]].concat())
+                }
+                Err(error) if is_last_attempt => {
+                    let warnings = error
+                        .downcast_ref::<operation::Failed>()
+                        .map(|failed| failed.journal.warnings.clone());
+                    Progress::Done([warnings.unwrap_or_default(), vec![format!("{error:#}")]].concat())
+                }
+                Err(error) => Progress::Pending(format!("{error:#}")),
             })
-        });
-        Ok(match attempt {
-            Ok(warnings) => {
-                node.write(WARNINGS_FILE, warnings.join("\n").as_bytes(), FileMode::Private)?;
-                Progress::Done([warnings, vec!["the guests have been started".to_owned()]].concat())
-            }
-            Err(error) if is_last_attempt => {
-                let warnings =
-                    error.downcast_ref::<operation::Failed>().map(|failed| failed.journal.warnings.clone());
-                Progress::Done([warnings.unwrap_or_default(), vec![format!("{error:#}")]].concat())
-            }
-            Err(error) => Progress::Pending(format!("{error:#}")),
-        })
-    });
+        },
+    );
     // If a guest has not been started by now, it must not start unexpectedly at some later boot.
     AT_BOOT.clear(node)?;
     lines.extend(result.unwrap_or_else(|error| vec![format!("{error:#}")]));
@@ -368,11 +389,16 @@ fn missing_members_and_osds(node: &Node) -> anyhow::Result<Vec<String>> {
     let Some(hold) = Hold::load(node)? else { return Ok(Vec::new()) };
     let online_members = online(node)?;
     let mut missing = Vec::from_iter(
-        hold.members.iter().filter(|name| !online_members.contains(name)).map(|name| format!("{name} is not online")),
+        hold.members
+            .iter()
+            .filter(|name| !online_members.contains(name))
+            .map(|name| format!("{name} is not online")),
     );
     if hold.osds > 0 {
         missing.extend(match ceph::osds_up(node) {
-            Ok(osds_up) if osds_up < hold.osds => Some(format!("only {osds_up} of {} OSDs are up", hold.osds)),
+            Ok(osds_up) if osds_up < hold.osds => {
+                Some(format!("only {osds_up} of {} OSDs are up", hold.osds))
+            }
             Ok(_) => unavailable_ceph_data(node),
             Err(error) => Some(format!("{error:#}")),
         });

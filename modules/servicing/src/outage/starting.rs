@@ -53,7 +53,9 @@ pub(super) fn remove_backup_locks(run: &mut Run<'_>, own_name: &str) -> anyhow::
     for guest in find_locked()? {
         run.warn(match guests::unlock(node, guest.kind, guest.vmid) {
             Ok(()) => format!("a stale backup lock was removed from {}", guest.display_name()),
-            Err(error) => format!("could not remove a stale backup lock from {}: {error:#}", guest.display_name()),
+            Err(error) => {
+                format!("could not remove a stale backup lock from {}: {error:#}", guest.display_name())
+            }
         });
     }
     Ok(())
@@ -82,7 +84,12 @@ pub(super) fn start_all(
     for (order, mut group) in orders {
         if other_members.lowest_before(order).is_some() {
             let notes = run.step("wait for lower startup orders on other nodes", |run| {
-                Ok((run.with_deadline_suspended(|run, _| other_members.await_lower_orders(node, order, run.deadline))?, String::new()))
+                Ok((
+                    run.with_deadline_suspended(|run, _| {
+                        other_members.await_lower_orders(node, order, run.deadline)
+                    })?,
+                    String::new(),
+                ))
             })?;
             notes.into_iter().for_each(|note| run.warn(note));
         }
@@ -104,10 +111,14 @@ pub(super) fn start_all(
         }
     }
     let (local_guests, running_now) = (observe::guests(node, own_name)?, running_guests(node, own_name)?);
-    let has_stopped =
-        |guest: &&StoppedGuest| local_guests.contains(&guest.vmid) && !running_now.contains(&(guest.vmid, guest.kind));
+    let has_stopped = |guest: &&StoppedGuest| {
+        local_guests.contains(&guest.vmid) && !running_now.contains(&(guest.vmid, guest.kind))
+    };
     let stopped = Vec::from_iter(
-        guests_to_start.iter().filter(has_stopped).filter(|guest| failures.iter().all(|(other, _)| other != *guest)),
+        guests_to_start
+            .iter()
+            .filter(has_stopped)
+            .filter(|guest| failures.iter().all(|(other, _)| other != *guest)),
     );
     failures.extend(
         stopped.into_iter().map(|guest| (guest.clone(), "it stopped again after it was started".to_owned())),
@@ -206,21 +217,28 @@ fn start(run: &mut Run<'_>, own_name: &str, guest: &StoppedGuest) -> anyhow::Res
     let is_for_backup = host == own_name
         && lock.as_deref() == Some("backup")
         && guests::paused(node, TOOL_TIMEOUT)?.contains(vmid);
-    let (is_running, is_managed) =
-        (!is_for_backup && is_guest_running(node, own_name, guest)?, resources::managed_guests(node)?.contains(vmid));
+    let (is_running, is_managed) = (
+        !is_for_backup && is_guest_running(node, own_name, guest)?,
+        resources::managed_guests(node)?.contains(vmid),
+    );
     if !is_running && !is_managed {
         ensure!(host == own_name, "it has moved to {host} and is stopped there");
         let output = guests::start(node, *kind, *vmid, run.deadline.remaining(node))?;
         if !output.is_success() && !is_guest_running(node, own_name, guest)? {
             let unlock_hint = lock.map(|_| {
-                format!(" (if no task holds the lock, run \"{} unlock {vmid}\" on {own_name})", kind.program())
+                format!(
+                    " (if no task holds the lock, run \"{} unlock {vmid}\" on {own_name})",
+                    kind.program()
+                )
             });
             let unlock_hint = unlock_hint.unwrap_or_default();
             bail!("{}{unlock_hint}", output.tail().replace('\n', " | "));
         }
     }
     // The request state is corrected for a running guest too, because HA would otherwise stop it.
-    if !is_running && is_managed || resources::guests_in_state(node, |state| state == "stopped")?.contains(vmid) {
+    if !is_running && is_managed
+        || resources::guests_in_state(node, |state| state == "stopped")?.contains(vmid)
+    {
         resources::request_state(node, guest, "started")?;
     }
     if is_running {
@@ -230,22 +248,29 @@ fn start(run: &mut Run<'_>, own_name: &str, guest: &StoppedGuest) -> anyhow::Res
         if is_guest_running(node, own_name, guest)? {
             return Ok(Progress::Done(true));
         }
-        let has_ha_given_up = is_managed && ManagerStatus::read(node)?.state_of(&kind.sid(*vmid)) == Some("error");
+        let has_ha_given_up =
+            is_managed && ManagerStatus::read(node)?.state_of(&kind.sid(*vmid)) == Some("error");
         ensure!(!has_ha_given_up, "HA failed to start it: see \"journalctl -u pve-ha-lrm\" on its node");
         Ok(Progress::Pending("it is still stopped".to_owned()))
     })
 }
 
 fn host_of(node: &Node, guest: &StoppedGuest) -> anyhow::Result<Option<String>> {
-    let is_same_guest =
-        |other: &formats::facts::Guest| other.vmid == guest.vmid && Kind::from_vmlist(&other.kind) == guest.kind;
-    Ok(observe::all_guests(node)?.into_iter().find(|(_, node_guests)| node_guests.iter().any(is_same_guest)).map(|(name, _)| name))
+    let is_same_guest = |other: &formats::facts::Guest| {
+        other.vmid == guest.vmid && Kind::from_vmlist(&other.kind) == guest.kind
+    };
+    Ok(observe::all_guests(node)?
+        .into_iter()
+        .find(|(_, node_guests)| node_guests.iter().any(is_same_guest))
+        .map(|(name, _)| name))
 }
 
 /// Returns whether the guest is running on its current node, to which HA may have moved it.
 fn is_guest_running(node: &Node, own_name: &str, guest: &StoppedGuest) -> anyhow::Result<bool> {
     Ok(match host_of(node, guest)? {
-        Some(host) if host == own_name => guests::running(node, guest.kind, TOOL_TIMEOUT)?.contains(&guest.vmid),
+        Some(host) if host == own_name => {
+            guests::running(node, guest.kind, TOOL_TIMEOUT)?.contains(&guest.vmid)
+        }
         Some(host) => guests::state_on(node, &host, guest.kind, guest.vmid)? != "stopped",
         None => false,
     })

@@ -49,8 +49,10 @@ impl<'n> GuestShutdown<'n> {
     pub(super) fn shut_down_order(&mut self, order: u64, limit: Deadline) -> anyhow::Result<()> {
         let node = self.node;
         let group = self.running(|guest| guest.config.startup.order() == order)?;
-        let longest_timeout =
-            group.iter().map(|guest| guest.config.startup.down.map_or(SHUTDOWN_TIMEOUT, Duration::from_secs)).max();
+        let longest_timeout = group
+            .iter()
+            .map(|guest| guest.config.startup.down.map_or(SHUTDOWN_TIMEOUT, Duration::from_secs))
+            .max();
         let limit = limit.within(node, longest_timeout.unwrap_or_default());
         let pending = self.request_shutdown(&group, limit);
         limit.wait(node, "the guests to shut down", POLL_INTERVAL, || {
@@ -69,7 +71,10 @@ impl<'n> GuestShutdown<'n> {
             return Ok(());
         }
         for (later_orders, order) in orders.into_iter().enumerate().rev() {
-            self.shut_down_order(order, deadline.within(node, time_for_order(deadline.remaining(node), later_orders)))?;
+            self.shut_down_order(
+                order,
+                deadline.within(node, time_for_order(deadline.remaining(node), later_orders)),
+            )?;
         }
         let mut next_retry = Deadline::after(node, Duration::ZERO);
         let overdue = deadline.wait(node, "the guests to shut down", POLL_INTERVAL, || {
@@ -191,7 +196,9 @@ impl<'n> GuestShutdown<'n> {
 /// Returns how long one startup order may delay the next, given the remaining time and the number of later orders.
 pub(super) fn time_for_order(remaining: Duration, later_orders: usize) -> Duration {
     let later_orders = u32::try_from(later_orders).unwrap_or(u32::MAX - 1);
-    remaining.saturating_sub(RESERVED_PER_ORDER.saturating_mul(later_orders)).max(remaining / (later_orders + 1))
+    remaining
+        .saturating_sub(RESERVED_PER_ORDER.saturating_mul(later_orders))
+        .max(remaining / (later_orders + 1))
 }
 
 #[cfg(test)]
@@ -200,7 +207,8 @@ mod tests {
 
     #[test]
     fn slow_guest_leaves_time_for_the_later_orders() {
-        let seconds = |remaining, later_orders| time_for_order(Duration::from_secs(remaining), later_orders).as_secs();
+        let seconds =
+            |remaining, later_orders| time_for_order(Duration::from_secs(remaining), later_orders).as_secs();
         assert_eq!([seconds(500, 0), seconds(500, 4), seconds(60, 5), seconds(0, 3)], [500, 420, 10, 0]);
     }
 }

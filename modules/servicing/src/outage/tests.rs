@@ -1,13 +1,13 @@
 //! Tests of shutdown and start on one member of a three-node cluster. The SSH responses of the other members are faked.
 
-mod guest_start;
 mod guest_shutdown;
+mod guest_start;
 mod release;
 
 use std::sync::{Arc, OnceLock};
 
-use fake::harness::{run_module, fields, invocation, read_tree};
-use fake::fixtures::{with_check_mode, killed_at};
+use fake::fixtures::{killed_at, with_check_mode};
+use fake::harness::{fields, invocation, read_tree, run_module};
 use fake::{Fake, golden};
 use host::Output;
 use host::paths::{HELD_HA, OUTAGE};
@@ -47,7 +47,9 @@ fn member() -> Fake {
             machine.write(ha::RESOURCES_FILE, format!("vm: 100\n\tstate {}\n", cmd.args[3]));
             match cmd.args[3].as_str() {
                 "disabled" => machine.write(STATUS, "{}"),
-                "started" if machine.guests.unstartable_elsewhere.is_empty() => machine.guests.running.push(100),
+                "started" if machine.guests.unstartable_elsewhere.is_empty() => {
+                    machine.guests.running.push(100)
+                }
                 _ => {}
             }
             exited(0, "")
@@ -116,7 +118,10 @@ fn assert_in_order(fake: &Fake, suffixes: &[&str]) {
     let calls = fake.calls();
     let mut remaining_calls = calls.iter();
     for fragment in suffixes {
-        assert!(remaining_calls.any(|line| line.ends_with(fragment)), "no call ends with {fragment:?} at the expected position: {calls:#?}");
+        assert!(
+            remaining_calls.any(|line| line.ends_with(fragment)),
+            "no call ends with {fragment:?} at the expected position: {calls:#?}"
+        );
     }
 }
 
@@ -150,7 +155,9 @@ fn cluster_shuts_down_in_order_and_exactly_the_same_guests_start_again() {
     assert_eq!(running(&fake), [100, 101]);
     assert_in_order(&fake, &["pg stat --format json", "start 100", "start 101", "unset noout", " arm-ha"]);
     let leftovers = read_tree(&fake.path("/")).into_keys().filter(|path| {
-        ["held", "outage.json", "sddc-pve-start"].iter().any(|fragment| path.to_string_lossy().contains(fragment))
+        ["held", "outage.json", "sddc-pve-start"]
+            .iter()
+            .any(|fragment| path.to_string_lossy().contains(fragment))
     });
     assert_eq!(leftovers.count(), 0);
     assert_eq!(start(&fake, &[])["changed"], false);
@@ -176,7 +183,8 @@ fn shutdown_with_an_offline_member_is_refused_unless_forced() {
     fake.node().sleep(Duration::ZERO);
     let refused = shut_down(&fake, false);
     assert!(
-        refused["msg"].to_string().contains("not online and may be running guests: pve3") && running(&fake) == [100, 101],
+        refused["msg"].to_string().contains("not online and may be running guests: pve3")
+            && running(&fake) == [100, 101],
         "{refused:?}"
     );
     assert!(!fake.path(OUTAGE).exists());
@@ -279,15 +287,19 @@ fn shutdown_and_start_killed_at_any_point_end_with_the_same_guests_running() {
         let fake = member();
         with_ha(&fake);
         with_ceph(&fake, "");
-        let shutdown_call = invocation(&pve_shutdown::MODULE, json!({"cluster_name": "oracle", "state": "off"}));
-        let has_shut_down = killed_at(&fake, command_number, |node| run_module(pve_shutdown::run, node, &shutdown_call)).is_some();
+        let shutdown_call =
+            invocation(&pve_shutdown::MODULE, json!({"cluster_name": "oracle", "state": "off"}));
+        let has_shut_down =
+            killed_at(&fake, command_number, |node| run_module(pve_shutdown::run, node, &shutdown_call))
+                .is_some();
         if !has_shut_down {
             let result = shut_down(&fake, false);
             assert!(result.contains_key("changed"), "killed at {command_number}: {result:?}");
         }
         assert!(running(&fake).is_empty(), "killed at {command_number}");
         let start_call = invocation(&pve_start::MODULE, json!({"cluster_name": "oracle", "timeout": 9}));
-        let has_started = killed_at(&fake, command_number, |node| run_module(pve_start::run, node, &start_call)).is_some();
+        let has_started =
+            killed_at(&fake, command_number, |node| run_module(pve_start::run, node, &start_call)).is_some();
         let result = start(&fake, &[]);
         assert!(result.contains_key("changed"), "killed at {command_number}: {result:?}");
         assert_eq!(

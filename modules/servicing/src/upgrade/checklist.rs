@@ -51,5 +51,8 @@ fn finding_id(release: &Release, program: &str, Message { level, text }: &Messag
         words.filter(|word| !word.is_empty() && word.chars().all(|letter| letter.is_ascii_alphabetic()));
     // Failures get a suffix, because a failure and a warning may begin with the same words.
     let suffix = if *level == Level::Fail { "-failure" } else { "" };
-    Some(format!("{program}-{}{suffix}", alphabetic.take(ID_WORDS).collect::<Vec<_>>().join("-").to_lowercase()))
+    Some(format!(
+        "{program}-{}{suffix}",
+        alphabetic.take(ID_WORDS).collect::<Vec<_>>().join("-").to_lowercase()
+    ))
 }

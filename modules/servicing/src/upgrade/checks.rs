@@ -5,14 +5,14 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use anyhow::{Context, bail};
-use formats::apt_sources::{host_of, host_and_path};
+use formats::apt_sources::{host_and_path, host_of};
 use formats::check::{self, Check, Selection};
 use formats::finding::Finding;
 use formats::inventory::DesiredNode;
 use host::Node;
 use tools::apt::{self, Change};
 use tools::upgrade_checklist::Message;
-use tools::{nic_names, efi, grub, packages, reboot_required};
+use tools::{efi, grub, nic_names, packages, reboot_required};
 
 use super::releases::Release;
 use super::sources::{self, Files};
@@ -180,7 +180,8 @@ pub fn evaluate(node: &Node, parameters: Parameters<'_>) -> anyhow::Result<Vec<F
     let sources = sources::read(node)?;
     if is_ceph_only {
         let only = PACKAGE_CHECKS.map(str::to_owned);
-        let subject = Subject { node, parameters, sources, dry_run: Ok(Vec::new()), checklist_results: Vec::new() };
+        let subject =
+            Subject { node, parameters, sources, dry_run: Ok(Vec::new()), checklist_results: Vec::new() };
         let selection = Selection { only: Some(&only), ..Selection::ignoring(accepted) };
         return Ok([selection.run(CHECKS, &subject), ceph_findings].concat());
     }
@@ -203,7 +204,10 @@ pub fn evaluate(node: &Node, parameters: Parameters<'_>) -> anyhow::Result<Vec<F
 fn has_supported_version(subject: &Subject<'_>) -> anyhow::Result<Finding> {
     let Release { major, min_manager_version: minimum, .. } = subject.parameters.release;
     let version = packages::pve_version(subject.node)?.context("pve-manager is not installed")?;
-    let finding = format!("pve-manager {} is installed, and the upgrade to Proxmox VE {major} requires at least {minimum}", version.manager);
+    let finding = format!(
+        "pve-manager {} is installed, and the upgrade to Proxmox VE {major} requires at least {minimum}",
+        version.manager
+    );
     if version.major + 1 < *major {
         return Finding::failed(finding, "upgrade one major release at a time");
     }
@@ -218,7 +222,8 @@ fn is_up_to_date(subject: &Subject<'_>) -> anyhow::Result<Finding> {
         |suite: &str| sources::entries(&subject.sources).any(|source| source.suites.contains(&suite.into()));
     let is_ceph_only = subject.parameters.only_ceph.is_some();
     let available = sources::newest_ceph(&subject.sources);
-    let has_newer_ceph_source = ceph::installed_release(subject.node)?.is_some_and(|installed_release| available > Some(installed_release));
+    let has_newer_ceph_source = ceph::installed_release(subject.node)?
+        .is_some_and(|installed_release| available > Some(installed_release));
     let has_newer_suite = !is_ceph_only && !has_suite(subject.parameters.release.old_suite);
     if has_newer_suite || has_newer_ceph_source && (is_ceph_only || ceph::has_daemons(subject.node)?) {
         return Finding::skipped("the package sources already point to a later release");
@@ -227,9 +232,10 @@ fn is_up_to_date(subject: &Subject<'_>) -> anyhow::Result<Finding> {
     let names: Vec<&str> = updates.packages.iter().map(|change| change.name.as_str()).collect();
     match names.is_empty() {
         true => Finding::passed(""),
-        false => {
-            Finding::failed(format!("updates are pending: {}", abbreviate(&names)), "run sddc.pve.update first")
-        }
+        false => Finding::failed(
+            format!("updates are pending: {}", abbreviate(&names)),
+            "run sddc.pve.update first",
+        ),
     }
 }
 
@@ -253,7 +259,10 @@ fn has_space(subject: &Subject<'_>) -> anyhow::Result<Finding> {
             problems.push(format!("{path} has {free} MiB free, but the upgrade requires {needed} MiB"));
         }
     }
-    Finding::failed_if_any(&problems, "free up space with \"apt-get autoremove --purge\" and \"apt-get clean\"")
+    Finding::failed_if_any(
+        &problems,
+        "free up space with \"apt-get autoremove --purge\" and \"apt-get clean\"",
+    )
 }
 
 fn has_known_sources(subject: &Subject<'_>) -> anyhow::Result<Finding> {
@@ -261,11 +270,15 @@ fn has_known_sources(subject: &Subject<'_>) -> anyhow::Result<Finding> {
     let is_known = |uri: &String| {
         let is_vendor = |origin: &String| origin.starts_with("Debian") || origin.starts_with("Proxmox");
         [".debian.org", ".proxmox.com"].iter().any(|domain| host_of(uri).ends_with(domain))
-            || origins.iter().any(|(location, origin)| without_credentials(location) == without_credentials(uri) && is_vendor(origin))
+            || origins.iter().any(|(location, origin)| {
+                without_credentials(location) == without_credentials(uri) && is_vendor(origin)
+            })
     };
     let uris = sources::entries(&subject.sources).flat_map(|source| source.uris);
-    let third_party: BTreeSet<String> = uris.filter(|uri| !is_known(uri)).map(|uri| without_credentials(&uri)).collect();
-    let problems: Vec<String> = third_party.iter().map(|location| format!("{location} is a third-party package source")).collect();
+    let third_party: BTreeSet<String> =
+        uris.filter(|uri| !is_known(uri)).map(|uri| without_credentials(&uri)).collect();
+    let problems: Vec<String> =
+        third_party.iter().map(|location| format!("{location} is a third-party package source")).collect();
     let Release { major, suite, .. } = subject.parameters.release;
     let hint = format!(
         "ask the vendor whether its packages work with Proxmox VE {major}; if you accept this finding, the source is \
@@ -312,11 +325,16 @@ fn removes_nothing(subject: &Subject<'_>) -> anyhow::Result<Finding> {
 fn boots_new_kernel(subject: &Subject<'_>) -> anyhow::Result<Finding> {
     if let Some(pinned) = reboot_required::pinned_kernel(subject.node)? {
         let finding = format!("kernel {pinned} is pinned and would be used to boot the new release");
-        return Finding::failed(finding, "unpin it as described under \"Host Bootloader\" in the Proxmox VE manual");
+        return Finding::failed(
+            finding,
+            "unpin it as described under \"Host Bootloader\" in the Proxmox VE manual",
+        );
     }
     match packages::versions(subject.node, &["linux-image-amd64"])?.is_empty() {
         true => Finding::passed(""),
-        false => Finding::failed("the Debian kernel package linux-image-amd64 is installed", "remove that package"),
+        false => {
+            Finding::failed("the Debian kernel package linux-image-amd64 is installed", "remove that package")
+        }
     }
 }
 
@@ -326,7 +344,10 @@ fn has_grub_disks(subject: &Subject<'_>) -> anyhow::Result<Finding> {
     {
         return Finding::failed(problem, remedy);
     }
-    Finding::failed_if_any(grub::install_device_problem(subject.node)?.as_slice(), grub::INSTALL_DEVICE_REMEDY)
+    Finding::failed_if_any(
+        grub::install_device_problem(subject.node)?.as_slice(),
+        grub::INSTALL_DEVICE_REMEDY,
+    )
 }
 
 fn updates_efi_loaders(subject: &Subject<'_>) -> anyhow::Result<Finding> {
@@ -357,7 +378,11 @@ fn keeps_nic_names(subject: &Subject<'_>) -> anyhow::Result<Finding> {
         return Finding::failed_if_any(&nics.problems, hint);
     }
     let names: Vec<&str> = nics.pinnable.iter().map(|nic| nic.name.as_str()).collect();
-    Finding::passed(if names.is_empty() { String::new() } else { format!("these NIC names will be pinned: {}", names.join(", ")) })
+    Finding::passed(if names.is_empty() {
+        String::new()
+    } else {
+        format!("these NIC names will be pinned: {}", names.join(", "))
+    })
 }
 
 fn keeps_network(subject: &Subject<'_>) -> anyhow::Result<Finding> {
@@ -380,7 +405,8 @@ fn keeps_network(subject: &Subject<'_>) -> anyhow::Result<Finding> {
 }
 
 fn can_enter_maintenance(subject: &Subject<'_>) -> anyhow::Result<Finding> {
-    let mut facts = maintenance::gather_facts(subject.node, subject.parameters.nodes, &maintenance::Action::Leave)?;
+    let mut facts =
+        maintenance::gather_facts(subject.node, subject.parameters.nodes, &maintenance::Action::Leave)?;
     // A node that is currently out of service is upgraded first, and will be back in service before this node is
     // upgraded.
     facts.in_maintenance.clear();
@@ -389,7 +415,10 @@ fn can_enter_maintenance(subject: &Subject<'_>) -> anyhow::Result<Finding> {
         Ok(plan) => Finding::passed(plan.report.join("; ")),
         Err(problems) => {
             let problems: Vec<String> = problems.iter().map(ToString::to_string).collect();
-            Finding::failed_if_any(&problems, "see the pve_maintenance_* variables, which also apply to the upgrade")
+            Finding::failed_if_any(
+                &problems,
+                "see the pve_maintenance_* variables, which also apply to the upgrade",
+            )
         }
     }
 }
@@ -401,7 +430,10 @@ fn has_no_groups(subject: &Subject<'_>) -> anyhow::Result<Finding> {
     }
     let names: Vec<&str> = groups.iter().map(|group| group.id.as_str()).collect();
     Finding::failed(
-        format!("the HA groups {} will be converted to rules after the last node is upgraded", names.join(", ")),
+        format!(
+            "the HA groups {} will be converted to rules after the last node is upgraded",
+            names.join(", ")
+        ),
         "do not change any group until then, and adapt scripts that manage groups, which will stop working",
     )
 }

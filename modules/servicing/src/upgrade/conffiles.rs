@@ -17,7 +17,8 @@ pub(super) fn adopt(node: &Node, release: &Release) -> anyhow::Result<Vec<String
     let mut adopted = Vec::new();
     for file in release.conffiles {
         for (dist_suffix, backup_suffix) in SUFFIXES {
-            let (packaged_path, backup_path) = (format!("{}{dist_suffix}", file.path), format!("{}{backup_suffix}", file.path));
+            let (packaged_path, backup_path) =
+                (format!("{}{dist_suffix}", file.path), format!("{}{backup_suffix}", file.path));
             let (Some(local), Some(packaged)) = (node.read(file.path)?, node.read(&packaged_path)?) else {
                 continue;
             };
@@ -28,7 +29,8 @@ pub(super) fn adopt(node: &Node, release: &Release) -> anyhow::Result<Vec<String
                 node.write_like(&backup_path, local.as_bytes(), file.path)?;
                 node.rewrite(file.path, text.as_bytes())?;
             }
-            let test = Cmd::new(file.validate_command[0], file.validate_command[1..].iter().copied(), TOOL_TIMEOUT);
+            let test =
+                Cmd::new(file.validate_command[0], file.validate_command[1..].iter().copied(), TOOL_TIMEOUT);
             if node.run(&test).is_ok_and(|output| output.is_success()) {
                 node.remove(&packaged_path)?;
                 adopted.push(file.path.to_owned());
@@ -48,8 +50,10 @@ pub(super) fn merged(file: &Conffile, local: &str, packaged: &str) -> Option<Str
         let line = line.trim();
         !line.is_empty() && !line.starts_with('#') && !line.ends_with('{') && line != "}"
     };
-    let is_added = |line: &&str| file.added_prefixes.iter().any(|prefix| strip_whitespace(line).starts_with(prefix));
-    let (added, other_settings): (Vec<&str>, Vec<&str>) = local.lines().filter(is_setting).partition(is_added);
+    let is_added =
+        |line: &&str| file.added_prefixes.iter().any(|prefix| strip_whitespace(line).starts_with(prefix));
+    let (added, other_settings): (Vec<&str>, Vec<&str>) =
+        local.lines().filter(is_setting).partition(is_added);
     let other_settings: Vec<String> = other_settings.into_iter().map(strip_whitespace).collect();
     let packaged_settings: Vec<String> = packaged.lines().filter(is_setting).map(strip_whitespace).collect();
     let is_shipped = |line: &String| file.shipped_settings.contains(&line.as_str());

@@ -25,7 +25,9 @@ pub(super) fn version_mismatch(
     };
     Ok(match resulting_version {
         Some(version) if packages::major(&version) == Some(major) => None,
-        Some(version) => Some(format!("{name} would have version {version} instead of major version {major}")),
+        Some(version) => {
+            Some(format!("{name} would have version {version} instead of major version {major}"))
+        }
         None => Some(format!("{name} would be missing")),
     })
 }
@@ -39,7 +41,8 @@ pub(super) fn complete(
 ) -> anyhow::Result<((), String)> {
     let timeout = || run.deadline.remaining(run.node) + GRACE_PERIOD;
     // This fails for packages whose dependencies have not been unpacked yet. APT then installs those, or fails itself.
-    let configure_error = apt_get::configure_pending(run.node, timeout()).err().map(|error| format!("{error:#}"));
+    let configure_error =
+        apt_get::configure_pending(run.node, timeout()).err().map(|error| format!("{error:#}"));
     fix_sources(run.node)?;
     let problems = problems(run.node, &apt::remaining_changes(run.node, timeout())?)?;
     ensure!(problems.is_empty(), "{}", problems.join("; "));

@@ -13,7 +13,11 @@ use super::{ceph, checklist, conffiles};
 const POLL_INTERVAL: Duration = Duration::from_secs(2);
 
 /// Returns the manual steps that remain on this node after its upgrade.
-pub fn manual_steps_on_node(node: &Node, release: &Release, timeout: Duration) -> anyhow::Result<Vec<String>> {
+pub fn manual_steps_on_node(
+    node: &Node,
+    release: &Release,
+    timeout: Duration,
+) -> anyhow::Result<Vec<String>> {
     let mut steps = Vec::new();
     for program in super::checklists(node, release)? {
         match tools::upgrade_checklist::run(node, program, false, timeout) {
@@ -21,7 +25,9 @@ pub fn manual_steps_on_node(node: &Node, release: &Release, timeout: Duration) -
                 let findings = checklist::findings(release, program, &messages, &[]);
                 steps.extend(findings.iter().map(|finding| format!("{program}: {}", finding.finding)));
             }
-            Err(error) => steps.push(format!("Run {program} manually, because it failed during this run: {error:#}")),
+            Err(error) => {
+                steps.push(format!("Run {program} manually, because it failed during this run: {error:#}"))
+            }
         }
     }
     for packaged_path in conffiles::unmerged(node)? {
@@ -51,7 +57,11 @@ pub fn wait_for_rules(node: &Node, release: &Release, deadline: Deadline) -> any
         let config = ha::Config::read(node)?;
         Ok(match !release.converts_ha_groups || config.groups.is_empty() || config.resources.is_empty() {
             true => Progress::Done(()),
-            false => Progress::Pending(format!("{} still contains {} group(s)", ha::GROUPS_FILE, config.groups.len())),
+            false => Progress::Pending(format!(
+                "{} still contains {} group(s)",
+                ha::GROUPS_FILE,
+                config.groups.len()
+            )),
         })
     })
 }

@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use tools::apt::{self, Change};
 use tools::upgrade_checklist::Level;
-use tools::{nic_names, efi, packages, reboot_required, systemd_boot};
+use tools::{efi, nic_names, packages, reboot_required, systemd_boot};
 
 use super::dist_upgrade::{complete, version_mismatch};
 use super::record::{Record, Stage};
@@ -97,14 +97,20 @@ impl Operation for Request {
         sources::write(run.node, &record.sources)?;
         Record::remove(run.node)?;
         if let Err(error) = apt::refresh(run.node, run.deadline.remaining(run.node)) {
-            run.warn(format!("the old package sources were restored, but APT cannot refresh their package lists: {error:#}"));
+            run.warn(format!(
+                "the old package sources were restored, but APT cannot refresh their package lists: {error:#}"
+            ));
         }
         Ok(true)
     }
 }
 
 /// Returns the reasons why these changes would not result in a complete installation of the release.
-pub(super) fn package_problems(node: &Node, release: &Release, changes: &[Change]) -> anyhow::Result<Vec<String>> {
+pub(super) fn package_problems(
+    node: &Node,
+    release: &Release,
+    changes: &[Change],
+) -> anyhow::Result<Vec<String>> {
     let mut problems: Vec<String> =
         update::essential_removals(changes).iter().map(|name| format!("APT would remove {name}")).collect();
     let mut required =
@@ -139,7 +145,8 @@ fn prepare(run: &mut Run<'_>, release: &Release, record: &mut Record) -> anyhow:
 
 fn install(run: &mut Run<'_>, release: &Release, record: &mut Record) -> anyhow::Result<Value> {
     let fix_sources = |node: &Node| {
-        sources::write(node, &sources::disable_new_enterprise_sources(&sources::read(node)?, &record.sources)).map(drop)
+        sources::write(node, &sources::disable_new_enterprise_sources(&sources::read(node)?, &record.sources))
+            .map(drop)
     };
     run.step("pin the names of the network cards", |run| Ok(((), nic_names::pin(run.node)?.join(", "))))?;
     run.step("install the packages", |run| {
@@ -200,13 +207,14 @@ fn ensure_loaders(node: &Node, release: &Release, accepted: &[String]) -> anyhow
     let mut findings = checklist::findings(release, program, &messages, accepted);
     findings.extend(blocking_error.map(|text| Finding::error("checklist", text)));
     if !accepted.iter().any(|id| id == OLD_LOADER) {
-        let lines =
-            match efi::outdated_loaders(node) {
-                Ok(loaders) => Vec::from_iter(loaders.iter().map(|loader| {
-                    format!("{loader} is not the new version of GRUB: replace it with the new version, or remove it")
-                })),
-                Err(error) => vec![format!("could not check the EFI partitions: {error:#}")],
-            };
+        let lines = match efi::outdated_loaders(node) {
+            Ok(loaders) => Vec::from_iter(loaders.iter().map(|loader| {
+                format!(
+                    "{loader} is not the new version of GRUB: replace it with the new version, or remove it"
+                )
+            })),
+            Err(error) => vec![format!("could not check the EFI partitions: {error:#}")],
+        };
         findings.extend(lines.iter().map(|line| Finding::error(OLD_LOADER, line)));
     }
     let fatal = fatal_lines(&findings);

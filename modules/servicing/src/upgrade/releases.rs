@@ -151,6 +151,9 @@ pub fn topic_ids() -> impl Iterator<Item = &'static str> {
 pub fn find(major: u32) -> anyhow::Result<&'static Release> {
     RELEASES.iter().find(|release| release.major == major).with_context(|| {
         let supported: Vec<String> = RELEASES.iter().map(|release| release.major.to_string()).collect();
-        format!("this collection does not support an upgrade to Proxmox VE {major}, only to {}", supported.join(", "))
+        format!(
+            "this collection does not support an upgrade to Proxmox VE {major}, only to {}",
+            supported.join(", ")
+        )
     })
 }

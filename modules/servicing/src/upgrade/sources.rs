@@ -62,7 +62,10 @@ pub(super) fn for_ceph(files: &Files, number: u32) -> Files {
         let (before, after) = token.rsplit_once(release::name(old)?)?;
         Some(format!("{before}{new}{after}"))
     };
-    files.iter().map(|(path, text)| (path.clone(), apt_sources::replace_tokens(path, text, rewrite_token))).collect()
+    files
+        .iter()
+        .map(|(path, text)| (path.clone(), apt_sources::replace_tokens(path, text, rewrite_token)))
+        .collect()
 }
 
 /// Returns the sources for the next release. Backports are disabled, because Proxmox does not test the upgrade with
@@ -93,8 +96,9 @@ pub(super) fn for_release(files: &Files, release: &Release) -> Files {
         release.components.iter().find(|(old, _)| *old == token).map(|(_, new)| (*new).to_owned())
     };
     let rewrite_file = |(path, text): (String, String)| {
-        let text =
-            disable_entries(&path, text, |source| !source.suites.is_empty() && source.suites.iter().all(is_backport));
+        let text = disable_entries(&path, text, |source| {
+            !source.suites.is_empty() && source.suites.iter().all(is_backport)
+        });
         let text = apt_sources::replace_tokens(&path, &text, rewrite_token);
         (path, text)
     };
@@ -116,7 +120,8 @@ pub(super) fn disable_new_enterprise_sources(current: &Files, before: &Files) ->
         let is_in = |locations: &[String]| locations.iter().any(|location| location == host_and_path(uri));
         is_in(&used_before) && !is_in(&still_present)
     };
-    let is_unwanted = |source: &Source| source.uses_host(apt::ENTERPRISE_HOST) && !source.uris.iter().any(is_needed);
+    let is_unwanted =
+        |source: &Source| source.uses_host(apt::ENTERPRISE_HOST) && !source.uris.iter().any(is_needed);
     new.into_iter().map(|(path, text)| (path.clone(), disable_entries(&path, text, is_unwanted))).collect()
 }
 

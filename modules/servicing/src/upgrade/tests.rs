@@ -67,7 +67,8 @@ fn enterprise_source_added_by_a_package_is_enabled_only_if_it_replaces_one() {
     let shipped =
         ("new.sources", "Types: deb\nURIs: https://enterprise.proxmox.com/debian/pve\nSuites: trixie\n");
     let is_enabled = |current: &[(&str, &str)], before: &[(&str, &str)]| {
-        sources::entries(&sources::disable_new_enterprise_sources(&files(current), &files(before))).count() == 1
+        sources::entries(&sources::disable_new_enterprise_sources(&files(current), &files(before))).count()
+            == 1
     };
     assert!(!is_enabled(&[shipped], &[]));
     assert!(!is_enabled(&[existing, shipped], &[existing]));
@@ -186,7 +187,10 @@ fn each_checklist_warning_and_failure_has_an_id_unless_the_upgrade_handles_it() 
 #[test]
 fn truncated_or_unrecognised_checklist_output_is_an_error() {
     let error = |text: &str| parse(text).unwrap_err().to_string();
-    assert_eq!(error(CHECKLIST_OUTPUT.split("= SUMMARY").next().unwrap()), "it exited before printing its summary");
+    assert_eq!(
+        error(CHECKLIST_OUTPUT.split("= SUMMARY").next().unwrap()),
+        "it exited before printing its summary"
+    );
     assert!(error(&CHECKLIST_OUTPUT.replace("FAIL: ", "FATAL: ")).starts_with("its summary counts"));
 }
 

@@ -10,7 +10,7 @@ use ansible_module::Failure;
 use formats::corosync_conf::LinkAddress;
 use formats::excerpts::{ComparedFacts, PublicFacts};
 use formats::facts::{ClusterState, NodeFacts};
-use formats::inventory::{NodeWithFacts, DesiredNode};
+use formats::inventory::{DesiredNode, NodeWithFacts};
 use host::https::Fingerprint;
 use membership::plan::DeviceOutcome;
 use membership::preflight::Purpose;
@@ -221,7 +221,9 @@ impl Plan {
 impl HostPlan {
     /// Returns the variables of the `cluster` role, or fails if the plan was made without that role.
     pub fn variables(&self) -> Result<&Cluster, Failure> {
-        self.variables.as_ref().ok_or_else(|| Failure::new("this step requires a plan that was made for the cluster role"))
+        self.variables
+            .as_ref()
+            .ok_or_else(|| Failure::new("this step requires a plan that was made for the cluster role"))
     }
 
     pub fn links(&self) -> Vec<LinkAddress> {
@@ -229,7 +231,8 @@ impl HostPlan {
     }
 
     pub fn needs_password(&self) -> bool {
-        self.join.is_some() && self.variables.as_ref().is_some_and(|variables| variables.pve_join_method.needs_password())
+        self.join.is_some()
+            && self.variables.as_ref().is_some_and(|variables| variables.pve_join_method.needs_password())
     }
 
     pub fn login(&self) -> Option<&Login> {

@@ -50,15 +50,21 @@ impl Plan {
     /// nodes.
     pub fn into_fields(self, run_id: Option<&str>) -> Result<Fields, Failure> {
         let hosts_where = |predicate: &dyn Fn(&HostPlan) -> bool| -> Vec<&str> {
-            self.parts.iter().filter(|host_plan| predicate(host_plan)).map(|host_plan| host_plan.host.as_str()).collect()
+            self.parts
+                .iter()
+                .filter(|host_plan| predicate(host_plan))
+                .map(|host_plan| host_plan.host.as_str())
+                .collect()
         };
-        let is_checked =
-            |host_plan: &HostPlan| host_plan.check.as_ref().is_some_and(|check| check.is_due && check.left.is_none());
+        let is_checked = |host_plan: &HostPlan| {
+            host_plan.check.as_ref().is_some_and(|check| check.is_due && check.left.is_none())
+        };
         let changes_sources =
             |host_plan: &HostPlan| host_plan.preparation.as_ref().is_some_and(Preparation::changes_sources);
         let mut checks = BTreeMap::new();
         for host_plan in self.parts.iter().filter(|host_plan| is_checked(host_plan)) {
-            let (variables, skip) = (host_plan.variables()?, host_plan.check.as_ref().map(|check| &check.skip));
+            let (variables, skip) =
+                (host_plan.variables()?, host_plan.check.as_ref().map(|check| &check.skip));
             let purpose = if self.purpose_of(host_plan) == Purpose::Create { "create" } else { "join" };
             let (method, ignore) = (variables.checked_method(), variables.ignored_checks());
             let args = json!({ "node": host_plan.node.name, "purpose": purpose, "method": method, "ignore": ignore, "skip": skip });
@@ -82,7 +88,12 @@ impl Plan {
             acts: BTreeMap::from([
                 ("disarm", hosts_where(&|host_plan| host_plan.disarms)),
                 ("settle", hosts_where(&|host_plan| host_plan.unsettled.is_some())),
-                ("try", hosts_where(&|host_plan| changes_sources(host_plan) || is_checked(host_plan) && host_plan.login().is_some())),
+                (
+                    "try",
+                    hosts_where(&|host_plan| {
+                        changes_sources(host_plan) || is_checked(host_plan) && host_plan.login().is_some()
+                    }),
+                ),
                 ("prepare", hosts_where(&|host_plan| host_plan.preparation.is_some())),
                 ("script", hosts_where(&|host_plan| host_plan.runs_script)),
                 ("return", hosts_where(&|host_plan| host_plan.is_behind)),

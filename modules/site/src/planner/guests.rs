@@ -16,11 +16,17 @@ pub(super) fn assess(
 ) -> Result<(Vec<Diff>, Vec<String>), Failure> {
     let host = |name: &String| hosts.iter().find(|host| host.name == *name);
     let joiners = Vec::from_iter(cluster_plan.with_guests.iter().filter_map(host));
-    let before = cluster_plan.primary.as_ref().and_then(host).and_then(|primary| primary.inspection.resources.as_ref());
+    let before = cluster_plan
+        .primary
+        .as_ref()
+        .and_then(host)
+        .and_then(|primary| primary.inspection.resources.as_ref());
     // A node reports its resources only if `pve_join_with_guests` is set for it.
-    let lacks_resources = |host: &&Host| host.inspection.facts.pmxcfs.mounted && host.inspection.resources.is_none();
+    let lacks_resources =
+        |host: &&Host| host.inspection.facts.pmxcfs.mounted && host.inspection.resources.is_none();
     if joiners.iter().any(|host| before.is_none() || lacks_resources(host)) {
-        let reason = "pve_join_with_guests is only set for some nodes: set it for the whole group, or with -e";
+        let reason =
+            "pve_join_with_guests is only set for some nodes: set it for the whole group, or with -e";
         return Err(check::refusal(cluster_name, &[reason.to_owned()]));
     }
     let Some(before) = before else { return Ok((Vec::new(), Vec::new())) };
@@ -30,7 +36,8 @@ pub(super) fn assess(
         let assessment = after.add(import);
         warnings.extend(assessment.warnings.iter().map(|warning| format!("{}: {warning}.", host.name)));
         let mut problems = assessment.conflicts;
-        if host.variables.cluster.as_ref().is_some_and(|cluster| cluster.pve_join_method != Method::Brokered) {
+        if host.variables.cluster.as_ref().is_some_and(|cluster| cluster.pve_join_method != Method::Brokered)
+        {
             problems.push("only the default join method can import guests: unset pve_join_method".to_owned());
         }
         reasons.extend(problems.into_iter().map(|problem| format!("{}: {problem}", host.name)));

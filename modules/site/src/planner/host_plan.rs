@@ -6,7 +6,9 @@ use membership::plan::Plan as Decided;
 use preparation::modules::pve_node_prepare::spec::TimeService;
 
 use super::hosts::Host;
-use crate::plan::{Check, Join, Login, HostPlan, ValidationTiming, Phase, Preparation, ObservedState, UnfinishedOperation};
+use crate::plan::{
+    Check, HostPlan, Join, Login, ObservedState, Phase, Preparation, UnfinishedOperation, ValidationTiming,
+};
 use crate::plan::{Cluster, Method, Prepare};
 
 /// The checks that the user's script may be able to fix, by configuring its own node or by making it reachable from the
@@ -64,8 +66,10 @@ impl Context<'_> {
             .map(|role_vars| self.postponed_checks(role_vars))
             .unwrap_or_default();
         let preparation = prepare.filter(|_| !is_prepared).map(|role_vars| self.preparation(host, role_vars));
-        let is_admitting_member = cluster_plan.primary.as_ref() == Some(name) && !(self.is_check && cluster_plan.is_creating());
-        let may_be_disarmed = cluster.is_some_and(|role_vars| role_vars.pve_ha_disarm) && !cluster_plan.is_creating();
+        let is_admitting_member =
+            cluster_plan.primary.as_ref() == Some(name) && !(self.is_check && cluster_plan.is_creating());
+        let may_be_disarmed =
+            cluster.is_some_and(|role_vars| role_vars.pve_ha_disarm) && !cluster_plan.is_creating();
         HostPlan {
             host: host.host.clone(),
             node: self
@@ -79,12 +83,18 @@ impl Context<'_> {
             with_guests: cluster_plan.with_guests.contains(name),
             runs_script: preparation.is_some() && host.inspection.is_script_due,
             preparation,
-            check: cluster.filter(|_| cluster_plan.has_joins()).map(|role_vars| self.check(host, role_vars, &postponed)),
+            check: cluster
+                .filter(|_| cluster_plan.has_joins())
+                .map(|role_vars| self.check(host, role_vars, &postponed)),
             postponed,
             disarms: is_admitting_member && cluster_plan.disarms_ha,
             arms: is_admitting_member && (cluster_plan.disarms_ha || may_be_disarmed),
-            join: cluster.filter(|_| cluster_plan.joins.contains(name)).map(|role_vars| self.join(host, role_vars)),
-            patience: cluster.filter(|_| !(self.is_check && cluster_plan.has_joins())).map(|role_vars| self.validation_timing(role_vars)),
+            join: cluster
+                .filter(|_| cluster_plan.joins.contains(name))
+                .map(|role_vars| self.join(host, role_vars)),
+            patience: cluster
+                .filter(|_| !(self.is_check && cluster_plan.has_joins()))
+                .map(|role_vars| self.validation_timing(role_vars)),
         }
     }
 
@@ -134,7 +144,8 @@ impl Context<'_> {
     fn check(&self, host: &Host, variables: &Cluster, postponed: &[String]) -> Check {
         let mut skip = variables.skipped_checks();
         // Do not wait for an unresponsive DNS server if /etc/hosts is about to list every node.
-        let manages_hosts = host.variables.node_prepare.as_ref().is_some_and(|role_vars| role_vars.pve_hosts_manage);
+        let manages_hosts =
+            host.variables.node_prepare.as_ref().is_some_and(|role_vars| role_vars.pve_hosts_manage);
         skip.extend((manages_hosts && !postponed.is_empty()).then(|| "names-resolve".to_owned()));
         skip.extend(self.cluster_plan.device.map(|_| "no-qdevice".to_owned()));
         // Nodes are not checked while an operation is half finished. In check mode they are not checked a second time,

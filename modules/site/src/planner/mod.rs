@@ -2,23 +2,23 @@
 //! node. `membership::plan` decides which node creates the cluster and which nodes join it.
 
 mod guests;
-mod hosts;
 mod host_plan;
+mod hosts;
 mod preview;
 mod spelling;
 
 use ansible_module::{Diff, Failure, Options, Outcome};
-use formats::inventory::{NodeWithFacts, DesiredNode};
-use membership::side_effects;
+use formats::inventory::{DesiredNode, NodeWithFacts};
 use membership::modules::pve_cluster_plan_info;
 use membership::plan::{Plan as Decided, Request};
+use membership::side_effects;
 
 use super::fields::Fields;
-use super::plan::{Cluster, Method, HostPlan, Phase, Plan, Preparation, UnfinishedOperation};
+use super::plan::{Cluster, HostPlan, Method, Phase, Plan, Preparation, UnfinishedOperation};
 use super::step::Step;
 use super::{check, probe};
-use hosts::Host;
 use host_plan::Context;
+use hosts::Host;
 
 /// Creates the plan, continuing from this run's previous plan if there is one. If the nodes are locked, also evaluates
 /// the checks and measurements made under the lock.
@@ -38,15 +38,22 @@ pub(crate) fn plan(step: &mut Step<'_>) -> Result<Fields, Failure> {
         shown = [preview::lines(cluster_name, &hosts, &cluster_plan), warnings].concat();
     }
     match previous.filter(|previous| previous.phase == Phase::Form && cluster_plan.has_joins()) {
-        Some(locked_plan) => shown = [membership::plan::lines(&cluster_plan), evaluate(step, locked_plan, &hosts)?].concat(),
-        None if !cluster_plan.has_joins() && previous.is_none() => shown.extend_from_slice(&cluster_plan.notes),
+        Some(locked_plan) => {
+            shown = [membership::plan::lines(&cluster_plan), evaluate(step, locked_plan, &hosts)?].concat()
+        }
+        None if !cluster_plan.has_joins() && previous.is_none() => {
+            shown.extend_from_slice(&cluster_plan.notes)
+        }
         None => {}
     }
 
-    let completed_phases: Vec<Phase> =
-        previous.iter().flat_map(|previous| previous.passed.iter().copied().chain([previous.phase])).collect();
-    let updated_stale_member =
-        |previous: &Plan| previous.has_returned || previous.phase == Phase::Ready && !previous.facts.is_empty();
+    let completed_phases: Vec<Phase> = previous
+        .iter()
+        .flat_map(|previous| previous.passed.iter().copied().chain([previous.phase]))
+        .collect();
+    let updated_stale_member = |previous: &Plan| {
+        previous.has_returned || previous.phase == Phase::Ready && !previous.facts.is_empty()
+    };
     let context = Context {
         hosts: &hosts,
         cluster_plan: &cluster_plan,
@@ -63,7 +70,9 @@ pub(crate) fn plan(step: &mut Step<'_>) -> Result<Fields, Failure> {
         host_plans.iter_mut().for_each(|host_plan| host_plan.check = None);
     }
     // In check mode, these joins have no member to contact and do not run, so their effects are reported here.
-    if previous.is_none() && host_plans.iter().filter_map(|host_plan| host_plan.join.as_ref()).any(|join| !join.is_tried) {
+    if previous.is_none()
+        && host_plans.iter().filter_map(|host_plan| host_plan.join.as_ref()).any(|join| !join.is_tried)
+    {
         step.outcome.diff.push(Diff::text(
             "changes on each joining node",
             "",
@@ -71,18 +80,25 @@ pub(crate) fn plan(step: &mut Step<'_>) -> Result<Fields, Failure> {
         ));
     }
     let mut expected = Vec::new();
-    for name in
-        cluster_plan.members.iter().chain(cluster_plan.decisions.iter().map(|(name, _)| name)).chain(&cluster_plan.offline_members)
+    for name in cluster_plan
+        .members
+        .iter()
+        .chain(cluster_plan.decisions.iter().map(|(name, _)| name))
+        .chain(&cluster_plan.offline_members)
     {
         expected.extend((!expected.contains(name)).then(|| name.clone()));
     }
-    let is_probed = |host_plan: &HostPlan| host_plan.variables.as_ref().is_some_and(|variables| variables.pve_probe);
+    let is_probed =
+        |host_plan: &HostPlan| host_plan.variables.as_ref().is_some_and(|variables| variables.pve_probe);
     let plan = Plan {
         cluster_name: cluster_name.clone(),
         phase: phase(&context, &host_plans),
         has_returned: context.has_updated_stale_member,
         is_creating: cluster_plan.is_creating(),
-        is_probed: cluster_plan.has_joins() && !step.is_check && host_plans.len() > 1 && host_plans.iter().all(is_probed),
+        is_probed: cluster_plan.has_joins()
+            && !step.is_check
+            && host_plans.len() > 1
+            && host_plans.iter().all(is_probed),
         device: cluster_plan.device,
         is_outgrown: !cluster_plan.incompatible_options.is_empty(),
         absent: cluster_plan
@@ -97,7 +113,11 @@ pub(crate) fn plan(step: &mut Step<'_>) -> Result<Fields, Failure> {
         } else {
             Vec::new()
         },
-        facts: nodes.iter().filter(|_| !cluster_plan.outdated_members.is_empty()).map(NodeWithFacts::from_node).collect(),
+        facts: nodes
+            .iter()
+            .filter(|_| !cluster_plan.outdated_members.is_empty())
+            .map(NodeWithFacts::from_node)
+            .collect(),
         tolerated_failures: cluster_plan.forecast.last().map(|last| last.after.tolerated_failures),
         passed: completed_phases,
         hosts: host_plans.iter().map(|host_plan| host_plan.host.clone()).collect(),
@@ -115,7 +135,9 @@ pub(crate) fn plan(step: &mut Step<'_>) -> Result<Fields, Failure> {
 /// Decides how the cluster changes. The result is empty if only the `node_prepare` role is running.
 fn decide(step: &mut Step<'_>, hosts: &[Host], nodes: &[DesiredNode]) -> Result<(Request, Decided), Failure> {
     let first = hosts.first().map(|host| &host.variables);
-    let Some((inventory, cluster)) = first.and_then(|variables| Some((&variables.inventory, variables.cluster.as_ref()?))) else {
+    let Some((inventory, cluster)) =
+        first.and_then(|variables| Some((&variables.inventory, variables.cluster.as_ref()?)))
+    else {
         return Ok(Default::default());
     };
     let mut cluster_variables = hosts.iter().filter_map(|host| host.variables.cluster.as_ref());
@@ -152,7 +174,10 @@ fn decide(step: &mut Step<'_>, hosts: &[Host], nodes: &[DesiredNode]) -> Result<
 /// measurements.
 fn evaluate(step: &mut Step<'_>, locked_plan: &Plan, hosts: &[Host]) -> Result<Vec<String>, Failure> {
     let unmet_checks = |host: &Host| {
-        Some((locked_plan.parts.iter().find(|host_plan| host_plan.host == host.host)?, host.inspection.unmet.clone()))
+        Some((
+            locked_plan.parts.iter().find(|host_plan| host_plan.host == host.host)?,
+            host.inspection.unmet.clone(),
+        ))
     };
     check::ensure_passed(locked_plan, &hosts.iter().filter_map(unmet_checks).collect::<Vec<_>>(), false)?;
     probe::evaluate(
@@ -167,13 +192,19 @@ fn phase(context: &Context<'_>, host_plans: &[HostPlan]) -> Phase {
     let is_new = |phase| !context.completed_phases.contains(&phase);
     if context.has_unfinished_operation && !context.is_check && is_new(Phase::Resume) {
         Phase::Resume
-    } else if host_plans.iter().any(|host_plan| host_plan.runs_script || host_plan.is_behind) && is_new(Phase::Ready) {
+    } else if host_plans.iter().any(|host_plan| host_plan.runs_script || host_plan.is_behind)
+        && is_new(Phase::Ready)
+    {
         Phase::Ready
     } else if context.cluster_plan.has_joins() {
         Phase::Form
     } else if context.is_device_paused() && !context.is_check && is_new(Phase::Device) {
         Phase::Device
-    } else if host_plans.iter().filter_map(|host_plan| host_plan.preparation.as_ref()).any(Preparation::changes_sources) {
+    } else if host_plans
+        .iter()
+        .filter_map(|host_plan| host_plan.preparation.as_ref())
+        .any(Preparation::changes_sources)
+    {
         Phase::Sources
     } else {
         Phase::Keep
@@ -181,7 +212,9 @@ fn phase(context: &Context<'_>, host_plans: &[HostPlan]) -> Phase {
 }
 
 fn ensure_password_is_set(host_plans: &[HostPlan]) -> Result<(), Failure> {
-    let has_password = |host_plan: &HostPlan| host_plan.variables.as_ref().is_some_and(|variables| variables.pve_join_password);
+    let has_password = |host_plan: &HostPlan| {
+        host_plan.variables.as_ref().is_some_and(|variables| variables.pve_join_password)
+    };
     match host_plans.iter().find(|host_plan| host_plan.needs_password() && !has_password(host_plan)) {
         None => Ok(()),
         Some(HostPlan { host, .. }) => Err(Failure::new(format!(

@@ -19,8 +19,11 @@ pub(super) fn refuse_permanent_mistakes(hosts: &[Host], cluster_plan: &Decided) 
             && (cluster_plan.is_creating() && cluster_plan.primary.as_ref() == Some(&host.name)
                 || cluster_plan.joins.contains(&host.name));
         for (misspelling, intended) in &host.variables.misspelt {
-            let is_node_variable = NODE_VARIABLES.contains(&intended.as_str()) || intended.starts_with("pve_link");
-            if !(is_node_variable && is_new || CLUSTER_VARIABLES.contains(&intended.as_str()) && cluster_plan.is_creating()) {
+            let is_node_variable =
+                NODE_VARIABLES.contains(&intended.as_str()) || intended.starts_with("pve_link");
+            if !(is_node_variable && is_new
+                || CLUSTER_VARIABLES.contains(&intended.as_str()) && cluster_plan.is_creating())
+            {
                 continue;
             }
             match mistakes.iter_mut().find(|(_, other, _)| other == misspelling) {

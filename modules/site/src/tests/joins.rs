@@ -54,8 +54,9 @@ fn each_method_gets_its_credential_which_is_revoked_if_possible() {
         ("expect", "expect", None, 0),
     ];
     for (method, join_method, issued, revoked) in cases {
-        let mut run =
-            TestRun::fresh(3).with_variable("pve_join_method", json!(method)).with_variable("pve_join_password", json!(true));
+        let mut run = TestRun::fresh(3)
+            .with_variable("pve_join_method", json!(method))
+            .with_variable("pve_join_password", json!(true));
         run.host("pve1").0["fingerprint"] = json!("AA:BB");
         assert_eq!(run.run_to_locked_plan()["waves"], json!([["pve2"], ["pve3"]]), "{method}");
         assert_eq!(run.plan["needs_password"].as_array().unwrap().is_empty(), issued.is_some(), "{method}");
@@ -63,7 +64,10 @@ fn each_method_gets_its_credential_which_is_revoked_if_possible() {
         let [("pve2", join)] = run.calls_to("cluster_join", None)[..] else {
             panic!("{method}: {:?}", run.calls)
         };
-        assert_eq!((join["method"].as_str(), join["credential"].is_string()), (Some(join_method), issued.is_some()));
+        assert_eq!(
+            (join["method"].as_str(), join["credential"].is_string()),
+            (Some(join_method), issued.is_some())
+        );
         assert_eq!(join["fingerprint"] == "AA:BB", !["token", "ssh"].contains(&method), "{method}");
         assert_eq!(
             run.calls_to("join_credential", None).first().and_then(|(_, args)| args["type"].as_str()),
@@ -75,8 +79,9 @@ fn each_method_gets_its_credential_which_is_revoked_if_possible() {
 
 #[test]
 fn user_supplied_fingerprint_takes_precedence_over_the_reported_one() {
-    let mut run =
-        TestRun::fresh(2).with_variable("pve_join_method", json!("ticket")).with_variable("pve_join_fingerprint", json!("CC:DD"));
+    let mut run = TestRun::fresh(2)
+        .with_variable("pve_join_method", json!("ticket"))
+        .with_variable("pve_join_fingerprint", json!("CC:DD"));
     run.host("pve1").0["fingerprint"] = json!("AA:BB");
     run.run_to_locked_plan();
     run_batch(&mut run, &["pve2"]);
@@ -160,7 +165,11 @@ fn node_that_was_not_admitted_does_not_join_and_is_verified_as_stopped() {
     run_batch(&mut run, &["pve2"]);
     assert_eq!((run.calls_to("cluster_join", None), &run.admitted["unadmitted"]), (vec![], &json!(["pve2"])));
     assert_eq!(run.calls_to("cluster_member", Some("absent"))[0].1["nodes"][0]["proven_stopped"], true);
-    assert!(run.run_on_host("pve2", "release", json!({}))["msg"].to_string().contains("did not join oracle: no lock"));
+    assert!(
+        run.run_on_host("pve2", "release", json!({}))["msg"]
+            .to_string()
+            .contains("did not join oracle: no lock")
+    );
 }
 
 #[test]
@@ -170,10 +179,7 @@ fn unreachable_node_fails_the_run_stays_configured_and_loses_its_credential() {
     run.host("pve2").0 = Value::Null;
     let result = run_batch(&mut run, &["pve2"]);
     assert!(
-        result["msg"]
-            .as_str()
-            .unwrap()
-            .starts_with("pve2 became unreachable while joining oracle"),
+        result["msg"].as_str().unwrap().starts_with("pve2 became unreachable while joining oracle"),
         "{result}"
     );
     assert_eq!(run.calls_to("cluster_member", Some("absent")), []);

@@ -12,7 +12,10 @@ fn fresh_nodes_are_checked_and_prepared_and_the_first_creates_the_cluster() {
     );
     let acts = json!({ "disarm": [], "settle": [], "try": [], "prepare": all_hosts, "script": [], "return": [], "create": ["pve1"] });
     assert_eq!(plan["acts"], acts);
-    assert_eq!((json!(hosts_of(&plan["checks"])), json!(hosts_of(&plan["patience"]))), (all_hosts.clone(), all_hosts));
+    assert_eq!(
+        (json!(hosts_of(&plan["checks"])), json!(hosts_of(&plan["patience"]))),
+        (all_hosts.clone(), all_hosts)
+    );
     assert_eq!(
         (&plan["checks"]["pve1"]["purpose"], &plan["checks"]["pve2"]["purpose"]),
         (&json!("create"), &json!("join"))
@@ -50,7 +53,10 @@ fn healthy_member_takes_the_fast_path_and_any_other_the_slow_path() {
     };
     let (changed, failed) = (|| Ok(Outcome::changed("to do")), || Err(Failure::new("wrong")));
     let all_modules = "node_prepare cluster_trust cluster_validate";
-    assert_eq!(run_keep_step("", changed), (Some(false), Some(true), format!("{all_modules} cluster_validate")));
+    assert_eq!(
+        run_keep_step("", changed),
+        (Some(false), Some(true), format!("{all_modules} cluster_validate"))
+    );
     assert_eq!(run_keep_step("node_prepare", changed), (Some(true), Some(false), "node_prepare".to_owned()));
     assert_eq!(run_keep_step("node_prepare", failed).0, None);
     for response in [changed, failed] {
@@ -128,7 +134,10 @@ fn password_is_required_only_when_a_node_joins_with_it() {
         result["msg"].as_str().unwrap().starts_with("the join method of pve2 requires pve_join_password"),
         "{result}"
     );
-    assert_eq!(TestRun::with_existing_cluster(1).with_variable("pve_join_method", json!("api")).plan_after("look")["phase"], "keep");
+    assert_eq!(
+        TestRun::with_existing_cluster(1).with_variable("pve_join_method", json!("api")).plan_after("look")["phase"],
+        "keep"
+    );
 }
 
 #[test]
@@ -276,10 +285,20 @@ fn plan_size_grows_linearly_and_the_batch_count_logarithmically() {
     let plan = |count| TestRun::fresh(count).plan_after("look");
     let document_size = |plan: &Value| plan["document"].as_str().unwrap().len();
     let (small, large) = (plan(5), plan(50));
-    assert!(document_size(&large) < 11 * document_size(&small), "{} and {}", document_size(&small), document_size(&large));
+    assert!(
+        document_size(&large) < 11 * document_size(&small),
+        "{} and {}",
+        document_size(&small),
+        document_size(&large)
+    );
     // A host's reduced plan contains little more than the names of the other hosts.
     let host_plan_size = |plan: &Value| plan["own"]["pve2"].as_str().unwrap().len();
-    assert!(host_plan_size(&large) - host_plan_size(&small) < 45 * 20, "{} and {}", host_plan_size(&small), host_plan_size(&large));
+    assert!(
+        host_plan_size(&large) - host_plan_size(&small) < 45 * 20,
+        "{} and {}",
+        host_plan_size(&small),
+        host_plan_size(&large)
+    );
     let waves: Vec<usize> =
         large["waves"].as_array().unwrap().iter().map(|wave| wave.as_array().unwrap().len()).collect();
     assert_eq!(waves, [2, 2, 4, 8, 16, 17]);
@@ -316,8 +335,7 @@ fn preview_of_a_join_with_guests_shows_its_consequences_but_no_secrets() {
         plan["shown"].to_string()
     };
     let shown = plan("Hunter-2");
-    let lost =
-        "loses the following when it joins: file /etc/pve/nodes/pve2/qemu-server/200.conf.bak, \
+    let lost = "loses the following when it joins: file /etc/pve/nodes/pve2/qemu-server/200.conf.bak, \
          /etc/pve/priv/acme/default.";
     for expected in [lost, "certificate renewal will fail", "backup job theirs will cover its guests"] {
         assert!(shown.contains(expected), "{expected} in {shown}");

@@ -1,6 +1,6 @@
 //! Tests for the preview and the summary of a run, and for the mistakes that stop a run before it changes anything.
 
-use host::https::{Purpose, Fingerprint, HttpsError, Reply};
+use host::https::{Fingerprint, HttpsError, Purpose, Reply};
 
 use super::*;
 
@@ -23,8 +23,9 @@ fn member(votes: &[u32], quorum: &str) -> Value {
     let (mut nodes, mut text) = (Vec::new(), String::new());
     for (id, votes) in (1..).zip(votes) {
         let (name, link_address) = (format!("pve{id}"), address(&format!("pve{id}")));
-        text +=
-            &format!("node {{\nname: {name}\nnodeid: {id}\nquorum_votes: {votes}\nring0_addr: {link_address}\n}}\n");
+        text += &format!(
+            "node {{\nname: {name}\nnodeid: {id}\nquorum_votes: {votes}\nring0_addr: {link_address}\n}}\n"
+        );
         nodes.push(json!({ "name": name, "nodeid": id, "votes": votes, "links": { "0": link_address }, "online": true, "has_certificate": true }));
     }
     facts["cluster"]["nodes"] = nodes.into();
@@ -49,7 +50,9 @@ fn headline(summary: &str) -> &str {
 #[test]
 fn first_plan_shows_the_cluster_its_nodes_and_their_links() {
     let mut run = TestRun::fresh(2);
-    run.hosts.values_mut().for_each(|(_, variables)| variables["inventory"]["cluster_name"] = json!("sddc-cluster"));
+    run.hosts
+        .values_mut()
+        .for_each(|(_, variables)| variables["inventory"]["cluster_name"] = json!("sddc-cluster"));
     assert_eq!(
         run.plan_after("look")["shown"],
         "The cluster sddc-cluster will be created. This is the default name, and it cannot be changed later: set \
@@ -85,7 +88,10 @@ fn cluster_is_not_reported_healthy_in_any_other_case() {
     let assert_headline = |run_steps: fn(&mut TestRun), text: &str| {
         assert_eq!(headline(&summary(run_steps, |_| {})), format!("The cluster oracle {text}."));
     };
-    assert_headline(|_| {}, "could not be verified as healthy: the run stopped before all members were validated");
+    assert_headline(
+        |_| {},
+        "could not be verified as healthy: the run stopped before all members were validated",
+    );
     assert_headline(
         |run| {
             run.host("pve3").0 = Value::Null;
@@ -189,9 +195,15 @@ fn misspelt_variable_stops_a_run_only_if_the_mistake_would_be_permanent() {
          If a variable is meant for something else, exempt it with pve_spelling_ignore=clustername"
     );
     assert_eq!(planned(TestRun::with_existing_cluster(2), "pve2", "pve_lnk1", "pve_link1")["failed"], true);
-    assert_eq!(planned(TestRun::with_existing_cluster(2), "pve2", "pve_node_id", "pve_nodeid")["failed"], true);
+    assert_eq!(
+        planned(TestRun::with_existing_cluster(2), "pve2", "pve_node_id", "pve_nodeid")["failed"],
+        true
+    );
     assert_eq!(planned(TestRun::with_existing_cluster(2), "pve1", "pve_lnk1", "pve_link1")["phase"], "form");
-    assert_eq!(planned(TestRun::with_existing_cluster(2), "pve2", "clustername", "cluster_name")["phase"], "form");
+    assert_eq!(
+        planned(TestRun::with_existing_cluster(2), "pve2", "clustername", "cluster_name")["phase"],
+        "form"
+    );
     assert_eq!(planned(TestRun::fresh(2), "pve2", "pve_join_metod", "pve_join_method")["phase"], "form");
 }
 
@@ -212,7 +224,9 @@ fn comment_after_a_value_is_reported_as_the_cause() {
 /// Returns a run whose nodes join with a password. The member's API responds with `status`, or is unreachable if that
 /// is `None`.
 fn run_with_password(status: Option<u16>) -> TestRun {
-    let mut run = TestRun::fresh(3).with_variable("pve_join_method", json!("api")).with_variable("pve_join_password", json!(true));
+    let mut run = TestRun::fresh(3)
+        .with_variable("pve_join_method", json!("api"))
+        .with_variable("pve_join_password", json!(true));
     run.host("pve1").0["fingerprint"] = json!(["AB"; 32].join(":"));
     run.api_status = status;
     run.plan_after("look");
@@ -230,7 +244,8 @@ pub(super) fn stub_logins(fake: &Fake, status: Option<u16>) {
                 reason: "filtered".to_owned(),
             }));
         };
-        let status = matches!(exchange.purpose, Purpose::Request { .. }).then(|| (code, "so it is".to_owned()));
+        let status =
+            matches!(exchange.purpose, Purpose::Request { .. }).then(|| (code, "so it is".to_owned()));
         let body = json!({ "data": { "ticket": "PVE:root@pam:1" } }).to_string();
         Some(Ok(Reply { certificate: Fingerprint([0xAB; 32]), status, date: None, body }))
     });
@@ -263,14 +278,16 @@ fn storages_lost_or_gained_in_a_join_are_shown_with_their_remedy() {
     let mut run = TestRun::fresh(2);
     run.run_on_all_hosts("look", json!({}));
     for (host, storage) in [("pve1", "storage nas"), ("pve2", "storage fast")] {
-        let mut inspection: Value = serde_json::from_str(run.results[host]["share"].as_str().unwrap()).unwrap();
+        let mut inspection: Value =
+            serde_json::from_str(run.results[host]["share"].as_str().unwrap()).unwrap();
         inspection["settings"] = json!({ storage: "digest" });
         run.results[host]["share"] = inspection.to_string().into();
     }
     let hosts = ["pve1", "pve2"].map(|host| json!({ "host": host, "reached_at": address(host) }));
     let shown = run.run_once("plan", json!({ "hosts": hosts }))["shown"].to_string();
     assert!(
-        shown.contains("The data on fast is preserved.") && shown.contains("pve2 gets the cluster's storages nas."),
+        shown.contains("The data on fast is preserved.")
+            && shown.contains("pve2 gets the cluster's storages nas."),
         "{shown}"
     );
 }

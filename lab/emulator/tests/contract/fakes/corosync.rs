@@ -27,7 +27,8 @@ pub fn run() -> i32 {
         eprintln!("[MAIN  ] unusable configuration");
         return EXIT_UNUSABLE;
     };
-    let can_resolve = |name: &str| (name, 0).to_socket_addrs().is_ok_and(|mut addresses| addresses.next().is_some());
+    let can_resolve =
+        |name: &str| (name, 0).to_socket_addrs().is_ok_and(|mut addresses| addresses.next().is_some());
     if let Some(reason) = conf.startup_error(&node, can_resolve) {
         eprintln!("[MAIN  ] {reason}");
         return EXIT_UNUSABLE;
@@ -59,7 +60,8 @@ fn serve(node: &str, mut conf: Conf, key: &[u8]) -> i32 {
         if fabric::take(node, "reload").is_some() {
             let text = fs::read_to_string(CONF).unwrap_or_default();
             // A reload ignores an older or unusable configuration.
-            if let Some(reloaded) = Conf::parse(&text).filter(|reloaded| reloaded.version() >= conf.version()) {
+            if let Some(reloaded) = Conf::parse(&text).filter(|reloaded| reloaded.version() >= conf.version())
+            {
                 conf = reloaded;
                 if fabric::publish(node, &text, key).is_err() {
                     return EXIT_UNUSABLE;

@@ -81,7 +81,8 @@ pub fn peer(node: &str) -> Option<Peer> {
 }
 
 fn is_disconnected(node: &str, link: u8) -> bool {
-    let disconnected = fs::read_to_string(PathBuf::from(DIRECTORY).join(DISCONNECTED_LINKS_FILE)).unwrap_or_default();
+    let disconnected =
+        fs::read_to_string(PathBuf::from(DIRECTORY).join(DISCONNECTED_LINKS_FILE)).unwrap_or_default();
     disconnected.lines().any(|line| line == format!("{node} {link}"))
 }
 
@@ -104,7 +105,10 @@ pub fn members(local_peer: &Peer) -> Vec<Peer> {
     let names = local_peer.conf.nodes.iter().filter_map(|node| node.get("name"));
     let mut cluster_members: Vec<Peer> = names
         .filter_map(|name| peer(name))
-        .filter(|other| other.name == local_peer.name || local_peer.links.keys().any(|link| connected(local_peer, other, *link)))
+        .filter(|other| {
+            other.name == local_peer.name
+                || local_peer.links.keys().any(|link| connected(local_peer, other, *link))
+        })
         .collect();
     cluster_members.sort_by_key(|member| member.id);
     cluster_members

@@ -37,7 +37,8 @@ struct Unit {
     wants: &'static [&'static str],
 }
 
-const DEFAULT_UNIT: Unit = Unit { name: "", kind: Kind::State, argv: &[], start_pre: &[], condition: None, wants: &[] };
+const DEFAULT_UNIT: Unit =
+    Unit { name: "", kind: Kind::State, argv: &[], start_pre: &[], condition: None, wants: &[] };
 
 const UNITS: [Unit; 14] = [
     Unit {

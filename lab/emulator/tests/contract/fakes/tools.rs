@@ -134,7 +134,8 @@ pub fn cfgtool(args: &[&str]) -> i32 {
     match args {
         ["-R"] => {
             println!("Reloading corosync.conf...");
-            let results = members(&local_peer).into_iter().map(|member| fabric::notify(&member.name, "reload", ""));
+            let results =
+                members(&local_peer).into_iter().map(|member| fabric::notify(&member.name, "reload", ""));
             let failed = results.filter(Result::is_err).count();
             println!("Done");
             i32::from(failed > 0)

@@ -13,7 +13,10 @@ pub fn refusals(session: &mut Session<'_>) {
     session.replay_in_order("60-ceph/00-package-missing", "mgr-create mon-create osd-create status");
     session.run_ok("pve1", &format!("touch {PROGRAMS}"));
     let directory = "60-ceph/01-not-initialised";
-    session.replay_in_order(directory, "api-node-status api-status mgr-create mon-create osd-create pool-ls status");
+    session.replay_in_order(
+        directory,
+        "api-node-status api-status mgr-create mon-create osd-create pool-ls status",
+    );
     session.replay("60-ceph/02-init/bad-network");
 }
 
@@ -26,8 +29,10 @@ pub fn cluster(session: &mut Session<'_>) {
     session.set_delays(&NODES, false);
     session.replay("60-ceph/01-not-initialised/version");
     session.replay_in_order("60-ceph/02-init", "init files again-other-node again-other-network");
-    session
-        .replay_in_order("60-ceph/02-init", "mgr-create-without-mon osd-create-without-mon pool-create-without-mon");
+    session.replay_in_order(
+        "60-ceph/02-init",
+        "mgr-create-without-mon osd-create-without-mon pool-create-without-mon",
+    );
 
     session.replay_in_order("60-ceph/03-mon", "create-first create-again-same-node create-second");
     wait_for_ceph(session, "quorum_status", "quorum", 2);
@@ -37,7 +42,10 @@ pub fn cluster(session: &mut Session<'_>) {
 
     session.replay("60-ceph/06-pool/create-without-osd");
     session.replay_in_order("60-ceph/05-osd", "create-missing-device disks-before");
-    session.replay_in_order("60-ceph/05-osd", "create-pve1 create-disk-in-use disks-after create-pve2 create-pve3");
+    session.replay_in_order(
+        "60-ceph/05-osd",
+        "create-pve1 create-disk-in-use disks-after create-pve2 create-pve3",
+    );
     wait_for_ceph(session, "osd stat", "num_up_osds", 3);
 
     // The managers' own pool counts towards the number of placement groups.

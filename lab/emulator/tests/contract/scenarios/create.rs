@@ -39,8 +39,14 @@ pub fn success(session: &mut Session<'_>) {
     session.replay_all("04-create-success/task-log");
     session.replay_all("05-single-node/*");
     let directory = "06-create-again";
-    session.replay_in_order(directory, "pvecm-create-same pvecm-create-other api-create updatecerts updatecerts-force");
-    session.replay_in_order(directory, "cert-after-force expected-1 expected-3 status-after-expected-3 expected-back");
+    session.replay_in_order(
+        directory,
+        "pvecm-create-same pvecm-create-other api-create updatecerts updatecerts-force",
+    );
+    session.replay_in_order(
+        directory,
+        "cert-after-force expected-1 expected-3 status-after-expected-3 expected-back",
+    );
     session.replay_in_order(directory, "delnode-self delnode-unknown");
     session.install_fresh(&["pve1"]);
     session.replay("04-create-success/pvecm-create-2nd-sample");

@@ -36,14 +36,16 @@ pub fn maintenance(session: &mut Session<'_>) {
     session.replay_in_order("61-ha/03-resources", "status config current manager-status add-again");
     session.replay("61-ha/10-guests/migrate-running");
     let rejected_rules = "add-again add-unknown-node add-unknown-resource add-resource-affinity-one";
-    session.replay_in_order("61-ha/04-rules", &format!("add-node-affinity {rejected_rules} list groups remove"));
+    session
+        .replay_in_order("61-ha/04-rules", &format!("add-node-affinity {rejected_rules} list groups remove"));
     session.replay("61-ha/03-resources/set");
 
     session.run_ok("pve1", "pct migrate 100 pve3 --restart");
     wait_until_started_on(session, "pve3");
     session.replay("61-ha/06-maintenance/enable");
     // The node enters maintenance mode before the container has left it.
-    session.wait_until("pve1", "ha-manager status | grep -A3 'lrm pve3 (maintenance' | grep -q 'ct:100 (pve3'");
+    session
+        .wait_until("pve1", "ha-manager status | grep -A3 'lrm pve3 (maintenance' | grep -q 'ct:100 (pve3'");
     wait_until_started_on(session, "pve1");
     session.replay("61-ha/06-maintenance/status");
 }

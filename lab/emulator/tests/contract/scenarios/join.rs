@@ -11,10 +11,13 @@ pub fn refusals(session: &mut Session<'_>) {
         directory,
         "missing-arg malformed-fingerprint cwd-etc-pve no-pty-stdin-devnull ctrl-c-at-password",
     );
-    session
-        .replay_in_order(directory, "wrong-password wrong-password-with-fingerprint empty-password wrong-fingerprint");
+    session.replay_in_order(
+        directory,
+        "wrong-password wrong-password-with-fingerprint empty-password wrong-fingerprint",
+    );
     session.replay_in_order(directory, "lowercase-fingerprint-wrong-pw no-pty-wrong-password-on-stdin");
-    session.replay_in_order(directory, "fingerprint-answer-no fingerprint-answer-no-2 fingerprint-answer-empty");
+    session
+        .replay_in_order(directory, "fingerprint-answer-no fingerprint-answer-no-2 fingerprint-answer-empty");
     session.replay_in_order(
         directory,
         "host-unreachable host-unresolvable host-no-8006 host-is-standalone-node host-self",

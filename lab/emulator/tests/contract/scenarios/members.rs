@@ -13,17 +13,25 @@ pub fn three_nodes(session: &mut Session<'_>) {
 pub fn admission(session: &mut Session<'_>) {
     let directory = "13-addnode-api";
     session.form_cluster(&NODES);
-    session
-        .replay_in_order(directory, "pvesh-create-nodes-existing pvesh-create-nodes-existing-force conf-after-force");
-    session
-        .replay_in_order(directory, "pvesh-create-nodes-new-no-args conf-after-no-args pvesh-create-nodes-new-apiver");
+    session.replay_in_order(
+        directory,
+        "pvesh-create-nodes-existing pvesh-create-nodes-existing-force conf-after-force",
+    );
+    session.replay_in_order(
+        directory,
+        "pvesh-create-nodes-new-no-args conf-after-no-args pvesh-create-nodes-new-apiver",
+    );
     // corosync reloads its configuration after the command has exited.
     session.wait_until("pve1", "grep -q '\"pve9\"' /etc/pve/.members");
     session.replay_in_order(directory, "status-with-phantom-node delnode-phantom pvesh-create-nodes-badname");
-    session
-        .replay_in_order(directory, "pvesh-create-nodes-dup-ip pvesh-create-nodes-link1 pvesh-create-nodes-apiver-0");
-    session
-        .replay_in_order(directory, "pvecm-addnode-cli join-info-with-phantom-node join-info-with-phantom-node-http");
+    session.replay_in_order(
+        directory,
+        "pvesh-create-nodes-dup-ip pvesh-create-nodes-link1 pvesh-create-nodes-apiver-0",
+    );
+    session.replay_in_order(
+        directory,
+        "pvecm-addnode-cli join-info-with-phantom-node join-info-with-phantom-node-http",
+    );
     session.replay_in_order(directory, "cluster-status-with-phantom-node-http join-info-phantom-cleanup");
 }
 

@@ -6,11 +6,11 @@ mod create;
 mod filesystem;
 mod high_availability;
 mod join;
-mod vms;
 mod members;
 mod removal;
 mod standalone;
 mod two_links;
+mod vms;
 
 use crate::session::Session;
 

@@ -53,6 +53,9 @@ pub fn same_name_without_quorum(session: &mut Session<'_>) {
     session.wait_until("pve1", "grep -q '\"quorate\": 0' /etc/pve/.members");
     session.reinstall("pve3");
     let directory = "19-rejoin-same-name";
-    session.replay_in_order(directory, "fresh-node-same-name-still-in-cluster pve1-status fresh-node-same-name-force");
+    session.replay_in_order(
+        directory,
+        "fresh-node-same-name-still-in-cluster pve1-status fresh-node-same-name-force",
+    );
     session.replay_in_order(directory, "pve1-after-force pve3-after-force");
 }

@@ -34,5 +34,8 @@ pub fn api(session: &mut Session<'_>) {
     session.replay_all("02-http-standalone/token-privsep*");
     session.replay_all("02-http-standalone/*-noauth");
     session.replay_all("02-http-standalone/admin-at-pve-*");
-    session.replay_in_order(directory, "bad-ticket token-bad-secret get-access-ticket user-admin-del token-remove");
+    session.replay_in_order(
+        directory,
+        "bad-ticket token-bad-secret get-access-ticket user-admin-del token-remove",
+    );
 }

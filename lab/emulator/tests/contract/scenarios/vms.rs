@@ -20,8 +20,10 @@ pub fn commands(session: &mut Session<'_>) {
     session.run_ok("pve2", "qm suspend 208");
     session.replay_in_order("70-vm/shutdown", "ok paused");
     session.run_ok("pve2", "qm migrate 206 pve3; echo 'lock: backup' >>/etc/pve/qemu-server/208.conf");
-    session
-        .run_ok("pve3", r#"qm start 206; echo '{"slow_shutdown": {"206": 15}}' >/var/lib/pve-lab/faults.json"#);
+    session.run_ok(
+        "pve3",
+        r#"qm start 206; echo '{"slow_shutdown": {"206": 15}}' >/var/lib/pve-lab/faults.json"#,
+    );
     session.replay("70-vm/shutdown/timeout");
 
     session.replay_in_order("70-vm/migrate", "locked local-disk online");

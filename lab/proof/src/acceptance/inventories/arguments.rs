@@ -41,7 +41,10 @@ pub fn run_all(scene: &Scene<'_>) -> Result<()> {
     let controller = Controller::new(scene, &nodes, "names")?;
     controller.write(HOSTS, &with_lab_addresses(INVENTORY))?;
     for playbook in playbooks(scene)? {
-        record(&format!("{playbook} with an empty group"), assert_reports_empty_group(&controller, &playbook));
+        record(
+            &format!("{playbook} with an empty group"),
+            assert_reports_empty_group(&controller, &playbook),
+        );
     }
     controller.succeed("site.yml", "form", HOSTS, &["-e", "pve_primary=pve2"])?;
     record("pve_primary=pve2", assert_created_by(scene, nodes[1]));
@@ -70,7 +73,10 @@ pub fn run_all(scene: &Scene<'_>) -> Result<()> {
         ("remove.yml", &["-e", "pve_remove=PVE3.home.example"], &nodes[..2]),
     ];
     for (playbook, args, members) in real_runs {
-        record(&format!("{playbook} {}", args.join(" ")), assert_members_after(scene, &controller, playbook, args, members));
+        record(
+            &format!("{playbook} {}", args.join(" ")),
+            assert_members_after(scene, &controller, playbook, args, members),
+        );
     }
     if !failures.is_empty() {
         bail!("{}", failures.join("\n\n"));
@@ -90,7 +96,11 @@ fn assert_reports_empty_group(controller: &Controller<'_, '_>, playbook: &str) -
     controller.write("other-group.ini", OTHER_GROUP)?;
     let run = controller.play(playbook, &format!("empty-{playbook}"), "other-group.ini").run()?;
     ensure!(!run.is_success, "the playbook succeeded without doing anything");
-    ensure!(run.output.contains("pve_group"), "the output does not mention pve_group:\n{}", last_screen(&run));
+    ensure!(
+        run.output.contains("pve_group"),
+        "the output does not mention pve_group:\n{}",
+        last_screen(&run)
+    );
     Ok(())
 }
 
@@ -113,7 +123,10 @@ fn assert_reports_unknown_name(
     let run = controller.play(playbook, &format!("{variable}-unknown"), HOSTS).args(args).run()?;
     // A removal is idempotent, so it only notes that there is no such node, and validates the cluster.
     let is_idempotent = playbook == "remove.yml";
-    scene.ensure_unchanged_except(&before, if is_idempotent { &["/etc/pve/priv/sddc-pve-seen"] } else { &[] })?;
+    scene.ensure_unchanged_except(
+        &before,
+        if is_idempotent { &["/etc/pve/priv/sddc-pve-seen"] } else { &[] },
+    )?;
     ensure_eq("success", &is_idempotent, &run.is_success)?;
     let note = run.output.lines().find(|line| line.contains("there is no node")).unwrap_or_default();
     let output = if is_idempotent { note.to_owned() } else { run.messages() };
@@ -147,7 +160,10 @@ fn token(controller: &Controller<'_, '_>, name: &str) -> Result<()> {
     let bound_nodes = bound_to(&issued);
     let id = format!("pve_token_id={id}");
     controller.succeed("token.yml", "revoke", HOSTS, &["-e", "pve_token=revoke", "-e", &id])?;
-    ensure!(bound_nodes.iter().any(|node| node.eq_ignore_ascii_case("pve3")), "the token is for {bound_nodes:?}, not for pve3");
+    ensure!(
+        bound_nodes.iter().any(|node| node.eq_ignore_ascii_case("pve3")),
+        "the token is for {bound_nodes:?}, not for pve3"
+    );
     Ok(())
 }
 

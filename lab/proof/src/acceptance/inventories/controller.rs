@@ -127,10 +127,17 @@ pub fn last_screen(run: &Run) -> String {
 }
 
 /// Copies files of the project or the lab into a directory on a node.
-pub fn copy(scene: &Scene<'_>, node: Node, source_dir: &Path, paths: &[&str], target_dir: &str) -> Result<()> {
+pub fn copy(
+    scene: &Scene<'_>,
+    node: Node,
+    source_dir: &Path,
+    paths: &[&str],
+    target_dir: &str,
+) -> Result<()> {
     let script = "set -e; from=$1 node=$2 to=$3; shift 3; docker exec \"$node\" mkdir -p \"$to\"; \
                   tar -C \"$from\" -c \"$@\" | docker exec -i \"$node\" tar -C \"$to\" --no-same-owner -x";
-    let script = Cmd::new("sh").args(["-c", script, "copy"]).arg(source_dir).arg(node.container()).arg(target_dir);
+    let script =
+        Cmd::new("sh").args(["-c", script, "copy"]).arg(source_dir).arg(node.container()).arg(target_dir);
     script.args(paths).dir(scene.project.root()).read().map(drop)
 }
 

@@ -34,12 +34,16 @@ pub const ALL: &[Fault] = &[
     fault("addresses-swapped", swap_addresses, &["HOST", "OTHER", "addresses of the two|ansible_host"]),
     fault(
         "address-duplicated",
-        |builder, host_index, other_index| builder.set(host_index, "ansible_host", builder.get(other_index, "ansible_host")),
+        |builder, host_index, other_index| {
+            builder.set(host_index, "ansible_host", builder.get(other_index, "ansible_host"))
+        },
         &["HOST", "OTHER", "address"],
     ),
     fault(
         "host-missing",
-        |builder, host_index, _| builder.args = vec!["--limit".to_owned(), format!("!{}", builder.hosts[host_index].0)],
+        |builder, host_index, _| {
+            builder.args = vec!["--limit".to_owned(), format!("!{}", builder.hosts[host_index].0)]
+        },
         &["HOST", "--limit"],
     ),
     fault(
@@ -76,7 +80,10 @@ pub const ALL: &[Fault] = &[
     fault(
         "host-twice",
         |builder, _, other_index| {
-            let host = (format!("{}.home.example", builder.hosts[other_index].0), builder.hosts[other_index].1.clone());
+            let host = (
+                format!("{}.home.example", builder.hosts[other_index].0),
+                builder.hosts[other_index].1.clone(),
+            );
             builder.hosts.push(host);
         },
         &["OTHER", "OTHER.home.example"],
@@ -91,7 +98,9 @@ pub const ALL: &[Fault] = &[
     ),
     fault(
         "host-misspelt",
-        |builder, host_index, _| builder.hosts[host_index] = (builder.hosts[host_index].0.replace("pve", "pvee"), Vec::new()),
+        |builder, host_index, _| {
+            builder.hosts[host_index] = (builder.hosts[host_index].0.replace("pve", "pvee"), Vec::new())
+        },
         &["HOST", "make them reachable|can't be reached"],
     ),
     fault(
@@ -102,8 +111,10 @@ pub const ALL: &[Fault] = &[
     fault(
         "address-truncated",
         |builder, host_index, _| {
-            let truncated =
-                address(host_index, LINKS[0]).rsplit_once('.').map(|(prefix, _)| prefix.to_owned()).unwrap_or_default();
+            let truncated = address(host_index, LINKS[0])
+                .rsplit_once('.')
+                .map(|(prefix, _)| prefix.to_owned())
+                .unwrap_or_default();
             builder.set(host_index, "ansible_host", truncated);
         },
         &["HOST", "make them reachable|can't be reached"],
@@ -115,7 +126,9 @@ pub const ALL: &[Fault] = &[
     ),
     fault(
         "link-of-another-host",
-        |builder, host_index, other_index| builder.set(host_index, "pve_link0", address(other_index, LINKS[0])),
+        |builder, host_index, other_index| {
+            builder.set(host_index, "pve_link0", address(other_index, LINKS[0]))
+        },
         &["HOST", "OTHER", "pve_link0|link 0"],
     ),
     fault(
@@ -166,7 +179,9 @@ pub const ALL: &[Fault] = &[
     ),
     fault(
         "address-of-another-host",
-        |builder, host_index, other_index| builder.set(host_index, "pve_address", address(other_index, LINKS[0])),
+        |builder, host_index, other_index| {
+            builder.set(host_index, "pve_address", address(other_index, LINKS[0]))
+        },
         &["HOST", "OTHER", "pve_address"],
     ),
     fault(
@@ -187,7 +202,11 @@ pub const ALL: &[Fault] = &[
         },
         &["HOST", "OTHER", "pve_nodeid|node id"],
     ),
-    fault("nodeid-0", |builder, host_index, _| builder.set(host_index, "pve_nodeid", "0"), &["HOST", "pve_nodeid|node id"]),
+    fault(
+        "nodeid-0",
+        |builder, host_index, _| builder.set(host_index, "pve_nodeid", "0"),
+        &["HOST", "pve_nodeid|node id"],
+    ),
     fault(
         "nodeid-not-numeric",
         |builder, host_index, _| builder.set(host_index, "pve_nodeid", "first"),
@@ -200,7 +219,9 @@ pub const ALL: &[Fault] = &[
     ),
     fault(
         "node-name-of-another",
-        |builder, host_index, other_index| builder.set(host_index, "pve_node_name", builder.hosts[other_index].0.clone()),
+        |builder, host_index, other_index| {
+            builder.set(host_index, "pve_node_name", builder.hosts[other_index].0.clone())
+        },
         &["HOST", "OTHER", "pve_node_name"],
     ),
     fault(
@@ -215,8 +236,16 @@ pub const ALL: &[Fault] = &[
         |builder, _, _| builder.args = vec!["-e".to_owned(), "pve_group=hypervisors".to_owned()],
         &["pve_group", "hypervisors"],
     ),
-    fault("votes-0", |builder, host_index, _| builder.set(host_index, "pve_votes", "0"), &["HOST", "pve_votes|votes"]),
-    fault("votes-not-numeric", |builder, host_index, _| builder.set(host_index, "pve_votes", "two"), &["HOST", "pve_votes|votes", "two"]),
+    fault(
+        "votes-0",
+        |builder, host_index, _| builder.set(host_index, "pve_votes", "0"),
+        &["HOST", "pve_votes|votes"],
+    ),
+    fault(
+        "votes-not-numeric",
+        |builder, host_index, _| builder.set(host_index, "pve_votes", "two"),
+        &["HOST", "pve_votes|votes", "two"],
+    ),
     fault(
         "join-method-misspelt",
         |builder, _, _| builder.set_for_all("pve_join_method", "brokred"),
@@ -229,13 +258,16 @@ fn address(host_index: usize, link: Link) -> String {
 }
 
 fn swap_addresses(inventory: &mut InventoryBuilder, host_index: usize, other_index: usize) {
-    let (own_address, other_address) = (inventory.get(host_index, "ansible_host"), inventory.get(other_index, "ansible_host"));
+    let (own_address, other_address) =
+        (inventory.get(host_index, "ansible_host"), inventory.get(other_index, "ansible_host"));
     inventory.set(host_index, "ansible_host", other_address);
     inventory.set(other_index, "ansible_host", own_address);
 }
 
 fn add_foreign_node(inventory: &mut InventoryBuilder, _: usize, _: usize) {
-    inventory.hosts.push((foreign_node().name(), vec![("ansible_host".to_owned(), foreign_node().address(LINKS[0]))]));
+    inventory
+        .hosts
+        .push((foreign_node().name(), vec![("ansible_host".to_owned(), foreign_node().address(LINKS[0]))]));
 }
 
 /// Sets the correct addresses of both links on every host.

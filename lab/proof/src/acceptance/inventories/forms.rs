@@ -180,15 +180,24 @@ fn run_form(scene: &Scene<'_>, form: &Form) -> Result<()> {
     let second_run = controller.play("site.yml", "again", form.file).args(args.iter().copied()).run()?;
     ensure!(second_run.is_success, "the second run failed:\n{}", last_screen(&second_run));
     ensure_eq("changes in the second run", &Vec::<String>::new(), &second_run.changed)?;
-    ensure!(first_run.output.contains(" will be created."), "the first run does not announce the cluster that it creates");
+    ensure!(
+        first_run.output.contains(" will be created."),
+        "the first run does not announce the cluster that it creates"
+    );
     for run in [&first_run, &second_run] {
         let summary = last_screen(run);
         let fragments = [" is healthy.", "the failure of any 1 node", "https://"];
-        ensure!(fragments.iter().all(|fragment| summary.contains(fragment)), "the run ends without its summary:\n{summary}");
+        ensure!(
+            fragments.iter().all(|fragment| summary.contains(fragment)),
+            "the run ends without its summary:\n{summary}"
+        );
     }
     if uses_sudo {
         let audit = scene.sh(nodes[1], "grep '\"operation\":\"join\"' /var/log/pve-cluster-audit.jsonl")?;
-        ensure!(audit.contains("\"sudo_user\":\"ops\""), "the audit log does not record the sudo user: {audit}");
+        ensure!(
+            audit.contains("\"sudo_user\":\"ops\""),
+            "the audit log does not record the sudo user: {audit}"
+        );
         controller.succeed("check.yml", "check", form.file, &args)?;
     }
     for node in nodes.iter().filter(|_| form.args.contains(&POST_INSTALL_ARG)) {

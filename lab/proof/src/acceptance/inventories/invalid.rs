@@ -11,9 +11,9 @@ use anyhow::{Result, bail};
 use super::builder::InventoryBuilder;
 use super::controller::{Controller, last_screen};
 use super::faults::{self, Fault};
-use crate::acceptance::scene::{Scene, Baseline, has_timed_out};
-use crate::lab::Node;
+use crate::acceptance::scene::{Baseline, Scene, has_timed_out};
 use crate::independent_check;
+use crate::lab::Node;
 
 /// The fixed seed makes the inventories the same in every run. A different seed moves the mistakes to other hosts.
 const SEED: usize = 2;
@@ -36,7 +36,10 @@ pub fn run_all(scene: &Scene<'_>) -> Result<()> {
         let outcomes = fixture.play(batch)?;
         let Some(changed) = fixture.changed()? else {
             failures.extend(
-                batch.iter().zip(outcomes).filter_map(|((_, fault), problems)| report_outcome(fault, problems)),
+                batch
+                    .iter()
+                    .zip(outcomes)
+                    .filter_map(|((_, fault), problems)| report_outcome(fault, problems)),
             );
             continue;
         };
@@ -53,7 +56,12 @@ pub fn run_all(scene: &Scene<'_>) -> Result<()> {
         fixture = Fixture::fresh(scene)?;
     }
     if !failures.is_empty() {
-        bail!("{} of {} inventories were not refused correctly:\n{}", failures.len(), faults.len(), failures.join("\n\n"));
+        bail!(
+            "{} of {} inventories were not refused correctly:\n{}",
+            failures.len(),
+            faults.len(),
+            failures.join("\n\n")
+        );
     }
     Ok(())
 }
@@ -84,7 +92,10 @@ impl<'s, 'a> Fixture<'s, 'a> {
         independent_check::await_healthy(&scene.lab, &[faults::foreign_node()], 0)?;
         // The files in /etc/pve have different modes until pmxcfs learns of the quorum, a moment after corosync does.
         scene.wait_until(faults::foreign_node(), "touch /etc/pve/try && rm /etc/pve/try")?;
-        let other_files = nodes.iter().map(|node| Ok((*node, scene.sh(*node, LIST_OTHER_FILES)?))).collect::<Result<_>>()?;
+        let other_files = nodes
+            .iter()
+            .map(|node| Ok((*node, scene.sh(*node, LIST_OTHER_FILES)?)))
+            .collect::<Result<_>>()?;
         Ok(Fixture { scene, baseline: scene.baseline(&nodes)?, nodes, other_files })
     }
 
@@ -93,9 +104,14 @@ impl<'s, 'a> Fixture<'s, 'a> {
         thread::scope(|threads| {
             let plays: Vec<_> = faults
                 .iter()
-                .map(|(number, fault)| threads.spawn(|| run_with_mistake(self.scene, &self.nodes, fault, *number)))
+                .map(|(number, fault)| {
+                    threads.spawn(|| run_with_mistake(self.scene, &self.nodes, fault, *number))
+                })
                 .collect();
-            plays.into_iter().map(|handle| handle.join().unwrap_or_else(|_| bail!("a playbook thread panicked"))).collect()
+            plays
+                .into_iter()
+                .map(|handle| handle.join().unwrap_or_else(|_| bail!("a playbook thread panicked")))
+                .collect()
         })
     }
 
@@ -108,8 +124,9 @@ impl<'s, 'a> Fixture<'s, 'a> {
             let after = self.scene.sh(*node, LIST_OTHER_FILES)?;
             let before: BTreeSet<&str> = before.lines().collect();
             let new_files = after.lines().filter(|line| !before.contains(line));
-            let new_files: Vec<&str> =
-                new_files.filter(|line| !ALLOWED_CHANGES.iter().any(|prefix| line.starts_with(prefix))).collect();
+            let new_files: Vec<&str> = new_files
+                .filter(|line| !ALLOWED_CHANGES.iter().any(|prefix| line.starts_with(prefix)))
+                .collect();
             if !new_files.is_empty() {
                 return Ok(Some(format!("{node} has new or changed files: {}", new_files.join(", "))));
             }

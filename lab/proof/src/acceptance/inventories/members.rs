@@ -3,8 +3,8 @@
 use anyhow::Result;
 
 use crate::acceptance::scene::{Scene, ensure_eq};
-use crate::lab::{LINKS, Node};
 use crate::independent_check;
+use crate::lab::{LINKS, Node};
 
 /// Verifies that the nodes form one cluster, that each has its own name and address, and that each resolves the names
 /// of all members.
@@ -23,7 +23,11 @@ pub fn assert_members(scene: &Scene<'_>, nodes: &[Node], links: u8) -> Result<()
             "for name in {}; do getent ahostsv4 $name | awk '{{print $1; exit}}'; done",
             names.join(" ")
         );
-        ensure_eq(&format!("addresses that the node names resolve to on {node}"), &addresses, &lines(&scene.sh(*node, &resolve_names)?))?;
+        ensure_eq(
+            &format!("addresses that the node names resolve to on {node}"),
+            &addresses,
+            &lines(&scene.sh(*node, &resolve_names)?),
+        )?;
         let find_invalid_lines = "awk 'NF && $1 !~ /^#/ && $1 !~ /^[0-9a-fA-F:.]+$/' /etc/hosts";
         ensure_eq(
             &format!("lines without an address in /etc/hosts on {node}"),

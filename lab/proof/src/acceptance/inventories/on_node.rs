@@ -31,11 +31,22 @@ cluster_name=homelab
 pub fn local_first_node(scene: &Scene<'_>) -> Result<()> {
     let nodes = scene.fresh(3)?;
     let first = nodes[0];
-    let container = Container::with_core(scene.project, venv::TESTED_VERSIONS[venv::TESTED_VERSIONS.len() - 1])?;
-    copy(scene, first, scene.project.root(), &["ansible.cfg", "playbooks", "target/collections"], CHECKOUT_DIR)?;
+    let container =
+        Container::with_core(scene.project, venv::TESTED_VERSIONS[venv::TESTED_VERSIONS.len() - 1])?;
+    copy(
+        scene,
+        first,
+        scene.project.root(),
+        &["ansible.cfg", "playbooks", "target/collections"],
+        CHECKOUT_DIR,
+    )?;
     copy(scene, first, &container.packages, &["."], &format!("{CHECKOUT_DIR}/packages"))?;
     copy(scene, first, &scene.project.lab(), &["id_ed25519", "known_hosts"], CHECKOUT_DIR)?;
-    scene.lab.write(first, &format!("{CHECKOUT_DIR}/ssh_config"), &ssh_config(&nodes, CHECKOUT_DIR.as_ref()))?;
+    scene.lab.write(
+        first,
+        &format!("{CHECKOUT_DIR}/ssh_config"),
+        &ssh_config(&nodes, CHECKOUT_DIR.as_ref()),
+    )?;
     scene.lab.write(first, &format!("{CHECKOUT_DIR}/hosts.ini"), INVENTORY)?;
     let run = play(scene, first, "first")?;
     ensure!(run.is_success, "site.yml failed:\n{}", last_screen(&run));

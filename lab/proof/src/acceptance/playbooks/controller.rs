@@ -43,7 +43,8 @@ pub(super) fn lab(context: &StageContext<'_>) -> Result<()> {
 
 fn play<'a>(context: &StageContext<'a>) -> Result<Play<'a>> {
     let (project, name) = (context.scene.project, context.playbook);
-    let play = Play::new(project, format!("sddc.pve.{name}"), context.scene.dir().join(format!("{name}.log")));
+    let play =
+        Play::new(project, format!("sddc.pve.{name}"), context.scene.dir().join(format!("{name}.log")));
     Ok(play.dir(context.home()).env("ANSIBLE_COLLECTIONS_PATH", &project.collections().display().to_string()))
 }
 

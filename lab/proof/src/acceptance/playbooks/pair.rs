@@ -5,7 +5,7 @@ use serde_json::json;
 
 use super::super::play::Play;
 use super::super::scene::ensure_eq;
-use super::super::{ha, qdevice, update, disaster_recovery};
+use super::super::{disaster_recovery, ha, qdevice, update};
 use super::{QUICK_ARGS, StageContext, ensure_contains};
 use crate::lab::{CLUSTER, LINKS};
 

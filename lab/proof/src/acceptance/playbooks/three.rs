@@ -33,7 +33,11 @@ pub(super) fn report(context: &StageContext<'_>) -> Result<()> {
 
 pub(super) fn token(context: &StageContext<'_>) -> Result<()> {
     let id = admin_playbooks::issued_token_id(&context.play().args(["-e", "pve_token=issue"]).succeed()?)?;
-    context.ensure_prints(context.nodes[1], "cat /etc/pve/priv/authorized_keys", &format!("sddc-pve-token-{id}"))
+    context.ensure_prints(
+        context.nodes[1],
+        "cat /etc/pve/priv/authorized_keys",
+        &format!("sddc-pve-token-{id}"),
+    )
 }
 
 /// Verifies that the table lists the operations of the `site` and `token` stages.
@@ -51,7 +55,8 @@ pub(super) fn access(context: &StageContext<'_>) -> Result<()> {
     let home = context.home();
     context.play().env("HOME", &home.display().to_string()).succeed()?;
     let config_dir = home.join(".config/sddc-pve").join(CLUSTER);
-    let secret = fs::read_to_string(config_dir.join("ansible.token")).context("no token secret was written")?;
+    let secret =
+        fs::read_to_string(config_dir.join("ansible.token")).context("no token secret was written")?;
     let status = Cmd::new("curl")
         .args(["--silent", "--show-error", "--fail", "--noproxy", "*"])
         .args(["--header", &format!("Authorization: PVEAPIToken=ansible@pve!api={secret}"), "--cacert"])
@@ -111,21 +116,32 @@ pub(super) fn maintenance(context: &StageContext<'_>) -> Result<()> {
 }
 
 pub(super) fn backup(context: &StageContext<'_>) -> Result<()> {
-    ensure_contains(&fs::read_to_string(disaster_recovery::back_up(context.scene, context.play())?)?, "BEGIN AGE ENCRYPTED FILE")
+    ensure_contains(
+        &fs::read_to_string(disaster_recovery::back_up(context.scene, context.play())?)?,
+        "BEGIN AGE ENCRYPTED FILE",
+    )
 }
 
 /// Restores a single file into the running cluster.
 pub(super) fn restore(context: &StageContext<'_>) -> Result<()> {
     context.scene.sh(context.nodes[0], "rm /etc/pve/datacenter.cfg")?;
     let variables = serde_json::json!({"pve_archive": disaster_recovery::latest_archive(context.scene)?, "pve_restore_only": "datacenter.cfg"});
-    context.play().args(["-e", disaster_recovery::ARCHIVE_PASSWORD_ARG, "-e", &variables.to_string()]).succeed()?;
-    context.ensure_prints(context.nodes[1], "cat /etc/pve/datacenter.cfg", &format!("network={}", LINKS[1].subnet()))
+    context
+        .play()
+        .args(["-e", disaster_recovery::ARCHIVE_PASSWORD_ARG, "-e", &variables.to_string()])
+        .succeed()?;
+    context.ensure_prints(
+        context.nodes[1],
+        "cat /etc/pve/datacenter.cfg",
+        &format!("network={}", LINKS[1].subnet()),
+    )
 }
 
 /// Reinstates a member that has already rejoined through `site`, but whose old key is still authorised.
 pub(super) fn reinstate(context: &StageContext<'_>) -> Result<()> {
     let keys = "/etc/pve/priv/authorized_keys";
-    let old_key = "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIPnwWTvpRCDIDyFcOq9XbuaFbX3Pt4PTWdDVYKbBk7uQ root@pve3";
+    let old_key =
+        "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIPnwWTvpRCDIDyFcOq9XbuaFbX3Pt4PTWdDVYKbBk7uQ root@pve3";
     context.scene.sh(context.nodes[0], &format!("echo {old_key} >>{keys}"))?;
     context.play().args(QUICK_ARGS).args(["-e", "pve_reinstate=pve3"]).succeed()?;
     ensure_eq(

@@ -9,16 +9,36 @@ use crate::lab::Node;
 
 /// The cases in the order they run: those that change little come first, and removals last.
 pub const USE_CASES: &[UseCase] = &[
-    UseCase { name: "names only", description: "the second run after the upgrade changes nothing", run: names_only },
-    UseCase { name: "timer", description: "check.yml reports the cluster as healthy for the requested duration", run: timer },
+    UseCase {
+        name: "names only",
+        description: "the second run after the upgrade changes nothing",
+        run: names_only,
+    },
+    UseCase {
+        name: "timer",
+        description: "check.yml reports the cluster as healthy for the requested duration",
+        run: timer,
+    },
     UseCase {
         name: "two sites",
         description: "pve_group selects one of the clusters in an inventory",
         run: two_sites,
     },
-    UseCase { name: "change request", description: "the modules produce the plans that their examples show", run: change_request },
-    UseCase { name: "image", description: "the old binary in an image accepts a token from the current release", run: c968fe2::image },
-    UseCase { name: "more nodes", description: "a new node joins with links specified by network", run: more_nodes },
+    UseCase {
+        name: "change request",
+        description: "the modules produce the plans that their examples show",
+        run: change_request,
+    },
+    UseCase {
+        name: "image",
+        description: "the old binary in an image accepts a token from the current release",
+        run: c968fe2::image,
+    },
+    UseCase {
+        name: "more nodes",
+        description: "a new node joins with links specified by network",
+        run: more_nodes,
+    },
     UseCase { name: "maintenance", description: "a node enters and leaves maintenance", run: maintenance },
     UseCase {
         name: "shared storage",
@@ -40,7 +60,10 @@ fn timer(home: &Home<'_, '_>, _: &[Node]) -> Result<()> {
     home.succeed("check", HOSTS, "sddc.pve.check", &["-e", "pve_check_stable_for=5"])?;
     home.succeed("audit", HOSTS, "sddc.pve.audit", &["-e", "pve_audit_count=20"])?;
     home.succeed("report", HOSTS, "sddc.pve.report", &["-e", "pve_report_file=report.html"])?;
-    ensure!(home.text("report.html")?.contains("sddc-cluster"), "the report does not contain the cluster name");
+    ensure!(
+        home.text("report.html")?.contains("sddc-cluster"),
+        "the report does not contain the cluster name"
+    );
     Ok(())
 }
 

@@ -10,8 +10,8 @@ use super::UseCase;
 use super::user_home::Home;
 use crate::acceptance::admin_playbooks::issued_token_id;
 use crate::acceptance::scene::ensure_eq;
-use crate::lab::{LINKS, Node};
 use crate::independent_check::LIST_CLUSTER_FILES;
+use crate::lab::{LINKS, Node};
 
 /// The cases in the order they run: those that change little come first, and removals last.
 pub const USE_CASES: &[UseCase] = &[
@@ -20,9 +20,21 @@ pub const USE_CASES: &[UseCase] = &[
         description: "the administrator can connect through ports that are open to all",
         run: custom_firewall,
     },
-    UseCase { name: "packages", description: "packages can be specified in any form that apt accepts", run: packages },
-    UseCase { name: "group defaults", description: "every module in the action group accepts a timeout", run: group_defaults },
-    UseCase { name: "two sites", description: "--limit selects one of the clusters in an inventory", run: two_sites },
+    UseCase {
+        name: "packages",
+        description: "packages can be specified in any form that apt accepts",
+        run: packages,
+    },
+    UseCase {
+        name: "group defaults",
+        description: "every module in the action group accepts a timeout",
+        run: group_defaults,
+    },
+    UseCase {
+        name: "two sites",
+        description: "--limit selects one of the clusters in an inventory",
+        run: two_sites,
+    },
     UseCase { name: "pipeline", description: "module results can be compared as documented", run: pipeline },
     UseCase {
         name: "custom certificate",
@@ -34,13 +46,21 @@ pub const USE_CASES: &[UseCase] = &[
         description: "a cluster that has only link 1 gets no additional link",
         run: second_network,
     },
-    UseCase { name: "image", description: "the old binary in an image accepts a token from the current release", run: image },
+    UseCase {
+        name: "image",
+        description: "the old binary in an image accepts a token from the current release",
+        run: image,
+    },
     UseCase {
         name: "post-install script",
         description: "a script provides what the checks require",
         run: post_install_script,
     },
-    UseCase { name: "shared storage", description: "a node leaves a cluster that has shared storage", run: shared_storage },
+    UseCase {
+        name: "shared storage",
+        description: "a node leaves a cluster that has shared storage",
+        run: shared_storage,
+    },
     UseCase {
         name: "already removed",
         description: "the leftovers of an already removed node are cleaned up",
@@ -104,8 +124,10 @@ fn custom_certificate(home: &Home<'_, '_>, nodes: &[Node]) -> Result<()> {
     let (scene, node) = (home.scene, nodes[1]);
     scene.lab.write(node, "/root/api.py", SERVER)?;
     scene.sh(node, START_SERVER)?;
-    scene
-        .wait_until(node, "openssl s_client -connect localhost:8006 </dev/null 2>/dev/null | grep -q secp521r1")?;
+    scene.wait_until(
+        node,
+        "openssl s_client -connect localhost:8006 </dev/null 2>/dev/null | grep -q secp521r1",
+    )?;
     let run = home.succeed("own-certificate", HOSTS, "sddc.pve.check", &[]);
     scene.sh(node, STOP_SERVER)?;
     run.map(drop)
@@ -139,7 +161,10 @@ fn second_network(home: &Home<'_, '_>, nodes: &[Node]) -> Result<()> {
     home.using_release(|| home.succeed("second-network-before", inventory, SITE, &[]))?;
     home.succeed("second-network", inventory, SITE, &[])?;
     let conf = home.scene.sh(last_node, "cat /etc/corosync/corosync.conf")?;
-    ensure!(conf.contains("ring1_addr") && !conf.contains("ring0_addr"), "corosync does not use only link 1: {conf}");
+    ensure!(
+        conf.contains("ring1_addr") && !conf.contains("ring0_addr"),
+        "corosync does not use only link 1: {conf}"
+    );
     home.scene.lab.reset(&[last_node])
 }
 
@@ -155,17 +180,16 @@ pub fn image(home: &Home<'_, '_>, nodes: &[Node]) -> Result<()> {
     let program = home.release_path("plugins/plugin_utils/_bin/x86_64/pve");
     scene.lab.install(joiner, &program, "/usr/local/bin/pve")?;
     scene.lab.write(joiner, "/etc/systemd/system/pve-join.service", &home.text("pve-join.service")?)?;
-    let hosts_entries: Vec<String> = nodes.iter().map(|node| format!("{} {node}", node.address(LINKS[0]))).collect();
+    let hosts_entries: Vec<String> =
+        nodes.iter().map(|node| format!("{} {node}", node.address(LINKS[0]))).collect();
     scene.lab.write(joiner, "/root/names", &hosts_entries.join("\n"))?;
     scene.sh(joiner, "cat /root/names >>/etc/hosts; chmod 0755 /usr/local/bin/pve")?;
     scene.sh(joiner, &format!("umask 077; echo '{token}' >/root/join-token; systemctl daemon-reload"))?;
-    let started = scene
-        .sh(joiner, "systemctl start pve-join || { journalctl --no-pager -o cat -u pve-join; exit 1; }");
+    let started =
+        scene.sh(joiner, "systemctl start pve-join || { journalctl --no-pager -o cat -u pve-join; exit 1; }");
     let joined = started.and_then(|_| scene.await_healthy(&nodes[..=INITIAL_MEMBERS]));
-    scene.sh(
-        joiner,
-        "systemctl stop pve-join; rm -f /root/join-token /etc/systemd/system/pve-join.service",
-    )?;
+    scene
+        .sh(joiner, "systemctl stop pve-join; rm -f /root/join-token /etc/systemd/system/pve-join.service")?;
     joined
 }
 
@@ -188,7 +212,11 @@ fn shared_storage(home: &Home<'_, '_>, nodes: &[Node]) -> Result<()> {
     home.succeed("shared-storage", ALL_HOSTS, "sddc.pve.remove", &["-e", "pve_remove=pve4"])?;
     scene.await_healthy(&nodes[..3])?;
     ensure_eq("storages of the cluster", &before, &scene.sh(nodes[0], PRINT_STORAGES)?)?;
-    ensure_eq("cluster leftovers on the removed node", &String::new(), &scene.sh(nodes[3], LIST_CLUSTER_FILES)?)
+    ensure_eq(
+        "cluster leftovers on the removed node",
+        &String::new(),
+        &scene.sh(nodes[3], LIST_CLUSTER_FILES)?,
+    )
 }
 
 const PRINT_STORAGES: &str = "cat /etc/pve/storage.cfg";

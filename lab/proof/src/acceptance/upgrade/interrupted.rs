@@ -30,7 +30,14 @@ const SITE: &str = "sddc.pve.site";
 const REMOVE: &str = "sddc.pve.remove";
 const REMOVE_ARGS: &[&str] = &["-e", "pve_remove=pve3"];
 const INTERRUPTIONS: &[Interruption] = &[
-    Interruption { is_on_member: true, kind: "admit", step: "admit pve3", playbook: SITE, args: &[], members: 3 },
+    Interruption {
+        is_on_member: true,
+        kind: "admit",
+        step: "admit pve3",
+        playbook: SITE,
+        args: &[],
+        members: 3,
+    },
     Interruption {
         is_on_member: true,
         kind: "remove",
@@ -47,7 +54,14 @@ const INTERRUPTIONS: &[Interruption] = &[
         args: &[],
         members: 3,
     },
-    Interruption { is_on_member: false, kind: "reset", step: "separate", playbook: REMOVE, args: REMOVE_ARGS, members: 2 },
+    Interruption {
+        is_on_member: false,
+        kind: "reset",
+        step: "separate",
+        playbook: REMOVE,
+        args: REMOVE_ARGS,
+        members: 2,
+    },
     Interruption {
         is_on_member: false,
         kind: "join",
@@ -74,7 +88,12 @@ pub fn run_all(scene: &Scene<'_>, release: &str) -> Result<()> {
     ensure_eq("changes in the last run", &Vec::<String>::new(), &last_run.changed)
 }
 
-fn interrupt_and_resume(home: &Home<'_, '_>, nodes: &[Node], number: usize, interruption: &Interruption) -> Result<()> {
+fn interrupt_and_resume(
+    home: &Home<'_, '_>,
+    nodes: &[Node],
+    number: usize,
+    interruption: &Interruption,
+) -> Result<()> {
     let lab = &home.scene.lab;
     let node = if interruption.is_on_member { nodes[0] } else { nodes[2] };
     // The marker distinguishes this controller from other processes on this host.

@@ -39,13 +39,16 @@ impl<'s, 'p> Home<'s, 'p> {
         let dir = scene.dir().join("home");
         let source_dir = scene.project.path(USERS).join(release);
         for path in tree::list(&source_dir)? {
-            let text = fs::read_to_string(&path).with_context(|| format!("cannot read {}", path.display()))?;
+            let text =
+                fs::read_to_string(&path).with_context(|| format!("cannot read {}", path.display()))?;
             let destination = dir.join(path.strip_prefix(&source_dir)?);
             fs::create_dir_all(destination.parent().unwrap_or(&dir))?;
-            fs::write(&destination, with_lab_addresses(&text)).with_context(|| format!("cannot write {}", destination.display()))?;
+            fs::write(&destination, with_lab_addresses(&text))
+                .with_context(|| format!("cannot write {}", destination.display()))?;
         }
         let release_args = if release == WORKAROUND.0 { &WORKAROUND.1[..] } else { &[] };
-        let home = Home { scene, dir, release_path: compare::collections(scene.project, release)?, release_args };
+        let home =
+            Home { scene, dir, release_path: compare::collections(scene.project, release)?, release_args };
         home.downgrade()?;
         Ok(home)
     }

@@ -35,8 +35,9 @@ fn back_up(node: &Node, args: &Args, is_check: bool, steps: &mut Steps) -> anyho
         return Ok(Outcome::unchanged(format!("an archive of cluster {cluster:?} would be created")));
     }
     let deadline = Deadline::after(node, Duration::from_secs(args.timeout));
-    let (archive, warnings) =
-        steps.attempt(node, "read the cluster configuration", || capture::create_archive(node, cluster, deadline))?;
+    let (archive, warnings) = steps.attempt(node, "read the cluster configuration", || {
+        capture::create_archive(node, cluster, deadline)
+    })?;
     steps.warnings.extend(warnings);
     let content = steps.attempt(node, "encrypt and verify the archive", || {
         let content = archive.to_encrypted(&args.password)?;

@@ -5,7 +5,9 @@
 use ansible_module::{Kind, Options, Ret, SeeAlso, Spec};
 use host::SecretString;
 use module_support::audit::AuditPolicy;
-use module_support::shared_spec::{AUDIT, AUTHOR, CLUSTER_NAME, ELAPSED, MSG, REQUIRES_ROOT, TIMEOUT_RANGE, STEPS};
+use module_support::shared_spec::{
+    AUDIT, AUTHOR, CLUSTER_NAME, ELAPSED, MSG, REQUIRES_ROOT, STEPS, TIMEOUT_RANGE,
+};
 use serde::Deserialize;
 
 /// The validated module arguments.
@@ -32,15 +34,21 @@ const TABLE: Spec = Spec {
     options: Args::OPTIONS,
     supports_check_mode: true,
     examples: EXAMPLES,
-    check_mode_details: &["Checks the password and that the node has quorum, but does not return an archive."],
+    check_mode_details: &[
+        "Checks the password and that the node has quorum, but does not return an archive.",
+    ],
     supports_diff: false,
     returns: &[
         MSG,
         Ret::new("content", Kind::Str, &["The archive, as text to be written to a file."])
             .returned("except in check mode"),
-        Ret::new("name", Kind::Str, &["A suggested file name, which contains the cluster name and the time."])
-            .returned("except in check mode")
-            .sample(r#""sddc-cluster-20261229T101500Z.tar.gz.age""#),
+        Ret::new(
+            "name",
+            Kind::Str,
+            &["A suggested file name, which contains the cluster name and the time."],
+        )
+        .returned("except in check mode")
+        .sample(r#""sddc-cluster-20261229T101500Z.tar.gz.age""#),
         STEPS,
         ELAPSED,
     ],

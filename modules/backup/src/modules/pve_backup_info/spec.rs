@@ -31,9 +31,15 @@ const TABLE: Spec = Spec {
     returns: &[
         MSG,
         Ret::new("cluster", Kind::Str, &["The name of the archived cluster."]),
-        Ret::new("created", Kind::Str, &["When the archive was created, in UTC."]).sample(r#""2026-12-29T10:15:00Z""#),
-        Ret::new("pve_manager", Kind::Str, &["The Proxmox VE version of the member on which the archive was created."]),
-        Ret::new("members", Kind::List, &["The names of the nodes in the archived cluster's node list."]).elements(Kind::Str),
+        Ret::new("created", Kind::Str, &["When the archive was created, in UTC."])
+            .sample(r#""2026-12-29T10:15:00Z""#),
+        Ret::new(
+            "pve_manager",
+            Kind::Str,
+            &["The Proxmox VE version of the member on which the archive was created."],
+        ),
+        Ret::new("members", Kind::List, &["The names of the nodes in the archived cluster's node list."])
+            .elements(Kind::Str),
         Ret::new("guests", Kind::List, &["The IDs of the archived guests."]).elements(Kind::Int),
         STEPS,
         ELAPSED,

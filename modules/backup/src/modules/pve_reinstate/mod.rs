@@ -46,7 +46,10 @@ pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> 
 fn ensure_cluster(node: &Node, expected_name: &str) -> anyhow::Result<()> {
     let conf = observe::shared_conf(node)?.unwrap_or_default();
     let name = conf.cluster_name().unwrap_or(expected_name);
-    ensure!(name == expected_name, "this node is a member of cluster {name:?}, not {expected_name:?}, so nothing was changed");
+    ensure!(
+        name == expected_name,
+        "this node is a member of cluster {name:?}, not {expected_name:?}, so nothing was changed"
+    );
     Ok(())
 }
 
@@ -70,7 +73,9 @@ fn plan(node: &Node, args: &Args, steps: &mut Steps) -> anyhow::Result<Outcome> 
         let node_facts = args.nodes.iter().find(|node| node.name == *name).and_then(DesiredNode::facts);
         let is_member = node_facts.is_some_and(|facts| facts.cluster.is_some());
         steps.warnings.extend(
-            node_facts.filter(|_| !is_member && !is_restored).and_then(|facts| reinstate::outdated_warning(facts, version)),
+            node_facts
+                .filter(|_| !is_member && !is_restored)
+                .and_then(|facts| reinstate::outdated_warning(facts, version)),
         );
         let guests = observe::guests(node, name)?.iter().map(u32::to_string).collect::<Vec<_>>();
         let mut workload =
@@ -82,9 +87,12 @@ fn plan(node: &Node, args: &Args, steps: &mut Steps) -> anyhow::Result<Outcome> 
                 workload.push(daemons.join(", "));
                 releases.insert(name, release);
             }
-            Err(error) => steps.warnings.push(format!("no Ceph daemons will be recreated on {name}: {error:#}")),
+            Err(error) => {
+                steps.warnings.push(format!("no Ceph daemons will be recreated on {name}: {error:#}"))
+            }
         }
-        let workload_note = if workload.is_empty() { String::new() } else { format!(" with {}", workload.join(" and ")) };
+        let workload_note =
+            if workload.is_empty() { String::new() } else { format!(" with {}", workload.join(" and ")) };
         lines.push(if is_member {
             format!("{name} is already a member{workload_note}")
         } else {
@@ -106,7 +114,10 @@ fn daemons(node: &Node, name: &str) -> anyhow::Result<Option<(Vec<String>, &'sta
         return Ok(None);
     }
     let release = ceph::facts::status(node)?.release.and_then(ceph::release::name);
-    Ok(Some((daemons, release.context("this collection does not know the name of the cluster's Ceph release")?)))
+    Ok(Some((
+        daemons,
+        release.context("this collection does not know the name of the cluster's Ceph release")?,
+    )))
 }
 
 /// Prevents guests from starting on a reinstalled node. This does not apply to a node that was reinstated earlier,
@@ -164,13 +175,18 @@ fn hold_failback(
 }
 
 fn revoke(node: &Node, args: &Args, is_check: bool, steps: &mut Steps) -> anyhow::Result<Outcome> {
-    ensure!(!args.root_keys.is_empty(), "the option \"root_keys\" is empty, so the current keys would be revoked too");
+    ensure!(
+        !args.root_keys.is_empty(),
+        "the option \"root_keys\" is empty, so the current keys would be revoked too"
+    );
     let names = [&args.names[..], &args.gone].concat();
     let mut old_keys = keys::stale_keys(node, &names, &args.root_keys)?;
     old_keys.extend(args.known_keys.iter().filter(|key| !args.root_keys.contains(key)).cloned());
     let files = root_access::key_files(node, &[])?;
     let unverified = files.unverified.iter().filter(|_| !old_keys.is_empty());
-    steps.warnings.extend(unverified.map(|reason| format!("an old key may still be accepted on this node: {reason}")));
+    steps
+        .warnings
+        .extend(unverified.map(|reason| format!("an old key may still be accepted on this node: {reason}")));
     let files = files.authorising(node, &old_keys)?;
     if files.is_empty() {
         return Ok(Outcome::unchanged("no old key grants root access to this node"));
@@ -212,5 +228,9 @@ fn revoke(node: &Node, args: &Args, is_check: bool, steps: &mut Steps) -> anyhow
         };
         args.audit.record_result(node, entry, result, &mut steps.warnings)?;
     }
-    Ok(Outcome::changed(format!("the old keys of {} are removed from {}", names.join(", "), files.join(" and "))))
+    Ok(Outcome::changed(format!(
+        "the old keys of {} are removed from {}",
+        names.join(", "),
+        files.join(" and ")
+    )))
 }

@@ -56,7 +56,9 @@ fn restore_cluster(node: &Node, args: &Args, archive: &Archive, is_check: bool) 
     session.describe_attempt(cluster, None, vec![own_name.clone()]);
     let members = |conf: &CorosyncConf| Vec::from_iter(conf.nodes().into_iter().map(|member| member.name));
     let archived_members = members(&archive.conf()?);
-    let lost_nodes = |conf: &CorosyncConf| Vec::from_iter(archived_members.iter().filter(|name| conf.node(name).is_none()));
+    let lost_nodes = |conf: &CorosyncConf| {
+        Vec::from_iter(archived_members.iter().filter(|name| conf.node(name).is_none()))
+    };
     let has_begun = restore::has_begun(node, &digest)?;
     let description = archive.describe()?;
     let current_conf = session
@@ -67,15 +69,22 @@ fn restore_cluster(node: &Node, args: &Args, archive: &Archive, is_check: bool) 
         .map(|cluster| CorosyncConf::parse(&cluster.text));
     let conf = match current_conf.transpose().map_err(anyhow::Error::from)? {
         Some(conf) if restore::is_member(node)? => {
-            let outcome = session.outcome(session.attached.is_some(), format!("{own_name} has restored {description}"));
+            let outcome =
+                session.outcome(session.attached.is_some(), format!("{own_name} has restored {description}"));
             return Ok(outcome.with("members", members(&conf)).with("gone", lost_nodes(&conf)));
         }
         Some(conf) => conf,
         None => {
             let lost_nodes = comma_list::split(&args.gone);
-            let request =
-                plan::Request { own_name: &own_name, has_begun, nodes: &args.nodes, lost_nodes: &lost_nodes, forks: args.forks };
-            let plan = plan::plan(archive, &request).and_then(|plan| ensure_former_members_offline(node, plan));
+            let request = plan::Request {
+                own_name: &own_name,
+                has_begun,
+                nodes: &args.nodes,
+                lost_nodes: &lost_nodes,
+                forks: args.forks,
+            };
+            let plan =
+                plan::plan(archive, &request).and_then(|plan| ensure_former_members_offline(node, plan));
             let plan = plan.map_err(|problems| session.refusal("nothing was changed", &problems))?;
             session.warnings.extend(plan.warnings);
             plan.conf
@@ -87,11 +96,11 @@ fn restore_cluster(node: &Node, args: &Args, archive: &Archive, is_check: bool) 
         session.perform(Request::new(archive, files, digest, own_name.clone(), conf.render()))?;
     }
     let msg = format!("{own_name} {} {description}", if is_check { "would restore" } else { "has restored" });
-    Ok(session.outcome(true, msg).with("members", members(&conf)).with("gone", lost_nodes(&conf)).diff(Diff::text(
-        SHARED_CONF,
-        "",
-        conf.render(),
-    )))
+    Ok(session
+        .outcome(true, msg)
+        .with("members", members(&conf))
+        .with("gone", lost_nodes(&conf))
+        .diff(Diff::text(SHARED_CONF, "", conf.render())))
 }
 
 /// Fails if a host responds at the address of a former member. That member would have the same corosync key, and its
@@ -99,7 +108,9 @@ fn restore_cluster(node: &Node, args: &Args, archive: &Archive, is_check: bool) 
 fn ensure_former_members_offline(node: &Node, plan: plan::Plan) -> Result<plan::Plan, Vec<String>> {
     let problem = |(name, address): &(String, String)| {
         let endpoint = responding_addresses(node, std::slice::from_ref(address)).pop()?;
-        Some(format!("a host responds at {endpoint}, which was the address of {name}: power off the former member"))
+        Some(format!(
+            "a host responds at {endpoint}, which was the address of {name}: power off the former member"
+        ))
     };
     let problems = Vec::from_iter(plan.unused_addresses.iter().filter_map(problem));
     if problems.is_empty() { Ok(plan) } else { Err(problems) }
@@ -120,23 +131,30 @@ fn restore_items(
     let files = Vec::from_iter(writes.iter().map(|write| write.path.as_str()));
     let created = &archive.manifest.created;
     if writes.is_empty() {
-        return Ok(
-            Outcome::unchanged(format!("{}: already identical to the archive of {created}", items.join(", "))).with("files", files)
-        );
+        return Ok(Outcome::unchanged(format!(
+            "{}: already identical to the archive of {created}",
+            items.join(", ")
+        ))
+        .with("files", files));
     }
-    let mut msg =
-        format!("{}: {} from the archive of {created}", files.join(", "), if is_check { "would be restored" } else { "restored" });
+    let mut msg = format!(
+        "{}: {} from the archive of {created}",
+        files.join(", "),
+        if is_check { "would be restored" } else { "restored" }
+    );
     if !is_check {
         args.audit.ensure_writable(node)?;
         let deadline = Deadline::after(node, Duration::from_secs(args.timeout));
-        let written = steps.attempt(node, "write the files", || selective::apply(node, archive, items, deadline));
+        let written =
+            steps.attempt(node, "write the files", || selective::apply(node, archive, items, deadline));
         let entry = Entry {
             operation: Request::KIND.to_owned(),
             duration: steps.elapsed(node),
             ..Entry::for_cluster(&args.cluster_name, items.to_vec())
         };
         if let Some(backup_dir) = args.audit.record_result(node, entry, written, &mut steps.warnings)? {
-            msg += &format!("; copies of the replaced files are in {backup_dir} on {}", names::own_name(node)?);
+            msg +=
+                &format!("; copies of the replaced files are in {backup_dir} on {}", names::own_name(node)?);
         }
     }
     Ok(writes.iter().map(diff).fold(Outcome::changed(msg).with("files", &files), Outcome::diff))

@@ -8,7 +8,7 @@ use host::SecretString;
 use module_support::audit::AuditPolicy;
 use module_support::limits;
 use module_support::shared_spec::{
-    ATTACHED, AUDIT, AUTHOR, CLUSTER_NAME, ELAPSED, MSG, NODE, OPERATION, REQUIRES_ROOT, TIMEOUT_RANGE, STEPS,
+    ATTACHED, AUDIT, AUTHOR, CLUSTER_NAME, ELAPSED, MSG, NODE, OPERATION, REQUIRES_ROOT, STEPS, TIMEOUT_RANGE,
 };
 use serde::Deserialize;
 
@@ -52,7 +52,9 @@ const TABLE: Spec = Spec {
     options: Args::OPTIONS,
     supports_check_mode: true,
     examples: EXAMPLES,
-    check_mode_details: &["Opens the archive, performs the same checks as a real run, and reports what would be written."],
+    check_mode_details: &[
+        "Opens the archive, performs the same checks as a real run, and reports what would be written.",
+    ],
     supports_diff: true,
     returns: &[
         MSG,

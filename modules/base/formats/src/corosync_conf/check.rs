@@ -48,7 +48,8 @@ impl CorosyncConf {
             if node.nodeid == 0 {
                 problems.push(format!("node {:?} has no node ID", node.name));
             } else if let Some(other) = ids.insert(node.nodeid, &node.name) {
-                problems.push(format!("nodes {other:?} and {:?} both have node ID {}", node.name, node.nodeid));
+                problems
+                    .push(format!("nodes {other:?} and {:?} both have node ID {}", node.name, node.nodeid));
             }
         }
         let mut addresses = BTreeMap::new();

@@ -46,10 +46,14 @@ impl CorosyncConf {
             }
         }
         for interface in self.totem().map(|totem| totem.sections("interface")).unwrap_or_default() {
-            let Some(link) = ConfLink::from_section(interface).and_then(|conf_link| links.get_mut(&conf_link.number)) else {
+            let Some(link) =
+                ConfLink::from_section(interface).and_then(|conf_link| links.get_mut(&conf_link.number))
+            else {
                 continue;
             };
-            for (key, entry) in interface.entries.iter().filter(|(key, _)| !NUMBER_KEYS.contains(&key.as_str())) {
+            for (key, entry) in
+                interface.entries.iter().filter(|(key, _)| !NUMBER_KEYS.contains(&key.as_str()))
+            {
                 if let Entry::Value(value) = entry {
                     link.settings.insert(key.clone(), value.clone());
                 }

@@ -13,7 +13,7 @@ mod render;
 use std::collections::BTreeMap;
 
 pub use edit::{LinkAddress, NewCluster, by_number};
-pub use links::{Links, ClusterLink};
+pub use links::{ClusterLink, Links};
 pub use parse::ConfError;
 
 /// The path of the cluster-wide configuration in pmxcfs.

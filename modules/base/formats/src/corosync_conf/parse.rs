@@ -47,7 +47,11 @@ pub(super) fn document(text: &str) -> Result<(Section, Vec<String>), ConfError> 
                 return Err(error("'}' has no matching '{'".to_owned()));
             };
             if name == "logger_subsys" && !parent.sections(&name).is_empty() {
-                pve_syntax_errors.push(pve_syntax_error(line_number, &name, "only one section with that name"));
+                pve_syntax_errors.push(pve_syntax_error(
+                    line_number,
+                    &name,
+                    "only one section with that name",
+                ));
             }
             add_section(parent, name, section).map_err(error)?;
         } else if let Some((key, value)) = line.split_once(':') {
@@ -72,8 +76,10 @@ pub(super) fn document(text: &str) -> Result<(Section, Vec<String>), ConfError> 
 }
 
 fn pve_syntax_error(number: usize, line: &str, remedy: &str) -> String {
-    format!("line {number}, \"{line}\": corosync accepts this, but the Proxmox VE tools cannot parse it: write {remedy} \
-         instead")
+    format!(
+        "line {number}, \"{line}\": corosync accepts this, but the Proxmox VE tools cannot parse it: write {remedy} \
+         instead"
+    )
 }
 
 /// Returns what to write instead of a line that Proxmox VE cannot parse, or `None` if it can parse the line.

@@ -114,7 +114,10 @@ fn syntax_errors_are_reported_with_their_line_number() {
     assert_eq!(error("garbage\n"), "corosync.conf, line 1: missing ':' after key \"garbage\"");
     assert_eq!(error("totem {\n  version: 2\n"), "corosync.conf, line 2: section \"totem\" is not closed");
     assert_eq!(error("}\n"), "corosync.conf, line 1: '}' has no matching '{'");
-    assert_eq!(error("totem {\n}\ntotem {\n}\n"), "corosync.conf, line 4: section \"totem\" is defined twice");
+    assert_eq!(
+        error("totem {\n}\ntotem {\n}\n"),
+        "corosync.conf, line 4: section \"totem\" is defined twice"
+    );
     assert_eq!(error("totem {\nversion:\n}\n"), "corosync.conf, line 2: no value for \"version\"");
 }
 
@@ -136,8 +139,14 @@ fn configurations_that_corosync_rejects_are_reported() {
         ["node \"pve2\" has no address on link 0"]
     );
     let (_, duplicate) = conf("03-create-errors/link1-dup-address--after-conf");
-    assert_eq!(duplicate.problems(), ["address 10.88.0.13 of node \"pve3\" on link 1 is already used by \"pve3\""]);
-    assert_eq!(problems(""), ["the totem section is missing", "the node list is empty", "no link is configured"]);
+    assert_eq!(
+        duplicate.problems(),
+        ["address 10.88.0.13 of node \"pve3\" on link 1 is already used by \"pve3\""]
+    );
+    assert_eq!(
+        problems(""),
+        ["the totem section is missing", "the node list is empty", "no link is configured"]
+    );
 }
 
 /// corosync runs with each of these files, but `parse_conf` in PVE/Corosync.pm fails on them.
@@ -166,8 +175,12 @@ fn lines_that_proxmox_ve_cannot_parse_are_reported_with_a_fix() {
         problems("oracle", "Home Lab"),
         describe("32", "cluster_name: Home Lab", "a value without spaces")
     );
-    let repeated_section = "  logger_subsys {\n    subsys: KNET\n  }\n  logger_subsys {\n    subsys: QUORUM\n  }\n}\n";
-    assert_eq!(problems("}\n", repeated_section), describe("9", "logger_subsys", "only one section with that name"));
+    let repeated_section =
+        "  logger_subsys {\n    subsys: KNET\n  }\n  logger_subsys {\n    subsys: QUORUM\n  }\n}\n";
+    assert_eq!(
+        problems("}\n", repeated_section),
+        describe("9", "logger_subsys", "only one section with that name")
+    );
     // Proxmox VE can parse the following variations.
     for (from, to) in [
         ("  interface {\n    linknumber: 0", "  interface {\n    bindnetaddr: 10.88.0.0\n    ringnumber: 0"),
@@ -185,7 +198,10 @@ fn lines_that_proxmox_ve_cannot_parse_are_reported_with_a_fix() {
 fn text_that_proxmox_ve_cannot_parse_is_preserved_verbatim() {
     let text = "totem {\n  version:2\n}\n";
     let parsed = CorosyncConf::parse(text).unwrap();
-    assert_eq!((parsed.render_or_original().as_str(), parsed.render().as_str()), (text, "totem {\n  version: 2\n}\n\n"));
+    assert_eq!(
+        (parsed.render_or_original().as_str(), parsed.render().as_str()),
+        (text, "totem {\n  version: 2\n}\n\n")
+    );
     let spaced = CorosyncConf::parse("totem {\n\n version:   2\n}\n").unwrap();
     assert_eq!(spaced.render_or_original(), spaced.render());
 }

@@ -18,7 +18,8 @@ pub(super) fn route(line: &str, name: &str) -> Option<Route> {
     if value_after(rest, "table").is_some_and(|table| table != "main") {
         return None;
     }
-    let via: Option<IpAddr> = value_after(rest, "via").or(value_after(rest, "gw")).map(str::parse).transpose().ok()?;
+    let via: Option<IpAddr> =
+        value_after(rest, "via").or(value_after(rest, "gw")).map(str::parse).transpose().ok()?;
     let destination = match (*rest.first()?, value_after(rest, "netmask")) {
         ("default", _) if via?.is_ipv6() => IpNet::new(Ipv6Addr::UNSPECIFIED.into(), 0).ok()?,
         ("default", _) => IpNet::new(Ipv4Addr::UNSPECIFIED.into(), 0).ok()?,

@@ -15,14 +15,19 @@ pub fn edit(text: &str, after: &Interfaces, names: &[String]) -> anyhow::Result<
             || line.kind == LineKind::Header && line.tokens()[1..].concat().contains(['[', '$'])
     };
     if let Some(line) = lines.iter().find(is_expanded).filter(|_| !names.is_empty()) {
-        bail!("{:?} is a template or a range, which is not supported: replace it with explicit stanzas", line.text);
+        bail!(
+            "{:?} is a template or a range, which is not supported: replace it with explicit stanzas",
+            line.text
+        );
     }
     let (before, empty) = (Interfaces::from_lines(&lines), Interface::default());
     let texts = lines.iter().map(|line| line.raw.to_owned()).collect();
     let mut draft = Draft { lines: &lines, texts, insertions: vec![String::new(); lines.len()] };
     names.iter().filter(|name| !after.by_name.contains_key(*name)).for_each(|name| draft.remove(name));
     let mut added = String::new();
-    for name in after.sorted_names().into_iter().filter(|name| names.iter().any(|candidate| candidate == name)) {
+    for name in
+        after.sorted_names().into_iter().filter(|name| names.iter().any(|candidate| candidate == name))
+    {
         let (old, new) = (before.by_name.get(name).unwrap_or(&empty), &after.by_name[name]);
         if draft.find(name, |kind| *kind == LineKind::Header).is_empty() {
             let mut stanzas = String::new();
@@ -45,7 +50,10 @@ pub fn edit(text: &str, after: &Interfaces, names: &[String]) -> anyhow::Result<
     for name in before.by_name.keys().chain(reparsed.by_name.keys()).chain(names) {
         let expected = if names.contains(name) { after } else { &before };
         let [expected, actual] = [expected, &reparsed].map(|file| file.by_name.get(name).map(sorted));
-        ensure!(expected == actual, "the definition of {name} uses a form that cannot be edited automatically: change it manually");
+        ensure!(
+            expected == actual,
+            "the definition of {name} uses a form that cannot be edited automatically: change it manually"
+        );
     }
     Ok(edited)
 }
@@ -83,7 +91,9 @@ impl Draft<'_> {
 
     fn remove(&mut self, name: &str) {
         self.remove_from_auto(name);
-        self.find(name, |kind| *kind == LineKind::Header).into_iter().for_each(|header| self.remove_stanza(header));
+        self.find(name, |kind| *kind == LineKind::Header)
+            .into_iter()
+            .for_each(|header| self.remove_stanza(header));
     }
 
     /// Removes a stanza together with the empty line above it.
@@ -95,7 +105,8 @@ impl Draft<'_> {
 
     /// Removes an interface name from the `auto` lines.
     fn remove_from_auto(&mut self, name: &str) {
-        let auto_lines = self.texts.iter_mut().zip(self.lines).filter(|(_, line)| line.kind == LineKind::Auto);
+        let auto_lines =
+            self.texts.iter_mut().zip(self.lines).filter(|(_, line)| line.kind == LineKind::Auto);
         for (text, _) in auto_lines.filter(|(_, line)| line.tokens()[1..].contains(&name)) {
             let remaining: Vec<&str> =
                 text.split_whitespace().filter(|token| ![name, "\\"].contains(token)).collect();
@@ -108,16 +119,22 @@ impl Draft<'_> {
         let headers = self.find(name, |kind| *kind == LineKind::Header);
         let main_stanzas = [0, 1].map(|family| self.main_stanza(name, family));
         let mut pending = new.clone();
-        (0..2).for_each(|family| self.update_addressing(name, family, main_stanzas[family], old, &mut pending));
+        (0..2)
+            .for_each(|family| self.update_addressing(name, family, main_stanzas[family], old, &mut pending));
         for key in SETTINGS.into_iter().filter(|key| old.settings.get(key) != new.settings.get(key)) {
-            let indices = self.find(name, |kind| matches!(kind, LineKind::Setting(candidate, _) if *candidate == key));
+            let indices =
+                self.find(name, |kind| matches!(kind, LineKind::Setting(candidate, _) if *candidate == key));
             let line = new.settings.get(key).map(|value| format!("{key} {value}"));
             self.replace(&indices, line, self.end_of_settings(headers[0]));
         }
-        for index in self.find(name, |kind| matches!(kind, LineKind::Route(_) | LineKind::Custom | LineKind::Comment)) {
+        for index in
+            self.find(name, |kind| matches!(kind, LineKind::Route(_) | LineKind::Custom | LineKind::Comment))
+        {
             let line = &self.lines[index];
             let is_kept = match &line.kind {
-                LineKind::Route(route) => remove_first(&mut pending.routes[family(route.destination.addr())], route),
+                LineKind::Route(route) => {
+                    remove_first(&mut pending.routes[family(route.destination.addr())], route)
+                }
                 LineKind::Comment => remove_first(&mut pending.comments, &line.text),
                 _ => remove_first(&mut pending.custom_lines[self.family_of(index)], &line.text),
             };
@@ -146,7 +163,9 @@ impl Draft<'_> {
         }
         pending.comments.iter().for_each(|comment| self.insertions[last].extend([comment.as_str(), "\n"]));
         for header in headers.iter().copied().skip(1) {
-            let is_empty = |index: usize| self.insertions[index].is_empty() && (index == header || self.texts[index].is_empty());
+            let is_empty = |index: usize| {
+                self.insertions[index].is_empty() && (index == header || self.texts[index].is_empty())
+            };
             let is_emptied = self.end(header) > header && (header..=self.end(header)).all(is_empty);
             if is_emptied && new.methods[self.family_of(header)].is_none() {
                 self.remove_stanza(header);
@@ -171,20 +190,29 @@ impl Draft<'_> {
         old: &Interface,
         pending: &mut Interface,
     ) {
-        let gateways = self.find(name, |kind| matches!(kind, LineKind::Gateway(via) if family(*via) == candidate));
+        let gateways =
+            self.find(name, |kind| matches!(kind, LineKind::Gateway(via) if family(*via) == candidate));
         let Some(main_stanza) = main_stanza else {
             return gateways.into_iter().for_each(|index| self.texts[index].clear());
         };
-        if (&old.methods[candidate], &old.addresses[candidate]) != (&pending.methods[candidate], &pending.addresses[candidate]) {
+        if (&old.methods[candidate], &old.addresses[candidate])
+            != (&pending.methods[candidate], &pending.addresses[candidate])
+        {
             for header in self.find(name, |kind| *kind == LineKind::Header) {
-                let text =
-                    if header == main_stanza { pending.iface_line(name, candidate) } else { Interface::default().iface_line(name, candidate) };
+                let text = if header == main_stanza {
+                    pending.iface_line(name, candidate)
+                } else {
+                    Interface::default().iface_line(name, candidate)
+                };
                 // ifupdown2 accepts addresses of both families in a stanza that has only a name.
                 let is_bare = self.lines[header].tokens().len() == 2 && pending.methods[candidate].is_none();
                 let has_addresses = header != main_stanza && (header..=self.end(header)).any(|index| {
                     matches!(self.lines[index].kind, LineKind::Address(address) if pending.addresses[candidate].contains(&address))
                 });
-                if self.family_of(header) == candidate && !is_bare && !has_addresses && self.lines[header].text != text
+                if self.family_of(header) == candidate
+                    && !is_bare
+                    && !has_addresses
+                    && self.lines[header].text != text
                 {
                     self.texts[header] = text + "\n";
                 }
@@ -200,8 +228,9 @@ impl Draft<'_> {
         };
         let primary = desired.first().filter(|_| !keeps_primary).map(|primary| format!("address {primary}"));
         self.replace(&self.find(name, is_obsolete), primary, main_stanza);
-        let is_written =
-            |address: &_| Some(address) == desired.first() || keeps_primary && old.addresses[candidate].contains(address);
+        let is_written = |address: &_| {
+            Some(address) == desired.first() || keeps_primary && old.addresses[candidate].contains(address)
+        };
         pending.addresses[candidate].retain(|address| !is_written(address));
         if old.gateways[candidate] != pending.gateways[candidate] {
             let line = pending.gateways[candidate].map(|via| format!("gateway {via}"));
@@ -233,14 +262,19 @@ impl Draft<'_> {
 
     /// Returns the indices of the interface's lines whose kind satisfies `predicate`.
     fn find(&self, name: &str, predicate: impl Fn(&LineKind) -> bool) -> Vec<usize> {
-        let belongs_to_interface = |line: &Line<'_>| line.stanza.as_ref().is_some_and(|stanza| stanza.name == name);
-        (0..self.lines.len()).filter(|index| belongs_to_interface(&self.lines[*index]) && predicate(&self.lines[*index].kind)).collect()
+        let belongs_to_interface =
+            |line: &Line<'_>| line.stanza.as_ref().is_some_and(|stanza| stanza.name == name);
+        (0..self.lines.len())
+            .filter(|index| belongs_to_interface(&self.lines[*index]) && predicate(&self.lines[*index].kind))
+            .collect()
     }
 
     /// Returns the header line of the stanza that holds, or would hold, the addresses of a family.
     fn main_stanza(&self, name: &str, candidate: usize) -> Option<usize> {
-        let addresses =
-            self.find(name, |kind| matches!(kind, LineKind::Address(address) if family(address.addr()) == candidate));
+        let addresses = self.find(
+            name,
+            |kind| matches!(kind, LineKind::Address(address) if family(address.addr()) == candidate),
+        );
         let headers = self.find(name, |kind| *kind == LineKind::Header);
         let first = addresses.first().and_then(|index| self.header_of(*index));
         first.or(headers.into_iter().find(|header| self.family_of(*header) == candidate))
@@ -273,7 +307,8 @@ impl Draft<'_> {
     }
 
     fn last_of(&self, header: usize, continues: impl Fn(&Line<'_>) -> bool) -> usize {
-        let is_in_stanza = |index: &usize| self.header_of(*index) == Some(header) && continues(&self.lines[*index]);
+        let is_in_stanza =
+            |index: &usize| self.header_of(*index) == Some(header) && continues(&self.lines[*index]);
         (header + 1..self.lines.len()).take_while(is_in_stanza).last().unwrap_or(header)
     }
 }

@@ -99,7 +99,8 @@ pub(super) fn split(text: &str) -> anyhow::Result<Vec<Line<'_>>> {
     for index in 0..lines.len() {
         if let Some(stanza) = lines[index].stanza.as_ref().filter(|_| lines[index].kind == LineKind::Custom) {
             let kind = parse_option(&lines, index, stanza);
-            let message = || format!("cannot parse {:?} in the definition of {}", lines[index].text, stanza.name);
+            let message =
+                || format!("cannot parse {:?} in the definition of {}", lines[index].text, stanza.name);
             lines[index].kind = kind.with_context(message)?;
         }
     }
@@ -125,12 +126,17 @@ fn parse_option(lines: &[Line<'_>], index: usize, stanza: &Stanza) -> Option<Lin
     Some(match line.tokens()[..] {
         ["address", text] => LineKind::Address(parse_address(lines, index, stanza, text)?),
         ["netmask" | "broadcast" | "network", _] => {
-            let candidate = stanza_lines(lines, stanza).filter_map(|(position, line)| match line.tokens()[..] {
-                ["address", text] => Some((position, parse_address(lines, position, stanza, text)?)),
-                _ => None,
-            });
+            let candidate =
+                stanza_lines(lines, stanza).filter_map(|(position, line)| match line.tokens()[..] {
+                    ["address", text] => Some((position, parse_address(lines, position, stanza, text)?)),
+                    _ => None,
+                });
             // The option applies to the nearest address above it, or to the first address if there is none above.
-            LineKind::AddressOption(candidate.reduce(|best, next| if next.0 < index { next } else { best }).map(|(_, candidate)| candidate))
+            LineKind::AddressOption(
+                candidate
+                    .reduce(|best, next| if next.0 < index { next } else { best })
+                    .map(|(_, candidate)| candidate),
+            )
         }
         ["gateway", text] => LineKind::Gateway(text.parse().ok()?),
         ["address" | "gateway", ..] => return None,
@@ -151,8 +157,9 @@ fn parse_option(lines: &[Line<'_>], index: usize, stanza: &Stanza) -> Option<Lin
 
 fn stanza_lines<'a>(lines: &'a [Line<'a>], stanza: &Stanza) -> impl Iterator<Item = (usize, &'a Line<'a>)> {
     let header = stanza.header;
-    let is_in_stanza =
-        move |(_, line): &(usize, &Line<'_>)| line.stanza.as_ref().is_some_and(|candidate| candidate.header == header);
+    let is_in_stanza = move |(_, line): &(usize, &Line<'_>)| {
+        line.stanza.as_ref().is_some_and(|candidate| candidate.header == header)
+    };
     lines.iter().enumerate().skip(header + 1).take_while(is_in_stanza)
 }
 

@@ -70,7 +70,8 @@ fn edit_changes_only_the_lines_that_differ() {
     let written = edited(text, |file| {
         file.by_name.remove("old");
         let interface = file.entry("eno1");
-        interface.addresses = [vec!["192.0.2.71/26".parse().unwrap(), "192.0.2.9/32".parse().unwrap()], Vec::new()];
+        interface.addresses =
+            [vec!["192.0.2.71/26".parse().unwrap(), "192.0.2.9/32".parse().unwrap()], Vec::new()];
         interface.settings.insert(MTU, "1400".to_owned());
         file.entry("eno2").is_auto = true;
     });

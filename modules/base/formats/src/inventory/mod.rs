@@ -169,14 +169,24 @@ impl DesiredNode {
             let entry = facts.addresses.iter().find(|local| addresses_equal(&local.address, address))?;
             Network::containing(&entry.address, entry.prefix)
         };
-        for (first_link, second_link) in addresses.keys().flat_map(|first_link| addresses.keys().map(move |second_link| (first_link, second_link))) {
-            let (Some(first_network), Some(second_network)) = (network(&addresses[first_link]), network(&addresses[second_link])) else { continue };
+        for (first_link, second_link) in addresses
+            .keys()
+            .flat_map(|first_link| addresses.keys().map(move |second_link| (first_link, second_link)))
+        {
+            let (Some(first_network), Some(second_network)) =
+                (network(&addresses[first_link]), network(&addresses[second_link]))
+            else {
+                continue;
+            };
             let has_opposite_networks = |peer: &&DesiredNode| {
                 let peer = peer.addresses();
                 let is_link_in = |network: &Network, link: &u8| {
                     peer.get(link).is_some_and(|address| network.contains(address))
                 };
-                first_link < second_link && is_link_in(&first_network, second_link) && is_link_in(&second_network, first_link) && !is_link_in(&first_network, first_link)
+                first_link < second_link
+                    && is_link_in(&first_network, second_link)
+                    && is_link_in(&second_network, first_link)
+                    && !is_link_in(&first_network, first_link)
             };
             let peers = || nodes.iter().filter(|peer| peer.name != self.name);
             // If only two nodes disagree, neither is known to be wrong, so the majority decides.
@@ -218,7 +228,10 @@ pub fn cluster_name_problem(name: &str) -> Option<String> {
         return Some(format!("{name:?} is not a valid cluster name: {cause}"));
     }
     if name.len() > 15 {
-        return Some(format!("cluster name {name:?} has {} characters, but at most 15 are allowed", name.len()));
+        return Some(format!(
+            "cluster name {name:?} has {} characters, but at most 15 are allowed",
+            name.len()
+        ));
     }
     (!is_node_name(name)).then(|| {
         format!("{name:?} is not a valid cluster name: use 1 to 15 letters, digits or hyphens, and do not start or end \
@@ -237,8 +250,9 @@ pub fn inline_comment_hint(text: &str) -> Option<&'static str> {
 
 /// Returns whether `name` is a valid node name (PVE::JSONSchema, format `pve-node`).
 pub fn is_node_name(name: &str) -> bool {
-    static NODE_NAME: LazyLock<Regex> =
-        LazyLock::new(|| Regex::new("^[a-zA-Z0-9]([a-zA-Z0-9-]*[a-zA-Z0-9])?$").expect("the pattern is valid"));
+    static NODE_NAME: LazyLock<Regex> = LazyLock::new(|| {
+        Regex::new("^[a-zA-Z0-9]([a-zA-Z0-9-]*[a-zA-Z0-9])?$").expect("the pattern is valid")
+    });
     NODE_NAME.is_match(name)
 }
 
@@ -248,8 +262,10 @@ pub fn problems(nodes: &[DesiredNode]) -> Vec<String> {
     let (mut names, mut ids) = (BTreeSet::new(), BTreeMap::new());
     for node in nodes {
         if !is_node_name(&node.name) {
-            problems
-                .push(format!("{:?} is not a valid node name: use only letters, digits and hyphens", node.name));
+            problems.push(format!(
+                "{:?} is not a valid node name: use only letters, digits and hyphens",
+                node.name
+            ));
         }
         if !names.insert(node.name.as_str()) {
             let hosts = nodes.iter().filter(|other| other.name == node.name);
@@ -301,8 +317,7 @@ fn check_addresses(nodes: &[DesiredNode], problems: &mut Vec<String>) {
                 if node.facts().is_none() && link.address == node.address {
                     continue;
                 }
-                let text =
-                    "corosync would have to resolve this name before the cluster exists: specify an IP address";
+                let text = "corosync would have to resolve this name before the cluster exists: specify an IP address";
                 problems
                     .push(format!("link {} of {:?} is {:?}: {text}", link.number, node.name, link.address));
                 continue;

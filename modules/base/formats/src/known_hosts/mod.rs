@@ -69,10 +69,8 @@ impl Identity {
     /// Builds a node's identity from the inventory and its facts. It includes the addresses that the node's name
     /// resolves to, except loopback addresses.
     pub fn new(node: &DesiredNode, facts: &NodeFacts) -> Self {
-        let mut identity =
-            Self { node: node.name.clone(), names: Vec::new(), keys: facts.host_keys.clone() };
-        for name in [&node.name, &node.address, &facts.hostname].into_iter().chain(&facts.name_addresses)
-        {
+        let mut identity = Self { node: node.name.clone(), names: Vec::new(), keys: facts.host_keys.clone() };
+        for name in [&node.name, &node.address, &facts.hostname].into_iter().chain(&facts.name_addresses) {
             identity.add_name(name);
         }
         node.links().iter().for_each(|link| identity.add_name(&link.address));
@@ -90,7 +88,8 @@ impl Identity {
 
 fn identifies_one_host(name: &str) -> bool {
     let is_literal = !name.is_empty() && name != "localhost" && !name.contains(['*', '?', '!', ',', '|']);
-    is_literal && !name.parse::<IpAddr>().is_ok_and(|address| address.is_loopback() || address.is_unspecified())
+    is_literal
+        && !name.parse::<IpAddr>().is_ok_and(|address| address.is_loopback() || address.is_unspecified())
 }
 
 /// Returns the content with all conflicts resolved, or `None` if there are none.

@@ -29,7 +29,8 @@ fn two_nodes() -> Vec<Identity> {
 }
 
 fn repaired(text: &str) -> String {
-    String::from_utf8(repair(text.as_bytes(), &two_nodes()).expect("the input has a conflict").content).unwrap()
+    String::from_utf8(repair(text.as_bytes(), &two_nodes()).expect("the input has a conflict").content)
+        .unwrap()
 }
 
 #[test]
@@ -60,7 +61,10 @@ fn lines_without_a_conflict_are_preserved_byte_for_byte() {
     let mut bytes = b"\xff\xfe pve2 ssh-rsa OLD\n".to_vec();
     assert_eq!(repair(&bytes, &two_nodes()), None);
     bytes.extend(b"pve2 ssh-rsa OLD\n");
-    assert_eq!(repair(&bytes, &two_nodes()).unwrap().content, b"\xff\xfe pve2 ssh-rsa OLD\npve2 ssh-rsa R2\n");
+    assert_eq!(
+        repair(&bytes, &two_nodes()).unwrap().content,
+        b"\xff\xfe pve2 ssh-rsa OLD\npve2 ssh-rsa R2\n"
+    );
 }
 
 #[test]

@@ -82,9 +82,12 @@ impl Options {
     /// Returns whether `partition` has quorum after splitting off from the membership `before`. The quorum device is
     /// assumed to vote for this partition.
     pub fn is_quorate(&self, nodes: &[ConfNode], before: &[&ConfNode], partition: &[&ConfNode]) -> bool {
-        let (partition_votes, needed) = (votes(partition.iter().copied()), self.quorum(nodes, partition.len()));
-        let is_half = partition_votes == self.expected(nodes) / 2 && before.len() - partition.len() < needed as usize;
-        partition_votes + self.device_votes(nodes) >= needed || (is_half && self.breaks_tie(nodes, before, partition))
+        let (partition_votes, needed) =
+            (votes(partition.iter().copied()), self.quorum(nodes, partition.len()));
+        let is_half =
+            partition_votes == self.expected(nodes) / 2 && before.len() - partition.len() < needed as usize;
+        partition_votes + self.device_votes(nodes) >= needed
+            || (is_half && self.breaks_tie(nodes, before, partition))
     }
 
     /// Returns how many of the online nodes can fail simultaneously, in the worst case, without the rest losing quorum.
@@ -95,7 +98,8 @@ impl Options {
         let has_quorum = |failed: &usize| {
             let remaining = &online[*failed..];
             !remaining.is_empty()
-                && votes(remaining.iter().copied()) + self.device_votes(nodes) >= self.quorum(nodes, remaining.len())
+                && votes(remaining.iter().copied()) + self.device_votes(nodes)
+                    >= self.quorum(nodes, remaining.len())
         };
         (1..=online.len()).take_while(has_quorum).count()
     }
@@ -113,9 +117,10 @@ impl Options {
             None => None,
             Some("lowest") => ids().min(),
             Some("highest") => ids().max(),
-            Some(list) => {
-                list.split_whitespace().filter_map(|id| id.parse().ok()).find(|id| ids().any(|candidate| candidate == *id))
-            }
+            Some(list) => list
+                .split_whitespace()
+                .filter_map(|id| id.parse().ok())
+                .find(|id| ids().any(|candidate| candidate == *id)),
         };
         decisive.is_some_and(|id| partition.iter().any(|node| node.nodeid == id))
     }
@@ -133,7 +138,12 @@ impl Options {
             self.two_node && (nodes.len() > 2 || has_device),
             self.expects_too_few(nodes) || (has_device && self.expected_votes.is_some()),
         ];
-        RELOADABLE_OPTIONS.into_iter().zip(is_removed).filter(|(_, is_removed)| *is_removed).map(|(key, _)| key).collect()
+        RELOADABLE_OPTIONS
+            .into_iter()
+            .zip(is_removed)
+            .filter(|(_, is_removed)| *is_removed)
+            .map(|(key, _)| key)
+            .collect()
     }
 
     /// Returns a copy without the given keys, which come from [`Options::incompatible_options`].
@@ -151,8 +161,7 @@ impl Options {
     pub fn problems(&self, nodes: &[ConfNode]) -> Vec<String> {
         const SPLIT_BRAIN: &str = "partitions that cannot reach each other would each have quorum";
         const DEVICE_CONFLICT: &str = "corosync does not start if this is combined with a quorum device";
-        const DEVICE_VOTES_MISSING: &str =
-            "corosync does not start without \"votes\" in \"device { }\", because not every node has exactly one \
+        const DEVICE_VOTES_MISSING: &str = "corosync does not start without \"votes\" in \"device { }\", because not every node has exactly one \
              vote";
         let has_device = self.device.is_some();
         let expected = format!("expected_votes: {}", self.expected_votes.unwrap_or(0));
@@ -178,7 +187,9 @@ impl Options {
         let count = nodes.len();
         let mut problems = Vec::new();
         for (_, line, reason) in rules.into_iter().filter(|(applies, ..)| *applies) {
-            problems.push(format!("the quorum section has \"{line}\" with {count} nodes: {reason}: remove that line"));
+            problems.push(format!(
+                "the quorum section has \"{line}\" with {count} nodes: {reason}: remove that line"
+            ));
         }
         if self.device == Some(None) && has_weighted_votes {
             problems.push(DEVICE_VOTES_MISSING.to_owned());

@@ -69,7 +69,11 @@ fn quorum_of_partitions_matches_corosync() {
         );
         for (ids, has_quorum) in *partitions {
             let partition: Vec<&ConfNode> = nodes.iter().filter(|node| ids.contains(&node.nodeid)).collect();
-            assert_eq!(options.is_quorate(&nodes, &membership, &partition), *has_quorum, "{text} {votes:?}: {ids:?}");
+            assert_eq!(
+                options.is_quorate(&nodes, &membership, &partition),
+                *has_quorum,
+                "{text} {votes:?}: {ids:?}"
+            );
         }
     }
 }

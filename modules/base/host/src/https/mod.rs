@@ -151,7 +151,9 @@ pub enum HttpsError {
         reason: String,
     },
     /// The server presented a certificate other than the pinned one, so nothing was sent.
-    #[error("{address} presented certificate {presented} instead of the expected {pinned}, so nothing was sent to it")]
+    #[error(
+        "{address} presented certificate {presented} instead of the expected {pinned}, so nothing was sent to it"
+    )]
     CertificateMismatch {
         /// The address of the server.
         address: SocketAddr,
@@ -211,14 +213,19 @@ impl Request {
 pub fn parse_response(bytes: &[u8]) -> anyhow::Result<Option<((u16, String), String)>> {
     let mut headers = [httparse::EMPTY_HEADER; 48];
     let mut response = httparse::Response::new(&mut headers);
-    let httparse::Status::Complete(start) = response.parse(bytes).context("the response header is not valid HTTP/1.1")? else {
+    let httparse::Status::Complete(start) =
+        response.parse(bytes).context("the response header is not valid HTTP/1.1")?
+    else {
         return Ok(None);
     };
     let header = |name: &str| {
         let entry = response.headers.iter().find(|header| header.name.eq_ignore_ascii_case(name));
         entry.and_then(|header| std::str::from_utf8(header.value).ok()).map(str::trim)
     };
-    anyhow::ensure!(header("transfer-encoding").is_none(), "the response uses an unexpected transfer encoding");
+    anyhow::ensure!(
+        header("transfer-encoding").is_none(),
+        "the response uses an unexpected transfer encoding"
+    );
     let length: usize = match header("content-length") {
         Some(length) => length.parse().context("the content length is not a number")?,
         None => 0,
@@ -279,7 +286,9 @@ mod tests {
         let sha1 = "SHA1 Fingerprint=67:0D:DF:10:37:28:49:33:E1:AF:19:BF:0C:7B:F1:0E:36:3F:3F:21";
         let ssh = "SHA256:lWpekyxIzfale8QCsv4BqT2yZawT/FuReula3kJXTvA";
         let duplicated = format!("{PVE1} {PVE1}");
-        for invalid in ["", "67:0D", &PVE1[3..], &PVE1[1..], &PVE1.replace("67", "6G"), sha1, ssh, &duplicated] {
+        for invalid in
+            ["", "67:0D", &PVE1[3..], &PVE1[1..], &PVE1.replace("67", "6G"), sha1, ssh, &duplicated]
+        {
             assert!(invalid.parse::<Fingerprint>().is_err(), "{invalid}");
         }
     }

@@ -28,7 +28,9 @@ pub(super) fn primary(node: &Node, facts: &NodeFacts) -> anyhow::Result<Option<S
     let routes = node.read("/proc/net/route")?.unwrap_or_default();
     let gateway_interface = default_interface(&routes);
     let usable = || facts.addresses.iter().filter(|entry| is_usable(&entry.address));
-    let chosen = usable().find(|entry| Some(entry.interface.as_str()) == gateway_interface).or_else(|| usable().next());
+    let chosen = usable()
+        .find(|entry| Some(entry.interface.as_str()) == gateway_interface)
+        .or_else(|| usable().next());
     Ok(chosen.map(|entry| entry.address.clone()))
 }
 

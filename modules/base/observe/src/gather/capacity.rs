@@ -42,7 +42,13 @@ pub(super) fn processor(node: &Node) -> anyhow::Result<Option<Vec<String>>> {
     };
     let (Some(vendor), Some(flags)) = (value("vendor_id"), value("flags")) else { return Ok(None) };
     let is_instruction_set = |flag: &&str| INSTRUCTION_SETS.contains(flag) || flag.starts_with("avx512");
-    Ok(Some([vendor].into_iter().chain(flags.split_whitespace().filter(is_instruction_set)).map(str::to_owned).collect()))
+    Ok(Some(
+        [vendor]
+            .into_iter()
+            .chain(flags.split_whitespace().filter(is_instruction_set))
+            .map(str::to_owned)
+            .collect(),
+    ))
 }
 
 /// Returns the number of CPUs known to the kernel.
@@ -58,7 +64,8 @@ pub(super) fn id_ranges(node: &Node) -> anyhow::Result<Option<Vec<String>>> {
     let mut all_ranges = None;
     for (kind, path) in [('u', "/etc/subuid"), ('g', "/etc/subgid")] {
         let Some(text) = node.read(path)? else { continue };
-        let root_ranges = text.lines().filter_map(|line| line.strip_prefix("root:").or(line.strip_prefix("0:")));
+        let root_ranges =
+            text.lines().filter_map(|line| line.strip_prefix("root:").or(line.strip_prefix("0:")));
         let ranges = root_ranges.map(|range| format!("{kind}:{}", range.trim()));
         all_ranges.get_or_insert_with(Vec::new).extend(ranges);
     }

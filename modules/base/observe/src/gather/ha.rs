@@ -6,7 +6,10 @@ use tools::lrm::{self, ManagerStatus};
 
 pub(super) fn read(node: &Node, name: &str) -> anyhow::Result<Ha> {
     let resources = node.pmxcfs().read("/etc/pve/ha/resources.cfg")?.unwrap_or_default();
-    Ok(Ha { active: lrm::is_armed(node, name, &ManagerStatus::read(node)?)?, resources: sections(&resources) })
+    Ok(Ha {
+        active: lrm::is_armed(node, name, &ManagerStatus::read(node)?)?,
+        resources: sections(&resources),
+    })
 }
 
 /// Returns the section headings of a configuration file, converting `vm: 100` to `vm:100`.

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use formats::corosync_conf::{AUTHKEY, LOCAL_CONF, SHARED_CONF};
-use formats::facts::{FORMER_NAME, Guest, HostKey, NodeFacts, Leftover};
+use formats::facts::{FORMER_NAME, Guest, HostKey, Leftover, NodeFacts};
 use formats::known_hosts;
 use formats::root_keys;
 use host::Node;
@@ -128,12 +128,15 @@ impl NodeKeys {
         let root_key_lines: Vec<&str> =
             self.authorized_keys.lines().filter(|line| root_keys::is_node_key(line, name)).collect();
         // Newer versions of Proxmox VE keep one file per node.
-        let node_known_hosts = node.read(&format!("/etc/pve/nodes/{name}/ssh_known_hosts"))?.unwrap_or_default();
+        let node_known_hosts =
+            node.read(&format!("/etc/pve/nodes/{name}/ssh_known_hosts"))?.unwrap_or_default();
         let matches_name = |line: &&str| {
             line.split_whitespace().next().is_some_and(|hosts| hosts.split(',').any(|host| host == name))
         };
-        let host_key_lines: Vec<&str> = self.known_hosts.lines().chain(node_known_hosts.lines()).filter(matches_name).collect();
-        let has_own_host_key = |line: &&str| self.host_keys.iter().any(|host_key| line.contains(&host_key.key));
+        let host_key_lines: Vec<&str> =
+            self.known_hosts.lines().chain(node_known_hosts.lines()).filter(matches_name).collect();
+        let has_own_host_key =
+            |line: &&str| self.host_keys.iter().any(|host_key| line.contains(&host_key.key));
         Ok(!own_root_key.is_empty()
             && !root_key_lines.is_empty()
             && !host_key_lines.is_empty()

@@ -5,9 +5,9 @@
 //! listed in `problems`, and the remaining facts are still reported.
 
 mod address;
+mod capacity;
 mod ha;
 mod leftovers;
-mod capacity;
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -63,7 +63,8 @@ pub fn gather(node: &Node, timeout: Duration) -> NodeFacts {
     let versions = or_mark_unknown("config_versions", results.config_versions, &mut unknown, problems);
     facts.unknown = unknown;
 
-    facts.machine_id = or_record_problem(node.read("/etc/machine-id"), problems).map(|id| id.trim().to_owned());
+    facts.machine_id =
+        or_record_problem(node.read("/etc/machine-id"), problems).map(|id| id.trim().to_owned());
     let is_member = node.exists("/etc/corosync/corosync.conf");
     let version = if is_member { packages::pve_version_of_member } else { packages::pve_version };
     facts.version = or_record_problem(version(node), problems);
@@ -77,8 +78,10 @@ pub fn gather(node: &Node, timeout: Duration) -> NodeFacts {
     facts.cluster_problem = conf.as_ref().err().map(|error| format!("{error:#}"));
     let conf = or_record_problem(conf, problems);
     facts.links = links.map(|links| complete_links(links, &facts.node, conf.as_ref())).unwrap_or_default();
-    facts.cluster =
-        conf.map(|conf| ClusterConfig { qdevice_votes, ..cluster_config(node, &conf, quorum.as_ref(), &versions) });
+    facts.cluster = conf.map(|conf| ClusterConfig {
+        qdevice_votes,
+        ..cluster_config(node, &conf, quorum.as_ref(), &versions)
+    });
     facts.quorum = quorum;
     facts.memory_available = or_record_problem(capacity::memory(node), problems);
     facts.huge_pages = or_record_problem(capacity::huge_pages(node), problems);
@@ -113,7 +116,8 @@ pub fn add_latencies(node: &Node, facts: &mut NodeFacts, timeout: Duration) {
     let measured = or_record_problem(cmapctl::latencies(node, timeout), &mut facts.problems);
     for link in &mut facts.links {
         for peer in link.peers.iter_mut().filter(|peer| peer.connected) {
-            let matches_peer = |latency: &&cmapctl::Latency| (latency.nodeid, latency.link) == (peer.nodeid, link.number);
+            let matches_peer =
+                |latency: &&cmapctl::Latency| (latency.nodeid, latency.link) == (peer.nodeid, link.number);
             peer.latency = measured.iter().find(matches_peer).map(|latency| latency.microseconds);
         }
     }
@@ -124,7 +128,8 @@ pub fn add_storages(node: &Node, facts: &mut NodeFacts, timeout: Duration) {
     if !facts.pmxcfs.mounted {
         return;
     }
-    facts.storages = or_record_problem(pvesm::active(node, timeout.max(STORAGE_TIMEOUT)).map(Some), &mut facts.problems);
+    facts.storages =
+        or_record_problem(pvesm::active(node, timeout.max(STORAGE_TIMEOUT)).map(Some), &mut facts.problems);
     let stale = replicas::local(node, &facts.node).and_then(|jobs| replicas::stale(node, &jobs));
     facts.stale_replicas = or_record_problem(stale.map(Some), &mut facts.problems);
 }
@@ -150,7 +155,9 @@ fn run_programs(node: &Node, name: &str, timeout: Duration) -> ProgramResults {
 }
 
 fn join_thread<T>(thread: Spawned<'_, anyhow::Result<T>>) -> anyhow::Result<T> {
-    thread.join().unwrap_or_else(|_| Err(anyhow::anyhow!("a thread panicked while gathering facts: please report this as a bug")))
+    thread.join().unwrap_or_else(|_| {
+        Err(anyhow::anyhow!("a thread panicked while gathering facts: please report this as a bug"))
+    })
 }
 
 /// Returns the value. On error, records a problem and returns the default.

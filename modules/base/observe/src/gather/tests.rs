@@ -11,7 +11,9 @@ const TIMEOUT: Duration = Duration::from_secs(1);
 /// Creates a fake node whose tools and status files return the output recorded on a real node for `case`.
 fn golden_node(name: &str, case: &str, conf: &str, members: Option<&str>) -> Fake {
     let fake = Fake::member(name, "10.88.0.11", &golden::file_in(conf));
-    for (tool, file_name) in [("corosync-quorumtool -s", "quorumtool-s"), ("corosync-cfgtool -s", "cfgtool-s")] {
+    for (tool, file_name) in
+        [("corosync-quorumtool -s", "quorumtool-s"), ("corosync-cfgtool -s", "cfgtool-s")]
+    {
         let case = format!("{case}/{file_name}");
         fake.answer(tool, golden::exit(&case), &golden::stdout(&case));
     }
@@ -33,7 +35,9 @@ fn peers(facts: &NodeFacts) -> Vec<(u8, u32, bool)> {
 #[test]
 fn a_standalone_node_has_no_cluster_and_no_problem() {
     let fake = Fake::standalone("pve1", "10.88.0.11");
-    for (tool, file_name) in [("corosync-quorumtool -s", "quorumtool-s"), ("corosync-cfgtool -s", "cfgtool-s")] {
+    for (tool, file_name) in
+        [("corosync-quorumtool -s", "quorumtool-s"), ("corosync-cfgtool -s", "cfgtool-s")]
+    {
         fake.answer(tool, 1, &golden::stdout(&format!("01-standalone/{file_name}")));
     }
     let facts = gather(&fake.node(), TIMEOUT);
@@ -164,7 +168,8 @@ fn leftovers_of_a_separated_node_are_reported() {
     assert_eq!(paths, ["pve1", "pve2", "pve8", "pve9"].map(|name| format!("/etc/pve/nodes/{name}")));
 }
 
-const VMLIST_WITH_FORMER_NAME: &str = r#"{"version": 2, "ids": {"100": {"node": "pve", "type": "qemu", "version": 1}}}"#;
+const VMLIST_WITH_FORMER_NAME: &str =
+    r#"{"version": 2, "ids": {"100": {"node": "pve", "type": "qemu", "version": 1}}}"#;
 
 #[test]
 fn guests_under_a_former_node_name_belong_to_this_node() {
@@ -189,7 +194,11 @@ fn guests_of_another_machine_do_not_belong_to_this_node() {
     fake.write("/etc/pve/.vmlist", VMLIST_WITH_FORMER_NAME);
     fake.write("/root/.ssh/id_rsa.pub", "ssh-rsa AAAAown root@pve1\n");
     fake.write("/etc/pve/priv/authorized_keys", "ssh-rsa AAAAown root@pve1\nssh-rsa AAAAother root@pve\n");
-    assert_eq!(gather(&fake.node(), TIMEOUT).guests.len(), 1, "a different root key alone must not identify another machine");
+    assert_eq!(
+        gather(&fake.node(), TIMEOUT).guests.len(),
+        1,
+        "a different root key alone must not identify another machine"
+    );
     fake.write("/etc/pve/priv/known_hosts", "pve ssh-rsa AAAAhost\n");
     let facts = gather(&fake.node(), TIMEOUT);
     assert_eq!((facts.guests.len(), facts.leftovers[0].id.as_str()), (0, "foreign-nodes"));

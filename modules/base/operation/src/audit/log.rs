@@ -9,7 +9,7 @@ use host::{Cmd, Node};
 use serde::Serialize;
 use serde_json::Value;
 
-use super::{LOG, INITIAL_HASH, hash};
+use super::{INITIAL_HASH, LOG, hash};
 
 const DIR: &str = "/var/log";
 const TIMEOUT: Duration = Duration::from_secs(20);
@@ -57,10 +57,10 @@ pub fn read(node: &Node) -> anyhow::Result<AuditLog> {
     }
     let missing = count_missing(&log, &journal_entries(node));
     if missing > 0 {
-        log
-            .findings
-            .push(format!("the journal has entries that are missing from the log files ({missing} in total): lines were \
-                 removed"));
+        log.findings.push(format!(
+            "the journal has entries that are missing from the log files ({missing} in total): lines were \
+                 removed"
+        ));
     }
     log.ok = log.findings.is_empty();
     Ok(log)
@@ -200,7 +200,10 @@ mod tests {
         let removed = findings(&|lines| vec![lines[0].to_owned(), lines[2].to_owned()]);
         assert!(removed[0].contains("line 2 does not follow"), "{removed:?}");
         let shortened = findings(&|lines| to_owned(lines[..2].to_vec()));
-        assert_eq!(shortened, ["the journal has entries that are missing from the log files (1 in total): lines were removed"]);
+        assert_eq!(
+            shortened,
+            ["the journal has entries that are missing from the log files (1 in total): lines were removed"]
+        );
         // A removal is also detected after further lines were appended that chain correctly to the remaining ones.
         let forged = findings(&|lines| {
             let first_line = lines[0].to_owned();
@@ -210,7 +213,10 @@ mod tests {
         });
         assert!(forged[0].contains("lines were removed"), "{forged:?}");
         let emptied = findings(&|_| Vec::new());
-        assert_eq!(emptied, ["the journal has entries that are missing from the log files (1 in total): lines were removed"]);
+        assert_eq!(
+            emptied,
+            ["the journal has entries that are missing from the log files (1 in total): lines were removed"]
+        );
         let truncated = findings(&|lines| vec![lines[0].to_owned(), lines[1][..20].to_owned()]);
         assert!(truncated[0].contains("line 2 is not a valid entry"), "{truncated:?}");
     }

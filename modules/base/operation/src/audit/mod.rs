@@ -40,7 +40,8 @@ pub struct Entry {
     /// The nodes that the operation affected.
     pub subjects: Vec<String>,
     /// The caller who requested the operation.
-    #[serde(rename = "who")] pub caller: Origin,
+    #[serde(rename = "who")]
+    pub caller: Origin,
     /// `succeeded`, `failed`, `rolled_back` or `refused`.
     pub result: String,
     /// The duration, in seconds.
@@ -105,7 +106,8 @@ fn ssh_connection_of_parents(node: &Node) -> Option<String> {
         }
         parent.clone_into(&mut process);
         let environment = node.read(&format!("/proc/{process}/environ")).ok().flatten().unwrap_or_default();
-        let connection = environment.split('\0').find_map(|variable| variable.strip_prefix("SSH_CONNECTION="));
+        let connection =
+            environment.split('\0').find_map(|variable| variable.strip_prefix("SSH_CONNECTION="));
         outermost = connection.map(str::to_owned).or(outermost);
     }
     outermost
@@ -143,7 +145,11 @@ fn append_chained(node: &Node, entry: Entry) -> anyhow::Result<String> {
         line => line,
     };
     let now = node.now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
-    let line = Line { time: format_utc(now), entry, previous: previous.map_or(INITIAL_HASH.to_owned(), |l| hash(&l)) };
+    let line = Line {
+        time: format_utc(now),
+        entry,
+        previous: previous.map_or(INITIAL_HASH.to_owned(), |l| hash(&l)),
+    };
     let mut text = serde_json::to_string(&line).context("cannot serialise the audit entry as JSON")?;
     text.push('\n');
     append_line(&mut file, &text).with_context(|| format!("cannot append to audit log {LOG:?}"))?;

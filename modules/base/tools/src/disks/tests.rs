@@ -47,7 +47,10 @@ fn empty_disk_is_listed_under_its_persistent_name() {
     let found = find(std::slice::from_ref(&disk), "/dev/disk/by-id/wwn-0x5000").unwrap();
     assert_eq!(found, &disk);
     let message = find(std::slice::from_ref(&disk), "/dev/sdb").unwrap_err().to_string();
-    assert_eq!(message, format!("/dev/sdb may refer to a different disk after a reboot: specify it as {BY_ID}"));
+    assert_eq!(
+        message,
+        format!("/dev/sdb may refer to a different disk after a reboot: specify it as {BY_ID}")
+    );
     assert!(find(&[disk], "/dev/disk/by-id/x").is_err());
 }
 
@@ -94,12 +97,7 @@ fn wiping_is_suggested_only_for_unused_lvm_volumes() {
     for (uuid, volume, mounts, problem) in [
         // The leftovers of an old installation.
         ("LVM-x", "old--group-root", "", "it is used by LVM"),
-        (
-            "LVM-x",
-            "my--vms-vm--100--disk--0",
-            "",
-            "it holds a Proxmox VE storage, in volume group my-vms",
-        ),
+        ("LVM-x", "my--vms-vm--100--disk--0", "", "it holds a Proxmox VE storage, in volume group my-vms"),
         (
             "LVM-x",
             "old--group-root",
@@ -117,7 +115,11 @@ fn wiping_is_suggested_only_for_unused_lvm_volumes() {
         fake.write("/proc/mounts", mounts);
         let disk = only_disk(&fake);
         assert_eq!(disk.problem.as_deref(), Some(problem), "{volume}");
-        assert_eq!(remedy(&disk, BY_ID, true).contains("dd if"), problem.starts_with("it is used"), "{volume}");
+        assert_eq!(
+            remedy(&disk, BY_ID, true).contains("dd if"),
+            problem.starts_with("it is used"),
+            "{volume}"
+        );
     }
 }
 

@@ -53,9 +53,9 @@ fn parse_rule(tokens: &[&str], sets: &Sets) -> Rule {
             }),
             "-i" => tokens.next().map(|name| Condition::Interface(name.to_owned())),
             "--dport" | "--dports" => tokens.next().map(ports),
-            "--ctstate" | "--state" => {
-                tokens.next().map(|states| Condition::NewConnection(states.split(',').any(|state| state == "NEW")))
-            }
+            "--ctstate" | "--state" => tokens
+                .next()
+                .map(|states| Condition::NewConnection(states.split(',').any(|state| state == "NEW"))),
             "-j" | "-g" => {
                 verdict = match (token, tokens.next().unwrap_or_default()) {
                     (_, "ACCEPT") => Verdict::Accept,

@@ -105,7 +105,9 @@ impl Filter {
                     iptables_tables.push(if is_ipv4 { "ip filter" } else { "ip6 filter" });
                 }
                 if sets.is_none() && text.contains(" --match-set ") {
-                    sets = Some(run_tool("ipset", &["save"])?.map(|text| ipset::parse(&text)).unwrap_or_default());
+                    sets = Some(
+                        run_tool("ipset", &["save"])?.map(|text| ipset::parse(&text)).unwrap_or_default(),
+                    );
                 }
                 let no_sets = ipset::Sets::new();
                 filter.tables.push(iptables::parse(&text, is_ipv4, sets.as_ref().unwrap_or(&no_sets)));
@@ -113,7 +115,9 @@ impl Filter {
             }
         }
         if let Some(text) = run_tool("nft", &["--json", "list", "ruleset"])? {
-            let native_tables = nft::parse(&text)?.into_iter().filter(|(table_name, _)| !iptables_tables.contains(&table_name.as_str()));
+            let native_tables = nft::parse(&text)?
+                .into_iter()
+                .filter(|(table_name, _)| !iptables_tables.contains(&table_name.as_str()));
             filter.tables.extend(native_tables.map(|(_, table)| table));
             has_tool = true;
         }

@@ -19,10 +19,11 @@ pub(super) fn parse(text: &str) -> anyhow::Result<Vec<(String, Table)>> {
         let field = |key: &str| object[key].as_str().unwrap_or_default().to_owned();
         let family = field("family");
         let table_name = format!("{family} {}", field("table"));
-        let index = tables.iter().position(|(existing_name, _)| *existing_name == table_name).unwrap_or_else(|| {
-            tables.push((table_name, Table::default()));
-            tables.len() - 1
-        });
+        let index =
+            tables.iter().position(|(existing_name, _)| *existing_name == table_name).unwrap_or_else(|| {
+                tables.push((table_name, Table::default()));
+                tables.len() - 1
+            });
         let table = &mut tables[index].1;
         table.is_ipv4 = matches!(family.as_str(), "ip" | "inet");
         table.is_ipv6 = matches!(family.as_str(), "ip6" | "inet");

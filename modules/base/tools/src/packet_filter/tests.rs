@@ -13,7 +13,10 @@ fn iptables_filter(rules: &str) -> Filter {
 #[test]
 fn filter_without_rules_accepts_everything() {
     assert_eq!(Filter::default().evaluate(&packet("udp", 5405)), Decision::Accepted);
-    assert_eq!(iptables_filter("*filter\n:INPUT ACCEPT [0:0]\nCOMMIT\n").evaluate(&packet("udp", 5405)), Decision::Accepted);
+    assert_eq!(
+        iptables_filter("*filter\n:INPUT ACCEPT [0:0]\nCOMMIT\n").evaluate(&packet("udp", 5405)),
+        Decision::Accepted
+    );
 }
 
 #[test]
@@ -73,7 +76,8 @@ fn pve_firewall_accepts_its_management_network() {
     assert!(!sets.contains_key("other"));
     let filter = Filter { tables: vec![iptables::parse(rules, true, &sets)] };
     let external_packet = Packet { source: "203.0.113.1".parse().unwrap(), ..packet("tcp", 22) };
-    let decisions = [packet("tcp", 22), packet("tcp", 111), external_packet.clone()].map(|packet| filter.evaluate(&packet));
+    let decisions = [packet("tcp", 22), packet("tcp", 111), external_packet.clone()]
+        .map(|packet| filter.evaluate(&packet));
     assert_eq!(decisions, [Decision::Accepted, Decision::Dropped, Decision::Dropped]);
     assert_eq!(filter.without_chain("PVEFW-HOST-IN").evaluate(&external_packet), Decision::Accepted);
 }

@@ -43,10 +43,15 @@ pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> 
         pools: args.pools,
         filesystem: args.filesystem,
     };
-    let pending = session.inspect("determine the missing components", |node| crate::pending_steps(node, &request))?;
+    let pending =
+        session.inspect("determine the missing components", |node| crate::pending_steps(node, &request))?;
     let step_names: Vec<String> = pending.iter().map(Step::name).collect();
     let missing_disk_warnings = || -> anyhow::Result<Vec<String>> {
-        let osds = if args.reinstalled { reinstall::missing_daemons(node, &own_name)?.without_disk } else { Vec::new() };
+        let osds = if args.reinstalled {
+            reinstall::missing_daemons(node, &own_name)?.without_disk
+        } else {
+            Vec::new()
+        };
         let warning = |id| {
             format!(
                 "osd.{id} was not found on any disk of {own_name}: put its disk back, or run sddc.pve.ceph -e \
@@ -58,15 +63,22 @@ pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> 
     if pending.is_empty() {
         session.warnings.extend(missing_disk_warnings()?);
         return Ok(session
-            .outcome(session.attached.is_some(), format!("Ceph on {own_name} is already configured as requested"))
+            .outcome(
+                session.attached.is_some(),
+                format!("Ceph on {own_name} is already configured as requested"),
+            )
             .with("did", json!([])));
     }
     if is_check {
-        return Ok(session.outcome(true, format!("{own_name} would {}", step_names.join(", "))).with("did", step_names));
+        return Ok(session
+            .outcome(true, format!("{own_name} would {}", step_names.join(", ")))
+            .with("did", step_names));
     }
     let result = session.perform(Change::Create(request))?;
     session.warnings.extend(missing_disk_warnings()?);
-    Ok(session.outcome(true, format!("completed on {own_name}: {}", step_names.join(", "))).with("did", &result["did"]))
+    Ok(session
+        .outcome(true, format!("completed on {own_name}: {}", step_names.join(", ")))
+        .with("did", &result["did"]))
 }
 
 #[cfg(test)]

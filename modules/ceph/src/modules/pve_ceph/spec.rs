@@ -6,7 +6,7 @@ use ansible_module::{Kind, Options, Ret, SeeAlso, Spec};
 use formats::ceph::DesiredPool;
 use module_support::audit::AuditPolicy;
 use module_support::shared_spec::{
-    ATTACHED, AUDIT, AUTHOR, CLUSTER_NAME, ELAPSED, MSG, OPERATION, REQUIRES_ROOT, TIMEOUT_RANGE, STEPS,
+    ATTACHED, AUDIT, AUTHOR, CLUSTER_NAME, ELAPSED, MSG, OPERATION, REQUIRES_ROOT, STEPS, TIMEOUT_RANGE,
 };
 use serde::Deserialize;
 use serde_json::Value;

@@ -5,8 +5,8 @@ use std::fs::File;
 use std::os::unix::fs::symlink;
 use std::sync::{Arc, Mutex};
 
-use fake::harness::{run_module, fields, invocation};
-use fake::fixtures::{assert_unchanged, with_check_mode, killed_at, state};
+use fake::fixtures::{assert_unchanged, killed_at, state, with_check_mode};
+use fake::harness::{fields, invocation, run_module};
 use fake::{Fake, golden};
 use host::Output;
 use serde_json::{Map, Value, json};
@@ -116,7 +116,8 @@ fn call(fake: &Fake, args: Value) -> Map<String, Value> {
 fn full_setup_is_idempotent() {
     let (fake, _) = node();
     let before = state(&fake);
-    let predicted = fields(run_module(run, &fake.node(), &with_check_mode(invocation(&MODULE, full_setup()), true)));
+    let predicted =
+        fields(run_module(run, &fake.node(), &with_check_mode(invocation(&MODULE, full_setup()), true)));
     assert_eq!(predicted["changed"], true, "{predicted:?}");
     assert_unchanged(&fake, &before);
     let expected_steps = json!([
@@ -135,7 +136,10 @@ fn full_setup_is_idempotent() {
         "{calls:?}"
     );
     let rerun = call(&fake, full_setup());
-    assert_eq!((&rerun["changed"], &rerun["msg"]), (&json!(false), &json!("Ceph on pve1 is already configured as requested")));
+    assert_eq!(
+        (&rerun["changed"], &rerun["msg"]),
+        (&json!(false), &json!("Ceph on pve1 is already configured as requested"))
+    );
 }
 
 #[test]
@@ -241,7 +245,9 @@ fn osd_disk_cannot_be_its_own_database_device() {
 fn rerun_completes_the_setup_after_a_kill_at_any_command() {
     for kill_point in 1.. {
         let (fake, ceph) = node();
-        if killed_at(&fake, kill_point, |node| run_module(run, node, &invocation(&MODULE, full_setup()))).is_some() {
+        if killed_at(&fake, kill_point, |node| run_module(run, node, &invocation(&MODULE, full_setup())))
+            .is_some()
+        {
             assert!(kill_point > 10);
             break;
         }

@@ -20,7 +20,8 @@ pub static MODULE: Module =
 pub fn run(node: &Node, args: Args, _is_check: bool) -> Result<Outcome, Failure> {
     let mut steps = Steps::start(node);
     let timeout = Duration::from_secs(args.timeout);
-    let facts: CephFacts = steps.attempt(node, "inspect Ceph and the disks", || facts::gather(node, timeout))?;
+    let facts: CephFacts =
+        steps.attempt(node, "inspect Ceph and the disks", || facts::gather(node, timeout))?;
     let empty_disks = facts.disks.iter().filter(|disk| disk.problem.is_none()).count();
     let summary = match (&facts.version, facts.daemons.as_slice()) {
         (None, _) => "Ceph is not installed".to_owned(),
@@ -34,7 +35,7 @@ pub fn run(node: &Node, args: Args, _is_check: bool) -> Result<Outcome, Failure>
 #[cfg(test)]
 mod tests {
     use fake::Fake;
-    use fake::harness::{run_module, fields, invocation, read_tree};
+    use fake::harness::{fields, invocation, read_tree, run_module};
     use serde_json::json;
 
     use super::*;

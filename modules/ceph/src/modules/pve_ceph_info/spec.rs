@@ -1,7 +1,7 @@
 //! The options and documentation of `pve_ceph_info`.
 
 use ansible_module::{Kind, Options, Ret, SeeAlso, Spec};
-use module_support::shared_spec::{AUTHOR, ELAPSED, MSG, REQUIRES_ROOT, TIMEOUT_RANGE, STEPS};
+use module_support::shared_spec::{AUTHOR, ELAPSED, MSG, REQUIRES_ROOT, STEPS, TIMEOUT_RANGE};
 use serde::Deserialize;
 
 /// The validated arguments of the module.
@@ -42,7 +42,10 @@ const TABLE: Spec = Spec {
          signature, and its first 200 MiB and last MiB contain only zeros. Proxmox VE itself treats any disk without \
          a signature as empty.",
     ],
-    seealso: &[SeeAlso::Module("sddc.pve.pve_ceph_plan_info", "Computes a plan from the facts that this module returns.")],
+    seealso: &[SeeAlso::Module(
+        "sddc.pve.pve_ceph_plan_info",
+        "Computes a plan from the facts that this module returns.",
+    )],
     requirements: &[REQUIRES_ROOT],
     author: AUTHOR,
     ..Spec::new(

@@ -5,7 +5,7 @@
 use ansible_module::{Kind, Options, Ret, SeeAlso, Spec};
 use module_support::audit::AuditPolicy;
 use module_support::shared_spec::{
-    LONG_TIMEOUT_RANGE, ATTACHED, AUDIT, AUTHOR, CLUSTER_NAME, ELAPSED, MSG, OPERATION, REQUIRES_ROOT, STEPS,
+    ATTACHED, AUDIT, AUTHOR, CLUSTER_NAME, ELAPSED, LONG_TIMEOUT_RANGE, MSG, OPERATION, REQUIRES_ROOT, STEPS,
 };
 use serde::Deserialize;
 
@@ -59,8 +59,13 @@ const TABLE: Spec = Spec {
         STEPS,
         ELAPSED,
     ],
-    notes: &["Run the module on one node that has Ceph. Each step is refused until the previous one is complete."],
-    seealso: &[SeeAlso::Module("sddc.pve.pve_cluster_validate", "Detects old keys with its C(ceph-keys) check.")],
+    notes: &[
+        "Run the module on one node that has Ceph. Each step is refused until the previous one is complete.",
+    ],
+    seealso: &[SeeAlso::Module(
+        "sddc.pve.pve_cluster_validate",
+        "Detects old keys with its C(ceph-keys) check.",
+    )],
     requirements: &[REQUIRES_ROOT],
     author: AUTHOR,
     version_added: "1.1.0",

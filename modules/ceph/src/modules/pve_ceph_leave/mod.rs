@@ -66,12 +66,14 @@ fn remove_daemons(node: &Node, is_check: bool, args: Args) -> Result<Outcome, Fa
         ..Request::default()
     };
     if !session.inspect("check whether Ceph is set up", destroy::is_set_up)? {
-        let outcome = session.outcome(session.attached.is_some(), format!("Ceph is not set up on {own_name}"));
+        let outcome =
+            session.outcome(session.attached.is_some(), format!("Ceph is not set up on {own_name}"));
         return Ok(outcome.with("is_done", true).with("did", json!([])));
     }
     let map = session.inspect("inspect the OSDs", Map::query)?;
     let services = session.inspect("inspect the daemons", |node| leave::existing_services(node, &request))?;
-    let leaving: Vec<String> = request.existing_osds(&map).iter().map(|osd| format!("osd.{}", osd.id)).collect();
+    let leaving: Vec<String> =
+        request.existing_osds(&map).iter().map(|osd| format!("osd.{}", osd.id)).collect();
     let names: Vec<String> = leaving
         .iter()
         .cloned()
@@ -79,13 +81,16 @@ fn remove_daemons(node: &Node, is_check: bool, args: Args) -> Result<Outcome, Fa
         .collect();
     let mut completed_steps: Vec<Value> = Vec::new();
     if names.is_empty() {
-        let outcome =
-            session.outcome(session.attached.is_some(), format!("{own_name} has none of the specified OSDs or daemons"));
+        let outcome = session.outcome(
+            session.attached.is_some(),
+            format!("{own_name} has none of the specified OSDs or daemons"),
+        );
         return Ok(outcome.with("is_done", true).with("did", completed_steps));
     }
     // Once the data of an OSD has moved, the checks for space elsewhere no longer apply.
-    let mut progress =
-        session.inspect("check whether the data is stored elsewhere", |node| leave::pending_recovery(node, &map, &request))?;
+    let mut progress = session.inspect("check whether the data is stored elsewhere", |node| {
+        leave::pending_recovery(node, &map, &request)
+    })?;
     if let Some(progress) = &progress {
         let problems = leave::problems(&map, &request, progress, is_check);
         if !problems.is_empty() {
@@ -108,7 +113,9 @@ fn remove_daemons(node: &Node, is_check: bool, args: Args) -> Result<Outcome, Fa
     }
     if progress.is_some() {
         let deadline = Deadline::after(node, Duration::from_secs(args.timeout));
-        progress = session.inspect("wait for the data to move", |node| leave::wait_for_recovery(node, &request, deadline))?;
+        progress = session.inspect("wait for the data to move", |node| {
+            leave::wait_for_recovery(node, &request, deadline)
+        })?;
     }
     if let Some(progress) = progress {
         let summary = progress.summary();
@@ -135,13 +142,16 @@ fn remove_lost_node(node: &Node, is_check: bool, args: Args, lost_node: String) 
         return Ok(session.outcome(true, message).with("is_done", false));
     }
     let is_set_up = session.inspect("check whether Ceph is set up", destroy::is_set_up)?;
-    let query = |node: &Node| if is_set_up { Leftovers::query(node, &lost_node) } else { Ok(Leftovers::default()) };
+    let query =
+        |node: &Node| if is_set_up { Leftovers::query(node, &lost_node) } else { Ok(Leftovers::default()) };
     let leftovers = session.inspect("find the Ceph entries of the lost node", query)?;
     if leftovers.is_empty() {
-        let outcome = session.outcome(session.attached.is_some(), format!("Ceph has no entries for {lost_node}"));
+        let outcome =
+            session.outcome(session.attached.is_some(), format!("Ceph has no entries for {lost_node}"));
         return Ok(outcome.with("is_done", true).with("did", json!([])));
     }
-    let problems = session.inspect("verify that the node is lost", |node| lost::problems(node, &lost_node))?;
+    let problems =
+        session.inspect("verify that the node is lost", |node| lost::problems(node, &lost_node))?;
     if !problems.is_empty() {
         let summary = format!("nothing was changed: {lost_node} cannot be removed from Ceph yet");
         return Err(session.refusal(&summary, &problems).with("refusals", &problems));
@@ -165,7 +175,8 @@ fn destroy_ceph(node: &Node, is_check: bool, args: Args, fsid: String) -> Result
     }
     let own_name = session.facts.node.clone();
     if !session.inspect("check whether Ceph is set up", destroy::is_set_up)? {
-        let outcome = session.outcome(session.attached.is_some(), format!("Ceph is not set up on {own_name}"));
+        let outcome =
+            session.outcome(session.attached.is_some(), format!("Ceph is not set up on {own_name}"));
         return Ok(outcome.with("is_done", true).with("did", json!([])));
     }
     let mut request = destroy::Request {
@@ -175,7 +186,8 @@ fn destroy_ceph(node: &Node, is_check: bool, args: Args, fsid: String) -> Result
         detach_only: args.unmount,
         ..destroy::Request::default()
     };
-    let problems = session.inspect("check whether Ceph is still in use", |node| destroy::problems(node, &request))?;
+    let problems =
+        session.inspect("check whether Ceph is still in use", |node| destroy::problems(node, &request))?;
     if !problems.is_empty() {
         return Err(refuse(&mut session, &own_name, &problems));
     }

@@ -5,7 +5,7 @@
 use ansible_module::{Kind, Options, Ret, SeeAlso, Spec};
 use module_support::audit::AuditPolicy;
 use module_support::shared_spec::{
-    ATTACHED, AUDIT, AUTHOR, CLUSTER_NAME, ELAPSED, MSG, OPERATION, REQUIRES_ROOT, TIMEOUT_RANGE, STEPS,
+    ATTACHED, AUDIT, AUTHOR, CLUSTER_NAME, ELAPSED, MSG, OPERATION, REQUIRES_ROOT, STEPS, TIMEOUT_RANGE,
 };
 use serde::Deserialize;
 
@@ -66,14 +66,20 @@ const TABLE: Spec = Spec {
     examples: EXAMPLES,
     returns: &[
         MSG,
-        Ret::new("is_done", Kind::Bool, &["Whether everything that was specified has been removed from the node."]),
+        Ret::new(
+            "is_done",
+            Kind::Bool,
+            &["Whether everything that was specified has been removed from the node."],
+        ),
         Ret::new("did", Kind::List, &["The completed steps, one per line."])
             .elements(Kind::Str)
             .sample(r#"["mark osd.3 out", "destroy osd.3"]"#),
-        Ret::new("refusals", Kind::List, &[
-            "The reasons for the refusal, each with an ID: V(ceph-node), V(ceph-flags), V(ceph-hosts), \
-             V(ceph-space), V(ceph-data), V(ceph-fsid), V(ceph-nodes), V(ceph-guests).",
-        ])
+        Ret::new(
+            "refusals",
+            Kind::List,
+            &["The reasons for the refusal, each with an ID: V(ceph-node), V(ceph-flags), V(ceph-hosts), \
+             V(ceph-space), V(ceph-data), V(ceph-fsid), V(ceph-nodes), V(ceph-guests)."],
+        )
         .elements(Kind::Str)
         .returned("on refusal"),
         ATTACHED,
@@ -81,8 +87,10 @@ const TABLE: Spec = Spec {
         STEPS,
         ELAPSED,
     ],
-    notes: &["Ceph decides whether an OSD can be destroyed (C(ceph osd safe-to-destroy)). The module checks this again \
-         immediately before it destroys the OSD."],
+    notes: &[
+        "Ceph decides whether an OSD can be destroyed (C(ceph osd safe-to-destroy)). The module checks this again \
+         immediately before it destroys the OSD.",
+    ],
     seealso: &[
         SeeAlso::Module("sddc.pve.pve_ceph_plan_info", "Plans which nodes take over the removed daemons."),
         SeeAlso::Module("sddc.pve.pve_ceph", "Creates an OSD on the replacement disk."),
@@ -92,8 +100,10 @@ const TABLE: Spec = Spec {
     ..Spec::new(
         "pve_ceph_leave",
         "Remove OSDs and daemons of a Proxmox VE node from Ceph",
-        &["Moves the data off the specified OSDs, destroys them, and removes the monitor, manager and metadata \
-             server of a node."],
+        &[
+            "Moves the data off the specified OSDs, destroys them, and removes the monitor, manager and metadata \
+             server of a node.",
+        ],
     )
 };
 

@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use std::os::unix::fs::symlink;
 use std::sync::{Arc, Mutex};
 
-use fake::harness::{run_module, fields, invocation};
-use fake::fixtures::{assert_unchanged, with_check_mode, killed_at, state};
+use fake::fixtures::{assert_unchanged, killed_at, state, with_check_mode};
+use fake::harness::{fields, invocation, run_module};
 use fake::{Fake, Machine, golden};
 use host::Output;
 use serde_json::{Map, json};
@@ -112,7 +112,10 @@ impl FakeCeph {
             ["ceph", "config-key", ..] => exit_with(true),
             ["ceph", "quorum_status", ..] => {
                 let is_online = |name: &&&str| self.offline_monitor != Some(**name);
-                respond(0, json!({"quorum_names": self.monitors.iter().filter(is_online).collect::<Vec<_>>()}))
+                respond(
+                    0,
+                    json!({"quorum_names": self.monitors.iter().filter(is_online).collect::<Vec<_>>()}),
+                )
             }
             ["ceph", "node", "ls", ..] => {
                 let hosts: Map<String, Value> =
@@ -173,7 +176,10 @@ impl FakeCeph {
             }
             ["pveceph", "osd", "destroy", ..] => {
                 let osd = self.osds.remove(&id()).unwrap();
-                assert!(osd.status == "down" && !osd.is_in, "the OSD must be down and out before it is destroyed");
+                assert!(
+                    osd.status == "down" && !osd.is_in,
+                    "the OSD must be down and out before it is destroyed"
+                );
                 machine.write("/var/lib/ceph/osd/ceph-2/whoami", "");
                 std::fs::remove_file(machine.path("/var/lib/ceph/osd/ceph-2/whoami")).unwrap();
                 exit_with(true)
@@ -298,7 +304,8 @@ fn osd_is_kept_if_its_successor_cannot_hold_its_data() {
     );
     assert!(ceph.lock().unwrap().osds[&2].is_in);
     // Check mode does not refuse, because the successor may not have been created yet.
-    let predicted = fields(run_module(run, &fake.node(), &with_check_mode(invocation(&MODULE, args(existing)), true)));
+    let predicted =
+        fields(run_module(run, &fake.node(), &with_check_mode(invocation(&MODULE, args(existing)), true)));
     assert!(!predicted.contains_key("refusals"), "{predicted:?}");
 }
 
@@ -333,8 +340,10 @@ fn running_osd_is_kept_if_its_replicas_cannot_be_moved_elsewhere() {
 
 #[test]
 fn earlier_crashes_of_an_osd_do_not_prevent_its_successor_from_starting() {
-    let (fake, ceph) =
-        node(FakeCeph { start_limited_units: vec!["ceph-osd@2.service", "ceph-osd@7.service"], ..FakeCeph::new(3, 3) });
+    let (fake, ceph) = node(FakeCeph {
+        start_limited_units: vec!["ceph-osd@2.service", "ceph-osd@7.service"],
+        ..FakeCeph::new(3, 3)
+    });
     ceph.lock().unwrap().osds.get_mut(&2).unwrap().status = "down";
     let result = call(&fake, json!({"successor": "now"}));
     assert_eq!(result.get("is_done"), Some(&json!(true)), "{result:?}");
@@ -348,7 +357,11 @@ fn database_disk_is_wiped_for_reuse_by_the_next_osd() {
         std::fs::write(fake.path("/dev/sdc"), vec![7; 3 << 20]).unwrap();
         assert_eq!(call(&fake, json!({ "successor": successor }))["is_done"], true);
         assert!(std::fs::read(fake.path("/dev/sdc")).unwrap().iter().all(|byte| *byte == 0), "{successor}");
-        assert_eq!(is_disk_wiped(&fake), successor == "none", "the old disk must be wiped only if there is no successor");
+        assert_eq!(
+            is_disk_wiped(&fake),
+            successor == "none",
+            "the old disk must be wiped only if there is no successor"
+        );
         drop(ceph);
     }
 }
@@ -366,7 +379,8 @@ fn reserved_id_is_released_on_permanent_removal() {
 #[test]
 fn osds_and_daemons_of_a_lost_node_are_removed() {
     let lost_args = json!({"osds": [], "lost": "pve4"});
-    let (fake, ceph) = node(FakeCeph { monitors: vec!["pve1", "pve2", "pve3", "pve4"], ..FakeCeph::new(4, 3) });
+    let (fake, ceph) =
+        node(FakeCeph { monitors: vec!["pve1", "pve2", "pve3", "pve4"], ..FakeCeph::new(4, 3) });
     let before = state(&fake);
     let refused = call(&fake, lost_args.clone());
     let refusal = refused["refusals"][0].as_str().unwrap();
@@ -388,7 +402,8 @@ fn osds_and_daemons_of_a_lost_node_are_removed() {
 fn rerun_completes_the_removal_after_a_kill_at_any_command() {
     for kill_point in 1.. {
         let (fake, ceph) = node(FakeCeph::new(4, 3));
-        let run_removal = |node: &Node| run_module(run, node, &invocation(&MODULE, args(json!({"successor": "now"}))));
+        let run_removal =
+            |node: &Node| run_module(run, node, &invocation(&MODULE, args(json!({"successor": "now"}))));
         if killed_at(&fake, kill_point, run_removal).is_some() {
             assert!(kill_point > 15);
             break;
@@ -412,7 +427,10 @@ fn destroy_is_refused_for_a_wrong_fsid_external_hosts_or_guest_disks() {
     let before = state(&fake);
     let refused = call(&fake, json!({"fsid": "2"}));
     let refusals = refused["refusals"].as_array().unwrap();
-    assert!(refusals[0].as_str().unwrap().contains("the fsid of this Ceph cluster is 1, not 2"), "{refusals:?}");
+    assert!(
+        refusals[0].as_str().unwrap().contains("the fsid of this Ceph cluster is 1, not 2"),
+        "{refusals:?}"
+    );
     assert!(
         refusals[1].as_str().unwrap().contains("Ceph also runs on hosts outside this cluster (storage7)"),
         "{refusals:?}"

@@ -10,7 +10,7 @@ use module_support::comma_list;
 use serde_json::Value;
 
 use super::spec::{self, PlannedNode};
-use crate::plan::{Host, DesiredState};
+use crate::plan::{DesiredState, Host};
 
 impl TryFrom<spec::Args> for DesiredState {
     type Error = Failure;
@@ -26,8 +26,8 @@ impl TryFrom<spec::Args> for DesiredState {
         for node in args.nodes {
             let osds = spec::disks(&disks_of(&node, &inventory_disks), &node.name)?;
             let facts = node.ceph.map(serde_json::from_value).transpose();
-            let facts =
-                facts.map_err(|error| Failure::new(format!("invalid Ceph facts for {}: {error}", node.name)))?;
+            let facts = facts
+                .map_err(|error| Failure::new(format!("invalid Ceph facts for {}: {error}", node.name)))?;
             hosts.push(Host { name: node.name, address: node.address, facts, osds });
         }
         let aliases = args.aliases.unwrap_or_default();
@@ -89,10 +89,17 @@ fn disks_of(node: &PlannedNode, inventory_disks: &BTreeMap<String, Value>) -> Ve
 
 /// Fails if disks are listed under an unknown node name. Otherwise, disks under a misspelt name would be silently
 /// ignored.
-fn ensure_known_nodes(inventory_disks: &BTreeMap<String, Value>, nodes: &[PlannedNode]) -> Result<(), Failure> {
+fn ensure_known_nodes(
+    inventory_disks: &BTreeMap<String, Value>,
+    nodes: &[PlannedNode],
+) -> Result<(), Failure> {
     let is_known =
         |name: &str| nodes.iter().any(|node| node.name == name || node.host.as_deref() == Some(name));
-    let listed_names = inventory_disks.values().filter_map(Value::as_object).flat_map(|by_name| by_name.keys()).map(String::as_str);
+    let listed_names = inventory_disks
+        .values()
+        .filter_map(Value::as_object)
+        .flat_map(|by_name| by_name.keys())
+        .map(String::as_str);
     let unknown: BTreeSet<&str> = listed_names.filter(|name| !is_known(name)).collect();
     if unknown.is_empty() {
         return Ok(());

@@ -1,9 +1,9 @@
 //! `pve_ceph_plan_info`: plans the changes needed to reach the desired Ceph configuration, and reports the problems
 //! that prevent them. The plan is computed from the module's arguments alone.
 
-pub mod spec;
-mod removal_order;
 mod desired_state;
+mod removal_order;
+pub mod spec;
 
 use ansible_module::{Failure, Module, Outcome};
 use formats::finding::{fatal_lines, warning_lines};
@@ -26,7 +26,8 @@ pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> 
     let (fail_on_refuse, state) = (args.fail_on_refuse, args.state);
     let desired = DesiredState::try_from(args)?;
     if state == spec::State::Absent {
-        return Ok(Outcome::unchanged("nodes with a monitor are removed last").with("removal", removal_order::destroy_order(&desired.hosts)));
+        return Ok(Outcome::unchanged("nodes with a monitor are removed last")
+            .with("removal", removal_order::destroy_order(&desired.hosts)));
     }
     let plan = plan(&desired);
     let refusals = fatal_lines(&plan.checks);
@@ -38,7 +39,8 @@ pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> 
         ("pools".to_owned(), json!(desired.pools)),
         ("elapsed".to_owned(), json!(steps.elapsed(node))),
     ]));
-    let with_warnings = |warnings: Vec<String>, outcome: Outcome| warnings.into_iter().fold(outcome, Outcome::warn);
+    let with_warnings =
+        |warnings: Vec<String>, outcome: Outcome| warnings.into_iter().fold(outcome, Outcome::warn);
     if !refusals.is_empty() && fail_on_refuse {
         let msg = format!("nothing was changed: Ceph cannot be set up\n{}", refusals.join("\n"));
         return Err(Failure::new(msg).with_fields(fields));
@@ -56,7 +58,9 @@ pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> 
         .map(|name| format!("{name} has already been removed from Ceph: delete it from pve_ceph_drain"));
     Ok(with_warnings(
         warning_lines(&plan.checks).into_iter().chain(already_removed_warnings).collect(),
-        Outcome::new(is_changed, msg).with_fields(fields).with_fields(RemovalOrder::new(&desired.hosts, &plan)),
+        Outcome::new(is_changed, msg)
+            .with_fields(fields)
+            .with_fields(RemovalOrder::new(&desired.hosts, &plan)),
     ))
 }
 
@@ -65,7 +69,7 @@ pub(crate) use spec::{OSDS, POOL, disks};
 #[cfg(test)]
 mod tests {
     use fake::Fake;
-    use fake::harness::{run_module, fields, invocation};
+    use fake::harness::{fields, invocation, run_module};
 
     use super::*;
 
@@ -96,7 +100,9 @@ mod tests {
         let mut node_without_disks = node("");
         (node_without_disks["osds"], node_without_disks["host"]) = (json!([]), json!("one.example"));
         let plan_with_disks = |disks: Value| {
-            call(json!({"nodes": [node_without_disks], "disks": {"one.example": disks}, "fail_on_refuse": false}))
+            call(
+                json!({"nodes": [node_without_disks], "disks": {"one.example": disks}, "fail_on_refuse": false}),
+            )
         };
         let list = json!(["/dev/disk/by-id/a"]);
         for disks in [list.clone(), json!({"pve1": list}), json!({"one.example": list})] {

@@ -117,11 +117,21 @@ pub(crate) const OSDS: Opt = Opt::new(
 /// The suboptions of a pool.
 pub(crate) const POOL: &[Opt] = &[
     Opt::new("name", Kind::Str, &["Name of the pool and its storage."]).required(),
-    Opt::new("size", Kind::Int, &["Number of replicas of each object, each on a different node. Defaults to 3 for a new pool."]),
-    Opt::new("min_size", Kind::Int, &["Minimum number of replicas required for I/O. Defaults to 2 for a new pool."]),
-    Opt::new("autoscale", Kind::Str, &[
-        "Whether Ceph chooses the number of placement groups. Defaults to V(on) for a new pool.",
-    ])
+    Opt::new(
+        "size",
+        Kind::Int,
+        &["Number of replicas of each object, each on a different node. Defaults to 3 for a new pool."],
+    ),
+    Opt::new(
+        "min_size",
+        Kind::Int,
+        &["Minimum number of replicas required for I/O. Defaults to 2 for a new pool."],
+    ),
+    Opt::new(
+        "autoscale",
+        Kind::Str,
+        &["Whether Ceph chooses the number of placement groups. Defaults to V(on) for a new pool."],
+    )
     .choices(&["on", "warn", "off"]),
     Opt::new("pg_num", Kind::Int, &["Initial number of placement groups. Defaults to 32 for a new pool."]),
     Opt::new("rule", Kind::Str, &["Name of an existing CRUSH rule. If omitted, Ceph uses its default rule."]),

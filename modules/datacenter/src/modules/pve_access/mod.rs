@@ -35,11 +35,15 @@ pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> 
 fn plan_and_apply(node: &Node, is_check: bool, args: &Args, steps: &mut Steps) -> anyhow::Result<Outcome> {
     settings::ensure_member(node, &args.cluster_name)?;
     let revoked = comma_list::split(&args.revoke);
-    let active_logins: Vec<_> = args.logins.iter().filter(|tool_login| !revoked.contains(&tool_login.login.name)).collect();
+    let active_logins: Vec<_> =
+        args.logins.iter().filter(|tool_login| !revoked.contains(&tool_login.login.name)).collect();
     let version = gather(node, Duration::from_secs(10)).version;
     let before = Config::read(node)?;
     let desired = DesiredLogins {
-        logins: active_logins.iter().map(|tool_login| tool_login.login.or_existing_privileges(&before)).collect(),
+        logins: active_logins
+            .iter()
+            .map(|tool_login| tool_login.login.or_existing_privileges(&before))
+            .collect(),
         rotated: comma_list::split(&args.rotate),
         revoked,
         version: version.context("cannot determine the Proxmox VE version")?.major,
@@ -53,7 +57,8 @@ fn plan_and_apply(node: &Node, is_check: bool, args: &Args, steps: &mut Steps) -
     };
     let has_custom_certificate = certificate::is_custom(node)?;
     if has_custom_certificate && args.api_host.is_none() && !active_logins.is_empty() {
-        let warning = "the API uses a custom certificate: set pve_access_host to a name that this certificate contains";
+        let warning =
+            "the API uses a custom certificate: set pve_access_host to a name that this certificate contains";
         steps.warnings.push(warning.to_owned());
     }
     if !has_custom_certificate && !active_logins.is_empty() {
@@ -68,8 +73,14 @@ fn plan_and_apply(node: &Node, is_check: bool, args: &Args, steps: &mut Steps) -
         is_check,
     };
     let changes = update.apply(node, steps, || Ok(access::plan(&Config::read(node)?, &before, &desired)))?;
-    let context = SnippetContext { host: &host, directory: &args.directory, uses_vault: args.vault, has_custom_certificate };
-    let usage: Vec<String> = active_logins.iter().map(|tool_login| usage::snippet(tool_login, &context)).collect();
+    let context = SnippetContext {
+        host: &host,
+        directory: &args.directory,
+        uses_vault: args.vault,
+        has_custom_certificate,
+    };
+    let usage: Vec<String> =
+        active_logins.iter().map(|tool_login| usage::snippet(tool_login, &context)).collect();
     let names: Vec<&str> = desired.logins.iter().map(|login| login.name.as_str()).collect();
     let outcome = update.outcome(&changes, "the logins are up to date");
     let outcome =

@@ -4,7 +4,9 @@
 
 use ansible_module::{Kind, Opt, Options, Ret, SeeAlso, Spec};
 use module_support::audit::AuditPolicy;
-use module_support::shared_spec::{AUDIT, AUTHOR, CLUSTER_NAME, ELAPSED, MSG, REQUIRES_ROOT, TIMEOUT_RANGE, STEPS};
+use module_support::shared_spec::{
+    AUDIT, AUTHOR, CLUSTER_NAME, ELAPSED, MSG, REQUIRES_ROOT, STEPS, TIMEOUT_RANGE,
+};
 use serde::Deserialize;
 
 use crate::access::Login;
@@ -96,13 +98,25 @@ const TABLE: Spec = Spec {
     examples: EXAMPLES,
     returns: &[
         MSG,
-        Ret::new("did", Kind::List, &["The changes that were made, or would be made in check mode, one per line."])
-            .elements(Kind::Str)
-            .sample(r#"["create role sddc-ansible", "create user ansible@pve"]"#),
-        Ret::new("names", Kind::List, &["The names of the logins in O(logins), except those that were revoked."])
-            .elements(Kind::Str),
+        Ret::new(
+            "did",
+            Kind::List,
+            &["The changes that were made, or would be made in check mode, one per line."],
+        )
+        .elements(Kind::Str)
+        .sample(r#"["create role sddc-ansible", "create user ansible@pve"]"#),
+        Ret::new(
+            "names",
+            Kind::List,
+            &["The names of the logins in O(logins), except those that were revoked."],
+        )
+        .elements(Kind::Str),
         Ret::new("revoked", Kind::List, &["The names in O(revoke), one per element."]).elements(Kind::Str),
-        Ret::new("usage", Kind::Str, &["Configuration snippets that make each tool use its login. They contain no secrets."]),
+        Ret::new(
+            "usage",
+            Kind::Str,
+            &["Configuration snippets that make each tool use its login. They contain no secrets."],
+        ),
         STEPS,
         ELAPSED,
     ],
@@ -111,7 +125,10 @@ const TABLE: Spec = Spec {
         "Permissions that were granted to a login manually are preserved, and cause a warning.",
     ],
     seealso: &[
-        SeeAlso::Module("sddc.pve.pve_access_info", "Returns the token secrets and the cluster's CA certificate."),
+        SeeAlso::Module(
+            "sddc.pve.pve_access_info",
+            "Returns the token secrets and the cluster's CA certificate.",
+        ),
         SeeAlso::Link(
             "pveum(1)",
             "https://pve.proxmox.com/pve-docs/pveum.1.html",
@@ -123,10 +140,8 @@ const TABLE: Spec = Spec {
     ..Spec::new(
         "pve_access",
         "Manage logins for tools that use the API of a Proxmox VE cluster",
-        &[
-            "For each tool, creates a user without a password, a role with only the privileges that the tool \
-             requires, and an API token.",
-        ],
+        &["For each tool, creates a user without a password, a role with only the privileges that the tool \
+             requires, and an API token."],
     )
 };
 

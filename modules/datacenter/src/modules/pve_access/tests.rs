@@ -1,8 +1,8 @@
 //! Tests of `pve_access` against a fake `pvesh` that maintains user.cfg and token.cfg like the real one.
 
 use ansible_module::Invocation;
-use fake::harness::{run_module, fields, invocation};
-use fake::fixtures::{assert_unchanged, with_check_mode, killed_at, state};
+use fake::fixtures::{assert_unchanged, killed_at, state, with_check_mode};
+use fake::harness::{fields, invocation, run_module};
 use fake::{Fake, Machine, golden};
 use host::Output;
 use serde_json::{Map, Value, json};
@@ -89,7 +89,8 @@ fn secret_of(fake: &Fake, name: &str, no_log: bool) -> Value {
 fn login_is_created_once_with_only_the_privileges_of_its_purpose() {
     let fake = member();
     let before = state(&fake);
-    let predicted = run_module(run, &fake.node(), &with_check_mode(invocation_with(json!({})), true)).unwrap();
+    let predicted =
+        run_module(run, &fake.node(), &with_check_mode(invocation_with(json!({})), true)).unwrap();
     assert!(predicted.changed && predicted.diff.len() == 1);
     assert_unchanged(&fake, &before);
 
@@ -146,15 +147,24 @@ fn rotation_changes_the_secret_and_revocation_removes_everything() {
     assert!(new_secret != old_secret && new_secret.as_str().unwrap().starts_with("SECRET-"));
 
     assert_eq!(call(&fake, json!({"revoke": ["ansible"]}))["names"], json!([]));
-    assert_eq!([access::USERS_FILE, access::SECRETS_FILE].map(|path| fake.machine().read(path)), [EXISTING_USERS, ""]);
+    assert_eq!(
+        [access::USERS_FILE, access::SECRETS_FILE].map(|path| fake.machine().read(path)),
+        [EXISTING_USERS, ""]
+    );
     let rerun = call(&fake, json!({"revoke": ["ansible"]}));
-    assert_eq!(rerun["warnings"], json!(["cannot revoke login \"ansible\" because it does not exist (existing logins: none)"]));
+    assert_eq!(
+        rerun["warnings"],
+        json!(["cannot revoke login \"ansible\" because it does not exist (existing logins: none)"])
+    );
 }
 
 #[test]
 fn invalid_requests_fail_without_changes() {
     for (overrides, expected) in [
-        (json!({"logins": [{"name": "jane"}]}), "user jane@pve already exists and is not managed by sddc.pve"),
+        (
+            json!({"logins": [{"name": "jane"}]}),
+            "user jane@pve already exists and is not managed by sddc.pve",
+        ),
         (json!({"revoke": ["jane"]}), "user jane@pve already exists and is not managed by sddc.pve"),
         (json!({"revoke": ["../a"]}), "\"../a\" is not a valid login name"),
         (json!({"logins": [{"name": "a"}, {"name": "a"}]}), "specified more than once"),
@@ -223,7 +233,9 @@ fn rerun_after_a_kill_at_any_command_produces_working_logins() {
         call(&fake, json!({"logins": [{"name": "old"}, {"name": "gone"}]}));
         let overrides =
             json!({"logins": [{"name": "old"}, {"name": "new"}], "rotate": ["old"], "revoke": ["gone"]});
-        if killed_at(&fake, kill_point, |node| run_module(run, node, &invocation_with(overrides.clone()))).is_some() {
+        if killed_at(&fake, kill_point, |node| run_module(run, node, &invocation_with(overrides.clone())))
+            .is_some()
+        {
             assert!(kill_point > 9);
             break;
         }

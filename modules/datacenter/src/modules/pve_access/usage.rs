@@ -20,7 +20,8 @@ pub(super) fn snippet(tool_login: &ToolLogin, context: &SnippetContext<'_>) -> S
     let name = &tool_login.login.name;
     let directory = context.directory.trim_end_matches('/');
     let (file, ca_file) = (format!("{directory}/{name}.token"), format!("{directory}/authority.pem"));
-    let host = if context.host.contains(':') { format!("[{}]", context.host) } else { context.host.to_owned() };
+    let host =
+        if context.host.contains(':') { format!("[{}]", context.host) } else { context.host.to_owned() };
     let url = format!("https://{host}:8006");
     let secret =
         format!("\"$({} {})\"", if context.uses_vault { "ansible-vault view" } else { "cat" }, quoted(&file));

@@ -35,7 +35,8 @@ pub fn run(node: &Node, args: Args, _is_check: bool) -> Result<Outcome, Failure>
         let secret = config.secret(&name)?.expose_secret().into();
         secrets.insert(name, secret);
     }
-    let ca_certificate = node.read(CA_CERTIFICATE)?.with_context(|| format!("{CA_CERTIFICATE} does not exist"))?;
+    let ca_certificate =
+        node.read(CA_CERTIFICATE)?.with_context(|| format!("{CA_CERTIFICATE} does not exist"))?;
     let names: Vec<&str> = config.names().collect();
     let outcome = Outcome::unchanged(format!("number of tool logins: {}", names.len()));
     Ok(outcome.with("names", names).with("secrets", secrets).with("authority", ca_certificate))

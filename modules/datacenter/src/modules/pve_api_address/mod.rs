@@ -12,8 +12,8 @@ use formats::facts::NodeFacts;
 use formats::finding::{fatal_lines, warning_lines};
 use host::{Deadline, Node};
 use module_support::audit::Entry;
-use module_support::steps::Steps;
 use module_support::shared_spec::SIDE_EFFECTS;
+use module_support::steps::Steps;
 use module_support::{comma_list, settings};
 use preparation::prepare::packages;
 use tools::{names, pve_firewall};
@@ -38,7 +38,14 @@ pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> 
                      example 10.10.1.20"
                 )
             };
-            set_up(node, is_check, &args, text.parse().ok().with_context(error_message)?, deadline, &mut steps)
+            set_up(
+                node,
+                is_check,
+                &args,
+                text.parse().ok().with_context(error_message)?,
+                deadline,
+                &mut steps,
+            )
         }
     };
     steps.finish(node, result)
@@ -118,9 +125,8 @@ fn set_up(
         args.migration_network.as_deref().map(str::trim).filter(|text| !["", "absent"].contains(text));
     let subject = checks::Subject { node, address, migration: migration.map(str::parse).transpose()? };
     let ignore = comma_list::split(&args.ignore);
-    let findings = steps.run(node, "run the checks", || {
-        Selection::ignoring(&ignore).run(checks::CHECKS, &subject)
-    });
+    let findings =
+        steps.run(node, "run the checks", || Selection::ignoring(&ignore).run(checks::CHECKS, &subject));
     let refusals = fatal_lines(&findings);
     if !refusals.is_empty() {
         return Err(
@@ -129,15 +135,22 @@ fn set_up(
     }
     steps.warnings.extend(warning_lines(&findings));
 
-    let (is_set_up, rules) = (address::is_set_up(node, cluster, &instance)?, firewall::pending_content(node, &instance)?);
+    let (is_set_up, rules) =
+        (address::is_set_up(node, cluster, &instance)?, firewall::pending_content(node, &instance)?);
     let needs_firewall_rules = rules.is_some();
     let is_changed = !is_set_up || needs_firewall_rules;
     let outcome =
-        Outcome::new(is_changed, format!("this node is configured for the cluster address {address}")).with("checks", findings);
+        Outcome::new(is_changed, format!("this node is configured for the cluster address {address}"))
+            .with("checks", findings);
     let mut outcome = with_firewall_diff(node, outcome, rules)?;
     let missing = tools::packages::missing(node, &["keepalived".to_owned()])?;
     if !is_set_up {
-        outcome = with_file_diffs(node, outcome, address::files(cluster, &instance), "issued for the cluster address")?;
+        outcome = with_file_diffs(
+            node,
+            outcome,
+            address::files(cluster, &instance),
+            "issued for the cluster address",
+        )?;
         let side_effect = "/etc/iproute2/rt_addrprotos.d/keepalived.conf: written by keepalived to name the protocol of its \
              addresses\n";
         outcome = outcome.diff(Diff::text(SIDE_EFFECTS, "", side_effect));
@@ -175,7 +188,8 @@ fn set_up(
 /// Returns the facts of all members. Fails if the facts of any member are missing, because a member that is omitted
 /// from the peer list could not exchange advertisements with the others.
 fn members(node: &Node, args: &Args) -> anyhow::Result<Vec<NodeFacts>> {
-    let all_facts: Vec<&NodeFacts> = args.nodes.iter().filter_map(|desired_node| desired_node.facts()).collect();
+    let all_facts: Vec<&NodeFacts> =
+        args.nodes.iter().filter_map(|desired_node| desired_node.facts()).collect();
     let conf = observe::shared_conf(node)?.context("this node is not in a cluster")?;
     let mut members = Vec::new();
     for member in conf.nodes() {

@@ -2,8 +2,8 @@
 //! may hold the address.
 
 use ansible_module::Invocation;
-use fake::harness::{run_module, fields, invocation};
-use fake::fixtures::{assert_unchanged, with_check_mode, killed_at, state};
+use fake::fixtures::{assert_unchanged, killed_at, state, with_check_mode};
+use fake::harness::{fields, invocation, run_module};
 use fake::{Fake, golden};
 use formats::base64;
 use formats::certificate::fingerprint_of_pem;
@@ -83,7 +83,9 @@ fn call(fake: &Fake, overrides: Value) -> Map<String, Value> {
 fn address_is_set_up_once_and_removed_completely() {
     let fake = member();
     let before = state(&fake);
-    assert!(run_module(run, &fake.node(), &with_check_mode(invocation_with(json!({})), true)).unwrap().changed);
+    assert!(
+        run_module(run, &fake.node(), &with_check_mode(invocation_with(json!({})), true)).unwrap().changed
+    );
     assert_unchanged(&fake, &before);
 
     let result = call(&fake, json!({}));

@@ -14,7 +14,7 @@ use module_support::steps::Steps;
 use tools::names;
 
 use crate::checks::{CHECKS, Subject};
-use crate::{Config, Setting, DesiredSettings, backup, mail};
+use crate::{Config, DesiredSettings, Setting, backup, mail};
 use spec::Args;
 
 /// The module's specification and entry point.
@@ -78,7 +78,8 @@ fn check_and_apply(
         .filter_map(|member| member.facts().cloned())
         .collect();
     let ignore = comma_list::split(&args.ignore);
-    let subject = Subject { node, own_name: &own_name, other_members: &other_members, current: &current, desired };
+    let subject =
+        Subject { node, own_name: &own_name, other_members: &other_members, current: &current, desired };
     let checks = steps.run(node, "run the checks", || match node.is_sequential() {
         true => Selection::ignoring(&ignore).run(CHECKS, &subject),
         false => Selection::ignoring(&ignore).run_in_parallel(CHECKS, &subject),

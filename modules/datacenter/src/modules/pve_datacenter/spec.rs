@@ -7,7 +7,7 @@ use formats::inventory::DesiredNode;
 use module_support::audit::AuditPolicy;
 use module_support::limits;
 use module_support::shared_spec::{
-    AUDIT, AUTHOR, CHECKS, CLUSTER_NAME, ELAPSED, MSG, NODE, PORTS, REQUIRES_ROOT, TIMEOUT_RANGE, STEPS,
+    AUDIT, AUTHOR, CHECKS, CLUSTER_NAME, ELAPSED, MSG, NODE, PORTS, REQUIRES_ROOT, STEPS, TIMEOUT_RANGE,
 };
 use serde::Deserialize;
 use serde_json::Value;
@@ -66,7 +66,8 @@ pub static SPEC: Spec = TABLE.strip_docs();
 const MAIL: &[Opt] = &[
     Opt::new("to", Kind::List, &["The recipient addresses."]).elements(Kind::Str).default("[]"),
     Opt::new("sender", Kind::Str, &["The sender address."]).default_text("root@localhost"),
-    Opt::new("server", Kind::Str, &["The host name or IP address of the mail server."]).default_text("localhost"),
+    Opt::new("server", Kind::Str, &["The host name or IP address of the mail server."])
+        .default_text("localhost"),
     Opt::new("port", Kind::Int, &["The port of the mail server."]).range(PORTS).default("25"),
     Opt::new(
         "mode",
@@ -90,9 +91,13 @@ const TABLE: Spec = Spec {
     examples: EXAMPLES,
     returns: &[
         MSG,
-        Ret::new("did", Kind::List, &["The changes that were made, or would be made in check mode, one per line."])
-            .elements(Kind::Str)
-            .sample(r#"["migrate guests over 10.10.2.0/24", "back up all guests to nas at 02:00"]"#),
+        Ret::new(
+            "did",
+            Kind::List,
+            &["The changes that were made, or would be made in check mode, one per line."],
+        )
+        .elements(Kind::Str)
+        .sample(r#"["migrate guests over 10.10.2.0/24", "back up all guests to nas at 02:00"]"#),
         CHECKS,
         STEPS,
         ELAPSED,

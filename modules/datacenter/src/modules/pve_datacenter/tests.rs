@@ -3,8 +3,8 @@
 use std::time::{Duration, UNIX_EPOCH};
 
 use ansible_module::Invocation;
-use fake::harness::{run_module, fields, invocation};
-use fake::fixtures::{assert_unchanged, with_check_mode, killed_at, state};
+use fake::fixtures::{assert_unchanged, killed_at, state, with_check_mode};
+use fake::harness::{fields, invocation, run_module};
 use fake::{Fake, Machine, Port, golden};
 use formats::pmxcfs::DATACENTER;
 use host::Output;
@@ -46,7 +46,9 @@ fn pvesh(machine: &mut Machine, args: &[&str]) -> Result<String, &'static str> {
     let value = |key: &str| pairs.iter().find(|pair| pair.0 == key).unwrap().1;
     match args[1].split('/').collect::<Vec<_>>()[1..] {
         ["cluster", "options"] => machine.write(DATACENTER, format!("migration: {}\n", value("migration"))),
-        ["cluster", "backup", ..] => edit_section(machine, backup::JOBS_FILE, "vzdump: sddc-nightly", args[0], &pairs),
+        ["cluster", "backup", ..] => {
+            edit_section(machine, backup::JOBS_FILE, "vzdump: sddc-nightly", args[0], &pairs)
+        }
         ["cluster", _, "matchers", ..] => {
             edit_section(machine, mail::NOTIFICATIONS_FILE, "matcher: sddc-all", args[0], &pairs)
         }
@@ -54,7 +56,9 @@ fn pvesh(machine: &mut Machine, args: &[&str]) -> Result<String, &'static str> {
             edit_section(machine, mail::NOTIFICATIONS_FILE, "smtp: sddc-mail", args[0], &pairs);
             edit_section(machine, mail::PASSWORDS_FILE, "smtp: sddc-mail", args[0], &pairs);
         }
-        ["cluster", _, "targets", ..] if machine.path(REJECT_MAIL_FILE).exists() => return Err("535 bad login\n"),
+        ["cluster", _, "targets", ..] if machine.path(REJECT_MAIL_FILE).exists() => {
+            return Err("535 bad login\n");
+        }
         ["cluster", _, "targets", ..] => {}
         ["nodes", _, "storage", "gone", _] => return Err("storage 'gone' is not online\n"),
         ["nodes", node, "storage", id, _] => {
@@ -69,7 +73,11 @@ fn pvesh(machine: &mut Machine, args: &[&str]) -> Result<String, &'static str> {
 fn calendar(args: &[&str]) -> Result<String, &'static str> {
     let number = |arg: &str| arg.parse::<u64>().unwrap();
     let next_event = |timestamp: &&str| format!("{}\n", (number(timestamp) / DAY + number(args[1])) * DAY);
-    if args[0] == "nightly" { Err("unable to parse\n") } else { Ok(args[2..].iter().map(next_event).collect()) }
+    if args[0] == "nightly" {
+        Err("unable to parse\n")
+    } else {
+        Ok(args[2..].iter().map(next_event).collect())
+    }
 }
 
 fn member() -> Fake {
@@ -114,14 +122,16 @@ fn call(fake: &Fake, overrides: Value) -> Map<String, Value> {
 }
 
 fn files(fake: &Fake) -> [String; 4] {
-    [DATACENTER, backup::JOBS_FILE, mail::NOTIFICATIONS_FILE, mail::PASSWORDS_FILE].map(|path| fake.machine().read(path))
+    [DATACENTER, backup::JOBS_FILE, mail::NOTIFICATIONS_FILE, mail::PASSWORDS_FILE]
+        .map(|path| fake.machine().read(path))
 }
 
 #[test]
 fn settings_are_applied_once_and_the_password_is_never_on_a_command_line() {
     let fake = member();
     let before = state(&fake);
-    let predicted = run_module(run, &fake.node(), &with_check_mode(invocation_with(json!({})), true)).unwrap();
+    let predicted =
+        run_module(run, &fake.node(), &with_check_mode(invocation_with(json!({})), true)).unwrap();
     let diff = format!("{:?}", predicted.diff);
     assert!(predicted.changed && diff.contains("backup prune-backups: keep-daily=7,keep-weekly=4"), "{diff}");
     assert_unchanged(&fake, &before);
@@ -157,7 +167,10 @@ fn settings_that_would_not_work_are_refused_without_changes() {
             "[ERROR migration-network] pve1 has no address in 10.99.0.0/24",
         ),
         (json!({"migration_network": "10.88.0.11"}), "is an address"),
-        (json!({"nodes": unreachable_nodes}), "[ERROR migration-network] pve1 cannot reach the SSH port of pve2 at 10.88.0.12"),
+        (
+            json!({"nodes": unreachable_nodes}),
+            "[ERROR migration-network] pve1 cannot reach the SSH port of pve2 at 10.88.0.12",
+        ),
         (
             json!({"mail": {"to": ["a@b.c"], "server": "10.88.0.25"}}),
             "[ERROR mail-server] pve1 cannot reach the mail server",
@@ -169,10 +182,7 @@ fn settings_that_would_not_work_are_refused_without_changes() {
             "storage \"nsa\" does not exist (configure it for backups on all nodes, or choose one of: local, nas, \
              gone)",
         ),
-        (
-            json!({"backup_storage": "disks"}),
-            "[ERROR backup-storage] storage disks does not allow backups",
-        ),
+        (json!({"backup_storage": "disks"}), "[ERROR backup-storage] storage disks does not allow backups"),
         (json!({"backup_storage": "far"}), "[ERROR backup-storage] storage far is not enabled on pve1"),
         (json!({"backup_storage": "gone"}), "pve1 cannot read storage gone: storage 'gone' is not online"),
         (json!({"backup_storage": "local"}), "[ERROR backup-kept] storage local already contains backups"),
@@ -239,7 +249,13 @@ fn manually_disabled_entries_are_enabled_and_manual_additions_are_preserved() {
         "set",
         &[("enabled", "0"), ("exclude", "100")],
     );
-    edit_section(&mut fake.machine(), mail::NOTIFICATIONS_FILE, "smtp: sddc-mail", "set", &[("disable", "true")]);
+    edit_section(
+        &mut fake.machine(),
+        mail::NOTIFICATIONS_FILE,
+        "smtp: sddc-mail",
+        "set",
+        &[("disable", "true")],
+    );
     edit_section(
         &mut fake.machine(),
         mail::NOTIFICATIONS_FILE,
@@ -336,7 +352,8 @@ fn overdue_finding(job: &str, backups: &[(&str, u32, u64)], tasks: &str) -> Opti
         fake.write(&format!("/backups/{location}"), stored.join(","));
     }
     let node = fake.node();
-    let result = overdue::check_guests(&node, &observe::gather::gather(&node, std::time::Duration::from_secs(1)))?;
+    let result =
+        overdue::check_guests(&node, &observe::gather::gather(&node, std::time::Duration::from_secs(1)))?;
     let result = formats::check::Selection::default().evaluate(&overdue::CHECK, result);
     assert_eq!(result.severity, formats::finding::Severity::Warning);
     let tokens = result.finding.split(' ');
@@ -355,7 +372,10 @@ fn guests_with_a_missed_backup_are_reported() {
     let reported =
         |guests: &str| Some(format!("guests without a recent backup on nas (job j, at 00:00): {guests}"));
     let finished = "UPID:pve1:1:2:3:vzdump::root@pam: 1 6A61F1E0 OK\n";
-    assert_eq!(finding_for("storage nas, all 1", finished), reported("101 (last backup DATE) 102 (last backup DATE) 103 (no backup yet)"));
+    assert_eq!(
+        finding_for("storage nas, all 1", finished),
+        reported("101 (last backup DATE) 102 (last backup DATE) 103 (no backup yet)")
+    );
     let running = "UPID:pve1:1:2A:3:vzdump::root@pam: 0\n";
     assert_eq!(finding_for("storage nas, all 1, exclude 103", running), reported("102 (last backup DATE)"));
     assert_eq!(finding_for("storage nas, pool web", ""), reported("101 (last backup DATE)"));
@@ -368,7 +388,8 @@ fn guests_with_a_missed_backup_are_reported() {
 #[test]
 fn backups_on_another_node_count_and_an_offline_storage_is_not_treated_as_empty() {
     assert_eq!(
-        overdue_finding("storage local, vmid 100", &[("pve1-local", 100, 5), ("pve2-local", 100, 0)], "").unwrap(),
+        overdue_finding("storage local, vmid 100", &[("pve1-local", 100, 5), ("pve2-local", 100, 0)], "")
+            .unwrap(),
         ""
     );
     let expected =

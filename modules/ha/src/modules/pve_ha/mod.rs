@@ -17,7 +17,7 @@ use observe::gather::gather;
 use tools::names;
 
 use crate::checks::{CHECKS, CLUSTER_CHECKS, Subject};
-use crate::{Config, Plan, DesiredConfig, eligibility};
+use crate::{Config, DesiredConfig, Plan, eligibility};
 use spec::Args;
 
 /// The module's specification and entry point.
@@ -104,7 +104,8 @@ fn ensure_negative_node_affinity_supported(node: &Node, args: &Args) -> anyhow::
     let own_facts = gather(node, COMMAND_TIMEOUT);
     for facts in args.nodes.iter().filter_map(|node| node.facts()).chain([&own_facts]) {
         let Some(version) = facts.version.as_ref().map(|version| &version.manager) else { continue };
-        let numbers: Vec<u32> = version.split(['.', '-', '~']).map_while(|component| component.parse().ok()).collect();
+        let numbers: Vec<u32> =
+            version.split(['.', '-', '~']).map_while(|component| component.parse().ok()).collect();
         ensure!(
             numbers[..] >= [9, 2, 6][..],
             "nothing was changed: a rule with nodes to avoid requires pve-manager 9.2.6, but {} has {version}. \

@@ -8,7 +8,7 @@ use formats::inventory::DesiredNode;
 use module_support::audit::AuditPolicy;
 use module_support::limits;
 use module_support::shared_spec::{
-    AUDIT, AUTHOR, CHECKS, CLUSTER_NAME, ELAPSED, MSG, NODE, REQUIRES_ROOT, TIMEOUT_RANGE, STEPS,
+    AUDIT, AUTHOR, CHECKS, CLUSTER_NAME, ELAPSED, MSG, NODE, REQUIRES_ROOT, STEPS, TIMEOUT_RANGE,
 };
 use serde::Deserialize;
 use serde_json::Value;
@@ -81,15 +81,21 @@ const TABLE: Spec = Spec {
     examples: EXAMPLES,
     returns: &[
         MSG,
-        Ret::new("did", Kind::List, &["The changes that were made, or would be made in check mode, one per line."])
-            .elements(Kind::Str)
-            .sample(
-                r#"["add vm:100 with max_restart 2", "add rule near: vm:100 preferably on node1:2, node2"]"#,
-            ),
+        Ret::new(
+            "did",
+            Kind::List,
+            &["The changes that were made, or would be made in check mode, one per line."],
+        )
+        .elements(Kind::Str)
+        .sample(r#"["add vm:100 with max_restart 2", "add rule near: vm:100 preferably on node1:2, node2"]"#),
         CHECKS,
-        Ret::new("refusals", Kind::List, &["The problems that prevent HA from working, each with its remedy."])
-            .elements(Kind::Str)
-            .sample("[]"),
+        Ret::new(
+            "refusals",
+            Kind::List,
+            &["The problems that prevent HA from working, each with its remedy."],
+        )
+        .elements(Kind::Str)
+        .sample("[]"),
         STEPS,
         ELAPSED,
     ],
@@ -101,10 +107,7 @@ const TABLE: Spec = Spec {
          first, as the role C(sddc.pve.ha) does.",
     ],
     seealso: &[
-        SeeAlso::Module(
-            "sddc.pve.pve_cluster_validate",
-            "Runs the same checks on a cluster that uses HA.",
-        ),
+        SeeAlso::Module("sddc.pve.pve_cluster_validate", "Runs the same checks on a cluster that uses HA."),
         SeeAlso::Module("sddc.pve.pve_maintenance", "Takes a node out of service."),
         SeeAlso::Link(
             "ha-manager(1)",

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use fake::harness::{run_module, fields, invocation};
-use fake::fixtures::{assert_unchanged, with_check_mode, killed_at, state};
+use fake::fixtures::{assert_unchanged, killed_at, state, with_check_mode};
+use fake::harness::{fields, invocation, run_module};
 use fake::{Fake, Machine, golden};
 use formats::ha_config::{Section, parse};
 use host::Output;
@@ -19,7 +19,9 @@ fn emulate_command(machine: &mut Machine, args: &[&str]) {
         ["pvesh", "set", "/cluster/options", "--ha", value] => {
             return machine.write(formats::pmxcfs::DATACENTER, format!("keyboard: en-us\nha: {value}\n"));
         }
-        ["ha-manager", "rules", "add" | "set", kind, id, options @ ..] => (crate::RULES_FILE, *kind, *id, Some(options)),
+        ["ha-manager", "rules", "add" | "set", kind, id, options @ ..] => {
+            (crate::RULES_FILE, *kind, *id, Some(options))
+        }
         ["ha-manager", "rules", "remove", id] => (crate::RULES_FILE, "", *id, None),
         ["ha-manager", "add" | "set", sid, options @ ..] => {
             let (kind, id) = sid.split_once(':').unwrap();
@@ -87,7 +89,8 @@ fn call(fake: &Fake, args: Value) -> Map<String, Value> {
 fn resources_rules_and_policy_are_applied_once() {
     let (fake, _) = member();
     let before = state(&fake);
-    let predicted = run_module(run, &fake.node(), &with_check_mode(invocation(&MODULE, full_args()), true)).unwrap();
+    let predicted =
+        run_module(run, &fake.node(), &with_check_mode(invocation(&MODULE, full_args()), true)).unwrap();
     assert!(predicted.changed);
     let paths: Vec<_> = predicted.diff.iter().filter_map(|diff| diff.after_header.as_deref()).collect();
     assert_eq!(paths, [crate::RESOURCES_FILE, crate::RULES_FILE, formats::pmxcfs::DATACENTER]);
@@ -192,7 +195,9 @@ fn rerun_after_a_kill_at_any_command_matches_an_uninterrupted_run() {
     let expected = state(&uninterrupted);
     for kill_point in 1.. {
         let (fake, _) = member();
-        if killed_at(&fake, kill_point, |node| run_module(run, node, &invocation(&MODULE, full_args()))).is_some() {
+        if killed_at(&fake, kill_point, |node| run_module(run, node, &invocation(&MODULE, full_args())))
+            .is_some()
+        {
             assert!(kill_point > 4);
             break;
         }

@@ -41,8 +41,8 @@ fn disarm_ha(node: &Node, is_check: bool, args: &Args, steps: &mut Steps) -> any
     names::ensure_root(node)?;
     // An interrupted reset leaves pmxcfs stopped. This task must not fail in that case, because the next task finishes
     // the reset.
-    let is_leaving =
-        !node.is_pmxcfs_mounted() && operation::unfinished(node)?.is_some_and(|journal| journal.kind == "reset");
+    let is_leaving = !node.is_pmxcfs_mounted()
+        && operation::unfinished(node)?.is_some_and(|journal| journal.kind == "reset");
     let conf = if is_leaving { None } else { observe::shared_conf(node)? };
     let Some(conf) = conf else {
         return Ok(Outcome::unchanged("this node is not in a cluster, so it cannot lose quorum")
@@ -64,15 +64,15 @@ fn disarm_ha(node: &Node, is_check: bool, args: &Args, steps: &mut Steps) -> any
     }
     args.audit.ensure_writable(node)?;
     let deadline = Deadline::after(node, Duration::from_secs(args.timeout));
-    let result =
-        steps.attempt(node, "disarm HA", || disarm::disarm(node, args.lifetime, deadline));
+    let result = steps.attempt(node, "disarm HA", || disarm::disarm(node, args.lifetime, deadline));
     let outcome = match result {
         Ok(Disarmed::NotNeeded) => {
             let message = "no node would fence itself if quorum were lost";
             return Ok(Outcome::unchanged(message).with("disarmed", false));
         }
         Ok(Disarmed::Externally) => {
-            let message = "HA was already disarmed outside this collection and will not be rearmed automatically";
+            let message =
+                "HA was already disarmed outside this collection and will not be rearmed automatically";
             return Ok(Outcome::unchanged(message).with("disarmed", true));
         }
         Ok(Disarmed::ByCollection) => {
@@ -89,7 +89,8 @@ fn rearm_ha(node: &Node, is_check: bool, args: &Args, steps: &mut Steps) -> anyh
     names::ensure_root(node)?;
     if is_check {
         let is_pending = disarm::is_rearm_pending(node);
-        let message = if is_pending { "HA would be rearmed" } else { "HA has not been disarmed by this collection" };
+        let message =
+            if is_pending { "HA would be rearmed" } else { "HA has not been disarmed by this collection" };
         return Ok(Outcome::new(is_pending, message).with("disarmed", is_pending));
     }
     let deadline = Deadline::after(node, Duration::from_secs(args.timeout));
@@ -103,8 +104,10 @@ fn rearm_ha(node: &Node, is_check: bool, args: &Args, steps: &mut Steps) -> anyh
     if !has_armed {
         return Ok(Outcome::unchanged("HA has not been disarmed by this collection").with("disarmed", false));
     }
-    let entry =
-        Entry { result: "succeeded".to_owned(), ..audit_entry(args, "arm_high_availability", steps.elapsed(node)) };
+    let entry = Entry {
+        result: "succeeded".to_owned(),
+        ..audit_entry(args, "arm_high_availability", steps.elapsed(node))
+    };
     module_support::audit::record_or_warn(node, entry, &mut steps.warnings);
     Ok(Outcome::changed("HA has been rearmed").with("disarmed", false))
 }

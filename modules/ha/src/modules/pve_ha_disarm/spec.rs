@@ -4,7 +4,9 @@
 
 use ansible_module::{Choices, Kind, Options, Ret, SeeAlso, Spec};
 use module_support::audit::AuditPolicy;
-use module_support::shared_spec::{AUDIT, AUTHOR, CLUSTER_NAME, ELAPSED, MSG, REQUIRES_ROOT, TIMEOUT_RANGE, STEPS};
+use module_support::shared_spec::{
+    AUDIT, AUTHOR, CLUSTER_NAME, ELAPSED, MSG, REQUIRES_ROOT, STEPS, TIMEOUT_RANGE,
+};
 use serde::Deserialize;
 
 /// The validated module arguments.
@@ -64,7 +66,10 @@ const TABLE: Spec = Spec {
     ],
     seealso: &[
         SeeAlso::Module("sddc.pve.pve_ha", "Configures HA resources and rules."),
-        SeeAlso::Module("sddc.pve.pve_cluster_reset", "Refuses to run while a loss of quorum would fence the node."),
+        SeeAlso::Module(
+            "sddc.pve.pve_cluster_reset",
+            "Refuses to run while a loss of quorum would fence the node.",
+        ),
     ],
     requirements: &[REQUIRES_ROOT],
     author: AUTHOR,

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use fake::harness::{run_module, fields, invocation};
-use fake::fixtures::{assert_unchanged, with_check_mode, conf_with_second_node, killed_at, state};
+use fake::fixtures::{assert_unchanged, conf_with_second_node, killed_at, state, with_check_mode};
+use fake::harness::{fields, invocation, run_module};
 use fake::{Fake, Machine};
 use host::Output;
 use host::paths::HA_DISARMED;
@@ -195,7 +195,10 @@ fn ha_is_rearmed_after_a_kill_at_any_command() {
         let is_finished = killed_at(&fake, kill_point, |node| run_module(run, node, &args)).is_some();
         // Whenever HA is disarmed, the unit that rearms it must be installed. The unit runs when the timer expires or
         // at the next boot.
-        assert!(!is_disarmed(&fake) || REARM_UNIT.is_scheduled(&fake.node()), "killed at {kill_point}: rearming is not scheduled");
+        assert!(
+            !is_disarmed(&fake) || REARM_UNIT.is_scheduled(&fake.node()),
+            "killed at {kill_point}: rearming is not scheduled"
+        );
         arm_as_unit(&fake.node()).unwrap();
         assert!(!is_disarmed(&fake) && is_clean(&fake), "killed at {kill_point}");
         if is_finished {
@@ -214,14 +217,20 @@ fn ha_stays_disarmed_while_a_member_with_resources_is_offline() {
         let fake = member();
         fake.write("/etc/pve/corosync.conf", conf.render());
         fake.write("/etc/corosync/corosync.conf", conf.render());
-        fake.write("/etc/pve/.vmlist", json!({"ids": {"100": {"node": resource_node, "type": "qemu"}}}).to_string());
+        fake.write(
+            "/etc/pve/.vmlist",
+            json!({"ids": {"100": {"node": resource_node, "type": "qemu"}}}).to_string(),
+        );
         refresh(&fake);
         assert_eq!(call(&fake, "present")["changed"], true);
         fake.machine().online = Some(BTreeSet::from(["pve2".to_owned()]));
         refresh(&fake);
         let result = call(&fake, "absent");
         assert_eq!(!is_disarmed(&fake), is_armed, "{result:?}");
-        assert_eq!(result["msg"].to_string().contains("pve3 went offline without an active watchdog"), !is_armed);
+        assert_eq!(
+            result["msg"].to_string().contains("pve3 went offline without an active watchdog"),
+            !is_armed
+        );
         fake.machine().online = None;
         refresh(&fake);
         call(&fake, "absent");

@@ -47,14 +47,16 @@ fn summary(audit_log: &log::AuditLog) -> String {
     match (audit_log.lines, audit_log.ok) {
         (0, true) => "no operations have been recorded on this node".to_owned(),
         (lines, true) => format!("{lines} lines in {files} files, with an intact hash chain; {coverage}"),
-        (lines, false) => format!("{lines} lines in {files} files, {} problems found", audit_log.findings.len()),
+        (lines, false) => {
+            format!("{lines} lines in {files} files, {} problems found", audit_log.findings.len())
+        }
     }
 }
 
 #[cfg(test)]
 mod tests {
     use fake::Fake;
-    use fake::harness::{run_module, fields, invocation};
+    use fake::harness::{fields, invocation, run_module};
     use operation::audit::{Entry, LOG, append};
     use serde_json::json;
 

@@ -25,8 +25,10 @@ const TABLE: Spec = Spec {
         Ret::new(
             "ok",
             Kind::Bool,
-            &["Whether the log is intact: no line was modified or removed, and each line chains to the previous \
-                 one."],
+            &[
+                "Whether the log is intact: no line was modified or removed, and each line chains to the previous \
+                 one.",
+            ],
         ),
         Ret::new("lines", Kind::Int, &["The total number of lines in all files."]),
         Ret::new(
@@ -34,7 +36,8 @@ const TABLE: Spec = Spec {
             Kind::Bool,
             &["Whether the log goes back to the first operation. If not, older lines were rotated out."],
         ),
-        Ret::new("findings", Kind::List, &["The problems that were found, each with its file and line."]).elements(Kind::Str),
+        Ret::new("findings", Kind::List, &["The problems that were found, each with its file and line."])
+            .elements(Kind::Str),
         Ret::new("files", Kind::List, &["The audit log files, oldest first."]).elements(Kind::Str),
         Ret::new("entries", Kind::List, &["The most recent entries, in chronological order."])
             .elements(Kind::Dict)
@@ -42,10 +45,15 @@ const TABLE: Spec = Spec {
                 Ret::new("time", Kind::Str, &["The time at which the operation finished, in UTC."]),
                 Ret::new("node", Kind::Str, &["The node on which the operation ran."]),
                 Ret::new("cluster", Kind::Str, &["The cluster name."]),
-                Ret::new("operation", Kind::Str, &["The kind of operation, such as V(join) or V(issue_token)."]),
+                Ret::new(
+                    "operation",
+                    Kind::Str,
+                    &["The kind of operation, such as V(join) or V(issue_token)."],
+                ),
                 Ret::new("method", Kind::Str, &["The method that was used, such as V(brokered)."]),
                 Ret::new("credential", Kind::Str, &["The ID of the credential that was used."]),
-                Ret::new("subjects", Kind::List, &["The nodes that the operation concerned."]).elements(Kind::Str),
+                Ret::new("subjects", Kind::List, &["The nodes that the operation concerned."])
+                    .elements(Kind::Str),
                 Ret::new("who", Kind::Dict, &["The user, the sudo user and the controller's address."]),
                 Ret::new("result", Kind::Str, &["V(succeeded), V(failed) or V(rolled_back)."]),
                 Ret::new("duration", Kind::Float, &["The duration in seconds."]),
@@ -61,17 +69,18 @@ const TABLE: Spec = Spec {
          forward the journal to another host.",
         "C(pve audit verify) performs the same verification from a shell.",
     ],
-    seealso: &[SeeAlso::Module("sddc.pve.pve_cluster_join", "Writes to the audit log, as every operation does.")],
+    seealso: &[SeeAlso::Module(
+        "sddc.pve.pve_cluster_join",
+        "Writes to the audit log, as every operation does.",
+    )],
     requirements: &[REQUIRES_ROOT],
     author: AUTHOR,
     ..Spec::new(
         "pve_audit_info",
         "Read and verify the audit log of a Proxmox VE node",
-        &[
-            "Returns the cluster operations that ran on this node and who started them, from \
+        &["Returns the cluster operations that ran on this node and who started them, from \
              C(/var/log/pve-cluster-audit.jsonl) and its rotated copies. Also reports whether the log has been \
-             modified.",
-        ],
+             modified."],
     )
 };
 

@@ -24,18 +24,23 @@ pub static MODULE: Module =
     Module { spec: &spec::SPEC, run: |call| run(&Node::real(), call.args()?, call.check_mode) };
 
 /// The checks that need the inventory and the views of all members.
-const CLUSTER_WIDE_CHECKS: [&str; 5] = ["members-complete", "replicated", "views-complete", "views-agree", "ha-guests"];
+const CLUSTER_WIDE_CHECKS: [&str; 5] =
+    ["members-complete", "replicated", "views-complete", "views-agree", "ha-guests"];
 
 /// Runs the module with validated arguments.
 pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> {
-    let inventory_errors: Vec<String> = args.hosts.iter().filter_map(pve_inventory_info::spec::number_problem).collect();
+    let inventory_errors: Vec<String> =
+        args.hosts.iter().filter_map(pve_inventory_info::spec::number_problem).collect();
     if !inventory_errors.is_empty() {
         return Err(Failure::new(inventory_errors.join("; ")));
     }
     let hosts: Vec<Host> = args.hosts.into_iter().map(Host::from).collect();
     let nodes = hosts::nodes(&hosts, &args.cluster_name);
-    let mut observations: Vec<NodeObservation> =
-        hosts.iter().zip(&nodes).map(|(host, node)| observation_of(host, node, args.seen.get(&host.host))).collect();
+    let mut observations: Vec<NodeObservation> = hosts
+        .iter()
+        .zip(&nodes)
+        .map(|(host, node)| observation_of(host, node, args.seen.get(&host.host)))
+        .collect();
     let expected = Expected {
         cluster_name: args.cluster_name.clone(),
         nodes: Some(nodes.iter().map(|node| node.name.clone()).collect()),
@@ -53,7 +58,8 @@ pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> 
 
     let problems = causes::problems(&observations, &args.ignore);
     let errors = problems.iter().filter(|problem| problem.severity == Severity::Error).count();
-    let mut display_lines = causes::lines(&problems, observations.iter().filter(|node| node.facts.is_some()).count());
+    let mut display_lines =
+        causes::lines(&problems, observations.iter().filter(|node| node.facts.is_some()).count());
     let cluster = &args.cluster_name;
     if errors > 0 && !args.report_only {
         let count = if errors == 1 { "1 problem".to_owned() } else { format!("{errors} problems") };
@@ -66,7 +72,8 @@ pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> 
     };
     display_lines.push(msg.clone());
     let outcome = Outcome::unchanged(msg).with("ok", errors == 0).with("findings", &problems);
-    let outcome = outcome.with("checks", checks_by_node(&observations)).with("passed", passing_nodes(&observations));
+    let outcome =
+        outcome.with("checks", checks_by_node(&observations)).with("passed", passing_nodes(&observations));
     let outcome = outcome.with_fields(pve_inventory_info::result_fields(&hosts, &nodes));
     Ok(if args.report_only { outcome } else { outcome.with("shown", display_lines.join("\n")) })
 }
@@ -86,19 +93,29 @@ fn observation_of(host: &Host, node: &DesiredNode, report: Option<&HostReport>) 
 }
 
 /// Compares the views of all members, and adds the results to this member's checks.
-fn compare_views(node: &Node, observations: &mut [NodeObservation], expected: &Expected, timeout: Duration) -> anyhow::Result<()> {
+fn compare_views(
+    node: &Node,
+    observations: &mut [NodeObservation],
+    expected: &Expected,
+    timeout: Duration,
+) -> anyhow::Result<()> {
     let is_member = |facts: &NodeFacts| {
         facts.cluster.as_ref().is_some_and(|cluster| cluster.name == expected.cluster_name)
     };
     let own_name = names::own_name(node)?;
-    let is_own =
-        |observation: &&mut NodeObservation| observation.facts.as_ref().is_some_and(|facts| facts.node == own_name && is_member(facts));
+    let is_own = |observation: &&mut NodeObservation| {
+        observation.facts.as_ref().is_some_and(|facts| facts.node == own_name && is_member(facts))
+    };
     let all_responded = observations.iter().all(|node| node.facts.is_some());
     let Some(own_observation) = observations.iter_mut().find(is_own) else { return Ok(()) };
     // Do not wait for agreement if a node is down.
     let timeout = if all_responded { timeout } else { Duration::ZERO };
-    let validation = validate::wait_until_healthy(node, expected, Duration::ZERO, Deadline::after(node, timeout))?.inspection;
-    for check in validation.checks.into_iter().filter(|check| CLUSTER_WIDE_CHECKS.contains(&check.id.as_str())) {
+    let validation =
+        validate::wait_until_healthy(node, expected, Duration::ZERO, Deadline::after(node, timeout))?
+            .inspection;
+    for check in
+        validation.checks.into_iter().filter(|check| CLUSTER_WIDE_CHECKS.contains(&check.id.as_str()))
+    {
         match own_observation.checks.iter_mut().find(|existing| existing.id == check.id) {
             Some(existing) => *existing = check,
             None => own_observation.checks.push(check),
@@ -109,7 +126,8 @@ fn compare_views(node: &Node, observations: &mut [NodeObservation], expected: &E
 
 /// Describes the size of the cluster, for example `3 nodes, 3 of 3 votes`.
 fn describe_size(observations: &[NodeObservation]) -> String {
-    let nodes = if observations.len() == 1 { "1 node".to_owned() } else { format!("{} nodes", observations.len()) };
+    let nodes =
+        if observations.len() == 1 { "1 node".to_owned() } else { format!("{} nodes", observations.len()) };
     let quorum = observations.iter().find_map(|node| node.facts.as_ref()?.quorum.as_ref());
     match quorum {
         Some(quorum) => format!("{nodes}, {} of {} votes", quorum.total_votes, quorum.expected_votes),
@@ -123,13 +141,14 @@ fn checks_by_node(observations: &[NodeObservation]) -> Map<String, Value> {
 
 /// Returns the nodes that responded and had no failed checks other than warnings.
 fn passing_nodes(observations: &[NodeObservation]) -> Vec<&str> {
-    let has_passed = |node: &&NodeObservation| node.facts.is_some() && !node.checks.iter().any(Finding::is_fatal);
+    let has_passed =
+        |node: &&NodeObservation| node.facts.is_some() && !node.checks.iter().any(Finding::is_fatal);
     observations.iter().filter(has_passed).map(|node| node.node.as_str()).collect()
 }
 
 #[cfg(test)]
 mod tests {
-    use fake::harness::{run_module, fields, invocation};
+    use fake::harness::{fields, invocation, run_module};
     use fake::{Fake, golden};
 
     use super::*;
@@ -145,7 +164,8 @@ mod tests {
         );
         let validation = fields(run_module(crate::modules::pve_cluster_validate::run, &fake.node(), &call));
         let mut hosts = vec![json!({"host": "pve1", "reached_at": "10.88.0.11", "info": validation["info"]})];
-        let mut reports = json!({"pve1": {"checks": validation["checks"], "view": validation["view"], "ok": true}});
+        let mut reports =
+            json!({"pve1": {"checks": validation["checks"], "view": validation["view"], "ok": true}});
         for (host, report) in other_hosts.as_object().unwrap() {
             hosts.push(json!({"host": host, "reached_at": "10.88.0.12"}));
             reports[host] = report.clone();
@@ -166,7 +186,8 @@ mod tests {
 
     #[test]
     fn unresponsive_node_fails_the_task_with_one_problem_and_no_extra_fields() {
-        let unreachable_host = json!({"pve2": {"msg": "ssh: connect to host pve2 port 22: No route to host"}});
+        let unreachable_host =
+            json!({"pve2": {"msg": "ssh: connect to host pve2 port 22: No route to host"}});
         let result = run_findings(unreachable_host.clone(), json!({}));
         assert_eq!(result["msg"], "oracle is not healthy: 1 problem, see above");
         assert!(

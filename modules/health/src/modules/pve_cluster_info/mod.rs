@@ -40,7 +40,8 @@ pub fn summary(info: &NodeFacts) -> String {
         ClusterState::NotInstalled => format!("node {node:?}: Proxmox VE is not installed"),
         ClusterState::Standalone => format!("node {node:?} is not in a cluster"),
         ClusterState::Leftovers => {
-            let mut leftovers: Vec<&str> = info.leftovers.iter().map(|leftover| leftover.id.as_str()).collect();
+            let mut leftovers: Vec<&str> =
+                info.leftovers.iter().map(|leftover| leftover.id.as_str()).collect();
             leftovers.dedup();
             format!("node {node:?} is not in a cluster, but has leftovers of one: {}", leftovers.join(", "))
         }
@@ -51,7 +52,7 @@ pub fn summary(info: &NodeFacts) -> String {
 
 #[cfg(test)]
 mod tests {
-    use fake::harness::{run_module, fields, invocation};
+    use fake::harness::{fields, invocation, run_module};
     use fake::{Fake, golden};
     use serde_json::json;
 

@@ -1,7 +1,7 @@
 //! The options, return values and documentation of `pve_cluster_info`.
 
 use ansible_module::{Kind, Options, Ret, SeeAlso, Spec};
-use module_support::shared_spec::{AUTHOR, ELAPSED, MSG, REQUIRES_ROOT, TIMEOUT_RANGE, STEPS};
+use module_support::shared_spec::{AUTHOR, ELAPSED, MSG, REQUIRES_ROOT, STEPS, TIMEOUT_RANGE};
 use serde::Deserialize;
 
 /// The validated module arguments.
@@ -39,8 +39,14 @@ const TABLE: Spec = Spec {
         "The module does not read any secrets.",
     ],
     seealso: &[
-        SeeAlso::Module("sddc.pve.pve_cluster_plan_info", "Computes a plan from the facts that this module returns for each node."),
-        SeeAlso::Module("sddc.pve.pve_cluster_validate", "Checks the health of a cluster instead of describing it."),
+        SeeAlso::Module(
+            "sddc.pve.pve_cluster_plan_info",
+            "Computes a plan from the facts that this module returns for each node.",
+        ),
+        SeeAlso::Module(
+            "sddc.pve.pve_cluster_validate",
+            "Checks the health of a cluster instead of describing it.",
+        ),
     ],
     requirements: &[REQUIRES_ROOT],
     author: AUTHOR,

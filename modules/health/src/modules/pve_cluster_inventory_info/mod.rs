@@ -54,20 +54,28 @@ pub fn run(node: &Node, args: Args, _is_check: bool) -> Result<Outcome, Failure>
     }
     describe_ha(&ha::Config::read(node)?, &mut writer);
     let msg = format!("cluster {} has {} nodes", cluster.name, cluster.nodes.len());
-    Ok(writer.omissions.iter().fold(Outcome::unchanged(msg).with("inventory", &writer.content), Outcome::warn))
+    Ok(writer
+        .omissions
+        .iter()
+        .fold(Outcome::unchanged(msg).with("inventory", &writer.content), Outcome::warn))
 }
 
-fn describe_nodes(node: &Node, cluster: &ClusterConfig, writer: &mut InventoryWriter, timeout: Duration) -> anyhow::Result<()> {
+fn describe_nodes(
+    node: &Node,
+    cluster: &ClusterConfig,
+    writer: &mut InventoryWriter,
+    timeout: Duration,
+) -> anyhow::Result<()> {
     let links = CorosyncConf::parse(&cluster.text)?.cluster_links();
     // corosync.conf may contain host names instead of addresses.
-    let resolve_address = |address: &String| {
-        match address.parse::<IpAddr>() {
+    let resolve_address = |address: &String| match address.parse::<IpAddr>() {
         Ok(_) => Ok(address.clone()),
         Err(_) => names::resolve(node, address, timeout)?.into_iter().next().with_context(|| {
-            format!("corosync.conf contains the address {address:?}, which this node cannot resolve: add it to \
-                 /etc/hosts")
+            format!(
+                "corosync.conf contains the address {address:?}, which this node cannot resolve: add it to \
+                 /etc/hosts"
+            )
         }),
-    }
     };
     writer.group("proxmox_nodes");
     for member in &cluster.nodes {
@@ -76,7 +84,10 @@ fn describe_nodes(node: &Node, cluster: &ClusterConfig, writer: &mut InventoryWr
         for (number, address) in &member.links {
             let priority =
                 links.get(number).and_then(|link| link.priority()).map(|value| format!(",priority={value}"));
-            variables.push((format!("pve_link{number}"), resolve_address(address)? + &priority.unwrap_or_default()));
+            variables.push((
+                format!("pve_link{number}"),
+                resolve_address(address)? + &priority.unwrap_or_default(),
+            ));
         }
         variables.push(("pve_nodeid".to_owned(), member.nodeid.to_string()));
         variables.extend((member.votes != 1).then(|| ("pve_votes".to_owned(), member.votes.to_string())));
@@ -154,7 +165,9 @@ fn describe_ha(config: &ha::Config, writer: &mut InventoryWriter) {
     let mut rules = Vec::new();
     for rule in config.rules.iter().filter(|rule| rule.is_enabled()) {
         if let Some(unknown) = rule.unrecognised() {
-            writer.omissions.push(format!("pve_ha_rules omits the rule {} because it uses {unknown}", rule.id));
+            writer
+                .omissions
+                .push(format!("pve_ha_rules omits the rule {} because it uses {unknown}", rule.id));
             continue;
         }
         let mut rule_json = json!({ "name": rule.id, "resources": rule.list("resources") });

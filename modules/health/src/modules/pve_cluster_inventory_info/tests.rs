@@ -1,8 +1,8 @@
 //! Tests that generate an inventory from a manually created cluster.
 
 use fake::Fake;
-use fake::harness::{run_module, fields, invocation};
 use fake::fixtures::conf_with_second_node;
+use fake::harness::{fields, invocation, run_module};
 
 use super::*;
 

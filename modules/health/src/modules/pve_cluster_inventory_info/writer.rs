@@ -40,7 +40,8 @@ impl InventoryWriter {
     }
 
     fn omit(&mut self, item: &str) {
-        self.omissions.push(format!("{item} was omitted because it contains unusual characters: add it manually"));
+        self.omissions
+            .push(format!("{item} was omitted because it contains unusual characters: add it manually"));
     }
 }
 

@@ -73,9 +73,10 @@ pub fn run(node: &Node, mut args: Args, is_check: bool) -> Result<Outcome, Failu
     let timeout = args.timeout;
     let expected = Expected { is_read_only: is_check, ..args.into() };
     expected.selection().ensure_known(&[&validate::checks(), causes::CHECKS].concat())?;
-    let WaitResult { mut inspection, attempts, is_unverified } = steps.attempt(node, "wait for all checks to pass", || {
-        validate::wait_until_healthy(node, &expected, stable_for, deadline)
-    })?;
+    let WaitResult { mut inspection, attempts, is_unverified } =
+        steps.attempt(node, "wait for all checks to pass", || {
+            validate::wait_until_healthy(node, &expected, stable_for, deadline)
+        })?;
     validate::add_migration(node, &expected, is_report_only, &mut inspection);
     if checks_backups {
         validate::add_backups(node, &expected, &mut inspection);
@@ -87,7 +88,8 @@ pub fn run(node: &Node, mut args: Args, is_check: bool) -> Result<Outcome, Failu
     if is_report_only {
         add_latencies(node, &mut inspection.facts, QUERY_TIMEOUT);
     } else {
-        let reported_checks = inspection.checks.iter().filter(|check| check.status != Status::Ignored).cloned();
+        let reported_checks =
+            inspection.checks.iter().filter(|check| check.status != Status::Ignored).cloned();
         steps.warnings = warning_lines(&reported_checks.collect::<Vec<_>>());
     }
     let ok = fatal.is_empty() && !is_unverified;
@@ -95,7 +97,8 @@ pub fn run(node: &Node, mut args: Args, is_check: bool) -> Result<Outcome, Failu
         steps.warnings.push(format!("check mode: the cluster does not include {} yet", unjoined.join(", ")));
     }
     let is_complete = ok && unjoined.is_empty();
-    let mut fields = json!({ "view": inspection.view, "checks": inspection.checks, "looks": attempts, "ok": is_complete });
+    let mut fields =
+        json!({ "view": inspection.view, "checks": inspection.checks, "looks": attempts, "ok": is_complete });
     if is_report_only {
         fields["info"] = json!(inspection.facts);
     }
@@ -167,7 +170,7 @@ fn summary(inspection: &Inspection) -> String {
 
 #[cfg(test)]
 mod tests {
-    use fake::harness::{run_module, fields, invocation, read_tree};
+    use fake::harness::{fields, invocation, read_tree, run_module};
     use fake::{Fake, golden};
     use serde_json::json;
 

@@ -14,8 +14,10 @@ pub(super) fn resolve(input: &str, nodes: &[ConfNode], members: Option<&Members>
     };
     let is_address = input.parse::<std::net::IpAddr>().is_ok();
     let name = if is_address { input } else { node_name(input) };
-    let matching_node =
-        nodes.iter().find(|node| node.name.eq_ignore_ascii_case(name)).or_else(|| nodes.iter().find(has_address));
+    let matching_node = nodes
+        .iter()
+        .find(|node| node.name.eq_ignore_ascii_case(name))
+        .or_else(|| nodes.iter().find(has_address));
     matching_node.map_or(name, |node| &node.name).to_owned()
 }
 

@@ -2,7 +2,7 @@
 
 use ansible_module::{Kind, Options, Relations, Ret, SeeAlso, Spec};
 use module_support::limits;
-use module_support::shared_spec::{AUTHOR, CHECKS, ELAPSED, MSG, REQUIRES_ROOT, TIMEOUT_RANGE, STEPS};
+use module_support::shared_spec::{AUTHOR, CHECKS, ELAPSED, MSG, REQUIRES_ROOT, STEPS, TIMEOUT_RANGE};
 use serde::Deserialize;
 
 use crate::validate::{Expected, View, expand_groups};

@@ -19,8 +19,12 @@ pub static MODULE: Module =
 /// Runs the module with validated arguments.
 pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> {
     let interval = args.interval;
-    let clients =
-        args.clients.iter().flatten().map(|text| parse_client(text)).collect::<Result<Vec<IpNet>, Failure>>()?;
+    let clients = args
+        .clients
+        .iter()
+        .flatten()
+        .map(|text| parse_client(text))
+        .collect::<Result<Vec<IpNet>, Failure>>()?;
     let mut steps = Steps::start(node);
     let is_requested = args.state == State::Present;
     let is_timer_current = steps.attempt(node, "inspect the timer", || match args.state {
@@ -77,8 +81,8 @@ mod tests {
     use std::sync::{Arc, Mutex};
 
     use fake::Fake;
-    use fake::harness::{run_module, fields, invocation};
-    use fake::fixtures::{assert_unchanged, with_check_mode, state};
+    use fake::fixtures::{assert_unchanged, state, with_check_mode};
+    use fake::harness::{fields, invocation, run_module};
     use serde_json::json;
 
     use super::*;
@@ -89,7 +93,8 @@ mod tests {
         let before = state(&fake);
         let refused = fields(run_module(run, &fake.node(), &invocation(&MODULE, json!({}))));
         assert!(refused["msg"].as_str().unwrap().contains("prometheus-node-exporter"), "{refused:?}");
-        let predicted = fields(run_module(run, &fake.node(), &with_check_mode(invocation(&MODULE, json!({})), true)));
+        let predicted =
+            fields(run_module(run, &fake.node(), &with_check_mode(invocation(&MODULE, json!({})), true)));
         assert_eq!(predicted["changed"], true);
         assert_unchanged(&fake, &before);
         assert_eq!(
@@ -239,7 +244,8 @@ mod tests {
     fn client_that_is_not_an_address_is_refused() {
         let fake = with_exporter();
         for text in ["monitor1", "", "10.88.0.30\nUser=root", "10.88.0.30 any"] {
-            let refused = fields(run_module(run, &fake.node(), &invocation(&MODULE, json!({"clients": [text]}))));
+            let refused =
+                fields(run_module(run, &fake.node(), &invocation(&MODULE, json!({"clients": [text]}))));
             assert!(refused["msg"].as_str().unwrap().contains("specify addresses"), "{refused:?}");
         }
     }

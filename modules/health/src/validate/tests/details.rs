@@ -70,7 +70,10 @@ fn nonce_of_a_member_must_be_readable_on_the_others() {
     let nonce = view.nonce.clone().unwrap();
     assert_eq!(second.machine().read(nonce_path).trim(), nonce);
     let with_views = Expected { views: Some(vec![view]), ..expected(&ALL_NODES) };
-    assert_eq!(fatal_findings(&first, &with_views)["replicated"], "the test file written by pve2 has not been replicated to this node");
+    assert_eq!(
+        fatal_findings(&first, &with_views)["replicated"],
+        "the test file written by pve2 has not been replicated to this node"
+    );
     first.write(nonce_path, format!("{nonce}\n"));
     assert!(!fatal_findings(&first, &with_views).contains_key("replicated"));
     // Another controller validates the cluster concurrently.
@@ -108,10 +111,7 @@ fn leftovers_of_former_members_are_a_warning() {
     // The remedy must not lead to a guest being removed along with the leftovers.
     fake.write("/etc/pve/.vmlist", r#"{"ids": {"100": {"node": "pve8", "type": "qemu", "version": 1}}}"#);
     let hint = run_check(&fake).hint;
-    assert!(
-        hint.starts_with("first move the guest configurations (100 in /etc/pve/nodes/pve8)"),
-        "{hint}"
-    );
+    assert!(hint.starts_with("first move the guest configurations (100 in /etc/pve/nodes/pve8)"), "{hint}");
 }
 
 #[test]
@@ -119,14 +119,17 @@ fn regular_file_instead_of_the_authorized_keys_link_is_a_warning() {
     let fake = healthy_member("pve1", "10.88.0.11");
     std::fs::remove_file(fake.path("/root/.ssh/authorized_keys")).unwrap();
     fake.write("/root/.ssh/authorized_keys", "ssh-rsa AAAA root@pve2\n");
-    assert!(filtered_findings(&fake, &expected(&ALL_NODES), Finding::is_unmet).contains_key("root-keys-linked"));
+    assert!(
+        filtered_findings(&fake, &expected(&ALL_NODES), Finding::is_unmet).contains_key("root-keys-linked")
+    );
     assert!(fatal_findings(&fake, &expected(&ALL_NODES)).is_empty());
 }
 
 #[test]
 fn revoked_key_is_found_in_any_file_unless_its_node_has_rejoined() {
     let fake = healthy_member("pve1", "10.88.0.11");
-    let run_check = || filtered_findings(&fake, &expected(&ALL_NODES), Finding::is_unmet).remove("no-former-members");
+    let run_check =
+        || filtered_findings(&fake, &expected(&ALL_NODES), Finding::is_unmet).remove("no-former-members");
     let fingerprint = tools::ssh_keys::fingerprint_of("AAAAgone").unwrap();
     fake.write("/etc/pve/priv/sddc-pve/revoked-keys", format!("{fingerprint} pve3\n"));
     assert_eq!(run_check(), None);

@@ -15,7 +15,8 @@ const CASES: &[Case] = &[
     Case("in-cluster", |_, expected| expected.cluster_name = "prod".into()),
     Case("quorate", |fake, _| fake.machine().online = Some(Default::default())),
     Case("qdevice-votes", |fake, _| {
-        let mut conf = formats::corosync_conf::CorosyncConf::parse(&golden::file_in(THREE_NODE_CONF)).unwrap();
+        let mut conf =
+            formats::corosync_conf::CorosyncConf::parse(&golden::file_in(THREE_NODE_CONF)).unwrap();
         conf.set_qdevice("10.88.0.30");
         for path in ["/etc/pve/corosync.conf", "/etc/corosync/corosync.conf"] {
             fake.write(path, conf.render());

@@ -50,7 +50,11 @@ fn fatal_findings(fake: &Fake, expected: &Expected) -> BTreeMap<String, String> 
     filtered_findings(fake, expected, Finding::is_fatal)
 }
 
-fn filtered_findings(fake: &Fake, expected: &Expected, is_reported: fn(&Finding) -> bool) -> BTreeMap<String, String> {
+fn filtered_findings(
+    fake: &Fake,
+    expected: &Expected,
+    is_reported: fn(&Finding) -> bool,
+) -> BTreeMap<String, String> {
     let inspection = inspect(&fake.node(), expected, Duration::from_secs(1));
     inspection.checks.into_iter().filter(is_reported).map(|check| (check.id, check.finding)).collect()
 }
@@ -72,7 +76,8 @@ fn healthy_cluster_passes_and_returns_a_view() {
     assert_eq!(view.link_addresses["pve2"][&0], "10.88.0.12");
     assert_eq!(inspection.checks.len(), CHECKS.len());
     assert!(
-        inspection.checks
+        inspection
+            .checks
             .iter()
             .zip(CHECKS)
             .all(|(result, check)| result.id == check.id && result.severity == check.severity)
@@ -101,7 +106,11 @@ fn each_fault_fails_only_its_own_check() {
         "links-connected",
         "link 0 to pve3 is disconnected",
     );
-    assert_fails(|_, expected| expected.links = Some(vec![0, 1]), "links-connected", "link 1 is not configured");
+    assert_fails(
+        |_, expected| expected.links = Some(vec![0, 1]),
+        "links-connected",
+        "link 1 is not configured",
+    );
     assert_fails(
         |fake, _| std::fs::remove_file(fake.path("/etc/pve/nodes/pve3/pve-ssl.pem")).unwrap(),
         "certificates",
@@ -151,7 +160,10 @@ fn outdated_local_corosync_conf_is_detected() {
         failures["config-current"],
         "/etc/corosync/corosync.conf has version 2, but /etc/pve/corosync.conf has version 3"
     );
-    fake.write("/etc/corosync/corosync.conf", golden::file_in(THREE_NODE_CONF).replace("secauth: on", "secauth: off"));
+    fake.write(
+        "/etc/corosync/corosync.conf",
+        golden::file_in(THREE_NODE_CONF).replace("secauth: on", "secauth: off"),
+    );
     assert_eq!(
         fatal_findings(&fake, &expected(&ALL_NODES))["config-current"],
         "/etc/corosync/corosync.conf differs from /etc/pve/corosync.conf, although both have version 3"
@@ -180,7 +192,11 @@ fn locks_of_finished_operations_are_released_once_pmxcfs_is_writable() {
     for (state, is_kept) in [(State::Running, true), (State::Failed, false)] {
         journal.state = state;
         journal.save(&fake.node()).unwrap();
-        inspect(&fake.node(), &Expected { is_read_only: true, ..expected(&ALL_NODES) }, Duration::from_secs(1));
+        inspect(
+            &fake.node(),
+            &Expected { is_read_only: true, ..expected(&ALL_NODES) },
+            Duration::from_secs(1),
+        );
         assert!(fake.path(LOCK).exists(), "the lock was released in check mode");
         inspect(&fake.node(), &expected(&ALL_NODES), Duration::from_secs(1));
         assert_eq!(fake.path(LOCK).exists(), is_kept, "{state:?}");
@@ -192,7 +208,10 @@ fn node_in_another_cluster_or_in_none_is_reported_immediately() {
     let fake = healthy_member("pve1", "10.88.0.11");
     let mut other = expected(&ALL_NODES);
     other.cluster_name = "prod".to_owned();
-    assert_eq!(fatal_findings(&fake, &other)["in-cluster"], "the node is in cluster \"oracle\", not in \"prod\"");
+    assert_eq!(
+        fatal_findings(&fake, &other)["in-cluster"],
+        "the node is in cluster \"oracle\", not in \"prod\""
+    );
     let standalone = Fake::standalone("pve9", "10.88.0.19");
     let deadline = Deadline::after(&standalone.node(), Duration::from_secs(60));
     let WaitResult { inspection, attempts, .. } =
@@ -202,7 +221,8 @@ fn node_in_another_cluster_or_in_none_is_reported_immediately() {
 
 #[test]
 fn views_of_all_members_must_agree() {
-    let view = |fake: &Fake| inspect(&fake.node(), &expected(&ALL_NODES), Duration::from_secs(1)).view.unwrap();
+    let view =
+        |fake: &Fake| inspect(&fake.node(), &expected(&ALL_NODES), Duration::from_secs(1)).view.unwrap();
     let (first, second) = (healthy_member("pve1", "10.88.0.11"), healthy_member("pve2", "10.88.0.12"));
     let third = healthy_member("pve3", "10.88.0.13");
     // /etc/pve is the same on all members, except for volatile node-specific files.
@@ -217,13 +237,19 @@ fn views_of_all_members_must_agree() {
     let mut with_views = expected(&ALL_NODES);
     let views = vec![view(&first), view(&second), view(&third)];
     for member_view in &views {
-        first.write(&format!("/etc/pve/priv/sddc-pve-seen/{}", member_view.node), member_view.nonce.clone().unwrap());
+        first.write(
+            &format!("/etc/pve/priv/sddc-pve-seen/{}", member_view.node),
+            member_view.nonce.clone().unwrap(),
+        );
     }
     with_views.views = Some(views);
     assert_eq!(fatal_findings(&first, &with_views), BTreeMap::new());
     third.write("/etc/pve/storage.cfg", "dir: local\n");
     with_views.views = Some(vec![view(&second), view(&third)]);
-    assert_eq!(fatal_findings(&first, &with_views)["views-agree"], "pve1 and pve3 differ in contents of /etc/pve");
+    assert_eq!(
+        fatal_findings(&first, &with_views)["views-agree"],
+        "pve1 and pve3 differ in contents of /etc/pve"
+    );
     with_views.views = Some(vec![view(&second)]);
     assert_eq!(fatal_findings(&first, &with_views)["views-complete"], "no view was supplied for pve3");
 }
@@ -293,7 +319,8 @@ fn stability_period_restarts_after_a_failure() {
 
 #[test]
 fn every_difference_between_two_views_is_reported() {
-    let first = inspect(&healthy_member("pve1", "10.88.0.11").node(), &expected(&ALL_NODES), Duration::from_secs(1));
+    let first =
+        inspect(&healthy_member("pve1", "10.88.0.11").node(), &expected(&ALL_NODES), Duration::from_secs(1));
     let first = first.view.unwrap();
     let differences_after = |change: fn(&mut View)| {
         let mut other = first.clone();
@@ -320,7 +347,8 @@ fn inspection_at_the_deadline_allows_enough_time_for_commands() {
     });
     let node = fake.node();
     let deadline = Deadline::after(&node, Duration::ZERO);
-    let WaitResult { inspection, .. } = wait_until_healthy(&node, &expected(&ALL_NODES), Duration::ZERO, deadline).unwrap();
+    let WaitResult { inspection, .. } =
+        wait_until_healthy(&node, &expected(&ALL_NODES), Duration::ZERO, deadline).unwrap();
     assert!(inspection.is_healthy(), "{:?}", inspection.checks);
 }
 
@@ -330,7 +358,8 @@ fn wait_returns_the_last_inspection_at_the_deadline() {
     fake.machine().down_links.insert((0, 2));
     let node = fake.node();
     let deadline = Deadline::after(&node, Duration::from_secs(5));
-    let WaitResult { inspection, .. } = wait_until_healthy(&node, &expected(&ALL_NODES), Duration::ZERO, deadline).unwrap();
+    let WaitResult { inspection, .. } =
+        wait_until_healthy(&node, &expected(&ALL_NODES), Duration::ZERO, deadline).unwrap();
     assert!(!inspection.is_healthy());
     assert!(node.monotonic() < Duration::from_secs(9));
 }

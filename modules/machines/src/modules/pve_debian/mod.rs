@@ -40,7 +40,11 @@ pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> 
 fn confirm(node: &Node) -> anyhow::Result<Outcome> {
     let is_installing = boot::record_connection(node)?;
     let is_reboot_due = !is_installing && boot::confirm_reboot(node)?;
-    let msg = if is_installing { "the packages are still being installed" } else { "a new connection reached the host" };
+    let msg = if is_installing {
+        "the packages are still being installed"
+    } else {
+        "a new connection reached the host"
+    };
     Ok(Outcome::unchanged(msg).with("reboot", is_reboot_due).with("is_at_work", is_installing))
 }
 
@@ -59,7 +63,9 @@ fn install(node: &Node, is_check: bool, args: Args) -> Result<Outcome, Failure> 
     let stage = session.inspect("determine the installation stage", debian::next_stage)?;
     if stage != Some(Stage::Done) {
         let guests = session.facts.guests.len();
-        session.inspect("check for guests and cluster membership", |node| debian::ensure_not_in_use(node, guests))?;
+        session.inspect("check for guests and cluster membership", |node| {
+            debian::ensure_not_in_use(node, guests)
+        })?;
     }
     let mut report = Outcome::changed("");
     if stage == Some(Stage::Kernel) && !is_reboot_due {
@@ -69,7 +75,10 @@ fn install(node: &Node, is_check: bool, args: Args) -> Result<Outcome, Failure> 
         "Proxmox VE would be installed, with at most two reboots"
     } else {
         if stage == Some(Stage::Cleanup) {
-            session.inspect("disable the enterprise repository", prepare::disable_enterprise_unless_subscribed)?;
+            session.inspect(
+                "disable the enterprise repository",
+                prepare::disable_enterprise_unless_subscribed,
+            )?;
         }
         if !is_reboot_due && stage != Some(Stage::Done) {
             session.perform(request)?;

@@ -6,7 +6,7 @@ use ansible_module::{Kind, Options, Ret, SeeAlso, Spec};
 use module_support::audit::AuditPolicy;
 use module_support::limits;
 use module_support::shared_spec::{
-    ATTACHED, AUDIT, AUTHOR, CHECKS, CLUSTER_NAME, ELAPSED, MSG, OPERATION, TIMEOUT_RANGE, STEPS,
+    ATTACHED, AUDIT, AUTHOR, CHECKS, CLUSTER_NAME, ELAPSED, MSG, OPERATION, STEPS, TIMEOUT_RANGE,
 };
 use serde::Deserialize;
 
@@ -98,14 +98,22 @@ const TABLE: Spec = Spec {
         )
         .returned("with O(confirm)"),
         CHECKS.returned(BEFORE_FIRST_REBOOT),
-        Ret::new("services", Kind::List, &["The services running on the host, with their ports. The installation keeps them."])
-            .elements(Kind::Str)
-            .returned(BEFORE_FIRST_REBOOT)
-            .sample(r#"["nginx (80, 443)"]"#),
-        Ret::new("data", Kind::List, &["The common data directories that contain data. The installation keeps the data."])
-            .elements(Kind::Str)
-            .returned(BEFORE_FIRST_REBOOT)
-            .sample(r#"["/home", "/srv"]"#),
+        Ret::new(
+            "services",
+            Kind::List,
+            &["The services running on the host, with their ports. The installation keeps them."],
+        )
+        .elements(Kind::Str)
+        .returned(BEFORE_FIRST_REBOOT)
+        .sample(r#"["nginx (80, 443)"]"#),
+        Ret::new(
+            "data",
+            Kind::List,
+            &["The common data directories that contain data. The installation keeps the data."],
+        )
+        .elements(Kind::Str)
+        .returned(BEFORE_FIRST_REBOOT)
+        .sample(r#"["/home", "/srv"]"#),
         ATTACHED.returned(UNTIL_INSTALLED),
         OPERATION,
         STEPS.returned(UNTIL_INSTALLED),
@@ -123,7 +131,9 @@ const TABLE: Spec = Spec {
         "A node that already has Proxmox VE is not changed.",
     ],
     seealso: &[SeeAlso::Module("sddc.pve.pve_network", "Creates the first bridge after the installation.")],
-    requirements: &["Must run as root (C(become: true)) on Debian 12 or 13. Python is not required on the host."],
+    requirements: &[
+        "Must run as root (C(become: true)) on Debian 12 or 13. Python is not required on the host.",
+    ],
     author: AUTHOR,
     ..Spec::new(
         "pve_debian",

@@ -1,8 +1,8 @@
 //! Tests that run `pve_debian` through all stages on a fake Debian host whose commands succeed by default.
 
 use ansible_module::Invocation;
-use fake::harness::{run_module, fields, invocation};
-use fake::fixtures::{assert_unchanged, with_check_mode, state};
+use fake::fixtures::{assert_unchanged, state, with_check_mode};
+use fake::harness::{fields, invocation, run_module};
 use fake::{Fake, Machine};
 use host::Output;
 use serde_json::{Map, Value, json};
@@ -145,7 +145,8 @@ fn debian_kernel_stays_the_default_until_confirmation_and_is_removed_last() {
 
 #[test]
 fn kernel_that_fails_to_boot_or_leaves_the_host_unreachable_is_reported_and_retried() {
-    for (kernel, reason) in [(DEBIAN, "failed to boot"), (PROXMOX, "no new connection was made within 300 s")] {
+    for (kernel, reason) in [(DEBIAN, "failed to boot"), (PROXMOX, "no new connection was made within 300 s")]
+    {
         let fake = debian_host();
         assert_requests_reboot(&fake);
         boot(&fake, kernel);
@@ -181,12 +182,21 @@ fn rollback_unit_starts_before_any_package_and_rolls_back_without_a_connection()
         fake.write(STATUS, status + "Package: a\nStatus: install ok half-configured\nVersion: 1\n\n");
         let earlier_calls = fake.calls().len();
         assert_requests_reboot(&fake);
-        let position_of = |fragment: &str| fake.calls()[earlier_calls..].iter().position(|line| line.contains(fragment)).unwrap();
-        assert!(position_of("start --no-block sddc-pve-undo-boot") < position_of("--configure -a").min(position_of("--yes")));
+        let position_of = |fragment: &str| {
+            fake.calls()[earlier_calls..].iter().position(|line| line.contains(fragment)).unwrap()
+        };
+        assert!(
+            position_of("start --no-block sddc-pve-undo-boot")
+                < position_of("--configure -a").min(position_of("--yes"))
+        );
         boot::run_rollback_unit(&fake.node()).unwrap();
         assert!(has_rebooted(&fake));
         boot(&fake, [DEBIAN, PROXMOX][stage]);
-        assert!(call_confirm(&fake)["msg"].to_string().contains("no new connection was made within 300 s after the packages"));
+        assert!(
+            call_confirm(&fake)["msg"]
+                .to_string()
+                .contains("no new connection was made within 300 s after the packages")
+        );
         assert_requests_reboot(&fake);
     }
 }
@@ -282,7 +292,12 @@ fn installation_that_cannot_succeed_is_refused_before_any_change() {
     let cases: [(SetUp, &str); 21] = [
         (
             |fake| {
-                stub_command(fake, "linux-image-amd64-", 0, "Remv linux-headers-amd64 [1]\nRemv raid-modules [1]\n")
+                stub_command(
+                    fake,
+                    "linux-image-amd64-",
+                    0,
+                    "Remv linux-headers-amd64 [1]\nRemv raid-modules [1]\n",
+                )
             },
             "debian-kernels] raid-modules depends on the Debian kernel",
         ),
@@ -293,7 +308,14 @@ fn installation_that_cannot_succeed_is_refused_before_any_change() {
             "has ports opened by the kernel (51820)",
         ),
         (
-            |fake| stub_command(fake, "--listening", 0, "tcp LISTEN 0 1 0.0.0.0:25 *:* users:((\"master\",pid=7))"),
+            |fake| {
+                stub_command(
+                    fake,
+                    "--listening",
+                    0,
+                    "tcp LISTEN 0 1 0.0.0.0:25 *:* users:((\"master\",pid=7))",
+                )
+            },
             "has ports opened by master (25)",
         ),
         (
@@ -338,14 +360,21 @@ fn installation_that_cannot_succeed_is_refused_before_any_change() {
             "4000 MiB are free on /, but 4296 MiB are required",
         ),
         (
-            |fake| stub_command(fake, "--listening", 0, "tcp LISTEN 0 1 *:3128 *:* users:((\"squid\",pid=7))"),
+            |fake| {
+                stub_command(fake, "--listening", 0, "tcp LISTEN 0 1 *:3128 *:* users:((\"squid\",pid=7))")
+            },
             "squid is listening on port 3128",
         ),
         (
-            |fake| stub_command(fake, "--listening", 0, "tcp LISTEN 0 1 [::]:80 *:* users:((\"nginx\",pid=7))"),
+            |fake| {
+                stub_command(fake, "--listening", 0, "tcp LISTEN 0 1 [::]:80 *:* users:((\"nginx\",pid=7))")
+            },
             "has ports opened by nginx (80)",
         ),
-        (|fake| stub_command(fake, "apt-helper", 100, "E: Hash Sum mismatch"), "its checksum: Hash Sum mismatch"),
+        (
+            |fake| stub_command(fake, "apt-helper", 100, "E: Hash Sum mismatch"),
+            "its checksum: Hash Sum mismatch",
+        ),
         (
             |fake| stub_command(fake, "--simulate", 0, "Remv qemu-system-x86 [1]\n"),
             "apt would remove qemu-system-x86",
@@ -392,7 +421,8 @@ fn url_with_credentials_is_refused_and_not_shown() {
         let fake = debian_host();
         let arguments =
             invocation(&MODULE, json!({"cluster_name": "oracle", "name": "pve1.example.com", option: url}));
-        let message = fields(run_module(run, &fake.node(), &with_check_mode(arguments, false)))["msg"].to_string();
+        let message =
+            fields(run_module(run, &fake.node(), &with_check_mode(arguments, false)))["msg"].to_string();
         assert!(!message.contains("s3cret"), "{message}");
         message.contains("auth.conf.d") && fake.calls().is_empty()
     };

@@ -6,8 +6,8 @@ use ansible_module::{Diff, Failure, Module, Outcome};
 use formats::interfaces::FILE;
 use host::Node;
 use module_support::audit::Entry;
-use module_support::steps::Steps;
 use module_support::shared_spec::SIDE_EFFECTS;
+use module_support::steps::Steps;
 use tools::names;
 
 use crate::network::trial::{self, TrialStatus};
@@ -36,7 +36,9 @@ fn configure(node: &Node, is_check: bool, args: &Args, steps: &mut Steps) -> any
     }
     let _lock = trial::lock(node)?;
     let is_confirmed = match trial::resolve_pending(node, &args.attempt)? {
-        TrialStatus::OnTrial => return Ok(on_trial(Outcome::unchanged("a network change is awaiting confirmation"), args)),
+        TrialStatus::OnTrial => {
+            return Ok(on_trial(Outcome::unchanged("a network change is awaiting confirmation"), args));
+        }
         TrialStatus::RolledBack(reason) => {
             steps.warnings.push(format!("an earlier network change failed: {reason}"));
             false

@@ -36,8 +36,13 @@ pub struct Args {
 pub static SPEC: Spec = TABLE.strip_docs();
 
 const ROUTE: &[Opt] = &[
-    Opt::new("to", Kind::Str, &["The destination network, such as V(10.20.0.0/16), or a single address."]).required(),
-    Opt::new("via", Kind::Str, &["The next hop. If omitted, the destination is directly reachable on the link."]),
+    Opt::new("to", Kind::Str, &["The destination network, such as V(10.20.0.0/16), or a single address."])
+        .required(),
+    Opt::new(
+        "via",
+        Kind::Str,
+        &["The next hop. If omitted, the destination is directly reachable on the link."],
+    ),
 ];
 
 /// The suboptions of an interface.

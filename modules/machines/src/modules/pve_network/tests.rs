@@ -2,8 +2,8 @@
 
 use ansible_module::Invocation;
 use fake::Fake;
-use fake::harness::{run_module, fields, invocation};
-use fake::fixtures::{assert_unchanged, with_check_mode, state};
+use fake::fixtures::{assert_unchanged, state, with_check_mode};
+use fake::harness::{fields, invocation, run_module};
 use host::Output;
 use serde_json::{Map, Value, json};
 
@@ -45,7 +45,8 @@ fn risky_change() -> Value {
 fn bridge_that_does_not_affect_the_connection_needs_no_confirmation() {
     let fake = node();
     let before = state(&fake);
-    let predicted = run_module(run, &fake.node(), &with_check_mode(arguments(&safe_change(), ""), true)).unwrap();
+    let predicted =
+        run_module(run, &fake.node(), &with_check_mode(arguments(&safe_change(), ""), true)).unwrap();
     assert!(predicted.changed && format!("{:?}", predicted.diff).contains("bridge-ports eno2"));
     assert_unchanged(&fake, &before);
     let first = call(&fake, &safe_change(), "");
@@ -133,7 +134,9 @@ fn unconfirmed_change_is_rolled_back_and_not_retried_by_the_same_attempt() {
     fake.connect_from(50001);
     for _ in 0..2 {
         assert!(
-            call(&fake, &risky_change(), "a")["msg"].to_string().contains("restored: no new connection was made")
+            call(&fake, &risky_change(), "a")["msg"]
+                .to_string()
+                .contains("restored: no new connection was made")
         );
         assert_eq!(fake.machine().read(FILE), INSTALLED);
     }
@@ -254,7 +257,11 @@ fn change_that_would_break_the_node_is_refused_without_side_effects() {
             json!({"name": "vmbr0", "addresses": []}),
             "vmbr0 would lose 10.88.0.11",
         ),
-        (|fake| fake.write("/etc/network/interfaces.new", INSTALLED), safe_change(), "apply or revert them first"),
+        (
+            |fake| fake.write("/etc/network/interfaces.new", INSTALLED),
+            safe_change(),
+            "apply or revert them first",
+        ),
         (
             |fake| {
                 fake.write("/etc/network/interfaces.d/own", "auto vmbr1\niface vmbr1\n bridge-ports none\n")

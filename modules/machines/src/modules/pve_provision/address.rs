@@ -65,7 +65,9 @@ pub(super) fn listen_address(node: &Node, server: &str) -> anyhow::Result<Option
         Err(_) => resolve(node, server.rsplit_once(':').map_or(server, |(name, _)| name))?,
     };
     let local_addresses = network::addresses(node, TOOL_TIMEOUT)?;
-    let mut local = addresses.iter().filter(|address| local_addresses.iter().any(|entry| entry.address.parse() == Ok(**address)));
+    let mut local = addresses
+        .iter()
+        .filter(|address| local_addresses.iter().any(|entry| entry.address.parse() == Ok(**address)));
     // If a name resolves to several local addresses, listen on all addresses.
     Ok(local.next().copied().filter(|_| local.next().is_none()))
 }
@@ -78,11 +80,16 @@ fn address_in_node_network(node: &Node, args: &Args) -> anyhow::Result<IpAddr> {
     let local_addresses = network::addresses(node, TOOL_TIMEOUT)?;
     let is_in_node_network = |entry: &&formats::facts::Address| {
         let subnet = Network::containing(&entry.address, entry.prefix);
-        let has_node = |network: &Network| args.nodes.iter().any(|desired| network.contains(&desired.address));
-        networks.iter().any(|network| network.contains(&entry.address)) || subnet.as_ref().is_some_and(has_node)
+        let has_node =
+            |network: &Network| args.nodes.iter().any(|desired| network.contains(&desired.address));
+        networks.iter().any(|network| network.contains(&entry.address))
+            || subnet.as_ref().is_some_and(has_node)
     };
-    let mut addresses: Vec<IpAddr> =
-        local_addresses.iter().filter(is_in_node_network).filter_map(|entry| entry.address.parse().ok()).collect();
+    let mut addresses: Vec<IpAddr> = local_addresses
+        .iter()
+        .filter(is_in_node_network)
+        .filter_map(|entry| entry.address.parse().ok())
+        .collect();
     addresses.sort_by_key(IpAddr::is_ipv6);
     match addresses.first() {
         Some(address) => Ok(*address),

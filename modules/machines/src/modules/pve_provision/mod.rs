@@ -19,10 +19,10 @@ use module_support::steps::Steps;
 use tools::names;
 
 use crate::provision::Locales;
-use crate::provision::job::{self, Timeouts, InstallJob, Phase, normalise_identifiers};
+use crate::provision::desired::{DesiredNode, ReportTarget};
+use crate::provision::job::{self, InstallJob, Phase, Timeouts, normalise_identifiers};
 use crate::provision::plan::{Plan, plan};
 use crate::provision::unit::{self, Settings, random_string};
-use crate::provision::desired::{ReportTarget, DesiredNode};
 use spec::{Args, State};
 
 /// Entry point and specification of the module.
@@ -62,7 +62,14 @@ fn remove(node: &Node, is_check: bool, args: &Args, steps: &mut Steps) -> Result
         let entry = audit_entry(node, args, "provision_end", Vec::new(), steps);
         args.audit.record_result(node, entry, result, &mut steps.warnings)?;
     }
-    Ok(Outcome::new(exists, if exists { "the provisioning service is removed" } else { "the provisioning service is not installed" }))
+    Ok(Outcome::new(
+        exists,
+        if exists {
+            "the provisioning service is removed"
+        } else {
+            "the provisioning service is not installed"
+        },
+    ))
 }
 
 fn audit_entry(node: &Node, args: &Args, operation: &str, subjects: Vec<String>, steps: &Steps) -> Entry {
@@ -90,9 +97,11 @@ fn arm(node: &Node, is_check: bool, args: &Args, steps: &mut Steps) -> Result<Ou
         supports_token: args.installer_token,
         is_medium_public: is_medium_public(args),
     };
-    let prepared = steps.attempt(node, "validate the answer files", || build_jobs(node, args, &planned, report_target))?;
+    let prepared = steps
+        .attempt(node, "validate the answer files", || build_jobs(node, args, &planned, report_target))?;
     let jobs = prepared.jobs;
-    let warnings = prepared.warnings.into_iter().map(|(warning, names)| format!("{}: {warning}", names.join(", ")));
+    let warnings =
+        prepared.warnings.into_iter().map(|(warning, names)| format!("{}: {warning}", names.join(", ")));
     steps.warnings.extend(warnings);
     let settings = Settings {
         version: 1,
@@ -140,7 +149,10 @@ fn arm(node: &Node, is_check: bool, args: &Args, steps: &mut Steps) -> Result<Ou
         (armed, true) => {
             format!("would reinstall {} and wipe the specified disks", armed.join(", "))
         }
-        (armed, false) => format!("armed {}: each machine receives its answer file as soon as it requests it", armed.join(", ")),
+        (armed, false) => format!(
+            "armed {}: each machine receives its answer file as soon as it requests it",
+            armed.join(", ")
+        ),
     };
     let outcome = Outcome::new(is_changed, msg);
     let outcome = outcome
@@ -177,10 +189,12 @@ fn running_machines(node: &Node, args: &Args) -> BTreeMap<String, String> {
         args.reinstall.iter().any(|name| *name == desired.name || Some(name) == desired.host.as_ref())
     };
     let uninspected = args.nodes.iter().filter(|desired| desired.info.is_none() && is_requested(desired));
-    let uninspected = uninspected.filter_map(|desired| Some((desired, desired.address.parse::<IpAddr>().ok()?)));
-    let ports = Vec::from_iter(
-        uninspected.flat_map(|(desired, address)| PROBED_PORTS.map(|port| (desired, SocketAddr::new(address, port)))),
-    );
+    let uninspected =
+        uninspected.filter_map(|desired| Some((desired, desired.address.parse::<IpAddr>().ok()?)));
+    let ports =
+        Vec::from_iter(uninspected.flat_map(|(desired, address)| {
+            PROBED_PORTS.map(|port| (desired, SocketAddr::new(address, port)))
+        }));
     let probes = node.parallel_map(&ports, NETWORK_CONCURRENCY, |(desired, address)| {
         let is_reachable = node.connect(*address, Duration::from_secs(2)).is_ok();
         is_reachable.then(|| (desired.name.clone(), format!("port {}", address.port())))
@@ -227,7 +241,8 @@ fn build_jobs(
         let is_same = |a: &Option<String>, b: &Option<String>| a.is_some() && a == b;
         // Nodes that are not being installed are compared too, because their machine would be wiped.
         let is_same_machine = |other: &&DesiredNode| {
-            let (other_mac, other_serial) = normalise_identifiers(other.mac.as_deref(), other.serial.as_deref());
+            let (other_mac, other_serial) =
+                normalise_identifiers(other.mac.as_deref(), other.serial.as_deref());
             other.name != desired.name && (is_same(&other_mac, &mac) || is_same(&other_serial, &serial))
         };
         if args.medium.is_some() && mac.is_none() {
@@ -255,7 +270,8 @@ fn build_jobs(
             }
         };
         let other_macs = args.nodes.iter().filter(|other| other.name != desired.name);
-        let other_macs = other_macs.filter_map(|other| normalise_identifiers(other.mac.as_deref(), None).0).collect();
+        let other_macs =
+            other_macs.filter_map(|other| normalise_identifiers(other.mac.as_deref(), None).0).collect();
         let mut job = InstallJob {
             version: 1,
             name: desired.name.clone(),
@@ -297,7 +313,8 @@ fn prepare_command(args: &Args, server: &str, fingerprint: Fingerprint) -> Strin
     } else {
         String::new()
     };
-    let script = if args.nodes.iter().any(DesiredNode::needs_script) { " --on-first-boot SCRIPT" } else { "" };
+    let script =
+        if args.nodes.iter().any(DesiredNode::needs_script) { " --on-first-boot SCRIPT" } else { "" };
     let pxe = if args.medium.is_some() { " --pxe --output DIRECTORY" } else { "" };
     format!(
         "proxmox-auto-install-assistant prepare-iso proxmox-ve.iso --fetch-from http --url https://{server}/answer \

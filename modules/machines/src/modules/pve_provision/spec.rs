@@ -5,7 +5,7 @@
 use ansible_module::{Choices, Kind, Opt, Options, Ret, SeeAlso, Spec};
 use module_support::audit::AuditPolicy;
 use module_support::limits;
-use module_support::shared_spec::{AUDIT, AUTHOR, CLUSTER_NAME, ELAPSED, MSG, PORTS, TIMEOUT_RANGE, STEPS};
+use module_support::shared_spec::{AUDIT, AUTHOR, CLUSTER_NAME, ELAPSED, MSG, PORTS, STEPS, TIMEOUT_RANGE};
 use serde::Deserialize;
 
 use crate::provision::desired::DesiredNode;

@@ -1,7 +1,7 @@
 //! Tests arming nodes on a fake host, on which systemd only pretends to run the service.
 
-use fake::harness::{run_module, fields, invocation};
-use fake::fixtures::{assert_unchanged, with_check_mode, state};
+use fake::fixtures::{assert_unchanged, state, with_check_mode};
+use fake::harness::{fields, invocation, run_module};
 use fake::{Fake, Port};
 use host::Output;
 use serde_json::{Map, Value, json};
@@ -59,7 +59,8 @@ fn call(fake: &Fake, args: Value) -> Map<String, Value> {
 fn requested_nodes_are_armed_and_their_secrets_stay_out_of_the_result() {
     let fake = host();
     let before = state(&fake);
-    let predicted = run_module(run, &fake.node(), &with_check_mode(invocation(&MODULE, default_args()), true)).unwrap();
+    let predicted =
+        run_module(run, &fake.node(), &with_check_mode(invocation(&MODULE, default_args()), true)).unwrap();
     assert!(predicted.changed && predicted.msg.contains("node1, node2"), "{}", predicted.msg);
     assert_unchanged(&fake, &before);
     assert!(!unit::exists(&fake.node()));
@@ -88,7 +89,10 @@ fn requested_nodes_are_armed_and_their_secrets_stay_out_of_the_result() {
     // A run that lists no nodes disarms those that are waiting.
     let without_reinstall = json!({"cluster_name": "oracle", "nodes": [node(1), node(2)]});
     let second_run = call(&fake, without_reinstall.clone());
-    assert_eq!((&second_run["disarmed"], &second_run["prepare"]), (&json!(["node1", "node2"]), &result["prepare"]));
+    assert_eq!(
+        (&second_run["disarmed"], &second_run["prepare"]),
+        (&json!(["node1", "node2"]), &result["prepare"])
+    );
     let now = job::now(&fake.node());
     let remaining = unit::jobs(&fake.node()).unwrap();
     assert!(remaining.iter().all(|job| job.phase(now) == Phase::Failed && job.answer.is_none()));
@@ -169,7 +173,11 @@ fn answer_file_has_no_password_if_others_can_read_the_medium() {
         let file = fake.machine().read("/var/lib/sddc-pve/provision/nodes/node1.json");
         let is_medium_public = options != json!({});
         assert_eq!(file.contains(&"h".repeat(86)), !is_medium_public, "{options}");
-        assert_eq!(file.contains("root-password-hashed = \\\"$6$sddc.pve$"), is_medium_public, "{options}: {file}");
+        assert_eq!(
+            file.contains("root-password-hashed = \\\"$6$sddc.pve$"),
+            is_medium_public,
+            "{options}: {file}"
+        );
     }
 }
 

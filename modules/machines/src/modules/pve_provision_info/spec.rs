@@ -2,7 +2,7 @@
 
 use ansible_module::{Kind, Options, Ret, SeeAlso, Spec};
 use module_support::limits;
-use module_support::shared_spec::{AUTHOR, ELAPSED, MSG, TIMEOUT_RANGE, STEPS};
+use module_support::shared_spec::{AUTHOR, ELAPSED, MSG, STEPS, TIMEOUT_RANGE};
 use serde::Deserialize;
 
 /// Validated module arguments.

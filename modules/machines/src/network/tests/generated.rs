@@ -134,7 +134,12 @@ fn check(test: impl Fn(&Case, &dyn Fn(&str, &[Value]) -> Change)) {
         );
         test(&case, &|text, desired| {
             fake.write(FILE, text);
-            prepare(&fake.node(), &serde_json::from_value::<Vec<DesiredInterface>>(json!(desired)).unwrap(), None).unwrap()
+            prepare(
+                &fake.node(),
+                &serde_json::from_value::<Vec<DesiredInterface>>(json!(desired)).unwrap(),
+                None,
+            )
+            .unwrap()
         });
         Ok(())
     });
@@ -158,7 +163,10 @@ fn adding_and_removing_a_bridge_restores_the_file_byte_for_byte() {
         let added = plan_change(&case.main, &desired);
         assert_eq!(added.changed_names, ["vmbr9"]);
         assert_eq!(plan_change(&added.edited, &desired).changed_names, [""; 0]);
-        assert_eq!(plan_change(&added.edited, &[json!({"name": "vmbr9", "state": "absent"})]).edited, case.main);
+        assert_eq!(
+            plan_change(&added.edited, &[json!({"name": "vmbr9", "state": "absent"})]).edited,
+            case.main
+        );
     });
 }
 
@@ -166,10 +174,12 @@ fn adding_and_removing_a_bridge_restores_the_file_byte_for_byte() {
 fn adding_a_route_to_any_interface_adds_exactly_one_line() {
     check(|case, plan_change| {
         let file = Interfaces::parse(&case.main).unwrap();
-        let has_address = |name: &&String| !name.contains(':') && !file.by_name[*name].addresses[0].is_empty();
+        let has_address =
+            |name: &&String| !name.contains(':') && !file.by_name[*name].addresses[0].is_empty();
         for name in file.by_name.keys().filter(has_address).filter(|name| !file.by_name[*name].is_ovs()) {
             let edited =
-                plan_change(&case.main, &[json!({"name": name, "routes": [{"to": "203.0.113.0/24"}]})]).edited;
+                plan_change(&case.main, &[json!({"name": name, "routes": [{"to": "203.0.113.0/24"}]})])
+                    .edited;
             let (added, rest): (Vec<&str>, Vec<&str>) =
                 edited.lines().partition(|line| line.contains("203.0.113."));
             assert_eq!((added.len(), rest), (1, case.main.lines().collect()));

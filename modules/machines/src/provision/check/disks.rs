@@ -72,7 +72,12 @@ pub fn validate(disks: &Disks, count: Option<usize>, problems: &mut Vec<String>)
 }
 
 fn check_zfs(zfs: &Zfs, problems: &mut Vec<String>) {
-    check_choice("zfs.compress", &zfs.compress, &["on", "off", "lzjb", "lz4", "zle", "gzip", "zstd"], problems);
+    check_choice(
+        "zfs.compress",
+        &zfs.compress,
+        &["on", "off", "lzjb", "lz4", "zle", "gzip", "zstd"],
+        problems,
+    );
     check_choice("zfs.checksum", &zfs.checksum, &["on", "fletcher4", "sha256"], problems);
     check_minimum_size("zfs.hdsize", zfs.hdsize, 2.0, problems);
     let numbers = [
@@ -139,7 +144,9 @@ fn check_file_system(disks: &Disks, count: Option<usize>, problems: &mut Vec<Str
         problems.push(format!("{filesystem} needs a RAID level, such as \"raid1\": set pve_install_raid"));
         return;
     };
-    let Some((.., min_disks)) = RAID_LEVELS.iter().find(|(kind, name, _)| kind == filesystem && *name == level) else {
+    let Some((.., min_disks)) =
+        RAID_LEVELS.iter().find(|(kind, name, _)| kind == filesystem && *name == level)
+    else {
         let levels = RAID_LEVELS.iter().filter(|(kind, ..)| kind == filesystem).map(|(_, name, _)| *name);
         let levels: Vec<&str> = levels.collect();
         problems.push(format!(
@@ -150,10 +157,14 @@ fn check_file_system(disks: &Disks, count: Option<usize>, problems: &mut Vec<Str
     };
     match count {
         Some(count) if count < *min_disks => {
-            problems.push(format!("{filesystem} {level} needs at least {min_disks} disks, but the selection has {count}"));
+            problems.push(format!(
+                "{filesystem} {level} needs at least {min_disks} disks, but the selection has {count}"
+            ));
         }
         Some(count) if level == "raid10" && count % 2 == 1 => {
-            problems.push(format!("{filesystem} {level} needs an even number of disks, but the selection has {count}"));
+            problems.push(format!(
+                "{filesystem} {level} needs an even number of disks, but the selection has {count}"
+            ));
         }
         _ => {}
     }

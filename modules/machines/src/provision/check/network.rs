@@ -12,9 +12,7 @@ pub fn validate(network: &Network, problems: &mut Vec<String>) {
     match network.source.as_str() {
         "from-dhcp" => {}
         "from-answer" => check_static_config(network, problems),
-        other => problems.push(format!(
-            "network.source is {other:?}: use \"from-answer\" or \"from-dhcp\""
-        )),
+        other => problems.push(format!("network.source is {other:?}: use \"from-answer\" or \"from-dhcp\"")),
     }
     if let Some(pinning) = &network.interface_name_pinning {
         check_pinned_names(pinning, problems);
@@ -23,11 +21,17 @@ pub fn validate(network: &Network, problems: &mut Vec<String>) {
 
 fn check_static_config(network: &Network, problems: &mut Vec<String>) {
     let Network { cidr, gateway, dns, filter, .. } = network;
-    let node_cidr = cidr.as_ref().and_then(|cidr| cidr.parse::<IpNet>().ok()).filter(|node_cidr| node_cidr.prefix_len() > 0);
+    let node_cidr = cidr
+        .as_ref()
+        .and_then(|cidr| cidr.parse::<IpNet>().ok())
+        .filter(|node_cidr| node_cidr.prefix_len() > 0);
     match (cidr, node_cidr) {
-        (None, _) => problems.push("no network is set for the node's address: set pve_install_network".to_owned()),
+        (None, _) => {
+            problems.push("no network is set for the node's address: set pve_install_network".to_owned())
+        }
         (Some(cidr), None) => {
-            problems.push(format!("address {cidr:?} has no valid prefix length: use the form \"10.10.1.21/24\""));
+            problems
+                .push(format!("address {cidr:?} has no valid prefix length: use the form \"10.10.1.21/24\""));
         }
         (_, Some(node_cidr)) if !is_host_address(&node_cidr) => {
             problems.push(format!("address \"{node_cidr}\" cannot be used as a host address"));

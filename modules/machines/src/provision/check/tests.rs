@@ -15,7 +15,8 @@ fn answer(name: &str) -> Result<Answer, Vec<String>> {
 }
 
 fn problems_in(name: &str) -> Vec<String> {
-    answer(name).map_or_else(|problems| problems, |answer| validate(&answer, None, &Locales::parse(ZONE_TAB_SAMPLE)))
+    answer(name)
+        .map_or_else(|problems| problems, |answer| validate(&answer, None, &Locales::parse(ZONE_TAB_SAMPLE)))
 }
 
 #[test]

@@ -18,7 +18,10 @@ fn node(file: &str) -> DesiredNode {
     }
 }
 
-fn build_answer(node: &DesiredNode, is_medium_public: bool) -> Result<(AnswerFile, toml::Table), Vec<String>> {
+fn build_answer(
+    node: &DesiredNode,
+    is_medium_public: bool,
+) -> Result<(AnswerFile, toml::Table), Vec<String>> {
     let report = ReportTarget {
         server: "10.10.1.10:8443".into(),
         fingerprint: Fingerprint([7; 32]),
@@ -85,7 +88,9 @@ fn inventory_takes_precedence_over_the_answer_file() {
 
 #[test]
 fn all_missing_settings_are_reported_together_without_secrets() {
-    let problems_of = |node: &DesiredNode, is_medium_public: bool| build_answer(node, is_medium_public).err().unwrap_or_default().join("\n");
+    let problems_of = |node: &DesiredNode, is_medium_public: bool| {
+        build_answer(node, is_medium_public).err().unwrap_or_default().join("\n")
+    };
     let unconfigured = DesiredNode { answer: None, ssh_keys: Vec::new(), ..node("") };
     let message = problems_of(&unconfigured, false);
     for fragment in [

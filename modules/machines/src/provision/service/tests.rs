@@ -98,7 +98,10 @@ fn requests_with_a_wrong_token_or_format_are_rejected() {
         assert!(status == 401 && text.contains("pve_install_token"), "{text}");
     }
     assert_eq!(send(&fake, &HttpRequest { is_tls: false, ..answer_request("52:54:00:12:00:01") }).0, 403);
-    assert_eq!(send(&fake, &HttpRequest { method: "GET".into(), ..answer_request("52:54:00:12:00:01") }).0, 405);
+    assert_eq!(
+        send(&fake, &HttpRequest { method: "GET".into(), ..answer_request("52:54:00:12:00:01") }).0,
+        405
+    );
     for body in
         ["", "{", "[]", "7", "{\"network_interfaces\": [{\"mac\": \"x\"}]}", "{\"network_interfaces\": 1}"]
     {
@@ -159,11 +162,11 @@ fn job_fails_after_its_timeout_and_reports_the_last_event() {
     assert_eq!(phases(&fake).matches("\"failed\"").count(), 2);
     assert_eq!(send(&fake, &answer_request("52:54:00:12:00:01")).0, 403);
     let now = job::now(&fake.node());
-    let lines: Vec<String> =
-        job::load_all(&fake.node()).unwrap().iter().map(|job| job.detail(now)).collect();
+    let lines: Vec<String> = job::load_all(&fake.node()).unwrap().iter().map(|job| job.detail(now)).collect();
     assert!(lines[0].starts_with("the machine has not requested its answer file within 1 min"), "{lines:?}");
     assert!(
-        lines[1].contains("not reported a finished installation within 1 min; last event: 10.10.1.99 fetched"),
+        lines[1]
+            .contains("not reported a finished installation within 1 min; last event: 10.10.1.99 fetched"),
         "{lines:?}"
     );
     arm(&fake, 1);
@@ -238,7 +241,10 @@ fn token_and_claimed_mac_are_not_enough_if_others_can_read_the_medium() {
     // A UUID is not sufficient, because firmware broadcasts it to the whole network.
     let uuid = "4c4c4544-0042-3010-8054-b7c04f4e4d32";
     assert_eq!(send(&with_public_medium(Some(uuid), "52:54:00:99:00:01"), &request_with_serial(uuid)).0, 403);
-    assert_eq!(send(&with_public_medium(Some("abc123"), "52:54:00:99:00:01"), &request_with_serial("ABC123")).0, 200);
+    assert_eq!(
+        send(&with_public_medium(Some("abc123"), "52:54:00:99:00:01"), &request_with_serial("ABC123")).0,
+        200
+    );
 }
 
 #[test]
@@ -257,7 +263,8 @@ fn serial_number_cannot_be_guessed() {
 #[test]
 fn answer_file_that_is_not_fetched_in_time_is_deleted() {
     let fake = host();
-    let has_answer = || fake.machine().read("/var/lib/sddc-pve/provision/nodes/node1.json").contains("answer 1");
+    let has_answer =
+        || fake.machine().read("/var/lib/sddc-pve/provision/nodes/node1.json").contains("answer 1");
     job::drop_expired(&fake.node()).unwrap();
     assert!(has_answer());
     fake.machine().clock += Duration::from_secs(61);
@@ -272,13 +279,18 @@ fn installed_machine_that_boots_the_medium_again_is_recognised() {
     assert_eq!(send(&fake, &report("token1")).0, 200);
     let (status, body) = send(&fake, &answer_request("52:54:00:12:00:01"));
     assert!(
-        status == 403 && body.contains("node1 is already installed") && body.contains("remove the installation medium"),
+        status == 403
+            && body.contains("node1 is already installed")
+            && body.contains("remove the installation medium"),
         "{body}"
     );
     assert!(!body.contains("pve_reinstall"), "{body}");
     let now = job::now(&fake.node());
     let detail = job::load_all(&fake.node()).unwrap().remove(0).detail(now);
-    assert!(detail.contains("booted the installation medium again: remove the installation medium"), "{detail}");
+    assert!(
+        detail.contains("booted the installation medium again: remove the installation medium"),
+        "{detail}"
+    );
     // Once the medium is removed, the node comes up.
     fake.set_peer_date("10.10.1.21", "Mon, 21 Dec 2026 12:00:00 GMT");
     probe_installed_nodes(&fake.node()).unwrap();
@@ -303,10 +315,12 @@ fn dhcp_address_must_match_the_inventory() {
     update_job(&fake, |job, _| job.uses_dhcp = true);
     let (status, body) = send(&fake, &answer_request("52:54:00:12:00:01"));
     assert!(
-        status == 403 && body.contains("DHCP assigned 10.10.1.99 to the machine, but the inventory has 10.10.1.21"),
+        status == 403
+            && body.contains("DHCP assigned 10.10.1.99 to the machine, but the inventory has 10.10.1.21"),
         "{body}"
     );
-    let from_inventory_address = HttpRequest { peer: "10.10.1.21".parse().unwrap(), ..answer_request("52:54:00:12:00:01") };
+    let from_inventory_address =
+        HttpRequest { peer: "10.10.1.21".parse().unwrap(), ..answer_request("52:54:00:12:00:01") };
     assert_eq!(send(&fake, &from_inventory_address), (200, "answer 1".to_owned()));
 }
 

@@ -21,7 +21,7 @@ use serde::{Deserialize, Serialize};
 use tools::names;
 use zeroize::Zeroizing;
 
-use super::{Kind, unix_time, ticket};
+use super::{Kind, ticket, unix_time};
 
 /// The `pve` subcommand that restores root's password.
 pub const COMMAND: &str = "__restore-password";
@@ -47,8 +47,10 @@ const PASSWORD_LENGTH: usize = 24;
 #[derive(Deserialize, Serialize)]
 struct SavedState {
     id: String,
-    #[serde(rename = "old")] original_hash: Zeroizing<String>,
-    #[serde(rename = "ours")] temporary_hash: Zeroizing<String>,
+    #[serde(rename = "old")]
+    original_hash: Zeroizing<String>,
+    #[serde(rename = "ours")]
+    temporary_hash: Zeroizing<String>,
     expires: u64,
 }
 
@@ -56,7 +58,9 @@ impl SavedState {
     /// If `current` still contains the temporary hash, returns the `!` characters in front of it. They are present if
     /// the account has been locked since, and `passwd --unlock` removes them.
     fn lock_prefix<'a>(&self, current: &'a str) -> Option<&'a str> {
-        current.strip_suffix(self.temporary_hash.as_str()).filter(|lock_marks| lock_marks.bytes().all(|byte| byte == b'!'))
+        current
+            .strip_suffix(self.temporary_hash.as_str())
+            .filter(|lock_marks| lock_marks.bytes().all(|byte| byte == b'!'))
     }
 }
 
@@ -120,7 +124,11 @@ pub fn problems(node: &Node) -> anyhow::Result<Vec<String>> {
 
 /// Returns the current temporary password's ID and expiry time, if there is one.
 pub fn current(node: &Node) -> anyhow::Result<Option<PasswordInfo>> {
-    Ok(read_state(node)?.map(|saved| PasswordInfo { id: saved.id, expires: format_utc(saved.expires), expires_at: saved.expires }))
+    Ok(read_state(node)?.map(|saved| PasswordInfo {
+        id: saved.id,
+        expires: format_utc(saved.expires),
+        expires_at: saved.expires,
+    }))
 }
 
 /// Sets a random root password that is valid for `ttl` seconds.
@@ -135,10 +143,14 @@ pub fn issue(node: &Node, ttl: u64) -> anyhow::Result<Issued> {
     let cmd = Cmd::new("openssl", ["passwd", "-6", "-stdin"], TIMEOUT);
     let output = node.run_ok(&cmd.stdin(format!("{}\n", text.as_str()).into()))?;
     let temporary_hash = Zeroizing::new(output.stdout.trim().to_owned());
-    ensure!(temporary_hash.starts_with("$6$") && !temporary_hash.contains(':'), "openssl did not return a valid hash for the new password");
+    ensure!(
+        temporary_hash.starts_with("$6$") && !temporary_hash.contains(':'),
+        "openssl did not return a valid hash for the new password"
+    );
     let expires = unix_time(node) + ttl;
     let saved = SavedState { id: id.clone(), original_hash: root_hash(node)?, temporary_hash, expires };
-    let bytes = Zeroizing::new(serde_json::to_vec(&saved).context("cannot serialise root's original password hash")?);
+    let bytes =
+        Zeroizing::new(serde_json::to_vec(&saved).context("cannot serialise root's original password hash")?);
     // The restore units are set up first, so that a crash at any point cannot leave a hash that is never cleaned up.
     let outcome = RESTORE.schedule(node, expires, ttl).and_then(|()| {
         node.create_private_dir(STATE_DIR)?;
@@ -146,7 +158,8 @@ pub fn issue(node: &Node, ttl: u64) -> anyhow::Result<Issued> {
         set_root_hash(node, &saved.original_hash, &saved.temporary_hash)
     });
     if let Err(error) = outcome {
-        restore_locked(node).context("the rollback failed too, so root's entry in /etc/shadow may not have been restored")?;
+        restore_locked(node)
+            .context("the rollback failed too, so root's entry in /etc/shadow may not have been restored")?;
         return Err(error);
     }
     Ok(Issued { id, text: SecretString::from(text.as_str()), expires })
@@ -264,15 +277,22 @@ fn set_root_hash(node: &Node, old_hash: &str, new_hash: &str) -> anyhow::Result<
             _ => new_content.extend_from_slice(line),
         }
     }
-    ensure!(is_replaced, "root's password was changed concurrently by another process, so it was left untouched");
+    ensure!(
+        is_replaced,
+        "root's password was changed concurrently by another process, so it was left untouched"
+    );
     let target = node.path(SHADOW);
     let meta = fs::metadata(&target).with_context(|| format!("cannot access {SHADOW:?}"))?;
     let copy_owner_and_mode = |file: &fs::File| {
         fchown(file, Some(meta.uid()), Some(meta.gid()))?;
         file.set_permissions(meta.permissions())
     };
-    replace(&target, &new_content, 0o600, copy_owner_and_mode).with_context(|| format!("cannot write {SHADOW:?}"))?;
-    ensure!(root_hash(node)?.as_str() == new_hash, "{SHADOW:?} does not contain the hash that was just written to it");
+    replace(&target, &new_content, 0o600, copy_owner_and_mode)
+        .with_context(|| format!("cannot write {SHADOW:?}"))?;
+    ensure!(
+        root_hash(node)?.as_str() == new_hash,
+        "{SHADOW:?} does not contain the hash that was just written to it"
+    );
     Ok(())
 }
 

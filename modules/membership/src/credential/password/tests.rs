@@ -121,7 +121,10 @@ fn password_change_by_an_administrator_is_kept() {
     assert!(restore_as_unit(&fake.node()).unwrap().contains("the change was kept"));
     assert_eq!(fake.machine().read(SHADOW), changed);
     let audit_log = fake.machine().read(audit::LOG);
-    assert!(audit_log.contains("end_temporary_password") && audit_log.contains("changed_by_others"), "{audit_log}");
+    assert!(
+        audit_log.contains("end_temporary_password") && audit_log.contains("changed_by_others"),
+        "{audit_log}"
+    );
     assert_no_leftovers(&fake);
 }
 

@@ -38,7 +38,8 @@ const PORT: u8 = 2;
 /// Encodes a context, followed by its check.
 pub(super) fn write(context: &Context, id: &str, seed: &[u8]) -> anyhow::Result<Vec<u8>> {
     let mut bytes = vec![VERSION, 0, 0];
-    let expires = u32::try_from(context.expires).context("the expiry time is too far in the future for a token")?;
+    let expires =
+        u32::try_from(context.expires).context("the expiry time is too far in the future for a token")?;
     bytes.extend(expires.to_be_bytes());
     put_text(&mut bytes, &context.cluster)?;
     put_text(&mut bytes, context.node.as_deref().unwrap_or_default())?;
@@ -58,13 +59,16 @@ pub(super) fn write(context: &Context, id: &str, seed: &[u8]) -> anyhow::Result<
             let (kind, digest) = match pin {
                 Pin::Fingerprint(Family::Rsa, digest) => (1, digest),
                 Pin::Fingerprint(Family::Ecdsa, digest) => (2, digest),
-                Pin::Key(_) => (0, pin.ed25519_bytes().context("this type of host key cannot be stored in a token")?),
+                Pin::Key(_) => {
+                    (0, pin.ed25519_bytes().context("this type of host key cannot be stored in a token")?)
+                }
             };
             bytes.push(kind);
             bytes.extend(digest);
         }
     }
-    let length = u16::try_from(bytes.len() + CHECK_LENGTH).context("there are too many members to list in a token")?;
+    let length =
+        u16::try_from(bytes.len() + CHECK_LENGTH).context("there are too many members to list in a token")?;
     bytes[1..HEADER_LENGTH].copy_from_slice(&length.to_be_bytes());
     let check = mac(id, seed, &bytes).finalize().into_bytes();
     bytes.extend(&check[..CHECK_LENGTH]);

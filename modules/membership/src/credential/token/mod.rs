@@ -95,7 +95,8 @@ impl Token {
         let first = candidates.next().with_context(|| {
             format!("the text is not a join token, which begins with \"{PREFIX}\": {REMEDY}")
         })?;
-        Self::parse_after_prefix(first).or_else(|error| candidates.find_map(|rest| Self::parse_after_prefix(rest).ok()).ok_or(error))
+        Self::parse_after_prefix(first)
+            .or_else(|error| candidates.find_map(|rest| Self::parse_after_prefix(rest).ok()).ok_or(error))
     }
 
     /// Parses the text after the prefix, ignoring anything that was pasted after the token.
@@ -119,7 +120,9 @@ impl Token {
             let encoded = rest.get(..length).with_context(|| {
                 let present = PREFIX.len() + text.len();
                 let expected = present + length - rest.len();
-                format!("the token is truncated, only {present} of {expected} characters are present: {REMEDY}")
+                format!(
+                    "the token is truncated, only {present} of {expected} characters are present: {REMEDY}"
+                )
             })?;
             base64::decode_url(encoded).and_then(|bytes| compact::read(&bytes, id, seed.as_slice()))
         };

@@ -6,7 +6,8 @@ use super::pin::Family;
 use super::*;
 
 /// A token written by the first release, which can only read the plain format.
-const FIRST_RELEASE_TOKEN: &str = include_str!(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/tokens/first.txt"));
+const FIRST_RELEASE_TOKEN: &str =
+    include_str!(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/tokens/first.txt"));
 const KEY: &str = "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIAEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEB";
 
 fn member(address: &str, pins: Vec<Pin>) -> Member {
@@ -103,7 +104,10 @@ fn wrapped_quoted_or_labelled_token_is_parsed() {
     let first = Token::parse(&FIRST_RELEASE_TOKEN.into()).unwrap();
     for (token, text) in [(&token, compact.as_str()), (&first, FIRST_RELEASE_TOKEN.trim())] {
         let wrapped = |line_ending: &str| -> String {
-            text.as_bytes().chunks(76).map(|line| String::from_utf8_lossy(line).into_owned() + line_ending).collect()
+            text.as_bytes()
+                .chunks(76)
+                .map(|line| String::from_utf8_lossy(line).into_owned() + line_ending)
+                .collect()
         };
         for received in [
             wrapped("\n"),
@@ -218,7 +222,10 @@ proptest! {
 fn key_matches_the_rfc_8032_test_vector() {
     // Section 7.1, test 1.
     let hex = |text: &str| -> Vec<u8> {
-        (0..text.len()).step_by(2).map(|position| u8::from_str_radix(&text[position..position + 2], 16).unwrap()).collect()
+        (0..text.len())
+            .step_by(2)
+            .map(|position| u8::from_str_radix(&text[position..position + 2], 16).unwrap())
+            .collect()
     };
     let seed = hex("9d61b19deffd5a60ba844af492ec2cc44449c5697b326919703bac031cae7f60");
     let mut token = plain_token();

@@ -39,17 +39,21 @@ pub(super) fn find(node: &Node, request: &Request, addresses: &[String]) -> anyh
     let conf = observe::shared_conf(node)?.unwrap_or_default();
     let files = root_access::key_files(node, &source_addresses(addresses))?;
     let (entries, record) = (files.entries(node)?, revoked_keys::read(node)?);
-    let has_fingerprint_in =
-        |entry: &Entry, fingerprints: &[String]| entry.fingerprint().is_some_and(|fingerprint| fingerprints.contains(&fingerprint));
+    let has_fingerprint_in = |entry: &Entry, fingerprints: &[String]| {
+        entry.fingerprint().is_some_and(|fingerprint| fingerprints.contains(&fingerprint))
+    };
     let keys_where = |predicate: &dyn Fn(&Entry) -> bool| {
         BTreeSet::from_iter(entries.iter().filter(|entry| predicate(entry)).map(|entry| entry.key.clone()))
     };
 
     let recorded = Vec::from_iter(
-        revoked_keys::parse_record(&record).filter(|(_, owner)| *owner == name).map(|(key, _)| key.to_owned()),
+        revoked_keys::parse_record(&record)
+            .filter(|(_, owner)| *owner == name)
+            .map(|(key, _)| key.to_owned()),
     );
     let fingerprints = [&request.root_keys[..], &recorded].concat();
-    let node_keys = keys_where(&|entry| entry.host() == Some(name) || has_fingerprint_in(entry, &fingerprints));
+    let node_keys =
+        keys_where(&|entry| entry.host() == Some(name) || has_fingerprint_in(entry, &fingerprints));
     let retained = keys_where(&|entry| request.rejoins && has_fingerprint_in(entry, &request.root_keys));
     // Nodes that were cloned from one image have the same key.
     let fingerprints_in_use =
@@ -59,11 +63,13 @@ pub(super) fn find(node: &Node, request: &Request, addresses: &[String]) -> anyh
     // count, not the key comments.
     let is_retry = |entry: &Entry| !request.member_keys.is_empty() && has_fingerprint_in(entry, &recorded);
     let other_members_keys = keys_where(&|entry| {
-        entry.host().is_some_and(is_other_member) && !is_retry(entry) || has_fingerprint_in(entry, &fingerprints_in_use)
+        entry.host().is_some_and(is_other_member) && !is_retry(entry)
+            || has_fingerprint_in(entry, &fingerprints_in_use)
     });
 
     let obsolete_keys = &node_keys - &retained;
-    let mut keys = NodeKeys { to_revoke: Vec::from_iter(&obsolete_keys - &other_members_keys), ..NodeKeys::default() };
+    let mut keys =
+        NodeKeys { to_revoke: Vec::from_iter(&obsolete_keys - &other_members_keys), ..NodeKeys::default() };
     for (path, before) in files.contents(node)? {
         let after = root_access::without_keys(&before, &keys.to_revoke);
         keys.file_edits.extend((after != before).then_some(Edit { path, before, after }));
@@ -81,14 +87,14 @@ pub(super) fn find(node: &Node, request: &Request, addresses: &[String]) -> anyh
         return Ok(keys);
     }
     if !obsolete_keys.is_disjoint(&other_members_keys) {
-        keys.files_with_shared_keys = files.authorising(node, &Vec::from_iter(&obsolete_keys & &other_members_keys))?;
+        keys.files_with_shared_keys =
+            files.authorising(node, &Vec::from_iter(&obsolete_keys & &other_members_keys))?;
         keys.warnings.push(format!(
             "{name:?} can still log in as root, because a remaining member has the same SSH key: give that member a \
              new key, and run this again"
         ));
     }
-    let was_member =
-        conf.node(name).is_some() || node.pmxcfs().exists(&format!("/etc/pve/nodes/{name}"))?;
+    let was_member = conf.node(name).is_some() || node.pmxcfs().exists(&format!("/etc/pve/nodes/{name}"))?;
     if node_keys.is_empty() && fingerprints.is_empty() && was_member {
         keys.warnings.push(format!(
             "no SSH key of {name:?} was identified, so none was revoked: if /etc/pve/priv/authorized_keys contains \
@@ -97,7 +103,10 @@ pub(super) fn find(node: &Node, request: &Request, addresses: &[String]) -> anyh
     }
     let own_name = &request.own_name;
     keys.warnings.extend(
-        files.unverified.iter().map(|reason| format!("{own_name} may still accept a key of {name:?}: {reason}")),
+        files
+            .unverified
+            .iter()
+            .map(|reason| format!("{own_name} may still accept a key of {name:?}: {reason}")),
     );
     Ok(keys)
 }

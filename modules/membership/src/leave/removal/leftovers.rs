@@ -138,8 +138,12 @@ pub(super) fn clean(node: &Node, request: &Request, deadline: Deadline) -> anyho
     // Update the record first. Once a key is deleted from the shared file, the other members may have no other way to
     // identify it.
     revoked_keys::record(node, &request.name, &leftovers.keys.to_record)?;
-    let revocation =
-        authorized_keys::revoke(node, &leftovers.keys.to_revoke, &keys::source_addresses(&request.addresses), deadline)?;
+    let revocation = authorized_keys::revoke(
+        node,
+        &leftovers.keys.to_revoke,
+        &keys::source_addresses(&request.addresses),
+        deadline,
+    )?;
     if let Some((path, _)) = &leftovers.directory {
         std::fs::remove_dir_all(node.path(path)).with_context(|| format!("cannot remove {path:?}"))?;
     }
@@ -180,14 +184,16 @@ fn apply_edit(node: &Node, edit: &Edit) -> anyhow::Result<()> {
 /// sections that list no other node. These are left unchanged, because only the administrator can decide what an empty
 /// list should mean.
 fn without_node(text: &str, name: &str) -> (String, Vec<String>) {
-    let (mut after, mut sole_node_sections, mut heading) = (String::with_capacity(text.len()), Vec::new(), "");
+    let (mut after, mut sole_node_sections, mut heading) =
+        (String::with_capacity(text.len()), Vec::new(), "");
     for line in text.split_inclusive('\n') {
         if !line.starts_with([' ', '\t']) {
             heading = line.trim();
         }
         match parse_node_list(line, &["nodes"]) {
             Some(nodes) if nodes.iter().any(|node| is_entry_for(node, name)) => {
-                let others: Vec<&str> = nodes.iter().copied().filter(|node| !is_entry_for(node, name)).collect();
+                let others: Vec<&str> =
+                    nodes.iter().copied().filter(|node| !is_entry_for(node, name)).collect();
                 if others.is_empty() {
                     sole_node_sections.push(heading.to_owned());
                     after.push_str(line);

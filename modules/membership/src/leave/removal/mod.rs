@@ -4,9 +4,9 @@
 //!
 //! Every phase is safe to repeat, so an interrupted removal is resumed. It is never rolled back.
 
+mod inspect;
 mod keys;
 mod leftovers;
-mod inspect;
 mod refusals;
 
 use std::time::Duration;
@@ -24,10 +24,10 @@ use tools::quorumtool;
 use crate::admission::NODELIST_LOCK;
 use crate::leave::delist;
 use crate::reload;
+pub use inspect::{Facts, inspect, responding_addresses};
 pub use keys::NodeKeys;
 pub use leftovers::{Edit, Leftovers};
-pub use inspect::{Facts, responding_addresses, inspect};
-pub use refusals::{IGNORABLE, REFUSALS, refusals, are_transient};
+pub use refusals::{IGNORABLE, REFUSALS, are_transient, refusals};
 
 /// Directory for the backup copies of removed nodes' directories.
 const BACKUP_DIR: &str = "/var/lib/sddc-pve/removed";
@@ -49,7 +49,8 @@ pub struct Request {
     pub addresses: Vec<String>,
     /// Whether the caller has verified, over a direct connection to the node, that its corosync is stopped and its
     /// configuration is removed.
-    #[serde(rename = "is_proven_stopped")] pub is_verified_stopped: bool,
+    #[serde(rename = "is_proven_stopped")]
+    pub is_verified_stopped: bool,
     /// Other nodes that have been verified to be stopped.
     pub also_stopped: Vec<String>,
     /// IDs of the guests whose configuration may be removed with the node.
@@ -98,7 +99,8 @@ impl Operation for Request {
     /// Resumes a removal whose process was killed.
     fn finish(run: &mut Run<'_>) -> anyhow::Result<Option<Value>> {
         let Some(text) = run.mark_value(REQUEST_MARK) else { return Ok(None) };
-        let request: Request = serde_json::from_str(text).context("cannot parse the journal mark \"remove\"")?;
+        let request: Request =
+            serde_json::from_str(text).context("cannot parse the journal mark \"remove\"")?;
         run_phases(run, &request).map(Some)
     }
 }
@@ -108,7 +110,8 @@ fn run_phases(run: &mut Run<'_>, request: &Request) -> anyhow::Result<Value> {
     let lock = ClusterLock::acquire_for(run, NODELIST_LOCK, deadline)?;
     // The state may have changed before the lock was acquired.
     let facts = inspect(run.node, request)?;
-    let problems: Vec<String> = refusals(&facts, request).into_iter().map(|problem| problem.to_string()).collect();
+    let problems: Vec<String> =
+        refusals(&facts, request).into_iter().map(|problem| problem.to_string()).collect();
     ensure!(problems.is_empty(), "{}", problems.join("; "));
     let backup_path = run.step("keep a copy of its files", |run| {
         let dir = request.directory();
@@ -152,7 +155,9 @@ fn delete_node(run: &mut Run<'_>, request: &Request) -> anyhow::Result<((), Stri
                 return Ok(((), message));
             }
             Err(_) if message.contains("lock") && !run.deadline.is_expired(node) => {}
-            Err(error) => return Err(error.context(format!("\"pvecm delnode\" did not remove the node: {message}"))),
+            Err(error) => {
+                return Err(error.context(format!("\"pvecm delnode\" did not remove the node: {message}")));
+            }
         }
     }
 }

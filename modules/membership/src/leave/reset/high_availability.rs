@@ -44,7 +44,9 @@ pub(super) fn remove_cluster_state(node: &Node, own_name: &str) -> anyhow::Resul
     }
     let Some(text) = node.read(RESOURCES)? else { return Ok(()) };
     let is_local_guest = |id: &str| {
-        ["qemu-server", "lxc"].iter().any(|dir| node.exists(&format!("/etc/pve/nodes/{own_name}/{dir}/{id}.conf")))
+        ["qemu-server", "lxc"]
+            .iter()
+            .any(|dir| node.exists(&format!("/etc/pve/nodes/{own_name}/{dir}/{id}.conf")))
     };
     let retained = local_resources(&text, is_local_guest);
     match (retained == text, retained.is_empty()) {

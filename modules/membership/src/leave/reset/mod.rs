@@ -114,7 +114,8 @@ impl Operation for Request {
             return Ok(None);
         }
         let Some(text) = run.mark_value(REQUEST_MARK) else { return Ok(None) };
-        let request: Request = serde_json::from_str(text).context("cannot parse the journal mark \"reset\"")?;
+        let request: Request =
+            serde_json::from_str(text).context("cannot parse the journal mark \"reset\"")?;
         run_phases(run, &request).map(Some)
     }
 }
@@ -123,8 +124,11 @@ impl Operation for Request {
 /// remains to be done.
 pub fn failed_request(node: &Node, target: &str) -> anyhow::Result<Option<Request>> {
     let last_journal = Journal::all(node)?.pop();
-    let is_failed_reset =
-        |last_journal: &Journal| last_journal.kind == Request::KIND && last_journal.state == State::Failed && last_journal.target == target;
+    let is_failed_reset = |last_journal: &Journal| {
+        last_journal.kind == Request::KIND
+            && last_journal.state == State::Failed
+            && last_journal.target == target
+    };
     let Some(last_journal) = last_journal.filter(is_failed_reset) else { return Ok(None) };
     Ok(last_journal.marks.get(REQUEST_MARK).and_then(|text| serde_json::from_str(text).ok()))
 }
@@ -186,8 +190,9 @@ fn run_phases(run: &mut Run<'_>, request: &Request) -> anyhow::Result<Value> {
         let cmd = Cmd::new("pvecm", ["updatecerts", "--force"], run.deadline.remaining(run.node));
         let output = run.node.run(&cmd)?;
         let certificate = observe::own_certificate(run.node)?;
-        let certificate =
-            certificate.with_context(|| format!("\"pvecm updatecerts\" did not create a certificate: {}", output.tail()))?;
+        let certificate = certificate.with_context(|| {
+            format!("\"pvecm updatecerts\" did not create a certificate: {}", output.tail())
+        })?;
         Ok((certificate, certificate.to_string()))
     })?;
     run.step("restart the API", |run| {
@@ -204,7 +209,11 @@ fn run_phases(run: &mut Run<'_>, request: &Request) -> anyhow::Result<Value> {
             .filter(|leftover| leftover.id != "unfinished-operation")
             .map(|leftover| format!("{} ({})", leftover.path, leftover.detail))
             .collect();
-        ensure!(leftovers.is_empty(), "leftovers of the cluster remain: {}: run this again", leftovers.join(", "));
+        ensure!(
+            leftovers.is_empty(),
+            "leftovers of the cluster remain: {}: run this again",
+            leftovers.join(", ")
+        );
         ensure!(
             facts.cluster.is_none() && facts.quorum.is_none() && facts.state != ClusterState::NotInstalled,
             "this node still considers itself a member: run this again"
@@ -241,7 +250,9 @@ fn remove_cluster_data(node: &Node, request: &Request) -> anyhow::Result<()> {
     node.remove(revoked_keys::RECORD_PATH)?;
     node.remove(paths::HA_DISARMED)?;
     node.remove(paths::QDEVICE_PAUSED)?;
-    retain_lines(node, SHARED_AUTHORIZED_KEYS, |line| !is_other_nodes_key(line, others) && !root_keys::is_token(line))?;
+    retain_lines(node, SHARED_AUTHORIZED_KEYS, |line| {
+        !is_other_nodes_key(line, others) && !root_keys::is_token(line)
+    })?;
     retain_lines(node, KNOWN_HOSTS, |line| !is_other_nodes_host_key(line, others))?;
     Ok(())
 }
@@ -294,7 +305,11 @@ fn retain_lines(node: &Node, path: &str, keep: impl Fn(&str) -> bool) -> anyhow:
 fn stop_qdevice(run: &Run<'_>) -> anyhow::Result<()> {
     let units = services::query(run.node, &[qdevice::UNIT], TOOL_TIMEOUT)?;
     if units.values().any(|unit| unit.is_enabled() || unit.is_active()) {
-        services::systemctl(run.node, &["disable", "--now", qdevice::UNIT], run.deadline.remaining(run.node))?;
+        services::systemctl(
+            run.node,
+            &["disable", "--now", qdevice::UNIT],
+            run.deadline.remaining(run.node),
+        )?;
     }
     Ok(())
 }

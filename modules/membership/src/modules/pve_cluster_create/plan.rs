@@ -53,7 +53,9 @@ pub(super) fn plan(facts: &NodeFacts, args: &Args) -> Result<Plan, Vec<String>> 
     let mut problems: Vec<String> = create::name_problem(&args.cluster_name).into_iter().collect();
     problems.extend(check::node_problems(facts, &links, true));
     if args.votes == 0 {
-        problems.push("the first node needs at least one vote, otherwise the cluster can never have quorum".to_owned());
+        problems.push(
+            "the first node needs at least one vote, otherwise the cluster can never have quorum".to_owned(),
+        );
     }
     if !problems.is_empty() {
         return Err(problems);
@@ -89,7 +91,9 @@ fn differences(facts: &NodeFacts, args: &Args, links: &[LinkAddress]) -> Vec<Str
     let mut warnings = Vec::new();
     let mut compare = |setting: &str, actual: String, requested: String| {
         if actual != requested {
-            warnings.push(format!("{setting} is {actual}, not {requested}: this module does not change an existing cluster"));
+            warnings.push(format!(
+                "{setting} is {actual}, not {requested}: this module does not change an existing cluster"
+            ));
         }
     };
     if args.links.is_some() {

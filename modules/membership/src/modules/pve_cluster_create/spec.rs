@@ -7,7 +7,7 @@ use formats::corosync_conf::LinkAddress;
 use module_support::audit::AuditPolicy;
 use module_support::shared_spec::{
     ATTACHED, AUDIT, AUTHOR, CLUSTER_NAME, CONFIG_VERSION, ELAPSED, FINGERPRINT, LINK, MEMBERS, MSG,
-    NODE_IDS, OPERATION, REQUIRES_ROOT, TIMEOUT_RANGE, STEPS, VOTES,
+    NODE_IDS, OPERATION, REQUIRES_ROOT, STEPS, TIMEOUT_RANGE, VOTES,
 };
 use serde::Deserialize;
 

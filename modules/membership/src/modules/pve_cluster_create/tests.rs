@@ -1,9 +1,10 @@
 //! Tests cluster creation on a fake node: idempotence, check mode, recovery after a kill, rollback and refusals.
 
-use fake::harness::{run_module, fields, invocation};
 use fake::fixtures::{
-    CONTROLLER_KEY, assert_unchanged, with_check_mode, conf_with_second_node, fresh_node, killed_at, records, state,
+    CONTROLLER_KEY, assert_unchanged, conf_with_second_node, fresh_node, killed_at, records, state,
+    with_check_mode,
 };
+use fake::harness::{fields, invocation, run_module};
 use fake::{Fake, golden};
 use host::RunError;
 use operation::{Journal, audit};
@@ -49,7 +50,10 @@ fn cloud_init_root_block_is_not_shared_with_the_cluster() {
     fake.write("/etc/pve/priv/authorized_keys", format!("{blocking_line}{CONTROLLER_KEY}\n"));
     assert_eq!(call(&fake, args())["changed"], true);
     assert_eq!(fake.machine().read("/etc/pve/priv/authorized_keys"), format!("{CONTROLLER_KEY}\n"));
-    assert_eq!(fake.machine().read("/root/.ssh/authorized_keys2"), format!("{blocking_line}{CONTROLLER_KEY}\n"));
+    assert_eq!(
+        fake.machine().read("/root/.ssh/authorized_keys2"),
+        format!("{blocking_line}{CONTROLLER_KEY}\n")
+    );
 }
 
 #[test]

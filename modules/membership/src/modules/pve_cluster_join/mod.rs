@@ -1,7 +1,7 @@
 //! `pve_cluster_join`: makes this node a member of a cluster, or leaves it unchanged if that fails.
 
-mod precheck;
 mod plan;
+mod precheck;
 pub mod spec;
 pub mod token_file;
 
@@ -15,11 +15,11 @@ use operation::Operation;
 use serde_json::{Value, json};
 use tools::names;
 
-use crate::local_config::{self, BACKUP_DIR, References, Settings};
 use crate::credential::seal;
-use crate::side_effects;
 use crate::guests::{GuestImport, Scope, staging};
 use crate::join::{self, JoinMethod, Request, is_complete, stopped_evidence};
+use crate::local_config::{self, BACKUP_DIR, References, Settings};
+use crate::side_effects;
 use plan::Plan;
 use spec::{Args, Method, State};
 
@@ -116,9 +116,8 @@ fn join(node: &Node, is_check: bool, args: Args) -> Result<Outcome, Failure> {
         return Ok(with_membership(session.outcome(session.attached.is_some(), msg), &observed));
     }
     let import = match plan == Plan::Join && with_guests {
-        true => {
-            guest_import(&mut session, &args, &summary).map_err(|failure| with_corosync_state(node, &name, failure))?
-        }
+        true => guest_import(&mut session, &args, &summary)
+            .map_err(|failure| with_corosync_state(node, &name, failure))?,
         false => GuestImport::default(),
     };
     let (method, preview) = match plan {
@@ -128,7 +127,10 @@ fn join(node: &Node, is_check: bool, args: Args) -> Result<Outcome, Failure> {
     };
     let (own_settings, references) = match plan {
         Plan::Finish => (Settings::new(), References::new()),
-        _ => (import.not_imported(&local_config::settings_with_digests(node)?), local_config::references(node)?),
+        _ => (
+            import.not_imported(&local_config::settings_with_digests(node)?),
+            local_config::references(node)?,
+        ),
     };
     let with_diffs = |outcome: Outcome| match outcome.diff(preview.diff(&name, &cluster)) {
         outcome if plan == Plan::Finish => outcome,
@@ -136,13 +138,16 @@ fn join(node: &Node, is_check: bool, args: Args) -> Result<Outcome, Failure> {
     };
     let Some(method) = method.filter(|_| !is_check) else {
         let msg = match plan {
-            Plan::Finish => format!("node {name:?} is already a member of {cluster:?}, and its join would be completed"),
+            Plan::Finish => {
+                format!("node {name:?} is already a member of {cluster:?}, and its join would be completed")
+            }
             _ => {
                 let lost = local_config::summarise_lost(&own_settings, None)
                     .map(|lost| format!(" and lose {lost}; a copy would be kept in {BACKUP_DIR}"));
                 let headline =
                     format!("node {name:?} would join cluster {cluster:?}{}", lost.unwrap_or_default());
-                let consequences = local_config::describe_consequences(&own_settings, None, &references).into_iter();
+                let consequences =
+                    local_config::describe_consequences(&own_settings, None, &references).into_iter();
                 Vec::from_iter([headline].into_iter().chain(consequences).chain(import.warnings)).join("; ")
             }
         };
@@ -159,7 +164,9 @@ fn join(node: &Node, is_check: bool, args: Args) -> Result<Outcome, Failure> {
     };
     let result = session.perform(request).map_err(|failure| with_corosync_state(node, &name, failure))?;
     let msg = match plan {
-        Plan::Finish => format!("node {name:?} was already a member of {cluster:?}, and its join was completed"),
+        Plan::Finish => {
+            format!("node {name:?} was already a member of {cluster:?}, and its join was completed")
+        }
         _ if with_guests => {
             format!("node {name:?} joined cluster {cluster:?} with its {}", import.describe())
         }
@@ -175,8 +182,9 @@ fn join(node: &Node, is_check: bool, args: Args) -> Result<Outcome, Failure> {
 /// Determines what is imported with the node's guests. Fails if the node's own state prevents the import.
 fn guest_import(session: &mut Session<'_>, args: &Args, summary: &str) -> Result<GuestImport, Failure> {
     let name = session.facts.node.clone();
-    let mut import =
-        session.inspect("determine what to import with the guests", |node| GuestImport::read(node, &name, Scope::Local))?;
+    let mut import = session.inspect("determine what to import with the guests", |node| {
+        GuestImport::read(node, &name, Scope::Local)
+    })?;
     if !matches!(args.method.value, Method::Brokered) {
         import.problems.push("guests can only be imported with method=brokered: use that method".to_owned());
     }
@@ -192,8 +200,9 @@ fn with_corosync_state(node: &Node, name: &str, failure: Failure) -> Failure {
 fn corosync_state(node: &Node, name: &str) -> Vec<(&'static str, Value)> {
     let nodes_before_field = join::nodes_before(node, name).map(|count| ("nodes_before", json!(count)));
     let evidence = stopped_evidence(node, name).ok();
-    let is_stopped =
-        evidence.as_ref().is_some_and(|evidence| evidence.is_corosync_stopped && evidence.is_configuration_gone);
+    let is_stopped = evidence
+        .as_ref()
+        .is_some_and(|evidence| evidence.is_corosync_stopped && evidence.is_configuration_gone);
     let evidence = evidence.map(|evidence| ("stopped_proof", json!(evidence)));
     nodes_before_field.into_iter().chain([("stopped", json!(is_stopped))]).chain(evidence).collect()
 }

@@ -13,7 +13,7 @@ use tools::api::Peer;
 use super::spec::{Args, Method};
 use crate::admission::NewNode;
 use crate::credential;
-use crate::credential::client::{self, SshAccess, Refused};
+use crate::credential::client::{self, Refused, SshAccess};
 use crate::credential::protocol::PeerRequest;
 use crate::credential::seal::JoinData;
 use crate::credential::token::Token;
@@ -41,7 +41,9 @@ pub(super) fn check(
     match args.method.value {
         Method::Brokered => check_brokered(session, is_check, args, links, summary),
         Method::Api => check_password(session, is_check, args, links, summary, ApiSecret::Password),
-        Method::Expect => check_password(session, is_check, args, links, summary, ApiSecret::InteractivePassword),
+        Method::Expect => {
+            check_password(session, is_check, args, links, summary, ApiSecret::InteractivePassword)
+        }
         Method::Ticket => check_ticket(session, is_check, args, links, summary),
         Method::Token => check_token(session, is_check, args, links, summary),
         Method::Ssh => check_ssh(session, is_check, args, links, summary),
@@ -89,11 +91,21 @@ fn check_password(
     let (password, id) = match (args.password.clone(), non_empty(&args.credential)) {
         (Some(password), _) => (password, None),
         (None, Some(encrypted)) => {
-            let decrypted = decrypt_credential(session, credential::Kind::TemporaryPassword, &args.cluster_name, &encrypted)?;
+            let decrypted = decrypt_credential(
+                session,
+                credential::Kind::TemporaryPassword,
+                &args.cluster_name,
+                &encrypted,
+            )?;
             (decrypted.secret, Some(decrypted.id))
         }
         (None, None) => {
-            return missing_credential(session, is_check, summary, "this method requires the option \"password\" or \"credential\"");
+            return missing_credential(
+                session,
+                is_check,
+                summary,
+                "this method requires the option \"password\" or \"credential\"",
+            );
         }
     };
     check_api_login(session, is_check, args, links, secret, Login { password, credential: id })
@@ -150,7 +162,9 @@ fn check_api_login(
     let address = session.inspect("resolve the peer", |node| crate::join::peer_address(node, &peer))?;
     let node = session.node;
     let (step, secret_name) = match secret {
-        ApiSecret::Password | ApiSecret::InteractivePassword => ("check root's password with the peer", "password"),
+        ApiSecret::Password | ApiSecret::InteractivePassword => {
+            ("check root's password with the peer", "password")
+        }
         ApiSecret::Ticket => ("check the ticket with the peer", "ticket"),
     };
     let api = session.inspect(step, |_| Peer::login(node, address, fingerprint, &password, secret_name))?;
@@ -190,7 +204,9 @@ fn check_token(
     let selector = LinkSelector::new(session, &args);
     let token_text = match (args.token, non_empty(&args.credential)) {
         (Some(token_text), _) => token_text,
-        (None, Some(encrypted)) => decrypt_credential(session, credential::Kind::Token, &args.cluster_name, &encrypted)?.secret,
+        (None, Some(encrypted)) => {
+            decrypt_credential(session, credential::Kind::Token, &args.cluster_name, &encrypted)?.secret
+        }
         (None, None) => {
             let problem = "method=token requires the option \"token\" or \"credential\": pass the join_string or credential \
                  returned by pve_join_credential";
@@ -206,7 +222,8 @@ fn check_token(
     let (nodeid, votes) = (args.nodeid, args.votes);
     let deadline = session.deadline();
     let nodes_before = session.inspect("check the token with a member", |node| {
-        let request = PeerRequest { nodeid, votes, ..join::peer_request(node, &token, &name, links, is_check)? };
+        let request =
+            PeerRequest { nodeid, votes, ..join::peer_request(node, &token, &name, links, is_check)? };
         selector.query_member(node, &SshAccess::from_token(&token), request, links, deadline)
     })?;
     let method = JoinMethod::Token(TokenJoin { token: token_text, nodeid, votes });
@@ -263,7 +280,10 @@ impl LinkSelector {
     /// cluster uses the same link numbers. Returns whether the links were replaced.
     fn adapt(&self, links: &mut Vec<LinkAddress>, member_links: &BTreeMap<u8, String>) -> bool {
         let facts = self.0.as_ref().filter(|_| !member_links.keys().eq(by_number(links).keys()));
-        facts.and_then(|facts| check::matching_links(member_links, facts)).map(|matching| *links = matching).is_some()
+        facts
+            .and_then(|facts| check::matching_links(member_links, facts))
+            .map(|matching| *links = matching)
+            .is_some()
     }
 
     /// Asks a member whether it would admit this node, and returns the number of nodes in its node list.
@@ -277,7 +297,9 @@ impl LinkSelector {
     ) -> anyhow::Result<usize> {
         let reply = client::send(node, access, &request, deadline).or_else(|error| {
             match error.downcast_ref::<Refused>().is_some_and(|refused| self.adapt(links, &refused.links)) {
-                true => client::send(node, access, &PeerRequest { links: links.clone(), ..request }, deadline),
+                true => {
+                    client::send(node, access, &PeerRequest { links: links.clone(), ..request }, deadline)
+                }
                 false => Err(error),
             }
         });
@@ -292,7 +314,9 @@ fn decrypt_credential(
     encrypted: &str,
 ) -> Result<credential::Decrypted, Failure> {
     let name = session.facts.node.clone();
-    session.inspect("decrypt the credential", |node| credential::open(node, kind, cluster_name, &name, encrypted))
+    session.inspect("decrypt the credential", |node| {
+        credential::open(node, kind, cluster_name, &name, encrypted)
+    })
 }
 
 fn non_empty(credential: &Option<String>) -> Option<String> {

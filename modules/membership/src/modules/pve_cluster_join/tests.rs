@@ -1,21 +1,22 @@
 //! Tests brokered and API joins on a fake node: success, idempotence, check mode, recovery after a kill, refusals,
 //! rollback, and that no secret is recorded.
 
+mod concurrency;
 mod conflicts;
 mod credentials;
 mod guests;
 mod handover;
 mod issuing;
-mod root_keys;
 mod peer;
-mod ssh;
-mod concurrency;
 mod rollback;
+mod root_keys;
+mod ssh;
 
-use fake::harness::{run_module, fields, invocation, read_tree};
 use fake::fixtures::{
-    CONTROLLER_KEY, assert_unchanged, with_check_mode, conf_with_second_node, joiner, killed_at, records, state,
+    CONTROLLER_KEY, assert_unchanged, conf_with_second_node, joiner, killed_at, records, state,
+    with_check_mode,
 };
+use fake::harness::{fields, invocation, read_tree, run_module};
 use fake::{Fake, golden};
 use host::ExposeSecret;
 use host::https::{Purpose, Reply};
@@ -38,7 +39,10 @@ fn call(fake: &Fake, args: Value) -> Map<String, Value> {
 /// join.
 fn brokered_args(fake: &Fake) -> Value {
     let requested = call(fake, json!({"cluster_name": "oracle", "state": "requested"}));
-    assert_eq!((&requested["changed"], &requested["join_request"]["address"]), (&json!(false), &json!("10.88.0.12")));
+    assert_eq!(
+        (&requested["changed"], &requested["join_request"]["address"]),
+        (&json!(false), &json!("10.88.0.12"))
+    );
     let member = Fake::member("pve1", "10.88.0.11", &conf_with_second_node());
     let key = requested["join_request"]["public_key"].as_str().unwrap();
     let join_data = encrypted_join_data(&member.node(), "pve2", key).unwrap();
@@ -58,10 +62,14 @@ fn node_keeps_its_own_files_and_reports_the_settings_that_it_loses() {
         fake.write("/etc/pve/nodes/pve2/host.fw", "[OPTIONS]\n");
         fake.write("/etc/pve/storage.cfg", "dir: tank\n\tpath /srv/tank\n");
         let args = if method == "api" { api_args() } else { brokered_args(&fake) };
-        let preview = fields(run_module(run, &fake.node(), &with_check_mode(invocation(&MODULE, args.clone()), true)));
+        let preview =
+            fields(run_module(run, &fake.node(), &with_check_mode(invocation(&MODULE, args.clone()), true)));
         assert!(preview["msg"].to_string().contains("and lose storage tank; a copy"), "{preview:?}");
         let result = call(&fake, args);
-        assert!(result["warnings"].to_string().contains("lost these settings when it joined: storage tank."), "{result:?}");
+        assert!(
+            result["warnings"].to_string().contains("lost these settings when it joined: storage tank."),
+            "{result:?}"
+        );
         assert_eq!(fake.machine().read("/etc/pve/nodes/pve2/host.fw"), "[OPTIONS]\n", "{method}");
     }
 }
@@ -146,10 +154,13 @@ fn api_restart_is_only_triggered_without_wait_for_api() {
     let steps: Vec<&str> =
         result["steps"].as_array().unwrap().iter().filter_map(|step| step["name"].as_str()).collect();
     assert!(steps.contains(&"begin to restart the API") && !steps.contains(&"wait for the API"), "{steps:?}");
-    let position = |call: &str| fake.calls().iter().position(|command| command.starts_with(call)).expect(call);
+    let position =
+        |call: &str| fake.calls().iter().position(|command| command.starts_with(call)).expect(call);
     // If the workers were stopped before the signal, pveproxy would replace them with workers that serve the old
     // certificate.
-    assert!(position("systemctl kill --signal=HUP --kill-who=main pveproxy") < position("pkill --parent 237 "));
+    assert!(
+        position("systemctl kill --signal=HUP --kill-who=main pveproxy") < position("pkill --parent 237 ")
+    );
     assert!(position("systemctl start --no-block corosync") < position("systemctl stop pve-cluster"));
 }
 
@@ -330,7 +341,11 @@ fn refused_join_leaves_the_node_unchanged() {
     );
     assert_refused(&no_change, args_with("password", json!("wrong")), "rejected the password of root@pam");
     assert_refused(&no_change, args_with("fingerprint", json!("AA:BB")), "is not SHA-256");
-    assert_refused(&no_change, args_with("cluster_name", json!("prod")), "is in cluster \"oracle\", not \"prod\"");
+    assert_refused(
+        &no_change,
+        args_with("cluster_name", json!("prod")),
+        "is in cluster \"oracle\", not \"prod\"",
+    );
     assert_refused(&no_change, args_with("nodeid", json!(1)), "node ID 1 of \"pve2\" is taken by \"pve1\"");
     assert_refused(&no_change, args_with("peer", json!("10.88.0.77")), "cannot connect");
     assert_refused(
@@ -344,11 +359,24 @@ fn refused_join_leaves_the_node_unchanged() {
     let same_name = json!([{"name": "pve2", "nodeid": "1", "quorum_votes": "1", "ring0_addr": "10.88.0.55"}]);
     let status = json!([{"type": "cluster", "name": "oracle", "quorate": 1, "version": 1},
                         {"type": "node", "name": "pve2", "online": 1}]);
-    assert_refused(&|fake| with_peer(fake, same_name.clone(), status.clone()), api_args(), "is already a member");
-    let same_address = json!([{"name": "pve1", "nodeid": "1", "quorum_votes": "1", "ring0_addr": "10.88.0.12"}]);
-    assert_refused(&|fake| with_peer(fake, same_address.clone(), one_node().1), api_args(), "is already used by link 0 of \"pve1\"");
+    assert_refused(
+        &|fake| with_peer(fake, same_name.clone(), status.clone()),
+        api_args(),
+        "is already a member",
+    );
+    let same_address =
+        json!([{"name": "pve1", "nodeid": "1", "quorum_votes": "1", "ring0_addr": "10.88.0.12"}]);
+    assert_refused(
+        &|fake| with_peer(fake, same_address.clone(), one_node().1),
+        api_args(),
+        "is already used by link 0 of \"pve1\"",
+    );
     let two_links = json!([{"name": "pve1", "nodeid": "1", "quorum_votes": "1", "ring0_addr": "10.88.0.11", "ring1_addr": "10.89.0.11"}]);
-    assert_refused(&|fake| with_peer(fake, two_links.clone(), one_node().1), api_args(), "all nodes need the same links");
+    assert_refused(
+        &|fake| with_peer(fake, two_links.clone(), one_node().1),
+        api_args(),
+        "all nodes need the same links",
+    );
 }
 
 #[test]
@@ -366,7 +394,10 @@ fn join_is_completed_for_a_member_without_a_certificate() {
     call(&fake, args.clone());
     std::fs::remove_file(fake.path("/etc/pve/nodes/pve2/pve-ssl.pem")).unwrap();
     let result = call(&fake, args.clone());
-    assert_eq!(result["msg"], "node \"pve2\" was already a member of \"oracle\", and its join was completed", "{result:?}");
+    assert_eq!(
+        result["msg"], "node \"pve2\" was already a member of \"oracle\", and its join was completed",
+        "{result:?}"
+    );
     assert!(fake.path("/etc/pve/nodes/pve2/pve-ssl.pem").exists());
     assert_eq!(call(&fake, args)["changed"], false);
 }

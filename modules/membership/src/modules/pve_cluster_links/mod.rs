@@ -12,7 +12,7 @@ use module_support::session::Session;
 use operation::Operation;
 
 use super::pve_inventory_info;
-use crate::links::{self, Change, Request, LinkStatus};
+use crate::links::{self, Change, LinkStatus, Request};
 use crate::plan;
 use spec::Args;
 
@@ -37,14 +37,18 @@ pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> 
     session.audit = args.audit;
     session.describe_attempt(&cluster_name, None, nodes.iter().map(|node| node.name.clone()).collect());
     let context = format!("the links of {cluster_name:?} were not changed");
-    let status = session.inspect("query the links of every member", |node| links::inspect(node, &cluster_name))?;
+    let status =
+        session.inspect("query the links of every member", |node| links::inspect(node, &cluster_name))?;
     let desired = links::desired_links(&status.conf, &status.running.links, &nodes, &networks)
         .map_err(|problems| session.refusal(&context, &problems))?;
     let changes = session.inspect("plan the order of the changes", |_| status.running.changes(&desired))?;
     let has_changes = !changes.is_empty() || status.is_rejected;
     let steps = Vec::from_iter(changes.iter().map(Change::to_string));
-    let steps =
-        if steps.is_empty() { "update corosync.conf to match the links in use".to_owned() } else { steps.join(", ") };
+    let steps = if steps.is_empty() {
+        "update corosync.conf to match the links in use".to_owned()
+    } else {
+        steps.join(", ")
+    };
     let msg = match (has_changes, is_check) {
         (false, _) => {
             session.unfinished.clone().unwrap_or(format!("{cluster_name:?} already has the requested links"))
@@ -66,8 +70,9 @@ pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> 
         }
     };
     let has_recovered = session.unfinished.is_some() || session.attached.is_some();
-    let outcome = with_link_results(session.outcome(has_changes || has_recovered, msg), &status, &desired, &changes)
-        .with("is_due", is_check && (has_changes || has_recovered));
+    let outcome =
+        with_link_results(session.outcome(has_changes || has_recovered, msg), &status, &desired, &changes)
+            .with("is_due", is_check && (has_changes || has_recovered));
     Ok(if has_changes { outcome.diff(diff(&status, &desired, changes.len().max(1))) } else { outcome })
 }
 

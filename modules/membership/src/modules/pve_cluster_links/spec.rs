@@ -6,7 +6,7 @@ use ansible_module::{Kind, Options, Ret, SeeAlso, Spec};
 use module_support::audit::AuditPolicy;
 use module_support::limits;
 use module_support::shared_spec::{
-    ATTACHED, AUDIT, AUTHOR, CLUSTER_NAME, ELAPSED, MSG, OPERATION, REQUIRES_ROOT, TIMEOUT_RANGE, STEPS,
+    ATTACHED, AUDIT, AUTHOR, CLUSTER_NAME, ELAPSED, MSG, OPERATION, REQUIRES_ROOT, STEPS, TIMEOUT_RANGE,
 };
 use serde::Deserialize;
 use serde_json::{Map, Value};
@@ -49,7 +49,11 @@ const TABLE: Spec = Spec {
         Ret::new("changes", Kind::List, &["The changes to corosync.conf, in order."])
             .elements(Kind::Str)
             .sample(r#"["remove link 0", "add link 0"]"#),
-        Ret::new("is_due", Kind::Bool, &["Whether changes are still pending, which is only the case in check mode."]),
+        Ret::new(
+            "is_due",
+            Kind::Bool,
+            &["Whether changes are still pending, which is only the case in check mode."],
+        ),
         Ret::new(
             "new_links",
             Kind::Dict,

@@ -1,8 +1,8 @@
 //! Tests link changes on a fake three-node cluster: idempotence, check mode, recovery after a kill, rollback and
 //! refusals.
 
-use fake::harness::{run_module, fields, invocation};
-use fake::fixtures::{assert_unchanged, with_check_mode, killed_at, state};
+use fake::fixtures::{assert_unchanged, killed_at, state, with_check_mode};
+use fake::harness::{fields, invocation, run_module};
 use fake::{Fake, golden};
 use formats::corosync_conf::CorosyncConf;
 use serde_json::{Map, Value, json};
@@ -43,12 +43,12 @@ fn link_changes_are_idempotent_and_keep_an_unspecified_priority() {
     let mut add_second_link = args(&[(1, 89)]);
     add_second_link["hosts"][1]["links"][0]["priority"] = json!(20);
     let before = state(&fake);
-    let preview = fields(run_module(run, &fake.node(), &with_check_mode(invocation(&MODULE, add_second_link.clone()), true)));
-    assert_eq!(
-        preview["new_links"]["pve3"],
-        json!([{"number": 1, "address": "10.89.0.13"}]),
-        "{preview:?}"
-    );
+    let preview = fields(run_module(
+        run,
+        &fake.node(),
+        &with_check_mode(invocation(&MODULE, add_second_link.clone()), true),
+    ));
+    assert_eq!(preview["new_links"]["pve3"], json!([{"number": 1, "address": "10.89.0.13"}]), "{preview:?}");
     assert_unchanged(&fake, &before);
     for (args, expected_links) in [
         (add_second_link, "0 10.88.0.12 0, 1 10.89.0.12 20"),
@@ -131,7 +131,10 @@ fn invalid_changes_are_refused_and_change_nothing() {
         modify(&fake, &mut args);
         let before = state(&fake);
         let result = call(&fake, args);
-        assert!(result["failed"] == true && result["msg"].to_string().contains(expected), "{expected}: {result:?}");
+        assert!(
+            result["failed"] == true && result["msg"].to_string().contains(expected),
+            "{expected}: {result:?}"
+        );
         assert_unchanged(&fake, &before);
     }
 }

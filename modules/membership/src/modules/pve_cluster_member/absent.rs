@@ -42,7 +42,8 @@ pub(super) fn remove(node: &Node, is_check: bool, args: &Args) -> Result<Outcome
             requested.name
         )));
     }
-    let unfinished = operation::unfinished(node).ok().flatten().filter(|journal| concerns_requested_node(journal, args));
+    let unfinished =
+        operation::unfinished(node).ok().flatten().filter(|journal| concerns_requested_node(journal, args));
     let kind = unfinished.as_ref().map_or(removal::Request::KIND, |journal| &journal.kind);
     let target = |own_name: &str| match &unfinished {
         Some(journal) => journal.target.clone(),
@@ -61,9 +62,11 @@ pub(super) fn remove(node: &Node, is_check: bool, args: &Args) -> Result<Outcome
 
     let reserve = if is_check { Duration::ZERO } else { REMOVAL_RESERVE };
     let deadline = Deadline::after(node, session.deadline().remaining(node).saturating_sub(reserve));
-    let inspection =
-        session.inspect("check whether the nodes can be removed", |node| inspect_and_wait(node, args, &own_name, deadline))?;
-    let Inspection { steps, findings: refusals, warnings, diffs, mut removed, clean, key_files, .. } = inspection;
+    let inspection = session.inspect("check whether the nodes can be removed", |node| {
+        inspect_and_wait(node, args, &own_name, deadline)
+    })?;
+    let Inspection { steps, findings: refusals, warnings, diffs, mut removed, clean, key_files, .. } =
+        inspection;
     if !refusals.is_empty() {
         let texts: Vec<String> = refusals.iter().map(Finding::to_string).collect();
         let ids: Vec<&str> = refusals.iter().map(|finding| finding.id.as_str()).collect();
@@ -124,24 +127,31 @@ struct Inspection {
 
 /// Inspects all nodes, and waits for transient findings to clear. A node that was just powered off still counts as a
 /// member, and its HA resources are still assigned to it. Any other finding is reported immediately.
-fn inspect_and_wait(node: &Node, args: &Args, own_name: &str, deadline: Deadline) -> anyhow::Result<Inspection> {
+fn inspect_and_wait(
+    node: &Node,
+    args: &Args,
+    own_name: &str,
+    deadline: Deadline,
+) -> anyhow::Result<Inspection> {
     let mut ceph_daemons = BTreeMap::new();
     for requested in args.nodes.iter().filter(|_| !args.only_pending) {
         ceph_daemons.insert(requested.name.as_str(), ceph::daemons_on(node, &requested.name)?);
     }
     let started_at = node.monotonic();
-    let inspect = || inspect_all(node, args, own_name, &ceph_daemons, node.monotonic().saturating_sub(started_at));
+    let inspect =
+        || inspect_all(node, args, own_name, &ceph_daemons, node.monotonic().saturating_sub(started_at));
     let mut inspection = inspect()?;
     if inspection.awaited_nodes.is_empty() {
         return Ok(inspection);
     }
-    let wait_result = deadline.wait(node, "the cluster to notice that the nodes are offline", POLL_INTERVAL, || {
-        inspection = inspect()?;
-        Ok(match inspection.awaited_nodes.is_empty() {
-            true => Progress::Done(()),
-            false => Progress::Pending(inspection.awaited_nodes.join(", ")),
-        })
-    });
+    let wait_result =
+        deadline.wait(node, "the cluster to notice that the nodes are offline", POLL_INTERVAL, || {
+            inspection = inspect()?;
+            Ok(match inspection.awaited_nodes.is_empty() {
+                true => Progress::Done(()),
+                false => Progress::Pending(inspection.awaited_nodes.join(", ")),
+            })
+        });
     match wait_result {
         // A timeout is not an error here, because the findings describe the last observed state.
         Err(error) if !error.is::<Expired>() => Err(error),
@@ -156,12 +166,14 @@ fn inspect_all(
     ceph_daemons: &BTreeMap<&str, Vec<String>>,
     waited: Duration,
 ) -> anyhow::Result<Inspection> {
-    let (mut inspection, mut nodes_with_osds, mut has_permanent_finding) = (Inspection::default(), Vec::new(), false);
+    let (mut inspection, mut nodes_with_osds, mut has_permanent_finding) =
+        (Inspection::default(), Vec::new(), false);
     for requested in &args.nodes {
         let request = removal_request(args, own_name, requested);
         let mut facts = removal::inspect(node, &request)?;
-        let has_removed_itself =
-            args.only_pending && facts.conf_entry.is_none() && withdrawal::has_leftovers(node, &requested.name)?;
+        let has_removed_itself = args.only_pending
+            && facts.conf_entry.is_none()
+            && withdrawal::has_leftovers(node, &requested.name)?;
         if facts.is_pending || has_removed_itself {
             let request = withdrawal_request(args, own_name, requested);
             withdrawal::decide(node, &request)?;
@@ -215,7 +227,8 @@ fn inspect_all(
 /// Whether this task's SSH connection was authenticated with one of the given keys.
 fn has_logged_in_with(node: &Node, keys: &[String]) -> bool {
     let connection = operation::audit::ssh_connection(node).filter(|_| !keys.is_empty());
-    let login_fingerprint = connection.and_then(|connection| root_access::login_fingerprint(node, &connection));
+    let login_fingerprint =
+        connection.and_then(|connection| root_access::login_fingerprint(node, &connection));
     login_fingerprint.is_some() && keys.iter().any(|key| ssh_keys::fingerprint_of(key) == login_fingerprint)
 }
 
@@ -238,7 +251,11 @@ fn check_never_was_member(facts: &Facts, name: &str) -> Option<Finding> {
 }
 
 fn verified_stopped_nodes(args: &Args) -> Vec<String> {
-    args.nodes.iter().filter(|requested| requested.proven_stopped).map(|requested| requested.name.clone()).collect()
+    args.nodes
+        .iter()
+        .filter(|requested| requested.proven_stopped)
+        .map(|requested| requested.name.clone())
+        .collect()
 }
 
 fn withdrawal_request(args: &Args, own_name: &str, requested: &NodeArgs) -> withdrawal::Request {

@@ -46,13 +46,15 @@ fn admit(node: &Node, is_check: bool, args: &Args) -> Result<Outcome, Failure> {
     let plan = plan::plan(&session.facts, args).map_err(|problems| session.refusal(&context, &problems))?;
     let decision = plan.decision;
     if for_pvecm && decision.incompatible_options.is_empty() {
-        return Ok(session.outcome(false, format!("corosync.conf of {cluster:?} is already suitable for more nodes")));
+        return Ok(session
+            .outcome(false, format!("corosync.conf of {cluster:?} is already suitable for more nodes")));
     }
     let needs_admission = !decision.to_admit.is_empty();
     if is_check {
         let msg = summary(&decision, cluster, ["would be admitted", "would be removed from"], for_pvecm);
         let outcome = session.outcome(needs_admission, msg);
-        let outcome = if needs_admission { outcome.diff(conf_diff(plan.before, plan.after)) } else { outcome };
+        let outcome =
+            if needs_admission { outcome.diff(conf_diff(plan.before, plan.after)) } else { outcome };
         return Ok(with_decision(outcome, &decision, Map::new()));
     }
     if needs_admission {
@@ -63,7 +65,9 @@ fn admit(node: &Node, is_check: bool, args: &Args) -> Result<Outcome, Failure> {
     let joining_nodes = Vec::from_iter(admitted.chain(&decision.pending).cloned());
     // Every node with a public key gets join data, even if it is online. Its join may have been interrupted, and must
     // then start again.
-    for (requested, key) in args.nodes.iter().filter_map(|requested| Some((requested, requested.public_key.as_deref()?))) {
+    for (requested, key) in
+        args.nodes.iter().filter_map(|requested| Some((requested, requested.public_key.as_deref()?)))
+    {
         let encrypted = session.inspect("encrypt the join data", |node| {
             admission::encrypted_join_data_in_batch(node, &requested.name, key, &joining_nodes)
         })?;
@@ -113,7 +117,8 @@ fn summary(decision: &admission::Decision, cluster: &str, verbs: [&str; 2], for_
         (decision.online.join(", "), " already online".to_owned()),
         (offline, String::new()),
     ];
-    let parts = parts.into_iter().filter(|(names, _)| !names.is_empty()).map(|(names, status)| names + &status);
+    let parts =
+        parts.into_iter().filter(|(names, _)| !names.is_empty()).map(|(names, status)| names + &status);
     format!("cluster {cluster:?}: {}", parts.collect::<Vec<_>>().join("; "))
 }
 

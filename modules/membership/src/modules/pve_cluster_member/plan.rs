@@ -24,12 +24,15 @@ pub(super) fn plan(facts: &NodeFacts, args: &Args) -> Result<Plan, Vec<String>> 
     // A pending node may have left a single-node cluster without quorum. That node's own join must still be able to
     // continue.
     let is_quorate = facts.state == ClusterState::Member;
-    let membership = facts.cluster.as_ref().map(|cluster| MembershipState::from_facts(&conf, cluster, is_quorate));
+    let membership =
+        facts.cluster.as_ref().map(|cluster| MembershipState::from_facts(&conf, cluster, is_quorate));
     let membership = membership.unwrap_or_default();
     let decision = decide(&membership, &nodes)?;
     let mut problems = Vec::new();
     let needs_key = |name: &String| args.state == State::Present && !decision.online.contains(name);
-    for requested in args.nodes.iter().filter(|requested| needs_key(&requested.name) && requested.public_key.is_none()) {
+    for requested in
+        args.nodes.iter().filter(|requested| needs_key(&requested.name) && requested.public_key.is_none())
+    {
         problems.push(format!(
             "node {:?} requires the option \"public_key\": run pve_cluster_join with state=requested on that node, \
              and pass join_request.public_key",

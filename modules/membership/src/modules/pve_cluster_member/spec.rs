@@ -9,8 +9,8 @@ use formats::corosync_conf::{LinkAddress, by_number};
 use module_support::audit::AuditPolicy;
 use module_support::limits;
 use module_support::shared_spec::{
-    ATTACHED, AUDIT, AUTHOR, CLUSTER_NAME, CONFIG_VERSION, ELAPSED, LINK, MSG, NODE_IDS, OPERATION, REQUIRES_ROOT,
-    TIMEOUT_RANGE, STEPS, VOTES,
+    ATTACHED, AUDIT, AUTHOR, CLUSTER_NAME, CONFIG_VERSION, ELAPSED, LINK, MSG, NODE_IDS, OPERATION,
+    REQUIRES_ROOT, STEPS, TIMEOUT_RANGE, VOTES,
 };
 use serde::Deserialize;
 

@@ -1,8 +1,10 @@
 //! Tests admission and withdrawal on a fake member: idempotence, check mode, recovery from interruptions, the quorum
 //! limits, and that the authkey leaves the member only in encrypted form.
 
-use fake::harness::{run_module, fields, invocation, read_tree};
-use fake::fixtures::{assert_unchanged, with_check_mode, conf_with_second_node, fresh_node, killed_at, records, state};
+use fake::fixtures::{
+    assert_unchanged, conf_with_second_node, fresh_node, killed_at, records, state, with_check_mode,
+};
+use fake::harness::{fields, invocation, read_tree, run_module};
 use fake::{Fake, golden};
 use formats::corosync_conf::{ConfNode, CorosyncConf};
 use operation::{Journal, audit};
@@ -24,7 +26,11 @@ fn node_args(name: &str, last_octet: u8, key: &str) -> Value {
 }
 
 fn admit_nodes(fake: &Fake, nodes: Value) -> Map<String, Value> {
-    fields(run_module(run, &fake.node(), &invocation(&MODULE, json!({"cluster_name": "oracle", "nodes": nodes}))))
+    fields(run_module(
+        run,
+        &fake.node(),
+        &invocation(&MODULE, json!({"cluster_name": "oracle", "nodes": nodes})),
+    ))
 }
 
 fn withdraw(fake: &Fake, name: &str, is_stopped: bool) -> Map<String, Value> {
@@ -63,7 +69,8 @@ fn a_node_is_admitted_once_and_gets_join_data_whenever_it_sends_a_key() {
     let second = admit_nodes(&fake, json!([node_args("pve2", 12, &key)]));
     assert_eq!((&second["changed"], &second["pending"]), (&json!(false), &json!(["pve2"])), "{second:?}");
     assert!(
-        JoinData::open(&joining_node.node(), "pve2", second["join_material"]["pve2"].as_str().unwrap()).is_ok()
+        JoinData::open(&joining_node.node(), "pve2", second["join_material"]["pve2"].as_str().unwrap())
+            .is_ok()
     );
     assert_unchanged(&fake, &after);
 
@@ -71,7 +78,10 @@ fn a_node_is_admitted_once_and_gets_join_data_whenever_it_sends_a_key() {
     let third = admit_nodes(&fake, json!([node_args("pve2", 12, &key)]));
     assert_eq!((&third["changed"], &third["online"]), (&json!(false), &json!(["pve2"])), "{third:?}");
     // The join may have been interrupted after corosync started, and must be able to start again.
-    assert!(JoinData::open(&joining_node.node(), "pve2", third["join_material"]["pve2"].as_str().unwrap()).is_ok());
+    assert!(
+        JoinData::open(&joining_node.node(), "pve2", third["join_material"]["pve2"].as_str().unwrap())
+            .is_ok()
+    );
     let without_key = admit_nodes(&fake, json!([{"name": "pve2", "address": "10.88.0.12"}]));
     assert_eq!(
         (&without_key["online"], &without_key["join_material"]),
@@ -175,18 +185,32 @@ fn admissions_that_would_break_the_cluster_are_refused() {
     let mut taken_id = node_args("pve4", 14, &key);
     taken_id["nodeid"] = json!(3);
     assert_refused(&three_node_cluster(), json!([taken_id]), "node ID 3 of \"pve4\" is taken by \"pve3\"");
-    assert_refused(&three_node_cluster(), json!([node_args("pve4", 12, &key)]), "is already used by link 0 of \"pve2\"");
-    assert_refused(&three_node_cluster(), json!([node_args("pve2", 99, &key)]), "is already a member, with links");
-    assert_refused(&three_node_cluster(), json!([node_args("PVE2", 14, &key)]), "node name \"PVE2\" is taken");
+    assert_refused(
+        &three_node_cluster(),
+        json!([node_args("pve4", 12, &key)]),
+        "is already used by link 0 of \"pve2\"",
+    );
+    assert_refused(
+        &three_node_cluster(),
+        json!([node_args("pve2", 99, &key)]),
+        "is already a member, with links",
+    );
+    assert_refused(
+        &three_node_cluster(),
+        json!([node_args("PVE2", 14, &key)]),
+        "node name \"PVE2\" is taken",
+    );
     let mut two_links = node_args("pve4", 14, &key);
     two_links["links"].as_array_mut().unwrap().push(json!({"number": 1, "address": "10.89.0.14"}));
     assert_refused(&three_node_cluster(), json!([two_links]), "all nodes need the same links");
     let mut no_key = node_args("pve4", 14, &key);
     no_key["public_key"] = Value::Null;
     assert_refused(&three_node_cluster(), json!([no_key]), "requires the option \"public_key\"");
-    let batch = json!([node_args("pve4", 14, &key), node_args("pve5", 15, &key), node_args("pve6", 16, &key)]);
+    let batch =
+        json!([node_args("pve4", 14, &key), node_args("pve5", 15, &key), node_args("pve6", 16, &key)]);
     assert_refused(&three_node_cluster(), batch, "adding 3 votes now would break quorum");
-    let batch = json!([node_args("pve2", 12, &key), node_args("pve3", 13, &key), node_args("pve4", 14, &key)]);
+    let batch =
+        json!([node_args("pve2", 12, &key), node_args("pve3", 13, &key), node_args("pve4", 14, &key)]);
     assert_refused(&single_node_cluster(), batch, "adding 3 votes now would break quorum");
     let one_down = three_node_cluster();
     one_down.machine().online = Some(["pve2".to_owned()].into());
@@ -210,7 +234,11 @@ fn two_node_is_removed_before_a_third_node_is_added_and_restored_on_withdrawal()
     let before = conf(&fake);
     fake.on(|machine, cmd| {
         let conf_text = machine.read("/etc/pve/corosync.conf");
-        assert!(!(conf_text.contains("pve3") && conf_text.contains("two_node")), "{}: {conf_text}", cmd.line());
+        assert!(
+            !(conf_text.contains("pve3") && conf_text.contains("two_node")),
+            "{}: {conf_text}",
+            cmd.line()
+        );
         None
     });
     let result = admit_nodes(&fake, json!([node_args("pve3", 13, &sample_key())]));
@@ -270,7 +298,11 @@ fn withdrawing_the_second_node_requires_a_journal_and_a_verified_stop() {
     );
     assert_unchanged(&fake, &before);
     let verified = withdraw(&fake, "pve2", true);
-    assert_eq!((&verified["changed"], &verified["removed"]), (&json!(true), &json!(["pve2"])), "{verified:?}");
+    assert_eq!(
+        (&verified["changed"], &verified["removed"]),
+        (&json!(true), &json!(["pve2"])),
+        "{verified:?}"
+    );
     assert!(conf(&fake).node("pve2").is_none() && !fake.path("/etc/pve/nodes/pve2").exists());
     assert_eq!(withdraw(&fake, "pve2", true)["changed"], false);
 }
@@ -311,7 +343,10 @@ fn a_pending_node_with_guests_is_not_withdrawn() {
     fake.machine().online = Some(["pve2".to_owned()].into());
     fake.write("/etc/pve/.vmlist", r#"{"ids": {"100": {"node": "pve3", "type": "qemu", "version": 1}}}"#);
     let result = withdraw(&fake, "pve3", true);
-    assert!(result["msg"].as_str().unwrap().contains("the configuration files of guests [100]"), "{result:?}");
+    assert!(
+        result["msg"].as_str().unwrap().contains("the configuration files of guests [100]"),
+        "{result:?}"
+    );
     assert!(conf(&fake).node("pve3").is_some());
 }
 

@@ -82,7 +82,10 @@ fn summary(request: &Request, plan: &Plan) -> String {
         parts.push(format!("refused: {}", refused.join(", ")));
     }
     if !plan.outdated_members.is_empty() {
-        parts.push(format!("the current corosync.conf will be copied to {}", plan.outdated_members.join(", ")));
+        parts.push(format!(
+            "the current corosync.conf will be copied to {}",
+            plan.outdated_members.join(", ")
+        ));
     }
     if parts.is_empty() {
         return format!("cluster {name:?} needs no changes: {}", plan.members.join(", "));
@@ -118,7 +121,8 @@ fn planned_state(plan: &Plan) -> String {
     let line = |name: &str, decision: &Decision| match decision.action {
         Action::Create => format!("{name}: creates the cluster\n"),
         Action::Join => {
-            let batch = plan.batches.iter().position(|batch| batch.iter().any(|other| other == name)).unwrap_or(0);
+            let batch =
+                plan.batches.iter().position(|batch| batch.iter().any(|other| other == name)).unwrap_or(0);
             format!("{name}: joins through {primary} in batch {}\n", batch + 1)
         }
         _ => format!("{name}: {}\n", decision.reason),
@@ -140,7 +144,7 @@ mod tests {
     use ansible_module::Invocation;
     use std::time::Duration;
 
-    use fake::harness::{self, run_module, invocation};
+    use fake::harness::{self, invocation, run_module};
     use fake::{Fake, golden};
     use observe::gather::gather;
 

@@ -30,10 +30,11 @@ pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> 
 fn restore_quorum(node: &Node, args: &Args, is_check: bool, steps: &mut Steps) -> anyhow::Result<Outcome> {
     names::ensure_root(node)?;
     let (cluster, lost_names) = (&args.cluster_name, comma_list::split(&args.gone));
-    let refusal_message = |problems: Vec<String>| format!("nothing was changed:\n- {}", problems.join("\n- "));
+    let refusal_message =
+        |problems: Vec<String>| format!("nothing was changed:\n- {}", problems.join("\n- "));
     let own_facts = lost_members::gather_stable_facts(node, &lost_names)?;
-    let plan =
-        lost_members::plan(cluster, &own_facts, &args.nodes, &lost_names).map_err(|problems| anyhow::anyhow!(refusal_message(problems)))?;
+    let plan = lost_members::plan(cluster, &own_facts, &args.nodes, &lost_names)
+        .map_err(|problems| anyhow::anyhow!(refusal_message(problems)))?;
     let survivors = Vec::from_iter(plan.after.nodes().into_iter().map(|member| member.name));
     let description = format!("{cluster:?} consists of {}", survivors.join(", "));
     if !survivors.contains(&own_facts.node) || !plan.has_changes(node)? {
@@ -44,11 +45,16 @@ fn restore_quorum(node: &Node, args: &Args, is_check: bool, steps: &mut Steps) -
     let diff = Diff::text(SHARED_CONF, plan.before.render(), plan.after.render());
     let outcome = |msg: String| Outcome::changed(msg).with("survivors", &survivors).diff(diff);
     if is_check {
-        return Ok(outcome(format!("{} would continue without {}", survivors.join(", "), lost_names.join(", "))));
+        return Ok(outcome(format!(
+            "{} would continue without {}",
+            survivors.join(", "),
+            lost_names.join(", ")
+        )));
     }
     args.audit.ensure_writable(node)?;
     let deadline = Deadline::after(node, Duration::from_secs(args.timeout));
-    let apply_result = steps.attempt(node, "start corosync without the lost members", || plan.apply(node, deadline));
+    let apply_result =
+        steps.attempt(node, "start corosync without the lost members", || plan.apply(node, deadline));
     let entry = Entry {
         operation: "give_up_members".to_owned(),
         duration: steps.elapsed(node),
@@ -56,7 +62,9 @@ fn restore_quorum(node: &Node, args: &Args, is_check: bool, steps: &mut Steps) -
     };
     let is_quorate = args.audit.record_result(node, entry, apply_result, &mut steps.warnings)?;
     // The members have already been removed, so a failure to list their guests is only a warning.
-    steps.warnings.extend(follow_up_notes(node, &plan, &lost_names).unwrap_or_else(|error| vec![format!("{error:#}")]));
+    steps
+        .warnings
+        .extend(follow_up_notes(node, &plan, &lost_names).unwrap_or_else(|error| vec![format!("{error:#}")]));
     Ok(outcome(if is_quorate {
         format!("{description} and has quorum")
     } else {
@@ -79,7 +87,9 @@ fn follow_up_notes(node: &Node, plan: &Plan, lost_names: &[String]) -> anyhow::R
         notes.push("the quorum device was removed: run sddc.pve.qdevice to set it up again".to_owned());
     }
     if tools::ceph::is_used(node)? {
-        notes.push("Ceph has its own quorum, which this does not restore: check it with \"ceph -s\"".to_owned());
+        notes.push(
+            "Ceph has its own quorum, which this does not restore: check it with \"ceph -s\"".to_owned(),
+        );
     }
     Ok(notes)
 }

@@ -6,7 +6,9 @@ use ansible_module::{Kind, Options, Ret, SeeAlso, Spec};
 use formats::inventory::DesiredNode;
 use module_support::audit::AuditPolicy;
 use module_support::limits;
-use module_support::shared_spec::{AUDIT, AUTHOR, CLUSTER_NAME, ELAPSED, MSG, NODE, REQUIRES_ROOT, TIMEOUT_RANGE, STEPS};
+use module_support::shared_spec::{
+    AUDIT, AUTHOR, CLUSTER_NAME, ELAPSED, MSG, NODE, REQUIRES_ROOT, STEPS, TIMEOUT_RANGE,
+};
 use serde::Deserialize;
 
 /// The validated module arguments.
@@ -50,7 +52,10 @@ const TABLE: Spec = Spec {
         "The files of the lost members, including their guest configurations, remain in C(/etc/pve/nodes). Any \
          quorum device is removed.",
     ],
-    seealso: &[SeeAlso::Module("sddc.pve.pve_cluster_member", "Removes a node from a cluster that has quorum.")],
+    seealso: &[SeeAlso::Module(
+        "sddc.pve.pve_cluster_member",
+        "Removes a node from a cluster that has quorum.",
+    )],
     requirements: &[REQUIRES_ROOT],
     author: AUTHOR,
     version_added: "1.1.0",

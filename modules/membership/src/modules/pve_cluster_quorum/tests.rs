@@ -1,6 +1,6 @@
 //! Tests restoring quorum when only one of three members is left.
 
-use fake::harness::{run_module, fields, invocation, read_tree};
+use fake::harness::{fields, invocation, read_tree, run_module};
 use fake::{Fake, Port, golden};
 use observe::gather::gather;
 use serde_json::{Map, Value, json};
@@ -24,7 +24,8 @@ fn call(responding: &[&Fake], lost_names: &str, is_check: bool) -> Map<String, V
         json!({"name": facts.node, "address": facts.address, "info": facts})
     };
     let nodes = Vec::from_iter(responding.iter().map(node_entry));
-    let mut call = invocation(&MODULE, json!({"cluster_name": "oracle", "nodes": nodes, "gone": [lost_names]}));
+    let mut call =
+        invocation(&MODULE, json!({"cluster_name": "oracle", "nodes": nodes, "gone": [lost_names]}));
     call.check_mode = is_check;
     fields(run_module(run, &responding[0].node(), &call))
 }
@@ -63,7 +64,8 @@ fn rerun_completes_a_run_that_was_killed_while_corosync_was_stopped() {
 
 #[test]
 fn refuses_unless_quorum_is_lost_and_exactly_the_given_members_are_offline() {
-    let (isolated, second, with_peer_online) = (member("pve1", &[]), member("pve2", &[]), member("pve1", &["pve2"]));
+    let (isolated, second, with_peer_online) =
+        (member("pve1", &[]), member("pve2", &[]), member("pve1", &["pve2"]));
     let reachable = member("pve1", &[]);
     reachable.machine().ports.insert("10.88.0.13:22".parse().unwrap(), Port::Open);
     let cases: [(&[&Fake], &str, &str); 5] = [

@@ -21,7 +21,8 @@ pub static MODULE: Module =
     Module { spec: &spec::SPEC, run: |call| module_support::requirements::on_proxmox(call, run) };
 
 /// The remedies that this module applies on the affected node itself.
-const LOCAL_ACTIONS: [Action; 5] = [Action::RecoverOperation, Action::SyncConfig, Action::Reload, Action::Start, Action::Restart];
+const LOCAL_ACTIONS: [Action; 5] =
+    [Action::RecoverOperation, Action::SyncConfig, Action::Reload, Action::Start, Action::Restart];
 
 /// Runs the module with validated arguments.
 pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> {

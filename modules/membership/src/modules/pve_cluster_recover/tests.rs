@@ -1,7 +1,7 @@
 //! Tests diagnosis and repair on a fake node whose corosync.conf is older than the cluster's.
 
-use fake::harness::{run_module, fields, invocation};
-use fake::fixtures::{assert_unchanged, with_check_mode, killed_at, state};
+use fake::fixtures::{assert_unchanged, killed_at, state, with_check_mode};
+use fake::harness::{fields, invocation, run_module};
 use fake::{Fake, golden};
 use formats::corosync_conf::CorosyncConf;
 use observe::gather::gather;
@@ -65,7 +65,8 @@ fn nothing_is_changed_without_apply_or_in_check_mode() {
         ),
         "{report:?}"
     );
-    let outcome = run_module(run, &fake.node(), &with_check_mode(invocation(&MODULE, apply_args), true)).unwrap();
+    let outcome =
+        run_module(run, &fake.node(), &with_check_mode(invocation(&MODULE, apply_args), true)).unwrap();
     assert!(outcome.changed);
     assert_unchanged(&fake, &before);
 }
@@ -93,7 +94,8 @@ fn remedy_that_cannot_be_audited_is_applied_with_a_warning() {
     fake.on(|machine, cmd| {
         let log = machine.path(operation::audit::LOG);
         let should_break_log = cmd.line().starts_with("systemctl start corosync") && log.is_file();
-        should_break_log.then(|| std::fs::remove_file(&log).and_then(|()| std::fs::create_dir(&log)).unwrap());
+        should_break_log
+            .then(|| std::fs::remove_file(&log).and_then(|()| std::fs::create_dir(&log)).unwrap());
         None
     });
     let result = call(&fake, &newest_conf, true);
@@ -106,7 +108,8 @@ fn rerun_repairs_the_node_after_a_kill_at_any_command() {
     for number in 1.. {
         let (fake, newest_conf) = outdated_node();
         reconnect_on_start(&fake);
-        let module = |node: &Node| run_module(run, node, &invocation(&MODULE, args(&fake, &newest_conf, true)));
+        let module =
+            |node: &Node| run_module(run, node, &invocation(&MODULE, args(&fake, &newest_conf, true)));
         let has_completed = killed_at(&fake, number, module).is_some();
         call(&fake, &newest_conf, true);
         assert!(fake.machine().is_active("corosync.service"), "killed at command {number}");

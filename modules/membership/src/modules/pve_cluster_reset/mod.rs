@@ -39,12 +39,14 @@ pub fn run(node: &Node, mut args: Args, is_check: bool) -> Result<Outcome, Failu
         // The plan refuses a node without pmxcfs, and reports the remedy.
         false => dependents::Dependents::default(),
     };
-    let plan =
-        plan::plan(&session.facts, &dependents, &args).map_err(|problems| session.refusal(&context, &problems))?;
+    let plan = plan::plan(&session.facts, &dependents, &args)
+        .map_err(|problems| session.refusal(&context, &problems))?;
     // Once the cluster configuration is removed, only the journal of a failed reset still lists the other nodes.
     let failed_request = match session.facts.cluster {
         Some(_) => None,
-        None => session.inspect("check for a failed reset", |node| reset::failed_request(node, &target(&name)))?,
+        None => {
+            session.inspect("check for a failed reset", |node| reset::failed_request(node, &target(&name)))?
+        }
     };
     let planned_request = match plan {
         Plan::Reset(request) => Some(request),
@@ -64,7 +66,8 @@ pub fn run(node: &Node, mut args: Args, is_check: bool) -> Result<Outcome, Failu
     }
     if is_check {
         let msg = format!("node {name:?} would leave cluster {cluster:?}");
-        let result_fields = json!({ "node": name, "cluster": cluster, "members": plan::online_members(&session.facts) });
+        let result_fields =
+            json!({ "node": name, "cluster": cluster, "members": plan::online_members(&session.facts) });
         return Ok(with_result(with_diffs(session.outcome(true, msg), diffs), &result_fields));
     }
     let result = session.perform(request)?;

@@ -1,7 +1,7 @@
 //! Plans the reset of a node from its facts, without any I/O.
 
 use formats::check::Check;
-use formats::facts::{ClusterNode, ClusterState, FORMER_NAME, NodeFacts, Leftover};
+use formats::facts::{ClusterNode, ClusterState, FORMER_NAME, Leftover, NodeFacts};
 use formats::network::addresses_equal;
 use tools::ceph;
 
@@ -110,7 +110,8 @@ fn check_ha_inactive(facts: &NodeFacts, args: &Args) -> Option<String> {
 }
 
 fn check_guests(facts: &NodeFacts, args: &Args) -> Option<String> {
-    let blocking_guests = facts.guests.iter().map(|guest| guest.vmid).filter(|vmid| !args.guests.contains(vmid));
+    let blocking_guests =
+        facts.guests.iter().map(|guest| guest.vmid).filter(|vmid| !args.guests.contains(vmid));
     let blocking_guests: Vec<String> = blocking_guests.map(|vmid| vmid.to_string()).collect();
     (!blocking_guests.is_empty()).then(|| {
         let details: String =
@@ -171,9 +172,7 @@ fn check_orphaned_guests(own_name: &str, dependents: &Dependents, args: &Args) -
 fn check_ceph_daemons(facts: &NodeFacts, dependents: &Dependents, args: &Args) -> Option<String> {
     let is_ignored = args.ignore.iter().any(|ignored| ignored == "ceph-services");
     let (variable, condition) = match args.scope {
-        Scope::Cluster => {
-            ("pve_reset_ignore", "Ceph should keep running unmanaged")
-        }
+        Scope::Cluster => ("pve_reset_ignore", "Ceph should keep running unmanaged"),
         Scope::Node | Scope::Leaving => ("pve_leave_ignore", "the node rejoins immediately"),
     };
     (!dependents.ceph_daemons.is_empty() && !is_ignored).then(|| {
@@ -191,7 +190,8 @@ fn check_ceph_daemons(facts: &NodeFacts, dependents: &Dependents, args: &Args) -
 fn check_shared_storages(facts: &NodeFacts, dependents: &Dependents, args: &Args) -> Option<String> {
     (!keeps_storages(args)).then_some(())?;
     let remaining_guests = dependents.shared_disks.iter().filter(|(vmid, _)| args.guests.contains(vmid));
-    let affected: Vec<String> = remaining_guests.map(|(vmid, storage_ids)| format!("{vmid} on {}", storage_ids.join(", "))).collect();
+    let affected: Vec<String> =
+        remaining_guests.map(|(vmid, storage_ids)| format!("{vmid} on {}", storage_ids.join(", "))).collect();
     (!affected.is_empty()).then(|| {
         format!(
             "[shared-storages] these guests would lose their disks on shared storages: {}. Migrate them\n  or move \
@@ -282,7 +282,8 @@ fn total_votes<'a>(nodes: impl IntoIterator<Item = &'a ClusterNode>) -> u32 {
 /// Returns every other node in the cluster configuration, with the addresses that do not belong to this node.
 fn other_nodes(facts: &NodeFacts) -> Vec<OtherNode> {
     let nodes = facts.cluster.iter().flat_map(|cluster| &cluster.nodes);
-    let is_own = |address: &String| facts.addresses.iter().any(|local| addresses_equal(&local.address, address));
+    let is_own =
+        |address: &String| facts.addresses.iter().any(|local| addresses_equal(&local.address, address));
     nodes
         .filter(|node| node.name != facts.node)
         .map(|node| OtherNode {

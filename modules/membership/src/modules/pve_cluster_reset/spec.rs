@@ -5,7 +5,7 @@
 use ansible_module::{Choices, Kind, Options, Ret, SeeAlso, Spec};
 use module_support::limits;
 use module_support::shared_spec::{
-    ATTACHED, AUTHOR, ELAPSED, FINGERPRINT, MSG, OPERATION, REQUIRES_ROOT, TIMEOUT_RANGE, STEPS,
+    ATTACHED, AUTHOR, ELAPSED, FINGERPRINT, MSG, OPERATION, REQUIRES_ROOT, STEPS, TIMEOUT_RANGE,
 };
 use serde::Deserialize;
 

@@ -1,8 +1,8 @@
 //! Tests the reset on a fake node: idempotence, check mode, recovery from interruptions, what remains afterwards, and
 //! the checks that prevent a reset.
 
-use fake::harness::{run_module, fields, invocation, read_tree};
-use fake::fixtures::{CONTROLLER_KEY, assert_unchanged, with_check_mode, fresh_node, killed_at, state};
+use fake::fixtures::{CONTROLLER_KEY, assert_unchanged, fresh_node, killed_at, state, with_check_mode};
+use fake::harness::{fields, invocation, read_tree, run_module};
 use fake::{Fake, golden};
 use operation::Journal;
 use serde_json::{Value, json};
@@ -162,7 +162,10 @@ fn cluster_data_is_kept_if_the_node_could_still_reconnect() {
     fake.write("/etc/corosync/authkey/x", "");
     let result = call(&fake, args());
     assert!(result["msg"].as_str().unwrap().contains("/etc/corosync/authkey"), "{result:?}");
-    assert!(fake.path("/etc/pve/nodes/pve2/pve-ssl.pem").exists(), "pmxcfs would replicate the deletion to the other nodes");
+    assert!(
+        fake.path("/etc/pve/nodes/pve2/pve-ssl.pem").exists(),
+        "pmxcfs would replicate the deletion to the other nodes"
+    );
 }
 
 #[test]
@@ -212,7 +215,8 @@ fn another_operation_resumes_a_reset_only_if_the_separation_has_begun() {
             let has_begun = unfinished.marks.contains_key("separating");
             case_counts[usize::from(has_begun)] += 1;
             let timeout = std::time::Duration::from_secs(60);
-            operation::recover_previous(&fake.node(), "admit", "pve4 into \"oracle\"", timeout, false).unwrap();
+            operation::recover_previous(&fake.node(), "admit", "pve4 into \"oracle\"", timeout, false)
+                .unwrap();
             let is_member = fake.path("/etc/pve/corosync.conf").exists();
             assert_eq!(is_member, !has_begun, "killed at command {number}");
         }
@@ -539,7 +543,9 @@ fn a_node_without_pmxcfs_gets_a_specific_remedy_and_can_be_reset_afterwards() {
     fake.node().remove("/etc/pve/stray").unwrap();
     // pmxcfs creates a new database, and imports the local corosync.conf.
     fake.node().remove("/var/lib/pve-cluster/config.db").unwrap();
-    fake.machine().cluster_files.insert("/etc/pve/corosync.conf".into(), golden::file_in(THREE_NODE_CONF).into());
+    fake.machine()
+        .cluster_files
+        .insert("/etc/pve/corosync.conf".into(), golden::file_in(THREE_NODE_CONF).into());
     fake.machine().start("pve-cluster.service");
     assert!(refusal().contains("can join again"));
 }

@@ -74,10 +74,15 @@ fn diffs(facts: &Facts, plan: &Plan) -> Vec<Diff> {
         diffs.push(Diff::text(&edit.path, before, after));
     }
     if !plan.key_problems.is_empty() {
-        diffs.push(Diff::text("root's keys", plan.key_problems.join("\n") + "\n", "as set up by Proxmox VE\n"));
+        diffs.push(Diff::text(
+            "root's keys",
+            plan.key_problems.join("\n") + "\n",
+            "as set up by Proxmox VE\n",
+        ));
     }
     if !plan.cloud_init_blocks.is_empty() {
-        let keys: String = plan.cloud_init_blocks.iter().map(|block| format!("{} blocked\n", block.key)).collect();
+        let keys: String =
+            plan.cloud_init_blocks.iter().map(|block| format!("{} blocked\n", block.key)).collect();
         diffs.push(Diff::text("/etc/pve/priv/authorized_keys", keys, ""));
     }
     if let Some(problem) = &plan.certificate_problem {
@@ -89,7 +94,11 @@ fn diffs(facts: &Facts, plan: &Plan) -> Vec<Diff> {
         ));
     }
     if let Some(problem_text) = &plan.api_problem {
-        diffs.push(Diff::text("pveproxy", format!("{problem_text}\n"), "the API serves the node's certificate\n"));
+        diffs.push(Diff::text(
+            "pveproxy",
+            format!("{problem_text}\n"),
+            "the API serves the node's certificate\n",
+        ));
     }
     diffs
 }

@@ -6,7 +6,9 @@ use ansible_module::{Kind, Options, Ret, SeeAlso, Spec};
 use formats::inventory::DesiredNode;
 use module_support::audit::AuditPolicy;
 use module_support::limits;
-use module_support::shared_spec::{AUDIT, AUTHOR, CLUSTER_NAME, ELAPSED, MSG, NODE, REQUIRES_ROOT, TIMEOUT_RANGE, STEPS};
+use module_support::shared_spec::{
+    AUDIT, AUTHOR, CLUSTER_NAME, ELAPSED, MSG, NODE, REQUIRES_ROOT, STEPS, TIMEOUT_RANGE,
+};
 use serde::Deserialize;
 
 use crate::trust::Request;

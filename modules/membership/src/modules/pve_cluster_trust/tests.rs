@@ -6,8 +6,8 @@ mod cloud_init;
 use std::fs;
 use std::os::unix::fs::symlink;
 
-use fake::harness::{run_module, fields, invocation};
-use fake::fixtures::{assert_unchanged, with_check_mode, killed_at, records, state};
+use fake::fixtures::{assert_unchanged, killed_at, records, state, with_check_mode};
+use fake::harness::{fields, invocation, run_module};
 use fake::{Fake, golden};
 use formats::base64;
 use host::Output;
@@ -58,8 +58,12 @@ fn member() -> Fake {
             "openssl" if has_label("of another") && line.contains("-checkhost") => {
                 success_output("notAfter=x\nHostname pve1 does NOT match certificate\n")
             }
-            "openssl" if line == "openssl pkey -pubout" && cmd.input() == "broken" => failure_output("", "no key"),
-            "openssl" if line == "openssl pkey -pubout" && cmd.input() == "another" => success_output("another"),
+            "openssl" if line == "openssl pkey -pubout" && cmd.input() == "broken" => {
+                failure_output("", "no key")
+            }
+            "openssl" if line == "openssl pkey -pubout" && cmd.input() == "another" => {
+                success_output("another")
+            }
             _ => None,
         }
     });
@@ -227,7 +231,8 @@ fn api_serving_another_certificate_is_reloaded_without_renewal() {
 #[test]
 fn api_that_is_reloading_is_not_waited_for() {
     let fake = member();
-    fake.machine().served_fingerprint = Some(formats::certificate::fingerprint_of_pem(&pem("before")).unwrap());
+    fake.machine().served_fingerprint =
+        Some(formats::certificate::fingerprint_of_pem(&pem("before")).unwrap());
     fake.machine().units.get_mut("pveproxy.service").unwrap().active = "reloading".to_owned();
     let result = call(&fake, false);
     assert_eq!((&result["changed"], &result["notes"]), (&json!(false), &json!([])));
@@ -238,7 +243,8 @@ fn custom_certificate_is_never_touched() {
     let fake = member();
     let custom = "/etc/pve/nodes/pve1/pveproxy-ssl.pem";
     fake.write(custom, pem("ended"));
-    fake.machine().served_fingerprint = Some(formats::certificate::fingerprint_of_pem(&pem("ended")).unwrap());
+    fake.machine().served_fingerprint =
+        Some(formats::certificate::fingerprint_of_pem(&pem("ended")).unwrap());
     assert_eq!(call(&fake, false)["changed"], false);
     assert_eq!(fake.machine().read(custom), pem("ended"));
 }
@@ -258,13 +264,19 @@ fn root_keys_are_restored_to_the_proxmox_ve_setup_without_losing_access() {
     assert_eq!(fs::read_link(fake.path(link)).unwrap().to_str(), Some(SHARED_KEYS));
     assert!(fake.machine().read("/root/.ssh/authorized_keys.before-sddc-pve").contains("AAAAtwo"));
     // The node's own keys are not added to the cluster's, although Proxmox VE would do that.
-    assert!(!fake.machine().read(SHARED_KEYS).contains("AAAAdesk"), "a node's own key must not grant root access on all nodes");
+    assert!(
+        !fake.machine().read(SHARED_KEYS).contains("AAAAdesk"),
+        "a node's own key must not grant root access on all nodes"
+    );
     // The cluster's keys are not added to this node's own, where they would outlive the nodes that they belong to.
     assert_eq!(fake.machine().read("/root/.ssh/authorized_keys2"), "ssh-ed25519 AAAAdesk me@desk\n");
     let message = "the root key of pve1 is not in /etc/pve/priv/authorized_keys";
     let fake = assert_repairs(|fake| fake.write(SHARED_KEYS, "ssh-rsa AAAAtwo root@pve2\n"), &[message]);
     assert_eq!(fake.machine().read(SHARED_KEYS), "ssh-rsa AAAAtwo root@pve2\nssh-rsa AAAAown root@pve1\n");
-    assert!(!fake.path("/root/.ssh/authorized_keys2").exists(), "a symlink has no node-specific keys to preserve");
+    assert!(
+        !fake.path("/root/.ssh/authorized_keys2").exists(),
+        "a symlink has no node-specific keys to preserve"
+    );
     let path = "/etc/pve/nodes/pve1/ssh_known_hosts";
     assert_repairs(|fake| fs::remove_file(fake.path(path)).unwrap(), &[&format!("{path} is missing")]);
 }
@@ -366,7 +378,10 @@ fn certificate_is_not_renewed_when_the_ca_expires_soon() {
     fake.write(OWN_PEM, pem("ended"));
     expire_ca_within(&fake, 14);
     let msg = call(&fake, false)["msg"].as_str().unwrap().to_owned();
-    assert!(msg.contains("expires on Dec  1 00:00:00 2026 GMT, and Proxmox VE does not issue certificates"), "{msg}");
+    assert!(
+        msg.contains("expires on Dec  1 00:00:00 2026 GMT, and Proxmox VE does not issue certificates"),
+        "{msg}"
+    );
     assert!(!fake.calls().iter().any(|call| call.starts_with("pvecm")));
 }
 
@@ -379,7 +394,8 @@ fn rerun_succeeds_after_a_kill_at_any_command() {
         fake.write("/root/.ssh/known_hosts", format!("pve2 ssh-ed25519 {}\n", KEYS[2]));
         fs::remove_file(fake.path("/root/.ssh/authorized_keys")).unwrap();
         fake.write("/root/.ssh/authorized_keys", "ssh-ed25519 AAAAdesk me@desk\n");
-        fake.machine().served_fingerprint = Some(formats::certificate::fingerprint_of_pem(&pem("before")).unwrap());
+        fake.machine().served_fingerprint =
+            Some(formats::certificate::fingerprint_of_pem(&pem("before")).unwrap());
         let completed = killed_at(&fake, number, |node| run_module(run, node, &invocation(&MODULE, args())));
         // pmxcfs releases the lock of a dead process after 120 s.
         let _ = fs::remove_dir(fake.path("/etc/pve/priv/lock/sddc-pve-trust"));

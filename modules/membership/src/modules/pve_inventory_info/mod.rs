@@ -29,7 +29,9 @@ pub fn run(node: &Node, args: Args, _is_check: bool) -> Result<Outcome, Failure>
     for requested in args.find.unwrap_or_default() {
         match hosts::find(&requested, &nodes, &conf_nodes) {
             Ok(name) => {
-                errors.extend(membership_problem(&name, &nodes, &args.cluster_name).filter(|_| args.must_be_members));
+                errors.extend(
+                    membership_problem(&name, &nodes, &args.cluster_name).filter(|_| args.must_be_members),
+                );
                 found.insert(requested, name.into());
             }
             Err(reason) if args.may_be_gone && is_name(&requested) => {
@@ -61,7 +63,8 @@ pub fn hosts(entries: Vec<spec::HostEntry>) -> Result<Vec<Host>, Failure> {
 /// Returns the result fields that list the nodes and map between hosts and nodes.
 pub fn result_fields(hosts: &[Host], nodes: &[DesiredNode]) -> Value {
     // Not every module accepts the inventory host name as part of a node, so it is returned separately.
-    let without_host: Vec<DesiredNode> = nodes.iter().map(|node| DesiredNode { host: None, ..node.clone() }).collect();
+    let without_host: Vec<DesiredNode> =
+        nodes.iter().map(|node| DesiredNode { host: None, ..node.clone() }).collect();
     let pairs = || hosts.iter().zip(nodes);
     let node_of: Map<String, Value> = pairs().map(|(host, node)| (host.host.clone(), json!(node))).collect();
     let name_of: Map<String, Value> =
@@ -99,7 +102,7 @@ mod tests {
     use std::time::Duration;
 
     use fake::Fake;
-    use fake::harness::{run_module, fields, invocation};
+    use fake::harness::{fields, invocation, run_module};
     use observe::gather::gather;
 
     use super::*;
@@ -165,8 +168,9 @@ mod tests {
             "{message}"
         );
         for invalid_name in ["10.88.0.99", "../..", ""] {
-            let result =
-                call(json!({"cluster_name": "prod", "hosts": hosts(), "find": [invalid_name], "may_be_gone": true}));
+            let result = call(
+                json!({"cluster_name": "prod", "hosts": hosts(), "find": [invalid_name], "may_be_gone": true}),
+            );
             assert!(result["msg"].as_str().unwrap().starts_with("there is no node"), "{result:?}");
         }
     }

@@ -14,7 +14,7 @@ use tools::{names, quorumtool};
 
 use crate::credential::issue::{self, TokenOptions};
 use crate::credential::password::{self, RestoreOutcome};
-use crate::credential::{Handover, Kind, registry, seal, unix_time, ticket};
+use crate::credential::{Handover, Kind, registry, seal, ticket, unix_time};
 use spec::{Args, State};
 
 /// The module's specification and entry point.
@@ -44,8 +44,8 @@ pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> 
         return steps.finish(node, Ok::<_, Failure>(outcome));
     }
     let mut is_any_revoked = false;
-    let outcome =
-        steps.attempt(node, "check that this node is a quorate member", || ensure_quorate_member(node, &args));
+    let outcome = steps
+        .attempt(node, "check that this node is a quorate member", || ensure_quorate_member(node, &args));
     let outcome = outcome.and_then(|()| match is_check {
         true => Ok(()),
         false => audit_policy(&args).ensure_writable(node),
@@ -82,9 +82,10 @@ fn revoke_leftovers(node: &Node, args: &Args, steps: &mut Steps) -> bool {
         is_any_revoked = true;
         let token_args = Args { r#type: token.kind(), node: token.node, ..args.clone() };
         record_completed(node, &token_args, steps, "revoke_token", std::slice::from_ref(&token.id));
-        steps
-            .warnings
-            .push(format!("revoked token {}, which was never delivered because the run that issued it was interrupted", token.id));
+        steps.warnings.push(format!(
+            "revoked token {}, which was never delivered because the run that issued it was interrupted",
+            token.id
+        ));
     });
     if let Err(error) = result {
         steps.warnings.push(format!("cannot revoke a token left over from an interrupted run: {error:#}"));
@@ -107,12 +108,16 @@ fn validate_args(args: &Args) -> Result<(), Failure> {
         ));
     }
     if matches!(kind, Kind::Token | Kind::SshKey) && args.state == State::Absent && args.id.is_none() {
-        return Err(Failure::new(format!("state=absent with type={kind_name} requires the option \"id\": list the IDs with pve_join_credential_info")));
+        return Err(Failure::new(format!(
+            "state=absent with type={kind_name} requires the option \"id\": list the IDs with pve_join_credential_info"
+        )));
     }
     let range = if kind == Kind::Token { TOKEN_TTL_RANGE } else { PASSWORD_TTL_RANGE };
     match args.ttl {
         Some(_) if kind == Kind::Ticket => {
-            return Err(Failure::new("option \"ttl\" does not apply to tickets, which always expire after two hours"));
+            return Err(Failure::new(
+                "option \"ttl\" does not apply to tickets, which always expire after two hours",
+            ));
         }
         Some(ttl) if !range.contains(&ttl) => {
             let (lowest, highest) = (range.start(), range.end());
@@ -171,25 +176,33 @@ fn parse_node_name(input: &str) -> anyhow::Result<String> {
 }
 
 fn issue_token(node: &Node, is_check: bool, args: &Args, steps: &mut Steps) -> anyhow::Result<Outcome> {
-    steps.attempt(node, "check that the tokens to replace exist", || ensure_tokens_exist(node, &args.replaces))?;
+    steps.attempt(node, "check that the tokens to replace exist", || {
+        ensure_tokens_exist(node, &args.replaces)
+    })?;
     // Rotating a token changes its key. By default, its node, source addresses and lifetime are inherited.
     let replaced = match args.replaces.as_slice() {
         [id] => registry::find(node, id)?,
         _ => None,
     };
     let lifetime = args.ttl.or(replaced.as_ref().map(|token| token.expires.saturating_sub(token.issued)));
-    let (replaced_node, replaced_sources) = replaced.map(|token| (token.node, token.from)).unwrap_or_default();
+    let (replaced_node, replaced_sources) =
+        replaced.map(|token| (token.node, token.from)).unwrap_or_default();
     let allowed_node = args.node.as_deref().map(parse_node_name).transpose()?.or(replaced_node);
     let options = TokenOptions {
         cluster_name: args.cluster_name.clone(),
         node: allowed_node.clone(),
-        ttl: lifetime.unwrap_or(if args.r#type == Kind::Token { DEFAULT_TOKEN_TTL } else { DEFAULT_PASSWORD_TTL }),
+        ttl: lifetime.unwrap_or(if args.r#type == Kind::Token {
+            DEFAULT_TOKEN_TTL
+        } else {
+            DEFAULT_PASSWORD_TTL
+        }),
         from: if args.from.is_empty() { replaced_sources } else { args.from.clone() },
         for_pvecm: args.r#type == Kind::SshKey,
         is_audit_optional: args.audit == AuditPolicy::BestEffort,
     };
     let kind_name = if options.for_pvecm { "key" } else { "token" };
-    let problems = steps.attempt(node, "check that sshd accepts the key", || issue::problems(node, &options))?;
+    let problems =
+        steps.attempt(node, "check that sshd accepts the key", || issue::problems(node, &options))?;
     anyhow::ensure!(problems.is_empty(), "cannot issue a {kind_name}: {}", problems.join("; "));
     let recipient = allowed_node.as_ref().map_or("any node".to_owned(), |name| format!("node {name:?}"));
     if is_check {
@@ -203,9 +216,10 @@ fn issue_token(node: &Node, is_check: bool, args: &Args, steps: &mut Steps) -> a
         let msg = format!("issued {kind_name} {} for {recipient}, valid until {expires}", issued.id);
         let outcome = Outcome::new(true, msg).with("id", &issued.id).with("expires", expires);
         Ok(match &args.public_key {
-            Some(key) => {
-                outcome.with("credential", encrypt_credential(node, args, key, &issued.id, &issued.text, issued.expires)?)
-            }
+            Some(key) => outcome.with(
+                "credential",
+                encrypt_credential(node, args, key, &issued.id, &issued.text, issued.expires)?,
+            ),
             None => outcome.with("join_string", issued.text.expose_secret()),
         })
     });
@@ -261,7 +275,10 @@ fn issue_ticket(node: &Node, is_check: bool, args: &Args, steps: &mut Steps) -> 
     let credential = encrypt_credential(node, args, key, &new_ticket.id, &new_ticket.text, expires)?;
     let expires = format_utc(expires);
     let msg = format!("issued ticket {} for node {name:?}, valid until {expires}", new_ticket.id);
-    Ok(Outcome::new(true, msg).with("id", new_ticket.id).with("expires", expires).with("credential", credential))
+    Ok(Outcome::new(true, msg)
+        .with("id", new_ticket.id)
+        .with("expires", expires)
+        .with("credential", credential))
 }
 
 fn encrypt_credential(
@@ -283,7 +300,10 @@ fn issue_password(node: &Node, is_check: bool, args: &Args, steps: &mut Steps) -
         steps.attempt(node, "check that a password is enough to log in", || password::problems(node))?;
     anyhow::ensure!(problems.is_empty(), "cannot issue a temporary password: {}", problems.join("; "));
     if is_check {
-        return Ok(Outcome::new(true, format!("a temporary root password for the join of node {name:?} would be set")));
+        return Ok(Outcome::new(
+            true,
+            format!("a temporary root password for the join of node {name:?} would be set"),
+        ));
     }
     let ttl = args.ttl.unwrap_or(DEFAULT_PASSWORD_TTL);
     let issued = steps.attempt(node, "set a temporary root password", || password::issue(node, ttl))?;
@@ -293,7 +313,10 @@ fn issue_password(node: &Node, is_check: bool, args: &Args, steps: &mut Steps) -
         password::restore(node)?;
     }
     let expires = format_utc(issued.expires);
-    let msg = format!("set temporary root password {} for the join of node {name:?}, valid until {expires}", issued.id);
+    let msg = format!(
+        "set temporary root password {} for the join of node {name:?}, valid until {expires}",
+        issued.id
+    );
     Ok(Outcome::new(true, msg).with("id", issued.id).with("expires", expires).with("credential", credential?))
 }
 
@@ -325,12 +348,11 @@ fn revoke_password(node: &Node, is_check: bool, args: &Args, steps: &mut Steps) 
     }
     let restore_outcome = steps.attempt(node, "restore root's password", || password::restore(node))?;
     record_completed(node, args, steps, "revoke_temporary_password", std::slice::from_ref(&current.id));
-    let outcome =
-        Outcome::new(true, format!("temporary password {} revoked", current.id)).with("revoked", [&current.id]);
+    let outcome = Outcome::new(true, format!("temporary password {} revoked", current.id))
+        .with("revoked", [&current.id]);
     Ok(match restore_outcome {
-        RestoreOutcome::ChangeKept => {
-            outcome.warn("root's password was changed after the temporary one was set, so the change was kept")
-        }
+        RestoreOutcome::ChangeKept => outcome
+            .warn("root's password was changed after the temporary one was set, so the change was kept"),
         _ => outcome,
     })
 }
@@ -344,7 +366,8 @@ fn remove_tokens(
     verb: &'static str,
 ) -> anyhow::Result<Outcome> {
     let tokens = issue::list(node)?;
-    let existing: Vec<&String> = ids.iter().filter(|id| tokens.iter().any(|token| token.id == **id)).collect();
+    let existing: Vec<&String> =
+        ids.iter().filter(|id| tokens.iter().any(|token| token.id == **id)).collect();
     if is_check || existing.is_empty() {
         let msg = match existing.is_empty() {
             true => format!("there is no token to be {verb}"),
@@ -353,7 +376,13 @@ fn remove_tokens(
         return Ok(Outcome::new(!existing.is_empty(), msg).with("revoked", existing));
     }
     let revoked = steps.attempt(node, "remove tokens", || issue::revoke(node, ids))?;
-    record_completed(node, args, steps, if verb == "pruned" { "prune_token" } else { "revoke_token" }, &revoked);
+    record_completed(
+        node,
+        args,
+        steps,
+        if verb == "pruned" { "prune_token" } else { "revoke_token" },
+        &revoked,
+    );
     Ok(Outcome::new(!revoked.is_empty(), format!("{verb}: {}", revoked.join(", "))).with("revoked", revoked))
 }
 

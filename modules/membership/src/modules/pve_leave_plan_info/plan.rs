@@ -26,7 +26,8 @@ const MAX_DISARM_SECONDS: u64 = 3600;
 /// The fields of the module's result.
 #[derive(Debug, Serialize)]
 pub(super) struct Plan {
-    #[serde(rename = "turns")] pub(super) departures: Vec<Departure>,
+    #[serde(rename = "turns")]
+    pub(super) departures: Vec<Departure>,
     separated: Vec<String>,
     members: Vec<String>,
     staying: Vec<String>,
@@ -35,12 +36,14 @@ pub(super) struct Plan {
     #[serde(skip)]
     pub(super) unreachable_members: Vec<String>,
     lost: Vec<String>,
-    #[serde(rename = "foreseen")] cleared_by_separation: Vec<&'static str>,
+    #[serde(rename = "foreseen")]
+    cleared_by_separation: Vec<&'static str>,
     removal_ignores: Vec<String>,
     separation_ignores: Vec<&'static str>,
     device: Option<DeviceOutcome>,
     disarm: bool,
-    #[serde(rename = "lifetime")] disarm_seconds: u64,
+    #[serde(rename = "lifetime")]
+    disarm_seconds: u64,
 }
 
 /// A node that leaves the cluster.
@@ -58,8 +61,10 @@ pub(super) fn plan(args: &Args) -> anyhow::Result<Plan> {
     let ignored = comma_list::split(&args.ignore);
     let is_ignored = |id: &str| ignored.iter().any(|ignored| ignored == id);
     let other_nodes = args.nodes.iter().filter(|node| !leaving_names.contains(&node.name));
-    let members: Vec<(&DesiredNode, &ClusterConfig)> =
-        other_nodes.clone().filter_map(|node| Some((node, quorate_cluster_config(node, &args.cluster_name)?))).collect();
+    let members: Vec<(&DesiredNode, &ClusterConfig)> = other_nodes
+        .clone()
+        .filter_map(|node| Some((node, quorate_cluster_config(node, &args.cluster_name)?)))
+        .collect();
     let (_, cluster) = members.first().with_context(|| {
         format!(
             "no quorate member of {} other than {} can be reached: run sddc.pve.recover to diagnose the problem",
@@ -81,18 +86,23 @@ pub(super) fn plan(args: &Args) -> anyhow::Result<Plan> {
     // If the Ceph check is ignored, Ceph is left unchanged.
     let lost = if is_ignored(CEPH_CHECK) { Vec::new() } else { unreachable };
 
-    let mut removal_ignores: Vec<String> = ignored.iter().filter(|id| *id != STORAGES_CHECK).cloned().collect();
+    let mut removal_ignores: Vec<String> =
+        ignored.iter().filter(|id| *id != STORAGES_CHECK).cloned().collect();
     if lost.len() == leaving_names.len() {
         removal_ignores.push(CEPH_CHECK.to_owned());
     }
-    let separation_checks =
-        [(CEPH_CHECK, is_ignored(CEPH_CHECK)), (STORAGES_CHECK, is_ignored(STORAGES_CHECK) || args.returns), (HA_CHECK, args.disarm)];
+    let separation_checks = [
+        (CEPH_CHECK, is_ignored(CEPH_CHECK)),
+        (STORAGES_CHECK, is_ignored(STORAGES_CHECK) || args.returns),
+        (HA_CHECK, args.disarm),
+    ];
     // The remaining members keep quorum, so only a leaving node could fence itself.
     let leaving = args.nodes.iter().filter(|node| leaving_names.contains(&node.name));
     let is_armed = leaving.filter_map(DesiredNode::facts).any(|facts| facts.ha.active);
     let device = plan_qdevice(args, cluster, &leaving_names)?;
     let is_armed = is_armed
-        || device.is_some() && args.nodes.iter().filter_map(DesiredNode::facts).any(|node_facts| node_facts.ha.active);
+        || device.is_some()
+            && args.nodes.iter().filter_map(DesiredNode::facts).any(|node_facts| node_facts.ha.active);
     ensure!(
         device.is_none() || !is_armed || args.disarm,
         "high availability is active, and the quorum device must be removed while nodes leave: run again with -e \
@@ -115,7 +125,11 @@ pub(super) fn plan(args: &Args) -> anyhow::Result<Plan> {
         cleared_by_separation,
         device,
         removal_ignores,
-        separation_ignores: separation_checks.into_iter().filter(|(_, applies)| *applies).map(|(id, _)| id).collect(),
+        separation_ignores: separation_checks
+            .into_iter()
+            .filter(|(_, applies)| *applies)
+            .map(|(id, _)| id)
+            .collect(),
         disarm: args.disarm && is_armed,
         // Each node is separated, then removed.
         disarm_seconds: disarm_duration(2 * args.timeout * leaving_names.len() as u64),
@@ -124,12 +138,17 @@ pub(super) fn plan(args: &Args) -> anyhow::Result<Plan> {
 
 /// Decides what happens to a quorum device, which must be removed before nodes leave. If the other nodes need its vote,
 /// it is kept, and the removal is then refused.
-fn plan_qdevice(args: &Args, cluster: &ClusterConfig, leaving_names: &[String]) -> anyhow::Result<Option<DeviceOutcome>> {
+fn plan_qdevice(
+    args: &Args,
+    cluster: &ClusterConfig,
+    leaving_names: &[String],
+) -> anyhow::Result<Option<DeviceOutcome>> {
     let (leaving, staying): (Vec<_>, Vec<_>) =
         cluster.nodes.iter().partition(|node| leaving_names.contains(&node.name));
     let online = || cluster.nodes.iter().filter(|node| node.online == Some(true));
     let first_leaving = leaving_names.first();
-    let remaining_votes: u32 = online().filter(|node| Some(&node.name) != first_leaving).map(|node| node.votes).sum();
+    let remaining_votes: u32 =
+        online().filter(|node| Some(&node.name) != first_leaving).map(|node| node.votes).sum();
     let has_majority = 2 * remaining_votes > cluster.nodes.iter().map(|node| node.votes).sum();
     let is_removable =
         cluster.qdevice_host.is_some() && !leaving.is_empty() && staying.len() > 1 && has_majority;
@@ -139,7 +158,8 @@ fn plan_qdevice(args: &Args, cluster: &ClusterConfig, leaving_names: &[String]) 
     }
     let has_responded =
         |name: &&str| args.nodes.iter().any(|node| node.name == *name && node.facts().is_some());
-    let unreachable = Vec::from_iter(online().map(|node| node.name.as_str()).filter(|name| !has_responded(name)));
+    let unreachable =
+        Vec::from_iter(online().map(|node| node.name.as_str()).filter(|name| !has_responded(name)));
     ensure!(
         unreachable.is_empty(),
         "the quorum device must be removed while nodes leave, which requires {} to take part in this run: make every \
@@ -147,7 +167,8 @@ fn plan_qdevice(args: &Args, cluster: &ClusterConfig, leaving_names: &[String]) 
         unreachable.join(", ")
     );
     let final_nodes = if args.returns { cluster.nodes.iter().collect() } else { staying };
-    let is_still_useful = qdevice::is_useful(&Vec::from_iter(final_nodes.into_iter().map(ClusterNode::to_conf_node)));
+    let is_still_useful =
+        qdevice::is_useful(&Vec::from_iter(final_nodes.into_iter().map(ClusterNode::to_conf_node)));
     Ok(Some(if is_still_useful { DeviceOutcome::Restored } else { DeviceOutcome::Removed }))
 }
 
@@ -167,11 +188,17 @@ fn departure(name: &str, args: &Args) -> Departure {
     let inventory_node = args.nodes.iter().find(|node| node.name == name);
     let mut node = inventory_node
         .map_or_else(|| json!({ "name": name }), |node| json!(DesiredNode { host: None, ..node.clone() }));
-    if let Some(facts) = inventory_node.and_then(DesiredNode::facts).filter(|facts| !facts.root_keys.is_empty()) {
+    if let Some(facts) =
+        inventory_node.and_then(DesiredNode::facts).filter(|facts| !facts.root_keys.is_empty())
+    {
         node["root_keys"] = json!(facts.root_keys);
         node["rejoins"] = json!(args.returns);
     }
-    Departure { name: name.to_owned(), host: inventory_node.filter(|node| node.facts().is_some()).map(inventory_host), node }
+    Departure {
+        name: name.to_owned(),
+        host: inventory_node.filter(|node| node.facts().is_some()).map(inventory_host),
+        node,
+    }
 }
 
 fn inventory_host(node: &DesiredNode) -> String {

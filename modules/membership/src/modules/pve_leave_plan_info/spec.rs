@@ -53,13 +53,15 @@ const TABLE: Spec = Spec {
     examples: EXAMPLES,
     returns: &[
         MSG,
-        Ret::new("turns", Kind::List, &["The nodes that leave, in order."])
-            .elements(Kind::Dict)
-            .contains(&[
-                Ret::new("name", Kind::Str, &["Node name."]),
-                Ret::new("host", Kind::Str, &["The node's inventory host, or C(null) if it did not respond."]),
-                Ret::new("node", Kind::Dict, &["The node in the format that M(sddc.pve.pve_cluster_member) expects."]),
-            ]),
+        Ret::new("turns", Kind::List, &["The nodes that leave, in order."]).elements(Kind::Dict).contains(&[
+            Ret::new("name", Kind::Str, &["Node name."]),
+            Ret::new("host", Kind::Str, &["The node's inventory host, or C(null) if it did not respond."]),
+            Ret::new(
+                "node",
+                Kind::Dict,
+                &["The node in the format that M(sddc.pve.pve_cluster_member) expects."],
+            ),
+        ]),
         string_list("separated", &["Hosts that separate themselves."]),
         string_list("members", &["Hosts of the remaining quorate members. The first one removes the nodes."]),
         string_list("staying", &["Nodes that remain in the cluster, including those that did not respond."]),

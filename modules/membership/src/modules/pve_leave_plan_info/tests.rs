@@ -6,7 +6,8 @@ use serde_json::{Map, Value, json};
 use super::*;
 
 fn nodes() -> Value {
-    let configured = (1..=4).map(|id| json!({"name": format!("pve{id}"), "nodeid": id, "votes": 1, "links": {}}));
+    let configured =
+        (1..=4).map(|id| json!({"name": format!("pve{id}"), "nodeid": id, "votes": 1, "links": {}}));
     let cluster = json!({"name": "prod", "nodes": configured.collect::<Vec<_>>()});
     let node = |id: u8| {
         let name = format!("pve{id}");

@@ -30,8 +30,15 @@ pub fn run(node: &Node, mut args: Args, _is_check: bool) -> Result<Outcome, Fail
     let own_name = args.node.clone().unwrap_or_else(|| facts.node.clone());
     let nodes = nodes::complete(args.nodes.take().unwrap_or_default(), &own_name, &facts);
     let advisory = if nodes.has_only_names { advisory_checks(&args) } else { Vec::new() };
-    let requirements = Requirements { own_name, nodes: nodes.with_address, unresolved_nodes: nodes.without_address, advisory, ..args.into() };
-    let checks = steps.run(node, "check", || preflight::run(node, &facts, &requirements, purpose, timeout))?;
+    let requirements = Requirements {
+        own_name,
+        nodes: nodes.with_address,
+        unresolved_nodes: nodes.without_address,
+        advisory,
+        ..args.into()
+    };
+    let checks =
+        steps.run(node, "check", || preflight::run(node, &facts, &requirements, purpose, timeout))?;
 
     let fatal = fatal_lines(&checks);
     let ok = fatal.is_empty();
@@ -39,7 +46,8 @@ pub fn run(node: &Node, mut args: Args, _is_check: bool) -> Result<Outcome, Fail
     if !is_report_only {
         steps.warnings = warning_lines(&checks);
     }
-    let fields = json!({ "checks": checks, "ok": ok, "is_member": is_member(&facts, &requirements.cluster_name) });
+    let fields =
+        json!({ "checks": checks, "ok": ok, "is_member": is_member(&facts, &requirements.cluster_name) });
     let result = match ok || is_report_only {
         true => Ok(Outcome::unchanged(msg).with_fields(fields)),
         false => Err(Failure::new(msg).with_fields(fields)),
@@ -85,7 +93,7 @@ fn summary(facts: &NodeFacts, checks: &[Finding], fatal: &[String]) -> String {
 
 #[cfg(test)]
 mod tests {
-    use fake::harness::{run_module, fields, invocation, read_tree};
+    use fake::harness::{fields, invocation, read_tree, run_module};
     use fake::{Fake, golden};
     use serde_json::{Value, json};
 
@@ -145,7 +153,10 @@ mod tests {
         let call = invocation(&MODULE, args(json!({"bridges": ["vmbr9"], "ignore": ["bridge-up"]})));
         let outcome = run_module(run, &fake.node(), &call).unwrap();
         let hint = "correct /etc/network/interfaces, then run ifreload -a";
-        assert_eq!(outcome.warnings, [format!("ignored: [ERROR bridge-up] bridge vmbr9 does not exist ({hint})")]);
+        assert_eq!(
+            outcome.warnings,
+            [format!("ignored: [ERROR bridge-up] bridge vmbr9 does not exist ({hint})")]
+        );
         assert!(outcome.msg.ends_with(", 1 ignored"));
     }
 

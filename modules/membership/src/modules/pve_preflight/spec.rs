@@ -6,11 +6,11 @@ use ansible_module::{Kind, Opt, Options, OrDefault, Ret, SeeAlso, Spec};
 use formats::inventory::DesiredNode;
 use module_support::limits;
 use module_support::shared_spec::{
-    AUTHOR, CHECKS, CLUSTER_NAME, ELAPSED, MSG, NODE, PORTS, REQUIRES_ROOT, TIMEOUT_RANGE, STEPS,
+    AUTHOR, CHECKS, CLUSTER_NAME, ELAPSED, MSG, NODE, PORTS, REQUIRES_ROOT, STEPS, TIMEOUT_RANGE,
 };
 use serde::{Deserialize, Deserializer};
 
-use crate::preflight::{Purpose, Requirements, RequiredFile};
+use crate::preflight::{Purpose, RequiredFile, Requirements};
 
 /// The validated module arguments.
 #[derive(Clone, Deserialize, Options)]
@@ -101,7 +101,8 @@ pub static SPEC: Spec = TABLE.strip_docs();
 
 const FILE: &[Opt] = &[
     Opt::new("path", Kind::Str, &["The path of the file."]).required(),
-    Opt::new("sha256", Kind::Str, &["The SHA-256 digest of the expected content, in hexadecimal."]).required(),
+    Opt::new("sha256", Kind::Str, &["The SHA-256 digest of the expected content, in hexadecimal."])
+        .required(),
 ];
 
 const TABLE: Spec = Spec {
@@ -111,7 +112,11 @@ const TABLE: Spec = Spec {
     examples: EXAMPLES,
     returns: &[
         CHECKS,
-        Ret::new("ok", Kind::Bool, &["Whether no check of severity V(error) failed, not counting ignored checks."]),
+        Ret::new(
+            "ok",
+            Kind::Bool,
+            &["Whether no check of severity V(error) failed, not counting ignored checks."],
+        ),
         Ret::new("is_member", Kind::Bool, &["Whether the node is already a member of O(cluster_name)."]),
         MSG,
         ELAPSED,

@@ -74,9 +74,14 @@ pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> 
         let refusal_ids: Vec<&str> =
             run.refusals.iter().chain(error.downcast_ref()).map(|refusal| refusal.id.as_str()).collect();
         if is_check && args.will_install && refusal_ids == ["not-installed"] {
-            return Ok(build_outcome("", &["the package would be installed and the device would be set up".to_owned()]));
+            return Ok(build_outcome(
+                "",
+                &["the package would be installed and the device would be set up".to_owned()],
+            ));
         }
-        Err(Failure::new(format!("{error:#}")).with("faults", run.refusal_messages()).with("refusals", refusal_ids))
+        Err(Failure::new(format!("{error:#}"))
+            .with("faults", run.refusal_messages())
+            .with("refusals", refusal_ids))
     });
     steps.warnings = run.warnings;
     steps.finish(node, result)
@@ -137,12 +142,16 @@ impl Run<'_> {
                 return Ok(build_outcome("the quorum device can be set up", &[]));
             }
             (true, true) => return Ok(build_outcome("", &["a certificate would be requested".to_owned()])),
-            (false, true) => return Ok(build_outcome("", &["the device would be set up".to_owned()]).diff(diff)),
+            (false, true) => {
+                return Ok(build_outcome("", &["the device would be set up".to_owned()]).diff(diff));
+            }
             (_, false) => {}
         }
         if is_request {
-            let signing_request = self.audited(|| qdevice::request_certificate(node, &request, &facts, deadline))?;
-            return Ok(build_outcome("", &["key and certificate request created".to_owned()]).with("request", signing_request));
+            let signing_request =
+                self.audited(|| qdevice::request_certificate(node, &request, &facts, deadline))?;
+            return Ok(build_outcome("", &["key and certificate request created".to_owned()])
+                .with("request", signing_request));
         }
         let actions = self.audited(|| qdevice::set_up(node, &request, &facts, deadline))?;
         Ok(build_outcome("", &actions).diff(diff))

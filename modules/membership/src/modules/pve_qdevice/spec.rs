@@ -4,7 +4,7 @@
 
 use ansible_module::{Choices, Kind, Options, Relations, RequiredIf, Ret, SeeAlso, Spec};
 use module_support::audit::AuditPolicy;
-use module_support::shared_spec::{AUDIT, AUTHOR, CLUSTER_NAME, ELAPSED, MSG, TIMEOUT_RANGE, STEPS};
+use module_support::shared_spec::{AUDIT, AUTHOR, CLUSTER_NAME, ELAPSED, MSG, STEPS, TIMEOUT_RANGE};
 use serde::Deserialize;
 use serde_json::{Map, Value};
 

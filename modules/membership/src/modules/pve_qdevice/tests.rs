@@ -3,8 +3,8 @@
 
 use std::net::SocketAddr;
 
-use fake::harness::{run_module, fields, invocation, read_tree};
-use fake::fixtures::{assert_unchanged, with_check_mode, conf_with_second_node, killed_at, state};
+use fake::fixtures::{assert_unchanged, conf_with_second_node, killed_at, state, with_check_mode};
+use fake::harness::{fields, invocation, read_tree, run_module};
 use fake::{Fake, Port};
 use formats::corosync_conf::CorosyncConf;
 use serde_json::{Map, Value, json};
@@ -90,7 +90,8 @@ fn check_mode_shows_the_configuration_and_changes_nothing() {
     let (fake, host) = (member(), qnetd());
     let before = (read_tree(&fake.path("/")), read_tree(&host.path("/")));
     let check = |fake: &Fake, args: Value| {
-        run_module(run, &fake.node(), &with_check_mode(invocation(&MODULE, with_cluster(args)), true)).unwrap()
+        run_module(run, &fake.node(), &with_check_mode(invocation(&MODULE, with_cluster(args)), true))
+            .unwrap()
     };
     assert!(check(&host, json!({"state": "serving"})).changed);
     assert!(check(&fake, json!({"state": "requested", "host": HOST})).changed);
@@ -115,7 +116,10 @@ fn two_node_is_removed_when_the_device_is_added_and_restored_on_failure() {
     let (fake, host) = (with_quorum_options("  two_node: 1\n  wait_for_all: 0\n"), qnetd());
     let before = conf(&fake);
     let result = set_up(&fake, &host).pop().unwrap();
-    assert!(result["done"].to_string().contains(r#"\"two_node: 1\" removed from corosync.conf"#), "{result:?}");
+    assert!(
+        result["done"].to_string().contains(r#"\"two_node: 1\" removed from corosync.conf"#),
+        "{result:?}"
+    );
     let after = conf(&fake);
     assert!(!after.quorum_options().two_node && after.problems().is_empty());
     assert_eq!(after.config_version(), before.config_version().map(|version| version + 1));
@@ -237,7 +241,8 @@ fn setup_is_rolled_back_when_the_device_does_not_vote() {
     let failed = set_up(&fake, &host).pop().unwrap();
     let msg = failed["msg"].as_str().unwrap();
     assert!(
-        msg.contains("this node gets no vote from the quorum device") && msg.contains("the change was rolled back"),
+        msg.contains("this node gets no vote from the quorum device")
+            && msg.contains("the change was rolled back"),
         "{msg}"
     );
     assert_eq!((conf(&fake).qdevice_votes(), conf(&fake).nodes()), (0, before.nodes()));
@@ -302,7 +307,11 @@ fn every_refusal_is_reported_before_anything_changes() {
     let isolate = |fake: &Fake| fake.machine().online = Some(std::collections::BTreeSet::new());
     assert_refused(&isolate, request_args(), "nodes-offline");
     assert_refused(&isolate, request_args(), "no-quorum");
-    assert_refused(&|fake| rewrite(fake, &|conf| conf.set_qdevice("10.88.0.31")), request_args(), "other-device");
+    assert_refused(
+        &|fake| rewrite(fake, &|conf| conf.set_qdevice("10.88.0.31")),
+        request_args(),
+        "other-device",
+    );
     assert_refused(&|_| {}, json!({"state": "requested", "host": "10.88.0.12"}), "host-is-member");
     let drop_packets =
         |fake: &Fake| _ = fake.machine().ports.insert(format!("{HOST}:5403").parse().unwrap(), Port::Silent);
@@ -311,7 +320,11 @@ fn every_refusal_is_reported_before_anything_changes() {
     let ca = call(&qnetd(), json!({"state": "serving"}))["ca"].clone();
     let close_ports = |fake: &Fake| fake.machine().ports.clear();
     assert_refused(&close_ports, json!({"state": "requested", "host": HOST, "ca": ca}), "qnetd-unreachable");
-    assert_refused(&|fake| _ = fake.machine().units.remove("corosync-qdevice.service"), request_args(), "not-installed");
+    assert_refused(
+        &|fake| _ = fake.machine().units.remove("corosync-qdevice.service"),
+        request_args(),
+        "not-installed",
+    );
     let add_device = |fake: &Fake| rewrite(fake, &|conf| conf.set_qdevice(HOST));
     let isolate_with_device = |fake: &Fake| {
         add_device(fake);
@@ -337,7 +350,11 @@ fn unwritable_audit_log_prevents_changes_or_causes_a_warning() {
     assert!(refused["msg"].as_str().unwrap().contains("so nothing was done"), "{refused:?}");
     assert_unchanged(&host, &before);
     let result = call(&host, json!({"state": "serving", "audit": "best_effort"}));
-    assert_eq!((&result["changed"], result["warnings"].as_array().unwrap().len()), (&json!(true), 1), "{result:?}");
+    assert_eq!(
+        (&result["changed"], result["warnings"].as_array().unwrap().len()),
+        (&json!(true), 1),
+        "{result:?}"
+    );
     // A refusal is still reported, even if it cannot be audited.
     let refused = call(&with_unwritable_log(member()), json!({"state": "requested", "host": "10.88.0.12"}));
     assert_eq!(refused["refusals"], json!(["host-is-member"]), "{refused:?}");
@@ -365,7 +382,9 @@ fn host_name_and_wrong_cluster_are_rejected() {
 /// Runs the same steps as `set_up`, but stops at the first call that fails or is killed.
 fn try_set_up(fake: &Fake, host: &Fake) -> Option<()> {
     let try_call = |fake: &Fake, args: Value| {
-        run_module(run, &fake.node(), &invocation(&MODULE, with_cluster(args))).ok().map(|outcome| outcome.data)
+        run_module(run, &fake.node(), &invocation(&MODULE, with_cluster(args)))
+            .ok()
+            .map(|outcome| outcome.data)
     };
     let serving = try_call(host, json!({"state": "serving"}))?;
     let requested = try_call(fake, json!({"state": "requested", "host": HOST, "ca": serving["ca"]}))?;
@@ -388,9 +407,13 @@ fn finishes_before_kill(fake: &Fake, number: usize, work: impl FnOnce()) -> bool
 #[test]
 fn every_member_must_be_included_in_the_run() {
     let fake = member();
-    let call_with_members = |members: Value| call(&fake, json!({"state": "requested", "host": HOST, "members": members}));
+    let call_with_members =
+        |members: Value| call(&fake, json!({"state": "requested", "host": HOST, "members": members}));
     assert!(
-        call_with_members(json!(["pve1"]))["msg"].as_str().unwrap().starts_with("some members (pve2) are unreachable")
+        call_with_members(json!(["pve1"]))["msg"]
+            .as_str()
+            .unwrap()
+            .starts_with("some members (pve2) are unreachable")
     );
     assert_eq!(call_with_members(json!(["pve2", "pve1"]))["msg"], "the quorum device can be set up");
 }
@@ -406,7 +429,9 @@ fn will_install_reports_a_missing_package_as_a_change_and_ignores_nothing_else()
         fields(run_module(run, &fake.node(), &call))
     };
     assert_eq!(call_with(HOST, true, true)["changed"], true);
-    for refused in [call_with(HOST, false, true), call_with(HOST, true, false), call_with("10.88.0.11", true, true)] {
+    for refused in
+        [call_with(HOST, false, true), call_with(HOST, true, false), call_with("10.88.0.11", true, true)]
+    {
         assert_eq!(refused["failed"], true, "{refused:?}");
     }
 }

@@ -27,7 +27,8 @@ pub fn run(args: Args) -> Result<Outcome, Failure> {
         )));
     }
     let batches = args.looks.len().div_ceil(args.forks.max(1)) as u64;
-    Ok(Outcome::unchanged("no member is left behind").with("lifetime", disarm_duration(args.timeout * batches)))
+    Ok(Outcome::unchanged("no member is left behind")
+        .with("lifetime", disarm_duration(args.timeout * batches)))
 }
 
 #[cfg(test)]
@@ -38,21 +39,30 @@ mod tests {
     use super::*;
 
     fn run_module(check_results: &Value, forks: u8) -> Map<String, Value> {
-        fields(run(invocation(&MODULE, json!({"cluster_name": "prod", "looks": check_results, "forks": forks}))
-            .args()
-            .unwrap()))
+        fields(run(invocation(
+            &MODULE,
+            json!({"cluster_name": "prod", "looks": check_results, "forks": forks}),
+        )
+        .args()
+        .unwrap()))
     }
 
     #[test]
     fn a_member_that_any_node_sees_online_must_be_reset_too() {
-        let check_results = json!([{"node": "a", "members": ["a", "c"]}, {"node": "b", "members": ["b", "c", "d"]}]);
-        assert!(run_module(&check_results, 5)["msg"].as_str().unwrap().starts_with("c, d would be left in prod"));
+        let check_results =
+            json!([{"node": "a", "members": ["a", "c"]}, {"node": "b", "members": ["b", "c", "d"]}]);
+        assert!(
+            run_module(&check_results, 5)["msg"].as_str().unwrap().starts_with("c, d would be left in prod")
+        );
     }
 
     #[test]
     fn ha_stays_disarmed_until_the_timeout_of_the_last_node() {
         // The last node has already left.
         let check_results = json!([{"node": "a", "members": ["a", "b"]}, {"node": "b", "members": ["a", "b"]}, {"node": "c"}]);
-        assert_eq!((&run_module(&check_results, 3)["lifetime"], &run_module(&check_results, 2)["lifetime"]), (&json!(300), &json!(480)));
+        assert_eq!(
+            (&run_module(&check_results, 3)["lifetime"], &run_module(&check_results, 2)["lifetime"]),
+            (&json!(300), &json!(480))
+        );
     }
 }

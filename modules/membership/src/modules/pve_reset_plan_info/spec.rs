@@ -40,10 +40,7 @@ const TABLE: Spec = Spec {
     supports_check_mode: true,
     check_mode_details: &["The module never changes anything."],
     examples: EXAMPLES,
-    returns: &[
-        MSG,
-        Ret::new("lifetime", Kind::Int, &["Maximum time for which HA is disarmed, in seconds."]),
-    ],
+    returns: &[MSG, Ret::new("lifetime", Kind::Int, &["Maximum time for which HA is disarmed, in seconds."])],
     seealso: &[SeeAlso::Module("sddc.pve.pve_cluster_reset", "Separates a node.")],
     author: AUTHOR,
     former_name: Some("pve_reset_plan"),

@@ -23,7 +23,8 @@ fn batches_double_in_size_and_only_the_first_costs_quorum() {
     assert_eq!(plan.joins, names(2, 17));
     let stays_quorate: Vec<bool> = plan.forecast.iter().map(|step| step.quorate_meanwhile).collect();
     assert_eq!(stays_quorate, [true, false, true, true, true]);
-    let tolerated_failures: Vec<usize> = plan.forecast.iter().map(|step| step.after.tolerated_failures).collect();
+    let tolerated_failures: Vec<usize> =
+        plan.forecast.iter().map(|step| step.after.tolerated_failures).collect();
     assert_eq!(tolerated_failures, [0, 1, 2, 4, 8]);
     assert!(plan.conf_after.contains("config_version: 5\n"));
 }
@@ -79,7 +80,11 @@ fn advice_is_reported_as_notes() {
     let notes_of = |count: u8| plan(&request(fresh_nodes(count))).notes.join("\n");
     assert!(notes_of(2).starts_with("the cluster has only two nodes, so if one fails"), "{}", notes_of(2));
     assert!(notes_of(4).starts_with("4 nodes have 4 votes, and an even number"), "{}", notes_of(4));
-    assert!(notes_of(3).starts_with("the cluster has only one link, so every node loses quorum"), "{}", notes_of(3));
+    assert!(
+        notes_of(3).starts_with("the cluster has only one link, so every node loses quorum"),
+        "{}",
+        notes_of(3)
+    );
     assert_eq!(notes_of(1), "");
 }
 

@@ -12,9 +12,11 @@ fn with_device(joiners: &[&str]) -> Request {
 
 #[test]
 fn device_is_removed_for_joins_and_restored_only_for_an_even_node_count() {
-    for (joiners, device) in
-        [(&["pve3"][..], Some(DeviceOutcome::Removed)), (&["pve3", "pve4"], Some(DeviceOutcome::Restored)), (&[], None)]
-    {
+    for (joiners, device) in [
+        (&["pve3"][..], Some(DeviceOutcome::Removed)),
+        (&["pve3", "pve4"], Some(DeviceOutcome::Restored)),
+        (&[], None),
+    ] {
         let plan = plan(&with_device(joiners));
         assert_eq!((plan.refusals(), plan.device, plan.joins.len()), (vec![], device, joiners.len()));
         assert_eq!(plan.conf_after.contains("device"), joiners.is_empty());
@@ -91,8 +93,9 @@ fn differing_links_or_priorities_refer_to_the_links_playbook() {
         let mut request = with_device(&[]);
         let link = formats::inventory::DesiredLink { number: 0, address: address.to_owned(), priority };
         request.nodes[0].links = Some(vec![link]);
-        let is_links_note =
-            |note: &String| note.starts_with("pve1") && note.ends_with("To change its links, run sddc.pve.links");
+        let is_links_note = |note: &String| {
+            note.starts_with("pve1") && note.ends_with("To change its links, run sddc.pve.links")
+        };
         assert_eq!(plan(&request).notes.iter().any(is_links_note), expects_note, "{address} {priority:?}");
     }
 }

@@ -8,10 +8,10 @@ use observe::gather::gather;
 
 use super::*;
 
+mod batches;
 mod device;
 mod links;
 mod votes;
-mod batches;
 
 const THREE_NODE_CONF: &str = "12-three-nodes/pve1-files/corosync-conf-pve";
 
@@ -87,7 +87,10 @@ fn first_of_three_fresh_nodes_creates_the_cluster_and_the_others_join() {
     assert_eq!((plan.conf_before.as_str(), plan.config_version), ("", 0));
     // The real cluster had this file after one creation and two joins. Its version is higher because pvecm adds one
     // node at a time.
-    assert_eq!(plan.conf_after, golden::file_in(THREE_NODE_CONF).replace("config_version: 3", "config_version: 2"));
+    assert_eq!(
+        plan.conf_after,
+        golden::file_in(THREE_NODE_CONF).replace("config_version: 3", "config_version: 2")
+    );
     let quorate: Vec<bool> = plan.forecast.iter().map(|step| step.quorate_meanwhile).collect();
     assert_eq!(quorate, [true, false]);
     assert_eq!(
@@ -154,11 +157,14 @@ fn unreachable_host_does_not_block_joins_to_an_existing_cluster() {
 
 #[test]
 fn node_in_another_cluster_is_refused_and_prevents_creation() {
-    let mut plan_request = request(vec![member("pve1", &conf_without(&["pve2", "pve3"]), None), fresh("pve2")]);
+    let mut plan_request =
+        request(vec![member("pve1", &conf_without(&["pve2", "pve3"]), None), fresh("pve2")]);
     plan_request.cluster_name = "prod".to_owned();
     let plan = plan(&plan_request);
     assert_eq!(actions(&plan), [Refuse, Refuse]);
-    assert!(reason(&plan, "pve1").starts_with("the node belongs to cluster \"oracle\": correct cluster_name"));
+    assert!(
+        reason(&plan, "pve1").starts_with("the node belongs to cluster \"oracle\": correct cluster_name")
+    );
     assert_eq!(
         reason(&plan, "pve2"),
         "the cluster will not be created, because pve1 cannot take part: see the reason given for each refused node"
@@ -168,7 +174,8 @@ fn node_in_another_cluster_is_refused_and_prevents_creation() {
 #[test]
 fn two_clusters_with_the_same_name_are_detected() {
     let other = Fake::member("pve2", "10.88.0.12", &conf_without(&["pve1", "pve3"]));
-    let nodes = vec![member("pve1", &conf_without(&["pve2", "pve3"]), None), node("pve2", gather_facts(&other))];
+    let nodes =
+        vec![member("pve1", &conf_without(&["pve2", "pve3"]), None), node("pve2", gather_facts(&other))];
     let plan = plan(&request(nodes));
     assert_eq!(actions(&plan), [Refuse, Refuse]);
     assert!(reason(&plan, "pve1").contains("different clusters with the same name"));
@@ -219,7 +226,11 @@ fn admitted_node_that_is_offline_blocks_joins_but_not_a_rerun() {
 
 #[test]
 fn admitted_node_that_never_came_online_joins_first() {
-    let nodes = vec![member("pve1", &golden::file_in(THREE_NODE_CONF), Some(&["pve2"])), fresh("pve4"), fresh("pve3")];
+    let nodes = vec![
+        member("pve1", &golden::file_in(THREE_NODE_CONF), Some(&["pve2"])),
+        fresh("pve4"),
+        fresh("pve3"),
+    ];
     let plan = plan(&request(nodes));
     assert_eq!(actions(&plan), [Nothing, Join, Join]);
     assert_eq!(plan.joins, ["pve3", "pve4"]);
@@ -335,7 +346,8 @@ fn preferred_primary_creates_the_cluster_or_admits_nodes() {
 
 #[test]
 fn joins_are_refused_without_quorum_and_offline_members_are_listed() {
-    let plan = plan(&request(vec![member("pve1", &golden::file_in(THREE_NODE_CONF), Some(&[])), fresh("pve4")]));
+    let plan =
+        plan(&request(vec![member("pve1", &golden::file_in(THREE_NODE_CONF), Some(&[])), fresh("pve4")]));
     assert_eq!(actions(&plan), [Refuse, Refuse]);
     assert_eq!(
         reason(&plan, "pve1"),
@@ -373,7 +385,10 @@ fn ha_is_disarmed_if_allowed_and_quorum_is_at_risk() {
     }
     assert!(!plan_with_disarm(vec![single_member(), fresh("pve2")]).disarms_ha, "HA is not in use");
     let member_of_three = member("pve1", &golden::file_in(THREE_NODE_CONF), Some(&["pve2", "pve3"]));
-    assert!(!plan_with_disarm(vec![with_ha(member_of_three, true), fresh("pve4")]).disarms_ha, "the other members keep quorum");
+    assert!(
+        !plan_with_disarm(vec![with_ha(member_of_three, true), fresh("pve4")]).disarms_ha,
+        "the other members keep quorum"
+    );
 }
 
 /// The joining node's corosync is running and its vote counts, but corosync stops if the join is rolled back.
@@ -390,7 +405,12 @@ fn interrupted_join_that_may_be_rolled_back_also_puts_quorum_at_risk() {
     assert_eq!(actions(&refused), [Nothing, Refuse]);
     assert!(reason(&refused, "pve2").starts_with("high availability is active"), "{:?}", refused.decisions);
     let allowed = plan(&Request { may_disarm: true, ..request(nodes) });
-    assert_eq!((actions(&allowed), allowed.disarms_ha), (vec![Nothing, Join], true), "{:?}", allowed.decisions);
+    assert_eq!(
+        (actions(&allowed), allowed.disarms_ha),
+        (vec![Nothing, Join], true),
+        "{:?}",
+        allowed.decisions
+    );
 }
 
 #[test]

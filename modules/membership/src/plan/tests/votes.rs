@@ -61,7 +61,10 @@ fn third_node_removes_the_two_node_option() {
 #[test]
 fn two_node_option_causes_a_warning() {
     let two_node_conf = conf(2, "  two_node: 1\n");
-    let plan = plan(&request(vec![established_member("pve1", &two_node_conf, &["pve2"]), established_member("pve2", &two_node_conf, &["pve1"])]));
+    let plan = plan(&request(vec![
+        established_member("pve1", &two_node_conf, &["pve2"]),
+        established_member("pve2", &two_node_conf, &["pve1"]),
+    ]));
     assert!(plan.incompatible_options.is_empty() && plan.conf_after == two_node_conf);
     assert!(
         plan.notes[0]
@@ -75,7 +78,8 @@ fn two_node_option_causes_a_warning() {
 fn node_joins_while_a_member_is_offline_and_that_member_is_reported() {
     let four_node_conf = conf(4, "");
     let online = ["pve1", "pve2", "pve3"];
-    let mut nodes: Vec<DesiredNode> = online.iter().map(|name| established_member(name, &four_node_conf, &online)).collect();
+    let mut nodes: Vec<DesiredNode> =
+        online.iter().map(|name| established_member(name, &four_node_conf, &online)).collect();
     nodes.extend([unreachable_node("pve4"), fresh("pve5")]);
     let plan = plan(&request(nodes.clone()));
     assert_eq!(actions(&plan), [Nothing, Nothing, Nothing, Nothing, Join]);
@@ -94,7 +98,8 @@ fn node_joins_while_a_member_is_offline_and_that_member_is_reported() {
 fn returning_member_with_an_outdated_configuration_gets_the_current_one() {
     let (older, newer) = (conf(4, ""), conf(5, ""));
     let online = ["pve1", "pve2", "pve3", "pve5"];
-    let mut nodes: Vec<DesiredNode> = online.iter().map(|name| established_member(name, &newer, &online)).collect();
+    let mut nodes: Vec<DesiredNode> =
+        online.iter().map(|name| established_member(name, &newer, &online)).collect();
     nodes.push(established_member("pve4", &older, &[]));
     let returned = plan(&request(nodes.clone()));
     assert_eq!(

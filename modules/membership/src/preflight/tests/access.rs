@@ -39,7 +39,12 @@ fn key_restricted_to_a_forced_command_in_the_cluster_is_reported() {
     );
     assert_reports(with_forced_command(ClusterState::Member), "root-keys-kept", Severity::Error, &finding);
     // Facts that come from a plan have no cluster state.
-    assert_reports(with_forced_command(ClusterState::NotInstalled), "root-keys-kept", Severity::Error, &finding);
+    assert_reports(
+        with_forced_command(ClusterState::NotInstalled),
+        "root-keys-kept",
+        Severity::Error,
+        &finding,
+    );
     assert_passes(with_forced_command(ClusterState::Standalone), "root-keys-kept", Purpose::Join);
 }
 
@@ -53,13 +58,20 @@ fn pveproxy_settings_that_reject_nodes_are_reported() {
     let office_only = "ALLOW_FROM=\"192.0.2.0/28\"\nDENY_FROM=\"all\"\n";
     let finding =
         "pveproxy rejects the node addresses 10.88.0.11, 10.88.0.12, 10.88.0.13 (see /etc/default/pveproxy)";
-    assert_reports(move |fake, _| fake.write(PROXY, office_only), "api-open-to-nodes", Severity::Error, finding);
+    assert_reports(
+        move |fake, _| fake.write(PROXY, office_only),
+        "api-open-to-nodes",
+        Severity::Error,
+        finding,
+    );
     assert_eq!(
         hint(office_only),
         "set ALLOW_FROM=\"192.0.2.0/28,10.88.0.11,10.88.0.12,10.88.0.13\" in /etc/default/pveproxy, then run \
          systemctl restart pveproxy"
     );
-    assert!(hint("DENY_FROM=all\nPOLICY=deny\n").contains("and make sure that DENY_FROM matches none of them"));
+    assert!(
+        hint("DENY_FROM=all\nPOLICY=deny\n").contains("and make sure that DENY_FROM matches none of them")
+    );
     let listen = |fake: &Fake, _: &mut Requirements| fake.write(PROXY, "LISTEN_IP=192.0.2.7\n");
     let finding = "the API listens only on 192.0.2.7, but the nodes connect to 10.88.0.11 (LISTEN_IP in /etc/default/pveproxy)";
     assert_reports(listen, "api-open-to-nodes", Severity::Error, finding);
@@ -71,10 +83,12 @@ fn cloud_init_settings_that_reset_names_are_reported() {
     const MODULES: &str = "cloud_init_modules: [set_hostname, update_etc_hosts]\n";
     let finding = "cloud-init rewrites /etc/hosts at boot (manage_etc_hosts: localhost in /etc/cloud/cloud.cfg), which maps \
          the node's name to 127.0.1.1 and prevents pve-cluster from starting";
-    let managed =
-        |fake: &Fake, _: &mut Requirements| fake.write(CONFIG, format!("manage_etc_hosts: localhost\n{MODULES}"));
+    let managed = |fake: &Fake, _: &mut Requirements| {
+        fake.write(CONFIG, format!("manage_etc_hosts: localhost\n{MODULES}"))
+    };
     assert_reports(managed, "hosts-kept", Severity::Warning, finding);
-    let renamed = |fake: &Fake, _: &mut Requirements| fake.write(CONFIG, format!("hostname: debian\n{MODULES}"));
+    let renamed =
+        |fake: &Fake, _: &mut Requirements| fake.write(CONFIG, format!("hostname: debian\n{MODULES}"));
     let finding = "cloud-init renames the node to \"debian\" at boot (see /etc/cloud/cloud.cfg)";
     assert_reports(renamed, "hosts-kept", Severity::Warning, finding);
     let by_template = |fake: &Fake, _: &mut Requirements| {

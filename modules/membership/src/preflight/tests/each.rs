@@ -59,7 +59,10 @@ const CASES: &[Case] = &[
     }),
     Case("no-pending-upgrade", Fresh, no_setup, |fake, _| {
         let half_configured = "Package: pve-firmware\nStatus: install ok half-configured\nVersion: 3\n";
-        fake.write("/var/lib/dpkg/status", format!("{}{half_configured}", fake.machine().read("/var/lib/dpkg/status")));
+        fake.write(
+            "/var/lib/dpkg/status",
+            format!("{}{half_configured}", fake.machine().read("/var/lib/dpkg/status")),
+        );
     }),
     Case("apt-usable", Fresh, no_setup, |fake, _| {
         fake.on(|_, cmd| {
@@ -81,8 +84,12 @@ const CASES: &[Case] = &[
         |fake, _| fake.set_peer_date("10.88.0.12", "Sun, 22 Nov 2026 15:00:00 GMT"),
         |fake, _| fake.set_peer_date("10.88.0.12", "Sun, 22 Nov 2026 15:10:00 GMT"),
     ),
-    Case("cluster-name-valid", Fresh, no_setup, |_, requirements| requirements.cluster_name = "under_score".into()),
-    Case("inventory-consistent", Fresh, no_setup, |_, requirements| requirements.nodes[1].name = "pve3".into()),
+    Case("cluster-name-valid", Fresh, no_setup, |_, requirements| {
+        requirements.cluster_name = "under_score".into()
+    }),
+    Case("inventory-consistent", Fresh, no_setup, |_, requirements| {
+        requirements.nodes[1].name = "pve3".into()
+    }),
     Case("node-name-matches", Fresh, no_setup, |_, requirements| requirements.own_name = "pve2".into()),
     Case("hostname-kept", Fresh, no_setup, |fake, _| fake.write("/etc/hostname", "old\n")),
     Case(
@@ -95,7 +102,8 @@ const CASES: &[Case] = &[
         std::fs::remove_dir_all(fake.path("/etc/pve/nodes/pve1")).unwrap();
     }),
     Case("machine-id-unique", Fresh, no_setup, |_, requirements| {
-        requirements.nodes[1].info.as_mut().unwrap().machine_id = Some("0123456789abcdef0123456789abcdef".into());
+        requirements.nodes[1].info.as_mut().unwrap().machine_id =
+            Some("0123456789abcdef0123456789abcdef".into());
     }),
     Case("addresses-unique", Fresh, no_setup, |_, requirements| {
         requirements.nodes[1].info.as_mut().unwrap().node = "pve1".into();
@@ -109,7 +117,12 @@ const CASES: &[Case] = &[
     Case("known-hosts-agree", Fresh, no_setup, |fake, _| {
         fake.write("/etc/ssh/ssh_known_hosts", "pve2 ssh-ed25519 AAAAother\n");
     }),
-    Case("sshd-lets-root-in", Fresh, |fake, _| set_root_login(fake, "yes"), |fake, _| set_root_login(fake, "no")),
+    Case(
+        "sshd-lets-root-in",
+        Fresh,
+        |fake, _| set_root_login(fake, "yes"),
+        |fake, _| set_root_login(fake, "no"),
+    ),
     Case(
         "root-keys-kept",
         Fresh,
@@ -168,7 +181,9 @@ const CASES: &[Case] = &[
     Case("peer-ports-reachable", Fresh, no_setup, |fake, _| {
         fake.machine().ports.remove(&"10.88.0.12:8006".parse().unwrap());
     }),
-    Case("versions-match", Fresh, no_setup, |_, requirements| requirements.nodes[1].version = Some("8.4.1".into())),
+    Case("versions-match", Fresh, no_setup, |_, requirements| {
+        requirements.nodes[1].version = Some("8.4.1".into())
+    }),
     Case("package-versions-match", Fresh, no_setup, |_, requirements| {
         let version = requirements.nodes[1].info.as_mut().unwrap().version.as_mut().unwrap();
         version.corosync = Some("3.1.7-pve3".into());
@@ -179,7 +194,10 @@ const CASES: &[Case] = &[
     Case("authkey-fits", Member, no_setup, |fake, _| fake.write("/etc/corosync/authkey", [7; 100])),
     Case("no-qdevice", Member, no_setup, |fake, _| {
         let device = "device {\n    model: net\n  }\n  provider: corosync_votequorum";
-        fake.write("/etc/pve/corosync.conf", three_node_conf().replace("provider: corosync_votequorum", device));
+        fake.write(
+            "/etc/pve/corosync.conf",
+            three_node_conf().replace("provider: corosync_votequorum", device),
+        );
     }),
     Case(
         "ha-quiet",
@@ -195,7 +213,9 @@ const CASES: &[Case] = &[
     Case(
         "root-enabled",
         Member,
-        |_, requirements| (requirements.method, requirements.nodes[2].name) = (Some("ticket".into()), "pve4".into()),
+        |_, requirements| {
+            (requirements.method, requirements.nodes[2].name) = (Some("ticket".into()), "pve4".into())
+        },
         |fake, _| fake.write("/etc/pve/user.cfg", "user:root@pam:0:0::::::\n"),
     ),
     Case(
@@ -204,14 +224,21 @@ const CASES: &[Case] = &[
         |_, requirements| requirements.method = Some("api".into()),
         |fake, _| fake.write("/etc/pve/priv/tfa.cfg", r#"{"users":{"root@pam":{"totp":[{"id":"x"}]}}}"#),
     ),
-    Case("not-in-foreign-cluster", Member, no_setup, |_, requirements| requirements.cluster_name = "prod".into()),
+    Case("not-in-foreign-cluster", Member, no_setup, |_, requirements| {
+        requirements.cluster_name = "prod".into()
+    }),
     Case(
         "no-name-clash",
         Fresh,
         |_, requirements| {
-            make_pve2_a_member(requirements, &three_node_conf().replace("pve1", "pve9").replace("10.88.0.11", "10.88.0.19"))
+            make_pve2_a_member(
+                requirements,
+                &three_node_conf().replace("pve1", "pve9").replace("10.88.0.11", "10.88.0.19"),
+            )
         },
-        |_, requirements| make_pve2_a_member(requirements, &three_node_conf().replace("10.88.0.11", "10.88.0.19")),
+        |_, requirements| {
+            make_pve2_a_member(requirements, &three_node_conf().replace("10.88.0.11", "10.88.0.19"))
+        },
     ),
     Case("no-guests", Fresh, no_setup, |fake, _| {
         fake.write("/etc/pve/.vmlist", r#"{"ids": {"100": {"node": "pve1", "type": "qemu", "version": 1}}}"#);
@@ -287,7 +314,8 @@ fn each_check_can_pass_and_can_fail_with_a_remedy() {
             Member => Purpose::Member,
         };
         requirements.only = Some(vec![(*id).to_owned()]);
-        let run_check = |requirements: &Requirements| check_for(&fake, requirements, purpose).remove(*id).unwrap();
+        let run_check =
+            |requirements: &Requirements| check_for(&fake, requirements, purpose).remove(*id).unwrap();
         setup(&fake, &mut requirements);
         let report = run_check(&requirements);
         assert_eq!((report.status, report.hint.as_str()), (Status::Passed, ""), "{id}: {}", report.line());

@@ -73,12 +73,16 @@ fn healthy_fresh_node_passes_all_applicable_checks() {
     let reports = check(&fake, &requirements);
     assert_eq!(reports.len(), CHECKS.len());
     assert_eq!(fatal(&reports), Vec::<&str>::new());
-    let skipped: Vec<&str> =
-        reports.values().filter(|report| report.status == Status::Skipped).map(|report| report.id.as_str()).collect();
+    let skipped: Vec<&str> = reports
+        .values()
+        .filter(|report| report.status == Status::Skipped)
+        .map(|report| report.id.as_str())
+        .collect();
     let expected_skipped =
         ["files-current", "firewall-open", "no-name-clash", "packages-installed", "versions-match"];
     assert!(expected_skipped.iter().all(|id| skipped.contains(id)), "{skipped:?}");
-    let unmet: Vec<&str> = reports.values().filter(|report| report.is_unmet()).map(|report| report.id.as_str()).collect();
+    let unmet: Vec<&str> =
+        reports.values().filter(|report| report.is_unmet()).map(|report| report.id.as_str()).collect();
     assert_eq!(unmet, Vec::<&str>::new());
 }
 
@@ -106,7 +110,11 @@ fn duplicate_node_ids_are_reported() {
 
 #[test]
 fn missing_bridge_and_overlong_cluster_name_are_reported() {
-    assert_only_failure(|_, requirements| requirements.bridges.push("vmbr1".into()), "bridge-up", "bridge vmbr1 does not exist");
+    assert_only_failure(
+        |_, requirements| requirements.bridges.push("vmbr1".into()),
+        "bridge-up",
+        "bridge vmbr1 does not exist",
+    );
     assert_only_failure(
         |_, requirements| requirements.cluster_name = "a-name-that-is-too-long".into(),
         "cluster-name-valid",
@@ -175,7 +183,11 @@ fn name_used_by_another_host_in_the_cluster_is_a_clash() {
     requirements.nodes[1].info = Some(Box::new(gather(&member.node(), TIMEOUT)));
     let reports = check(&fake, &requirements);
     assert_eq!(fatal(&reports), ["no-name-clash"]);
-    assert!(reports["no-name-clash"].finding.starts_with("cluster \"oracle\" already has a different node named \"pve1\""));
+    assert!(
+        reports["no-name-clash"]
+            .finding
+            .starts_with("cluster \"oracle\" already has a different node named \"pve1\"")
+    );
 }
 
 #[test]
@@ -244,7 +256,10 @@ fn files_and_firewall_must_match_what_node_prepare_installed() {
     fake.machine().units.insert("sddc-pve-firewall.service".into(), unit);
     fake.answer("iptables -w -C INPUT -j SDDC-PVE", 1, "");
     let reports = check(&fake, &requirements);
-    assert_eq!(reports["files-current"].finding, "/etc/sddc-pve/firewall.rules does not have the expected content");
+    assert_eq!(
+        reports["files-current"].finding,
+        "/etc/sddc-pve/firewall.rules does not have the expected content"
+    );
     assert_eq!(reports["firewall-open"].finding, "chain INPUT does not jump to SDDC-PVE");
     fake.write("/etc/sddc-pve/firewall.rules", "rules\n");
     fake.answer("iptables -w -C INPUT -j SDDC-PVE", 0, "");

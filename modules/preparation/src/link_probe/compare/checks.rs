@@ -2,7 +2,7 @@
 
 use formats::finding::Finding;
 
-use super::super::{FIRST_PORT, LAST_PORT, Path, RoundTrip, Row, SilenceReason, GOOD_LATENCY_MS, statistics};
+use super::super::{FIRST_PORT, GOOD_LATENCY_MS, LAST_PORT, Path, RoundTrip, Row, SilenceReason, statistics};
 use super::Mesh;
 
 /// Maximum number of problems listed in one finding.
@@ -28,7 +28,9 @@ impl Groups {
         groups
             .map(|(prefix, nodes, suffix)| match nodes.len() {
                 0..=MAX_LISTED_NODES => format!("{prefix}{}{suffix}", nodes.join(", ")),
-                count => format!("{prefix}{count} nodes ({}, …){suffix}", nodes[..MAX_LISTED_NODES].join(", ")),
+                count => {
+                    format!("{prefix}{count} nodes ({}, …){suffix}", nodes[..MAX_LISTED_NODES].join(", "))
+                }
             })
             .collect()
     }
@@ -45,7 +47,12 @@ fn summarise(mut lines: Vec<String>) -> String {
 
 /// Builds a finding that fails if there are failures and otherwise warns if there are warnings. Failures are listed
 /// first.
-fn build_finding(failures: Vec<String>, warnings: Vec<String>, success_message: &str, hint: &str) -> anyhow::Result<Finding> {
+fn build_finding(
+    failures: Vec<String>,
+    warnings: Vec<String>,
+    success_message: &str,
+    hint: &str,
+) -> anyhow::Result<Finding> {
     let (is_failed, is_passed) = (!failures.is_empty(), failures.is_empty() && warnings.is_empty());
     let message = summarise([failures, warnings].concat());
     match is_failed {
@@ -70,7 +77,12 @@ pub(super) fn links_pass(mesh: &Mesh) -> anyhow::Result<Finding> {
         "allow UDP ports {FIRST_PORT} to {LAST_PORT} from the other nodes (check \"nft list ruleset\", pve-firewall \
          and any firewall between the nodes), and verify cables, VLANs and addresses"
     );
-    build_finding(failures.lines(), warnings.lines(), "every node reaches every other node on every link", &hint)
+    build_finding(
+        failures.lines(),
+        warnings.lines(),
+        "every node reaches every other node on every link",
+        &hint,
+    )
 }
 
 /// Describes why the probes of a node do not arrive. Returns the text before and after the node's name.
@@ -98,8 +110,12 @@ fn describe_blocked(mesh: &Mesh, row: &Row, path: &Path) -> (String, String) {
             let explanation = match (took_part, reverse_works) {
                 (true, true) => ", although the opposite direction works",
                 (true, false) => ", and the opposite direction is blocked too",
-                (false, _) if reason == Some(SilenceReason::Dropped) => ", which did not take part in the probe although it is up",
-                (false, _) => ", which did not take part in the probe and does not respond at all: it is down or disconnected",
+                (false, _) if reason == Some(SilenceReason::Dropped) => {
+                    ", which did not take part in the probe although it is up"
+                }
+                (false, _) => {
+                    ", which did not take part in the probe and does not respond at all: it is down or disconnected"
+                }
             };
             ("no packets from ".to_owned(), format!(" reach {target}{explanation}"))
         }
@@ -114,12 +130,21 @@ pub(super) fn link_answers(mesh: &Mesh) -> anyhow::Result<Finding> {
         if mesh.reaches(from, to, link)
             && (mesh.reaches(to, from, link) || mesh.path(to, from, link).is_none())
         {
-            groups.add(format!("link {link}: {to} receives probes from "), from, ", but its replies do not arrive".to_owned());
+            groups.add(
+                format!("link {link}: {to} receives probes from "),
+                from,
+                ", but its replies do not arrive".to_owned(),
+            );
         }
     }
     let hint = "a firewall allows packets to the corosync ports but drops replies to other ports: corosync will work, but \
          the link could not be measured";
-    build_finding(Vec::new(), groups.lines(), "every node whose probes arrive also receives the replies", hint)
+    build_finding(
+        Vec::new(),
+        groups.lines(),
+        "every node whose probes arrive also receives the replies",
+        hint,
+    )
 }
 
 /// Returns one round trip per pair of nodes and link. Both nodes measure the same round trip, so the one with the
@@ -143,7 +168,8 @@ pub(super) fn link_latency(mesh: &Mesh) -> anyhow::Result<Finding> {
     let limit = mesh.limits.latency;
     let (mut failures, mut warnings) = (Vec::new(), Vec::new());
     for (pair, round_trip) in round_trips_by_pair(mesh, |round_trip| round_trip.fastest) {
-        let message = format!("{pair} {:.1} ms minimum, {:.1} ms median", round_trip.fastest, round_trip.median);
+        let message =
+            format!("{pair} {:.1} ms minimum, {:.1} ms median", round_trip.fastest, round_trip.median);
         if round_trip.fastest >= limit {
             failures.push(message);
         } else if round_trip.median >= GOOD_LATENCY_MS.min(limit) {
@@ -158,9 +184,13 @@ pub(super) fn link_latency(mesh: &Mesh) -> anyhow::Result<Finding> {
 }
 
 pub(super) fn link_jitter(mesh: &Mesh) -> anyhow::Result<Finding> {
-    let jittery = round_trips_by_pair(mesh, |round_trip| round_trip.jitter).filter(|(_, round_trip)| round_trip.jitter >= GOOD_LATENCY_MS);
+    let jittery = round_trips_by_pair(mesh, |round_trip| round_trip.jitter)
+        .filter(|(_, round_trip)| round_trip.jitter >= GOOD_LATENCY_MS);
     let warnings = jittery.map(|(pair, round_trip)| {
-        format!("{pair} {:.1} ms jitter, with round-trip times of up to {:.1} ms", round_trip.jitter, round_trip.p99)
+        format!(
+            "{pair} {:.1} ms jitter, with round-trip times of up to {:.1} ms",
+            round_trip.jitter, round_trip.p99
+        )
     });
     let hint = "keep storage and migration traffic off the corosync network";
     build_finding(Vec::new(), warnings.collect(), "round-trip times are stable", hint)
@@ -171,15 +201,17 @@ pub(super) fn link_loss(mesh: &Mesh) -> anyhow::Result<Finding> {
     for (row, path) in mesh.paths() {
         let (from, to, link) = (&row.node, &path.to, path.link);
         let reverse = mesh.path(to, from, link);
-        let loss_percent = match (mesh.probes_received(to, from, link), mesh.probes_received(from, to, link), reverse) {
-            // Count this direction only: the probes sent to the peer and the replies to the peer's probes.
-            (Some(received), Some(peer_probes), Some(reverse)) if reverse.answered > 0 => {
-                statistics::loss(path.sent + peer_probes, received + reverse.answered)
-            }
-            (Some(received), ..) => statistics::loss(path.sent, received),
-            (None, ..) => path.loss,
-        };
-        let describe = || format!("link {link}: {loss_percent:.1} % of the packets from {from} to {to} are lost");
+        let loss_percent =
+            match (mesh.probes_received(to, from, link), mesh.probes_received(from, to, link), reverse) {
+                // Count this direction only: the probes sent to the peer and the replies to the peer's probes.
+                (Some(received), Some(peer_probes), Some(reverse)) if reverse.answered > 0 => {
+                    statistics::loss(path.sent + peer_probes, received + reverse.answered)
+                }
+                (Some(received), ..) => statistics::loss(path.sent, received),
+                (None, ..) => path.loss,
+            };
+        let describe =
+            || format!("link {link}: {loss_percent:.1} % of the packets from {from} to {to} are lost");
         if !mesh.reaches(from, to, link) || loss_percent == 0.0 {
             continue;
         }
@@ -193,7 +225,10 @@ pub(super) fn path_mtu(mesh: &Mesh) -> anyhow::Result<Finding> {
     let mut groups = Groups::default();
     for (row, path) in mesh.paths().filter(|(_, path)| path.has_mtu_mismatch()) {
         let (largest_passing, interface_mtu) = (path.path_mtu.unwrap_or(0), path.interface_mtu.unwrap_or(0));
-        let suffix = format!(" are lost on the way to {}, although the MTU of the sending interface is {interface_mtu}", path.to);
+        let suffix = format!(
+            " are lost on the way to {}, although the MTU of the sending interface is {interface_mtu}",
+            path.to
+        );
         groups.add(
             format!("link {}: packets of more than {largest_passing} bytes from ", path.link),
             &row.node,

@@ -82,7 +82,10 @@ pub fn checks() -> Vec<Check> {
 pub fn compare(mesh: &Mesh, ignore: &[String]) -> anyhow::Result<Comparison> {
     let selection = Selection::ignoring(ignore);
     selection.ensure_known(CHECKS)?;
-    anyhow::ensure!(!mesh.rows.is_empty(), "there are no rows to compare: run state=probed on the nodes first");
+    anyhow::ensure!(
+        !mesh.rows.is_empty(),
+        "there are no rows to compare: run state=probed on the nodes first"
+    );
     Ok(Comparison { checks: selection.run(CHECKS, mesh), report: table::lines(mesh) })
 }
 
@@ -113,7 +116,8 @@ impl Mesh {
 
     /// Whether a node reported measurements or probe counts.
     fn took_part(&self, node: &str) -> bool {
-        self.rows.iter().any(|row| row.node == node) || self.listeners.iter().any(|listener| listener.node == node)
+        self.rows.iter().any(|row| row.node == node)
+            || self.listeners.iter().any(|listener| listener.node == node)
     }
 }
 

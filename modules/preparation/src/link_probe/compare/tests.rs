@@ -60,7 +60,14 @@ fn block(mesh: &mut Mesh, from: &str, to_node: &str, reason: Option<SilenceReaso
 }
 
 fn drop_replies(path: &mut Path, reason: Option<SilenceReason>) {
-    *path = Path { answered: 0, loss: 100.0, round_trip: None, path_mtu: None, silence_reason: reason, ..path.clone() };
+    *path = Path {
+        answered: 0,
+        loss: 100.0,
+        round_trip: None,
+        path_mtu: None,
+        silence_reason: reason,
+        ..path.clone()
+    };
 }
 
 /// Returns the unmet checks, one line each and without the hint.
@@ -130,33 +137,44 @@ fn blocked_fallback_port_is_only_a_warning() {
     (path.is_fallback_port, path.port) = (true, 5412);
     assert_eq!(
         unmet_checks(&mesh),
-        [
-            "Warning links-pass link 0: no packets from pve1 reach pve2 (10.88.0.12, UDP 5412), although the \
-             opposite direction works: only the fallback port was tested, so the corosync port may still be open"
-        ]
+        ["Warning links-pass link 0: no packets from pve1 reach pve2 (10.88.0.12, UDP 5412), although the \
+             opposite direction works: only the fallback port was tested, so the corosync port may still be open"]
     );
 }
 
 #[test]
 fn dead_host_is_distinguished_from_a_firewall_and_a_cut_cable() {
     let mut mesh = healthy_mesh();
-    for (from, reason) in [("pve1", SilenceReason::HostUnreachable), ("pve2", SilenceReason::HostUnreachable)] {
+    for (from, reason) in [("pve1", SilenceReason::HostUnreachable), ("pve2", SilenceReason::HostUnreachable)]
+    {
         block(&mut mesh, from, "pve3", Some(reason));
     }
-    let unreachable_prefix = "Error links-pass link 0: no host responds to pve1, pve2 at 10.88.0.13, the address of pve3: ";
+    let unreachable_prefix =
+        "Error links-pass link 0: no host responds to pve1, pve2 at 10.88.0.13, the address of pve3: ";
     mesh.rows.retain(|row| row.node != "pve3");
     for listener in &mut mesh.listeners {
         listener.probe_counts.retain(|entry| entry.node != "pve3");
     }
-    assert_eq!(unmet_checks(&mesh), [format!("{unreachable_prefix}the node is up, so its cable, VLAN or address is wrong")]);
+    assert_eq!(
+        unmet_checks(&mesh),
+        [format!("{unreachable_prefix}the node is up, so its cable, VLAN or address is wrong")]
+    );
     mesh.listeners.retain(|listener| listener.node != "pve3");
-    assert_eq!(unmet_checks(&mesh), [format!("{unreachable_prefix}the node did not take part in the probe, so it is down or disconnected")]);
+    assert_eq!(
+        unmet_checks(&mesh),
+        [format!(
+            "{unreachable_prefix}the node did not take part in the probe, so it is down or disconnected"
+        )]
+    );
     for from in ["pve1", "pve2"] {
         path_mut(&mut mesh, from, "pve3").silence_reason = Some(SilenceReason::Unknown);
     }
     let silent_prefix = "Error links-pass link 0: no packets from pve1, pve2 reach pve3 (10.88.0.13, UDP 5405), which did not take \
          part in the probe";
-    assert_eq!(unmet_checks(&mesh), [format!("{silent_prefix} and does not respond at all: it is down or disconnected")]);
+    assert_eq!(
+        unmet_checks(&mesh),
+        [format!("{silent_prefix} and does not respond at all: it is down or disconnected")]
+    );
     for from in ["pve1", "pve2"] {
         path_mut(&mut mesh, from, "pve3").silence_reason = Some(SilenceReason::Dropped);
     }
@@ -177,7 +195,10 @@ fn other_reasons_for_missing_replies_are_reported() {
     let cases = [
         (SilenceReason::NotLocal, "pve1 does not have the address specified in the inventory".to_owned()),
         (SilenceReason::NoRoute, "pve1 has no route to pve2 (10.88.0.12)".to_owned()),
-        (SilenceReason::FilteredLocally, format!("pve1 cannot send to {target}: the local firewall drops the packets")),
+        (
+            SilenceReason::FilteredLocally,
+            format!("pve1 cannot send to {target}: the local firewall drops the packets"),
+        ),
         (SilenceReason::Refused, format!("packets from pve1 to {target} are rejected")),
     ];
     for (reason, text) in cases {
@@ -185,11 +206,15 @@ fn other_reasons_for_missing_replies_are_reported() {
     }
     let both_blocked = findings_of(SilenceReason::Dropped, false);
     assert!(
-        both_blocked.contains("no packets from pve1 reach pve2 (10.88.0.12, UDP 5405), and the opposite direction is blocked"),
+        both_blocked.contains(
+            "no packets from pve1 reach pve2 (10.88.0.12, UDP 5405), and the opposite direction is blocked"
+        ),
         "{both_blocked}"
     );
     assert!(
-        both_blocked.contains("no packets from pve2 reach pve1 (10.88.0.11, UDP 5405), and the opposite direction is blocked"),
+        both_blocked.contains(
+            "no packets from pve2 reach pve1 (10.88.0.11, UDP 5405), and the opposite direction is blocked"
+        ),
         "{both_blocked}"
     );
 }
@@ -198,7 +223,10 @@ fn other_reasons_for_missing_replies_are_reported() {
 fn replies_dropped_by_a_firewall_are_only_a_warning() {
     let mut mesh = healthy_mesh();
     drop_replies(path_mut(&mut mesh, "pve1", "pve2"), Some(SilenceReason::Dropped));
-    assert_eq!(unmet_checks(&mesh), ["Warning link-answers link 0: pve2 receives probes from pve1, but its replies do not arrive"]);
+    assert_eq!(
+        unmet_checks(&mesh),
+        ["Warning link-answers link 0: pve2 receives probes from pve1, but its replies do not arrive"]
+    );
 }
 
 #[test]
@@ -209,8 +237,14 @@ fn high_minimum_latency_fails_and_high_median_warns() {
             Some(RoundTrip { fastest, median, ..RoundTrip::default() });
         unmet_checks(&mesh)
     };
-    assert_eq!(findings_with_latency(10.0, 12.3), ["Error link-latency link 0: pve1 - pve2 10.0 ms minimum, 12.3 ms median"]);
-    assert_eq!(findings_with_latency(0.3, 60.0), ["Warning link-latency link 0: pve1 - pve2 0.3 ms minimum, 60.0 ms median"]);
+    assert_eq!(
+        findings_with_latency(10.0, 12.3),
+        ["Error link-latency link 0: pve1 - pve2 10.0 ms minimum, 12.3 ms median"]
+    );
+    assert_eq!(
+        findings_with_latency(0.3, 60.0),
+        ["Warning link-latency link 0: pve1 - pve2 0.3 ms minimum, 60.0 ms median"]
+    );
     assert_eq!(findings_with_latency(0.3, 5.0).len(), 1);
     assert_eq!(findings_with_latency(0.3, 4.9), [""; 0]);
 }
@@ -241,14 +275,23 @@ fn loss_is_attributed_to_one_direction() {
     (reverse.answered, reverse.loss) = (14, 30.0);
     let forward = path_mut(&mut mesh, "pve1", "pve2");
     (forward.answered, forward.loss) = (14, 30.0);
-    assert_eq!(unmet_checks(&mesh), ["Error link-loss link 0: 30.0 % of the packets from pve2 to pve1 are lost"]);
+    assert_eq!(
+        unmet_checks(&mesh),
+        ["Error link-loss link 0: 30.0 % of the packets from pve2 to pve1 are lost"]
+    );
     let mut mesh = healthy_mesh();
     set_probe_count(&mut mesh, "pve1", "pve2", 19);
     let reverse = path_mut(&mut mesh, "pve2", "pve1");
     (reverse.answered, reverse.loss) = (19, 5.0);
-    assert_eq!(unmet_checks(&mesh), ["Warning link-loss link 0: 2.5 % of the packets from pve2 to pve1 are lost"]);
+    assert_eq!(
+        unmet_checks(&mesh),
+        ["Warning link-loss link 0: 2.5 % of the packets from pve2 to pve1 are lost"]
+    );
     mesh.listeners.clear();
-    assert_eq!(unmet_checks(&mesh), ["Warning link-loss link 0: 5.0 % of the packets from pve2 to pve1 are lost"]);
+    assert_eq!(
+        unmet_checks(&mesh),
+        ["Warning link-loss link 0: 5.0 % of the packets from pve2 to pve1 are lost"]
+    );
 }
 
 #[test]
@@ -299,10 +342,14 @@ fn long_lists_of_nodes_and_problems_are_truncated() {
         mesh.rows.push(row);
     }
     let findings = unmet_checks(&mesh).concat();
-    assert!(findings.contains("no packets from 30 nodes (pve10, pve11, pve12, pve13, …) reach pve3"), "{findings}");
+    assert!(
+        findings.contains("no packets from 30 nodes (pve10, pve11, pve12, pve13, …) reach pve3"),
+        "{findings}"
+    );
     for name in &names {
         path_mut(&mut mesh, name, "pve3").path_mtu = Some(1000 + name.len() as u32);
-        path_mut(&mut mesh, name, "pve3").round_trip = Some(RoundTrip { fastest: 20.0, ..RoundTrip::default() });
+        path_mut(&mut mesh, name, "pve3").round_trip =
+            Some(RoundTrip { fastest: 20.0, ..RoundTrip::default() });
     }
     assert!(unmet_checks(&mesh).concat().contains("; and 22 more"), "{:?}", unmet_checks(&mesh));
 }

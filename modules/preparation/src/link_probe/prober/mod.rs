@@ -82,9 +82,16 @@ pub struct DueProbe {
 impl Prober {
     /// Starts measuring a path. `template` specifies the link, both nodes and the session, and `interface_mtu` is the
     /// MTU of the sending interface.
-    pub fn new(template: Datagram, is_ipv6: bool, interface_mtu: Option<u32>, count: u32, now: Duration) -> Self {
+    pub fn new(
+        template: Datagram,
+        is_ipv6: bool,
+        interface_mtu: Option<u32>,
+        count: u32,
+        now: Duration,
+    ) -> Self {
         let header_size = HEADER_SIZES[usize::from(is_ipv6)];
-        let interface_mtu = interface_mtu.map(|interface_mtu| interface_mtu.min(MAX_DATAGRAM_SIZE as u32 + header_size));
+        let interface_mtu =
+            interface_mtu.map(|interface_mtu| interface_mtu.min(MAX_DATAGRAM_SIZE as u32 + header_size));
         let mtu_search = MtuSearch { interface_mtu, ..MtuSearch::default() };
         Self {
             template,
@@ -140,7 +147,9 @@ impl Prober {
         let mtu_search = &mut self.mtu_search;
         mtu_search.largest_passing = mtu_search.largest_passing.max(probe.length);
         // A reply that arrives after its timeout still shows that the size gets through.
-        mtu_search.smallest_failing = mtu_search.smallest_failing.filter(|smallest_failing| *smallest_failing > mtu_search.largest_passing);
+        mtu_search.smallest_failing = mtu_search
+            .smallest_failing
+            .filter(|smallest_failing| *smallest_failing > mtu_search.largest_passing);
         if mtu_search.current_test.as_ref().is_some_and(|test| test.length <= mtu_search.largest_passing) {
             mtu_search.current_test = None;
         }
@@ -168,7 +177,8 @@ impl Prober {
     /// Whether another burst is needed: the current burst and the MTU search are finished, and the replies were all too
     /// slow or too few.
     fn needs_another_burst(&self, now: Duration) -> bool {
-        let is_burst_finished = self.burst_end.is_some_and(|burst_end| self.is_complete() || now >= burst_end + REPLY_TIMEOUT);
+        let is_burst_finished =
+            self.burst_end.is_some_and(|burst_end| self.is_complete() || now >= burst_end + REPLY_TIMEOUT);
         let fastest = self.burst().filter_map(|probe| probe.answered_at?.checked_sub(probe.sent_at)).min();
         self.bursts_left > 0
             && is_burst_finished
@@ -182,7 +192,8 @@ impl Prober {
 
     /// Returns the results measured so far.
     pub fn path(&self) -> Path {
-        let round_trips = self.burst().filter_map(|probe| Some(probe.answered_at?.saturating_sub(probe.sent_at)));
+        let round_trips =
+            self.burst().filter_map(|probe| Some(probe.answered_at?.saturating_sub(probe.sent_at)));
         let times: Vec<Duration> = round_trips.collect();
         let (sent, answered) = (self.burst().count() as u32, times.len() as u32);
         Path {
@@ -192,7 +203,11 @@ impl Prober {
             answered,
             loss: statistics::loss(sent, answered),
             round_trip: statistics::round_trip(&times),
-            path_mtu: self.mtu_search.interface_mtu.map(|_| self.mtu_search.largest_passing).filter(|largest_passing| *largest_passing > 0),
+            path_mtu: self
+                .mtu_search
+                .interface_mtu
+                .map(|_| self.mtu_search.largest_passing)
+                .filter(|largest_passing| *largest_passing > 0),
             interface_mtu: self.mtu_search.interface_mtu,
             ..Path::default()
         }
@@ -215,7 +230,8 @@ impl Prober {
     fn length_due(&mut self, sent_in_burst: u32, now: Duration) -> Option<u32> {
         let interface_mtu = self.mtu_search.interface_mtu?;
         if let Some(test) = &mut self.mtu_search.current_test {
-            let is_due = test.length != interface_mtu || sent_in_burst >= (test.sent + 1) * self.count / (MTU_ATTEMPTS + 1);
+            let is_due = test.length != interface_mtu
+                || sent_in_burst >= (test.sent + 1) * self.count / (MTU_ATTEMPTS + 1);
             if test.sent < MTU_ATTEMPTS && is_due {
                 test.sent += 1;
                 test.last_sent_at = now;
@@ -228,9 +244,11 @@ impl Prober {
             self.mtu_search.current_test = None;
         }
         let length = self.next_length()?;
-        let is_decisive = self.mtu_search.smallest_failing.is_none_or(|smallest_failing| smallest_failing == length);
+        let is_decisive =
+            self.mtu_search.smallest_failing.is_none_or(|smallest_failing| smallest_failing == length);
         self.mtu_search.is_confirmed |= self.mtu_search.smallest_failing == Some(length);
-        let slowest = self.probes.iter().filter_map(|probe| probe.answered_at?.checked_sub(probe.sent_at)).max();
+        let slowest =
+            self.probes.iter().filter_map(|probe| probe.answered_at?.checked_sub(probe.sent_at)).max();
         let search_timeout = MIN_SEARCH_TIMEOUT.max(slowest.unwrap_or_default() * 2);
         let timeout = if is_decisive { REPLY_TIMEOUT } else { search_timeout };
         self.mtu_search.current_test = Some(SizeTest { length, sent: 0, last_sent_at: now, timeout });
@@ -241,7 +259,8 @@ impl Prober {
     /// the path works at all, the range between the passing and the failing size is bisected. Finally, the smallest
     /// failing size is tested once more.
     fn next_length(&self) -> Option<u32> {
-        let MtuSearch { interface_mtu, largest_passing, smallest_failing, is_confirmed, .. } = self.mtu_search;
+        let MtuSearch { interface_mtu, largest_passing, smallest_failing, is_confirmed, .. } =
+            self.mtu_search;
         let interface_mtu = interface_mtu.filter(|interface_mtu| largest_passing < *interface_mtu)?;
         let Some(smallest_failing) = smallest_failing else { return Some(interface_mtu) };
         if self.burst_end.is_none() || largest_passing == 0 {

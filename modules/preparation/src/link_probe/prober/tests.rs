@@ -47,7 +47,8 @@ fn simulate(mut prober: Prober, network: &Network<'_>) -> (Path, Duration) {
 }
 
 fn retrying_prober(count: u32) -> Prober {
-    Prober::new(template(), false, None, count, Duration::ZERO).with_retry_limits(Limits { latency: 10.0, loss: 10.0 })
+    Prober::new(template(), false, None, count, Duration::ZERO)
+        .with_retry_limits(Limits { latency: 10.0, loss: 10.0 })
 }
 
 fn millis(count: u64) -> Option<Duration> {
@@ -59,7 +60,10 @@ fn healthy_path_is_measured_in_a_single_burst() {
     let (path, elapsed) = measure(Some(1500), 20, &|_, _| millis(1));
     assert_eq!((path.sent, path.answered, path.loss), (20, 20, 0.0));
     let round_trip = path.round_trip.unwrap();
-    assert_eq!((round_trip.fastest, round_trip.median, round_trip.p99, round_trip.jitter), (1.0, 1.0, 1.0, 0.0));
+    assert_eq!(
+        (round_trip.fastest, round_trip.median, round_trip.p99, round_trip.jitter),
+        (1.0, 1.0, 1.0, 0.0)
+    );
     assert_eq!((path.path_mtu, path.interface_mtu), (Some(1500), Some(1500)));
     assert!(elapsed < Duration::from_millis(205), "{elapsed:?}");
 }
@@ -89,8 +93,11 @@ fn transient_loss_is_distinguished_from_persistent_loss() {
 
 #[test]
 fn path_mtu_is_determined_to_the_byte() {
-    for (limit, interface_mtu) in [(1400, 1500), (1499, 1500), (1492, 1500), (576, 1500), (1500, 9000), (8999, 9000)] {
-        let (path, elapsed) = measure(Some(interface_mtu), 20, &|_, length| millis(1).filter(|_| length <= limit));
+    for (limit, interface_mtu) in
+        [(1400, 1500), (1499, 1500), (1492, 1500), (576, 1500), (1500, 9000), (8999, 9000)]
+    {
+        let (path, elapsed) =
+            measure(Some(interface_mtu), 20, &|_, length| millis(1).filter(|_| length <= limit));
         assert_eq!((path.path_mtu, path.answered), (Some(limit as u32), 20));
         assert!(elapsed < Duration::from_secs(4), "{limit}: {elapsed:?}");
     }
@@ -100,7 +107,10 @@ fn path_mtu_is_determined_to_the_byte() {
 fn delay_and_jitter_appear_in_the_statistics() {
     let (path, _) = measure(Some(1500), 20, &|index, _| millis(if index % 2 == 0 { 15 } else { 27 }));
     let round_trip = path.round_trip.unwrap();
-    assert!((15.0..16.0).contains(&round_trip.fastest) && round_trip.p99 >= 27.0 && round_trip.jitter > 8.0, "{round_trip:?}");
+    assert!(
+        (15.0..16.0).contains(&round_trip.fastest) && round_trip.p99 >= 27.0 && round_trip.jitter > 8.0,
+        "{round_trip:?}"
+    );
     assert_eq!(path.path_mtu, Some(1500));
 }
 

@@ -51,7 +51,9 @@ fn evaluate(args: Args, is_check: bool) -> Result<Outcome, Failure> {
         fatal.join("\n"),
         comparison.report.join("\n")
     );
-    let failure =
-        Failure::new(msg).with("checks", &comparison.checks).with("report", &comparison.report).with("ok", false);
+    let failure = Failure::new(msg)
+        .with("checks", &comparison.checks)
+        .with("report", &comparison.report)
+        .with("ok", false);
     Err(warnings.into_iter().fold(failure, Failure::warn))
 }

@@ -44,7 +44,10 @@ fn start_responder(
     let node_name = own_name(node, args.node)?;
     let key = Key::new(args.key.unwrap_or_default())?;
     let links = args.links.unwrap_or_default();
-    anyhow::ensure!(!links.is_empty(), "the option \"links\" is empty: specify at least the address of link 0");
+    anyhow::ensure!(
+        !links.is_empty(),
+        "the option \"links\" is empty: specify at least the address of link 0"
+    );
     if is_check {
         let message = format!("{node_name} would listen on {} link(s) for {} s", links.len(), args.lifetime);
         return Ok(Outcome::new(true, message).with("listener", Value::Null));
@@ -54,17 +57,29 @@ fn start_responder(
     })?;
     let ports: Vec<String> =
         listener.links.iter().map(|endpoint| format!("{} UDP {}", endpoint.address, endpoint.port)).collect();
-    let fallback: Vec<String> =
-        listener.links.iter().filter(|endpoint| endpoint.is_fallback_port).map(|endpoint| endpoint.number.to_string()).collect();
+    let fallback: Vec<String> = listener
+        .links
+        .iter()
+        .filter(|endpoint| endpoint.is_fallback_port)
+        .map(|endpoint| endpoint.number.to_string())
+        .collect();
     let fallback = match fallback.as_slice() {
         [] => String::new(),
-        numbers => format!("; a fallback port is used for link {} because the corosync port is in use", numbers.join(", ")),
+        numbers => format!(
+            "; a fallback port is used for link {} because the corosync port is in use",
+            numbers.join(", ")
+        ),
     };
     let msg = format!("{node_name} is listening for {} s on {}{fallback}", args.lifetime, ports.join(", "));
     Ok(Outcome::new(true, msg).with("listener", listener.to_json()))
 }
 
-fn stop_responder(node: &Node, is_check: bool, deadline: Deadline, steps: &mut Steps) -> anyhow::Result<Outcome> {
+fn stop_responder(
+    node: &Node,
+    is_check: bool,
+    deadline: Deadline,
+    steps: &mut Steps,
+) -> anyhow::Result<Outcome> {
     names::ensure_root(node)?;
     let changed = unit::is_present(node);
     let msg = match (changed, is_check) {

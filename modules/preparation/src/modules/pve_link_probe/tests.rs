@@ -1,8 +1,8 @@
 //! Tests the module on a fake node whose systemd starts a simulated responder.
 
 use fake::Fake;
-use fake::harness::{run_module, fields, invocation, read_tree};
 use fake::fixtures::with_check_mode;
+use fake::harness::{fields, invocation, read_tree, run_module};
 use host::Output;
 use serde_json::{Map, Value, json};
 
@@ -120,11 +120,17 @@ fn invalid_arguments_are_rejected() {
         message_of(json!({"state": "listening", "key": "short", "links": links}))
             .starts_with("the key has 5 characters")
     );
-    assert!(message_of(json!({"state": "listening", "key": KEY, "links": []})).starts_with("the option \"links\" is empty"));
+    assert!(
+        message_of(json!({"state": "listening", "key": KEY, "links": []}))
+            .starts_with("the option \"links\" is empty")
+    );
     let short_lifetime = json!({"state": "listening", "key": KEY, "links": links, "lifetime": 9});
     assert_eq!(message_of(short_lifetime), "option \"lifetime\" is 9: it must be from 10 to 3600");
     let no_listener = message_of(json!({"state": "probed", "key": KEY, "listeners": [null]}));
-    assert_eq!(no_listener, "there is no listener for node \"pve1\": run state=listening on every node first");
+    assert_eq!(
+        no_listener,
+        "there is no listener for node \"pve1\": run state=listening on every node first"
+    );
     assert!(
         message_of(json!({"state": "compared", "rows": [null]})).starts_with("there are no rows to compare")
     );

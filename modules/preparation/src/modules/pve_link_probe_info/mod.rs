@@ -42,14 +42,14 @@ fn probe(
         count: args.count,
     };
     if is_check && request.listeners.is_empty() {
-        return Ok(
-            Outcome::unchanged("nothing was measured because no responder is started in check mode").with("row", Value::Null)
-        );
+        return Ok(Outcome::unchanged("nothing was measured because no responder is started in check mode")
+            .with("row", Value::Null));
     }
     let row = steps.attempt(node, "measure the links", || measure::measure(node, &request, deadline))?;
     let answered: Vec<&Path> = row.paths.iter().filter(|path| path.answered > 0).collect();
     let medians = answered.iter().filter_map(|path| Some(path.round_trip.as_ref()?.median));
-    let latency_summary = medians.reduce(f64::max).map(|median| format!(", highest median round-trip time {median:.2} ms"));
+    let latency_summary =
+        medians.reduce(f64::max).map(|median| format!(", highest median round-trip time {median:.2} ms"));
     let msg = format!(
         "{}: replies received on {} of {} paths{}",
         row.node,

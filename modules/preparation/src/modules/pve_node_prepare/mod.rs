@@ -36,7 +36,8 @@ fn inspect_and_apply(node: &Node, is_check: bool, args: Args, steps: &mut Steps)
     let is_trial = args.trial;
     let is_script_due = args.script_mark.as_ref().is_some_and(|marker| !node.exists(marker));
     let request = Request::from(args);
-    let plan = steps.attempt(node, "inspect the node", || prepare::inspect(node, &request, COMMAND_TIMEOUT))?;
+    let plan =
+        steps.attempt(node, "inspect the node", || prepare::inspect(node, &request, COMMAND_TIMEOUT))?;
     let inspect_firewall = || match &ports {
         Some(ports) => firewall::inspect(node, ports, &sources, COMMAND_TIMEOUT).map(Some),
         None => Ok(None),
@@ -51,18 +52,24 @@ fn inspect_and_apply(node: &Node, is_check: bool, args: Args, steps: &mut Steps)
     let pending_items = describe(&plan, needs_open_ports);
     let mut outcome = Outcome::new(!pending_items.is_empty(), summary(&pending_items, is_check));
     if !pending_items.is_empty() && !is_check {
-        let warnings = steps.attempt(node, "apply the changes", || prepare::apply(node, &request, &plan, deadline))?;
+        let warnings =
+            steps.attempt(node, "apply the changes", || prepare::apply(node, &request, &plan, deadline))?;
         outcome = warnings.iter().fold(outcome, Outcome::warn);
-        if let Some(firewall_plan) = firewall_plan.as_ref().filter(|firewall_plan| firewall_plan.is_needed()) {
+        if let Some(firewall_plan) = firewall_plan.as_ref().filter(|firewall_plan| firewall_plan.is_needed())
+        {
             if is_trial {
                 steps.attempt(node, "schedule the firewall rollback", || firewall_plan.begin_trial(node))?;
             }
             steps.attempt(node, "open the ports", || firewall_plan.apply(node, deadline.remaining(node)))?;
         }
     }
-    let required_connection = if is_check { None } else { firewall::trial::confirm(node)? }.unwrap_or_default();
+    let required_connection =
+        if is_check { None } else { firewall::trial::confirm(node)? }.unwrap_or_default();
     outcome = diffs(&plan, firewall_plan.as_ref()).into_iter().fold(outcome, Outcome::diff);
-    Ok(outcome.with("supplied", pending_items).with("is_script_due", is_script_due).with("on_trial", required_connection))
+    Ok(outcome
+        .with("supplied", pending_items)
+        .with("is_script_due", is_script_due)
+        .with("on_trial", required_connection))
 }
 
 /// Lists the items that have to be installed or configured.
@@ -90,7 +97,8 @@ fn summary(pending_items: &[String], is_check: bool) -> String {
 }
 
 fn diffs(plan: &Plan, firewall_plan: Option<&FirewallPlan>) -> Vec<Diff> {
-    let firewall_changes = firewall_plan.map(|firewall_plan| firewall_plan.changes.as_slice()).unwrap_or_default();
+    let firewall_changes =
+        firewall_plan.map(|firewall_plan| firewall_plan.changes.as_slice()).unwrap_or_default();
     let files = plan.repositories.iter().chain(&plan.files).chain(firewall_changes);
     let mut diffs: Vec<Diff> =
         files.map(|file| Diff::text(&file.path, file.before.as_str(), file.after.as_str())).collect();

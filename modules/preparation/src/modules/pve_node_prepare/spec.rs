@@ -5,7 +5,9 @@
 use ansible_module::{Choices, Kind, Options, Ret, SeeAlso, Spec};
 use formats::inventory::DesiredNode;
 use module_support::limits;
-use module_support::shared_spec::{AUTHOR, CLUSTER_NAME, ELAPSED, MSG, NODE, REQUIRES_ROOT, TIMEOUT_RANGE, STEPS};
+use module_support::shared_spec::{
+    AUTHOR, CLUSTER_NAME, ELAPSED, MSG, NODE, REQUIRES_ROOT, STEPS, TIMEOUT_RANGE,
+};
 use serde::{Deserialize, Serialize};
 
 use crate::prepare::firewall::Ports;

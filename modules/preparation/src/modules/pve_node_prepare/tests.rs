@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use fake::Fake;
-use fake::harness::{run_module, fields, invocation, read_tree};
+use fake::harness::{fields, invocation, read_tree, run_module};
 use observe::gather::gather;
 use serde_json::{Map, Value, json};
 

@@ -21,7 +21,11 @@ const CONTROLLER_MARKER: &str = "# sddc.pve.node_prepare: controller";
 /// Returns the file content with our rules replaced in place or, if there are none yet, appended after all other rules.
 pub(super) fn with_rules(text: &str, rules: &[Rule]) -> String {
     let (controllers, group): (Vec<&Rule>, Vec<&Rule>) = rules.iter().partition(|rule| rule.is_controller);
-    let text = pve_firewall::with_rules_replaced(text, MARKER, &group.into_iter().map(format_rule).collect::<Vec<_>>());
+    let text = pve_firewall::with_rules_replaced(
+        text,
+        MARKER,
+        &group.into_iter().map(format_rule).collect::<Vec<_>>(),
+    );
     pve_firewall::with_rules_added(&text, MARKER, controllers.into_iter().map(format_rule).collect())
 }
 
@@ -40,7 +44,10 @@ fn format_rule(rule: &Rule) -> String {
 /// Whether all of our rules that appear in the file are active. Also true if pve-firewall has no chain, which means
 /// that it is either not running or using nftables, whose rules iptables does not list.
 pub(super) fn is_loaded(active: &ActiveRules, text: &str, rules: &[Rule]) -> bool {
-    let is_configured = |rule: &&Rule| rule.is_ipv6 == active.is_ipv6 && text.lines().any(|file_line| file_line == format_rule(rule));
-    let mut desired = rules.iter().filter(is_configured).flat_map(|rule| rule.listing("PVEFW-HOST-IN", "RETURN"));
+    let is_configured = |rule: &&Rule| {
+        rule.is_ipv6 == active.is_ipv6 && text.lines().any(|file_line| file_line == format_rule(rule))
+    };
+    let mut desired =
+        rules.iter().filter(is_configured).flat_map(|rule| rule.listing("PVEFW-HOST-IN", "RETURN"));
     !active.contains("-N PVEFW-HOST-IN") || desired.all(|desired| active.contains(&desired))
 }

@@ -58,7 +58,8 @@ pub(super) fn inspect(
 ) -> anyhow::Result<ExternalClients> {
     let caller = Caller::detect(node, group, timeout);
     let mut controllers = chain::controllers(unit);
-    controllers.extend(caller.iter().filter(|caller| !caller.is_in_group).map(|caller| caller.client_address));
+    controllers
+        .extend(caller.iter().filter(|caller| !caller.is_in_group).map(|caller| caller.client_address));
     let was_open = !is_pve_firewall && chain::is_open_to_all(unit);
     if controllers.is_empty() && !was_open {
         return Ok(ExternalClients::default());
@@ -76,13 +77,16 @@ pub(super) fn inspect(
     // A client that is connected over SSH had access, even if the current rules allow only established connections.
     let is_locked_out = |client: &SocketAddr| {
         let is_lost = |port: &u16| {
-            decide(&active, client.ip(), *port) == Decision::Accepted && decide(&other_rules, client.ip(), *port) != Decision::Accepted
+            decide(&active, client.ip(), *port) == Decision::Accepted
+                && decide(&other_rules, client.ip(), *port) != Decision::Accepted
         };
         decide(&other_rules, client.ip(), client.port()) == Decision::Dropped || tcp_ports.iter().any(is_lost)
     };
     controllers.retain(is_locked_out);
     let mut outside_clients = OUTSIDE_CLIENTS.iter().filter_map(|text| text.parse().ok());
-    if was_open && (!controllers.is_empty() || outside_clients.any(|outside_client| is_locked_out(&outside_client))) {
+    if was_open
+        && (!controllers.is_empty() || outside_clients.any(|outside_client| is_locked_out(&outside_client)))
+    {
         return Ok(ExternalClients { is_open_to_all: true, ..ExternalClients::default() });
     }
     Ok(ExternalClients { is_open_to_all: false, controllers })

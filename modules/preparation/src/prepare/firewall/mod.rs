@@ -43,7 +43,8 @@ const COMMAND_TIMEOUT: Duration = Duration::from_secs(50);
 
 /// Whether pve-firewall filters this node and its configuration contains our rules.
 pub fn is_managed_by_pve_firewall(node: &Node) -> anyhow::Result<bool> {
-    Ok(pve_firewall::is_enabled(node)? && cluster_fw::has_managed_rules(&node.read(pve_firewall::PATH)?.unwrap_or_default()))
+    Ok(pve_firewall::is_enabled(node)?
+        && cluster_fw::has_managed_rules(&node.read(pve_firewall::PATH)?.unwrap_or_default()))
 }
 
 /// Whether the unit opens a port to all sources, as units written by an earlier release do.
@@ -85,15 +86,22 @@ enum Backend {
 /// Determines the changes needed to open the ports, without writing anything. `sources` holds the addresses, names and
 /// networks of the group's nodes. Networks get access to the corosync ports only, because they may also contain other
 /// hosts.
-pub fn inspect(node: &Node, ports: &Ports, sources: &[String], timeout: Duration) -> anyhow::Result<FirewallPlan> {
+pub fn inspect(
+    node: &Node,
+    ports: &Ports,
+    sources: &[String],
+    timeout: Duration,
+) -> anyhow::Result<FirewallPlan> {
     let group = rule::sources(node, sources, timeout)?;
     let backend = if pve_firewall::is_enabled(node)? { Backend::PveFirewall } else { Backend::Chain };
     let unit = node.read(UNIT_FILE)?.unwrap_or_default();
-    let external = external_clients::inspect(node, ports, &group, &unit, backend == Backend::PveFirewall, timeout)?;
+    let external =
+        external_clients::inspect(node, ports, &group, &unit, backend == Backend::PveFirewall, timeout)?;
     let rules = [rule::for_group(ports, &group)?, rule::for_external_clients(ports, &external)?].concat();
     let program = programs(&rules).next().unwrap_or(IPV4);
     let is_stuck = chain::may_hang(&unit) && is_starting(node, timeout)?;
-    let active = if is_stuck { ActiveRules::unknown(program) } else { ActiveRules::read(node, program, timeout)? };
+    let active =
+        if is_stuck { ActiveRules::unknown(program) } else { ActiveRules::read(node, program, timeout)? };
     let mut changes = Vec::new();
     let mut add_change = |path: &str, before: String, after: String| {
         if before != after {
@@ -121,7 +129,14 @@ pub fn inspect(node: &Node, ports: &Ports, sources: &[String], timeout: Duration
         && tools::pmxcfs::members_if_mounted(node)?
             .is_some_and(|members| members.is_quorate() == Some(false));
     if is_postponed {
-        return Ok(FirewallPlan { changes: Vec::new(), rules, backend, is_loaded: true, is_stuck, is_postponed });
+        return Ok(FirewallPlan {
+            changes: Vec::new(),
+            rules,
+            backend,
+            is_loaded: true,
+            is_stuck,
+            is_postponed,
+        });
     }
     Ok(FirewallPlan { changes, rules, backend, is_loaded, is_stuck, is_postponed })
 }
@@ -185,10 +200,18 @@ impl FirewallPlan {
              any errors)";
         for program in programs(&self.rules) {
             deadline.wait(node, description, Duration::from_millis(500), || {
-                Ok(match cluster_fw::is_loaded(&ActiveRules::read(node, program, timeout)?, &cluster_fw_text, &self.rules) {
-                    true => Progress::Done(()),
-                    false => Progress::Pending(format!("the rules are missing from the output of {program} -S PVEFW-HOST-IN")),
-                })
+                Ok(
+                    match cluster_fw::is_loaded(
+                        &ActiveRules::read(node, program, timeout)?,
+                        &cluster_fw_text,
+                        &self.rules,
+                    ) {
+                        true => Progress::Done(()),
+                        false => Progress::Pending(format!(
+                            "the rules are missing from the output of {program} -S PVEFW-HOST-IN"
+                        )),
+                    },
+                )
             })?;
         }
         remove_chain(node, timeout)

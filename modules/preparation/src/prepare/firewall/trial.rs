@@ -36,7 +36,8 @@ struct Trial {
     /// SSH_CONNECTION of the client that changed the rules: its address and port, followed by those of this node.
     connection: String,
     /// Content of the previous unit file, or an empty string if there was none.
-    #[serde(rename = "former")] previous_unit: String,
+    #[serde(rename = "former")]
+    previous_unit: String,
 }
 
 /// Starts a trial. Call this before changing anything. A caller that is not connected over SSH cannot be locked out, so
@@ -46,7 +47,8 @@ pub(super) fn begin(node: &Node, previous_unit: &str) -> anyhow::Result<()> {
     let Some(connection) = audit::ssh_connection(node) else { return Ok(()) };
     // If a trial is already in progress, keep its rollback state, because the current rules are still unconfirmed.
     let previous_unit = read(node)?.map_or_else(|| previous_unit.to_owned(), |trial| trial.previous_unit);
-    let text = serde_json::to_vec(&Trial { connection, previous_unit }).context("cannot serialise the state of the firewall trial")?;
+    let text = serde_json::to_vec(&Trial { connection, previous_unit })
+        .context("cannot serialise the state of the firewall trial")?;
     node.create_private_dir(STATE_DIR)?;
     node.write(STATE_FILE, &text, FileMode::Private)?;
     ROLLBACK.schedule(node, unix_seconds(node) + TRIAL_SECONDS, TRIAL_SECONDS)

@@ -33,7 +33,8 @@ pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> 
         (State::Absent, true) => Action::Return { with_guests: migrate_back },
         (State::Absent, false) => Action::MigrateBack { to: args.node.clone() },
         (State::Present, false) => {
-            let message = format!("this node is {own_name}: only {} itself can migrate its guests", args.node);
+            let message =
+                format!("this node is {own_name}: only {} itself can migrate its guests", args.node);
             return Err(Failure::new(message));
         }
     };
@@ -80,7 +81,8 @@ pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> 
     if let Some(interim) = wait_for_tasks(&mut session, &args, &request, is_check)? {
         return Ok(interim);
     }
-    let facts = session.inspect("inspect the guests", |node| maintenance::gather_facts(node, &args.nodes, &action))?;
+    let facts = session
+        .inspect("inspect the guests", |node| maintenance::gather_facts(node, &args.nodes, &action))?;
     // Plan even if the node is already out of service, because a caller that repeats the request is about to power it
     // off.
     let plan = plan(&mut session, &facts, &request)?;
@@ -89,7 +91,9 @@ pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> 
     if session.inspect("inspect the node", |node| maintenance::is_done(node, &request, &facts))? {
         let msg = match &action {
             Action::Leave if !request.remaining_guests.is_empty() => {
-                format!("{own_name} is out of service: only guests that cannot be migrated are still running on it")
+                format!(
+                    "{own_name} is out of service: only guests that cannot be migrated are still running on it"
+                )
             }
             Action::Leave => format!("{own_name} is out of service: no guests are running on it"),
             Action::Return { .. } => format!("{own_name} is in service"),
@@ -152,7 +156,9 @@ fn wait_for_tasks(
     let (node, own_name) = (session.node, &request.own);
     let activities = session.inspect("list the running tasks", |node| match &request.action {
         Action::Return { .. } => Ok(Vec::new()),
-        Action::MigrateBack { to } if maintenance::guests_of(node, to, own_name)?.is_empty() => Ok(Vec::new()),
+        Action::MigrateBack { to } if maintenance::guests_of(node, to, own_name)?.is_empty() => {
+            Ok(Vec::new())
+        }
         _ => busy::activities(node, own_name),
     })?;
     if activities.is_empty() {
@@ -169,10 +175,19 @@ fn wait_for_tasks(
     }
     let until = until.unwrap_or(unix_seconds(node) + args.timeout);
     let remaining = Duration::from_secs(until.saturating_sub(unix_seconds(node)));
-    let wait_result = Deadline::after(node, remaining.min(interim_interval(args))).wait(node, "tasks to finish", POLL_INTERVAL, || {
-        let activities = busy::activities(node, own_name)?;
-        Ok(if activities.is_empty() { Progress::Done(()) } else { Progress::Pending(activities.join(", ")) })
-    });
+    let wait_result = Deadline::after(node, remaining.min(interim_interval(args))).wait(
+        node,
+        "tasks to finish",
+        POLL_INTERVAL,
+        || {
+            let activities = busy::activities(node, own_name)?;
+            Ok(if activities.is_empty() {
+                Progress::Done(())
+            } else {
+                Progress::Pending(activities.join(", "))
+            })
+        },
+    );
     match wait_result.map_err(anyhow::Error::downcast::<Expired>) {
         Ok(()) => Ok(None),
         Err(Ok(Expired { last_state: last, .. })) if interim_interval(args) < remaining => Ok(Some(interim(
@@ -203,7 +218,8 @@ fn follow(
     let result = match session.follow(id, interim_interval(args))? {
         Progress::Done(result) => result,
         Progress::Pending(step) => {
-            let activities = session.inspect("list the running tasks", |node| busy::activities(node, own_name))?;
+            let activities =
+                session.inspect("list the running tasks", |node| busy::activities(node, own_name))?;
             let message = [vec![format!("{own_name} is at {step}")], activities].concat().join(": ");
             return Ok(interim(&session, &message, Resume { operation: Some(id.to_owned()), until: None }));
         }

@@ -7,7 +7,8 @@ use formats::inventory::DesiredNode;
 use module_support::audit::AuditPolicy;
 use module_support::limits;
 use module_support::shared_spec::{
-    LONG_TIMEOUT_RANGE, ATTACHED, AUDIT, AUTHOR, CLUSTER_NAME, ELAPSED, MSG, NODE, OPERATION, REQUIRES_ROOT, STEPS,
+    ATTACHED, AUDIT, AUTHOR, CLUSTER_NAME, ELAPSED, LONG_TIMEOUT_RANGE, MSG, NODE, OPERATION, REQUIRES_ROOT,
+    STEPS,
 };
 use serde::{Deserialize, Serialize};
 

@@ -1,7 +1,7 @@
 //! Tests taking one of three nodes out of service and returning it, using a fake node.
 
-use fake::harness::{run_module, fields, invocation, read_tree};
-use fake::fixtures::{assert_unchanged, with_check_mode, killed_at, state};
+use fake::fixtures::{assert_unchanged, killed_at, state, with_check_mode};
+use fake::harness::{fields, invocation, read_tree, run_module};
 use fake::{Fake, golden};
 use serde_json::{Map, Value, json};
 
@@ -39,7 +39,8 @@ fn call(fake: &Fake, args: Value) -> Map<String, Value> {
 fn all_guests_are_moved_and_a_second_run_changes_nothing() {
     let fake = member();
     let before = state(&fake);
-    let predicted = fields(run_module(run, &fake.node(), &with_check_mode(invocation(&MODULE, args("present")), true)));
+    let predicted =
+        fields(run_module(run, &fake.node(), &with_check_mode(invocation(&MODULE, args("present")), true)));
     assert_unchanged(&fake, &before);
     let result = call(&fake, args("present"));
     assert_eq!(result["changed"], true, "{result:?}");
@@ -148,7 +149,10 @@ fn failed_migration_is_reported_and_the_next_run_continues() {
     fake.machine().guests.stuck = vec![101];
     let failed = call(&fake, args("present"));
     let msg = failed["msg"].as_str().unwrap();
-    assert!(msg.contains("container 101 failed to migrate and is still running on pve3: migration aborted"), "{msg}");
+    assert!(
+        msg.contains("container 101 failed to migrate and is still running on pve3: migration aborted"),
+        "{msg}"
+    );
     assert_eq!(fake.machine().guests.running, [101]);
     fake.machine().guests.stuck.clear();
     assert_eq!(call(&fake, args("present"))["changed"], true);
@@ -219,7 +223,8 @@ fn node_in_ha_maintenance_mode_is_not_a_migration_target() {
     fake.write("/etc/pve/ha/manager_status", r#"{"node_status": {"pve1": "maintenance", "pve2": "online"}}"#);
     let mut arguments = args("present");
     arguments["ignore"] = json!(["maintenance-forecast"]);
-    let predicted = fields(run_module(run, &fake.node(), &with_check_mode(invocation(&MODULE, arguments), true)));
+    let predicted =
+        fields(run_module(run, &fake.node(), &with_check_mode(invocation(&MODULE, arguments), true)));
     assert_eq!(predicted["report"][0], "VM 100 (web) migrates to pve2", "{predicted:?}");
 }
 

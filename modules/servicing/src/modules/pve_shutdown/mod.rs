@@ -46,19 +46,27 @@ fn ensure_cluster(node: &Node, expected: &str) -> anyhow::Result<()> {
 fn prepare(node: &Node, args: &Args, is_check: bool) -> anyhow::Result<Outcome> {
     let own_name = names::own_name(node)?;
     let obstacles = if args.force { Vec::new() } else { member::obstacles(node)? };
-    ensure!(obstacles.is_empty(), "{own_name} is busy because {}: wait until that has finished; {FORCE_HINT}", obstacles.join(" and "));
+    ensure!(
+        obstacles.is_empty(),
+        "{own_name} is busy because {}: wait until that has finished; {FORCE_HINT}",
+        obstacles.join(" and ")
+    );
     // A forced shutdown continues even if the guests' locks cannot be read.
     let locked = member::locked_guests(node, &own_name)
         .or_else(|error| if args.force { Ok(Vec::new()) } else { Err(error) })?;
     let outcome = |msg: String| locked.iter().fold(Outcome::unchanged(msg), Outcome::warn);
     if is_check {
-        let guests = Vec::from_iter(running_guests(node, &own_name)?.iter().map(|(vmid, _)| vmid.to_string()));
+        let guests =
+            Vec::from_iter(running_guests(node, &own_name)?.iter().map(|(vmid, _)| vmid.to_string()));
         let guests = if guests.is_empty() { "none".to_owned() } else { guests.join(", ") };
         return Ok(outcome(format!("running guests on {own_name}: {guests}")));
     }
     // Every operation installs the same copy of the binary, so this does not count as a change.
     let program = operation::install(node)?;
-    Ok(outcome(format!("{own_name} is ready; to shut the cluster down, run \"{program} {}\"", shutdown::COMMAND)))
+    Ok(outcome(format!(
+        "{own_name} is ready; to shut the cluster down, run \"{program} {}\"",
+        shutdown::COMMAND
+    )))
 }
 
 fn lead(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> {
@@ -81,13 +89,15 @@ fn lead(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> {
     }
     if is_check {
         let members = session.facts.pmxcfs.online.join(", ");
-        return Ok(session.outcome(true, format!("the guests would be shut down and {members} would be powered off")));
+        return Ok(session
+            .outcome(true, format!("the guests would be shut down and {members} would be powered off")));
     }
     let result = match session.attached.clone() {
         Some(report) => report.result,
         None => session.perform(Request { cluster_name: cluster.clone(), is_forced })?,
     };
-    let msg =
-        format!("the nodes of {cluster:?} are powering off. They will start the same guests at their next boot");
+    let msg = format!(
+        "the nodes of {cluster:?} are powering off. They will start the same guests at their next boot"
+    );
     Ok(session.outcome(true, msg).with("members", &result["members"]))
 }

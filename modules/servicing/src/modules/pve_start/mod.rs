@@ -51,17 +51,26 @@ pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> 
             already_running.map(|(vmid, _)| format!("guest {vmid} was to be skipped but is already running")),
         );
     }
-    session.warnings.extend(missing.iter().map(|reason| format!("{own_name} timed out waiting for the cluster and continued: {reason}")));
+    session.warnings.extend(
+        missing
+            .iter()
+            .map(|reason| format!("{own_name} timed out waiting for the cluster and continued: {reason}")),
+    );
     if !start::is_due(node, true)? {
         let outcome =
             session.outcome(session.attached.is_some(), format!("{own_name} has no guests left to start"));
         return Ok(outcome.with("started", [0; 0]));
     }
-    let selection = session.inspect("select the guests", |node| Selection::compute(node, &own_name, &skip))?;
+    let selection =
+        session.inspect("select the guests", |node| Selection::compute(node, &own_name, &skip))?;
     session.warnings.extend(selection.notes.iter().cloned());
     if is_check {
-        let sdn_note = if sdn::is_outdated(node)? { "reload its network configuration for SDN and " } else { "" };
-        let msg = format!("{own_name} would {sdn_note}start {}", format_ids(selection.guests.iter().map(|guest| guest.vmid)));
+        let sdn_note =
+            if sdn::is_outdated(node)? { "reload its network configuration for SDN and " } else { "" };
+        let msg = format!(
+            "{own_name} would {sdn_note}start {}",
+            format_ids(selection.guests.iter().map(|guest| guest.vmid))
+        );
         return Ok(session.outcome(true, msg).with("started", [0; 0]));
     }
     args.audit
@@ -85,7 +94,13 @@ pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> 
 }
 
 /// Selects the guests and lets the node's boot unit start them in the background.
-fn start_in_background(node: &Node, args: &Args, own_name: &str, skip: &[u32], steps: &mut Steps) -> anyhow::Result<Outcome> {
+fn start_in_background(
+    node: &Node,
+    args: &Args,
+    own_name: &str,
+    skip: &[u32],
+    steps: &mut Steps,
+) -> anyhow::Result<Outcome> {
     if !start::is_due(node, true)? {
         return Ok(Outcome::unchanged(format!("{own_name} has no guests left to start")));
     }
@@ -114,6 +129,9 @@ fn format_ids(ids: impl Iterator<Item = u32>) -> String {
 fn ensure_cluster(node: &Node, expected: &str) -> anyhow::Result<()> {
     let conf = observe::shared_conf(node)?.unwrap_or_default();
     let name = conf.cluster_name().unwrap_or(expected);
-    ensure!(name == expected, "this node is in cluster {name:?}, not in {expected:?}, so nothing was started");
+    ensure!(
+        name == expected,
+        "this node is in cluster {name:?}, not in {expected:?}, so nothing was started"
+    );
     Ok(())
 }

@@ -5,7 +5,7 @@
 use ansible_module::{Kind, Options, Ret, SeeAlso, Spec};
 use module_support::audit::AuditPolicy;
 use module_support::shared_spec::{
-    ATTACHED, AUDIT, AUTHOR, CLUSTER_NAME, ELAPSED, MSG, OPERATION, REQUIRES_ROOT, TIMEOUT_RANGE, STEPS,
+    ATTACHED, AUDIT, AUTHOR, CLUSTER_NAME, ELAPSED, MSG, OPERATION, REQUIRES_ROOT, STEPS, TIMEOUT_RANGE,
 };
 use serde::Deserialize;
 
@@ -43,8 +43,7 @@ const TABLE: Spec = Spec {
     examples: EXAMPLES,
     returns: &[
         MSG,
-        Ret::new("started", Kind::List, &["IDs of the guests that this run started."])
-            .elements(Kind::Int),
+        Ret::new("started", Kind::List, &["IDs of the guests that this run started."]).elements(Kind::Int),
         ATTACHED,
         OPERATION,
         STEPS,

@@ -37,10 +37,12 @@ pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> 
         crate::upgrade::ensure_not_in_progress(node)?;
         update::find_updates(node, timeout)
     })?;
-    let is_in_maintenance =
-        session.inspect("check whether the node is in maintenance", |node| Ok(maintenance::in_maintenance(node)?.contains(&own_name)))?;
-    let has_monitor = session
-        .inspect("check for a Ceph monitor", |node| Ok(ceph::local_daemons(node)?.iter().any(|daemon| daemon.starts_with("mon."))))?;
+    let is_in_maintenance = session.inspect("check whether the node is in maintenance", |node| {
+        Ok(maintenance::in_maintenance(node)?.contains(&own_name))
+    })?;
+    let has_monitor = session.inspect("check for a Ceph monitor", |node| {
+        Ok(ceph::local_daemons(node)?.iter().any(|daemon| daemon.starts_with("mon.")))
+    })?;
     for reason in &updates.reboot.unresolved {
         session.warnings.push(format!(
             "{own_name} was rebooted, but the reason for the reboot persists: {reason}. \"cat /proc/cmdline\" shows what \
@@ -56,7 +58,8 @@ pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> 
         ));
     }
     let unfinished_operation = session.unfinished.take();
-    let needs_update = !updates.packages.is_empty() || !updates.unfinished.is_empty() || unfinished_operation.is_some();
+    let needs_update =
+        !updates.packages.is_empty() || !updates.unfinished.is_empty() || unfinished_operation.is_some();
     let is_due = needs_update || !updates.reboot.pending.is_empty() || is_in_maintenance;
     let with_fields = |outcome: Outcome, updates: &PendingUpdates, reboot: &serde_json::Value| {
         outcome
@@ -78,7 +81,9 @@ pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> 
             (count, None) => format!("{count} packages on {own_name} have updates"),
         };
         if args.state == State::Present && !is_check {
-            session.inspect("record the reasons for the reboot", |node| reboots::record_attempt(node, &updates.reboot))?;
+            session.inspect("record the reasons for the reboot", |node| {
+                reboots::record_attempt(node, &updates.reboot)
+            })?;
         }
         let is_changed = args.state == State::Present && (needs_update || session.attached.is_some());
         return Ok(with_fields(session.outcome(is_changed, msg), &updates, &json!(updates.reboot.pending)));
@@ -90,7 +95,7 @@ pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> 
 
 #[cfg(test)]
 mod tests {
-    use fake::harness::{run_module, fields, invocation};
+    use fake::harness::{fields, invocation, run_module};
     use fake::{Fake, golden};
     use host::Output;
     use serde_json::Value;
@@ -107,7 +112,8 @@ mod tests {
         );
         fake.on(|machine, cmd| {
             let line = cmd.line();
-            let is_package_tool = cmd.program == "env" && (line.contains(" apt-get ") || line.contains(" dpkg "));
+            let is_package_tool =
+                cmd.program == "env" && (line.contains(" apt-get ") || line.contains(" dpkg "));
             let is_updated = machine.path("/updated").exists();
             let stdout = match line.contains("--simulate") && !is_updated {
                 true => "Inst pve-manager [9.1.9] (9.1.10 P [all])\n".to_owned(),
@@ -131,7 +137,11 @@ mod tests {
     fn packages_are_updated_once_and_a_required_reboot_is_reported() {
         let fake = member();
         let read_only = call(&fake, "looked");
-        assert_eq!((&read_only["changed"], &read_only["is_due"]), (&json!(false), &json!(true)), "{read_only:?}");
+        assert_eq!(
+            (&read_only["changed"], &read_only["is_due"]),
+            (&json!(false), &json!(true)),
+            "{read_only:?}"
+        );
         assert_eq!(read_only["packages"], json!([{"name": "pve-manager", "from": "9.1.9", "to": "9.1.10"}]));
         let info_call = invocation(&pve_update_info::MODULE, json!({"cluster_name": "oracle"}));
         let info = fields(run_module(pve_update_info::run, &fake.node(), &info_call));

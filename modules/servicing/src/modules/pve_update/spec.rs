@@ -5,7 +5,7 @@
 use ansible_module::{Choices, Kind, Options, Ret, SeeAlso, Spec};
 use module_support::audit::AuditPolicy;
 use module_support::shared_spec::{
-    LONG_TIMEOUT_RANGE, ATTACHED, AUDIT, AUTHOR, CLUSTER_NAME, ELAPSED, MSG, OPERATION, REQUIRES_ROOT, STEPS,
+    ATTACHED, AUDIT, AUTHOR, CLUSTER_NAME, ELAPSED, LONG_TIMEOUT_RANGE, MSG, OPERATION, REQUIRES_ROOT, STEPS,
 };
 use serde::Deserialize;
 
@@ -43,9 +43,7 @@ pub static SPEC: Spec = TABLE.strip_docs();
 const TABLE: Spec = Spec {
     options: Args::OPTIONS,
     supports_check_mode: true,
-    check_mode_details: &[
-        "Reports which packages have updates. This requires refreshing the package lists.",
-    ],
+    check_mode_details: &["Reports which packages have updates. This requires refreshing the package lists."],
     supports_diff: false,
     examples: EXAMPLES,
     returns: RETURNS,
@@ -57,7 +55,10 @@ const TABLE: Spec = Spec {
         "If another program is installing packages, the module waits for up to ten minutes, then fails and reports \
          that program.",
     ],
-    seealso: &[SeeAlso::Module("sddc.pve.pve_maintenance", "Takes the node out of service before the update.")],
+    seealso: &[SeeAlso::Module(
+        "sddc.pve.pve_maintenance",
+        "Takes the node out of service before the update.",
+    )],
     requirements: &[REQUIRES_ROOT],
     author: AUTHOR,
     ..Spec::new(

@@ -17,6 +17,7 @@ pub static MODULE: Module =
 /// Runs the module with validated arguments.
 pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> {
     let Args { cluster_name, timeout } = args;
-    let update_args = pve_update::spec::Args { cluster_name, state: State::Looked, audit: AuditPolicy::Required, timeout };
+    let update_args =
+        pve_update::spec::Args { cluster_name, state: State::Looked, audit: AuditPolicy::Required, timeout };
     pve_update::run(node, update_args, is_check)
 }

@@ -48,8 +48,9 @@ pub(super) fn plan(args: &Args) -> anyhow::Result<Plan> {
     let mut may_reboot = Vec::new();
     for (name, result) in &args.updates {
         let settings = args.settings_of(name);
-        let invalid_result =
-            || format!("option \"updates\": {name} has no result from a successful run of sddc.pve.pve_update");
+        let invalid_result = || {
+            format!("option \"updates\": {name} has no result from a successful run of sddc.pve.pve_update")
+        };
         let updates = Updates::deserialize(result).with_context(invalid_result)?;
         let is_due = updates.is_due.with_context(invalid_result)?;
         let reboots = settings.reboot && !updates.reboot_reasons().is_empty();
@@ -96,7 +97,11 @@ impl Updates {
             0 => format!("{} half-configured", self.unfinished.join(", ")),
             1 => format!("1 package ({})", names[0]),
             count => {
-                format!("{count} packages ({}{})", names.join(", "), if count > MAX_LISTED_PACKAGES { ", …" } else { "" })
+                format!(
+                    "{count} packages ({}{})",
+                    names.join(", "),
+                    if count > MAX_LISTED_PACKAGES { ", …" } else { "" }
+                )
             }
         }];
         if self.is_in_maintenance {
@@ -176,13 +181,17 @@ mod tests {
         assert_eq!(plan.may_reboot, ["e", "c", "b", "a"]);
         assert_eq!(plan.ignore["d"].reboot, ["maintenance-forecast"]);
         assert_eq!(plan.ignore["e"].reboot, ["memory-forecast", "maintenance-forecast"]);
-        assert!(plan_with_reboot(true).unwrap_err().to_string().starts_with("this playbook is running on d,"));
+        assert!(
+            plan_with_reboot(true).unwrap_err().to_string().starts_with("this playbook is running on d,")
+        );
     }
 
     #[test]
     fn controller_is_not_rebooted() {
         let plan_with_controller = |name: &str| plan(&Args { controller: Some(name.into()), ..args() });
-        assert!(plan_with_controller("d").unwrap_err().to_string().starts_with("this playbook is running on d,"));
+        assert!(
+            plan_with_controller("d").unwrap_err().to_string().starts_with("this playbook is running on d,")
+        );
         assert!(plan_with_controller("e").is_ok());
     }
 

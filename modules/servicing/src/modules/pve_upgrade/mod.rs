@@ -41,7 +41,9 @@ pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> 
     // If an earlier run left any of these operations unfinished, the session waits for it.
     let unfinished = operation::unfinished(node)?.filter(|journal| KINDS.contains(&journal.kind.as_str()));
     let kind = unfinished.as_ref().map_or(Request::KIND, |journal| &journal.kind);
-    let target = |own_name: &str| unfinished.as_ref().map_or_else(|| install::target(own_name), |journal| journal.target.clone());
+    let target = |own_name: &str| {
+        unfinished.as_ref().map_or_else(|| install::target(own_name), |journal| journal.target.clone())
+    };
     let mut session = Session::begin(node, args.timeout, is_check, kind, target)?;
     session.audit = args.audit;
     let own_name = session.facts.node.clone();
@@ -57,7 +59,9 @@ pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> 
                 Some(Stage::Installed | Stage::Rebooted) => false,
                 None | Some(Stage::Fetching) => {
                     args.state == State::Present
-                        && session.inspect("check whether the upgrade can begin", |node| may_begin(node, &args, is_check))?
+                        && session.inspect("check whether the upgrade can begin", |node| {
+                            may_begin(node, &args, is_check)
+                        })?
                 }
             };
             if is_due && !is_check {
@@ -67,7 +71,9 @@ pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> 
             }
             let msg = match (is_due, is_check) {
                 (true, true) => format!("{own_name} would be upgraded to Proxmox VE {}", args.to),
-                (true, false) => format!("{own_name} has been upgraded to Proxmox VE {} and must be rebooted", args.to),
+                (true, false) => {
+                    format!("{own_name} has been upgraded to Proxmox VE {} and must be rebooted", args.to)
+                }
                 (false, _) => format!("there is nothing to install on {own_name}"),
             };
             (is_due || session.attached.is_some(), msg, Vec::new())
@@ -85,7 +91,10 @@ fn may_begin(node: &Node, args: &Args, is_check: bool) -> anyhow::Result<bool> {
         return Ok(false);
     }
     settings::ensure_member(node, &args.cluster_name)?;
-    ensure!(installed + 1 == to, "{own_name} runs Proxmox VE {installed}: upgrade one major release at a time");
+    ensure!(
+        installed + 1 == to,
+        "{own_name} runs Proxmox VE {installed}: upgrade one major release at a time"
+    );
     if !is_check {
         ensure!(
             ceph::oldest_release(node)?.is_none_or(|oldest| oldest >= release.ceph),
@@ -117,8 +126,11 @@ fn close(session: &mut Session<'_>, release: &Release, stage: Option<Stage>, is_
 fn complete(session: &mut Session<'_>, release: &Release, is_check: bool) -> StateResult {
     let deadline = session.deadline();
     if !is_check {
-        session.inspect("wait for HA to convert its groups", |node| finish::wait_for_rules(node, release, deadline))?;
+        session.inspect("wait for HA to convert its groups", |node| {
+            finish::wait_for_rules(node, release, deadline)
+        })?;
     }
-    let manual_steps = session.inspect("list the remaining manual steps", |node| finish::manual_steps_in_cluster(node, release))?;
+    let manual_steps = session
+        .inspect("list the remaining manual steps", |node| finish::manual_steps_in_cluster(node, release))?;
     Ok((false, format!("the cluster runs Proxmox VE {}", release.major), manual_steps))
 }

@@ -1,6 +1,6 @@
 //! Tests of a node's upgrade from the pre-checks to completion, with a fake APT that behaves like the real one.
 
-use fake::harness::{run_module, fields, invocation};
+use fake::harness::{fields, invocation, run_module};
 use fake::{Fake, Machine, golden};
 use host::{Cmd, Output};
 use serde_json::{Map, Value, json};
@@ -42,8 +42,10 @@ fn apt(machine: &mut Machine, cmd: &Cmd) -> Output {
     let is_old = machine.read("/var/lib/dpkg/status").contains("8.4.14");
     if line.contains("--yes --fix-broken") && is_available {
         install(machine, ["9.1.10", "9.1.0", "13.8"]);
-        machine
-            .write(SHIPPED_SOURCE, "Types: deb\nURIs: https://enterprise.proxmox.com/debian/pve\nSuites: trixie\n");
+        machine.write(
+            SHIPPED_SOURCE,
+            "Types: deb\nURIs: https://enterprise.proxmox.com/debian/pve\nSuites: trixie\n",
+        );
         machine.write("/boot/vmlinuz-6.17.2-1-pve", "");
     }
     let lists_changes = line.contains("--simulate") && is_available && is_old;
@@ -86,7 +88,10 @@ fn call(fake: &Fake, state: &str) -> Map<String, Value> {
 }
 
 fn assert_fails(result: &Map<String, Value>, fragment: &str) {
-    assert!(result.contains_key("failed") && result["msg"].as_str().unwrap().contains(fragment), "{result:?}");
+    assert!(
+        result.contains_key("failed") && result["msg"].as_str().unwrap().contains(fragment),
+        "{result:?}"
+    );
 }
 
 /// Returns the IDs of the findings that block the upgrade.
@@ -113,7 +118,8 @@ fn all_findings_are_reported_together_and_only_mandatory_ones_cannot_be_accepted
         0,
         "head\n/dev/md0 498000 400000 61440 87% /boot\n",
     );
-    let all_ids = ["space", "third-party-sources", "new-packages", "kernel", "network-at-boot", "kernel-modules"];
+    let all_ids =
+        ["space", "third-party-sources", "new-packages", "kernel", "network-at-boot", "kernel-modules"];
     assert_eq!(findings(&fake, &[]), all_ids);
     assert_eq!(findings(&fake, &all_ids), ["new-packages"]);
     assert!(findings(&fake, &["spcae"])[0].contains("there is no check"));
@@ -176,7 +182,8 @@ fn later_failure_is_resumed_and_the_reboot_waits_until_the_node_can_boot() {
     fake.write("/fails", "--yes --fix-broken");
     assert_fails(&call(&fake, "present"), "do not reboot this node");
     assert!(
-        fake.machine().read(LIST).contains("trixie") && upgrade::ensure_not_in_progress(&fake.node()).is_err()
+        fake.machine().read(LIST).contains("trixie")
+            && upgrade::ensure_not_in_progress(&fake.node()).is_err()
     );
     fake.write("/fails", "");
     std::fs::remove_file(fake.path("/boot/initrd.img-6.17.2-1-pve")).unwrap();
@@ -193,7 +200,10 @@ fn upgrade_is_complete_when_ha_groups_have_been_converted_to_rules() {
     assert_eq!(call(&fake, "complete")["changed"], false);
     fake.write(ha::RESOURCES_FILE, "ct: 100\n\tgroup left\n");
     let args = json!({"cluster_name": "oracle", "to": 9, "state": "complete", "timeout": 10});
-    assert_fails(&fields(run_module(run, &fake.node(), &invocation(&MODULE, args))), "groups.cfg still contains 1 group(s)");
+    assert_fails(
+        &fields(run_module(run, &fake.node(), &invocation(&MODULE, args))),
+        "groups.cfg still contains 1 group(s)",
+    );
 }
 
 fn resumed(fake: &Fake, accept: &str) -> Map<String, Value> {
@@ -228,7 +238,9 @@ fn with_two_efi_partitions() -> Fake {
                 assert_eq!(device, "/dev/sdb1");
                 machine.write(&format!("{mount_point}/EFI/BOOT/BOOTX64.EFI"), machine.read("/twin"));
             }
-            ("umount", [mount_point]) => drop(std::fs::remove_dir_all(machine.path(&format!("{mount_point}/EFI")))),
+            ("umount", [mount_point]) => {
+                drop(std::fs::remove_dir_all(machine.path(&format!("{mount_point}/EFI"))))
+            }
             _ => return None,
         }
         Some(Ok(Output { code: Some(0), stdout, ..Output::default() }))
@@ -289,8 +301,9 @@ fn missing_boot_disk_blocks_the_upgrade_if_the_grub_package_would_prompt_for_it(
         ("", true, false),
         ("", false, true),
     ] {
-        let debconf_output =
-            format!("* grub-pc/install_devices: {disks}\n  grub-pc/install_devices_empty: {is_empty_allowed}\n");
+        let debconf_output = format!(
+            "* grub-pc/install_devices: {disks}\n  grub-pc/install_devices_empty: {is_empty_allowed}\n"
+        );
         fake.answer("debconf-show grub-pc", 0, &debconf_output);
         assert_eq!(blocking_ids() == ["grub-disks"], is_refused, "{debconf_output}");
     }

@@ -33,13 +33,20 @@ pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> 
         request.is_due(node)
     })?;
     let (changed, msg) = match (is_due, is_check) {
-        (false, _) => (session.attached.is_some(), format!("{own_name} has nothing to do in this step of the upgrade to Ceph {to}")),
+        (false, _) => (
+            session.attached.is_some(),
+            format!("{own_name} has nothing to do in this step of the upgrade to Ceph {to}"),
+        ),
         (true, true) => (true, format!("{own_name} would perform this step of the upgrade to Ceph {to}")),
         (true, false) => {
             session.perform(request)?;
             (true, format!("{own_name} has completed this step of the upgrade to Ceph {to}"))
         }
     };
-    let manual_steps = if part == Part::Require { session.inspect("list the remaining manual steps", ceph::manual_steps)? } else { Vec::new() };
+    let manual_steps = if part == Part::Require {
+        session.inspect("list the remaining manual steps", ceph::manual_steps)?
+    } else {
+        Vec::new()
+    };
     Ok(session.outcome(changed, msg).with("left", manual_steps))
 }

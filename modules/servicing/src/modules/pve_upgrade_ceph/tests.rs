@@ -1,6 +1,6 @@
 //! Tests of the upgrade steps on one node, with a fake Ceph whose daemons switch to the new release when they restart.
 
-use fake::harness::{run_module, fields, invocation};
+use fake::harness::{fields, invocation, run_module};
 use fake::{Fake, Machine, golden};
 use host::Output;
 use serde_json::{Map, Value, json};
@@ -19,8 +19,11 @@ fn respond(machine: &mut Machine, args: &[&str]) -> Option<Value> {
         )
     };
     let required = if changes.contains("require-osd-release squid") { "squid" } else { "reef" };
-    let flags =
-        if changes.contains(" set-group") && !changes.contains("unset-group") { vec!["noout"] } else { vec![] };
+    let flags = if changes.contains(" set-group") && !changes.contains("unset-group") {
+        vec!["noout"]
+    } else {
+        vec![]
+    };
     Some(match args {
         ["versions", ..] => KINDS.iter().map(|kind| (*kind, json!({version(kind): 1}))).collect(),
         [kind, "metadata", ..] => json!({"ceph_version": version(kind)}),
@@ -47,7 +50,8 @@ fn member() -> Fake {
     fake.write("/changes", "");
     for kind in KINDS {
         fake.write(&format!("/var/lib/ceph/{kind}/ceph-3/keyring"), "");
-        let show_command = format!("systemctl show --property=Id,ActiveState,UnitFileState ceph-{kind}@3.service");
+        let show_command =
+            format!("systemctl show --property=Id,ActiveState,UnitFileState ceph-{kind}@3.service");
         fake.answer(&show_command, 0, "ActiveState=active\n");
     }
     fake.on(|machine, cmd| {

@@ -58,9 +58,19 @@ fn inspect(node: &Node, args: Args, steps: &mut Steps) -> anyhow::Result<Outcome
         ..maintenance::Request::default()
     };
     let timeout = Duration::from_secs(args.timeout);
-    let parameters =
-        Parameters { release, only_ceph, accepted: &accepted, nodes: &args.nodes, maintenance: &maintenance_request, timeout };
-    let findings = if is_due { steps.attempt(node, "check", || checks::evaluate(node, parameters))? } else { Vec::new() };
+    let parameters = Parameters {
+        release,
+        only_ceph,
+        accepted: &accepted,
+        nodes: &args.nodes,
+        maintenance: &maintenance_request,
+        timeout,
+    };
+    let findings = if is_due {
+        steps.attempt(node, "check", || checks::evaluate(node, parameters))?
+    } else {
+        Vec::new()
+    };
     let target = only_ceph.map_or_else(
         || format!("Proxmox VE {}", args.to),
         |to| format!("Ceph {}", ceph::releases::display_name(to)),

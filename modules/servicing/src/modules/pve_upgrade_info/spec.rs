@@ -6,7 +6,7 @@ use ansible_module::{Kind, Options, OrDefault, Ret, SeeAlso, Spec};
 use formats::inventory::DesiredNode;
 use module_support::limits;
 use module_support::shared_spec::{
-    LONG_TIMEOUT_RANGE, AUTHOR, CHECKS, CLUSTER_NAME, ELAPSED, MSG, NODE, REQUIRES_ROOT, STEPS,
+    AUTHOR, CHECKS, CLUSTER_NAME, ELAPSED, LONG_TIMEOUT_RANGE, MSG, NODE, REQUIRES_ROOT, STEPS,
 };
 use serde::Deserialize;
 

@@ -60,8 +60,11 @@ pub(super) fn plan(args: &Args) -> anyhow::Result<Plan> {
     let release = releases::find(args.to)?;
     let mut nodes = Nodes::new();
     for (name, result) in &args.nodes {
-        let invalid =
-            || format!("option \"nodes\": the value for {name} is not a successful result of sddc.pve.pve_upgrade_info");
+        let invalid = || {
+            format!(
+                "option \"nodes\": the value for {name} is not a successful result of sddc.pve.pve_upgrade_info"
+            )
+        };
         nodes.insert(name, NodeInfo::deserialize(result).with_context(invalid)?);
     }
     let only = comma_list::split(&args.only);
@@ -89,8 +92,9 @@ pub(super) fn plan(args: &Args) -> anyhow::Result<Plan> {
         plan.refusals = refusals(args, &nodes, &order);
         for (from, to) in release_hops(&nodes, release.ceph)? {
             plan.ceph.extend(ceph_steps(&nodes, to));
-            plan.report
-                .push(format!("Ceph: from release {from} to {to} on all nodes, before the first node is upgraded"));
+            plan.report.push(format!(
+                "Ceph: from release {from} to {to} on all nodes, before the first node is upgraded"
+            ));
         }
     }
     let other_nodes = nodes.keys().filter(|name| !order.contains(name));
@@ -135,9 +139,14 @@ fn plan_ceph_only(mut nodes: Nodes<'_>, to: u32) -> anyhow::Result<Plan> {
     };
     for (from, to) in release_hops(nodes, to)? {
         let hop_steps = ceph_steps(nodes, to);
-        plan.report.push(format!("Ceph: from {} to {}, one node at a time", display_name(from), display_name(to)));
+        plan.report.push(format!(
+            "Ceph: from {} to {}, one node at a time",
+            display_name(from),
+            display_name(to)
+        ));
         for (part, label) in PARTS {
-            let names = Vec::from_iter(hop_steps.iter().filter(|step| step.part == part).map(|step| &*step.node));
+            let names =
+                Vec::from_iter(hop_steps.iter().filter(|step| step.part == part).map(|step| &*step.node));
             plan.report.extend((!names.is_empty()).then(|| format!("  {label}: {}", names.join(", "))));
         }
         plan.ceph.extend(hop_steps);
@@ -169,7 +178,9 @@ fn release_hops(nodes: &Nodes<'_>, to: u32) -> anyhow::Result<Vec<(u32, u32)>> {
     let oldest = nodes.values().filter_map(|info| info.ceph_release).min().unwrap_or(to);
     let in_progress =
         nodes.values().filter_map(|info| info.ceph_newest).max().unwrap_or(oldest).min(to).max(oldest);
-    let path = [ceph::releases::upgrade_path(oldest, in_progress)?, ceph::releases::upgrade_path(in_progress, to)?].concat();
+    let path =
+        [ceph::releases::upgrade_path(oldest, in_progress)?, ceph::releases::upgrade_path(in_progress, to)?]
+            .concat();
     let numbers = path.iter().map(|release| release.number);
     Ok([oldest].into_iter().chain(numbers.clone()).zip(numbers).collect())
 }
@@ -185,7 +196,9 @@ fn refusals(args: &Args, nodes: &Nodes<'_>, order: &[&str]) -> Vec<String> {
     }
     let out_of_service = nodes.iter().filter(|(name, info)| info.is_in_maintenance && **name != order[0]);
     for (name, _) in out_of_service.filter(|(_, info)| info.stage.is_none()) {
-        lines.push(format!("{name}: the node is out of service. Return it to service with sddc.pve.maintenance first"));
+        lines.push(format!(
+            "{name}: the node is out of service. Return it to service with sddc.pve.maintenance first"
+        ));
     }
     lines.extend(acceptance_hint(nodes));
     lines
@@ -227,7 +240,8 @@ fn ceph_steps(nodes: &Nodes<'_>, to: u32) -> Vec<CephStep> {
     };
     let daemons = DAEMONS.into_iter().flat_map(|(part, kind)| steps_for(part, kind));
     let has_packages = nodes.iter().filter(|(_, info)| info.has_daemon("") || info.ceph_release.is_some());
-    let packages = has_packages.map(|(name, _)| CephStep { node: (*name).to_owned(), to, part: Part::Packages });
+    let packages =
+        has_packages.map(|(name, _)| CephStep { node: (*name).to_owned(), to, part: Part::Packages });
     packages.chain(daemons).chain(steps_for(Part::Require, "").take(1)).collect()
 }
 
@@ -244,8 +258,8 @@ impl NodeInfo {
             (true, _) => {
                 let shown = ["new-packages", "removed-packages", "card-names", "guests"];
                 let passed = self.checks.iter().filter(|finding| finding.status == Status::Passed);
-                let details =
-                    passed.filter(|finding| shown.contains(&finding.id.as_str()) && !finding.finding.is_empty());
+                let details = passed
+                    .filter(|finding| shown.contains(&finding.id.as_str()) && !finding.finding.is_empty());
                 let parts: Vec<String> = details.map(|finding| format!("; {}", finding.finding)).collect();
                 format!("will be upgraded to Proxmox VE {to}{}", parts.concat())
             }
@@ -320,7 +334,10 @@ mod tests {
             ]
         );
         assert!(plan.order.is_empty() && !plan.is_last && plan.refusals.is_empty());
-        assert_eq!(planned_ceph_only(&with_ceph(20, 20), "20", &[]).unwrap().report[0], "Ceph is already at tentacle (20)");
+        assert_eq!(
+            planned_ceph_only(&with_ceph(20, 20), "20", &[]).unwrap().report[0],
+            "Ceph is already at tentacle (20)"
+        );
         assert!(plan.warnings[0].starts_with("none: the Ceph library will not be upgraded"), "{plan:?}");
     }
 
@@ -339,7 +356,9 @@ mod tests {
             |nodes: &Value, release, only| planned_ceph_only(nodes, release, only).unwrap_err().to_string();
         assert!(refusal(&with_ceph(18, 20), "squid", &[]).contains("cannot be downgraded to squid (19)"));
         assert!(refusal(&with_ceph(19, 19), "tentacle", &["a"]).contains("do not set pve_upgrade_nodes"));
-        assert!(refusal(&json!({"a": {"is_due": false}}), "tentacle", &[]).contains("no node has a Ceph daemon"));
+        assert!(
+            refusal(&json!({"a": {"is_due": false}}), "tentacle", &[]).contains("no node has a Ceph daemon")
+        );
         let halfway = json!({"a": {"is_due": false, "stage": "installed", "ceph_release": 19}});
         assert!(refusal(&halfway, "squid", &[]).contains("a is being upgraded to the next Proxmox VE"));
     }

@@ -9,8 +9,9 @@ fn slow_vm(fake: &Fake, seconds: u64) {
         let is_request = cmd.line().starts_with("qm shutdown 100 ");
         if is_request {
             let stops_at = *stops_at.get_or_insert(machine.clock + Duration::from_secs(seconds));
-            machine.clock =
-                stops_at.min(machine.clock + Duration::from_secs(cmd.args[3].parse().unwrap())).max(machine.clock);
+            machine.clock = stops_at
+                .min(machine.clock + Duration::from_secs(cmd.args[3].parse().unwrap()))
+                .max(machine.clock);
         }
         let is_stopped = stops_at.is_some_and(|stops_at| machine.clock >= stops_at);
         machine.guests.running.retain(|vmid| *vmid != 100 || !is_stopped);

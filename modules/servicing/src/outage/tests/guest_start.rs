@@ -101,7 +101,10 @@ fn ha_and_later_orders_wait_for_storage_that_comes_up_late() {
             (time_of(&fake, "pct start 101"), time_of(&fake, "ha-manager crm-command arm-ha"));
         assert_eq!(start::at_boot(&fake.node()).unwrap(), "the guests have been started");
         assert!(armed_at.get() >= Some(&seconds) && running(&fake).len() == 2, "{armed_at:?}");
-        assert!((seconds.min(600)..620).contains(container_started_at.get().unwrap()), "{container_started_at:?}");
+        assert!(
+            (seconds.min(600)..620).contains(container_started_at.get().unwrap()),
+            "{container_started_at:?}"
+        );
     }
 }
 

@@ -5,7 +5,8 @@ use super::*;
 const HELD: &str = "/etc/pve/priv/sddc-pve";
 const REPLICATION: &str = "/etc/pve/replication.cfg";
 const DISABLED: &str = "local: 100-0\n\ttarget pve2\n\tdisable 1\n\n";
-const REPLICA_DATASETS: &str = "tank\t9\ntank/vm-100-disk-0\t0\ntank/vm-100-disk-0@__replicate_100-0_1__\t512\n";
+const REPLICA_DATASETS: &str =
+    "tank\t9\ntank/vm-100-disk-0\t0\ntank/vm-100-disk-0@__replicate_100-0_1__\t512\n";
 
 /// Returns pve1 after a restore. VM 100 has a held HA resource and is replicated to pve2. The disk of VM 102 is
 /// missing.
@@ -68,7 +69,8 @@ fn last_member_releases_jobs_and_ha_and_keeps_entries_added_since_the_restore() 
         start(&fake, &[])["msg"].to_string().contains("stay held back until sddc.pve.start has run on pve3")
     );
     assert!(
-        !fake.path(ha::RESOURCES_FILE).exists() && !fake.machine().read("/etc/pve/vzdump.cron").contains("--all")
+        !fake.path(ha::RESOURCES_FILE).exists()
+            && !fake.machine().read("/etc/pve/vzdump.cron").contains("--all")
     );
 
     start(&fake, &[]);
@@ -84,11 +86,19 @@ fn release_killed_at_any_point_never_starts_the_older_copy() {
     for command_number in 1.. {
         let fake = restored(REPLICA_DATASETS.replace("\t0", "\t4096"));
         let call = invocation(&pve_start::MODULE, json!({"cluster_name": "oracle", "timeout": 9}));
-        let has_finished = killed_at(&fake, command_number, |node| run_module(pve_start::run, node, &call)).is_some();
+        let has_finished =
+            killed_at(&fake, command_number, |node| run_module(pve_start::run, node, &call)).is_some();
         let result = start(&fake, &[]);
-        assert!(result.contains_key("changed") && running(&fake).is_empty(), "killed at {command_number}: {result:?}");
+        assert!(
+            result.contains_key("changed") && running(&fake).is_empty(),
+            "killed at {command_number}: {result:?}"
+        );
         assert_eq!(fake.machine().read(REPLICATION), DISABLED, "killed at {command_number}");
-        assert_eq!(fake.machine().read(ha::RESOURCES_FILE).matches("state stopped").count(), 2, "killed at {command_number}");
+        assert_eq!(
+            fake.machine().read(ha::RESOURCES_FILE).matches("state stopped").count(),
+            2,
+            "killed at {command_number}"
+        );
         if has_finished {
             assert!(command_number > 5, "{command_number}");
             break;
@@ -127,7 +137,9 @@ fn guest_with_a_newer_replica_does_not_start_at_the_next_boot() {
     let config = |onboot: u8| {
         format!("#onboot: 1\nonboot: {onboot}\nscsi0: local:100/vm-100-disk-0.raw\n\n[before]\nonboot: 1\n")
     };
-    for (remote_datasets, onboot) in [(REPLICA_DATASETS.to_owned(), 1), (REPLICA_DATASETS.replace("\t0", "\t4096"), 0)] {
+    for (remote_datasets, onboot) in
+        [(REPLICA_DATASETS.to_owned(), 1), (REPLICA_DATASETS.replace("\t0", "\t4096"), 0)]
+    {
         let fake = restored(remote_datasets);
         fake.write(VM_100, config(1));
         let result = start(&fake, &[]);

@@ -12,7 +12,7 @@ use host::Node;
 use tools::{ceph, names, packages};
 
 use super::releases::{self, Release, display_name};
-use super::{PACKAGE, package_problems, has_source, installed_release, has_daemons, inspect};
+use super::{PACKAGE, has_daemons, has_source, inspect, installed_release, package_problems};
 use crate::upgrade::{self, sources};
 
 /// The IDs of the findings that guest I/O would pause: the first for a monitor or metadata server, the second for OSDs.
@@ -91,13 +91,16 @@ impl Subject<'_> {
     /// Returns the releases through which the cluster's daemons have to be upgraded. The list is empty on a node
     /// without daemons.
     fn daemon_upgrade_path(&self) -> anyhow::Result<Vec<&'static Release>> {
-        super::oldest_release(self.node)?.map_or(Ok(Vec::new()), |oldest| releases::upgrade_path(oldest, self.to))
+        super::oldest_release(self.node)?
+            .map_or(Ok(Vec::new()), |oldest| releases::upgrade_path(oldest, self.to))
     }
 }
 
 fn is_upgrade_supported(subject: &Subject<'_>) -> anyhow::Result<Finding> {
     let (node, path) = (subject.node, subject.package_upgrade_path()?);
-    let Some(first_release) = path.first() else { return Finding::skipped("the node's Ceph packages do not need an upgrade") };
+    let Some(first_release) = path.first() else {
+        return Finding::skipped("the node's Ceph packages do not need an upgrade");
+    };
     if let Err(error) = upgrade::ensure_not_in_progress(node) {
         return Finding::failed(error.to_string(), "do not set pve_upgrade_ceph for that run");
     }
@@ -105,8 +108,11 @@ fn is_upgrade_supported(subject: &Subject<'_>) -> anyhow::Result<Finding> {
     let mut requirements = Vec::new();
     for release in &path {
         let Some((_, minimum)) = release.proxmox.iter().find(|(major, _)| *major == proxmox.major) else {
-            let finding =
-                format!("Ceph {} is not available for Proxmox VE {}", display_name(release.number), proxmox.major);
+            let finding = format!(
+                "Ceph {} is not available for Proxmox VE {}",
+                display_name(release.number),
+                proxmox.major
+            );
             return Finding::failed(
                 finding,
                 "to upgrade to the next Proxmox VE release, run sddc.pve.upgrade without pve_upgrade_ceph",
@@ -149,11 +155,16 @@ fn has_packages(subject: &Subject<'_>) -> anyhow::Result<Finding> {
     );
     let mut problems = Vec::new();
     for next_release in path {
-        match sources::simulate_upgrade(node, &sources::for_ceph(&files, next_release.number), subject.timeout) {
+        match sources::simulate_upgrade(
+            node,
+            &sources::for_ceph(&files, next_release.number),
+            subject.timeout,
+        ) {
             Ok(changes) => problems.extend(package_problems(node, next_release.number, &changes)?),
-            Err(error) => {
-                problems.push(format!("APT fails with the package source for {}: {error:#}", display_name(next_release.number)))
-            }
+            Err(error) => problems.push(format!(
+                "APT fails with the package source for {}: {error:#}",
+                display_name(next_release.number)
+            )),
         }
     }
     Finding::failed_if_any(&problems, &hint)
@@ -165,7 +176,8 @@ fn has_no_external_daemons(subject: &Subject<'_>) -> anyhow::Result<Finding> {
     }
     let is_member = |host: &String| subject.nodes.iter().any(|node| node.name == *host);
     let hosts = inspect::daemon_hosts(subject.node)?.into_iter().filter(|host| !is_member(host));
-    let problems: Vec<String> = hosts.map(|host| format!("Ceph has daemons on {host}, which is not a cluster member")).collect();
+    let problems: Vec<String> =
+        hosts.map(|host| format!("Ceph has daemons on {host}, which is not a cluster member")).collect();
     Finding::failed_if_any(
         &problems,
         "upgrade those daemons yourself: the playbook stops when Ceph's upgrade order requires them to be upgraded",
@@ -177,8 +189,12 @@ fn uses_no_removed_module(subject: &Subject<'_>) -> anyhow::Result<Finding> {
         subject.daemon_upgrade_path()?.iter().flat_map(|release| release.removed_modules).copied().collect();
     let enabled = inspect::enabled_modules(subject.node, &removed)?;
     let enabled_names = Vec::from_iter(enabled.iter().map(|module| module.name)).join(", ");
-    let used_names = Vec::from_iter(enabled.iter().filter(|module| module.is_used).map(|module| module.name)).join(", ");
-    let finding = format!("the upgrade disables these manager modules: {enabled_names} (not available in {})", display_name(subject.to));
+    let used_names =
+        Vec::from_iter(enabled.iter().filter(|module| module.is_used).map(|module| module.name)).join(", ");
+    let finding = format!(
+        "the upgrade disables these manager modules: {enabled_names} (not available in {})",
+        display_name(subject.to)
+    );
     match (enabled.is_empty(), used_names.is_empty()) {
         (true, _) => Finding::passed(""),
         (false, true) => Finding::passed(finding),

@@ -50,7 +50,11 @@ pub fn oldest_release(node: &Node) -> anyhow::Result<Option<u32>> {
     if !has_daemons(node)? {
         return Ok(None);
     }
-    Ok(running_releases(node)?.into_iter().chain([required_osd_release(node)?]).chain(installed_release(node)?).min())
+    Ok(running_releases(node)?
+        .into_iter()
+        .chain([required_osd_release(node)?])
+        .chain(installed_release(node)?)
+        .min())
 }
 
 /// Returns the newest release that a daemon is running, or that a daemon on this node would start with. Returns `None`
@@ -81,7 +85,9 @@ pub(super) fn enabled_modules(node: &Node, names: &[&'static str]) -> anyhow::Re
         return Ok(Vec::new());
     }
     let map = query_json(node, &["mgr", "dump"])?;
-    let is_enabled = |name: &&&str| map["modules"].as_array().is_some_and(|enabled| enabled.iter().any(|entry| entry == **name));
+    let is_enabled = |name: &&&str| {
+        map["modules"].as_array().is_some_and(|enabled| enabled.iter().any(|entry| entry == **name))
+    };
     let module = |name: &&'static str| Module {
         name,
         is_used: *name != DEFAULT_MODULE || map["services"].get(name).is_some(),
@@ -117,7 +123,10 @@ pub(super) fn required_osd_release(node: &Node) -> anyhow::Result<u32> {
 /// Returns the release with which a daemon was last started.
 pub(super) fn release_of(node: &Node, kind: &str, id: &str) -> anyhow::Result<u32> {
     let metadata = query_json(node, &[kind, "metadata", id])?;
-    metadata["ceph_version"].as_str().and_then(parse_release).with_context(|| format!("{kind}.{id} does not report a version"))
+    metadata["ceph_version"]
+        .as_str()
+        .and_then(parse_release)
+        .with_context(|| format!("{kind}.{id} does not report a version"))
 }
 
 /// Returns the oldest release among the running daemons of one type.
@@ -139,5 +148,6 @@ fn parse_release(text: &str) -> Option<u32> {
 pub(super) fn query_json(node: &Node, args: &[&str]) -> anyhow::Result<Value> {
     let cmd = ceph::command(&[args, &["--format", "json"]].concat(), COMMAND_TIMEOUT);
     let output = node.run_ok(&cmd)?;
-    serde_json::from_str(output.stdout.trim()).with_context(|| format!("{:?} did not print valid JSON", cmd.line()))
+    serde_json::from_str(output.stdout.trim())
+        .with_context(|| format!("{:?} did not print valid JSON", cmd.line()))
 }

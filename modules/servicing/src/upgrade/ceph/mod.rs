@@ -25,8 +25,10 @@ use tools::{ceph, packages, services};
 use super::dist_upgrade::{complete, version_mismatch};
 use super::sources;
 use crate::maintenance::update;
-use inspect::{filesystems, query_json, oldest_of, release_of, required_osd_release};
-pub use inspect::{has_source, installed_release, has_daemons, newest_release, oldest_release, unpacked_release};
+use inspect::{filesystems, oldest_of, query_json, release_of, required_osd_release};
+pub use inspect::{
+    has_daemons, has_source, installed_release, newest_release, oldest_release, unpacked_release,
+};
 
 /// The package that every node with Ceph has. All daemons have the same version as this package.
 pub(super) const PACKAGE: &str = "ceph-common";
@@ -89,7 +91,8 @@ struct ChangedSettings {
     /// Version of the file format.
     version: u32,
     /// Nodes on which the upgrade has set `noout`.
-    #[serde(rename = "waits_for")] noout_nodes: BTreeSet<String>,
+    #[serde(rename = "waits_for")]
+    noout_nodes: BTreeSet<String>,
     /// The original `max_mds` and `allow_standby_replay` of each changed file system.
     filesystems: BTreeMap<String, (u64, bool)>,
 }
@@ -97,15 +100,18 @@ struct ChangedSettings {
 /// Returns the reasons why these changes would not install this Ceph release safely.
 fn package_problems(node: &Node, to: u32, changes: &[Change]) -> anyhow::Result<Vec<String>> {
     let removed = changes.iter().filter(|change| change.to.is_none()).map(|change| change.name.as_str());
-    let critical =
-        update::essential_removals(changes).into_iter().chain(removed.filter(|name| DAEMON_PACKAGES.contains(name)));
+    let critical = update::essential_removals(changes)
+        .into_iter()
+        .chain(removed.filter(|name| DAEMON_PACKAGES.contains(name)));
     let mut problems: Vec<String> = critical.map(|name| format!("APT would remove {name}")).collect();
     problems.extend(version_mismatch(node, PACKAGE, to, changes)?);
     if let Some(Change { from: Some(from), to: Some(new_version), .. }) =
         changes.iter().find(|candidate| candidate.name == PACKAGE)
     {
         for (since, minimum) in releases::find(to)?.successors {
-            if packages::is_at_least(node, from, since)? && !packages::is_at_least(node, new_version, minimum)? {
+            if packages::is_at_least(node, from, since)?
+                && !packages::is_at_least(node, new_version, minimum)?
+            {
                 problems.push(format!(
                     "{PACKAGE} would be upgraded to {new_version}, but {from} can only be upgraded to {minimum} or later"
                 ));
@@ -117,7 +123,8 @@ fn package_problems(node: &Node, to: u32, changes: &[Change]) -> anyhow::Result<
 
 /// Returns the manual steps that remain after Ceph has been upgraded.
 pub fn manual_steps(node: &Node) -> anyhow::Result<Vec<String>> {
-    let library_note = "Running VMs keep using the old Ceph library until they are migrated, or stopped and started.";
+    let library_note =
+        "Running VMs keep using the old Ceph library until they are migrated, or stopped and started.";
     Ok([library_note].into_iter().chain(insecure_keys_step(node)?).map(str::to_owned).collect())
 }
 
@@ -140,7 +147,9 @@ impl Request {
             return Ok(false);
         }
         Ok(match self.part {
-            Part::Packages => installed_release(node)? < Some(self.to) || !packages::unfinished(node)?.is_empty(),
+            Part::Packages => {
+                installed_release(node)? < Some(self.to) || !packages::unfinished(node)?.is_empty()
+            }
             Part::Require => required_osd_release(node)? < self.to || node.pmxcfs().exists(CEPH_UPGRADE)?,
             Part::Osd if ChangedSettings::load(node)?.noout_nodes.contains(&self.own) => true,
             _ => !self.outdated_daemons(node)?.is_empty(),
@@ -188,7 +197,8 @@ impl Operation for Request {
     }
 
     fn finish(run: &mut Run<'_>) -> anyhow::Result<Option<Value>> {
-        let parse = |text| serde_json::from_str(text).context("cannot parse the journal mark \"ceph_upgrade\"");
+        let parse =
+            |text| serde_json::from_str(text).context("cannot parse the journal mark \"ceph_upgrade\"");
         let request: Option<Self> = run.mark_value(MARK).map(parse).transpose()?;
         request.map(|request| run_part(run, &request)).transpose()
     }
@@ -210,7 +220,9 @@ fn run_part(run: &mut Run<'_>, request: &Request) -> anyhow::Result<Value> {
     match request.part {
         Part::Require => finalise(run, request.to)?,
         Part::Mds => {
-            run.step("leave each file system one metadata server", |run| Ok((reduce_to_one_mds(run)?, String::new())))?;
+            run.step("leave each file system one metadata server", |run| {
+                Ok((reduce_to_one_mds(run)?, String::new()))
+            })?;
             // The servers are restarted one at a time, because one may be the standby for the other.
             for id in request.outdated_daemons(run.node)? {
                 restart(run, request, &[id])?;
@@ -281,16 +293,30 @@ fn install(run: &mut Run<'_>, to: u32) -> anyhow::Result<()> {
 /// newer than those.
 fn ensure_upgrade_order(run: &Run<'_>, request: &Request) -> anyhow::Result<()> {
     let to = request.to;
-    ensure!(installed_release(run.node)? >= Some(to), "the Ceph {to} packages are not installed on this node");
+    ensure!(
+        installed_release(run.node)? >= Some(to),
+        "the Ceph {to} packages are not installed on this node"
+    );
     // A daemon that has just restarted may still be counted under its old release.
-    run.deadline.within(run.node, COMMAND_TIMEOUT).wait(run.node, "the daemons that must be upgraded first", POLL_INTERVAL, || {
-        let versions = query_json(run.node, &["versions"])?;
-        let mut earlier_parts = DAEMONS.iter().filter(|(part, _)| *part < request.part);
-        Ok(match earlier_parts.find(|(_, kind)| oldest_of(&versions, kind).is_some_and(|oldest| oldest < to)) {
-            Some((_, kind)) => Progress::Pending(format!("\"ceph versions\" shows {kind} daemons older than release {to}")),
-            None => Progress::Done(()),
-        })
-    })
+    run.deadline.within(run.node, COMMAND_TIMEOUT).wait(
+        run.node,
+        "the daemons that must be upgraded first",
+        POLL_INTERVAL,
+        || {
+            let versions = query_json(run.node, &["versions"])?;
+            let mut earlier_parts = DAEMONS.iter().filter(|(part, _)| *part < request.part);
+            Ok(
+                match earlier_parts
+                    .find(|(_, kind)| oldest_of(&versions, kind).is_some_and(|oldest| oldest < to))
+                {
+                    Some((_, kind)) => Progress::Pending(format!(
+                        "\"ceph versions\" shows {kind} daemons older than release {to}"
+                    )),
+                    None => Progress::Done(()),
+                },
+            )
+        },
+    )
 }
 
 fn restart(run: &mut Run<'_>, request: &Request, ids: &[String]) -> anyhow::Result<()> {
@@ -298,7 +324,8 @@ fn restart(run: &mut Run<'_>, request: &Request, ids: &[String]) -> anyhow::Resu
     let names = ids.iter().map(|id| format!("{kind}.{id}")).collect::<Vec<_>>().join(", ");
     let has_failed = |node: &Node, id: &str| -> anyhow::Result<bool> {
         let unit = format!("ceph-{kind}@{id}");
-        Ok(request.part == Part::Mgr && services::query(node, &[&unit], COMMAND_TIMEOUT)?[&unit].active == "failed")
+        Ok(request.part == Part::Mgr
+            && services::query(node, &[&unit], COMMAND_TIMEOUT)?[&unit].active == "failed")
     };
     // A manager that had already failed is restarted too, but does not block the upgrade if it fails again.
     let mut already_failed = Vec::new();
@@ -307,22 +334,29 @@ fn restart(run: &mut Run<'_>, request: &Request, ids: &[String]) -> anyhow::Resu
     }
     if !ids.is_empty() {
         run.step(&format!("restart {names}"), |run| {
-            run.deadline.wait(run.node, &format!("Ceph to tolerate a restart of {names}"), POLL_INTERVAL, || {
-                let mut reasons = ceph::risks(run.node)?;
-                if reasons.is_empty() {
-                    reasons = ceph::bulk_restarts(run.node)?;
-                }
-                if !request.may_pause && request.part != Part::Mgr {
-                    let query: Vec<&str> =
-                        [kind, "ok-to-stop"].into_iter().chain(ids.iter().map(String::as_str)).collect();
-                    reasons.extend(ceph::stop_refusal(&run.node.run(&ceph::command(&query, COMMAND_TIMEOUT))?));
-                }
-                Ok(if reasons.is_empty() {
-                    Progress::Done(())
-                } else {
-                    Progress::Pending(reasons.join("; "))
-                })
-            })?;
+            run.deadline.wait(
+                run.node,
+                &format!("Ceph to tolerate a restart of {names}"),
+                POLL_INTERVAL,
+                || {
+                    let mut reasons = ceph::risks(run.node)?;
+                    if reasons.is_empty() {
+                        reasons = ceph::bulk_restarts(run.node)?;
+                    }
+                    if !request.may_pause && request.part != Part::Mgr {
+                        let query: Vec<&str> =
+                            [kind, "ok-to-stop"].into_iter().chain(ids.iter().map(String::as_str)).collect();
+                        reasons.extend(ceph::stop_refusal(
+                            &run.node.run(&ceph::command(&query, COMMAND_TIMEOUT))?,
+                        ));
+                    }
+                    Ok(if reasons.is_empty() {
+                        Progress::Done(())
+                    } else {
+                        Progress::Pending(reasons.join("; "))
+                    })
+                },
+            )?;
             let units: Vec<String> = ids.iter().map(|id| format!("ceph-{kind}@{id}.service")).collect();
             // The Ceph units allow only three starts in half an hour, so the counter is reset first.
             for verb in ["reset-failed", "restart"] {
@@ -334,33 +368,42 @@ fn restart(run: &mut Run<'_>, request: &Request, ids: &[String]) -> anyhow::Resu
     }
     run.step("wait until Ceph has recovered", |run| {
         let mut last_unhealthy = run.node.monotonic();
-        run.deadline.wait(run.node, &format!("Ceph to recover with release {}", request.to), POLL_INTERVAL, || {
-            let mut reasons = ceph::risks(run.node)?;
-            for id in ids {
-                if already_failed.contains(&id) && has_failed(run.node, id)? {
-                    continue;
+        run.deadline.wait(
+            run.node,
+            &format!("Ceph to recover with release {}", request.to),
+            POLL_INTERVAL,
+            || {
+                let mut reasons = ceph::risks(run.node)?;
+                for id in ids {
+                    if already_failed.contains(&id) && has_failed(run.node, id)? {
+                        continue;
+                    }
+                    // Errors are retried, because monitors do not respond during an election and a daemon is unknown while
+                    // it starts.
+                    match release_of(run.node, kind, id) {
+                        Ok(release) if release >= request.to => {}
+                        Ok(release) => {
+                            reasons.push(format!("{kind}.{id} is still running release {release}"))
+                        }
+                        Err(error) => reasons.push(format!("{error:#}")),
+                    }
                 }
-                // Errors are retried, because monitors do not respond during an election and a daemon is unknown while
-                // it starts.
-                match release_of(run.node, kind, id) {
-                    Ok(release) if release >= request.to => {}
-                    Ok(release) => reasons.push(format!("{kind}.{id} is still running release {release}")),
-                    Err(error) => reasons.push(format!("{error:#}")),
+                if request.part == Part::Mgr && !inspect::has_manager(run.node)? {
+                    reasons.push("no manager is active".to_owned());
                 }
-            }
-            if request.part == Part::Mgr && !inspect::has_manager(run.node)? {
-                reasons.push("no manager is active".to_owned());
-            }
-            if !reasons.is_empty() {
-                last_unhealthy = run.node.monotonic();
-            } else if request.part == Part::Osd && run.node.monotonic().saturating_sub(last_unhealthy) < STABLE_PERIOD {
-                reasons.push("Ceph has only just recovered".to_owned());
-            }
-            Ok(match reasons.is_empty() {
-                true => Progress::Done(((), String::new())),
-                false => Progress::Pending(reasons.join("; ")),
-            })
-        })
+                if !reasons.is_empty() {
+                    last_unhealthy = run.node.monotonic();
+                } else if request.part == Part::Osd
+                    && run.node.monotonic().saturating_sub(last_unhealthy) < STABLE_PERIOD
+                {
+                    reasons.push("Ceph has only just recovered".to_owned());
+                }
+                Ok(match reasons.is_empty() {
+                    true => Progress::Done(((), String::new())),
+                    false => Progress::Pending(reasons.join("; ")),
+                })
+            },
+        )
     })
 }
 
@@ -370,7 +413,8 @@ fn reduce_to_one_mds(run: &Run<'_>) -> anyhow::Result<()> {
     let mut changed = ChangedSettings::load(run.node)?;
     for map in filesystems(run.node)? {
         let name = map["fs_name"].as_str().context("Ceph reports a file system without a name")?;
-        let original = (map["max_mds"].as_u64().unwrap_or(1), map["flags_state"]["allow_standby_replay"] == true);
+        let original =
+            (map["max_mds"].as_u64().unwrap_or(1), map["flags_state"]["allow_standby_replay"] == true);
         if original != (1, false) {
             changed.filesystems.entry(name.to_owned()).or_insert(original);
             changed.save(run.node)?;
@@ -378,9 +422,13 @@ fn reduce_to_one_mds(run: &Run<'_>) -> anyhow::Result<()> {
         }
     }
     run.deadline.wait(run.node, "the additional metadata servers to stop", POLL_INTERVAL, || {
-        let has_several_servers = |map: &Value| map["info"].as_object().is_some_and(|serving| serving.len() > 1);
+        let has_several_servers =
+            |map: &Value| map["info"].as_object().is_some_and(|serving| serving.len() > 1);
         Ok(match filesystems(run.node)?.iter().find(|map| has_several_servers(map)) {
-            Some(map) => Progress::Pending(format!("file system {} still has several metadata servers", map["fs_name"])),
+            Some(map) => Progress::Pending(format!(
+                "file system {} still has several metadata servers",
+                map["fs_name"]
+            )),
             None => Progress::Done(()),
         })
     })
@@ -423,7 +471,8 @@ impl ChangedSettings {
 }
 
 fn set_filesystem(node: &Node, name: &str, (ranks, standby_replay): (u64, bool)) -> anyhow::Result<()> {
-    for (key, value) in [("allow_standby_replay", standby_replay.to_string()), ("max_mds", ranks.to_string())] {
+    for (key, value) in [("allow_standby_replay", standby_replay.to_string()), ("max_mds", ranks.to_string())]
+    {
         let args = ["fs", "set", name, key, &value, CONFIRM_FLAG];
         // Since Tentacle, Ceph requires confirmation while a metadata server has a health warning, such as a missing
         // standby.

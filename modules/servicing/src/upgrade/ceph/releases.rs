@@ -62,7 +62,10 @@ const RELEASES: &[Release] = &[
 
 /// Returns the release with this major version.
 pub fn find(number: u32) -> anyhow::Result<&'static Release> {
-    RELEASES.iter().find(|release| release.number == number).with_context(|| unsupported_message(&number.to_string()))
+    RELEASES
+        .iter()
+        .find(|release| release.number == number)
+        .with_context(|| unsupported_message(&number.to_string()))
 }
 
 /// Returns the release that the user specified by name or number, such as `tentacle` or `20`.
@@ -72,7 +75,10 @@ pub fn find_by_name(text: &str) -> anyhow::Result<&'static Release> {
 
 fn unsupported_message(requested: &str) -> String {
     let supported: Vec<String> = RELEASES.iter().map(|release| display_name(release.number)).collect();
-    format!("this collection does not support an upgrade to Ceph {requested}, only to {}", supported.join(", "))
+    format!(
+        "this collection does not support an upgrade to Ceph {requested}, only to {}",
+        supported.join(", ")
+    )
 }
 
 /// Formats a release for display, such as `tentacle (20)`.
@@ -99,7 +105,8 @@ mod tests {
 
     #[test]
     fn release_is_skipped_only_if_the_table_allows_it() {
-        let numbers = |from, to| Vec::from_iter(upgrade_path(from, to).unwrap().iter().map(|release| release.number));
+        let numbers =
+            |from, to| Vec::from_iter(upgrade_path(from, to).unwrap().iter().map(|release| release.number));
         assert_eq!(numbers(18, 20), [20]);
         assert_eq!(numbers(19, 20), [20]);
         assert_eq!(numbers(17, 19), [18, 19]);
@@ -113,7 +120,10 @@ mod tests {
             assert_eq!(find_by_name(text).unwrap().number, 20);
         }
         for text in ["latest", "", "21", "true"] {
-            assert!(find_by_name(text).unwrap_err().to_string().ends_with("squid (19), tentacle (20)"), "{text}");
+            assert!(
+                find_by_name(text).unwrap_err().to_string().ends_with("squid (19), tentacle (20)"),
+                "{text}"
+            );
         }
     }
 }

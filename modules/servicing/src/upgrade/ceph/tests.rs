@@ -1,8 +1,8 @@
 //! Tests of the checks and the first steps of a Ceph-only upgrade, using real output of Ceph 18 and 20.
 
 use fake::Fake;
-use fake::harness::{run_module, fields, invocation};
 use fake::ceph::Answers;
+use fake::harness::{fields, invocation, run_module};
 use formats::finding::{Finding, fatal_lines};
 use host::Output;
 use serde_json::{Map, json};
@@ -122,10 +122,16 @@ fn each_requirement_of_a_release_is_checked_before_the_upgrade() {
         breakage(&fake, &mut answers.lock().unwrap());
         let findings = blocking_findings(&fake, &[]);
         assert!(
-            findings.starts_with(&format!("[ERROR {id}]")) && findings.contains(expected) && !findings.contains('\n'),
+            findings.starts_with(&format!("[ERROR {id}]"))
+                && findings.contains(expected)
+                && !findings.contains('\n'),
             "{findings}"
         );
-        assert_eq!(blocking_findings(&fake, &[id]).is_empty(), !["ceph-next", "ceph-packages"].contains(&id), "{id}");
+        assert_eq!(
+            blocking_findings(&fake, &[id]).is_empty(),
+            !["ceph-next", "ceph-packages"].contains(&id),
+            "{id}"
+        );
         assert!(!fake.machine().read(LIST).contains("tentacle"));
     }
 }
@@ -157,7 +163,10 @@ fn removed_manager_module_is_disabled_before_any_package_is_installed() {
     let position_of = |text: &str| {
         fake.calls().iter().position(|line| line.contains(text)).unwrap_or_else(|| panic!("{text}"))
     };
-    assert!(position_of("disable restful") < position_of("--yes") && position_of("--yes") < position_of("try-reload-or-restart pvedaemon"));
+    assert!(
+        position_of("disable restful") < position_of("--yes")
+            && position_of("--yes") < position_of("try-reload-or-restart pvedaemon")
+    );
     assert!(fake.machine().read(LIST).contains("/ceph-tentacle trixie"));
 }
 
@@ -196,7 +205,10 @@ fn proxmox_upgrade_runs_the_same_ceph_checks() {
 fn packages_are_also_upgraded_on_a_client_without_daemons() {
     let (fake, _) = member(18);
     std::fs::remove_dir_all(fake.path("/var/lib/ceph")).unwrap();
-    assert_eq!((&info(&fake, &[])["ceph_release"], blocking_findings(&fake, &[])), (&json!(18), String::new()));
+    assert_eq!(
+        (&info(&fake, &[])["ceph_release"], blocking_findings(&fake, &[])),
+        (&json!(18), String::new())
+    );
     assert_eq!([&run_step(&fake, "mon")["changed"], &run_step(&fake, "packages")["changed"]], [false, true]);
     fake.write(LIST, "");
     assert_eq!(info(&fake, &[])["msg"], "pve1 does not use Ceph");

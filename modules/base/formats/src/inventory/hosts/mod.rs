@@ -18,7 +18,8 @@ pub struct Host {
     /// The inventory name, which may be a node name, a fully qualified name, an address or anything else.
     pub host: String,
     /// The name or address by which the controller reaches the host.
-    #[serde(rename = "reached_at")] pub connection_address: Option<String>,
+    #[serde(rename = "reached_at")]
+    pub connection_address: Option<String>,
     /// The node name, if specified.
     pub name: Option<String>,
     /// The address at which the other nodes reach the host, if specified.
@@ -36,7 +37,9 @@ pub struct Host {
 /// Resolves all hosts into nodes, preserving their order.
 pub fn nodes(hosts: &[Host], cluster_name: &str) -> Vec<DesiredNode> {
     let gathered = hosts.iter().filter_map(facts);
-    let cluster = gathered.filter_map(|facts| facts.cluster.as_ref()).find(|cluster_config| cluster_config.name == cluster_name);
+    let cluster = gathered
+        .filter_map(|facts| facts.cluster.as_ref())
+        .find(|cluster_config| cluster_config.name == cluster_name);
     hosts.iter().map(|host| resolve_node(host, cluster)).collect()
 }
 
@@ -46,22 +49,37 @@ fn facts(host: &Host) -> Option<&NodeFacts> {
 
 fn resolve_node(host: &Host, cluster: Option<&ClusterConfig>) -> DesiredNode {
     let name = resolve_name(host, cluster);
-    let conf_nodes = cluster.and_then(|cluster| cluster.nodes.iter().find(|conf_nodes| conf_nodes.name == name));
+    let conf_nodes =
+        cluster.and_then(|cluster| cluster.nodes.iter().find(|conf_nodes| conf_nodes.name == name));
     let specified_links = host.links.clone().unwrap_or_default();
     let members = cluster.map_or(&[][..], |cluster| &cluster.nodes);
     let default_address = resolve_address(host, &specified_links, conf_nodes);
     let existing_link = conf_nodes.and_then(|conf_nodes| conf_nodes.links.get(&0));
-    let existing_link = existing_link.filter(|link| is_address(link) && may_have_address(host, link)).cloned();
+    let existing_link =
+        existing_link.filter(|link| is_address(link) && may_have_address(host, link)).cloned();
     let is_member = facts(host).is_some_and(|facts| facts.cluster.is_some());
     let (address, first_link) = match conf_nodes {
-        _ if host.address.is_some() => (default_address.clone(), existing_link.filter(|_| is_member).unwrap_or(default_address)),
+        _ if host.address.is_some() => {
+            (default_address.clone(), existing_link.filter(|_| is_member).unwrap_or(default_address))
+        }
         Some(conf_nodes) => {
             let address = member_address(host, conf_nodes).unwrap_or(default_address);
             (address.clone(), existing_link.unwrap_or(address))
         }
         None => {
-            let address = address_in_member_network(host, default_address, members.iter().filter_map(|member| member.address.as_ref()));
-            (address.clone(), address_in_member_network(host, address, members.iter().filter_map(|member| member.links.get(&0))))
+            let address = address_in_member_network(
+                host,
+                default_address,
+                members.iter().filter_map(|member| member.address.as_ref()),
+            );
+            (
+                address.clone(),
+                address_in_member_network(
+                    host,
+                    address,
+                    members.iter().filter_map(|member| member.links.get(&0)),
+                ),
+            )
         }
     };
     let mut links = specified_links;
@@ -129,7 +147,8 @@ fn resolve_address(host: &Host, links: &[DesiredLink], conf_nodes: Option<&Clust
 /// Returns whether the host may have `address`, which is true unless its facts show otherwise.
 fn may_have_address(host: &Host, address: &str) -> bool {
     facts(host).is_none_or(|facts| {
-        facts.addresses.is_empty() || facts.addresses.iter().any(|local| addresses_equal(&local.address, address))
+        facts.addresses.is_empty()
+            || facts.addresses.iter().any(|local| addresses_equal(&local.address, address))
     })
 }
 
@@ -140,20 +159,30 @@ fn member_address(host: &Host, conf_nodes: &ClusterNode) -> Option<String> {
     // A reinstalled host that has a member's name is not a member.
     facts.cluster.as_ref()?;
     let (announced, resolved) = (facts.pmxcfs.address.iter(), &facts.name_addresses);
-    let mut candidates = announced.clone().filter(|address| resolved.contains(address)).chain(resolved).chain(announced);
-    candidates.find(|address| facts.addresses.iter().any(|local| addresses_equal(&local.address, address))).cloned()
+    let mut candidates =
+        announced.clone().filter(|address| resolved.contains(address)).chain(resolved).chain(announced);
+    candidates
+        .find(|address| facts.addresses.iter().any(|local| addresses_equal(&local.address, address)))
+        .cloned()
 }
 
 /// Returns the new node's address in the network that the members use. Returns `default_address` if it is already in
 /// that network, or if the node has no address in that network.
-fn address_in_member_network<'m>(host: &Host, default_address: String, members: impl Iterator<Item = &'m String> + Clone) -> String {
+fn address_in_member_network<'m>(
+    host: &Host,
+    default_address: String,
+    members: impl Iterator<Item = &'m String> + Clone,
+) -> String {
     let is_in_member_network = |local: &&Address| {
         Network::containing(&local.address, local.prefix)
             .is_some_and(|network| members.clone().any(|other| network.contains(other)))
     };
-    let matching: Vec<&Address> = facts(host).iter().flat_map(|facts| &facts.addresses).filter(is_in_member_network).collect();
+    let matching: Vec<&Address> =
+        facts(host).iter().flat_map(|facts| &facts.addresses).filter(is_in_member_network).collect();
     match matching.first() {
-        Some(first) if !matching.iter().any(|local| addresses_equal(&local.address, &default_address)) => first.address.clone(),
+        Some(first) if !matching.iter().any(|local| addresses_equal(&local.address, &default_address)) => {
+            first.address.clone()
+        }
         _ => default_address,
     }
 }
@@ -174,8 +203,11 @@ pub fn find(query: &str, nodes: &[DesiredNode], conf_nodes: &[ConfNode]) -> Resu
             || matches_address(&node.address)
             || node.addresses().values().any(|address| matches_address(address))
     });
-    let member =
-        || conf_nodes.iter().find(|node| matches_name(&node.name) || node.links.values().any(|address| matches_address(address)));
+    let member = || {
+        conf_nodes.iter().find(|node| {
+            matches_name(&node.name) || node.links.values().any(|address| matches_address(address))
+        })
+    };
     if let Some(name) = desired.map(|node| &node.name).or_else(|| member().map(|node| &node.name)) {
         return Ok(name.clone());
     }

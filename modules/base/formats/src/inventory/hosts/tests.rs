@@ -100,8 +100,7 @@ fn explicit_inventory_values_take_precedence() {
 fn offline_node_is_resolved_from_the_node_list_of_a_member() {
     let mut member = info("pve1", 1);
     let conf_entry = |name: &str, id: u32| json!({"name": name, "nodeid": id, "votes": 1, "links": {"0": format!("10.88.0.1{id}")}, "online": id == 1});
-    member["cluster"] =
-        json!({"name": "prod", "nodes": [conf_entry("pve1", 1), conf_entry("pve2", 2), conf_entry("pve3", 3)]});
+    member["cluster"] = json!({"name": "prod", "nodes": [conf_entry("pve1", 1), conf_entry("pve2", 2), conf_entry("pve3", 3)]});
     let resolved = resolve(json!([
         {"host": "pve1", "info": member},
         {"host": "10.88.0.12"},
@@ -145,8 +144,10 @@ fn swapped_links_are_reported_for_the_affected_node() {
         json!({"host": format!("pve{index}"), "links": [link(0), link(1)], "info": info(&format!("pve{index}"), index)})
     };
     let resolved = resolve(json!([host(1, [88, 89]), host(2, [88, 89]), host(3, [89, 88])]));
-    let mismatches: Vec<String> =
-        resolved.iter().filter_map(|node| Some(format!("{}: {}", node.name, node.mismatch(&resolved)?))).collect();
+    let mismatches: Vec<String> = resolved
+        .iter()
+        .filter_map(|node| Some(format!("{}: {}", node.name, node.mismatch(&resolved)?)))
+        .collect();
     assert_eq!(
         mismatches,
         [
@@ -162,7 +163,10 @@ fn host_listed_twice_is_reported_with_both_inventory_names() {
         {"host": "pve1", "reached_at": "10.88.0.11", "info": info("pve1", 1)},
         {"host": "10.88.0.11", "info": info("pve1", 1)},
     ]));
-    assert_eq!(problems(&resolved)[0], "node \"pve1\" is listed twice, as pve1 and 10.88.0.11 (pve_node_name)");
+    assert_eq!(
+        problems(&resolved)[0],
+        "node \"pve1\" is listed twice, as pve1 and 10.88.0.11 (pve_node_name)"
+    );
 }
 
 #[test]

@@ -14,7 +14,9 @@ use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::{ClientConfig, ClientConnection, DigitallySignedStruct, SignatureScheme, StreamOwned};
 use sha2::{Digest, Sha256};
 
-use crate::https::{Purpose, Exchange, Fingerprint, HttpsError, Reply, Request, parse_date_header, parse_response};
+use crate::https::{
+    Exchange, Fingerprint, HttpsError, Purpose, Reply, Request, parse_date_header, parse_response,
+};
 
 /// Maximum size of a response. Node lists take only a few kilobytes.
 const MAX_RESPONSE_SIZE: u64 = 1 << 20;
@@ -43,7 +45,10 @@ pub fn exchange(exchange: &Exchange) -> Result<Reply, HttpsError> {
             let response = peer.send_request(&mut stream, request)?;
             match parse_response(&response) {
                 Ok(Some((status, body))) => Ok(Reply { certificate, status: Some(status), date: None, body }),
-                Ok(None) => Err(peer.protocol_error(format!("the connection was closed after {} bytes", response.len()))),
+                Ok(None) => {
+                    Err(peer
+                        .protocol_error(format!("the connection was closed after {} bytes", response.len())))
+                }
                 Err(error) => Err(peer.protocol_error(format!("{error:#}"))),
             }
         }
@@ -78,7 +83,10 @@ impl Peer {
                 .map_err(|error| self.tls_error(error.to_string()))?;
         let socket = time_remaining(self.deadline)
             .and_then(|remaining| TcpStream::connect_timeout(&self.address, remaining))
-            .map_err(|error| HttpsError::Unreachable { address: self.address, reason: describe_io_error(&error) })?;
+            .map_err(|error| HttpsError::Unreachable {
+                address: self.address,
+                reason: describe_io_error(&error),
+            })?;
         let mut socket = DeadlineSocket { socket, deadline: self.deadline };
         let handshake = connection.complete_io(&mut socket);
         match (verifier.presented.get().copied(), pin, handshake) {
@@ -96,12 +104,17 @@ impl Peer {
     fn send_request(&self, stream: &mut Stream, request: &Request) -> Result<Vec<u8>, HttpsError> {
         let mut response = Vec::new();
         let write_result = stream.write_all(&request.to_bytes(&self.address));
-        let read_result = write_result.and_then(|()| stream.take(MAX_RESPONSE_SIZE + 1).read_to_end(&mut response));
+        let read_result =
+            write_result.and_then(|()| stream.take(MAX_RESPONSE_SIZE + 1).read_to_end(&mut response));
         match read_result {
             // Some peers close the connection without a TLS notification. The content length shows whether the response
             // is complete.
-            Err(error) if error.kind() != ErrorKind::UnexpectedEof => Err(self.tls_error(describe_io_error(&error))),
-            _ if response.is_empty() => Err(self.tls_error("the connection was closed without a response".to_owned())),
+            Err(error) if error.kind() != ErrorKind::UnexpectedEof => {
+                Err(self.tls_error(describe_io_error(&error)))
+            }
+            _ if response.is_empty() => {
+                Err(self.tls_error("the connection was closed without a response".to_owned()))
+            }
             _ if response.len() as u64 > MAX_RESPONSE_SIZE => {
                 Err(self.protocol_error(format!("the response is larger than {MAX_RESPONSE_SIZE} bytes")))
             }

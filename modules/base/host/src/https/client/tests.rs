@@ -15,7 +15,7 @@ use rustls::{
 use sha2::{Digest, Sha256};
 
 use super::exchange;
-use crate::https::{Purpose, Exchange, Fingerprint, HttpsError, Reply, Request};
+use crate::https::{Exchange, Fingerprint, HttpsError, Purpose, Reply, Request};
 
 /// A certificate and a private key.
 #[derive(Clone, Copy)]
@@ -148,7 +148,11 @@ fn pin(Identity(certificate, _): Identity) -> Fingerprint {
 fn post(address: SocketAddr, pin: Fingerprint) -> Result<Reply, HttpsError> {
     let f = Some("password=secret".into());
     let request = Request { method: "POST", path: "/x".to_owned(), form: f, ..Request::default() };
-    exchange(&Exchange { address, purpose: Purpose::Request { pin, request }, timeout: Duration::from_secs(60) })
+    exchange(&Exchange {
+        address,
+        purpose: Purpose::Request { pin, request },
+        timeout: Duration::from_secs(60),
+    })
 }
 
 #[test]
@@ -168,7 +172,10 @@ fn a_server_with_the_pinned_certificate_receives_the_request() {
 fn nothing_is_sent_to_a_server_with_a_different_certificate() {
     let server = Server::start(RSA, RESPONSE);
     let error = post(server.address, Fingerprint([0xAA; 32])).unwrap_err();
-    assert!(matches!(error, HttpsError::CertificateMismatch { presented, .. } if presented == pin(RSA)), "{error}");
+    assert!(
+        matches!(error, HttpsError::CertificateMismatch { presented, .. } if presented == pin(RSA)),
+        "{error}"
+    );
     assert_eq!(server.received(), "");
 }
 
@@ -200,7 +207,8 @@ fn nothing_is_sent_to_a_server_that_lacks_the_key_of_the_certificate() {
 fn fetching_a_certificate_sends_no_request() {
     let server = Server::start(RSA, RESPONSE);
     let timeout = Duration::from_secs(60);
-    let reply = exchange(&Exchange { address: server.address, purpose: Purpose::Certificate, timeout }).unwrap();
+    let reply =
+        exchange(&Exchange { address: server.address, purpose: Purpose::Certificate, timeout }).unwrap();
     assert_eq!((reply.certificate, reply.status), (pin(RSA), None));
     assert_eq!(server.received(), "");
 }
@@ -211,7 +219,10 @@ fn a_peer_that_does_not_respond_times_out() {
     let timeout = Duration::from_millis(500);
     let probe = Exchange { address: listener.local_addr().unwrap(), purpose: Purpose::Certificate, timeout };
     let error = exchange(&probe).unwrap_err();
-    assert!(matches!(&error, HttpsError::Tls { reason, .. } if reason == "no response within the timeout"), "{error}");
+    assert!(
+        matches!(&error, HttpsError::Tls { reason, .. } if reason == "no response within the timeout"),
+        "{error}"
+    );
 }
 
 /// Either every byte arrives in time but the whole message does not, or the handshake starts and then stalls.

@@ -44,11 +44,18 @@ fn predicted_content(fake: &Fake, overrides: Value) -> Option<Value> {
 #[test]
 fn vrrp_rule_is_predicted_loaded_before_keepalived_and_removed_with_the_address() {
     for protocol in ["112", "vrrp"] {
-        let (fake, with_rule) = (member_with_firewall(EXISTING_CONFIG, 3, protocol), format!("{EXISTING_CONFIG}{RULE}"));
+        let (fake, with_rule) =
+            (member_with_firewall(EXISTING_CONFIG, 3, protocol), format!("{EXISTING_CONFIG}{RULE}"));
         assert_eq!(predicted_content(&fake, json!({})), Some(json!(with_rule)));
         assert_eq!(call(&fake, json!({}))["changed"], true);
         assert_eq!(fake.machine().read(PATH), with_rule);
-        assert_eq!(fake.calls()[..start_positions(&fake)[0]].iter().filter(|line| *line == LIST_RULES_COMMAND).count(), 3);
+        assert_eq!(
+            fake.calls()[..start_positions(&fake)[0]]
+                .iter()
+                .filter(|line| *line == LIST_RULES_COMMAND)
+                .count(),
+            3
+        );
         assert_eq!(call(&fake, json!({}))["changed"], false);
 
         assert_eq!(predicted_content(&fake, json!({"address": "absent"})), Some(json!(EXISTING_CONFIG)));
@@ -104,8 +111,10 @@ fn rules_follow_the_members_and_policy_and_a_disabled_rule_stays_disabled() {
 
 #[test]
 fn all_nodes_of_a_large_cluster_compute_the_same_lists_within_the_web_ui_limit() {
-    let (fake, addresses) =
-        (member_with_firewall(EXISTING_CONFIG, 1, "112"), Vec::from_iter((100..150).map(|n| format!("192.168.100.{n}"))));
+    let (fake, addresses) = (
+        member_with_firewall(EXISTING_CONFIG, 1, "112"),
+        Vec::from_iter((100..150).map(|n| format!("192.168.100.{n}"))),
+    );
     let computed_by = |index: usize| {
         let (mut peers, address) = (addresses.clone(), Ipv4Addr::new(192, 168, 100, 20));
         let own_address = peers.remove(index);

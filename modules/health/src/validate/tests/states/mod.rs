@@ -35,7 +35,9 @@ fn build_node(state: &State) -> (Fake, Vec<String>) {
     }
     {
         let mut machine = fake.machine();
-        for (number, link_address) in conf_nodes.iter().find(|node| node.name == name).unwrap().links.iter().skip(1) {
+        for (number, link_address) in
+            conf_nodes.iter().find(|node| node.name == name).unwrap().links.iter().skip(1)
+        {
             let interface = format!("eno{number}");
             machine.addresses.push(formats::facts::Address {
                 interface,
@@ -81,7 +83,10 @@ fn each_recorded_state_fails_exactly_the_expected_checks() {
         let failures = filtered_findings(&fake, &expected(&names), Finding::is_unmet);
         let ids: Vec<&str> = failures.keys().map(String::as_str).collect();
         if ids != state.failing_checks {
-            mismatches.push(format!("{}: expected {:?}, found {failures:#?}", state.description, state.failing_checks));
+            mismatches.push(format!(
+                "{}: expected {:?}, found {failures:#?}",
+                state.description, state.failing_checks
+            ));
         }
     }
     assert!(mismatches.is_empty(), "{}", mismatches.join("\n"));

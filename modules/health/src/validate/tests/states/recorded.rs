@@ -172,7 +172,13 @@ pub(super) const STATES: &[State] = &[
     State {
         description: "a node that was removed while running, which killed its corosync",
         node: ("pve2", "10.88.0.12"),
-        failing_checks: &["links-connected", "members-complete", "pmxcfs-writable", "quorate", "services-enabled"],
+        failing_checks: &[
+            "links-connected",
+            "members-complete",
+            "pmxcfs-writable",
+            "quorate",
+            "services-enabled",
+        ],
         ..HEALTHY
     },
     State {
@@ -196,7 +202,13 @@ pub(super) const STATES: &[State] = &[
         conf: || conf_in("19-rejoin-same-name/pve1-after-force"),
         quorum: Some("19-rejoin-same-name/pve1-after-force"),
         extra_setup: |fake| fake.write("/etc/pve/nodes/pve2/pve-ssl.pem", "left"),
-        failing_checks: &["links-connected", "members-complete", "no-former-members", "pmxcfs-writable", "quorate"],
+        failing_checks: &[
+            "links-connected",
+            "members-complete",
+            "no-former-members",
+            "pmxcfs-writable",
+            "quorate",
+        ],
         ..HEALTHY
     },
     State {

@@ -152,7 +152,10 @@ pub fn are_transient(facts: &Facts, request: &Request, findings: &[Finding], wai
         "guests" => facts.is_ha_recovering && facts.guests.iter().all(is_accounted_for),
         _ => false,
     };
-    !findings.is_empty() && !facts.addresses.is_empty() && facts.responding_addresses.is_empty() && findings.iter().all(is_transient)
+    !findings.is_empty()
+        && !facts.addresses.is_empty()
+        && facts.responding_addresses.is_empty()
+        && findings.iter().all(is_transient)
 }
 
 fn refusal(id: &'static str, text: String) -> Option<Finding> {
@@ -215,7 +218,8 @@ fn check_quorum(facts: &Facts, request: &Request) -> Option<Finding> {
 
 /// An online node is separated before it is removed, so quorum must not depend on its vote.
 fn check_quorum_without_node(facts: &Facts, request: &Request) -> Option<Finding> {
-    let conf_entry = facts.conf_entry.as_ref().filter(|conf_entry| facts.membership.online.contains(&conf_entry.name))?;
+    let conf_entry =
+        facts.conf_entry.as_ref().filter(|conf_entry| facts.membership.online.contains(&conf_entry.name))?;
     let (expected, online) = facts.membership.votes();
     let (membership, remaining_votes) = (&facts.membership, online - conf_entry.votes.min(online));
     let needed_votes = membership.options.quorum(&membership.nodes, membership.online.len() - 1);

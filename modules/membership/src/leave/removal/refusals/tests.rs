@@ -101,7 +101,8 @@ fn quorum_is_not_required_if_there_is_nothing_to_remove() {
 #[test]
 fn findings_are_transient_if_the_cluster_has_not_yet_noticed_the_outage() {
     let seconds = Duration::from_secs;
-    let is_transient = |facts: &Facts, waited| are_transient(facts, &request(), &refusals(facts, &request()), waited);
+    let is_transient =
+        |facts: &Facts, waited| are_transient(facts, &request(), &refusals(facts, &request()), waited);
     let mut facts = Facts { addresses: vec!["10.88.0.14".into()], ..facts() };
     assert!(!is_transient(&facts, seconds(0)), "there is nothing to wait for");
     facts.membership.online.insert("pve4".into());

@@ -92,13 +92,20 @@ fn previous_join_may_finish_between_any_two_requests() {
         });
         cluster.lock().unwrap().groups.push(lock_group(1, "pve3", 9000));
         let result = call(&fake, api_args());
-        assert_eq!(result.get("changed"), Some(&json!(true)), "after {finish_after} requests: {}", msg(&result));
+        assert_eq!(
+            result.get("changed"),
+            Some(&json!(true)),
+            "after {finish_after} requests: {}",
+            msg(&result)
+        );
     }
 }
 
 #[test]
 fn join_tolerates_one_failed_request_to_a_busy_member() {
-    for (failing_request, is_dropped) in (0..20).flat_map(|failing_request| [(failing_request, true), (failing_request, false)]) {
+    for (failing_request, is_dropped) in
+        (0..20).flat_map(|failing_request| [(failing_request, true), (failing_request, false)])
+    {
         let (fake, _) = with_cluster(&[1, 3], &[], |_, _, _| {});
         let mut requests = 0;
         fake.on_https(move |_, exchange| {
@@ -131,7 +138,11 @@ fn one_of_two_concurrent_joins_waits() {
         });
         let pvecm_calls = watch_pvecm(&fake, &cluster);
         assert_eq!(call(&fake, api_args())["changed"], true);
-        assert_eq!(*pvecm_calls.lock().unwrap(), [(20, vec!["sddc-pve-join-1 pve2".to_owned()])], "group {number}");
+        assert_eq!(
+            *pvecm_calls.lock().unwrap(),
+            [(20, vec!["sddc-pve-join-1 pve2".to_owned()])],
+            "group {number}"
+        );
     }
 }
 
@@ -186,7 +197,11 @@ fn permanent_conflict_fails_immediately_and_guests_created_while_waiting_are_kep
         None
     });
     let result = call(&fake, api_args());
-    assert!(msg(&result).contains("this node has guests that were created after the pre-checks ([100])"), "{}", msg(&result));
+    assert!(
+        msg(&result).contains("this node has guests that were created after the pre-checks ([100])"),
+        "{}",
+        msg(&result)
+    );
     assert_eq!(cluster.lock().unwrap().changes, [""; 0]);
 }
 
@@ -256,7 +271,10 @@ fn join_is_not_reported_as_fully_rolled_back_while_the_cluster_lists_the_node() 
             msg.contains("corosync has exited") && msg.contains(remedy) && !msg.contains("rolled back"),
             "{msg}"
         );
-        assert!(result["cause"].as_str().unwrap().ends_with("; this node is in its previous state"), "{result:?}");
+        assert!(
+            result["cause"].as_str().unwrap().ends_with("; this node is in its previous state"),
+            "{result:?}"
+        );
         assert!(result["rolled_back"] == true && fake.machine().clock < Duration::from_secs(5));
     }
 }
@@ -298,7 +316,8 @@ fn ssh_args(method: &str, joiner: &Fake, member: &Arc<Fake>) -> Value {
         return json!({"cluster_name": "oracle", "token": issue(member, json!({}))["join_string"]});
     }
     let request = call(joiner, json!({"cluster_name": "oracle", "state": "requested"}));
-    let issue_args = json!({"type": "ssh_key", "node": "pve2", "public_key": request["join_request"]["public_key"]});
+    let issue_args =
+        json!({"type": "ssh_key", "node": "pve2", "public_key": request["join_request"]["public_key"]});
     json!({"cluster_name": "oracle", "method": "ssh", "credential": issue(member, issue_args)["credential"],
            "peer": "10.88.0.11", "host_keys": [ssh::HOST_KEY]})
 }
@@ -311,8 +330,10 @@ fn ssh_admission_waits_until_the_previous_node_has_its_certificate() {
         admit_third(&member, 0);
         let shared_member = member.clone();
         joiner.on(move |machine, _| {
-            let (now, is_listed) =
-                (machine.clock.as_secs(), shared_member.machine().read("/etc/pve/corosync.conf").contains("pve2"));
+            let (now, is_listed) = (
+                machine.clock.as_secs(),
+                shared_member.machine().read("/etc/pve/corosync.conf").contains("pve2"),
+            );
             assert!(now >= 200 || !is_listed, "admitted too early, after {now} s");
             if now >= 100 && !is_listed {
                 shared_member.machine().online = Some(["pve1".to_owned(), "pve3".to_owned()].into());
@@ -345,7 +366,9 @@ fn token_join_waits_for_an_api_join_lock_but_not_for_an_abandoned_join() {
     member.write("/etc/pve/user.cfg", "");
     admit_third(&member, 241);
     let started_at = joiner.machine().clock;
-    assert!(msg(&call(&joiner, args)).contains("the join of pve3 is unfinished (admitted, but never online)"));
+    assert!(
+        msg(&call(&joiner, args)).contains("the join of pve3 is unfinished (admitted, but never online)")
+    );
     assert_eq!(joiner.machine().clock, started_at);
 }
 
@@ -422,7 +445,8 @@ fn omitted_links_are_derived_from_the_clusters_links() {
 fn check_mode_accepts_a_peer_whose_cluster_does_not_exist_yet() {
     let fake = joiner();
     with_peer(&fake, json!([]), json!([{"type": "node", "name": "pve1", "online": 1, "nodeid": 0}]));
-    let result = fields(run_module(run, &fake.node(), &with_check_mode(invocation(&MODULE, api_args()), true)));
+    let result =
+        fields(run_module(run, &fake.node(), &with_check_mode(invocation(&MODULE, api_args()), true)));
     assert_eq!(result["changed"], true, "{result:?}");
     assert_eq!(result["warnings"], json!(["check mode: peer 10.88.0.11 is not in cluster \"oracle\" yet"]));
 }

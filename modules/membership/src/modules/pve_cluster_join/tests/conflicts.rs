@@ -88,7 +88,11 @@ fn different_encryption_key_is_refused_and_not_printed() {
 fn encryption_key_on_one_side_only_is_refused() {
     let with_key = [("storage.cfg", PBS), ("priv/storage/pbs.enc", "key"), JOB_TO_PBS];
     assert_refused(&[("storage.cfg", PBS)], &with_key, &["pbs.enc exists only on this node"]);
-    assert_refused(&with_key[..2], &[("storage.cfg", PBS), JOB_TO_PBS], &["pbs.enc exists only in the cluster"]);
+    assert_refused(
+        &with_key[..2],
+        &[("storage.cfg", PBS), JOB_TO_PBS],
+        &["pbs.enc exists only in the cluster"],
+    );
 }
 
 #[test]
@@ -116,7 +120,8 @@ fn different_backup_retention_is_refused() {
 #[test]
 fn unknown_storage_property_is_refused_and_its_value_is_not_printed() {
     let own_config = format!("{PBS}\tapi_login {PASSWORD}\n");
-    let output = assert_refused(&[("storage.cfg", PBS)], &[("storage.cfg", &own_config), JOB_TO_PBS], &["api_login"]);
+    let output =
+        assert_refused(&[("storage.cfg", PBS)], &[("storage.cfg", &own_config), JOB_TO_PBS], &["api_login"]);
     assert!(!output.contains(PASSWORD));
 }
 
@@ -195,7 +200,10 @@ fn mapping_without_an_entry_for_the_node_is_refused() {
         &own_files,
         &["PCI mapping gpu", "map id=1:2,node=pve2,path=0000:01:00.0"],
     );
-    assert_joins(&[("mapping/pci.cfg", &format!("{cluster_mapping}\tmap node=pve2,id=1:2,path=0000:01:00.0\n"))], &own_files);
+    assert_joins(
+        &[("mapping/pci.cfg", &format!("{cluster_mapping}\tmap node=pve2,id=1:2,path=0000:01:00.0\n"))],
+        &own_files,
+    );
 }
 
 #[test]
@@ -216,9 +224,17 @@ fn firewall_objects_are_compared_by_content() {
 #[test]
 fn vnets_and_their_zones_are_compared() {
     let own_files = [VNET, ZONE, ON_VNET];
-    assert_refused(&[(VNET.0, &VNET.1.replace("10", "20")), ZONE], &own_files, &["VNet lan", "tag: 20 in the cluster"]);
+    assert_refused(
+        &[(VNET.0, &VNET.1.replace("10", "20")), ZONE],
+        &own_files,
+        &["VNet lan", "tag: 20 in the cluster"],
+    );
     assert_refused(&[VNET, (ZONE.0, &ZONE.1.replace("vmbr0", "vmbr1"))], &own_files, &["zone z", "bridge"]);
-    assert_refused(&[VNET, (ZONE.0, &format!("{}\tnodes pve1\n", ZONE.1))], &own_files, &["zone z", "add pve2"]);
+    assert_refused(
+        &[VNET, (ZONE.0, &format!("{}\tnodes pve1\n", ZONE.1))],
+        &own_files,
+        &["zone z", "add pve2"],
+    );
     let applied = ("sdn/.running-config", r#"{"vnets":{"ids":{"lan":{"zone":"z","tag":10}}}}"#);
     assert_refused(&[VNET, ZONE], &[VNET, ZONE, ON_VNET, applied], &["VNet lan", "applied"]);
     // On the node, "lan" is a plain bridge rather than a VNet.
@@ -235,17 +251,32 @@ fn dhcp_leases_are_imported_unless_the_address_is_in_use() {
     let macs = json!({"macs": {"BC:24:11:00:00:02": {"ip4": "10.0.0.7"}}}).to_string();
     let leases = state(json!({"10.0.0.7": own_lease})).to_string();
     let own_files = [VNET, ZONE, ON_VNET, (IPAM, &leases), ("sdn/mac-cache.json", &macs)];
-    let (fake, _) = assert_joins(&[VNET, ZONE, (IPAM, &state(json!({"10.0.0.8": cluster_lease})).to_string())], &own_files);
-    assert_eq!(read(&fake, IPAM), state(json!({"10.0.0.8": cluster_lease, "10.0.0.7": own_lease})).to_string());
+    let (fake, _) = assert_joins(
+        &[VNET, ZONE, (IPAM, &state(json!({"10.0.0.8": cluster_lease})).to_string())],
+        &own_files,
+    );
+    assert_eq!(
+        read(&fake, IPAM),
+        state(json!({"10.0.0.8": cluster_lease, "10.0.0.7": own_lease})).to_string()
+    );
     assert_eq!(read(&fake, "sdn/mac-cache.json"), macs);
-    assert_refused(&[VNET, ZONE, (IPAM, &state(json!({"10.0.0.7": cluster_lease})).to_string())], &own_files, &["10.0.0.7"]);
+    assert_refused(
+        &[VNET, ZONE, (IPAM, &state(json!({"10.0.0.7": cluster_lease})).to_string())],
+        &own_files,
+        &["10.0.0.7"],
+    );
 }
 
 #[test]
 fn pending_changes_are_checked_and_snapshots_are_reported() {
     let model = |flags| ("virtual-guest/cpu-models.conf", flags);
-    let (own_model, cluster_model) = (model("cpu-model: a\n\tflags +aes\n"), model("cpu-model: a\n\tflags -aes\n"));
-    assert_refused(&[cluster_model], &[own_model, (VM, "[PENDING]\ncpu: custom-a\n")], &["CPU model custom-a"]);
+    let (own_model, cluster_model) =
+        (model("cpu-model: a\n\tflags +aes\n"), model("cpu-model: a\n\tflags -aes\n"));
+    assert_refused(
+        &[cluster_model],
+        &[own_model, (VM, "[PENDING]\ncpu: custom-a\n")],
+        &["CPU model custom-a"],
+    );
     assert_contains_all(
         &assert_joins(&[cluster_model], &[own_model, (VM, "[old]\ncpu: custom-a\n")]).1,
         &["snapshot", "CPU model custom-a"],
@@ -275,7 +306,8 @@ fn consequences_of_losing_acme_settings_and_keys_are_reported() {
     ];
     let expected = ["ACME account le", "plugin cf1", "renewal", "unused.enc cannot be restored"];
     let (fake, args) = prepare_join(&[], &own_files);
-    let preview = fields(run_module(run, &fake.node(), &with_check_mode(invocation(&MODULE, args.clone()), true)));
+    let preview =
+        fields(run_module(run, &fake.node(), &with_check_mode(invocation(&MODULE, args.clone()), true)));
     assert_contains_all(preview["msg"].as_str().unwrap(), &expected);
     assert_contains_all(&warnings(&call(&fake, args)), &expected);
 }
@@ -315,7 +347,10 @@ fn guests_are_started_after_a_power_loss() {
         });
         let result = recover(&fake);
         assert_eq!(fake.machine().guests.running, [200], "{number}: {result:?}");
-        assert_contains_all(&warnings(&result), &["rebooted", "guests 200 were started; guests 201 are stopped"]);
+        assert_contains_all(
+            &warnings(&result),
+            &["rebooted", "guests 200 were started; guests 201 are stopped"],
+        );
         outcomes.insert(result["cluster"].to_string());
     }
     assert_eq!(Vec::from_iter(outcomes), ["\"oracle\"", "null"]);

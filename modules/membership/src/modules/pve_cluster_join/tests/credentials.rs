@@ -62,7 +62,8 @@ fn with_token(issued: &Map<String, Value>) -> Value {
 
 pub(super) fn list_tokens(fake: &Fake) -> Vec<Value> {
     let module = &pve_join_credential_info::MODULE;
-    let result = fields(run_module(pve_join_credential_info::run, &fake.node(), &invocation(module, json!({}))));
+    let result =
+        fields(run_module(pve_join_credential_info::run, &fake.node(), &invocation(module, json!({}))));
     result["tokens"].as_array().unwrap().clone()
 }
 
@@ -138,7 +139,11 @@ fn token_that_is_invalid_for_this_node_is_refused_and_nothing_changes() {
         "the token expired at",
     );
     // The joining node's clock is behind, so only the member detects the expiry.
-    assert_refused(json!({"ttl": 60}), &|member, _, _| advance_clock(member, 61), "expired at 2026-11-22T15:01:00Z");
+    assert_refused(
+        json!({"ttl": 60}),
+        &|member, _, _| advance_clock(member, 61),
+        "expired at 2026-11-22T15:01:00Z",
+    );
     assert_refused(
         json!({}),
         &|_, _, args| args["cluster_name"] = json!("prod"),
@@ -322,7 +327,8 @@ fn token_join_killed_at_any_command_converges_with_the_same_token() {
         connect(&joiner, &member);
         let issued = issue(&member, json!({}));
         let args = with_token(&issued);
-        let finished = killed_at(&joiner, number, |node| run_module(run, node, &invocation(&MODULE, args.clone())));
+        let finished =
+            killed_at(&joiner, number, |node| run_module(run, node, &invocation(&MODULE, args.clone())));
         let rerun = call(&joiner, args.clone());
         assert_eq!(rerun["cluster"], "oracle", "killed at command {number}: {rerun:?}");
         assert_eq!(call(&joiner, args)["changed"], false);
@@ -339,8 +345,11 @@ fn check_mode_queries_the_member_but_does_not_spend_the_token() {
     connect(&joiner, &member);
     let issued = issue(&member, json!({}));
     let before = (read_tree(&member.path("/")), read_tree(&joiner.path("/")));
-    let result =
-        fields(run_module(run, &joiner.node(), &with_check_mode(invocation(&MODULE, with_token(&issued)), true)));
+    let result = fields(run_module(
+        run,
+        &joiner.node(),
+        &with_check_mode(invocation(&MODULE, with_token(&issued)), true),
+    ));
     assert_eq!((&result["changed"], &result["cluster"]), (&json!(true), &json!("oracle")), "{result:?}");
     let module = &pve_join_credential::MODULE;
     for args in [
@@ -359,7 +368,11 @@ fn check_mode_queries_the_member_but_does_not_spend_the_token() {
     for method in ["token", "ticket", "expect", "api"] {
         let args = json!({"cluster_name": "oracle", "method": method, "peer": "10.88.0.11",
                           "fingerprint": FINGERPRINT});
-        let result = fields(run_module(run, &joiner.node(), &with_check_mode(invocation(&MODULE, args.clone()), true)));
+        let result = fields(run_module(
+            run,
+            &joiner.node(),
+            &with_check_mode(invocation(&MODULE, args.clone()), true),
+        ));
         assert_eq!(result["changed"], true, "{result:?}");
         assert!(call(&joiner, args)["msg"].as_str().unwrap().contains("requires the option"));
     }

@@ -33,7 +33,11 @@ fn guests_are_imported_only_on_request_and_no_password_is_recorded() {
     let before = state(&fake);
     let mut without_guests = args.clone();
     without_guests["with_guests"] = json!(false);
-    assert!(call(&fake, without_guests)["msg"].to_string().contains("import them with the option \\\"with_guests\\\""));
+    assert!(
+        call(&fake, without_guests)["msg"]
+            .to_string()
+            .contains("import them with the option \\\"with_guests\\\"")
+    );
     let mut over_api = api_args();
     over_api["with_guests"] = json!(true);
     assert!(call(&fake, over_api)["msg"].to_string().contains("only be imported with method=brokered"));

@@ -9,7 +9,10 @@ use super::*;
 /// Generates a key on the joining node, and issues a credential of the given kind that is encrypted for that key.
 fn issue_encrypted(member: &Fake, joiner: &Fake, kind: &str) -> Map<String, Value> {
     let requested = call(joiner, json!({"cluster_name": "oracle", "state": "requested"}));
-    issue(member, json!({"type": kind, "node": "pve2", "public_key": requested["join_request"]["public_key"]}))
+    issue(
+        member,
+        json!({"type": kind, "node": "pve2", "public_key": requested["join_request"]["public_key"]}),
+    )
 }
 
 fn with_credential(method: &str, issued: &Map<String, Value>) -> Value {
@@ -139,7 +142,11 @@ fn temporary_password_works_on_a_terminal_and_is_removed_afterwards() {
         records(&joiner) + &records(&member) + &joiner.calls().join("\n") + &format!("{result:?}{issued:?}");
     assert!(!recorded_text.contains(&typed_password));
     let revoked = issue(&member, json!({"type": "temporary_password", "state": "absent"}));
-    assert_eq!((&revoked["changed"], &revoked["revoked"]), (&json!(true), &json!([issued["id"]])), "{revoked:?}");
+    assert_eq!(
+        (&revoked["changed"], &revoked["revoked"]),
+        (&json!(true), &json!([issued["id"]])),
+        "{revoked:?}"
+    );
     assert_eq!(member.machine().read("/etc/shadow"), BEFORE);
     assert_eq!(issue(&member, json!({"type": "temporary_password", "state": "absent"}))["changed"], false);
 }

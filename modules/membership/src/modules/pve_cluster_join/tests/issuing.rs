@@ -57,7 +57,10 @@ fn next_run_cleans_up_after_issuing_is_killed_at_any_command() {
         Some(!leftovers.is_empty())
     };
     let had_leftovers: Vec<bool> = (1..).map_while(is_killed_with_a_token).collect();
-    assert!(had_leftovers.contains(&true) && had_leftovers.contains(&false), "expected kills both before and after the token was created: {had_leftovers:?}");
+    assert!(
+        had_leftovers.contains(&true) && had_leftovers.contains(&false),
+        "expected kills both before and after the token was created: {had_leftovers:?}"
+    );
 }
 
 #[test]
@@ -82,7 +85,10 @@ fn rotation_that_cannot_be_audited_keeps_the_old_token() {
     let old_token = issue(&member, json!({}));
     break_audit_log_at(&member, "ssh -V");
     let failed = issue(&member, json!({"replaces": [old_token["id"]]}));
-    assert!(failed["msg"].as_str().unwrap().contains("was revoked because it was never delivered"), "{failed:?}");
+    assert!(
+        failed["msg"].as_str().unwrap().contains("was revoked because it was never delivered"),
+        "{failed:?}"
+    );
     // The revocation is missing from the audit log too.
     assert!(failed["warnings"].to_string().contains("not audited"), "{failed:?}");
     assert_eq!(ids(&member), [old_token["id"].clone()]);
@@ -109,7 +115,10 @@ fn rotation_that_cannot_revoke_leaves_the_new_token_for_the_next_run_to_remove()
     let msg = failed["msg"].as_str().unwrap();
     assert!(msg.contains("could not be revoked") && msg.contains("the next run"), "{msg}");
     assert_eq!(ids(&member).len(), 2);
-    assert!(!member.machine().read(LOG).contains("revoke_token"), "a token that still exists must not be logged as revoked");
+    assert!(
+        !member.machine().read(LOG).contains("revoke_token"),
+        "a token that still exists must not be logged as revoked"
+    );
     std::fs::remove_dir(member.path(LOCK)).unwrap();
     assert_eq!(issue(&member, json!({"state": "pruned"}))["changed"], true);
     assert_eq!(ids(&member), [old_token["id"].clone()]);
@@ -156,7 +165,10 @@ fn rotated_token_inherits_the_node_lifetime_and_source_addresses() {
     let overridden = json!({"replaces": [rotated["id"]], "node": "pve8", "ttl": 60, "from": ["10.88.0.18"]});
     let overridden = issue(&member, overridden);
     assert!(last_key_line().contains("from=\"10.88.0.18\""), "{}", last_key_line());
-    assert_eq!((&find_token(&overridden["id"])["node"], &overridden["expires"]), (&json!("pve8"), &expiry_of(json!({"ttl": 60}))));
+    assert_eq!(
+        (&find_token(&overridden["id"])["node"], &overridden["expires"]),
+        (&json!("pve8"), &expiry_of(json!({"ttl": 60})))
+    );
 }
 
 #[test]

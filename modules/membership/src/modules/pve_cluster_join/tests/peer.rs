@@ -46,8 +46,11 @@ impl Cluster {
         }
         match (request.method, path) {
             ("POST", "/access/ticket") => {
-                let valid_passwords = ["Very-Secret-9%21", "PVE%3Aroot%40pam%3A6A61F1E0%3A%3ATICKET-SECRET%3D%3D"];
-                match valid_passwords.iter().any(|password| form == format!("username=root%40pam&password={password}"))
+                let valid_passwords =
+                    ["Very-Secret-9%21", "PVE%3Aroot%40pam%3A6A61F1E0%3A%3ATICKET-SECRET%3D%3D"];
+                match valid_passwords
+                    .iter()
+                    .any(|password| form == format!("username=root%40pam&password={password}"))
                 {
                     true => Ok(
                         json!({"ticket": "PVE:root@pam:3E8::TICKET-SECRET", "CSRFPreventionToken": "6A61F1E0:csrf"}),

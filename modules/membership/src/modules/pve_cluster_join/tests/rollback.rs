@@ -34,7 +34,8 @@ fn collect_entries(fake: &Fake, dir: &Path, entries: &mut BTreeMap<String, Strin
         // The real pmxcfs enforces fixed modes for its files, but the fake does not.
         let has_fixed_mode = path.starts_with(fake.path("/etc/pve")) || meta.is_symlink();
         let mode = if has_fixed_mode { 0 } else { meta.mode() };
-        entries.insert(path.display().to_string(), format!("{mode:o} {}:{} {content}", meta.uid(), meta.gid()));
+        entries
+            .insert(path.display().to_string(), format!("{mode:o} {}:{} {content}", meta.uid(), meta.gid()));
         if meta.is_dir() {
             collect_entries(fake, &path, entries);
         }
@@ -102,16 +103,20 @@ fn prepare_join(method: &str) -> (Fake, Value) {
                 json!({"method": "expect", "peer": "10.88.0.11", "fingerprint": FINGERPRINT, "password": PASSWORD}),
             )
         }
-        "ticket" => args_with(json!({"method": "ticket", "credential": issue_encrypted("ticket")["credential"],
-                                "peer": "10.88.0.11", "fingerprint": FINGERPRINT})),
+        "ticket" => {
+            args_with(json!({"method": "ticket", "credential": issue_encrypted("ticket")["credential"],
+                                "peer": "10.88.0.11", "fingerprint": FINGERPRINT}))
+        }
         "token" => {
             connect(&joiner, &member);
             args_with(json!({"method": "token", "token": issue(&member, json!({}))["join_string"]}))
         }
         "ssh" => {
             connect(&joiner, &member);
-            args_with(json!({"method": "ssh", "credential": issue_encrypted("ssh_key")["credential"], "peer": "10.88.0.11",
-                        "host_keys": [ssh::HOST_KEY]}))
+            args_with(
+                json!({"method": "ssh", "credential": issue_encrypted("ssh_key")["credential"], "peer": "10.88.0.11",
+                        "host_keys": [ssh::HOST_KEY]}),
+            )
         }
         _ => unreachable!("{method}"),
     };
@@ -146,8 +151,9 @@ fn assert_restored_after_any_kill(method: &str) {
         args["timeout"] = json!(5);
         let before = listing(&joiner);
         joiner.machine().online = Some(std::collections::BTreeSet::new());
-        let finished = killed_at(&joiner, number, |node| run_module(run, node, &invocation(&MODULE, args.clone())))
-            .is_some();
+        let finished =
+            killed_at(&joiner, number, |node| run_module(run, node, &invocation(&MODULE, args.clone())))
+                .is_some();
         // The next run rolls the join back, and then fails itself.
         let result = call(&joiner, args);
         let context = format!("{method}, killed at command {number}: {:?}", result["msg"]);
@@ -247,7 +253,8 @@ fn rollback_is_not_interrupted_by_sigterm() {
 fn interrupted_join(is_api: bool, number: usize) -> (Option<Fake>, bool) {
     let fake = if is_api { api_joiner() } else { joiner() };
     let args = if is_api { api_args() } else { brokered_args(&fake) };
-    let finished = killed_at(&fake, number, |node| run_module(run, node, &invocation(&MODULE, args))).is_some();
+    let finished =
+        killed_at(&fake, number, |node| run_module(run, node, &invocation(&MODULE, args))).is_some();
     let interrupted = operation::unfinished(&fake.node()).unwrap();
     let was_member = interrupted.is_some_and(|interrupted| interrupted.marks.contains_key("member"));
     (was_member.then_some(fake), finished)
@@ -300,5 +307,8 @@ fn interrupted_join_allows_a_reset_only_for_the_same_cluster_and_without_guests(
     recover("oracle").unwrap();
     assert!(!fake.path("/etc/pve/corosync.conf").exists());
     let backups = fake.node().list("/var/lib/pve-cluster/backup").unwrap();
-    assert!(backups.iter().any(|name| name.ends_with(".db")), "the cluster's database was not backed up: {backups:?}");
+    assert!(
+        backups.iter().any(|name| name.ends_with(".db")),
+        "the cluster's database was not backed up: {backups:?}"
+    );
 }

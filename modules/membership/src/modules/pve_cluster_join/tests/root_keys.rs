@@ -18,7 +18,8 @@ fn join_with_key_options(fake: &Fake, args: Value, options: &str) -> (String, Ve
     assert!(outcome.changed);
     assert!(fake.machine().read("/root/.ssh/authorized_keys2").contains(CONTROLLER_KEY));
     let shared_after = fake.machine().read(SHARED);
-    let other_lines = shared_after.lines().filter(|line| !line.contains("root@")).map(|line| format!("{line}\n"));
+    let other_lines =
+        shared_after.lines().filter(|line| !line.contains("root@")).map(|line| format!("{line}\n"));
     (other_lines.collect(), outcome.warnings)
 }
 
@@ -65,5 +66,8 @@ fn custom_forced_command_is_kept_and_reported() {
 fn cluster_keys_are_unchanged_if_they_do_not_restrict_the_key() {
     let fake = joiner();
     let args = brokered_args(&fake);
-    assert_eq!(join_with_key_options(&fake, args, ""), (format!("{CONTROLLER_KEY}\n{OTHER_KEY}"), Vec::new()));
+    assert_eq!(
+        join_with_key_options(&fake, args, ""),
+        (format!("{CONTROLLER_KEY}\n{OTHER_KEY}"), Vec::new())
+    );
 }

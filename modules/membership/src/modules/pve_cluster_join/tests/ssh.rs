@@ -48,7 +48,8 @@ fn dedicated_user_admits_a_node_and_leaves_no_key_files_behind() {
     install_key(&joiner);
     connect(&joiner, &member);
     let before = (read_tree(&member.path("/")), read_tree(&joiner.path("/")));
-    let result = fields(run_module(run, &joiner.node(), &with_check_mode(invocation(&MODULE, sudo_args()), true)));
+    let result =
+        fields(run_module(run, &joiner.node(), &with_check_mode(invocation(&MODULE, sudo_args()), true)));
     assert_eq!(result["changed"], true, "{result:?}");
     assert_eq!((read_tree(&member.path("/")), read_tree(&joiner.path("/"))), before);
 
@@ -115,7 +116,11 @@ fn ssh_join_without_a_pinned_host_key_or_a_private_key_is_refused() {
     };
     assert_refused("host_keys", json!([]), "nothing would be pinned");
     assert_refused("host_keys", json!(["ssh-ed25519 nonsense"]), "is not a key");
-    assert_refused("ssh_key", json!("/etc/sddc-pve/admin/other"), "is missing or readable by users other than root");
+    assert_refused(
+        "ssh_key",
+        json!("/etc/sddc-pve/admin/other"),
+        "is missing or readable by users other than root",
+    );
     assert_refused("ssh_user", json!("root"), "requires the option \"credential\"");
     assert_refused("cluster_name", json!("prod"), "is in cluster \"oracle\", not \"prod\"");
 }

@@ -1,8 +1,8 @@
 //! Tests the removal of a node on a fake member: idempotence, check mode, recovery from interruptions, what is removed
 //! and what is kept, and the checks that prevent a removal.
 
-use fake::harness::{run_module, fields, invocation, read_tree};
-use fake::fixtures::{CONTROLLER_KEY, assert_unchanged, with_check_mode, killed_at, state};
+use fake::fixtures::{CONTROLLER_KEY, assert_unchanged, killed_at, state, with_check_mode};
+use fake::harness::{fields, invocation, read_tree, run_module};
 use fake::{Fake, Port, golden};
 use serde_json::{Map, Value, json};
 
@@ -93,9 +93,11 @@ fn check_mode_shows_what_would_be_removed_and_changes_nothing() {
         fake.node().run(&host::Cmd::new("corosync-quorumtool", ["-s"], std::time::Duration::from_secs(1)));
     let before = read_tree(&fake.path("/"));
     let outcome =
-        run_module(super::super::run, &fake.node(), &with_check_mode(invocation(&MODULE, args()), true)).unwrap();
+        run_module(super::super::run, &fake.node(), &with_check_mode(invocation(&MODULE, args()), true))
+            .unwrap();
     assert!(outcome.changed);
-    let diff_paths: Vec<&str> = outcome.diff.iter().map(|diff| diff.before_header.as_deref().unwrap()).collect();
+    let diff_paths: Vec<&str> =
+        outcome.diff.iter().map(|diff| diff.before_header.as_deref().unwrap()).collect();
     for path in [
         "/etc/pve/corosync.conf",
         "/etc/pve/nodes/pve3",
@@ -345,8 +347,11 @@ fn key_files(fake: &Fake) -> [String; 3] {
 #[test]
 fn a_key_is_revoked_in_every_file_regardless_of_its_options_and_comment() {
     let fake = member_with_copied_keys();
-    let preview =
-        fields(run_module(super::super::run, &fake.node(), &with_check_mode(invocation(&MODULE, args()), true)));
+    let preview = fields(run_module(
+        super::super::run,
+        &fake.node(),
+        &with_check_mode(invocation(&MODULE, args()), true),
+    ));
     call(&fake, args());
     assert_eq!(key_files(&fake), ["", TOOL_KEY, ""]);
     assert_eq!(preview["key_files"], json!([KEYS, ROOT_FILE, SECOND_FILE]));

@@ -10,9 +10,14 @@ fn cloud_init_block_is_removed_when_the_same_key_is_authorised_locally() {
         "ssh-rsa AAAAown root@pve1\nssh-rsa AAAAtwo root@pve2\ncommand=\"backup\" ssh-rsa AAAAbackup b\n";
     let break_node = |fake: &Fake| {
         fake.write("/root/.ssh/authorized_keys2", "ssh-ed25519 AAAAadmin admin\nssh-rsa AAAAother o\n");
-        fake.write(SHARED_KEYS, format!("{shared}{BLOCKING_LINE}{}", BLOCKING_LINE.replace("AAAAadmin", "AAAAguest")));
+        fake.write(
+            SHARED_KEYS,
+            format!("{shared}{BLOCKING_LINE}{}", BLOCKING_LINE.replace("AAAAadmin", "AAAAguest")),
+        );
     };
-    let line = format!("{SHARED_KEYS} line 4: cloud-init blocks root login for a key that is authorised on this node");
+    let line = format!(
+        "{SHARED_KEYS} line 4: cloud-init blocks root login for a key that is authorised on this node"
+    );
     let fake = assert_repairs(break_node, &[&line]);
     assert_eq!(
         fake.machine().read(SHARED_KEYS),

@@ -64,7 +64,8 @@ fn node_prepare_rules_are_found_in_the_unit_or_in_cluster_fw() {
             fake.write("/etc/systemd/system/sddc-pve-firewall.service", unit);
         }
     };
-    let nodes_only_rule = "StandardInputText=-4 -A SDDC-PVE -s 10.88.0.12 -p tcp -m tcp --dport 22 -j ACCEPT\n";
+    let nodes_only_rule =
+        "StandardInputText=-4 -A SDDC-PVE -s 10.88.0.12 -p tcp -m tcp --dport 22 -j ACCEPT\n";
     assert_passes(with_running_unit(nodes_only_rule), "firewall-open", Purpose::Join);
     assert_reports(
         with_running_unit("StandardInputText=-A SDDC-PVE -p tcp --dport 22 -j ACCEPT\n"),

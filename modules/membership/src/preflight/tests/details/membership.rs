@@ -30,7 +30,12 @@ fn invalid_and_expiring_certificates_are_reported() {
         0,
         "notAfter=x\nHostname pve1 does NOT match certificate\n",
     );
-    assert_reports(wrong_name, "certificate-valid", Severity::Error, "the certificate does not name \"pve1\"");
+    assert_reports(
+        wrong_name,
+        "certificate-valid",
+        Severity::Error,
+        "the certificate does not name \"pve1\"",
+    );
     let foreign_ca = |fake: &Fake, _: &mut Requirements| {
         let line = format!("openssl verify -CAfile {}", fake.path("/etc/pve/pve-root-ca.pem").display());
         fake.answer(&line, 2, "");
@@ -111,13 +116,17 @@ fn cluster_related_problems_of_members_and_joining_nodes_are_reported() {
     assert_eq!(report.status, Status::CouldNotCheck);
     assert!(report.finding.contains("cannot read \"/etc/pve/priv/tfa.cfg\""), "{}", report.finding);
 
-    let resources =
-        |fake: &Fake, _: &mut Requirements| fake.write("/etc/pve/ha/resources.cfg", "vm: 100\n\tstate started\n");
-    let finding = "HA is configured for vm:100, and joining replaces this with the cluster's HA configuration";
+    let resources = |fake: &Fake, _: &mut Requirements| {
+        fake.write("/etc/pve/ha/resources.cfg", "vm: 100\n\tstate started\n")
+    };
+    let finding =
+        "HA is configured for vm:100, and joining replaces this with the cluster's HA configuration";
     assert_reports(resources, "ha-quiet", Severity::Warning, finding);
-    let jobs =
-        |fake: &Fake, _: &mut Requirements| fake.write("/etc/pve/replication.cfg", "local: 100-0\n\ttarget pve2\n");
-    let finding = "the node has replication jobs (local: 100-0), and joining replaces them with the cluster's jobs";
+    let jobs = |fake: &Fake, _: &mut Requirements| {
+        fake.write("/etc/pve/replication.cfg", "local: 100-0\n\ttarget pve2\n")
+    };
+    let finding =
+        "the node has replication jobs (local: 100-0), and joining replaces them with the cluster's jobs";
     assert_reports(jobs, "no-replication", Severity::Warning, finding);
 }
 
@@ -129,8 +138,12 @@ fn disabled_root_fails_the_methods_that_log_in_to_the_api() {
         let fake = Fake::member("pve1", "10.88.0.11", conf);
         fake.write("/etc/pve/user.cfg", "user:root@pam:0:0::::::\n");
         let node = fake.node();
-        let findings = crate::preflight::run(&node, &gather(&node, TIMEOUT), &requirements, Purpose::Member, TIMEOUT);
-        findings.unwrap().iter().any(|check| check.is_fatal() && check.finding.contains("root@pam is disabled"))
+        let findings =
+            crate::preflight::run(&node, &gather(&node, TIMEOUT), &requirements, Purpose::Member, TIMEOUT);
+        findings
+            .unwrap()
+            .iter()
+            .any(|check| check.is_fatal() && check.finding.contains("root@pam is disabled"))
     };
     let single_node_conf = golden::file_in("05-single-node/files/corosync-conf-pve");
     for method in ["ticket", "auto", "api", "expect"] {
@@ -152,6 +165,9 @@ fn disabled_root_gets_no_ticket_and_no_temporary_password() {
     let ticket = crate::credential::ticket::mint(&fake.node()).err().map(|error| error.to_string());
     assert!(ticket.unwrap_or_default().contains("root@pam is disabled"));
     assert!(
-        crate::credential::password::problems(&fake.node()).unwrap().concat().contains("root@pam is disabled")
+        crate::credential::password::problems(&fake.node())
+            .unwrap()
+            .concat()
+            .contains("root@pam is disabled")
     );
 }

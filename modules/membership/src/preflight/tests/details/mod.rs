@@ -5,8 +5,8 @@ use formats::facts::{Address, NodeFacts};
 
 use super::*;
 
-mod membership;
 mod firewalls;
+mod membership;
 
 /// Returns a healthy node and a desired state that includes the facts of its peers.
 pub(super) fn with_known_peers() -> (Fake, Requirements) {
@@ -25,7 +25,12 @@ fn peer(requirements: &mut Requirements) -> &mut NodeFacts {
 
 /// Breaks a node with known peers and asserts that only the check `id` reports a problem, with the given severity and
 /// finding.
-pub(super) fn assert_reports(break_node: impl FnOnce(&Fake, &mut Requirements), id: &str, severity: Severity, finding: &str) {
+pub(super) fn assert_reports(
+    break_node: impl FnOnce(&Fake, &mut Requirements),
+    id: &str,
+    severity: Severity,
+    finding: &str,
+) {
     assert_reports_for(Purpose::Join, break_node, id, severity, finding);
 }
 
@@ -41,7 +46,8 @@ fn assert_reports_for(
     assert!(!before[id].is_unmet(), "{id} fails on a healthy node: {}", before[id].line());
     break_node(&fake, &mut requirements);
     let reports = check_for(&fake, &requirements, purpose);
-    let unmet: Vec<&str> = reports.values().filter(|report| report.is_unmet()).map(|report| report.id.as_str()).collect();
+    let unmet: Vec<&str> =
+        reports.values().filter(|report| report.is_unmet()).map(|report| report.id.as_str()).collect();
     assert_eq!(unmet, [id], "{:?}", reports[id]);
     assert_eq!((reports[id].severity, reports[id].finding.as_str()), (severity, finding));
     assert!(!reports[id].hint.is_empty());
@@ -85,7 +91,12 @@ fn package_and_repository_problems_are_reported() {
             text + "Package: pve-firmware\nStatus: install ok half-configured\nVersion: 3\n",
         );
     };
-    assert_reports(half_configured, "no-pending-upgrade", Severity::Error, "some packages are not fully configured: pve-firmware");
+    assert_reports(
+        half_configured,
+        "no-pending-upgrade",
+        Severity::Error,
+        "some packages are not fully configured: pve-firmware",
+    );
     let newer_release = |fake: &Fake, _: &mut Requirements| {
         fake.write(
             "/etc/apt/sources.list",
@@ -127,7 +138,12 @@ fn package_and_repository_problems_are_reported() {
     let older_manager = |_: &Fake, requirements: &mut Requirements| {
         peer(requirements).version.as_mut().unwrap().manager = "9.0.3".into();
     };
-    assert_reports(older_manager, "package-versions-match", Severity::Warning, "pve-manager is 9.1.10 on this node, but 9.0.3 on pve2");
+    assert_reports(
+        older_manager,
+        "package-versions-match",
+        Severity::Warning,
+        "pve-manager is 9.1.10 on this node, but 9.0.3 on pve2",
+    );
 }
 
 #[test]
@@ -135,7 +151,12 @@ fn missing_or_unreachable_time_sources_are_reported() {
     let unreachable = |fake: &Fake, _: &mut Requirements| {
         fake.answer("chronyc -c sources", 0, "^,?,ntp.example.org,0,6,0,4294967295,0.0,0.0,0.0\n");
     };
-    assert_reports(unreachable, "time-source-reachable", Severity::Warning, "no time source responds: ntp.example.org");
+    assert_reports(
+        unreachable,
+        "time-source-reachable",
+        Severity::Warning,
+        "no time source responds: ntp.example.org",
+    );
     let no_sources = |fake: &Fake, _: &mut Requirements| fake.answer("chronyc -c sources", 0, "");
     assert_reports(no_sources, "time-source-reachable", Severity::Warning, "chrony has no time source");
 }
@@ -147,7 +168,12 @@ fn clocks_are_compared_using_the_dates_in_api_responses() {
         |date: &'static str| move |fake: &Fake, _: &mut Requirements| fake.set_peer_date("10.88.0.12", date);
     assert_passes(with_peer_date("Sun, 22 Nov 2026 15:00:00 GMT"), "clock-agrees", Purpose::Join);
     let finding = "the clock is at least 9.0 s ahead of that of pve2";
-    assert_reports(with_peer_date("Sun, 22 Nov 2026 14:59:50 GMT"), "clock-agrees", Severity::Warning, finding);
+    assert_reports(
+        with_peer_date("Sun, 22 Nov 2026 14:59:50 GMT"),
+        "clock-agrees",
+        Severity::Warning,
+        finding,
+    );
     let finding = "the clock is at least 600.0 s behind that of pve2: tickets are refused from 300 s on";
     assert_reports(with_peer_date("Sun, 22 Nov 2026 15:10:00 GMT"), "clock-agrees", Severity::Error, finding);
 }
@@ -176,9 +202,19 @@ fn unstable_or_duplicate_identities_are_reported() {
             mtu: None,
         });
     };
-    assert_reports(shared_address, "addresses-unique", Severity::Error, "10.88.0.11 is also configured on eno2 of pve2");
+    assert_reports(
+        shared_address,
+        "addresses-unique",
+        Severity::Error,
+        "10.88.0.11 is also configured on eno2 of pve2",
+    );
     let same_host_name = |_: &Fake, requirements: &mut Requirements| peer(requirements).node = "pve1".into();
-    assert_reports(same_host_name, "addresses-unique", Severity::Error, "pve2 also has the host name \"pve1\"");
+    assert_reports(
+        same_host_name,
+        "addresses-unique",
+        Severity::Error,
+        "pve2 also has the host name \"pve1\"",
+    );
     let other_key = |fake: &Fake, _: &mut Requirements| {
         fake.write(
             "/root/.ssh/known_hosts",
@@ -191,29 +227,49 @@ fn unstable_or_duplicate_identities_are_reported() {
 
 #[test]
 fn sshd_settings_that_lock_root_out_are_reported() {
-    let with_settings = |fake: &Fake, text: &'static str| fake_sshd(fake, move |_| format!("permitrootlogin yes\n{text}"));
-    let root_login_disabled = |fake: &Fake, _: &mut Requirements| fake_sshd(fake, |_| "permitrootlogin no\n".to_owned());
-    assert_reports(root_login_disabled, "sshd-lets-root-in", Severity::Warning, "sshd is configured with PermitRootLogin no");
+    let with_settings =
+        |fake: &Fake, text: &'static str| fake_sshd(fake, move |_| format!("permitrootlogin yes\n{text}"));
+    let root_login_disabled =
+        |fake: &Fake, _: &mut Requirements| fake_sshd(fake, |_| "permitrootlogin no\n".to_owned());
+    assert_reports(
+        root_login_disabled,
+        "sshd-lets-root-in",
+        Severity::Warning,
+        "sshd is configured with PermitRootLogin no",
+    );
     for (text, setting) in [
         ("pubkeyauthentication no\n", "PubkeyAuthentication no"),
         ("allowusers admin\nallowusers ops@10.0.0.1\n", "AllowUsers admin ops"),
         ("denyusers root@10.0.0.1\n", "DenyUsers root"),
     ] {
         let locked_out = move |fake: &Fake, _: &mut Requirements| with_settings(fake, text);
-        assert_reports(locked_out, "sshd-lets-root-in", Severity::Warning, &format!("sshd is configured with {setting}"));
+        assert_reports(
+            locked_out,
+            "sshd-lets-root-in",
+            Severity::Warning,
+            &format!("sshd is configured with {setting}"),
+        );
     }
-    let root_allowed =
-        |fake: &Fake, _: &mut Requirements| with_settings(fake, "allowusers admin\nallowusers root@10.88.0.0/24\n");
+    let root_allowed = |fake: &Fake, _: &mut Requirements| {
+        with_settings(fake, "allowusers admin\nallowusers root@10.88.0.0/24\n")
+    };
     assert_passes(root_allowed, "sshd-lets-root-in", Purpose::Join);
     let disabled_with_ssh_method = |fake: &Fake, requirements: &mut Requirements| {
         requirements.method = Some("ssh".into());
         root_login_disabled(fake, requirements);
     };
-    assert_reports(disabled_with_ssh_method, "sshd-lets-root-in", Severity::Error, "sshd is configured with PermitRootLogin no");
-    let other_key_file = |fake: &Fake, _: &mut Requirements| with_settings(fake, "authorizedkeysfile /etc/keys/%u\n");
+    assert_reports(
+        disabled_with_ssh_method,
+        "sshd-lets-root-in",
+        Severity::Error,
+        "sshd is configured with PermitRootLogin no",
+    );
+    let other_key_file =
+        |fake: &Fake, _: &mut Requirements| with_settings(fake, "authorizedkeysfile /etc/keys/%u\n");
     let finding = "sshd reads root's keys only from /etc/keys/%u, not from .ssh/authorized_keys";
     assert_reports(other_key_file, "sshd-lets-root-in", Severity::Warning, finding);
-    let default_key_file = |fake: &Fake, _: &mut Requirements| with_settings(fake, "authorizedkeysfile .ssh/authorized_keys\n");
+    let default_key_file =
+        |fake: &Fake, _: &mut Requirements| with_settings(fake, "authorizedkeysfile .ssh/authorized_keys\n");
     assert_passes(default_key_file, "sshd-lets-root-in", Purpose::Join);
 }
 
@@ -232,13 +288,19 @@ fn sshd_settings_are_evaluated_for_logins_from_the_other_nodes() {
     assert_passes(allow_only_from(&["10.88.0."]), "sshd-lets-root-in", Purpose::Join);
     let finding = "sshd is configured with PermitRootLogin no for logins from pve3";
     assert_reports(allow_only_from(&["10.88.0.12"]), "sshd-lets-root-in", Severity::Warning, finding);
-    assert_reports(allow_only_from(&["127."]), "sshd-lets-root-in", Severity::Warning, "sshd is configured with PermitRootLogin no");
+    assert_reports(
+        allow_only_from(&["127."]),
+        "sshd-lets-root-in",
+        Severity::Warning,
+        "sshd is configured with PermitRootLogin no",
+    );
 }
 
 fn with_second_link(fake: &Fake, requirements: &mut Requirements, interface: &str, network: &str) {
     fake.write("/sys/class/net/eno2/flags", "0x1003\n");
     let address = |last_octet: u8| format!("{network}.{last_octet}");
-    let own_address = Address { interface: interface.into(), address: address(11), prefix: 24, mtu: Some(1500) };
+    let own_address =
+        Address { interface: interface.into(), address: address(11), prefix: 24, mtu: Some(1500) };
     fake.machine().addresses.push(own_address);
     for (index, node) in requirements.nodes.iter_mut().enumerate() {
         let second_address = address(11 + u8::try_from(index).unwrap());
@@ -258,8 +320,15 @@ fn link_interface_and_network_problems_are_reported() {
         fake.write("/sys/class/net/eno2/flags", "0x1002\n");
     };
     assert_reports(interface_down, "link-interfaces", Severity::Error, "interface eno2 of link 1 is down");
-    let same_interface = |fake: &Fake, requirements: &mut Requirements| with_second_link(fake, requirements, "vmbr0", "10.89.0");
-    assert_reports(same_interface, "link-interfaces", Severity::Warning, "links 0 and 1 share interface vmbr0");
+    let same_interface = |fake: &Fake, requirements: &mut Requirements| {
+        with_second_link(fake, requirements, "vmbr0", "10.89.0")
+    };
+    assert_reports(
+        same_interface,
+        "link-interfaces",
+        Severity::Warning,
+        "links 0 and 1 share interface vmbr0",
+    );
     let extra_address = |interface: &'static str, address: &'static str| {
         move |fake: &Fake, _: &mut Requirements| {
             let (interface, address) = (interface.to_owned(), address.to_owned());
@@ -272,13 +341,28 @@ fn link_interface_and_network_problems_are_reported() {
     assert_reports(extra_address("eno9", "10.88.0.11"), "link-addresses", Severity::Warning, finding);
     assert_passes(extra_address("vmbr0", "10.77.0.11"), "link-addresses", Purpose::Join);
     let routed = |_: &Fake, requirements: &mut Requirements| {
-        let link = formats::inventory::DesiredLink { number: 0, address: "10.77.0.13".into(), priority: None };
+        let link =
+            formats::inventory::DesiredLink { number: 0, address: "10.77.0.13".into(), priority: None };
         requirements.nodes[2].links = Some(vec![link]);
     };
-    assert_reports(routed, "link-networks", Severity::Warning, "link 0 of pve3 has the address 10.77.0.13, which is outside 10.88.0.0/24");
-    assert_passes(|fake, requirements| with_second_link(fake, requirements, "eno2", "10.89.0"), "link-networks", Purpose::Join);
+    assert_reports(
+        routed,
+        "link-networks",
+        Severity::Warning,
+        "link 0 of pve3 has the address 10.77.0.13, which is outside 10.88.0.0/24",
+    );
+    assert_passes(
+        |fake, requirements| with_second_link(fake, requirements, "eno2", "10.89.0"),
+        "link-networks",
+        Purpose::Join,
+    );
     let jumbo = |_: &Fake, requirements: &mut Requirements| peer(requirements).addresses[0].mtu = Some(9000);
-    assert_reports(jumbo, "link-mtu", Severity::Warning, "link 0 has MTU 1500 on this node, but 9000 on pve2");
+    assert_reports(
+        jumbo,
+        "link-mtu",
+        Severity::Warning,
+        "link 0 has MTU 1500 on this node, but 9000 on pve2",
+    );
 }
 
 #[test]
@@ -313,7 +397,12 @@ fn used_and_filtered_ports_are_reported() {
         let text = "  sl  local_address rem_address\n 1: 0B00580A:151D 00000000:0000 07\n 2: 00000000:0044 00000000:0000 07\n";
         fake.write("/proc/net/udp", text);
     };
-    assert_reports(port_in_use, "corosync-ports-free", Severity::Error, "UDP ports are already in use on this node: 5405");
+    assert_reports(
+        port_in_use,
+        "corosync-ports-free",
+        Severity::Error,
+        "UDP ports are already in use on this node: 5405",
+    );
     let (fake, mut requirements) = with_known_peers();
     port_in_use(&fake, &mut requirements);
     fake.write("/run/systemd/transient/sddc-pve-link-probe.service", "");
@@ -322,7 +411,12 @@ fn used_and_filtered_ports_are_reported() {
         let rules = "*filter\n:INPUT DROP [0:0]\n-A INPUT -p tcp -j ACCEPT\n-A INPUT -s 10.88.0.12 -p udp -j ACCEPT\nCOMMIT\n";
         fake.answer("iptables-save -t filter", 0, rules);
     };
-    assert_reports(udp_blocked, "packet-filter-open", Severity::Error, "the packet filter drops udp 5405 from pve3");
+    assert_reports(
+        udp_blocked,
+        "packet-filter-open",
+        Severity::Error,
+        "the packet filter drops udp 5405 from pve3",
+    );
     let nft_drops_spice = |fake: &Fake, _: &mut Requirements| {
         let text = r#"{"nftables": [{"chain": {"family": "inet", "table": "f", "name": "in", "type": "filter", "hook": "input", "policy": "accept"}},
           {"rule": {"family": "inet", "table": "f", "chain": "in", "expr": [
@@ -330,7 +424,12 @@ fn used_and_filtered_ports_are_reported() {
             {"match": {"op": "==", "left": {"payload": {"protocol": "ip", "field": "saddr"}}, "right": "10.88.0.13"}}, {"drop": null}]}}]}"#;
         fake.answer("nft --json list ruleset", 0, text);
     };
-    assert_reports(nft_drops_spice, "packet-filter-open", Severity::Warning, "the packet filter drops tcp 3128 from pve3");
+    assert_reports(
+        nft_drops_spice,
+        "packet-filter-open",
+        Severity::Warning,
+        "the packet filter drops tcp 3128 from pve3",
+    );
     let part_of_range_blocked = |fake: &Fake, _: &mut Requirements| {
         let rules = "*filter\n:INPUT ACCEPT [0:0]\n-A INPUT -s 10.88.0.13 -p tcp --dport 60010:60040 -j DROP\nCOMMIT\n";
         fake.answer("iptables-save -t filter", 0, rules);

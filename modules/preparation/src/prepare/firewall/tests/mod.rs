@@ -4,8 +4,8 @@ use fake::Fake;
 
 use super::*;
 
-mod rollback;
 mod packets;
+mod rollback;
 mod testbed;
 
 const TIMEOUT: Duration = Duration::from_secs(20);
@@ -52,13 +52,18 @@ fn rest_of_cluster_fw_is_preserved() {
     assert_eq!(cluster_fw::with_rules(&after, &[]), before);
     // Rules that the administrator has moved or disabled are left that way.
     let moved = after.replace("[rules]\n\n", "[rules]\n\n|").replace(MANAGED_RULES, "");
-    let moved = moved
-        .replace("|IN DROP -p tcp  #", &format!("{}IN DROP -p tcp  #", MANAGED_RULES.replace("IN ACC", "|IN ACC")));
+    let moved = moved.replace(
+        "|IN DROP -p tcp  #",
+        &format!("{}IN DROP -p tcp  #", MANAGED_RULES.replace("IN ACC", "|IN ACC")),
+    );
     assert_eq!(cluster_fw::with_rules(&moved, &rules), moved);
     assert!(cluster_fw::with_rules(&moved, &rules[..1]).contains("[rules]\n\nIN ACCEPT -source 10.88"));
 
     let without_rules_section = "[OPTIONS]\n\nenable: 1";
-    assert_eq!(cluster_fw::with_rules(without_rules_section, &rules), format!("{without_rules_section}\n\n[RULES]\n\n{MANAGED_RULES}"));
+    assert_eq!(
+        cluster_fw::with_rules(without_rules_section, &rules),
+        format!("{without_rules_section}\n\n[RULES]\n\n{MANAGED_RULES}")
+    );
     let with_empty_rules_section = "[OPTIONS]\nenable: 1\n[RULES]\n[group web]\n";
     assert_eq!(
         cluster_fw::with_rules(with_empty_rules_section, &rules),
@@ -74,9 +79,7 @@ fn node_without_pve_firewall_gets_the_chain() {
     let plan = inspect(&node, &ports(), &group(), TIMEOUT).unwrap();
     assert_eq!(fake.calls(), ["iptables -w -S"]);
     assert_eq!(fake.machine().read(UNIT_FILE), "[Unit]\n");
-    let [Change { path, before, after }] = plan.changes.as_slice() else {
-        panic!("{:?}", plan.changes)
-    };
+    let [Change { path, before, after }] = plan.changes.as_slice() else { panic!("{:?}", plan.changes) };
     assert_eq!((path.as_str(), before.as_str()), (UNIT_FILE, "[Unit]\n"));
     assert!(
         after.contains(
@@ -208,7 +211,8 @@ fn link_networks_get_access_to_the_corosync_ports_only() {
     let node = fake.node();
     let sources = |texts: &[&str]| rule::sources(&node, &strings(texts), TIMEOUT);
     let rules =
-        rule::for_group(&ports(), &sources(&["10.99.3.4/16", "pve2.example.com", "10.88.0.12"]).unwrap()).unwrap();
+        rule::for_group(&ports(), &sources(&["10.99.3.4/16", "pve2.example.com", "10.88.0.12"]).unwrap())
+            .unwrap();
     let lines: Vec<String> =
         rules.iter().map(|rule| format!("{} {}", rule.sources.join(","), rule.ports)).collect();
     assert_eq!(
@@ -234,8 +238,9 @@ fn long_lists_are_split_to_fit_the_limits_of_iptables_and_pve_firewall() {
     let first_seven_ranges = "100:150,200:250,300:350,400:450,500:550,600:650,700:750";
     assert_eq!(sizes, [(40, first_seven_ranges), (10, first_seven_ranges), (40, "800:850"), (10, "800:850")]);
     for invalid in ["ssh", "0", "70000", "22:", "90:80", "22,23"] {
-        let error =
-            rule::for_group(&Ports { tcp: strings(&[invalid]), ..Ports::default() }, &sources).unwrap_err().to_string();
+        let error = rule::for_group(&Ports { tcp: strings(&[invalid]), ..Ports::default() }, &sources)
+            .unwrap_err()
+            .to_string();
         assert!(error.starts_with(&format!("{invalid:?} is neither a port nor a port range")), "{error}");
     }
 }

@@ -9,7 +9,10 @@ const OPEN_TO_ALL: &str = include_str!("open-to-all.service");
 
 /// Returns the ports that the other node and the outside host can reach over IPv4.
 fn reachable_ports(testbed: &Testbed) -> (Vec<String>, Vec<String>) {
-    (testbed.reachable_from("member", "10.88.0.11", &PORTS), testbed.reachable_from("stranger", "203.0.113.1", &PORTS))
+    (
+        testbed.reachable_from("member", "10.88.0.11", &PORTS),
+        testbed.reachable_from("stranger", "203.0.113.1", &PORTS),
+    )
 }
 
 fn open_ports(testbed: &Testbed) {
@@ -26,7 +29,10 @@ fn pve_firewall_allows_the_group_and_closes_previously_open_ports_to_outsiders()
     let Some(testbed) = Testbed::new() else { return };
     testbed.write(pve_firewall::PATH, "[OPTIONS]\nenable: 1\n\n[RULES]\n\nIN DROP -p tcp -dport 111\n");
     testbed.run_pve_firewall();
-    assert_eq!(reachable_ports(&testbed), (vec!["tcp/22".into(), "udp/5405".into(), "tcp/8006".into()], vec![]));
+    assert_eq!(
+        reachable_ports(&testbed),
+        (vec!["tcp/22".into(), "udp/5405".into(), "tcp/8006".into()], vec![])
+    );
     testbed.start(OPEN_TO_ALL);
     assert_eq!(reachable_ports(&testbed).1, ["tcp/22", "tcp/111", "tcp/8006"]);
 

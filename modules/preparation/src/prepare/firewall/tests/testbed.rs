@@ -174,15 +174,25 @@ impl Drop for Testbed {
 
 impl NamespaceHost {
     fn enter(&self, namespace: &str, program: &str, args: &[String]) -> Cmd {
-        let nsenter_args =
-            ["--target", &self.pid.to_string(), "--mount", "--net", "ip", "netns", "exec", namespace, program];
+        let nsenter_args = [
+            "--target",
+            &self.pid.to_string(),
+            "--mount",
+            "--net",
+            "ip",
+            "netns",
+            "exec",
+            namespace,
+            program,
+        ];
         let args = nsenter_args.into_iter().chain(args.iter().map(String::as_str));
         Cmd::new("nsenter", args, Duration::from_secs(120))
     }
 
     fn shell(&self, namespace: &str, script: &str, stdin: &str) -> String {
-        let cmd =
-            self.enter(namespace, "bash", &["-c".to_owned(), script.to_owned()]).stdin(stdin.to_owned().into());
+        let cmd = self
+            .enter(namespace, "bash", &["-c".to_owned(), script.to_owned()])
+            .stdin(stdin.to_owned().into());
         let output = self.real.run(&cmd).unwrap();
         assert!(output.is_success(), "{script}: {}", output.tail());
         output.stdout

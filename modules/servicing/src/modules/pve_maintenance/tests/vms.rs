@@ -141,7 +141,8 @@ fn backup_is_reported_and_awaited_even_without_running_guests() {
 fn check_mode_accepts_the_lock_of_a_running_backup() {
     let fake = member_with_vms(&["lock: backup\n"]);
     fake.machine().begin_task(7, "vzdump", "");
-    let predicted = fields(run_module(run, &fake.node(), &with_check_mode(invocation(&MODULE, args("present")), true)));
+    let predicted =
+        fields(run_module(run, &fake.node(), &with_check_mode(invocation(&MODULE, args("present")), true)));
     assert_eq!(predicted["report"], json!(["VM 201 migrates to pve1"]), "{predicted:?}");
     assert_eq!(predicted["warnings"], json!(["pve3 is waiting for a backup"]));
 }
@@ -201,7 +202,10 @@ fn conntrack_state_is_migrated_if_both_nodes_support_it() {
             cmd.line().contains(" test -f ").then(|| Ok(Output { code: Some(code), ..Output::default() }))
         });
         call(&fake, args("present"));
-        assert_eq!(commands_starting_with(&fake, "qm migrate")[0].ends_with("--with-conntrack-state"), code == 0);
+        assert_eq!(
+            commands_starting_with(&fake, "qm migrate")[0].ends_with("--with-conntrack-state"),
+            code == 0
+        );
     }
 }
 
@@ -214,7 +218,10 @@ fn permission_to_copy_local_disks_also_applies_to_the_migration_back() {
     let target_node = member_with_vms(&["scsi0: local:201/a\n"]);
     target_node.write("/etc/pve/priv/sddc-pve/maintenance/pve2.json", record.replace("pve1", "pve3"));
     assert_eq!(call_with(&target_node, json!({"node": "pve2", "state": "absent"}))["changed"], true);
-    assert_eq!(commands_starting_with(&target_node, "qm migrate"), ["qm migrate 201 pve2 --online --with-local-disks"]);
+    assert_eq!(
+        commands_starting_with(&target_node, "qm migrate"),
+        ["qm migrate 201 pve2 --online --with-local-disks"]
+    );
 }
 
 #[test]
@@ -239,7 +246,10 @@ fn backup_is_awaited_before_guests_migrate_back() {
     target_node.machine().begin_task(7, "vzdump", "");
     let return_args = json!({"node": "pve2", "state": "absent", "timeout": 20});
     let refused = call_with(&target_node, return_args.clone());
-    assert!(refused["msg"].as_str().unwrap().contains("[tasks-running] a backup did not finish"), "{refused:?}");
+    assert!(
+        refused["msg"].as_str().unwrap().contains("[tasks-running] a backup did not finish"),
+        "{refused:?}"
+    );
     target_node.machine().end_task(7);
     call_with(&target_node, return_args);
     assert_eq!(commands_starting_with(&target_node, "qm migrate"), ["qm migrate 201 pve2 --online"]);
