@@ -25,14 +25,14 @@
       no_log: true
       register: token
 
-    - name: Join the others
+    - name: Join the other nodes
       sddc.pve.pve_cluster_join:
         cluster_name: prod
         method: token
         token: "{{ token.join_string | default(omit) }}"
       when: inventory_hostname != first
 
-    - name: Prove that the cluster is healthy
+    - name: Verify the cluster
       sddc.pve.pve_cluster_validate:
         cluster_name: prod
         nodes: "{{ groups.proxmox_nodes }}"
