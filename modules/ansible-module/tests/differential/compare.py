@@ -119,7 +119,7 @@ def compare_secrets(case: dict[str, Any], theirs: dict[str, Any], mine: dict[str
     """Compares secrets. We may find more (rows "converted secrets" and "every secret") but never fewer, and must mask them identically."""
     secrets = set(mine["secrets"])
     found: list[Mismatch] = []
-    # Row "booleans are no secrets".
+    # Row "booleans are not secrets".
     if missing := {s for s in theirs["secrets"] if s and s not in ("True", "False")} - secrets:
         found.append(("secrets", missing, secrets))
     converted = reference.secrets_in(case["argument_spec"], mine["params"])
