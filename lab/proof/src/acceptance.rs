@@ -18,6 +18,7 @@ mod concurrent_controllers;
 mod concurrent_joins;
 mod concurrent_runs;
 mod container;
+mod context;
 mod controllers;
 mod credentials;
 mod debian;
@@ -57,7 +58,6 @@ mod recover;
 mod refusals;
 mod report;
 mod rollback;
-mod scene;
 mod secrets;
 mod simulated;
 mod ssh;
@@ -76,7 +76,7 @@ use std::time::Instant;
 
 use anyhow::{Result, bail};
 
-use scene::Scene;
+use context::ScenarioContext;
 use xtask::cannot_run::CannotRun;
 use xtask::duration::format_duration;
 use xtask::project::Project;
@@ -86,7 +86,7 @@ use xtask::{stage, venv};
 pub struct Scenario {
     name: &'static str,
     description: &'static str,
-    run: fn(&Scene<'_>) -> Result<()>,
+    run: fn(&ScenarioContext<'_>) -> Result<()>,
 }
 
 const SCENARIOS: &[Scenario] = &[
@@ -404,11 +404,11 @@ pub fn run(project: &Project, args: &[String]) -> Result<()> {
     venv::ensure(project)?;
     let logs = project.target().join("acceptance");
     let run_scenario = |scenario: &Scenario| {
-        let scene = Scene::open(project, scenario.name)?;
-        let outcome = (scenario.run)(&scene);
+        let ctx = ScenarioContext::open(project, scenario.name)?;
+        let outcome = (scenario.run)(&ctx);
         // The benchmarks and the demo expect the delays to be on. Enabling them fails if a node is powered off, which
         // must not fail the scenario.
-        if scene.lab.set_delays(true).is_err() {
+        if ctx.lab.set_delays(true).is_err() {
             eprintln!(
                 "the emulator's delays may still be off: run `cargo xtask lab delays on` before a benchmark"
             );

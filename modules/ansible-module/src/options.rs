@@ -46,7 +46,7 @@ use crate::validate::out_of_range;
 /// |---|---|
 /// | `default = 60`, `"text"`, `[22, 80]` | the default value |
 /// | `range = 10..=3600` | the allowed range of the number, or of each number in a list |
-/// | `most = LIMIT` | the maximum length of a list, as a [`crate::ListLimit`] |
+/// | `max_items = LIMIT` | the maximum length of a list, as a [`crate::ListLimit`] |
 /// | `no_log`, `not_secret`, `shorthand = "name"`, `version_added = "1.1.0"` | see the [`Opt`] builder of that name |
 /// | `like = SHARED` | copies the description, default, range and `no_log` from an `Opt` that several modules share |
 ///

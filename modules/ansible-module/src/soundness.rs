@@ -60,7 +60,7 @@ fn option(opt: &Opt) -> Vec<String> {
     if opt.range.is_some() && element_kind != Kind::Int {
         defects.push("only an int or a list of ints can have a range".to_owned());
     }
-    if opt.most.is_some() && opt.kind != Kind::List {
+    if opt.max_items.is_some() && opt.kind != Kind::List {
         defects.push("only a list can have a length limit".to_owned());
     }
     for choice in opt.choices {

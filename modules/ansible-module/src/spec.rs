@@ -111,7 +111,7 @@ pub struct Opt {
     /// The minimum and maximum of an integer, or of each integer in a list.
     pub range: Option<(i64, i64)>,
     /// The length limit of a list, if it differs from the default limit.
-    pub most: Option<ListLimit>,
+    pub max_items: Option<ListLimit>,
     /// Whether the value is a secret, or `None` if the spec does not state this.
     pub no_log: Option<bool>,
     /// The suboptions of a mapping, or of each mapping in a list.
@@ -136,7 +136,7 @@ impl Opt {
             default: None,
             choices: &[],
             range: None,
-            most: None,
+            max_items: None,
             no_log: None,
             options: &[],
             shorthand: None,
@@ -206,8 +206,8 @@ impl Opt {
 
     /// Sets the maximum length of a list. ansible-core has no equivalent.
     #[must_use]
-    pub const fn most(self, most: ListLimit) -> Opt {
-        Opt { most: Some(most), ..self }
+    pub const fn max_items(self, max_items: ListLimit) -> Opt {
+        Opt { max_items: Some(max_items), ..self }
     }
 
     /// Marks the value as a secret, which is never logged or returned.

@@ -231,7 +231,7 @@ fn killed_operation_is_rolled_back_first_and_only_reported_in_check_mode() {
     let (fake, command_lines) = with_units(|_| {}, "inactive");
     unfinished_join(&fake);
     let node = fake.node();
-    let recover = |is_check| recover_previous(&node, "join", "x", Duration::from_secs(60), is_check);
+    let recover = |check_mode| recover_previous(&node, "join", "x", Duration::from_secs(60), check_mode);
     let PreviousOperation::Unfinished(message) = recover(true).unwrap() else { panic!() };
     assert!(
         message.contains("would first finish or undo it") && command_lines.lock().unwrap().is_empty(),

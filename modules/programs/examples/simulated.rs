@@ -97,7 +97,7 @@ impl Caller for Host {
     }
 
     /// Returns the result that the module would produce on a real node.
-    fn call(&mut self, call: Call, is_check: bool) -> Result<Outcome, Failure> {
+    fn call(&mut self, call: Call, check_mode: bool) -> Result<Outcome, Failure> {
         let (module, state) = match &call {
             Call::Prepare(_) => ("pve_node_prepare", String::new()),
             Call::Responder(args) => ("pve_link_probe", format!("{:?}", args.state)),
@@ -114,7 +114,7 @@ impl Caller for Host {
             return Err(Failure::new(format!("simulated failure of {}", name.trim_end())));
         }
         Ok(match (call, state.as_str()) {
-            (call @ Call::EvaluateLinks(_), _) => return (&self.fresh_fake()?.node()).call(call, is_check),
+            (call @ Call::EvaluateLinks(_), _) => return (&self.fresh_fake()?.node()).call(call, check_mode),
             (Call::Preflight(_), _) => unchanged.with("checks", passed_checks()),
             (Call::Responder(_), "listening") => unchanged.with("listener", self.listener(&[])?),
             (Call::Responder(_), _) => unchanged.with("listener", self.listener(&self.peers()?)?),

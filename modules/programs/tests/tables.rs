@@ -59,7 +59,7 @@ fn list_options_enforce_the_documented_limits() {
                 "nodes" | "hosts" | "views" => limits::NODES.count,
                 "guests" | "resources" => limits::GUESTS.count,
                 "interfaces" => limits::INTERFACES.count,
-                _ => option.most.unwrap_or(ListLimit::DEFAULT).count,
+                _ => option.max_items.unwrap_or(ListLimit::DEFAULT).count,
             };
             let length_error_index = |count| {
                 let args = Map::from_iter([(option.name.to_owned(), vec![Value::Null; count].into())]);

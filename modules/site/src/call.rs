@@ -24,7 +24,7 @@ pub trait Caller {
     fn facts(&mut self) -> NodeFacts;
 
     /// Runs a module, optionally in check mode.
-    fn call(&mut self, call: Call, is_check: bool) -> Result<Outcome, Failure>;
+    fn call(&mut self, call: Call, check_mode: bool) -> Result<Outcome, Failure>;
 }
 
 /// The arguments of a module that steps call.
@@ -77,21 +77,21 @@ impl Caller for &Node {
         observe::gather::gather(self, TOOL_TIMEOUT)
     }
 
-    fn call(&mut self, call: Call, is_check: bool) -> Result<Outcome, Failure> {
+    fn call(&mut self, call: Call, check_mode: bool) -> Result<Outcome, Failure> {
         match call {
-            Call::Prepare(args) => pve_node_prepare::run(self, args, is_check),
-            Call::Preflight(args) => pve_preflight::run(self, args, is_check),
-            Call::Responder(args) => pve_link_probe::run(self, args, is_check),
-            Call::Measure(args) => pve_link_probe_info::run(self, args, is_check),
-            Call::EvaluateLinks(args) => pve_link_findings_info::run(self, args, is_check),
-            Call::Create(args) => with_proxmox(self, || pve_cluster_create::run(self, args, is_check)),
-            Call::Member(args) => with_proxmox(self, || pve_cluster_member::run(self, args, is_check)),
-            Call::Credential(args) => with_proxmox(self, || pve_join_credential::run(self, args, is_check)),
-            Call::Join(args) => with_proxmox(self, || pve_cluster_join::run(self, args, is_check)),
-            Call::Disarm(args) => with_proxmox(self, || pve_ha_disarm::run(self, args, is_check)),
-            Call::Recover(args) => with_proxmox(self, || pve_cluster_recover::run(self, args, is_check)),
-            Call::Trust(args) => with_proxmox(self, || pve_cluster_trust::run(self, args, is_check)),
-            Call::Validate(args) => with_proxmox(self, || pve_cluster_validate::run(self, args, is_check)),
+            Call::Prepare(args) => pve_node_prepare::run(self, args, check_mode),
+            Call::Preflight(args) => pve_preflight::run(self, args, check_mode),
+            Call::Responder(args) => pve_link_probe::run(self, args, check_mode),
+            Call::Measure(args) => pve_link_probe_info::run(self, args, check_mode),
+            Call::EvaluateLinks(args) => pve_link_findings_info::run(self, args, check_mode),
+            Call::Create(args) => with_proxmox(self, || pve_cluster_create::run(self, args, check_mode)),
+            Call::Member(args) => with_proxmox(self, || pve_cluster_member::run(self, args, check_mode)),
+            Call::Credential(args) => with_proxmox(self, || pve_join_credential::run(self, args, check_mode)),
+            Call::Join(args) => with_proxmox(self, || pve_cluster_join::run(self, args, check_mode)),
+            Call::Disarm(args) => with_proxmox(self, || pve_ha_disarm::run(self, args, check_mode)),
+            Call::Recover(args) => with_proxmox(self, || pve_cluster_recover::run(self, args, check_mode)),
+            Call::Trust(args) => with_proxmox(self, || pve_cluster_trust::run(self, args, check_mode)),
+            Call::Validate(args) => with_proxmox(self, || pve_cluster_validate::run(self, args, check_mode)),
         }
     }
 }

@@ -70,7 +70,7 @@ pub(crate) fn recheck(
         checks: Vec<Finding>,
     }
 
-    let Some(check) = host_plan.check.as_ref().filter(|_| !step.is_check) else { return Ok(Vec::new()) };
+    let Some(check) = host_plan.check.as_ref().filter(|_| !step.check_mode) else { return Ok(Vec::new()) };
     let (plan, variables) = (step.plan()?, host_plan.variables()?);
     let peers =
         step.args.peers.as_ref().ok_or_else(|| Failure::new("this step requires the option \"peers\""))?;

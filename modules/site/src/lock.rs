@@ -53,7 +53,7 @@ pub(crate) fn release(step: &mut Step<'_>) -> Result<Fields, Failure> {
 }
 
 fn set_state(step: &mut Step<'_>, host_plan: &HostPlan, state: State) -> Result<(), Failure> {
-    if step.is_check {
+    if step.check_mode {
         return Ok(());
     }
     let plan = step.plan()?;

@@ -54,13 +54,13 @@ pub(crate) struct Args {
     #[option(kind = Dict)]
     pub plan: Option<Plan>,
     /// For the steps that prepare a node or repair its keys, the RV(nodes) of the latest plan.
-    #[option(kind = Dict, most = limits::NODES)]
+    #[option(kind = Dict, max_items = limits::NODES)]
     pub nodes: Option<Vec<NodeWithFacts<PublicFacts>>>,
     /// For the V(recheck) step, the RV(peers) of the latest plan.
-    #[option(kind = Dict, most = limits::NODES)]
+    #[option(kind = Dict, max_items = limits::NODES)]
     pub peers: Option<Vec<NodeWithFacts<ComparedFacts>>>,
     /// For planning, the inventory hosts in the format of O(sddc.pve.pve_inventory_info#module:hosts).
-    #[option(most = limits::NODES)]
+    #[option(max_items = limits::NODES)]
     pub hosts: Option<Vec<HostEntry>>,
     /// For inspecting a node, the path of the marker file that records that the user's script has run.
     pub script_mark: Option<String>,

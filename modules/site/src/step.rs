@@ -54,7 +54,7 @@ impl RegisteredResult {
 /// A running step.
 pub(crate) struct Step<'a> {
     pub args: &'a Args,
-    pub is_check: bool,
+    pub check_mode: bool,
     /// The changes, messages and warnings collected so far.
     pub outcome: Outcome,
     invocation: &'a Invocation,
@@ -63,7 +63,7 @@ pub(crate) struct Step<'a> {
 
 impl<'a> Step<'a> {
     pub fn new(args: &'a Args, invocation: &'a Invocation, caller: &'a mut dyn Caller) -> Self {
-        Self { args, is_check: invocation.check_mode, outcome: Outcome::default(), invocation, caller }
+        Self { args, check_mode: invocation.check_mode, outcome: Outcome::default(), invocation, caller }
     }
 
     pub fn plan(&self) -> Result<&'a Plan, Failure> {
@@ -126,7 +126,7 @@ impl<'a> Step<'a> {
     /// Calls a module that only reads, or whose changes are reverted by the end of the run. Only its warnings are added
     /// to the step's result.
     pub fn query(&mut self, args: impl Arguments) -> Result<Outcome, Failure> {
-        self.call(args, self.is_check)
+        self.call(args, self.check_mode)
     }
 
     /// Calls a module in check mode to find out what it would change.
@@ -167,10 +167,10 @@ impl<'a> Step<'a> {
         }
     }
 
-    fn call<A: Arguments>(&mut self, args: A, is_check: bool) -> Result<Outcome, Failure> {
+    fn call<A: Arguments>(&mut self, args: A, check_mode: bool) -> Result<Outcome, Failure> {
         args.check_ranges()
             .map_err(|failure| Failure::new(format!("{}: {}", A::spec().name, failure.msg)))?;
-        let mut result = self.caller.call(args.into(), is_check);
+        let mut result = self.caller.call(args.into(), check_mode);
         self.outcome.warnings.append(match &mut result {
             Ok(outcome) => &mut outcome.warnings,
             Err(failure) => &mut failure.warnings,

@@ -23,7 +23,7 @@ const DIAGNOSE_ADVICE: &str =
 /// Builds the summary. Runs once, on a member if any is still in the play.
 pub(crate) fn summarise(step: &mut Step<'_>) -> Result<Fields, Failure> {
     let plan = step.plan()?;
-    let (headline, mut rows, advice) = if step.is_check && plan.phase == Phase::Form {
+    let (headline, mut rows, advice) = if step.check_mode && plan.phase == Phase::Form {
         prediction(step, plan)?
     } else {
         let facts = step.facts();

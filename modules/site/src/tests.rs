@@ -29,7 +29,7 @@ type ModuleStub = Box<dyn Fn(&str, &str, &Value) -> Option<Result<Outcome, Failu
 struct TestRun {
     /// The facts and variables of each host. The facts are null if the host is unreachable.
     hosts: BTreeMap<String, (Value, Value)>,
-    is_check: bool,
+    check_mode: bool,
     script_mark: Option<&'static str>,
     /// Files on the nodes, each as host, path and content.
     files: Vec<[&'static str; 3]>,
@@ -157,7 +157,7 @@ impl TestRun {
         };
         Self {
             hosts: (1..=count).map(host).collect(),
-            is_check: false,
+            check_mode: false,
             script_mark: None,
             files: Vec::new(),
             stub: Box::new(|_, _, _| None),
@@ -204,7 +204,7 @@ impl TestRun {
         });
         args.as_object_mut().unwrap().extend(fields::fields(extra_args));
         let mut call = invocation(&MODULE, fields::fields(args).into());
-        call.check_mode = self.is_check;
+        call.check_mode = self.check_mode;
         let fake = Fake::standalone(host, "10.88.0.1");
         self.files
             .iter()

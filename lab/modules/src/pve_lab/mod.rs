@@ -22,15 +22,15 @@ use spec::Args;
 pub static MODULE: Module =
     Module { spec: &spec::SPEC, run: |call| Ok(run(&call.args()?, call.check_mode)?) };
 
-fn run(args: &Args, is_check: bool) -> Result<Outcome> {
+fn run(args: &Args, check_mode: bool) -> Result<Outcome> {
     let directory = selection::select(args.number, &args.engine, args.directory.as_deref())?;
     let inventory = args.inventory.as_deref().map(absolute).transpose()?;
     let existing_inventory = inventory.as_deref().map(read_lab_inventory).transpose()?.flatten();
-    let _lock = (!is_check).then(|| lock::acquire(&directory)).transpose()?;
+    let _lock = (!check_mode).then(|| lock::acquire(&directory)).transpose()?;
     match args.state.as_str() {
-        "present" => start(is_check, args, &directory, inventory.as_deref(), existing_inventory),
+        "present" => start(check_mode, args, &directory, inventory.as_deref(), existing_inventory),
         _ => remove(
-            is_check,
+            check_mode,
             args.force,
             &directory,
             inventory.as_deref().filter(|_| existing_inventory.is_some()),
@@ -39,7 +39,7 @@ fn run(args: &Args, is_check: bool) -> Result<Outcome> {
 }
 
 fn start(
-    is_check: bool,
+    check_mode: bool,
     args: &Args,
     directory: &Path,
     inventory: Option<&Path>,
@@ -69,7 +69,7 @@ fn start(
         ));
     }
     let mut outdated_nodes = Vec::new();
-    if !is_check {
+    if !check_mode {
         access::Access::prepare(directory)?;
         outdated_nodes = lab.up(count)?;
         if args.cluster {
@@ -80,13 +80,13 @@ fn start(
     let lab_inventory = fs::read_to_string(lab.inventory()).ok();
     if let Some(path) = inventory.filter(|_| lab_inventory.is_none() || lab_inventory != existing_inventory) {
         changes.push(Change(["write", "wrote"], path.display().to_string()));
-        if !is_check {
+        if !check_mode {
             fs::create_dir_all(path.parent().unwrap_or(path))
                 .with_context(|| format!("can't write {}", path.display()))?;
             access::replace(path, &lab_inventory.context("the lab has no inventory")?)?;
         }
     }
-    let outcome = outcome(is_check, &changes, "the lab is running")
+    let outcome = outcome(check_mode, &changes, "the lab is running")
         .with("inventory", inventory.unwrap_or(lab.inventory()));
     let warning = |node: Node| {
         format!(
@@ -113,7 +113,7 @@ fn gather(lab: &Lab<'_>) -> Result<Vec<ExistingNode>> {
     Lab::nodes()?.into_iter().map(inspect_node).collect()
 }
 
-fn remove(is_check: bool, is_forced: bool, directory: &Path, inventory: Option<&Path>) -> Result<Outcome> {
+fn remove(check_mode: bool, is_forced: bool, directory: &Path, inventory: Option<&Path>) -> Result<Outcome> {
     let lab = Lab::at(directory, selection::recipe());
     if !is_forced {
         lab.check_ownership()?;
@@ -122,21 +122,21 @@ fn remove(is_check: bool, is_forced: bool, directory: &Path, inventory: Option<&
     objects.extend(engine::names("network")?);
     objects.extend(engine::names("volume")?);
     objects.extend(inventory.map(|path| path.display().to_string()));
-    if !is_check {
+    if !check_mode {
         // Remove the inventory first, because it may be the lab's internal one, which is deleted along with the lab.
         inventory.map(fs::remove_file).transpose().context("can't remove the inventory")?;
         lab.down(false)?;
     }
     let changes =
         Vec::from_iter((!objects.is_empty()).then(|| Change(["remove", "removed"], objects.join(", "))));
-    Ok(outcome(is_check, &changes, "there is no lab"))
+    Ok(outcome(check_mode, &changes, "there is no lab"))
 }
 
-fn outcome(is_check: bool, changes: &[Change], unchanged_msg: &str) -> Outcome {
+fn outcome(check_mode: bool, changes: &[Change], unchanged_msg: &str) -> Outcome {
     if changes.is_empty() {
         Outcome::unchanged(unchanged_msg)
     } else {
-        Outcome::changed(plan::describe(changes, is_check))
+        Outcome::changed(plan::describe(changes, check_mode))
     }
 }
 

@@ -17,8 +17,8 @@ pub(super) struct ExistingNode {
 pub(super) struct Change(pub(super) [&'static str; 2], pub(super) String);
 
 /// Describes the changes that were made, or that would be made in check mode.
-pub(super) fn describe(changes: &[Change], is_check: bool) -> String {
-    let describe_change = |Change([infinitive, past_tense], objects): &Change| match is_check {
+pub(super) fn describe(changes: &[Change], check_mode: bool) -> String {
+    let describe_change = |Change([infinitive, past_tense], objects): &Change| match check_mode {
         true => format!("would {infinitive} {objects}"),
         false => format!("{past_tense} {objects}"),
     };

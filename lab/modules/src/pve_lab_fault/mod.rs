@@ -14,7 +14,7 @@ use spec::Args;
 pub static MODULE: Module =
     Module { spec: &spec::SPEC, run: |call| Ok(run(&call.args()?, call.check_mode)?) };
 
-fn run(args: &Args, is_check: bool) -> Result<Outcome> {
+fn run(args: &Args, check_mode: bool) -> Result<Outcome> {
     let (node, fault): (Node, Fault) = (args.node.parse()?, fault_from_args(args)?);
     let directory = selection::select(args.number, &args.engine, args.directory.as_deref())
         .context("this module must run on the lab host: use delegate_to: localhost")?;
@@ -30,7 +30,7 @@ fn run(args: &Args, is_check: bool) -> Result<Outcome> {
     if lab.fault_state_is(node, &fault, is_present)? {
         return Ok(Outcome::unchanged(msg));
     }
-    if !is_check {
+    if !check_mode {
         lab.set_fault(node, &fault, is_present)?;
         ensure!(
             lab.fault_state_is(node, &fault, is_present)?,

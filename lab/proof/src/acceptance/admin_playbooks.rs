@@ -3,25 +3,25 @@
 
 use anyhow::{Context, Result, ensure};
 
+use super::context::{ScenarioContext, ensure_eq};
 use super::play::Run;
-use super::scene::{Scene, ensure_eq};
 use crate::lab::Node;
 
 const LIST_TOKEN_KEYS: &str = "grep -o 'sddc-pve-token-[a-z0-9]*' /etc/pve/priv/authorized_keys | sort; true";
 const AUDIT_LOG: &str = "/var/log/pve-cluster-audit.jsonl";
 
 /// Runs token.yml and audit.yml against a cluster.
-pub fn playbooks(scene: &Scene<'_>) -> Result<()> {
-    let nodes = scene.formed(3)?;
-    tokens(scene, nodes[0])?;
+pub fn playbooks(ctx: &ScenarioContext<'_>) -> Result<()> {
+    let nodes = ctx.formed(3)?;
+    tokens(ctx, nodes[0])?;
     // This node's audit log has several entries: it created the cluster, admitted nodes and issued tokens.
-    audit_logs(scene, nodes[0])
+    audit_logs(ctx, nodes[0])
 }
 
-fn tokens(scene: &Scene<'_>, member: Node) -> Result<()> {
+fn tokens(ctx: &ScenarioContext<'_>, member: Node) -> Result<()> {
     let play = |label: &str, args: &[&str]| -> Result<Run> {
         let args: Vec<&str> = args.iter().flat_map(|arg| ["-e", arg]).collect();
-        scene.play("token.yml", label).args(args).run()
+        ctx.play("token.yml", label).args(args).run()
     };
     let succeed = |label: &str, args: &[&str]| -> Result<Run> {
         let run = play(label, args)?;
@@ -31,7 +31,7 @@ fn tokens(scene: &Scene<'_>, member: Node) -> Result<()> {
     let first_token = succeed("issue", &["pve_token=issue", "pve_token_node=pve9", "pve_token_ttl=600"])?;
     let first_token = issued_token_id(&first_token)?;
     ensure!(
-        scene.sh(member, LIST_TOKEN_KEYS)?.contains(&first_token),
+        ctx.sh(member, LIST_TOKEN_KEYS)?.contains(&first_token),
         "token {first_token} is missing from authorized_keys"
     );
     let listing = succeed("list", &[])?;
@@ -54,16 +54,16 @@ fn tokens(scene: &Scene<'_>, member: Node) -> Result<()> {
             run.messages()
         );
     }
-    let before = scene.sh(member, LIST_TOKEN_KEYS)?;
+    let before = ctx.sh(member, LIST_TOKEN_KEYS)?;
     let rotated =
         issued_token_id(&succeed("rotate", &["pve_token=rotate", &format!("pve_token_id={first_token}")])?)?;
-    let after = scene.sh(member, LIST_TOKEN_KEYS)?;
+    let after = ctx.sh(member, LIST_TOKEN_KEYS)?;
     ensure!(
         after.contains(&rotated) && !after.contains(&first_token),
         "the token was not rotated: the keys were {before} and are now {after}"
     );
     succeed("revoke", &["pve_token=revoke", &format!("pve_token_id={rotated}")])?;
-    ensure_eq("keys after the last token was revoked", &String::new(), &scene.sh(member, LIST_TOKEN_KEYS)?)?;
+    ensure_eq("keys after the last token was revoked", &String::new(), &ctx.sh(member, LIST_TOKEN_KEYS)?)?;
     let pruned = succeed("prune", &["pve_token=prune"])?;
     ensure_eq("changes when there is nothing to prune", &Vec::<String>::new(), &pruned.changed)
 }
@@ -74,8 +74,8 @@ pub fn issued_token_id(run: &Run) -> Result<String> {
     id.map(str::to_owned).with_context(|| format!("the output contains no token: {}", run.output))
 }
 
-fn audit_logs(scene: &Scene<'_>, node: Node) -> Result<()> {
-    let play = |label: &str| scene.play("audit.yml", label).run();
+fn audit_logs(ctx: &ScenarioContext<'_>, node: Node) -> Result<()> {
+    let play = |label: &str| ctx.play("audit.yml", label).run();
     let intact = play("intact")?;
     ensure!(intact.is_success, "an intact audit log fails verification: {}", intact.messages());
     for fragment in ["create", "join", "issue_token", "revoke_token", "pve3"] {
@@ -86,10 +86,10 @@ fn audit_logs(scene: &Scene<'_>, node: Node) -> Result<()> {
         ("foreign", format!("echo '{{\"previous\":\"x\"}}' >>{AUDIT_LOG}")),
         ("changed", format!("sed -i '1s/\"result\":\"[a-z_]*\"/\"result\":\"refused\"/' {AUDIT_LOG}")),
     ] {
-        scene.sh(node, &format!("cp -p {AUDIT_LOG} /root/trail"))?;
-        scene.sh(node, &edit)?;
+        ctx.sh(node, &format!("cp -p {AUDIT_LOG} /root/trail"))?;
+        ctx.sh(node, &edit)?;
         let run = play(label)?;
-        scene.sh(node, &format!("cp -p /root/trail {AUDIT_LOG}"))?;
+        ctx.sh(node, &format!("cp -p /root/trail {AUDIT_LOG}"))?;
         let failed_nodes: Vec<&String> = run.failed.keys().collect();
         ensure_eq("nodes whose audit log fails verification", &vec![&node.name()], &failed_nodes)
             .context(label)?;

@@ -6,8 +6,8 @@ use std::fs;
 use anyhow::{Context, Result};
 
 use super::Scenario;
+use super::context::{ScenarioContext, ensure_eq, ensure_failed, ensure_refused};
 use super::firewall::PVE_FIREWALL;
-use super::scene::{Scene, ensure_eq, ensure_failed, ensure_refused};
 use crate::lab::{LINKS, Node};
 use crate::wait;
 use xtask::command::Cmd;
@@ -27,23 +27,23 @@ pub(super) const SCENARIOS: &[Scenario] = &[Scenario {
     run: address_fails_over,
 }];
 
-fn address_fails_over(scene: &Scene<'_>) -> Result<()> {
-    let nodes = scene.formed(3)?;
-    scene.lab.provide_packages(&nodes, &["keepalived"])?;
+fn address_fails_over(ctx: &ScenarioContext<'_>) -> Result<()> {
+    let nodes = ctx.formed(3)?;
+    ctx.lab.provide_packages(&nodes, &["keepalived"])?;
     let address = LINKS[0].subnet().replace(".0/24", ".200");
     let play = |label: &str, address: &str| {
-        scene.play("datacenter.yml", label).args(["-e", &format!("pve_api_address={address}")])
+        ctx.play("datacenter.yml", label).args(["-e", &format!("pve_api_address={address}")])
     };
     let networks = || -> Result<Vec<String>> {
-        nodes.iter().map(|node| scene.sh(*node, "ip -4 address | grep inet; ip -4 route")).collect()
+        nodes.iter().map(|node| ctx.sh(*node, "ip -4 address | grep inet; ip -4 route")).collect()
     };
-    let (initial_networks, before) = (networks()?, scene.baseline(&nodes)?);
+    let (initial_networks, before) = (networks()?, ctx.baseline(&nodes)?);
     ensure_refused(&play("taken", &LINKS[0].gateway()).run()?, &["[ERROR address-free]", "is in use"])?;
-    scene.ensure_unchanged(&before)?;
+    ctx.ensure_unchanged(&before)?;
 
     let edit_vrrp_block = |flag: &str| {
         let command = format!("iptables {flag} INPUT -p 112 -j DROP");
-        nodes.iter().try_for_each(|node| scene.sh(*node, &command).map(drop))
+        nodes.iter().try_for_each(|node| ctx.sh(*node, &command).map(drop))
     };
     edit_vrrp_block("-I")?;
     ensure_failed(&play("vrrp-blocked", &address).run()?, &["do not hear each other"])?;
@@ -53,7 +53,7 @@ fn address_fails_over(scene: &Scene<'_>) -> Result<()> {
         &networks()?.concat().matches(&format!("{address}/")).count(),
     )?;
     let print_state = "systemctl show --value -p ActiveState -p UnitFileState sddc-pve-api-address | xargs";
-    let states: Vec<String> = nodes.iter().map(|node| scene.sh(*node, print_state)).collect::<Result<_>>()?;
+    let states: Vec<String> = nodes.iter().map(|node| ctx.sh(*node, print_state)).collect::<Result<_>>()?;
     ensure_eq(
         "keepalived",
         &"active enabled\ninactive disabled\ninactive disabled",
@@ -61,10 +61,10 @@ fn address_fails_over(scene: &Scene<'_>) -> Result<()> {
     )?;
     edit_vrrp_block("-D")?;
 
-    enable_firewall(scene, &nodes)?;
+    enable_firewall(ctx, &nodes)?;
     play("set-up", &address).succeed()?;
     for node in &nodes {
-        let rules = scene.sh(*node, "iptables -w -S PVEFW-HOST-IN | grep -cE -- '-p (112|vrrp) '")?;
+        let rules = ctx.sh(*node, "iptables -w -S PVEFW-HOST-IN | grep -cE -- '-p (112|vrrp) '")?;
         ensure_eq("number of VRRP rules", &"3", &rules.trim())?;
     }
     ensure_eq(
@@ -72,10 +72,10 @@ fn address_fails_over(scene: &Scene<'_>) -> Result<()> {
         &Vec::<String>::new(),
         &play("again", &address).succeed()?.changed,
     )?;
-    disable_firewall(scene, &nodes)?;
-    ensure_eq("changes made by site.yml", &Vec::<String>::new(), &scene.site("site", &[])?.changed)?;
-    let ca_file = scene.dir().join("ca.pem");
-    fs::write(&ca_file, scene.sh(nodes[0], "cat /etc/pve/pve-root-ca.pem")?)?;
+    disable_firewall(ctx, &nodes)?;
+    ensure_eq("changes made by site.yml", &Vec::<String>::new(), &ctx.site("site", &[])?.changed)?;
+    let ca_file = ctx.dir().join("ca.pem");
+    fs::write(&ca_file, ctx.sh(nodes[0], "cat /etc/pve/pve-root-ca.pem")?)?;
     let await_owner = |excluded: &str| -> Result<Node> {
         let query = || {
             Cmd::new("sh")
@@ -93,65 +93,62 @@ fn address_fails_over(scene: &Scene<'_>) -> Result<()> {
     };
     let mut current = await_owner("")?;
     for unit in ["pveproxy", "corosync"] {
-        scene.sh(current, &format!("systemctl stop {unit}"))?;
+        ctx.sh(current, &format!("systemctl stop {unit}"))?;
         let next = await_owner(&current.name())?;
-        scene.sh(current, &format!("! ip address | grep -F {address}/ && systemctl start {unit}"))?;
-        scene.await_healthy(&nodes)?;
+        ctx.sh(current, &format!("! ip address | grep -F {address}/ && systemctl start {unit}"))?;
+        ctx.await_healthy(&nodes)?;
         current = next;
     }
-    scene.lab.kill(current)?;
+    ctx.lab.kill(current)?;
     await_owner(&current.name())?;
-    scene.lab.start(current)?;
-    scene.await_healthy(&nodes)?;
+    ctx.lab.start(current)?;
+    ctx.await_healthy(&nodes)?;
 
     // Simulate Proxmox VE renewing the node's certificate.
     let print_serial = "openssl x509 -in /etc/pve/local/pveproxy-ssl.pem -noout -serial";
     let renew = "pvecm updatecerts --force && systemctl start sddc-pve-api-certificate";
-    scene.sh(
-        nodes[0],
-        &format!("was=$({print_serial}) && {renew} && [ \"$was\" != \"$({print_serial})\" ]"),
-    )?;
-    scene.play("check.yml", "check").succeed()?;
+    ctx.sh(nodes[0], &format!("was=$({print_serial}) && {renew} && [ \"$was\" != \"$({print_serial})\" ]"))?;
+    ctx.play("check.yml", "check").succeed()?;
 
     play("absent", "absent").succeed()?;
     ensure_eq("addresses and routes", &initial_networks, &networks()?)?;
-    scene.sh(nodes[0], &format!("! grep sddc {CLUSTER_FW}"))?;
+    ctx.sh(nodes[0], &format!("! grep sddc {CLUSTER_FW}"))?;
     for node in &nodes {
         ensure_eq(
             "leftover files",
             &"",
-            &scene.sh(*node, "find /etc -name '*sddc-pve-api*' -o -name 'pveproxy-ssl.*'")?.trim(),
+            &ctx.sh(*node, "find /etc -name '*sddc-pve-api*' -o -name 'pveproxy-ssl.*'")?.trim(),
         )?;
     }
-    scene.lab.down(false)
+    ctx.lab.down(false)
 }
 
 /// Enables the Proxmox VE firewall on the nodes, with management access for the whole lab network.
-fn enable_firewall(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
-    scene.sh(
+fn enable_firewall(ctx: &ScenarioContext<'_>, nodes: &[Node]) -> Result<()> {
+    ctx.sh(
         nodes[0],
         &format!("mkdir -p /etc/pve/firewall; printf '[OPTIONS]\\n\\nenable: 1\\n' >{CLUSTER_FW}"),
     )?;
     let load_rules = format!("sh /root/pve-firewall iptables {CLUSTER_FW} '' {}", LINKS[0].subnet());
     for node in nodes {
-        scene.lab.write(*node, "/root/pve-firewall", PVE_FIREWALL)?;
-        scene.sh(
+        ctx.lab.write(*node, "/root/pve-firewall", PVE_FIREWALL)?;
+        ctx.sh(
             *node,
             &format!(
                 "systemd-run --quiet --unit=run-pve-firewall sh -c \"while :; do {load_rules}; sleep 5; done\""
             ),
         )?;
-        scene.wait_until(*node, "iptables -w -S | grep -q PVEFW-HOST-IN")?;
+        ctx.wait_until(*node, "iptables -w -S | grep -q PVEFW-HOST-IN")?;
     }
     Ok(())
 }
 
 /// Disables the firewall, but leaves its rules in the file.
-fn disable_firewall(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
-    scene.sh(
+fn disable_firewall(ctx: &ScenarioContext<'_>, nodes: &[Node]) -> Result<()> {
+    ctx.sh(
         nodes[0],
         &format!("text=$(sed 's/^enable: 1/enable: 0/' {CLUSTER_FW}) && echo \"$text\" >{CLUSTER_FW}"),
     )?;
     let unload_rules = "systemctl stop run-pve-firewall && iptables -w -D INPUT -j PVEFW-INPUT";
-    nodes.iter().try_for_each(|node| scene.sh(*node, unload_rules).map(drop))
+    nodes.iter().try_for_each(|node| ctx.sh(*node, unload_rules).map(drop))
 }

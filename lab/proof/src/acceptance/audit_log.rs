@@ -4,8 +4,8 @@
 use anyhow::{Result, ensure};
 use serde_json::json;
 
+use super::context::{ScenarioContext, ensure_eq};
 use super::credentials::{assert_join_refused, issue_token, join_args, links, run_task};
-use super::scene::{Scene, ensure_eq};
 use crate::lab::Node;
 
 const CLUSTER: &str = "sddc-cluster";
@@ -14,17 +14,17 @@ const MAKE_READ_ONLY: &str = "touch LOG; chmod 0600 LOG; mount --bind LOG LOG; m
 const VERIFY: &str = "$(ls -t /usr/local/lib/sddc-pve/*/pve | head -1) audit verify 2>&1; echo status $?";
 
 /// Tests unwritable logs on the joining node and on the member, then three rotations and several alterations.
-pub fn stays_verifiable(scene: &Scene<'_>) -> Result<()> {
-    let nodes = scene.fresh(2)?;
+pub fn stays_verifiable(ctx: &ScenarioContext<'_>) -> Result<()> {
+    let nodes = ctx.fresh(2)?;
     let (member, joiner) = (nodes[0], nodes[1]);
     run_task(
-        scene,
+        ctx,
         "create",
         member,
         "pve_cluster_create",
         &json!({ "cluster_name": CLUSTER, "links": links(member) }),
     )?;
-    let token = issue_token(scene, member, "token", json!({ "node": joiner.name() }))?;
+    let token = issue_token(ctx, member, "token", json!({ "node": joiner.name() }))?;
     let read_only = MAKE_READ_ONLY.replace("LOG", LOG);
     let make_writable = format!("umount {LOG}");
     for (label, node, break_log, repair) in [
@@ -32,40 +32,40 @@ pub fn stays_verifiable(scene: &Scene<'_>) -> Result<()> {
         ("full", joiner, "mount -t tmpfs -o size=4k,mode=755 tmpfs /var/log", "umount /var/log"),
         ("member-read-only", member, &read_only, &make_writable),
     ] {
-        scene.sh(node, break_log)?;
-        let before = scene.baseline(&[member])?;
+        ctx.sh(node, break_log)?;
+        let before = ctx.baseline(&[member])?;
         let outcome_of_join = assert_join_refused(
-            scene,
+            ctx,
             label,
             joiner,
             &token,
             &["audit trail can't be written", "nothing was done"],
         );
-        scene.sh(node, repair)?;
+        ctx.sh(node, repair)?;
         outcome_of_join?;
-        scene.ensure_unchanged(&before)?;
+        ctx.ensure_unchanged(&before)?;
     }
-    let unspent = scene.sh(member, "cd /etc/pve/priv/sddc-pve/tokens && ls *")?;
+    let unspent = ctx.sh(member, "cd /etc/pve/priv/sddc-pve/tokens && ls *")?;
     ensure_eq("registry files of the unspent token", &"token.json\n".to_owned(), &unspent)?;
 
-    scene.sh(joiner, &read_only)?;
+    ctx.sh(joiner, &read_only)?;
     let mut args = join_args(&token, joiner);
     args["audit"] = json!("best_effort");
-    let run = scene.task("best-effort", joiner, "pve_cluster_join", &args, &[])?;
-    scene.sh(joiner, &make_writable)?;
+    let run = ctx.task("best-effort", joiner, "pve_cluster_join", &args, &[])?;
+    ctx.sh(joiner, &make_writable)?;
     ensure!(run.is_success, "the join with best_effort failed: {}", run.messages());
-    scene.await_healthy(&nodes)?;
+    ctx.await_healthy(&nodes)?;
 
     // node_prepare installs the logrotate configuration.
-    scene.site("prepare", &[])?;
+    ctx.site("prepare", &[])?;
     for round in 0..3 {
-        issue_token(scene, member, "line", json!({}))?;
-        let listing = scene.sh(member, &format!("logrotate -f /etc/logrotate.d/sddc-pve; ls {LOG}*"))?;
+        issue_token(ctx, member, "line", json!({}))?;
+        let listing = ctx.sh(member, &format!("logrotate -f /etc/logrotate.d/sddc-pve; ls {LOG}*"))?;
         ensure!(listing.contains(".jsonl.1\n"), "round {round}: logrotate did not rotate the log: {listing}");
-        issue_token(scene, member, "line", json!({}))?;
-        ensure_verdict(scene, member, true)?;
+        issue_token(ctx, member, "line", json!({}))?;
+        ensure_verdict(ctx, member, true)?;
     }
-    let files = scene.sh(member, &format!("ls {LOG}* | tr '\\n' ' '; stat -c '%a %U' {LOG}"))?;
+    let files = ctx.sh(member, &format!("ls {LOG}* | tr '\\n' ' '; stat -c '%a %U' {LOG}"))?;
     ensure_eq("audit log files", &format!("{LOG} {LOG}.1 {LOG}.2.gz {LOG}.3.gz 600 root\n"), &files)?;
     for (description, break_log) in [
         (
@@ -83,20 +83,20 @@ pub fn stays_verifiable(scene: &Scene<'_>) -> Result<()> {
         ("a compressed file removed", format!("rm {LOG}.2.gz")),
         ("the last line removed", format!("sed -i '$d' {LOG}")),
     ] {
-        scene.sh(
+        ctx.sh(
             member,
             &format!("rm -rf /root/kept; mkdir /root/kept; cp -p {LOG}* /root/kept/; {break_log}"),
         )?;
-        let outcome = ensure_verdict(scene, member, false);
-        scene.sh(member, &format!("rm {LOG}*; cp -p /root/kept/* /var/log/"))?;
+        let outcome = ensure_verdict(ctx, member, false);
+        ctx.sh(member, &format!("rm {LOG}*; cp -p /root/kept/* /var/log/"))?;
         outcome.map_err(|error| error.context(description))?;
-        ensure_verdict(scene, member, true)?;
+        ensure_verdict(ctx, member, true)?;
     }
     Ok(())
 }
 
-fn ensure_verdict(scene: &Scene<'_>, node: Node, is_intact: bool) -> Result<()> {
-    let output = scene.sh(node, VERIFY)?;
+fn ensure_verdict(ctx: &ScenarioContext<'_>, node: Node, is_intact: bool) -> Result<()> {
+    let output = ctx.sh(node, VERIFY)?;
     let expected = if is_intact { "status 0" } else { "status 1" };
     ensure!(output.trim_end().ends_with(expected), "pve audit verify: expected {expected}, got {output}");
     Ok(())

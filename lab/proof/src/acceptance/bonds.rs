@@ -5,8 +5,8 @@ use anyhow::{Result, ensure};
 use serde_json::{Value, json};
 
 use super::Scenario;
+use super::context::{ScenarioContext, ensure_eq, ensure_failed};
 use super::interfaces::PRINT_NETWORK;
-use super::scene::{Scene, ensure_eq, ensure_failed};
 use crate::lab::{LINKS, Node, Rack};
 
 pub(super) const SCENARIOS: &[Scenario] = &[Scenario {
@@ -20,9 +20,9 @@ pub(super) const SCENARIOS: &[Scenario] = &[Scenario {
 const PRINT_LINK_STATE: &str =
     "corosync-cmapctl -m stats | grep down_count; corosync-quorumtool -s | grep 'Ring ID\\|Quorate'";
 
-fn two_machines(scene: &Scene<'_>) -> Result<()> {
-    scene.lab.down(false)?;
-    let rack = Rack::boot(scene.project, scene.dir().join("rack"))?;
+fn two_machines(ctx: &ScenarioContext<'_>) -> Result<()> {
+    ctx.lab.down(false)?;
+    let rack = Rack::boot(ctx.project, ctx.dir().join("rack"))?;
     let (inventory, nodes) = (rack.inventory()?, Rack::nodes());
     let first = nodes[0];
     let variables = json!({
@@ -36,7 +36,7 @@ fn two_machines(scene: &Scene<'_>) -> Result<()> {
         ],
     });
     let play = |playbook: &str, label: &str, extra_vars: &Value| {
-        let play = scene.play(playbook, label).inventory(inventory.clone());
+        let play = ctx.play(playbook, label).inventory(inventory.clone());
         play.args(["-e", &variables.to_string(), "-e", &extra_vars.to_string()])
     };
     play("provision.yml", "provision", &json!({})).succeed()?;

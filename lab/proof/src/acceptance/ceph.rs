@@ -6,10 +6,10 @@ use serde_json::{Value, json};
 
 use super::Scenario;
 use super::cluster_formation::await_members;
+use super::context::{ScenarioContext, ensure_eq};
 use super::health::assert_single_cause;
 use super::play::Run;
 use super::recommended_commands::typed;
-use super::scene::{Scene, ensure_eq};
 use crate::lab::Node;
 use crate::stop_at_step::{self, Step};
 
@@ -70,24 +70,24 @@ pub(super) fn osd_variables(nodes: &[Node]) -> String {
     json!({ "pve_ceph_osds": osds }).to_string()
 }
 
-pub(super) fn hash_objects(scene: &Scene<'_>, node: Node, mode: &str) -> Result<String> {
-    scene.lab.write(node, "/root/objects.py", OBJECTS_SCRIPT)?;
-    scene.sh(node, &format!("python3 /root/objects.py {mode}"))
+pub(super) fn hash_objects(ctx: &ScenarioContext<'_>, node: Node, mode: &str) -> Result<String> {
+    ctx.lab.write(node, "/root/objects.py", OBJECTS_SCRIPT)?;
+    ctx.sh(node, &format!("python3 /root/objects.py {mode}"))
 }
 
-pub(super) fn assert_ceph_healthy(scene: &Scene<'_>, node: Node) -> Result<()> {
-    ensure_eq("ceph health", &"HEALTH_OK".to_owned(), &scene.sh(node, "ceph health")?.trim().to_owned())
+pub(super) fn assert_ceph_healthy(ctx: &ScenarioContext<'_>, node: Node) -> Result<()> {
+    ensure_eq("ceph health", &"HEALTH_OK".to_owned(), &ctx.sh(node, "ceph health")?.trim().to_owned())
 }
 
 /// Waits until Ceph is healthy, which happens once the data has been replicated to a new disk.
-pub(super) fn await_ceph_healthy(scene: &Scene<'_>, node: Node) -> Result<()> {
-    scene.wait_until(node, "ceph health | grep -q HEALTH_OK || { ceph health detail; false; }")
+pub(super) fn await_ceph_healthy(ctx: &ScenarioContext<'_>, node: Node) -> Result<()> {
+    ctx.wait_until(node, "ceph health | grep -q HEALTH_OK || { ceph health detail; false; }")
 }
 
 /// Verifies that ceph.yml refuses these OSDs with the given texts in its output, and changes nothing.
-fn assert_refused(scene: &Scene<'_>, label: &str, osds: &Value, fragments: &[&str]) -> Result<()> {
+fn assert_refused(ctx: &ScenarioContext<'_>, label: &str, osds: &Value, fragments: &[&str]) -> Result<()> {
     let variables = json!({ "pve_ceph_osds": osds }).to_string();
-    let run = scene.play("ceph.yml", label).args(["-e", &variables]).run()?;
+    let run = ctx.play("ceph.yml", label).args(["-e", &variables]).run()?;
     ensure!(!run.is_success, "{label}: the run was not refused");
     for fragment in fragments {
         ensure!(
@@ -100,69 +100,69 @@ fn assert_refused(scene: &Scene<'_>, label: &str, osds: &Value, fragments: &[&st
 }
 
 /// Forms a cluster of `count` nodes that have disks.
-pub(super) fn form_with_disks<'a>(scene: &Scene<'a>, count: u8) -> Result<(Scene<'a>, Vec<Node>)> {
-    form_with_disk_count(scene, count, DISKS)
+pub(super) fn form_with_disks<'a>(
+    ctx: &ScenarioContext<'a>,
+    count: u8,
+) -> Result<(ScenarioContext<'a>, Vec<Node>)> {
+    form_with_disk_count(ctx, count, DISKS)
 }
 
 /// Forms a cluster of `count` nodes with the given number of disks each.
 pub(super) fn form_with_disk_count<'a>(
-    scene: &Scene<'a>,
+    ctx: &ScenarioContext<'a>,
     count: u8,
     disks: u8,
-) -> Result<(Scene<'a>, Vec<Node>)> {
-    scene.lab.down(false)?;
-    let scene = scene.with_disks(disks)?;
-    let nodes = scene.fresh(count)?;
-    scene.form(&nodes)?;
-    Ok((scene, nodes))
+) -> Result<(ScenarioContext<'a>, Vec<Node>)> {
+    ctx.lab.down(false)?;
+    let ctx = ctx.with_disks(disks)?;
+    let nodes = ctx.fresh(count)?;
+    ctx.form(&nodes)?;
+    Ok((ctx, nodes))
 }
 
-fn healthy_pool(scene: &Scene<'_>) -> Result<()> {
-    let (scene, nodes) = form_with_disks(scene, 3)?;
-    set_up(&scene, &nodes)?;
-    used_disks_are_refused(&scene, nodes[1])?;
-    typed(&scene, nodes[0], &["ceph"])?;
-    scene.lab.down(false)
+fn healthy_pool(ctx: &ScenarioContext<'_>) -> Result<()> {
+    let (ctx, nodes) = form_with_disks(ctx, 3)?;
+    set_up(&ctx, &nodes)?;
+    used_disks_are_refused(&ctx, nodes[1])?;
+    typed(&ctx, nodes[0], &["ceph"])?;
+    ctx.lab.down(false)
 }
 
-fn set_up(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
-    let preview = scene.play("ceph.yml", "check").args(["--check"]).succeed()?;
+fn set_up(ctx: &ScenarioContext<'_>, nodes: &[Node]) -> Result<()> {
+    let preview = ctx.play("ceph.yml", "check").args(["--check"]).succeed()?;
     for node in nodes {
         ensure!(preview.output.contains(&disk(*node, 2)), "the preview does not list {}", disk(*node, 2));
     }
     let (last_node, data_disk) = (nodes[2], disk(nodes[2], 2));
-    scene.sh(
-        last_node,
-        &format!("echo precious | dd of={data_disk} bs=1M seek=100 conv=notrunc status=none"),
-    )?;
-    let hash = || scene.sh(last_node, &format!("head -c 256M {data_disk} | sha256sum"));
+    ctx.sh(last_node, &format!("echo precious | dd of={data_disk} bs=1M seek=100 conv=notrunc status=none"))?;
+    let hash = || ctx.sh(last_node, &format!("head -c 256M {data_disk} | sha256sum"));
     let before = hash()?;
     assert_refused(
-        scene,
+        ctx,
         "precious",
         &json!({ last_node.name(): [data_disk] }),
         &["ceph-disks", "data on it, without a known signature"],
     )?;
     ensure_eq("hash of the disk that holds data", &before, &hash()?)?;
 
-    scene.play("ceph.yml", "ceph").args(["-e", &osd_variables(nodes)]).succeed()?;
-    assert_ceph_healthy(scene, nodes[1])?;
-    let written = hash_objects(scene, nodes[0], "write")?;
-    ensure_eq("objects", &written, &hash_objects(scene, nodes[2], "read")?)?;
-    let storages = scene.sh(nodes[1], "cat /etc/pve/storage.cfg")?;
+    ctx.play("ceph.yml", "ceph").args(["-e", &osd_variables(nodes)]).succeed()?;
+    assert_ceph_healthy(ctx, nodes[1])?;
+    let written = hash_objects(ctx, nodes[0], "write")?;
+    ensure_eq("objects", &written, &hash_objects(ctx, nodes[2], "read")?)?;
+    let storages = ctx.sh(nodes[1], "cat /etc/pve/storage.cfg")?;
     ensure!(storages.contains("rbd: ceph-vm"), "no storage is defined for the pool:\n{storages}");
-    let second_run = scene.play("ceph.yml", "again").args(["-e", &osd_variables(nodes)]).succeed()?;
+    let second_run = ctx.play("ceph.yml", "again").args(["-e", &osd_variables(nodes)]).succeed()?;
     ensure_eq("changes in the second run", &Vec::<String>::new(), &second_run.changed)
 }
 
-fn faults(scene: &Scene<'_>) -> Result<()> {
-    let (scene, nodes) = form_with_disks(scene, 3)?;
-    scene.play("ceph.yml", "ceph").args(["-e", &osd_variables(&nodes)]).succeed()?;
-    let written = hash_objects(&scene, nodes[0], "write")?;
+fn faults(ctx: &ScenarioContext<'_>) -> Result<()> {
+    let (ctx, nodes) = form_with_disks(ctx, 3)?;
+    ctx.play("ceph.yml", "ceph").args(["-e", &osd_variables(&nodes)]).succeed()?;
+    let written = hash_objects(&ctx, nodes[0], "write")?;
     let assert_fails = |label: &str, extra_args: &[&str], fragment: &str| -> Result<()> {
         let mut osds = serde_json::from_str::<Value>(&osd_variables(&nodes))?;
         osds["pve_ceph_osds"]["pve1"] = json!([disk(nodes[0], 1), disk(nodes[0], 2)]);
-        let run = scene
+        let run = ctx
             .play("ceph.yml", label)
             .args(["-e", &osds.to_string()])
             .args(extra_args.iter().copied())
@@ -172,8 +172,8 @@ fn faults(scene: &Scene<'_>) -> Result<()> {
             "{label}: the run did not fail with {fragment:?}:\n{}",
             run.output
         );
-        ensure_eq("OSDs", &"3", &scene.sh(nodes[0], "ceph osd ls | wc -l")?.trim())?;
-        ensure_eq(&format!("objects after {label}"), &written, &hash_objects(&scene, nodes[0], "read")?)
+        ensure_eq("OSDs", &"3", &ctx.sh(nodes[0], "ceph osd ls | wc -l")?.trim())?;
+        ensure_eq(&format!("objects after {label}"), &written, &hash_objects(&ctx, nodes[0], "read")?)
     };
     assert_fails("another-network", &["-e", "pve_ceph_network=10.99.0.0/24"], "ceph-networks")?;
 
@@ -181,77 +181,76 @@ fn faults(scene: &Scene<'_>) -> Result<()> {
     let journal_dir = "/var/lib/sddc-pve/operations";
     let fill =
         format!("mount -t tmpfs -o size=4k tmpfs {journal_dir} && head -c 4k /dev/zero >{journal_dir}/full");
-    scene.sh(nodes[0], &fill)?;
+    ctx.sh(nodes[0], &fill)?;
     assert_fails("full-disk", &[], "No space left on device")?;
-    scene.sh(nodes[0], &format!("umount {journal_dir}"))?;
+    ctx.sh(nodes[0], &format!("umount {journal_dir}"))?;
 
-    scene.lab.kill(nodes[2])?;
-    await_members(&scene, nodes[0], 2)?;
-    let check = scene.play("check.yml", "check-node-off").env("ANSIBLE_DISPLAY_SKIPPED_HOSTS", "1").run()?;
+    ctx.lab.kill(nodes[2])?;
+    await_members(&ctx, nodes[0], 2)?;
+    let check = ctx.play("check.yml", "check-node-off").env("ANSIBLE_DISPLAY_SKIPPED_HOSTS", "1").run()?;
     assert_single_cause(&check, "node-off", &[&nodes[2].name(), "ceph-monitors", "ceph-osds"])?;
     assert_fails("node-off", &[], nodes[2].name().as_str())?;
-    scene.lab.start(nodes[2])?;
-    scene.await_healthy(&nodes)?;
-    scene.play("ceph.yml", "back").args(["-e", &osd_variables(&nodes)]).succeed()?;
+    ctx.lab.start(nodes[2])?;
+    ctx.await_healthy(&nodes)?;
+    ctx.play("ceph.yml", "back").args(["-e", &osd_variables(&nodes)]).succeed()?;
 
-    failed_disk_is_replaced(&scene, &nodes)?;
-    ensure_eq("objects after the replacement", &written, &hash_objects(&scene, nodes[2], "read")?)?;
-    scene.lab.down(false)
+    failed_disk_is_replaced(&ctx, &nodes)?;
+    ensure_eq("objects after the replacement", &written, &hash_objects(&ctx, nodes[2], "read")?)?;
+    ctx.lab.down(false)
 }
 
 /// check.yml reports the OSD of a failed disk, and ceph.yml replaces it with the node's other disk.
-fn failed_disk_is_replaced(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
+fn failed_disk_is_replaced(ctx: &ScenarioContext<'_>, nodes: &[Node]) -> Result<()> {
     let (client, node) = (nodes[0], nodes[1]);
-    let id = scene.sh(node, "ls /var/lib/ceph/osd | sed s/ceph-//")?.trim().to_owned();
-    scene.lab.set_disk_failed(node, 1, true)?;
+    let id = ctx.sh(node, "ls /var/lib/ceph/osd | sed s/ceph-//")?.trim().to_owned();
+    ctx.lab.set_disk_failed(node, 1, true)?;
     // An OSD on a failed disk only exits when it has to write.
-    let written = hash_objects(scene, client, "write")?;
-    scene
-        .wait_until(client, &format!("ceph osd tree down --format json | grep -q '\"name\":\"osd.{id}\"'"))?;
-    let check = scene.play("check.yml", "died").run()?;
+    let written = hash_objects(ctx, client, "write")?;
+    ctx.wait_until(client, &format!("ceph osd tree down --format json | grep -q '\"name\":\"osd.{id}\"'"))?;
+    let check = ctx.play("check.yml", "died").run()?;
     ensure!(
         !check.is_success && check.output.contains("[ceph-osds"),
         "check.yml does not report the failed OSD:\n{}",
         check.output
     );
-    ensure_eq("objects while a disk has failed", &written, &hash_objects(scene, nodes[2], "read")?)?;
+    ensure_eq("objects while a disk has failed", &written, &hash_objects(ctx, nodes[2], "read")?)?;
 
     let mut variables: Value = serde_json::from_str(&osd_variables(nodes))?;
     variables["pve_ceph_osds"][node.name()] = json!([disk(node, 2)]);
     variables["pve_ceph_replace"] = json!(id);
-    scene.play("ceph.yml", "replace").args(["-e", &variables.to_string()]).succeed()?;
+    ctx.play("ceph.yml", "replace").args(["-e", &variables.to_string()]).succeed()?;
     // `ceph health` is not suitable here, because it also warns about the crashed daemon.
-    scene.wait_until(client, "ceph pg stat | grep -Eq '^([0-9]+) pgs: \\1 active\\+clean;'")?;
-    let output = scene.sh(node, &format!("readlink -f /var/lib/ceph/osd/ceph-*/block {}", disk(node, 2)))?;
+    ctx.wait_until(client, "ceph pg stat | grep -Eq '^([0-9]+) pgs: \\1 active\\+clean;'")?;
+    let output = ctx.sh(node, &format!("readlink -f /var/lib/ceph/osd/ceph-*/block {}", disk(node, 2)))?;
     let paths: Vec<&str> = output.lines().collect();
     ensure_eq("disk of the node's only OSD", &vec![paths[0]; 2], &paths)
 }
 
 /// Puts each kind of content on the same disk in turn, and verifies that ceph.yml refuses the disk and leaves it
 /// unchanged.
-fn used_disks_are_refused(scene: &Scene<'_>, node: Node) -> Result<()> {
+fn used_disks_are_refused(ctx: &ScenarioContext<'_>, node: Node) -> Result<()> {
     let disk = disk(node, 2);
     for (description, command, fragment) in DISK_CONTENTS {
-        scene.sh(
+        ctx.sh(
             node,
             &format!("wipefs -qa {disk}; head -c 256M /dev/zero >{disk}; set -- {disk}; {command}"),
         )?;
-        let hash = || scene.sh(node, &format!("sha256sum {disk}"));
+        let hash = || ctx.sh(node, &format!("sha256sum {disk}"));
         let before = hash()?;
         assert_refused(
-            scene,
+            ctx,
             &description.replace(' ', "-"),
             &json!({ node.name(): [disk] }),
             &["ceph-disks", fragment],
         )?;
         ensure_eq(description, &before, &hash()?)?;
     }
-    scene.sh(node, "rm /etc/pve/local/qemu-server/100.conf").map(drop)
+    ctx.sh(node, "rm /etc/pve/local/qemu-server/100.conf").map(drop)
 }
 
 /// Runs ceph.yml and kills its operation on the node at the given step.
 pub(super) fn run_and_kill(
-    scene: &Scene<'_>,
+    ctx: &ScenarioContext<'_>,
     node: Node,
     step: impl Into<Step>,
     label: &str,
@@ -259,12 +258,12 @@ pub(super) fn run_and_kill(
 ) -> Result<Run> {
     let watcher = stop_at_step::watch(node, "ceph", step)?;
     let run = std::thread::scope(|threads| {
-        let play = threads.spawn(|| scene.play("ceph.yml", label).args(["-e", variables]).run());
+        let play = threads.spawn(|| ctx.play("ceph.yml", label).args(["-e", variables]).run());
         let paused = watcher.await_paused()?.ok_or_else(|| {
             anyhow!("{label}: the operation finished before it reached the step at which it was to be killed")
         })?;
         println!("  killed on {node} at: {}", paused.name);
-        stop_at_step::kill(&scene.lab, node)?;
+        stop_at_step::kill(&ctx.lab, node)?;
         play.join().map_err(|_| anyhow!("the playbook thread panicked"))?
     })?;
     ensure!(!run.is_success, "{label}: the playbook succeeded although its operation was killed");
@@ -273,9 +272,9 @@ pub(super) fn run_and_kill(
 
 /// Kills a run while it creates an OSD. This can leave a disk that is neither an OSD nor empty, in which case the next
 /// run must report the command that frees it.
-pub(super) fn kill_during_osd_creation(scene: &Scene<'_>, node: Node, variables: &str) -> Result<()> {
-    run_and_kill(scene, node, "make an OSD", "killed-disk", variables)?;
-    let next_run = scene.play("ceph.yml", "after-disk").args(["-e", variables]).run()?;
+pub(super) fn kill_during_osd_creation(ctx: &ScenarioContext<'_>, node: Node, variables: &str) -> Result<()> {
+    run_and_kill(ctx, node, "make an OSD", "killed-disk", variables)?;
+    let next_run = ctx.play("ceph.yml", "after-disk").args(["-e", variables]).run()?;
     if next_run.is_success {
         return Ok(());
     }
@@ -285,6 +284,6 @@ pub(super) fn kill_during_osd_creation(scene: &Scene<'_>, node: Node, variables:
     // The output is JSON, so the closing quote is preceded by a backslash.
     let command = command.trim_end_matches('\\');
     println!("  the next run refused the disk and suggested {command:?}");
-    scene.sh(node, command)?;
-    scene.play("ceph.yml", "freed").args(["-e", variables]).succeed().map(drop)
+    ctx.sh(node, command)?;
+    ctx.play("ceph.yml", "freed").args(["-e", variables]).succeed().map(drop)
 }

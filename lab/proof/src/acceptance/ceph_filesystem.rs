@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 
 use super::Scenario;
 use super::ceph::{assert_ceph_healthy, await_ceph_healthy, disk, form_with_disk_count};
-use super::scene::{Scene, ensure_eq};
+use super::context::{ScenarioContext, ensure_eq};
 use crate::lab::Node;
 
 /// Disks per node: one for the OSD, one for its database, and one to replace the first.
@@ -49,64 +49,64 @@ fn variables(nodes: &[Node], data_disk: &dyn Fn(Node) -> u8, extra: &Value) -> S
     combined.to_string()
 }
 
-fn hash_files(scene: &Scene<'_>, node: Node, mode: &str) -> Result<String> {
-    scene.lab.write(node, "/root/files.py", FILES_SCRIPT)?;
-    scene.sh(node, &format!("python3 /root/files.py {mode}"))
+fn hash_files(ctx: &ScenarioContext<'_>, node: Node, mode: &str) -> Result<String> {
+    ctx.lab.write(node, "/root/files.py", FILES_SCRIPT)?;
+    ctx.sh(node, &format!("python3 /root/files.py {mode}"))
 }
 
 /// Verifies that there are `count` OSDs with a database on a separate disk and with the requested device class.
-fn assert_separate_databases(scene: &Scene<'_>, node: Node, count: usize) -> Result<()> {
-    let reported: Value = serde_json::from_str(&scene.sh(node, "ceph osd metadata --format json")?)?;
+fn assert_separate_databases(ctx: &ScenarioContext<'_>, node: Node, count: usize) -> Result<()> {
+    let reported: Value = serde_json::from_str(&ctx.sh(node, "ceph osd metadata --format json")?)?;
     let with_database =
         reported.as_array().into_iter().flatten().filter(|osd| osd["bluefs_dedicated_db"] == "1").count();
     ensure_eq("OSDs with a database on a separate disk", &count, &with_database)?;
-    let in_class = scene.sh(node, "ceph osd crush class ls-osd fast | wc -l")?;
+    let in_class = ctx.sh(node, "ceph osd crush class ls-osd fast | wc -l")?;
     ensure_eq("OSDs in the device class", &count.to_string().as_str(), &in_class.trim())
 }
 
-fn filesystem(scene: &Scene<'_>) -> Result<()> {
-    let (scene, nodes) = form_with_disk_count(scene, 4, DISKS)?;
+fn filesystem(ctx: &ScenarioContext<'_>) -> Result<()> {
+    let (ctx, nodes) = form_with_disk_count(ctx, 4, DISKS)?;
     let play = |label: &str, data_disk: &dyn Fn(Node) -> u8, extra: &Value| {
-        scene.play("ceph.yml", label).args(["-e", &variables(&nodes, data_disk, extra)]).succeed()
+        ctx.play("ceph.yml", label).args(["-e", &variables(&nodes, data_disk, extra)]).succeed()
     };
     let data_disk = |_: Node| 1;
     play("ceph", &data_disk, &json!({}))?;
-    assert_ceph_healthy(&scene, nodes[1])?;
-    assert_separate_databases(&scene, nodes[0], 4)?;
-    let storages = scene.sh(nodes[1], "cat /etc/pve/storage.cfg")?;
+    assert_ceph_healthy(&ctx, nodes[1])?;
+    assert_separate_databases(&ctx, nodes[0], 4)?;
+    let storages = ctx.sh(nodes[1], "cat /etc/pve/storage.cfg")?;
     ensure!(
         storages.contains(&format!("cephfs: {FS_NAME}")),
         "no storage is defined for the file system:\n{storages}"
     );
-    let written = hash_files(&scene, nodes[0], "write")?;
-    ensure_eq("files", &written, &hash_files(&scene, nodes[3], "read")?)?;
+    let written = hash_files(&ctx, nodes[0], "write")?;
+    ensure_eq("files", &written, &hash_files(&ctx, nodes[3], "read")?)?;
     let second_run = play("again", &data_disk, &json!({}))?;
     ensure_eq("changes in the second run", &Vec::<String>::new(), &second_run.changed)?;
 
     let replacement_disk = |node: Node| if node == nodes[2] { 3 } else { 1 };
-    let id = scene.sh(nodes[2], "ls /var/lib/ceph/osd | sed s/ceph-//")?;
+    let id = ctx.sh(nodes[2], "ls /var/lib/ceph/osd | sed s/ceph-//")?;
     play("replace", &replacement_disk, &json!({ "pve_ceph_replace": id.trim() }))?;
-    await_ceph_healthy(&scene, nodes[0])?;
-    assert_separate_databases(&scene, nodes[0], 4)?;
-    ensure_eq("files", &written, &hash_files(&scene, nodes[3], "read")?)?;
+    await_ceph_healthy(&ctx, nodes[0])?;
+    assert_separate_databases(&ctx, nodes[0], 4)?;
+    ensure_eq("files", &written, &hash_files(&ctx, nodes[3], "read")?)?;
 
     // Find the node that runs the active metadata server.
     let reported: Value =
-        serde_json::from_str(&scene.sh(nodes[0], "ceph fs status --format json 2>/dev/null")?)?;
+        serde_json::from_str(&ctx.sh(nodes[0], "ceph fs status --format json 2>/dev/null")?)?;
     let active =
         reported["mdsmap"].as_array().into_iter().flatten().find(|daemon| daemon["state"] == "active");
     let active = active.and_then(|daemon| daemon["name"].as_str()).unwrap_or_default();
     println!("  draining {active}, which runs the active metadata server");
     play("drain", &replacement_disk, &json!({ "pve_ceph_drain": active }))?;
-    await_ceph_healthy(&scene, nodes[0])?;
-    let daemons = scene.sh(nodes[0], "ceph node ls --format json")?;
+    await_ceph_healthy(&ctx, nodes[0])?;
+    let daemons = ctx.sh(nodes[0], "ceph node ls --format json")?;
     ensure!(!daemons.contains(active), "Ceph still has daemons on {active}: {daemons}");
-    ensure_eq("files", &written, &hash_files(&scene, nodes[3], "read")?)?;
+    ensure_eq("files", &written, &hash_files(&ctx, nodes[3], "read")?)?;
 
     // Both disks of the drained node must be usable again.
     play("back", &replacement_disk, &json!({}))?;
-    await_ceph_healthy(&scene, nodes[0])?;
-    assert_separate_databases(&scene, nodes[0], 4)?;
-    ensure_eq("files", &written, &hash_files(&scene, nodes[3], "read")?)?;
-    scene.lab.down(false)
+    await_ceph_healthy(&ctx, nodes[0])?;
+    assert_separate_databases(&ctx, nodes[0], 4)?;
+    ensure_eq("files", &written, &hash_files(&ctx, nodes[3], "read")?)?;
+    ctx.lab.down(false)
 }

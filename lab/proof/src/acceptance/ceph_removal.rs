@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use super::Scenario;
 use super::ceph::run_and_kill;
 use super::ceph::{await_ceph_healthy, disk, form_with_disks, hash_objects, osd_variables};
-use super::scene::{QUICK_ARGS, Scene, ensure_eq, ensure_refused};
+use super::context::{QUICK_ARGS, ScenarioContext, ensure_eq, ensure_refused};
 use crate::lab::Node;
 
 pub(super) const SCENARIOS: &[Scenario] = &[
@@ -54,112 +54,110 @@ fn merged(mut variables: Value, extra: &Value) -> String {
     variables.to_string()
 }
 
-fn replace_and_drain(scene: &Scene<'_>) -> Result<()> {
-    let scene = &scene.with_delays()?;
-    let (scene, nodes) = form_with_disks(scene, 4)?;
-    scene.play("ceph.yml", "ceph").args(["-e", &osd_variables(&nodes)]).succeed()?;
-    let written = hash_objects(&scene, nodes[0], "write")?;
-    scene.lab.write(nodes[0], "/root/load.py", LOAD_SCRIPT)?;
-    scene.sh(nodes[0], "systemd-run --quiet --unit load --property StandardOutput=file:/root/load.json python3 /root/load.py")?;
+fn replace_and_drain(ctx: &ScenarioContext<'_>) -> Result<()> {
+    let ctx = &ctx.with_delays()?;
+    let (ctx, nodes) = form_with_disks(ctx, 4)?;
+    ctx.play("ceph.yml", "ceph").args(["-e", &osd_variables(&nodes)]).succeed()?;
+    let written = hash_objects(&ctx, nodes[0], "write")?;
+    ctx.lab.write(nodes[0], "/root/load.py", LOAD_SCRIPT)?;
+    ctx.sh(nodes[0], "systemd-run --quiet --unit load --property StandardOutput=file:/root/load.json python3 /root/load.py")?;
 
-    replace(&scene, &nodes)?;
-    drain(&scene, &nodes)?;
+    replace(&ctx, &nodes)?;
+    drain(&ctx, &nodes)?;
 
-    scene.sh(nodes[0], "systemctl stop load")?;
-    let load: Value = serde_json::from_str(&scene.sh(nodes[0], "cat /root/load.json")?)?;
+    ctx.sh(nodes[0], "systemctl stop load")?;
+    let load: Value = serde_json::from_str(&ctx.sh(nodes[0], "cat /root/load.json")?)?;
     println!("  the client wrote {} objects; the slowest write took {} s", load["count"], load["slowest"]);
     ensure_eq("placement group states with too few replicas", &json!([]), &load["faults"])?;
     ensure_eq("lost objects", &json!([]), &load["lost"])?;
-    ensure_eq("objects", &written, &hash_objects(&scene, nodes[3], "read")?)?;
+    ensure_eq("objects", &written, &hash_objects(&ctx, nodes[3], "read")?)?;
 
-    scene.lab.down(false)
+    ctx.lab.down(false)
 }
 
-fn replace(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
+fn replace(ctx: &ScenarioContext<'_>, nodes: &[Node]) -> Result<()> {
     let node = nodes[2];
-    let id = scene.sh(node, "ls /var/lib/ceph/osd | sed s/ceph-//")?.trim().to_owned();
+    let id = ctx.sh(node, "ls /var/lib/ceph/osd | sed s/ceph-//")?.trim().to_owned();
     let mut variables: Value = serde_json::from_str(&osd_variables(nodes))?;
     variables["pve_ceph_osds"][node.name()] = json!([disk(node, 2)]);
     let variables = merged(variables, &json!({ "pve_ceph_replace": id }));
-    run_and_kill(scene, node, 1, "replace-killed-out", &variables)?;
-    run_and_kill(scene, node, 1, "replace-killed-destroy", &variables)?;
-    scene.play("ceph.yml", "replace").args(["-e", &variables]).succeed()?;
-    await_ceph_healthy(scene, node)?;
+    run_and_kill(ctx, node, 1, "replace-killed-out", &variables)?;
+    run_and_kill(ctx, node, 1, "replace-killed-destroy", &variables)?;
+    ctx.play("ceph.yml", "replace").args(["-e", &variables]).succeed()?;
+    await_ceph_healthy(ctx, node)?;
     // The new OSD was created before the old one was removed, so it has a different ID.
     let print_devices = format!("readlink -f /var/lib/ceph/osd/ceph-*/block {}", disk(node, 2));
-    let output = scene.sh(node, &print_devices)?;
+    let output = ctx.sh(node, &print_devices)?;
     let paths: Vec<&str> = output.lines().collect();
     ensure_eq("disk of the node's only OSD", &vec![paths[0]; 2], &paths)?;
-    let remaining = scene.sh(node, "ceph osd ls; ceph config-key ls | grep sddc_pve/succeeded || true")?;
+    let remaining = ctx.sh(node, "ceph osd ls; ceph config-key ls | grep sddc_pve/succeeded || true")?;
     ensure!(
         !remaining.split_whitespace().any(|entry| entry == id || entry.contains("succeeded")),
         "osd.{id} or the record of its replacement still exists: {remaining}"
     );
     // Every OSD must be up and in.
     let active_osds =
-        scene.sh(node, "ceph osd tree up in --format json | tr , '\\n' | grep -c '\"type\":\"osd\"'")?;
+        ctx.sh(node, "ceph osd tree up in --format json | tr , '\\n' | grep -c '\"type\":\"osd\"'")?;
     ensure_eq("OSDs", &"4", &active_osds.trim())
 }
 
-fn drain(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
+fn drain(ctx: &ScenarioContext<'_>, nodes: &[Node]) -> Result<()> {
     let last_node = nodes[3];
     let mut osds: Value = serde_json::from_str(&osd_variables(nodes))?;
     osds["pve_ceph_osds"][nodes[2].name()] = json!([disk(nodes[2], 2)]);
-    let too_few_hosts = scene
+    let too_few_hosts = ctx
         .play("ceph.yml", "too-few")
         .args(["-e", &merged(osds.clone(), &json!({"pve_ceph_drain": "pve3,pve4"}))])
         .run()?;
     ensure_refused(&too_few_hosts, &["ceph-hosts"])?;
-    let run = scene
-        .play("remove.yml", "remove-too-early")
-        .args(["-e", &format!("pve_remove={last_node}")])
-        .run()?;
+    let run =
+        ctx.play("remove.yml", "remove-too-early").args(["-e", &format!("pve_remove={last_node}")]).run()?;
     ensure_refused(&run, &["ceph-services", "pve_ceph_drain=pve4"])?;
 
     let variables = merged(osds.clone(), &json!({ "pve_ceph_drain": last_node.name() }));
-    run_and_kill(scene, last_node, 1, "drain-killed", &variables)?;
-    scene.play("ceph.yml", "drain").args(["-e", &variables]).succeed()?;
-    await_ceph_healthy(scene, nodes[0])?;
-    let remaining = scene.sh(nodes[0], "ceph node ls --format json")?;
+    run_and_kill(ctx, last_node, 1, "drain-killed", &variables)?;
+    ctx.play("ceph.yml", "drain").args(["-e", &variables]).succeed()?;
+    await_ceph_healthy(ctx, nodes[0])?;
+    let remaining = ctx.sh(nodes[0], "ceph node ls --format json")?;
     ensure!(!remaining.contains(&last_node.name()), "Ceph still has daemons on {last_node}: {remaining}");
 
-    scene.play("remove.yml", "remove").args(["-e", &format!("pve_remove={last_node}")]).succeed()?;
-    scene.lab.reset(&[last_node])?;
-    scene.site("again", &QUICK_ARGS)?;
-    scene.play("ceph.yml", "again").args(["-e", &osds.to_string()]).succeed()?;
-    ensure_eq("OSDs", &"4", &scene.sh(last_node, "ceph osd ls | wc -l")?.trim())?;
+    ctx.play("remove.yml", "remove").args(["-e", &format!("pve_remove={last_node}")]).succeed()?;
+    ctx.lab.reset(&[last_node])?;
+    ctx.site("again", &QUICK_ARGS)?;
+    ctx.play("ceph.yml", "again").args(["-e", &osds.to_string()]).succeed()?;
+    ensure_eq("OSDs", &"4", &ctx.sh(last_node, "ceph osd ls | wc -l")?.trim())?;
 
     // A single OSD can be drained by specifying its name.
-    let id = scene.sh(last_node, &format!("ceph osd ls-tree {last_node}"))?;
+    let id = ctx.sh(last_node, &format!("ceph osd ls-tree {last_node}"))?;
     if let Some(disks) = osds["pve_ceph_osds"].as_object_mut() {
         disks.remove(&last_node.name());
     }
     let variables = merged(osds, &json!({ "pve_ceph_drain": format!("osd.{}", id.trim()) }));
-    scene.play("ceph.yml", "drain-osd").args(["-e", &variables]).succeed()?;
-    ensure_eq("OSDs", &"3", &scene.sh(last_node, "ceph osd ls | wc -l")?.trim())
+    ctx.play("ceph.yml", "drain-osd").args(["-e", &variables]).succeed()?;
+    ensure_eq("OSDs", &"3", &ctx.sh(last_node, "ceph osd ls | wc -l")?.trim())
 }
 
-fn destroy_ceph(scene: &Scene<'_>) -> Result<()> {
-    let (scene, nodes) = form_with_disks(scene, 3)?;
-    scene.play("ceph.yml", "ceph").args(["-e", &osd_variables(&nodes)]).succeed()?;
+fn destroy_ceph(ctx: &ScenarioContext<'_>) -> Result<()> {
+    let (ctx, nodes) = form_with_disks(ctx, 3)?;
+    ctx.play("ceph.yml", "ceph").args(["-e", &osd_variables(&nodes)]).succeed()?;
     let run =
-        scene.play("reset.yml", "reset-too-early").args(["-e", "pve_reset_confirm=sddc-cluster"]).run()?;
+        ctx.play("reset.yml", "reset-too-early").args(["-e", "pve_reset_confirm=sddc-cluster"]).run()?;
     ensure_refused(&run, &["ceph-services", "pve_ceph_destroy"])?;
-    let wrong_fsid = scene.play("ceph.yml", "wrong-id").args(["-e", "pve_ceph_destroy=1"]).run()?;
+    let wrong_fsid = ctx.play("ceph.yml", "wrong-id").args(["-e", "pve_ceph_destroy=1"]).run()?;
     ensure_refused(&wrong_fsid, &["ceph-fsid"])?;
     let destroy = |label: &str| {
-        let fsid = scene.sh(nodes[0], "ceph fsid")?;
-        scene.play("ceph.yml", label).args(["-e", &format!("pve_ceph_destroy={}", fsid.trim())]).succeed()
+        let fsid = ctx.sh(nodes[0], "ceph fsid")?;
+        ctx.play("ceph.yml", label).args(["-e", &format!("pve_ceph_destroy={}", fsid.trim())]).succeed()
     };
     destroy("destroy")?;
-    scene.play("ceph.yml", "next").args(["-e", &osd_variables(&nodes)]).succeed()?;
+    ctx.play("ceph.yml", "next").args(["-e", &osd_variables(&nodes)]).succeed()?;
     destroy("destroy-next")?;
-    let preview = scene.play("ceph.yml", "free").args(["--check"]).succeed()?;
+    let preview = ctx.play("ceph.yml", "free").args(["--check"]).succeed()?;
     for &node in &nodes {
-        ensure!(!scene.sh(node, "ls /etc/pve")?.contains("ceph"), "{node} still has a ceph.conf");
+        ensure!(!ctx.sh(node, "ls /etc/pve")?.contains("ceph"), "{node} still has a ceph.conf");
         let is_listed_as_free = |number| preview.output.contains(&format!("- {}", disk(node, number)));
         ensure!(is_listed_as_free(1), "disk 1 of {node} is not listed as free:\n{}", preview.output);
     }
-    scene.play("reset.yml", "reset").args(["-e", "pve_reset_confirm=sddc-cluster"]).succeed()?;
-    scene.lab.down(false)
+    ctx.play("reset.yml", "reset").args(["-e", "pve_reset_confirm=sddc-cluster"]).succeed()?;
+    ctx.lab.down(false)
 }

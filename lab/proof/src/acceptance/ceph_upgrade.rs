@@ -8,12 +8,12 @@ use serde_json::{Value, json};
 
 use super::Scenario;
 use super::ceph::{await_ceph_healthy, disk, form_with_disk_count, hash_objects, osd_variables};
+use super::context::{QUICK_ARGS, ScenarioContext, ensure_eq};
 use super::major_upgrade::{ensure_outcome, kill_at_ceph_step};
 use super::monitoring::{HOST_PACKAGES, RECEIVER_SCRIPT};
 use super::play::Run;
 use super::qdevice::inventory;
 use super::recommended_commands::NODE_PACKAGES;
-use super::scene::{QUICK_ARGS, Scene, ensure_eq};
 use super::update::publish;
 use crate::lab::Node;
 
@@ -97,88 +97,87 @@ with rados.Rados(conffile="/etc/ceph/ceph.conf") as cluster, cluster.open_ioctx(
 "#;
 
 /// Configures a Ceph package source on the nodes, named like those of Proxmox. The source for Reef is empty.
-fn set_package_source(scene: &Scene<'_>, nodes: &[Node], release: &str) -> Result<()> {
-    scene.sh(nodes[0], &format!("mkdir -p {MIRROR}/ceph-reef; : >{MIRROR}/ceph-reef/Packages"))?;
+fn set_package_source(ctx: &ScenarioContext<'_>, nodes: &[Node], release: &str) -> Result<()> {
+    ctx.sh(nodes[0], &format!("mkdir -p {MIRROR}/ceph-reef; : >{MIRROR}/ceph-reef/Packages"))?;
     let source = format!("echo 'deb [trusted=yes] file:{MIRROR}/ceph-{release} ./' >ceph.list");
     let command = format!("cd /etc/apt/sources.list.d; rm -f *.sources; {source}");
-    nodes.iter().try_for_each(|node| scene.sh(*node, &command).map(drop))
+    nodes.iter().try_for_each(|node| ctx.sh(*node, &command).map(drop))
 }
 
-fn fill_mirror(scene: &Scene<'_>, node: Node) -> Result<()> {
-    scene.lab.create_repository(node, &format!("{MIRROR}/ceph-tentacle"), SUITE, &PACKAGES)
+fn fill_mirror(ctx: &ScenarioContext<'_>, node: Node) -> Result<()> {
+    ctx.lab.create_repository(node, &format!("{MIRROR}/ceph-tentacle"), SUITE, &PACKAGES)
 }
 
-fn upgrade(scene: &Scene<'_>, label: &str, extra_args: &[&str]) -> Result<Run> {
-    scene.play("upgrade.yml", label).args(TARGET_RELEASE).args(extra_args.iter().copied()).run()
+fn upgrade(ctx: &ScenarioContext<'_>, label: &str, extra_args: &[&str]) -> Result<Run> {
+    ctx.play("upgrade.yml", label).args(TARGET_RELEASE).args(extra_args.iter().copied()).run()
 }
 
-fn upgrade_under_load(scene: &Scene<'_>) -> Result<()> {
-    let (scene, nodes) = form_with_disk_count(scene, 3, 1)?;
+fn upgrade_under_load(ctx: &ScenarioContext<'_>) -> Result<()> {
+    let (ctx, nodes) = form_with_disk_count(ctx, 3, 1)?;
     let (first, client) = (nodes[0], nodes[2]);
-    scene
-        .play("ceph.yml", "ceph")
+    ctx.play("ceph.yml", "ceph")
         .args(["-e", "pve_ceph_filesystem=files", "-e", &osd_variables(&nodes)])
         .succeed()?;
-    scene.sh(first, "ceph fs set files allow_standby_replay true")?;
-    set_package_source(&scene, &nodes, "reef")?;
+    ctx.sh(first, "ceph fs set files allow_standby_replay true")?;
+    set_package_source(&ctx, &nodes, "reef")?;
 
-    let before = scene.baseline(&nodes)?;
+    let before = ctx.baseline(&nodes)?;
     let refusal = [
         "nothing was changed",
         "pve1, pve2, pve3: [ERROR ceph-packages] apt fails with the source of tentacle",
     ];
-    ensure_outcome(&upgrade(&scene, "no-source", &[])?, false, &refusal)?;
-    fill_mirror(&scene, first)?;
+    ensure_outcome(&upgrade(&ctx, "no-source", &[])?, false, &refusal)?;
+    fill_mirror(&ctx, first)?;
     let plan = ["Ceph: from reef (18) to tentacle (20)", "no way back: pve1, pve2, pve3"];
-    ensure_outcome(&upgrade(&scene, "check", &["--check"])?, true, &plan)?;
-    scene.ensure_unchanged_except(&before, &["/etc/pve"])?;
+    ensure_outcome(&upgrade(&ctx, "check", &["--check"])?, true, &plan)?;
+    ctx.ensure_unchanged_except(&before, &["/etc/pve"])?;
 
-    scene.lab.write(client, "/root/client.py", CLIENT_SCRIPT)?;
-    scene.sh(client, "systemd-run --quiet --unit client python3 /root/client.py write")?;
+    ctx.lab.write(client, "/root/client.py", CLIENT_SCRIPT)?;
+    ctx.sh(client, "systemd-run --quiet --unit client python3 /root/client.py write")?;
     // Managers restart when they connect to an upgraded monitor. Simulate a manager that has reached its start limit by
     // then.
     let drop_in_dir = "/etc/systemd/system/ceph-mgr@.service.d";
-    scene.sh(
+    ctx.sh(
         first,
         &format!(
             "mkdir -p {drop_in_dir}; printf '[Service]\\nRestart=no\\n' >{drop_in_dir}/spent.conf; systemctl daemon-reload"
         ),
     )?;
     for step in PHASES {
-        kill_at_ceph_step(&scene, &nodes, step, &TARGET_RELEASE)?;
+        kill_at_ceph_step(&ctx, &nodes, step, &TARGET_RELEASE)?;
     }
     ensure_outcome(
-        &upgrade(&scene, "rest", &[])?,
+        &upgrade(&ctx, "rest", &[])?,
         true,
         &["Running VMs keep the old library", "keys insecure"],
     )?;
-    scene.sh(client, "systemctl is-active client && touch /root/stop")?;
-    scene.wait_until(client, "! systemctl is-active client")?;
-    print!("  {}", scene.sh(client, "python3 /root/client.py read")?);
+    ctx.sh(client, "systemctl is-active client && touch /root/stop")?;
+    ctx.wait_until(client, "! systemctl is-active client")?;
+    print!("  {}", ctx.sh(client, "python3 /root/client.py read")?);
 
-    assert_runs_ceph_20(&scene, first)?;
-    scene.sh(first, "ceph osd dump | grep -qx 'require_osd_release tentacle'")?;
-    scene.sh(first, "ceph fs get files | grep -q allow_standby_replay")?;
-    let second_run = upgrade(&scene, "again", &[])?;
+    assert_runs_ceph_20(&ctx, first)?;
+    ctx.sh(first, "ceph osd dump | grep -qx 'require_osd_release tentacle'")?;
+    ctx.sh(first, "ceph fs get files | grep -q allow_standby_replay")?;
+    let second_run = upgrade(&ctx, "again", &[])?;
     ensure!(
         second_run.is_success && second_run.changed.is_empty(),
         "the second run failed or made changes:\n{}",
         second_run.output
     );
-    replace_old_keys(&scene, &nodes)?;
-    scene.lab.down(false)
+    replace_old_keys(&ctx, &nodes)?;
+    ctx.lab.down(false)
 }
 
 /// Ceph 20 reports the keys of Ceph 18 as an error. Verifies that check.yml reports them and that ceph.yml replaces
 /// them.
-fn replace_old_keys(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
+fn replace_old_keys(ctx: &ScenarioContext<'_>, nodes: &[Node]) -> Result<()> {
     let (first, client) = (nodes[0], nodes[2]);
     let replace_keys = |step: &str, extra_args: &[&str]| {
         let play =
-            scene.play("ceph.yml", &format!("keys-{step}")).args(["-e", &format!("pve_ceph_keys={step}")]);
+            ctx.play("ceph.yml", &format!("keys-{step}")).args(["-e", &format!("pve_ceph_keys={step}")]);
         play.args(extra_args.iter().copied()).run()
     };
-    let check = scene.play("check.yml", "old-keys").run()?;
+    let check = ctx.play("check.yml", "old-keys").run()?;
     ensure_outcome(&check, true, &["ceph-keys", "CVE-2025-30156", "pve_ceph_keys=daemons"])?;
     ensure!(
         !check.output.contains("AUTH_INSECURE"),
@@ -189,13 +188,13 @@ fn replace_old_keys(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
 
     let set_version =
         "sed -i '/^Package: pve-manager$/,/^$/s/^Version: .*/Version: 9.2.20/' /var/lib/dpkg/status";
-    scene.sh(first, &format!("{set_version}; install -D /dev/null {ROTATION_SCRIPT}"))?;
-    scene.lab.write(first, ROTATION_SCRIPT, include_str!("../../releases/rotate-keys"))?;
-    scene.sh(first, &format!("chmod 755 {ROTATION_SCRIPT}; cp {ADMIN_KEY} /root/old.keyring"))?;
-    let has_old_key = || scene.sh(first, "ceph --keyring /root/old.keyring health").is_ok();
+    ctx.sh(first, &format!("{set_version}; install -D /dev/null {ROTATION_SCRIPT}"))?;
+    ctx.lab.write(first, ROTATION_SCRIPT, include_str!("../../releases/rotate-keys"))?;
+    ctx.sh(first, &format!("chmod 755 {ROTATION_SCRIPT}; cp {ADMIN_KEY} /root/old.keyring"))?;
+    let has_old_key = || ctx.sh(first, "ceph --keyring /root/old.keyring health").is_ok();
     // Destroying an encrypted OSD leaves a key like this behind.
     let orphan = "client.osd-lockbox.00000000-0000-4000-8000-000000000001";
-    scene.sh(first, &format!("ceph auth get-or-create {orphan}"))?;
+    ctx.sh(first, &format!("ceph auth get-or-create {orphan}"))?;
     ensure_outcome(&replace_keys("clients", &[])?, false, &["the daemons go first"])?;
     ensure_outcome(
         &replace_keys("daemons", &["--check"])?,
@@ -203,7 +202,7 @@ fn replace_old_keys(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
         &["would replace the keys of Ceph's daemons"],
     )?;
     ensure_outcome(&replace_keys("daemons", &[])?, true, &["Next: pve_ceph_keys=clients,"])?;
-    scene.wait_until(
+    ctx.wait_until(
         first,
         "ceph health detail >/tmp/health && ! grep -E 'HEALTH_ERR|OSD_|PG_|FS_|MDS_' /tmp/health",
     )?;
@@ -214,33 +213,33 @@ fn replace_old_keys(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
         true,
         &["migrate each VM on Ceph", "ceph auth rm", orphan],
     )?;
-    scene.sh(first, &format!("ceph auth rm {orphan}"))?;
+    ctx.sh(first, &format!("ceph auth rm {orphan}"))?;
     ensure!(has_old_key(), "the old key was revoked without confirmation");
     ensure_outcome(&replace_keys("clients-refreshed", &[])?, true, &["All keys are new"])?;
     ensure!(!has_old_key(), "the old key still works");
-    scene.sh(client, "python3 /root/client.py compare")?;
+    ctx.sh(client, "python3 /root/client.py compare")?;
     // The rotating service keys expire within hours. The wait for health also verifies that no noout flag is left.
-    scene.sh(first, "ceph health mute AUTH_INSECURE_ROTATING_SERVICE_KEY_TYPE")?;
-    await_ceph_healthy(scene, first)
+    ctx.sh(first, "ceph health mute AUTH_INSECURE_ROTATING_SERVICE_KEY_TYPE")?;
+    await_ceph_healthy(ctx, first)
 }
 
 /// Installs Ceph 20 on new nodes and runs the routine playbooks. It starts with two nodes, which is too few for the
 /// manager pool.
-fn routine_playbooks(scene: &Scene<'_>) -> Result<()> {
-    scene.lab.down(false)?;
-    let scene = scene.with_disks(2)?;
-    let all_nodes = scene.fresh(4)?;
+fn routine_playbooks(ctx: &ScenarioContext<'_>) -> Result<()> {
+    ctx.lab.down(false)?;
+    let ctx = ctx.with_disks(2)?;
+    let all_nodes = ctx.fresh(4)?;
     let (nodes, host) = (&all_nodes[..3], all_nodes[3]);
-    scene.lab.provide_packages(nodes, &NODE_PACKAGES)?;
-    scene.lab.provide_packages(&[host], &HOST_PACKAGES)?;
-    fill_mirror(&scene, nodes[0])?;
-    set_package_source(&scene, nodes, "tentacle")?;
-    let site_inventory = inventory(&scene, "site", "monitoring", nodes, host)?;
+    ctx.lab.provide_packages(nodes, &NODE_PACKAGES)?;
+    ctx.lab.provide_packages(&[host], &HOST_PACKAGES)?;
+    fill_mirror(&ctx, nodes[0])?;
+    set_package_source(&ctx, nodes, "tentacle")?;
+    let site_inventory = inventory(&ctx, "site", "monitoring", nodes, host)?;
     let play = |name: &str, label: &str, variables: Value| {
-        let play = scene.play(&format!("{name}.yml"), label).inventory(site_inventory.clone());
+        let play = ctx.play(&format!("{name}.yml"), label).inventory(site_inventory.clone());
         play.args(["-e", &variables.to_string()]).succeed()
     };
-    scene.play("site.yml", "form").inventory(site_inventory.clone()).args(QUICK_ARGS).succeed()?;
+    ctx.play("site.yml", "form").inventory(site_inventory.clone()).args(QUICK_ARGS).succeed()?;
     let ceph = |label: &str, count: usize| {
         let disks = |node: &Node| (node.name(), json!([disk(*node, 1), disk(*node, 2)]));
         let osds: Value = nodes[..count].iter().map(disks).collect();
@@ -260,11 +259,11 @@ fn routine_playbooks(scene: &Scene<'_>) -> Result<()> {
         "the run waited for replicas that cannot be placed:\n{}",
         undersized.output
     );
-    scene.wait_until(nodes[0], "ceph pg ls-by-pool .mgr | grep undersized")?;
-    let written = hash_objects(&scene, nodes[0], "write")?;
+    ctx.wait_until(nodes[0], "ceph pg ls-by-pool .mgr | grep undersized")?;
+    let written = hash_objects(&ctx, nodes[0], "write")?;
     ceph("three-nodes", 3)?;
-    await_ceph_healthy(&scene, nodes[0])?;
-    assert_runs_ceph_20(&scene, nodes[0])?;
+    await_ceph_healthy(&ctx, nodes[0])?;
+    assert_runs_ceph_20(&ctx, nodes[0])?;
     ensure_eq("changes in the second run", &Vec::<String>::new(), &ceph("again", 3)?.changed)?;
     let check = play("check", "check", json!({}))?;
     ensure!(
@@ -272,48 +271,48 @@ fn routine_playbooks(scene: &Scene<'_>) -> Result<()> {
         "check.yml reports findings for a healthy Ceph:\n{}",
         check.output
     );
-    let report_file = scene.dir().join("report.html");
+    let report_file = ctx.dir().join("report.html");
     play("report", "report", json!({"pve_report_file": report_file}))?;
     ensure!(
         std::fs::read_to_string(&report_file)?.contains("6 OSDs"),
         "the report does not show the number of OSDs"
     );
 
-    scene.lab.write(host, "/root/receiver.py", RECEIVER_SCRIPT)?;
-    scene.sh(host, "systemd-run --quiet --unit receiver python3 /root/receiver.py")?;
+    ctx.lab.write(host, "/root/receiver.py", RECEIVER_SCRIPT)?;
+    ctx.sh(host, "systemd-run --quiet --unit receiver python3 /root/receiver.py")?;
     play("monitoring", "monitoring", json!({"pve_monitoring_mail": "admin@example.org"}))?;
-    assert_metrics(&scene, host)?;
+    assert_metrics(&ctx, host)?;
 
     let has_noout = "ceph osd dump --format json | grep -q '\"pve2\":\\[\"noout\"\\]'";
     play("maintenance", "out", json!({"pve_maintenance": "pve2"}))?;
-    scene.sh(nodes[0], has_noout)?;
+    ctx.sh(nodes[0], has_noout)?;
     play("maintenance", "back", json!({"pve_maintenance": "pve2", "pve_maintenance_state": "absent"}))?;
-    scene.sh(nodes[0], &format!("! {has_noout}"))?;
+    ctx.sh(nodes[0], &format!("! {has_noout}"))?;
     for version in ["1", "2"] {
-        publish(&scene, nodes, version)?;
+        publish(&ctx, nodes, version)?;
     }
     play("update", "update", json!({}))?;
-    await_ceph_healthy(&scene, nodes[0])?;
-    ensure_eq("objects", &written, &hash_objects(&scene, nodes[2], "read")?)?;
-    scene.lab.down(false)
+    await_ceph_healthy(&ctx, nodes[0])?;
+    ensure_eq("objects", &written, &hash_objects(&ctx, nodes[2], "read")?)?;
+    ctx.lab.down(false)
 }
 
-fn assert_runs_ceph_20(scene: &Scene<'_>, node: Node) -> Result<()> {
-    let versions = scene.sh(node, "ceph versions | grep -o 'ceph version [0-9]*' | sort -u")?;
+fn assert_runs_ceph_20(ctx: &ScenarioContext<'_>, node: Node) -> Result<()> {
+    let versions = ctx.sh(node, "ceph versions | grep -o 'ceph version [0-9]*' | sort -u")?;
     ensure_eq("running Ceph releases", &"ceph version 20", &versions.trim())
 }
 
 /// Verifies that Prometheus has every Ceph metric that the rules use, and that no Ceph alert is active.
-fn assert_metrics(scene: &Scene<'_>, host: Node) -> Result<()> {
-    let rules = scene.project.path("collection/roles/monitoring/files/sddc_pve_ceph.rules.yml");
+fn assert_metrics(ctx: &ScenarioContext<'_>, host: Node) -> Result<()> {
+    let rules = ctx.project.path("collection/roles/monitoring/files/sddc_pve_ceph.rules.yml");
     let rules = std::fs::read_to_string(rules)?;
     let tokens = rules.split(|letter: char| !letter.is_ascii_alphanumeric() && !"_:".contains(letter));
     let names: BTreeSet<&str> = tokens.filter(|token| token.starts_with("ceph_")).collect();
     let api = "curl --silent http://127.0.0.1:9090/api/v1";
-    scene.wait_until(host, &format!("{api}/label/__name__/values | grep -q ceph_osd_numpg"))?;
-    let exported = scene.sh(host, &format!("{api}/label/__name__/values"))?;
+    ctx.wait_until(host, &format!("{api}/label/__name__/values | grep -q ceph_osd_numpg"))?;
+    let exported = ctx.sh(host, &format!("{api}/label/__name__/values"))?;
     let missing = Vec::from_iter(names.into_iter().filter(|name| !exported.contains(&format!("\"{name}\""))));
     // The first is a label rather than a metric, and the second only appears after Ceph's first warning.
     ensure_eq("metrics that Ceph does not export", &vec!["ceph_daemon", "ceph_health_detail"], &missing)?;
-    scene.wait_until(host, &format!("{api}/alerts >/tmp/alerts && ! grep '\"alertname\":\"Ceph' /tmp/alerts"))
+    ctx.wait_until(host, &format!("{api}/alerts >/tmp/alerts && ! grep '\"alertname\":\"Ceph' /tmp/alerts"))
 }

@@ -7,8 +7,8 @@ use serde_json::{Value, json};
 
 use super::Scenario;
 use super::ceph::disk;
+use super::context::{ScenarioContext, ensure_eq};
 use super::recommended_commands::typed_by;
-use super::scene::{Scene, ensure_eq};
 use crate::lab::{Machine, Node};
 
 pub(super) const SCENARIOS: &[Scenario] = &[Scenario {
@@ -32,12 +32,12 @@ fn osd_volumes(machine: &Machine) -> Result<Vec<String>> {
     Ok(lines)
 }
 
-fn volumes(scene: &Scene<'_>) -> Result<()> {
+fn volumes(ctx: &ScenarioContext<'_>) -> Result<()> {
     let node = Node::first(1)[0];
-    let machine = Machine::boot(scene.project, scene.dir().join("machine"), 4)?;
+    let machine = Machine::boot(ctx.project, ctx.dir().join("machine"), 4)?;
     let inventory = machine.inventory()?;
     let play = |playbook: &str, label: &str, variables: &Value| {
-        let play = scene.play(playbook, label).inventory(inventory.clone());
+        let play = ctx.play(playbook, label).inventory(inventory.clone());
         play.args(["-e", &variables.to_string()]).succeed()
     };
     play("site.yml", "form", &json!({}))?;
@@ -53,7 +53,7 @@ fn volumes(scene: &Scene<'_>) -> Result<()> {
     let second_run = play("ceph.yml", "again", &desired)?;
     ensure_eq("changes in the second run", &Vec::<String>::new(), &second_run.changed)?;
 
-    typed_by(scene, "volumes", |command| machine.sh(command))?;
+    typed_by(ctx, "volumes", |command| machine.sh(command))?;
 
     let id = machine.sh("ceph fsid")?;
     play("ceph.yml", "end", &json!({ "pve_ceph_destroy": id.trim() }))?;

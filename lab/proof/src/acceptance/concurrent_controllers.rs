@@ -11,7 +11,7 @@ use super::Scenario;
 use super::concurrent_runs::{
     ConcurrentRun, await_single_cluster, ensure_converges, inventory, run_concurrently,
 };
-use super::scene::{QUICK_ARGS, Scene, ensure_eq};
+use super::context::{QUICK_ARGS, ScenarioContext, ensure_eq};
 use crate::lab::{LINKS, Node};
 use crate::quorum_watch::{FAST_INTERVAL, start, stop_and_verify};
 
@@ -40,23 +40,23 @@ const CLUSTER: &str = "sddc-cluster";
 const OFFSETS: [f64; 2] = [0.0, 5.0];
 
 /// Runs site.yml twice concurrently on fresh nodes.
-fn site_twice(scene: &Scene<'_>) -> Result<()> {
-    let scene = &scene.with_delays()?;
+fn site_twice(ctx: &ScenarioContext<'_>) -> Result<()> {
+    let ctx = &ctx.with_delays()?;
     for offset in OFFSETS {
-        let nodes = scene.fresh(3)?;
-        start(&scene.lab, &nodes, FAST_INTERVAL)?;
+        let nodes = ctx.fresh(3)?;
+        start(&ctx.lab, &nodes, FAST_INTERVAL)?;
         let (first_label, second_label) = (format!("first-{offset}"), format!("second-{offset}"));
         let runs = run_concurrently(
-            scene,
+            ctx,
             &[
                 ConcurrentRun::new(&first_label, "site.yml"),
                 ConcurrentRun::new(&second_label, "site.yml").delay(offset),
             ],
         )?;
         ensure!(runs.iter().any(|run| run.is_success), "neither controller succeeded");
-        await_single_cluster(scene, &nodes)?;
-        ensure_converges(scene, &format!("{offset}"), &nodes)?;
-        stop_and_verify(&scene.lab, &nodes)?;
+        await_single_cluster(ctx, &nodes)?;
+        ensure_converges(ctx, &format!("{offset}"), &nodes)?;
+        stop_and_verify(&ctx.lab, &nodes)?;
         let created =
             runs.iter().flat_map(|run| &run.changed).filter(|line| line.ends_with("Create the cluster"));
         ensure!(created.count() >= 1, "neither controller created the cluster");
@@ -66,112 +66,112 @@ fn site_twice(scene: &Scene<'_>) -> Result<()> {
 
 /// Uses two inventories that list different halves of the nodes first, so that each controller chooses a different node
 /// to create the cluster.
-fn competing_creators(scene: &Scene<'_>) -> Result<()> {
-    let scene = &scene.with_delays()?;
+fn competing_creators(ctx: &ScenarioContext<'_>) -> Result<()> {
+    let ctx = &ctx.with_delays()?;
     for offset in OFFSETS {
-        let nodes = scene.fresh(4)?;
+        let nodes = ctx.fresh(4)?;
         let rotated: Vec<Node> = nodes[2..].iter().chain(&nodes[..2]).copied().collect();
-        let rotated_inventory = inventory(scene, "rotated", &rotated)?;
-        start(&scene.lab, &nodes, FAST_INTERVAL)?;
+        let rotated_inventory = inventory(ctx, "rotated", &rotated)?;
+        start(&ctx.lab, &nodes, FAST_INTERVAL)?;
         let (first_label, second_label) = (format!("first-{offset}"), format!("second-{offset}"));
         let runs = run_concurrently(
-            scene,
+            ctx,
             &[
                 ConcurrentRun::new(&first_label, "site.yml"),
                 ConcurrentRun::new(&second_label, "site.yml").with_inventory(rotated_inventory).delay(offset),
             ],
         )?;
-        await_single_cluster(scene, &nodes)?;
+        await_single_cluster(ctx, &nodes)?;
         ensure!(runs.iter().any(|run| run.is_success), "neither controller succeeded");
-        ensure_converges(scene, &format!("{offset}"), &nodes)?;
-        stop_and_verify(&scene.lab, &nodes)?;
+        ensure_converges(ctx, &format!("{offset}"), &nodes)?;
+        stop_and_verify(&ctx.lab, &nodes)?;
     }
     Ok(())
 }
 
 /// Runs the same creation twice, the same join twice, a join during a removal, and a join during a reset.
-fn overlapping_changes(scene: &Scene<'_>) -> Result<()> {
-    let scene = &scene.with_delays()?;
-    created_twice(scene)?;
-    joined_twice(scene)?;
-    joined_and_removed(scene)?;
-    joined_and_reset(scene)
+fn overlapping_changes(ctx: &ScenarioContext<'_>) -> Result<()> {
+    let ctx = &ctx.with_delays()?;
+    created_twice(ctx)?;
+    joined_twice(ctx)?;
+    joined_and_removed(ctx)?;
+    joined_and_reset(ctx)
 }
 
-fn created_twice(scene: &Scene<'_>) -> Result<()> {
-    let nodes = scene.fresh(2)?;
+fn created_twice(ctx: &ScenarioContext<'_>) -> Result<()> {
+    let nodes = ctx.fresh(2)?;
     let links: Vec<Value> =
         LINKS.iter().map(|link| json!({ "number": link.0, "address": nodes[0].address(*link) })).collect();
     let args = json!({ "cluster_name": CLUSTER, "links": links, "audit": "best_effort" });
-    let create = |label| ConcurrentRun::task(scene, label, nodes[0], "pve_cluster_create", &args);
-    let runs = run_concurrently(scene, &[create("create-first")?, create("create-second")?])?;
+    let create = |label| ConcurrentRun::task(ctx, label, nodes[0], "pve_cluster_create", &args);
+    let runs = run_concurrently(ctx, &[create("create-first")?, create("create-second")?])?;
     ensure!(runs.iter().any(|run| run.is_success), "neither controller created the cluster");
-    ensure_eq("members", &nodes[..1].to_vec(), &await_single_cluster(scene, &nodes)?)?;
-    ensure_eq("cluster creations in the node's audit log", &1, &count_successful(scene, nodes[0], "create")?)
+    ensure_eq("members", &nodes[..1].to_vec(), &await_single_cluster(ctx, &nodes)?)?;
+    ensure_eq("cluster creations in the node's audit log", &1, &count_successful(ctx, nodes[0], "create")?)
 }
 
 /// Two controllers join the same node to a single-node cluster.
-fn joined_twice(scene: &Scene<'_>) -> Result<()> {
+fn joined_twice(ctx: &ScenarioContext<'_>) -> Result<()> {
     for offset in [0.0, 4.0] {
-        let nodes = scene.fresh(2)?;
+        let nodes = ctx.fresh(2)?;
         let links: Vec<Value> = LINKS
             .iter()
             .map(|link| json!({ "number": link.0, "address": nodes[0].address(*link) }))
             .collect();
         let args = json!({ "cluster_name": CLUSTER, "links": links, "audit": "best_effort" });
         let label = format!("create-{offset}");
-        let created = scene.task(&label, nodes[0], "pve_cluster_create", &args, &[])?;
+        let created = ctx.task(&label, nodes[0], "pve_cluster_create", &args, &[])?;
         ensure!(created.is_success, "cannot create the cluster: {}", created.messages());
         let (first_label, second_label) = (format!("join-first-{offset}"), format!("join-second-{offset}"));
         let runs = run_concurrently(
-            scene,
+            ctx,
             &[
                 ConcurrentRun::new(&first_label, "site.yml"),
                 ConcurrentRun::new(&second_label, "site.yml").delay(offset),
             ],
         )?;
         ensure!(runs.iter().any(|run| run.is_success), "neither controller succeeded");
-        await_single_cluster(scene, &nodes)?;
-        ensure_converges(scene, &format!("join-{offset}"), &nodes)?;
-        ensure_eq("joins in the node's audit log", &1, &count_successful(scene, nodes[1], "join")?)?;
+        await_single_cluster(ctx, &nodes)?;
+        ensure_converges(ctx, &format!("join-{offset}"), &nodes)?;
+        ensure_eq("joins in the node's audit log", &1, &count_successful(ctx, nodes[1], "join")?)?;
     }
     Ok(())
 }
 
 /// pve4 joins while pve3 is being removed. Each operation starts slightly ahead of the other once.
-fn joined_and_removed(scene: &Scene<'_>) -> Result<()> {
+fn joined_and_removed(ctx: &ScenarioContext<'_>) -> Result<()> {
     for (join_delay, removal_delay) in [(0.0, 3.0), (4.0, 0.0)] {
-        let nodes = scene.fresh(4)?;
-        let three_node_inventory = inventory(scene, "three", &nodes[..3])?;
-        let play = scene.play("site.yml", "form").inventory(three_node_inventory).args(QUICK_ARGS);
+        let nodes = ctx.fresh(4)?;
+        let three_node_inventory = inventory(ctx, "three", &nodes[..3])?;
+        let play = ctx.play("site.yml", "form").inventory(three_node_inventory).args(QUICK_ARGS);
         play.succeed()?;
-        start(&scene.lab, &nodes, FAST_INTERVAL)?;
+        start(&ctx.lab, &nodes, FAST_INTERVAL)?;
         let label = format!("{join_delay}-{removal_delay}");
         let (first_label, second_label) = (format!("join-{label}"), format!("remove-{label}"));
         run_concurrently(
-            scene,
+            ctx,
             &[
                 ConcurrentRun::new(&first_label, "site.yml").delay(join_delay),
                 ConcurrentRun::new(&second_label, "remove.yml").var("pve_remove=pve3").delay(removal_delay),
             ],
         )?;
-        await_single_cluster(scene, &nodes)?;
-        stop_and_verify(&scene.lab, &nodes[..2])?;
-        ensure_converges(scene, &format!("removed-{label}"), &nodes)?;
+        await_single_cluster(ctx, &nodes)?;
+        stop_and_verify(&ctx.lab, &nodes[..2])?;
+        ensure_converges(ctx, &format!("removed-{label}"), &nodes)?;
     }
     Ok(())
 }
 
 /// pve4 joins while the cluster is being reset.
-fn joined_and_reset(scene: &Scene<'_>) -> Result<()> {
+fn joined_and_reset(ctx: &ScenarioContext<'_>) -> Result<()> {
     for (join_delay, reset_delay) in [(0.0, 4.0), (2.0, 0.0)] {
-        let nodes = scene.fresh(4)?;
-        let three_node_inventory = inventory(scene, "three", &nodes[..3])?;
-        scene.play("site.yml", "form").inventory(three_node_inventory).args(QUICK_ARGS).succeed()?;
+        let nodes = ctx.fresh(4)?;
+        let three_node_inventory = inventory(ctx, "three", &nodes[..3])?;
+        ctx.play("site.yml", "form").inventory(three_node_inventory).args(QUICK_ARGS).succeed()?;
         let label = format!("{join_delay}-{reset_delay}");
         let (first_label, second_label) = (format!("join-{label}"), format!("reset-{label}"));
         run_concurrently(
-            scene,
+            ctx,
             &[
                 ConcurrentRun::new(&first_label, "site.yml").delay(join_delay),
                 ConcurrentRun::new(&second_label, "reset.yml")
@@ -179,15 +179,15 @@ fn joined_and_reset(scene: &Scene<'_>) -> Result<()> {
                     .delay(reset_delay),
             ],
         )?;
-        await_single_cluster(scene, &nodes)?;
-        ensure_converges(scene, &format!("reset-{label}"), &nodes)?;
+        await_single_cluster(ctx, &nodes)?;
+        ensure_converges(ctx, &format!("reset-{label}"), &nodes)?;
     }
     Ok(())
 }
 
 /// Counts the successful operations of the given kind in the node's audit log.
-fn count_successful(scene: &Scene<'_>, node: Node, operation: &str) -> Result<usize> {
-    let audit_log = scene.sh(node, "cat /var/log/pve-cluster-audit.jsonl")?;
+fn count_successful(ctx: &ScenarioContext<'_>, node: Node, operation: &str) -> Result<usize> {
+    let audit_log = ctx.sh(node, "cat /var/log/pve-cluster-audit.jsonl")?;
     let field = format!("\"operation\":\"{operation}\"");
     Ok(audit_log.lines().filter(|line| line.contains(&field) && line.contains("\"succeeded\"")).count())
 }

@@ -8,9 +8,9 @@ use anyhow::{Context, Result, ensure};
 use serde_json::json;
 
 use super::Scenario;
+use super::context::{PASSWORD, ScenarioContext, ensure_eq};
 use super::credentials::issue_token;
 use super::play::{Play, Run};
-use super::scene::{PASSWORD, Scene, ensure_eq};
 use crate::independent_check;
 use crate::lab::Node;
 use crate::quorum_watch::{FAST_INTERVAL, start, stop_and_verify};
@@ -54,118 +54,118 @@ ExecStartPost=sh -c 'until corosync-quorumtool -s | grep -q "^Nodes: *1"; do sle
 ExecStartPost=iptables -w -D INPUT -p udp --dport 5405:5412 -j DROP
 "#;
 
-fn play<'a>(scene: &Scene<'a>, playbook: impl AsRef<Path>, label: &str) -> Play<'a> {
-    let log = scene.dir().join(format!("{label}.log"));
-    Play::new(scene.project, playbook.as_ref(), log)
+fn play<'a>(ctx: &ScenarioContext<'a>, playbook: impl AsRef<Path>, label: &str) -> Play<'a> {
+    let log = ctx.dir().join(format!("{label}.log"));
+    Play::new(ctx.project, playbook.as_ref(), log)
         .args(["-e".to_owned(), format!("root_password={PASSWORD}")])
 }
 
 /// Verifies that the nodes form one cluster over one link, with no leftovers of a join lock or a credential.
-fn ensure_formed(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
-    independent_check::await_healthy(&scene.lab, nodes, 1)?;
+fn ensure_formed(ctx: &ScenarioContext<'_>, nodes: &[Node]) -> Result<()> {
+    independent_check::await_healthy(&ctx.lab, nodes, 1)?;
     let list_leftovers =
         "cat /etc/pve/user.cfg /etc/pve/priv/authorized_keys | grep -e sddc-pve-join -e sddc-pve-token; true";
-    ensure_eq("leftover join locks and tokens", &String::new(), &scene.sh(nodes[0], list_leftovers)?)
+    ensure_eq("leftover join locks and tokens", &String::new(), &ctx.sh(nodes[0], list_leftovers)?)
 }
 
 fn ensure_no_changes(run: &Run) -> Result<()> {
     ensure_eq("changes in the second run", &Vec::<String>::new(), &run.changed)
 }
 
-fn nine_from_a_library(scene: &Scene<'_>) -> Result<()> {
-    let scene = &scene.with_delays()?;
-    let nodes = scene.fresh(9)?;
-    let role = scene.dir().join("roles/mine");
+fn nine_from_a_library(ctx: &ScenarioContext<'_>) -> Result<()> {
+    let ctx = &ctx.with_delays()?;
+    let nodes = ctx.fresh(9)?;
+    let role = ctx.dir().join("roles/mine");
     let library =
         [format!("pve_modules={MODULES}"), format!("pve_library={}", role.join("library").display())];
-    play(scene, "sddc.pve.library", "library").args(["-e", &library[0], "-e", &library[1]]).succeed()?;
-    let text = fs::read_to_string(scene.project.path(PASSWORD_PLAYBOOK))?.replace("sddc.pve.", "");
+    play(ctx, "sddc.pve.library", "library").args(["-e", &library[0], "-e", &library[1]]).succeed()?;
+    let text = fs::read_to_string(ctx.project.path(PASSWORD_PLAYBOOK))?.replace("sddc.pve.", "");
     let (header, tasks) = text.split_once("  tasks:\n").context("the play has no tasks")?;
     fs::create_dir_all(role.join("tasks"))?;
     fs::write(role.join("tasks/main.yml"), tasks)?;
-    let playbook = scene.dir().join("site.yml");
+    let playbook = ctx.dir().join("site.yml");
     fs::write(&playbook, format!("{header}  roles: [mine]\n"))?;
     let run = |label| {
-        let play = play(scene, &playbook, label).env("ANSIBLE_COLLECTIONS_PATH", "/nonexistent");
+        let play = play(ctx, &playbook, label).env("ANSIBLE_COLLECTIONS_PATH", "/nonexistent");
         play.args(["--forks", "9"]).succeed()
     };
-    start(&scene.lab, &nodes[..1], FAST_INTERVAL)?;
+    start(&ctx.lab, &nodes[..1], FAST_INTERVAL)?;
     run("first")?;
-    ensure_formed(scene, &nodes)?;
-    stop_and_verify(&scene.lab, &nodes[..1])?;
+    ensure_formed(ctx, &nodes)?;
+    stop_and_verify(&ctx.lab, &nodes[..1])?;
     ensure_no_changes(&run("again")?)
 }
 
-fn every_method(scene: &Scene<'_>) -> Result<()> {
-    let scene = &scene.with_delays()?;
+fn every_method(ctx: &ScenarioContext<'_>) -> Result<()> {
+    let ctx = &ctx.with_delays()?;
     let mixed = json!({ "method": "api", "methods": { "pve2": "token", "pve4": "ssh", "pve5": "ticket" } });
     // Tickets are not tested on their own: a ticket is used like a password, and the `together` scenario has eight
     // password joins.
     let single_methods = ["brokered", "expect", "ssh"].map(|method| (method, 3, json!({ "method": method })));
     for (label, count, variables) in single_methods.into_iter().chain([("mixed", 5, mixed)]) {
-        let nodes = scene.fresh(count)?;
-        play(scene, METHODS_PLAYBOOK, label).args(["-e".to_owned(), variables.to_string()]).succeed()?;
-        ensure_formed(scene, &nodes).with_context(|| label)?;
+        let nodes = ctx.fresh(count)?;
+        play(ctx, METHODS_PLAYBOOK, label).args(["-e".to_owned(), variables.to_string()]).succeed()?;
+        ensure_formed(ctx, &nodes).with_context(|| label)?;
     }
     Ok(())
 }
 
-fn tokens(scene: &Scene<'_>) -> Result<()> {
-    let scene = &scene.with_delays()?;
-    let members = scene.fresh(3)?;
-    let before = scene.baseline(&members)?;
-    play(scene, TOKEN_PLAYBOOK, "check").args(["--check"]).succeed()?;
-    scene.ensure_unchanged_except(&before, &["/root/.ansible"])?;
-    play(scene, TOKEN_PLAYBOOK, "first").succeed()?;
-    ensure_formed(scene, &members)?;
-    ensure_no_changes(&play(scene, TOKEN_PLAYBOOK, "again").succeed()?)?;
+fn tokens(ctx: &ScenarioContext<'_>) -> Result<()> {
+    let ctx = &ctx.with_delays()?;
+    let members = ctx.fresh(3)?;
+    let before = ctx.baseline(&members)?;
+    play(ctx, TOKEN_PLAYBOOK, "check").args(["--check"]).succeed()?;
+    ctx.ensure_unchanged_except(&before, &["/root/.ansible"])?;
+    play(ctx, TOKEN_PLAYBOOK, "first").succeed()?;
+    ensure_formed(ctx, &members)?;
+    ensure_no_changes(&play(ctx, TOKEN_PLAYBOOK, "again").succeed()?)?;
 
     // Adding four votes at the same time would cost the three members their quorum. Each token lists a different member
     // first.
-    scene.lab.up(7)?;
+    ctx.lab.up(7)?;
     let nodes = Node::first(7);
     let mut programs = Vec::new();
     for (node, member) in nodes[3..].iter().zip(members.iter().cycle()) {
-        let token = issue_token(scene, *member, &node.name(), json!({ "cluster_name": "prod" }))?;
-        scene.sh(*node, &format!("umask 077; echo '{token}' >/root/join-token"))?;
-        scene.task(&format!("facts-{node}"), *node, "pve_cluster_info", &json!({}), &[])?;
-        programs.push((*node, scene.sh(*node, "find /root/.ansible -type f -name pve | head -1")?));
+        let token = issue_token(ctx, *member, &node.name(), json!({ "cluster_name": "prod" }))?;
+        ctx.sh(*node, &format!("umask 077; echo '{token}' >/root/join-token"))?;
+        ctx.task(&format!("facts-{node}"), *node, "pve_cluster_info", &json!({}), &[])?;
+        programs.push((*node, ctx.sh(*node, "find /root/.ansible -type f -name pve | head -1")?));
     }
-    start(&scene.lab, &members, FAST_INTERVAL)?;
+    start(&ctx.lab, &members, FAST_INTERVAL)?;
     std::thread::scope(|threads| {
         let join = |(node, program): &(Node, String)| {
             let command = format!("{} pve_cluster_join --token-file /root/join-token", program.trim());
-            scene.sh(*node, &command).map(drop)
+            ctx.sh(*node, &command).map(drop)
         };
         let joins: Vec<_> = programs.iter().map(|program| threads.spawn(move || join(program))).collect();
         joins
             .into_iter()
             .try_for_each(|join| join.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic)))
     })?;
-    ensure_formed(scene, &nodes)?;
-    stop_and_verify(&scene.lab, &members).map(drop)
+    ensure_formed(ctx, &nodes)?;
+    stop_and_verify(&ctx.lab, &members).map(drop)
 }
 
 /// Gives pve3 a corosync.conf that is older than the cluster's, as happens when someone runs `pvecm add` at the same
 /// time.
-fn corosync_exits(scene: &Scene<'_>) -> Result<()> {
-    let scene = &scene.with_delays()?;
+fn corosync_exits(ctx: &ScenarioContext<'_>) -> Result<()> {
+    let ctx = &ctx.with_delays()?;
     // `expect` runs the same steps as `api`.
     for method in ["api", "token", "ssh"] {
         let nodes = Node::first(3);
         let run = |label: &str, limit: &str| {
             let args = ["-e".to_owned(), format!("method={method}"), format!("--limit={limit}")];
-            play(scene, METHODS_PLAYBOOK, &format!("{method}-{label}"))
+            play(ctx, METHODS_PLAYBOOK, &format!("{method}-{label}"))
                 .args(args)
                 .args(["--skip-tags=validate"])
                 .run()
         };
         let join_with_outdated_config = || {
-            scene.fresh(3)?;
+            ctx.fresh(3)?;
             ensure!(run("two", "pve1,pve2")?.is_success, "{method}: two nodes did not form a cluster");
-            scene.sh(nodes[2], &format!("mkdir -p $(dirname {DROP_IN_PATH})"))?;
-            scene.lab.write(nodes[2], DROP_IN_PATH, OUTDATED_DROP_IN)?;
-            scene.sh(nodes[2], "systemctl daemon-reload")?;
+            ctx.sh(nodes[2], &format!("mkdir -p $(dirname {DROP_IN_PATH})"))?;
+            ctx.lab.write(nodes[2], DROP_IN_PATH, OUTDATED_DROP_IN)?;
+            ctx.sh(nodes[2], "systemctl daemon-reload")?;
             run("exits", "pve1,pve3")
         };
         // Occasionally corosync accepts the old version and the node joins, so try several times.
@@ -178,18 +178,18 @@ fn corosync_exits(scene: &Scene<'_>) -> Result<()> {
                 "{method}: the failure message does not contain {fragment:?}: {failed}"
             );
         }
-        let conf = scene.sh(nodes[0], "cat /etc/pve/corosync.conf")?;
+        let conf = ctx.sh(nodes[0], "cat /etc/pve/corosync.conf")?;
         ensure!(!conf.contains("pve3"), "{method}: pve3 is still in the node list: {conf}");
         // The credential of a failed join remains valid, and the play issues a new one, so revoke the old one.
         let list_token_ids = "grep -o 'sddc-pve-token-[a-z0-9]*' /etc/pve/priv/authorized_keys | cut -d- -f4";
-        for id in scene.sh(nodes[0], list_token_ids)?.lines() {
+        for id in ctx.sh(nodes[0], list_token_ids)?.lines() {
             let revoke =
                 ["-e", "pve_token=revoke", "-e", &format!("pve_token_id={id}"), "-e", "cluster_name=prod"];
-            scene.play("token.yml", &format!("{method}-revoke")).args(revoke).succeed()?;
+            ctx.play("token.yml", &format!("{method}-revoke")).args(revoke).succeed()?;
         }
-        scene.sh(nodes[2], &format!("rm {DROP_IN_PATH}; systemctl daemon-reload"))?;
+        ctx.sh(nodes[2], &format!("rm {DROP_IN_PATH}; systemctl daemon-reload"))?;
         ensure!(run("joins", "pve1,pve3")?.is_success, "{method}: pve3 did not join afterwards");
-        ensure_formed(scene, &nodes)?;
+        ensure_formed(ctx, &nodes)?;
     }
     Ok(())
 }

@@ -10,8 +10,8 @@ use std::time::Duration;
 use anyhow::{Context, Result, anyhow, ensure};
 use serde_json::{Value, json};
 
+use super::context::{ScenarioContext, ensure_eq};
 use super::play::{Play, Run};
-use super::scene::{Scene, ensure_eq};
 use crate::lab::Node;
 use crate::wait;
 
@@ -50,7 +50,7 @@ impl ConcurrentRun {
 
     /// Creates a run of a single task on one host.
     pub fn task(
-        scene: &Scene<'_>,
+        ctx: &ScenarioContext<'_>,
         label: &str,
         host: Node,
         module: &str,
@@ -58,7 +58,7 @@ impl ConcurrentRun {
     ) -> Result<ConcurrentRun> {
         let task = json!({ "name": label, format!("sddc.pve.{module}"): args });
         let plays = json!([{ "hosts": host.name(), "gather_facts": false, "tasks": [task] }]);
-        let playbook = scene.dir().join(format!("{label}.yml"));
+        let playbook = ctx.dir().join(format!("{label}.yml"));
         fs::write(&playbook, plays.to_string())?;
         Ok(ConcurrentRun { playbook, ..ConcurrentRun::new(label, "") })
     }
@@ -80,9 +80,9 @@ impl ConcurrentRun {
 }
 
 /// Runs the playbooks concurrently, each with its own connections and temporary files, and returns their results.
-pub fn run_concurrently(scene: &Scene<'_>, specs: &[ConcurrentRun]) -> Result<Vec<Run>> {
+pub fn run_concurrently(ctx: &ScenarioContext<'_>, specs: &[ConcurrentRun]) -> Result<Vec<Run>> {
     let runs: Vec<Result<Run>> = thread::scope(|threads| {
-        let handles: Vec<_> = specs.iter().map(|spec| threads.spawn(move || play(scene, spec))).collect();
+        let handles: Vec<_> = specs.iter().map(|spec| threads.spawn(move || play(ctx, spec))).collect();
         let join = |handle: thread::ScopedJoinHandle<'_, Result<Run>>| {
             handle.join().unwrap_or_else(|_| Err(anyhow!("a playbook thread panicked")))
         };
@@ -111,12 +111,12 @@ pub fn run_concurrently(scene: &Scene<'_>, specs: &[ConcurrentRun]) -> Result<Ve
     Ok(runs)
 }
 
-fn play(scene: &Scene<'_>, spec: &ConcurrentRun) -> Result<Run> {
-    let home = scene.dir().join(&spec.label);
+fn play(ctx: &ScenarioContext<'_>, spec: &ConcurrentRun) -> Result<Run> {
+    let home = ctx.dir().join(&spec.label);
     let sockets = home.join("cp");
     fs::create_dir_all(&sockets).with_context(|| format!("cannot create {}", sockets.display()))?;
-    let log = scene.dir().join(format!("{}.log", spec.label));
-    let mut play = Play::new(scene.project, &spec.playbook, log)
+    let log = ctx.dir().join(format!("{}.log", spec.label));
+    let mut play = Play::new(ctx.project, &spec.playbook, log)
         .args(spec.args.iter().cloned())
         .args(["-e".to_owned(), format!("ansible_control_path_dir={}", sockets.display())])
         .env("ANSIBLE_HOME", &home.display().to_string())
@@ -133,8 +133,8 @@ fn first_line(output: &str) -> &str {
 }
 
 /// Writes a copy of the lab's inventory that contains only the given nodes, in the given order, and returns its path.
-pub fn inventory(scene: &Scene<'_>, name: &str, nodes: &[Node]) -> Result<PathBuf> {
-    let text = fs::read_to_string(scene.project.lab_inventory())?;
+pub fn inventory(ctx: &ScenarioContext<'_>, name: &str, nodes: &[Node]) -> Result<PathBuf> {
+    let text = fs::read_to_string(ctx.project.lab_inventory())?;
     let line_of = |node: &Node| {
         let prefix = format!("{node} ");
         text.lines()
@@ -143,7 +143,7 @@ pub fn inventory(scene: &Scene<'_>, name: &str, nodes: &[Node]) -> Result<PathBu
     };
     let hosts = nodes.iter().map(line_of).collect::<Result<Vec<_>>>()?.join("\n");
     let vars = text.split_once("\n[proxmox_nodes:vars]").context("the inventory has no variables")?.1;
-    let path = scene.dir().join(format!("{name}.ini"));
+    let path = ctx.dir().join(format!("{name}.ini"));
     fs::write(&path, format!("[proxmox_nodes]\n{hosts}\n\n[proxmox_nodes:vars]{vars}"))?;
     Ok(path)
 }
@@ -162,9 +162,9 @@ struct NodeState {
 
 /// Waits until every node that has any cluster state is a quorate member of the same single cluster, and returns the
 /// members.
-pub fn await_single_cluster(scene: &Scene<'_>, nodes: &[Node]) -> Result<Vec<Node>> {
+pub fn await_single_cluster(ctx: &ScenarioContext<'_>, nodes: &[Node]) -> Result<Vec<Node>> {
     let states = wait::until("the nodes form a single cluster", || {
-        let inspect = |node: &Node| Ok((*node, parse_state(&scene.sh(*node, PRINT_CLUSTER_STATE)?)));
+        let inspect = |node: &Node| Ok((*node, parse_state(&ctx.sh(*node, PRINT_CLUSTER_STATE)?)));
         let states = nodes.iter().map(inspect).collect::<Result<Vec<_>>>()?;
         let problems = find_problems(&states);
         Ok(if problems.is_empty() { Ok(states) } else { Err(problems.join("\n")) })
@@ -238,12 +238,12 @@ fn find_problems(states: &[(Node, NodeState)]) -> Vec<String> {
 
 /// Verifies that site.yml, run by a single controller, turns the nodes into one healthy cluster, and that the next run
 /// changes nothing.
-pub fn ensure_converges(scene: &Scene<'_>, label: &str, nodes: &[Node]) -> Result<()> {
-    scene.site(&format!("{label}-after"), &[])?;
-    let last_run = scene.site(&format!("{label}-again"), &[])?;
+pub fn ensure_converges(ctx: &ScenarioContext<'_>, label: &str, nodes: &[Node]) -> Result<()> {
+    ctx.site(&format!("{label}-after"), &[])?;
+    let last_run = ctx.site(&format!("{label}-again"), &[])?;
     ensure_eq("changes in the last run", &Vec::<String>::new(), &last_run.changed)?;
-    scene.await_healthy(nodes)?;
-    ensure_eq("members", &nodes.to_vec(), &await_single_cluster(scene, nodes)?)
+    ctx.await_healthy(nodes)?;
+    ensure_eq("members", &nodes.to_vec(), &await_single_cluster(ctx, nodes)?)
 }
 
 #[cfg(test)]

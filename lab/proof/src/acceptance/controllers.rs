@@ -8,8 +8,8 @@ use anyhow::{Context, Result, ensure};
 use serde_json::{Value, json};
 
 use super::container::{Container, PYTHON};
+use super::context::{ScenarioContext, ensure_eq};
 use super::delivery;
-use super::scene::{Scene, ensure_eq};
 use xtask::command::Cmd;
 use xtask::tree::{self, Tree};
 use xtask::venv;
@@ -18,9 +18,9 @@ use xtask::venv;
 ///
 /// All other scenarios use the version in `target/venv`, which is the newest for Python 3.11 and the oldest that is
 /// still maintained. Newer versions need a newer Python, which the Debian release of the node image provides.
-pub fn newer_cores(scene: &Scene<'_>) -> Result<()> {
+pub fn newer_cores(ctx: &ScenarioContext<'_>) -> Result<()> {
     for version in &venv::TESTED_VERSIONS[1..] {
-        let in_container = scene.in_container(Container::with_core(scene.project, version)?)?;
+        let in_container = ctx.in_container(Container::with_core(ctx.project, version)?)?;
         let nodes = in_container.fresh(3)?;
         delivery::with_pipelining(&in_container).with_context(|| format!("ansible-core {version}"))?;
         in_container
@@ -36,16 +36,16 @@ pub fn newer_cores(scene: &Scene<'_>) -> Result<()> {
 
 /// Runs site.yml through ansible-runner as large sites do: the job is transmitted to a worker, and its events are
 /// processed by the sender.
-pub fn runner(scene: &Scene<'_>) -> Result<()> {
-    let nodes = scene.formed(3)?;
+pub fn runner(ctx: &ScenarioContext<'_>) -> Result<()> {
+    let nodes = ctx.formed(3)?;
     let (sender, worker, results) =
-        (scene.dir().join("home"), scene.dir().join("worker"), scene.dir().join("back"));
+        (ctx.dir().join("home"), ctx.dir().join("worker"), ctx.dir().join("back"));
     let mut tree = Tree::default();
-    tree.put_directory(Path::new("project"), &scene.project.path("playbooks"))?;
+    tree.put_directory(Path::new("project"), &ctx.project.path("playbooks"))?;
     // The transmitted job contains the collection, and therefore the binary.
     let collection = "project/collections/ansible_collections/sddc/pve";
-    tree.put_directory(Path::new(collection), &scene.project.staged())?;
-    tree.put_file("inventory/hosts.ini", &scene.project.lab_inventory())?;
+    tree.put_directory(Path::new(collection), &ctx.project.staged())?;
+    tree.put_file("inventory/hosts.ini", &ctx.project.lab_inventory())?;
     tree.install(&sender)?;
     fs::create_dir_all(sender.join("env"))?;
     let variables = json!({ "ANSIBLE_COLLECTIONS_PATH": "/nonexistent" });
@@ -59,11 +59,11 @@ pub fn runner(scene: &Scene<'_>) -> Result<()> {
                   ansible-runner process \"$3\" <\"$4\"/done";
     let output = Cmd::new("sh")
         .args(["-c", script, "runner"])
-        .args([&sender, &worker, &results, &scene.dir()])
-        .env("PATH", format!("{}:{path}", scene.project.venv().join("bin").display()))
+        .args([&sender, &worker, &results, &ctx.dir()])
+        .env("PATH", format!("{}:{path}", ctx.project.venv().join("bin").display()))
         .output()?;
     let log = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
-    fs::write(scene.dir().join("runner.log"), &log)?;
+    fs::write(ctx.dir().join("runner.log"), &log)?;
     ensure!(output.status.success(), "ansible-runner: {}\n{}", output.status, xtask::command::tail(&log));
     let artifacts = results.join("artifacts");
     let files = tree::list(&artifacts)?;
@@ -87,7 +87,7 @@ pub fn runner(scene: &Scene<'_>) -> Result<()> {
         }
     }
     ensure!(our_tasks >= nodes.len(), "the events contain only {our_tasks} tasks that use our modules");
-    scene.await_healthy(&nodes)
+    ctx.await_healthy(&nodes)
 }
 
 fn is_our_module(action: &str) -> bool {

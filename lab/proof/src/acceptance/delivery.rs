@@ -4,8 +4,8 @@
 use anyhow::{Context, Result, bail, ensure};
 use serde_json::{Map, Value, json};
 
+use super::context::{ScenarioContext, ensure_eq};
 use super::play::Run;
-use super::scene::{Scene, ensure_eq};
 use crate::lab::Node;
 
 /// Shell script that creates three users: one with passwordless sudo, one whose sudo requires a password, and one
@@ -38,22 +38,22 @@ const METHODS: [Method; 4] = [
 ];
 
 /// Compares the results for all users and keywords with and without the action plugin.
-pub fn with_pipelining(scene: &Scene<'_>) -> Result<()> {
-    compare(scene, &[METHODS[0], METHODS[2]])
+pub fn with_pipelining(ctx: &ScenarioContext<'_>) -> Result<()> {
+    compare(ctx, &[METHODS[0], METHODS[2]])
 }
 
 /// Like `with_pipelining`, but also tests both methods without pipelining.
-pub fn every_method(scene: &Scene<'_>) -> Result<()> {
-    compare(scene, &METHODS)
+pub fn every_method(ctx: &ScenarioContext<'_>) -> Result<()> {
+    compare(ctx, &METHODS)
 }
 
-fn compare(scene: &Scene<'_>, methods: &[Method]) -> Result<()> {
-    let nodes = prepare_nodes(scene)?;
+fn compare(ctx: &ScenarioContext<'_>, methods: &[Method]) -> Result<()> {
+    let nodes = prepare_nodes(ctx)?;
     let mut reference: Option<Map<String, Value>> = None;
     for (method, environment) in methods.iter().copied() {
-        let (run, rows) = play(scene, method, &test_tasks(), environment)?;
+        let (run, rows) = play(ctx, method, &test_tasks(), environment)?;
         assert_results(&rows, &run).with_context(|| format!("with the delivery method {method}"))?;
-        let cached_count = scene.sh(nodes[0], &format!("ls -d {CACHE} 2>/dev/null | wc -l"))?;
+        let cached_count = ctx.sh(nodes[0], &format!("ls -d {CACHE} 2>/dev/null | wc -l"))?;
         ensure!(
             cached_count.trim() == "1",
             "{} copies of the binary are cached on {} instead of one",
@@ -72,11 +72,11 @@ fn compare(scene: &Scene<'_>, methods: &[Method]) -> Result<()> {
 }
 
 /// Tests every state of the cached binary, and the conditions on a node that can affect it.
-pub fn every_cache_state(scene: &Scene<'_>) -> Result<()> {
-    let node = prepare_nodes(scene)?[0];
+pub fn every_cache_state(ctx: &ScenarioContext<'_>) -> Result<()> {
+    let node = prepare_nodes(ctx)?[0];
     let info_task = json!({ "sddc.pve.pve_cluster_info": {} });
-    let expected = run_one(scene, "fresh", &info_task)?;
-    let intact_hash = scene.sh(node, &format!("sha256sum <$(echo {CACHE})/pve"))?;
+    let expected = run_one(ctx, "fresh", &info_task)?;
+    let intact_hash = ctx.sh(node, &format!("sha256sum <$(echo {CACHE})/pve"))?;
     let corruptions = [
         ("missing", "rm -rf $c"),
         ("empty", ": >$c/pve"),
@@ -88,90 +88,90 @@ pub fn every_cache_state(scene: &Scene<'_>) -> Result<()> {
         ("of-another-user", "chown -R bob: $c"),
     ];
     for (name, corruption) in corruptions {
-        scene.sh(node, &format!("c=$(echo {CACHE}); {corruption}"))?;
-        let result = run_one(scene, name, &info_task)?;
+        ctx.sh(node, &format!("c=$(echo {CACHE}); {corruption}"))?;
+        let result = run_one(ctx, name, &info_task)?;
         ensure_eq(name, &normalise(&expected), &normalise(&result)).context("the result differs")?;
         if name == "of-another-user" {
-            let root_copy = scene.sh(node, &format!("ls -d {CACHE}-0/pve"))?;
+            let root_copy = ctx.sh(node, &format!("ls -d {CACHE}-0/pve"))?;
             ensure!(!root_copy.is_empty(), "root did not create its own copy next to the one that bob owns");
-            scene.sh(node, &format!("rm -rf {CACHE}"))?;
+            ctx.sh(node, &format!("rm -rf {CACHE}"))?;
         } else {
-            let current_hash = scene.sh(node, &format!("sha256sum <$(echo {CACHE})/pve"))?;
+            let current_hash = ctx.sh(node, &format!("sha256sum <$(echo {CACHE})/pve"))?;
             ensure_eq(name, &intact_hash, &current_hash).context("the cached binary was not repaired")?;
         }
     }
-    cache_locations(scene, node, &expected)?;
-    concurrent_uploads(scene, node)?;
-    unsupported_architecture(scene, node)
+    cache_locations(ctx, node, &expected)?;
+    concurrent_uploads(ctx, node)?;
+    unsupported_architecture(ctx, node)
 }
 
 /// Tests other cache locations through remote_tmp: one that is mounted noexec, and one that is full.
-fn cache_locations(scene: &Scene<'_>, node: Node, expected: &Value) -> Result<()> {
+fn cache_locations(ctx: &ScenarioContext<'_>, node: Node, expected: &Value) -> Result<()> {
     let task_with_remote_tmp = |directory: &str| json!({ "sddc.pve.pve_cluster_info": {}, "vars": { "ansible_remote_tmp": directory } });
-    scene.sh(node, "mount -o remount,noexec /tmp")?;
-    let result = run_one(scene, "noexec-elsewhere", &json!({ "sddc.pve.pve_cluster_info": {} }))?;
+    ctx.sh(node, "mount -o remount,noexec /tmp")?;
+    let result = run_one(ctx, "noexec-elsewhere", &json!({ "sddc.pve.pve_cluster_info": {} }))?;
     ensure_eq("noexec /tmp", &normalise(expected), &normalise(&result))?;
-    let result = run_one(scene, "noexec", &task_with_remote_tmp("/tmp/ansible"))?;
+    let result = run_one(ctx, "noexec", &task_with_remote_tmp("/tmp/ansible"))?;
     assert_fails_with(&result, &["does not start", "noexec", "ansible_remote_tmp"])?;
-    scene.sh(node, "mount -o remount,exec /tmp")?;
+    ctx.sh(node, "mount -o remount,exec /tmp")?;
 
-    scene.sh(node, "mkdir -p /small && mount -t tmpfs -o size=1m none /small")?;
-    let result = run_one(scene, "full", &task_with_remote_tmp("/small/ansible"))?;
+    ctx.sh(node, "mkdir -p /small && mount -t tmpfs -o size=1m none /small")?;
+    let result = run_one(ctx, "full", &task_with_remote_tmp("/small/ansible"))?;
     assert_fails_with(&result, &["cannot keep the binary on the host", "No space left on device"])?;
-    let leftovers = scene.sh(node, "find /small -type f")?;
+    let leftovers = ctx.sh(node, "find /small -type f")?;
     ensure!(leftovers.is_empty(), "a partial binary was left on the full disk: {leftovers}");
     // Provide just enough space for the binary. Once it is cached, a full disk does not matter.
-    scene.sh(node, "mount -o remount,size=16m /small")?;
-    run_one(scene, "full-warm", &task_with_remote_tmp("/small/ansible"))?;
-    scene.sh(node, "dd if=/dev/zero of=/small/fill bs=64k status=none; true")?;
-    let result = run_one(scene, "full-kept", &task_with_remote_tmp("/small/ansible"))?;
+    ctx.sh(node, "mount -o remount,size=16m /small")?;
+    run_one(ctx, "full-warm", &task_with_remote_tmp("/small/ansible"))?;
+    ctx.sh(node, "dd if=/dev/zero of=/small/fill bs=64k status=none; true")?;
+    let result = run_one(ctx, "full-kept", &task_with_remote_tmp("/small/ansible"))?;
     ensure_eq("result on a full disk with a cached binary", &normalise(expected), &normalise(&result))?;
-    scene.sh(node, "umount /small && rmdir /small").map(drop)
+    ctx.sh(node, "umount /small && rmdir /small").map(drop)
 }
 
 /// Runs two controllers concurrently while the cache is empty.
-fn concurrent_uploads(scene: &Scene<'_>, node: Node) -> Result<()> {
-    scene.sh(node, &format!("rm -rf {CACHE}"))?;
+fn concurrent_uploads(ctx: &ScenarioContext<'_>, node: Node) -> Result<()> {
+    ctx.sh(node, &format!("rm -rf {CACHE}"))?;
     let info_task = json!({ "sddc.pve.pve_cluster_info": {} });
     let results: Vec<Result<Value>> = std::thread::scope(|threads| {
         let plays = ["at-once-a", "at-once-b"].map(|name| {
             let info_task = &info_task;
-            threads.spawn(move || run_one(scene, name, info_task))
+            threads.spawn(move || run_one(ctx, name, info_task))
         });
         plays.into_iter().map(|play| play.join().expect("the playbook thread panicked")).collect()
     });
     for result in results {
         ensure!(result?["failed"] == false, "one of the two concurrent playbooks failed");
     }
-    let files = scene.sh(node, &format!("ls {CACHE}"))?;
+    let files = ctx.sh(node, &format!("ls {CACHE}"))?;
     ensure_eq("files in the cache after two concurrent playbooks", &"pve", &files.trim())
 }
 
 /// Tests a host whose architecture has no binary in the collection.
-fn unsupported_architecture(scene: &Scene<'_>, node: Node) -> Result<()> {
-    scene.sh(node, &format!("rm -rf {CACHE}"))?;
+fn unsupported_architecture(ctx: &ScenarioContext<'_>, node: Node) -> Result<()> {
+    ctx.sh(node, &format!("rm -rf {CACHE}"))?;
     let fake_uname = "#!/bin/sh\n[ \"$1\" = -m ] && echo riscv64 || exec /usr/bin/uname \"$@\"";
-    scene.lab.write(node, "/usr/local/bin/uname", fake_uname)?;
-    scene.sh(node, "chmod 755 /usr/local/bin/uname")?;
-    let result = run_one(scene, "foreign-machine", &json!({ "sddc.pve.pve_cluster_info": {} }))?;
-    scene.sh(node, "rm /usr/local/bin/uname")?;
+    ctx.lab.write(node, "/usr/local/bin/uname", fake_uname)?;
+    ctx.sh(node, "chmod 755 /usr/local/bin/uname")?;
+    let result = run_one(ctx, "foreign-machine", &json!({ "sddc.pve.pve_cluster_info": {} }))?;
+    ctx.sh(node, "rm /usr/local/bin/uname")?;
     assert_fails_with(&result, &["riscv64 is not supported", "Linux x86_64"])
 }
 
 /// Returns two standalone nodes with the test users, regardless of the previous state of the lab.
-fn prepare_nodes(scene: &Scene<'_>) -> Result<Vec<Node>> {
+fn prepare_nodes(ctx: &ScenarioContext<'_>) -> Result<Vec<Node>> {
     let mut nodes = crate::lab::Lab::nodes()?;
     if nodes.len() < 2 {
-        nodes = scene.fresh(2)?;
+        nodes = ctx.fresh(2)?;
     }
     nodes.truncate(2);
     let print_if_member = "test -e /etc/pve/corosync.conf && echo member; true";
-    if nodes.iter().any(|node| scene.sh(*node, print_if_member).is_ok_and(|output| !output.is_empty())) {
-        scene.lab.reset(&nodes)?;
+    if nodes.iter().any(|node| ctx.sh(*node, print_if_member).is_ok_and(|output| !output.is_empty())) {
+        ctx.lab.reset(&nodes)?;
     }
     for node in &nodes {
-        scene.sh(*node, CREATE_USERS)?;
-        scene.sh(*node, "rm -rf /root/.ansible /home/*/.ansible")?;
+        ctx.sh(*node, CREATE_USERS)?;
+        ctx.sh(*node, "rm -rf /root/.ansible /home/*/.ansible")?;
     }
     Ok(nodes)
 }
@@ -265,12 +265,12 @@ fn assert_results(rows: &Map<String, Value>, run: &Run) -> Result<()> {
 /// Runs the tasks at -vv, on both nodes unless there is only one task. Returns the results that were registered on the
 /// first node.
 fn play(
-    scene: &Scene<'_>,
+    ctx: &ScenarioContext<'_>,
     label: &str,
     rows: &[(&'static str, Value)],
     environment: &[(&str, &str)],
 ) -> Result<(Run, Map<String, Value>)> {
-    let file = scene.dir().join(format!("{label}.json"));
+    let file = ctx.dir().join(format!("{label}.json"));
     let variable_name = |row: &str| format!("row_{row}");
     let mut tasks: Vec<Value> = rows
         .iter()
@@ -298,7 +298,7 @@ fn play(
     }));
     let hosts = if rows.len() > 1 { "pve1,pve2" } else { "pve1" };
     let plays = json!([{ "hosts": hosts, "gather_facts": false, "tasks": tasks }]);
-    let run = scene.tasks_with_env(label, plays, &["-vv"], environment)?;
+    let run = ctx.tasks_with_env(label, plays, &["-vv"], environment)?;
     ensure!(run.is_success, "the playbook {label} failed: {}", run.messages());
     let text = std::fs::read_to_string(&file).with_context(|| format!("cannot read {}", file.display()))?;
     match serde_json::from_str(&text)? {
@@ -308,8 +308,8 @@ fn play(
 }
 
 /// Runs a single task on the first node and returns its result.
-fn run_one(scene: &Scene<'_>, label: &str, task: &Value) -> Result<Value> {
-    let (_, mut rows) = play(scene, label, &[("only", task.clone())], &[])?;
+fn run_one(ctx: &ScenarioContext<'_>, label: &str, task: &Value) -> Result<Value> {
+    let (_, mut rows) = play(ctx, label, &[("only", task.clone())], &[])?;
     rows.remove("only").context("the result of the task is missing")
 }
 

@@ -9,8 +9,8 @@ use anyhow::{Context, Result, anyhow, ensure};
 use serde_json::json;
 
 use super::cluster_formation::await_members;
+use super::context::{QUICK_ARGS, ScenarioContext, ensure_eq, ensure_refused};
 use super::play::{Play, Run};
-use super::scene::{QUICK_ARGS, Scene, ensure_eq, ensure_refused};
 use super::{Scenario, ceph, ha, qdevice};
 use crate::lab::{LINKS, Lab, Node};
 use crate::{stop_at_step, wait};
@@ -54,24 +54,30 @@ const LIST_RUNNING_GUESTS: &str = "{ qm list; pct list; } | awk '/running/ { pri
 const UPS_SHUTDOWN_COMMAND: &str = "/usr/local/lib/sddc-pve/0.1.0/pve shutdown 300";
 
 /// Creates and starts a container that starts on boot and has its disk on the given storage.
-fn start_guest(scene: &Scene<'_>, node: Node, vmid: u32, storage: &str) -> Result<()> {
+fn start_guest(ctx: &ScenarioContext<'_>, node: Node, vmid: u32, storage: &str) -> Result<()> {
     let script = format!(
         "mkdir -p /var/lib/vz/images/{vmid} && touch /var/lib/vz/images/{vmid}/a.raw && \
          printf 'onboot: 1\\nmemory: 64\\nrootfs: {storage}:{vmid}/a.raw\\n' >/etc/pve/local/lxc/{vmid}.conf && pct start {vmid}"
     );
-    scene.sh(node, &script).map(drop)
+    ctx.sh(node, &script).map(drop)
 }
 
-fn running_guests(scene: &Scene<'_>, nodes: &[Node]) -> Result<Vec<String>> {
-    nodes.iter().map(|node| Ok(scene.sh(*node, LIST_RUNNING_GUESTS)?.trim().to_owned())).collect()
+fn running_guests(ctx: &ScenarioContext<'_>, nodes: &[Node]) -> Result<Vec<String>> {
+    nodes.iter().map(|node| Ok(ctx.sh(*node, LIST_RUNNING_GUESTS)?.trim().to_owned())).collect()
 }
 
 /// Runs the playbook and kills its operation on the node at the given step.
-fn kill_at_step(scene: &Scene<'_>, play: Play<'_>, node: Node, kind: &str, step: &str) -> Result<Run> {
+fn kill_at_step(
+    ctx: &ScenarioContext<'_>,
+    play: Play<'_>,
+    node: Node,
+    kind: &str,
+    step: &str,
+) -> Result<Run> {
     let watcher = stop_at_step::watch(node, kind, step)?;
     thread::scope(|threads| {
         let play = threads.spawn(|| play.run());
-        let kill_result = watcher.await_paused().and_then(|_| stop_at_step::kill(&scene.lab, node));
+        let kill_result = watcher.await_paused().and_then(|_| stop_at_step::kill(&ctx.lab, node));
         let run = play.join().map_err(|_| anyhow!("the playbook thread panicked"))??;
         ensure!(!run.is_success, "the playbook succeeded although it was killed at {step:?}");
         kill_result.map(|()| run)
@@ -79,14 +85,14 @@ fn kill_at_step(scene: &Scene<'_>, play: Play<'_>, node: Node, kind: &str, step:
 }
 
 /// Writes a backup archive to the scenario's directory and returns its path.
-pub(super) fn back_up(scene: &Scene<'_>, play: Play<'_>) -> Result<PathBuf> {
-    play.args(["-e", ARCHIVE_PASSWORD_ARG, "-e", &json!({"pve_archive_dir": scene.dir()}).to_string()])
+pub(super) fn back_up(ctx: &ScenarioContext<'_>, play: Play<'_>) -> Result<PathBuf> {
+    play.args(["-e", ARCHIVE_PASSWORD_ARG, "-e", &json!({"pve_archive_dir": ctx.dir()}).to_string()])
         .succeed()?;
-    latest_archive(scene)
+    latest_archive(ctx)
 }
 
-pub(super) fn latest_archive(scene: &Scene<'_>) -> Result<PathBuf> {
-    let files = fs::read_dir(scene.dir())?.flatten().map(|entry| entry.path());
+pub(super) fn latest_archive(ctx: &ScenarioContext<'_>) -> Result<PathBuf> {
+    let files = fs::read_dir(ctx.dir())?.flatten().map(|entry| entry.path());
     files
         .filter(|path| path.to_string_lossy().ends_with("Z.tar.gz.age"))
         .max()
@@ -95,26 +101,26 @@ pub(super) fn latest_archive(scene: &Scene<'_>) -> Result<PathBuf> {
 
 /// Decrypts the archive with the documented command, entering the password at its prompt, and returns the content of
 /// two of its files.
-fn decrypt_with_age(scene: &Scene<'_>, file: &std::path::Path) -> Result<String> {
+fn decrypt_with_age(ctx: &ScenarioContext<'_>, file: &std::path::Path) -> Result<String> {
     tool::require("age", "age")?;
     let command = format!("age --decrypt {} | tar xz", file.display());
     let password = ARCHIVE_PASSWORD_ARG.split_once('=').unwrap_or_default().1;
     let with_password = format!("echo {password} | script --quiet --return --command '{command}' /dev/null");
-    Cmd::new("sh").args(["-c", &with_password]).dir(scene.dir()).read()?;
-    Ok(fs::read_to_string(scene.dir().join("nodes/pve2/etc/hosts"))?
-        + &fs::read_to_string(scene.dir().join("etc/pve/user.cfg"))?)
+    Cmd::new("sh").args(["-c", &with_password]).dir(ctx.dir()).read()?;
+    Ok(fs::read_to_string(ctx.dir().join("nodes/pve2/etc/hosts"))?
+        + &fs::read_to_string(ctx.dir().join("etc/pve/user.cfg"))?)
 }
 
 /// Verifies that a backup is refused if YAML parsed the password as a number, or if the archive file already exists.
-fn refused_backups(scene: &Scene<'_>) -> Result<()> {
+fn refused_backups(ctx: &ScenarioContext<'_>) -> Result<()> {
     let numeric_password =
-        scene.play("backup.yml", "number").args(["-e", "{pve_archive_password: 012345670123456}"]);
+        ctx.play("backup.yml", "number").args(["-e", "{pve_archive_password: 012345670123456}"]);
     ensure_refused(&numeric_password.run()?, &["put pve_archive_password in quotes"])?;
-    let dir = scene.dir().join("taken");
+    let dir = ctx.dir().join("taken");
     fs::create_dir(&dir)?;
     let list_archive_names = "seq $(date +%s) $(($(date +%s) + 3600)) | sed s/^/@/ | date -uf - +sddc-cluster-%Y%m%dT%H%M%SZ.tar.gz.age";
     Cmd::new("sh").args(["-c", &format!("{list_archive_names} | xargs touch")]).dir(&dir).read()?;
-    let play = scene.play("backup.yml", "name-taken").args([
+    let play = ctx.play("backup.yml", "name-taken").args([
         "-e",
         ARCHIVE_PASSWORD_ARG,
         "-e",
@@ -129,34 +135,32 @@ fn refused_backups(scene: &Scene<'_>) -> Result<()> {
     Ok(fs::remove_dir_all(dir)?)
 }
 
-fn restore(scene: &Scene<'_>) -> Result<()> {
-    let scene = &scene.with_delays()?;
-    let nodes = scene.formed(3)?;
-    scene.sh(nodes[0], ha::DEFINE_STORAGES)?;
+fn restore(ctx: &ScenarioContext<'_>) -> Result<()> {
+    let ctx = &ctx.with_delays()?;
+    let nodes = ctx.formed(3)?;
+    ctx.sh(nodes[0], ha::DEFINE_STORAGES)?;
     for (node, vmid, storage) in [(0, 100, "shared"), (1, 101, "local"), (2, 102, "shared")] {
-        start_guest(scene, nodes[node], vmid, storage)?;
+        start_guest(ctx, nodes[node], vmid, storage)?;
     }
-    scene.sh(nodes[0], "ha-manager add ct:102 && pveum user add anna@pve && echo A=1 >/etc/pve/.env")?;
-    scene
-        .sh(nodes[0], "pvesh create /cluster/backup --id nightly --all 1 --storage local --schedule 02:00")?;
-    let token =
-        scene.sh(nodes[0], "pveum user token add root@pam before --privsep 0 --output-format json")?;
+    ctx.sh(nodes[0], "ha-manager add ct:102 && pveum user add anna@pve && echo A=1 >/etc/pve/.env")?;
+    ctx.sh(nodes[0], "pvesh create /cluster/backup --id nightly --all 1 --storage local --schedule 02:00")?;
+    let token = ctx.sh(nodes[0], "pveum user token add root@pam before --privsep 0 --output-format json")?;
     let token = serde_json::from_str::<serde_json::Value>(&token)?["value"]
         .as_str()
         .context("pveum printed no token")?
         .to_owned();
     let state_command = "cd /etc/pve; sha256sum .env pve-root-ca.pem user.cfg storage.cfg nodes/*/lxc/* /etc/corosync/authkey; pvecm nodes | cut -c-26";
     let (before, old_key) =
-        (scene.sh(nodes[1], state_command)?, scene.sh(nodes[2], "cut -d' ' -f2 /root/.ssh/id_rsa.pub")?);
-    refused_backups(scene)?;
-    let file = back_up(scene, scene.play("backup.yml", "backup"))?;
-    let text = decrypt_with_age(scene, &file)?;
+        (ctx.sh(nodes[1], state_command)?, ctx.sh(nodes[2], "cut -d' ' -f2 /root/.ssh/id_rsa.pub")?);
+    refused_backups(ctx)?;
+    let file = back_up(ctx, ctx.play("backup.yml", "backup"))?;
+    let text = decrypt_with_age(ctx, &file)?;
     ensure!(
         text.contains("anna@pve") && text.contains("pve2"),
         "the decrypted archive has unexpected content: {text}"
     );
     let restore_from = |file: &PathBuf, label| {
-        scene.play("restore.yml", label).args([
+        ctx.play("restore.yml", label).args([
             "-e",
             ARCHIVE_PASSWORD_ARG,
             "-e",
@@ -164,71 +168,70 @@ fn restore(scene: &Scene<'_>) -> Result<()> {
         ])
     };
 
-    scene.sh(nodes[1], "pct stop 101 && rm /etc/pve/local/lxc/101.conf")?;
+    ctx.sh(nodes[1], "pct stop 101 && rm /etc/pve/local/lxc/101.conf")?;
     restore_from(&file, "one-guest").args(["-e", "pve_restore_only=101"]).succeed()?;
-    ensure_eq("restored files", &before, &scene.sh(nodes[1], state_command)?)?;
-    scene.lab.reset(&nodes[..2])?;
-    let baseline = scene.baseline(&nodes[..2])?;
+    ensure_eq("restored files", &before, &ctx.sh(nodes[1], state_command)?)?;
+    ctx.lab.reset(&nodes[..2])?;
+    let baseline = ctx.baseline(&nodes[..2])?;
     ensure_refused(&restore_from(&file, "member-lives").run()?, &["pve3 is a member", "sddc.pve.reinstate"])?;
-    let (damaged, content) = (scene.dir().join("damaged"), fs::read(&file)?);
+    let (damaged, content) = (ctx.dir().join("damaged"), fs::read(&file)?);
     fs::write(&damaged, &content[..content.len() / 2])?;
     ensure_refused(&restore_from(&damaged, "damaged").run()?, &["damaged or cut short"])?;
     fs::File::create(&damaged)?.set_len(21 << 20)?;
     ensure_refused(&restore_from(&damaged, "oversized").run()?, &["larger than 20 MiB"])?;
-    scene.ensure_unchanged(&baseline)?;
+    ctx.ensure_unchanged(&baseline)?;
 
-    scene.lab.reset(&nodes)?;
-    let baseline = scene.baseline(&nodes)?;
+    ctx.lab.reset(&nodes)?;
+    let baseline = ctx.baseline(&nodes)?;
     restore_from(&file, "preview").args(["--check", "--diff"]).succeed()?;
-    scene.ensure_unchanged(&baseline)?;
-    kill_at_step(scene, restore_from(&file, "killed"), nodes[0], "restore", "pvecm updatecerts")?;
+    ctx.ensure_unchanged(&baseline)?;
+    kill_at_step(ctx, restore_from(&file, "killed"), nodes[0], "restore", "pvecm updatecerts")?;
     restore_from(&file, "restore").args(QUICK_ARGS).succeed()?;
-    scene.await_healthy(&nodes)?;
-    ensure_eq("restored files", &before, &scene.sh(nodes[1], state_command)?)?;
+    ctx.await_healthy(&nodes)?;
+    ensure_eq("restored files", &before, &ctx.sh(nodes[1], state_command)?)?;
     let verify_access = format!(
         "curl --silent --fail --cacert /etc/pve/pve-root-ca.pem --header 'Authorization: PVEAPIToken=root@pam!before={token}' \
          https://{}:8006/api2/json/version && ! grep -qF {} /etc/pve/priv/authorized_keys",
         nodes[2].address(LINKS[0]),
         old_key.trim()
     );
-    scene.sh(nodes[0], &verify_access)?;
-    scene.lab.stop(nodes[0])?;
-    scene.lab.start(nodes[0])?;
-    scene.wait_until(nodes[0], "systemctl is-active pve-guests")?;
-    ensure_eq("running guests before start.yml", &vec![String::new(); 3], &running_guests(scene, &nodes)?)?;
-    scene.sh(nodes[0], "! grep -s nightly /etc/pve/jobs.cfg && ! systemctl is-active pvescheduler")?;
-    let start_run = scene.play("start.yml", "start").succeed()?;
-    scene.wait_until(nodes[0], "grep nightly /etc/pve/jobs.cfg && systemctl is-active pvescheduler")?;
+    ctx.sh(nodes[0], &verify_access)?;
+    ctx.lab.stop(nodes[0])?;
+    ctx.lab.start(nodes[0])?;
+    ctx.wait_until(nodes[0], "systemctl is-active pve-guests")?;
+    ensure_eq("running guests before start.yml", &vec![String::new(); 3], &running_guests(ctx, &nodes)?)?;
+    ctx.sh(nodes[0], "! grep -s nightly /etc/pve/jobs.cfg && ! systemctl is-active pvescheduler")?;
+    let start_run = ctx.play("start.yml", "start").succeed()?;
+    ctx.wait_until(nodes[0], "grep nightly /etc/pve/jobs.cfg && systemctl is-active pvescheduler")?;
     ensure!(
         start_run.output.contains("container 101 on pve2 stays off"),
         "the guest whose disk is missing is not reported"
     );
-    scene.wait_until(nodes[2], "pct status 102 | grep running")?;
-    ensure_eq("guests", &["100", "", "102"].map(String::from).into(), &running_guests(scene, &nodes)?)?;
-    scene.lab.down(false)
+    ctx.wait_until(nodes[2], "pct status 102 | grep running")?;
+    ensure_eq("guests", &["100", "", "102"].map(String::from).into(), &running_guests(ctx, &nodes)?)?;
+    ctx.lab.down(false)
 }
 
-fn reinstate(scene: &Scene<'_>) -> Result<()> {
-    let scene = &scene.with_delays()?;
-    let nodes = scene.fresh(3)?;
+fn reinstate(ctx: &ScenarioContext<'_>) -> Result<()> {
+    let ctx = &ctx.with_delays()?;
+    let nodes = ctx.fresh(3)?;
     let (pair, lost_node) = (&nodes[..2], nodes[1]);
-    let inventory = qdevice::inventory(scene, "two", "qnetd", pair, nodes[2])?;
-    let play = |playbook, label| scene.play(playbook, label).inventory(inventory.clone()).args(QUICK_ARGS);
+    let inventory = qdevice::inventory(ctx, "two", "qnetd", pair, nodes[2])?;
+    let play = |playbook, label| ctx.play(playbook, label).inventory(inventory.clone()).args(QUICK_ARGS);
     play("site.yml", "form").succeed()?;
     play("qdevice.yml", "device").succeed()?;
-    scene.sh(lost_node, ha::DEFINE_STORAGES)?;
-    start_guest(scene, lost_node, 100, "shared")?;
-    start_guest(scene, lost_node, 101, "local")?;
-    let (old_key, version) =
-        (scene.sh(lost_node, "cat /root/.ssh/id_rsa")?, scene.config_version(lost_node)?);
-    scene.lab.write(nodes[2], "/root/old", &old_key)?;
+    ctx.sh(lost_node, ha::DEFINE_STORAGES)?;
+    start_guest(ctx, lost_node, 100, "shared")?;
+    start_guest(ctx, lost_node, 101, "local")?;
+    let (old_key, version) = (ctx.sh(lost_node, "cat /root/.ssh/id_rsa")?, ctx.config_version(lost_node)?);
+    ctx.lab.write(nodes[2], "/root/old", &old_key)?;
     let login = format!(
         "chmod 600 /root/old; ssh -i /root/old -o IdentitiesOnly=yes -o BatchMode=yes -o StrictHostKeyChecking=no {} true",
         nodes[0].address(LINKS[0])
     );
-    scene.sh(nodes[2], &login)?;
-    scene.lab.reset(&[lost_node])?;
-    await_members(scene, nodes[0], 1)?;
+    ctx.sh(nodes[2], &login)?;
+    ctx.lab.reset(&[lost_node])?;
+    await_members(ctx, nodes[0], 1)?;
     let advice = play("recover.yml", "advice").succeed()?.output;
     ensure!(
         advice.contains("sddc.pve.reinstate -e pve_reinstate=pve2"),
@@ -236,73 +239,73 @@ fn reinstate(scene: &Scene<'_>) -> Result<()> {
     );
 
     let reinstate_play = |label| play("reinstate.yml", label).args(["-e", "pve_reinstate=pve2"]);
-    let baseline = scene.baseline(pair)?;
+    let baseline = ctx.baseline(pair)?;
     reinstate_play("preview").args(["--check"]).succeed()?;
-    scene.ensure_unchanged(&baseline)?;
-    kill_at_step(scene, reinstate_play("killed"), lost_node, "join", "start pve-cluster")?;
+    ctx.ensure_unchanged(&baseline)?;
+    kill_at_step(ctx, reinstate_play("killed"), lost_node, "join", "start pve-cluster")?;
     let run = reinstate_play("reinstate").succeed()?;
     ensure!(
         run.output.contains("container 101 on pve2 stays off"),
         "the guest whose disk is missing is not reported"
     );
-    scene.await_healthy(pair)?;
-    qdevice::await_voting(scene, pair)?;
-    ensure_eq("config_version", &version, &scene.config_version(lost_node)?)?;
-    ensure_eq("guests", &vec!["100".to_owned()], &running_guests(scene, &[lost_node])?)?;
-    scene.sh(nodes[2], &format!("! {{ {login}; }}"))?;
+    ctx.await_healthy(pair)?;
+    qdevice::await_voting(ctx, pair)?;
+    ensure_eq("config_version", &version, &ctx.config_version(lost_node)?)?;
+    ensure_eq("guests", &vec!["100".to_owned()], &running_guests(ctx, &[lost_node])?)?;
+    ctx.sh(nodes[2], &format!("! {{ {login}; }}"))?;
     ensure_eq(
         "changes in the second run",
         &Vec::<String>::new(),
         &reinstate_play("again").succeed()?.changed,
     )?;
-    scene.lab.down(false)
+    ctx.lab.down(false)
 }
 
-fn reinstate_ceph(scene: &Scene<'_>) -> Result<()> {
-    let scene = &scene.with_delays()?;
-    let (scene, nodes) = ceph::form_with_disk_count(scene, 3, 1)?;
+fn reinstate_ceph(ctx: &ScenarioContext<'_>) -> Result<()> {
+    let ctx = &ctx.with_delays()?;
+    let (ctx, nodes) = ceph::form_with_disk_count(ctx, 3, 1)?;
     let (lost_node, ceph_vars) = (nodes[2], ceph::osd_variables(&nodes));
-    scene.play("ceph.yml", "ceph").args(["-e", &ceph_vars]).succeed()?;
+    ctx.play("ceph.yml", "ceph").args(["-e", &ceph_vars]).succeed()?;
     let print_identity = "ceph osd dump | awk '/^osd/ { print $1, $NF }'; cat /etc/pve/ceph.conf";
-    let before = scene.sh(nodes[0], print_identity)?;
-    scene.lab.reinstall(lost_node)?;
-    let objects_hash = ceph::hash_objects(&scene, nodes[0], "write")?;
+    let before = ctx.sh(nodes[0], print_identity)?;
+    ctx.lab.reinstall(lost_node)?;
+    let objects_hash = ceph::hash_objects(&ctx, nodes[0], "write")?;
     let reinstate_play =
-        |label| scene.play("reinstate.yml", label).args(QUICK_ARGS).args(["-e", "pve_reinstate=pve3"]);
-    kill_at_step(&scene, reinstate_play("killed"), lost_node, "ceph", "bring mon")?;
+        |label| ctx.play("reinstate.yml", label).args(QUICK_ARGS).args(["-e", "pve_reinstate=pve3"]);
+    kill_at_step(&ctx, reinstate_play("killed"), lost_node, "ceph", "bring mon")?;
     reinstate_play("reinstate").succeed()?;
-    ceph::await_ceph_healthy(&scene, lost_node)?;
-    ensure_eq("OSDs and ceph.conf", &before, &scene.sh(lost_node, print_identity)?)?;
-    ensure_eq("objects", &objects_hash, &ceph::hash_objects(&scene, lost_node, "read")?)?;
+    ceph::await_ceph_healthy(&ctx, lost_node)?;
+    ensure_eq("OSDs and ceph.conf", &before, &ctx.sh(lost_node, print_identity)?)?;
+    ensure_eq("objects", &objects_hash, &ceph::hash_objects(&ctx, lost_node, "read")?)?;
     ensure_eq(
         "changes made by ceph.yml",
         &Vec::<String>::new(),
-        &scene.play("ceph.yml", "again").args(["-e", &ceph_vars]).succeed()?.changed,
+        &ctx.play("ceph.yml", "again").args(["-e", &ceph_vars]).succeed()?.changed,
     )?;
-    scene.lab.down(false)
+    ctx.lab.down(false)
 }
 
-fn quorum_lost(scene: &Scene<'_>) -> Result<()> {
-    let nodes = scene.formed(5)?;
+fn quorum_lost(ctx: &ScenarioContext<'_>) -> Result<()> {
+    let nodes = ctx.formed(5)?;
     let survivors = &nodes[..2];
     let recover_play = |label| {
-        scene.play("recover.yml", label).args(["-e", "pve_recover=apply", "-e", "pve_gone=pve3,pve4,pve5"])
+        ctx.play("recover.yml", label).args(["-e", "pve_recover=apply", "-e", "pve_gone=pve3,pve4,pve5"])
     };
-    scene.lab.kill(nodes[2])?;
-    scene.lab.kill(nodes[3])?;
-    scene.sh(nodes[4], "systemctl stop corosync")?;
-    await_members(scene, nodes[0], 2)?;
-    let baseline = scene.baseline(survivors)?;
+    ctx.lab.kill(nodes[2])?;
+    ctx.lab.kill(nodes[3])?;
+    ctx.sh(nodes[4], "systemctl stop corosync")?;
+    await_members(ctx, nodes[0], 2)?;
+    let baseline = ctx.baseline(survivors)?;
     ensure_refused(&recover_play("still-responds").run()?, &["pve5 answers"])?;
-    scene.lab.kill(nodes[4])?;
-    scene.play("recover.yml", "diagnose-only").args(["-e", "pve_gone=pve3,pve4,pve5"]).succeed()?;
-    scene.ensure_unchanged(&baseline)?;
+    ctx.lab.kill(nodes[4])?;
+    ctx.play("recover.yml", "diagnose-only").args(["-e", "pve_gone=pve3,pve4,pve5"]).succeed()?;
+    ctx.ensure_unchanged(&baseline)?;
     // Reproduce the state left by a run that is killed between its two steps.
-    scene.sh(nodes[1], "systemctl stop corosync")?;
+    ctx.sh(nodes[1], "systemctl stop corosync")?;
     recover_play("resumed").succeed()?;
-    scene.await_healthy(survivors)?;
+    ctx.await_healthy(survivors)?;
     ensure_eq("changes in the second run", &Vec::<String>::new(), &recover_play("again").succeed()?.changed)?;
-    scene.lab.down(false)
+    ctx.lab.down(false)
 }
 
 /// Waits until these nodes have powered themselves off.
@@ -313,47 +316,46 @@ pub(super) fn await_off(nodes: &[Node]) -> Result<()> {
     })
 }
 
-fn cold_start(scene: &Scene<'_>) -> Result<()> {
-    let scene = &scene.with_delays()?;
-    let nodes = scene.formed(3)?;
-    scene.sh(nodes[0], ha::DEFINE_STORAGES)?;
+fn cold_start(ctx: &ScenarioContext<'_>) -> Result<()> {
+    let ctx = &ctx.with_delays()?;
+    let nodes = ctx.formed(3)?;
+    ctx.sh(nodes[0], ha::DEFINE_STORAGES)?;
     for (node, vmid) in [(0, 100), (1, 101), (1, 102), (2, 103)] {
-        start_guest(scene, nodes[node], vmid, "shared")?;
+        start_guest(ctx, nodes[node], vmid, "shared")?;
     }
-    let baseline = scene.baseline(&nodes)?;
-    scene.play("shutdown.yml", "preview").args(["--check"]).succeed()?;
-    scene.ensure_unchanged(&baseline)?;
-    scene.sh(
+    let baseline = ctx.baseline(&nodes)?;
+    ctx.play("shutdown.yml", "preview").args(["--check"]).succeed()?;
+    ctx.ensure_unchanged(&baseline)?;
+    ctx.sh(
         nodes[1],
         "pct stop 102 && sed -i /onboot/d /etc/pve/local/lxc/101.conf && ha-manager add ct:103",
     )?;
-    scene.wait_until(nodes[0], "ha-manager status | grep 'ct:103 (pve3, started)'")?;
+    ctx.wait_until(nodes[0], "ha-manager status | grep 'ct:103 (pve3, started)'")?;
     // Set different start orders on two nodes, and add a lock as if a backup had left it behind.
-    scene.sh(nodes[0], "printf 'startup: order=2\\nlock: backup\\n' >>/etc/pve/local/lxc/100.conf")?;
-    scene.sh(nodes[1], "echo 'startup: order=1,up=5' >>/etc/pve/local/lxc/101.conf")?;
-    let before = running_guests(scene, &nodes)?;
+    ctx.sh(nodes[0], "printf 'startup: order=2\\nlock: backup\\n' >>/etc/pve/local/lxc/100.conf")?;
+    ctx.sh(nodes[1], "echo 'startup: order=1,up=5' >>/etc/pve/local/lxc/101.conf")?;
+    let before = running_guests(ctx, &nodes)?;
     let ensure_restored = || {
-        ensure_eq("guests", &before, &running_guests(scene, &nodes)?)?;
-        scene.wait_until(
+        ensure_eq("guests", &before, &running_guests(ctx, &nodes)?)?;
+        ctx.wait_until(
             nodes[0],
             "ha-manager status | grep 'fencing armed' && ha-manager status | grep 'ct:103 (pve3, started)'",
         )?;
         let no_leftovers = "! ls /var/lib/pve-lab/resets && ! ls /var/lib/sddc-pve/held.json && ! ls /etc/pve/priv/sddc-pve/outage.json";
-        nodes.iter().try_for_each(|node| scene.sh(*node, no_leftovers).map(drop))
+        nodes.iter().try_for_each(|node| ctx.sh(*node, no_leftovers).map(drop))
     };
 
-    kill_at_step(scene, scene.play("shutdown.yml", "killed"), nodes[0], "shutdown", "shut the guests down")?;
-    let output = scene.play("shutdown.yml", "shutdown").succeed()?.output;
+    kill_at_step(ctx, ctx.play("shutdown.yml", "killed"), nodes[0], "shutdown", "shut the guests down")?;
+    let output = ctx.play("shutdown.yml", "shutdown").succeed()?.output;
     ensure!(
         !output.contains("by force") && !output.contains("order was not kept"),
         "the shutdown was not clean"
     );
     await_off(&nodes)?;
-    nodes.iter().try_for_each(|node| scene.lab.start(*node))?;
-    scene.play("start.yml", "start").args(["--forks", "1"]).succeed()?;
+    nodes.iter().try_for_each(|node| ctx.lab.start(*node))?;
+    ctx.play("start.yml", "start").args(["--forks", "1"]).succeed()?;
     ensure_restored()?;
-    let start_time =
-        |guest| scene.sh(nodes[0], &format!("stat -c %Y /var/lib/pve-lab/shared/running/{guest}"));
+    let start_time = |guest| ctx.sh(nodes[0], &format!("stat -c %Y /var/lib/pve-lab/shared/running/{guest}"));
     let (first_start, second_start): (u64, u64) =
         (start_time("pve2/101")?.trim().parse()?, start_time("pve1/100")?.trim().parse()?);
     ensure!(
@@ -362,13 +364,13 @@ fn cold_start(scene: &Scene<'_>) -> Result<()> {
     );
 
     // Neither the shutdown nor the start needs a controller.
-    scene.play("shutdown.yml", "prepare").args(["-e", "pve_shutdown_prepare=true"]).succeed()?;
-    scene.sh(nodes[1], &format!("systemd-run --quiet {UPS_SHUTDOWN_COMMAND}"))?;
+    ctx.play("shutdown.yml", "prepare").args(["-e", "pve_shutdown_prepare=true"]).succeed()?;
+    ctx.sh(nodes[1], &format!("systemd-run --quiet {UPS_SHUTDOWN_COMMAND}"))?;
     await_off(&nodes)?;
-    nodes.iter().try_for_each(|node| scene.lab.start(*node))?;
-    nodes.iter().try_for_each(|node| {
-        scene.wait_until(*node, "! test -e /etc/systemd/system/sddc-pve-start.service")
-    })?;
+    nodes.iter().try_for_each(|node| ctx.lab.start(*node))?;
+    nodes
+        .iter()
+        .try_for_each(|node| ctx.wait_until(*node, "! test -e /etc/systemd/system/sddc-pve-start.service"))?;
     ensure_restored()?;
-    scene.lab.down(false)
+    ctx.lab.down(false)
 }

@@ -8,10 +8,10 @@ use std::path::Path;
 use anyhow::{Context, Result, ensure};
 
 use super::Scenario;
+use super::context::{ScenarioContext, ensure_eq};
 use super::ha::{CREATE_CONTAINER, DEFINE_STORAGES, INSTALL_SENDMAIL_STUB};
 use super::monitoring::{HOST_PACKAGES, RECEIVER_SCRIPT};
 use super::recommended_commands::NODE_PACKAGES;
-use super::scene::{Scene, ensure_eq};
 use crate::independent_check;
 use crate::lab::{LINKS, Node};
 use xtask::newcomer::{Newcomer, inventories, readme_commands};
@@ -92,7 +92,7 @@ const DAILY: &[DocumentedCommand] = &[
     DocumentedCommand {
         command: "ansible-playbook -i hosts.ini sddc.pve.update --check",
         // Provide package sources that the nodes can reach.
-        prepare: |reader| reader.scene.lab.provide_packages(&reader.nodes, &NODE_PACKAGES),
+        prepare: |reader| reader.ctx.lab.provide_packages(&reader.nodes, &NODE_PACKAGES),
     },
     documented_command("ansible-playbook -i hosts.ini sddc.pve.update"),
     documented_command("ansible-playbook -i hosts.ini sddc.pve.upgrade --check"),
@@ -113,11 +113,11 @@ const CHANGES: &[DocumentedCommand] = &[
         prepare: |reader| {
             // The page on removing nodes instructs the reader to do this.
             reader.user.run(&format!("sed -i '/^{}$/d' hosts.ini", reader.nodes[3]))?;
-            reader.scene.sh(reader.nodes[0], DEFINE_STORAGES)?;
-            reader.scene.sh(reader.nodes[0], CREATE_CONTAINER)?;
+            reader.ctx.sh(reader.nodes[0], DEFINE_STORAGES)?;
+            reader.ctx.sh(reader.nodes[0], CREATE_CONTAINER)?;
             let create_vm = "printf 'memory: 64\\nscsi0: shared:100/a.qcow2\\n' >/etc/pve/nodes/pve2/qemu-server/100.conf";
-            reader.scene.sh(reader.nodes[0], create_vm)?;
-            reader.nodes.iter().try_for_each(|node| reader.scene.sh(*node, INSTALL_SENDMAIL_STUB).map(drop))
+            reader.ctx.sh(reader.nodes[0], create_vm)?;
+            reader.nodes.iter().try_for_each(|node| reader.ctx.sh(*node, INSTALL_SENDMAIL_STUB).map(drop))
         },
     },
     documented_command("ansible-playbook -i hosts.ini sddc.pve.ha"),
@@ -199,39 +199,39 @@ const RUN_BY_OTHER_SCENARIOS: &[(&str, &str)] = &[
 /// and run the command.
 #[cfg(test)]
 const TROUBLESHOOTING_ROWS: &[(&str, &str, &[&str])] = &[
-    ("a node is missing", "ansible-playbook -i hosts.ini sddc.pve.check", &["health"]),
+    ("A node is missing", "ansible-playbook -i hosts.ini sddc.pve.check", &["health"]),
     (
-        "no quorum, `/etc/pve` is read-only on every node",
+        "There is no quorum, and `/etc/pve` is read-only on every node",
         "ansible-playbook -i hosts.ini sddc.pve.recover",
         &["recover", "stuck-members"],
     ),
     (
-        "a node is on, but out of the cluster; its `/etc/pve` is read-only",
+        "A node is running but has dropped out of the cluster, and its `/etc/pve` is read-only",
         "ansible-playbook -i hosts.ini sddc.pve.recover -e pve_recover=apply",
         &["recover", "member-absent"],
     ),
     (
-        "HA guests of a dead node stay in `freeze`",
+        "The HA guests of a failed node stay in the `freeze` state",
         "ansible-playbook -i hosts.ini sddc.pve.check",
         &["ha-frozen"],
     ),
     (
-        "a join failed or was interrupted",
+        "A join failed or was interrupted",
         "ansible-playbook -i hosts.ini sddc.pve.site",
         &["full-disk", "join-killed", "join-power-lost"],
     ),
     (
-        "the cluster lists a node that never joined",
+        "The cluster lists a node that never joined",
         "ansible-playbook -i hosts.ini sddc.pve.recover -e pve_recover=apply",
         &["recover"],
     ),
-    ("any other run was cut off", "the same command again", &["remove", "ceph-killed"]),
+    ("Any other run was interrupted", "Run the same command again", &["remove", "ceph-killed"]),
     (
-        "ssh refuses you on a node that joined by hand",
+        "Your SSH key is rejected by a node that was joined manually",
         "ansible-playbook -i hosts.ini sddc.pve.recover",
         &["stuck-members"],
     ),
-    ("nobody gets in since `site` changed the firewall", "nothing: wait two minutes", &["firewall-undone"]),
+    ("You are locked out after `site` changed the firewall", "None: wait two minutes", &["firewall-undone"]),
     ("Ceph is not healthy", "ansible-playbook -i hosts.ini sddc.pve.check", &["ceph-faults"]),
     (
         "Ceph shows `HEALTH_ERR` with `AUTH_INSECURE_…`",
@@ -239,60 +239,64 @@ const TROUBLESHOOTING_ROWS: &[(&str, &str, &[&str])] = &[
         &["ceph-next"],
     ),
     (
-        "a disk of Ceph died",
+        "A Ceph disk has failed",
         "ansible-playbook -i hosts.ini sddc.pve.ceph -e pve_ceph_replace=3",
         &["ceph-faults"],
     ),
-    ("an update stopped half-way", "ansible-playbook -i hosts.ini sddc.pve.update", &["update"]),
-    ("an upgrade stopped half-way", "ansible-playbook -i hosts.ini sddc.pve.upgrade", &["major"]),
+    ("An update stopped partway through", "ansible-playbook -i hosts.ini sddc.pve.update", &["update"]),
+    ("An upgrade stopped partway through", "ansible-playbook -i hosts.ini sddc.pve.upgrade", &["major"]),
     (
-        "a node stays in maintenance",
+        "A node is still in maintenance mode",
         "ansible-playbook -i hosts.ini sddc.pve.maintenance -e pve_maintenance=node3 -e pve_maintenance_state=absent",
         &["maintenance"],
     ),
     (
-        "a certificate expired, or nodes reject each other's host keys",
+        "A certificate has expired, or nodes reject each other's host keys",
         "ansible-playbook -i hosts.ini sddc.pve.trust",
         &["trust"],
     ),
     (
-        "a node is gone for good",
+        "A node is permanently lost",
         "ansible-playbook -i hosts.ini sddc.pve.remove -e pve_remove=node4",
         &["remove"],
     ),
     (
-        "a node was reinstalled under its old name",
+        "A node was reinstalled under its old name",
         "ansible-playbook -i hosts.ini sddc.pve.reinstate -e pve_reinstate=node3",
         &["reinstate", "reinstate-ceph"],
     ),
     (
-        "so many nodes are gone for good that the others have no quorum",
+        "So many nodes are permanently lost that the others have no quorum",
         "ansible-playbook -i hosts.ini sddc.pve.recover -e pve_recover=apply -e pve_gone=node2,node3",
         &["quorum-lost"],
     ),
     (
-        "all nodes are lost",
+        "All nodes are lost",
         "ansible-playbook -i hosts.ini sddc.pve.restore -e pve_archive=FILE",
         &["restore"],
     ),
     (
-        "a guest's configuration, a storage or a file was deleted",
+        "A guest configuration, a storage definition or a file was deleted",
         "ansible-playbook -i hosts.ini sddc.pve.restore -e pve_archive=FILE -e pve_restore_only=101",
         &["restore"],
     ),
-    ("an archive is refused as damaged, foreign or too large", "nothing: take another archive", &["restore"]),
-    ("the power is about to go", "ansible-playbook -i hosts.ini sddc.pve.shutdown", &["cold-start"]),
     (
-        "guests stay off after a shutdown or a restore",
+        "An archive is refused because it is damaged, too large or from another cluster",
+        "None: use another archive",
+        &["restore"],
+    ),
+    ("A power outage is imminent", "ansible-playbook -i hosts.ini sddc.pve.shutdown", &["cold-start"]),
+    (
+        "Guests do not start after a shutdown or a restore",
         "ansible-playbook -i hosts.ini sddc.pve.start",
         &["cold-start", "restore"],
     ),
-    ("the quorum device does not vote", "ansible-playbook -i hosts.ini sddc.pve.qdevice", &["qdevice"]),
+    ("The quorum device does not vote", "ansible-playbook -i hosts.ini sddc.pve.qdevice", &["qdevice"]),
 ];
 
 /// A simulated user who follows the documentation.
 pub(super) struct Reader<'s, 'a> {
-    scene: &'s Scene<'a>,
+    ctx: &'s ScenarioContext<'a>,
     pub user: Newcomer,
     pub nodes: Vec<Node>,
     /// An additional host outside the cluster.
@@ -301,19 +305,19 @@ pub(super) struct Reader<'s, 'a> {
 
 impl<'s, 'a> Reader<'s, 'a> {
     /// Sets up a reader with `count` fresh nodes and one additional host.
-    pub fn new(scene: &'s Scene<'a>, count: u8) -> Result<Reader<'s, 'a>> {
-        let mut nodes = scene.fresh(count + 1)?;
-        let packages = package::package(scene.project, &scene.dir().join("packages"))?;
+    pub fn new(ctx: &'s ScenarioContext<'a>, count: u8) -> Result<Reader<'s, 'a>> {
+        let mut nodes = ctx.fresh(count + 1)?;
+        let packages = package::package(ctx.project, &ctx.dir().join("packages"))?;
         let mut user = Newcomer::new("reader", false)?;
         let wheel = packages.wheel.file_name().context("the path of the wheel has no file name")?;
         fs::copy(&packages.wheel, user.home().join(wheel))?;
-        for line in readme_commands(scene.project, "pip install ./")? {
+        for line in readme_commands(ctx.project, "pip install ./")? {
             user.run(&line)?;
         }
-        let config = scene.ssh_config(user.home())?;
+        let config = ctx.ssh_config(user.home())?;
         user.set_env("ANSIBLE_SSH_COMMON_ARGS", format!("-F {}", config.display()));
         let host = nodes.pop().context("the lab has no nodes")?;
-        Ok(Reader { scene, user, nodes, host })
+        Ok(Reader { ctx, user, nodes, host })
     }
 
     /// Replaces the example names and addresses of a page with those of the lab, as a reader would.
@@ -328,7 +332,7 @@ impl<'s, 'a> Reader<'s, 'a> {
         for address in ["10.10.1.10", "10.10.1.30", "10.10.1.31"] {
             text = text.replace(address, &self.host.address(LINKS[0]));
         }
-        let key = self.scene.lab.public_key()?;
+        let key = self.ctx.lab.public_key()?;
         Ok(text
             .replace("10.10.1.0/24", &LINKS[0].subnet())
             .replace("10.10.1.1", &LINKS[0].gateway())
@@ -345,14 +349,14 @@ impl<'s, 'a> Reader<'s, 'a> {
 
     /// Provides the additional host with a mail server, a chat receiver and the Prometheus packages.
     pub fn provide_mail_server(&self) -> Result<()> {
-        self.scene.lab.provide_packages(&[self.host], &HOST_PACKAGES)?;
-        self.scene.lab.write(self.host, "/root/receiver.py", RECEIVER_SCRIPT)?;
-        self.scene.sh(self.host, "systemd-run --quiet --unit receiver python3 /root/receiver.py").map(drop)
+        self.ctx.lab.provide_packages(&[self.host], &HOST_PACKAGES)?;
+        self.ctx.lab.write(self.host, "/root/receiver.py", RECEIVER_SCRIPT)?;
+        self.ctx.sh(self.host, "systemd-run --quiet --unit receiver python3 /root/receiver.py").map(drop)
     }
 
     /// Generates the inventory with the collection, and uncomments the groups for hosts outside the cluster.
     fn generate_inventory(&self) -> Result<()> {
-        for line in readme_commands(self.scene.project, "ansible-playbook sddc.pve.inventory")? {
+        for line in readme_commands(self.ctx.project, "ansible-playbook sddc.pve.inventory")? {
             self.user.run(&line)?;
         }
         let generated = fs::read_to_string(self.user.home().join("hosts.ini")).context("hosts.ini")?;
@@ -376,12 +380,11 @@ impl<'s, 'a> Reader<'s, 'a> {
             let mut command = self.adapt(line.command)?;
             if command.contains("k3x9mqp2ab") {
                 let print_token_ids = "sed -n 's/.* sddc-pve-token-//p' /etc/pve/priv/authorized_keys";
-                command =
-                    command.replace("k3x9mqp2ab", self.scene.sh(self.nodes[0], print_token_ids)?.trim());
+                command = command.replace("k3x9mqp2ab", self.ctx.sh(self.nodes[0], print_token_ids)?.trim());
             }
             let start = std::time::Instant::now();
             let output = self.user.run(&command)?;
-            fs::write(self.scene.dir().join("last.log"), output)?;
+            fs::write(self.ctx.dir().join("last.log"), output)?;
             println!("  {:5.1} s  {}", start.elapsed().as_secs_f64(), line.command);
         }
         Ok(())
@@ -389,9 +392,9 @@ impl<'s, 'a> Reader<'s, 'a> {
 }
 
 /// Follows a reader's first steps.
-fn first_steps(scene: &Scene<'_>) -> Result<()> {
-    let reader = Reader::new(scene, 3)?;
-    let page = fs::read_to_string(scene.project.path("docs/provisioning.md"))?;
+fn first_steps(ctx: &ScenarioContext<'_>) -> Result<()> {
+    let reader = Reader::new(ctx, 3)?;
+    let page = fs::read_to_string(ctx.project.path("docs/provisioning.md"))?;
     let documented =
         inventories(&page).pop().context("docs/provisioning.md does not contain an inventory")?;
     reader.write_file("hosts.ini", &reader.adapt(&documented)?)?;
@@ -401,9 +404,9 @@ fn first_steps(scene: &Scene<'_>) -> Result<()> {
     fs::remove_dir_all(reader.user.home().join("group_vars"))?;
     reader.generate_inventory()?;
     reader.run_commands(FORMING)?;
-    independent_check::await_healthy(&scene.lab, &reader.nodes, 1)?;
+    independent_check::await_healthy(&ctx.lab, &reader.nodes, 1)?;
     // All other documented inventories must describe the same cluster.
-    for page in pages(scene.project.root())? {
+    for page in pages(ctx.project.root())? {
         for documented in inventories(&page).iter().filter(|text| !text.contains("pve_install_")) {
             reader.write_file("hosts.ini", &reader.adapt(documented)?)?;
             let output = reader.user.run("ansible-playbook -i hosts.ini sddc.pve.site --check")?;
@@ -414,13 +417,13 @@ fn first_steps(scene: &Scene<'_>) -> Result<()> {
 }
 
 /// A reader forms a four-node cluster, operates it, and resets it.
-fn daily_operations(scene: &Scene<'_>) -> Result<()> {
-    let reader = Reader::new(scene, 4)?;
+fn daily_operations(ctx: &ScenarioContext<'_>) -> Result<()> {
+    let reader = Reader::new(ctx, 4)?;
     reader.generate_inventory()?;
     reader.run_commands(&FORMING[1..])?;
     reader.run_commands(DAILY)?;
     reader.run_commands(CHANGES)?;
-    let leftovers = scene.sh(reader.nodes[0], "ls /etc/corosync/corosync.conf 2>/dev/null; true")?;
+    let leftovers = ctx.sh(reader.nodes[0], "ls /etc/corosync/corosync.conf 2>/dev/null; true")?;
     ensure_eq("corosync.conf after the reset", &String::new(), &leftovers)
 }
 
@@ -473,7 +476,7 @@ mod tests {
     #[test]
     fn every_troubleshooting_row_is_covered_by_a_scenario() {
         let page = fs::read_to_string(root().join("docs/trouble.md")).unwrap();
-        let table = page.split("\n\n").find(|block| block.starts_with("| you see |")).unwrap();
+        let table = page.split("\n\n").find(|block| block.starts_with("| Symptom |")).unwrap();
         let rows = table.lines().skip(2).map(|row| {
             let mut cells = row.trim_start_matches("| ").split(" | ");
             (cells.next().unwrap(), cells.next().unwrap().trim_matches('`'))

@@ -8,9 +8,9 @@ use std::fs;
 use anyhow::{Context, Result, ensure};
 use serde_json::{Map, Value, json};
 
+use super::context::{PASSWORD, ScenarioContext};
 use super::delivery::{assert_equal, normalise};
 use super::play::Play;
-use super::scene::{PASSWORD, Scene};
 use crate::lab::{LINKS, Node};
 use xtask::{tree, venv};
 
@@ -42,20 +42,20 @@ const EXPECTED_REFUSALS: [(&str, &str); 2] = [
 ];
 
 /// Runs the examples of every module, through the collection and from a role's `library/`.
-pub fn run_all(scene: &Scene<'_>) -> Result<()> {
-    let nodes = scene.formed(3)?;
-    let before = scene.baseline(&nodes)?;
+pub fn run_all(ctx: &ScenarioContext<'_>) -> Result<()> {
+    let nodes = ctx.formed(3)?;
+    let before = ctx.baseline(&nodes)?;
     let mut modules = BTreeMap::new();
-    for (module, text) in examples(scene)? {
-        let tasks = tasks(scene, &text, &nodes).with_context(|| format!("examples of {module}"))?;
+    for (module, text) in examples(ctx)? {
+        let tasks = tasks(ctx, &text, &nodes).with_context(|| format!("examples of {module}"))?;
         ensure!(
             tasks.iter().any(|task| action(task).is_some()),
             "{module} has no example that uses a module of the collection"
         );
         modules.insert(module, tasks);
     }
-    let collection = play(scene, "collection", &modules, false)?;
-    assert_equal(&collection, &play(scene, "library", &modules, true)?)
+    let collection = play(ctx, "collection", &modules, false)?;
+    assert_equal(&collection, &play(ctx, "library", &modules, true)?)
         .context("the results from a role's library/ differ")?;
     let (mut count, mut refused) = (0, Vec::new());
     for (module, tasks) in &modules {
@@ -77,7 +77,7 @@ pub fn run_all(scene: &Scene<'_>) -> Result<()> {
         refused.len(),
         refused.join("\n")
     );
-    scene.ensure_unchanged_except(&before, &["/root/.ansible", "/var/log", "/run"])
+    ctx.ensure_unchanged_except(&before, &["/root/.ansible", "/var/log", "/run"])
 }
 
 /// Returns the reason if the example was legitimately refused, and an error if the example itself is wrong.
@@ -100,10 +100,10 @@ fn refusal_reason(title: &str, result: &Value) -> Result<Option<String>> {
 }
 
 /// Returns the examples of each module, as ansible-doc reports them.
-fn examples(scene: &Scene<'_>) -> Result<BTreeMap<String, String>> {
+fn examples(ctx: &ScenarioContext<'_>) -> Result<BTreeMap<String, String>> {
     let doc = |args: &[&str]| -> Result<Value> {
-        let doc = venv::program(scene.project, "ansible-doc").args(["--json"]).args(args);
-        let output = doc.env("ANSIBLE_COLLECTIONS_PATH", scene.project.collections()).read()?;
+        let doc = venv::program(ctx.project, "ansible-doc").args(["--json"]).args(args);
+        let output = doc.env("ANSIBLE_COLLECTIONS_PATH", ctx.project.collections()).read()?;
         serde_json::from_str(&output).context("ansible-doc --json")
     };
     let listing = doc(&["--list", COLLECTION.trim_end_matches('.')])?;
@@ -119,7 +119,7 @@ fn examples(scene: &Scene<'_>) -> Result<BTreeMap<String, String>> {
 }
 
 /// Parses the tasks of an example, with the lab's nodes substituted for those in the documentation.
-fn tasks(scene: &Scene<'_>, text: &str, nodes: &[Node]) -> Result<Vec<Value>> {
+fn tasks(ctx: &ScenarioContext<'_>, text: &str, nodes: &[Node]) -> Result<Vec<Value>> {
     // The documentation assumes four nodes, but the lab has three.
     let mut text = text.replace(", node4]", "]").replace("count: 4", "count: 3");
     // The first node stands in for the host outside the cluster.
@@ -130,10 +130,10 @@ fn tasks(scene: &Scene<'_>, text: &str, nodes: &[Node]) -> Result<Vec<Value>> {
             text = text.replace(&format!("10.10.{}.2{index}", link.0 + 1), &node.address(link));
         }
     }
-    let file = scene.dir().join("example.yml");
+    let file = ctx.dir().join("example.yml");
     fs::write(&file, text)?;
     let script = "import json, sys, yaml; json.dump(yaml.safe_load(open(sys.argv[1])), sys.stdout)";
-    let json_text = venv::program(scene.project, "python").args(["-c", script]).arg(&file).read()?;
+    let json_text = venv::program(ctx.project, "python").args(["-c", script]).arg(&file).read()?;
     serde_json::from_str(&json_text).context("the example is not a list of tasks")
 }
 
@@ -175,12 +175,12 @@ fn with_recording(module: &str, tasks: &[Value], is_library: bool) -> Result<Vec
 
 /// Runs the tasks on the first node in check mode, and returns the results of each module in order.
 fn play(
-    scene: &Scene<'_>,
+    ctx: &ScenarioContext<'_>,
     label: &str,
     modules: &BTreeMap<String, Vec<Value>>,
     is_library: bool,
 ) -> Result<Map<String, Value>> {
-    let (directory, file) = (scene.dir().join(label), scene.dir().join(format!("{label}.json")));
+    let (directory, file) = (ctx.dir().join(label), ctx.dir().join(format!("{label}.json")));
     let role = directory.join("roles/mine");
     fs::create_dir_all(role.join("tasks"))?;
     let mut role_tasks = Vec::new();
@@ -200,7 +200,7 @@ fn play(
     fs::write(role.join("tasks/main.yml"), serde_json::to_string_pretty(&role_tasks)?)?;
     if is_library {
         fs::create_dir_all(role.join("library"))?;
-        for link in tree::list(&scene.project.staged().join("plugins/modules"))? {
+        for link in tree::list(&ctx.project.staged().join("plugins/modules"))? {
             if link.is_symlink() {
                 // This follows the symlink, like `cp -L`.
                 fs::copy(&link, role.join("library").join(link.file_name().unwrap_or_default()))?;
@@ -235,7 +235,7 @@ fn play(
         }},
     ]);
     fs::write(&playbook, serde_json::to_string_pretty(&plays)?)?;
-    let mut play = Play::new(scene.project, &playbook, scene.dir().join(format!("{label}.log")));
+    let mut play = Play::new(ctx.project, &playbook, ctx.dir().join(format!("{label}.log")));
     play = play.args(["--check", "--diff"]);
     if is_library {
         play = play

@@ -5,8 +5,8 @@
 use anyhow::{Result, anyhow, ensure};
 use serde_json::{Value, json};
 
+use super::context::{ScenarioContext, ensure_eq};
 use super::play::Run;
-use super::scene::{Scene, ensure_eq};
 use crate::lab::{LINKS, Node};
 
 const UNIT: &str = "/etc/systemd/system/sddc-pve-firewall.service";
@@ -35,82 +35,79 @@ pub(super) const PVE_FIREWALL: &str =
 const MANAGEMENT_IPSET: &str = "PVEFW-0-management-v4";
 
 /// Runs only the node_prepare role, on the first node.
-fn prepare(scene: &Scene<'_>, label: &str, args: &[&str]) -> Result<Run> {
+fn prepare(ctx: &ScenarioContext<'_>, label: &str, args: &[&str]) -> Result<Run> {
     let play: Value = json!([{ "hosts": "pve1", "gather_facts": false, "roles": ["sddc.pve.node_prepare"] }]);
-    scene.tasks(label, play, args)
+    ctx.tasks(label, play, args)
 }
 
 /// Verifies that the role succeeds, allows new connections, and changes nothing in a second run.
-fn assert_prepares(scene: &Scene<'_>, node: Node, label: &str) -> Result<()> {
-    let run = prepare(scene, label, &[])?;
+fn assert_prepares(ctx: &ScenarioContext<'_>, node: Node, label: &str) -> Result<()> {
+    let run = prepare(ctx, label, &[])?;
     ensure!(run.is_success, "{label}: the role failed: {}", run.messages());
     ensure!(!run.changed.is_empty(), "{label}: the role did not change anything");
-    assert_reachable(scene, node, label)?;
-    let second_run = prepare(scene, &format!("{label}-again"), &[])?;
+    assert_reachable(ctx, node, label)?;
+    let second_run = prepare(ctx, &format!("{label}-again"), &[])?;
     ensure!(second_run.is_success, "{label}: the second run failed: {}", second_run.messages());
     ensure_eq("changes in the second run", &Vec::<String>::new(), &second_run.changed)
 }
 
 /// Verifies that check mode predicts a change without making one.
-fn assert_check_mode(scene: &Scene<'_>, node: Node) -> Result<()> {
-    let rules = || scene.sh(node, "iptables -w -S; ip6tables -w -S");
-    let before = (scene.baseline(&[node])?, rules()?);
-    let run = prepare(scene, "check", &["--check", "--diff"])?;
+fn assert_check_mode(ctx: &ScenarioContext<'_>, node: Node) -> Result<()> {
+    let rules = || ctx.sh(node, "iptables -w -S; ip6tables -w -S");
+    let before = (ctx.baseline(&[node])?, rules()?);
+    let run = prepare(ctx, "check", &["--check", "--diff"])?;
     ensure!(
         run.is_success && !run.changed.is_empty(),
         "check mode failed or did not predict a change: {}",
         run.messages()
     );
-    scene.ensure_unchanged(&before.0)?;
+    ctx.ensure_unchanged(&before.0)?;
     ensure_eq("rules after check mode", &before.1, &rules()?)
 }
 
-fn assert_reachable(scene: &Scene<'_>, node: Node, phase: &str) -> Result<()> {
-    scene.lab.verify_root_login(&[node], phase)
+fn assert_reachable(ctx: &ScenarioContext<'_>, node: Node, phase: &str) -> Result<()> {
+    ctx.lab.verify_root_login(&[node], phase)
 }
 
 /// Verifies access to a freshly installed node, to a node with the administrator's own firewall, and to a node with the
 /// Proxmox VE firewall.
-pub fn access_is_preserved(scene: &Scene<'_>) -> Result<()> {
-    let node = scene.fresh(1)?[0];
-    let iptables_path = scene.sh(node, "readlink -f $(command -v iptables)")?;
+pub fn access_is_preserved(ctx: &ScenarioContext<'_>) -> Result<()> {
+    let node = ctx.fresh(1)?[0];
+    let iptables_path = ctx.sh(node, "readlink -f $(command -v iptables)")?;
     ensure!(
         iptables_path.contains("legacy"),
         "a real node uses legacy iptables, but this one uses {iptables_path}"
     );
-    assert_prepares(scene, node, "plain")?;
+    assert_prepares(ctx, node, "plain")?;
 
     // The administrator's firewall relies on the ports that an earlier release opened.
-    scene.sh(node, "systemctl disable --now sddc-pve-firewall")?;
-    scene.lab.write(node, UNIT, OPEN_TO_ALL_UNIT)?;
-    scene.lab.write(node, "/etc/systemd/system/own-firewall.service", CUSTOM_FIREWALL)?;
-    scene.sh(
+    ctx.sh(node, "systemctl disable --now sddc-pve-firewall")?;
+    ctx.lab.write(node, UNIT, OPEN_TO_ALL_UNIT)?;
+    ctx.lab.write(node, "/etc/systemd/system/own-firewall.service", CUSTOM_FIREWALL)?;
+    ctx.sh(
         node,
         "systemctl daemon-reload; systemctl enable --now sddc-pve-firewall; systemctl enable --now own-firewall",
     )?;
-    assert_reachable(scene, node, "before")?;
-    assert_check_mode(scene, node)?;
-    assert_prepares(scene, node, "own")?;
-    scene.lab.kill(node)?;
-    scene.lab.start(node)?;
-    assert_reachable(scene, node, "after a reboot")?;
+    assert_reachable(ctx, node, "before")?;
+    assert_check_mode(ctx, node)?;
+    assert_prepares(ctx, node, "own")?;
+    ctx.lab.kill(node)?;
+    ctx.lab.start(node)?;
+    assert_reachable(ctx, node, "after a reboot")?;
 
     // Without our chain, only the controller has access, through a connection that is already established.
-    scene.sh(
-        node,
-        &format!("systemctl disable --now sddc-pve-firewall; rm {UNIT}; systemctl daemon-reload"),
-    )?;
-    scene.sh(node, "systemctl stop own-firewall")?;
-    assert_prepares(scene, node, "open")?;
-    scene.sh(node, "systemctl disable --now sddc-pve-firewall; systemctl start own-firewall")?;
-    assert_prepares(scene, node, "established")?;
-    scene.sh(node, "systemctl disable --now own-firewall")?;
+    ctx.sh(node, &format!("systemctl disable --now sddc-pve-firewall; rm {UNIT}; systemctl daemon-reload"))?;
+    ctx.sh(node, "systemctl stop own-firewall")?;
+    assert_prepares(ctx, node, "open")?;
+    ctx.sh(node, "systemctl disable --now sddc-pve-firewall; systemctl start own-firewall")?;
+    assert_prepares(ctx, node, "established")?;
+    ctx.sh(node, "systemctl disable --now own-firewall")?;
 
     // The Proxmox VE firewall takes over.
-    scene.lab.write(node, UNIT, OPEN_TO_ALL_UNIT)?;
-    enable_pve_firewall(scene, node, "")?;
-    assert_prepares(scene, node, "pve-firewall")?;
-    let rules = scene.sh(node, "iptables -w -S")?;
+    ctx.lab.write(node, UNIT, OPEN_TO_ALL_UNIT)?;
+    enable_pve_firewall(ctx, node, "")?;
+    assert_prepares(ctx, node, "pve-firewall")?;
+    let rules = ctx.sh(node, "iptables -w -S")?;
     ensure!(!rules.contains("SDDC-PVE"), "our chain still exists: {rules}");
     Ok(())
 }
@@ -127,45 +124,45 @@ echo 'deb [trusted=yes] file:/srv/slow ./' >/etc/apt/sources.list.d/slow.list";
 
 /// Verifies that a node confirms its new rules immediately, without waiting for another node that takes longer than the
 /// trial period.
-fn trial_ignores_slow_node(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
+fn trial_ignores_slow_node(ctx: &ScenarioContext<'_>, nodes: &[Node]) -> Result<()> {
     let node = nodes[0];
-    scene.lab.write(node, UNIT, OPEN_TO_ALL_UNIT)?;
-    scene.sh(node, "systemctl daemon-reload; systemctl enable --now sddc-pve-firewall")?;
-    let previous = scene.sh(node, &format!("cp {UNIT} /root/former; cat {UNIT}"))?;
-    scene.sh(nodes[1], OFFER_SLOW_PACKAGE)?;
+    ctx.lab.write(node, UNIT, OPEN_TO_ALL_UNIT)?;
+    ctx.sh(node, "systemctl daemon-reload; systemctl enable --now sddc-pve-firewall")?;
+    let previous = ctx.sh(node, &format!("cp {UNIT} /root/former; cat {UNIT}"))?;
+    ctx.sh(nodes[1], OFFER_SLOW_PACKAGE)?;
     let packages = "{{ ['chrony', 'iptables'] + (['slow'] if inventory_hostname == 'pve2' else []) }}";
     let play = json!([{ "hosts": "pve1,pve2", "gather_facts": false, "vars": { "pve_packages": packages },
         "roles": ["sddc.pve.node_prepare"] }]);
     let run = std::thread::scope(|threads| {
-        let run = threads.spawn(|| scene.tasks("slow", play, &[]));
+        let run = threads.spawn(|| ctx.tasks("slow", play, &[]));
         // If the trial is not confirmed, the previous rules are restored and this condition never holds.
         let confirmed =
-            scene.wait_until(node, &format!("! cmp -s {UNIT} /root/former && [ ! -e {TRIAL_FILE} ]"));
-        scene.sh(nodes[1], "touch /srv/slow/done")?;
+            ctx.wait_until(node, &format!("! cmp -s {UNIT} /root/former && [ ! -e {TRIAL_FILE} ]"));
+        ctx.sh(nodes[1], "touch /srv/slow/done")?;
         confirmed.map_err(|error| {
             anyhow!("{node} does not confirm its rules while another node is installing a package: {error:#}")
         })?;
         run.join().map_err(|_| anyhow!("the playbook thread panicked"))?
     })?;
     ensure!(run.is_success, "the role failed: {}", run.messages());
-    let unit = scene.sh(node, &format!("cat {UNIT}; ! [ -e {TRIAL_FILE} ]"))?;
+    let unit = ctx.sh(node, &format!("cat {UNIT}; ! [ -e {TRIAL_FILE} ]"))?;
     ensure!(unit != previous, "the previous rules are still in place");
     Ok(())
 }
 
 /// The Proxmox VE firewall blocks the controller, which only our chain had allowed, so the node rolls back the change.
-pub fn lockout_is_rolled_back(scene: &Scene<'_>) -> Result<()> {
-    let nodes = scene.fresh(2)?;
-    trial_ignores_slow_node(scene, &nodes)?;
+pub fn lockout_is_rolled_back(ctx: &ScenarioContext<'_>) -> Result<()> {
+    let nodes = ctx.fresh(2)?;
+    trial_ignores_slow_node(ctx, &nodes)?;
     let node = nodes[0];
-    scene.lab.write(node, UNIT, OPEN_TO_ALL_UNIT)?;
+    ctx.lab.write(node, UNIT, OPEN_TO_ALL_UNIT)?;
     enable_pve_firewall(
-        scene,
+        ctx,
         node,
         &format!("\n[RULES]\n\nIN DROP -source {} -p tcp -dport 22\n", LINKS[0].gateway()),
     )?;
-    assert_reachable(scene, node, "before")?;
-    let run = prepare(scene, "lockout", &[])?;
+    assert_reachable(ctx, node, "before")?;
+    let run = prepare(ctx, "lockout", &[])?;
     ensure!(!run.is_success, "the role succeeded although the node refuses new connections");
     for fragment in ["loads its former rules again within two minutes", "TCP port 22 from"] {
         ensure!(
@@ -174,34 +171,34 @@ pub fn lockout_is_rolled_back(scene: &Scene<'_>) -> Result<()> {
             run.messages()
         );
     }
-    let remaining = scene.seconds_until_due(node, "sddc-pve-undo-firewall")?;
+    let remaining = ctx.seconds_until_due(node, "sddc-pve-undo-firewall")?;
     ensure!(
         remaining <= 120,
         "the previous rules will be restored in {remaining} s, but the limit is two minutes"
     );
-    scene.wait_until(node, &format!("[ ! -e {TRIAL_FILE} ]"))?;
-    assert_reachable(scene, node, "after the rollback")
+    ctx.wait_until(node, &format!("[ ! -e {TRIAL_FILE} ]"))?;
+    assert_reachable(ctx, node, "after the rollback")
 }
 
 /// Enables the Proxmox VE firewall on the node, in addition to the existing unit.
-fn enable_pve_firewall(scene: &Scene<'_>, node: Node, rules: &str) -> Result<()> {
-    scene.sh(
+fn enable_pve_firewall(ctx: &ScenarioContext<'_>, node: Node, rules: &str) -> Result<()> {
+    ctx.sh(
         node,
         "mkdir -p /etc/pve/firewall; systemctl daemon-reload; systemctl enable sddc-pve-firewall; \
          systemctl restart sddc-pve-firewall",
     )?;
-    scene.lab.write(node, "/etc/pve/firewall/cluster.fw", &format!("[OPTIONS]\n\nenable: 1\n{rules}"))?;
-    scene.lab.write(node, "/root/pve-firewall", PVE_FIREWALL)?;
+    ctx.lab.write(node, "/etc/pve/firewall/cluster.fw", &format!("[OPTIONS]\n\nenable: 1\n{rules}"))?;
+    ctx.lab.write(node, "/root/pve-firewall", PVE_FIREWALL)?;
     let load_rules = format!(
         "sh /root/pve-firewall iptables /etc/pve/firewall/cluster.fw '-m set --match-set {MANAGEMENT_IPSET} src' {}",
         LINKS[0].address(12)
     );
-    scene.sh(
+    ctx.sh(
         node,
         &format!(
             "ipset create {MANAGEMENT_IPSET} hash:net; ipset add {MANAGEMENT_IPSET} 10.99.0.0/16; \
              systemd-run --quiet --unit=run-pve-firewall sh -c \"while sleep 1; do {load_rules}; done\""
         ),
     )?;
-    scene.wait_until(node, "iptables -w -S | grep -q PVEFW-HOST-IN")
+    ctx.wait_until(node, "iptables -w -S | grep -q PVEFW-HOST-IN")
 }

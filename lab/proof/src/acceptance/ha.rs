@@ -5,8 +5,8 @@ use anyhow::{Result, ensure};
 use serde_json::{Value, json};
 
 use super::Scenario;
+use super::context::{QUICK_ARGS, ScenarioContext, ensure_eq, ensure_refused};
 use super::recommended_commands::typed;
-use super::scene::{QUICK_ARGS, Scene, ensure_eq, ensure_refused};
 use crate::lab::Node;
 
 /// Shell command that defines a local and a shared storage.
@@ -34,8 +34,8 @@ struct Fault {
     /// An additional resource to request, if the request itself is the problem.
     resource: Option<&'static str>,
     args: &'static [&'static str],
-    inject: fn(&Scene<'_>, Node) -> Result<()>,
-    repair: fn(&Scene<'_>, Node) -> Result<()>,
+    inject: fn(&ScenarioContext<'_>, Node) -> Result<()>,
+    repair: fn(&ScenarioContext<'_>, Node) -> Result<()>,
 }
 
 const NO_FAULT: Fault = Fault {
@@ -58,25 +58,25 @@ const FAULTS: [Fault; 6] = [
     Fault {
         id: "ha-services",
         expected_text: "pve-ha-crm is inactive",
-        inject: |scene, node| scene.sh(node, "systemctl stop pve-ha-crm").map(drop),
-        repair: |scene, node| scene.sh(node, "systemctl start pve-ha-crm").map(drop),
+        inject: |ctx, node| ctx.sh(node, "systemctl stop pve-ha-crm").map(drop),
+        repair: |ctx, node| ctx.sh(node, "systemctl start pve-ha-crm").map(drop),
         ..NO_FAULT
     },
     Fault {
         id: "ha-mail",
         expected_text: "does not answer",
-        inject: |scene, node| scene.sh(node, "echo 'exec sleep 600' >>/usr/sbin/sendmail").map(drop),
-        repair: |scene, node| scene.sh(node, INSTALL_SENDMAIL_STUB).map(drop),
+        inject: |ctx, node| ctx.sh(node, "echo 'exec sleep 600' >>/usr/sbin/sendmail").map(drop),
+        repair: |ctx, node| ctx.sh(node, INSTALL_SENDMAIL_STUB).map(drop),
         ..NO_FAULT
     },
     Fault {
         id: "ha-links",
         expected_text: "link 1",
-        inject: |scene, node| {
-            scene.lab.unplug(node, Some("1".parse()?))?;
-            scene.wait_until(node, "corosync-cfgtool -s | grep -q disconnected")
+        inject: |ctx, node| {
+            ctx.lab.unplug(node, Some("1".parse()?))?;
+            ctx.wait_until(node, "corosync-cfgtool -s | grep -q disconnected")
         },
-        repair: |scene, node| scene.lab.plug_in(node, Some("1".parse()?)),
+        repair: |ctx, node| ctx.lab.plug_in(node, Some("1".parse()?)),
         ..NO_FAULT
     },
 ];
@@ -89,82 +89,82 @@ fn ha_variables(extra_resource: Option<&str>) -> String {
         .to_string()
 }
 
-fn await_ha(scene: &Scene<'_>, node: Node, condition: &str) -> Result<()> {
-    scene.wait_until(node, &format!("{condition} || {{ ha-manager status; false; }}"))
+fn await_ha(ctx: &ScenarioContext<'_>, node: Node, condition: &str) -> Result<()> {
+    ctx.wait_until(node, &format!("{condition} || {{ ha-manager status; false; }}"))
 }
 
-fn set_up(scene: &Scene<'_>) -> Result<()> {
-    let first_two = scene.formed(2)?;
+fn set_up(ctx: &ScenarioContext<'_>) -> Result<()> {
+    let first_two = ctx.formed(2)?;
     for command in [DEFINE_STORAGES, CREATE_VM, CREATE_CONTAINER, CREATE_LOCAL_VM] {
-        scene.sh(first_two[0], command)?;
+        ctx.sh(first_two[0], command)?;
     }
-    first_two.iter().try_for_each(|node| scene.sh(*node, INSTALL_SENDMAIL_STUB).map(drop))?;
+    first_two.iter().try_for_each(|node| ctx.sh(*node, INSTALL_SENDMAIL_STUB).map(drop))?;
     let play = |label: &str, extra_resource: Option<&str>, args: &[&str]| {
-        scene.play("ha.yml", label).args(["-e", &ha_variables(extra_resource)]).args(args.iter().copied())
+        ctx.play("ha.yml", label).args(["-e", &ha_variables(extra_resource)]).args(args.iter().copied())
     };
-    let before = scene.baseline(&first_two)?;
+    let before = ctx.baseline(&first_two)?;
     ensure_refused(&play("two-votes", None, &[]).run()?, &["[ERROR ha-votes]", "quorum device"])?;
     // Every health check of a cluster writes to this path.
-    scene.ensure_unchanged_except(&before, &["/etc/pve/priv/sddc-pve-seen"])?;
+    ctx.ensure_unchanged_except(&before, &["/etc/pve/priv/sddc-pve-seen"])?;
 
     let nodes = Node::first(3);
-    scene.lab.add(&nodes[2..])?;
-    scene.site("third", &QUICK_ARGS)?;
-    scene.sh(nodes[2], INSTALL_SENDMAIL_STUB)?;
-    scene.await_healthy(&nodes)?;
+    ctx.lab.add(&nodes[2..])?;
+    ctx.site("third", &QUICK_ARGS)?;
+    ctx.sh(nodes[2], INSTALL_SENDMAIL_STUB)?;
+    ctx.await_healthy(&nodes)?;
     for fault in &FAULTS {
         let before =
-            scene.sh(nodes[0], "find /etc/pve/ha /etc/pve/datacenter.cfg -type f -exec sha256sum {} +")?;
-        (fault.inject)(scene, nodes[2])?;
+            ctx.sh(nodes[0], "find /etc/pve/ha /etc/pve/datacenter.cfg -type f -exec sha256sum {} +")?;
+        (fault.inject)(ctx, nodes[2])?;
         let run = play(fault.id, fault.resource, fault.args).run();
-        (fault.repair)(scene, nodes[2])?;
+        (fault.repair)(ctx, nodes[2])?;
         ensure_refused(&run?, &[&format!("[ERROR {}]", fault.id), fault.expected_text])?;
         let after =
-            scene.sh(nodes[0], "find /etc/pve/ha /etc/pve/datacenter.cfg -type f -exec sha256sum {} +")?;
+            ctx.sh(nodes[0], "find /etc/pve/ha /etc/pve/datacenter.cfg -type f -exec sha256sum {} +")?;
         ensure_eq(&format!("configuration after {}", fault.id), &before, &after)?;
         println!("  refused: {}", fault.id);
     }
-    scene.await_healthy(&nodes)?;
+    ctx.await_healthy(&nodes)?;
 
     let preview = play("check", None, &["--check", "--diff"]).succeed()?;
     ensure!(preview.output.contains("/etc/pve/ha/rules.cfg"), "no diff is shown:\n{}", preview.output);
     let first_run = play("set-up", None, &[]).succeed()?;
     println!("  set up in {:.1} s", first_run.elapsed.as_secs_f64());
-    scene.sh(nodes[1], "grep -q 'affinity negative' /etc/pve/ha/rules.cfg && grep -q shutdown_policy=migrate /etc/pve/datacenter.cfg")?;
-    await_ha(scene, nodes[0], "ha-manager status | grep -q 'ct:101 (pve1, started)'")?;
+    ctx.sh(nodes[1], "grep -q 'affinity negative' /etc/pve/ha/rules.cfg && grep -q shutdown_policy=migrate /etc/pve/datacenter.cfg")?;
+    await_ha(ctx, nodes[0], "ha-manager status | grep -q 'ct:101 (pve1, started)'")?;
     let second_run = play("again", None, &[]).succeed()?;
     ensure_eq("changes in the second run", &Vec::<String>::new(), &second_run.changed)?;
-    scene.play("check.yml", "healthy").succeed()?;
-    node_lost(scene, &nodes)?;
+    ctx.play("check.yml", "healthy").succeed()?;
+    node_lost(ctx, &nodes)?;
 
-    scene.sh(nodes[0], "ha-manager crm-command disarm-ha freeze")?;
-    await_ha(scene, nodes[0], "ha-manager status | grep -q 'fencing disarmed'")?;
-    let run = scene.play("check.yml", "disarmed").run()?;
+    ctx.sh(nodes[0], "ha-manager crm-command disarm-ha freeze")?;
+    await_ha(ctx, nodes[0], "ha-manager status | grep -q 'fencing disarmed'")?;
+    let run = ctx.play("check.yml", "disarmed").run()?;
     ensure!(
         !run.is_success && run.output.contains("[ha-manager"),
         "check.yml does not report that HA is disarmed:\n{}",
         run.output
     );
-    scene.sh(nodes[0], "ha-manager crm-command arm-ha")?;
-    await_ha(scene, nodes[0], "ha-manager status | grep -q 'fencing armed'")?;
-    typed(scene, nodes[0], &["ha", "node", "cluster"])?;
-    scene.lab.down(false)
+    ctx.sh(nodes[0], "ha-manager crm-command arm-ha")?;
+    await_ha(ctx, nodes[0], "ha-manager status | grep -q 'fencing armed'")?;
+    typed(ctx, nodes[0], &["ha", "node", "cluster"])?;
+    ctx.lab.down(false)
 }
 
 /// The node with the virtual machine loses power. The VM must restart on pve3, because the negative affinity rule keeps
 /// it away from the container on pve1.
-fn node_lost(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
-    scene.lab.kill(nodes[1])?;
-    await_ha(scene, nodes[0], "ha-manager status | grep -q 'vm:100 (pve3, started)'")?;
-    scene.sh(nodes[2], "qm list | grep -q 'web.*running'")?;
-    let run = scene.play("check.yml", "node-off").run()?;
+fn node_lost(ctx: &ScenarioContext<'_>, nodes: &[Node]) -> Result<()> {
+    ctx.lab.kill(nodes[1])?;
+    await_ha(ctx, nodes[0], "ha-manager status | grep -q 'vm:100 (pve3, started)'")?;
+    ctx.sh(nodes[2], "qm list | grep -q 'web.*running'")?;
+    let run = ctx.play("check.yml", "node-off").run()?;
     ensure!(
         !run.is_success && run.output.contains("[node-off") && run.output.contains("ha-links"),
         "check.yml does not report the offline node and its links:\n{}",
         run.output
     );
-    scene.lab.start(nodes[1])?;
-    scene.await_healthy(nodes)?;
-    let resets = scene.sh(nodes[0], "cat /var/lib/pve-lab/resets 2>/dev/null || true")?;
+    ctx.lab.start(nodes[1])?;
+    ctx.await_healthy(nodes)?;
+    let resets = ctx.sh(nodes[0], "cat /var/lib/pve-lab/resets 2>/dev/null || true")?;
     ensure_eq("resets of pve1, which kept quorum", &String::new(), &resets)
 }

@@ -9,9 +9,9 @@ use anyhow::{Context, Result, anyhow, ensure};
 use serde_json::json;
 
 use super::Scenario;
+use super::context::{QUICK_ARGS, ScenarioContext, ensure_eq};
 use super::interrupted_joins::{Victim, kill_victim};
 use super::play::{Play, Run};
-use super::scene::{QUICK_ARGS, Scene, ensure_eq};
 use crate::lab::Node;
 use crate::stop_at_step;
 
@@ -45,12 +45,12 @@ pub(super) const SCENARIOS: &[Scenario] = &[
     },
 ];
 
-fn frozen_guest_is_recovered(scene: &Scene<'_>) -> Result<()> {
-    let nodes = scene.formed(3)?;
+fn frozen_guest_is_recovered(ctx: &ScenarioContext<'_>) -> Result<()> {
+    let nodes = ctx.formed(3)?;
     let (first, failing_node) = (nodes[0], nodes[2]);
-    scene.sh(failing_node, CREATE_HA_GUEST)?;
-    scene.wait_until(first, "ha-manager status | grep 'ct:101 (pve3, started)'")?;
-    let run = scene.task(
+    ctx.sh(failing_node, CREATE_HA_GUEST)?;
+    ctx.wait_until(first, "ha-manager status | grep 'ct:101 (pve3, started)'")?;
+    let run = ctx.task(
         "disarm",
         first,
         "pve_ha_disarm",
@@ -58,173 +58,173 @@ fn frozen_guest_is_recovered(scene: &Scene<'_>) -> Result<()> {
         &[],
     )?;
     ensure!(run.is_success, "{}", run.messages());
-    scene.lab.kill(failing_node)?;
-    super::cluster_formation::await_members(scene, first, 2)?;
-    scene.sh(first, "ha-manager crm-command arm-ha")?;
-    scene.wait_until(first, "ha-manager status | grep 'fencing armed'")?;
-    let check = scene.play("check.yml", "check").args(["-e", "pve_validate_timeout=1"]).run()?;
-    super::scene::ensure_refused(&check, &["ct:101 on pve3", "--state ignored"])?;
-    scene.sh(first, "ha-manager set ct:101 --state ignored")?;
-    scene.wait_until(first, "! grep ct:101 /etc/pve/ha/manager_status")?;
-    scene.sh(first, "ha-manager set ct:101 --state started")?;
-    scene.wait_until(first, "ha-manager status | grep 'ct:101 (pve[12], started)'")?;
-    scene.lab.down(false)
+    ctx.lab.kill(failing_node)?;
+    super::cluster_formation::await_members(ctx, first, 2)?;
+    ctx.sh(first, "ha-manager crm-command arm-ha")?;
+    ctx.wait_until(first, "ha-manager status | grep 'fencing armed'")?;
+    let check = ctx.play("check.yml", "check").args(["-e", "pve_validate_timeout=1"]).run()?;
+    super::context::ensure_refused(&check, &["ct:101 on pve3", "--state ignored"])?;
+    ctx.sh(first, "ha-manager set ct:101 --state ignored")?;
+    ctx.wait_until(first, "! grep ct:101 /etc/pve/ha/manager_status")?;
+    ctx.sh(first, "ha-manager set ct:101 --state started")?;
+    ctx.wait_until(first, "ha-manager status | grep 'ct:101 (pve[12], started)'")?;
+    ctx.lab.down(false)
 }
 
 /// Runs all cases on one cluster, which grows from one node to three.
-fn run_all(scene: &Scene<'_>) -> Result<()> {
+fn run_all(ctx: &ScenarioContext<'_>) -> Result<()> {
     let nodes = Node::first(3);
-    arms_automatically(scene, form_single_node(scene)?)?;
-    join(scene, &nodes[..2]).context("join")?;
-    reset(scene, &nodes[..2]).context("reset")?;
-    rejoin(scene, &nodes).context("rejoin")?;
-    assert_no_watchdog_resets(scene, &nodes)
+    arms_automatically(ctx, form_single_node(ctx)?)?;
+    join(ctx, &nodes[..2]).context("join")?;
+    reset(ctx, &nodes[..2]).context("reset")?;
+    rejoin(ctx, &nodes).context("rejoin")?;
+    assert_no_watchdog_resets(ctx, &nodes)
 }
 
 /// Forms a single-node cluster with a guest that HA manages.
-fn form_single_node(scene: &Scene<'_>) -> Result<Node> {
-    let node = scene.fresh(1)?[0];
-    scene.site("form", &QUICK_ARGS)?;
-    scene.sh(node, CREATE_HA_GUEST)?;
-    await_armed(scene, node)?;
+fn form_single_node(ctx: &ScenarioContext<'_>) -> Result<Node> {
+    let node = ctx.fresh(1)?[0];
+    ctx.site("form", &QUICK_ARGS)?;
+    ctx.sh(node, CREATE_HA_GUEST)?;
+    await_armed(ctx, node)?;
     Ok(node)
 }
 
 /// Verifies that no node was reset by its watchdog, and shuts the lab down.
-fn assert_no_watchdog_resets(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
+fn assert_no_watchdog_resets(ctx: &ScenarioContext<'_>, nodes: &[Node]) -> Result<()> {
     for node in nodes {
-        let resets = scene.sh(*node, "cat /var/lib/pve-lab/resets 2>/dev/null || true")?;
+        let resets = ctx.sh(*node, "cat /var/lib/pve-lab/resets 2>/dev/null || true")?;
         ensure_eq(&format!("watchdog resets of {node}"), &String::new(), &resets)?;
     }
-    scene.lab.down(false)
+    ctx.lab.down(false)
 }
 
 /// Without any request, the node arms HA again when the lifetime expires, and after a power loss.
-fn arms_automatically(scene: &Scene<'_>, node: Node) -> Result<()> {
+fn arms_automatically(ctx: &ScenarioContext<'_>, node: Node) -> Result<()> {
     for (label, lifetime) in [("lifetime-expired", 10), ("power-lost", 3600)] {
         let args = json!({ "cluster_name": "sddc-cluster", "lifetime": lifetime });
-        let run = scene.task(label, node, "pve_ha_disarm", &args, &[])?;
+        let run = ctx.task(label, node, "pve_ha_disarm", &args, &[])?;
         ensure!(run.is_success, "{label}: {}", run.messages());
         if lifetime == 3600 {
-            scene.sh(node, "ha-manager status | grep 'fencing disarmed'")?;
-            scene.lab.kill(node)?;
-            scene.lab.start(node)?;
+            ctx.sh(node, "ha-manager status | grep 'fencing disarmed'")?;
+            ctx.lab.kill(node)?;
+            ctx.lab.start(node)?;
         }
-        await_armed(scene, node).context(label)?;
+        await_armed(ctx, node).context(label)?;
         println!("  the node armed HA automatically: {label}");
     }
     Ok(())
 }
 
 /// A second node joins.
-fn join(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
-    scene.lab.add(&nodes[1..])?;
-    assert_refused_for_ha(&scene.play("site.yml", "join-refused").run()?)?;
-    scene.play("site.yml", "join-check").args(["--check"]).args(ALLOW_DISARM).succeed()?;
-    await_armed(scene, nodes[0])?;
+fn join(ctx: &ScenarioContext<'_>, nodes: &[Node]) -> Result<()> {
+    ctx.lab.add(&nodes[1..])?;
+    assert_refused_for_ha(&ctx.play("site.yml", "join-refused").run()?)?;
+    ctx.play("site.yml", "join-check").args(["--check"]).args(ALLOW_DISARM).succeed()?;
+    await_armed(ctx, nodes[0])?;
     // The same run completes the join or rolls it back.
-    run_and_kill(
-        scene,
-        scene.play("site.yml", "join-killed").args(ALLOW_DISARM),
-        nodes[1],
-        "join",
-        JOIN_STEP,
-    )?;
-    await_armed(scene, nodes[0])?;
-    scene.site("join-again", &ALLOW_DISARM)?;
-    scene.await_healthy(nodes)?;
-    await_armed(scene, nodes[0])
+    run_and_kill(ctx, ctx.play("site.yml", "join-killed").args(ALLOW_DISARM), nodes[1], "join", JOIN_STEP)?;
+    await_armed(ctx, nodes[0])?;
+    ctx.site("join-again", &ALLOW_DISARM)?;
+    ctx.await_healthy(nodes)?;
+    await_armed(ctx, nodes[0])
 }
 
 /// The cluster is reset and formed again.
-fn reset(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
-    let play = |label: &str| scene.play("reset.yml", label).args(CONFIRM);
+fn reset(ctx: &ScenarioContext<'_>, nodes: &[Node]) -> Result<()> {
+    let play = |label: &str| ctx.play("reset.yml", label).args(CONFIRM);
     assert_refused_for_ha(&play("reset-refused").run()?)?;
     play("reset-check").args(ALLOW_DISARM).args(["--check"]).succeed()?;
-    await_armed(scene, nodes[0])?;
-    let run = run_and_kill(scene, play("reset-killed").args(ALLOW_DISARM), nodes[0], "reset", RESET_STEP)?;
+    await_armed(ctx, nodes[0])?;
+    let run = run_and_kill(ctx, play("reset-killed").args(ALLOW_DISARM), nodes[0], "reset", RESET_STEP)?;
     ensure!(!run.is_success, "the reset succeeded although it was killed");
     // The other node has left, so HA cannot be armed for lack of quorum until the reset is complete.
     play("reset-again").args(ALLOW_DISARM).succeed()?;
     nodes.iter().try_for_each(|node| {
-        ensure_eq("leftover files for arming HA", &String::new(), &scene.sh(*node, LIST_LEFTOVERS)?)
+        ensure_eq("leftover files for arming HA", &String::new(), &ctx.sh(*node, LIST_LEFTOVERS)?)
     })?;
-    without_controller(scene, nodes)?;
-    scene.site("formed", &ALLOW_DISARM)?;
-    scene.await_healthy(nodes)?;
-    await_armed(scene, nodes[0])
+    without_controller(ctx, nodes)?;
+    ctx.site("formed", &ALLOW_DISARM)?;
+    ctx.await_healthy(nodes)?;
+    await_armed(ctx, nodes[0])
 }
 
 /// The controller dies while the second node is joining. The join continues, and a timer on the first node arms HA
 /// again.
-fn without_controller(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
+fn without_controller(ctx: &ScenarioContext<'_>, nodes: &[Node]) -> Result<()> {
     let watcher = stop_at_step::watch(nodes[1], "join", 3)?;
-    let marker = format!("controller={}", scene.dir().display());
+    let marker = format!("controller={}", ctx.dir().display());
     thread::scope(|threads| {
         let play = threads.spawn(|| {
-            scene.play("site.yml", "controller-killed").args(["-e", &marker]).args(ALLOW_DISARM).run()
+            ctx.play("site.yml", "controller-killed").args(["-e", &marker]).args(ALLOW_DISARM).run()
         });
         watcher.await_paused()?.context("the join finished before the controller could be killed")?;
-        kill_victim(scene, nodes, Victim::Controller, &marker)?;
+        kill_victim(ctx, nodes, Victim::Controller, &marker)?;
         play.join().map_err(|_| anyhow!("the playbook thread panicked"))?.map(drop)
     })?;
-    stop_at_step::await_finished(&scene.lab, nodes[1])?;
-    scene.await_healthy(nodes)?;
-    scene.sh(
+    stop_at_step::await_finished(&ctx.lab, nodes[1])?;
+    ctx.await_healthy(nodes)?;
+    ctx.sh(
         nodes[0],
         "ha-manager status | grep 'fencing disarmed' && systemctl is-active sddc-pve-arm-ha.timer",
     )?;
     // Start the service as the timer would when it expires.
-    scene.sh(nodes[0], "systemctl start sddc-pve-arm-ha.service")?;
-    await_armed(scene, nodes[0])?;
+    ctx.sh(nodes[0], "systemctl start sddc-pve-arm-ha.service")?;
+    await_armed(ctx, nodes[0])?;
     println!("  HA was armed after the controller was killed");
     Ok(())
 }
 
 /// A node that ran an HA guest a moment ago leaves the cluster and joins again.
-fn rejoin(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
-    scene.lab.add(&nodes[2..])?;
-    scene.site("three", &ALLOW_DISARM)?;
+fn rejoin(ctx: &ScenarioContext<'_>, nodes: &[Node]) -> Result<()> {
+    ctx.lab.add(&nodes[2..])?;
+    ctx.site("three", &ALLOW_DISARM)?;
     let (first, leaving) = (nodes[0], nodes[2]);
-    let play = |label: &str| scene.play("rejoin.yml", label).args(REJOIN);
+    let play = |label: &str| ctx.play("rejoin.yml", label).args(REJOIN);
     let activate_watchdog = || {
         // The node keeps its watchdog active for ten more polling rounds, so let those take their normal time.
-        scene.lab.set_delay_factor(leaving, None)?;
+        ctx.lab.set_delay_factor(leaving, None)?;
         for (from, to) in [(first, leaving), (leaving, first)] {
-            scene.sh(from, &format!("ha-manager crm-command relocate ct:101 {to}"))?;
-            scene.wait_until(from, &format!("ha-manager status | grep 'ct:101 ({to}, started)'"))?;
+            ctx.sh(from, &format!("ha-manager crm-command relocate ct:101 {to}"))?;
+            ctx.wait_until(from, &format!("ha-manager status | grep 'ct:101 ({to}, started)'"))?;
         }
-        scene.sh(first, &format!("ha-manager status | grep 'lrm {leaving} (active, watchdog active'"))
+        ctx.sh(first, &format!("ha-manager status | grep 'lrm {leaving} (active, watchdog active'"))
     };
     activate_watchdog()?;
     assert_refused_for_ha(&play("rejoin-refused").run()?)?;
     activate_watchdog()?;
-    let run = run_and_kill(scene, play("rejoin-killed").args(ALLOW_DISARM), leaving, "reset", RESET_STEP)?;
+    let run = run_and_kill(ctx, play("rejoin-killed").args(ALLOW_DISARM), leaving, "reset", RESET_STEP)?;
     ensure!(!run.is_success, "the rejoin succeeded although it was killed");
-    await_armed(scene, first)?;
+    await_armed(ctx, first)?;
     play("rejoin-again").args(ALLOW_DISARM).succeed()?;
-    scene.await_healthy(nodes)?;
-    await_armed(scene, first)?;
+    ctx.await_healthy(nodes)?;
+    await_armed(ctx, first)?;
     activate_watchdog()?;
     play("rejoin").args(ALLOW_DISARM).succeed()?;
-    scene.await_healthy(nodes)?;
-    await_armed(scene, first)
+    ctx.await_healthy(nodes)?;
+    await_armed(ctx, first)
 }
 
 /// Verifies that a run was refused with the cause and the remedy. site.yml prints them in the lines above the failure.
 fn assert_refused_for_ha(run: &Run) -> Result<()> {
-    super::scene::ensure_refused(run, &["high availability is active", "pve_ha_disarm=true"])
+    super::context::ensure_refused(run, &["high availability is active", "pve_ha_disarm=true"])
 }
 
 /// Runs a playbook and kills its operation on the node at the given step. One step is enough, because the playbook arms
 /// HA after any failure, and the unit tests of each operation kill it at every program call.
-fn run_and_kill(scene: &Scene<'_>, play: Play<'_>, node: Node, kind: &str, step: usize) -> Result<Run> {
+fn run_and_kill(
+    ctx: &ScenarioContext<'_>,
+    play: Play<'_>,
+    node: Node,
+    kind: &str,
+    step: usize,
+) -> Result<Run> {
     let watcher = stop_at_step::watch(node, kind, step)?;
     thread::scope(|threads| {
         let play = threads.spawn(|| play.run());
         let paused = watcher.await_paused();
         if let Ok(Some(_)) = &paused {
-            stop_at_step::kill(&scene.lab, node)?;
+            stop_at_step::kill(&ctx.lab, node)?;
         }
         let run = play.join().map_err(|_| anyhow!("the playbook thread panicked"))??;
         let paused =
@@ -235,13 +235,13 @@ fn run_and_kill(scene: &Scene<'_>, play: Play<'_>, node: Node, kind: &str, step:
 }
 
 /// Waits until HA is armed, the guest is running, and no files for arming HA remain.
-fn await_armed(scene: &Scene<'_>, node: Node) -> Result<()> {
+fn await_armed(ctx: &ScenarioContext<'_>, node: Node) -> Result<()> {
     let condition = format!(
         "ha-manager status >/tmp/status; cat /tmp/status; {LIST_LEFTOVERS}; grep -q 'fencing armed' /tmp/status && \
          grep -q 'ct:101 (pve1, started)' /tmp/status && test -z \"$({LIST_LEFTOVERS})\""
     );
-    let (due_in, start) = (scene.seconds_until_due(node, "sddc-pve-arm-ha")?, Instant::now());
-    scene.wait_until(node, &condition)?;
+    let (due_in, start) = (ctx.seconds_until_due(node, "sddc-pve-arm-ha")?, Instant::now());
+    ctx.wait_until(node, &condition)?;
     // The playbook's timer is only a last resort, and would hide that the playbook itself failed to arm HA.
     let was_armed_by_timer = due_in > SHORT_TIMER && start.elapsed().as_secs() >= due_in.unsigned_abs();
     ensure!(!was_armed_by_timer, "HA was only armed by the timer on {node}");

@@ -4,8 +4,8 @@
 use anyhow::{Context, Result, ensure};
 
 use super::cluster_formation::await_members;
+use super::context::ScenarioContext;
 use super::play::Run;
-use super::scene::Scene;
 use crate::lab::Node;
 use crate::wait;
 
@@ -16,8 +16,8 @@ struct Fault {
     id: &'static str,
     /// Whether only the affected node reports the fault, rather than every reachable node.
     is_local: bool,
-    inject: fn(&Scene<'_>, Node) -> Result<()>,
-    repair: fn(&Scene<'_>, Node) -> Result<()>,
+    inject: fn(&ScenarioContext<'_>, Node) -> Result<()>,
+    repair: fn(&ScenarioContext<'_>, Node) -> Result<()>,
 }
 
 const REPLACE_CERTIFICATE: &str = "cd /etc/pve/nodes/$(hostname) && cp pve-ssl.pem /root/kept.pem && openssl req -x509 -newkey \
@@ -29,41 +29,41 @@ const FAULTS: &[Fault] = &[
         description: "a node is powered off",
         id: "node-off",
         is_local: false,
-        inject: |scene, node| scene.lab.kill(node),
-        repair: |scene, node| scene.lab.start(node),
+        inject: |ctx, node| ctx.lab.kill(node),
+        repair: |ctx, node| ctx.lab.start(node),
     },
     Fault {
         description: "one link is cut",
         id: "links-connected",
         is_local: false,
-        inject: |scene, node| scene.lab.unplug(node, Some("1".parse()?)),
-        repair: |scene, node| scene.lab.plug_in(node, Some("1".parse()?)),
+        inject: |ctx, node| ctx.lab.unplug(node, Some("1".parse()?)),
+        repair: |ctx, node| ctx.lab.plug_in(node, Some("1".parse()?)),
     },
     Fault {
         description: "chrony is frozen",
         id: "time-synchronised",
         is_local: true,
-        inject: |scene, node| scene.sh(node, "systemctl kill --signal=STOP chrony").map(drop),
-        repair: |scene, node| scene.sh(node, "systemctl kill --signal=CONT chrony").map(drop),
+        inject: |ctx, node| ctx.sh(node, "systemctl kill --signal=STOP chrony").map(drop),
+        repair: |ctx, node| ctx.sh(node, "systemctl kill --signal=CONT chrony").map(drop),
     },
     Fault {
         description: "a certificate is replaced",
         id: "certificates",
         is_local: true,
-        inject: |scene, node| scene.sh(node, REPLACE_CERTIFICATE).map(drop),
-        repair: |scene, node| {
-            scene.sh(node, "cp /root/kept.pem /etc/pve/nodes/$(hostname)/pve-ssl.pem").map(drop)
+        inject: |ctx, node| ctx.sh(node, REPLACE_CERTIFICATE).map(drop),
+        repair: |ctx, node| {
+            ctx.sh(node, "cp /root/kept.pem /etc/pve/nodes/$(hostname)/pve-ssl.pem").map(drop)
         },
     },
     Fault {
         description: "one node has a different corosync.conf",
         id: "config-current",
         is_local: true,
-        inject: |scene, node| {
+        inject: |ctx, node| {
             let line = "cp /etc/corosync/corosync.conf /root/kept.conf && sed -i s/token/tokem/ /etc/corosync/corosync.conf";
-            scene.sh(node, line).map(drop)
+            ctx.sh(node, line).map(drop)
         },
-        repair: |scene, node| scene.sh(node, "cp /root/kept.conf /etc/corosync/corosync.conf").map(drop),
+        repair: |ctx, node| ctx.sh(node, "cp /root/kept.conf /etc/corosync/corosync.conf").map(drop),
     },
 ];
 
@@ -113,12 +113,12 @@ pub(super) fn assert_single_cause(run: &Run, id: &str, fragments: &[&str]) -> Re
 }
 
 /// check.yml fails and reports each fault once. After the repair, it reports in one line that the cluster is healthy.
-pub fn faults_are_reported(scene: &Scene<'_>) -> Result<()> {
-    let nodes = scene.formed(3)?;
+pub fn faults_are_reported(ctx: &ScenarioContext<'_>) -> Result<()> {
+    let nodes = ctx.formed(3)?;
     let target = nodes[2];
     let await_healthy = |label: &str| -> Result<()> {
         let output = wait::until(&format!("{label}: check.yml reports a healthy cluster"), || {
-            let run = scene.play("check.yml", label).run()?;
+            let run = ctx.play("check.yml", label).run()?;
             Ok(if run.is_success { Ok(run.output) } else { Err(run.output) })
         })?;
         let is_reported =
@@ -128,14 +128,14 @@ pub fn faults_are_reported(scene: &Scene<'_>) -> Result<()> {
     };
     await_healthy("healthy")?;
     for fault in FAULTS {
-        (fault.inject)(scene, target)?;
+        (fault.inject)(ctx, target)?;
         match fault.id {
-            "node-off" => await_members(scene, nodes[0], 2)?,
-            "links-connected" => scene.wait_until(nodes[0], "corosync-cfgtool -s | grep -q disconnected")?,
+            "node-off" => await_members(ctx, nodes[0], 2)?,
+            "links-connected" => ctx.wait_until(nodes[0], "corosync-cfgtool -s | grep -q disconnected")?,
             _ => {}
         }
-        let run = scene.play("check.yml", fault.id).env("ANSIBLE_DISPLAY_SKIPPED_HOSTS", "1").run();
-        (fault.repair)(scene, target)?;
+        let run = ctx.play("check.yml", fault.id).env("ANSIBLE_DISPLAY_SKIPPED_HOSTS", "1").run();
+        (fault.repair)(ctx, target)?;
         let run = run?;
         // A finding that all reachable nodes share is shown without their names.
         let seen_by = if fault.is_local { format!(", seen by {target}") } else { String::new() };
@@ -152,11 +152,11 @@ pub fn faults_are_reported(scene: &Scene<'_>) -> Result<()> {
         await_healthy(&format!("repaired-{}", fault.id))?;
     }
     for (number, (inject, repair, id, fragment)) in UNUSABLE_NODE_FAULTS.into_iter().enumerate() {
-        scene.sh(target, &format!("{HARDEN_FUNCTION}; {inject}"))?;
-        let run = scene.play("check.yml", &format!("unusable-{number}")).run();
-        scene.sh(target, &format!("{HARDEN_FUNCTION}; {repair}"))?;
+        ctx.sh(target, &format!("{HARDEN_FUNCTION}; {inject}"))?;
+        let run = ctx.play("check.yml", &format!("unusable-{number}")).run();
+        ctx.sh(target, &format!("{HARDEN_FUNCTION}; {repair}"))?;
         assert_single_cause(&run?, id, &[&target.name(), fragment]).with_context(|| inject)?;
-        scene.await_healthy(&nodes)?;
+        ctx.await_healthy(&nodes)?;
     }
     await_healthy("usable")
 }

@@ -8,10 +8,10 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context, Result, ensure};
 
 use super::Scenario;
+use super::context::{ScenarioContext, ensure_eq, ensure_refused};
 use super::ha::CREATE_CONTAINER;
 use super::monitoring::RECEIVER_SCRIPT;
 use super::play::Play;
-use super::scene::{Scene, ensure_eq, ensure_refused};
 use crate::lab::{LINKS, Node};
 use xtask::command::Cmd;
 use xtask::venv;
@@ -28,23 +28,23 @@ pub(super) const SCENARIOS: &[Scenario] = &[Scenario {
     name: "day-after",
     description: "the community.proxmox example works with a token that is then rotated and revoked; mail arrives; missing \
          backups are reported",
-    run: |scene| {
-        let nodes = scene.fresh(2)?;
-        scene.sh(nodes[0], CREATE_CONTAINER)?;
-        let home = scene.dir().join("home");
-        example(scene, &home)?;
-        api_tokens(scene, nodes[1], &home)?;
-        settings(scene, &nodes)?;
-        backups(scene, nodes[0])?;
-        scene.lab.down(false)
+    run: |ctx| {
+        let nodes = ctx.fresh(2)?;
+        ctx.sh(nodes[0], CREATE_CONTAINER)?;
+        let home = ctx.dir().join("home");
+        example(ctx, &home)?;
+        api_tokens(ctx, nodes[1], &home)?;
+        settings(ctx, &nodes)?;
+        backups(ctx, nodes[0])?;
+        ctx.lab.down(false)
     },
 }];
 
 /// Returns a directory that contains community.proxmox and proxmoxer, and downloads them if necessary.
-pub(super) fn community_proxmox_dir(scene: &Scene<'_>) -> Result<PathBuf> {
-    let directory = scene.project.target().join(format!("community-proxmox-{ANSIBLE}"));
+pub(super) fn community_proxmox_dir(ctx: &ScenarioContext<'_>) -> Result<PathBuf> {
+    let directory = ctx.project.target().join(format!("community-proxmox-{ANSIBLE}"));
     if !directory.join("proxmoxer").exists() {
-        let python = || venv::program(scene.project, "python");
+        let python = || venv::program(ctx.project, "python");
         let pip = |subcommand: &str| {
             python().args(["-m", "pip", subcommand, "--quiet", "--disable-pip-version-check", "--no-deps"])
         };
@@ -61,16 +61,13 @@ pub(super) fn community_proxmox_dir(scene: &Scene<'_>) -> Result<PathBuf> {
     Ok(directory)
 }
 
-fn example(scene: &Scene<'_>, home: &Path) -> Result<()> {
-    let community = community_proxmox_dir(scene)?.display().to_string();
+fn example(ctx: &ScenarioContext<'_>, home: &Path) -> Result<()> {
+    let community = community_proxmox_dir(ctx)?.display().to_string();
     let play = |label: &str| {
-        Play::new(scene.project, "docs/examples/site.yml", scene.dir().join(format!("{label}.log")))
+        Play::new(ctx.project, "docs/examples/site.yml", ctx.dir().join(format!("{label}.log")))
             .env("HOME", &home.display().to_string())
             .env("PYTHONPATH", &community)
-            .env(
-                "ANSIBLE_COLLECTIONS_PATH",
-                &format!("{}:{community}", scene.project.collections().display()),
-            )
+            .env("ANSIBLE_COLLECTIONS_PATH", &format!("{}:{community}", ctx.project.collections().display()))
             .succeed()
     };
     let first_run = play("example")?;
@@ -78,7 +75,7 @@ fn example(scene: &Scene<'_>, home: &Path) -> Result<()> {
     ensure_eq("changes in the second run", &Vec::<String>::new(), &play("example-again")?.changed)
 }
 
-fn api_tokens(scene: &Scene<'_>, node: Node, home: &Path) -> Result<()> {
+fn api_tokens(ctx: &ScenarioContext<'_>, node: Node, home: &Path) -> Result<()> {
     let config_dir = home.join(".config/sddc-pve/sddc-cluster");
     let file = config_dir.join("ansible.token");
     let read_secret = || fs::read_to_string(&file).context("cannot read the token file");
@@ -101,7 +98,7 @@ fn api_tokens(scene: &Scene<'_>, node: Node, home: &Path) -> Result<()> {
             .read()
     };
     let play = |label: &str, extra_args: &[&str]| {
-        let play = scene.play("access.yml", label).env("HOME", &home.display().to_string());
+        let play = ctx.play("access.yml", label).env("HOME", &home.display().to_string());
         play.args(extra_args.iter().copied()).succeed()
     };
     let old_secret = read_secret()?;
@@ -121,7 +118,7 @@ fn api_tokens(scene: &Scene<'_>, node: Node, home: &Path) -> Result<()> {
         "the output does not show the settings to paste"
     );
     let logs =
-        scene.sh(Node::first(1)[0], "journalctl; cat /var/log/pve-cluster-audit.jsonl")? + &rotated.output;
+        ctx.sh(Node::first(1)[0], "journalctl; cat /var/log/pve-cluster-audit.jsonl")? + &rotated.output;
     ensure!(!logs.contains(&old_secret) && !logs.contains(&new_secret), "a secret was logged");
     ensure_eq(
         "HTTP status with the old secret",
@@ -143,7 +140,7 @@ fn api_tokens(scene: &Scene<'_>, node: Node, home: &Path) -> Result<()> {
     let vault = ["-e", "pve_access_vault_password=open"];
     play("vault", &vault)?;
     fs::write(home.join("password"), "open")?;
-    let view_command = venv::program(scene.project, "ansible-vault").args(["view", "--vault-password-file"]);
+    let view_command = venv::program(ctx.project, "ansible-vault").args(["view", "--vault-password-file"]);
     ensure_eq(
         "secret in the vault",
         &new_secret.as_str(),
@@ -170,28 +167,28 @@ fn api_tokens(scene: &Scene<'_>, node: Node, home: &Path) -> Result<()> {
         &http_status(&new_secret, "GET", "/version")?.trim(),
     )?;
     ensure!(!file.exists(), "the file of the revoked token still exists");
-    scene.sh(node, "! grep ansible /etc/pve/user.cfg /etc/pve/priv/token.cfg").map(drop)
+    ctx.sh(node, "! grep ansible /etc/pve/user.cfg /etc/pve/priv/token.cfg").map(drop)
 }
 
-fn settings(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
+fn settings(ctx: &ScenarioContext<'_>, nodes: &[Node]) -> Result<()> {
     let variables = format!(
         "pve_migration_network={} pve_notification_mail=admin@example.org pve_monitoring_smarthost=127.0.0.1:25 \
          pve_monitoring_login=jane pve_monitoring_password={PASSWORD} pve_backup_storage=backup pve_backup_keep=keep-last=3",
         LINKS[1].subnet()
     );
-    let play = |playbook: &str, label: &str| scene.play(playbook, label).args(["-e", &variables]);
+    let play = |playbook: &str, label: &str| ctx.play(playbook, label).args(["-e", &variables]);
     let start_receiver = |node: Node| {
-        scene.lab.write(node, "/root/receiver.py", RECEIVER_SCRIPT)?;
-        scene.sh(node, "systemd-run --quiet --unit receiver python3 /root/receiver.py")?;
-        scene.wait_until(node, "ss -ltn | grep -q :25")
+        ctx.lab.write(node, "/root/receiver.py", RECEIVER_SCRIPT)?;
+        ctx.sh(node, "systemd-run --quiet --unit receiver python3 /root/receiver.py")?;
+        ctx.wait_until(node, "ss -ltn | grep -q :25")
     };
     start_receiver(nodes[0])?;
-    let before = scene.baseline(nodes)?;
+    let before = ctx.baseline(nodes)?;
     ensure_refused(
         &play("datacenter.yml", "no-mail-server").run()?,
         &["[ERROR mail-server] pve2 can't reach"],
     )?;
-    scene.ensure_unchanged(&before)?;
+    ctx.ensure_unchanged(&before)?;
 
     start_receiver(nodes[1])?;
     let deployed = play("deploy.yml", "deploy").succeed()?;
@@ -207,21 +204,21 @@ fn settings(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
         ensure_eq(
             "test messages",
             &"1",
-            &scene.sh(*node, "grep -c '^To: admin@example.org' /root/mail")?.trim(),
+            &ctx.sh(*node, "grep -c '^To: admin@example.org' /root/mail")?.trim(),
         )?;
     }
-    let stored = scene.sh(nodes[1], "cd /etc/pve; cat datacenter.cfg jobs.cfg priv/notifications.cfg")?;
+    let stored = ctx.sh(nodes[1], "cd /etc/pve; cat datacenter.cfg jobs.cfg priv/notifications.cfg")?;
     for line in [&format!("network={}", LINKS[1].subnet()), "prune-backups keep-last=3", PASSWORD] {
         ensure!(stored.contains(line), "{line} is missing from the configuration:\n{stored}");
     }
     Ok(())
 }
 
-fn backups(scene: &Scene<'_>, node: Node) -> Result<()> {
+fn backups(ctx: &ScenarioContext<'_>, node: Node) -> Result<()> {
     for (date, is_reported) in [("2 days ago", true), ("now", false)] {
         let name = format!("vzdump-lxc-101-$(date -d '{date}' +%Y_%m_%d-%H_%M_%S).tar.zst");
-        scene.sh(node, &format!("mkdir -p /mnt/backup/dump && touch /mnt/backup/dump/{name}"))?;
-        let output = scene.play("check.yml", "check").succeed()?.output;
+        ctx.sh(node, &format!("mkdir -p /mnt/backup/dump && touch /mnt/backup/dump/{name}"))?;
+        let output = ctx.play("check.yml", "check").succeed()?.output;
         ensure_eq(
             &format!("whether a backup dated \"{date}\" causes a warning"),
             &is_reported,

@@ -5,8 +5,8 @@ use anyhow::{Result, ensure};
 use serde_json::{Value, json};
 
 use super::Scenario;
+use super::context::{ScenarioContext, ensure_eq, ensure_failed, ensure_refused};
 use super::play::Run;
-use super::scene::{Scene, ensure_eq, ensure_failed, ensure_refused};
 use crate::lab::{LINKS, Node};
 
 pub(super) const SCENARIOS: &[Scenario] = &[Scenario {
@@ -20,36 +20,36 @@ const PRINT_INTERFACES: &str = "cat /etc/network/interfaces";
 /// Shell command that prints the kernel's addresses and routes.
 pub(super) const PRINT_NETWORK: &str = "ip -brief address show scope global | awk 'NF > 2 { sub(/@.*/, \"\", $1); $2 = \"\"; print }' | sort; ip route | cut -d' ' -f1-5";
 
-fn on_members(scene: &Scene<'_>) -> Result<()> {
-    scene.lab.down(false)?;
-    let nodes = scene.formed(2)?;
+fn on_members(ctx: &ScenarioContext<'_>) -> Result<()> {
+    ctx.lab.down(false)?;
+    let nodes = ctx.formed(2)?;
     // Bring the interfaces up as a boot would, because ifupdown2 only removes what it has configured itself.
     nodes.iter().try_for_each(|node| {
-        scene.sh(*node, "sh /usr/lib/pve-lab/own-network; mkdir -p /run/network; ifup -a").map(drop)
+        ctx.sh(*node, "sh /usr/lib/pve-lab/own-network; mkdir -p /run/network; ifup -a").map(drop)
     })?;
     let member = nodes[0];
     let play = |label: &str, networks: &Value, args: &[&str]| {
         let seconds = if label == "cut-off" { 20 } else { 90 };
         let variables = json!({"pve_networks": networks, "pve_network_undo_after": seconds}).to_string();
-        scene.play("network.yml", label).args(["-e", &variables]).args(args.iter().copied()).run()
+        ctx.play("network.yml", label).args(["-e", &variables]).args(args.iter().copied()).run()
     };
-    let initial_state = scene.sh(member, PRINT_NETWORK)?;
+    let initial_state = ctx.sh(member, PRINT_NETWORK)?;
 
     let next_hop = LINKS[1].gateway();
     let bridge = json!([{"name": "vmbr1", "ports": ["nic1"], "routes": [{"to": "198.51.100.0/24", "via": next_hop}]}, {
         "name": "vmbr2", "ports": [], "mtu": 9000,
         "addresses": ["192.0.2.{{ inventory_hostname[3:] }}/25", "192.0.2.13{{ inventory_hostname[3:] }}/25", "fd00:42::{{ inventory_hostname[3:] }}/64"],
     }]);
-    let before = scene.baseline(&nodes)?;
+    let before = ctx.baseline(&nodes)?;
     let preview = succeeded(play("check", &bridge, &["--check", "--diff"])?)?;
     ensure!(
         preview.output.contains("+\tbridge-ports nic1"),
         "the preview does not show the changes to the file:\n{}",
         preview.output
     );
-    scene.ensure_unchanged(&before)?;
+    ctx.ensure_unchanged(&before)?;
     succeeded(play("add", &bridge, &[])?)?;
-    let state = scene.sh(member, PRINT_NETWORK)?;
+    let state = ctx.sh(member, PRINT_NETWORK)?;
     for line in [
         format!("vmbr1  {}/24", member.address(LINKS[1])),
         "vmbr2  192.0.2.1/25 192.0.2.131/25 fd00:42::1/64".to_owned(),
@@ -57,7 +57,7 @@ fn on_members(scene: &Scene<'_>) -> Result<()> {
     ] {
         ensure!(state.contains(&line), "{line:?} is missing from the network state:\n{state}");
     }
-    scene.await_healthy(&nodes)?;
+    ctx.await_healthy(&nodes)?;
     ensure_eq(
         "changes in the second run",
         &Vec::<String>::new(),
@@ -66,7 +66,7 @@ fn on_members(scene: &Scene<'_>) -> Result<()> {
 
     let moved_address = json!([{"name": "vmbr0", "address": "192.0.2.200/32"}]);
     ensure_refused(&play("own-address", &moved_address, &[])?, &["would lose", "this connection uses"])?;
-    let (file_content, state) = (scene.sh(member, PRINT_INTERFACES)?, scene.sh(member, PRINT_NETWORK)?);
+    let (file_content, state) = (ctx.sh(member, PRINT_INTERFACES)?, ctx.sh(member, PRINT_NETWORK)?);
     for (label, bridge, reason) in
         [("cut-off", "vmbr0", "no new connection got in"), ("link-lost", "vmbr1", "link 1 to node 2 is down")]
     {
@@ -77,28 +77,28 @@ fn on_members(scene: &Scene<'_>) -> Result<()> {
             &vec!["pve1"],
             &run.failed.keys().map(String::as_str).collect(),
         )?;
-        ensure_eq("content of /etc/network/interfaces", &file_content, &scene.sh(member, PRINT_INTERFACES)?)?;
-        ensure_eq("network state", &state, &scene.sh(member, PRINT_NETWORK)?)?;
-        scene.await_healthy(&nodes)?;
+        ensure_eq("content of /etc/network/interfaces", &file_content, &ctx.sh(member, PRINT_INTERFACES)?)?;
+        ensure_eq("network state", &state, &ctx.sh(member, PRINT_NETWORK)?)?;
+        ctx.await_healthy(&nodes)?;
     }
 
     let own_address = format!("{}{{{{ inventory_hostname[3:] }}}}/24", LINKS[1].address(1));
     let without_bridges = json!([{"name": "vmbr1", "state": "absent"}, {"name": "vmbr2", "state": "absent"},
         {"name": "nic1", "address": own_address, "routes": []}]);
     succeeded(play("remove", &without_bridges, &[])?)?;
-    ensure_eq("network state", &initial_state, &scene.sh(member, PRINT_NETWORK)?)?;
-    assert_no_trial(scene, &nodes)?;
-    scene.await_healthy(&nodes)?;
-    hand_written_file(scene, member, &|label, networks| {
+    ensure_eq("network state", &initial_state, &ctx.sh(member, PRINT_NETWORK)?)?;
+    assert_no_trial(ctx, &nodes)?;
+    ctx.await_healthy(&nodes)?;
+    hand_written_file(ctx, member, &|label, networks| {
         succeeded(play(label, networks, &["--limit", &member.name()])?)
     })?;
-    scene.lab.down(false)
+    ctx.lab.down(false)
 }
 
 /// Verifies that a hand-written configuration is preserved. It has two uplinks, a routed bridge that repeats the
 /// address of a NIC, and custom lines.
 fn hand_written_file(
-    scene: &Scene<'_>,
+    ctx: &ScenarioContext<'_>,
     node: Node,
     play: &dyn Fn(&str, &Value) -> Result<Run>,
 ) -> Result<()> {
@@ -111,9 +111,9 @@ fn hand_written_file(
          nic1\n\n  # off for now\n  post-up true\n\n# routed guests\nauto vmbr1\niface vmbr1 inet static\n  address {second_address}/32\n  \
          bridge-ports none"
     );
-    scene.lab.write(node, "/etc/network/interfaces", &file_content)?;
-    scene.sh(node, "ifreload -a")?;
-    let (file_content, state) = (scene.sh(node, PRINT_INTERFACES)?, scene.sh(node, PRINT_NETWORK)?);
+    ctx.lab.write(node, "/etc/network/interfaces", &file_content)?;
+    ctx.sh(node, "ifreload -a")?;
+    let (file_content, state) = (ctx.sh(node, PRINT_INTERFACES)?, ctx.sh(node, PRINT_NETWORK)?);
     let networks = json!([
         {"name": "vmbr0", "ports": ["nic0"], "address": format!("{first_address}/24"), "gateway": gateway},
         {"name": "vmbr1", "ports": [], "address": format!("{second_address}/32")},
@@ -124,7 +124,7 @@ fn hand_written_file(
         ("content of /etc/network/interfaces", &file_content, PRINT_INTERFACES),
         ("network state", &state, PRINT_NETWORK),
     ] {
-        let current = scene.sh(node, current)?;
+        let current = ctx.sh(node, current)?;
         let (added, rest): (Vec<&str>, Vec<&str>) =
             current.lines().partition(|line| line.contains("203.0.113.0/24"));
         ensure_eq(description, &(1, before.lines().collect()), &(added.len(), rest))?;
@@ -132,7 +132,7 @@ fn hand_written_file(
     ensure_eq(
         "backup of the previous file",
         &file_content,
-        &scene.sh(node, "cat /etc/network/interfaces.before-sddc-pve")?,
+        &ctx.sh(node, "cat /etc/network/interfaces.before-sddc-pve")?,
     )
 }
 
@@ -141,10 +141,10 @@ fn succeeded(run: Run) -> Result<Run> {
     Ok(run)
 }
 
-pub(super) fn assert_no_trial(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
+pub(super) fn assert_no_trial(ctx: &ScenarioContext<'_>, nodes: &[Node]) -> Result<()> {
     let find_leftovers = "find /etc/systemd/system /etc/network /etc/default /var/lib/sddc-pve -name '*sddc-pve-undo*' -o -name '*.new' \
                 -o -name 'zz-sddc*' -o -name '*-trial.json'";
     nodes.iter().try_for_each(|node| {
-        ensure_eq("leftovers of trials", &String::new(), &scene.sh(*node, find_leftovers)?)
+        ensure_eq("leftovers of trials", &String::new(), &ctx.sh(*node, find_leftovers)?)
     })
 }

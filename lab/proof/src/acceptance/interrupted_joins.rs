@@ -15,10 +15,10 @@ use nix::unistd::Pid;
 use serde_json::json;
 
 use super::Scenario;
+use super::context::{ScenarioContext, ensure_eq};
 use super::credentials::{assert_no_credentials, issue_token, join_args, links, run_task};
 use super::passwords::{LIST_PASSWORD_LEFTOVERS, read_shadow};
 use super::play::Run;
-use super::scene::{Scene, ensure_eq};
 use crate::lab::{LINKS, Node};
 use crate::stop_at_step::{self, UNIT};
 use crate::wait;
@@ -80,78 +80,77 @@ pub(super) enum Victim {
 /// Runs a join, given a label and additional playbook arguments.
 type Join<'s> = Box<dyn Fn(&str, &[&str]) -> Result<Run> + Sync + 's>;
 /// Creates the credential, unless the join does so itself, and returns the join that uses it.
-type PrepareJoin = for<'s> fn(&'s Scene<'_>, &[Node], u64) -> Result<Join<'s>>;
+type PrepareJoin = for<'s> fn(&'s ScenarioContext<'_>, &[Node], u64) -> Result<Join<'s>>;
 
 /// Sets up a single-node cluster and a second node that has never been a member.
-fn create(scene: &Scene<'_>) -> Result<Vec<Node>> {
-    let nodes = scene.fresh(2)?;
+fn create(ctx: &ScenarioContext<'_>) -> Result<Vec<Node>> {
+    let nodes = ctx.fresh(2)?;
     // Prepare the nodes once here rather than in every case.
     let prepare =
         json!([{ "hosts": "proxmox_nodes", "gather_facts": false, "roles": ["sddc.pve.node_prepare"] }]);
-    let prepared = scene.tasks("prepare", prepare, &[])?;
+    let prepared = ctx.tasks("prepare", prepare, &[])?;
     ensure!(prepared.is_success, "node_prepare failed: {}", prepared.messages());
     let create = json!({ "cluster_name": CLUSTER, "links": links(nodes[0]) });
-    run_task(scene, "create", nodes[0], "pve_cluster_create", &create)?;
-    scene.sh(nodes[1], SAVE_STATE)?;
+    run_task(ctx, "create", nodes[0], "pve_cluster_create", &create)?;
+    ctx.sh(nodes[1], SAVE_STATE)?;
     Ok(nodes)
 }
 
 /// Returns to the initial state: the joining node is restored and removed from the cluster.
-fn restore_nodes(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
+fn restore_nodes(ctx: &ScenarioContext<'_>, nodes: &[Node]) -> Result<()> {
     let (member, joiner) = (nodes[0], nodes[1]);
-    scene.sh(joiner, RESTORE_STATE)?;
-    remove_from_node_list(scene, member, joiner)?;
-    scene.sh(member, &format!("rm -rf /etc/pve/nodes/{joiner}"))?;
-    scene.wait_until(member, "corosync-quorumtool -s | grep 'Expected votes: *1$' && corosync-quorumtool -s | grep 'Quorate: *Yes'")
+    ctx.sh(joiner, RESTORE_STATE)?;
+    remove_from_node_list(ctx, member, joiner)?;
+    ctx.sh(member, &format!("rm -rf /etc/pve/nodes/{joiner}"))?;
+    ctx.wait_until(member, "corosync-quorumtool -s | grep 'Expected votes: *1$' && corosync-quorumtool -s | grep 'Quorate: *Yes'")
 }
 
 /// Removes the joining node as an administrator would when one member is left without quorum. This is retried until
 /// corosync has noticed that the node is gone and pmxcfs has noticed the new vote count.
-fn remove_from_node_list(scene: &Scene<'_>, member: Node, joiner: Node) -> Result<()> {
+fn remove_from_node_list(ctx: &ScenarioContext<'_>, member: Node, joiner: Node) -> Result<()> {
     let is_in_node_list = format!("grep -q 'name: {joiner}$' /etc/pve/corosync.conf");
-    scene.wait_until(
+    ctx.wait_until(
         member,
         &format!("! {is_in_node_list} || {{ pvecm expected 1 && pvecm delnode {joiner}; }}"),
     )
 }
 
-fn with_token<'s>(scene: &'s Scene<'_>, nodes: &[Node], timeout: u64) -> Result<Join<'s>> {
+fn with_token<'s>(ctx: &'s ScenarioContext<'_>, nodes: &[Node], timeout: u64) -> Result<Join<'s>> {
     let (member, joiner) = (nodes[0], nodes[1]);
-    let token_text = issue_token(scene, member, "token", json!({ "node": joiner.name(), "ttl": 900 }))?;
+    let token_text = issue_token(ctx, member, "token", json!({ "node": joiner.name(), "ttl": 900 }))?;
     let mut args = join_args(&token_text, joiner);
     args["timeout"] = json!(timeout);
     Ok(Box::new(move |label, extra_args| {
-        scene.task(label, joiner, "pve_cluster_join", &args, &[&SSH_TIMEOUT_ARGS[..], extra_args].concat())
+        ctx.task(label, joiner, "pve_cluster_join", &args, &[&SSH_TIMEOUT_ARGS[..], extra_args].concat())
     }))
 }
 
-fn with_auto<'s>(scene: &'s Scene<'_>, _: &[Node], timeout: u64) -> Result<Join<'s>> {
+fn with_auto<'s>(ctx: &'s ScenarioContext<'_>, _: &[Node], timeout: u64) -> Result<Join<'s>> {
     Ok(Box::new(move |label, extra_args| {
         // The probe is skipped, because the links have not changed since the previous case.
         let timeout = format!("pve_join_timeout={timeout}");
         let args = ["-e", "pve_join_method=auto", "-e", &timeout, "-e", "pve_probe=false"];
-        scene
-            .play("site.yml", label)
+        ctx.play("site.yml", label)
             .args(args.iter().chain(&SSH_TIMEOUT_ARGS).chain(extra_args).copied())
             .run()
     }))
 }
 
-fn run_all(scene: &Scene<'_>) -> Result<()> {
-    let nodes = create(scene)?;
+fn run_all(ctx: &ScenarioContext<'_>) -> Result<()> {
+    let nodes = create(ctx)?;
     for (number, (prepare_join, victim, step)) in CASES.into_iter().enumerate() {
         if number > 0 {
-            restore_nodes(scene, &nodes)?;
+            restore_nodes(ctx, &nodes)?;
         }
-        let before = read_shadow(scene, nodes[0])?;
+        let before = read_shadow(ctx, nodes[0])?;
         // The join waits out its timeout if the member has lost power, so keep it short then. Otherwise, allow enough
         // time for a busy host.
         let timeout = if victim == Victim::Member { SHORT_TIMEOUT } else { LONG_TIMEOUT };
-        let join = prepare_join(scene, &nodes, timeout)?;
+        let join = prepare_join(ctx, &nodes, timeout)?;
         let description = format!("case {number}: {victim:?} killed at {step:?}");
-        interrupt_join(scene, number, step, &nodes, &*join, victim)
-            .and_then(|()| assert_join_completes(scene, &nodes, number, &*join, victim))
-            .and_then(|()| assert_password_restored(scene, nodes[0], &before))
+        interrupt_join(ctx, number, step, &nodes, &*join, victim)
+            .and_then(|()| assert_join_completes(ctx, &nodes, number, &*join, victim))
+            .and_then(|()| assert_password_restored(ctx, nodes[0], &before))
             .with_context(|| description.clone())?;
         println!("  {description}");
     }
@@ -160,7 +159,7 @@ fn run_all(scene: &Scene<'_>) -> Result<()> {
 
 /// Starts the join and kills the victim at the given step.
 fn interrupt_join(
-    scene: &Scene<'_>,
+    ctx: &ScenarioContext<'_>,
     number: usize,
     step: &str,
     nodes: &[Node],
@@ -170,38 +169,41 @@ fn interrupt_join(
     let joiner = nodes[1];
     let watcher = stop_at_step::watch(joiner, "join", step)?;
     // This marker distinguishes the controller's processes from everything else that runs on this host.
-    let marker = format!("controller={}", scene.dir().display());
+    let marker = format!("controller={}", ctx.dir().display());
     // Keep the validation short, because a cluster that lists a node that never joined does not recover on its own.
     let extra_args = ["-e", &marker, "-e", "pve_validate_timeout=20"];
     thread::scope(|threads| {
         let first_attempt = threads.spawn(|| join(&format!("{number}-first"), &extra_args));
         let paused = watcher.await_paused();
         if let Ok(Some(_)) = &paused {
-            kill_victim(scene, nodes, victim, &marker)?;
+            kill_victim(ctx, nodes, victim, &marker)?;
         }
         let run = first_attempt.join().map_err(|_| anyhow!("the join thread panicked"))??;
         paused?.with_context(|| format!("the join finished before that step: {}", run.messages()))?;
         if victim == Victim::Operation && run.is_success {
             // site.yml recovers the join immediately, whereas the module alone leaves that to the next run.
-            scene
-                .await_healthy(nodes)
-                .context("the join reported success although its process was killed")?;
+            ctx.await_healthy(nodes).context("the join reported success although its process was killed")?;
         }
-        stop_at_step::await_finished(&scene.lab, joiner)
+        stop_at_step::await_finished(&ctx.lab, joiner)
     })
 }
 
 /// Kills the victim while the operation is paused. Unless the operation is the victim, it is then resumed.
-pub(super) fn kill_victim(scene: &Scene<'_>, nodes: &[Node], victim: Victim, marker: &str) -> Result<()> {
+pub(super) fn kill_victim(
+    ctx: &ScenarioContext<'_>,
+    nodes: &[Node],
+    victim: Victim,
+    marker: &str,
+) -> Result<()> {
     let joiner = nodes[1];
     match victim {
         Victim::Operation => {
-            return scene.sh(joiner, &format!("systemctl kill --signal=KILL {UNIT}")).map(drop);
+            return ctx.sh(joiner, &format!("systemctl kill --signal=KILL {UNIT}")).map(drop);
         }
         Victim::Controller => kill_controller(nodes, marker)?,
-        Victim::Member => scene.lab.kill(nodes[0])?,
+        Victim::Member => ctx.lab.kill(nodes[0])?,
     }
-    scene.sh(joiner, &format!("systemctl kill --signal=CONT {UNIT}")).map(drop)
+    ctx.sh(joiner, &format!("systemctl kill --signal=CONT {UNIT}")).map(drop)
 }
 
 /// Kills the playbook run whose arguments contain the marker, and its SSH connections.
@@ -231,29 +233,29 @@ fn kill_matching(is_match: impl Fn(&[&str]) -> bool) -> Result<()> {
 
 /// Verifies that one more run completes the join and leaves nothing of the token behind.
 fn assert_join_completes(
-    scene: &Scene<'_>,
+    ctx: &ScenarioContext<'_>,
     nodes: &[Node],
     number: usize,
     join: &(dyn Fn(&str, &[&str]) -> Result<Run> + Sync),
     victim: Victim,
 ) -> Result<()> {
     if victim == Victim::Member {
-        scene.lab.start(nodes[0])?;
+        ctx.lab.start(nodes[0])?;
         // Members reconnect within seconds, but a member that lists a node that has not joined yet remains without
         // quorum.
         let is_quorate = "corosync-quorumtool -s | grep -q 'Quorate: *Yes'";
-        wait::at_most(&scene.lab, nodes[0], is_quorate, Duration::from_secs(20))?;
+        wait::at_most(&ctx.lab, nodes[0], is_quorate, Duration::from_secs(20))?;
     }
     let rerun = join(&format!("{number}-again"), &[])?;
     if victim == Victim::Member && !rerun.is_success {
-        apply_remedy(scene, nodes, number, &rerun, join)?;
+        apply_remedy(ctx, nodes, number, &rerun, join)?;
     } else {
         ensure!(rerun.is_success, "the next run did not complete the join: {}", rerun.messages());
     }
-    scene.await_healthy(nodes)?;
-    assert_no_credentials(scene, nodes)?;
+    ctx.await_healthy(nodes)?;
+    assert_no_credentials(ctx, nodes)?;
     let count_running = "cat /var/lib/sddc-pve/operations/*.json | grep -c '\"state\":\"running\"' || true";
-    let output = scene.sh(nodes[1], count_running)?;
+    let output = ctx.sh(nodes[1], count_running)?;
     ensure!(output.trim() == "0", "operations left unfinished: {output}");
     Ok(())
 }
@@ -261,7 +263,7 @@ fn assert_join_completes(
 /// A member that lost power after it added the joining node to the node list is alone without quorum. Verifies that the
 /// error reports the remedy and that the remedy works.
 fn apply_remedy(
-    scene: &Scene<'_>,
+    ctx: &ScenarioContext<'_>,
     nodes: &[Node],
     number: usize,
     refused: &Run,
@@ -274,7 +276,7 @@ fn apply_remedy(
         output.contains(expected_votes_command) && output.contains(&delnode_command),
         "the error does not contain the remedy: {output}"
     );
-    remove_from_node_list(scene, nodes[0], nodes[1])?;
+    remove_from_node_list(ctx, nodes[0], nodes[1])?;
     println!("    the administrator had to run {expected_votes_command:?} and {delnode_command:?}");
     let rerun = join(&format!("{number}-remedied"), &[])?;
     ensure!(rerun.is_success, "the join still fails after the remedy: {}", rerun.messages());
@@ -283,24 +285,24 @@ fn apply_remedy(
 
 /// Verifies that root's password on the member is restored, either immediately or by its timer. The timer must be set,
 /// but is not waited for, because the scenario `auto` covers that.
-fn assert_password_restored(scene: &Scene<'_>, member: Node, before: &str) -> Result<()> {
+fn assert_password_restored(ctx: &ScenarioContext<'_>, member: Node, before: &str) -> Result<()> {
     let unit = "sddc-pve-restore-password";
-    let timer = scene.sh(member, &format!("systemctl is-active {unit}.timer || true"))?;
+    let timer = ctx.sh(member, &format!("systemctl is-active {unit}.timer || true"))?;
     if timer.trim() == "active" {
-        let output = scene.sh(
+        let output = ctx.sh(
             member,
             &format!("date +%s; date +%s -d \"$(systemctl show -P NextElapseUSecRealtime {unit}.timer)\""),
         )?;
         let times: Vec<i64> = output.lines().map(str::parse).collect::<Result<_, _>>()?;
         ensure!(times[1] - times[0] <= LONG_TIMEOUT as i64 + 60, "the timer is due too late: {output}");
-        scene.sh(member, &format!("systemctl start {unit}.service"))?;
+        ctx.sh(member, &format!("systemctl start {unit}.service"))?;
     }
     wait::until_ok("the password is restored by the join or by its timer", || {
-        ensure_eq("root's entry in /etc/shadow", &before.to_owned(), &read_shadow(scene, member)?)?;
+        ensure_eq("root's entry in /etc/shadow", &before.to_owned(), &read_shadow(ctx, member)?)?;
         ensure_eq(
             "leftovers of the temporary password",
             &String::new(),
-            &scene.sh(member, LIST_PASSWORD_LEFTOVERS)?,
+            &ctx.sh(member, LIST_PASSWORD_LEFTOVERS)?,
         )
     })
 }

@@ -5,28 +5,28 @@ use std::path::PathBuf;
 
 use anyhow::{Context, Result, ensure};
 
+use super::context::{PASSWORD, ScenarioContext, ensure_eq};
 use super::link_probe::{ensure_outcome, plays};
-use super::scene::{PASSWORD, Scene, ensure_eq};
 use crate::lab::{LINKS, NetworkImpairments, Node};
 
 /// Probes fresh nodes with and without injected faults, and forms a cluster. The last node then joins again through the
 /// API's IPv6 address.
-pub fn cluster(scene: &Scene<'_>) -> Result<()> {
-    let nodes = scene.fresh(3)?;
+pub fn cluster(ctx: &ScenarioContext<'_>) -> Result<()> {
+    let nodes = ctx.fresh(3)?;
     for node in &nodes {
-        scene.lab.add_ipv6(*node)?;
+        ctx.lab.add_ipv6(*node)?;
     }
-    let inventory = inventory(scene, &nodes)?;
-    probe_links(scene, &nodes, &inventory)?;
+    let inventory = inventory(ctx, &nodes)?;
+    probe_links(ctx, &nodes, &inventory)?;
 
-    let play = |playbook: &str, label: &str| scene.play(playbook, label).inventory(inventory.clone());
+    let play = |playbook: &str, label: &str| ctx.play(playbook, label).inventory(inventory.clone());
     let preview = play("site.yml", "check").args(["--check", "--diff"]).succeed()?;
     ensure!(
         preview.output.contains(&nodes[2].address_v6(LINKS[1])),
         "the plan does not show the IPv6 address"
     );
     play("site.yml", "form").succeed()?;
-    assert_uses_ipv6(scene, &nodes)?;
+    assert_uses_ipv6(ctx, &nodes)?;
     let second_run = play("site.yml", "again").succeed()?;
     ensure_eq("changes in the second run", &Vec::<String>::new(), &second_run.changed)?;
     play("check.yml", "check-yml").succeed()?;
@@ -38,18 +38,18 @@ pub fn cluster(scene: &Scene<'_>) -> Result<()> {
     );
 
     // Remove the last node, and join it again with a method that connects to the member's API over IPv6.
-    let secrets = scene.dir().join("secrets.yml");
+    let secrets = ctx.dir().join("secrets.yml");
     fs::write(&secrets, format!("pve_join_password: \"{PASSWORD}\"\n"))?;
     play("remove.yml", "remove").args(["-e", "pve_remove=pve3"]).succeed()?;
-    scene.await_healthy(&nodes[..2])?;
+    ctx.await_healthy(&nodes[..2])?;
     let secrets_arg = format!("@{}", secrets.display());
     play("site.yml", "join-api").args(["-e", "pve_join_method=api", "-e", &secrets_arg]).succeed()?;
-    assert_uses_ipv6(scene, &nodes)
+    assert_uses_ipv6(ctx, &nodes)
 }
 
 /// Writes a copy of the lab's inventory that uses IPv6 addresses for the links and the API.
-fn inventory(scene: &Scene<'_>, nodes: &[Node]) -> Result<PathBuf> {
-    let source = scene.project.lab_inventory();
+fn inventory(ctx: &ScenarioContext<'_>, nodes: &[Node]) -> Result<PathBuf> {
+    let source = ctx.project.lab_inventory();
     let mut text =
         fs::read_to_string(&source).with_context(|| format!("cannot read {}", source.display()))?;
     for node in nodes {
@@ -64,18 +64,18 @@ fn inventory(scene: &Scene<'_>, nodes: &[Node]) -> Result<PathBuf> {
         text =
             text.replace(&host, &format!("{node} pve_address={} ansible_host=", node.address_v6(LINKS[0])));
     }
-    let path = scene.dir().join("ipv6.ini");
+    let path = ctx.dir().join("ipv6.ini");
     fs::write(&path, text)?;
     Ok(path)
 }
 
-fn probe_links(scene: &Scene<'_>, nodes: &[Node], inventory: &std::path::Path) -> Result<()> {
+fn probe_links(ctx: &ScenarioContext<'_>, nodes: &[Node], inventory: &std::path::Path) -> Result<()> {
     let args = ["-i".to_owned(), inventory.display().to_string()];
     let args: Vec<&str> = args.iter().map(String::as_str).collect();
-    let probe = |label: &str| scene.tasks(label, plays(nodes, 60), &args);
+    let probe = |label: &str| ctx.tasks(label, plays(nodes, 60), &args);
     let healthy_run = probe("good")?;
     ensure_outcome(&healthy_run, false, &["12 paths between 3 nodes are fit for corosync", "2/2", "1500"])?;
-    let impairments = NetworkImpairments::new(&scene.lab)?;
+    let impairments = NetworkImpairments::new(&ctx.lab)?;
     let [from, to] = [nodes[1], nodes[2]].map(|node| node.address_v6(LINKS[1]));
     impairments.drop_matching(&format!("ip6 saddr {from} ip6 daddr {to} udp dport 5406"))?;
     let run = probe("one-way")?;
@@ -84,7 +84,7 @@ fn probe_links(scene: &Scene<'_>, nodes: &[Node], inventory: &std::path::Path) -
     ensure_outcome(&run, true, &["[ERROR links-pass] link 1: ", &fragment])?;
     println!("  one-way block: {fragment}");
 
-    let mut impairments = NetworkImpairments::new(&scene.lab)?;
+    let mut impairments = NetworkImpairments::new(&ctx.lab)?;
     impairments.limit_mtu(nodes[2], LINKS[1], 1400)?;
     let run = probe("mtu")?;
     drop(impairments);
@@ -94,10 +94,10 @@ fn probe_links(scene: &Scene<'_>, nodes: &[Node], inventory: &std::path::Path) -
 }
 
 /// Verifies that the cluster is healthy and that corosync uses only IPv6 addresses.
-fn assert_uses_ipv6(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
-    scene.await_healthy(nodes)?;
+fn assert_uses_ipv6(ctx: &ScenarioContext<'_>, nodes: &[Node]) -> Result<()> {
+    ctx.await_healthy(nodes)?;
     for node in nodes {
-        let output = scene.sh(*node, "corosync-cfgtool -n | grep LINK:")?;
+        let output = ctx.sh(*node, "corosync-cfgtool -n | grep LINK:")?;
         let (own_address, link_count) = (node.address_v6(LINKS[0]), output.lines().count());
         ensure!(
             output.contains(&format!("({own_address}%")),

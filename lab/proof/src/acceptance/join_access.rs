@@ -10,8 +10,8 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Result, anyhow, ensure};
 
+use super::context::{ScenarioContext, ensure_eq};
 use super::play::Run;
-use super::scene::{Scene, ensure_eq};
 use crate::independent_check;
 use crate::lab::{LINKS, Node};
 use crate::wait;
@@ -22,42 +22,41 @@ const CLUSTER: &str = "sddc-cluster";
 
 /// A key that only the joining node authorises works before, during and after both a successful and a failed join, and
 /// gives access to no other node.
-pub fn keys_survive(scene: &Scene<'_>) -> Result<()> {
-    let scene = &scene.with_delays()?;
-    let nodes = scene.fresh(3)?;
+pub fn keys_survive(ctx: &ScenarioContext<'_>) -> Result<()> {
+    let ctx = &ctx.with_delays()?;
+    let nodes = ctx.fresh(3)?;
     let (member, joiner) = (nodes[0], nodes[1]);
-    let key = scene.dir().join("joiner-only");
+    let key = ctx.dir().join("joiner-only");
     Cmd::new("ssh-keygen")
         .args(["-q", "-t", "ed25519", "-N", "", "-C", "joiner-only", "-f"])
         .arg(&key)
         .read()?;
     let public_key = fs::read_to_string(key.with_extension("pub"))?;
     let authorise = format!("echo '{}' >>/root/.ssh/authorized_keys", public_key.trim());
-    scene.sh(joiner, &authorise)?;
-    ensure!(can_log_in(scene, &key, joiner), "the key does not work before the join");
+    ctx.sh(joiner, &authorise)?;
+    ensure!(can_log_in(ctx, &key, joiner), "the key does not work before the join");
 
     let (run, denied) =
-        with_login_attempts(scene, &key, joiner, || scene.site("join", &["--limit", "pve1,pve2,pve3"]))?;
+        with_login_attempts(ctx, &key, joiner, || ctx.site("join", &["--limit", "pve1,pve2,pve3"]))?;
     run?;
-    scene.await_healthy(&nodes)?;
+    ctx.await_healthy(&nodes)?;
     ensure_eq("logins refused while pve2 was joining", &Vec::<String>::new(), &denied)?;
-    ensure!(can_log_in(scene, &key, joiner), "the key does not work after the join");
-    assert_key_is_local(scene, &key, &public_key, &nodes, joiner)?;
+    ensure!(can_log_in(ctx, &key, joiner), "the key does not work after the join");
+    assert_key_is_local(ctx, &key, &public_key, &nodes, joiner)?;
 
     // Make the join fail on the joining node by preventing corosync from starting there.
-    let nodes = scene.fresh(3)?;
-    scene.sh(joiner, &authorise)?;
-    let before = scene.baseline(&[joiner])?;
-    scene.sh(joiner, "chmod 0644 /usr/sbin/corosync")?;
-    let (run, denied) =
-        with_login_attempts(scene, &key, joiner, || scene.play("site.yml", "join-fails").run())?;
+    let nodes = ctx.fresh(3)?;
+    ctx.sh(joiner, &authorise)?;
+    let before = ctx.baseline(&[joiner])?;
+    ctx.sh(joiner, "chmod 0644 /usr/sbin/corosync")?;
+    let (run, denied) = with_login_attempts(ctx, &key, joiner, || ctx.play("site.yml", "join-fails").run())?;
     let run = run?;
     ensure!(!run.is_success, "the join succeeded although corosync cannot start");
     ensure!(run.messages().contains("corosync"), "the error does not mention corosync: {}", run.messages());
     ensure_eq("logins refused during the failing join", &Vec::<String>::new(), &denied)?;
-    scene.sh(joiner, "chmod 0755 /usr/sbin/corosync")?;
-    ensure!(can_log_in(scene, &key, joiner), "the key does not work after the failed join");
-    let quorum = scene.sh(member, "corosync-quorumtool -s | grep Quorate:")?;
+    ctx.sh(joiner, "chmod 0755 /usr/sbin/corosync")?;
+    ensure!(can_log_in(ctx, &key, joiner), "the key does not work after the failed join");
+    let quorum = ctx.sh(member, "corosync-quorumtool -s | grep Quorate:")?;
     ensure!(quorum.contains("Yes"), "the cluster lost quorum because of a failed join: {quorum}");
     // The changes that node_prepare made on the joining node are not part of the join, and the logrotate configuration
     // is kept along with the audit log.
@@ -69,24 +68,24 @@ pub fn keys_survive(scene: &Scene<'_>) -> Result<()> {
         "/etc/sddc-pve",
         "/root/.ssh/authorized_keys2",
     ];
-    scene.ensure_unchanged_except(&before, &expected_changes)?;
+    ctx.ensure_unchanged_except(&before, &expected_changes)?;
 
-    let rerun = scene.site("join-after-failure", &[])?;
+    let rerun = ctx.site("join-after-failure", &[])?;
     ensure!(rerun.is_success, "the join still fails after the cause was removed");
-    scene.await_healthy(&nodes)
+    ctx.await_healthy(&nodes)
 }
 
 /// The controller dies in the middle of a join. The join continues, and the next run attaches to it.
-pub fn controller_dies(scene: &Scene<'_>) -> Result<()> {
-    let scene = &scene.with_delays()?;
-    let nodes = scene.fresh(3)?;
+pub fn controller_dies(ctx: &ScenarioContext<'_>) -> Result<()> {
+    let ctx = &ctx.with_delays()?;
+    let nodes = ctx.fresh(3)?;
     let joiner = nodes[1];
-    scene.lab.set_delay_factor(joiner, Some("3"))?;
+    ctx.lab.set_delay_factor(joiner, Some("3"))?;
     // This marker distinguishes the controller's processes from everything else that runs on this host.
-    let marker = format!("controller={}", scene.dir().display());
+    let marker = format!("controller={}", ctx.dir().display());
     let outcome = thread::scope(|threads| {
-        let play = threads.spawn(|| scene.play("site.yml", "dies").args(["-e", &marker]).run());
-        let started = await_operation(scene, joiner, "join", || play.is_finished());
+        let play = threads.spawn(|| ctx.play("site.yml", "dies").args(["-e", &marker]).run());
+        let started = await_operation(ctx, joiner, "join", || play.is_finished());
         // Kill the whole controller: its processes and their SSH connections.
         Cmd::new("pkill").args(["-KILL", "-f", &marker]).succeeds();
         for node in &nodes {
@@ -96,36 +95,36 @@ pub fn controller_dies(scene: &Scene<'_>) -> Result<()> {
         started.map(|()| run)
     })?;
     ensure!(!outcome.is_success, "the playbook succeeded although it was killed");
-    let state = scene.sh(joiner, &format!("systemctl is-active {UNIT} || true"))?;
+    let state = ctx.sh(joiner, &format!("systemctl is-active {UNIT} || true"))?;
     ensure!(
         state.trim() == "active" || state.trim() == "activating",
         "the join stopped when its controller died: {state}"
     );
-    let rerun = scene.site("attaches", &[])?;
-    scene.await_healthy(&nodes)?;
+    let rerun = ctx.site("attaches", &[])?;
+    ctx.await_healthy(&nodes)?;
     // Version 1 is the creation, and version 2 the single admission of both pve2 and pve3.
-    ensure_eq("config_version", &2, &scene.config_version(nodes[0])?)?;
+    ensure_eq("config_version", &2, &ctx.config_version(nodes[0])?)?;
     ensure!(rerun.output.contains("pve2"), "the output of the second run does not mention pve2");
-    scene.lab.set_delay_factor(joiner, None)
+    ctx.lab.set_delay_factor(joiner, None)
 }
 
 /// A join process that receives SIGTERM rolls back. If it is killed instead, the next run completes the join or rolls
 /// it back. The cluster is healthy in the end.
-pub fn join_is_killed(scene: &Scene<'_>) -> Result<()> {
-    let scene = &scene.with_delays()?;
-    let nodes = scene.fresh(3)?;
+pub fn join_is_killed(ctx: &ScenarioContext<'_>) -> Result<()> {
+    let ctx = &ctx.with_delays()?;
+    let nodes = ctx.fresh(3)?;
     let joiner = nodes[1];
     let interrupt = |label: &str, command: &str| -> Result<Run> {
-        scene.lab.set_delay_factor(joiner, Some("3"))?;
+        ctx.lab.set_delay_factor(joiner, Some("3"))?;
         let run = thread::scope(|threads| {
-            let play = threads.spawn(|| scene.play("site.yml", label).run());
-            let started = await_operation(scene, joiner, "join", || play.is_finished());
-            let signalled = scene.sh(joiner, command);
+            let play = threads.spawn(|| ctx.play("site.yml", label).run());
+            let started = await_operation(ctx, joiner, "join", || play.is_finished());
+            let signalled = ctx.sh(joiner, command);
             let run = play.join().map_err(|_| anyhow!("the playbook thread panicked"))??;
             started.and(signalled).map(|_| run)
         })?;
         ensure!(!run.is_success, "the playbook succeeded although its join was interrupted ({label})");
-        scene.lab.set_delay_factor(joiner, None)?;
+        ctx.lab.set_delay_factor(joiner, None)?;
         Ok(run)
     };
     let run = interrupt("sigterm", &format!("systemctl stop {UNIT}"))?;
@@ -134,42 +133,42 @@ pub fn join_is_killed(scene: &Scene<'_>) -> Result<()> {
         "the error does not report the cause: {}",
         run.messages()
     );
-    let leftovers = scene.sh(joiner, independent_check::LIST_CLUSTER_FILES)?;
+    let leftovers = ctx.sh(joiner, independent_check::LIST_CLUSTER_FILES)?;
     ensure!(leftovers.is_empty(), "the join that received SIGTERM left files behind: {leftovers}");
     // Remove the journal of the finished operation, so that it is not mistaken for the next join.
-    scene.sh(joiner, "rm /var/lib/sddc-pve/operations/*.json")?;
+    ctx.sh(joiner, "rm /var/lib/sddc-pve/operations/*.json")?;
     interrupt("killed", &format!("systemctl kill --signal=KILL {UNIT}"))?;
-    scene.site("after-kill", &[])?;
-    scene.await_healthy(&nodes)
+    ctx.site("after-kill", &[])?;
+    ctx.await_healthy(&nodes)
 }
 
 /// The module itself receives a termination signal while its operation is running. It reports this in a single JSON
 /// object, the operation continues, and the next run attaches to it.
-pub fn module_is_terminated(scene: &Scene<'_>) -> Result<()> {
-    let scene = &scene.with_delays()?;
-    let node = scene.fresh(2)?[0];
+pub fn module_is_terminated(ctx: &ScenarioContext<'_>) -> Result<()> {
+    let ctx = &ctx.with_delays()?;
+    let node = ctx.fresh(2)?[0];
     let no_args = serde_json::json!({});
-    scene.task("keep-the-binary", node, "pve_cluster_info", &no_args, &[])?;
+    ctx.task("keep-the-binary", node, "pve_cluster_info", &no_args, &[])?;
     for (signal, name) in [("TERM", "SIGTERM"), ("HUP", "SIGHUP")] {
-        scene.lab.set_delay_factor(node, Some("3"))?;
-        scene.sh(node, &SIGNAL_MODULE_SCRIPT.replace("SIGNAL", signal))?;
-        let output = scene.sh(node, "cat /root/said; test ! -s /root/errors")?;
+        ctx.lab.set_delay_factor(node, Some("3"))?;
+        ctx.sh(node, &SIGNAL_MODULE_SCRIPT.replace("SIGNAL", signal))?;
+        let output = ctx.sh(node, "cat /root/said; test ! -s /root/errors")?;
         let result: serde_json::Value = serde_json::from_str(&output)
             .map_err(|error| anyhow!("the output is not a single JSON object: {error}: {output:?}"))?;
         ensure!(result["failed"] == true, "the interrupted module does not report a failure: {output}");
         let msg = result["msg"].as_str().unwrap_or_default();
         ensure!(msg.contains(name), "the error does not mention {name}: {msg}");
-        let state = scene.sh(node, &format!("systemctl is-active {UNIT} || true"))?;
+        let state = ctx.sh(node, &format!("systemctl is-active {UNIT} || true"))?;
         ensure!(state.trim().starts_with("activ"), "the operation stopped when its module exited: {state}");
-        scene.lab.set_delay_factor(node, None)?;
+        ctx.lab.set_delay_factor(node, None)?;
         let create = serde_json::json!({ "cluster_name": CLUSTER });
-        let rerun = scene.task("create-again", node, "pve_cluster_create", &create, &[])?;
+        let rerun = ctx.task("create-again", node, "pve_cluster_create", &create, &[])?;
         ensure!(rerun.is_success, "the next run failed: {}", rerun.messages());
-        let quorum = scene.sh(node, "corosync-quorumtool -s | grep Quorate:")?;
+        let quorum = ctx.sh(node, "corosync-quorumtool -s | grep Quorate:")?;
         ensure!(quorum.contains("Yes"), "the cluster is not quorate: {quorum}");
-        ensure_eq("config_version", &1, &scene.config_version(node)?)?;
-        scene.lab.reset(&[node])?;
-        scene.task("keep-the-binary", node, "pve_cluster_info", &no_args, &[])?;
+        ensure_eq("config_version", &1, &ctx.config_version(node)?)?;
+        ctx.lab.reset(&[node])?;
+        ctx.task("keep-the-binary", node, "pve_cluster_info", &no_args, &[])?;
     }
     Ok(())
 }
@@ -186,11 +185,11 @@ const SIGNAL_MODULE_SCRIPT: &str = r#"
 
 /// The joining node has no free space for corosync's files. The node is left unchanged, the cluster removes it from the
 /// node list again, and the next run joins it.
-pub fn disk_is_full(scene: &Scene<'_>) -> Result<()> {
-    let nodes = scene.fresh(3)?;
+pub fn disk_is_full(ctx: &ScenarioContext<'_>) -> Result<()> {
+    let nodes = ctx.fresh(3)?;
     let (member, joiner) = (nodes[0], nodes[2]);
-    scene.sh(joiner, "mount -t tmpfs -o size=4k,mode=755 tmpfs /etc/corosync")?;
-    let run = scene.play("site.yml", "full").run()?;
+    ctx.sh(joiner, "mount -t tmpfs -o size=4k,mode=755 tmpfs /etc/corosync")?;
+    let run = ctx.play("site.yml", "full").run()?;
     ensure!(!run.is_success, "the join succeeded although there is no space for its files");
     let mentions = run.messages().matches("No space left").count();
     ensure!(
@@ -199,23 +198,28 @@ pub fn disk_is_full(scene: &Scene<'_>) -> Result<()> {
         run.messages()
     );
     let leftovers =
-        scene.sh(joiner, "find /etc/corosync -type f; systemctl is-active corosync pve-cluster || true")?;
+        ctx.sh(joiner, "find /etc/corosync -type f; systemctl is-active corosync pve-cluster || true")?;
     ensure_eq("files and unit states after the failed join", &"inactive\nactive\n".to_owned(), &leftovers)?;
-    scene.await_healthy(&nodes[..2])?;
-    let conf = scene.sh(member, "cat /etc/pve/corosync.conf")?;
+    ctx.await_healthy(&nodes[..2])?;
+    let conf = ctx.sh(member, "cat /etc/pve/corosync.conf")?;
     ensure!(!conf.contains("pve3"), "pve3 is still in corosync.conf: {conf}");
-    scene.sh(joiner, "umount /etc/corosync")?;
-    scene.site("space-freed", &[])?;
-    scene.await_healthy(&nodes)
+    ctx.sh(joiner, "umount /etc/corosync")?;
+    ctx.site("space-freed", &[])?;
+    ctx.await_healthy(&nodes)
 }
 
 /// Waits until an operation of the given kind is running on the node. Fails if `is_finished` reports that the playbook
 /// finished first.
-fn await_operation(scene: &Scene<'_>, node: Node, kind: &str, is_finished: impl Fn() -> bool) -> Result<()> {
+fn await_operation(
+    ctx: &ScenarioContext<'_>,
+    node: Node,
+    kind: &str,
+    is_finished: impl Fn() -> bool,
+) -> Result<()> {
     let query = format!("systemctl is-active {UNIT}; grep -ls '{kind}' /var/lib/sddc-pve/operations/*.json");
     wait::until(&format!("a {kind} operation is running on {node}"), || {
         let was_finished = is_finished();
-        let output = scene.lab.exec(node, &["sh", "-c", &query])?;
+        let output = ctx.lab.exec(node, &["sh", "-c", &query])?;
         let text = String::from_utf8_lossy(&output.stdout).into_owned();
         if text.starts_with("active") && text.contains("/operations/") {
             return Ok(Ok(()));
@@ -228,7 +232,7 @@ fn await_operation(scene: &Scene<'_>, node: Node, kind: &str, is_finished: impl 
 /// Runs `action` while repeatedly trying to log in to the node with the key. Returns the result of `action` and the
 /// times of the refused attempts.
 fn with_login_attempts<T>(
-    scene: &Scene<'_>,
+    ctx: &ScenarioContext<'_>,
     key: &Path,
     node: Node,
     action: impl FnOnce() -> T,
@@ -241,7 +245,7 @@ fn with_login_attempts<T>(
             let (mut denied, mut attempts) = (Vec::new(), 0);
             while !stop.load(Ordering::Relaxed) {
                 attempts += 1;
-                if !can_log_in(scene, key, node) {
+                if !can_log_in(ctx, key, node) {
                     denied.push(format!("{:.1} s", start.elapsed().as_secs_f64()));
                 }
                 thread::sleep(Duration::from_millis(500));
@@ -257,7 +261,7 @@ fn with_login_attempts<T>(
 }
 
 /// Returns whether root can log in to the node with the key.
-fn can_log_in(scene: &Scene<'_>, key: &Path, node: Node) -> bool {
+fn can_log_in(ctx: &ScenarioContext<'_>, key: &Path, node: Node) -> bool {
     Cmd::new("ssh")
         .arg(format!("-oIdentityFile={}", key.display()))
         .args([
@@ -266,7 +270,7 @@ fn can_log_in(scene: &Scene<'_>, key: &Path, node: Node) -> bool {
             "-oStrictHostKeyChecking=yes",
             "-oConnectTimeout=5",
         ])
-        .arg(format!("-oUserKnownHostsFile={}", scene.project.lab().join("known_hosts").display()))
+        .arg(format!("-oUserKnownHostsFile={}", ctx.project.lab().join("known_hosts").display()))
         .args([format!("root@{}", node.address(LINKS[0])), "true".to_owned()])
         .succeeds()
 }
@@ -274,7 +278,7 @@ fn can_log_in(scene: &Scene<'_>, key: &Path, node: Node) -> bool {
 /// Verifies that the key gives access to no node other than `key_owner`, and that it is not in the cluster's
 /// authorized_keys.
 fn assert_key_is_local(
-    scene: &Scene<'_>,
+    ctx: &ScenarioContext<'_>,
     key: &Path,
     public_key: &str,
     nodes: &[Node],
@@ -282,15 +286,14 @@ fn assert_key_is_local(
 ) -> Result<()> {
     let key_data = public_key.split_whitespace().nth(1).unwrap_or(public_key);
     for node in nodes {
-        let count =
-            scene.sh(*node, &format!("grep -c '{key_data}' /etc/pve/priv/authorized_keys || true"))?;
+        let count = ctx.sh(*node, &format!("grep -c '{key_data}' /etc/pve/priv/authorized_keys || true"))?;
         ensure_eq(
             "occurrences of the joining node's key in the cluster's authorized_keys",
             &"0",
             &count.trim(),
         )?;
         ensure!(
-            *node == key_owner || !can_log_in(scene, key, *node),
+            *node == key_owner || !can_log_in(ctx, key, *node),
             "the joining node's key gives root access to {node}"
         );
     }

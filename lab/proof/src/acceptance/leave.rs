@@ -8,7 +8,7 @@ use anyhow::{Context, Result, anyhow, ensure};
 use serde_json::{Value, json};
 
 use super::cluster_formation::await_members;
-use super::scene::{Scene, ensure_eq, ensure_refused};
+use super::context::{ScenarioContext, ensure_eq, ensure_refused};
 use crate::lab::{LINKS, Node};
 use crate::{quorum_watch, stop_at_step};
 
@@ -17,62 +17,62 @@ const LOCAL_KEYS: &str = "/root/.ssh/authorized_keys2";
 const RULES: &str = "node-affinity: near\n\tresources vm:100\n\tnodes pve1:2,pve4\n";
 
 /// Removes one node from a cluster of four.
-pub fn remove(scene: &Scene<'_>) -> Result<()> {
-    let scene = &scene.with_delays()?;
-    let nodes = scene.formed(4)?;
+pub fn remove(ctx: &ScenarioContext<'_>) -> Result<()> {
+    let ctx = &ctx.with_delays()?;
+    let nodes = ctx.formed(4)?;
     let (first, leaving_node, remaining) = (nodes[0], nodes[3], &nodes[..3]);
-    scene.sh(first, &format!("mkdir -p /etc/pve/ha; printf '{RULES}' >/etc/pve/ha/rules.cfg"))?;
-    refusals_while_online(scene, &nodes)?;
-    scene.lab.kill(leaving_node)?;
-    await_members(scene, first, 3)?;
-    refusals_while_offline(scene, &nodes)?;
+    ctx.sh(first, &format!("mkdir -p /etc/pve/ha; printf '{RULES}' >/etc/pve/ha/rules.cfg"))?;
+    refusals_while_online(ctx, &nodes)?;
+    ctx.lab.kill(leaving_node)?;
+    await_members(ctx, first, 3)?;
+    refusals_while_offline(ctx, &nodes)?;
 
     ensure!(
-        !leftovers(scene, first, leaving_node)?.is_empty(),
+        !leftovers(ctx, first, leaving_node)?.is_empty(),
         "the search finds no reference to the node even before its removal"
     );
     // Add a second entry for the node's key to a local file on one member.
     let copy_key = format!(
         "sed -n 's/^\\(.*\\) root@{leaving_node}$/no-pty \\1 sync/p' /etc/pve/priv/authorized_keys >>{LOCAL_KEYS}"
     );
-    scene.sh(nodes[1], &format!("{copy_key}; grep -q ' sync$' {LOCAL_KEYS}"))?;
-    quorum_watch::start(&scene.lab, remaining, quorum_watch::FAST_INTERVAL)?;
-    kill_removal(scene, first)?;
-    let version = scene.config_version(first)?;
-    let run = scene.play("remove.yml", "remove").args(["-e", "pve_remove=pve4"]).run()?;
+    ctx.sh(nodes[1], &format!("{copy_key}; grep -q ' sync$' {LOCAL_KEYS}"))?;
+    quorum_watch::start(&ctx.lab, remaining, quorum_watch::FAST_INTERVAL)?;
+    kill_removal(ctx, first)?;
+    let version = ctx.config_version(first)?;
+    let run = ctx.play("remove.yml", "remove").args(["-e", "pve_remove=pve4"]).run()?;
     // The run waits 30 s for the lock, and a lock only counts as abandoned after 120 s. Success therefore shows that
     // the lock of the killed operation was released.
     ensure!(run.is_success, "the removal failed: {}", run.messages());
     println!("  removed after kill -9 in {:.1} s, config version was {version}", run.elapsed.as_secs_f64());
-    ensure_removed(scene, remaining, leaving_node)?;
-    quorum_watch::stop_and_verify(&scene.lab, remaining)?;
-    scene.sh(nodes[1], &format!("! grep ' sync$' {LOCAL_KEYS}"))?;
-    ensure_archived(scene, first)?;
-    let second_run = scene.play("remove.yml", "again").args(["-e", "pve_remove=pve4"]).succeed()?;
+    ensure_removed(ctx, remaining, leaving_node)?;
+    quorum_watch::stop_and_verify(&ctx.lab, remaining)?;
+    ctx.sh(nodes[1], &format!("! grep ' sync$' {LOCAL_KEYS}"))?;
+    ensure_archived(ctx, first)?;
+    let second_run = ctx.play("remove.yml", "again").args(["-e", "pve_remove=pve4"]).succeed()?;
     ensure_eq("changes in the second run", &Vec::<String>::new(), &second_run.changed)?;
 
     // With its old configuration the node finds no peers. The playbook then connects to it directly and resets it so
     // that it can join again.
-    scene.lab.start(leaving_node)?;
-    await_members(scene, first, 3)?;
-    let run = scene.play("remove.yml", "booted-again").args(["-e", "pve_remove=pve4"]).succeed()?;
+    ctx.lab.start(leaving_node)?;
+    await_members(ctx, first, 3)?;
+    let run = ctx.play("remove.yml", "booted-again").args(["-e", "pve_remove=pve4"]).succeed()?;
     ensure_eq(
         "changed tasks",
         &vec!["pve4: sddc.pve.leave : Separate the node over its own connection".to_owned()],
         &run.changed,
     )?;
-    scene.site("join-again", &[])?;
-    scene.await_healthy(&nodes)
+    ctx.site("join-again", &[])?;
+    ctx.await_healthy(&nodes)
 }
 
 /// A node leaves and rejoins with the same name and addresses, while the other members stay quorate.
-pub fn rejoin(scene: &Scene<'_>) -> Result<()> {
-    let scene = &scene.with_delays()?;
-    let nodes = scene.formed(3)?;
+pub fn rejoin(ctx: &ScenarioContext<'_>) -> Result<()> {
+    let ctx = &ctx.with_delays()?;
+    let nodes = ctx.formed(3)?;
     let (first, leaving_node) = (nodes[0], nodes[2]);
-    let before = scene.baseline(&nodes)?;
+    let before = ctx.baseline(&nodes)?;
     let play = |label: &str, args: &[&str]| {
-        scene.play("rejoin.yml", label).args(["-e", "pve_rejoin=pve3"]).args(args.iter().copied()).run()
+        ctx.play("rejoin.yml", label).args(["-e", "pve_rejoin=pve3"]).args(args.iter().copied()).run()
     };
     let preview = play("check", &["--check", "--diff"])?;
     ensure!(preview.is_success, "the run in check mode failed: {}", preview.messages());
@@ -81,28 +81,28 @@ pub fn rejoin(scene: &Scene<'_>) -> Result<()> {
         "check mode does not predict the separation of pve3: {:?}",
         preview.changed
     );
-    scene.ensure_unchanged(&before)?;
+    ctx.ensure_unchanged(&before)?;
     let guest_config = "/etc/pve/nodes/pve3/qemu-server/103.conf";
-    scene.sh(leaving_node, &format!("echo 'memory: 512' >{guest_config}"))?;
+    ctx.sh(leaving_node, &format!("echo 'memory: 512' >{guest_config}"))?;
     ensure_refused(&play("guest", &[])?, &["[guests]", "103"])?;
-    scene.sh(leaving_node, &format!("rm {guest_config}"))?;
+    ctx.sh(leaving_node, &format!("rm {guest_config}"))?;
 
-    let ca_checksum = |node: Node| scene.sh(node, "sha256sum </etc/pve/pve-root-ca.pem");
-    let (original_checksum, version) = (ca_checksum(first)?, scene.config_version(first)?);
-    quorum_watch::start(&scene.lab, &nodes[..2], quorum_watch::FAST_INTERVAL)?;
+    let ca_checksum = |node: Node| ctx.sh(node, "sha256sum </etc/pve/pve-root-ca.pem");
+    let (original_checksum, version) = (ca_checksum(first)?, ctx.config_version(first)?);
+    quorum_watch::start(&ctx.lab, &nodes[..2], quorum_watch::FAST_INTERVAL)?;
     let run = play("rejoin", &[])?;
     ensure!(run.is_success, "the node did not rejoin: {}", run.messages());
     println!("  left and rejoined in {:.1} s", run.elapsed.as_secs_f64());
-    scene.await_healthy(&nodes)?;
-    quorum_watch::stop_and_verify(&scene.lab, &nodes[..2])?;
+    ctx.await_healthy(&nodes)?;
+    quorum_watch::stop_and_verify(&ctx.lab, &nodes[..2])?;
     ensure_eq("CA certificate on the rejoined node", &original_checksum, &ca_checksum(leaving_node)?)?;
-    ensure_eq("config_version", &(version + 2), &scene.config_version(leaving_node)?)?;
-    let second_run = scene.site("again", &[])?;
+    ensure_eq("config_version", &(version + 2), &ctx.config_version(leaving_node)?)?;
+    let second_run = ctx.site("again", &[])?;
     ensure_eq("changes made by site.yml", &Vec::<String>::new(), &second_run.changed)
 }
 
 fn remove_member(
-    scene: &Scene<'_>,
+    ctx: &ScenarioContext<'_>,
     label: &str,
     member: Node,
     extra_args: Value,
@@ -111,37 +111,37 @@ fn remove_member(
     if let (Some(args), Value::Object(extra_args)) = (args.as_object_mut(), extra_args) {
         args.extend(extra_args);
     }
-    scene.task(label, member, "pve_cluster_member", &args, &[])
+    ctx.task(label, member, "pve_cluster_member", &args, &[])
 }
 
 /// Tests the refusals that apply while the node is running.
-fn refusals_while_online(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
+fn refusals_while_online(ctx: &ScenarioContext<'_>, nodes: &[Node]) -> Result<()> {
     let first = nodes[0];
-    let before = scene.baseline(nodes)?;
-    ensure_refused(&remove_member(scene, "online", first, json!({}))?, &["[node-online]"])?;
-    ensure_refused(&remove_member(scene, "own-node", nodes[3], json!({}))?, &["[own-node]"])?;
-    scene.ensure_unchanged(&before)?;
+    let before = ctx.baseline(nodes)?;
+    ensure_refused(&remove_member(ctx, "online", first, json!({}))?, &["[node-online]"])?;
+    ensure_refused(&remove_member(ctx, "own-node", nodes[3], json!({}))?, &["[own-node]"])?;
+    ctx.ensure_unchanged(&before)?;
     // With one member down, quorum depends on the node that is to be removed. With two down, there is no quorum.
-    scene.lab.kill(nodes[2])?;
-    await_members(scene, first, 3)?;
-    let run = scene.play("remove.yml", "forecast").args(["-e", "pve_remove=pve4"]).run()?;
+    ctx.lab.kill(nodes[2])?;
+    await_members(ctx, first, 3)?;
+    let run = ctx.play("remove.yml", "forecast").args(["-e", "pve_remove=pve4"]).run()?;
     ensure_refused(&run, &["[quorum-forecast]"])?;
-    scene.lab.kill(nodes[3])?;
-    await_members(scene, first, 2)?;
-    ensure_refused(&remove_member(scene, "no-quorum", first, json!({}))?, &["[no-quorum]", "-e pve_gone="])?;
+    ctx.lab.kill(nodes[3])?;
+    await_members(ctx, first, 2)?;
+    ensure_refused(&remove_member(ctx, "no-quorum", first, json!({}))?, &["[no-quorum]", "-e pve_gone="])?;
     for node in &nodes[2..] {
-        scene.lab.start(*node)?;
+        ctx.lab.start(*node)?;
     }
-    scene.await_healthy(nodes)?;
-    scene.sh(nodes[3], "systemctl stop corosync pve-cluster")?;
-    await_members(scene, first, 3)?;
-    ensure_refused(&remove_member(scene, "answers", first, json!({}))?, &["[node-answers]", "port 22"])?;
-    scene.sh(nodes[3], "systemctl start corosync pve-cluster")?;
-    scene.await_healthy(nodes)
+    ctx.await_healthy(nodes)?;
+    ctx.sh(nodes[3], "systemctl stop corosync pve-cluster")?;
+    await_members(ctx, first, 3)?;
+    ensure_refused(&remove_member(ctx, "answers", first, json!({}))?, &["[node-answers]", "port 22"])?;
+    ctx.sh(nodes[3], "systemctl start corosync pve-cluster")?;
+    ctx.await_healthy(nodes)
 }
 
 /// Tests the refusals that apply even though the node is powered off.
-fn refusals_while_offline(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
+fn refusals_while_offline(ctx: &ScenarioContext<'_>, nodes: &[Node]) -> Result<()> {
     let first = nodes[0];
     let manager_status =
         r#"{"node_status":{"pve4":"unknown"},"service_status":{"vm:100":{"node":"pve4","state":"fence"}}}"#;
@@ -192,15 +192,15 @@ fn refusals_while_offline(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
     let control_ha_managers = |action: &str| {
         nodes[..3]
             .iter()
-            .try_for_each(|node| scene.sh(*node, &format!("systemctl {action} pve-ha-crm")).map(drop))
+            .try_for_each(|node| ctx.sh(*node, &format!("systemctl {action} pve-ha-crm")).map(drop))
     };
     control_ha_managers("stop")?;
     for (id, fragment, args, set_up, clean_up) in cases {
-        scene.sh(first, &set_up).context(id)?;
-        let run = remove_member(scene, id, first, serde_json::from_str(args)?)?;
+        ctx.sh(first, &set_up).context(id)?;
+        let run = remove_member(ctx, id, first, serde_json::from_str(args)?)?;
         ensure_refused(&run, &[&format!("[{id}]"), fragment])?;
         if id == "replication" {
-            let run = scene.task(
+            let run = ctx.task(
                 "replication-ignored",
                 first,
                 "pve_cluster_member",
@@ -209,19 +209,19 @@ fn refusals_while_offline(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
             )?;
             ensure!(run.is_success, "the replication check cannot be ignored: {}", run.messages());
         }
-        scene.sh(first, &clean_up).context(id)?;
+        ctx.sh(first, &clean_up).context(id)?;
     }
     control_ha_managers("start")
 }
 
 /// Kills the removal while pvecm is running.
-fn kill_removal(scene: &Scene<'_>, member: Node) -> Result<()> {
+fn kill_removal(ctx: &ScenarioContext<'_>, member: Node) -> Result<()> {
     thread::scope(|threads| {
-        let play = threads.spawn(|| scene.play("remove.yml", "killed").args(["-e", "pve_remove=pve4"]).run());
-        stop_at_step::kill_at(&scene.lab, member, "remove pve4 from the cluster")?;
+        let play = threads.spawn(|| ctx.play("remove.yml", "killed").args(["-e", "pve_remove=pve4"]).run());
+        stop_at_step::kill_at(&ctx.lab, member, "remove pve4 from the cluster")?;
         let run = play.join().map_err(|_| anyhow!("the playbook thread panicked"))??;
         ensure!(!run.is_success, "the removal succeeded although its process was killed");
-        let locks = scene.sh(member, "ls /etc/pve/priv/lock")?;
+        let locks = ctx.sh(member, "ls /etc/pve/priv/lock")?;
         ensure!(locks.contains("sddc-pve-nodelist"), "the killed operation holds no lock: {locks}");
         Ok(())
     })
@@ -229,12 +229,12 @@ fn kill_removal(scene: &Scene<'_>, member: Node) -> Result<()> {
 
 /// Lists the files that mention a node or one of its addresses. Excludes pmxcfs's own files, the record of revoked
 /// keys, the host names that node_prepare maintains, and logs.
-fn leftovers(scene: &Scene<'_>, member: Node, removed: Node) -> Result<String> {
+fn leftovers(ctx: &ScenarioContext<'_>, member: Node, removed: Node) -> Result<String> {
     let patterns: String = [LINKS[0], LINKS[1]]
         .iter()
         .map(|link| format!(" -e {}", removed.address(*link).replace('.', "\\.")))
         .collect();
-    scene.sh(
+    ctx.sh(
         member,
         &format!(
             "ls -d /etc/pve/nodes/{removed} 2>/dev/null; grep -rlsw -e {removed}{patterns} /etc/pve /etc/corosync /root/.ssh /etc/ssh \
@@ -244,38 +244,37 @@ fn leftovers(scene: &Scene<'_>, member: Node, removed: Node) -> Result<String> {
 }
 
 /// Verifies that no member has leftovers of the removed node, and that the members form one cluster.
-fn ensure_removed(scene: &Scene<'_>, remaining: &[Node], leaving_node: Node) -> Result<()> {
-    scene.await_healthy(remaining)?;
-    let versions: Vec<u64> =
-        remaining.iter().map(|node| scene.config_version(*node)).collect::<Result<_>>()?;
+fn ensure_removed(ctx: &ScenarioContext<'_>, remaining: &[Node], leaving_node: Node) -> Result<()> {
+    ctx.await_healthy(remaining)?;
+    let versions: Vec<u64> = remaining.iter().map(|node| ctx.config_version(*node)).collect::<Result<_>>()?;
     ensure!(versions.iter().all(|version| *version == versions[0]), "config versions differ: {versions:?}");
     for node in remaining {
-        let files = leftovers(scene, *node, leaving_node)?;
+        let files = leftovers(ctx, *node, leaving_node)?;
         ensure!(files.is_empty(), "{node} still has these leftovers:\n{files}");
-        let keys = scene.sh(*node, "cat /root/.ssh/authorized_keys")?;
+        let keys = ctx.sh(*node, "cat /root/.ssh/authorized_keys")?;
         for other in remaining {
             ensure!(keys.contains(&format!("root@{other}")), "the key of {other} is missing on {node}");
         }
-        let unfinished = scene
+        let unfinished = ctx
             .sh(*node, "cat /var/lib/sddc-pve/operations/*.json | grep -c '\"state\":\"running\"' || true")?;
         ensure!(unfinished.trim() == "0", "an unfinished operation remains on {node}");
-        let votes = scene.sh(*node, "corosync-quorumtool -s | grep 'Expected votes'")?;
+        let votes = ctx.sh(*node, "corosync-quorumtool -s | grep 'Expected votes'")?;
         ensure!(votes.trim().ends_with('3'), "{node}: {votes}");
     }
-    let rules = scene.sh(remaining[0], "cat /etc/pve/ha/rules.cfg")?;
+    let rules = ctx.sh(remaining[0], "cat /etc/pve/ha/rules.cfg")?;
     ensure_eq("HA rules", &RULES.replace("pve1:2,pve4", "pve1:2"), &rules)
 }
 
 /// Verifies that the removed files were archived, readable by root only, and that the audit log records both refused
 /// and successful attempts.
-fn ensure_archived(scene: &Scene<'_>, member: Node) -> Result<()> {
-    let archives = scene
-        .sh(member, "cd /var/lib/sddc-pve/removed && stat -c '%a %U %n' *.tar.gz && tar tzf *.tar.gz")?;
+fn ensure_archived(ctx: &ScenarioContext<'_>, member: Node) -> Result<()> {
+    let archives =
+        ctx.sh(member, "cd /var/lib/sddc-pve/removed && stat -c '%a %U %n' *.tar.gz && tar tzf *.tar.gz")?;
     ensure!(archives.starts_with("600 root "), "the archive is not restricted to root: {archives}");
     for file in ["etc/pve/nodes/pve4/pve-ssl.key", "etc/pve/nodes/pve4/pve-ssl.pem"] {
         ensure!(archives.contains(file), "{file} is missing from the archive: {archives}");
     }
-    let audit = scene.sh(member, "grep '\"operation\":\"remove\"' /var/log/pve-cluster-audit.jsonl")?;
+    let audit = ctx.sh(member, "grep '\"operation\":\"remove\"' /var/log/pve-cluster-audit.jsonl")?;
     ensure!(
         audit.contains("\"refused\"") && audit.contains("\"succeeded\""),
         "the audit log lacks a refused or a successful removal: {audit}"

@@ -5,8 +5,8 @@
 use anyhow::{Context, Result, ensure};
 use serde_json::{Value, json};
 
+use super::context::{ScenarioContext, ensure_eq};
 use super::play::Run;
-use super::scene::{Scene, ensure_eq};
 use crate::lab::{LINKS, NetworkImpairments, Node};
 
 const UNIT: &str = "sddc-pve-link-probe.service";
@@ -15,14 +15,14 @@ const UNIT: &str = "sddc-pve-link-probe.service";
 const KEY: &str = "acceptance-key-0123456789-abcdefghij";
 
 /// Tests network faults, the behaviour of the responder, the role, and probing while corosync is running.
-pub fn run_all(scene: &Scene<'_>) -> Result<()> {
-    let nodes = scene.fresh(3)?;
-    healthy_network(scene, &nodes)?;
-    faults(scene, &nodes)?;
-    responder(scene, &nodes)?;
-    dead_host(scene, &nodes)?;
-    role(scene, &nodes)?;
-    alongside_corosync(scene, &nodes)
+pub fn run_all(ctx: &ScenarioContext<'_>) -> Result<()> {
+    let nodes = ctx.fresh(3)?;
+    healthy_network(ctx, &nodes)?;
+    faults(ctx, &nodes)?;
+    responder(ctx, &nodes)?;
+    dead_host(ctx, &nodes)?;
+    role(ctx, &nodes)?;
+    alongside_corosync(ctx, &nodes)
 }
 
 /// Builds a play with the four tasks of a probe: listen, measure, stop and evaluate. `count` is passed to the measuring
@@ -48,8 +48,8 @@ pub(super) fn plays(hosts: &[Node], count: u32) -> Value {
     ]}])
 }
 
-fn probe(scene: &Scene<'_>, label: &str, nodes: &[Node], count: u32) -> Result<Run> {
-    scene.tasks(label, plays(nodes, count), &[])
+fn probe(ctx: &ScenarioContext<'_>, label: &str, nodes: &[Node], count: u32) -> Result<Run> {
+    ctx.tasks(label, plays(nodes, count), &[])
 }
 
 /// Returns the whole output of a run as one line, so that a wrapped warning can be matched too.
@@ -70,24 +70,23 @@ pub(super) fn ensure_outcome(run: &Run, is_refused: bool, fragments: &[&str]) ->
     Ok(())
 }
 
-fn healthy_network(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
-    let run = probe(scene, "good", nodes, 20)?;
+fn healthy_network(ctx: &ScenarioContext<'_>, nodes: &[Node]) -> Result<()> {
+    let run = probe(ctx, "good", nodes, 20)?;
     ensure_outcome(&run, false, &["12 paths between 3 nodes are fit for corosync", "GRADE", "2/2", "1500"])?;
     ensure!(!output(&run).contains("[ERROR"), "an error is reported for a healthy network: {}", run.output);
-    ensure_no_listeners(scene, nodes)
+    ensure_no_listeners(ctx, nodes)
 }
 
 /// Injects one fault at a time on fresh nodes, and verifies that the probe reports it without changing the nodes.
-fn faults(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
+fn faults(ctx: &ScenarioContext<'_>, nodes: &[Node]) -> Result<()> {
     let [first, second, third] = [nodes[0], nodes[1], nodes[2]];
     let address = |node: Node, link: usize| node.address(LINKS[link]);
-    let before = scene.baseline(nodes)?;
-    let new_impairments = || NetworkImpairments::new(&scene.lab);
+    let before = ctx.baseline(nodes)?;
+    let new_impairments = || NetworkImpairments::new(&ctx.lab);
     let ensure_reported =
         |run: &Run, is_refused: bool, description: &str, fragments: &[&str]| -> Result<()> {
             ensure_outcome(run, is_refused, fragments).with_context(|| description.to_owned())?;
-            scene
-                .ensure_unchanged_except(&before, &["/root/.ansible"])
+            ctx.ensure_unchanged_except(&before, &["/root/.ansible"])
                 .with_context(|| description.to_owned())?;
             println!("  {description}: {}", fragments.join(" … "));
             Ok(())
@@ -95,7 +94,7 @@ fn faults(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
 
     let mut impairments = new_impairments()?;
     impairments.delay(first, second, 15, 0)?;
-    let run = probe(scene, "delay", nodes, 20)?;
+    let run = probe(ctx, "delay", nodes, 20)?;
     drop(impairments);
     ensure_reported(
         &run,
@@ -106,7 +105,7 @@ fn faults(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
 
     let mut impairments = new_impairments()?;
     impairments.delay(first, second, 1, 40)?;
-    let run = probe(scene, "jitter", nodes, 50)?;
+    let run = probe(ctx, "jitter", nodes, 50)?;
     drop(impairments);
     ensure_reported(&run, false, "jitter", &["[link-jitter] link 0: pve1 - pve2 differ by"])?;
 
@@ -116,7 +115,7 @@ fn faults(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
         address(first, 0),
         address(third, 0)
     ))?;
-    let run = probe(scene, "loss", nodes, 100)?;
+    let run = probe(ctx, "loss", nodes, 100)?;
     drop(impairments);
     ensure_reported(
         &run,
@@ -127,7 +126,7 @@ fn faults(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
 
     let impairments = new_impairments()?;
     impairments.drop_matching(&format!("ip daddr {} udp dport 5405", address(third, 0)))?;
-    let run = probe(scene, "blocked-port", nodes, 20)?;
+    let run = probe(ctx, "blocked-port", nodes, 20)?;
     drop(impairments);
     let blocked_fragment = format!(
         "nothing from pve1, pve2 reaches pve3 ({}, UDP 5405), though the other way passes",
@@ -142,7 +141,7 @@ fn faults(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
 
     let impairments = new_impairments()?;
     impairments.drop_matching(&format!("ip saddr {} ip daddr {}", address(second, 1), address(first, 1)))?;
-    let run = probe(scene, "one-way", nodes, 20)?;
+    let run = probe(ctx, "one-way", nodes, 20)?;
     drop(impairments);
     let blocked_fragment = format!(
         "link 1: nothing from pve2 reaches pve1 ({}, UDP 5406), though the other way passes",
@@ -157,7 +156,7 @@ fn faults(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
 
     let mut impairments = new_impairments()?;
     impairments.limit_mtu(third, LINKS[1], 1400)?;
-    let run = probe(scene, "mtu", nodes, 20)?;
+    let run = probe(ctx, "mtu", nodes, 20)?;
     drop(impairments);
     // The limit is 1400, or 1404 if the kernel allows for a VLAN tag.
     let mtu_fragments = [
@@ -166,33 +165,33 @@ fn faults(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
     ];
     ensure_reported(&run, true, "MTU 1400", &[mtu_fragments[0], mtu_fragments[1], "interface sends 1500"])?;
 
-    scene.lab.unplug(third, Some(LINKS[1]))?;
+    ctx.lab.unplug(third, Some(LINKS[1]))?;
     // The neighbour cache would keep the entries of the disconnected node for several seconds.
     for node in nodes {
-        scene.sh(*node, "ip neighbour flush dev nic1")?;
+        ctx.sh(*node, "ip neighbour flush dev nic1")?;
     }
-    let run = probe(scene, "cut", nodes, 20);
-    scene.lab.plug_in(third, Some(LINKS[1]))?;
+    let run = probe(ctx, "cut", nodes, 20);
+    ctx.lab.plug_in(third, Some(LINKS[1]))?;
     let cut_fragment =
         format!("the address of {third}: it is up, so its cable, VLAN or address is not right");
     ensure_reported(&run?, true, "cable cut", &["[ERROR links-pass] link 1: no host answers", &cut_fragment])
 }
 
 /// Verifies that a node that dies after starting to listen is distinguished from one whose port is blocked.
-fn dead_host(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
+fn dead_host(ctx: &ScenarioContext<'_>, nodes: &[Node]) -> Result<()> {
     let (running, failing_node) = (&nodes[..2], nodes[2]);
     let mut listen = plays(nodes, 20);
     listen[0]["tasks"].as_array_mut().context("the play has no tasks")?.truncate(1);
-    let run = scene.tasks("dead-listen", listen, &[])?;
+    let run = ctx.tasks("dead-listen", listen, &[])?;
     ensure!(run.is_success, "the responders did not start: {}", run.messages());
-    scene.lab.kill(failing_node)?;
+    ctx.lab.kill(failing_node)?;
     let listeners: Vec<Value> = nodes.iter().map(|node| listener(*node)).collect();
     let measure = json!({ "state": "probed", "listeners": listeners, "key": KEY });
     let mut plays = plays(running, 20);
     plays[0]["tasks"][0] = json!({ "name": "nothing", "ansible.builtin.debug": { "msg": "the responders are already listening" } });
     plays[0]["tasks"][1]["sddc.pve.pve_link_probe"] = measure;
-    let run = scene.tasks("dead", plays, &[]);
-    scene.lab.start(failing_node)?;
+    let run = ctx.tasks("dead", plays, &[]);
+    ctx.lab.start(failing_node)?;
     let fragment = "took no part";
     ensure_outcome(&run?, true, &["[ERROR links-pass]", fragment, "pve3", "down or cut off"])?;
     println!("  dead host: {fragment} … down or cut off");
@@ -234,43 +233,43 @@ print("replayed", answer(ask), answer(ask))
 "#;
 
 /// Verifies that the responder does not leak its key, ignores forged and replayed requests, and exits on its own.
-fn responder(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
+fn responder(ctx: &ScenarioContext<'_>, nodes: &[Node]) -> Result<()> {
     let (first, second) = (nodes[0], nodes[1]);
     let listen = json!({ "state": "listening", "links": [{ "number": 0, "address": first.address(LINKS[0]) }],
         "key": KEY, "lifetime": 40 });
-    let run = scene.task("listen", first, "pve_link_probe", &listen, &["-vvv"])?;
+    let run = ctx.task("listen", first, "pve_link_probe", &listen, &["-vvv"])?;
     ensure!(run.is_success, "the responder did not start: {}", run.messages());
     ensure!(!run.output.contains(KEY), "the key appears in the output: {}", run.output);
-    let sockets = scene.sh(first, "ss --no-header -ulpne 'sport >= 5405 and sport <= 5412'")?;
+    let sockets = ctx.sh(first, "ss --no-header -ulpne 'sport >= 5405 and sport <= 5412'")?;
     ensure_eq("number of responder sockets", &1, &sockets.lines().count())?;
     ensure!(
         sockets.contains(&format!("{}:5405", first.address(LINKS[0]))),
         "the responder listens on the wrong address: {sockets}"
     );
     // The key is read from a file outside the searched directories, so that the search itself does not leak it.
-    scene.lab.write(first, "/dev/shm/key", KEY)?;
+    ctx.lab.write(first, "/dev/shm/key", KEY)?;
     let search = format!(
         "grep -rlsFf /dev/shm/key /run /var/log /var/lib/sddc-pve /tmp /root/.ansible; grep -lsFf /dev/shm/key \
          /proc/[0-9]*/cmdline /proc/[0-9]*/environ; systemctl show {UNIT} | grep -Ff /dev/shm/key; journalctl --no-pager | \
          grep -cFf /dev/shm/key; rm /dev/shm/key"
     );
-    ensure_eq("files and journal lines that contain the key", &"0\n".to_owned(), &scene.sh(first, &search)?)?;
+    ensure_eq("files and journal lines that contain the key", &"0\n".to_owned(), &ctx.sh(first, &search)?)?;
 
-    scene.lab.write(second, "/dev/shm/replay.py", REPLAY_SCRIPT)?;
+    ctx.lab.write(second, "/dev/shm/replay.py", REPLAY_SCRIPT)?;
     let script = format!(
         "python3 /dev/shm/replay.py {} {} >/dev/shm/replayed 2>&1 & echo started",
         second.address(LINKS[0]),
         first.address(LINKS[0])
     );
-    scene.sh(second, &script)?;
+    ctx.sh(second, &script)?;
     let capture_endpoint = json!({ "number": 0, "address": second.address(LINKS[0]), "port": 7777 });
     let listeners = json!([listener(second), { "node": "pve1", "links": [capture_endpoint] }]);
     let measure =
         json!({ "state": "probed", "node": "pve2", "listeners": listeners, "key": KEY, "count": 1 });
-    let run = scene.task("trap", second, "pve_link_probe", &measure, &[])?;
+    let run = ctx.task("trap", second, "pve_link_probe", &measure, &[])?;
     ensure!(run.is_success, "the probe request was not sent: {}", run.messages());
-    scene.wait_until(second, "grep -q replayed /dev/shm/replayed")?;
-    let script_output = scene.sh(second, "cat /dev/shm/replayed")?;
+    ctx.wait_until(second, "grep -q replayed /dev/shm/replayed")?;
+    let script_output = ctx.sh(second, "cat /dev/shm/replayed")?;
     let lines: Vec<&str> = script_output.lines().collect();
     let [forged, genuine, replayed] = lines[..] else {
         anyhow::bail!("the replay script did not finish: {script_output}")
@@ -288,16 +287,16 @@ fn responder(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
     );
     println!("  responder: {forged}; {genuine}; {replayed}");
 
-    scene.wait_until(
+    ctx.wait_until(
         first,
         &format!("systemctl show --property=LoadState {UNIT} | grep -x LoadState=not-found"),
     )?;
-    ensure_no_listeners(scene, &[first])
+    ensure_no_listeners(ctx, &[first])
 }
 
-fn ensure_no_listeners(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
+fn ensure_no_listeners(ctx: &ScenarioContext<'_>, nodes: &[Node]) -> Result<()> {
     for node in nodes {
-        let sockets = scene.sh(*node, "ss --no-header -ulpn 'sport >= 5405 and sport <= 5412'")?;
+        let sockets = ctx.sh(*node, "ss --no-header -ulpn 'sport >= 5405 and sport <= 5412'")?;
         ensure!(sockets.is_empty(), "{node} is still listening: {sockets}");
     }
     Ok(())
@@ -305,12 +304,12 @@ fn ensure_no_listeners(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
 
 /// Verifies that site.yml refuses a faulty network before it changes any cluster configuration, and that it forms a
 /// cluster on a healthy network, even with a single fork.
-fn role(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
-    let impairments = NetworkImpairments::new(&scene.lab)?;
+fn role(ctx: &ScenarioContext<'_>, nodes: &[Node]) -> Result<()> {
+    let impairments = NetworkImpairments::new(&ctx.lab)?;
     let third_address = nodes[2].address(LINKS[1]);
     impairments.drop_matching(&format!("ip daddr {third_address} udp dport 5406"))?;
-    let run = scene.play("site.yml", "site-blocked").run()?;
-    let check_run = scene.play("site.yml", "site-check").args(["--check"]).run()?;
+    let run = ctx.play("site.yml", "site-blocked").run()?;
+    let check_run = ctx.play("site.yml", "site-check").args(["--check"]).run()?;
     drop(impairments);
     ensure_outcome(
         &run,
@@ -323,17 +322,17 @@ fn role(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
     );
     for node in nodes {
         let list_conf_files = "ls /etc/pve/corosync.conf /etc/corosync/corosync.conf 2>/dev/null; true";
-        ensure_eq("corosync configuration files", &String::new(), &scene.sh(*node, list_conf_files)?)?;
+        ensure_eq("corosync configuration files", &String::new(), &ctx.sh(*node, list_conf_files)?)?;
     }
-    ensure_no_listeners(scene, nodes)?;
+    ensure_no_listeners(ctx, nodes)?;
     println!("  site.yml: refused before anything was changed");
 
     // A responder left behind by a controller must not interfere with the checks or with corosync.
     let listen = json!({ "state": "listening", "links": [{ "number": 0, "address": nodes[0].address(LINKS[0]) }], "key": KEY });
-    scene.task("left", nodes[0], "pve_link_probe", &listen, &[])?;
-    let run = scene.site("site-one-fork", &["--forks", "1"])?;
+    ctx.task("left", nodes[0], "pve_link_probe", &listen, &[])?;
+    let run = ctx.site("site-one-fork", &["--forks", "1"])?;
     ensure!(run.output.contains("GRADE"), "the table of measurements is missing from the output");
-    scene.await_healthy(nodes)?;
+    ctx.await_healthy(nodes)?;
     ensure!(
         !run.changed
             .iter()
@@ -341,7 +340,7 @@ fn role(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
         "a responder is reported as a change: {:?}",
         run.changed
     );
-    let second_run = scene.site("site-again", &[])?;
+    let second_run = ctx.site("site-again", &[])?;
     ensure!(
         !second_run.output.contains("JITTER"),
         "the links were probed although the cluster needs no change"
@@ -350,31 +349,31 @@ fn role(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
 }
 
 /// Verifies that a running corosync keeps its ports, ring and links, and that the probe reports measuring alongside it.
-fn alongside_corosync(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
+fn alongside_corosync(ctx: &ScenarioContext<'_>, nodes: &[Node]) -> Result<()> {
     let state_command = "ss --no-header -ulpn 'sport >= 5405 and sport <= 5412' | sort; corosync-cfgtool -s; corosync-quorumtool -s | \
                 grep -v ^Date; systemctl show --property=MainPID,ActiveEnterTimestampMonotonic corosync";
-    let views = || nodes.iter().map(|node| scene.sh(*node, state_command)).collect::<Result<Vec<_>>>();
+    let views = || nodes.iter().map(|node| ctx.sh(*node, state_command)).collect::<Result<Vec<_>>>();
     let before = views()?;
     ensure!(
         before.iter().all(|view| view.contains("corosync\"") && view.contains("connected")),
         "{before:?}"
     );
-    let run = probe(scene, "beside", nodes, 100)?;
+    let run = probe(ctx, "beside", nodes, 100)?;
     let fragments = [
         "12 paths between 3 nodes are fit",
         "pve1 runs corosync, which says that link 1 connects 2 of 2 nodes",
     ];
     ensure_outcome(&run, false, &fragments)?;
     ensure_eq("corosync state after the probe", &before, &views()?)?;
-    scene.await_healthy(nodes)?;
+    ctx.await_healthy(nodes)?;
     let listen = json!({ "state": "listening", "links": [{ "number": 0, "address": nodes[0].address(LINKS[0]) }], "key": KEY });
-    scene.task("beside-listen", nodes[0], "pve_link_probe", &listen, &[])?;
-    let sockets = scene.sh(nodes[0], "ss --no-header -ulpn 'sport = 5412'")?;
+    ctx.task("beside-listen", nodes[0], "pve_link_probe", &listen, &[])?;
+    let sockets = ctx.sh(nodes[0], "ss --no-header -ulpn 'sport = 5412'")?;
     ensure!(
         sockets.contains(&format!("{}:5412", nodes[0].address(LINKS[0]))),
         "the responder does not listen on the alternative port: {sockets}"
     );
-    scene.task("beside-stop", nodes[0], "pve_link_probe", &json!({ "state": "absent" }), &[])?;
+    ctx.task("beside-stop", nodes[0], "pve_link_probe", &json!({ "state": "absent" }), &[])?;
     ensure_eq("corosync state at the end", &before, &views()?)?;
     println!("  alongside corosync: probed on UDP 5412; corosync's sockets, ring and links are unchanged");
     Ok(())

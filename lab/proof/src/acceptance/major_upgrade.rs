@@ -8,8 +8,8 @@ use anyhow::{Result, anyhow, ensure};
 
 use super::Scenario;
 use super::ceph::{await_ceph_healthy, form_with_disk_count, hash_objects, osd_variables};
+use super::context::{ScenarioContext, ensure_eq};
 use super::play::Run;
-use super::scene::{Scene, ensure_eq};
 use super::update::{ensure_available_during, start_guests};
 use crate::lab::Node;
 use crate::stop_at_step;
@@ -31,27 +31,25 @@ const PRINT_VERSION: &str = "dpkg-query --showformat='${Version}' --show pve-man
 const PRINT_SOURCES: &str = "cat /etc/apt/sources.list /etc/apt/sources.list.d/*";
 
 /// Builds an 8.4 cluster with guests and Ceph objects. Also returns the hash of the objects.
-fn old_cluster<'a>(scene: &Scene<'a>) -> Result<(Scene<'a>, Vec<Node>, String)> {
-    let (scene, nodes) = form_with_disk_count(scene, 3, 1)?;
-    start_guests(&scene, &nodes)?;
-    scene
-        .play("ceph.yml", "ceph")
+fn old_cluster<'a>(ctx: &ScenarioContext<'a>) -> Result<(ScenarioContext<'a>, Vec<Node>, String)> {
+    let (ctx, nodes) = form_with_disk_count(ctx, 3, 1)?;
+    start_guests(&ctx, &nodes)?;
+    ctx.play("ceph.yml", "ceph")
         .args(["-e", "pve_ceph_filesystem=files", "-e", &osd_variables(&nodes)])
         .succeed()?;
-    scene.sh(nodes[0], "ceph fs set files allow_standby_replay true")?;
-    let objects_hash = hash_objects(&scene, nodes[0], "write")?;
+    ctx.sh(nodes[0], "ceph fs set files allow_standby_replay true")?;
+    let objects_hash = hash_objects(&ctx, nodes[0], "write")?;
     for node in &nodes {
         for (name, text) in FILES {
-            scene.lab.write(*node, &format!("/root/{name}"), text)?;
+            ctx.lab.write(*node, &format!("/root/{name}"), text)?;
         }
-        scene.sh(*node, "bash /root/pve8.sh")?;
+        ctx.sh(*node, "bash /root/pve8.sh")?;
     }
-    Ok((scene, nodes, objects_hash))
+    Ok((ctx, nodes, objects_hash))
 }
 
-fn upgrade(scene: &Scene<'_>, label: &str, args: &[&str]) -> Result<Run> {
-    scene
-        .play("upgrade.yml", label)
+fn upgrade(ctx: &ScenarioContext<'_>, label: &str, args: &[&str]) -> Result<Run> {
+    ctx.play("upgrade.yml", label)
         .args(["-e", "pve_upgrade_accept=sysctl-conf"])
         .args(args.iter().copied())
         .run()
@@ -72,48 +70,48 @@ pub(super) fn ensure_outcome(run: &Run, is_success: bool, fragments: &[&str]) ->
     })
 }
 
-fn full_upgrade(scene: &Scene<'_>) -> Result<()> {
-    let (scene, nodes, objects_hash) = old_cluster(scene)?;
-    all_findings_in_one_run(&scene, &nodes)?;
-    ensure_available_during(&scene, &nodes, || {
+fn full_upgrade(ctx: &ScenarioContext<'_>) -> Result<()> {
+    let (ctx, nodes, objects_hash) = old_cluster(ctx)?;
+    all_findings_in_one_run(&ctx, &nodes)?;
+    ensure_available_during(&ctx, &nodes, || {
         // Each run first finishes the work that the previous run left, and is then killed at the next step.
         for step in CEPH_STEPS {
-            kill_at_ceph_step(&scene, &nodes, step, &[])?;
+            kill_at_ceph_step(&ctx, &nodes, step, &[])?;
         }
         for step in NODE_STEPS {
-            kill_at_step(&scene, nodes[0], "upgrade", step, &[])?;
+            kill_at_step(&ctx, nodes[0], "upgrade", step, &[])?;
         }
-        let first_run = upgrade(&scene, "first", &["-e", "pve_upgrade_nodes=pve1"])?;
+        let first_run = upgrade(&ctx, "first", &["-e", "pve_upgrade_nodes=pve1"])?;
         ensure_outcome(
             &first_run,
             true,
             &["pve2: waits for a later run", "Compare /etc/lab-edited.conf.dpkg-dist"],
         )?;
-        mixed_releases(&scene, &nodes)?;
-        dpkg_is_killed_and_fails(&scene, nodes[1])?;
+        mixed_releases(&ctx, &nodes)?;
+        dpkg_is_killed_and_fails(&ctx, nodes[1])?;
         let fragments = ["there is no way back", "Deprecated config", "Reload the web interface"];
-        ensure_outcome(&upgrade(&scene, "rest", &[])?, true, &fragments)
+        ensure_outcome(&upgrade(&ctx, "rest", &[])?, true, &fragments)
     })?;
-    ensure_upgraded(&scene, &nodes, &objects_hash)?;
-    let second_run = scene.play("upgrade.yml", "again").succeed()?;
+    ensure_upgraded(&ctx, &nodes, &objects_hash)?;
+    let second_run = ctx.play("upgrade.yml", "again").succeed()?;
     ensure_eq("changes in the second run", &Vec::<String>::new(), &second_run.changed)?;
-    scene.lab.down(false)
+    ctx.lab.down(false)
 }
 
 /// Gives each node different obstacles to the upgrade, and verifies that one run reports all of them.
-fn all_findings_in_one_run(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
+fn all_findings_in_one_run(ctx: &ScenarioContext<'_>, nodes: &[Node]) -> Result<()> {
     let add_vendor_source =
         "echo 'deb [trusted=yes] file:/srv/mirror/vendor bookworm main' >/etc/apt/sources.list.d/vendor.list";
-    scene.sh(nodes[0], &format!("{add_vendor_source}; apt-mark hold lab-base"))?;
-    scene.sh(
+    ctx.sh(nodes[0], &format!("{add_vendor_source}; apt-mark hold lab-base"))?;
+    ctx.sh(
         nodes[1],
         "echo net.ipv4.ip_forward=1 >/etc/sysctl.conf; echo auto x >/etc/network/interfaces.new",
     )?;
-    scene.sh(
+    ctx.sh(
         nodes[2],
         "printf 'hostpci0: 0000:01:00.0\\nmemory: 64\\n' >/etc/pve/local/qemu-server/102.conf; qm start 102",
     )?;
-    let before = scene.baseline(nodes)?;
+    let before = ctx.baseline(nodes)?;
     let expected_findings = [
         "pve1: [ERROR held-packages] lab-base is held",
         "pve1: [ERROR third-party-sources] file:/srv/mirror/vendor",
@@ -123,37 +121,36 @@ fn all_findings_in_one_run(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
         "pve3: [ERROR guests] [guest-stays] VM 102",
         "pve_upgrade_accept=held-packages,network-at-boot,sysctl-conf,third-party-sources",
     ];
-    ensure_outcome(&scene.play("upgrade.yml", "findings").run()?, false, &expected_findings)?;
-    scene.ensure_unchanged_except(&before, &["/etc/pve"])?;
-    scene.sh(nodes[0], "rm /etc/apt/sources.list.d/vendor.list; apt-mark unhold lab-base")?;
-    scene.sh(nodes[1], "rm /etc/network/interfaces.new")?;
-    scene.sh(nodes[2], "qm stop 102; rm /etc/pve/local/qemu-server/102.conf")?;
-    let sources = scene.sh(nodes[0], PRINT_SOURCES)?;
-    let preview = upgrade(scene, "check", &["--check"])?;
+    ensure_outcome(&ctx.play("upgrade.yml", "findings").run()?, false, &expected_findings)?;
+    ctx.ensure_unchanged_except(&before, &["/etc/pve"])?;
+    ctx.sh(nodes[0], "rm /etc/apt/sources.list.d/vendor.list; apt-mark unhold lab-base")?;
+    ctx.sh(nodes[1], "rm /etc/network/interfaces.new")?;
+    ctx.sh(nodes[2], "qm stop 102; rm /etc/pve/local/qemu-server/102.conf")?;
+    let sources = ctx.sh(nodes[0], PRINT_SOURCES)?;
+    let preview = upgrade(ctx, "check", &["--check"])?;
     ensure_outcome(
         &preview,
         true,
         &["Ceph: from release 18 to 19", "pve2: gets Proxmox VE 9", "VM 100 (web) migrates"],
     )?;
-    ensure_eq("package sources after --check", &sources, &scene.sh(nodes[0], PRINT_SOURCES)?)
+    ensure_eq("package sources after --check", &sources, &ctx.sh(nodes[0], PRINT_SOURCES)?)
 }
 
 /// Tests the other playbooks while pve1 runs release 9 and the other nodes run release 8.
-fn mixed_releases(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
-    ensure_eq("version on pve2", &"8.4.14".to_owned(), &scene.sh(nodes[1], PRINT_VERSION)?)?;
+fn mixed_releases(ctx: &ScenarioContext<'_>, nodes: &[Node]) -> Result<()> {
+    ensure_eq("version on pve2", &"8.4.14".to_owned(), &ctx.sh(nodes[1], PRINT_VERSION)?)?;
     // HA might move the container to pve1.
     let refusal = ["nothing was changed", "container 101", "between two releases", "release-forecast"];
-    ensure_outcome(&scene.play("update.yml", "mixed-update").run()?, false, &refusal)?;
-    let site = scene.site("mixed-site", &[])?;
+    ensure_outcome(&ctx.play("update.yml", "mixed-update").run()?, false, &refusal)?;
+    let site = ctx.site("mixed-site", &[])?;
     ensure_eq("changes made by site.yml", &Vec::<String>::new(), &site.changed)?;
-    let run =
-        scene.play("maintenance.yml", "mixed-maintenance").args(["-e", "pve_maintenance=pve3"]).run()?;
+    let run = ctx.play("maintenance.yml", "mixed-maintenance").args(["-e", "pve_maintenance=pve3"]).run()?;
     ensure_outcome(&run, false, &refusal)
 }
 
-fn ensure_upgraded(scene: &Scene<'_>, nodes: &[Node], objects_hash: &str) -> Result<()> {
+fn ensure_upgraded(ctx: &ScenarioContext<'_>, nodes: &[Node], objects_hash: &str) -> Result<()> {
     for node in nodes {
-        ensure_eq(&format!("version on {node}"), &"9.1.10".to_owned(), &scene.sh(*node, PRINT_VERSION)?)?;
+        ensure_eq(&format!("version on {node}"), &"9.1.10".to_owned(), &ctx.sh(*node, PRINT_VERSION)?)?;
         for command in [
             "apt-get update --error-on=any && apt-get check",
             "test ! -e /var/lib/sddc-pve/upgrade.json && test ! -e /run/sddc-pve/upgraded",
@@ -162,24 +159,24 @@ fn ensure_upgraded(scene: &Scene<'_>, nodes: &[Node], objects_hash: &str) -> Res
             "grep -q 'of trixie' /etc/lvm/lvm.conf && lvmconfig devices/global_filter | grep -q rbd",
             "grep -q 'of trixie' /etc/ssh/sshd_config && sshd -T | grep -qx 'permitrootlogin yes'",
         ] {
-            scene.sh(*node, command)?;
+            ctx.sh(*node, command)?;
         }
     }
-    scene.lab.verify_root_login(nodes, "after upgrade.yml")?;
-    scene.sh(nodes[1], "qm list | grep -q 'web.*running'")?;
-    scene.sh(nodes[2], "pct list | grep -q '101 *running'")?;
-    scene.await_healthy(nodes)?;
+    ctx.lab.verify_root_login(nodes, "after upgrade.yml")?;
+    ctx.sh(nodes[1], "qm list | grep -q 'web.*running'")?;
+    ctx.sh(nodes[2], "pct list | grep -q '101 *running'")?;
+    ctx.await_healthy(nodes)?;
     // This also shows that the noout flag is no longer set.
-    await_ceph_healthy(scene, nodes[0])?;
-    scene.sh(nodes[0], "ceph fs get files | grep -q allow_standby_replay")?;
+    await_ceph_healthy(ctx, nodes[0])?;
+    ctx.sh(nodes[0], "ceph fs get files | grep -q allow_standby_replay")?;
     let print_restart_order =
         "grep -v ' 18' /var/lib/pve-lab/shared/ceph/log | sed '/^required/q' | cut -c1-3 | uniq | xargs";
     ensure_eq(
         "restart order of the Ceph daemons",
         &"mon mgr osd mds req",
-        &scene.sh(nodes[0], print_restart_order)?.trim(),
+        &ctx.sh(nodes[0], print_restart_order)?.trim(),
     )?;
-    ensure_eq("objects", &objects_hash, &hash_objects(scene, nodes[2], "read")?.as_str())
+    ensure_eq("objects", &objects_hash, &hash_objects(ctx, nodes[2], "read")?.as_str())
 }
 
 const CEPH_STEPS: [&str; 12] = [
@@ -208,16 +205,16 @@ const NODE_STEPS: [&str; 7] = [
 
 /// Runs the upgrade and kills its operation as soon as `await_moment` returns.
 fn kill_upgrade_when(
-    scene: &Scene<'_>,
+    ctx: &ScenarioContext<'_>,
     node: Node,
     label: &str,
     args: &[&str],
     await_moment: impl FnOnce() -> Result<()>,
 ) -> Result<()> {
     let run = thread::scope(|threads| {
-        let play = threads.spawn(|| upgrade(scene, &label.replace(' ', "-"), args));
+        let play = threads.spawn(|| upgrade(ctx, &label.replace(' ', "-"), args));
         await_moment()?;
-        stop_at_step::kill(&scene.lab, node)?;
+        stop_at_step::kill(&ctx.lab, node)?;
         play.join().map_err(|_| anyhow!("the playbook thread panicked"))?
     })?;
     println!("  killed on {node} after {:.0?} at: {label}", run.elapsed);
@@ -225,16 +222,21 @@ fn kill_upgrade_when(
 }
 
 /// Runs the upgrade and kills it at a step of the Ceph upgrade, on the first node that performs this step.
-pub(super) fn kill_at_ceph_step(scene: &Scene<'_>, nodes: &[Node], step: &str, args: &[&str]) -> Result<()> {
+pub(super) fn kill_at_ceph_step(
+    ctx: &ScenarioContext<'_>,
+    nodes: &[Node],
+    step: &str,
+    args: &[&str],
+) -> Result<()> {
     // The standby MDS restarts automatically when standby replay is disabled.
-    let is_active = |node: &&Node| scene.sh(**node, "ceph mds stat | grep -q =$(hostname)=up:active").is_ok();
+    let is_active = |node: &&Node| ctx.sh(**node, "ceph mds stat | grep -q =$(hostname)=up:active").is_ok();
     let active_mds_node = if step == "restart mds" { nodes.iter().find(is_active) } else { None };
-    kill_at_step(scene, *active_mds_node.unwrap_or(&nodes[0]), "ceph_upgrade", step, args)
+    kill_at_step(ctx, *active_mds_node.unwrap_or(&nodes[0]), "ceph_upgrade", step, args)
 }
 
-fn kill_at_step(scene: &Scene<'_>, node: Node, kind: &str, step: &str, args: &[&str]) -> Result<()> {
+fn kill_at_step(ctx: &ScenarioContext<'_>, node: Node, kind: &str, step: &str, args: &[&str]) -> Result<()> {
     let watcher = stop_at_step::watch(node, kind, step)?;
-    kill_upgrade_when(scene, node, step, args, || {
+    kill_upgrade_when(ctx, node, step, args, || {
         watcher
             .await_paused()?
             .map(drop)
@@ -244,15 +246,14 @@ fn kill_at_step(scene: &Scene<'_>, node: Node, kind: &str, step: &str, args: &[&
 
 /// Kills dpkg while a package is half unpacked, a state that `dpkg --configure -a` cannot repair. Then makes a package
 /// script fail.
-fn dpkg_is_killed_and_fails(scene: &Scene<'_>, node: Node) -> Result<()> {
-    scene.sh(node, "mkfifo /root/unpacking")?;
-    kill_upgrade_when(scene, node, "dpkg", &[], || {
+fn dpkg_is_killed_and_fails(ctx: &ScenarioContext<'_>, node: Node) -> Result<()> {
+    ctx.sh(node, "mkfifo /root/unpacking")?;
+    kill_upgrade_when(ctx, node, "dpkg", &[], || {
         // Opening the pipe returns once the preinst script of pve-manager reads from it. The script then blocks for as
         // long as the pipe is open.
         let hold_pipe_open = "exec 3>/root/unpacking; rm /root/unpacking; sleep 60 >/dev/null 2>&1 &";
         ensure!(
-            scene
-                .lab
+            ctx.lab
                 .exec_within(node, &["sh", "-c", hold_pipe_open], lab_nodes::ready::HANG_TIMEOUT.as_secs())?
                 .status
                 .success(),
@@ -260,17 +261,17 @@ fn dpkg_is_killed_and_fails(scene: &Scene<'_>, node: Node) -> Result<()> {
         );
         Ok(())
     })?;
-    scene.sh(node, "touch /root/postinst-fails")?;
+    ctx.sh(node, "touch /root/postinst-fails")?;
     ensure_outcome(
-        &upgrade(scene, "postinst", &[])?,
+        &upgrade(ctx, "postinst", &[])?,
         false,
         &["do not reboot", "a storage plugin does not load"],
     )?;
     let end_maintenance = ["-e", "pve_maintenance=pve2", "-e", "pve_maintenance_state=absent"];
     ensure_outcome(
-        &scene.play("maintenance.yml", "half").args(end_maintenance).run()?,
+        &ctx.play("maintenance.yml", "half").args(end_maintenance).run()?,
         false,
         &["is not finished"],
     )?;
-    scene.sh(node, "rm /root/postinst-fails").map(drop)
+    ctx.sh(node, "rm /root/postinst-fails").map(drop)
 }

@@ -5,9 +5,9 @@
 use anyhow::{Result, ensure};
 use serde_json::{Value, json};
 
+use super::context::{PASSWORD, ScenarioContext, ensure_refused};
 use super::credentials::{issue_token, join_args, links, run_task};
 use super::play::Run;
-use super::scene::{PASSWORD, Scene, ensure_refused};
 use crate::lab::{LINKS, Node};
 
 const CLUSTER: &str = "sddc-cluster";
@@ -43,33 +43,33 @@ const PRINT_FINGERPRINT: &str = "openssl x509 -in FILE -noout -fingerprint -sha2
 
 /// The three nodes of the scenario.
 struct Setup<'s, 'p> {
-    scene: &'s Scene<'p>,
+    ctx: &'s ScenarioContext<'p>,
     member: Node,
     joiner: Node,
     interceptor: Node,
 }
 
 /// Verifies that secrets are sent only to the real member.
-pub fn leaks_no_secret(scene: &Scene<'_>) -> Result<()> {
-    let nodes = scene.fresh(3)?;
-    let setup = Setup { scene, member: nodes[0], joiner: nodes[1], interceptor: nodes[2] };
+pub fn leaks_no_secret(ctx: &ScenarioContext<'_>) -> Result<()> {
+    let nodes = ctx.fresh(3)?;
+    let setup = Setup { ctx, member: nodes[0], joiner: nodes[1], interceptor: nodes[2] };
     let (member, joiner, interceptor) = (setup.member, setup.joiner, setup.interceptor);
     run_task(
-        scene,
+        ctx,
         "create",
         member,
         "pve_cluster_create",
         &json!({ "cluster_name": CLUSTER, "links": links(member) }),
     )?;
-    scene.lab.write(interceptor, "/root/listener.py", LISTENER_SCRIPT)?;
-    scene.sh(interceptor, START_LISTENER)?;
-    scene.wait_until(interceptor, "ss -ltn | grep -q :9006")?;
+    ctx.lab.write(interceptor, "/root/listener.py", LISTENER_SCRIPT)?;
+    ctx.sh(interceptor, START_LISTENER)?;
+    ctx.wait_until(interceptor, "ss -ltn | grep -q :9006")?;
     let pin = |node: Node, file: &str| -> Result<String> {
-        Ok(scene.sh(node, &PRINT_FINGERPRINT.replace("FILE", file))?.trim().to_owned())
+        Ok(ctx.sh(node, &PRINT_FINGERPRINT.replace("FILE", file))?.trim().to_owned())
     };
     let (member_pin, listener_pin) =
         (pin(member, "/etc/pve/local/pve-ssl.pem")?, pin(interceptor, "/root/middle.crt")?);
-    let token = issue_token(scene, member, "token", json!({ "node": joiner.name() }))?;
+    let token = issue_token(ctx, member, "token", json!({ "node": joiner.name() }))?;
     invalid_tickets(&setup, &member_pin)?;
     setup.redirect("-A")?;
 
@@ -82,9 +82,9 @@ pub fn leaks_no_secret(scene: &Scene<'_>) -> Result<()> {
         "the listener did not record the password: {}",
         setup.recorded()?
     );
-    scene.sh(interceptor, ": >/root/heard")?;
+    ctx.sh(interceptor, ": >/root/heard")?;
 
-    let before = scene.baseline(&[member, joiner])?;
+    let before = ctx.baseline(&[member, joiner])?;
     for method in ["api", "expect"] {
         let run = setup.join_via_api(
             &format!("middle-{method}"),
@@ -94,10 +94,9 @@ pub fn leaks_no_secret(scene: &Scene<'_>) -> Result<()> {
         )?;
         ensure_refused(&run, &["certificate", &listener_pin])?;
     }
-    let token_run =
-        scene.task("middle-token", joiner, "pve_cluster_join", &join_args(&token, joiner), &[])?;
+    let token_run = ctx.task("middle-token", joiner, "pve_cluster_join", &join_args(&token, joiner), &[])?;
     ensure_refused(&token_run, &["another host key", "nothing was sent"])?;
-    scene.ensure_unchanged(&before)?;
+    ctx.ensure_unchanged(&before)?;
     for (kind, method) in [("ticket", "ticket"), ("temporary_password", "expect")] {
         let run = setup.join_with_credential(kind, method, &member_pin, joiner)?;
         ensure_refused(&run, &["certificate", &listener_pin])?;
@@ -112,7 +111,7 @@ pub fn leaks_no_secret(scene: &Scene<'_>) -> Result<()> {
         joiner.address(LINKS[0])
     );
     ensure!(
-        scene.sh(interceptor, &count_offered_keys)?.trim() == "0",
+        ctx.sh(interceptor, &count_offered_keys)?.trim() == "0",
         "a key was offered to the man in the middle"
     );
     let unverified_login = format!(
@@ -120,16 +119,16 @@ pub fn leaks_no_secret(scene: &Scene<'_>) -> Result<()> {
          -o StrictHostKeyChecking=no -o UserKnownHostsFile=/dev/null root@{} true || true",
         member.address(LINKS[0])
     );
-    scene.sh(joiner, &unverified_login)?;
+    ctx.sh(joiner, &unverified_login)?;
     ensure!(
-        scene.sh(interceptor, &count_offered_keys)?.trim() != "0",
+        ctx.sh(interceptor, &count_offered_keys)?.trim() != "0",
         "the journal does not record offered keys, so the previous check proves nothing"
     );
 
     // Without the redirection the same token is accepted.
     setup.redirect("-D")?;
-    run_task(scene, "alone", joiner, "pve_cluster_join", &join_args(&token, joiner))?;
-    scene.await_healthy(&nodes[..2])
+    run_task(ctx, "alone", joiner, "pve_cluster_join", &join_args(&token, joiner))?;
+    ctx.await_healthy(&nodes[..2])
 }
 
 /// Verifies that an expired ticket is rejected, and that an encrypted ticket works only on the node it was encrypted
@@ -140,11 +139,11 @@ fn invalid_tickets(setup: &Setup<'_, '_>, pin: &str) -> Result<()> {
             "plain=$(printf 'PVE:root@pam:%08X' $(($(date +%s) - {age}))); printf '%s::' \"$plain\"; \
              printf %s \"$plain\" | openssl dgst -sha256 -sign /etc/pve/priv/authkey.key | base64 -w0"
         );
-        setup.scene.sh(setup.member, &command)
+        setup.ctx.sh(setup.member, &command)
     };
     let check = |label: &str, ticket: &str| -> Result<Run> {
         let args = setup.args("api", pin, json!({ "password": ticket }));
-        setup.scene.task(label, setup.joiner, "pve_cluster_join", &args, &["--check"])
+        setup.ctx.task(label, setup.joiner, "pve_cluster_join", &args, &["--check"])
     };
     let fresh = check("fresh-ticket", &create_ticket(60)?)?;
     ensure!(fresh.is_success, "a one-minute-old ticket was not accepted: {}", fresh.messages());
@@ -162,13 +161,13 @@ impl Setup<'_, '_> {
             let rule = format!(
                 "iptables -t nat {flag} OUTPUT -p tcp -d {from} --dport {port} -j DNAT --to-destination {to}:{target_port}"
             );
-            self.scene.sh(self.joiner, &rule)?;
+            self.ctx.sh(self.joiner, &rule)?;
         }
         Ok(())
     }
 
     fn recorded(&self) -> Result<String> {
-        self.scene.sh(self.interceptor, "cat /root/heard")
+        self.ctx.sh(self.interceptor, "cat /root/heard")
     }
 
     fn args(&self, method: &str, pin: &str, extra_args: Value) -> Value {
@@ -181,7 +180,7 @@ impl Setup<'_, '_> {
     }
 
     fn join_via_api(&self, label: &str, method: &str, pin: &str, extra_args: Value) -> Result<Run> {
-        self.scene.task(label, self.joiner, "pve_cluster_join", &self.args(method, pin, extra_args), &[])
+        self.ctx.task(label, self.joiner, "pve_cluster_join", &self.args(method, pin, extra_args), &[])
     }
 
     /// Joins `node` with a credential that the member encrypted for the scenario's joining node. A temporary password
@@ -206,6 +205,6 @@ impl Setup<'_, '_> {
             _ => join_task,
         });
         let play = json!([{ "hosts": joiner, "gather_facts": false, "tasks": tasks }]);
-        self.scene.tasks(&format!("{kind}-{node}"), play, &[])
+        self.ctx.tasks(&format!("{kind}-{node}"), play, &[])
     }
 }

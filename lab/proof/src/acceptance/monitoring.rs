@@ -9,10 +9,10 @@ use anyhow::{Context, Result, anyhow, ensure};
 use serde_json::Value;
 
 use super::Scenario;
+use super::context::{Baseline, QUICK_ARGS, ScenarioContext, ensure_eq, ensure_refused};
 use super::qdevice::inventory;
 use super::recommended_commands::NODE_PACKAGES;
 use super::recommended_commands::typed;
-use super::scene::{Baseline, QUICK_ARGS, Scene, ensure_eq, ensure_refused};
 use crate::lab::Node;
 use crate::wait;
 
@@ -81,27 +81,27 @@ pub(super) const SCENARIOS: &[Scenario] = &[
 /// An injected fault, its repair, and the alert that must report it.
 struct Fault {
     alert: &'static str,
-    inject: fn(&Scene<'_>, Node) -> Result<()>,
-    repair: fn(&Scene<'_>, Node) -> Result<()>,
+    inject: fn(&ScenarioContext<'_>, Node) -> Result<()>,
+    repair: fn(&ScenarioContext<'_>, Node) -> Result<()>,
 }
 
 const LINK_DOWN: Fault = Fault {
     alert: "PveLinkDown",
-    inject: |scene, node| scene.lab.unplug(node, Some("1".parse()?)),
-    repair: |scene, node| scene.lab.plug_in(node, Some("1".parse()?)),
+    inject: |ctx, node| ctx.lab.unplug(node, Some("1".parse()?)),
+    repair: |ctx, node| ctx.lab.plug_in(node, Some("1".parse()?)),
 };
 
 /// The remaining faults, except for a powered-off node, which `notifications` covers.
 const FAULTS: [Fault; 2] = [
     Fault {
         alert: "PveCheckFailed",
-        inject: |scene, node| scene.sh(node, "systemctl disable corosync").map(drop),
-        repair: |scene, node| scene.sh(node, "systemctl enable corosync").map(drop),
+        inject: |ctx, node| ctx.sh(node, "systemctl disable corosync").map(drop),
+        repair: |ctx, node| ctx.sh(node, "systemctl enable corosync").map(drop),
     },
     Fault {
         alert: "PveCertificateEnds",
-        inject: |scene, node| {
-            scene
+        inject: |ctx, node| {
+            ctx
                 .sh(
                     node,
                     "cd /etc/pve/local && cp pve-ssl.pem /root/ && openssl x509 -in pve-ssl.pem -days 5 -CA /etc/pve/pve-root-ca.pem \
@@ -110,27 +110,29 @@ const FAULTS: [Fault; 2] = [
                 )
                 .map(drop)
         },
-        repair: |scene, node| {
-            scene
-                .sh(node, "cat /root/pve-ssl.pem >/etc/pve/local/pve-ssl.pem && systemctl reload-or-restart pveproxy")
-                .map(drop)
+        repair: |ctx, node| {
+            ctx.sh(
+                node,
+                "cat /root/pve-ssl.pem >/etc/pve/local/pve-ssl.pem && systemctl reload-or-restart pveproxy",
+            )
+            .map(drop)
         },
     },
 ];
 
 /// A three-node cluster and a separate monitoring host.
 struct MonitoredCluster<'s, 'a> {
-    scene: &'s Scene<'a>,
+    ctx: &'s ScenarioContext<'a>,
     nodes: Vec<Node>,
     host: Node,
     inventory: PathBuf,
 }
 
 impl<'s, 'a> MonitoredCluster<'s, 'a> {
-    fn new(scene: &'s Scene<'a>) -> Result<MonitoredCluster<'s, 'a>> {
-        let all_nodes = scene.fresh(4)?;
+    fn new(ctx: &'s ScenarioContext<'a>) -> Result<MonitoredCluster<'s, 'a>> {
+        let all_nodes = ctx.fresh(4)?;
         let (nodes, host) = (all_nodes[..3].to_vec(), all_nodes[3]);
-        let inventory = inventory(scene, "watched", "monitoring", &nodes, host)?;
+        let inventory = inventory(ctx, "watched", "monitoring", &nodes, host)?;
         // Use the most common inventory layout: the node group has a custom name and holds the variables.
         let text = std::fs::read_to_string(&inventory)?;
         let (name_lines, other_lines): (Vec<&str>, Vec<&str>) =
@@ -142,23 +144,23 @@ impl<'s, 'a> MonitoredCluster<'s, 'a> {
             name_lines[0]
         );
         std::fs::write(&inventory, other_lines + &variables)?;
-        scene.play("site.yml", "form").inventory(inventory.clone()).args(QUICK_ARGS).succeed()?;
-        scene.lab.provide_packages(&nodes, &NODE_PACKAGES)?;
-        scene.lab.provide_packages(&[host], &[HOST_PACKAGES, RECOMMENDED_PACKAGES].concat())?;
-        scene.lab.write(host, "/root/receiver.py", RECEIVER_SCRIPT)?;
-        scene.sh(host, "systemd-run --quiet --unit receiver python3 /root/receiver.py")?;
-        Ok(MonitoredCluster { scene, nodes, host, inventory })
+        ctx.play("site.yml", "form").inventory(inventory.clone()).args(QUICK_ARGS).succeed()?;
+        ctx.lab.provide_packages(&nodes, &NODE_PACKAGES)?;
+        ctx.lab.provide_packages(&[host], &[HOST_PACKAGES, RECOMMENDED_PACKAGES].concat())?;
+        ctx.lab.write(host, "/root/receiver.py", RECEIVER_SCRIPT)?;
+        ctx.sh(host, "systemd-run --quiet --unit receiver python3 /root/receiver.py")?;
+        Ok(MonitoredCluster { ctx, nodes, host, inventory })
     }
 
     fn play(&self, label: &str, args: &[&str]) -> Result<super::play::Run> {
-        let play = self.scene.play("monitoring.yml", label).inventory(self.inventory.clone());
+        let play = self.ctx.play("monitoring.yml", label).inventory(self.inventory.clone());
         play.args(args.iter().copied()).run()
     }
 
     fn refusals(&self) -> Result<()> {
-        let before = self.scene.baseline(&self.nodes)?;
+        let before = self.ctx.baseline(&self.nodes)?;
         ensure_refused(&self.play("no-receiver", &[])?, &["pve_monitoring_mail"])?;
-        self.scene.ensure_unchanged(&before)?;
+        self.ctx.ensure_unchanged(&before)?;
         self.ensure_port_conflict_reported(self.host, 9090, &before)?;
         self.ensure_port_conflict_reported(self.nodes[1], 9100, &before)
     }
@@ -168,7 +170,7 @@ impl<'s, 'a> MonitoredCluster<'s, 'a> {
         ensure!(run.is_success, "the monitoring setup failed: {}", run.messages());
         println!("  set up in {:.1} s", run.elapsed.as_secs_f64());
         for (file, text) in [("mail", "^Subject: .* was set up, and can reach you"), ("hook", "PveTest")] {
-            let count = self.scene.sh(self.host, &format!("grep -c '{text}' /root/{file} || true"))?;
+            let count = self.ctx.sh(self.host, &format!("grep -c '{text}' /root/{file} || true"))?;
             ensure!(count.trim() != "0", "the test notification is missing from {file}");
         }
         let second_run = self.play("again", &RECEIVER_ARGS)?;
@@ -180,18 +182,18 @@ impl<'s, 'a> MonitoredCluster<'s, 'a> {
     /// Verifies that the playbook reports another program that occupies a required port, and changes nothing.
     fn ensure_port_conflict_reported(&self, node: Node, port: u16, before: &Baseline) -> Result<()> {
         let start = format!("systemd-run --quiet --unit somebody python3 -m http.server {port}");
-        self.scene.sh(node, &start)?;
-        self.scene.wait_until(node, &format!("ss -Hltn | grep -q :{port}"))?;
+        self.ctx.sh(node, &start)?;
+        self.ctx.wait_until(node, &format!("ss -Hltn | grep -q :{port}"))?;
         let fragments =
             [&format!("TCP port {port} is taken by python3 (somebody.service)"), "pve_monitoring_from"];
         ensure_refused(&self.play("taken", &RECEIVER_ARGS)?, &fragments)?;
-        self.scene.sh(node, "systemctl stop somebody")?;
-        self.scene.ensure_unchanged(before)
+        self.ctx.sh(node, "systemctl stop somebody")?;
+        self.ctx.ensure_unchanged(before)
     }
 
     /// Returns the subjects of the mails received so far.
     fn subjects(&self) -> Result<Vec<String>> {
-        let output = self.scene.sh(self.host, "grep -a '^Subject: ' /root/mail || true")?;
+        let output = self.ctx.sh(self.host, "grep -a '^Subject: ' /root/mail || true")?;
         Ok(output.lines().map(|line| line.trim_start_matches("Subject: ").trim().to_owned()).collect())
     }
 
@@ -201,7 +203,7 @@ impl<'s, 'a> MonitoredCluster<'s, 'a> {
             "curl --silent --get --data-urlencode 'query={}' http://127.0.0.1:9090/api/v1/query",
             query.replace('\'', "'\\''")
         );
-        let output: Value = serde_json::from_str(&self.scene.sh(self.host, &command)?)?;
+        let output: Value = serde_json::from_str(&self.ctx.sh(self.host, &command)?)?;
         ensure_eq(query, &"success", &output["status"].as_str().unwrap_or_default())?;
         Ok(output["data"]["result"].as_array().cloned().unwrap_or_default())
     }
@@ -234,16 +236,16 @@ impl<'s, 'a> MonitoredCluster<'s, 'a> {
     /// Injects a fault, waits for its alert, repairs it, and waits for the alert to clear. The `mail` text is awaited
     /// before the repair, because Alertmanager sends nothing for an alert that clears within half a minute.
     fn ensure_fault_reported(&self, fault: &Fault, node: Node, mail: Option<&str>) -> Result<()> {
-        (fault.inject)(self.scene, node)?;
+        (fault.inject)(self.ctx, node)?;
         let time_to_fire = self.await_alerts(&[fault.alert]).context(fault.alert)?;
         // No other alert may fire later either.
         std::thread::sleep(Duration::from_secs(INTERVAL_SECONDS));
         ensure_eq("alerts", &vec![fault.alert.to_owned()], &self.alerts()?)?;
         if let Some(text) = mail {
-            self.scene.wait_until(self.host, &format!("grep -q '{text}' /root/mail"))?;
+            self.ctx.wait_until(self.host, &format!("grep -q '{text}' /root/mail"))?;
         }
-        (fault.repair)(self.scene, node)?;
-        self.scene.await_healthy(&self.nodes)?;
+        (fault.repair)(self.ctx, node)?;
+        self.ctx.await_healthy(&self.nodes)?;
         let time_to_clear = self.await_alerts(&[]).context(fault.alert)?;
         println!(
             "  {}: fired after {:.0} s, cleared after {:.0} s",
@@ -255,39 +257,39 @@ impl<'s, 'a> MonitoredCluster<'s, 'a> {
     }
 }
 
-fn basic_setup(scene: &Scene<'_>) -> Result<()> {
-    let cluster = MonitoredCluster::new(scene)?;
+fn basic_setup(ctx: &ScenarioContext<'_>) -> Result<()> {
+    let cluster = MonitoredCluster::new(ctx)?;
     cluster.refusals()?;
     cluster.set_up()?;
     cluster.ensure_fault_reported(&LINK_DOWN, cluster.nodes[1], Some("Link 1 of corosync is down"))?;
-    typed(scene, cluster.nodes[0], &["metrics"])?;
-    typed(scene, cluster.host, &["packages"])?;
-    scene.lab.down(false)
+    typed(ctx, cluster.nodes[0], &["metrics"])?;
+    typed(ctx, cluster.host, &["packages"])?;
+    ctx.lab.down(false)
 }
 
 /// Verifies that a powered-off node causes one notification when it fails and one when it returns, and that a node in
 /// maintenance causes none.
 fn notifications(cluster: &MonitoredCluster<'_, '_>) -> Result<()> {
-    let (scene, node) = (cluster.scene, cluster.nodes[2]);
+    let (ctx, node) = (cluster.ctx, cluster.nodes[2]);
     let play = |state: &str| {
-        let play = scene.play("maintenance.yml", state).inventory(cluster.inventory.clone());
+        let play = ctx.play("maintenance.yml", state).inventory(cluster.inventory.clone());
         let node = format!("pve_maintenance={node}");
         play.args(["-e", &node, "-e", &format!("pve_maintenance_state={state}")]).succeed().map(drop)
     };
     let before = cluster.subjects()?;
     play("present")?;
     std::thread::sleep(Duration::from_secs(INTERVAL_SECONDS));
-    scene.lab.kill(node)?;
+    ctx.lab.kill(node)?;
     // A node that is not in maintenance is reported within a minute, so wait longer than that.
     std::thread::sleep(Duration::from_secs(90));
-    scene.lab.start(node)?;
-    scene.await_healthy(&cluster.nodes)?;
+    ctx.lab.start(node)?;
+    ctx.await_healthy(&cluster.nodes)?;
     play("absent")?;
     std::thread::sleep(Duration::from_secs(2 * INTERVAL_SECONDS));
     ensure_eq("notifications while a node is in maintenance", &before, &cluster.subjects()?)?;
 
     let start = Instant::now();
-    scene.lab.kill(node)?;
+    ctx.lab.kill(node)?;
     let await_notifications = |count: usize| -> Result<Vec<String>> {
         wait::until(&format!("{count} notifications have arrived"), || {
             let new_subjects = cluster.subjects()?.split_off(before.len());
@@ -304,8 +306,8 @@ fn notifications(cluster: &MonitoredCluster<'_, '_>) -> Result<()> {
     cluster.await_alerts(&["PveNodeMissing"])?;
     // No node rule waits longer than this, so any follow-up alert would have been sent by then.
     std::thread::sleep(Duration::from_secs(300));
-    scene.lab.start(node)?;
-    scene.await_healthy(&cluster.nodes)?;
+    ctx.lab.start(node)?;
+    ctx.await_healthy(&cluster.nodes)?;
     let returned_at = Instant::now();
     await_notifications(2)?;
     // The node's return must not raise an alert either.
@@ -320,10 +322,10 @@ fn notifications(cluster: &MonitoredCluster<'_, '_>) -> Result<()> {
     cluster.await_alerts(&[]).map(drop)
 }
 
-fn faults_and_removal(scene: &Scene<'_>) -> Result<()> {
-    let cluster = MonitoredCluster::new(scene)?;
+fn faults_and_removal(ctx: &ScenarioContext<'_>) -> Result<()> {
+    let cluster = MonitoredCluster::new(ctx)?;
     cluster.set_up()?;
-    let rules = scene.project.path("collection/roles/monitoring/files");
+    let rules = ctx.project.path("collection/roles/monitoring/files");
     let dashboard: Value =
         serde_json::from_str(&std::fs::read_to_string(rules.join("sddc_pve.dashboard.json"))?)?;
     let mut queries = Vec::new();
@@ -341,9 +343,9 @@ fn faults_and_removal(scene: &Scene<'_>) -> Result<()> {
     let removal = cluster.play("absent", &["-e", "pve_monitoring_state=absent"])?;
     ensure!(removal.is_success, "the removal of the monitoring failed: {}", removal.messages());
     for node in cluster.nodes.iter().chain([&cluster.host]) {
-        ensure_eq(&format!("leftovers on {node}"), &String::new(), &scene.sh(*node, LIST_LEFTOVERS)?)?;
+        ensure_eq(&format!("leftovers on {node}"), &String::new(), &ctx.sh(*node, LIST_LEFTOVERS)?)?;
     }
-    scene.lab.down(false)
+    ctx.lab.down(false)
 }
 
 /// Collects the queries of all panels in a dashboard.

@@ -6,7 +6,7 @@ use std::path::Path;
 
 use anyhow::{Context, Result, ensure};
 
-use super::scene::{Scene, ensure_eq};
+use super::context::{ScenarioContext, ensure_eq};
 use crate::{compare, independent_check};
 use xtask::command::Cmd;
 use xtask::newcomer::{Newcomer, readme_commands};
@@ -17,10 +17,10 @@ const PREVIOUS_RELEASE: &str = "b4dcb61";
 const SET_NAMES: &str = "sed -i 's/^node\\([123]\\)$/pve\\1/' hosts.ini";
 
 /// Verifies that each installation method forms a cluster, replaces the previous release, and uninstalls cleanly.
-pub fn every_method(scene: &Scene<'_>) -> Result<()> {
-    let packages = package::package(scene.project, &scene.dir().join("packages"))?;
-    let url = format!("git+file://{}", scene.project.root().display());
-    let previous = compare::packages(scene.project, PREVIOUS_RELEASE)?;
+pub fn every_method(ctx: &ScenarioContext<'_>) -> Result<()> {
+    let packages = package::package(ctx.project, &ctx.dir().join("packages"))?;
+    let url = format!("git+file://{}", ctx.project.root().display());
+    let previous = compare::packages(ctx.project, PREVIOUS_RELEASE)?;
     for (name, has_rust, install, uninstall) in [
         ("wheel", false, "pip install ./", "pip uninstall"),
         ("tarball", false, "ansible-galaxy collection install ./", "rm -r "),
@@ -37,7 +37,7 @@ pub fn every_method(scene: &Scene<'_>) -> Result<()> {
             }
             "checkout" => {
                 work_dir.push("checkout");
-                Cmd::new("git").args(["clone", "--quiet"]).arg(scene.project.root()).arg(&work_dir).read()?;
+                Cmd::new("git").args(["clone", "--quiet"]).arg(ctx.project.root()).arg(&work_dir).read()?;
             }
             _ => {}
         }
@@ -48,7 +48,7 @@ pub fn every_method(scene: &Scene<'_>) -> Result<()> {
         let commands = match name {
             // The README contains no URL to install from.
             "url" => vec![install.to_owned()],
-            _ => readme_commands(scene.project, install)?,
+            _ => readme_commands(ctx.project, install)?,
         };
         let line = commands
             .iter()
@@ -56,8 +56,8 @@ pub fn every_method(scene: &Scene<'_>) -> Result<()> {
             .context("the README does not contain the install command")?;
         let suggested = if name == "url" { Some(suggested_command(&user, &url, line)?) } else { None };
         user.run_in(&work_dir, &suggested.as_ref().unwrap_or(line).replace("git+URL", &url))?;
-        form_cluster(scene, &mut user, &work_dir).with_context(|| format!("installed from the {name}"))?;
-        let uninstall = readme_commands(scene.project, uninstall)?.join("; ");
+        form_cluster(ctx, &mut user, &work_dir).with_context(|| format!("installed from the {name}"))?;
+        let uninstall = readme_commands(ctx.project, uninstall)?.join("; ");
         user.run(&uninstall)?;
 
         user.run(&match name {
@@ -95,16 +95,16 @@ fn suggested_command(user: &Newcomer, url: &str, line: &str) -> Result<String> {
 }
 
 /// Forms a cluster by running the README's commands in order, starting with the one that generates the inventory.
-fn form_cluster(scene: &Scene<'_>, user: &mut Newcomer, work_dir: &Path) -> Result<()> {
-    let nodes = scene.fresh(3)?;
-    user.set_env("ANSIBLE_SSH_COMMON_ARGS", format!("-F {}", scene.ssh_config(user.home())?.display()));
-    for line in readme_commands(scene.project, "ansible-playbook sddc.pve.inventory")? {
+fn form_cluster(ctx: &ScenarioContext<'_>, user: &mut Newcomer, work_dir: &Path) -> Result<()> {
+    let nodes = ctx.fresh(3)?;
+    user.set_env("ANSIBLE_SSH_COMMON_ARGS", format!("-F {}", ctx.ssh_config(user.home())?.display()));
+    for line in readme_commands(ctx.project, "ansible-playbook sddc.pve.inventory")? {
         user.run_in(work_dir, &line)?;
     }
     user.run_in(work_dir, SET_NAMES)?;
-    for line in readme_commands(scene.project, "ansible-playbook -i hosts.ini")? {
+    for line in readme_commands(ctx.project, "ansible-playbook -i hosts.ini")? {
         user.run_in(work_dir, &line)?;
     }
     // An inventory with only host names results in one link.
-    independent_check::await_healthy(&scene.lab, &nodes, 1).map(drop)
+    independent_check::await_healthy(&ctx.lab, &nodes, 1).map(drop)
 }

@@ -4,7 +4,7 @@
 use anyhow::{Result, ensure};
 use serde_json::{Value, json};
 
-use super::scene::{Scene, ensure_eq, ensure_refused};
+use super::context::{ScenarioContext, ensure_eq, ensure_refused};
 use super::secrets::join_and_search;
 use crate::lab::{LINKS, Node};
 use crate::wait;
@@ -20,54 +20,50 @@ const HOLD_LOCK: &str = "systemd-run --quiet --collect --unit=hold python3 -c 'i
 
 /// Verifies that site.yml joins with temporary passwords and restores /etc/shadow on every node. If the controller
 /// dies, the timer or a reboot must remove the temporary password.
-pub fn auto(scene: &Scene<'_>) -> Result<()> {
-    let nodes = scene.fresh(3)?;
-    let entries: Vec<String> = nodes.iter().map(|node| read_shadow(scene, *node)).collect::<Result<_>>()?;
+pub fn auto(ctx: &ScenarioContext<'_>) -> Result<()> {
+    let nodes = ctx.fresh(3)?;
+    let entries: Vec<String> = nodes.iter().map(|node| read_shadow(ctx, *node)).collect::<Result<_>>()?;
     let args = ["-e", "pve_join_method=auto"];
-    let run = join_and_search(scene, &nodes, "auto")?;
+    let run = join_and_search(ctx, &nodes, "auto")?;
     ensure!(!run.output.contains("$6$"), "the output at -vvvv contains a password hash");
-    let second_run = scene.site("again", &args)?;
+    let second_run = ctx.site("again", &args)?;
     ensure_eq("changes in the second run", &Vec::<String>::new(), &second_run.changed)?;
     let ensure_restored = |node: usize| -> Result<()> {
-        ensure_eq("root's entry in /etc/shadow", &entries[node], &read_shadow(scene, nodes[node])?)?;
+        ensure_eq("root's entry in /etc/shadow", &entries[node], &read_shadow(ctx, nodes[node])?)?;
         ensure_eq(
             "leftovers of a temporary password",
             &String::new(),
-            &scene.sh(nodes[node], LIST_PASSWORD_LEFTOVERS)?,
+            &ctx.sh(nodes[node], LIST_PASSWORD_LEFTOVERS)?,
         )
     };
     (0..3).try_for_each(ensure_restored)?;
 
     // No controller returns to remove these passwords. The timer removes one, and a reboot the other.
-    issue_password(scene, nodes[0], 60)?;
-    issue_password(scene, nodes[2], 3600)?;
+    issue_password(ctx, nodes[0], 60)?;
+    issue_password(ctx, nodes[2], 3600)?;
     for node in [0, 2] {
-        ensure!(
-            read_shadow(scene, nodes[node])? != entries[node],
-            "{} has no temporary password",
-            nodes[node]
-        );
+        ensure!(read_shadow(ctx, nodes[node])? != entries[node], "{} has no temporary password", nodes[node]);
     }
-    let second_attempt = scene.sh(nodes[0], &issue_command(60))?;
+    let second_attempt = ctx.sh(nodes[0], &issue_command(60))?;
     ensure!(
         second_attempt.contains("not stacked"),
         "a second temporary password was not refused: {second_attempt}"
     );
-    scene.lab.kill(nodes[2])?;
-    scene.lab.start(nodes[2])?;
+    ctx.lab.kill(nodes[2])?;
+    ctx.lab.start(nodes[2])?;
     wait::until_ok("the reboot restores the password", || ensure_restored(2))?;
     wait::until_ok("the timer restores the password", || ensure_restored(0))?;
 
     // passwd and similar tools hold the system's password file lock. The module must wait for it, but not forever.
-    scene.sh(nodes[0], HOLD_LOCK)?;
-    scene.wait_until(nodes[0], "test -e /run/held")?;
-    let output = scene.sh(nodes[0], &issue_command(60))?;
+    ctx.sh(nodes[0], HOLD_LOCK)?;
+    ctx.wait_until(nodes[0], "test -e /run/held")?;
+    let output = ctx.sh(nodes[0], &issue_command(60))?;
     ensure!(output.contains("lock of passwords"), "the password file lock was ignored: {output}");
-    scene.sh(nodes[0], "systemctl stop hold")?;
+    ctx.sh(nodes[0], "systemctl stop hold")?;
     ensure_restored(0)?;
 
-    scene.sh(nodes[0], ADD_SECOND_FACTOR)?;
-    let output = scene.sh(nodes[0], &issue_command(60))?;
+    ctx.sh(nodes[0], ADD_SECOND_FACTOR)?;
+    let output = ctx.sh(nodes[0], &issue_command(60))?;
     ensure!(
         output.contains("second factor") && output.contains("ticket"),
         "a temporary password was not refused although root has a second factor: {output}"
@@ -76,14 +72,14 @@ pub fn auto(scene: &Scene<'_>) -> Result<()> {
 }
 
 /// Verifies that a password may contain characters that are special to a shell, a web form or a terminal.
-pub fn special_characters(scene: &Scene<'_>) -> Result<()> {
-    let nodes = scene.fresh(2)?;
+pub fn special_characters(ctx: &ScenarioContext<'_>) -> Result<()> {
+    let nodes = ctx.fresh(2)?;
     let (member, joiner) = (nodes[0], nodes[1]);
     let create = json!({ "cluster_name": CLUSTER, "links": links(member) });
-    let run = scene.task("create", member, "pve_cluster_create", &create, &[])?;
+    let run = ctx.task("create", member, "pve_cluster_create", &create, &[])?;
     ensure!(run.is_success, "creating the cluster failed: {}", run.messages());
     let pin = "openssl x509 -in /etc/pve/local/pve-ssl.pem -noout -fingerprint -sha256 | cut -d= -f2";
-    let pin = scene.sh(member, pin)?.trim().to_owned();
+    let pin = ctx.sh(member, pin)?.trim().to_owned();
     let join = |password: &str, method: &str| {
         json!({ "cluster_name": CLUSTER, "method": method, "peer": member.address(LINKS[0]), "fingerprint": pin,
             "password": password, "links": links(joiner), "timeout": 90 })
@@ -98,9 +94,9 @@ pub fn special_characters(scene: &Scene<'_>) -> Result<()> {
         password_of_length(129),
     ];
     for (number, password) in passwords.iter().enumerate() {
-        scene.lab.write(member, "/root/line", &format!("root:{password}"))?;
-        scene.sh(member, "chpasswd </root/line; rm /root/line")?;
-        let run = scene.task(
+        ctx.lab.write(member, "/root/line", &format!("root:{password}"))?;
+        ctx.sh(member, "chpasswd </root/line; rm /root/line")?;
+        let run = ctx.task(
             &format!("accepted-{number}"),
             joiner,
             "pve_cluster_join",
@@ -110,7 +106,7 @@ pub fn special_characters(scene: &Scene<'_>) -> Result<()> {
         ensure!(run.is_success, "password {number} was not accepted: {}", run.messages());
         let mut invalid = password.clone();
         invalid.push('x');
-        let run = scene.task(
+        let run = ctx.task(
             &format!("wrong-{number}"),
             joiner,
             "pve_cluster_join",
@@ -120,29 +116,29 @@ pub fn special_characters(scene: &Scene<'_>) -> Result<()> {
         ensure_refused(&run, &["password"])?;
     }
     let password = "-q\"u'o te Ü$x";
-    scene.lab.write(member, "/root/line", &format!("root:{password}"))?;
-    scene.sh(member, "chpasswd </root/line; rm /root/line")?;
+    ctx.lab.write(member, "/root/line", &format!("root:{password}"))?;
+    ctx.sh(member, "chpasswd </root/line; rm /root/line")?;
     let wrong_fingerprint = ["AB"; 32].join(":");
     let mut invalid = join(password, "expect");
     invalid["fingerprint"] = json!(wrong_fingerprint);
-    let run = scene.task("wrong-pin", joiner, "pve_cluster_join", &invalid, &[])?;
+    let run = ctx.task("wrong-pin", joiner, "pve_cluster_join", &invalid, &[])?;
     ensure_refused(&run, &["certificate"])?;
-    let run = scene.task("expect", joiner, "pve_cluster_join", &join(password, "expect"), &["-vvvv"])?;
+    let run = ctx.task("expect", joiner, "pve_cluster_join", &join(password, "expect"), &["-vvvv"])?;
     ensure!(run.is_success, "the join through a terminal failed: {}", run.messages());
-    scene.await_healthy(&nodes)?;
+    ctx.await_healthy(&nodes)?;
     for node in &nodes {
-        let hits = scene.sh(*node, "journalctl --no-pager | grep -cF 'te Ü$x'; grep -rlsF 'te Ü$x' /var/log /var/lib/sddc-pve /run/sddc-pve; true")?;
+        let hits = ctx.sh(*node, "journalctl --no-pager | grep -cF 'te Ü$x'; grep -rlsF 'te Ü$x' /var/log /var/lib/sddc-pve /run/sddc-pve; true")?;
         ensure_eq("occurrences of the password in logs", &"0", &hits.trim())?;
     }
     Ok(())
 }
 
-pub(super) fn read_shadow(scene: &Scene<'_>, node: Node) -> Result<String> {
-    scene.sh(node, "stat -c '%a %U %G' /etc/shadow; cat /etc/shadow")
+pub(super) fn read_shadow(ctx: &ScenarioContext<'_>, node: Node) -> Result<String> {
+    ctx.sh(node, "stat -c '%a %U %G' /etc/shadow; cat /etc/shadow")
 }
 
-fn issue_password(scene: &Scene<'_>, node: Node, ttl: u32) -> Result<()> {
-    let output: Value = serde_json::from_str(&scene.sh(node, &issue_command(ttl))?)?;
+fn issue_password(ctx: &ScenarioContext<'_>, node: Node, ttl: u32) -> Result<()> {
+    let output: Value = serde_json::from_str(&ctx.sh(node, &issue_command(ttl))?)?;
     ensure!(output["changed"] == true, "no temporary password was set on {node}: {output}");
     Ok(())
 }

@@ -12,8 +12,8 @@ use std::time::Instant;
 
 use anyhow::{Context, Result, ensure};
 
+use super::context::{QUICK_ARGS, ScenarioContext, ensure_eq};
 use super::play::Play;
-use super::scene::{QUICK_ARGS, Scene, ensure_eq};
 use super::{Scenario, ha};
 use crate::lab::Node;
 
@@ -21,17 +21,17 @@ pub(super) const SCENARIOS: &[Scenario] = &[
     Scenario {
         name: "playbooks",
         description: "site.yml forms a three-node cluster, and check.yml reports it as healthy",
-        run: |scene| run_stages(scene, &scene.fresh(3)?, CORE),
+        run: |ctx| run_stages(ctx, &ctx.fresh(3)?, CORE),
     },
     Scenario {
         name: "playbooks-three",
         description: "the playbooks that maintain a cluster work on three nodes",
-        run: |scene| run_stages(scene, &scene.formed(3)?, THREE_NODES),
+        run: |ctx| run_stages(ctx, &ctx.formed(3)?, THREE_NODES),
     },
     Scenario {
         name: "playbooks-pair",
         description: "the remaining playbooks work on two nodes and a host outside their cluster",
-        run: |scene| run_stages(scene, &scene.fresh(3)?, TWO_NODES),
+        run: |ctx| run_stages(ctx, &ctx.fresh(3)?, TWO_NODES),
     },
 ];
 
@@ -83,7 +83,7 @@ const TWO_NODES: &[Stage] = &[
 
 /// The context of a stage. It can run only the stage's own playbook.
 struct StageContext<'a> {
-    scene: &'a Scene<'a>,
+    ctx: &'a ScenarioContext<'a>,
     playbook: &'static str,
     nodes: [Node; 3],
 }
@@ -91,38 +91,38 @@ struct StageContext<'a> {
 impl<'a> StageContext<'a> {
     /// Prepares a run of the playbook against all three nodes.
     fn play(&self) -> Play<'a> {
-        self.scene.play(&format!("{}.yml", self.playbook), self.playbook)
+        self.ctx.play(&format!("{}.yml", self.playbook), self.playbook)
     }
 
     /// Returns the user's working and home directory.
     fn home(&self) -> PathBuf {
-        self.scene.dir().join("home")
+        self.ctx.dir().join("home")
     }
 
     /// Verifies that a shell command succeeds on the node and that its output contains `expected`.
     fn ensure_prints(&self, node: Node, command: &str, expected: &str) -> Result<()> {
-        ensure_contains(&self.scene.sh(node, command)?, expected)
+        ensure_contains(&self.ctx.sh(node, command)?, expected)
             .with_context(|| format!("{command:?} on {node}"))
     }
 
     /// Creates container 101 on shared storage and starts it on the node.
     fn start_container(&self, node: Node) -> Result<()> {
-        self.scene.sh(node, ha::DEFINE_STORAGES)?;
+        self.ctx.sh(node, ha::DEFINE_STORAGES)?;
         let create = ha::CREATE_CONTAINER.replace("/pve1/", &format!("/{node}/"));
-        self.scene.sh(node, &format!("{create} && pct start 101")).map(drop)
+        self.ctx.sh(node, &format!("{create} && pct start 101")).map(drop)
     }
 
     /// Verifies that the node has no corosync configuration or process, and that its /etc/pve lists no other node.
     fn ensure_standalone(&self, node: Node) -> Result<()> {
         let command = "ls /etc/pve/nodes; find /etc/pve /etc/corosync -maxdepth 1 -name corosync.conf; pgrep -lx corosync; true";
-        ensure_eq(&format!("cluster state on {node}"), &format!("{node}\n"), &self.scene.sh(node, command)?)
+        ensure_eq(&format!("cluster state on {node}"), &format!("{node}\n"), &self.ctx.sh(node, command)?)
     }
 }
 
-fn run_stages(scene: &Scene<'_>, nodes: &[Node], stages: &[Stage]) -> Result<()> {
+fn run_stages(ctx: &ScenarioContext<'_>, nodes: &[Node], stages: &[Stage]) -> Result<()> {
     for &(playbook, run_stage) in stages {
         let (start, context) =
-            (Instant::now(), StageContext { scene, playbook, nodes: [nodes[0], nodes[1], nodes[2]] });
+            (Instant::now(), StageContext { ctx, playbook, nodes: [nodes[0], nodes[1], nodes[2]] });
         fs::create_dir_all(context.home())?;
         run_stage(&context).with_context(|| format!("playbook {playbook:?}"))?;
         println!("  {playbook:14} {:3.0} s", start.elapsed().as_secs_f64());

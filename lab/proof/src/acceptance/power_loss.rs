@@ -5,22 +5,22 @@ use std::thread;
 
 use anyhow::{Context, Result, anyhow, ensure};
 
-use super::scene::Scene;
+use super::context::ScenarioContext;
 use crate::stop_at_step;
 
 /// The step at which the joining node has the cluster's corosync.conf but has never been a member.
 const STEP: (usize, &str) = (6, "start corosync");
 
 /// Cuts the power of the second joining node during a run of site.yml.
-pub fn lost_during_join(scene: &Scene<'_>) -> Result<()> {
-    let scene = &scene.with_delays()?;
-    let nodes = scene.fresh(3)?;
+pub fn lost_during_join(ctx: &ScenarioContext<'_>) -> Result<()> {
+    let ctx = &ctx.with_delays()?;
+    let nodes = ctx.fresh(3)?;
     let joiner = nodes[2];
     let watcher = stop_at_step::watch(joiner, "join", STEP.0)?;
     let run = thread::scope(|threads| {
-        let play = threads.spawn(|| scene.play("site.yml", "power-lost").run());
+        let play = threads.spawn(|| ctx.play("site.yml", "power-lost").run());
         let paused = watcher.await_paused();
-        let killed = scene.lab.kill(joiner);
+        let killed = ctx.lab.kill(joiner);
         let run = play.join().map_err(|_| anyhow!("the playbook thread panicked"))??;
         let paused = paused?.context("the join finished before it could be interrupted")?;
         ensure!(paused.name == STEP.1, "interrupted at {:?} instead of {:?}", paused.name, STEP.1);
@@ -36,7 +36,7 @@ pub fn lost_during_join(scene: &Scene<'_>) -> Result<()> {
         !output.contains("members-complete"),
         "findings of the other nodes are reported as well: {output}"
     );
-    scene.lab.start(joiner)?;
-    scene.site("once-more", &[])?;
-    scene.await_healthy(&nodes)
+    ctx.lab.start(joiner)?;
+    ctx.site("once-more", &[])?;
+    ctx.await_healthy(&nodes)
 }

@@ -7,8 +7,8 @@ use anyhow::{Result, ensure};
 use serde_json::json;
 
 use super::Scenario;
+use super::context::{PASSWORD, ScenarioContext, ensure_eq};
 use super::link_networks::without_links;
-use super::scene::{PASSWORD, Scene, ensure_eq};
 use crate::lab::{LINKS, Node};
 
 pub(super) const SCENARIOS: &[Scenario] = &[
@@ -40,18 +40,18 @@ const LOSS_WARNING: &str = "job nightly; storage tank; token jane@pve!ci; user j
 const PRINT_EFFECTIVE_CONFIG: &str = "sshd -T; stat -c '%n %a %U' /etc/ssh/sshd_config /etc/network/interfaces; chronyd -p; \
                          cd /etc/pve/local; cat host.fw pveproxy-ssl.* 2>/dev/null; true";
 
-fn every_change_is_previewed(scene: &Scene<'_>) -> Result<()> {
+fn every_change_is_previewed(ctx: &ScenarioContext<'_>) -> Result<()> {
     let mut nodes = Vec::new();
     // The brokered method uses our own join steps, and the API method uses those of Proxmox VE.
     for method in ["brokered", "api"] {
-        nodes = scene.fresh(2)?;
-        nodes.iter().try_for_each(|node| scene.sh(*node, HARDEN_NODE).map(drop))?;
-        scene.sh(nodes[1], ADD_LOCAL_CONFIG)?;
+        nodes = ctx.fresh(2)?;
+        nodes.iter().try_for_each(|node| ctx.sh(*node, HARDEN_NODE).map(drop))?;
+        ctx.sh(nodes[1], ADD_LOCAL_CONFIG)?;
         let effective_config =
-            || nodes.iter().map(|node| scene.sh(*node, PRINT_EFFECTIVE_CONFIG)).collect::<Result<Vec<_>>>();
+            || nodes.iter().map(|node| ctx.sh(*node, PRINT_EFFECTIVE_CONFIG)).collect::<Result<Vec<_>>>();
         let before = effective_config()?;
         let variables = json!({"pve_join_method": method, "pve_join_password": PASSWORD}).to_string();
-        for output in preview_and_run(scene, &nodes, "site", &variables)? {
+        for output in preview_and_run(ctx, &nodes, "site", &variables)? {
             ensure!(
                 output.split_whitespace().collect::<Vec<_>>().join(" ").contains(LOSS_WARNING),
                 "{method}: {LOSS_WARNING:?} is missing from the output:\n{output}"
@@ -59,51 +59,51 @@ fn every_change_is_previewed(scene: &Scene<'_>) -> Result<()> {
         }
         ensure_eq("effective configuration of the daemons", &before, &effective_config()?)?;
         let serves_own_certificate = "openssl s_client -connect localhost:8006 </dev/null 2>/dev/null | grep -q '^subject=CN *= *bought'";
-        scene.wait_until(nodes[1], serves_own_certificate)?;
+        ctx.wait_until(nodes[1], serves_own_certificate)?;
         let list_backups = "stat -c %a /var/lib/pve-cluster/backup; ls /var/lib/pve-cluster/backup | wc -l";
         ensure_eq(
             "mode of the backup directory and number of backups",
             &"700\n1",
-            &scene.sh(nodes[1], list_backups)?.trim(),
+            &ctx.sh(nodes[1], list_backups)?.trim(),
         )?;
     }
     for node in &nodes {
-        scene.sh(*node, "sh /usr/lib/pve-lab/own-network; mkdir -p /run/network; ifup -a")?;
+        ctx.sh(*node, "sh /usr/lib/pve-lab/own-network; mkdir -p /run/network; ifup -a")?;
     }
     let bridge = json!({"pve_networks": [{"name": "vmbr1", "ports": ["nic1"]}]});
-    preview_and_run(scene, &nodes, "network", &bridge.to_string())?;
+    preview_and_run(ctx, &nodes, "network", &bridge.to_string())?;
     ensure_eq(
         "mode of /etc/network/interfaces",
         &"640",
-        &scene.sh(nodes[0], "stat -c %a /etc/network/interfaces")?.trim(),
+        &ctx.sh(nodes[0], "stat -c %a /etc/network/interfaces")?.trim(),
     )?;
-    scene.lab.provide_packages(&nodes, &["keepalived"])?;
+    ctx.lab.provide_packages(&nodes, &["keepalived"])?;
     for node in &nodes {
-        scene.sh(*node, "apt-get install --yes keepalived")?;
-        scene.lab.write(*node, "/root/receiver.py", super::monitoring::RECEIVER_SCRIPT)?;
-        scene.sh(*node, "systemd-run --quiet --unit receiver python3 /root/receiver.py")?;
-        scene.wait_until(*node, "ss -ltn | grep -q :25")?;
+        ctx.sh(*node, "apt-get install --yes keepalived")?;
+        ctx.lab.write(*node, "/root/receiver.py", super::monitoring::RECEIVER_SCRIPT)?;
+        ctx.sh(*node, "systemd-run --quiet --unit receiver python3 /root/receiver.py")?;
+        ctx.wait_until(*node, "ss -ltn | grep -q :25")?;
     }
     let settings = json!({
         "pve_migration_network": LINKS[1].subnet(), "pve_backup_storage": "local", "pve_api_address": LINKS[0].address(200),
         "pve_notification_mail": "admin@example.org", "pve_monitoring_smarthost": "127.0.0.1:25",
     });
-    preview_and_run(scene, &nodes, "datacenter", &settings.to_string())?;
-    scene.lab.down(false)
+    preview_and_run(ctx, &nodes, "datacenter", &settings.to_string())?;
+    ctx.lab.down(false)
 }
 
 /// Runs a playbook with `--check --diff` and then for real, and verifies that the preview mentions every file that
 /// changed. Returns the output of both runs.
 fn preview_and_run(
-    scene: &Scene<'_>,
+    ctx: &ScenarioContext<'_>,
     nodes: &[Node],
     playbook: &str,
     variables: &str,
 ) -> Result<[String; 2]> {
     let play = |label: &str| {
-        scene.play(&format!("{playbook}.yml"), &format!("{playbook}{label}")).args(["-e", variables])
+        ctx.play(&format!("{playbook}.yml"), &format!("{playbook}{label}")).args(["-e", variables])
     };
-    let snapshots = || nodes.iter().map(|node| scene.lab.snapshot(*node)).collect::<Result<Vec<_>>>();
+    let snapshots = || nodes.iter().map(|node| ctx.lab.snapshot(*node)).collect::<Result<Vec<_>>>();
     let before = snapshots()?;
     let preview = play("-check").args(["--check", "--diff"]).succeed()?.output;
     let run = play("").succeed()?.output;
@@ -142,15 +142,15 @@ fn preview_and_run(
     Ok([preview, run])
 }
 
-fn stays_on_private_network(scene: &Scene<'_>) -> Result<()> {
-    let nodes = scene.fresh(3)?;
+fn stays_on_private_network(ctx: &ScenarioContext<'_>) -> Result<()> {
+    let nodes = ctx.fresh(3)?;
     let private_addresses: Vec<String> = nodes.iter().map(|node| node.address(LINKS[1])).collect();
     let hosts_entries = format!(
         "{} pve1.example.net pve1\n{} pve2.example.net pve2",
         private_addresses[0], private_addresses[1]
     );
     for node in &nodes[..2] {
-        scene.sh(
+        ctx.sh(
             *node,
             &format!(
                 "set -e; text=$(grep -vw {node} /etc/hosts; echo '{hosts_entries}'); echo \"$text\" >/etc/hosts; systemctl restart pve-cluster; \
@@ -158,30 +158,29 @@ fn stays_on_private_network(scene: &Scene<'_>) -> Result<()> {
             ),
         )?;
     }
-    let key = scene.sh(nodes[1], "cat /root/.ssh/id_rsa.pub")?;
-    scene.sh(
+    let key = ctx.sh(nodes[1], "cat /root/.ssh/id_rsa.pub")?;
+    ctx.sh(
         nodes[0],
         &format!(
             "echo '{key}' >>/root/.ssh/authorized_keys; pvecm create sddc-cluster --link0 {}",
             private_addresses[0]
         ),
     )?;
-    scene.wait_until(nodes[0], "grep -q '\"quorate\": 1' /etc/pve/.members")?;
+    ctx.wait_until(nodes[0], "grep -q '\"quorate\": 1' /etc/pve/.members")?;
     let (first_address, second_address) = (&private_addresses[0], &private_addresses[1]);
-    scene.sh(
+    ctx.sh(
         nodes[1],
         &format!(
             "ssh-keyscan {first_address} >>/root/.ssh/known_hosts; pvecm add {first_address} --use_ssh --link0 {second_address}"
         ),
     )?;
-    let inventory = without_links(scene)?;
-    scene.play("site.yml", "site").inventory(inventory.clone()).succeed()?;
+    let inventory = without_links(ctx)?;
+    ctx.play("site.yml", "site").inventory(inventory.clone()).succeed()?;
     // The details of members that are excluded from this run must come from the remaining member.
-    let limited =
-        scene.play("site.yml", "limited").inventory(inventory).args(["--limit", "pve1"]).succeed()?;
+    let limited = ctx.play("site.yml", "limited").inventory(inventory).args(["--limit", "pve1"]).succeed()?;
     ensure_eq("changes in a run limited to one member", &Vec::<String>::new(), &limited.changed)?;
     for node in &nodes {
-        let resolved = scene.sh(
+        let resolved = ctx.sh(
             *node,
             "for name in pve1 pve2 pve3; do getent ahostsv4 $name | awk '{ print $1; exit }'; done",
         )?;
@@ -190,8 +189,8 @@ fn stays_on_private_network(scene: &Scene<'_>) -> Result<()> {
             &private_addresses,
             &resolved.lines().map(str::to_owned).collect(),
         )?;
-        let links = scene.sh(*node, "awk '/ring0_addr/ { print $2 }' /etc/pve/corosync.conf")?;
+        let links = ctx.sh(*node, "awk '/ring0_addr/ { print $2 }' /etc/pve/corosync.conf")?;
         ensure_eq("addresses of link 0", &private_addresses, &links.lines().map(str::to_owned).collect())?;
     }
-    scene.lab.down(false)
+    ctx.lab.down(false)
 }

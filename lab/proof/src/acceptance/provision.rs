@@ -9,10 +9,10 @@ use anyhow::{Context, Result, anyhow, ensure};
 use serde_json::{Value, json};
 
 use super::Scenario;
+use super::context::{ScenarioContext, ensure_eq, ensure_failed, ensure_refused};
 use super::play::Run;
 use super::qdevice;
 use super::recommended_commands::typed;
-use super::scene::{Scene, ensure_eq, ensure_failed, ensure_refused};
 use crate::lab::{LINKS, Node};
 
 const STATE_DIR: &str = "/var/lib/sddc-pve/provision";
@@ -27,7 +27,7 @@ pub(super) const SCENARIOS: &[Scenario] = &[Scenario {
 
 /// The hosts and settings that every run in this scenario uses.
 struct Site<'a> {
-    scene: &'a Scene<'a>,
+    ctx: &'a ScenarioContext<'a>,
     machines: Vec<Node>,
     service: Node,
     inventory: PathBuf,
@@ -44,11 +44,11 @@ impl Site<'_> {
             "pve_install_domain": "example.com",
             "pve_install_disks": "ID_SERIAL_SHORT=S4XX01",
             "pve_install_mail": "admin@example.com",
-            "pve_install_ssh_keys": [format!("ssh-ed25519 {}", self.scene.lab.public_key()?.trim())],
+            "pve_install_ssh_keys": [format!("ssh-ed25519 {}", self.ctx.lab.public_key()?.trim())],
             "pve_install_password_hash": self.hash,
             "pve_install_timeout": 20,
             "pve_install_trigger": "touch /root/started-{{ inventory_hostname }}",
-            "pve_known_hosts": self.scene.dir().join("known_hosts"),
+            "pve_known_hosts": self.ctx.dir().join("known_hosts"),
         });
         for (name, value) in extra_vars.as_object().into_iter().flatten() {
             variables[name] = value.clone();
@@ -57,7 +57,7 @@ impl Site<'_> {
     }
 
     fn play(&self, label: &str, extra_vars: &Value, args: &[&str]) -> Result<Run> {
-        let play = self.scene.play("provision.yml", label).inventory(self.inventory.clone());
+        let play = self.ctx.play("provision.yml", label).inventory(self.inventory.clone());
         let run = play.args(["-e", &self.variables(extra_vars)?]).args(args.iter().copied()).run()?;
         ensure!(!run.output.contains(&self.hash), "the output contains the password hash");
         Ok(run)
@@ -78,7 +78,7 @@ impl Site<'_> {
     fn await_status(&self, name: &str, status: &str) -> Result<()> {
         let url = format!("http://{}:8080/api/status", self.service.address(LINKS[0]));
         let expected = json!({"name": name, "status": status}).to_string();
-        self.scene.wait_until(
+        self.ctx.wait_until(
             self.machines[0],
             &format!("curl -s {url} | grep -qF '{expected}' || {{ curl -s {url}; false; }}"),
         )
@@ -90,7 +90,7 @@ impl Site<'_> {
             "curl -sk -w '\\n%{{http_code}}' -H 'Authorization: Bearer {token}' -H 'Content-Type: application/json; charset=utf-8' \
              -H 'Accept: application/json, application/toml;q=0.5' --data-binary '{body}' '{url}'"
         );
-        let output = self.scene.sh(from, &command)?;
+        let output = self.ctx.sh(from, &command)?;
         let (answer, code) = output.rsplit_once('\n').context("curl printed no status code")?;
         Ok((code.to_owned(), answer.to_owned()))
     }
@@ -104,7 +104,7 @@ impl Site<'_> {
             "network_interfaces": [{"link": "eno1", "mac": mac}],
         });
         // The installation medium contains this token.
-        let token = self.scene.sh(self.service, &format!("cat {STATE_DIR}/token"))?;
+        let token = self.ctx.sh(self.service, &format!("cat {STATE_DIR}/token"))?;
         self.post(
             from,
             &format!("https://{}:8443/answer", self.service.address(LINKS[0])),
@@ -137,7 +137,7 @@ impl Site<'_> {
 
     fn fetch_answer(&self, node: Node) -> Result<String> {
         self.await_status(&node.name(), "waiting")?;
-        let (code, answer) = self.request_answer(node, &mac(self.scene, node)?)?;
+        let (code, answer) = self.request_answer(node, &mac(self.ctx, node)?)?;
         ensure_eq("HTTP status of the answer file request", &"200".to_owned(), &code)?;
         let expected_cidr = format!("cidr = \"{}/24\"", node.address(LINKS[0]));
         ensure!(answer.contains(&expected_cidr), "{node} received the wrong answer file");
@@ -145,32 +145,32 @@ impl Site<'_> {
     }
 }
 
-fn mac(scene: &Scene<'_>, node: Node) -> Result<String> {
-    Ok(scene.sh(node, &format!("cat /sys/class/net/{}/address", LINKS[0].nic()))?.trim().to_owned())
+fn mac(ctx: &ScenarioContext<'_>, node: Node) -> Result<String> {
+    Ok(ctx.sh(node, &format!("cat /sys/class/net/{}/address", LINKS[0].nic()))?.trim().to_owned())
 }
 
-fn host_key(scene: &Scene<'_>, node: Node) -> Result<String> {
-    scene.sh(node, "cat /etc/ssh/ssh_host_ed25519_key.pub")
+fn host_key(ctx: &ScenarioContext<'_>, node: Node) -> Result<String> {
+    ctx.sh(node, "cat /etc/ssh/ssh_host_ed25519_key.pub")
 }
 
-fn three_machines(scene: &Scene<'_>) -> Result<()> {
-    let mut machines = scene.fresh(4)?;
+fn three_machines(ctx: &ScenarioContext<'_>) -> Result<()> {
+    let mut machines = ctx.fresh(4)?;
     let service = machines.pop().context("the lab has no nodes")?;
-    let path = qdevice::inventory(scene, "machines", "provisioner", &machines, service)?;
+    let path = qdevice::inventory(ctx, "machines", "provisioner", &machines, service)?;
     let mut text = fs::read_to_string(&path)?;
     for node in &machines {
         let line = format!("\n{node} ");
-        text = text.replace(&line, &format!("{line}pve_install_mac={} ", mac(scene, *node)?));
+        text = text.replace(&line, &format!("{line}pve_install_mac={} ", mac(ctx, *node)?));
     }
     fs::write(&path, text)?;
     let hash = format!("$6$salt${}", "Hidden".repeat(15));
-    let site = Site { scene, machines, service, inventory: path, hash };
+    let site = Site { ctx, machines, service, inventory: path, hash };
     refusals(&site)?;
 
     let [first, second, third] = [0, 1, 2].map(|index: usize| site.machines[index]);
     let run = site.play_with("one-never-reports", || {
-        site.install(first, &host_key(scene, first)?)?;
-        let mac = mac(scene, first)?;
+        site.install(first, &host_key(ctx, first)?)?;
+        let mac = mac(ctx, first)?;
         ensure_eq(
             "HTTP status of the second request",
             &"403".to_owned(),
@@ -181,20 +181,20 @@ fn three_machines(scene: &Scene<'_>) -> Result<()> {
             &"404".to_owned(),
             &site.request_answer(second, "52:54:00:00:00:99")?.0,
         )?;
-        scene.sh(service, "systemctl restart sddc-pve-provision")?;
-        site.install(second, &host_key(scene, second)?)?;
+        ctx.sh(service, "systemctl restart sddc-pve-provision")?;
+        site.install(second, &host_key(ctx, second)?)?;
         site.fetch_answer(third).map(drop)
     })?;
     ensure_failed(&run, &["pve3 is not installed", "has not reported", "last seen"])?;
     ensure_eq("failed nodes", &vec!["pve3"], &run.failed.keys().map(String::as_str).collect())?;
-    scene.lab.write(service, "/root/printed", &run.output)?;
-    typed(scene, service, &["medium"])?;
+    ctx.lab.write(service, "/root/printed", &run.output)?;
+    typed(ctx, service, &["medium"])?;
     let list_triggered = "ls /root/started-* | tr -d '\\n'; rm /root/started-*";
     let all_triggered = "/root/started-pve1/root/started-pve2/root/started-pve3".to_owned();
-    ensure_eq("hosts whose installation was triggered", &all_triggered, &scene.sh(service, list_triggered)?)?;
+    ensure_eq("hosts whose installation was triggered", &all_triggered, &ctx.sh(service, list_triggered)?)?;
 
     // Report another host's key. SSH must trust only the reported key, so the connection has to fail.
-    let run = site.play_with("wrong-key", || site.install(third, &host_key(scene, second)?))?;
+    let run = site.play_with("wrong-key", || site.install(third, &host_key(ctx, second)?))?;
     ensure!(
         !run.is_success && run.output.contains("Host key verification failed"),
         "the host key was not checked"
@@ -202,10 +202,10 @@ fn three_machines(scene: &Scene<'_>) -> Result<()> {
     ensure_eq(
         "hosts whose installation was triggered",
         &"/root/started-pve3".to_owned(),
-        &scene.sh(service, list_triggered)?,
+        &ctx.sh(service, list_triggered)?,
     )?;
 
-    let run = site.play_with("all-ready", || site.install(third, &host_key(scene, third)?))?;
+    let run = site.play_with("all-ready", || site.install(third, &host_key(ctx, third)?))?;
     ensure!(run.is_success, "the nodes are not ready: {}", run.messages());
     let next_run = site.play("again", &json!({}), &[])?;
     ensure!(next_run.is_success, "the next run failed: {}", next_run.messages());
@@ -216,27 +216,27 @@ fn three_machines(scene: &Scene<'_>) -> Result<()> {
     ensure_eq(
         "journal lines and files that contain the hash",
         &"0\n0\n".to_owned(),
-        &scene.sh(service, &count_leaks)?,
+        &ctx.sh(service, &count_leaks)?,
     )?;
     let removal = site.play("removed", &json!({"pve_provision_state": "absent"}), &[])?;
     ensure!(removal.is_success, "removing the service failed: {}", removal.messages());
-    scene.sh(service, &format!("test ! -e {STATE_DIR} && ! systemctl is-active sddc-pve-provision"))?;
-    scene.lab.down(false)
+    ctx.sh(service, &format!("test ! -e {STATE_DIR} && ! systemctl is-active sddc-pve-provision"))?;
+    ctx.lab.down(false)
 }
 
 /// Verifies that all problems are reported in a single run, and that nothing is changed.
 fn refusals(site: &Site<'_>) -> Result<()> {
-    let (scene, first) = (site.scene, site.machines[0]);
-    scene.sh(first, &format!("printf 'memory: 64\\n' >{GUEST_CONFIG}"))?;
+    let (ctx, first) = (site.ctx, site.machines[0]);
+    ctx.sh(first, &format!("printf 'memory: 64\\n' >{GUEST_CONFIG}"))?;
     let run = site.play("refused", &json!({"pve_install_gateway": "198.51.100.1"}), &[])?;
     ensure_refused(&run, &["pve1: it has guests (100)", "pve2: gateway \"198.51.100.1\" is outside"])?;
-    scene.sh(first, &format!("rm {GUEST_CONFIG}"))?;
-    scene.sh(site.service, &format!("test ! -e {STATE_DIR}"))?;
+    ctx.sh(first, &format!("rm {GUEST_CONFIG}"))?;
+    ctx.sh(site.service, &format!("test ! -e {STATE_DIR}"))?;
     let answer_fragment = "[disk-setup]\nlvm.swapsize = 0\n";
     fs::write(site.inventory.with_file_name("answer.toml"), answer_fragment)?;
     let run = site.play("check-file", &json!({"pve_install_answer": "answer.toml"}), &["--check"])?;
     ensure!(run.is_success, "an answer file next to the inventory was not accepted: {}", run.messages());
     let run = site.play("check", &json!({"pve_install_answer": answer_fragment}), &["--check"])?;
     ensure!(run.is_success, "the run with --check failed: {}", run.messages());
-    scene.sh(site.service, &format!("test ! -e {STATE_DIR}")).map(drop)
+    ctx.sh(site.service, &format!("test ! -e {STATE_DIR}")).map(drop)
 }

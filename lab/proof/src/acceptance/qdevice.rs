@@ -8,8 +8,8 @@ use std::path::PathBuf;
 use anyhow::{Context, Result, ensure};
 
 use super::cluster_formation::await_members;
+use super::context::{ScenarioContext, ensure_eq, ensure_refused};
 use super::play::Run;
-use super::scene::{Scene, ensure_eq, ensure_refused};
 use crate::lab::{LINKS, Node};
 use crate::quorum_watch::{FAST_INTERVAL, start, stop_and_verify};
 use crate::wait;
@@ -27,13 +27,13 @@ const LIST_EXPORTED_KEYS: &str =
 type PlaybookRunner<'p> = dyn Fn(&str, &str, &[&str]) -> Result<Run> + 'p;
 
 /// Takes one cluster through the whole life cycle of a quorum device.
-pub fn run_all(scene: &Scene<'_>) -> Result<()> {
-    let scene = &scene.with_delays()?;
-    let nodes = scene.fresh(4)?;
+pub fn run_all(ctx: &ScenarioContext<'_>) -> Result<()> {
+    let ctx = &ctx.with_delays()?;
+    let nodes = ctx.fresh(4)?;
     let (pair, host) = (&nodes[..2], nodes[2]);
-    let pair_inventory = inventory(scene, "two", "qnetd", pair, host)?;
+    let pair_inventory = inventory(ctx, "two", "qnetd", pair, host)?;
     let play = |playbook: &str, label: &str, args: &[&str]| -> Result<Run> {
-        scene.play(playbook, label).inventory(pair_inventory.clone()).args(args.iter().copied()).run()
+        ctx.play(playbook, label).inventory(pair_inventory.clone()).args(args.iter().copied()).run()
     };
     let succeed = |playbook: &str, label: &str, args: &[&str]| -> Result<Run> {
         let run = play(playbook, label, args)?;
@@ -45,9 +45,9 @@ pub fn run_all(scene: &Scene<'_>) -> Result<()> {
         formation.output.contains("sddc.pve.qdevice"),
         "the plan for two nodes does not mention the qdevice playbook"
     );
-    scene.await_healthy(pair)?;
+    ctx.await_healthy(pair)?;
 
-    let before = scene.baseline(&nodes[..3])?;
+    let before = ctx.baseline(&nodes[..3])?;
     let unused_address = host.address(LINKS[0]).replace(".13", ".250");
     let member = pair[1].address(LINKS[0]);
     for (label, address, id) in
@@ -62,52 +62,51 @@ pub fn run_all(scene: &Scene<'_>) -> Result<()> {
         "check mode does not show the change to corosync.conf"
     );
     ensure!(!preview.changed.is_empty(), "check mode predicts no changes");
-    scene.ensure_unchanged(&before)?;
+    ctx.ensure_unchanged(&before)?;
 
-    start(&scene.lab, pair, FAST_INTERVAL)?;
-    let version = scene.config_version(pair[0])?;
+    start(&ctx.lab, pair, FAST_INTERVAL)?;
+    let version = ctx.config_version(pair[0])?;
     let run = succeed("qdevice.yml", "set-up", &[])?;
     println!("  set up in {:.1} s", run.elapsed.as_secs_f64());
-    stop_and_verify(&scene.lab, pair)?;
-    await_voting(scene, pair)?;
-    ensure_certificates(scene, pair, host)?;
-    ensure_eq("config_version", &(version + 1), &scene.config_version(pair[1])?)?;
+    stop_and_verify(&ctx.lab, pair)?;
+    await_voting(ctx, pair)?;
+    ensure_certificates(ctx, pair, host)?;
+    ensure_eq("config_version", &(version + 1), &ctx.config_version(pair[1])?)?;
     let by_name = format!("pve_qdevice_host={host}");
     let second_run = succeed("qdevice.yml", "again", &["-e", "pve_qdevice_group=none", "-e", &by_name])?;
     ensure_eq("changes in the second run", &Vec::<String>::new(), &second_run.changed)?;
     let site = succeed("site.yml", "site-again", &[])?;
     ensure_eq("changes made by site.yml", &Vec::<String>::new(), &site.changed)?;
 
-    node_loss(scene, pair, &play)?;
-    qnetd_host_loss(scene, pair, host, &play)?;
+    node_loss(ctx, pair, &play)?;
+    qnetd_host_loss(ctx, pair, host, &play)?;
 
     let three_nodes = [pair[0], pair[1], nodes[3]];
-    let full_inventory = inventory(scene, "three", "qnetd", &three_nodes, host)?;
+    let full_inventory = inventory(ctx, "three", "qnetd", &three_nodes, host)?;
 
-    start(&scene.lab, pair, FAST_INTERVAL)?;
+    start(&ctx.lab, pair, FAST_INTERVAL)?;
     let run = succeed("qdevice.yml", "remove", &ABSENT)?;
     println!("  removed in {:.1} s", run.elapsed.as_secs_f64());
-    stop_and_verify(&scene.lab, pair)?;
-    ensure_removed(scene, pair, host)?;
+    stop_and_verify(&ctx.lab, pair)?;
+    ensure_removed(ctx, pair, host)?;
     let second_run = succeed("qdevice.yml", "remove-again", &ABSENT)?;
     ensure_eq("changes in the second removal", &Vec::<String>::new(), &second_run.changed)?;
 
-    scene.play("site.yml", "join").inventory(full_inventory.clone()).succeed()?;
-    scene.await_healthy(&three_nodes)?;
-    let run = scene.play("qdevice.yml", "odd").inventory(full_inventory).run()?;
+    ctx.play("site.yml", "join").inventory(full_inventory.clone()).succeed()?;
+    ctx.await_healthy(&three_nodes)?;
+    let run = ctx.play("qdevice.yml", "odd").inventory(full_inventory).run()?;
     ensure_refused(&run, &["[odd-votes]", "3 nodes"])?;
-    ensure_removed(scene, pair, host)
+    ensure_removed(ctx, pair, host)
 }
 
 /// Grows and shrinks a cluster that has a quorum device. The first two nodes must never lose quorum.
-pub fn grows(scene: &Scene<'_>) -> Result<()> {
-    let scene = &scene.with_delays()?;
-    let nodes = scene.fresh(5)?;
+pub fn grows(ctx: &ScenarioContext<'_>) -> Result<()> {
+    let ctx = &ctx.with_delays()?;
+    let nodes = ctx.fresh(5)?;
     let (pair, host) = (&nodes[..2], nodes[4]);
     let play = |playbook: &str, label: &str, count: usize, args: &[&str]| -> Result<Run> {
-        let hosts = inventory(scene, label, "qnetd", &nodes[..count], host)?;
-        scene
-            .play(playbook, label)
+        let hosts = inventory(ctx, label, "qnetd", &nodes[..count], host)?;
+        ctx.play(playbook, label)
             .inventory(hosts)
             .args(["-e", "pve_validate_stable_for=0"])
             .args(args.iter().copied())
@@ -115,81 +114,86 @@ pub fn grows(scene: &Scene<'_>) -> Result<()> {
     };
     play("site.yml", "two", 2, &[])?;
     play("qdevice.yml", "device", 2, &[])?;
-    let before = scene.baseline(&nodes)?;
+    let before = ctx.baseline(&nodes)?;
     let preview = play("site.yml", "check", 3, &["--check", "--diff"])?;
     ensure!(
         preview.output.contains("algorithm: ffsplit"),
         "the preview does not show the removal of the device"
     );
-    scene.ensure_unchanged(&before)?;
+    ctx.ensure_unchanged(&before)?;
 
-    start(&scene.lab, pair, FAST_INTERVAL)?;
-    let without_qnetd_group = inventory(scene, "unnamed", "others", &nodes[..4], host)?;
+    start(&ctx.lab, pair, FAST_INTERVAL)?;
+    let without_qnetd_group = inventory(ctx, "unnamed", "others", &nodes[..4], host)?;
     ensure_refused(
-        &scene.play("site.yml", "unnamed").inventory(without_qnetd_group).run()?,
+        &ctx.play("site.yml", "unnamed").inventory(without_qnetd_group).run()?,
         &["name the QNetd host"],
     )?;
-    await_voting(scene, pair)?;
+    await_voting(ctx, pair)?;
     play("site.yml", "four", 4, &[])?;
-    await_voting(scene, &nodes[..4])?;
+    await_voting(ctx, &nodes[..4])?;
     play("remove.yml", "two-left", 4, &["-e", "pve_remove=pve3,pve4"])?;
-    await_voting(scene, pair)?;
+    await_voting(ctx, pair)?;
 
     // Reproduce the state left by a run that is interrupted before the first admission.
     let paused = serde_json::json!({"cluster_name": crate::lab::CLUSTER, "state": "paused"});
     for node in pair {
         ensure!(
-            scene.task("paused", *node, "pve_qdevice", &paused, &[])?.is_success,
+            ctx.task("paused", *node, "pve_qdevice", &paused, &[])?.is_success,
             "the device was not paused"
         );
     }
     play("site.yml", "resumed", 2, &[])?;
-    await_voting(scene, pair)?;
+    await_voting(ctx, pair)?;
     play("site.yml", "three", 3, &[])?;
-    scene.await_healthy(&nodes[..3])?;
-    ensure_removed(scene, &nodes[..3], host)?;
-    scene.sh(pair[0], "test ! -e /etc/pve/priv/sddc-pve/qdevice-paused")?;
-    stop_and_verify(&scene.lab, pair).map(drop)
+    ctx.await_healthy(&nodes[..3])?;
+    ensure_removed(ctx, &nodes[..3], host)?;
+    ctx.sh(pair[0], "test ! -e /etc/pve/priv/sddc-pve/qdevice-paused")?;
+    stop_and_verify(&ctx.lab, pair).map(drop)
 }
 
 /// Verifies that the surviving node stays quorate, that removing the device is refused in this state, and that the lost
 /// node returns.
-fn node_loss(scene: &Scene<'_>, pair: &[Node], play: &PlaybookRunner<'_>) -> Result<()> {
-    start(&scene.lab, &pair[..1], FAST_INTERVAL)?;
-    scene.lab.kill(pair[1])?;
-    await_members(scene, pair[0], 1)?;
-    let text = await_quorum_status(scene, pair[0], |text| value(text, "Total votes:") == Some("2"))?;
+fn node_loss(ctx: &ScenarioContext<'_>, pair: &[Node], play: &PlaybookRunner<'_>) -> Result<()> {
+    start(&ctx.lab, &pair[..1], FAST_INTERVAL)?;
+    ctx.lab.kill(pair[1])?;
+    await_members(ctx, pair[0], 1)?;
+    let text = await_quorum_status(ctx, pair[0], |text| value(text, "Total votes:") == Some("2"))?;
     ensure!(value(&text, "Quorate:") == Some("Yes"), "{} is not quorate on its own: {text}", pair[0]);
-    scene.sh(pair[0], "touch /etc/pve/written && rm /etc/pve/written")?;
-    stop_and_verify(&scene.lab, &pair[..1])?;
+    ctx.sh(pair[0], "touch /etc/pve/written && rm /etc/pve/written")?;
+    stop_and_verify(&ctx.lab, &pair[..1])?;
     let run = play("qdevice.yml", "remove-alone", &[ABSENT[0], ABSENT[1]])?;
     ensure_refused(&run, &["[quorum-forecast]", pair[1].name().as_str()])?;
-    scene.lab.start(pair[1])?;
-    scene.await_healthy(pair)?;
-    await_voting(scene, pair)
+    ctx.lab.start(pair[1])?;
+    ctx.await_healthy(pair)?;
+    await_voting(ctx, pair)
 }
 
 /// Verifies that validation reports the loss of the QNetd host, that only its vote is lost, and that the vote returns
 /// with the host.
-fn qnetd_host_loss(scene: &Scene<'_>, pair: &[Node], host: Node, play: &PlaybookRunner<'_>) -> Result<()> {
-    scene.sh(host, "systemctl stop corosync-qnetd")?;
-    await_quorum_status(scene, pair[0], |text| value(text, "Total votes:") == Some("2"))?;
+fn qnetd_host_loss(
+    ctx: &ScenarioContext<'_>,
+    pair: &[Node],
+    host: Node,
+    play: &PlaybookRunner<'_>,
+) -> Result<()> {
+    ctx.sh(host, "systemctl stop corosync-qnetd")?;
+    await_quorum_status(ctx, pair[0], |text| value(text, "Total votes:") == Some("2"))?;
     let run = play("check.yml", "host-down", &[])?;
     ensure!(!run.is_success, "check.yml reports no problem although the QNetd host is down");
     ensure!(run.output.contains("[qdevice-votes]"), "qdevice-votes is not reported:\n{}", run.output);
     // The playbook restarts the service that it set up.
     let run = play("qdevice.yml", "host-back", &[])?;
     ensure!(run.is_success, "{}", run.messages());
-    await_voting(scene, pair)?;
+    await_voting(ctx, pair)?;
     let run = play("check.yml", "healthy", &[])?;
     ensure!(run.is_success, "check.yml: {}", run.messages());
     Ok(())
 }
 
 /// Waits until the device votes for every member and all members report that vote.
-pub fn await_voting(scene: &Scene<'_>, members: &[Node]) -> Result<()> {
+pub fn await_voting(ctx: &ScenarioContext<'_>, members: &[Node]) -> Result<()> {
     for node in members {
-        await_quorum_status(scene, *node, |text| {
+        await_quorum_status(ctx, *node, |text| {
             let rows = text.lines().filter(|line| line.contains("A,V,NMW")).count();
             let votes = ["Expected votes:", "Total votes:"].map(|key| value(text, key));
             rows == members.len()
@@ -202,19 +206,19 @@ pub fn await_voting(scene: &Scene<'_>, members: &[Node]) -> Result<()> {
 
 /// Verifies that each member presented its own certificate to the QNetd host, and that no key was exported from its
 /// database.
-fn ensure_certificates(scene: &Scene<'_>, pair: &[Node], host: Node) -> Result<()> {
-    let clients = scene.sh(host, "corosync-qnetd-tool -lv")?;
+fn ensure_certificates(ctx: &ScenarioContext<'_>, pair: &[Node], host: Node) -> Result<()> {
+    let clients = ctx.sh(host, "corosync-qnetd-tool -lv")?;
     let verified = clients.matches("client certificate verified").count();
     ensure_eq("clients verified by QNetd", &pair.len(), &verified)?;
     let mut keys = Vec::new();
     for node in pair {
         let list_keys = "certutil -K -d /etc/corosync/qdevice/net/nssdb -f /etc/corosync/qdevice/net/nssdb/pwdfile.txt 2>/dev/null";
-        keys.push(scene.sh(*node, list_keys)?);
-        ensure_eq("copies of the key", &String::new(), &scene.sh(*node, LIST_EXPORTED_KEYS)?)?;
+        keys.push(ctx.sh(*node, list_keys)?);
+        ensure_eq("copies of the key", &String::new(), &ctx.sh(*node, LIST_EXPORTED_KEYS)?)?;
     }
     ensure!(keys[0] != keys[1] && keys[0].contains("rsa"), "the members share a key: {keys:?}");
-    ensure_eq("copies of the key on the QNetd host", &String::new(), &scene.sh(host, LIST_EXPORTED_KEYS)?)?;
-    let audit = scene.sh(pair[0], "grep '\"operation\":\"qdevice\"' /var/log/pve-cluster-audit.jsonl")?;
+    ensure_eq("copies of the key on the QNetd host", &String::new(), &ctx.sh(host, LIST_EXPORTED_KEYS)?)?;
+    let audit = ctx.sh(pair[0], "grep '\"operation\":\"qdevice\"' /var/log/pve-cluster-audit.jsonl")?;
     ensure!(
         audit.contains("\"refused\"") || audit.contains("\"succeeded\""),
         "the audit log does not record the operation: {audit}"
@@ -222,21 +226,25 @@ fn ensure_certificates(scene: &Scene<'_>, pair: &[Node], host: Node) -> Result<(
     Ok(())
 }
 
-pub fn ensure_removed(scene: &Scene<'_>, members: &[Node], host: Node) -> Result<()> {
+pub fn ensure_removed(ctx: &ScenarioContext<'_>, members: &[Node], host: Node) -> Result<()> {
     for node in members {
-        ensure_eq("leftovers of the device", &String::new(), &scene.sh(*node, LIST_LEFTOVERS)?)?;
-        let text = scene.sh(*node, "corosync-quorumtool -s || true")?;
+        ensure_eq("leftovers of the device", &String::new(), &ctx.sh(*node, LIST_LEFTOVERS)?)?;
+        let text = ctx.sh(*node, "corosync-quorumtool -s || true")?;
         let nodes = value(&text, "Nodes:").map(str::to_owned);
         ensure_eq("expected votes", &nodes, &value(&text, "Expected votes:").map(str::to_owned))?;
     }
-    let leftovers = scene.sh(host, "ls /etc/corosync/qnetd/nssdb | grep cluster-; corosync-qnetd-tool -l")?;
+    let leftovers = ctx.sh(host, "ls /etc/corosync/qnetd/nssdb | grep cluster-; corosync-qnetd-tool -l")?;
     ensure_eq("leftovers on the QNetd host", &String::new(), &leftovers)
 }
 
 /// Waits until the output of corosync-quorumtool satisfies the condition, and returns that output.
-fn await_quorum_status(scene: &Scene<'_>, node: Node, condition: impl Fn(&str) -> bool) -> Result<String> {
+fn await_quorum_status(
+    ctx: &ScenarioContext<'_>,
+    node: Node,
+    condition: impl Fn(&str) -> bool,
+) -> Result<String> {
     wait::until(&format!("the votes of {node} are as expected"), || {
-        let output = scene.lab.exec(node, &["corosync-quorumtool", "-s"])?;
+        let output = ctx.lab.exec(node, &["corosync-quorumtool", "-s"])?;
         let text = String::from_utf8_lossy(&output.stdout).into_owned();
         Ok(if condition(&text) { Ok(text) } else { Err(text) })
     })
@@ -249,14 +257,14 @@ fn value<'t>(text: &'t str, key: &str) -> Option<&'t str> {
 /// Writes a copy of the lab's inventory with only `members` as cluster nodes and with `host` in `group`, and returns
 /// its path.
 pub fn inventory(
-    scene: &Scene<'_>,
+    ctx: &ScenarioContext<'_>,
     name: &str,
     group: &str,
     members: &[Node],
     host: Node,
 ) -> Result<PathBuf> {
     let lab_inventory =
-        fs::read_to_string(scene.project.lab_inventory()).context("cannot read the lab's inventory")?;
+        fs::read_to_string(ctx.project.lab_inventory()).context("cannot read the lab's inventory")?;
     let is_line_of = |line: &str, node: &Node| line.split(' ').next() == Some(node.name().as_str());
     let is_node = |line: &&str| Node::first(9).iter().any(|node| is_line_of(line, node));
     let line_of = |node: &Node| {
@@ -272,7 +280,7 @@ pub fn inventory(
             }
         }
     }
-    let path = scene.dir().join(format!("{name}.ini"));
+    let path = ctx.dir().join(format!("{name}.ini"));
     fs::write(&path, text).with_context(|| format!("cannot write {}", path.display()))?;
     Ok(path)
 }

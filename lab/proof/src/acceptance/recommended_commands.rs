@@ -7,7 +7,7 @@ use std::{env, fs};
 use anyhow::{Context, Result, ensure};
 
 use super::Scenario;
-use super::scene::Scene;
+use super::context::ScenarioContext;
 use crate::lab::Node;
 use xtask::cannot_run::CannotRun;
 use xtask::command::Cmd;
@@ -28,14 +28,18 @@ pub(super) const SCENARIOS: &[Scenario] = &[
 ];
 
 /// Runs the named scripts on a node, in order.
-pub(super) fn typed(scene: &Scene<'_>, node: Node, scripts: &[&str]) -> Result<()> {
-    scripts.iter().try_for_each(|name| typed_by(scene, name, |command| scene.sh(node, command)))
+pub(super) fn typed(ctx: &ScenarioContext<'_>, node: Node, scripts: &[&str]) -> Result<()> {
+    scripts.iter().try_for_each(|name| typed_by(ctx, name, |command| ctx.sh(node, command)))
 }
 
 /// Runs the named script, using `sh` to execute shell commands on the target.
-pub(super) fn typed_by(scene: &Scene<'_>, name: &str, sh: impl Fn(&str) -> Result<String>) -> Result<()> {
+pub(super) fn typed_by(
+    ctx: &ScenarioContext<'_>,
+    name: &str,
+    sh: impl Fn(&str) -> Result<String>,
+) -> Result<()> {
     for file in ["typed", name] {
-        let path = scene.project.path(&format!("lab/proof/commands/{file}.sh"));
+        let path = ctx.project.path(&format!("lab/proof/commands/{file}.sh"));
         let text = fs::read_to_string(&path).with_context(|| format!("cannot read {}", path.display()))?;
         sh(&format!("cat >/root/{file}.sh <<'END'\n{text}END\n"))?;
     }
@@ -45,20 +49,18 @@ pub(super) fn typed_by(scene: &Scene<'_>, name: &str, sh: impl Fn(&str) -> Resul
     Ok(())
 }
 
-fn commands_on_real_node(scene: &Scene<'_>) -> Result<()> {
+fn commands_on_real_node(ctx: &ScenarioContext<'_>) -> Result<()> {
     let ssh_args = env::var("SDDC_PVE_GENUINE").map_err(|_| {
         CannotRun("set SDDC_PVE_GENUINE to the ssh arguments for a disposable node, such as root@pve1".into())
     })?;
-    typed_by(scene, "proxmox", |command| {
-        Cmd::new("ssh").args(ssh_args.split_whitespace()).arg(command).read()
-    })
+    typed_by(ctx, "proxmox", |command| Cmd::new("ssh").args(ssh_args.split_whitespace()).arg(command).read())
 }
 
 /// Verifies the recommended variables. The lab cannot reach the Proxmox package sources, so `pve_repository` is only
 /// tested in check mode.
-fn recommended_variables(scene: &Scene<'_>) -> Result<()> {
-    let nodes = scene.formed(3)?;
-    let run = scene.play("site.yml", "sources");
+fn recommended_variables(ctx: &ScenarioContext<'_>) -> Result<()> {
+    let nodes = ctx.formed(3)?;
+    let run = ctx.play("site.yml", "sources");
     let run = run.args(["--check", "--diff", "-e", "pve_repository=no-subscription"]).succeed()?;
     ensure!(
         run.output.contains("+Components: pve-no-subscription"),
@@ -66,11 +68,11 @@ fn recommended_variables(scene: &Scene<'_>) -> Result<()> {
         run.output
     );
 
-    scene.lab.provide_packages(&nodes, &NODE_PACKAGES)?;
-    let boot_time = || scene.sh(nodes[0], "systemctl show --property=UserspaceTimestamp");
+    ctx.lab.provide_packages(&nodes, &NODE_PACKAGES)?;
+    let boot_time = || ctx.sh(nodes[0], "systemctl show --property=UserspaceTimestamp");
     let before = boot_time()?;
-    scene.sh(nodes[0], "touch /run/reboot-required")?;
-    scene.play("update.yml", "no-reboot").args(["-e", "pve_update_reboot=never"]).succeed()?;
+    ctx.sh(nodes[0], "touch /run/reboot-required")?;
+    ctx.play("update.yml", "no-reboot").args(["-e", "pve_update_reboot=never"]).succeed()?;
     ensure!(boot_time()? == before, "{} was rebooted", nodes[0]);
-    scene.lab.down(false)
+    ctx.lab.down(false)
 }

@@ -5,7 +5,7 @@ use anyhow::{Context, Result};
 use serde_json::{Value, json};
 
 use super::cluster_formation::await_members;
-use super::scene::{PASSWORD, Scene, ensure_refused};
+use super::context::{PASSWORD, ScenarioContext, ensure_refused};
 use crate::lab::{LINKS, Node};
 
 const CLUSTER: &str = "sddc-cluster";
@@ -23,13 +23,13 @@ struct Setup {
 }
 
 impl Setup {
-    fn new(scene: &Scene<'_>) -> Result<Setup> {
-        let nodes = scene.fresh(3)?;
+    fn new(ctx: &ScenarioContext<'_>) -> Result<Setup> {
+        let nodes = ctx.fresh(3)?;
         let setup = Setup { member: nodes[0], second_member: nodes[1], joiner: nodes[2] };
         let create = json!({ "cluster_name": CLUSTER, "links": links(setup.member) });
-        run_task(scene, "create", setup.member, "pve_cluster_create", &create)?;
-        join_brokered(scene, "join-other", setup.member, setup.second_member, &links(setup.second_member))?;
-        scene.await_healthy(&nodes[..2])?;
+        run_task(ctx, "create", setup.member, "pve_cluster_create", &create)?;
+        join_brokered(ctx, "join-other", setup.member, setup.second_member, &links(setup.second_member))?;
+        ctx.await_healthy(&nodes[..2])?;
         Ok(setup)
     }
 
@@ -38,14 +38,20 @@ impl Setup {
     }
 }
 
-fn run_task(scene: &Scene<'_>, label: &str, node: Node, module: &str, args: &Value) -> Result<()> {
-    let run = scene.task(label, node, module, args, &[])?;
+fn run_task(ctx: &ScenarioContext<'_>, label: &str, node: Node, module: &str, args: &Value) -> Result<()> {
+    let run = ctx.task(label, node, module, args, &[])?;
     anyhow::ensure!(run.is_success, "{label} failed: {}", run.messages());
     Ok(())
 }
 
-fn join_brokered(scene: &Scene<'_>, label: &str, member: Node, joiner: Node, links: &Value) -> Result<()> {
-    let run = scene.tasks(label, brokered_play(member, joiner, &json!({ "links": links })), &[])?;
+fn join_brokered(
+    ctx: &ScenarioContext<'_>,
+    label: &str,
+    member: Node,
+    joiner: Node,
+    links: &Value,
+) -> Result<()> {
+    let run = ctx.tasks(label, brokered_play(member, joiner, &json!({ "links": links })), &[])?;
     anyhow::ensure!(run.is_success, "{label} failed: {}", run.messages());
     Ok(())
 }
@@ -68,12 +74,12 @@ fn brokered_play(member: Node, joiner: Node, node_overrides: &Value) -> Value {
     ]}])
 }
 
-fn api_args(scene: &Scene<'_>, peer: Node) -> Result<Value> {
+fn api_args(ctx: &ScenarioContext<'_>, peer: Node) -> Result<Value> {
     let print_fingerprint =
         "openssl x509 -in /etc/pve/local/pve-ssl.pem -noout -fingerprint -sha256 | cut -d= -f2";
     Ok(
         json!({ "cluster_name": CLUSTER, "method": "api", "peer": peer.address(LINKS[0]), "password": PASSWORD,
-        "fingerprint": scene.sh(peer, print_fingerprint)?.trim(), "timeout": 60 }),
+        "fingerprint": ctx.sh(peer, print_fingerprint)?.trim(), "timeout": 60 }),
     )
 }
 
@@ -87,16 +93,16 @@ fn with_overrides(args: &Value, overrides: Value) -> Value {
 }
 
 /// Tests brokered joins and API joins. Refusals change nothing, so both use the same nodes.
-pub fn run_all(scene: &Scene<'_>) -> Result<()> {
-    let setup = Setup::new(scene)?;
-    brokered_joins(scene, setup)?;
-    api_joins(scene, setup)
+pub fn run_all(ctx: &ScenarioContext<'_>) -> Result<()> {
+    let setup = Setup::new(ctx)?;
+    brokered_joins(ctx, setup)?;
+    api_joins(ctx, setup)
 }
 
 /// Tests the joins through a member's API that must be refused.
-fn api_joins(scene: &Scene<'_>, setup: Setup) -> Result<()> {
+fn api_joins(ctx: &ScenarioContext<'_>, setup: Setup) -> Result<()> {
     let Setup { member, second_member, joiner } = setup;
-    let valid_args = with_overrides(&api_args(scene, member)?, json!({ "links": links(joiner) }));
+    let valid_args = with_overrides(&api_args(ctx, member)?, json!({ "links": links(joiner) }));
     let wrong_pin = [["AB"; 32].join(":")].concat();
     let unused_address = LINKS[0].address(99);
     let (member_address, second_member_address, joiner_address) =
@@ -115,14 +121,14 @@ fn api_joins(scene: &Scene<'_>, setup: Setup) -> Result<()> {
     ];
     for (name, overrides, fragments) in cases {
         let args = with_overrides(&valid_args, overrides);
-        ensure_task_refused(scene, name, &setup, joiner, "pve_cluster_join", &args, &fragments)?;
+        ensure_task_refused(ctx, name, &setup, joiner, "pve_cluster_join", &args, &fragments)?;
     }
-    ensure_refused_with_guest(scene, &setup, "guests-api", &valid_args)?;
+    ensure_refused_with_guest(ctx, &setup, "guests-api", &valid_args)?;
 
     // Try a peer that is not in a cluster, then a peer that is powered off.
-    let standalone_peer = with_overrides(&api_args(scene, joiner)?, json!({ "links": links(second_member) }));
-    let before = scene.baseline(&setup.nodes())?;
-    let run = scene.task(
+    let standalone_peer = with_overrides(&api_args(ctx, joiner)?, json!({ "links": links(second_member) }));
+    let before = ctx.baseline(&setup.nodes())?;
+    let run = ctx.task(
         "peer-not-in-cluster",
         joiner,
         "pve_cluster_join",
@@ -130,13 +136,13 @@ fn api_joins(scene: &Scene<'_>, setup: Setup) -> Result<()> {
         &[],
     )?;
     ensure_refused(&run, &[&joiner_address, "not in a cluster"])?;
-    scene.ensure_unchanged(&before)?;
+    ctx.ensure_unchanged(&before)?;
 
-    scene.lab.kill(second_member)?;
-    await_members(scene, member, 1)?;
+    ctx.lab.kill(second_member)?;
+    await_members(ctx, member, 1)?;
     let dead_peer_args = with_overrides(&valid_args, json!({ "peer": second_member.address(LINKS[0]) }));
     ensure_task_refused_on(
-        scene,
+        ctx,
         "dead-peer",
         &[member, joiner],
         joiner,
@@ -145,7 +151,7 @@ fn api_joins(scene: &Scene<'_>, setup: Setup) -> Result<()> {
         &[&second_member_address],
     )?;
     ensure_task_refused_on(
-        scene,
+        ctx,
         "no-quorum",
         &[member, joiner],
         joiner,
@@ -153,28 +159,28 @@ fn api_joins(scene: &Scene<'_>, setup: Setup) -> Result<()> {
         &valid_args,
         &["quor"],
     )?;
-    scene.lab.start(second_member)?;
-    await_members(scene, member, 2)?;
+    ctx.lab.start(second_member)?;
+    await_members(ctx, member, 2)?;
 
     // After all these refusals the join must succeed with the correct password, whatever characters it contains.
     let unusual_password = "p\u{e4} s\"s'w\\o&r%+=#d{1}$";
-    scene.sh(member, &format!("chpasswd <<'END'\nroot:{unusual_password}\nEND"))?;
-    scene.await_healthy(&[member, second_member])?;
+    ctx.sh(member, &format!("chpasswd <<'END'\nroot:{unusual_password}\nEND"))?;
+    ctx.await_healthy(&[member, second_member])?;
     // The member's API relies on pmxcfs, which may see the node slightly later than corosync does.
     let is_online = "grep -Eq '\"pve2\".*\"online\": 1' /etc/pve/.members";
-    scene.wait_until(member, is_online)?;
+    ctx.wait_until(member, is_online)?;
     run_task(
-        scene,
+        ctx,
         "odd-password",
         joiner,
         "pve_cluster_join",
         &with_overrides(&valid_args, json!({ "password": unusual_password })),
     )?;
-    scene.await_healthy(&setup.nodes())
+    ctx.await_healthy(&setup.nodes())
 }
 
 /// Tests the admissions that a member must refuse, and the joins that the joining node itself must refuse.
-fn brokered_joins(scene: &Scene<'_>, setup: Setup) -> Result<()> {
+fn brokered_joins(ctx: &ScenarioContext<'_>, setup: Setup) -> Result<()> {
     let Setup { member, second_member, joiner } = setup;
     let (unused_address, second_member_address) = (LINKS[0].address(99), second_member.address(LINKS[0]));
     let foreign_links =
@@ -188,15 +194,15 @@ fn brokered_joins(scene: &Scene<'_>, setup: Setup) -> Result<()> {
         ("links-differ", json!({ "links": single_link }), vec!["pve3", "links [0]", "[0, 1]"]),
     ];
     for (name, node_overrides, fragments) in cases {
-        let before = scene.baseline(&setup.nodes())?;
-        let run = scene.tasks(name, brokered_play(member, joiner, &node_overrides), &[])?;
+        let before = ctx.baseline(&setup.nodes())?;
+        let run = ctx.tasks(name, brokered_play(member, joiner, &node_overrides), &[])?;
         ensure_refused(&run, &fragments).with_context(|| name.to_owned())?;
-        scene.ensure_unchanged(&before).with_context(|| name.to_owned())?;
+        ctx.ensure_unchanged(&before).with_context(|| name.to_owned())?;
     }
     let join = json!({ "cluster_name": CLUSTER, "method": "brokered", "material": "bm8gbWF0ZXJpYWw=" });
     let foreign_link_args = with_overrides(&join, json!({ "links": foreign_links }));
     ensure_task_refused(
-        scene,
+        ctx,
         "link-not-local",
         &setup,
         joiner,
@@ -206,7 +212,7 @@ fn brokered_joins(scene: &Scene<'_>, setup: Setup) -> Result<()> {
     )?;
     let garbled = with_overrides(&join, json!({ "links": links(joiner) }));
     ensure_task_refused(
-        scene,
+        ctx,
         "garbled-material",
         &setup,
         joiner,
@@ -214,11 +220,11 @@ fn brokered_joins(scene: &Scene<'_>, setup: Setup) -> Result<()> {
         &garbled,
         &["material"],
     )?;
-    ensure_refused_with_guest(scene, &setup, "guests-brokered", &garbled)?;
+    ensure_refused_with_guest(ctx, &setup, "guests-brokered", &garbled)?;
 
     let create = json!({ "cluster_name": "elsewhere", "links": links(member) });
     ensure_task_refused(
-        scene,
+        ctx,
         "create-on-member",
         &setup,
         member,
@@ -227,10 +233,10 @@ fn brokered_joins(scene: &Scene<'_>, setup: Setup) -> Result<()> {
         &["elsewhere", CLUSTER],
     )?;
     let create = json!({ "cluster_name": "much-too-long-a-name", "links": links(joiner) });
-    ensure_task_refused(scene, "create-long-name", &setup, joiner, "pve_cluster_create", &create, &["15"])?;
+    ensure_task_refused(ctx, "create-long-name", &setup, joiner, "pve_cluster_create", &create, &["15"])?;
     let create = json!({ "cluster_name": "second", "links": foreign_links });
     ensure_task_refused(
-        scene,
+        ctx,
         "create-not-local",
         &setup,
         joiner,
@@ -242,18 +248,18 @@ fn brokered_joins(scene: &Scene<'_>, setup: Setup) -> Result<()> {
 
 /// Verifies that a join is refused while the joining node has a guest, and removes the guest afterwards.
 fn ensure_refused_with_guest(
-    scene: &Scene<'_>,
+    ctx: &ScenarioContext<'_>,
     setup: &Setup,
     name: &'static str,
     args: &Value,
 ) -> Result<()> {
-    scene.sh(setup.joiner, "echo 'memory: 512' >/etc/pve/nodes/pve3/qemu-server/107.conf")?;
-    ensure_task_refused(scene, name, setup, setup.joiner, "pve_cluster_join", args, &["107", "guest"])?;
-    scene.sh(setup.joiner, "rm /etc/pve/nodes/pve3/qemu-server/107.conf").map(drop)
+    ctx.sh(setup.joiner, "echo 'memory: 512' >/etc/pve/nodes/pve3/qemu-server/107.conf")?;
+    ensure_task_refused(ctx, name, setup, setup.joiner, "pve_cluster_join", args, &["107", "guest"])?;
+    ctx.sh(setup.joiner, "rm /etc/pve/nodes/pve3/qemu-server/107.conf").map(drop)
 }
 
 fn ensure_task_refused(
-    scene: &Scene<'_>,
+    ctx: &ScenarioContext<'_>,
     name: &str,
     setup: &Setup,
     node: Node,
@@ -261,11 +267,11 @@ fn ensure_task_refused(
     args: &Value,
     fragments: &[&str],
 ) -> Result<()> {
-    ensure_task_refused_on(scene, name, &setup.nodes(), node, module, args, fragments)
+    ensure_task_refused_on(ctx, name, &setup.nodes(), node, module, args, fragments)
 }
 
 fn ensure_task_refused_on(
-    scene: &Scene<'_>,
+    ctx: &ScenarioContext<'_>,
     name: &str,
     watched: &[Node],
     node: Node,
@@ -273,8 +279,8 @@ fn ensure_task_refused_on(
     args: &Value,
     fragments: &[&str],
 ) -> Result<()> {
-    let before = scene.baseline(watched)?;
-    let run = scene.task(name, node, module, args, &[])?;
+    let before = ctx.baseline(watched)?;
+    let run = ctx.task(name, node, module, args, &[])?;
     ensure_refused(&run, fragments).with_context(|| name.to_owned())?;
-    scene.ensure_unchanged(&before).with_context(|| name.to_owned())
+    ctx.ensure_unchanged(&before).with_context(|| name.to_owned())
 }

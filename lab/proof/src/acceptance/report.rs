@@ -5,7 +5,7 @@ use std::fs;
 
 use anyhow::{Context, Result, ensure};
 
-use super::scene::{Scene, ensure_eq};
+use super::context::{ScenarioContext, ensure_eq};
 use crate::lab::Node;
 use xtask::report::check_legible;
 
@@ -14,24 +14,24 @@ const ESCAPED: &str = "&lt;script&gt;document.title=1&lt;/script&gt;";
 
 /// Generates the report for standalone nodes, a healthy cluster, hostile input, a cluster with one node off, and a
 /// cluster without quorum.
-pub fn every_cluster_state(scene: &Scene<'_>) -> Result<()> {
-    let nodes = scene.fresh(3)?;
-    standalone(scene, &nodes)?;
-    scene.form(&nodes)?;
-    let before = scene.baseline(&nodes)?;
-    let healthy = generate(scene, "healthy", &[])?;
-    scene.ensure_unchanged_except(&before, &["/etc/pve/priv/sddc-pve-seen"])?;
+pub fn every_cluster_state(ctx: &ScenarioContext<'_>) -> Result<()> {
+    let nodes = ctx.fresh(3)?;
+    standalone(ctx, &nodes)?;
+    ctx.form(&nodes)?;
+    let before = ctx.baseline(&nodes)?;
+    let healthy = generate(ctx, "healthy", &[])?;
+    ctx.ensure_unchanged_except(&before, &["/etc/pve/priv/sddc-pve-seen"])?;
     ensure_contains(
         &healthy,
         &["<strong>Healthy</strong>", "Every check of the cluster passed on every node"],
     )?;
-    verify_figures(scene, &nodes, &healthy)?;
+    verify_figures(ctx, &nodes, &healthy)?;
 
-    hostile_input(scene, &nodes)?;
+    hostile_input(ctx, &nodes)?;
 
-    scene.lab.kill(nodes[2])?;
-    super::cluster_formation::await_members(scene, nodes[0], 2)?;
-    let degraded = generate(scene, "degraded", &[])?;
+    ctx.lab.kill(nodes[2])?;
+    super::cluster_formation::await_members(ctx, nodes[0], 2)?;
+    let degraded = generate(ctx, "degraded", &[])?;
     ensure_contains(
         &degraded,
         &["<strong>Needs attention</strong>", "1 of 3 nodes does not answer", "members-complete"],
@@ -42,35 +42,35 @@ pub fn every_cluster_state(scene: &Scene<'_>) -> Result<()> {
     )?;
     ensure!(degraded.contains(">down</span>"), "the report shows no path as down");
 
-    scene.lab.kill(nodes[1])?;
-    scene.wait_until(nodes[0], "corosync-quorumtool -s | grep 'Quorate:.*No'")?;
-    let without_quorum = generate(scene, "no-quorum", &[])?;
+    ctx.lab.kill(nodes[1])?;
+    ctx.wait_until(nodes[0], "corosync-quorumtool -s | grep 'Quorate:.*No'")?;
+    let without_quorum = generate(ctx, "no-quorum", &[])?;
     ensure_contains(
         &without_quorum,
         &["<strong>Without quorum</strong>", "1 present &lt; 2 needed: 1 vote is missing"],
     )?;
 
-    scene.lab.kill(nodes[0])?;
-    let unreachable = generate(scene, "unreachable", &[])?;
+    ctx.lab.kill(nodes[0])?;
+    let unreachable = generate(ctx, "unreachable", &[])?;
     ensure_contains(&unreachable, &["<strong>No node answered</strong>", ">0 of 3</span>"])?;
     for node in &nodes {
-        scene.lab.start(*node)?;
+        ctx.lab.start(*node)?;
     }
-    scene.await_healthy(&nodes)
+    ctx.await_healthy(&nodes)
 }
 
 /// Verifies that standalone nodes report no links unless the probe is enabled, and that the probe leaves no responder
 /// behind.
-fn standalone(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
-    let before = scene.baseline(nodes)?;
-    let unprobed = generate(scene, "fresh", &[])?;
+fn standalone(ctx: &ScenarioContext<'_>, nodes: &[Node]) -> Result<()> {
+    let before = ctx.baseline(nodes)?;
+    let unprobed = generate(ctx, "fresh", &[])?;
     ensure_contains(&unprobed, &["No node reports a link to another one"])?;
-    let probed = generate(scene, "fresh-probed", &["-e", "pve_report_probe=true"])?;
+    let probed = generate(ctx, "fresh-probed", &["-e", "pve_report_probe=true"])?;
     ensure_contains(&probed, &["measured by <code>pve_link_probe</code>", "% lost, MTU 1500"])?;
     ensure_eq("measured paths", &12, &probed.matches("lost, MTU 1500</small>").count())?;
-    scene.ensure_unchanged_except(&before, &["/root/.ansible"])?;
+    ctx.ensure_unchanged_except(&before, &["/root/.ansible"])?;
     for node in nodes {
-        let sockets = scene.sh(*node, "ss --no-header -ulpn 'sport >= 5405 and sport <= 5412'")?;
+        let sockets = ctx.sh(*node, "ss --no-header -ulpn 'sport >= 5405 and sport <= 5412'")?;
         ensure!(sockets.is_empty(), "{node} is still listening: {sockets}");
     }
     Ok(())
@@ -78,18 +78,18 @@ fn standalone(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
 
 /// Runs report.yml, which never fails because of its findings, and returns the report. Only the owner may be able to
 /// read the file.
-fn generate(scene: &Scene<'_>, label: &str, args: &[&str]) -> Result<String> {
+fn generate(ctx: &ScenarioContext<'_>, label: &str, args: &[&str]) -> Result<String> {
     use std::os::unix::fs::PermissionsExt;
-    let file = scene.dir().join(format!("{label}.html"));
+    let file = ctx.dir().join(format!("{label}.html"));
     let file_arg = format!("pve_report_file={}", file.display());
-    let run = scene.play("report.yml", label).args(["-e", &file_arg]).args(args.iter().copied()).succeed()?;
+    let run = ctx.play("report.yml", label).args(["-e", &file_arg]).args(args.iter().copied()).succeed()?;
     println!("  {label}: {:.1} s", run.elapsed.as_secs_f32());
     let mode = fs::metadata(&file)
         .with_context(|| format!("{} was not written", file.display()))?
         .permissions()
         .mode();
     ensure_eq("file mode of the report", &0o600, &(mode & 0o777))?;
-    check_legible(scene.project, scene.dir().join(format!("{label}-pictures")), &file)?;
+    check_legible(ctx.project, ctx.dir().join(format!("{label}-pictures")), &file)?;
     Ok(fs::read_to_string(&file)?)
 }
 
@@ -102,8 +102,8 @@ fn ensure_contains(report: &str, fragments: &[&str]) -> Result<()> {
 
 /// Compares the report with independent sources: votes, config version, certificate expiry, paths with their round-trip
 /// times, and operations.
-fn verify_figures(scene: &Scene<'_>, nodes: &[Node], report: &str) -> Result<()> {
-    let version = format!("corosync.conf version {}", scene.config_version(nodes[0])?);
+fn verify_figures(ctx: &ScenarioContext<'_>, nodes: &[Node], report: &str) -> Result<()> {
+    let version = format!("corosync.conf version {}", ctx.config_version(nodes[0])?);
     ensure_contains(
         report,
         &[&version, "⌊3 ÷ 2⌋ + 1 = 2", "3 present ≥ 2 needed: 1 more vote may be lost", ">12 of 12</span>"],
@@ -111,7 +111,7 @@ fn verify_figures(scene: &Scene<'_>, nodes: &[Node], report: &str) -> Result<()>
     for node in nodes {
         let print_days_left = "end=$(openssl x509 -noout -enddate -in /etc/pve/nodes/$(hostname)/pve-ssl.pem | cut -d= -f2); \
                     echo $((($(date -d \"$end\" +%s) - $(date +%s)) / 86400))";
-        let days: i64 = scene
+        let days: i64 = ctx
             .sh(*node, print_days_left)?
             .trim()
             .parse()
@@ -126,7 +126,7 @@ fn verify_figures(scene: &Scene<'_>, nodes: &[Node], report: &str) -> Result<()>
         );
     }
     // knet's averages fluctuate, so only check that they are within a plausible range.
-    let averages = scene
+    let averages = ctx
         .sh(nodes[0], "corosync-cmapctl -m stats stats.knet. | awk '/latency_ave/ && $NF > 0 {print $NF}'")?;
     ensure_eq("paths measured by corosync", &4, &averages.lines().count())?;
     let cells: Vec<f32> = report
@@ -139,7 +139,7 @@ fn verify_figures(scene: &Scene<'_>, nodes: &[Node], report: &str) -> Result<()>
         cells.iter().all(|milliseconds| (0.01..1000.0).contains(milliseconds)),
         "implausible round-trip times: {cells:?} ms"
     );
-    let joins = scene.sh(nodes[1], "grep -c '\"operation\":\"join\"' /var/log/pve-cluster-audit.jsonl")?;
+    let joins = ctx.sh(nodes[1], "grep -c '\"operation\":\"join\"' /var/log/pve-cluster-audit.jsonl")?;
     ensure!(
         joins.trim() != "0" && report.contains("<strong>join</strong>"),
         "the report does not show the audit log"
@@ -149,19 +149,19 @@ fn verify_figures(scene: &Scene<'_>, nodes: &[Node], report: &str) -> Result<()>
 
 /// Puts a script tag into a node's hostname file, its audit log and a node name in the inventory, and verifies that the
 /// report escapes it.
-fn hostile_input(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
-    let inventory = scene.dir().join("hostile.ini");
+fn hostile_input(ctx: &ScenarioContext<'_>, nodes: &[Node]) -> Result<()> {
+    let inventory = ctx.dir().join("hostile.ini");
     let host = format!("hostile ansible_host=127.0.0.1 ansible_port=1 pve_node_name='{SCRIPT}'");
     fs::write(&inventory, format!("[proxmox_nodes]\n{host}\n"))?;
-    scene.lab.write(nodes[0], "/root/hostile", SCRIPT)?;
+    ctx.lab.write(nodes[0], "/root/hostile", SCRIPT)?;
     let log = "/var/log/pve-cluster-audit.jsonl";
     let corrupt = format!(
         "cp -p /etc/hostname /root/kept-name; cp /root/hostile /etc/hostname; cp -p {log} /root/kept-log; \
          sed -i '$s|\"operation\":\"[a-z_]*\"|\"operation\":\"'\"$(cat /root/hostile)\"'\"|' {log}"
     );
-    scene.sh(nodes[0], &corrupt)?;
-    let result = generate(scene, "hostile", &["-i", &inventory.display().to_string()]);
-    scene.sh(nodes[0], &format!("cp -p /root/kept-name /etc/hostname; cp -p /root/kept-log {log}"))?;
+    ctx.sh(nodes[0], &corrupt)?;
+    let result = generate(ctx, "hostile", &["-i", &inventory.display().to_string()]);
+    ctx.sh(nodes[0], &format!("cp -p /root/kept-name /etc/hostname; cp -p /root/kept-log {log}"))?;
     let report = result?;
     ensure!(!report.contains("<script"), "the report contains an unescaped script tag");
     // A node name is cut off at the first dot, so match only the beginning of the text.

@@ -7,8 +7,8 @@ use std::fs;
 use anyhow::{Context, Result, ensure};
 use serde_json::json;
 
+use super::context::{PASSWORD, QUICK_ARGS, ScenarioContext, ensure_eq};
 use super::play::Run;
-use super::scene::{PASSWORD, QUICK_ARGS, Scene, ensure_eq};
 use crate::independent_check;
 use crate::lab::Node;
 
@@ -28,10 +28,10 @@ const PRINT_CLUSTER_STATE: &str = "cat /etc/pve/priv/authorized_keys; ls /etc/pv
                       find /etc/pve/priv ! -path '/etc/pve/priv/sddc-pve*' | sort; find /etc/pve/priv/sddc-pve ! -type d 2>/dev/null | sort";
 
 /// Tests each method in turn on the same two nodes.
-pub fn joins(scene: &Scene<'_>) -> Result<()> {
-    let nodes = scene.fresh(2)?;
+pub fn joins(ctx: &ScenarioContext<'_>) -> Result<()> {
+    let nodes = ctx.fresh(2)?;
     let (member, joiner) = (nodes[0], nodes[1]);
-    let secrets = scene.dir().join("secrets.yml");
+    let secrets = ctx.dir().join("secrets.yml");
     fs::write(&secrets, format!("pve_join_password: \"{PASSWORD}\"\n"))?;
     let join = |label: &str, method: &str| -> Result<Run> {
         let args = [
@@ -40,18 +40,18 @@ pub fn joins(scene: &Scene<'_>) -> Result<()> {
             "-e".to_owned(),
             format!("@{}", secrets.display()),
         ];
-        scene.play("site.yml", label).args(args).args(QUICK_ARGS).run()
+        ctx.play("site.yml", label).args(args).args(QUICK_ARGS).run()
     };
-    failed_creation(scene, joiner)?;
+    failed_creation(ctx, joiner)?;
 
-    scene.sh(joiner, "chmod 0644 /usr/sbin/corosync")?;
+    ctx.sh(joiner, "chmod 0644 /usr/sbin/corosync")?;
     // This run prepares both nodes, which is not part of a join, and creates the cluster.
     let prepared = join("prepare", "brokered")?;
     ensure!(!prepared.is_success, "pve2 joined without corosync");
     for method in METHODS {
         let context = || format!("method {method}");
-        let (before, node_state) = (scene.baseline(&[joiner])?, scene.sh(joiner, PRINT_NODE_STATE)?);
-        let cluster_state = scene.sh(member, PRINT_CLUSTER_STATE)?;
+        let (before, node_state) = (ctx.baseline(&[joiner])?, ctx.sh(joiner, PRINT_NODE_STATE)?);
+        let cluster_state = ctx.sh(member, PRINT_CLUSTER_STATE)?;
         let run = join(method, method)?;
         ensure!(!run.is_success, "method {method} joined without corosync");
         ensure!(
@@ -59,33 +59,33 @@ pub fn joins(scene: &Scene<'_>) -> Result<()> {
             "method {method} does not report the cause: {}",
             run.messages()
         );
-        scene.ensure_unchanged(&before).with_context(context)?;
+        ctx.ensure_unchanged(&before).with_context(context)?;
         ensure_eq(
             "pmxcfs database, corosync state and root password",
             &node_state,
-            &scene.sh(joiner, PRINT_NODE_STATE)?,
+            &ctx.sh(joiner, PRINT_NODE_STATE)?,
         )
         .with_context(context)?;
-        independent_check::await_healthy(&scene.lab, &nodes[..1], 2).with_context(context)?;
-        let conf = scene.sh(member, "cat /etc/pve/corosync.conf")?;
+        independent_check::await_healthy(&ctx.lab, &nodes[..1], 2).with_context(context)?;
+        let conf = ctx.sh(member, "cat /etc/pve/corosync.conf")?;
         ensure!(!conf.contains("pve2"), "method {method}: pve2 is still in the node list: {conf}");
-        let after = scene.sh(member, PRINT_CLUSTER_STATE)?;
+        let after = ctx.sh(member, PRINT_CLUSTER_STATE)?;
         ensure_eq("keys and files of the cluster", &cluster_state, &after).with_context(context)?;
         println!("  {method}: rolled back after {:.1} s", run.elapsed.as_secs_f64());
     }
-    scene.sh(joiner, "chmod 0755 /usr/sbin/corosync")?;
-    scene.site("join", &[])?;
-    scene.await_healthy(&nodes)
+    ctx.sh(joiner, "chmod 0755 /usr/sbin/corosync")?;
+    ctx.site("join", &[])?;
+    ctx.await_healthy(&nodes)
 }
 
 /// Verifies that a failed cluster creation is rolled back as well.
-fn failed_creation(scene: &Scene<'_>, node: Node) -> Result<()> {
-    scene.sh(node, "chmod 0644 /usr/sbin/corosync")?;
-    let (before, node_state) = (scene.baseline(&[node])?, scene.sh(node, PRINT_NODE_STATE)?);
+fn failed_creation(ctx: &ScenarioContext<'_>, node: Node) -> Result<()> {
+    ctx.sh(node, "chmod 0644 /usr/sbin/corosync")?;
+    let (before, node_state) = (ctx.baseline(&[node])?, ctx.sh(node, PRINT_NODE_STATE)?);
     let run =
-        scene.task("create", node, "pve_cluster_create", &json!({ "cluster_name": "sddc-cluster" }), &[])?;
+        ctx.task("create", node, "pve_cluster_create", &json!({ "cluster_name": "sddc-cluster" }), &[])?;
     ensure!(!run.is_success, "a cluster was created without corosync");
-    scene.ensure_unchanged_except(&before, &["/etc/logrotate.d/sddc-pve"])?;
+    ctx.ensure_unchanged_except(&before, &["/etc/logrotate.d/sddc-pve"])?;
     // /etc/pve was written to and cleaned up again, so its database file differs. The file listing has already shown
     // that the content is the same.
     let without_database = |text: &str| {
@@ -94,9 +94,9 @@ fn failed_creation(scene: &Scene<'_>, node: Node) -> Result<()> {
     ensure_eq(
         "corosync state and root password",
         &without_database(&node_state),
-        &without_database(&scene.sh(node, PRINT_NODE_STATE)?),
+        &without_database(&ctx.sh(node, PRINT_NODE_STATE)?),
     )?;
-    scene.sh(node, "chmod 0755 /usr/sbin/corosync")?;
+    ctx.sh(node, "chmod 0755 /usr/sbin/corosync")?;
     println!("  create: rolled back after {:.1} s", run.elapsed.as_secs_f64());
     Ok(())
 }

@@ -6,9 +6,9 @@ use std::collections::BTreeSet;
 
 use anyhow::{Context, Result, anyhow, ensure};
 
+use super::context::{PASSWORD, ScenarioContext, ensure_eq};
 use super::passwords::read_shadow;
 use super::play::Run;
-use super::scene::{PASSWORD, Scene, ensure_eq};
 use crate::lab::Node;
 
 /// Records the command line and environment of every process until its flag file is removed, then signals that it has
@@ -83,45 +83,45 @@ for pid in subprocess.run(["pgrep", "--oldest", "-x", "pmxcfs"], capture_output=
 
 /// Tests the methods that have no scenario of their own. The scenarios `ticket`, `token`, `auto` and `ssh` run the same
 /// search.
-pub fn never_leak(scene: &Scene<'_>) -> Result<()> {
+pub fn never_leak(ctx: &ScenarioContext<'_>) -> Result<()> {
     for method in ["brokered", "api", "expect"] {
-        let nodes = scene.fresh(3)?;
-        join_and_search(scene, &nodes, method).with_context(|| format!("method {method}"))?;
+        let nodes = ctx.fresh(3)?;
+        join_and_search(ctx, &nodes, method).with_context(|| format!("method {method}"))?;
     }
     Ok(())
 }
 
 /// Runs site.yml at -vvvv to join the last two of three nodes with this method. Then searches everywhere for the root
 /// password, the cluster's authkey and the method's own secrets, and for any leftovers of a credential.
-pub(super) fn join_and_search(scene: &Scene<'_>, nodes: &[Node], method: &str) -> Result<Run> {
-    let shadows = || nodes.iter().map(|node| read_shadow(scene, *node)).collect::<Result<Vec<_>>>();
+pub(super) fn join_and_search(ctx: &ScenarioContext<'_>, nodes: &[Node], method: &str) -> Result<Run> {
+    let shadows = || nodes.iter().map(|node| read_shadow(ctx, *node)).collect::<Result<Vec<_>>>();
     let before = shadows()?;
-    let secrets = scene.dir().join("secrets.yml");
+    let secrets = ctx.dir().join("secrets.yml");
     std::fs::write(&secrets, format!("pve_join_password: \"{PASSWORD}\"\n"))?;
     for node in nodes {
-        scene.sh(*node, INSTALL_WRAPPERS)?;
-        scene.lab.write(*node, "/root/ps-watch.sh", WATCH_SCRIPT)?;
-        scene.sh(*node, START_WATCHER)?;
+        ctx.sh(*node, INSTALL_WRAPPERS)?;
+        ctx.lab.write(*node, "/root/ps-watch.sh", WATCH_SCRIPT)?;
+        ctx.sh(*node, START_WATCHER)?;
     }
     for node in nodes {
-        scene.sh(*node, PLANT_CANARY)?;
+        ctx.sh(*node, PLANT_CANARY)?;
     }
-    let run = scene
+    let run = ctx
         .play("site.yml", &format!("vvvv-{method}"))
         .args(["-vvvv", "--diff", "-e", &format!("pve_join_method={method}"), "-e"])
         .args([format!("@{}", secrets.display())])
         .run()?;
     for node in nodes {
-        scene.sh(*node, "rm /run/ps-watch")?;
-        scene.wait_until(*node, "test -e /run/ps-watch.over")?;
+        ctx.sh(*node, "rm /run/ps-watch")?;
+        ctx.wait_until(*node, "test -e /run/ps-watch.over")?;
     }
     ensure!(run.is_success, "the join failed: {}", run.messages());
-    scene.await_healthy(nodes)?;
+    ctx.await_healthy(nodes)?;
 
-    let key = scene.sh(nodes[0], "base64 -w0 /etc/corosync/authkey")?;
+    let key = ctx.sh(nodes[0], "base64 -w0 /etc/corosync/authkey")?;
     let key = key.get(..60).ok_or_else(|| anyhow!("the authkey is missing or too short"))?;
     let mut secrets = vec![PASSWORD.to_owned(), key.to_owned()];
-    secrets.extend(captured_secrets(scene, nodes, method)?);
+    secrets.extend(captured_secrets(ctx, nodes, method)?);
     for secret in &secrets {
         ensure!(!run.output.contains(secret), "the output at -vvvv contains a secret");
     }
@@ -132,26 +132,26 @@ pub(super) fn join_and_search(scene: &Scene<'_>, nodes: &[Node], method: &str) -
         ensure_eq(
             "places where the canary was found",
             &expected_locations,
-            &find_occurrences(scene, *node, CANARY)?,
+            &find_occurrences(ctx, *node, CANARY)?,
         )?;
         let node_canary = format!("{CANARY}-{node}");
-        scene.sh(*node, &format!("echo {node_canary} >/etc/pve/nodes/{node}/canary"))?;
+        ctx.sh(*node, &format!("echo {node_canary} >/etc/pve/nodes/{node}/canary"))?;
         ensure!(
-            is_in_memory(scene, *node, &node_canary)?,
+            is_in_memory(ctx, *node, &node_canary)?,
             "a canary written to /etc/pve on {node} was not found in the memory of pmxcfs"
         );
-        scene.sh(*node, &format!("rm /etc/pve/nodes/{node}/canary"))?;
+        ctx.sh(*node, &format!("rm /etc/pve/nodes/{node}/canary"))?;
         for secret in &secrets {
-            let locations = find_occurrences(scene, *node, secret)?;
+            let locations = find_occurrences(ctx, *node, secret)?;
             ensure!(locations.is_empty(), "a secret is readable on {node}: {locations:?}");
-            ensure!(!is_in_memory(scene, *node, secret)?, "a secret is in the memory of pmxcfs on {node}");
+            ensure!(!is_in_memory(ctx, *node, secret)?, "a secret is in the memory of pmxcfs on {node}");
         }
-        let exposed = scene.sh(
+        let exposed = ctx.sh(
             *node,
             "find /var/lib/sddc-pve /run/sddc-pve /var/log/pve-cluster-audit.jsonl -perm /077 -type f; true",
         )?;
         ensure!(exposed.is_empty(), "other users can read {exposed} on {node}");
-        let audit = scene.sh(*node, "cat /var/log/pve-cluster-audit.jsonl")?;
+        let audit = ctx.sh(*node, "cat /var/log/pve-cluster-audit.jsonl")?;
         ensure!(!audit.is_empty(), "the audit log of {node} is empty");
         // A temporary password is entered through a terminal, so the join is logged as `expect`.
         let join_entry =
@@ -164,19 +164,19 @@ pub(super) fn join_and_search(scene: &Scene<'_>, nodes: &[Node], method: &str) -
             &usize::from(*node != nodes[0]),
             &joins.count(),
         )?;
-        scene.sh(*node, "cd /usr/local/sbin && rm -r openssl perl ssh /root/taps")?;
-        scene.lab.write(*node, "/root/left.sh", LEFTOVERS_SCRIPT)?;
-        ensure_eq(&format!("leftovers on {node}"), &String::new(), &scene.sh(*node, "bash /root/left.sh")?)?;
+        ctx.sh(*node, "cd /usr/local/sbin && rm -r openssl perl ssh /root/taps")?;
+        ctx.lab.write(*node, "/root/left.sh", LEFTOVERS_SCRIPT)?;
+        ensure_eq(&format!("leftovers on {node}"), &String::new(), &ctx.sh(*node, "bash /root/left.sh")?)?;
     }
     ensure!(shadows()? == before, "/etc/shadow has changed");
-    scene.lab.verify_root_login(nodes, "after site.yml")?;
+    ctx.lab.verify_root_login(nodes, "after site.yml")?;
     Ok(run)
 }
 
 /// Returns the method's secrets that the wrappers captured: one for each of the two joins.
-fn captured_secrets(scene: &Scene<'_>, nodes: &[Node], method: &str) -> Result<Vec<String>> {
+fn captured_secrets(ctx: &ScenarioContext<'_>, nodes: &[Node], method: &str) -> Result<Vec<String>> {
     let read_captured = |node: Node, name: &str| -> Result<Vec<String>> {
-        let text = scene.sh(node, &format!("cat /root/taps/{name} 2>/dev/null || true"))?;
+        let text = ctx.sh(node, &format!("cat /root/taps/{name} 2>/dev/null || true"))?;
         Ok(text.lines().filter(|line| !line.is_empty()).map(str::to_owned).collect())
     };
     let captured = match method {
@@ -186,9 +186,7 @@ fn captured_secrets(scene: &Scene<'_>, nodes: &[Node], method: &str) -> Result<V
             .iter()
             .filter_map(|ticket| Some(ticket.split_once("::")?.1.get(..60)?.to_owned()))
             .collect(),
-        "token" | "ssh" => {
-            nodes[1..].iter().map(|node| scene.sh(*node, PRINT_SEED)).collect::<Result<_>>()?
-        }
+        "token" | "ssh" => nodes[1..].iter().map(|node| ctx.sh(*node, PRINT_SEED)).collect::<Result<_>>()?,
         _ => return Ok(Vec::new()),
     };
     ensure_eq("number of captured secrets", &2, &captured.len())?;
@@ -197,24 +195,23 @@ fn captured_secrets(scene: &Scene<'_>, nodes: &[Node], method: &str) -> Result<V
 }
 
 /// Returns whether a string is in the memory of a node's pmxcfs.
-fn is_in_memory(scene: &Scene<'_>, node: Node, needle: &str) -> Result<bool> {
-    let output = scene.lab.exec_checked(node, &["python3", "-c", SEARCH_MEMORY, needle])?;
+fn is_in_memory(ctx: &ScenarioContext<'_>, node: Node, needle: &str) -> Result<bool> {
+    let output = ctx.lab.exec_checked(node, &["python3", "-c", SEARCH_MEMORY, needle])?;
     ensure!(output.contains("read True"), "cannot read the memory of pmxcfs on {node}: {output}");
     Ok(output.contains("found"))
 }
 
 /// Returns the places on a node that contain a string.
-fn find_occurrences(scene: &Scene<'_>, node: Node, needle: &str) -> Result<BTreeSet<String>> {
-    let hits =
-        scene.sh(node, &format!("{LIST_CHANGED_FILES} | xargs -0 -r grep -lF -- '{needle}' || true"))?;
+fn find_occurrences(ctx: &ScenarioContext<'_>, node: Node, needle: &str) -> Result<BTreeSet<String>> {
+    let hits = ctx.sh(node, &format!("{LIST_CHANGED_FILES} | xargs -0 -r grep -lF -- '{needle}' || true"))?;
     // Skip the journal's own files, because the journal is searched with journalctl below.
     let files = hits.lines().filter(|path| !path.contains("/log/journal/"));
     let mut locations: BTreeSet<String> = files.map(str::to_owned).collect();
-    let hits = scene.sh(node, &format!("grep -cF -- '{needle}' /root/ps-watch.log || true"))?;
+    let hits = ctx.sh(node, &format!("grep -cF -- '{needle}' /root/ps-watch.log || true"))?;
     if hits.trim() != "0" {
         locations.insert("a process".to_owned());
     }
-    if !scene.sh(node, &format!("journalctl --no-pager | grep -F -- '{needle}' | head -3"))?.is_empty() {
+    if !ctx.sh(node, &format!("journalctl --no-pager | grep -F -- '{needle}' | head -3"))?.is_empty() {
         locations.insert("the journal".to_owned());
     }
     Ok(locations)

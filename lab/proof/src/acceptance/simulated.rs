@@ -4,7 +4,7 @@
 use anyhow::{Context, Result, ensure};
 
 use super::Scenario;
-use super::scene::{Scene, ensure_eq, ensure_refused};
+use super::context::{ScenarioContext, ensure_eq, ensure_refused};
 use crate::large::Simulation;
 
 pub(super) const SCENARIOS: &[Scenario] = &[
@@ -21,8 +21,8 @@ pub(super) const SCENARIOS: &[Scenario] = &[
     },
 ];
 
-fn locks_are_released(scene: &Scene<'_>) -> Result<()> {
-    let simulation = Simulation::new(scene.project, &scene.dir())?;
+fn locks_are_released(ctx: &ScenarioContext<'_>) -> Result<()> {
+    let simulation = Simulation::new(ctx.project, &ctx.dir())?;
     for call in [
         "pve2 pve_node_prepare",
         "pve2 pve_cluster_create locked",
@@ -41,8 +41,8 @@ fn locks_are_released(scene: &Scene<'_>) -> Result<()> {
     Ok(())
 }
 
-fn growth_respects_the_watchdog(scene: &Scene<'_>) -> Result<()> {
-    let simulation = Simulation::new(scene.project, &scene.dir())?;
+fn growth_respects_the_watchdog(ctx: &ScenarioContext<'_>) -> Result<()> {
+    let simulation = Simulation::new(ctx.project, &ctx.dir())?;
     let ensure_forms = |label: &str, count: u32| {
         let run = simulation.run_site(label)?;
         ensure!(run.is_success, "{label}: {}", run.messages());

@@ -4,8 +4,8 @@
 use anyhow::{Context, Result, ensure};
 use serde_json::json;
 
+use super::context::{ScenarioContext, ensure_eq};
 use super::credentials::{assert_no_credentials, run_task};
-use super::scene::{Scene, ensure_eq};
 use super::secrets::join_and_search;
 use crate::lab::{LINKS, Node};
 
@@ -25,17 +25,16 @@ const PROGRAM: &str = "/usr/local/lib/sddc-pve/admin/pve";
 
 /// Verifies that site.yml joins with `pvecm add --use_ssh`, refuses a wrong host key before sending anything, and
 /// leaves nothing behind.
-pub fn method(scene: &Scene<'_>) -> Result<()> {
-    let nodes = scene.fresh(3)?;
-    let before = scene.baseline(&nodes)?;
-    let check = scene.site("check", &[&METHOD_ARGS[..], &["--check", "--diff"]].concat())?;
-    scene.ensure_unchanged(&before)?;
+pub fn method(ctx: &ScenarioContext<'_>) -> Result<()> {
+    let nodes = ctx.fresh(3)?;
+    let before = ctx.baseline(&nodes)?;
+    let check = ctx.site("check", &[&METHOD_ARGS[..], &["--check", "--diff"]].concat())?;
+    ctx.ensure_unchanged(&before)?;
     let predicted = check.changed.iter().filter(|command| command.ends_with("Join the cluster")).count();
     ensure_eq("predicted joins", &2, &predicted)?;
 
-    let initial_state: Vec<String> = leftovers(scene, &nodes)?;
-    let run =
-        scene.play("site.yml", "other-host-key").args(METHOD_ARGS).args(["-e", WRONG_HOST_KEY]).run()?;
+    let initial_state: Vec<String> = leftovers(ctx, &nodes)?;
+    let run = ctx.play("site.yml", "other-host-key").args(METHOD_ARGS).args(["-e", WRONG_HOST_KEY]).run()?;
     ensure!(!run.is_success, "a wrong host key was accepted");
     for fragment in ["another host key", "nothing was sent"] {
         ensure!(
@@ -44,15 +43,15 @@ pub fn method(scene: &Scene<'_>) -> Result<()> {
             run.messages()
         );
     }
-    ensure_eq("config_version", &1, &scene.config_version(nodes[0])?)?;
-    let accepted = logins(scene, nodes[0], nodes[1])?;
+    ensure_eq("config_version", &1, &ctx.config_version(nodes[0])?)?;
+    let accepted = logins(ctx, nodes[0], nodes[1])?;
     ensure!(accepted.is_empty(), "pve2 logged in to pve1 despite the wrong host key: {accepted}");
-    assert_no_credentials(scene, &nodes[..1])?;
+    assert_no_credentials(ctx, &nodes[..1])?;
 
-    let run = join_and_search(scene, &nodes, "ssh")?;
+    let run = join_and_search(ctx, &nodes, "ssh")?;
     ensure!(!run.output.contains("OPENSSH PRIVATE KEY"), "the output at -vvvv contains a private key");
-    ensure!(!logins(scene, nodes[0], nodes[1])?.is_empty(), "pve2 joined without an SSH login");
-    let join_log = scene.sh(
+    ensure!(!logins(ctx, nodes[0], nodes[1])?.is_empty(), "pve2 joined without an SSH login");
+    let join_log = ctx.sh(
         nodes[1],
         "journalctl --no-pager -u sddc-pve-operation; cat /var/log/pve/tasks/*/*clusterjoin*",
     )?;
@@ -60,25 +59,25 @@ pub fn method(scene: &Scene<'_>) -> Result<()> {
         join_log.contains("copy corosync auth key"),
         "the node did not join through pvecm add --use_ssh: {join_log}"
     );
-    let second_run = scene.site("again", &METHOD_ARGS)?;
+    let second_run = ctx.site("again", &METHOD_ARGS)?;
     ensure_eq("changes in the second run", &Vec::<String>::new(), &second_run.changed)?;
-    assert_no_credentials(scene, &nodes)?;
-    ensure_eq("leftovers", &initial_state, &self::leftovers(scene, &nodes)?)?;
-    key_is_limited_to_its_join(scene, nodes[0], nodes[2])
+    assert_no_credentials(ctx, &nodes)?;
+    ensure_eq("leftovers", &initial_state, &self::leftovers(ctx, &nodes)?)?;
+    key_is_limited_to_its_join(ctx, nodes[0], nodes[2])
 }
 
 /// Verifies with the real ssh that a join key permits nothing except its join.
-fn key_is_limited_to_its_join(scene: &Scene<'_>, member: Node, attacker: Node) -> Result<()> {
+fn key_is_limited_to_its_join(ctx: &ScenarioContext<'_>, member: Node, attacker: Node) -> Result<()> {
     let address = attacker.address(LINKS[0]);
     let key = json!({ "cluster_name": CLUSTER, "type": "ssh_key", "node": "pve9", "from": [address],
         "public_key": "AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA=" });
-    run_task(scene, "issue", member, "pve_join_credential", &key)?;
+    run_task(ctx, "issue", member, "pve_join_credential", &key)?;
     // The secret is encrypted for a dummy key and cannot be read, so authorise the attacker's own key with the same
     // restrictions.
-    let public_key = scene
-        .sh(attacker, "ssh-keygen -q -t ed25519 -N '' -f /root/stolen; cut -d' ' -f1-2 /root/stolen.pub")?;
+    let public_key =
+        ctx.sh(attacker, "ssh-keygen -q -t ed25519 -N '' -f /root/stolen; cut -d' ' -f1-2 /root/stolen.pub")?;
     let keys = "/etc/pve/priv/authorized_keys";
-    scene.sh(
+    ctx.sh(
         member,
         &format!("grep sddc-pve-token- {keys} | sed 's|ssh-ed25519 [^ ]*|{}|' >/run/line; cat /run/line >>{keys}; rm /run/line", public_key.trim()),
     )?;
@@ -87,9 +86,9 @@ fn key_is_limited_to_its_join(scene: &Scene<'_>, member: Node, attacker: Node) -
          -o UserKnownHostsFile=/root/stolen.hosts root@{}",
         member.address(LINKS[0])
     );
-    let output = scene.sh(attacker, &format!("{ssh} pvecm apiver </dev/null"))?;
+    let output = ctx.sh(attacker, &format!("{ssh} pvecm apiver </dev/null"))?;
     ensure_eq("output of the permitted command", &"1", &output.trim())?;
-    let conf = scene.sh(member, "cat /etc/pve/corosync.conf")?;
+    let conf = ctx.sh(member, "cat /etc/pve/corosync.conf")?;
     let fetch_authkey =
         "rsync --server --sender -logpqe.LsfxCIvu . /etc/corosync/authkey /etc/pve/corosync.conf";
     for (description, command) in [
@@ -115,19 +114,19 @@ fn key_is_limited_to_its_join(scene: &Scene<'_>, member: Node, attacker: Node) -
             ),
         ),
     ] {
-        let output = scene.sh(attacker, &format!("timeout 20 {command} 2>&1 && echo LET IN; true"))?;
+        let output = ctx.sh(attacker, &format!("timeout 20 {command} 2>&1 && echo LET IN; true"))?;
         ensure!(
             !output.contains("uid=0") && !output.contains("root:") && !output.contains("LET IN"),
             "the key allowed {description}: {output}"
         );
     }
     ensure!(
-        scene.sh(attacker, "ls /root/stolen.shadow 2>/dev/null; true")?.is_empty(),
+        ctx.sh(attacker, "ls /root/stolen.shadow 2>/dev/null; true")?.is_empty(),
         "the key allowed /etc/shadow to be copied"
     );
-    ensure_eq("corosync.conf", &conf, &scene.sh(member, "cat /etc/pve/corosync.conf")?)?;
+    ensure_eq("corosync.conf", &conf, &ctx.sh(member, "cat /etc/pve/corosync.conf")?)?;
     // From another source address, sshd itself rejects the key.
-    let other_address_output = scene.sh(
+    let other_address_output = ctx.sh(
         attacker,
         &format!(
             "{} true 2>&1; true",
@@ -138,15 +137,15 @@ fn key_is_limited_to_its_join(scene: &Scene<'_>, member: Node, attacker: Node) -
         other_address_output.contains("Permission denied"),
         "the key was not rejected from another address: {other_address_output}"
     );
-    scene.sh(attacker, "rm -f /root/stolen*").map(drop)
+    ctx.sh(attacker, "rm -f /root/stolen*").map(drop)
 }
 
 /// Verifies that the dedicated user can admit nodes and nothing else, and that its removal leaves nothing behind.
-pub fn user(scene: &Scene<'_>) -> Result<()> {
-    let nodes = scene.fresh(3)?;
-    let before = leftovers(scene, &nodes)?;
+pub fn user(ctx: &ScenarioContext<'_>) -> Result<()> {
+    let nodes = ctx.fresh(3)?;
+    let before = leftovers(ctx, &nodes)?;
     let admin =
-        |label: &str, args: &[&str]| scene.play("cluster_admin.yml", label).args(args.iter().copied()).run();
+        |label: &str, args: &[&str]| ctx.play("cluster_admin.yml", label).args(args.iter().copied()).run();
     for state in ["present", "absent"] {
         let state = format!("pve_admin_state={state}");
         let existing_account = admin("taken", &["-e", "pve_admin_user=backup", "-e", &state])?;
@@ -156,16 +155,16 @@ pub fn user(scene: &Scene<'_>) -> Result<()> {
             existing_account.messages()
         );
     }
-    ensure_eq("leftovers after the refusal", &before, &leftovers(scene, &nodes)?)?;
+    ensure_eq("leftovers after the refusal", &before, &leftovers(ctx, &nodes)?)?;
     ensure!(admin("check", &["--check", "--diff"])?.is_success, "check mode failed");
-    ensure_eq("leftovers after check mode", &before, &leftovers(scene, &nodes)?)?;
+    ensure_eq("leftovers after check mode", &before, &leftovers(ctx, &nodes)?)?;
     let incomplete = admin("cut", &["-e", "pve_admin_keys=ssh-ed25519"])?;
     ensure!(
         incomplete.messages().contains("not a public key"),
         "an incomplete key was not refused: {}",
         incomplete.messages()
     );
-    ensure_eq("leftovers after a refused key", &before, &leftovers(scene, &nodes)?)?;
+    ensure_eq("leftovers after a refused key", &before, &leftovers(ctx, &nodes)?)?;
     // Pass two keys in one file that was saved on Windows. sshd must restrict both keys to the one command.
     let keys =
         json!({ "pve_admin_keys": [format!("\u{feff}{EXTRA_KEY} a\r\n\r\n{EXTRA_KEY} b\r\n")] }).to_string();
@@ -176,11 +175,11 @@ pub fn user(scene: &Scene<'_>) -> Result<()> {
     ensure_eq(
         "number of extra keys, and lines without a forced command",
         &"2",
-        &scene.sh(nodes[0], key_lines)?.trim(),
+        &ctx.sh(nodes[0], key_lines)?.trim(),
     )?;
     ensure_eq("changes in the second run", &Vec::<String>::new(), &admin("again", &["-e", &keys])?.changed)?;
     // If a second line in a node's public key file were copied, it would allow a login without a forced command.
-    scene.sh(nodes[1], &format!("echo '{EXTRA_KEY} c' >>/etc/sddc-pve/admin/key.pub"))?;
+    ctx.sh(nodes[1], &format!("echo '{EXTRA_KEY} c' >>/etc/sddc-pve/admin/key.pub"))?;
     ensure_eq(
         "changes after adding a second line",
         &Vec::<String>::new(),
@@ -189,25 +188,25 @@ pub fn user(scene: &Scene<'_>) -> Result<()> {
     ensure_eq(
         "number of extra keys, and lines without a forced command",
         &"2",
-        &scene.sh(nodes[0], key_lines)?.trim(),
+        &ctx.sh(nodes[0], key_lines)?.trim(),
     )?;
 
-    let check = scene.site("join-check", &[&AS_USER_ARGS[..], &["--check", "--diff"]].concat())?;
+    let check = ctx.site("join-check", &[&AS_USER_ARGS[..], &["--check", "--diff"]].concat())?;
     ensure!(check.is_success, "check mode failed");
-    scene.site("join", &AS_USER_ARGS)?;
-    scene.await_healthy(&nodes)?;
-    let second_run = scene.site("join-again", &AS_USER_ARGS)?;
+    ctx.site("join", &AS_USER_ARGS)?;
+    ctx.await_healthy(&nodes)?;
+    let second_run = ctx.site("join-again", &AS_USER_ARGS)?;
     ensure_eq("changes in the second run", &Vec::<String>::new(), &second_run.changed)?;
-    let audit = scene.sh(nodes[0], "grep -c '\"operation\":\"admit_by_sudo\".*\"sudo_user\":\"clusteradmin\"' /var/log/pve-cluster-audit.jsonl")?;
+    let audit = ctx.sh(nodes[0], "grep -c '\"operation\":\"admit_by_sudo\".*\"sudo_user\":\"clusteradmin\"' /var/log/pve-cluster-audit.jsonl")?;
     ensure_eq("admissions in the audit log", &"2", &audit.trim())?;
 
-    no_privilege_escalation(scene, nodes[0])?;
-    node_key_is_restricted(scene, nodes[0], nodes[1])?;
+    no_privilege_escalation(ctx, nodes[0])?;
+    node_key_is_restricted(ctx, nodes[0], nodes[1])?;
 
     let removal = admin("absent", &["-e", "pve_admin_state=absent"])?;
     ensure!(removal.is_success, "the removal failed: {}", removal.messages());
-    ensure_eq("leftovers", &before, &leftovers(scene, &nodes)?)?;
-    let remaining = scene.sh(nodes[1], "ls -d /etc/sddc-pve/admin /var/lib/sddc-pve-admin /usr/local/lib/sddc-pve/admin 2>/dev/null; getent passwd clusteradmin; true")?;
+    ensure_eq("leftovers", &before, &leftovers(ctx, &nodes)?)?;
+    let remaining = ctx.sh(nodes[1], "ls -d /etc/sddc-pve/admin /var/lib/sddc-pve-admin /usr/local/lib/sddc-pve/admin 2>/dev/null; getent passwd clusteradmin; true")?;
     ensure!(remaining.is_empty(), "the removal left behind {remaining}");
     ensure_eq(
         "changes in the second removal",
@@ -217,12 +216,12 @@ pub fn user(scene: &Scene<'_>) -> Result<()> {
 }
 
 /// Verifies with the real sudo that the account cannot be used to gain further privileges.
-fn no_privilege_escalation(scene: &Scene<'_>, node: Node) -> Result<()> {
-    let allowed = scene.sh(node, "runuser -u clusteradmin -- sudo -n -l")?;
+fn no_privilege_escalation(ctx: &ScenarioContext<'_>, node: Node) -> Result<()> {
+    let allowed = ctx.sh(node, "runuser -u clusteradmin -- sudo -n -l")?;
     let rules: Vec<&str> = allowed.lines().filter(|command| command.trim_start().starts_with('(')).collect();
     ensure_eq("rules", &vec![format!("    (root : root) NOPASSWD: {PROGRAM} admit").as_str()], &rules)?;
     let permitted =
-        scene.sh(node, &format!("echo '{{}}' | runuser -u clusteradmin -- sudo -n {PROGRAM} admit; true"))?;
+        ctx.sh(node, &format!("echo '{{}}' | runuser -u clusteradmin -- sudo -n {PROGRAM} admit; true"))?;
     ensure!(permitted.contains(EMPTY_REQUEST_ERROR), "the permitted command does not run: {permitted}");
     let module_args = json!({ "cluster_name": CLUSTER, "state": "absent", "nodes": [{ "name": "pve3" }] });
     for attempt in [
@@ -259,26 +258,26 @@ fn no_privilege_escalation(scene: &Scene<'_>, node: Node) -> Result<()> {
         "su -c id".to_owned(),
     ] {
         let command = format!("echo '{module_args}' | timeout 20 runuser -u clusteradmin -- {attempt} 2>&1 && echo LET IN; true");
-        let output = scene.sh(node, &command)?;
+        let output = ctx.sh(node, &command)?;
         ensure!(!output.contains("LET IN") && !output.contains("uid=0"), "{attempt} was allowed: {output}");
     }
-    let owned_files = scene.sh(
+    let owned_files = ctx.sh(
         node,
         "find / -xdev -user clusteradmin -not -path '/proc/*' -not -path '/tmp/*' 2>/dev/null; true",
     )?;
     ensure!(owned_files.is_empty(), "the user owns {owned_files}");
-    scene.sh(node, "rm -rf /tmp/pve /tmp/usr").map(drop)
+    ctx.sh(node, "rm -rf /tmp/pve /tmp/usr").map(drop)
 }
 
 /// Verifies with the real sshd that a node's key permits nothing except its forced command.
-fn node_key_is_restricted(scene: &Scene<'_>, member: Node, attacker: Node) -> Result<()> {
+fn node_key_is_restricted(ctx: &ScenarioContext<'_>, member: Node, attacker: Node) -> Result<()> {
     let admin_dir = "/etc/sddc-pve/admin";
     let ssh = format!(
         "ssh -i {admin_dir}/key -o IdentitiesOnly=yes -o BatchMode=yes -o StrictHostKeyChecking=yes -o GlobalKnownHostsFile=/dev/null \
          -o UserKnownHostsFile={admin_dir}/known_hosts clusteradmin@{}",
         member.address(LINKS[0])
     );
-    let permitted = scene.sh(attacker, &format!("echo '{{}}' | {ssh} anything; true"))?;
+    let permitted = ctx.sh(attacker, &format!("echo '{{}}' | {ssh} anything; true"))?;
     ensure!(
         permitted.contains(EMPTY_REQUEST_ERROR),
         "the key does not reach its forced command with the pinned host keys: {permitted}"
@@ -297,7 +296,7 @@ fn node_key_is_restricted(scene: &Scene<'_>, member: Node, attacker: Node) -> Re
         ),
         ("root", format!("{} id </dev/null", ssh.replace("clusteradmin@", "root@"))),
     ] {
-        let output = scene.sh(attacker, &format!("timeout 20 {command} 2>&1 && echo LET IN; true"))?;
+        let output = ctx.sh(attacker, &format!("timeout 20 {command} 2>&1 && echo LET IN; true"))?;
         ensure!(
             !output.contains("uid=") && !output.contains("root:") && !output.contains("LET IN"),
             "the key allowed {description}: {output}"
@@ -307,15 +306,15 @@ fn node_key_is_restricted(scene: &Scene<'_>, member: Node, attacker: Node) -> Re
         "timeout 10 {ssh} -N -L 18006:127.0.0.1:8006 & sleep 3; \
         curl -ks --max-time 4 https://127.0.0.1:18006/api2/json/version; echo ended $?; wait; true"
     );
-    let output = scene.sh(attacker, &tunnel)?;
+    let output = ctx.sh(attacker, &tunnel)?;
     ensure!(output.contains("ended") && !output.contains("ended 0"), "the key allowed a tunnel: {output}");
     // Use another node's key from an address that does not belong to that node.
-    let member_key = scene.sh(member, &format!("base64 -w0 {admin_dir}/key"))?;
+    let member_key = ctx.sh(member, &format!("base64 -w0 {admin_dir}/key"))?;
     let command = format!(
         "umask 077; echo {member_key} | base64 -d >/root/stolen; echo '{{}}' | {} 2>&1; rm /root/stolen; true",
         ssh.replace(&format!("{admin_dir}/key"), "/root/stolen")
     );
-    let output = scene.sh(attacker, &command)?;
+    let output = ctx.sh(attacker, &command)?;
     ensure!(
         output.contains("Permission denied"),
         "another node's key was not rejected from this address: {output}"
@@ -323,13 +322,13 @@ fn node_key_is_restricted(scene: &Scene<'_>, member: Node, attacker: Node) -> Re
     Ok(())
 }
 
-fn leftovers(scene: &Scene<'_>, nodes: &[Node]) -> Result<Vec<String>> {
-    nodes.iter().map(|node| scene.sh(*node, LIST_LEFTOVERS)).collect()
+fn leftovers(ctx: &ScenarioContext<'_>, nodes: &[Node]) -> Result<Vec<String>> {
+    nodes.iter().map(|node| ctx.sh(*node, LIST_LEFTOVERS)).collect()
 }
 
 /// Returns the lines in a member's sshd journal that record a successful login from a node.
-fn logins(scene: &Scene<'_>, member: Node, from: Node) -> Result<String> {
+fn logins(ctx: &ScenarioContext<'_>, member: Node, from: Node) -> Result<String> {
     let command =
         format!("journalctl --no-pager -u ssh | grep 'Accepted .* from {} '; true", from.address(LINKS[0]));
-    scene.sh(member, &command).context("cannot read the journal of sshd")
+    ctx.sh(member, &command).context("cannot read the journal of sshd")
 }

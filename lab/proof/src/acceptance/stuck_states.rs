@@ -24,10 +24,10 @@ use anyhow::{Context, Result, ensure};
 use serde_json::json;
 
 use super::cluster_formation::await_members;
+use super::context::{PASSWORD, ScenarioContext};
 use super::credentials::links;
 use super::play::Run;
 use super::recover::{apply, diagnose, ensure_reported};
-use super::scene::{PASSWORD, Scene};
 use crate::independent_check;
 use crate::lab::{LINKS, Node};
 
@@ -39,37 +39,37 @@ const IS_READ_ONLY: &str =
     "! corosync-quorumtool -s | grep -q 'Quorate:.*Yes' && stat -c %a /etc/pve/corosync.conf | grep -x 440";
 
 /// Tests single-node clusters that broke during their creation or when the second node joined.
-pub fn creations(scene: &Scene<'_>) -> Result<()> {
-    let scene = &scene.with_delays()?;
-    let nodes = scene.fresh(3)?;
-    unreachable_address(scene, &nodes)?;
-    pending_admission(scene, &nodes)?;
-    duplicate_id_of_only_member(scene, &nodes)
+pub fn creations(ctx: &ScenarioContext<'_>) -> Result<()> {
+    let ctx = &ctx.with_delays()?;
+    let nodes = ctx.fresh(3)?;
+    unreachable_address(ctx, &nodes)?;
+    pending_admission(ctx, &nodes)?;
+    duplicate_id_of_only_member(ctx, &nodes)
 }
 
 /// Tests the stuck states of clusters with several members.
-pub fn members(scene: &Scene<'_>) -> Result<()> {
-    let scene = &scene.with_delays()?;
-    let nodes = scene.formed(3)?;
-    scene.lab.up(4)?;
+pub fn members(ctx: &ScenarioContext<'_>) -> Result<()> {
+    let ctx = &ctx.with_delays()?;
+    let nodes = ctx.formed(3)?;
+    ctx.lab.up(4)?;
     let all_nodes = Node::first(4);
-    duplicate_id(scene, &nodes, &all_nodes)?;
-    missing_certificate(scene, &all_nodes)?;
-    invalid_configuration(scene, &all_nodes)?;
-    deleted_online(scene, &nodes, &all_nodes)?;
-    older_configuration(scene, &all_nodes)?;
-    separated(scene, &all_nodes)?;
-    reinstalled(scene, &all_nodes)?;
-    last_member(scene, &all_nodes)
+    duplicate_id(ctx, &nodes, &all_nodes)?;
+    missing_certificate(ctx, &all_nodes)?;
+    invalid_configuration(ctx, &all_nodes)?;
+    deleted_online(ctx, &nodes, &all_nodes)?;
+    older_configuration(ctx, &all_nodes)?;
+    separated(ctx, &all_nodes)?;
+    reinstalled(ctx, &all_nodes)?;
+    last_member(ctx, &all_nodes)
 }
 
 /// Verifies that the run printed this playbook command, then runs it.
-fn run_printed_playbook(scene: &Scene<'_>, diagnosis: &Run, command: &str) -> Result<()> {
+fn run_printed_playbook(ctx: &ScenarioContext<'_>, diagnosis: &Run, command: &str) -> Result<()> {
     ensure_reported(diagnosis, &[&format!("sddc.pve.{}", command.replacen(".yml", "", 1))])?;
     let (playbook, args) = command.split_once(' ').context("the command has no arguments")?;
     // Runs of the same playbook need different log names.
     let label = format!("{}-{}", playbook.trim_end_matches(".yml"), diagnosis.output.len());
-    scene.play(playbook, &label).args(args.split(' ')).succeed().map(drop)
+    ctx.play(playbook, &label).args(args.split(' ')).succeed().map(drop)
 }
 
 /// Extracts the command that is printed between two texts, undoing Ansible's JSON escaping.
@@ -88,31 +88,31 @@ fn link_options(node: Node) -> String {
 }
 
 /// Creates a cluster by hand, as an administrator would.
-fn create_manually(scene: &Scene<'_>, node: Node) -> Result<()> {
-    scene.sh(node, &format!("pvecm create {CLUSTER} {}", link_options(node)))?;
-    scene.wait_until(node, IS_WRITABLE)
+fn create_manually(ctx: &ScenarioContext<'_>, node: Node) -> Result<()> {
+    ctx.sh(node, &format!("pvecm create {CLUSTER} {}", link_options(node)))?;
+    ctx.wait_until(node, IS_WRITABLE)
 }
 
 /// Runs `pvecm add` with the root password, as an administrator would. It exits with 0 whatever the outcome.
-fn join_manually(scene: &Scene<'_>, joiner: Node, member: Node, extra_args: &str) -> Result<()> {
+fn join_manually(ctx: &ScenarioContext<'_>, joiner: Node, member: Node, extra_args: &str) -> Result<()> {
     let certificate = format!("/etc/pve/nodes/{member}/pve-ssl.pem");
     let fingerprint =
-        scene.sh(member, &format!("openssl x509 -noout -fingerprint -sha256 -in {certificate}"))?;
+        ctx.sh(member, &format!("openssl x509 -noout -fingerprint -sha256 -in {certificate}"))?;
     let fingerprint =
         fingerprint.trim().split('=').nth(1).context("openssl printed no fingerprint")?.to_owned();
     let (address, links) = (member.address(LINKS[0]), link_options(joiner));
-    scene.sh(
+    ctx.sh(
         joiner,
         &format!("echo '{PASSWORD}' | pvecm add {address} --fingerprint {fingerprint} {links} {extra_args}"),
     )?;
     // Close existing SSH sessions, which would otherwise stay logged in.
-    scene.sh(joiner, "pkill sshd-session; true").map(drop)
+    ctx.sh(joiner, "pkill sshd-session; true").map(drop)
 }
 
 /// A manual join has removed root's keys. Verifies that the diagnosis explains how to regain access, and follows that
 /// advice.
-fn regain_access(scene: &Scene<'_>, label: &str, node: Node, nodes: &[Node]) -> Result<()> {
-    let diagnosis = diagnose(scene, label, nodes)?;
+fn regain_access(ctx: &ScenarioContext<'_>, label: &str, node: Node, nodes: &[Node]) -> Result<()> {
+    let diagnosis = diagnose(ctx, label, nodes)?;
     ensure_reported(
         &diagnosis,
         &[
@@ -120,26 +120,26 @@ fn regain_access(scene: &Scene<'_>, label: &str, node: Node, nodes: &[Node]) -> 
             "on its console, put your public key into /root/.ssh/authorized_keys2",
         ],
     )?;
-    let key = scene.lab.public_key()?;
-    scene.sh(node, &format!("echo 'ssh-ed25519 {key}' >>/root/.ssh/authorized_keys2")).map(drop)
+    let key = ctx.lab.public_key()?;
+    ctx.sh(node, &format!("echo 'ssh-ed25519 {key}' >>/root/.ssh/authorized_keys2")).map(drop)
 }
 
 /// Golden file 03: the cluster's only address is unreachable.
-fn unreachable_address(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
+fn unreachable_address(ctx: &ScenarioContext<'_>, nodes: &[Node]) -> Result<()> {
     let first = nodes[0];
     for (label, address) in [("not-local", LINKS[0].address(99)), ("unresolvable", "nosuchhost".to_owned())] {
-        scene.sh(first, &format!("pvecm create {CLUSTER} --link0 {address}"))?;
-        let run = scene.play("site.yml", &format!("site-{label}")).run()?;
+        ctx.sh(first, &format!("pvecm create {CLUSTER} --link0 {address}"))?;
+        let run = ctx.play("site.yml", &format!("site-{label}")).run()?;
         ensure!(!run.is_success, "nodes joined a cluster whose address is unreachable");
-        let diagnosis = diagnose(scene, label, nodes)?;
+        let diagnosis = diagnose(ctx, label, nodes)?;
         ensure_reported(&diagnosis, &["pve1 [address-not-local]", &address])?;
         ensure!(
             !diagnosis.output.contains("safe to apply"),
             "{label}: a repair is reported as safe: {}",
             diagnosis.output
         );
-        run_printed_playbook(scene, &diagnosis, &format!("reset.yml -e pve_reset_confirm={CLUSTER}"))?;
-        let leftovers = scene.sh(first, independent_check::LIST_CLUSTER_FILES)?;
+        run_printed_playbook(ctx, &diagnosis, &format!("reset.yml -e pve_reset_confirm={CLUSTER}"))?;
+        let leftovers = ctx.sh(first, independent_check::LIST_CLUSTER_FILES)?;
         ensure!(leftovers.is_empty(), "{label}: leftovers remain: {leftovers}");
         println!("  {label}: reset with the printed command");
     }
@@ -147,22 +147,22 @@ fn unreachable_address(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
 }
 
 /// Golden file 21: a single-node cluster has admitted a node and has no quorum while it waits for that node.
-fn pending_admission(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
+fn pending_admission(ctx: &ScenarioContext<'_>, nodes: &[Node]) -> Result<()> {
     let (first, second) = (nodes[0], nodes[1]);
-    create_manually(scene, first)?;
+    create_manually(ctx, first)?;
     let admit =
         format!("pvesh create /cluster/config/nodes/{second} {} --apiversion 1", link_options(second));
-    scene.sh(first, &admit)?;
-    scene.wait_until(first, IS_READ_ONLY)?;
-    ensure_reported(&diagnose(scene, "waits", nodes)?, &["[no-quorum]", "pve2 [half-member]"])?;
-    let run = scene.play("recover.yml", "apply-waits").args(["-e", "pve_recover=apply"]).run()?;
+    ctx.sh(first, &admit)?;
+    ctx.wait_until(first, IS_READ_ONLY)?;
+    ensure_reported(&diagnose(ctx, "waits", nodes)?, &["[no-quorum]", "pve2 [half-member]"])?;
+    let run = ctx.play("recover.yml", "apply-waits").args(["-e", "pve_recover=apply"]).run()?;
     ensure!(!run.is_success, "a node that was admitted by hand was removed from the node list");
     ensure_reported(&run, &["no record of this node shows that it was alone before", "pvecm delnode pve2"])?;
     let command = "pvecm expected 1 && pvecm delnode pve2";
     // Retry, because pmxcfs may not yet have noticed that corosync is quorate again.
-    scene.wait_until(first, command)?;
-    scene.wait_until(first, IS_WRITABLE)?;
-    scene.await_healthy(&nodes[..1])?;
+    ctx.wait_until(first, command)?;
+    ctx.wait_until(first, IS_WRITABLE)?;
+    ctx.await_healthy(&nodes[..1])?;
     println!("  waiting for a node admitted by hand: {command}");
 
     let new_node = json!({ "name": second.name(), "links": links(second),
@@ -173,78 +173,77 @@ fn pending_admission(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
         { "hosts": "pve1", "gather_facts": false, "tasks": [{ "name": "admit",
             "sddc.pve.pve_cluster_member": { "cluster_name": CLUSTER, "nodes": [new_node] } }] }
     ]);
-    let run = scene.tasks("admit-and-forget", plays, &[])?;
+    let run = ctx.tasks("admit-and-forget", plays, &[])?;
     ensure!(run.is_success, "the admission failed: {}", run.messages());
-    scene.wait_until(first, IS_READ_ONLY)?;
+    ctx.wait_until(first, IS_READ_ONLY)?;
     ensure_reported(
-        &diagnose(scene, "waits-for-us", nodes)?,
+        &diagnose(ctx, "waits-for-us", nodes)?,
         &["[no-quorum]", "pve2 [half-member]", "safe to apply"],
     )?;
-    apply(scene, "waits-for-us", &nodes[..1])
+    apply(ctx, "waits-for-us", &nodes[..1])
 }
 
 /// Golden file 07: the second node joins with the ID of the first, and corosync on the first is then restarted.
-fn duplicate_id_of_only_member(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
+fn duplicate_id_of_only_member(ctx: &ScenarioContext<'_>, nodes: &[Node]) -> Result<()> {
     let (first, second) = (nodes[0], nodes[1]);
-    join_manually(scene, second, first, "--nodeid 1")?;
-    scene.sh(first, "systemctl restart corosync; test $(systemctl is-active corosync) = failed")?;
-    scene.wait_until(first, IS_READ_ONLY)?;
-    regain_access(scene, "both-broken-unreachable", second, nodes)?;
-    let diagnosis = diagnose(scene, "both-broken", nodes)?;
+    join_manually(ctx, second, first, "--nodeid 1")?;
+    ctx.sh(first, "systemctl restart corosync; test $(systemctl is-active corosync) = failed")?;
+    ctx.wait_until(first, IS_READ_ONLY)?;
+    regain_access(ctx, "both-broken-unreachable", second, nodes)?;
+    let diagnosis = diagnose(ctx, "both-broken", nodes)?;
     ensure_reported(&diagnosis, &["[no-quorum]", "pve2 [duplicate-nodeid]"])?;
     let command = "safe to apply: sddc.pve.recover -e pve_recover=apply";
     ensure_reported(&diagnosis, &[command])?;
     // The command must be printed intact whichever result format the user has configured.
     let yaml =
-        scene.play("recover.yml", "both-broken-yaml").env("ANSIBLE_CALLBACK_RESULT_FORMAT", "yaml").run()?;
+        ctx.play("recover.yml", "both-broken-yaml").env("ANSIBLE_CALLBACK_RESULT_FORMAT", "yaml").run()?;
     ensure_reported(&yaml, &[command])?;
     // This run still fails, because the second node has yet to rejoin.
-    let run = scene.play("recover.yml", "apply-both-broken").args(["-e", "pve_recover=apply"]).run()?;
+    let run = ctx.play("recover.yml", "apply-both-broken").args(["-e", "pve_recover=apply"]).run()?;
     ensure_reported(&run, &["pve1 [duplicate-nodeid]: corosync runs with config version"])?;
-    await_members(scene, first, 1)?;
-    scene.sh(first, "! grep pve2 /etc/pve/corosync.conf /etc/corosync/corosync.conf")?;
-    scene.wait_until(first, IS_WRITABLE)?;
-    run_printed_playbook(scene, &diagnosis, "rejoin.yml -e pve_rejoin=pve2")?;
-    scene.await_healthy(nodes)?;
+    await_members(ctx, first, 1)?;
+    ctx.sh(first, "! grep pve2 /etc/pve/corosync.conf /etc/corosync/corosync.conf")?;
+    ctx.wait_until(first, IS_WRITABLE)?;
+    run_printed_playbook(ctx, &diagnosis, "rejoin.yml -e pve_rejoin=pve2")?;
+    ctx.await_healthy(nodes)?;
     println!("  both nodes broken: repaired with the printed commands");
     Ok(())
 }
 
 /// Golden file 07: a fourth node joins with the ID of the third.
-fn duplicate_id(scene: &Scene<'_>, nodes: &[Node], all_nodes: &[Node]) -> Result<()> {
+fn duplicate_id(ctx: &ScenarioContext<'_>, nodes: &[Node], all_nodes: &[Node]) -> Result<()> {
     let last_node = all_nodes[3];
-    let id = scene.sh(nodes[2], "corosync-quorumtool -s | sed -n 's/^Node ID: *//p'")?;
-    join_manually(scene, last_node, nodes[0], &format!("--nodeid {}", id.trim()))?;
-    regain_access(scene, "taken-unreachable", last_node, all_nodes)?;
-    let diagnosis = diagnose(scene, "taken", all_nodes)?;
+    let id = ctx.sh(nodes[2], "corosync-quorumtool -s | sed -n 's/^Node ID: *//p'")?;
+    join_manually(ctx, last_node, nodes[0], &format!("--nodeid {}", id.trim()))?;
+    regain_access(ctx, "taken-unreachable", last_node, all_nodes)?;
+    let diagnosis = diagnose(ctx, "taken", all_nodes)?;
     ensure_reported(&diagnosis, &["pve4 [duplicate-nodeid]", "that of pve3"])?;
-    run_printed_playbook(scene, &diagnosis, "rejoin.yml -e pve_rejoin=pve4")?;
-    scene.await_healthy(all_nodes)?;
+    run_printed_playbook(ctx, &diagnosis, "rejoin.yml -e pve_rejoin=pve4")?;
+    ctx.await_healthy(all_nodes)?;
     println!("  duplicate node ID: rejoined with the printed command");
     Ok(())
 }
 
 /// Golden file 30/07: a member has no certificate.
-fn missing_certificate(scene: &Scene<'_>, all_nodes: &[Node]) -> Result<()> {
-    scene.sh(all_nodes[3], "rm /etc/pve/nodes/pve4/pve-ssl.pem /etc/pve/nodes/pve4/pve-ssl.key")?;
+fn missing_certificate(ctx: &ScenarioContext<'_>, all_nodes: &[Node]) -> Result<()> {
+    ctx.sh(all_nodes[3], "rm /etc/pve/nodes/pve4/pve-ssl.pem /etc/pve/nodes/pve4/pve-ssl.key")?;
     ensure_reported(
-        &diagnose(scene, "certificate", all_nodes)?,
+        &diagnose(ctx, "certificate", all_nodes)?,
         &["pve4 [incomplete-member]", "safe to apply"],
     )?;
-    apply(scene, "certificate", all_nodes)?;
-    scene
-        .sh(all_nodes[0], "openssl verify -CAfile /etc/pve/pve-root-ca.pem /etc/pve/nodes/pve4/pve-ssl.pem")
+    apply(ctx, "certificate", all_nodes)?;
+    ctx.sh(all_nodes[0], "openssl verify -CAfile /etc/pve/pve-root-ca.pem /etc/pve/nodes/pve4/pve-ssl.pem")
         .map(drop)
 }
 
 /// Golden file 40: a file with invalid content was renamed to corosync.conf.
-fn invalid_configuration(scene: &Scene<'_>, all_nodes: &[Node]) -> Result<()> {
-    let version = scene.config_version(all_nodes[0])?;
-    scene.sh(
+fn invalid_configuration(ctx: &ScenarioContext<'_>, all_nodes: &[Node]) -> Result<()> {
+    let version = ctx.config_version(all_nodes[0])?;
+    ctx.sh(
         all_nodes[1],
         "echo garbage >/etc/pve/corosync.conf.new; mv /etc/pve/corosync.conf.new /etc/pve/corosync.conf",
     )?;
-    let diagnosis = diagnose(scene, "garbage", all_nodes)?;
+    let diagnosis = diagnose(ctx, "garbage", all_nodes)?;
     ensure_reported(&diagnosis, &["pve1 [broken-configuration]", "pve4 [broken-configuration]"])?;
     ensure!(
         !diagnosis.output.contains("[remnants]"),
@@ -252,45 +251,45 @@ fn invalid_configuration(scene: &Scene<'_>, all_nodes: &[Node]) -> Result<()> {
         diagnosis.output
     );
     let command = printed_command(&diagnosis, "a good local copy: ", "; where /etc/pve")?;
-    scene.sh(all_nodes[0], &command).with_context(|| command.clone())?;
-    scene.await_healthy(all_nodes)?;
-    ensure!(scene.config_version(all_nodes[3])? > version, "the config version is still {version}");
+    ctx.sh(all_nodes[0], &command).with_context(|| command.clone())?;
+    ctx.await_healthy(all_nodes)?;
+    ensure!(ctx.config_version(all_nodes[3])? > version, "the config version is still {version}");
     println!("  garbage: {command}");
     Ok(())
 }
 
 /// Golden file 17: a node was removed while it was online, so its corosync was killed and it keeps the old
 /// configuration.
-fn deleted_online(scene: &Scene<'_>, nodes: &[Node], all_nodes: &[Node]) -> Result<()> {
-    scene.sh(nodes[0], "pvecm delnode pve4")?;
-    await_members(scene, nodes[0], 3)?;
-    let diagnosis = diagnose(scene, "deleted-online", all_nodes)?;
+fn deleted_online(ctx: &ScenarioContext<'_>, nodes: &[Node], all_nodes: &[Node]) -> Result<()> {
+    ctx.sh(nodes[0], "pvecm delnode pve4")?;
+    await_members(ctx, nodes[0], 3)?;
+    let diagnosis = diagnose(ctx, "deleted-online", all_nodes)?;
     ensure_reported(&diagnosis, &["pve4 [removed]"])?;
-    run_printed_playbook(scene, &diagnosis, "remove.yml -e pve_remove=pve4")?;
-    scene.await_healthy(nodes)?;
-    let leftovers = scene.sh(all_nodes[3], independent_check::LIST_CLUSTER_FILES)?;
+    run_printed_playbook(ctx, &diagnosis, "remove.yml -e pve_remove=pve4")?;
+    ctx.await_healthy(nodes)?;
+    let leftovers = ctx.sh(all_nodes[3], independent_check::LIST_CLUSTER_FILES)?;
     ensure!(leftovers.is_empty(), "leftovers remain on pve4: {leftovers}");
-    let recheck = scene.play("recover.yml", "deleted-online-well").succeed()?;
+    let recheck = ctx.play("recover.yml", "deleted-online-well").succeed()?;
     ensure!(!recheck.output.contains("by hand"), "a problem is still reported: {}", recheck.output);
     println!("  deleted while online: removed with the printed command");
     Ok(())
 }
 
 /// Golden file 22: two nodes were admitted at the same time, and one received a node list without the other.
-fn older_configuration(scene: &Scene<'_>, all_nodes: &[Node]) -> Result<()> {
+fn older_configuration(ctx: &ScenarioContext<'_>, all_nodes: &[Node]) -> Result<()> {
     let (first, last_node) = (all_nodes[0], all_nodes[3]);
-    scene.sh(
+    ctx.sh(
         first,
         &format!("pvesh create /cluster/config/nodes/{last_node} {} --apiversion 1", link_options(last_node)),
     )?;
-    let older_conf = scene.sh(first, "base64 -w0 /etc/pve/corosync.conf")?;
-    let key = scene.sh(first, "base64 -w0 /etc/corosync/authkey")?;
+    let older_conf = ctx.sh(first, "base64 -w0 /etc/pve/corosync.conf")?;
+    let key = ctx.sh(first, "base64 -w0 /etc/corosync/authkey")?;
     let raise_version = "perl -pe 's/(?<=config_version: )[0-9]+/$&+1/e' /etc/pve/corosync.conf >/etc/pve/corosync.conf.new \
                  && mv /etc/pve/corosync.conf.new /etc/pve/corosync.conf";
-    scene.sh(first, raise_version)?;
+    ctx.sh(first, raise_version)?;
     // Repeat what Proxmox VE does during a join: link root's keys to /etc/pve, delete the database, and start corosync
     // and pmxcfs.
-    scene.sh(
+    ctx.sh(
         last_node,
         &format!(
             "systemctl stop pve-cluster; rm -f /var/lib/pve-cluster/config.db*; mkdir -p /etc/corosync; \
@@ -301,67 +300,65 @@ fn older_configuration(scene: &Scene<'_>, all_nodes: &[Node]) -> Result<()> {
         ),
     )?;
     // corosync exits shortly after it sees the config version of the other members.
-    scene.wait_until(last_node, "systemctl is-active corosync | grep -x failed")?;
-    regain_access(scene, "hangs-unreachable", last_node, all_nodes)?;
-    ensure_reported(&diagnose(scene, "hangs", all_nodes)?, &["pve4 [older-configuration]", "safe to apply"])?;
-    apply(scene, "hangs", all_nodes)?;
-    scene
-        .sh(first, "openssl verify -CAfile /etc/pve/pve-root-ca.pem /etc/pve/nodes/pve4/pve-ssl.pem")
-        .map(drop)
+    ctx.wait_until(last_node, "systemctl is-active corosync | grep -x failed")?;
+    regain_access(ctx, "hangs-unreachable", last_node, all_nodes)?;
+    ensure_reported(&diagnose(ctx, "hangs", all_nodes)?, &["pve4 [older-configuration]", "safe to apply"])?;
+    apply(ctx, "hangs", all_nodes)?;
+    ctx.sh(first, "openssl verify -CAfile /etc/pve/pve-root-ca.pem /etc/pve/nodes/pve4/pve-ssl.pem").map(drop)
 }
 
 /// Golden file 18: a node was separated by hand as the manual describes, but is still in the node list.
-fn separated(scene: &Scene<'_>, all_nodes: &[Node]) -> Result<()> {
-    scene.sh(
+fn separated(ctx: &ScenarioContext<'_>, all_nodes: &[Node]) -> Result<()> {
+    ctx.sh(
         all_nodes[3],
         "systemctl stop pve-cluster corosync; pmxcfs -l; rm /etc/pve/corosync.conf; rm -r /etc/corosync/*; \
          killall pmxcfs; true",
     )?;
-    scene.wait_until(all_nodes[3], "! pgrep -x pmxcfs")?;
-    scene.sh(all_nodes[3], "systemctl start pve-cluster; rm -f /var/lib/corosync/*")?;
-    await_members(scene, all_nodes[0], 3)?;
-    let diagnosis = diagnose(scene, "separated", all_nodes)?;
+    ctx.wait_until(all_nodes[3], "! pgrep -x pmxcfs")?;
+    ctx.sh(all_nodes[3], "systemctl start pve-cluster; rm -f /var/lib/corosync/*")?;
+    await_members(ctx, all_nodes[0], 3)?;
+    let diagnosis = diagnose(ctx, "separated", all_nodes)?;
     ensure_reported(&diagnosis, &["pve4 [half-member]", "pve4 [remnants]"])?;
-    let run = scene.play("recover.yml", "apply-separated").args(["-e", "pve_recover=apply"]).run()?;
+    let run = ctx.play("recover.yml", "apply-separated").args(["-e", "pve_recover=apply"]).run()?;
     ensure!(!run.is_success, "a former member was mistaken for a node that never came up");
-    run_printed_playbook(scene, &run, "rejoin.yml -e pve_rejoin=pve4")?;
-    scene.await_healthy(all_nodes)?;
+    run_printed_playbook(ctx, &run, "rejoin.yml -e pve_rejoin=pve4")?;
+    ctx.await_healthy(all_nodes)?;
     println!("  separated by hand: rejoined with the printed command");
     Ok(())
 }
 
 /// Golden file 19: a node was reinstalled under the same name.
-fn reinstalled(scene: &Scene<'_>, all_nodes: &[Node]) -> Result<()> {
-    scene.lab.reset(&all_nodes[3..])?;
-    await_members(scene, all_nodes[0], 3)?;
-    let diagnosis = diagnose(scene, "again", all_nodes)?;
+fn reinstalled(ctx: &ScenarioContext<'_>, all_nodes: &[Node]) -> Result<()> {
+    ctx.lab.reset(&all_nodes[3..])?;
+    await_members(ctx, all_nodes[0], 3)?;
+    let diagnosis = diagnose(ctx, "again", all_nodes)?;
     ensure_reported(&diagnosis, &["pve4 [half-member]"])?;
-    let run = scene.play("recover.yml", "apply-again").args(["-e", "pve_recover=apply"]).run()?;
+    let run = ctx.play("recover.yml", "apply-again").args(["-e", "pve_recover=apply"]).run()?;
     ensure!(!run.is_success, "a former member was mistaken for a node that never came up");
-    run_printed_playbook(scene, &run, "reinstate.yml -e pve_reinstate=pve4")?;
-    scene.lab.reset(&all_nodes[3..])?;
-    scene.play("rejoin.yml", "rejoin-reinstalled").args(["-e", "pve_rejoin=pve4"]).succeed()?;
-    scene.await_healthy(all_nodes)?;
+    run_printed_playbook(ctx, &run, "reinstate.yml -e pve_reinstate=pve4")?;
+    ctx.lab.reset(&all_nodes[3..])?;
+    ctx.play("rejoin.yml", "rejoin-reinstalled").args(["-e", "pve_rejoin=pve4"]).succeed()?;
+    ctx.await_healthy(all_nodes)?;
     println!("  reinstalled: joined with the printed command");
     Ok(())
 }
 
 /// Golden file 15: the other members are permanently lost, which only the administrator can know.
-fn last_member(scene: &Scene<'_>, all_nodes: &[Node]) -> Result<()> {
+fn last_member(ctx: &ScenarioContext<'_>, all_nodes: &[Node]) -> Result<()> {
     let first = all_nodes[0];
     for node in &all_nodes[1..] {
-        scene.lab.kill(*node)?;
+        ctx.lab.kill(*node)?;
     }
-    await_members(scene, first, 1)?;
-    let diagnosis = scene.play("recover.yml", "alone").run()?;
+    await_members(ctx, first, 1)?;
+    let diagnosis = ctx.play("recover.yml", "alone").run()?;
     ensure_reported(&diagnosis, &["[no-quorum]", "pve4 [unreachable]"])?;
     let command = "recover.yml -e pve_recover=apply -e pve_gone=pve2,pve3,pve4";
-    run_printed_playbook(scene, &diagnosis, command)?;
-    scene.wait_until(first, IS_WRITABLE)?;
-    scene.await_healthy(&all_nodes[..1])?;
+    run_printed_playbook(ctx, &diagnosis, command)?;
+    ctx.wait_until(first, IS_WRITABLE)?;
+    ctx.await_healthy(&all_nodes[..1])?;
     println!("  last remaining member: {command}");
     // Reset the lost nodes, because with their old configuration they would form a cluster of their own.
-    scene.lab.reset(&all_nodes[1..])?;
-    scene.site("form-again", &[])?;
-    scene.await_healthy(all_nodes)
+    ctx.lab.reset(&all_nodes[1..])?;
+    ctx.site("form-again", &[])?;
+    ctx.await_healthy(all_nodes)
 }

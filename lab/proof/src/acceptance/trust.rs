@@ -4,8 +4,8 @@
 
 use anyhow::{Context, Result, ensure};
 
+use super::context::{ScenarioContext, ensure_eq, ensure_refused};
 use super::play::Run;
-use super::scene::{Scene, ensure_eq, ensure_refused};
 use crate::lab::{LINKS, Node};
 use crate::wait;
 
@@ -51,58 +51,58 @@ const SIGN_FUNCTION: &str = "cd /etc/pve/nodes/$(hostname); sign() { printf 'sub
     -out /root/signed.pem 2>/dev/null && cp /root/signed.pem pve-ssl.pem; }; ";
 
 /// Tests every repair on a three-node cluster.
-pub fn run_all(scene: &Scene<'_>) -> Result<()> {
-    let nodes = scene.formed(3)?;
-    let run = run_trust(scene, "healthy", &[])?;
+pub fn run_all(ctx: &ScenarioContext<'_>) -> Result<()> {
+    let nodes = ctx.formed(3)?;
+    let run = run_trust(ctx, "healthy", &[])?;
     ensure_eq("changes in a healthy cluster", &Vec::<String>::new(), &run.changed)?;
-    host_keys(scene, &nodes)?;
+    host_keys(ctx, &nodes)?;
     for (label, expected_text, command) in BROKEN_CERTIFICATES {
-        certificate(scene, &nodes, label, expected_text, command)
+        certificate(ctx, &nodes, label, expected_text, command)
             .with_context(|| format!("certificate case {label}"))?;
     }
-    root_keys(scene, &nodes)?;
-    without_quorum(scene, &nodes)?;
-    let audit_count = scene.sh(nodes[1], "grep -c mend_trust /var/log/pve-cluster-audit.jsonl; true")?;
+    root_keys(ctx, &nodes)?;
+    without_quorum(ctx, &nodes)?;
+    let audit_count = ctx.sh(nodes[1], "grep -c mend_trust /var/log/pve-cluster-audit.jsonl; true")?;
     ensure!(audit_count.trim() != "0", "the audit log of pve2 does not record the repair");
-    scene.await_healthy(&nodes)
+    ctx.await_healthy(&nodes)
 }
 
-fn run_trust(scene: &Scene<'_>, label: &str, args: &[&str]) -> Result<Run> {
-    scene.play("trust.yml", label).args(args.iter().copied()).succeed()
+fn run_trust(ctx: &ScenarioContext<'_>, label: &str, args: &[&str]) -> Result<Run> {
+    ctx.play("trust.yml", label).args(args.iter().copied()).succeed()
 }
 
 /// Verifies that check mode shows the problem without changing anything, that a real run changes only the given nodes,
 /// and that a second run changes nothing.
 fn repair(
-    scene: &Scene<'_>,
+    ctx: &ScenarioContext<'_>,
     nodes: &[Node],
     label: &str,
     changed: &[Node],
     expected_texts: &[&str],
 ) -> Result<Run> {
-    let before = scene.baseline(nodes)?;
-    let check = run_trust(scene, &format!("{label}-check"), &["--check", "--diff"])?;
-    scene.ensure_unchanged_except(&before, &["/root/.ansible", "/var/log", "/run"])?;
+    let before = ctx.baseline(nodes)?;
+    let check = run_trust(ctx, &format!("{label}-check"), &["--check", "--diff"])?;
+    ctx.ensure_unchanged_except(&before, &["/root/.ansible", "/var/log", "/run"])?;
     for text in expected_texts {
         ensure!(check.output.contains(text), "check mode does not show {text:?}");
     }
-    let run = run_trust(scene, label, &["--diff"])?;
+    let run = run_trust(ctx, label, &["--diff"])?;
     let hosts = |run: &Run| -> Vec<String> {
         run.changed.iter().map(|line| line.split(':').next().unwrap_or_default().to_owned()).collect()
     };
     let mut changed_hosts = hosts(&run);
     changed_hosts.sort();
     ensure_eq("changed nodes", &changed.iter().map(|node| node.name()).collect::<Vec<_>>(), &changed_hosts)?;
-    let second_run = run_trust(scene, &format!("{label}-again"), &[])?;
+    let second_run = run_trust(ctx, &format!("{label}-again"), &[])?;
     ensure_eq("changes in the second run", &Vec::<String>::new(), &hosts(&second_run))?;
     println!("  repaired: {label}");
     Ok(run)
 }
 
-fn host_keys(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
+fn host_keys(ctx: &ScenarioContext<'_>, nodes: &[Node]) -> Result<()> {
     let (first, target) = (nodes[0], nodes[1]);
-    let read_on_first = |line: &str| -> Result<String> { Ok(scene.sh(first, line)?.trim().to_owned()) };
-    let correct_key = scene.sh(target, "cut -d' ' -f1,2 /etc/ssh/ssh_host_rsa_key.pub")?.trim().to_owned();
+    let read_on_first = |line: &str| -> Result<String> { Ok(ctx.sh(first, line)?.trim().to_owned()) };
+    let correct_key = ctx.sh(target, "cut -d' ' -f1,2 /etc/ssh/ssh_host_rsa_key.pub")?.trim().to_owned();
     let wrong_key = read_on_first(
         "rm -f /root/w /root/w.pub; ssh-keygen -q -t rsa -b 2048 -N '' -C '' -f /root/w; \
                      cut -d' ' -f1,2 /root/w.pub",
@@ -116,7 +116,7 @@ fn host_keys(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
         |hosts: &[&str]| -> String { hosts.iter().map(|host| format!("{host} {wrong_key}\n")).collect() };
     let mut corrupted = Vec::new();
     let mut corrupt = |path: &str, text: String, hosts: &[&str]| -> Result<()> {
-        scene.sh(first, &format!("cat >{path} <<'END'\n{text}END"))?;
+        ctx.sh(first, &format!("cat >{path} <<'END'\n{text}END"))?;
         let is_wrong_entry = |line: &str| hosts.iter().any(|host| line == format!("{host} {wrong_key}"));
         let line = |line: &str| {
             let line =
@@ -164,7 +164,7 @@ fn host_keys(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
     for file in &corrupted {
         for host in &file.hosts {
             ensure!(
-                !can_log_in(scene, first, host, &name, &file.path)?,
+                !can_log_in(ctx, first, host, &name, &file.path)?,
                 "{}: the wrong key for {host} was accepted",
                 file.path
             );
@@ -172,38 +172,38 @@ fn host_keys(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
     }
     let paths: Vec<&str> = corrupted.iter().map(|file| file.path.as_str()).collect();
     // Shared files are repaired by whichever node runs first.
-    let before = scene.baseline(nodes)?;
-    let check = run_trust(scene, "host-keys-check", &["--check", "--diff"])?;
-    scene.ensure_unchanged_except(&before, &["/root/.ansible", "/var/log", "/run"])?;
+    let before = ctx.baseline(nodes)?;
+    let check = run_trust(ctx, "host-keys-check", &["--check", "--diff"])?;
+    ctx.ensure_unchanged_except(&before, &["/root/.ansible", "/var/log", "/run"])?;
     for path in paths {
         ensure!(check.output.contains(path), "check mode does not show {path}");
     }
-    let run = run_trust(scene, "host-keys", &["--diff"])?;
+    let run = run_trust(ctx, "host-keys", &["--diff"])?;
     ensure!(
         run.changed.iter().any(|line| line.starts_with(&first.name())),
         "the node with the wrong keys reports no change: {:?}",
         run.changed
     );
     for file in &corrupted {
-        let content = scene.sh(first, &format!("cat {}", file.path))?;
+        let content = ctx.sh(first, &format!("cat {}", file.path))?;
         ensure_eq(&format!("{} after the repair", file.path), &file.expected, &content)?;
         for host in &file.hosts {
             ensure!(
-                can_log_in(scene, first, host, &name, &file.path)?,
+                can_log_in(ctx, first, host, &name, &file.path)?,
                 "{}: cannot connect to {host}",
                 file.path
             );
         }
     }
-    let second_run = run_trust(scene, "host-keys-again", &[])?;
+    let second_run = run_trust(ctx, "host-keys-again", &[])?;
     ensure_eq("changes in the second run", &Vec::<String>::new(), &second_run.changed)?;
-    scene.sh(first, "rm -f /root/.ssh/known_hosts /root/.ssh/known_hosts2 /root/w /root/w.pub")?;
+    ctx.sh(first, "rm -f /root/.ssh/known_hosts /root/.ssh/known_hosts2 /root/w /root/w.pub")?;
     println!("  repaired: host keys in {} files", corrupted.len());
     Ok(())
 }
 
 /// Returns whether root can log in from one node to another using only this known_hosts file.
-fn can_log_in(scene: &Scene<'_>, from: Node, host: &str, name: &str, file: &str) -> Result<bool> {
+fn can_log_in(ctx: &ScenarioContext<'_>, from: Node, host: &str, name: &str, file: &str) -> Result<bool> {
     let alias = if file.contains("/nodes/") {
         format!("-oHostKeyAlias={name}")
     } else {
@@ -223,11 +223,11 @@ fn can_log_in(scene: &Scene<'_>, from: Node, host: &str, name: &str, file: &str)
         &format!("root@{host}"),
         "true",
     ];
-    Ok(scene.lab.exec(from, &argv)?.status.success())
+    Ok(ctx.lab.exec(from, &argv)?.status.success())
 }
 
 fn certificate(
-    scene: &Scene<'_>,
+    ctx: &ScenarioContext<'_>,
     nodes: &[Node],
     label: &str,
     expected_text: &str,
@@ -236,16 +236,12 @@ fn certificate(
     let (first, target) = (nodes[0], nodes[1]);
     let print_other_checksums =
         "sha256sum /etc/pve/nodes/pve[13]/pve-ssl.* /etc/pve/pve-root-ca.pem /etc/pve/priv/pve-root-ca.key";
-    let before = scene.sh(first, print_other_checksums)?;
-    scene.sh(target, &format!("{SIGN_FUNCTION}{command}"))?;
-    repair(scene, nodes, label, &[target], &[expected_text])?;
-    ensure_eq(
-        "certificates of the other nodes and the CA",
-        &before,
-        &scene.sh(first, print_other_checksums)?,
-    )?;
+    let before = ctx.sh(first, print_other_checksums)?;
+    ctx.sh(target, &format!("{SIGN_FUNCTION}{command}"))?;
+    repair(ctx, nodes, label, &[target], &[expected_text])?;
+    ensure_eq("certificates of the other nodes and the CA", &before, &ctx.sh(first, print_other_checksums)?)?;
     let node_dir = format!("/etc/pve/nodes/{target}");
-    scene.sh(
+    ctx.sh(
         target,
         &format!(
             "openssl verify -CAfile /etc/pve/pve-root-ca.pem -verify_hostname {target} {node_dir}/pve-ssl.pem"
@@ -254,44 +250,43 @@ fn certificate(
     let compare_keys = format!(
         "test \"$(openssl x509 -in {node_dir}/pve-ssl.pem -noout -pubkey)\" = \"$(openssl pkey -in {node_dir}/pve-ssl.key -pubout)\""
     );
-    scene.sh(target, &compare_keys).context("the certificate does not match the node's key")?;
+    ctx.sh(target, &compare_keys).context("the certificate does not match the node's key")?;
     let expected =
-        scene.sh(target, &format!("openssl x509 -in {node_dir}/pve-ssl.pem -noout -fingerprint -sha256"))?;
+        ctx.sh(target, &format!("openssl x509 -in {node_dir}/pve-ssl.pem -noout -fingerprint -sha256"))?;
     let print_served_fingerprint = format!(
         "openssl s_client -connect {}:8006 </dev/null 2>/dev/null | openssl x509 -noout -fingerprint -sha256",
         target.address(LINKS[0])
     );
     // Workers that were started before the reload keep running for a few seconds.
     wait::until(&format!("the API serves the certificate with {expected}"), || {
-        let served_fingerprint = scene.sh(first, &print_served_fingerprint)?;
+        let served_fingerprint = ctx.sh(first, &print_served_fingerprint)?;
         Ok(if served_fingerprint == expected { Ok(()) } else { Err(served_fingerprint) })
     })
 }
 
-fn root_keys(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
+fn root_keys(ctx: &ScenarioContext<'_>, nodes: &[Node]) -> Result<()> {
     let (first, target) = (nodes[0], nodes[2]);
     let corrupt = format!(
         "rm /root/.ssh/authorized_keys; (cat {SHARED_KEYS}; echo 'ssh-ed25519 AAAAdesk desk') >/root/.ssh/authorized_keys"
     );
-    scene.sh(target, &corrupt)?;
-    let before = scene.sh(first, &format!("cat {SHARED_KEYS}"))?;
-    repair(scene, nodes, "authorised-keys", &[target], &["a file of its own"])?;
+    ctx.sh(target, &corrupt)?;
+    let before = ctx.sh(first, &format!("cat {SHARED_KEYS}"))?;
+    repair(ctx, nodes, "authorised-keys", &[target], &["a file of its own"])?;
     ensure_eq(
         "link target of root's authorized_keys",
         &SHARED_KEYS,
-        &scene.sh(target, "readlink /root/.ssh/authorized_keys")?.trim(),
+        &ctx.sh(target, "readlink /root/.ssh/authorized_keys")?.trim(),
     )?;
-    ensure_eq("the cluster's authorised keys", &before, &scene.sh(first, &format!("cat {SHARED_KEYS}"))?)?;
-    scene
-        .sh(target, "grep -q desk /root/.ssh/authorized_keys2")
+    ensure_eq("the cluster's authorised keys", &before, &ctx.sh(first, &format!("cat {SHARED_KEYS}"))?)?;
+    ctx.sh(target, "grep -q desk /root/.ssh/authorized_keys2")
         .context("the key that only this node authorised was lost")?;
-    scene.sh(
+    ctx.sh(
         target,
         "sed -i /desk/d /root/.ssh/authorized_keys2; rm /root/.ssh/authorized_keys.before-sddc-pve",
     )?;
 
     let key_pattern = format!("root@{target}$");
-    scene.sh(
+    ctx.sh(
         first,
         &format!(
             "grep -v '{key_pattern}' {SHARED_KEYS} >/root/keys; cat /root/keys >{SHARED_KEYS}; rm /root/keys"
@@ -299,25 +294,25 @@ fn root_keys(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
     )?;
     let file = "/etc/pve/nodes/pve1/ssh_known_hosts";
     ensure!(
-        !can_log_in(scene, target, &first.name(), &first.name(), file)?,
+        !can_log_in(ctx, target, &first.name(), &first.name(), file)?,
         "the node can log in although its key was removed"
     );
-    repair(scene, nodes, "own-key", &[target], &["root's key of"])?;
+    repair(ctx, nodes, "own-key", &[target], &["root's key of"])?;
     ensure!(
-        can_log_in(scene, target, &first.name(), &first.name(), file)?,
+        can_log_in(ctx, target, &first.name(), &first.name(), file)?,
         "the node cannot log in after its key was restored"
     );
     Ok(())
 }
 
-fn without_quorum(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
+fn without_quorum(ctx: &ScenarioContext<'_>, nodes: &[Node]) -> Result<()> {
     for node in &nodes[1..] {
-        scene.sh(*node, "systemctl stop corosync")?;
+        ctx.sh(*node, "systemctl stop corosync")?;
     }
-    scene.wait_until(nodes[0], "! corosync-quorumtool -s | grep 'Quorate:.*Yes'")?;
-    let run = scene.play("trust.yml", "no-quorum").args(["--limit", "pve1"]).run();
+    ctx.wait_until(nodes[0], "! corosync-quorumtool -s | grep 'Quorate:.*Yes'")?;
+    let run = ctx.play("trust.yml", "no-quorum").args(["--limit", "pve1"]).run();
     for node in &nodes[1..] {
-        scene.sh(*node, "systemctl start corosync; systemctl restart pve-cluster")?;
+        ctx.sh(*node, "systemctl start corosync; systemctl restart pve-cluster")?;
     }
     ensure_refused(&run?, &["no quorum", "bring its nodes up"])
 }

@@ -6,11 +6,11 @@ use std::fs;
 use anyhow::{Context, Result, ensure};
 
 use super::Scenario;
+use super::context::ScenarioContext;
 use super::documented::Reader;
 use super::documented::TUTORIAL;
 use super::ha::INSTALL_SENDMAIL_STUB;
 use super::recommended_commands::NODE_PACKAGES;
-use super::scene::Scene;
 use crate::lab::LINKS;
 use crate::page;
 use xtask::report::Browser;
@@ -19,7 +19,7 @@ pub(super) const SCENARIOS: &[Scenario] = &[Scenario {
     name: "tutorial",
     description: "each command of the tutorial prints what the page shows",
     // The page shows the output produced with the timing of real nodes.
-    run: |scene| follow(&scene.with_disks(1)?.with_delays()?),
+    run: |ctx| follow(&ctx.with_disks(1)?.with_delays()?),
 }];
 
 /// If this environment variable is set, the pages and the screenshot are rewritten instead of compared.
@@ -64,8 +64,8 @@ impl<'p> Block<'p> {
     }
 }
 
-fn follow(scene: &Scene<'_>) -> Result<()> {
-    let reader = prepare_reader(scene)?;
+fn follow(ctx: &ScenarioContext<'_>) -> Result<()> {
+    let reader = prepare_reader(ctx)?;
     let directory = reader.user.home().join("cluster");
     fs::create_dir(&directory)?;
     let substitutions = substitutions();
@@ -75,7 +75,7 @@ fn follow(scene: &Scene<'_>) -> Result<()> {
         |text: String| substitutions.iter().fold(text, |text, (page, lab)| text.replace(lab, page));
 
     let mut parts: Vec<String> =
-        fs::read_to_string(scene.project.path(TUTORIAL))?.split("```").map(str::to_owned).collect();
+        fs::read_to_string(ctx.project.path(TUTORIAL))?.split("```").map(str::to_owned).collect();
     let (mut output, mut log) = (String::new(), String::new());
     for index in (1..parts.len()).step_by(2) {
         match Block::parse(&parts[index - 1], &parts[index])? {
@@ -85,7 +85,7 @@ fn follow(scene: &Scene<'_>) -> Result<()> {
                     println!("  {line}");
                     output = to_page_values(reader.user.run_in(&directory, &to_lab_values(line))?);
                     log += &format!("$ {line}\n{output}\n");
-                    fs::write(scene.dir().join("terminal.log"), &log)?;
+                    fs::write(ctx.dir().join("terminal.log"), &log)?;
                     let is_rerun = line.ends_with(" site.yml");
                     ensure!(!(is_rerun && output.contains("\nchanged: [")), "{line} made changes");
                 }
@@ -94,23 +94,22 @@ fn follow(scene: &Scene<'_>) -> Result<()> {
             Block::Other => {}
         }
     }
-    scene.await_healthy(&reader.nodes)?;
-    scene
-        .sh(reader.host, "test -s /root/mail && test -s /root/hook")
+    ctx.await_healthy(&reader.nodes)?;
+    ctx.sh(reader.host, "test -s /root/mail && test -s /root/hook")
         .context("a test notification is missing")?;
-    let report = scene.dir().join("report.html");
+    let report = ctx.dir().join("report.html");
     fs::write(&report, to_page_values(fs::read_to_string(directory.join("prod-report.html"))?))?;
 
-    let readme = fs::read_to_string(scene.project.path("README.md"))?;
+    let readme = fs::read_to_string(ctx.project.path("README.md"))?;
     let readme = page::insert(&readme, README_MARKERS, &excerpt(&log, Some(SUMMARY))?)?;
     let pages = [(TUTORIAL, parts.join("```")), ("README.md", readme)];
     if std::env::var_os(REWRITE).is_some() {
-        pages.iter().try_for_each(|(name, text)| fs::write(scene.project.path(name), text))?;
-        let browser = Browser::at(scene.project, scene.dir().join("browser"))?;
-        return browser.screenshot_top(&report, &scene.project.path("docs/report.png"));
+        pages.iter().try_for_each(|(name, text)| fs::write(ctx.project.path(name), text))?;
+        let browser = Browser::at(ctx.project, ctx.dir().join("browser"))?;
+        return browser.screenshot_top(&report, &ctx.project.path("docs/report.png"));
     }
     for (name, text) in pages {
-        let stored = fs::read_to_string(scene.project.path(name))?;
+        let stored = fs::read_to_string(ctx.project.path(name))?;
         let first_difference = stored.lines().zip(text.lines()).find(|(stored, output)| stored != output);
         ensure!(
             stored == text,
@@ -121,13 +120,13 @@ fn follow(scene: &Scene<'_>) -> Result<()> {
 }
 
 /// Returns a reader who meets the prerequisites that the page lists.
-fn prepare_reader<'s, 'a>(scene: &'s Scene<'a>) -> Result<Reader<'s, 'a>> {
-    let reader = Reader::new(scene, 3)?;
+fn prepare_reader<'s, 'a>(ctx: &'s ScenarioContext<'a>) -> Result<Reader<'s, 'a>> {
+    let reader = Reader::new(ctx, 3)?;
     // ssh reads its configuration from the account's home directory and ignores HOME.
     reader.write_file("bin/ssh", "#!/bin/sh\nexec /usr/bin/ssh -F \"$HOME/ssh_config\" \"$@\"\n")?;
     reader.user.run("chmod +x bin/ssh")?;
-    scene.lab.provide_packages(&reader.nodes, &NODE_PACKAGES)?;
-    reader.nodes.iter().try_for_each(|node| scene.sh(*node, INSTALL_SENDMAIL_STUB).map(drop))?;
+    ctx.lab.provide_packages(&reader.nodes, &NODE_PACKAGES)?;
+    reader.nodes.iter().try_for_each(|node| ctx.sh(*node, INSTALL_SENDMAIL_STUB).map(drop))?;
     reader.provide_mail_server()?;
     Ok(reader)
 }

@@ -8,8 +8,8 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Result, anyhow, ensure};
 
+use super::context::{ScenarioContext, ensure_eq, ensure_failed, ensure_refused};
 use super::play::Run;
-use super::scene::{Scene, ensure_eq, ensure_failed, ensure_refused};
 use crate::lab::Node;
 use crate::{stop_at_step, wait};
 
@@ -41,116 +41,116 @@ struct Sample {
 }
 
 /// Runs rolling updates on one cluster, first without guests and then with them.
-pub fn rolling(scene: &Scene<'_>) -> Result<()> {
-    let nodes = scene.formed(3)?;
-    without_guests(scene, &nodes)?;
-    with_guests(scene, &nodes)?;
-    scene.lab.down(false)
+pub fn rolling(ctx: &ScenarioContext<'_>) -> Result<()> {
+    let nodes = ctx.formed(3)?;
+    without_guests(ctx, &nodes)?;
+    with_guests(ctx, &nodes)?;
+    ctx.lab.down(false)
 }
 
-pub(super) fn publish(scene: &Scene<'_>, nodes: &[Node], version: &str) -> Result<()> {
+pub(super) fn publish(ctx: &ScenarioContext<'_>, nodes: &[Node], version: &str) -> Result<()> {
     for node in nodes {
-        scene.lab.write(*node, "/root/publish.sh", PUBLISH_SCRIPT)?;
-        scene.sh(*node, &format!("sh /root/publish.sh {version}"))?;
+        ctx.lab.write(*node, "/root/publish.sh", PUBLISH_SCRIPT)?;
+        ctx.sh(*node, &format!("sh /root/publish.sh {version}"))?;
     }
     Ok(())
 }
 
-fn ensure_version(scene: &Scene<'_>, nodes: &[Node], version: &str) -> Result<()> {
+fn ensure_version(ctx: &ScenarioContext<'_>, nodes: &[Node], version: &str) -> Result<()> {
     nodes.iter().try_for_each(|node| {
-        ensure_eq(&format!("version on {node}"), &version.to_owned(), &scene.sh(*node, PRINT_VERSION)?)
+        ensure_eq(&format!("version on {node}"), &version.to_owned(), &ctx.sh(*node, PRINT_VERSION)?)
     })
 }
 
 /// Tests a cluster without HA or guests. A node that does not come back stops the update, as does a killed dpkg, and
 /// the next run completes it in both cases.
-fn without_guests(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
-    publish(scene, nodes, "1")?;
-    publish(scene, nodes, "2")?;
-    let before = scene.baseline(nodes)?;
-    let preview = scene.play("update.yml", "check").args(["--check"]).succeed()?;
+fn without_guests(ctx: &ScenarioContext<'_>, nodes: &[Node]) -> Result<()> {
+    publish(ctx, nodes, "1")?;
+    publish(ctx, nodes, "2")?;
+    let before = ctx.baseline(nodes)?;
+    let preview = ctx.play("update.yml", "check").args(["--check"]).succeed()?;
     ensure!(
         preview.output.contains("1 package (lab-sample)"),
         "the packages are not reported:\n{}",
         preview.output
     );
-    scene.ensure_unchanged_except(&before, &["/etc/pve"])?;
+    ctx.ensure_unchanged_except(&before, &["/etc/pve"])?;
 
-    scene.lab.set_stays_off(nodes[1], true)?;
+    ctx.lab.set_stays_off(nodes[1], true)?;
     let args = ["-e", "pve_update_boot_timeout=60"];
-    let run = scene.play("update.yml", "stays-off").args(args).run()?;
+    let run = ctx.play("update.yml", "stays-off").args(args).run()?;
     ensure_failed(&run, &["pve2 did not come back"])?;
-    scene.lab.set_stays_off(nodes[1], false)?;
+    ctx.lab.set_stays_off(nodes[1], false)?;
     for node in [nodes[0], nodes[2]] {
-        let quorum = scene.sh(node, "corosync-quorumtool -s | grep Quorate:")?;
+        let quorum = ctx.sh(node, "corosync-quorumtool -s | grep Quorate:")?;
         ensure!(quorum.contains("Yes"), "{node} is not quorate while pve2 is off: {quorum}");
     }
-    ensure_eq("version on pve3", &"1".to_owned(), &scene.sh(nodes[2], PRINT_VERSION)?)?;
-    let run = scene.play("update.yml", "still-off").run()?;
+    ensure_eq("version on pve3", &"1".to_owned(), &ctx.sh(nodes[2], PRINT_VERSION)?)?;
+    let run = ctx.play("update.yml", "still-off").run()?;
     ensure!(!run.is_success, "the update continued while pve2 was off");
-    ensure_eq("version on pve3", &"1".to_owned(), &scene.sh(nodes[2], PRINT_VERSION)?)?;
-    scene.lab.start(nodes[1])?;
-    scene.await_healthy(nodes)?;
+    ensure_eq("version on pve3", &"1".to_owned(), &ctx.sh(nodes[2], PRINT_VERSION)?)?;
+    ctx.lab.start(nodes[1])?;
+    ctx.await_healthy(nodes)?;
 
-    let run = kill_during_dpkg(scene, nodes[2])?;
+    let run = kill_during_dpkg(ctx, nodes[2])?;
     ensure!(!run.is_success, "the update succeeded although dpkg was killed");
-    scene.play("update.yml", "resumed").succeed()?;
-    ensure_version(scene, nodes, "2")?;
-    let second_run = scene.play("update.yml", "again").succeed()?;
+    ctx.play("update.yml", "resumed").succeed()?;
+    ensure_version(ctx, nodes, "2")?;
+    let second_run = ctx.play("update.yml", "again").succeed()?;
     ensure_eq("changes in the second run", &Vec::<String>::new(), &second_run.changed)
 }
 
 /// Runs the update and kills the node's operation, including dpkg, while a package is being configured.
-fn kill_during_dpkg(scene: &Scene<'_>, node: Node) -> Result<Run> {
+fn kill_during_dpkg(ctx: &ScenarioContext<'_>, node: Node) -> Result<Run> {
     let is_configuring = "pgrep -f '[l]ab-sample.postinst' >/dev/null";
     let kill = format!("systemctl kill --signal=KILL {}", stop_at_step::UNIT);
     thread::scope(|threads| {
-        let play = threads.spawn(|| scene.play("update.yml", "killed").run());
-        wait::run_when(&scene.lab, node, is_configuring, &kill)?;
+        let play = threads.spawn(|| ctx.play("update.yml", "killed").run());
+        wait::run_when(&ctx.lab, node, is_configuring, &kill)?;
         play.join().map_err(|_| anyhow!("the playbook thread panicked"))?
     })
 }
 
 /// Starts a VM that can be migrated on pve2, and an HA-managed container on pve3.
-pub(super) fn start_guests(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
-    scene.sh(nodes[0], DEFINE_STORAGES)?;
+pub(super) fn start_guests(ctx: &ScenarioContext<'_>, nodes: &[Node]) -> Result<()> {
+    ctx.sh(nodes[0], DEFINE_STORAGES)?;
     let create_vm = "printf 'memory: 64\\nname: web\\nscsi0: shared:100/a.qcow2\\n' >/etc/pve/nodes/pve2/qemu-server/100.conf; qm start 100";
-    scene.sh(nodes[1], create_vm)?;
+    ctx.sh(nodes[1], create_vm)?;
     let create_container = "printf 'hostname: dns\\nmemory: 64\\nrootfs: shared:101/a.raw\\n' >/etc/pve/nodes/pve3/lxc/101.conf; pct start 101; \
               ha-manager add ct:101 --state started";
-    scene.sh(nodes[2], create_container)?;
-    scene.wait_until(nodes[0], "ha-manager status | grep -q 'ct:101 (pve3, started)'")
+    ctx.sh(nodes[2], create_container)?;
+    ctx.wait_until(nodes[0], "ha-manager status | grep -q 'ct:101 (pve3, started)'")
 }
 
-fn with_guests(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
-    start_guests(scene, nodes)?;
-    publish(scene, nodes, "3")?;
+fn with_guests(ctx: &ScenarioContext<'_>, nodes: &[Node]) -> Result<()> {
+    start_guests(ctx, nodes)?;
+    publish(ctx, nodes, "3")?;
     let boot_times: Vec<String> =
-        nodes.iter().map(|node| scene.sh(*node, PRINT_BOOT_TIME)).collect::<Result<_>>()?;
+        nodes.iter().map(|node| ctx.sh(*node, PRINT_BOOT_TIME)).collect::<Result<_>>()?;
 
-    let run = ensure_available_during(scene, nodes, || scene.play("update.yml", "rolling").succeed())?;
+    let run = ensure_available_during(ctx, nodes, || ctx.play("update.yml", "rolling").succeed())?;
     println!("  three nodes updated in {:.0} s", run.elapsed.as_secs_f64());
     // The nodes are queried once at the start, and three times for each node: before its guests leave, before its
     // reboot, and before the guests return.
     let queries = run.output.matches("inventory : Ask the nodes what they have for guests").count();
     ensure_eq("number of capacity queries", &10, &queries)?;
-    ensure_version(scene, nodes, "3")?;
+    ensure_version(ctx, nodes, "3")?;
     for (node, before) in nodes.iter().zip(&boot_times) {
-        ensure!(scene.sh(*node, PRINT_BOOT_TIME)? != *before, "{node} was not rebooted");
+        ensure!(ctx.sh(*node, PRINT_BOOT_TIME)? != *before, "{node} was not rebooted");
     }
-    scene.sh(nodes[1], "qm list | grep -q 'web.*running'")?;
-    scene.sh(nodes[2], "pct list | grep -q '101 *running'")?;
-    scene.await_healthy(nodes)
+    ctx.sh(nodes[1], "qm list | grep -q 'web.*running'")?;
+    ctx.sh(nodes[2], "pct list | grep -q '101 *running'")?;
+    ctx.await_healthy(nodes)
 }
 
 /// Runs `work`, which reboots nodes. Quorum must hold and the VM must run throughout; the container may be stopped only
 /// while it moves.
 pub(super) fn ensure_available_during<T: Send>(
-    scene: &Scene<'_>,
+    ctx: &ScenarioContext<'_>,
     nodes: &[Node],
     work: impl FnOnce() -> Result<T> + Send,
 ) -> Result<T> {
-    let (result, samples) = sample_during(scene, nodes, work)?;
+    let (result, samples) = sample_during(ctx, nodes, work)?;
     let lost: Vec<&Sample> = samples.iter().filter(|sample| sample.quorate_nodes < 2).collect();
     ensure!(lost.is_empty(), "quorum was lost: {lost:?}");
     ensure!(samples.iter().any(|sample| sample.quorate_nodes == 2), "no sample shows a node as offline");
@@ -169,38 +169,38 @@ pub(super) fn ensure_available_during<T: Send>(
 }
 
 /// Verifies that a guest that cannot be moved blocks maintenance without any change, unless it may be shut down.
-pub fn maintenance(scene: &Scene<'_>) -> Result<()> {
-    let nodes = scene.formed(3)?;
-    start_guests(scene, &nodes)?;
+pub fn maintenance(ctx: &ScenarioContext<'_>) -> Result<()> {
+    let nodes = ctx.formed(3)?;
+    start_guests(ctx, &nodes)?;
     let create_passthrough_vm = "printf 'hostpci0: 0000:01:00.0\\nmemory: 64\\n' >/etc/pve/nodes/pve3/qemu-server/102.conf; qm start 102";
-    scene.sh(nodes[2], create_passthrough_vm)?;
-    let before = scene.baseline(&nodes)?;
+    ctx.sh(nodes[2], create_passthrough_vm)?;
+    let before = ctx.baseline(&nodes)?;
     let play = |label: &str, args: &[&str]| {
         let node_args = ["-e", "pve_maintenance=pve3"];
-        scene.play("maintenance.yml", label).args(node_args).args(args.iter().copied()).run()
+        ctx.play("maintenance.yml", label).args(node_args).args(args.iter().copied()).run()
     };
     let run = play("cannot-migrate", &[])?;
     ensure_refused(&run, &["[guest-stays]", "VM 102", "hostpci0"])?;
-    scene.ensure_unchanged_except(&before, &["/etc/pve"])?;
+    ctx.ensure_unchanged_except(&before, &["/etc/pve"])?;
     let run = play("shut-down", &["-e", "pve_maintenance_shutdown=102"])?;
     ensure!(run.is_success, "{}", run.messages());
-    let guest_list = scene.sh(nodes[2], "qm list; pct list")?;
+    let guest_list = ctx.sh(nodes[2], "qm list; pct list")?;
     ensure!(!guest_list.contains("running"), "guests are still running on pve3: {guest_list}");
     let run = play("back", &["-e", "pve_maintenance_state=absent"])?;
     ensure!(run.is_success, "{}", run.messages());
-    scene.sh(nodes[2], "qm list | grep -q '102.*running' && pct list | grep -q '101 *running'")?;
+    ctx.sh(nodes[2], "qm list | grep -q '102.*running' && pct list | grep -q '101 *running'")?;
     ensure_eq(
         "leftover maintenance records",
         &String::new(),
-        &scene.sh(nodes[0], "ls /etc/pve/priv/sddc-pve/maintenance")?,
+        &ctx.sh(nodes[0], "ls /etc/pve/priv/sddc-pve/maintenance")?,
     )?;
-    scene.lab.down(false)
+    ctx.lab.down(false)
 }
 
 /// Runs `work` and meanwhile samples once a second, from outside, how many nodes are quorate and whether the guests are
 /// running.
 fn sample_during<T: Send>(
-    scene: &Scene<'_>,
+    ctx: &ScenarioContext<'_>,
     nodes: &[Node],
     work: impl FnOnce() -> Result<T> + Send,
 ) -> Result<(T, Vec<Sample>)> {
@@ -209,7 +209,7 @@ fn sample_during<T: Send>(
         let watcher = threads.spawn(|| {
             let (start_time, mut samples) = (Instant::now(), Vec::new());
             while !is_finished.load(Ordering::Relaxed) {
-                samples.push(take_sample(scene, nodes, start_time));
+                samples.push(take_sample(ctx, nodes, start_time));
                 thread::sleep(Duration::from_secs(1));
             }
             samples
@@ -221,11 +221,11 @@ fn sample_during<T: Send>(
     })
 }
 
-fn take_sample(scene: &Scene<'_>, nodes: &[Node], start_time: Instant) -> Sample {
+fn take_sample(ctx: &ScenarioContext<'_>, nodes: &[Node], start_time: Instant) -> Sample {
     let command = "corosync-quorumtool -s | grep -q 'Quorate: *Yes' && echo quorate; ls /var/lib/pve-lab/shared/running/$(hostname)";
     let outputs: Vec<String> = nodes
         .iter()
-        .filter_map(|node| scene.lab.exec(*node, &["sh", "-c", command]).ok())
+        .filter_map(|node| ctx.lab.exec(*node, &["sh", "-c", command]).ok())
         .map(|output| String::from_utf8_lossy(&output.stdout).into_owned())
         .collect();
     let is_running = |id: &str| outputs.iter().any(|text| text.lines().any(|line| line == id));

@@ -11,7 +11,7 @@ mod user_home;
 use anyhow::{Result, bail};
 
 use super::Scenario;
-use super::scene::Scene;
+use super::context::ScenarioContext;
 use crate::lab::Node;
 use user_home::Home;
 
@@ -20,28 +20,28 @@ pub const SCENARIOS: &[Scenario] = &[
     Scenario {
         name: "upgrade",
         description: "files written by users of c968fe2 still work on a cluster formed by that release",
-        run: |scene| run_use_cases(scene, "c968fe2", c968fe2::USE_CASES),
+        run: |ctx| run_use_cases(ctx, "c968fe2", c968fe2::USE_CASES),
     },
     Scenario {
         name: "upgrade-b4dcb61",
         description: "files written by users of b4dcb61 still work on a cluster formed by that release",
-        run: |scene| run_use_cases(scene, "b4dcb61", b4dcb61::USE_CASES),
+        run: |ctx| run_use_cases(ctx, "b4dcb61", b4dcb61::USE_CASES),
     },
     Scenario {
         name: "upgrade-cut-off",
         description: "interrupted joins, admissions and removals started by an earlier release are resumed",
-        run: |scene| RELEASES.iter().try_for_each(|release| interrupted::run_all(scene, release)),
+        run: |ctx| RELEASES.iter().try_for_each(|release| interrupted::run_all(ctx, release)),
     },
     Scenario {
         name: "upgrade-qdevice",
         description: "a quorum device set up by an earlier release keeps voting, and its removal leaves nothing behind",
-        run: |scene| RELEASES.iter().try_for_each(|release| existing_setup::device(scene, release)),
+        run: |ctx| RELEASES.iter().try_for_each(|release| existing_setup::device(ctx, release)),
     },
     Scenario {
         name: "upgrade-methods",
         description: "nodes join a cluster of an earlier release with every credential that a member issues, and through its \
              dedicated user",
-        run: |scene| RELEASES.iter().try_for_each(|release| existing_setup::methods(scene, release)),
+        run: |ctx| RELEASES.iter().try_for_each(|release| existing_setup::methods(ctx, release)),
     },
 ];
 
@@ -57,11 +57,11 @@ struct UseCase {
 
 /// Forms a two-node cluster with the release, upgrades the collection, and runs every use case, even if an earlier one
 /// fails. Two further nodes start as standalone.
-fn run_use_cases(scene: &Scene<'_>, release: &str, use_cases: &[UseCase]) -> Result<()> {
-    let home = Home::new(scene, release)?;
-    let nodes = scene.fresh(4)?;
+fn run_use_cases(ctx: &ScenarioContext<'_>, release: &str, use_cases: &[UseCase]) -> Result<()> {
+    let home = Home::new(ctx, release)?;
+    let nodes = ctx.fresh(4)?;
     home.succeed("form", "hosts.ini", "sddc.pve.site", &[])?;
-    scene.await_healthy(&nodes[..2])?;
+    ctx.await_healthy(&nodes[..2])?;
     home.upgrade()?;
     let mut failed = Vec::new();
     for use_case in use_cases {
@@ -83,5 +83,5 @@ fn run_use_cases(scene: &Scene<'_>, release: &str, use_cases: &[UseCase]) -> Res
     if !failed.is_empty() {
         bail!("broken for users of {release}: {}", failed.join(", "));
     }
-    scene.await_healthy(&nodes[..3])
+    ctx.await_healthy(&nodes[..3])
 }

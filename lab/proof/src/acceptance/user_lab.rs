@@ -10,8 +10,8 @@ use anyhow::{Context, Result, ensure};
 use lab_nodes::base;
 
 use super::Scenario;
+use super::context::{ScenarioContext, ensure_eq};
 use super::initial_setup::community_proxmox_dir;
-use super::scene::{Scene, ensure_eq};
 use xtask::command::Cmd;
 use xtask::newcomer::{Newcomer, commands};
 use xtask::{lab_number, package, tool};
@@ -34,17 +34,17 @@ const LAB_UP: &str = "ansible-playbook sddc.pve.lab";
 const LAB_DOWN: &str = "ansible-playbook sddc.pve.lab -e pve_lab_state=absent";
 const FAULTS_PLAYBOOK: &str = include_str!("../../own-role/faults.yml");
 
-fn molecule(scene: &Scene<'_>) -> Result<()> {
-    let page = fs::read_to_string(scene.project.path("docs/lab.md"))?;
+fn molecule(ctx: &ScenarioContext<'_>) -> Result<()> {
+    let page = fs::read_to_string(ctx.project.path("docs/lab.md"))?;
     let blocks: Vec<&str> =
         page.split("```yaml\n").skip(1).filter_map(|rest| rest.split("```").next()).collect();
     let [tasks, check, ..] = blocks[..] else {
         anyhow::bail!("docs/lab.md does not contain a role and a check for it")
     };
     // Provide the base layer, which a user would build from the Debian image in a registry.
-    scene.lab.ensure_base_layer()?;
-    let mut user = user_with_tarball(scene)?;
-    let community = community_proxmox_dir(scene)?.display().to_string();
+    ctx.lab.ensure_base_layer()?;
+    let mut user = user_with_tarball(ctx)?;
+    let community = community_proxmox_dir(ctx)?.display().to_string();
     user.run("pip install --quiet --constraint requirements.txt molecule proxmoxer requests")?;
     user.run(&format!(
         "cp -r {community}/ansible_collections/community .ansible/collections/ansible_collections"
@@ -87,12 +87,12 @@ fn molecule(scene: &Scene<'_>) -> Result<()> {
     ensure_no_leftovers("docker")
 }
 
-fn playbook(scene: &Scene<'_>) -> Result<()> {
-    let page = fs::read_to_string(scene.project.path("docs/lab.md"))?;
-    let user = user_with_tarball(scene)?;
+fn playbook(ctx: &ScenarioContext<'_>) -> Result<()> {
+    let page = fs::read_to_string(ctx.project.path("docs/lab.md"))?;
+    let user = user_with_tarball(ctx)?;
     tool::require("podman", "podman")?;
     tool::ensure_installed("netavark", "netavark", || Path::new("/usr/lib/podman/netavark").exists())?;
-    scene.lab.ensure_base_layer()?;
+    ctx.lab.ensure_base_layer()?;
     let start = Instant::now();
     for command in commands(&page, "ansible-playbook ").iter().filter(|command| command.contains("lab")) {
         user.run(command)?;
@@ -113,7 +113,7 @@ fn playbook(scene: &Scene<'_>) -> Result<()> {
     ensure_no_leftovers("docker")?;
 
     // The extra package forces a new layer. Podman has no Debian image, so it can only get the layer from the cache.
-    let debian = stand_in_for_debian(&scene.dir())?;
+    let debian = stand_in_for_debian(&ctx.dir())?;
     for engine in ["docker", "podman"] {
         let options = format!(
             "-e 'pve_lab_engine={engine} pve_lab_nodes=2 pve_lab_disks=1 pve_lab_packages=jq pve_lab_cache=cache \
@@ -174,12 +174,12 @@ fn stand_in_for_debian(dir: &Path) -> Result<String> {
 }
 
 /// Returns a user who has installed the tarball, on a host without a running lab.
-fn user_with_tarball(scene: &Scene<'_>) -> Result<Newcomer> {
-    scene.lab.down(false)?;
+fn user_with_tarball(ctx: &ScenarioContext<'_>) -> Result<Newcomer> {
+    ctx.lab.down(false)?;
     let mut user = Newcomer::new("lab", false)?;
     user.set_env(lab_number::VARIABLE, lab_number::suffix());
-    let tarball = package::tarball(scene.project, &scene.dir())?;
-    fs::copy(scene.project.path("xtask/requirements.txt"), user.home().join("requirements.txt"))
+    let tarball = package::tarball(ctx.project, &ctx.dir())?;
+    fs::copy(ctx.project.path("xtask/requirements.txt"), user.home().join("requirements.txt"))
         .context("versions")?;
     user.run("pip install --quiet --constraint requirements.txt ansible-core")?;
     user.run(&format!("ansible-galaxy collection install {}", tarball.display()))?;

@@ -5,10 +5,10 @@ use anyhow::{Result, ensure};
 use serde_json::{Value, json};
 
 use super::Scenario;
+use super::context::{ScenarioContext, ensure_eq, ensure_failed};
 use super::interfaces::PRINT_NETWORK;
 use super::major_upgrade::ensure_outcome;
 use super::play::{Play, Run};
-use super::scene::{Scene, ensure_eq, ensure_failed};
 use crate::lab::{LINKS, Server, ServerKind};
 
 pub(super) const SCENARIOS: &[Scenario] = &[
@@ -45,15 +45,15 @@ const BOOTED_BY_SECOND_LOADER: &str =
 
 /// A virtual machine that imitates a rented server, and the variables for the playbooks that run on it.
 struct RentedServer<'a> {
-    scene: &'a Scene<'a>,
+    ctx: &'a ScenarioContext<'a>,
     server: Server,
     variables: Value,
 }
 
 impl<'a> RentedServer<'a> {
-    fn boot(scene: &'a Scene<'a>, kind: ServerKind) -> Result<Self> {
-        scene.lab.down(false)?;
-        let server = Server::boot(scene.project, scene.dir().join("server"), kind)?;
+    fn boot(ctx: &'a ScenarioContext<'a>, kind: ServerKind) -> Result<Self> {
+        ctx.lab.down(false)?;
+        let server = Server::boot(ctx.project, ctx.dir().join("server"), kind)?;
         // The server is a single-node cluster, so maintenance cannot preserve quorum.
         let mut variables = json!({"pve_maintenance_ignore": ["quorum-forecast"]});
         if kind != ServerKind::Bookworm {
@@ -62,14 +62,14 @@ impl<'a> RentedServer<'a> {
                 json!(server.sh("sha256sum /srv/mirror/*.gpg | cut -c-64")?.trim());
             variables["pve_convert"] = json!(Server::node().name());
         }
-        Ok(Self { scene, server, variables })
+        Ok(Self { ctx, server, variables })
     }
 
     fn play(&self, playbook: &str, label: &str, extra_vars: &[&str]) -> Result<Run> {
         lab_nodes::log_progress(&format!("{playbook}: {label}"));
         // The playbook is given by its absolute path, because the lab has no containers here to compare with
         // docs/security.md.
-        let (project, log) = (self.scene.project, self.scene.dir().join(format!("{label}.log")));
+        let (project, log) = (self.ctx.project, self.ctx.dir().join(format!("{label}.log")));
         let play = Play::new(project, project.path(&format!("playbooks/{playbook}")), log);
         let extra_vars = extra_vars.iter().flat_map(|variable| ["-e", variable]);
         play.inventory(self.server.inventory()?)
@@ -158,8 +158,8 @@ impl<'a> RentedServer<'a> {
     }
 }
 
-fn cloud(scene: &Scene<'_>) -> Result<()> {
-    let server = RentedServer::boot(scene, ServerKind::Cloud)?;
+fn cloud(ctx: &ScenarioContext<'_>) -> Result<()> {
+    let server = RentedServer::boot(ctx, ServerKind::Cloud)?;
     let has_both_nics = "test $(wc -w </sys/class/net/bond0/bonding/slaves) = 2";
     let file = "/etc/network/interfaces.d/50-cloud-init";
     let flush_addresses = "post-up test ! -e /usr/share/ifupdown2 || ip address flush dev bond0";
@@ -180,8 +180,8 @@ fn cloud(scene: &Scene<'_>) -> Result<()> {
     ])
 }
 
-fn uefi(scene: &Scene<'_>) -> Result<()> {
-    let server = RentedServer::boot(scene, ServerKind::Netplan)?;
+fn uefi(ctx: &ScenarioContext<'_>) -> Result<()> {
+    let server = RentedServer::boot(ctx, ServerKind::Netplan)?;
     server.run_commands(&[BOOTED_BY_SECOND_LOADER])?;
     ensure_failed(&server.play("provision.yml", "refused", &[])?, &["debian-efi", SECOND_LOADER])?;
     server.run_commands(&[
@@ -202,8 +202,8 @@ fn uefi(scene: &Scene<'_>) -> Result<()> {
     ])
 }
 
-fn bios(scene: &Scene<'_>) -> Result<()> {
-    let server = RentedServer::boot(scene, ServerKind::NetworkManager)?;
+fn bios(ctx: &ScenarioContext<'_>) -> Result<()> {
+    let server = RentedServer::boot(ctx, ServerKind::NetworkManager)?;
     let (image, initramfs) = (format!("/boot/vmlinuz-{KERNEL}"), format!("/boot/initrd.img-{KERNEL}"));
     server.break_kernel_with(&format!("cp {image} {initramfs} /root; truncate --size=0 {image}"))?;
     server.assert_rolls_back("no-kernel", "did not start", false)?;
@@ -218,8 +218,8 @@ fn bios(scene: &Scene<'_>) -> Result<()> {
     server.assert_installs("provision.yml", "ens3")
 }
 
-fn upgrade(scene: &Scene<'_>) -> Result<()> {
-    let server = RentedServer::boot(scene, ServerKind::Bookworm)?;
+fn upgrade(ctx: &ScenarioContext<'_>) -> Result<()> {
+    let server = RentedServer::boot(ctx, ServerKind::Bookworm)?;
     let network = server.server.sh(PRINT_NETWORK)?;
     ensure_outcome(&server.play("site.yml", "site", &[])?, true, &[])?;
     ensure_outcome(&server.play("upgrade.yml", "refused", &[])?, false, &["efi-loaders", SECOND_LOADER])?;

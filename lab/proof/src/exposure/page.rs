@@ -1,6 +1,6 @@
 //! Parses the tables in `docs/security.md` and compares a host with them. Performs no I/O.
 //!
-//! A table is identified by the heading of its first column: `port`, `file` or `unit`. A row whose `kept` column starts
+//! A table is identified by the heading of its first column: `Port`, `File` or `Unit`. A row whose `Kept` column starts
 //! with "while" describes something temporary, which no playbook may leave behind.
 
 use std::collections::BTreeMap;
@@ -42,9 +42,9 @@ impl Page {
                 continue;
             }
             let table = match headings[0].as_str() {
-                "port" => &mut page.ports,
-                "file" => &mut page.files,
-                "unit" => &mut page.units,
+                "Port" => &mut page.ports,
+                "File" => &mut page.files,
+                "Unit" => &mut page.units,
                 _ => continue,
             };
             ensure!(
@@ -55,7 +55,7 @@ impl Page {
             let first = cells[0].clone();
             table.push(Row { first_cell: first, cells: headings.iter().cloned().zip(cells).collect() });
         }
-        for (name, table) in [("port", &page.ports), ("file", &page.files), ("unit", &page.units)] {
+        for (name, table) in [("Port", &page.ports), ("File", &page.files), ("Unit", &page.units)] {
             ensure!(!table.is_empty(), "there is no table whose first column is {name:?}");
         }
         for row in &page.files {
@@ -66,7 +66,7 @@ impl Page {
 
     /// Returns the units that are documented as restricting their clients.
     pub fn restricted_units(&self) -> Vec<&str> {
-        self.ports.iter().flat_map(|row| units(row.cell("who gets an answer"))).collect()
+        self.ports.iter().flat_map(|row| units(row.cell("Who has access"))).collect()
     }
 
     /// Returns the documented files whose path does not identify them as belonging to the collection.
@@ -89,12 +89,12 @@ impl Page {
         let Some(row) = self.ports.iter().find(|row| row.has_port(protocol, *port)) else {
             return Some(format!("{description} is not documented"));
         };
-        let listen_address = row.cell("listens at");
+        let listen_address = row.cell("Listens on");
         if listen_address == "loopback" || socket.is_wildcard() && listen_address != "all addresses" {
             return Some(format!("{description}: it should only listen at {listen_address}"));
         }
         let unrestricted =
-            units(row.cell("who gets an answer")).find(|unit| !restricted.iter().any(|name| name == unit));
+            units(row.cell("Who has access")).find(|unit| !restricted.iter().any(|name| name == unit));
         unrestricted.map(|unit| format!("{description}: {unit} does not restrict its clients"))
     }
 
@@ -113,13 +113,13 @@ impl Page {
         let is_in_private_dir =
             name.ends_with('/') && allowed & 0o077 == 0 && !matches_pattern(name.trim_end_matches('/'), path);
         if row.is_temporary() {
-            Some(format!("{path} exists, but should only be kept {}", row.cell("kept")))
+            Some(format!("{path} exists, but should only be kept {}", row.cell("Kept")))
         } else if is_in_private_dir {
             None
         } else if mode & !allowed & 0o077 != 0 {
             Some(format!("{path} has mode {mode:04o}, but the documented mode is {allowed:04o}"))
         } else {
-            let documented = row.cell("owner");
+            let documented = row.cell("Owner");
             (owner != documented)
                 .then(|| format!("{path} is owned by {owner}, but the documented owner is {documented}"))
         }
@@ -129,7 +129,7 @@ impl Page {
         match self.units.iter().find(|row| row.names().any(|name| matches_pattern(name, unit))) {
             None => Some(format!("{unit} is not documented")),
             Some(row) if row.is_temporary() => {
-                Some(format!("{unit} is running, but should only run {}", row.cell("kept")))
+                Some(format!("{unit} is running, but should only run {}", row.cell("Kept")))
             }
             Some(_) => None,
         }
@@ -146,11 +146,11 @@ impl Row {
     }
 
     fn is_temporary(&self) -> bool {
-        self.cell("kept").starts_with("while ")
+        self.cell("Kept").starts_with("while ")
     }
 
     fn mode(&self) -> Option<u32> {
-        u32::from_str_radix(self.cell("mode"), 8).ok()
+        u32::from_str_radix(self.cell("Mode"), 8).ok()
     }
 
     /// Returns whether the row covers a port. The first cell has a form such as `TCP 3300, 6789` or `UDP 5405–5412`.
@@ -193,21 +193,21 @@ mod tests {
     use super::*;
 
     const PAGE: &str = "
-| port | listens at | who gets an answer |
+| Port | Listens on | Who has access |
 |---|---|---|
 | TCP 22 | all addresses | who has a key |
 | UDP 5405–5412 | the links' addresses | members |
 | TCP 9090, 9093 | loopback | this host |
 | TCP 9100 | all addresses | monitoring hosts and `pve_monitoring_from` (`exporter.service`) |
 
-| file | owner | mode | kept |
+| File | Owner | Mode | Kept |
 |---|---|---|---|
 | `/var/lib/sddc-pve/` | root | 0700 | always |
 | `/var/lib/sddc-pve/password.json` | root | 0600 | while a node joins |
 | `/usr/local/lib/sddc-pve/` | root | 0755 | always |
 | `/etc/alertmanager.yml` | root | 0640 | always |
 
-| unit | kept |
+| Unit | Kept |
 |---|---|
 | `sddc-pve-firewall.service` | always |
 | `sddc-pve-restore*` | while a node joins |
@@ -278,6 +278,6 @@ limit exporter.service
 
     #[test]
     fn page_with_a_missing_table_is_rejected() {
-        assert!(Page::parse(&PAGE.replace("| file", "| path")).is_err());
+        assert!(Page::parse(&PAGE.replace("| File", "| path")).is_err());
     }
 }

@@ -67,7 +67,7 @@ impl<'a> Field<'a> {
             "options" => self.options = Some(meta.value()?.parse()?),
             "like" => self.like = Some(meta.value()?.parse()?),
             "no_log" | "not_secret" => self.builder_calls.push(quote!(.#key())),
-            "range" | "most" | "shorthand" | "version_added" => {
+            "range" | "max_items" | "shorthand" | "version_added" => {
                 let value: Expr = meta.value()?.parse()?;
                 self.builder_calls.push(quote!(.#key(#value)));
             }

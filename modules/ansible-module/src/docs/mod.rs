@@ -121,7 +121,7 @@ fn option(opt: &Opt) -> Value {
     {
         first_paragraph.push_str(&format!(" Range: {lowest} to {highest}."));
     }
-    if let (Some(first_paragraph), Some(limit)) = (description.first_mut(), opt.most) {
+    if let (Some(first_paragraph), Some(limit)) = (description.first_mut(), opt.max_items) {
         first_paragraph.push_str(&format!(" At most {} entries.", limit.count));
     }
     let mut map = Map::from_iter([("description".to_owned(), description.into())]);

@@ -16,7 +16,7 @@ impl Validator {
                 _ => 1,
             };
             let (name, ListLimit { count, remedy }) =
-                (option.name, option.most.unwrap_or(ListLimit::DEFAULT));
+                (option.name, option.max_items.unwrap_or(ListLimit::DEFAULT));
             if entries > count {
                 *value = Value::Array(Vec::new());
                 let msg =

@@ -130,8 +130,8 @@ pub fn killed_at(
 }
 
 /// Sets the invocation's check mode and enables diff mode.
-pub fn with_check_mode(mut call: Invocation, is_check: bool) -> Invocation {
-    call.check_mode = is_check;
+pub fn with_check_mode(mut call: Invocation, check_mode: bool) -> Invocation {
+    call.check_mode = check_mode;
     call.diff_mode = true;
     call
 }

@@ -46,16 +46,16 @@ impl<'a> Session<'a> {
     pub fn begin(
         node: &'a Node,
         timeout: u64,
-        is_check: bool,
+        check_mode: bool,
         kind: &str,
         target: impl FnOnce(&str) -> String,
     ) -> Result<Self, Failure> {
         let mut session = Self::follow_only(node, timeout);
         let timeout = session.timeout;
-        session.attempt = (!is_check).then(|| Entry { operation: kind.to_owned(), ..Entry::default() });
+        session.attempt = (!check_mode).then(|| Entry { operation: kind.to_owned(), ..Entry::default() });
         let previous = names::ensure_root(node)
             .and_then(|()| names::own_name(node))
-            .and_then(|name| operation::recover_previous(node, kind, &target(&name), timeout, is_check));
+            .and_then(|name| operation::recover_previous(node, kind, &target(&name), timeout, check_mode));
         match previous.map_err(|error| session.failure(error))? {
             PreviousOperation::Clear => {}
             PreviousOperation::Recovered(text) => session.warnings.push(text),

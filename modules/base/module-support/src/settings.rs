@@ -42,7 +42,7 @@ pub struct SettingsUpdate<'a> {
     /// Timeout for the whole update, in seconds.
     pub timeout: u64,
     /// Whether check mode is enabled, in which nothing is changed.
-    pub is_check: bool,
+    pub check_mode: bool,
 }
 
 impl SettingsUpdate<'_> {
@@ -54,7 +54,7 @@ impl SettingsUpdate<'_> {
         plan: impl Fn() -> anyhow::Result<Vec<Change>>,
     ) -> anyhow::Result<Vec<String>> {
         let descriptions: Vec<String> = plan()?.into_iter().map(|change| change.description).collect();
-        if !descriptions.is_empty() && !self.is_check {
+        if !descriptions.is_empty() && !self.check_mode {
             self.audit.ensure_writable(node)?;
             let deadline = Deadline::after(node, Duration::from_secs(self.timeout));
             let result = steps.attempt(node, "apply the changes", || pvesh::apply(node, deadline, plan));
@@ -73,7 +73,7 @@ impl SettingsUpdate<'_> {
     /// Builds the outcome from the descriptions of the changes. `unchanged_msg` is the message to use if there are
     /// none.
     pub fn outcome(&self, descriptions: &[String], unchanged_msg: &str) -> Outcome {
-        let msg = match (descriptions.is_empty(), self.is_check) {
+        let msg = match (descriptions.is_empty(), self.check_mode) {
             (true, _) => unchanged_msg.to_owned(),
             (_, true) => format!("a real run would {}", descriptions.join("; ")),
             (_, false) => format!("done: {}", descriptions.join("; ")),

@@ -111,13 +111,13 @@ pub enum PreviousOperation {
 
 /// Handles an unfinished operation, if there is one. This function waits for a running operation of the same kind and
 /// target, fails if a different operation is running, and finishes or rolls back an operation whose process has died.
-/// With `is_check`, it only reports what it would do.
+/// With `check_mode`, it only reports what it would do.
 pub fn recover_previous(
     node: &Node,
     kind: &str,
     target: &str,
     timeout: Duration,
-    is_check: bool,
+    check_mode: bool,
 ) -> anyhow::Result<PreviousOperation> {
     let Some(journal) = unfinished(node)? else { return Ok(PreviousOperation::Clear) };
     let is_same = journal.kind == kind && journal.target == target;
@@ -128,7 +128,7 @@ pub fn recover_previous(
             journal.title(),
             unit::NAME
         );
-        if is_check {
+        if check_mode {
             return Ok(PreviousOperation::Unfinished(format!(
                 "{} is in progress: a real run would wait for it to finish",
                 journal.title()
@@ -138,7 +138,7 @@ pub fn recover_previous(
         report.attached = true;
         return Ok(PreviousOperation::Attached(report));
     }
-    if is_check {
+    if check_mode {
         return Ok(PreviousOperation::Unfinished(format!(
             "{} was interrupted: a real run would first finish it or roll it back",
             journal.title()
@@ -149,7 +149,7 @@ pub fn recover_previous(
     node.create_private_dir(host::paths::RUNTIME_DIR)?;
     let lock = node.lock(LOCK, Deadline::after(node, Duration::from_secs(10)))?;
     let Some(mut journal) = unfinished(node)?.filter(|current| current.id == journal.id) else {
-        return recover_previous(node, kind, target, timeout, is_check);
+        return recover_previous(node, kind, target, timeout, check_mode);
     };
     let previous_kind = Kind::by_name(&journal.kind);
     if !journal.is_rollback_incomplete() {

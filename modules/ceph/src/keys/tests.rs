@@ -64,9 +64,9 @@ fn cluster() -> (Fake, Answers) {
     (fake, answers)
 }
 
-fn call(fake: &Fake, step: &str, is_check: bool) -> Map<String, Value> {
+fn call(fake: &Fake, step: &str, check_mode: bool) -> Map<String, Value> {
     let args = json!({"cluster_name": "oracle", "step": step});
-    fields(run_module(run, &fake.node(), &with_check_mode(invocation(&MODULE, args), is_check)))
+    fields(run_module(run, &fake.node(), &with_check_mode(invocation(&MODULE, args), check_mode)))
 }
 
 fn refusal(fake: &Fake, step: &str) -> String {

@@ -85,7 +85,7 @@ pub(super) const CHECKS: &[Check<CheckFn>] = &[
         "ceph-release",
         "A node that installs Ceph gets the same release as the other nodes.",
         "Set `pve_ceph_version` to the release of the other nodes, or [upgrade \
-         Ceph](../collection/roles/upgrade/README.md#only-ceph).",
+         Ceph](../collection/roles/upgrade/README.md#upgrade-ceph-only).",
         release,
     ),
 ];

@@ -233,7 +233,7 @@ pub fn persistent_request(
     node: &Node,
     name: &str,
     authentication: &Authentication<'_>,
-    is_check: bool,
+    check_mode: bool,
 ) -> anyhow::Result<JoinRequest> {
     let (path, purpose, expires) = match *authentication {
         Authentication::Token(id, expires) => (TOKEN_KEY_PATH, Some(id), expires),
@@ -242,7 +242,7 @@ pub fn persistent_request(
     let key = read_key(node, path)?;
     match key.filter(|key| key.node == name && key.purpose.as_deref() == purpose) {
         Some(key) => Ok(request_for_key(name, &secret_key(&key)?)),
-        None if is_check => Ok(request_for_key(name, &SecretKey::generate(&mut OsRng))),
+        None if check_mode => Ok(request_for_key(name, &SecretKey::generate(&mut OsRng))),
         None => {
             node.create_private_dir(STATE_DIR)?;
             generate_key(node, path, name, purpose, Some(expires + CLOCK_LEEWAY))

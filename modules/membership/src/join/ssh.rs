@@ -78,9 +78,9 @@ impl SshJoin {
         cluster_name: &str,
         name: &str,
         links: &[LinkAddress],
-        is_check: bool,
+        check_mode: bool,
     ) -> anyhow::Result<PeerRequest> {
-        let key = seal::persistent_request(node, name, &seal::Authentication::User, is_check)?;
+        let key = seal::persistent_request(node, name, &seal::Authentication::User, check_mode)?;
         Ok(PeerRequest {
             cluster_name: cluster_name.to_owned(),
             node: name.to_owned(),

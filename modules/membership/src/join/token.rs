@@ -37,10 +37,10 @@ pub fn peer_request(
     token: &Token,
     name: &str,
     links: &[LinkAddress],
-    is_check: bool,
+    check_mode: bool,
 ) -> anyhow::Result<PeerRequest> {
     let (id, expires) = (&token.id, token.context.expires);
-    let key = seal::persistent_request(node, name, &seal::Authentication::Token(id, expires), is_check)?;
+    let key = seal::persistent_request(node, name, &seal::Authentication::Token(id, expires), check_mode)?;
     Ok(PeerRequest {
         action: Action::Precheck,
         cluster_name: token.context.cluster.clone(),

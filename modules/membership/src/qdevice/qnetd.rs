@@ -36,7 +36,7 @@ pub fn serve(
     node: &Node,
     cluster: &str,
     requests: &Map<String, Value>,
-    is_check: bool,
+    check_mode: bool,
     deadline: Deadline,
 ) -> anyhow::Result<SetupResult> {
     let mut result = SetupResult::default();
@@ -47,13 +47,13 @@ pub fn serve(
     let is_new = list_certificate(node, DB, "QNetd Cert", &[])?.is_empty();
     if is_new {
         result.actions.push("CA and server certificate created".to_owned());
-        if !is_check {
+        if !check_mode {
             create_database(node)?;
         }
     }
     if is_new || !unit.is_active() || !unit.is_enabled() {
         result.actions.push(format!("{UNIT} enabled and started"));
-        if !is_check {
+        if !check_mode {
             services::systemctl(node, &["enable", UNIT], deadline.remaining(node))?;
             services::systemctl(
                 node,
@@ -63,12 +63,12 @@ pub fn serve(
         }
     }
     result.ca = node.read(CA_CERTIFICATE)?.and_then(|text| extract_pem(&text));
-    if !is_check {
+    if !check_mode {
         wait_until_listening(node, deadline)?;
     }
     for (name, request) in requests {
         result.actions.push(format!("certificate signed for {name}"));
-        if !is_check {
+        if !check_mode {
             let request = request.as_str().unwrap_or_default();
             let signed = sign(node, cluster, request)
                 .with_context(|| format!("cannot sign the certificate request of {name}"))?;
@@ -79,9 +79,9 @@ pub fn serve(
 }
 
 /// Removes the cluster's certificate from this host. Returns whether it existed.
-pub fn remove_certificate(node: &Node, cluster: &str, is_check: bool) -> anyhow::Result<bool> {
+pub fn remove_certificate(node: &Node, cluster: &str, check_mode: bool) -> anyhow::Result<bool> {
     let path = certificate_path(cluster);
-    if is_check { Ok(node.exists(&path)) } else { node.remove(&path) }
+    if check_mode { Ok(node.exists(&path)) } else { node.remove(&path) }
 }
 
 /// Creates the database from scratch. An existing database without a server certificate is left over from an

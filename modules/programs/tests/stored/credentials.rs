@@ -18,7 +18,7 @@ use preparation::link_probe;
 use serde_json::json;
 use tools::services;
 
-use super::scene::{Fixture, assert_round_trip};
+use super::fixture::{Fixture, assert_round_trip};
 
 const CLUSTER: &str = "sddc-cluster";
 const KEYS: &str = "/etc/pve/priv/authorized_keys";

@@ -10,7 +10,7 @@ use fake::{Fake, Port};
 use operation::{Journal, PreviousOperation, State};
 use serde_json::{Value, json};
 
-use super::scene::Fixture;
+use super::fixture::Fixture;
 
 const LOCK: &str = "/etc/pve/priv/lock/sddc-pve-nodelist";
 

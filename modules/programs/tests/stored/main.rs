@@ -5,8 +5,8 @@
 #[cfg(test)]
 mod credentials;
 #[cfg(test)]
+mod fixture;
+#[cfg(test)]
 mod interrupted;
 #[cfg(test)]
 mod records;
-#[cfg(test)]
-mod scene;

@@ -10,7 +10,7 @@ use operation::audit::{self, Entry, LOG, log};
 use operation::{Journal, State};
 use serde_json::Value;
 
-use super::scene::{File, Fixture, assert_round_trip};
+use super::fixture::{File, Fixture, assert_round_trip};
 
 const JOURNALS: &str = "/var/lib/sddc-pve/operations/";
 

@@ -45,7 +45,7 @@ pub(super) struct Context<'a> {
     pub hosts: &'a [Host],
     pub cluster_plan: &'a Decided,
     pub completed_phases: &'a [Phase],
-    pub is_check: bool,
+    pub check_mode: bool,
     pub has_updated_stale_member: bool,
     /// Whether every host in the group has responded.
     pub all_hosts_responded: bool,
@@ -62,12 +62,12 @@ impl Context<'_> {
             || self.completed_phases.iter().any(|phase| ![Phase::Resume, Phase::Device].contains(phase));
         // In check mode, the node was not actually prepared.
         let postponed = prepare
-            .filter(|_| !is_prepared || self.is_check)
+            .filter(|_| !is_prepared || self.check_mode)
             .map(|role_vars| self.postponed_checks(role_vars))
             .unwrap_or_default();
         let preparation = prepare.filter(|_| !is_prepared).map(|role_vars| self.preparation(host, role_vars));
         let is_admitting_member =
-            cluster_plan.primary.as_ref() == Some(name) && !(self.is_check && cluster_plan.is_creating());
+            cluster_plan.primary.as_ref() == Some(name) && !(self.check_mode && cluster_plan.is_creating());
         let may_be_disarmed =
             cluster.is_some_and(|role_vars| role_vars.pve_ha_disarm) && !cluster_plan.is_creating();
         HostPlan {
@@ -93,7 +93,7 @@ impl Context<'_> {
                 .filter(|_| cluster_plan.joins.contains(name))
                 .map(|role_vars| self.join(host, role_vars)),
             patience: cluster
-                .filter(|_| !(self.is_check && cluster_plan.has_joins()))
+                .filter(|_| !(self.check_mode && cluster_plan.has_joins()))
                 .map(|role_vars| self.validation_timing(role_vars)),
         }
     }
@@ -150,7 +150,7 @@ impl Context<'_> {
         skip.extend(self.cluster_plan.device.map(|_| "no-qdevice".to_owned()));
         // Nodes are not checked while an operation is half finished. In check mode they are not checked a second time,
         // because nothing has changed.
-        let is_checked = self.is_check && self.completed_phases.contains(&Phase::Ready);
+        let is_checked = self.check_mode && self.completed_phases.contains(&Phase::Ready);
         Check { is_due: !self.has_unfinished_operation && !is_checked, skip, left: None }
     }
 
@@ -159,10 +159,10 @@ impl Context<'_> {
         let login = self.login(variables).filter(|_| method.needs_password());
         // In check mode, HA is still armed or the quorum device is still configured, so the member would refuse the
         // join.
-        if self.is_check && (self.cluster_plan.disarms_ha || self.cluster_plan.device.is_some()) {
+        if self.check_mode && (self.cluster_plan.disarms_ha || self.cluster_plan.device.is_some()) {
             return Join { login, ..Join::default() };
         }
-        let has_member = !(self.is_check && self.cluster_plan.is_creating());
+        let has_member = !(self.check_mode && self.cluster_plan.is_creating());
         Join {
             needs_key: !method.needs_password(),
             key: host.inspection.key.clone(),
@@ -176,7 +176,7 @@ impl Context<'_> {
     /// Returns the member against which the password can be tested. The test waits for the user's script, which may set
     /// the password. An invalid fingerprint is left for the join to report.
     fn login(&self, variables: &Cluster) -> Option<Login> {
-        let has_script_run = self.completed_phases.contains(&Phase::Ready) && !self.is_check;
+        let has_script_run = self.completed_phases.contains(&Phase::Ready) && !self.check_mode;
         if !has_script_run && self.is_script_due() {
             return None;
         }

@@ -58,7 +58,7 @@ pub(crate) fn plan(step: &mut Step<'_>) -> Result<Fields, Failure> {
         hosts: &hosts,
         cluster_plan: &cluster_plan,
         completed_phases: &completed_phases,
-        is_check: step.is_check,
+        check_mode: step.check_mode,
         has_updated_stale_member: previous.is_some_and(updated_stale_member),
         all_hosts_responded: hosts.len() == nodes.len(),
         has_unfinished_operation: first.variables.cluster.is_some()
@@ -96,7 +96,7 @@ pub(crate) fn plan(step: &mut Step<'_>) -> Result<Fields, Failure> {
         has_returned: context.has_updated_stale_member,
         is_creating: cluster_plan.is_creating(),
         is_probed: cluster_plan.has_joins()
-            && !step.is_check
+            && !step.check_mode
             && host_plans.len() > 1
             && host_plans.iter().all(is_probed),
         device: cluster_plan.device,
@@ -161,7 +161,7 @@ fn decide(step: &mut Step<'_>, hosts: &[Host], nodes: &[DesiredNode]) -> Result<
     args.check_ranges()?;
     let request = Request::try_from(args)?;
     let cluster_plan = membership::plan::plan(&request);
-    let outcome = pve_cluster_plan_info::outcome(&request, &cluster_plan, step.is_check);
+    let outcome = pve_cluster_plan_info::outcome(&request, &cluster_plan, step.check_mode);
     // Check mode reports the predicted changes with the first plan only.
     step.merge(if step.args.plan.is_none() { outcome } else { Outcome::unchanged(outcome.msg) });
     match hosts::group_by_reason(cluster_plan.refusals()).as_slice() {
@@ -190,7 +190,7 @@ fn evaluate(step: &mut Step<'_>, locked_plan: &Plan, hosts: &[Host]) -> Result<V
 /// Selects the next phase. A phase that ends with a new plan never runs twice.
 fn phase(context: &Context<'_>, host_plans: &[HostPlan]) -> Phase {
     let is_new = |phase| !context.completed_phases.contains(&phase);
-    if context.has_unfinished_operation && !context.is_check && is_new(Phase::Resume) {
+    if context.has_unfinished_operation && !context.check_mode && is_new(Phase::Resume) {
         Phase::Resume
     } else if host_plans.iter().any(|host_plan| host_plan.runs_script || host_plan.is_behind)
         && is_new(Phase::Ready)
@@ -198,7 +198,7 @@ fn phase(context: &Context<'_>, host_plans: &[HostPlan]) -> Phase {
         Phase::Ready
     } else if context.cluster_plan.has_joins() {
         Phase::Form
-    } else if context.is_device_paused() && !context.is_check && is_new(Phase::Device) {
+    } else if context.is_device_paused() && !context.check_mode && is_new(Phase::Device) {
         Phase::Device
     } else if host_plans
         .iter()

@@ -231,7 +231,7 @@ fn change_by_another_controller_repeats_all_checks_and_creates_no_second_cluster
 #[test]
 fn check_mode_reports_changes_once_and_neither_locks_nor_measures() {
     let mut run = TestRun::fresh(3);
-    run.is_check = true;
+    run.check_mode = true;
     assert_eq!(run.plan_after("look")["changed"], true);
     run.plan = Value::Null;
     let plan = run.run_to_locked_plan();

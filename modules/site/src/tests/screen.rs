@@ -168,7 +168,7 @@ fn ipv6_address_is_shown_in_brackets() {
 #[test]
 fn check_mode_ends_with_a_prediction_unless_it_failed() {
     let mut run = TestRun::fresh(3);
-    run.is_check = true;
+    run.check_mode = true;
     run.run_to_locked_plan();
     let shown = run.run_on_host("pve1", "summarise", json!({}))["shown"].take();
     assert!(

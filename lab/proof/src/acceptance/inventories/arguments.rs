@@ -7,8 +7,8 @@ use anyhow::{Context, Result, bail, ensure};
 use super::controller::{Controller, last_screen};
 use super::forms::with_lab_addresses;
 use super::members::assert_members;
+use crate::acceptance::context::{ScenarioContext, ensure_eq};
 use crate::acceptance::play::Run;
-use crate::acceptance::scene::{Scene, ensure_eq};
 use crate::lab::Node;
 use xtask::tree;
 
@@ -28,7 +28,7 @@ const HOSTS: &str = "hosts.yml";
 const SPELLINGS: [&str; 4] = ["pve3.home.example", "pve3", "PVE3", "Pve3.Home.Example"];
 
 /// Runs all cases on one three-node cluster.
-pub fn run_all(scene: &Scene<'_>) -> Result<()> {
+pub fn run_all(ctx: &ScenarioContext<'_>) -> Result<()> {
     let mut failures = Vec::new();
     let mut record = |description: &str, outcome: Result<()>| match outcome {
         Ok(()) => println!("  {description}: ok"),
@@ -37,22 +37,22 @@ pub fn run_all(scene: &Scene<'_>) -> Result<()> {
             failures.push(format!("{description}: {error:#}"));
         }
     };
-    let nodes = scene.fresh(3)?;
-    let controller = Controller::new(scene, &nodes, "names")?;
+    let nodes = ctx.fresh(3)?;
+    let controller = Controller::new(ctx, &nodes, "names")?;
     controller.write(HOSTS, &with_lab_addresses(INVENTORY))?;
-    for playbook in playbooks(scene)? {
+    for playbook in playbooks(ctx)? {
         record(
             &format!("{playbook} with an empty group"),
             assert_reports_empty_group(&controller, &playbook),
         );
     }
     controller.succeed("site.yml", "form", HOSTS, &["-e", "pve_primary=pve2"])?;
-    record("pve_primary=pve2", assert_created_by(scene, nodes[1]));
+    record("pve_primary=pve2", assert_created_by(ctx, nodes[1]));
 
     for (playbook, variable) in [("remove.yml", "pve_remove"), ("rejoin.yml", "pve_rejoin")] {
         record(
             &format!("{playbook} with an unknown name"),
-            assert_reports_unknown_name(scene, &controller, &nodes, playbook, variable),
+            assert_reports_unknown_name(ctx, &controller, &nodes, playbook, variable),
         );
         for name in SPELLINGS {
             record(
@@ -75,7 +75,7 @@ pub fn run_all(scene: &Scene<'_>) -> Result<()> {
     for (playbook, args, members) in real_runs {
         record(
             &format!("{playbook} {}", args.join(" ")),
-            assert_members_after(scene, &controller, playbook, args, members),
+            assert_members_after(ctx, &controller, playbook, args, members),
         );
     }
     if !failures.is_empty() {
@@ -84,8 +84,8 @@ pub fn run_all(scene: &Scene<'_>) -> Result<()> {
     Ok(())
 }
 
-fn playbooks(scene: &Scene<'_>) -> Result<Vec<String>> {
-    let files = tree::list(&scene.project.path("playbooks"))?;
+fn playbooks(ctx: &ScenarioContext<'_>) -> Result<Vec<String>> {
+    let files = tree::list(&ctx.project.path("playbooks"))?;
     let top_level = files.iter().filter(|file| file.parent().is_some_and(|dir| dir.ends_with("playbooks")));
     let names = top_level.filter_map(|file| file.file_name()?.to_str().map(str::to_owned));
     let without_nodes = ["inventory.yml", "lab.yml", "library.yml", "scenario.yml"];
@@ -105,28 +105,25 @@ fn assert_reports_empty_group(controller: &Controller<'_, '_>, playbook: &str) -
 }
 
 /// Verifies that the node created the cluster, which means that it has node ID 1.
-fn assert_created_by(scene: &Scene<'_>, node: Node) -> Result<()> {
+fn assert_created_by(ctx: &ScenarioContext<'_>, node: Node) -> Result<()> {
     let print_first_node =
         "awk '$1 == \"name:\" {name = $2} $1 == \"nodeid:\" && $2 == 1 {print name}' /etc/pve/corosync.conf";
-    ensure_eq("node with ID 1", &node.name(), &scene.sh(node, print_first_node)?.trim().to_owned())
+    ensure_eq("node with ID 1", &node.name(), &ctx.sh(node, print_first_node)?.trim().to_owned())
 }
 
 fn assert_reports_unknown_name(
-    scene: &Scene<'_>,
+    ctx: &ScenarioContext<'_>,
     controller: &Controller<'_, '_>,
     nodes: &[Node],
     playbook: &str,
     variable: &str,
 ) -> Result<()> {
-    let before = scene.baseline(nodes)?;
+    let before = ctx.baseline(nodes)?;
     let args = ["-e".to_owned(), format!("{variable}=pve9")];
     let run = controller.play(playbook, &format!("{variable}-unknown"), HOSTS).args(args).run()?;
     // A removal is idempotent, so it only notes that there is no such node, and validates the cluster.
     let is_idempotent = playbook == "remove.yml";
-    scene.ensure_unchanged_except(
-        &before,
-        if is_idempotent { &["/etc/pve/priv/sddc-pve-seen"] } else { &[] },
-    )?;
+    ctx.ensure_unchanged_except(&before, if is_idempotent { &["/etc/pve/priv/sddc-pve-seen"] } else { &[] })?;
     ensure_eq("success", &is_idempotent, &run.is_success)?;
     let note = run.output.lines().find(|line| line.contains("there is no node")).unwrap_or_default();
     let output = if is_idempotent { note.to_owned() } else { run.messages() };
@@ -181,7 +178,7 @@ fn list_tokens_on(controller: &Controller<'_, '_>, member: &str) -> Result<()> {
 
 /// Runs a playbook and verifies that the cluster then consists of the given members.
 fn assert_members_after(
-    scene: &Scene<'_>,
+    ctx: &ScenarioContext<'_>,
     controller: &Controller<'_, '_>,
     playbook: &str,
     args: &[&str],
@@ -189,5 +186,5 @@ fn assert_members_after(
 ) -> Result<()> {
     let run = controller.succeed(playbook, &format!("real-{playbook}"), HOSTS, args)?;
     ensure!(!run.changed.is_empty(), "the playbook did not change anything");
-    assert_members(scene, members, 1)
+    assert_members(ctx, members, 1)
 }

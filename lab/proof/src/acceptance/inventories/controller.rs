@@ -8,8 +8,8 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, ensure};
 
+use crate::acceptance::context::ScenarioContext;
 use crate::acceptance::play::{Play, Run};
-use crate::acceptance::scene::Scene;
 use crate::lab::{LINKS, Node};
 use xtask::command::Cmd;
 use xtask::venv;
@@ -23,7 +23,7 @@ const SCREEN_WIDTH: usize = 120;
 
 /// A controller that runs playbooks with its own inventory and SSH configuration.
 pub struct Controller<'s, 'a> {
-    scene: &'s Scene<'a>,
+    ctx: &'s ScenarioContext<'a>,
     nodes: Vec<Node>,
     /// The directory that contains its inventory and SSH configuration.
     dir: PathBuf,
@@ -31,9 +31,9 @@ pub struct Controller<'s, 'a> {
 
 impl<'s, 'a> Controller<'s, 'a> {
     /// Creates a controller for the given nodes, with its own subdirectory in the scenario's directory.
-    pub fn new(scene: &'s Scene<'a>, nodes: &[Node], name: &str) -> Result<Controller<'s, 'a>> {
-        let controller = Controller { scene, nodes: nodes.to_vec(), dir: scene.dir().join(name) };
-        controller.write("ssh_config", &ssh_config(nodes, &scene.project.lab()))?;
+    pub fn new(ctx: &'s ScenarioContext<'a>, nodes: &[Node], name: &str) -> Result<Controller<'s, 'a>> {
+        let controller = Controller { ctx, nodes: nodes.to_vec(), dir: ctx.dir().join(name) };
+        controller.write("ssh_config", &ssh_config(nodes, &ctx.project.lab()))?;
         Ok(controller)
     }
 
@@ -54,7 +54,7 @@ impl<'s, 'a> Controller<'s, 'a> {
     /// Prepares a run of one of the project's playbooks with one of the controller's inventories.
     pub fn play(&self, playbook: &str, label: &str, inventory: &str) -> Play<'a> {
         let log = self.path(&format!("{label}.log"));
-        let play = Play::new(self.scene.project, format!("playbooks/{playbook}"), log);
+        let play = Play::new(self.ctx.project, format!("playbooks/{playbook}"), log);
         let play = play.inventory(self.path(inventory));
         self.environment().into_iter().fold(play, |play, (name, value)| play.env(name, &value))
     }
@@ -68,7 +68,7 @@ impl<'s, 'a> Controller<'s, 'a> {
 
     /// Verifies that every host accepts a new connection with the settings in the inventory.
     pub fn assert_all_reachable(&self, inventory: &str, args: &[&str]) -> Result<()> {
-        let cmd = venv::program(self.scene.project, "ansible").args([
+        let cmd = venv::program(self.ctx.project, "ansible").args([
             "all",
             "-m",
             "ansible.builtin.raw",
@@ -77,13 +77,13 @@ impl<'s, 'a> Controller<'s, 'a> {
         ]);
         let cmd = self.environment().into_iter().fold(cmd, |cmd, (name, value)| cmd.env(name, value));
         let cmd = cmd.env("ANSIBLE_SSH_ARGS", "-o ControlMaster=no -o ControlPath=none");
-        cmd.arg("-i").arg(self.path(inventory)).args(args).dir(self.scene.project.root()).read().map(drop)
+        cmd.arg("-i").arg(self.path(inventory)).args(args).dir(self.ctx.project.root()).read().map(drop)
     }
 
     fn environment(&self) -> [(&'static str, String); 2] {
         // Keep all control sockets in the lab's directory for the first node, so that they are closed when that node is
         // recreated.
-        let sockets = self.scene.project.lab().join("cp").join(self.nodes[0].name());
+        let sockets = self.ctx.project.lab().join("cp").join(self.nodes[0].name());
         [
             ("ANSIBLE_SSH_COMMON_ARGS", format!("-F {}", self.path("ssh_config").display())),
             ("ANSIBLE_SSH_CONTROL_PATH_DIR", sockets.display().to_string()),
@@ -128,7 +128,7 @@ pub fn last_screen(run: &Run) -> String {
 
 /// Copies files of the project or the lab into a directory on a node.
 pub fn copy(
-    scene: &Scene<'_>,
+    ctx: &ScenarioContext<'_>,
     node: Node,
     source_dir: &Path,
     paths: &[&str],
@@ -138,7 +138,7 @@ pub fn copy(
                   tar -C \"$from\" -c \"$@\" | docker exec -i \"$node\" tar -C \"$to\" --no-same-owner -x";
     let script =
         Cmd::new("sh").args(["-c", script, "copy"]).arg(source_dir).arg(node.container()).arg(target_dir);
-    script.args(paths).dir(scene.project.root()).read().map(drop)
+    script.args(paths).dir(ctx.project.root()).read().map(drop)
 }
 
 #[cfg(test)]

@@ -6,7 +6,7 @@ use anyhow::{Result, bail, ensure};
 use super::controller::{Controller, last_screen};
 use super::members::assert_members;
 use super::on_node;
-use crate::acceptance::scene::{PASSWORD, Scene, ensure_eq};
+use crate::acceptance::context::{PASSWORD, ScenarioContext, ensure_eq};
 use crate::lab::{LINKS, Node};
 
 /// An inventory as a user would write it. `@1` to `@4` stand for node addresses, and `@net0` and `@net1` for the lab's
@@ -21,7 +21,7 @@ struct Form {
     /// The expected number of cluster links.
     links: u8,
     /// The preparation that the user would have done beforehand.
-    prepare: fn(&Controller<'_, '_>, &Scene<'_>, &[Node]) -> Result<()>,
+    prepare: fn(&Controller<'_, '_>, &ScenarioContext<'_>, &[Node]) -> Result<()>,
 }
 
 const POST_INSTALL_ARG: &str = "pve_post_install_script=@dir/post-install.sh";
@@ -126,14 +126,14 @@ ansible_ssh_extra_args=\"-o ProxyJump=pve4\"
     },
 ];
 
-fn no_preparation(_: &Controller<'_, '_>, _: &Scene<'_>, _: &[Node]) -> Result<()> {
+fn no_preparation(_: &Controller<'_, '_>, _: &ScenarioContext<'_>, _: &[Node]) -> Result<()> {
     Ok(())
 }
 
 /// Runs every form, including the one in which the first node is the controller, and reports all failures at the end.
-pub fn run_all(scene: &Scene<'_>) -> Result<()> {
-    let mut failures = Vec::from_iter(report_outcome("local-first-node", on_node::local_first_node(scene)));
-    failures.extend(FORMS.iter().filter_map(|form| report_outcome(form.name, run_form(scene, form))));
+pub fn run_all(ctx: &ScenarioContext<'_>) -> Result<()> {
+    let mut failures = Vec::from_iter(report_outcome("local-first-node", on_node::local_first_node(ctx)));
+    failures.extend(FORMS.iter().filter_map(|form| report_outcome(form.name, run_form(ctx, form))));
     if !failures.is_empty() {
         bail!("{}", failures.join("\n\n"));
     }
@@ -153,29 +153,29 @@ fn report_outcome(name: &str, outcome: Result<()>) -> Option<String> {
     }
 }
 
-fn run_form(scene: &Scene<'_>, form: &Form) -> Result<()> {
+fn run_form(ctx: &ScenarioContext<'_>, form: &Form) -> Result<()> {
     let uses_jump_host = form.text.contains("ProxyJump");
-    let all_nodes = scene.fresh(if uses_jump_host { 4 } else { 3 })?;
+    let all_nodes = ctx.fresh(if uses_jump_host { 4 } else { 3 })?;
     let nodes = &all_nodes[..3];
-    let controller = Controller::new(scene, &all_nodes, form.name)?;
+    let controller = Controller::new(ctx, &all_nodes, form.name)?;
     controller.write(form.file, &with_lab_addresses(form.text))?;
-    (form.prepare)(&controller, scene, nodes)?;
+    (form.prepare)(&controller, ctx, nodes)?;
     let dir = controller.path("").display().to_string();
     let args: Vec<String> = form.args.iter().map(|arg| arg.replace("@dir/", &dir)).collect();
     let args: Vec<&str> = args.iter().map(String::as_str).collect();
     let uses_sudo = form.text.contains("ansible_become=true");
     if uses_sudo {
-        let before = scene.baseline(nodes)?;
+        let before = ctx.baseline(nodes)?;
         controller.succeed(
             "site.yml",
             "preview",
             form.file,
             &[&args[..], &["--check", "--diff"]].concat(),
         )?;
-        scene.ensure_unchanged_except(&before, &["/home/ops"])?;
+        ctx.ensure_unchanged_except(&before, &["/home/ops"])?;
     }
     let first_run = controller.succeed("site.yml", "first", form.file, &args)?;
-    assert_members(scene, nodes, form.links)?;
+    assert_members(ctx, nodes, form.links)?;
     controller.assert_all_reachable(form.file, &args)?;
     let second_run = controller.play("site.yml", "again", form.file).args(args.iter().copied()).run()?;
     ensure!(second_run.is_success, "the second run failed:\n{}", last_screen(&second_run));
@@ -193,7 +193,7 @@ fn run_form(scene: &Scene<'_>, form: &Form) -> Result<()> {
         );
     }
     if uses_sudo {
-        let audit = scene.sh(nodes[1], "grep '\"operation\":\"join\"' /var/log/pve-cluster-audit.jsonl")?;
+        let audit = ctx.sh(nodes[1], "grep '\"operation\":\"join\"' /var/log/pve-cluster-audit.jsonl")?;
         ensure!(
             audit.contains("\"sudo_user\":\"ops\""),
             "the audit log does not record the sudo user: {audit}"
@@ -204,7 +204,7 @@ fn run_form(scene: &Scene<'_>, form: &Form) -> Result<()> {
         ensure_eq(
             "runs of the script",
             &"ran\n".to_owned(),
-            &scene.sh(*node, "cat /root/post-install.log; true")?,
+            &ctx.sh(*node, "cat /root/post-install.log; true")?,
         )?;
     }
     Ok(())
@@ -223,15 +223,15 @@ pub fn with_lab_addresses(text: &str) -> String {
 }
 
 /// Writes the user's post-install script as a Windows editor would save it.
-fn windows_script(controller: &Controller<'_, '_>, _: &Scene<'_>, _: &[Node]) -> Result<()> {
+fn windows_script(controller: &Controller<'_, '_>, _: &ScenarioContext<'_>, _: &[Node]) -> Result<()> {
     let script = "\u{feff}#!/bin/bash\r\nset -e\r\necho ran >>/root/post-install.log\r\n";
     controller.write("post-install.sh", script).map(drop)
 }
 
 /// Creates an account whose sudo requires a password, and a vault that contains the password.
-fn sudo_user(controller: &Controller<'_, '_>, scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
+fn sudo_user(controller: &Controller<'_, '_>, ctx: &ScenarioContext<'_>, nodes: &[Node]) -> Result<()> {
     for node in nodes {
-        scene.sh(
+        ctx.sh(
             *node,
             &format!(
                 "useradd -m -s /bin/bash -p \"$(openssl passwd -6 '{PASSWORD}')\" ops; \
@@ -247,16 +247,16 @@ fn sudo_user(controller: &Controller<'_, '_>, scene: &Scene<'_>, nodes: &[Node])
         &format!("vault_become_password: \"{PASSWORD}\"\nvault_cluster_name: homelab\n"),
     )?;
     let encrypt =
-        xtask::venv::program(scene.project, "ansible-vault").args(["encrypt", "--vault-password-file"]);
+        xtask::venv::program(ctx.project, "ansible-vault").args(["encrypt", "--vault-password-file"]);
     encrypt.arg(controller.path("vault-password")).arg(vault).read().map(drop)
 }
 
 /// Makes sshd on each node listen on an additional port.
-fn other_port(_: &Controller<'_, '_>, scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
+fn other_port(_: &Controller<'_, '_>, ctx: &ScenarioContext<'_>, nodes: &[Node]) -> Result<()> {
     for node in nodes {
         let add_port =
             "printf 'Port 22\\nPort 2222\\n' >/etc/ssh/sshd_config.d/port.conf; systemctl restart ssh";
-        scene.sh(*node, add_port)?;
+        ctx.sh(*node, add_port)?;
     }
     Ok(())
 }

@@ -11,7 +11,7 @@ use anyhow::{Result, bail};
 use super::builder::InventoryBuilder;
 use super::controller::{Controller, last_screen};
 use super::faults::{self, Fault};
-use crate::acceptance::scene::{Baseline, Scene, has_timed_out};
+use crate::acceptance::context::{Baseline, ScenarioContext, has_timed_out};
 use crate::independent_check;
 use crate::lab::Node;
 
@@ -27,9 +27,9 @@ const ALLOWED_CHANGES: [&str; 2] = ["/root/.ansible/tmp/sddc.pve-", "/var/log/pv
 
 /// Tests every mistake and reports all failures at the end. Refused runs do not interfere with each other, so several
 /// run concurrently. If one of them changes a node, each is repeated alone on fresh nodes.
-pub fn run_all(scene: &Scene<'_>) -> Result<()> {
+pub fn run_all(ctx: &ScenarioContext<'_>) -> Result<()> {
     let faults = faults::ALL;
-    let mut fixture = Fixture::fresh(scene)?;
+    let mut fixture = Fixture::fresh(ctx)?;
     let mut failures = Vec::new();
     let numbered: Vec<(usize, &Fault)> = faults.iter().enumerate().collect();
     for batch in numbered.chunks(CONCURRENCY) {
@@ -48,12 +48,12 @@ pub fn run_all(scene: &Scene<'_>) -> Result<()> {
             batch.len()
         );
         for entry in batch {
-            fixture = Fixture::fresh(scene)?;
+            fixture = Fixture::fresh(ctx)?;
             let mut problems = fixture.play(&[*entry])?.concat();
             problems.extend(fixture.changed()?.map(|changed| format!("the run changed a node:\n{changed}")));
             failures.extend(report_outcome(entry.1, problems));
         }
-        fixture = Fixture::fresh(scene)?;
+        fixture = Fixture::fresh(ctx)?;
     }
     if !failures.is_empty() {
         bail!(
@@ -77,7 +77,7 @@ fn report_outcome(fault: &Fault, problems: Vec<String>) -> Option<String> {
 
 /// The nodes, and their state before any playbook was run.
 struct Fixture<'s, 'a> {
-    scene: &'s Scene<'a>,
+    ctx: &'s ScenarioContext<'a>,
     nodes: Vec<Node>,
     baseline: Baseline,
     other_files: BTreeMap<Node, String>,
@@ -85,18 +85,16 @@ struct Fixture<'s, 'a> {
 
 impl<'s, 'a> Fixture<'s, 'a> {
     /// Sets up three standalone nodes and a fourth node that belongs to another cluster.
-    fn fresh(scene: &'s Scene<'a>) -> Result<Fixture<'s, 'a>> {
-        let nodes = scene.fresh(4)?;
-        scene.sh(faults::foreign_node(), "pvecm create other")?;
+    fn fresh(ctx: &'s ScenarioContext<'a>) -> Result<Fixture<'s, 'a>> {
+        let nodes = ctx.fresh(4)?;
+        ctx.sh(faults::foreign_node(), "pvecm create other")?;
         // Proxmox VE keeps writing certificates, keys and its database for a while.
-        independent_check::await_healthy(&scene.lab, &[faults::foreign_node()], 0)?;
+        independent_check::await_healthy(&ctx.lab, &[faults::foreign_node()], 0)?;
         // The files in /etc/pve have different modes until pmxcfs learns of the quorum, a moment after corosync does.
-        scene.wait_until(faults::foreign_node(), "touch /etc/pve/try && rm /etc/pve/try")?;
-        let other_files = nodes
-            .iter()
-            .map(|node| Ok((*node, scene.sh(*node, LIST_OTHER_FILES)?)))
-            .collect::<Result<_>>()?;
-        Ok(Fixture { scene, baseline: scene.baseline(&nodes)?, nodes, other_files })
+        ctx.wait_until(faults::foreign_node(), "touch /etc/pve/try && rm /etc/pve/try")?;
+        let other_files =
+            nodes.iter().map(|node| Ok((*node, ctx.sh(*node, LIST_OTHER_FILES)?))).collect::<Result<_>>()?;
+        Ok(Fixture { ctx, baseline: ctx.baseline(&nodes)?, nodes, other_files })
     }
 
     /// Runs site.yml concurrently for the given mistakes, and returns the problems with each run's output.
@@ -105,7 +103,7 @@ impl<'s, 'a> Fixture<'s, 'a> {
             let plays: Vec<_> = faults
                 .iter()
                 .map(|(number, fault)| {
-                    threads.spawn(|| run_with_mistake(self.scene, &self.nodes, fault, *number))
+                    threads.spawn(|| run_with_mistake(self.ctx, &self.nodes, fault, *number))
                 })
                 .collect();
             plays
@@ -117,11 +115,11 @@ impl<'s, 'a> Fixture<'s, 'a> {
 
     /// Describes how the nodes differ from their initial state, if they do.
     fn changed(&self) -> Result<Option<String>> {
-        if let Err(error) = self.scene.ensure_unchanged(&self.baseline) {
+        if let Err(error) = self.ctx.ensure_unchanged(&self.baseline) {
             return Ok(Some(format!("{error:#}")));
         }
         for (node, before) in &self.other_files {
-            let after = self.scene.sh(*node, LIST_OTHER_FILES)?;
+            let after = self.ctx.sh(*node, LIST_OTHER_FILES)?;
             let before: BTreeSet<&str> = before.lines().collect();
             let new_files = after.lines().filter(|line| !before.contains(line));
             let new_files: Vec<&str> = new_files
@@ -136,7 +134,12 @@ impl<'s, 'a> Fixture<'s, 'a> {
 }
 
 /// Runs site.yml with one mistake in the inventory, and returns the problems with its output.
-fn run_with_mistake(scene: &Scene<'_>, nodes: &[Node], fault: &Fault, number: usize) -> Result<Vec<String>> {
+fn run_with_mistake(
+    ctx: &ScenarioContext<'_>,
+    nodes: &[Node],
+    fault: &Fault,
+    number: usize,
+) -> Result<Vec<String>> {
     let mut inventory = InventoryBuilder::valid(&nodes[..3]);
     // Every second mistake is placed in the last host.
     let index = if number.is_multiple_of(2) { 2 } else { (number + SEED) % 3 };
@@ -144,7 +147,7 @@ fn run_with_mistake(scene: &Scene<'_>, nodes: &[Node], fault: &Fault, number: us
     (fault.inject)(&mut inventory, index, other);
     let host = |index: usize| inventory.hosts.get(index).map(|(name, _)| name.clone()).unwrap_or_default();
     let (host, other) = (host(index), host(other));
-    let controller = Controller::new(scene, nodes, fault.name)?;
+    let controller = Controller::new(ctx, nodes, fault.name)?;
     let (name, text) = inventory.file((number + SEED).is_multiple_of(2));
     controller.write(name, &text)?;
     let play = controller.play("site.yml", "site", name).args(inventory.args.clone());

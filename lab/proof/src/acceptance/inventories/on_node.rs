@@ -8,8 +8,8 @@ use anyhow::{Result, ensure};
 use super::controller::{copy, last_screen, ssh_config};
 use super::members::assert_members;
 use crate::acceptance::container::Container;
+use crate::acceptance::context::{ScenarioContext, ensure_eq};
 use crate::acceptance::play::Run;
-use crate::acceptance::scene::{Scene, ensure_eq};
 use crate::lab::Node;
 use xtask::command::Cmd;
 use xtask::venv;
@@ -28,36 +28,30 @@ cluster_name=homelab
 ";
 
 /// Forms a three-node cluster by running site.yml on the first node.
-pub fn local_first_node(scene: &Scene<'_>) -> Result<()> {
-    let nodes = scene.fresh(3)?;
+pub fn local_first_node(ctx: &ScenarioContext<'_>) -> Result<()> {
+    let nodes = ctx.fresh(3)?;
     let first = nodes[0];
     let container =
-        Container::with_core(scene.project, venv::TESTED_VERSIONS[venv::TESTED_VERSIONS.len() - 1])?;
-    copy(
-        scene,
-        first,
-        scene.project.root(),
-        &["ansible.cfg", "playbooks", "target/collections"],
-        CHECKOUT_DIR,
-    )?;
-    copy(scene, first, &container.packages, &["."], &format!("{CHECKOUT_DIR}/packages"))?;
-    copy(scene, first, &scene.project.lab(), &["id_ed25519", "known_hosts"], CHECKOUT_DIR)?;
-    scene.lab.write(
+        Container::with_core(ctx.project, venv::TESTED_VERSIONS[venv::TESTED_VERSIONS.len() - 1])?;
+    copy(ctx, first, ctx.project.root(), &["ansible.cfg", "playbooks", "target/collections"], CHECKOUT_DIR)?;
+    copy(ctx, first, &container.packages, &["."], &format!("{CHECKOUT_DIR}/packages"))?;
+    copy(ctx, first, &ctx.project.lab(), &["id_ed25519", "known_hosts"], CHECKOUT_DIR)?;
+    ctx.lab.write(
         first,
         &format!("{CHECKOUT_DIR}/ssh_config"),
         &ssh_config(&nodes, CHECKOUT_DIR.as_ref()),
     )?;
-    scene.lab.write(first, &format!("{CHECKOUT_DIR}/hosts.ini"), INVENTORY)?;
-    let run = play(scene, first, "first")?;
+    ctx.lab.write(first, &format!("{CHECKOUT_DIR}/hosts.ini"), INVENTORY)?;
+    let run = play(ctx, first, "first")?;
     ensure!(run.is_success, "site.yml failed:\n{}", last_screen(&run));
-    assert_members(scene, &nodes, 1)?;
-    let second_run = play(scene, first, "again")?;
+    assert_members(ctx, &nodes, 1)?;
+    let second_run = play(ctx, first, "again")?;
     ensure!(second_run.is_success, "the second run failed:\n{}", last_screen(&second_run));
     ensure_eq("changes in the second run", &Vec::<String>::new(), &second_run.changed)
 }
 
-fn play(scene: &Scene<'_>, node: Node, label: &str) -> Result<Run> {
-    let dir = scene.dir().join("local-first-node");
+fn play(ctx: &ScenarioContext<'_>, node: Node, label: &str) -> Result<Run> {
+    let dir = ctx.dir().join("local-first-node");
     fs::create_dir_all(&dir)?;
     let log = dir.join(format!("{label}.log"));
     let mut cmd = Cmd::new("docker").args(["exec", "--workdir", CHECKOUT_DIR]);

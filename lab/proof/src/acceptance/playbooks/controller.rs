@@ -6,14 +6,14 @@ use std::fs;
 use anyhow::{Context, Result};
 use serde_json::json;
 
+use super::super::context::ensure_eq;
 use super::super::play::Play;
-use super::super::scene::ensure_eq;
 use super::{StageContext, ensure_contains};
 use crate::lab::Lab;
 
 pub(super) fn inventory(context: &StageContext<'_>) -> Result<()> {
     play(context)?.succeed()?;
-    let example = fs::read_to_string(context.scene.project.path("inventory.example"))?;
+    let example = fs::read_to_string(context.ctx.project.path("inventory.example"))?;
     ensure_eq("hosts.ini", &example, &read_output(context, "hosts.ini")?)
 }
 
@@ -36,15 +36,14 @@ pub(super) fn library(context: &StageContext<'_>) -> Result<()> {
 
 /// Tests only the removal of the nodes, because starting nodes would build a separate image.
 pub(super) fn lab(context: &StageContext<'_>) -> Result<()> {
-    let variables = json!({"pve_lab_state": "absent", "pve_lab_directory": context.scene.project.lab(), "pve_lab_number": xtask::lab_number::number()});
+    let variables = json!({"pve_lab_state": "absent", "pve_lab_directory": context.ctx.project.lab(), "pve_lab_number": xtask::lab_number::number()});
     play(context)?.args(["-e", &variables.to_string()]).succeed()?;
     ensure_eq("lab nodes", &Vec::new(), &Lab::nodes()?)
 }
 
 fn play<'a>(context: &StageContext<'a>) -> Result<Play<'a>> {
-    let (project, name) = (context.scene.project, context.playbook);
-    let play =
-        Play::new(project, format!("sddc.pve.{name}"), context.scene.dir().join(format!("{name}.log")));
+    let (project, name) = (context.ctx.project, context.playbook);
+    let play = Play::new(project, format!("sddc.pve.{name}"), context.ctx.dir().join(format!("{name}.log")));
     Ok(play.dir(context.home()).env("ANSIBLE_COLLECTIONS_PATH", &project.collections().display().to_string()))
 }
 

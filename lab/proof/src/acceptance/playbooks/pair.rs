@@ -3,8 +3,8 @@
 use anyhow::Result;
 use serde_json::json;
 
+use super::super::context::ensure_eq;
 use super::super::play::Play;
-use super::super::scene::ensure_eq;
 use super::super::{disaster_recovery, ha, qdevice, update};
 use super::{QUICK_ARGS, StageContext, ensure_contains};
 use crate::lab::{CLUSTER, LINKS};
@@ -16,24 +16,24 @@ pub(super) fn deploy(context: &StageContext<'_>) -> Result<()> {
         .args(QUICK_ARGS)
         .args(["-e", &format!("pve_migration_network={network}")])
         .succeed()?;
-    context.scene.await_healthy(&context.nodes[..2])?;
+    context.ctx.await_healthy(&context.nodes[..2])?;
     context.ensure_prints(context.nodes[1], "cat /etc/pve/datacenter.cfg", &format!("network={network}"))
 }
 
 /// Tests only the plan, because Ceph needs disks and a separate image.
 pub(super) fn ceph(context: &StageContext<'_>) -> Result<()> {
-    let before = context.scene.baseline(&context.nodes[..2])?;
+    let before = context.ctx.baseline(&context.nodes[..2])?;
     let plan = play(context, "others")?.args(["--check"]).succeed()?.output;
     ensure_contains(&plan, "pve1 gets Ceph's packages, a monitor, a manager")?;
     ensure_contains(&plan, "pve2 gets Ceph's packages")?;
-    context.scene.ensure_unchanged(&before)
+    context.ctx.ensure_unchanged(&before)
 }
 
 /// Updates a package on one node from a local repository, without a reboot.
 pub(super) fn update(context: &StageContext<'_>) -> Result<()> {
     let node = context.nodes[1];
-    update::publish(context.scene, &context.nodes[..2], "1")?;
-    update::publish(context.scene, &[node], "2")?;
+    update::publish(context.ctx, &context.nodes[..2], "1")?;
+    update::publish(context.ctx, &[node], "2")?;
     play(context, "others")?.args(QUICK_ARGS).args(["-e", "pve_update_reboot=never"]).succeed()?;
     context.ensure_prints(node, "dpkg-query --show lab-sample", "lab-sample\t2")
 }
@@ -41,12 +41,12 @@ pub(super) fn update(context: &StageContext<'_>) -> Result<()> {
 /// Tests only the plan, for an existing Prometheus server, because the nodes cannot reach a mirror with the required
 /// packages.
 pub(super) fn monitoring(context: &StageContext<'_>) -> Result<()> {
-    let before = context.scene.baseline(&context.nodes[..2])?;
+    let before = context.ctx.baseline(&context.nodes[..2])?;
     let prometheus = context.nodes[2].address(LINKS[0]);
     let variables = json!({"pve_monitoring_from": [prometheus]}).to_string();
     let plan = play(context, "others")?.args(["--check", "--diff", "-e", &variables]).succeed()?.output;
     ensure_contains(&plan, &format!("+IPAddressAllow=localhost {prometheus}"))?;
-    context.scene.ensure_unchanged(&before)
+    context.ctx.ensure_unchanged(&before)
 }
 
 /// Tests the first step, which installs no host: the service for the installers is running and is not waiting for any
@@ -85,9 +85,9 @@ pub(super) fn shutdown(context: &StageContext<'_>) -> Result<()> {
 /// Verifies that the container that was running before `shutdown` runs again, although it does not have `onboot` set.
 pub(super) fn start(context: &StageContext<'_>) -> Result<()> {
     let members = &context.nodes[..2];
-    members.iter().try_for_each(|node| context.scene.lab.start(*node))?;
+    members.iter().try_for_each(|node| context.ctx.lab.start(*node))?;
     play(context, "others")?.succeed()?;
-    let status = |node| context.scene.sh(node, "pct status 101 2>&1; true");
+    let status = |node| context.ctx.sh(node, "pct status 101 2>&1; true");
     ensure_contains(&(status(members[0])? + &status(members[1])?), "status: running")
 }
 
@@ -95,7 +95,7 @@ pub(super) fn network(context: &StageContext<'_>) -> Result<()> {
     let members = &context.nodes[..2];
     // Let ifupdown2 take over the interfaces that the container engine set up, as it would at boot.
     for node in members {
-        context.scene.sh(*node, "sh /usr/lib/pve-lab/own-network; mkdir -p /run/network; ifup -a")?;
+        context.ctx.sh(*node, "sh /usr/lib/pve-lab/own-network; mkdir -p /run/network; ifup -a")?;
     }
     let bridge = json!({"name": "vmbr2", "ports": [], "address": "192.0.2.{{ inventory_hostname[3:] }}/24"});
     play(context, "others")?.args(["-e", &json!({"pve_networks": [bridge]}).to_string()]).succeed()?;
@@ -104,7 +104,7 @@ pub(super) fn network(context: &StageContext<'_>) -> Result<()> {
 
 pub(super) fn qdevice(context: &StageContext<'_>) -> Result<()> {
     play(context, "qnetd")?.succeed()?;
-    qdevice::await_voting(context.scene, &context.nodes[..2])
+    qdevice::await_voting(context.ctx, &context.nodes[..2])
 }
 
 /// Verifies that nothing changes, because the nodes already run the target release.
@@ -119,7 +119,7 @@ pub(super) fn upgrade(context: &StageContext<'_>) -> Result<()> {
 /// Puts the container from the `start` stage under HA management.
 pub(super) fn ha(context: &StageContext<'_>) -> Result<()> {
     let members = &context.nodes[..2];
-    members.iter().try_for_each(|node| context.scene.sh(*node, ha::INSTALL_SENDMAIL_STUB).map(drop))?;
+    members.iter().try_for_each(|node| context.ctx.sh(*node, ha::INSTALL_SENDMAIL_STUB).map(drop))?;
     play(context, "qnetd")?.args(["-e", r#"{"pve_ha_resources": ["ct:101"]}"#]).succeed()?;
     context.ensure_prints(members[1], "ha-manager status", "service ct:101")
 }
@@ -133,6 +133,6 @@ pub(super) fn reset(context: &StageContext<'_>) -> Result<()> {
 /// Prepares a run of the playbook against the two members, with the third node in the given group.
 fn play<'a>(context: &StageContext<'a>, group: &str) -> Result<Play<'a>> {
     let inventory =
-        qdevice::inventory(context.scene, context.playbook, group, &context.nodes[..2], context.nodes[2])?;
+        qdevice::inventory(context.ctx, context.playbook, group, &context.nodes[..2], context.nodes[2])?;
     Ok(context.play().inventory(inventory))
 }

@@ -4,7 +4,7 @@ use std::fs;
 
 use anyhow::{Context, Result, ensure};
 
-use super::super::scene::ensure_eq;
+use super::super::context::ensure_eq;
 use super::super::{admin_playbooks, disaster_recovery};
 use super::{QUICK_ARGS, StageContext, ensure_contains};
 use crate::lab::{CLUSTER, LINKS};
@@ -12,13 +12,13 @@ use xtask::command::Cmd;
 
 pub(super) fn site(context: &StageContext<'_>) -> Result<()> {
     context.play().succeed()?;
-    context.scene.await_healthy(&context.nodes)
+    context.ctx.await_healthy(&context.nodes)
 }
 
 /// Verifies that each member writes the file that shows the other members that /etc/pve replicates.
 pub(super) fn check(context: &StageContext<'_>) -> Result<()> {
     let probe_dir = "/etc/pve/priv/sddc-pve-seen";
-    context.scene.sh(context.nodes[0], &format!("rm -rf {probe_dir}"))?;
+    context.ctx.sh(context.nodes[0], &format!("rm -rf {probe_dir}"))?;
     ensure_contains(&context.play().succeed()?.output, "is healthy")?;
     context.ensure_prints(context.nodes[0], &format!("ls {probe_dir}"), "pve1\npve2\npve3\n")
 }
@@ -73,7 +73,7 @@ pub(super) fn datacenter(context: &StageContext<'_>) -> Result<()> {
 
 pub(super) fn trust(context: &StageContext<'_>) -> Result<()> {
     let certificate = "/etc/pve/nodes/pve2/pve-ssl.pem";
-    context.scene.sh(context.nodes[1], &format!("rm {certificate}"))?;
+    context.ctx.sh(context.nodes[1], &format!("rm {certificate}"))?;
     context.play().succeed()?;
     context.ensure_prints(
         context.nodes[1],
@@ -83,9 +83,9 @@ pub(super) fn trust(context: &StageContext<'_>) -> Result<()> {
 }
 
 pub(super) fn recover(context: &StageContext<'_>) -> Result<()> {
-    context.scene.sh(context.nodes[1], "systemctl stop pveproxy")?;
+    context.ctx.sh(context.nodes[1], "systemctl stop pveproxy")?;
     context.play().args(["-e", "pve_recover=apply"]).succeed()?;
-    context.scene.sh(context.nodes[1], "systemctl is-active pveproxy").map(drop)
+    context.ctx.sh(context.nodes[1], "systemctl is-active pveproxy").map(drop)
 }
 
 pub(super) fn links(context: &StageContext<'_>) -> Result<()> {
@@ -99,11 +99,11 @@ pub(super) fn links(context: &StageContext<'_>) -> Result<()> {
 
 /// Verifies that corosync.conf changed twice: once when the node left and once when it joined.
 pub(super) fn rejoin(context: &StageContext<'_>) -> Result<()> {
-    let (scene, node) = (context.scene, context.nodes[2]);
-    let version = scene.config_version(node)?;
+    let (ctx, node) = (context.ctx, context.nodes[2]);
+    let version = ctx.config_version(node)?;
     context.play().args(QUICK_ARGS).args(["-e", &format!("pve_rejoin={node}")]).succeed()?;
-    scene.await_healthy(&context.nodes)?;
-    ensure_eq("config_version", &(version + 2), &scene.config_version(node)?)
+    ctx.await_healthy(&context.nodes)?;
+    ensure_eq("config_version", &(version + 2), &ctx.config_version(node)?)
 }
 
 /// Verifies that a container on the node is moved to another node and runs there.
@@ -111,21 +111,21 @@ pub(super) fn maintenance(context: &StageContext<'_>) -> Result<()> {
     let [first, second, third] = context.nodes;
     context.start_container(third)?;
     context.play().args(["-e", &format!("pve_maintenance={third}")]).succeed()?;
-    let status = |node| context.scene.sh(node, "pct status 101 2>&1; true");
+    let status = |node| context.ctx.sh(node, "pct status 101 2>&1; true");
     ensure_contains(&(status(first)? + &status(second)?), "status: running")
 }
 
 pub(super) fn backup(context: &StageContext<'_>) -> Result<()> {
     ensure_contains(
-        &fs::read_to_string(disaster_recovery::back_up(context.scene, context.play())?)?,
+        &fs::read_to_string(disaster_recovery::back_up(context.ctx, context.play())?)?,
         "BEGIN AGE ENCRYPTED FILE",
     )
 }
 
 /// Restores a single file into the running cluster.
 pub(super) fn restore(context: &StageContext<'_>) -> Result<()> {
-    context.scene.sh(context.nodes[0], "rm /etc/pve/datacenter.cfg")?;
-    let variables = serde_json::json!({"pve_archive": disaster_recovery::latest_archive(context.scene)?, "pve_restore_only": "datacenter.cfg"});
+    context.ctx.sh(context.nodes[0], "rm /etc/pve/datacenter.cfg")?;
+    let variables = serde_json::json!({"pve_archive": disaster_recovery::latest_archive(context.ctx)?, "pve_restore_only": "datacenter.cfg"});
     context
         .play()
         .args(["-e", disaster_recovery::ARCHIVE_PASSWORD_ARG, "-e", &variables.to_string()])
@@ -142,18 +142,18 @@ pub(super) fn reinstate(context: &StageContext<'_>) -> Result<()> {
     let keys = "/etc/pve/priv/authorized_keys";
     let old_key =
         "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIPnwWTvpRCDIDyFcOq9XbuaFbX3Pt4PTWdDVYKbBk7uQ root@pve3";
-    context.scene.sh(context.nodes[0], &format!("echo {old_key} >>{keys}"))?;
+    context.ctx.sh(context.nodes[0], &format!("echo {old_key} >>{keys}"))?;
     context.play().args(QUICK_ARGS).args(["-e", "pve_reinstate=pve3"]).succeed()?;
     ensure_eq(
         "keys of pve3",
         &"1\n",
-        &context.scene.sh(context.nodes[1], &format!("grep -c root@pve3 {keys}"))?.as_str(),
+        &context.ctx.sh(context.nodes[1], &format!("grep -c root@pve3 {keys}"))?.as_str(),
     )
 }
 
 pub(super) fn remove(context: &StageContext<'_>) -> Result<()> {
     let third = context.nodes[2];
     context.play().args(["-e", &format!("pve_remove={third}")]).succeed()?;
-    context.scene.await_healthy(&context.nodes[..2])?;
+    context.ctx.await_healthy(&context.nodes[..2])?;
     context.ensure_standalone(third)
 }

@@ -4,7 +4,7 @@ use anyhow::{Result, ensure};
 
 use super::user_home::Home;
 use super::{UseCase, c968fe2};
-use crate::acceptance::scene::ensure_eq;
+use crate::acceptance::context::ensure_eq;
 use crate::lab::Node;
 
 /// The cases in the order they run: those that change little come first, and removals last.
@@ -77,7 +77,7 @@ fn change_request(home: &Home<'_, '_>, _: &[Node]) -> Result<()> {
 
 fn more_nodes(home: &Home<'_, '_>, nodes: &[Node]) -> Result<()> {
     home.succeed("more-nodes", ALL_HOSTS, "sddc.pve.site", &[])?;
-    home.scene.await_healthy(nodes)
+    home.ctx.await_healthy(nodes)
 }
 
 fn maintenance(home: &Home<'_, '_>, nodes: &[Node]) -> Result<()> {
@@ -85,12 +85,12 @@ fn maintenance(home: &Home<'_, '_>, nodes: &[Node]) -> Result<()> {
     home.succeed("maintenance", ALL_HOSTS, "sddc.pve.maintenance", &args)?;
     let end_args = [&args[..], &["-e", "pve_maintenance_state=absent"]].concat();
     home.succeed("back", ALL_HOSTS, "sddc.pve.maintenance", &end_args)?;
-    home.scene.await_healthy(nodes)
+    home.ctx.await_healthy(nodes)
 }
 
 fn shared_storage(home: &Home<'_, '_>, nodes: &[Node]) -> Result<()> {
     c968fe2::add_shared_storage(home, nodes[0])?;
     let args = ["-e", "pve_remove=pve4", "-e", "{pve_leave_ignore: [shared-storages]}"];
     home.succeed("shared-storage", ALL_HOSTS, "sddc.pve.remove", &args)?;
-    home.scene.await_healthy(&nodes[..3])
+    home.ctx.await_healthy(&nodes[..3])
 }

@@ -9,7 +9,7 @@ use anyhow::{Context, Result, anyhow, ensure};
 use super::UseCase;
 use super::user_home::Home;
 use crate::acceptance::admin_playbooks::issued_token_id;
-use crate::acceptance::scene::ensure_eq;
+use crate::acceptance::context::ensure_eq;
 use crate::independent_check::LIST_CLUSTER_FILES;
 use crate::lab::{LINKS, Node};
 
@@ -77,8 +77,8 @@ const ALL_HOSTS: &str = "hosts-with-bridges.ini";
 
 /// One node drops all traffic that is not explicitly allowed, and relies on the chain that is evaluated first.
 fn custom_firewall(home: &Home<'_, '_>, nodes: &[Node]) -> Result<()> {
-    let (scene, node) = (home.scene, nodes[1]);
-    scene.sh(
+    let (ctx, node) = (home.ctx, nodes[1]);
+    ctx.sh(
         node,
         "iptables -A INPUT -i lo -j ACCEPT; iptables -A INPUT -m conntrack --ctstate ESTABLISHED,RELATED -j ACCEPT; \
          iptables -P INPUT DROP",
@@ -87,13 +87,13 @@ fn custom_firewall(home: &Home<'_, '_>, nodes: &[Node]) -> Result<()> {
         home.succeed("own-firewall", HOSTS, SITE, &[])?;
         ensure_reachable(home, node)
     });
-    scene.sh(node, "iptables -P INPUT ACCEPT")?;
+    ctx.sh(node, "iptables -P INPUT ACCEPT")?;
     outcome
 }
 
 /// Verifies that new connections from this host reach the node's sshd and API.
 fn ensure_reachable(home: &Home<'_, '_>, node: Node) -> Result<()> {
-    home.scene.lab.verify_root_login(&[node], "with a default-drop firewall")?;
+    home.ctx.lab.verify_root_login(&[node], "with a default-drop firewall")?;
     let api = format!("{}:8006", node.address(LINKS[0])).parse()?;
     TcpStream::connect_timeout(&api, Duration::from_secs(5))
         .map(drop)
@@ -121,15 +121,15 @@ fn pipeline(home: &Home<'_, '_>, _: &[Node]) -> Result<()> {
 
 /// The emulator cannot serve a certificate with such a key, so a web server responds in its place.
 fn custom_certificate(home: &Home<'_, '_>, nodes: &[Node]) -> Result<()> {
-    let (scene, node) = (home.scene, nodes[1]);
-    scene.lab.write(node, "/root/api.py", SERVER)?;
-    scene.sh(node, START_SERVER)?;
-    scene.wait_until(
+    let (ctx, node) = (home.ctx, nodes[1]);
+    ctx.lab.write(node, "/root/api.py", SERVER)?;
+    ctx.sh(node, START_SERVER)?;
+    ctx.wait_until(
         node,
         "openssl s_client -connect localhost:8006 </dev/null 2>/dev/null | grep -q secp521r1",
     )?;
     let run = home.succeed("own-certificate", HOSTS, "sddc.pve.check", &[]);
-    scene.sh(node, STOP_SERVER)?;
+    ctx.sh(node, STOP_SERVER)?;
     run.map(drop)
 }
 
@@ -160,36 +160,35 @@ fn second_network(home: &Home<'_, '_>, nodes: &[Node]) -> Result<()> {
     let (inventory, last_node) = ("second-network.ini", nodes[3]);
     home.using_release(|| home.succeed("second-network-before", inventory, SITE, &[]))?;
     home.succeed("second-network", inventory, SITE, &[])?;
-    let conf = home.scene.sh(last_node, "cat /etc/corosync/corosync.conf")?;
+    let conf = home.ctx.sh(last_node, "cat /etc/corosync/corosync.conf")?;
     ensure!(
         conf.contains("ring1_addr") && !conf.contains("ring0_addr"),
         "corosync does not use only link 1: {conf}"
     );
-    home.scene.lab.reset(&[last_node])
+    home.ctx.lab.reset(&[last_node])
 }
 
 /// Joins a node that was installed from an image containing the release's binary and the systemd unit from its
 /// documentation.
 pub fn image(home: &Home<'_, '_>, nodes: &[Node]) -> Result<()> {
-    let (scene, joiner) = (home.scene, nodes[2]);
+    let (ctx, joiner) = (home.ctx, nodes[2]);
     let args = ["-e", "pve_token=issue", "-e", "pve_token_node=pve3"];
     let run = home.succeed("token", HOSTS, "sddc.pve.token", &args)?;
     let id = issued_token_id(&run)?;
     let token = run.output.split('"').find(|text| text.starts_with(&format!("proxmox.{id}.")));
     let token = token.with_context(|| format!("the output does not contain token {id}"))?;
     let program = home.release_path("plugins/plugin_utils/_bin/x86_64/pve");
-    scene.lab.install(joiner, &program, "/usr/local/bin/pve")?;
-    scene.lab.write(joiner, "/etc/systemd/system/pve-join.service", &home.text("pve-join.service")?)?;
+    ctx.lab.install(joiner, &program, "/usr/local/bin/pve")?;
+    ctx.lab.write(joiner, "/etc/systemd/system/pve-join.service", &home.text("pve-join.service")?)?;
     let hosts_entries: Vec<String> =
         nodes.iter().map(|node| format!("{} {node}", node.address(LINKS[0]))).collect();
-    scene.lab.write(joiner, "/root/names", &hosts_entries.join("\n"))?;
-    scene.sh(joiner, "cat /root/names >>/etc/hosts; chmod 0755 /usr/local/bin/pve")?;
-    scene.sh(joiner, &format!("umask 077; echo '{token}' >/root/join-token; systemctl daemon-reload"))?;
+    ctx.lab.write(joiner, "/root/names", &hosts_entries.join("\n"))?;
+    ctx.sh(joiner, "cat /root/names >>/etc/hosts; chmod 0755 /usr/local/bin/pve")?;
+    ctx.sh(joiner, &format!("umask 077; echo '{token}' >/root/join-token; systemctl daemon-reload"))?;
     let started =
-        scene.sh(joiner, "systemctl start pve-join || { journalctl --no-pager -o cat -u pve-join; exit 1; }");
-    let joined = started.and_then(|_| scene.await_healthy(&nodes[..=INITIAL_MEMBERS]));
-    scene
-        .sh(joiner, "systemctl stop pve-join; rm -f /root/join-token /etc/systemd/system/pve-join.service")?;
+        ctx.sh(joiner, "systemctl start pve-join || { journalctl --no-pager -o cat -u pve-join; exit 1; }");
+    let joined = started.and_then(|_| ctx.await_healthy(&nodes[..=INITIAL_MEMBERS]));
+    ctx.sh(joiner, "systemctl stop pve-join; rm -f /root/join-token /etc/systemd/system/pve-join.service")?;
     joined
 }
 
@@ -197,8 +196,8 @@ pub fn image(home: &Home<'_, '_>, nodes: &[Node]) -> Result<()> {
 fn post_install_script(home: &Home<'_, '_>, nodes: &[Node]) -> Result<()> {
     let run = home.play("post-install-script", ALL_HOSTS, SITE, &[])?;
     if run.is_success {
-        home.scene.sh(nodes[0], "ip link show vmbr1")?;
-        return home.scene.await_healthy(nodes);
+        home.ctx.sh(nodes[0], "ip link show vmbr1")?;
+        return home.ctx.await_healthy(nodes);
     }
     // The later cases need these nodes as members.
     home.succeed("grown", ALL_HOSTS, SITE, &["-e", "{pve_bridges: [vmbr0]}"])?;
@@ -207,16 +206,12 @@ fn post_install_script(home: &Home<'_, '_>, nodes: &[Node]) -> Result<()> {
 
 /// Verifies that shared storage does not prevent a node's removal, and that the cluster's storages stay unchanged.
 fn shared_storage(home: &Home<'_, '_>, nodes: &[Node]) -> Result<()> {
-    let scene = home.scene;
+    let ctx = home.ctx;
     let before = add_shared_storage(home, nodes[0])?;
     home.succeed("shared-storage", ALL_HOSTS, "sddc.pve.remove", &["-e", "pve_remove=pve4"])?;
-    scene.await_healthy(&nodes[..3])?;
-    ensure_eq("storages of the cluster", &before, &scene.sh(nodes[0], PRINT_STORAGES)?)?;
-    ensure_eq(
-        "cluster leftovers on the removed node",
-        &String::new(),
-        &scene.sh(nodes[3], LIST_CLUSTER_FILES)?,
-    )
+    ctx.await_healthy(&nodes[..3])?;
+    ensure_eq("storages of the cluster", &before, &ctx.sh(nodes[0], PRINT_STORAGES)?)?;
+    ensure_eq("cluster leftovers on the removed node", &String::new(), &ctx.sh(nodes[3], LIST_CLUSTER_FILES)?)
 }
 
 const PRINT_STORAGES: &str = "cat /etc/pve/storage.cfg";
@@ -227,20 +222,20 @@ pub fn add_shared_storage(home: &Home<'_, '_>, member: Node) -> Result<String> {
     let entry = format!(
         "nfs: backup\\n\\tserver {server}\\n\\texport /srv\\n\\tpath /mnt/pve/backup\\n\\tcontent backup\\n"
     );
-    home.scene.sh(member, &format!("printf '\\n{entry}' >>/etc/pve/storage.cfg"))?;
-    home.scene.sh(member, PRINT_STORAGES)
+    home.ctx.sh(member, &format!("printf '\\n{entry}' >>/etc/pve/storage.cfg"))?;
+    home.ctx.sh(member, PRINT_STORAGES)
 }
 
 /// Removes the directory of a former node, as left behind by `pvecm delnode`.
 fn already_removed(home: &Home<'_, '_>, nodes: &[Node]) -> Result<()> {
     let node_dir = "/etc/pve/nodes/pve9";
-    home.scene.sh(nodes[0], &format!("mkdir -p {node_dir}/qemu-server && echo x >{node_dir}/pve-ssl.pem"))?;
+    home.ctx.sh(nodes[0], &format!("mkdir -p {node_dir}/qemu-server && echo x >{node_dir}/pve-ssl.pem"))?;
     let args = ["-e", "pve_remove=pve9"];
     home.succeed("gone-already", HOSTS, "sddc.pve.remove", &args)?;
     ensure_eq(
         "leftovers of pve9",
         &String::new(),
-        &home.scene.sh(nodes[0], &format!("ls -d {node_dir} 2>/dev/null; true"))?,
+        &home.ctx.sh(nodes[0], &format!("ls -d {node_dir} 2>/dev/null; true"))?,
     )?;
     let second_run = home.succeed("gone-again", HOSTS, "sddc.pve.remove", &args)?;
     ensure_eq("changes in the second run", &Vec::<String>::new(), &second_run.changed)

@@ -4,8 +4,8 @@
 use anyhow::{Context, Result, ensure};
 
 use super::user_home::Home;
+use crate::acceptance::context::{QUICK_ARGS, ScenarioContext, ensure_eq};
 use crate::acceptance::qdevice;
-use crate::acceptance::scene::{QUICK_ARGS, Scene, ensure_eq};
 
 const SITE: &str = "sddc.pve.site";
 const DEVICE: &str = "sddc.pve.qdevice";
@@ -22,30 +22,30 @@ const METHODS: [&[&str]; 5] = [
 ];
 
 /// Verifies that the device keeps voting, is left unchanged, and can be removed without leftovers.
-pub fn device(scene: &Scene<'_>, release: &str) -> Result<()> {
-    let home = Home::new(scene, release)?;
-    let nodes = scene.fresh(4)?;
+pub fn device(ctx: &ScenarioContext<'_>, release: &str) -> Result<()> {
+    let home = Home::new(ctx, release)?;
+    let nodes = ctx.fresh(4)?;
     let (pair, host) = (&nodes[..2], nodes[3]);
     let hosts = "hosts-with-qnetd.ini";
     home.succeed("form", hosts, SITE, &[])?;
     home.succeed("device", hosts, DEVICE, &[])?;
-    qdevice::await_voting(scene, pair)?;
+    qdevice::await_voting(ctx, pair)?;
     home.upgrade()?;
     home.succeed("site", hosts, SITE, &[])?;
     home.succeed("check", hosts, "sddc.pve.check", &[])?;
     let second_run = home.succeed("device-again", hosts, DEVICE, &[])?;
     ensure_eq("changes to an existing device", &Vec::<String>::new(), &second_run.changed)?;
-    qdevice::await_voting(scene, pair)?;
+    qdevice::await_voting(ctx, pair)?;
     home.succeed("device-absent", hosts, DEVICE, &["-e", "pve_qdevice_state=absent"])?;
-    qdevice::ensure_removed(scene, pair, host)?;
-    scene.await_healthy(pair)
+    qdevice::ensure_removed(ctx, pair, host)?;
+    ctx.await_healthy(pair)
 }
 
 /// Joins and removes a node with each method. The first join uses the release's dedicated user, which is removed at the
 /// end.
-pub fn methods(scene: &Scene<'_>, release: &str) -> Result<()> {
-    let home = Home::new(scene, release)?;
-    let nodes = scene.fresh(3)?;
+pub fn methods(ctx: &ScenarioContext<'_>, release: &str) -> Result<()> {
+    let home = Home::new(ctx, release)?;
+    let nodes = ctx.fresh(3)?;
     home.succeed("form", "hosts.ini", SITE, &[])?;
     home.succeed("admin", "hosts-three.ini", ADMIN, &[])?;
     home.upgrade()?;
@@ -54,7 +54,7 @@ pub fn methods(scene: &Scene<'_>, release: &str) -> Result<()> {
         let mut args: Vec<&str> = method.iter().flat_map(|arg| ["-e", arg]).collect();
         args.extend(QUICK_ARGS);
         let joined = home.succeed(&format!("{number}-join"), "hosts-three.ini", SITE, &args);
-        match joined.and_then(|_| scene.await_healthy(&nodes)).with_context(|| method.join(" ")) {
+        match joined.and_then(|_| ctx.await_healthy(&nodes)).with_context(|| method.join(" ")) {
             Ok(()) => println!("  {release}, {}: joined", method.join(" ")),
             Err(error) => failed.push(format!("{error:#}")),
         }
@@ -64,8 +64,8 @@ pub fn methods(scene: &Scene<'_>, release: &str) -> Result<()> {
     }
     home.succeed("admin-absent", "hosts-three.ini", ADMIN, &["-e", "pve_admin_state=absent"])?;
     let leftovers =
-        scene.sh(nodes[0], "getent passwd clusteradmin; grep -rl clusteradmin /etc/sudoers.d; true")?;
+        ctx.sh(nodes[0], "getent passwd clusteradmin; grep -rl clusteradmin /etc/sudoers.d; true")?;
     ensure_eq("leftovers of the dedicated user", &String::new(), &leftovers)?;
     ensure!(failed.is_empty(), "{}", failed.join("\n"));
-    scene.await_healthy(&nodes)
+    ctx.await_healthy(&nodes)
 }

@@ -7,8 +7,8 @@ use std::thread;
 use anyhow::{Context, Result, anyhow, ensure};
 
 use super::user_home::Home;
+use crate::acceptance::context::{ScenarioContext, ensure_eq};
 use crate::acceptance::interrupted_joins::kill_controller;
-use crate::acceptance::scene::{Scene, ensure_eq};
 use crate::lab::Node;
 use crate::stop_at_step;
 
@@ -73,12 +73,12 @@ const INTERRUPTIONS: &[Interruption] = &[
 ];
 
 /// Runs every interruption on a cluster of two members and a third node that joins and leaves.
-pub fn run_all(scene: &Scene<'_>, release: &str) -> Result<()> {
-    let scene = &scene.with_delays()?;
-    let home = Home::new(scene, release)?;
-    let nodes = scene.fresh(3)?;
+pub fn run_all(ctx: &ScenarioContext<'_>, release: &str) -> Result<()> {
+    let ctx = &ctx.with_delays()?;
+    let home = Home::new(ctx, release)?;
+    let nodes = ctx.fresh(3)?;
     home.succeed("form", "hosts.ini", SITE, &[])?;
-    scene.await_healthy(&nodes[..2])?;
+    ctx.await_healthy(&nodes[..2])?;
     for (number, interruption) in INTERRUPTIONS.iter().enumerate() {
         let description = format!("{release}: {} at {:?}", interruption.kind, interruption.step);
         interrupt_and_resume(&home, &nodes, number, interruption).with_context(|| description.clone())?;
@@ -94,10 +94,10 @@ fn interrupt_and_resume(
     number: usize,
     interruption: &Interruption,
 ) -> Result<()> {
-    let lab = &home.scene.lab;
+    let lab = &home.ctx.lab;
     let node = if interruption.is_on_member { nodes[0] } else { nodes[2] };
     // The marker distinguishes this controller from other processes on this host.
-    let marker = format!("controller={}", home.scene.dir().display());
+    let marker = format!("controller={}", home.ctx.dir().display());
     let args = [interruption.args, &["-e", &marker]].concat();
     home.downgrade()?;
     let watcher = stop_at_step::watch(node, interruption.kind, interruption.step)?;
@@ -113,5 +113,5 @@ fn interrupt_and_resume(
     })?;
     home.upgrade()?;
     home.succeed(&format!("{number}-resumed"), "hosts-three.ini", interruption.playbook, interruption.args)?;
-    home.scene.await_healthy(&nodes[..interruption.members])
+    home.ctx.await_healthy(&nodes[..interruption.members])
 }

@@ -7,8 +7,8 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, ensure};
 
+use crate::acceptance::context::ScenarioContext;
 use crate::acceptance::play::{Play, Run};
-use crate::acceptance::scene::Scene;
 use crate::compare;
 use crate::lab::{LINKS, Node};
 use xtask::tree;
@@ -26,7 +26,7 @@ const WORKAROUND: (&str, [&str; 2]) = ("b4dcb61", ["-e", "pve_firewall_manage=fa
 
 /// A user's working directory.
 pub struct Home<'s, 'p> {
-    pub scene: &'s Scene<'p>,
+    pub ctx: &'s ScenarioContext<'p>,
     dir: PathBuf,
     release_path: PathBuf,
     /// Extra arguments that the user passes while the earlier release is installed.
@@ -35,9 +35,9 @@ pub struct Home<'s, 'p> {
 
 impl<'s, 'p> Home<'s, 'p> {
     /// Creates the directory of a user who has installed `release`.
-    pub fn new(scene: &'s Scene<'p>, release: &str) -> Result<Home<'s, 'p>> {
-        let dir = scene.dir().join("home");
-        let source_dir = scene.project.path(USERS).join(release);
+    pub fn new(ctx: &'s ScenarioContext<'p>, release: &str) -> Result<Home<'s, 'p>> {
+        let dir = ctx.dir().join("home");
+        let source_dir = ctx.project.path(USERS).join(release);
         for path in tree::list(&source_dir)? {
             let text =
                 fs::read_to_string(&path).with_context(|| format!("cannot read {}", path.display()))?;
@@ -47,15 +47,14 @@ impl<'s, 'p> Home<'s, 'p> {
                 .with_context(|| format!("cannot write {}", destination.display()))?;
         }
         let release_args = if release == WORKAROUND.0 { &WORKAROUND.1[..] } else { &[] };
-        let home =
-            Home { scene, dir, release_path: compare::collections(scene.project, release)?, release_args };
+        let home = Home { ctx, dir, release_path: compare::collections(ctx.project, release)?, release_args };
         home.downgrade()?;
         Ok(home)
     }
 
     /// Replaces the earlier release with the current collection.
     pub fn upgrade(&self) -> Result<()> {
-        self.install(&self.scene.project.collections())
+        self.install(&self.ctx.project.collections())
     }
 
     /// Reinstalls the earlier release.
@@ -84,15 +83,15 @@ impl<'s, 'p> Home<'s, 'p> {
 
     /// Runs `ansible-playbook -i INVENTORY PLAYBOOK ARGS…` in this directory.
     pub fn play(&self, label: &str, inventory: &str, playbook: &str, args: &[&str]) -> Result<Run> {
-        let ssh_args = format!("-F {}", self.scene.ssh_config(&self.dir)?.display());
+        let ssh_args = format!("-F {}", self.ctx.ssh_config(&self.dir)?.display());
         let has_release = fs::read_link(self.dir.join(COLLECTIONS))? == self.release_path;
         let release_args = if has_release { self.release_args } else { &[] };
-        Play::new(self.scene.project, playbook, self.scene.dir().join(format!("{label}.log")))
+        Play::new(self.ctx.project, playbook, self.ctx.dir().join(format!("{label}.log")))
             .dir(self.dir.clone())
             .inventory(inventory.into())
             .args(args.iter().chain(release_args).copied())
             .env("ANSIBLE_SSH_COMMON_ARGS", &ssh_args)
-            .env("ANSIBLE_SSH_CONTROL_PATH_DIR", &self.scene.project.lab().join("cp").display().to_string())
+            .env("ANSIBLE_SSH_CONTROL_PATH_DIR", &self.ctx.project.lab().join("cp").display().to_string())
             .run()
     }
 

@@ -20,17 +20,17 @@ pub static MODULE: Module =
     Module { spec: &spec::SPEC, run: |call| module_support::requirements::on_proxmox(call, run) };
 
 /// Runs the module with validated arguments.
-pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> {
+pub fn run(node: &Node, args: Args, check_mode: bool) -> Result<Outcome, Failure> {
     let mut steps = Steps::start(node);
-    let result = back_up(node, &args, is_check, &mut steps);
+    let result = back_up(node, &args, check_mode, &mut steps);
     steps.finish(node, result)
 }
 
-fn back_up(node: &Node, args: &Args, is_check: bool, steps: &mut Steps) -> anyhow::Result<Outcome> {
+fn back_up(node: &Node, args: &Args, check_mode: bool, steps: &mut Steps) -> anyhow::Result<Outcome> {
     names::ensure_root(node)?;
     password::ensure_usable(&args.password)?;
     let cluster = &args.cluster_name;
-    if is_check {
+    if check_mode {
         capture::ensure_quorate(node, cluster)?;
         return Ok(Outcome::unchanged(format!("an archive of cluster {cluster:?} would be created")));
     }

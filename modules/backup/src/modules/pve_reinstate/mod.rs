@@ -31,14 +31,14 @@ const TOOL_TIMEOUT: Duration = Duration::from_secs(10);
 const LOCK_TIMEOUT: Duration = Duration::from_secs(135);
 
 /// Runs the module with validated arguments.
-pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> {
+pub fn run(node: &Node, args: Args, check_mode: bool) -> Result<Outcome, Failure> {
     names::ensure_root(node)?;
     let mut steps = Steps::start(node);
     let result = ensure_cluster(node, &args.cluster_name).and_then(|()| match args.step {
         Step::Plan => plan(node, &args, &mut steps),
-        Step::Hold => hold(node, is_check),
-        Step::Failback => hold_failback(node, &args.names, is_check, &mut steps),
-        Step::Revoke => revoke(node, &args, is_check, &mut steps),
+        Step::Hold => hold(node, check_mode),
+        Step::Failback => hold_failback(node, &args.names, check_mode, &mut steps),
+        Step::Revoke => revoke(node, &args, check_mode, &mut steps),
     });
     steps.finish(node, result)
 }
@@ -122,16 +122,16 @@ fn daemons(node: &Node, name: &str) -> anyhow::Result<Option<(Vec<String>, &'sta
 
 /// Prevents guests from starting on a reinstalled node. This does not apply to a node that was reinstated earlier,
 /// because its guests are either running or were stopped deliberately.
-fn hold(node: &Node, is_check: bool) -> anyhow::Result<Outcome> {
+fn hold(node: &Node, check_mode: bool) -> anyhow::Result<Outcome> {
     let (own_names, current_keys) = ([names::own_name(node)?], keys::local_public_keys(node)?);
     let is_standalone = observe::shared_conf(node)?.is_none();
     let is_new = is_standalone || !keys::stale_keys(node, &own_names, &current_keys)?.is_empty();
     let hold = Hold::active(node)?;
     let needs_hold = is_new && !hold.awaits_user;
-    if needs_hold && !is_check {
+    if needs_hold && !check_mode {
         Hold { awaits_user: true, ..hold }.activate(node)?;
     }
-    if is_standalone && !is_check {
+    if is_standalone && !check_mode {
         hold_services(node)?;
     }
     let msg = if is_new {
@@ -147,7 +147,7 @@ fn hold(node: &Node, is_check: bool) -> anyhow::Result<Outcome> {
 fn hold_failback(
     node: &Node,
     names: &[String],
-    is_check: bool,
+    check_mode: bool,
     steps: &mut Steps,
 ) -> anyhow::Result<Outcome> {
     let (is_quorate, mut lines) = (observe::is_pmxcfs_quorate(node)?, Vec::new());
@@ -163,7 +163,7 @@ fn hold_failback(
                 Vec::from_iter(returning.suspendable.clone()).join(", ")
             ));
         }
-        if !is_check {
+        if !check_mode {
             failback::hold(node, name, &returning.suspendable)?;
         }
     }
@@ -174,7 +174,7 @@ fn hold_failback(
     })
 }
 
-fn revoke(node: &Node, args: &Args, is_check: bool, steps: &mut Steps) -> anyhow::Result<Outcome> {
+fn revoke(node: &Node, args: &Args, check_mode: bool, steps: &mut Steps) -> anyhow::Result<Outcome> {
     ensure!(
         !args.root_keys.is_empty(),
         "the option \"root_keys\" is empty, so the current keys would be revoked too"
@@ -198,7 +198,7 @@ fn revoke(node: &Node, args: &Args, is_check: bool, steps: &mut Steps) -> anyhow
         "Ansible logs in with a key from a previous installation, which is about to be revoked: log in with a \
          different key, then run this again"
     );
-    if !is_check {
+    if !check_mode {
         args.audit.ensure_writable(node)?;
         let deadline = Deadline::after(node, LOCK_TIMEOUT);
         let result = steps.attempt(node, "revoke the keys", || {

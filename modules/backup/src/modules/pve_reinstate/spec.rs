@@ -28,7 +28,7 @@ pub struct Args {
     #[option(default = [])]
     pub gone: Vec<String>,
     /// All nodes with their facts, for O(step=plan).
-    #[option(options = &NODE, default = [], most = limits::NODES)]
+    #[option(options = &NODE, default = [], max_items = limits::NODES)]
     pub nodes: Vec<DesiredNode>,
     #[option(like = FORKS)]
     pub forks: usize,

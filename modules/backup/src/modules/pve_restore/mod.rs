@@ -27,17 +27,17 @@ pub static MODULE: Module =
     Module { spec: &spec::SPEC, run: |call| module_support::requirements::on_proxmox(call, run) };
 
 /// Runs the module with validated arguments.
-pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> {
+pub fn run(node: &Node, args: Args, check_mode: bool) -> Result<Outcome, Failure> {
     names::ensure_root(node)?;
     let opened = Archive::open_encoded(&args.content, &args.password)
         .and_then(|opened| opened.0.ensure_belongs_to(&args.cluster_name).map(|()| opened));
     let (archive, password_warning) = opened.map_err(|error| error.context("nothing was changed"))?;
     let items = comma_list::split(&args.only);
     let result = if items.is_empty() {
-        restore_cluster(node, &args, &archive, is_check)
+        restore_cluster(node, &args, &archive, check_mode)
     } else {
         let mut steps = Steps::start(node);
-        let result = restore_items(node, &args, &archive, &items, is_check, &mut steps);
+        let result = restore_items(node, &args, &archive, &items, check_mode, &mut steps);
         steps.finish(node, result)
     };
     let warnings = password_warning.into_iter().chain(archive.missing_files_warning());
@@ -47,10 +47,15 @@ pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> 
     }
 }
 
-fn restore_cluster(node: &Node, args: &Args, archive: &Archive, is_check: bool) -> Result<Outcome, Failure> {
+fn restore_cluster(
+    node: &Node,
+    args: &Args,
+    archive: &Archive,
+    check_mode: bool,
+) -> Result<Outcome, Failure> {
     let cluster = &args.cluster_name;
     let mut session =
-        Session::begin(node, args.timeout, is_check, Request::KIND, |_| restore::target(cluster))?;
+        Session::begin(node, args.timeout, check_mode, Request::KIND, |_| restore::target(cluster))?;
     session.audit = args.audit;
     let (own_name, digest) = (session.facts.node.clone(), certificate::digest(args.content.as_bytes()));
     session.describe_attempt(cluster, None, vec![own_name.clone()]);
@@ -92,10 +97,11 @@ fn restore_cluster(node: &Node, args: &Args, archive: &Archive, is_check: bool) 
     };
     let (files, warnings) = restore::files_to_restore(archive, &lost_nodes(&conf));
     session.warnings.extend(warnings);
-    if !is_check {
+    if !check_mode {
         session.perform(Request::new(archive, files, digest, own_name.clone(), conf.render()))?;
     }
-    let msg = format!("{own_name} {} {description}", if is_check { "would restore" } else { "has restored" });
+    let msg =
+        format!("{own_name} {} {description}", if check_mode { "would restore" } else { "has restored" });
     Ok(session
         .outcome(true, msg)
         .with("members", members(&conf))
@@ -121,7 +127,7 @@ fn restore_items(
     args: &Args,
     archive: &Archive,
     items: &[String],
-    is_check: bool,
+    check_mode: bool,
     steps: &mut Steps,
 ) -> anyhow::Result<Outcome> {
     let planned =
@@ -140,9 +146,9 @@ fn restore_items(
     let mut msg = format!(
         "{}: {} from the archive of {created}",
         files.join(", "),
-        if is_check { "would be restored" } else { "restored" }
+        if check_mode { "would be restored" } else { "restored" }
     );
-    if !is_check {
+    if !check_mode {
         args.audit.ensure_writable(node)?;
         let deadline = Deadline::after(node, Duration::from_secs(args.timeout));
         let written =

@@ -30,7 +30,7 @@ pub struct Args {
     #[option(default = [])]
     pub only: Vec<String>,
     /// All freshly installed nodes with their facts, for restoring a whole cluster.
-    #[option(options = &NODE, default = [], most = limits::NODES)]
+    #[option(options = &NODE, default = [], max_items = limits::NODES)]
     pub nodes: Vec<DesiredNode>,
     /// The names of archived members that are permanently lost.
     #[option(default = [])]

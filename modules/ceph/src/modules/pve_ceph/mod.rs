@@ -17,12 +17,12 @@ pub static MODULE: Module =
     Module { spec: &spec::SPEC, run: |call| module_support::requirements::on_proxmox(call, run) };
 
 /// Runs the module with validated arguments.
-pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> {
+pub fn run(node: &Node, args: Args, check_mode: bool) -> Result<Outcome, Failure> {
     if let Some(problem) = args.pools.iter().find_map(formats::ceph::DesiredPool::problem) {
         return Err(Failure::new(problem));
     }
     let osds = disks(&args.osds, "this node")?;
-    let mut session = Session::begin(node, args.timeout, is_check, Change::KIND, crate::target)?;
+    let mut session = Session::begin(node, args.timeout, check_mode, Change::KIND, crate::target)?;
     session.audit = args.audit;
     let own_name = session.facts.node.clone();
     session.describe_attempt(&args.cluster_name, None, vec![own_name.clone()]);
@@ -69,7 +69,7 @@ pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> 
             )
             .with("did", json!([])));
     }
-    if is_check {
+    if check_mode {
         return Ok(session
             .outcome(true, format!("{own_name} would {}", step_names.join(", ")))
             .with("did", step_names));

@@ -17,9 +17,9 @@ pub static MODULE: Module =
     Module { spec: &spec::SPEC, run: |call| module_support::requirements::on_proxmox(call, run) };
 
 /// Runs the module with validated arguments.
-pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> {
+pub fn run(node: &Node, args: Args, check_mode: bool) -> Result<Outcome, Failure> {
     let Args { cluster_name, step, audit, timeout } = args;
-    let mut session = Session::begin(node, timeout, is_check, Change::KIND, keys::target)?;
+    let mut session = Session::begin(node, timeout, check_mode, Change::KIND, keys::target)?;
     session.audit = audit;
     let own_name = session.facts.node.clone();
     session.describe_attempt(&cluster_name, None, vec![own_name.clone()]);
@@ -38,7 +38,7 @@ pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> 
         let outcome = session.outcome(session.attached.is_some(), "this step is already complete");
         return Ok(outcome.with("next", plan.next_instructions));
     }
-    if is_check {
+    if check_mode {
         return Ok(session.outcome(true, format!("{own_name} would {actions}")).with("next", [""; 0]));
     }
     session.perform(Change::Keys(Request { cluster_name, own: own_name.clone(), step }))?;

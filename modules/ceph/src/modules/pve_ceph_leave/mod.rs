@@ -25,21 +25,21 @@ pub static MODULE: Module =
 const OPERATION_TIMEOUT_SECS: u64 = 1800;
 
 /// Runs the module with validated arguments.
-pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> {
+pub fn run(node: &Node, args: Args, check_mode: bool) -> Result<Outcome, Failure> {
     match (args.fsid.clone(), args.lost.clone()) {
-        (Some(fsid), _) => destroy_ceph(node, is_check, args, fsid),
-        (None, Some(lost_node)) => remove_lost_node(node, is_check, args, lost_node),
-        (None, None) => remove_daemons(node, is_check, args),
+        (Some(fsid), _) => destroy_ceph(node, check_mode, args, fsid),
+        (None, Some(lost_node)) => remove_lost_node(node, check_mode, args, lost_node),
+        (None, None) => remove_daemons(node, check_mode, args),
     }
 }
 
 fn begin<'n>(
     node: &'n Node,
-    is_check: bool,
+    check_mode: bool,
     args: &Args,
     target: fn(&str) -> String,
 ) -> Result<Session<'n>, Failure> {
-    let mut session = Session::begin(node, OPERATION_TIMEOUT_SECS, is_check, Change::KIND, target)?;
+    let mut session = Session::begin(node, OPERATION_TIMEOUT_SECS, check_mode, Change::KIND, target)?;
     session.audit = args.audit;
     let own_name = session.facts.node.clone();
     session.describe_attempt(&args.cluster_name, None, vec![own_name]);
@@ -51,8 +51,8 @@ fn refuse(session: &mut Session<'_>, own_name: &str, problems: &[String]) -> Fai
     session.refusal(&summary, problems).with("refusals", problems)
 }
 
-fn remove_daemons(node: &Node, is_check: bool, args: Args) -> Result<Outcome, Failure> {
-    let mut session = begin(node, is_check, &args, crate::leave_target)?;
+fn remove_daemons(node: &Node, check_mode: bool, args: Args) -> Result<Outcome, Failure> {
+    let mut session = begin(node, check_mode, &args, crate::leave_target)?;
     if let Some(message) = session.unfinished.take() {
         return Ok(session.outcome(true, message).with("is_done", false));
     }
@@ -92,12 +92,12 @@ fn remove_daemons(node: &Node, is_check: bool, args: Args) -> Result<Outcome, Fa
         leave::pending_recovery(node, &map, &request)
     })?;
     if let Some(progress) = &progress {
-        let problems = leave::problems(&map, &request, progress, is_check);
+        let problems = leave::problems(&map, &request, progress, check_mode);
         if !problems.is_empty() {
             return Err(refuse(&mut session, &own_name, &problems));
         }
     }
-    if is_check {
+    if check_mode {
         return Ok(session
             .outcome(true, format!("would remove from {own_name}: {}", names.join(", ")))
             .with("is_done", false)
@@ -133,11 +133,16 @@ fn remove_daemons(node: &Node, is_check: bool, args: Args) -> Result<Outcome, Fa
         .with("did", completed_steps))
 }
 
-fn remove_lost_node(node: &Node, is_check: bool, args: Args, lost_node: String) -> Result<Outcome, Failure> {
+fn remove_lost_node(
+    node: &Node,
+    check_mode: bool,
+    args: Args,
+    lost_node: String,
+) -> Result<Outcome, Failure> {
     if !is_node_name(&lost_node) {
         return Err(Failure::new(format!("{lost_node:?} is not a valid node name")));
     }
-    let mut session = begin(node, is_check, &args, crate::lost_node_target)?;
+    let mut session = begin(node, check_mode, &args, crate::lost_node_target)?;
     if let Some(message) = session.unfinished.take() {
         return Ok(session.outcome(true, message).with("is_done", false));
     }
@@ -157,7 +162,7 @@ fn remove_lost_node(node: &Node, is_check: bool, args: Args, lost_node: String) 
         return Err(session.refusal(&summary, &problems).with("refusals", &problems));
     }
     let names = leftovers.names().join(", ");
-    if is_check {
+    if check_mode {
         let outcome = session.outcome(true, format!("would remove {names} of {lost_node} from Ceph"));
         return Ok(outcome.with("is_done", false).with("did", json!([])));
     }
@@ -168,8 +173,8 @@ fn remove_lost_node(node: &Node, is_check: bool, args: Args, lost_node: String) 
     Ok(outcome.with("is_done", true).with("did", &result["did"]))
 }
 
-fn destroy_ceph(node: &Node, is_check: bool, args: Args, fsid: String) -> Result<Outcome, Failure> {
-    let mut session = begin(node, is_check, &args, crate::destroy_target)?;
+fn destroy_ceph(node: &Node, check_mode: bool, args: Args, fsid: String) -> Result<Outcome, Failure> {
+    let mut session = begin(node, check_mode, &args, crate::destroy_target)?;
     if let Some(message) = session.unfinished.take() {
         return Ok(session.outcome(true, message).with("is_done", false));
     }
@@ -191,7 +196,7 @@ fn destroy_ceph(node: &Node, is_check: bool, args: Args, fsid: String) -> Result
     if !problems.is_empty() {
         return Err(refuse(&mut session, &own_name, &problems));
     }
-    if is_check {
+    if check_mode {
         let message = format!("would remove Ceph and its data from {own_name}");
         return Ok(session.outcome(true, message).with("is_done", false).with("did", json!([])));
     }

@@ -21,7 +21,7 @@ pub static MODULE: Module =
     Module { spec: &spec::SPEC, run: |call| run(&Node::real(), call.args()?, call.check_mode) };
 
 /// Runs the module with validated arguments.
-pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> {
+pub fn run(node: &Node, args: Args, check_mode: bool) -> Result<Outcome, Failure> {
     let steps = Steps::start(node);
     let (fail_on_refuse, state) = (args.fail_on_refuse, args.state);
     let desired = DesiredState::try_from(args)?;
@@ -51,7 +51,7 @@ pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> 
         (_, steps) => steps.join("; "),
     };
     // In check mode the rest of the play changes nothing, so this module reports whether a real run would make changes.
-    let is_changed = is_check && !plan.steps.is_empty();
+    let is_changed = check_mode && !plan.steps.is_empty();
     let already_removed_warnings = plan
         .already_removed
         .iter()

@@ -16,7 +16,7 @@ use serde_json::Value;
 #[derive(Clone, Deserialize, Options)]
 pub struct Args {
     /// All nodes of the cluster, in inventory order.
-    #[option(most = limits::NODES)]
+    #[option(max_items = limits::NODES)]
     pub nodes: Vec<PlannedNode>,
     /// With V(absent), only RV(removal) is planned.
     #[option(default = "present")]

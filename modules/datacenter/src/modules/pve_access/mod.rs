@@ -26,13 +26,13 @@ pub static MODULE: Module =
     Module { spec: &spec::SPEC, run: |call| module_support::requirements::on_proxmox(call, run) };
 
 /// Runs the module with validated arguments.
-pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> {
+pub fn run(node: &Node, args: Args, check_mode: bool) -> Result<Outcome, Failure> {
     let mut steps = Steps::start(node);
-    let result = plan_and_apply(node, is_check, &args, &mut steps);
+    let result = plan_and_apply(node, check_mode, &args, &mut steps);
     steps.finish(node, result)
 }
 
-fn plan_and_apply(node: &Node, is_check: bool, args: &Args, steps: &mut Steps) -> anyhow::Result<Outcome> {
+fn plan_and_apply(node: &Node, check_mode: bool, args: &Args, steps: &mut Steps) -> anyhow::Result<Outcome> {
     settings::ensure_member(node, &args.cluster_name)?;
     let revoked = comma_list::split(&args.revoke);
     let active_logins: Vec<_> =
@@ -70,7 +70,7 @@ fn plan_and_apply(node: &Node, is_check: bool, args: &Args, steps: &mut Steps) -
         cluster_name: &args.cluster_name,
         audit: args.audit,
         timeout: args.timeout,
-        is_check,
+        check_mode,
     };
     let changes = update.apply(node, steps, || Ok(access::plan(&Config::read(node)?, &before, &desired)))?;
     let context = SnippetContext {

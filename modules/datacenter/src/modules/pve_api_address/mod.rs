@@ -26,11 +26,11 @@ pub static MODULE: Module =
     Module { spec: &spec::SPEC, run: |call| module_support::requirements::on_proxmox(call, run) };
 
 /// Runs the module with validated arguments.
-pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> {
+pub fn run(node: &Node, args: Args, check_mode: bool) -> Result<Outcome, Failure> {
     let mut steps = Steps::start(node);
     let deadline = Deadline::after(node, Duration::from_secs(args.timeout));
     let result = match args.address.trim() {
-        "absent" => remove(node, is_check, &args, deadline, &mut steps).map_err(Failure::from),
+        "absent" => remove(node, check_mode, &args, deadline, &mut steps).map_err(Failure::from),
         text => {
             let error_message = || {
                 format!(
@@ -40,7 +40,7 @@ pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> 
             };
             set_up(
                 node,
-                is_check,
+                check_mode,
                 &args,
                 text.parse().ok().with_context(error_message)?,
                 deadline,
@@ -53,7 +53,7 @@ pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> 
 
 fn remove(
     node: &Node,
-    is_check: bool,
+    check_mode: bool,
     args: &Args,
     deadline: Deadline,
     steps: &mut Steps,
@@ -69,7 +69,7 @@ fn remove(
         let removed = address::paths().into_iter().map(|path| (path, String::new())).collect();
         outcome = with_file_diffs(node, outcome, removed, "removed")?;
     }
-    if !is_check {
+    if !check_mode {
         audited(node, args, steps, || {
             if is_installed {
                 address::remove(node, deadline)?;
@@ -112,7 +112,7 @@ fn with_file_diffs(
 
 fn set_up(
     node: &Node,
-    is_check: bool,
+    check_mode: bool,
     args: &Args,
     address: Ipv4Addr,
     deadline: Deadline,
@@ -158,7 +158,7 @@ fn set_up(
             outcome = outcome.diff(Diff::text("packages", "", missing.join("\n") + "\n"));
         }
     }
-    if is_check {
+    if check_mode {
         return Ok(outcome);
     }
     if is_changed {

@@ -19,7 +19,7 @@ pub struct Args {
     /// An unused IPv4 address in a network that all nodes share, or V(absent) to remove the cluster address.
     pub address: String,
     /// All members with their facts, which provide the members' addresses.
-    #[option(options = &NODE, default = [], most = limits::NODES)]
+    #[option(options = &NODE, default = [], max_items = limits::NODES)]
     pub nodes: Vec<DesiredNode>,
     /// The migration network that is about to be set. It must not contain the cluster address.
     pub migration_network: Option<String>,

@@ -22,10 +22,10 @@ pub static MODULE: Module =
     Module { spec: &spec::SPEC, run: |call| module_support::requirements::on_proxmox(call, run) };
 
 /// Runs the module with validated arguments.
-pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> {
+pub fn run(node: &Node, args: Args, check_mode: bool) -> Result<Outcome, Failure> {
     let desired = desired_settings(&args)?;
     let mut steps = Steps::start(node);
-    let result = check_and_apply(node, is_check, &args, &desired, &mut steps);
+    let result = check_and_apply(node, check_mode, &args, &desired, &mut steps);
     steps.finish(node, result)
 }
 
@@ -64,7 +64,7 @@ fn setting<T>(input: Option<&str>, parse: impl Fn(&str) -> anyhow::Result<T>) ->
 
 fn check_and_apply(
     node: &Node,
-    is_check: bool,
+    check_mode: bool,
     args: &Args,
     desired: &DesiredSettings,
     steps: &mut Steps,
@@ -97,10 +97,10 @@ fn check_and_apply(
         cluster_name: &args.cluster_name,
         audit: args.audit,
         timeout: args.timeout,
-        is_check,
+        check_mode,
     };
     let mut changes = update.apply(node, steps, || Ok(Config::read(node)?.plan(desired)))?;
-    let should_test = args.test_mail && desired.mail.value().is_some() && !is_check;
+    let should_test = args.test_mail && desired.mail.value().is_some() && !check_mode;
     if should_test && steps.attempt(node, "send a test message", || mail::test_once(node))? {
         changes.push(format!("send a test message from {own_name}"));
     }

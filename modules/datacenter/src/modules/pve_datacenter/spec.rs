@@ -47,7 +47,7 @@ pub struct Args {
     /// that already contains backups.
     pub backup_keep: Option<String>,
     /// All nodes with their facts, which provide the nodes' addresses in the migration network.
-    #[option(options = &NODE, default = [], most = limits::NODES)]
+    #[option(options = &NODE, default = [], max_items = limits::NODES)]
     pub nodes: Vec<DesiredNode>,
     /// The IDs of checks whose failure is ignored.
     #[option(choices = ["migration-network", "mail-server", "backup-schedule", "backup-storage", "backup-shared"])]

@@ -28,7 +28,7 @@ pub static MODULE: Module =
 const COMMAND_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Runs the module with validated arguments.
-pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> {
+pub fn run(node: &Node, args: Args, check_mode: bool) -> Result<Outcome, Failure> {
     let resources: anyhow::Result<Vec<DesiredResource>> =
         args.resources.iter().map(DesiredResource::parse).collect();
     let desired = DesiredConfig {
@@ -38,13 +38,13 @@ pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> 
     };
     desired.validate()?;
     let mut steps = Steps::start(node);
-    let result = check_and_apply(node, is_check, &args, &desired, &mut steps);
+    let result = check_and_apply(node, check_mode, &args, &desired, &mut steps);
     steps.finish(node, result)
 }
 
 fn check_and_apply(
     node: &Node,
-    is_check: bool,
+    check_mode: bool,
     args: &Args,
     desired: &DesiredConfig,
     steps: &mut Steps,
@@ -76,7 +76,7 @@ fn check_and_apply(
     }
     steps.warnings.extend(warning_lines(&checks));
     steps.warnings.extend(refusals.iter().cloned());
-    if !plan.steps.is_empty() && !is_check {
+    if !plan.steps.is_empty() && !check_mode {
         args.audit.ensure_writable(node)?;
         let result = steps.attempt(node, "apply the changes", || crate::apply(node, desired, deadline));
         let entry = Entry {
@@ -88,7 +88,7 @@ fn check_and_apply(
         };
         args.audit.record_result(node, entry, result, &mut steps.warnings)?;
     }
-    let msg = match (changes.is_empty(), is_check) {
+    let msg = match (changes.is_empty(), check_mode) {
         (true, _) => "the HA configuration is up to date".to_owned(),
         (_, true) => format!("a real run would {}", changes.join("; ")),
         (_, false) => format!("done: {}", changes.join("; ")),

@@ -24,7 +24,7 @@ pub struct Args {
     ///
     /// C(state) is V(started), V(stopped), V(disabled), V(ignored) or V(absent). V(absent) removes the guest from HA
     /// without stopping it. Omitted settings are left unchanged, or take the Proxmox VE default for a new resource.
-    #[option(default = [], most = limits::GUESTS)]
+    #[option(default = [], max_items = limits::GUESTS)]
     pub resources: Vec<Value>,
     /// The HA rules. Each is either a node affinity rule with O(rules[].nodes), or a resource affinity rule with
     /// O(rules[].affinity).
@@ -34,7 +34,7 @@ pub struct Args {
     #[option(choices = ["freeze", "failover", "conditional", "migrate"])]
     pub shutdown_policy: Option<String>,
     /// All nodes with their facts, which show whether each node was reachable and what capacity it has for guests.
-    #[option(options = &NODE, default = [], most = limits::NODES)]
+    #[option(options = &NODE, default = [], max_items = limits::NODES)]
     pub nodes: Vec<DesiredNode>,
     /// The IDs of checks whose failure is ignored.
     #[option(choices = [

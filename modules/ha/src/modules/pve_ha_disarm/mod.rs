@@ -19,11 +19,11 @@ pub static MODULE: Module =
     Module { spec: &spec::SPEC, run: |call| module_support::requirements::on_proxmox(call, run) };
 
 /// Runs the module with validated arguments.
-pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> {
+pub fn run(node: &Node, args: Args, check_mode: bool) -> Result<Outcome, Failure> {
     let mut steps = Steps::start(node);
     let result = match args.state {
-        State::Present => disarm_ha(node, is_check, &args, &mut steps),
-        State::Absent => rearm_ha(node, is_check, &args, &mut steps),
+        State::Present => disarm_ha(node, check_mode, &args, &mut steps),
+        State::Absent => rearm_ha(node, check_mode, &args, &mut steps),
     };
     steps.finish(node, result)
 }
@@ -37,7 +37,7 @@ fn audit_entry(args: &Args, operation: &str, duration: f64) -> Entry {
     }
 }
 
-fn disarm_ha(node: &Node, is_check: bool, args: &Args, steps: &mut Steps) -> anyhow::Result<Outcome> {
+fn disarm_ha(node: &Node, check_mode: bool, args: &Args, steps: &mut Steps) -> anyhow::Result<Outcome> {
     names::ensure_root(node)?;
     // An interrupted reset leaves pmxcfs stopped. This task must not fail in that case, because the next task finishes
     // the reset.
@@ -54,7 +54,7 @@ fn disarm_ha(node: &Node, is_check: bool, args: &Args, steps: &mut Steps) -> any
         "this node is in cluster {cluster:?}, not in {:?}: nothing was disarmed",
         args.cluster_name
     );
-    if is_check {
+    if check_mode {
         let is_needed = disarm::is_needed(node)?;
         let message = match is_needed {
             true => "HA would be disarmed",
@@ -85,9 +85,9 @@ fn disarm_ha(node: &Node, is_check: bool, args: &Args, steps: &mut Steps) -> any
     args.audit.record_result(node, entry, outcome, &mut steps.warnings)
 }
 
-fn rearm_ha(node: &Node, is_check: bool, args: &Args, steps: &mut Steps) -> anyhow::Result<Outcome> {
+fn rearm_ha(node: &Node, check_mode: bool, args: &Args, steps: &mut Steps) -> anyhow::Result<Outcome> {
     names::ensure_root(node)?;
-    if is_check {
+    if check_mode {
         let is_pending = disarm::is_rearm_pending(node);
         let message =
             if is_pending { "HA would be rearmed" } else { "HA has not been disarmed by this collection" };

@@ -28,7 +28,7 @@ const CLUSTER_WIDE_CHECKS: [&str; 5] =
     ["members-complete", "replicated", "views-complete", "views-agree", "ha-guests"];
 
 /// Runs the module with validated arguments.
-pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> {
+pub fn run(node: &Node, args: Args, check_mode: bool) -> Result<Outcome, Failure> {
     let inventory_errors: Vec<String> =
         args.hosts.iter().filter_map(pve_inventory_info::spec::number_problem).collect();
     if !inventory_errors.is_empty() {
@@ -51,7 +51,7 @@ pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> 
             .filter(|id| !CLUSTER_WIDE_CHECKS.contains(&id.as_str()))
             .collect(),
         ignore: args.ignore.clone(),
-        is_read_only: is_check,
+        is_read_only: check_mode,
         ..Expected::default()
     };
     compare_views(node, &mut observations, &expected, Duration::from_secs(args.timeout))?;

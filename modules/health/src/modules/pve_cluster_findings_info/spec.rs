@@ -19,7 +19,7 @@ pub struct Args {
     #[option(like = CLUSTER_NAME)]
     pub cluster_name: String,
     /// The hosts of the inventory group, in the format that M(sddc.pve.pve_inventory_info) accepts.
-    #[option(most = limits::NODES)]
+    #[option(max_items = limits::NODES)]
     pub hosts: Vec<HostEntry>,
     /// The result of M(sddc.pve.pve_cluster_validate) with O(sddc.pve.pve_cluster_validate#module:report_only) on each
     /// host, keyed by inventory name: C(checks), C(view), C(ok) and C(msg). For a host that did not respond, C(msg)

@@ -36,7 +36,7 @@ pub static MODULE: Module = Module {
 };
 
 /// Runs the module with validated arguments.
-pub fn run(node: &Node, mut args: Args, is_check: bool) -> Result<Outcome, Failure> {
+pub fn run(node: &Node, mut args: Args, check_mode: bool) -> Result<Outcome, Failure> {
     if args.stable_for >= args.timeout {
         return Err(Failure::new(format!(
             "option \"stable_for\" ({}) must be less than \"timeout\" ({})",
@@ -51,7 +51,7 @@ pub fn run(node: &Node, mut args: Args, is_check: bool) -> Result<Outcome, Failu
         *name = names::resolve(name, &conf_nodes, members.as_ref());
     }
     let mut unjoined = Vec::new();
-    if is_check && !args.report_only {
+    if check_mode && !args.report_only {
         if members.is_some() && !node.exists(SHARED_CONF) && !node.exists(LOCAL_CONF) {
             return Ok(not_validated());
         }
@@ -71,7 +71,7 @@ pub fn run(node: &Node, mut args: Args, is_check: bool) -> Result<Outcome, Failu
     let deadline = Deadline::after(node, Duration::from_secs(args.timeout));
     let stable_for = Duration::from_secs(args.stable_for);
     let timeout = args.timeout;
-    let expected = Expected { is_read_only: is_check, ..args.into() };
+    let expected = Expected { is_read_only: check_mode, ..args.into() };
     expected.selection().ensure_known(&[&validate::checks(), causes::CHECKS].concat())?;
     let WaitResult { mut inspection, attempts, is_unverified } =
         steps.attempt(node, "wait for all checks to pass", || {

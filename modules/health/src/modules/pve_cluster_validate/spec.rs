@@ -14,7 +14,7 @@ pub struct Args {
     pub cluster_name: Option<String>,
     /// The exact set of nodes that the cluster should have, given by name (with or without a domain) or by address. If
     /// neither this option nor O(count) is set, the cluster's own node list is used.
-    #[option(most = limits::NODES)]
+    #[option(max_items = limits::NODES)]
     pub nodes: Option<Vec<String>>,
     /// Members that are known to be powered off, for example for maintenance. Their absence is only a warning.
     #[option(default = [])]
@@ -27,7 +27,7 @@ pub struct Args {
     pub links: Option<Vec<u8>>,
     /// The views to compare, as returned by this module in RV(view) on each member. The list may include this node's
     /// own view. A node that is not a member returns C(null), which counts as a missing view.
-    #[option(kind = Raw, most = limits::NODES)]
+    #[option(kind = Raw, max_items = limits::NODES)]
     pub views: Option<Vec<Option<View>>>,
     /// IDs of checks to skip. The group names V(ceph) and V(ha) stand for all Ceph checks and all HA checks.
     ///

@@ -17,7 +17,7 @@ pub static MODULE: Module =
     Module { spec: &spec::SPEC, run: |call| run(&Node::real(), call.args()?, call.check_mode) };
 
 /// Runs the module with validated arguments.
-pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> {
+pub fn run(node: &Node, args: Args, check_mode: bool) -> Result<Outcome, Failure> {
     let interval = args.interval;
     let clients = args
         .clients
@@ -37,7 +37,7 @@ pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> 
     })?;
     let has_manager = monitor::ceph::has_manager(node).map_err(|error| Failure::new(format!("{error:#}")))?;
     let is_current = is_timer_current && is_ceph_current;
-    let msg = match (args.state, is_current, is_check) {
+    let msg = match (args.state, is_current, check_mode) {
         (State::Present, true, _) => "the metrics export is already set up",
         (State::Present, false, true) => "the metrics export would be set up",
         (State::Present, false, false) => "the metrics export was set up",
@@ -45,13 +45,13 @@ pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> 
         (State::Absent, false, true) => "the metrics export would be removed",
         (State::Absent, false, false) => "the metrics export was removed",
     };
-    if !is_timer_current && !is_check {
+    if !is_timer_current && !check_mode {
         steps.attempt(node, "configure the timer", || match args.state {
             State::Present => monitor::set_up(node, interval),
             State::Absent => monitor::remove(node),
         })?;
     }
-    if !is_ceph_current && !is_check {
+    if !is_ceph_current && !check_mode {
         steps.attempt(node, "configure Ceph's exporter", || match args.state {
             State::Present => monitor::ceph::set_up(node, &clients),
             State::Absent => monitor::ceph::remove(node),

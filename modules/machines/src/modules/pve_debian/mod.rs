@@ -22,12 +22,12 @@ pub static MODULE: Module =
     Module { spec: &spec::SPEC, run: |call| run(&Node::real(), call.args()?, call.check_mode) };
 
 /// Runs the module with validated arguments.
-pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> {
+pub fn run(node: &Node, args: Args, check_mode: bool) -> Result<Outcome, Failure> {
     names::ensure_root(node)?;
     let outcome = match debian::next_stage(node)? {
-        _ if args.confirm && !is_check => confirm(node)?,
+        _ if args.confirm && !check_mode => confirm(node)?,
         None | Some(Stage::Done) => Outcome::unchanged("Proxmox VE is installed").with("reboot", false),
-        Some(_) => install(node, is_check, args)?,
+        Some(_) => install(node, check_mode, args)?,
     };
     let stage = debian::next_stage(node)?;
     Ok(outcome
@@ -48,18 +48,19 @@ fn confirm(node: &Node) -> anyhow::Result<Outcome> {
     Ok(Outcome::unchanged(msg).with("reboot", is_reboot_due).with("is_at_work", is_installing))
 }
 
-fn install(node: &Node, is_check: bool, args: Args) -> Result<Outcome, Failure> {
+fn install(node: &Node, check_mode: bool, args: Args) -> Result<Outcome, Failure> {
     let request = args.request();
     request.ensure_no_credentials()?;
     // The connection is recorded first, because it may be lost while waiting for a running stage.
-    if !is_check {
+    if !check_mode {
         boot::record_connection(node)?;
     }
     let mut session =
-        Session::begin(node, args.timeout, is_check, Request::KIND, |_| debian::TARGET.to_owned())?;
+        Session::begin(node, args.timeout, check_mode, Request::KIND, |_| debian::TARGET.to_owned())?;
     session.audit = args.audit;
     session.describe_attempt(&args.cluster_name, None, vec![session.facts.node.clone()]);
-    let mut is_reboot_due = !is_check && session.inspect("confirm the last reboot", boot::confirm_reboot)?;
+    let mut is_reboot_due =
+        !check_mode && session.inspect("confirm the last reboot", boot::confirm_reboot)?;
     let stage = session.inspect("determine the installation stage", debian::next_stage)?;
     if stage != Some(Stage::Done) {
         let guests = session.facts.guests.len();
@@ -69,9 +70,9 @@ fn install(node: &Node, is_check: bool, args: Args) -> Result<Outcome, Failure> 
     }
     let mut report = Outcome::changed("");
     if stage == Some(Stage::Kernel) && !is_reboot_due {
-        report = run_checks(&mut session, &args, is_check)?;
+        report = run_checks(&mut session, &args, check_mode)?;
     }
-    let msg = if is_check {
+    let msg = if check_mode {
         "Proxmox VE would be installed, with at most two reboots"
     } else {
         if stage == Some(Stage::Cleanup) {
@@ -91,7 +92,7 @@ fn install(node: &Node, is_check: bool, args: Args) -> Result<Outcome, Failure> 
 }
 
 /// Runs the checks. Returns their results and the services and data found, or refuses with a list of all failed checks.
-fn run_checks(session: &mut Session<'_>, args: &Args, is_check: bool) -> Result<Outcome, Failure> {
+fn run_checks(session: &mut Session<'_>, args: &Args, check_mode: bool) -> Result<Outcome, Failure> {
     let usage = session.inspect("inspect services and data", Usage::inspect)?;
     let request = args.request();
     let subject =
@@ -112,7 +113,7 @@ fn run_checks(session: &mut Session<'_>, args: &Args, is_check: bool) -> Result<
         .with("checks", checks)
         .with("services", usage.services())
         .with("data", &usage.data);
-    if !is_check {
+    if !check_mode {
         return Ok(report);
     }
     let before = session.node.read(FILE)?.unwrap_or_default();

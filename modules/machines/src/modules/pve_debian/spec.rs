@@ -38,7 +38,7 @@ pub struct Args {
     pub key_checksum: Option<String>,
     /// The interfaces that will be passed to M(sddc.pve.pve_network) after the installation. This module only validates
     /// them.
-    #[option(options = INTERFACE, default = [], most = limits::INTERFACES)]
+    #[option(options = INTERFACE, default = [], max_items = limits::INTERFACES)]
     pub interfaces: Vec<DesiredInterface>,
     /// The name of the first bridge, which will be created after the installation. This module only validates it.
     pub first_bridge: Option<String>,

@@ -20,16 +20,16 @@ pub static MODULE: Module =
     Module { spec: &spec::SPEC, run: |call| module_support::requirements::on_proxmox(call, run) };
 
 /// Runs the module with validated arguments.
-pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> {
+pub fn run(node: &Node, args: Args, check_mode: bool) -> Result<Outcome, Failure> {
     let mut steps = Steps::start(node);
-    let result = configure(node, is_check, &args, &mut steps);
+    let result = configure(node, check_mode, &args, &mut steps);
     steps.finish(node, result)
 }
 
-fn configure(node: &Node, is_check: bool, args: &Args, steps: &mut Steps) -> anyhow::Result<Outcome> {
+fn configure(node: &Node, check_mode: bool, args: &Args, steps: &mut Steps) -> anyhow::Result<Outcome> {
     names::ensure_root(node)?;
     let plan_change = || network::prepare(node, &args.interfaces, args.first_bridge.as_deref());
-    if is_check {
+    if check_mode {
         let change = plan_change()?;
         let is_due = !change.changed_names.is_empty() || trial::is_pending(node)?;
         return Ok(outcome(&change, "would configure", change.edited.clone()).with("is_due", is_due));

@@ -16,7 +16,7 @@ pub struct Args {
     #[option(like = CLUSTER_NAME)]
     pub cluster_name: String,
     /// The interfaces to configure. Interfaces and settings that you omit are left unchanged.
-    #[option(options = INTERFACE, most = limits::INTERFACES)]
+    #[option(options = INTERFACE, max_items = limits::INTERFACES)]
     pub interfaces: Vec<DesiredInterface>,
     /// If the node would otherwise have no bridge, a bridge of this name is created on the interface that has the
     /// default gateway.

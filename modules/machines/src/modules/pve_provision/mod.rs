@@ -33,16 +33,16 @@ pub static MODULE: Module =
 const PROBED_PORTS: [u16; 2] = [22, 8006];
 
 /// Runs the module with validated arguments.
-pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> {
+pub fn run(node: &Node, args: Args, check_mode: bool) -> Result<Outcome, Failure> {
     let mut steps = Steps::start(node);
     let result = names::ensure_root(node).map_err(Failure::from).and_then(|()| match args.state {
-        State::Present => arm(node, is_check, &args, &mut steps),
-        State::Absent => remove(node, is_check, &args, &mut steps),
+        State::Present => arm(node, check_mode, &args, &mut steps),
+        State::Absent => remove(node, check_mode, &args, &mut steps),
     });
     steps.finish(node, result)
 }
 
-fn remove(node: &Node, is_check: bool, args: &Args, steps: &mut Steps) -> Result<Outcome, Failure> {
+fn remove(node: &Node, check_mode: bool, args: &Args, steps: &mut Steps) -> Result<Outcome, Failure> {
     let exists = unit::exists(node);
     let jobs = unit::jobs(node)?;
     let now = job::now(node);
@@ -56,7 +56,7 @@ fn remove(node: &Node, is_check: bool, args: &Args, steps: &mut Steps) -> Result
             name = job.name
         )));
     }
-    if exists && !is_check {
+    if exists && !check_mode {
         args.audit.ensure_writable(node)?;
         let result = steps.attempt(node, "remove the service", || unit::remove(node));
         let entry = audit_entry(node, args, "provision_end", Vec::new(), steps);
@@ -77,7 +77,7 @@ fn audit_entry(node: &Node, args: &Args, operation: &str, subjects: Vec<String>,
     Entry { cluster, operation, subjects, duration: steps.elapsed(node), ..Entry::default() }
 }
 
-fn arm(node: &Node, is_check: bool, args: &Args, steps: &mut Steps) -> Result<Outcome, Failure> {
+fn arm(node: &Node, check_mode: bool, args: &Args, steps: &mut Steps) -> Result<Outcome, Failure> {
     let saved_settings = steps.attempt(node, "read the current state", || unit::load_settings(node))?;
     let running = steps.run(node, "check which machines are running", || running_machines(node, args));
     let make_plan = |jobs: &[InstallJob]| {
@@ -117,7 +117,7 @@ fn arm(node: &Node, is_check: bool, args: &Args, steps: &mut Steps) -> Result<Ou
     let mut planned = planned;
     let mut disarmed = no_longer_requested(args, &unit::jobs(node)?, job::now(node));
     let mut is_changed = is_new || !planned.to_arm.is_empty() || !disarmed.is_empty();
-    if !is_check {
+    if !check_mode {
         args.audit.ensure_writable(node)?;
         is_changed = steps.attempt(node, "start the service", || unit::ensure_running(node, settings))?;
         let lock = job::lock(node)?;
@@ -144,7 +144,7 @@ fn arm(node: &Node, is_check: bool, args: &Args, steps: &mut Steps) -> Result<Ou
             result?;
         }
     }
-    let msg = match (planned.to_arm.as_slice(), is_check) {
+    let msg = match (planned.to_arm.as_slice(), check_mode) {
         ([], _) => "no further nodes need to be installed".to_owned(),
         (armed, true) => {
             format!("would reinstall {} and wipe the specified disks", armed.join(", "))
@@ -161,7 +161,7 @@ fn arm(node: &Node, is_check: bool, args: &Args, steps: &mut Steps) -> Result<Ou
         .with("installed", &planned.installed)
         .with("disarmed", &disarmed);
     // A certificate generated in check mode is discarded, so no medium must be prepared for it.
-    let outcome = match is_new && is_check {
+    let outcome = match is_new && check_mode {
         true => outcome,
         false => outcome.with("prepare", prepare_command(args, &server, fingerprint)),
     };

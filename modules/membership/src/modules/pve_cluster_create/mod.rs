@@ -21,13 +21,13 @@ pub static MODULE: Module =
     Module { spec: &spec::SPEC, run: |call| module_support::requirements::on_proxmox(call, run) };
 
 /// Runs the module with validated arguments.
-pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> {
+pub fn run(node: &Node, args: Args, check_mode: bool) -> Result<Outcome, Failure> {
     if args.state != State::Present {
-        return update_lock(node, is_check, &args).map_err(lock_failure);
+        return update_lock(node, check_mode, &args).map_err(lock_failure);
     }
     let cluster_name = args.cluster_name.clone();
     let target = |own_name: &str| request_target(&cluster_name, own_name);
-    let mut session = Session::begin(node, args.timeout, is_check, Request::KIND, target)?;
+    let mut session = Session::begin(node, args.timeout, check_mode, Request::KIND, target)?;
     session.audit = args.audit;
     if let Some(text) = session.unfinished.take() {
         return Ok(session.outcome(true, text));
@@ -44,7 +44,7 @@ pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> 
             let msg = format!("node {name:?} is a quorate member of cluster {cluster_name:?}");
             Ok(with_cluster(session.outcome(changed, msg), &existing_cluster(&session)))
         }
-        Plan::Create { preview, .. } if is_check => {
+        Plan::Create { preview, .. } if check_mode => {
             let msg = format!("node {name:?} would create cluster {cluster_name:?}");
             let outcome = session.outcome(true, msg).diff(Diff::text("/etc/pve/corosync.conf", "", preview));
             let fingerprint = &session.facts.fingerprint;
@@ -72,11 +72,11 @@ pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> 
 
 /// Takes or releases the lock that a controller holds while it creates a cluster. The lock is stored under /run, so
 /// this does not count as a change.
-fn update_lock(node: &Node, is_check: bool, args: &Args) -> anyhow::Result<Outcome> {
+fn update_lock(node: &Node, check_mode: bool, args: &Args) -> anyhow::Result<Outcome> {
     names::ensure_root(node)?;
     let owner = args.claim.as_deref().unwrap_or_default();
     match args.state {
-        _ if is_check => {}
+        _ if check_mode => {}
         State::Locked => node_lock::acquire(node, owner, args.lifetime)?,
         _ => node_lock::release(node, owner)?,
     }

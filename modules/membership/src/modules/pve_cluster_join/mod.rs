@@ -28,27 +28,27 @@ pub static MODULE: Module =
     Module { spec: &spec::SPEC, run: |call| module_support::requirements::on_proxmox(call, run) };
 
 /// Runs the module with arguments that have already been validated.
-pub fn run(node: &Node, mut args: Args, is_check: bool) -> Result<Outcome, Failure> {
+pub fn run(node: &Node, mut args: Args, check_mode: bool) -> Result<Outcome, Failure> {
     if !args.method.is_given && args.material.is_none() {
         args.method.value = args.implied_method();
     }
     match args.state {
-        State::Requested => request(node, is_check, args.audit),
-        State::Present => join(node, is_check, args),
-        State::Recovered => recover(node, is_check, &args),
+        State::Requested => request(node, check_mode, args.audit),
+        State::Present => join(node, check_mode, args),
+        State::Recovered => recover(node, check_mode, &args),
     }
 }
 
 /// Generates a key for this join. The key is stored under /run and is valid for one hour, so it does not count as a
 /// change.
-fn request(node: &Node, is_check: bool, audit: AuditPolicy) -> Result<Outcome, Failure> {
+fn request(node: &Node, check_mode: bool, audit: AuditPolicy) -> Result<Outcome, Failure> {
     names::ensure_root(node)?;
     let name = names::own_name(node)?;
-    if !is_check {
+    if !check_mode {
         // This is checked now, because a member admits the node before the join begins.
         audit.ensure_writable(node)?;
     }
-    let request = if is_check { seal::sample_request(&name) } else { seal::request(node, &name)? };
+    let request = if check_mode { seal::sample_request(&name) } else { seal::request(node, &name)? };
     let mut request = json!(request);
     // If the name does not resolve, the join reports that later.
     if let Ok(address) = names::own_address(node) {
@@ -59,9 +59,9 @@ fn request(node: &Node, is_check: bool, audit: AuditPolicy) -> Result<Outcome, F
 }
 
 /// Resumes or rolls back an interrupted join, so that the play continues with a node in a known state.
-fn recover(node: &Node, is_check: bool, args: &Args) -> Result<Outcome, Failure> {
+fn recover(node: &Node, check_mode: bool, args: &Args) -> Result<Outcome, Failure> {
     let target = |own_name: &str| join::target(own_name, &args.cluster_name);
-    let started = Session::begin(node, args.timeout, is_check, Request::KIND, target);
+    let started = Session::begin(node, args.timeout, check_mode, Request::KIND, target);
     let mut session = started.map_err(|failure| match names::own_name(node) {
         Ok(name) => with_corosync_state(node, &name, failure),
         Err(_) => failure,
@@ -71,7 +71,7 @@ fn recover(node: &Node, is_check: bool, args: &Args) -> Result<Outcome, Failure>
     }
     // The join failed after some of the node's guests had already been imported into the cluster.
     let has_pending_import = session.facts.state == ClusterState::Member && staging::is_pending(node);
-    if has_pending_import && !is_check {
+    if has_pending_import && !check_mode {
         session.audit = args.audit;
         session.perform(Request {
             cluster_name: args.cluster_name.clone(),
@@ -94,10 +94,10 @@ fn recover(node: &Node, is_check: bool, args: &Args) -> Result<Outcome, Failure>
     Ok(corosync_state(node, name).into_iter().fold(outcome, |outcome, (key, value)| outcome.with(key, value)))
 }
 
-fn join(node: &Node, is_check: bool, args: Args) -> Result<Outcome, Failure> {
+fn join(node: &Node, check_mode: bool, args: Args) -> Result<Outcome, Failure> {
     let cluster = args.cluster_name.clone();
     let target = |own_name: &str| join::target(own_name, &cluster);
-    let mut session = Session::begin(node, args.timeout, is_check, Request::KIND, target)?;
+    let mut session = Session::begin(node, args.timeout, check_mode, Request::KIND, target)?;
     session.audit = args.audit;
     if let Some(message) = session.unfinished.take() {
         return Ok(session.outcome(true, message));
@@ -122,7 +122,7 @@ fn join(node: &Node, is_check: bool, args: Args) -> Result<Outcome, Failure> {
     };
     let (method, preview) = match plan {
         Plan::Finish => (Some(JoinMethod::Finish), precheck::Preview::default()),
-        _ => precheck::check(&mut session, is_check, args, &mut links, &summary)
+        _ => precheck::check(&mut session, check_mode, args, &mut links, &summary)
             .map_err(|failure| with_corosync_state(node, &name, failure))?,
     };
     let (own_settings, references) = match plan {
@@ -136,7 +136,7 @@ fn join(node: &Node, is_check: bool, args: Args) -> Result<Outcome, Failure> {
         outcome if plan == Plan::Finish => outcome,
         outcome => outcome.diff(Diff::text(SIDE_EFFECTS, "", side_effects::ON_JOIN.concat())),
     };
-    let Some(method) = method.filter(|_| !is_check) else {
+    let Some(method) = method.filter(|_| !check_mode) else {
         let msg = match plan {
             Plan::Finish => {
                 format!("node {name:?} is already a member of {cluster:?}, and its join would be completed")

@@ -33,33 +33,33 @@ pub(super) struct Preview {
 /// links.
 pub(super) fn check(
     session: &mut Session<'_>,
-    is_check: bool,
+    check_mode: bool,
     args: Args,
     links: &mut Vec<LinkAddress>,
     summary: &str,
 ) -> Result<(Option<JoinMethod>, Preview), Failure> {
     match args.method.value {
-        Method::Brokered => check_brokered(session, is_check, args, links, summary),
-        Method::Api => check_password(session, is_check, args, links, summary, ApiSecret::Password),
+        Method::Brokered => check_brokered(session, check_mode, args, links, summary),
+        Method::Api => check_password(session, check_mode, args, links, summary, ApiSecret::Password),
         Method::Expect => {
-            check_password(session, is_check, args, links, summary, ApiSecret::InteractivePassword)
+            check_password(session, check_mode, args, links, summary, ApiSecret::InteractivePassword)
         }
-        Method::Ticket => check_ticket(session, is_check, args, links, summary),
-        Method::Token => check_token(session, is_check, args, links, summary),
-        Method::Ssh => check_ssh(session, is_check, args, links, summary),
+        Method::Ticket => check_ticket(session, check_mode, args, links, summary),
+        Method::Token => check_token(session, check_mode, args, links, summary),
+        Method::Ssh => check_ssh(session, check_mode, args, links, summary),
     }
 }
 
 fn check_brokered(
     session: &mut Session<'_>,
-    is_check: bool,
+    check_mode: bool,
     args: Args,
     links: &mut Vec<LinkAddress>,
     summary: &str,
 ) -> Result<(Option<JoinMethod>, Preview), Failure> {
     let selector = LinkSelector::new(session, &args);
     let Some(material) = args.material.filter(|text| !text.is_empty()) else {
-        if is_check {
+        if check_mode {
             return Ok((None, Preview::default()));
         }
         let problem = "method=brokered requires the option \"material\": run pve_cluster_member on a member with this node's \
@@ -82,7 +82,7 @@ fn check_brokered(
 /// Checks a join with root's password, which is either passed directly or encrypted in a credential for a single join.
 fn check_password(
     session: &mut Session<'_>,
-    is_check: bool,
+    check_mode: bool,
     args: Args,
     links: &mut Vec<LinkAddress>,
     summary: &str,
@@ -102,18 +102,18 @@ fn check_password(
         (None, None) => {
             return missing_credential(
                 session,
-                is_check,
+                check_mode,
                 summary,
                 "this method requires the option \"password\" or \"credential\"",
             );
         }
     };
-    check_api_login(session, is_check, args, links, secret, Login { password, credential: id })
+    check_api_login(session, check_mode, args, links, secret, Login { password, credential: id })
 }
 
 fn check_ticket(
     session: &mut Session<'_>,
-    is_check: bool,
+    check_mode: bool,
     args: Args,
     links: &mut Vec<LinkAddress>,
     summary: &str,
@@ -121,7 +121,7 @@ fn check_ticket(
     let Some(encrypted) = non_empty(&args.credential) else {
         return missing_credential(
             session,
-            is_check,
+            check_mode,
             summary,
             "method=ticket requires the option \"credential\": pass the credential returned by pve_join_credential",
         );
@@ -129,7 +129,7 @@ fn check_ticket(
     let ticket = decrypt_credential(session, credential::Kind::Ticket, &args.cluster_name, &encrypted)?;
     check_api_login(
         session,
-        is_check,
+        check_mode,
         args,
         links,
         ApiSecret::Ticket,
@@ -146,7 +146,7 @@ struct Login {
 /// Runs the checks that are common to all joins through a member's API.
 fn check_api_login(
     session: &mut Session<'_>,
-    is_check: bool,
+    check_mode: bool,
     args: Args,
     links: &mut Vec<LinkAddress>,
     secret: ApiSecret,
@@ -169,7 +169,7 @@ fn check_api_login(
     };
     let api = session.inspect(step, |_| Peer::login(node, address, fingerprint, &password, secret_name))?;
     let cluster = session.inspect("query the peer's cluster", |node| check::stable_cluster(node, &api))?;
-    if is_check && cluster.is_none() {
+    if check_mode && cluster.is_none() {
         // In a real run, an earlier task would have created the cluster.
         session
             .warnings
@@ -185,7 +185,7 @@ fn check_api_login(
     let readiness = session.inspect("check whether the cluster accepts this node", |_| {
         check::readiness(address, cluster.as_ref(), &args.cluster_name, &new_node)
     })?;
-    if let (true, check::Readiness::WaitingFor(blocking_nodes)) = (is_check, readiness) {
+    if let (true, check::Readiness::WaitingFor(blocking_nodes)) = (check_mode, readiness) {
         session
             .warnings
             .push(format!("a real run would wait for the join of {} to finish", blocking_nodes.join(", ")));
@@ -196,7 +196,7 @@ fn check_api_login(
 
 fn check_token(
     session: &mut Session<'_>,
-    is_check: bool,
+    check_mode: bool,
     args: Args,
     links: &mut Vec<LinkAddress>,
     summary: &str,
@@ -210,7 +210,7 @@ fn check_token(
         (None, None) => {
             let problem = "method=token requires the option \"token\" or \"credential\": pass the join_string or credential \
                  returned by pve_join_credential";
-            return missing_credential(session, is_check, summary, problem);
+            return missing_credential(session, check_mode, summary, problem);
         }
     };
     let (name, cluster) = (session.facts.node.clone(), args.cluster_name);
@@ -223,7 +223,7 @@ fn check_token(
     let deadline = session.deadline();
     let nodes_before = session.inspect("check the token with a member", |node| {
         let request =
-            PeerRequest { nodeid, votes, ..join::peer_request(node, &token, &name, links, is_check)? };
+            PeerRequest { nodeid, votes, ..join::peer_request(node, &token, &name, links, check_mode)? };
         selector.query_member(node, &SshAccess::from_token(&token), request, links, deadline)
     })?;
     let method = JoinMethod::Token(TokenJoin { token: token_text, nodeid, votes });
@@ -232,7 +232,7 @@ fn check_token(
 
 fn check_ssh(
     session: &mut Session<'_>,
-    is_check: bool,
+    check_mode: bool,
     args: Args,
     links: &mut Vec<LinkAddress>,
     summary: &str,
@@ -241,7 +241,7 @@ fn check_ssh(
     // `required_if` in the module's specification guarantees that both options are set.
     let (peer, host_keys) = (args.peer.unwrap_or_default(), args.host_keys.unwrap_or_default());
     let (peer, host_keys) = session.inspect("check the peer, host keys and SSH key", |node| {
-        if let Some(key) = args.ssh_key.as_ref().filter(|key| !is_check || node.exists(key)) {
+        if let Some(key) = args.ssh_key.as_ref().filter(|key| !check_mode || node.exists(key)) {
             join::check_user_key(node, key)?;
         }
         Ok((join::peer_address(node, &peer)?, tools::ssh_keys::parse_pins(&host_keys)?))
@@ -252,17 +252,17 @@ fn check_ssh(
             decrypt_credential(session, credential::Kind::SshKey, &args.cluster_name, &encrypted)?.secret
         }
         // In check mode, the key may not have been created yet.
-        (Some(_), None, Some(key)) if !is_check || session.node.exists(&key) => key.into(),
+        (Some(_), None, Some(key)) if !check_mode || session.node.exists(&key) => key.into(),
         _ => {
             let problem = "method=ssh requires the option \"credential\" (from pve_join_credential type=ssh_key) if \
                  \"ssh_user\" is root, and the option \"ssh_key\" for any other user";
-            return missing_credential(session, is_check, summary, problem);
+            return missing_credential(session, check_mode, summary, problem);
         }
     };
     let (name, cluster, deadline) = (session.facts.node.clone(), args.cluster_name, session.deadline());
     let ssh_join = SshJoin { peer, host_keys, user, key, nodeid: args.nodeid, votes: args.votes };
     let nodes_before = session.inspect("check whether the member accepts this node", |node| {
-        let request = ssh_join.peer_request(node, &cluster, &name, links, is_check)?;
+        let request = ssh_join.peer_request(node, &cluster, &name, links, check_mode)?;
         selector.query_member(node, &ssh_join.ssh_access()?, request, links, deadline)
     })?;
     Ok((Some(JoinMethod::Ssh(ssh_join)), Preview { corosync_conf: None, nodes_before }))
@@ -327,11 +327,11 @@ fn non_empty(credential: &Option<String>) -> Option<String> {
 /// credential in check mode.
 fn missing_credential(
     session: &mut Session<'_>,
-    is_check: bool,
+    check_mode: bool,
     summary: &str,
     problem: &str,
 ) -> Result<(Option<JoinMethod>, Preview), Failure> {
-    match is_check {
+    match check_mode {
         true => Ok((None, Preview::default())),
         false => Err(session.refusal(summary, &[problem.to_owned()])),
     }

@@ -21,7 +21,7 @@ pub static MODULE: Module =
     Module { spec: &spec::SPEC, run: |call| module_support::requirements::on_proxmox(call, run) };
 
 /// Runs the module with validated arguments.
-pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> {
+pub fn run(node: &Node, args: Args, check_mode: bool) -> Result<Outcome, Failure> {
     let (cluster_name, networks) = (args.cluster_name, plan::links::parse_networks(args.link_networks)?);
     let entries = pve_inventory_info::hosts(args.hosts)?;
     // Only explicit settings may move a link, so the defaults for a joining node are discarded.
@@ -33,7 +33,7 @@ pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> 
     }));
 
     let mut session =
-        Session::begin(node, args.timeout, is_check, Request::KIND, |_| links::target(&cluster_name))?;
+        Session::begin(node, args.timeout, check_mode, Request::KIND, |_| links::target(&cluster_name))?;
     session.audit = args.audit;
     session.describe_attempt(&cluster_name, None, nodes.iter().map(|node| node.name.clone()).collect());
     let context = format!("the links of {cluster_name:?} were not changed");
@@ -49,7 +49,7 @@ pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> 
     } else {
         steps.join(", ")
     };
-    let msg = match (has_changes, is_check) {
+    let msg = match (has_changes, check_mode) {
         (false, _) => {
             session.unfinished.clone().unwrap_or(format!("{cluster_name:?} already has the requested links"))
         }
@@ -72,7 +72,7 @@ pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> 
     let has_recovered = session.unfinished.is_some() || session.attached.is_some();
     let outcome =
         with_link_results(session.outcome(has_changes || has_recovered, msg), &status, &desired, &changes)
-            .with("is_due", is_check && (has_changes || has_recovered));
+            .with("is_due", check_mode && (has_changes || has_recovered));
     Ok(if has_changes { outcome.diff(diff(&status, &desired, changes.len().max(1))) } else { outcome })
 }
 

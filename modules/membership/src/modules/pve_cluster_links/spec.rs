@@ -21,7 +21,7 @@ pub struct Args {
     /// All members, each with its links. A link that is not specified for any member is removed, except for link 0. An
     /// address or priority that is not specified is left unchanged, and priority 0 removes the priority. If
     /// O(hosts[].info) is given, an address that is not configured on the member is refused.
-    #[option(most = limits::NODES)]
+    #[option(max_items = limits::NODES)]
     pub hosts: Vec<HostEntry>,
     /// The network of each link, keyed by link number, for example V({1: 10.10.2.0/24}). Each member uses its only
     /// address in that network, according to O(hosts[].info).

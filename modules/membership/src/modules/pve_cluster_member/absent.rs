@@ -33,7 +33,7 @@ enum Step {
 
 /// Removes the requested nodes from corosync.conf, and their leftovers from this member. If any node is refused, none
 /// is removed.
-pub(super) fn remove(node: &Node, is_check: bool, args: &Args) -> Result<Outcome, Failure> {
+pub(super) fn remove(node: &Node, check_mode: bool, args: &Args) -> Result<Outcome, Failure> {
     let Some(first) = args.nodes.first() else { return Ok(Outcome::unchanged("no node was specified")) };
     // The name becomes part of a path that is deleted.
     if let Some(requested) = args.nodes.iter().find(|requested| !is_node_name(&requested.name)) {
@@ -49,7 +49,7 @@ pub(super) fn remove(node: &Node, is_check: bool, args: &Args) -> Result<Outcome
         Some(journal) => journal.target.clone(),
         None => removal_request(args, own_name, first).target(),
     };
-    let mut session = Session::begin(node, args.timeout, is_check, kind, target)?;
+    let mut session = Session::begin(node, args.timeout, check_mode, kind, target)?;
     session.audit = args.audit;
     if let Some(text) = session.unfinished.take() {
         return Ok(session.outcome(true, text));
@@ -60,7 +60,7 @@ pub(super) fn remove(node: &Node, is_check: bool, args: &Args) -> Result<Outcome
     session.describe_attempt(cluster, None, names.clone());
     let before = observe::shared_conf(node)?.map(|conf| conf.render()).unwrap_or_default();
 
-    let reserve = if is_check { Duration::ZERO } else { REMOVAL_RESERVE };
+    let reserve = if check_mode { Duration::ZERO } else { REMOVAL_RESERVE };
     let deadline = Deadline::after(node, session.deadline().remaining(node).saturating_sub(reserve));
     let inspection = session.inspect("check whether the nodes can be removed", |node| {
         inspect_and_wait(node, args, &own_name, deadline)
@@ -76,7 +76,7 @@ pub(super) fn remove(node: &Node, is_check: bool, args: &Args) -> Result<Outcome
 
     let has_work = !steps.is_empty();
     let mut backup_paths = Vec::new();
-    if !is_check {
+    if !check_mode {
         for step in steps {
             match step {
                 Step::Withdraw(request) => drop(session.perform(request)?),
@@ -94,8 +94,8 @@ pub(super) fn remove(node: &Node, is_check: bool, args: &Args) -> Result<Outcome
     }
     session.warnings.extend(warnings);
     let changed = has_work || session.attached.is_some();
-    let msg = summary(&names, &removed, cluster, changed, is_check);
-    let after = match is_check {
+    let msg = summary(&names, &removed, cluster, changed, check_mode);
+    let after = match check_mode {
         false => observe::shared_conf(node)?.map(|conf| conf.render()).unwrap_or_default(),
         true => conf_without(&before, &removed),
     };
@@ -286,8 +286,8 @@ fn removal_request(args: &Args, own_name: &str, requested: &NodeArgs) -> removal
     }
 }
 
-fn summary(names: &[String], removed: &[String], cluster: &str, changed: bool, is_check: bool) -> String {
-    let verb = match (is_check, removed.len()) {
+fn summary(names: &[String], removed: &[String], cluster: &str, changed: bool, check_mode: bool) -> String {
+    let verb = match (check_mode, removed.len()) {
         (true, _) => "would be",
         (false, 0 | 1) => "was",
         (false, _) => "were",

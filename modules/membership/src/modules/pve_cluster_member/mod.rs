@@ -19,22 +19,22 @@ pub static MODULE: Module =
     Module { spec: &spec::SPEC, run: |call| module_support::requirements::on_proxmox(call, run) };
 
 /// Runs the module with validated arguments.
-pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> {
+pub fn run(node: &Node, args: Args, check_mode: bool) -> Result<Outcome, Failure> {
     for key in args.nodes.iter().filter_map(|requested| requested.public_key.as_ref()) {
         seal::parse_public_key(key)?;
     }
     match args.state {
-        State::Present | State::Prepared => admit(node, is_check, &args),
-        State::Absent => absent::remove(node, is_check, &args),
+        State::Present | State::Prepared => admit(node, check_mode, &args),
+        State::Absent => absent::remove(node, check_mode, &args),
     }
 }
 
-fn admit(node: &Node, is_check: bool, args: &Args) -> Result<Outcome, Failure> {
+fn admit(node: &Node, check_mode: bool, args: &Args) -> Result<Outcome, Failure> {
     let nodes = args.nodes.iter().map(spec::NodeArgs::to_new_node).collect();
     let for_pvecm = args.state == State::Prepared;
     let request = Request { cluster_name: args.cluster_name.clone(), nodes, requester_key: None, for_pvecm };
     let target = request.target();
-    let mut session = Session::begin(node, args.timeout, is_check, Request::KIND, |_| target)?;
+    let mut session = Session::begin(node, args.timeout, check_mode, Request::KIND, |_| target)?;
     session.audit = args.audit;
     if let Some(text) = session.unfinished.take() {
         return Ok(session.outcome(true, text));
@@ -50,7 +50,7 @@ fn admit(node: &Node, is_check: bool, args: &Args) -> Result<Outcome, Failure> {
             .outcome(false, format!("corosync.conf of {cluster:?} is already suitable for more nodes")));
     }
     let needs_admission = !decision.to_admit.is_empty();
-    if is_check {
+    if check_mode {
         let msg = summary(&decision, cluster, ["would be admitted", "would be removed from"], for_pvecm);
         let outcome = session.outcome(needs_admission, msg);
         let outcome =

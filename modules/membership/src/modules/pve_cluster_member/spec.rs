@@ -37,7 +37,7 @@ pub struct Args {
     pub state: State,
     /// The nodes to admit or remove. Several nodes are admitted in order, and all receive the same final corosync.conf.
     /// They must then be started together.
-    #[option(most = limits::NODES)]
+    #[option(max_items = limits::NODES)]
     pub nodes: Vec<NodeArgs>,
     /// Refuse to remove a node that has been a member, so that only unfinished admissions are rolled back. Used with
     /// O(state=absent).
@@ -45,7 +45,7 @@ pub struct Args {
     pub only_pending: bool,
     /// IDs of the guests that may be removed with the nodes. The cluster loses their configuration, which remains only
     /// in the backup copy. The module refuses to remove a node that has any other guest. Used with O(state=absent).
-    #[option(default = [], most = limits::GUESTS)]
+    #[option(default = [], max_items = limits::GUESTS)]
     pub guests: Vec<u32>,
     /// Checks to ignore with O(state=absent).
     ///

@@ -16,7 +16,7 @@ pub static MODULE: Module =
     Module { spec: &spec::SPEC, run: |call| run(&Node::real(), call.args()?, call.check_mode) };
 
 /// Runs the module with validated arguments.
-pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> {
+pub fn run(node: &Node, args: Args, check_mode: bool) -> Result<Outcome, Failure> {
     let steps = Steps::start(node);
     let fail_on_refuse = args.fail_on_refuse;
     let request = Request::try_from(args)?;
@@ -31,13 +31,13 @@ pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> 
         let msg = format!("cannot form cluster {}\n{}", request.cluster_name, reasons.join("\n"));
         return Err(Failure::new(msg).with_fields(fields));
     }
-    Ok(outcome(&request, &plan, is_check).with_fields(fields))
+    Ok(outcome(&request, &plan, check_mode).with_fields(fields))
 }
 
 /// Returns a one-sentence summary of the plan with its diffs. This module never changes anything, but Ansible shows
 /// diffs only for changed tasks. In check mode, `changed` therefore reports whether the play would change anything.
-pub fn outcome(request: &Request, plan: &Plan, is_check: bool) -> Outcome {
-    let outcome = Outcome::new(is_check && plan.has_work(), summary(request, plan));
+pub fn outcome(request: &Request, plan: &Plan, check_mode: bool) -> Outcome {
+    let outcome = Outcome::new(check_mode && plan.has_work(), summary(request, plan));
     diffs(request, plan).into_iter().fold(outcome, Outcome::diff)
 }
 

@@ -18,7 +18,7 @@ pub struct Args {
     pub cluster_name: String,
     /// All nodes of the desired cluster, in the order in which they should join. Include the facts of every node that
     /// could be reached.
-    #[option(options = &NODE, most = limits::NODES)]
+    #[option(options = &NODE, max_items = limits::NODES)]
     pub nodes: Vec<DesiredNode>,
     /// The name of the node that should create the cluster, or of the member that should admit the other nodes. By
     /// default, if exactly one node has guests and is not in O(with_guests), that node creates the cluster. Otherwise

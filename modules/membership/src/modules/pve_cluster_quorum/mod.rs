@@ -21,13 +21,13 @@ pub static MODULE: Module =
     Module { spec: &spec::SPEC, run: |call| module_support::requirements::on_proxmox(call, run) };
 
 /// Runs the module with validated arguments.
-pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> {
+pub fn run(node: &Node, args: Args, check_mode: bool) -> Result<Outcome, Failure> {
     let mut steps = Steps::start(node);
-    let result = restore_quorum(node, &args, is_check, &mut steps);
+    let result = restore_quorum(node, &args, check_mode, &mut steps);
     steps.finish(node, result)
 }
 
-fn restore_quorum(node: &Node, args: &Args, is_check: bool, steps: &mut Steps) -> anyhow::Result<Outcome> {
+fn restore_quorum(node: &Node, args: &Args, check_mode: bool, steps: &mut Steps) -> anyhow::Result<Outcome> {
     names::ensure_root(node)?;
     let (cluster, lost_names) = (&args.cluster_name, comma_list::split(&args.gone));
     let refusal_message =
@@ -44,7 +44,7 @@ fn restore_quorum(node: &Node, args: &Args, is_check: bool, steps: &mut Steps) -
     ensure!(reachable.is_empty(), refusal_message(reachable));
     let diff = Diff::text(SHARED_CONF, plan.before.render(), plan.after.render());
     let outcome = |msg: String| Outcome::changed(msg).with("survivors", &survivors).diff(diff);
-    if is_check {
+    if check_mode {
         return Ok(outcome(format!(
             "{} would continue without {}",
             survivors.join(", "),

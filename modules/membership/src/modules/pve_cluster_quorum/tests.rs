@@ -18,7 +18,7 @@ fn member(name: &str, online: &[&str]) -> Fake {
     fake
 }
 
-fn call(responding: &[&Fake], lost_names: &str, is_check: bool) -> Map<String, Value> {
+fn call(responding: &[&Fake], lost_names: &str, check_mode: bool) -> Map<String, Value> {
     let node_entry = |fake: &&Fake| {
         let facts = gather(&fake.node(), Duration::from_secs(1));
         json!({"name": facts.node, "address": facts.address, "info": facts})
@@ -26,7 +26,7 @@ fn call(responding: &[&Fake], lost_names: &str, is_check: bool) -> Map<String, V
     let nodes = Vec::from_iter(responding.iter().map(node_entry));
     let mut call =
         invocation(&MODULE, json!({"cluster_name": "oracle", "nodes": nodes, "gone": [lost_names]}));
-    call.check_mode = is_check;
+    call.check_mode = check_mode;
     fields(run_module(run, &responding[0].node(), &call))
 }
 

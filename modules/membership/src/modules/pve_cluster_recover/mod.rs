@@ -25,7 +25,7 @@ const LOCAL_ACTIONS: [Action; 5] =
     [Action::RecoverOperation, Action::SyncConfig, Action::Reload, Action::Start, Action::Restart];
 
 /// Runs the module with validated arguments.
-pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> {
+pub fn run(node: &Node, args: Args, check_mode: bool) -> Result<Outcome, Failure> {
     let mut steps = Steps::start(node);
     let deadline = Deadline::after(node, Duration::from_secs(args.timeout));
     let diagnosis = recovery::diagnose(&args.cluster_name, &args.nodes);
@@ -38,11 +38,11 @@ pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> 
             .iter()
             .filter(|finding| finding.node == own_name && LOCAL_ACTIONS.contains(&finding.action))
             .collect();
-        if !local_findings.is_empty() && !is_check {
+        if !local_findings.is_empty() && !check_mode {
             args.audit.ensure_writable(node)?;
         }
         for finding in local_findings {
-            if is_check {
+            if check_mode {
                 applied.push(format!("{own_name} [{}]: {} (would be applied)", finding.id, finding.hint));
                 continue;
             }

@@ -17,7 +17,7 @@ pub struct Args {
     #[option(like = CLUSTER_NAME)]
     pub cluster_name: String,
     /// All nodes of the cluster, with facts for those that were reachable.
-    #[option(options = &NODE, most = limits::NODES)]
+    #[option(options = &NODE, max_items = limits::NODES)]
     pub nodes: Vec<DesiredNode>,
     /// Whether to apply the safe remedies. The module only applies those for the node that it runs on, so run it on
     /// every node. If this is disabled, nothing is changed.

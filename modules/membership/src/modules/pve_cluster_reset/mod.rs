@@ -20,12 +20,12 @@ pub static MODULE: Module =
     Module { spec: &spec::SPEC, run: |call| module_support::requirements::on_proxmox(call, run) };
 
 /// Runs the module with validated arguments.
-pub fn run(node: &Node, mut args: Args, is_check: bool) -> Result<Outcome, Failure> {
+pub fn run(node: &Node, mut args: Args, check_mode: bool) -> Result<Outcome, Failure> {
     // Check mode may assume that HA will be disarmed first. A real separation must not.
-    args.ignore.retain(|id| is_check || id != "ha-active");
+    args.ignore.retain(|id| check_mode || id != "ha-active");
     let cluster = args.confirm.clone();
     let target = |own_name: &str| reset::target(own_name, &cluster);
-    let mut session = Session::begin(node, args.timeout, is_check, reset::Request::KIND, target)?;
+    let mut session = Session::begin(node, args.timeout, check_mode, reset::Request::KIND, target)?;
     if let Some(text) = session.unfinished.take() {
         return Ok(session.outcome(true, text));
     }
@@ -64,7 +64,7 @@ pub fn run(node: &Node, mut args: Args, is_check: bool) -> Result<Outcome, Failu
     if let Some((before, after)) = storage_edit.map_err(|error| session.failure(error))? {
         diffs.push(Diff::text(&format!("storage.cfg of {name}"), before, after));
     }
-    if is_check {
+    if check_mode {
         let msg = format!("node {name:?} would leave cluster {cluster:?}");
         let result_fields =
             json!({ "node": name, "cluster": cluster, "members": plan::online_members(&session.facts) });

@@ -30,7 +30,7 @@ pub struct Args {
     ///
     /// With O(scope=cluster), it also includes guests of nodes that are offline or not in corosync.conf. Their
     /// configuration is deleted, and remains only in the backup copy.
-    #[option(default = [], most = limits::GUESTS)]
+    #[option(default = [], max_items = limits::GUESTS)]
     pub guests: Vec<u32>,
     /// Checks to ignore.
     ///

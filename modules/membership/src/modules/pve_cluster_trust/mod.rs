@@ -18,18 +18,18 @@ pub static MODULE: Module =
     Module { spec: &spec::SPEC, run: |call| module_support::requirements::on_proxmox(call, run) };
 
 /// Runs the module with validated arguments.
-pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> {
+pub fn run(node: &Node, args: Args, check_mode: bool) -> Result<Outcome, Failure> {
     let mut steps = Steps::start(node);
     let deadline = Deadline::after(node, Duration::from_secs(args.timeout));
     let audit = args.audit;
     let request = Request::from(args);
-    let outcome = check_and_repair(node, is_check, &request, audit, deadline, &mut steps);
+    let outcome = check_and_repair(node, check_mode, &request, audit, deadline, &mut steps);
     steps.finish(node, outcome)
 }
 
 fn check_and_repair(
     node: &Node,
-    is_check: bool,
+    check_mode: bool,
     request: &Request,
     audit: AuditPolicy,
     deadline: Deadline,
@@ -40,7 +40,7 @@ fn check_and_repair(
         trust::inspect(node, request, deadline)
     })?;
     let mut plan = trust::plan(&facts)?;
-    if plan.has_work() && !is_check {
+    if plan.has_work() && !check_mode {
         audit.ensure_writable(node)?;
         let repaired = steps.attempt(node, "apply the repairs", || trust::apply(node, request, deadline));
         let entry = Entry {
@@ -54,7 +54,7 @@ fn check_and_repair(
     }
     let descriptions = plan.descriptions();
     let changed = plan.has_work();
-    let msg = match (changed, is_check) {
+    let msg = match (changed, check_mode) {
         (false, _) => format!("the keys and the certificate of node {:?} are correct", facts.node_name),
         (true, true) => format!("would be repaired: {}", descriptions.join("; ")),
         (true, false) => format!("repaired: {}", descriptions.join("; ")),

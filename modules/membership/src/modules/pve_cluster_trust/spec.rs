@@ -20,7 +20,7 @@ pub struct Args {
     pub cluster_name: String,
     /// The nodes of the cluster, with their facts. The host keys in these facts are obtained over the already trusted
     /// connection to each node. Entries for a member whose facts are not given are left unchanged.
-    #[option(options = &NODE, most = limits::NODES)]
+    #[option(options = &NODE, max_items = limits::NODES)]
     pub nodes: Vec<DesiredNode>,
     /// A certificate that expires within this many days is renewed. Proxmox VE issues certificates that are valid for
     /// 730 days.

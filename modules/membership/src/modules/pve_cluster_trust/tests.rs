@@ -99,8 +99,8 @@ fn args() -> Value {
     ]})
 }
 
-fn call(fake: &Fake, is_check: bool) -> Map<String, Value> {
-    let mut result = run_module(run, &fake.node(), &with_check_mode(invocation(&MODULE, args()), is_check));
+fn call(fake: &Fake, check_mode: bool) -> Map<String, Value> {
+    let mut result = run_module(run, &fake.node(), &with_check_mode(invocation(&MODULE, args()), check_mode));
     let diff = result.as_mut().map(|outcome| std::mem::take(&mut outcome.diff)).unwrap_or_default();
     let mut fields = fields(result);
     let diff: Vec<Value> =

@@ -29,11 +29,11 @@ const PASSWORD_TTL_RANGE: std::ops::RangeInclusive<u64> = 60..=3600;
 const DEFAULT_PASSWORD_TTL: u64 = 900;
 
 /// Runs the module. The arguments have already been checked against the specification.
-pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> {
+pub fn run(node: &Node, args: Args, check_mode: bool) -> Result<Outcome, Failure> {
     validate_args(&args)?;
     let mut steps = Steps::start(node);
     // In a real run, an earlier task would have created the cluster.
-    if is_check
+    if check_mode
         && args.state == State::Present
         && !node.exists(LOCAL_CONF)
         && observe::shared_conf(node)?.is_none()
@@ -46,28 +46,28 @@ pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> 
     let mut is_any_revoked = false;
     let outcome = steps
         .attempt(node, "check that this node is a quorate member", || ensure_quorate_member(node, &args));
-    let outcome = outcome.and_then(|()| match is_check {
+    let outcome = outcome.and_then(|()| match check_mode {
         true => Ok(()),
         false => audit_policy(&args).ensure_writable(node),
     });
     let outcome = outcome.inspect(|()| {
         let are_tokens = matches!(args.r#type, Kind::Token | Kind::SshKey);
-        is_any_revoked = are_tokens && !is_check && revoke_leftovers(node, &args, &mut steps);
+        is_any_revoked = are_tokens && !check_mode && revoke_leftovers(node, &args, &mut steps);
     });
     let outcome = outcome.and_then(|()| match (args.state, args.r#type) {
-        (State::Present, Kind::Token | Kind::SshKey) => issue_token(node, is_check, &args, &mut steps),
-        (State::Present, Kind::Ticket) => issue_ticket(node, is_check, &args, &mut steps),
-        (State::Present, Kind::TemporaryPassword) => issue_password(node, is_check, &args, &mut steps),
-        (_, Kind::TemporaryPassword) => revoke_password(node, is_check, &args, &mut steps),
+        (State::Present, Kind::Token | Kind::SshKey) => issue_token(node, check_mode, &args, &mut steps),
+        (State::Present, Kind::Ticket) => issue_ticket(node, check_mode, &args, &mut steps),
+        (State::Present, Kind::TemporaryPassword) => issue_password(node, check_mode, &args, &mut steps),
+        (_, Kind::TemporaryPassword) => revoke_password(node, check_mode, &args, &mut steps),
         (State::Absent, _) => {
             let ids = args.id.iter().cloned().collect::<Vec<_>>();
-            remove_tokens(node, is_check, &args, &mut steps, &ids, "revoked")
+            remove_tokens(node, check_mode, &args, &mut steps, &ids, "revoked")
         }
         (State::Pruned, _) => {
             let tokens = issue::list(node)?;
             let expired = tokens.into_iter().filter(|token| token.state == "expired");
             let ids: Vec<String> = expired.map(|token| token.id).collect();
-            remove_tokens(node, is_check, &args, &mut steps, &ids, "pruned")
+            remove_tokens(node, check_mode, &args, &mut steps, &ids, "pruned")
         }
     });
     let outcome = outcome.map(|outcome| Outcome { changed: outcome.changed || is_any_revoked, ..outcome });
@@ -175,7 +175,7 @@ fn parse_node_name(input: &str) -> anyhow::Result<String> {
     Ok(name.to_owned())
 }
 
-fn issue_token(node: &Node, is_check: bool, args: &Args, steps: &mut Steps) -> anyhow::Result<Outcome> {
+fn issue_token(node: &Node, check_mode: bool, args: &Args, steps: &mut Steps) -> anyhow::Result<Outcome> {
     steps.attempt(node, "check that the tokens to replace exist", || {
         ensure_tokens_exist(node, &args.replaces)
     })?;
@@ -205,7 +205,7 @@ fn issue_token(node: &Node, is_check: bool, args: &Args, steps: &mut Steps) -> a
         steps.attempt(node, "check that sshd accepts the key", || issue::problems(node, &options))?;
     anyhow::ensure!(problems.is_empty(), "cannot issue a {kind_name}: {}", problems.join("; "));
     let recipient = allowed_node.as_ref().map_or("any node".to_owned(), |name| format!("node {name:?}"));
-    if is_check {
+    if check_mode {
         return Ok(Outcome::new(true, format!("a {kind_name} for {recipient} would be issued"))
             .with("revoked", &args.replaces));
     }
@@ -263,10 +263,10 @@ fn ensure_tokens_exist(node: &Node, ids: &[String]) -> anyhow::Result<()> {
     Ok(())
 }
 
-fn issue_ticket(node: &Node, is_check: bool, args: &Args, steps: &mut Steps) -> anyhow::Result<Outcome> {
+fn issue_ticket(node: &Node, check_mode: bool, args: &Args, steps: &mut Steps) -> anyhow::Result<Outcome> {
     let (name, key) =
         (args.node.as_deref().unwrap_or_default(), args.public_key.as_deref().unwrap_or_default());
-    if is_check {
+    if check_mode {
         return Ok(Outcome::new(true, format!("a ticket for node {name:?} would be issued")));
     }
     let new_ticket = steps.attempt(node, "create a ticket for root", || ticket::mint(node))?;
@@ -293,13 +293,13 @@ fn encrypt_credential(
     Handover::new(node, id, args.r#type, &args.cluster_name, name, secret, expires).seal(key)
 }
 
-fn issue_password(node: &Node, is_check: bool, args: &Args, steps: &mut Steps) -> anyhow::Result<Outcome> {
+fn issue_password(node: &Node, check_mode: bool, args: &Args, steps: &mut Steps) -> anyhow::Result<Outcome> {
     let name = args.node.as_deref().unwrap_or_default();
     let key = args.public_key.as_deref().unwrap_or_default();
     let problems =
         steps.attempt(node, "check that a password is enough to log in", || password::problems(node))?;
     anyhow::ensure!(problems.is_empty(), "cannot issue a temporary password: {}", problems.join("; "));
-    if is_check {
+    if check_mode {
         return Ok(Outcome::new(
             true,
             format!("a temporary root password for the join of node {name:?} would be set"),
@@ -320,10 +320,10 @@ fn issue_password(node: &Node, is_check: bool, args: &Args, steps: &mut Steps) -
     Ok(Outcome::new(true, msg).with("id", issued.id).with("expires", expires).with("credential", credential?))
 }
 
-fn revoke_password(node: &Node, is_check: bool, args: &Args, steps: &mut Steps) -> anyhow::Result<Outcome> {
+fn revoke_password(node: &Node, check_mode: bool, args: &Args, steps: &mut Steps) -> anyhow::Result<Outcome> {
     let Some(current) = password::current(node)? else {
         let has_leftovers = password::has_leftovers(node);
-        if has_leftovers && !is_check {
+        if has_leftovers && !check_mode {
             steps.attempt(node, "remove the leftovers of an interrupted run", || password::restore(node))?;
         }
         return Ok(Outcome::new(has_leftovers, "root has no temporary password"));
@@ -343,7 +343,7 @@ fn revoke_password(node: &Node, is_check: bool, args: &Args, steps: &mut Steps) 
             current.id, current.expires
         )));
     }
-    if is_check {
+    if check_mode {
         return Ok(Outcome::new(true, format!("temporary password {} would be revoked", current.id)));
     }
     let restore_outcome = steps.attempt(node, "restore root's password", || password::restore(node))?;
@@ -359,7 +359,7 @@ fn revoke_password(node: &Node, is_check: bool, args: &Args, steps: &mut Steps) 
 
 fn remove_tokens(
     node: &Node,
-    is_check: bool,
+    check_mode: bool,
     args: &Args,
     steps: &mut Steps,
     ids: &[String],
@@ -368,7 +368,7 @@ fn remove_tokens(
     let tokens = issue::list(node)?;
     let existing: Vec<&String> =
         ids.iter().filter(|id| tokens.iter().any(|token| token.id == **id)).collect();
-    if is_check || existing.is_empty() {
+    if check_mode || existing.is_empty() {
         let msg = match existing.is_empty() {
             true => format!("there is no token to be {verb}"),
             false => format!("{} token(s) would be {verb}", existing.len()),

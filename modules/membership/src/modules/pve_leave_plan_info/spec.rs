@@ -14,7 +14,7 @@ pub struct Args {
     #[option(like = CLUSTER_NAME)]
     pub cluster_name: String,
     /// All nodes in the inventory, with the facts of those that responded.
-    #[option(options = &NODE, most = limits::NODES)]
+    #[option(options = &NODE, max_items = limits::NODES)]
     pub nodes: Vec<DesiredNode>,
     /// Names of the nodes that leave.
     pub leave: Vec<String>,

@@ -22,7 +22,7 @@ pub struct Args {
     /// own.
     ///
     /// If addresses are given, the nodes must also be able to reach each other, and their links are compared.
-    #[option(options = NAMED_NODE, shorthand = "name", most = limits::NODES)]
+    #[option(options = NAMED_NODE, shorthand = "name", max_items = limits::NODES)]
     pub nodes: Option<Vec<DesiredNode>>,
     /// This node's name in O(nodes). Defaults to the host name up to the first dot.
     pub node: Option<String>,

@@ -32,7 +32,7 @@ struct Run<'a> {
     requests: Map<String, Value>,
     /// The members on which the device is set up in this run.
     members: Option<Vec<String>>,
-    is_check: bool,
+    check_mode: bool,
     deadline: Deadline,
     audit: AuditPolicy,
     warnings: Vec<String>,
@@ -40,7 +40,7 @@ struct Run<'a> {
 }
 
 /// Runs the module with validated arguments.
-pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> {
+pub fn run(node: &Node, args: Args, check_mode: bool) -> Result<Outcome, Failure> {
     let mut run = Run {
         node,
         state: args.state,
@@ -52,7 +52,7 @@ pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> 
         },
         requests: args.requests.unwrap_or_default(),
         members: args.members,
-        is_check,
+        check_mode,
         deadline: Deadline::after(node, Duration::from_secs(args.timeout)),
         audit: args.audit,
         warnings: Vec::new(),
@@ -73,7 +73,7 @@ pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> 
     let result = result.or_else(|error| {
         let refusal_ids: Vec<&str> =
             run.refusals.iter().chain(error.downcast_ref()).map(|refusal| refusal.id.as_str()).collect();
-        if is_check && args.will_install && refusal_ids == ["not-installed"] {
+        if check_mode && args.will_install && refusal_ids == ["not-installed"] {
             return Ok(build_outcome(
                 "",
                 &["the package would be installed and the device would be set up".to_owned()],
@@ -91,9 +91,9 @@ impl Run<'_> {
     fn serve(&mut self) -> StateResult {
         let (node, deadline) = (self.node, self.deadline);
         let (cluster, requests) = (self.request.cluster_name.clone(), std::mem::take(&mut self.requests));
-        let serve = |is_check: bool| qnetd::serve(node, &cluster, &requests, is_check, deadline);
+        let serve = |check_mode: bool| qnetd::serve(node, &cluster, &requests, check_mode, deadline);
         let mut setup = serve(true)?;
-        if !self.is_check {
+        if !self.check_mode {
             let has_changes = !setup.actions.is_empty();
             setup = if has_changes { self.audited(|| serve(false))? } else { serve(false)? };
         }
@@ -108,7 +108,7 @@ impl Run<'_> {
     fn remove_certificate(&mut self) -> StateResult {
         let (node, cluster) = (self.node, self.request.cluster_name.clone());
         let exists = qnetd::remove_certificate(node, &cluster, true)?;
-        if exists && !self.is_check {
+        if exists && !self.check_mode {
             self.audited(|| qnetd::remove_certificate(node, &cluster, false))?;
         }
         let actions = [format!("certificate of cluster {cluster:?} removed")];
@@ -127,7 +127,7 @@ impl Run<'_> {
         }
         if facts.is_set_up(&request) {
             // Nothing needs to change, but the device's vote is still verified.
-            if !self.is_check {
+            if !self.check_mode {
                 qdevice::set_up(node, &request, &facts, deadline)?;
             }
             return Ok(build_outcome("the quorum device is set up, and this member casts its vote", &[]));
@@ -137,7 +137,7 @@ impl Run<'_> {
             return Ok(build_outcome("this member already has a certificate", &[]));
         }
         let diff = diff(&facts, &request);
-        match (is_request, self.is_check) {
+        match (is_request, self.check_mode) {
             (true, false) if request.ca.is_none() => {
                 return Ok(build_outcome("the quorum device can be set up", &[]));
             }
@@ -167,7 +167,7 @@ impl Run<'_> {
         }
         self.refuse(qdevice::removal_refusals(&facts))?;
         let diff = diff(&facts, &request);
-        if self.is_check {
+        if self.check_mode {
             return Ok(build_outcome("", &["the device would be removed".to_owned()]).diff(diff));
         }
         let paused_host = facts.conf.qdevice_host().filter(|_| self.state == State::Paused);
@@ -191,7 +191,7 @@ impl Run<'_> {
         if !self.node.exists(QDEVICE_PAUSED) {
             return Ok(outcome);
         }
-        if !self.is_check {
+        if !self.check_mode {
             self.node.remove(QDEVICE_PAUSED)?;
         }
         Ok(Outcome { changed: true, ..outcome })
@@ -219,7 +219,7 @@ impl Run<'_> {
         if self.refusals.is_empty() {
             return Ok(());
         }
-        if !self.is_check {
+        if !self.check_mode {
             let entry = Entry { result: "refused".to_owned(), ..self.audit_entry() };
             audit::record_or_warn(self.node, entry, &mut self.warnings);
         }

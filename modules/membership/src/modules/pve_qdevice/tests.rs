@@ -422,10 +422,10 @@ fn every_member_must_be_included_in_the_run() {
 fn will_install_reports_a_missing_package_as_a_change_and_ignores_nothing_else() {
     let fake = member();
     fake.machine().units.remove("corosync-qdevice.service");
-    let call_with = |host: &str, will_install: bool, is_check: bool| {
+    let call_with = |host: &str, will_install: bool, check_mode: bool| {
         let args = with_cluster(json!({"host": host, "will_install": will_install}));
         let mut call = invocation(&MODULE, args);
-        call.check_mode = is_check;
+        call.check_mode = check_mode;
         fields(run_module(run, &fake.node(), &call))
     };
     assert_eq!(call_with(HOST, true, true)["changed"], true);

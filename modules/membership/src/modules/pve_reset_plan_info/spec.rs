@@ -13,7 +13,7 @@ pub struct Args {
     /// Name of the cluster, used in messages.
     pub cluster_name: String,
     /// The result of M(sddc.pve.pve_cluster_reset) in check mode on each node.
-    #[option(kind = Dict, most = limits::NODES)]
+    #[option(kind = Dict, max_items = limits::NODES)]
     pub looks: Vec<CheckResult>,
     /// Number of nodes that Ansible resets concurrently.
     #[option(default = 5)]

@@ -17,17 +17,17 @@ pub static MODULE: Module =
     Module { spec: &spec::SPEC, run: |call| run(&Node::real(), call.args()?, call.check_mode) };
 
 /// Runs the module with validated arguments.
-pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> {
-    Steps::start(node).finish(node, evaluate(args, is_check))
+pub fn run(node: &Node, args: Args, check_mode: bool) -> Result<Outcome, Failure> {
+    Steps::start(node).finish(node, evaluate(args, check_mode))
 }
 
-fn evaluate(args: Args, is_check: bool) -> Result<Outcome, Failure> {
+fn evaluate(args: Args, check_mode: bool) -> Result<Outcome, Failure> {
     let mesh = Mesh {
         limits: Limits { latency: f64::from(args.latency_limit), loss: f64::from(args.loss_limit) },
         rows: parse_results(&args.rows, Row::from_json),
         listeners: parse_results(&args.listeners.unwrap_or_default(), Listener::from_json),
     };
-    if is_check && mesh.rows.is_empty() {
+    if check_mode && mesh.rows.is_empty() {
         return Ok(Outcome::unchanged("nothing was measured in check mode")
             .with("checks", [(); 0])
             .with("report", [(); 0])

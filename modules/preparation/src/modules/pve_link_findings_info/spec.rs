@@ -14,11 +14,11 @@ use crate::modules::probing::{IGNORE, LATENCY_LIMIT, LOSS_LIMIT, OK, REPORT};
 #[derive(Clone, Deserialize, Options)]
 pub struct Args {
     /// The C(row) that M(sddc.pve.pve_link_probe_info) returned on each node. C(null) entries are ignored.
-    #[option(most = limits::NODES)]
+    #[option(max_items = limits::NODES)]
     pub rows: Vec<Value>,
     /// The C(listener) that M(sddc.pve.pve_link_probe) returned on each node when it stopped the responder. Without
     /// this option, the two directions of a path cannot be distinguished.
-    #[option(most = limits::NODES)]
+    #[option(max_items = limits::NODES)]
     pub listeners: Option<Vec<Value>>,
     #[option(like = LATENCY_LIMIT)]
     pub latency_limit: u32,

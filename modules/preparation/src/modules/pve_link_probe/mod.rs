@@ -21,14 +21,14 @@ pub static MODULE: Module =
     Module { spec: &spec::SPEC, run: |call| run(&Node::real(), call.args()?, call.check_mode) };
 
 /// Runs the module with validated arguments.
-pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> {
+pub fn run(node: &Node, args: Args, check_mode: bool) -> Result<Outcome, Failure> {
     let mut steps = Steps::start(node);
     let deadline = Deadline::after(node, Duration::from_secs(args.timeout));
     let result = match args.state {
-        State::Listening => start_responder(node, args, is_check, deadline, &mut steps),
-        State::Probed => return pve_link_probe_info::run(node, args.into(), is_check),
-        State::Absent => stop_responder(node, is_check, deadline, &mut steps),
-        State::Compared => return pve_link_findings_info::run(node, args.into(), is_check),
+        State::Listening => start_responder(node, args, check_mode, deadline, &mut steps),
+        State::Probed => return pve_link_probe_info::run(node, args.into(), check_mode),
+        State::Absent => stop_responder(node, check_mode, deadline, &mut steps),
+        State::Compared => return pve_link_findings_info::run(node, args.into(), check_mode),
     };
     steps.finish(node, result)
 }
@@ -36,7 +36,7 @@ pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> 
 fn start_responder(
     node: &Node,
     args: Args,
-    is_check: bool,
+    check_mode: bool,
     deadline: Deadline,
     steps: &mut Steps,
 ) -> anyhow::Result<Outcome> {
@@ -48,7 +48,7 @@ fn start_responder(
         !links.is_empty(),
         "the option \"links\" is empty: specify at least the address of link 0"
     );
-    if is_check {
+    if check_mode {
         let message = format!("{node_name} would listen on {} link(s) for {} s", links.len(), args.lifetime);
         return Ok(Outcome::new(true, message).with("listener", Value::Null));
     }
@@ -76,18 +76,18 @@ fn start_responder(
 
 fn stop_responder(
     node: &Node,
-    is_check: bool,
+    check_mode: bool,
     deadline: Deadline,
     steps: &mut Steps,
 ) -> anyhow::Result<Outcome> {
     names::ensure_root(node)?;
     let changed = unit::is_present(node);
-    let msg = match (changed, is_check) {
+    let msg = match (changed, check_mode) {
         (false, _) => "no responder is running",
         (true, false) => "the responder was stopped",
         (true, true) => "the responder would be stopped",
     };
-    let listener = match changed && !is_check {
+    let listener = match changed && !check_mode {
         true => steps.attempt(node, "stop the responder", || unit::stop(node, deadline))?,
         false => None,
     };

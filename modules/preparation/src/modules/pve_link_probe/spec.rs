@@ -50,13 +50,13 @@ pub struct Args {
     ///
     /// With O(state=compared), the RV(listener) that O(state=absent) returned on each node. Without it, the two
     /// directions of a path cannot be distinguished. C(null) entries are ignored.
-    #[option(most = limits::NODES)]
+    #[option(max_items = limits::NODES)]
     pub listeners: Option<Vec<Value>>,
     #[option(like = COUNT)]
     pub count: u32,
     /// The RV(row) that O(state=probed) returned on each node. Used with O(state=compared). C(null) entries are
     /// ignored.
-    #[option(most = limits::NODES)]
+    #[option(max_items = limits::NODES)]
     pub rows: Option<Vec<Value>>,
     #[option(like = LATENCY_LIMIT)]
     pub latency_limit: u32,

@@ -12,8 +12,8 @@ const KEY: &str = "0123456789abcdef0123456789abcdefXYZ";
 const STATE: &str = "/run/sddc-pve/link-probe.json";
 const TRANSIENT: &str = "/run/systemd/transient/sddc-pve-link-probe.service";
 
-fn call(fake: &Fake, args: Value, is_check: bool) -> Map<String, Value> {
-    fields(run_module(run, &fake.node(), &with_check_mode(invocation(&MODULE, args), is_check)))
+fn call(fake: &Fake, args: Value, check_mode: bool) -> Map<String, Value> {
+    fields(run_module(run, &fake.node(), &with_check_mode(invocation(&MODULE, args), check_mode)))
 }
 
 /// Returns a fake node that records systemd calls and whose responder reports `status`.

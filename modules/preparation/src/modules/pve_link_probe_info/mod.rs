@@ -20,17 +20,17 @@ pub static MODULE: Module =
     Module { spec: &spec::SPEC, run: |call| run(&Node::real(), call.args()?, call.check_mode) };
 
 /// Runs the module with validated arguments.
-pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> {
+pub fn run(node: &Node, args: Args, check_mode: bool) -> Result<Outcome, Failure> {
     let mut steps = Steps::start(node);
     let deadline = Deadline::after(node, Duration::from_secs(args.timeout));
-    let result = probe(node, args, is_check, deadline, &mut steps);
+    let result = probe(node, args, check_mode, deadline, &mut steps);
     steps.finish(node, result)
 }
 
 fn probe(
     node: &Node,
     args: Args,
-    is_check: bool,
+    check_mode: bool,
     deadline: Deadline,
     steps: &mut Steps,
 ) -> anyhow::Result<Outcome> {
@@ -41,7 +41,7 @@ fn probe(
         key: Key::new(args.key)?,
         count: args.count,
     };
-    if is_check && request.listeners.is_empty() {
+    if check_mode && request.listeners.is_empty() {
         return Ok(Outcome::unchanged("nothing was measured because no responder is started in check mode")
             .with("row", Value::Null));
     }

@@ -16,7 +16,7 @@ use crate::modules::probing::{COUNT, KEY, LATENCY_LIMIT, LOSS_LIMIT, NODE, ROW, 
 pub struct Args {
     /// The C(listener) that M(sddc.pve.pve_link_probe) returned on each node, including this one. C(null) entries are
     /// ignored.
-    #[option(most = limits::NODES)]
+    #[option(max_items = limits::NODES)]
     pub listeners: Vec<Value>,
     #[option(kind = Str, like = KEY)]
     pub key: SecretString,

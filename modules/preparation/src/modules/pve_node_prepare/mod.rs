@@ -22,13 +22,18 @@ pub static MODULE: Module =
 const COMMAND_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Runs the module with validated arguments.
-pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> {
+pub fn run(node: &Node, args: Args, check_mode: bool) -> Result<Outcome, Failure> {
     let mut steps = Steps::start(node);
-    let result = inspect_and_apply(node, is_check, args, &mut steps);
+    let result = inspect_and_apply(node, check_mode, args, &mut steps);
     steps.finish(node, result)
 }
 
-fn inspect_and_apply(node: &Node, is_check: bool, args: Args, steps: &mut Steps) -> anyhow::Result<Outcome> {
+fn inspect_and_apply(
+    node: &Node,
+    check_mode: bool,
+    args: Args,
+    steps: &mut Steps,
+) -> anyhow::Result<Outcome> {
     names::ensure_root(node)?;
     let deadline = Deadline::after(node, Duration::from_secs(args.timeout));
     let ports = args.ports();
@@ -50,8 +55,8 @@ fn inspect_and_apply(node: &Node, is_check: bool, args: Args, steps: &mut Steps)
     }
     let needs_open_ports = firewall_plan.as_ref().is_some_and(FirewallPlan::is_needed);
     let pending_items = describe(&plan, needs_open_ports);
-    let mut outcome = Outcome::new(!pending_items.is_empty(), summary(&pending_items, is_check));
-    if !pending_items.is_empty() && !is_check {
+    let mut outcome = Outcome::new(!pending_items.is_empty(), summary(&pending_items, check_mode));
+    if !pending_items.is_empty() && !check_mode {
         let warnings =
             steps.attempt(node, "apply the changes", || prepare::apply(node, &request, &plan, deadline))?;
         outcome = warnings.iter().fold(outcome, Outcome::warn);
@@ -64,7 +69,7 @@ fn inspect_and_apply(node: &Node, is_check: bool, args: Args, steps: &mut Steps)
         }
     }
     let required_connection =
-        if is_check { None } else { firewall::trial::confirm(node)? }.unwrap_or_default();
+        if check_mode { None } else { firewall::trial::confirm(node)? }.unwrap_or_default();
     outcome = diffs(&plan, firewall_plan.as_ref()).into_iter().fold(outcome, Outcome::diff);
     Ok(outcome
         .with("supplied", pending_items)
@@ -88,8 +93,8 @@ fn describe(plan: &Plan, needs_open_ports: bool) -> Vec<String> {
     lines
 }
 
-fn summary(pending_items: &[String], is_check: bool) -> String {
-    match (pending_items.is_empty(), is_check) {
+fn summary(pending_items: &[String], check_mode: bool) -> String {
+    match (pending_items.is_empty(), check_mode) {
         (true, _) => "the node is already prepared".to_owned(),
         (false, true) => format!("would set up: {}", pending_items.join(", ")),
         (false, false) => format!("set up: {}", pending_items.join(", ")),

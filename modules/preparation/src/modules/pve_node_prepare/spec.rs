@@ -19,7 +19,7 @@ pub struct Args {
     #[option(like = CLUSTER_NAME)]
     pub cluster_name: String,
     /// All nodes of the cluster, including the facts of those that were reachable.
-    #[option(options = &NODE, most = limits::NODES)]
+    #[option(options = &NODE, max_items = limits::NODES)]
     pub nodes: Vec<DesiredNode>,
     /// The repository to install Proxmox VE packages from. V(keep) leaves the apt sources unchanged.
     ///

@@ -18,9 +18,9 @@ fn args(fake: &Fake) -> Value {
     })
 }
 
-fn call(fake: &Fake, args: Value, is_check: bool) -> Map<String, Value> {
+fn call(fake: &Fake, args: Value, check_mode: bool) -> Map<String, Value> {
     let mut call = invocation(&MODULE, args);
-    call.check_mode = is_check;
+    call.check_mode = check_mode;
     fields(run_module(run, &fake.node(), &call))
 }
 

@@ -25,7 +25,7 @@ pub static MODULE: Module =
     Module { spec: &spec::SPEC, run: |call| module_support::requirements::on_proxmox(call, run) };
 
 /// Runs the module with validated arguments.
-pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> {
+pub fn run(node: &Node, args: Args, check_mode: bool) -> Result<Outcome, Failure> {
     let own_name = names::own_name(node).map_err(|error| Failure::new(format!("{error:#}")))?;
     let migrate_back = args.migrate_back.given_or(args.bring_home);
     let action = match (args.state, own_name == args.node) {
@@ -42,7 +42,7 @@ pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> 
         return follow(Session::follow_only(node, args.timeout), &args, &own_name, &action, id);
     }
     let target = |own_name: &str| maintenance::target(own_name, &action);
-    let mut session = Session::begin(node, args.timeout, is_check, Request::KIND, target)?;
+    let mut session = Session::begin(node, args.timeout, check_mode, Request::KIND, target)?;
     session.audit = args.audit;
     session.describe_attempt(&args.cluster_name, None, vec![args.node.clone()]);
     if let Some(message) = session.unfinished.take() {
@@ -78,7 +78,7 @@ pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> 
         }
         Ok(())
     })?;
-    if let Some(interim) = wait_for_tasks(&mut session, &args, &request, is_check)? {
+    if let Some(interim) = wait_for_tasks(&mut session, &args, &request, check_mode)? {
         return Ok(interim);
     }
     let facts = session
@@ -101,10 +101,10 @@ pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> 
         };
         return Ok(session.outcome(session.attached.is_some(), msg).with("report", json!([])));
     }
-    if is_check && !plan.obstacles.is_empty() {
+    if check_mode && !plan.obstacles.is_empty() {
         return Err(session.failure(anyhow::anyhow!(maintenance::cannot_return_message(&plan.obstacles))));
     }
-    if is_check {
+    if check_mode {
         let prediction = match &action {
             Action::Leave => format!("{own_name} would be taken out of service"),
             Action::Return { .. } => format!("{own_name} would be returned to service"),
@@ -151,7 +151,7 @@ fn wait_for_tasks(
     session: &mut Session<'_>,
     args: &Args,
     request: &Request,
-    is_check: bool,
+    check_mode: bool,
 ) -> Result<Option<Outcome>, Failure> {
     let (node, own_name) = (session.node, &request.own);
     let activities = session.inspect("list the running tasks", |node| match &request.action {
@@ -170,7 +170,7 @@ fn wait_for_tasks(
         let verb = if is_ignored { "is not waiting" } else { "is waiting" };
         session.warnings.push(format!("{own_name} {verb} for {}", activities.join(", ")));
     }
-    if is_check || is_ignored {
+    if check_mode || is_ignored {
         return Ok(None);
     }
     let until = until.unwrap_or(unix_seconds(node) + args.timeout);

@@ -27,10 +27,10 @@ pub struct Args {
     pub state: State,
     /// All nodes with their facts, which describe the resources that each node provides to guests: memory, bridges,
     /// snippets and CPU. Storages are only checked if they were requested from M(sddc.pve.pve_cluster_info).
-    #[option(options = &NODE, default = [], most = limits::NODES)]
+    #[option(options = &NODE, default = [], max_items = limits::NODES)]
     pub nodes: Vec<DesiredNode>,
     /// IDs of guests that may be shut down if they cannot be migrated.
-    #[option(default = [], most = limits::GUESTS)]
+    #[option(default = [], max_items = limits::GUESTS)]
     pub shutdown: Vec<u32>,
     /// Whether the node stays powered on for now. If so, the guests in O(shutdown) keep running unless HA manages them.
     /// Run the module again without this option before you reboot the node.

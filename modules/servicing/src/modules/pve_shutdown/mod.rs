@@ -25,12 +25,12 @@ pub static MODULE: Module =
 const FORCE_HINT: &str = "to continue anyway, set the option \"force\" (pve_shutdown_force=true)";
 
 /// Runs the module with validated arguments.
-pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> {
+pub fn run(node: &Node, args: Args, check_mode: bool) -> Result<Outcome, Failure> {
     names::ensure_root(node)?;
     ensure_cluster(node, &args.cluster_name)?;
     match args.state {
-        State::Ready => Steps::start(node).finish(node, prepare(node, &args, is_check)),
-        State::Off => lead(node, args, is_check),
+        State::Ready => Steps::start(node).finish(node, prepare(node, &args, check_mode)),
+        State::Off => lead(node, args, check_mode),
     }
 }
 
@@ -43,7 +43,7 @@ fn ensure_cluster(node: &Node, expected: &str) -> anyhow::Result<()> {
     Ok(())
 }
 
-fn prepare(node: &Node, args: &Args, is_check: bool) -> anyhow::Result<Outcome> {
+fn prepare(node: &Node, args: &Args, check_mode: bool) -> anyhow::Result<Outcome> {
     let own_name = names::own_name(node)?;
     let obstacles = if args.force { Vec::new() } else { member::obstacles(node)? };
     ensure!(
@@ -55,7 +55,7 @@ fn prepare(node: &Node, args: &Args, is_check: bool) -> anyhow::Result<Outcome> 
     let locked = member::locked_guests(node, &own_name)
         .or_else(|error| if args.force { Ok(Vec::new()) } else { Err(error) })?;
     let outcome = |msg: String| locked.iter().fold(Outcome::unchanged(msg), Outcome::warn);
-    if is_check {
+    if check_mode {
         let guests =
             Vec::from_iter(running_guests(node, &own_name)?.iter().map(|(vmid, _)| vmid.to_string()));
         let guests = if guests.is_empty() { "none".to_owned() } else { guests.join(", ") };
@@ -69,15 +69,15 @@ fn prepare(node: &Node, args: &Args, is_check: bool) -> anyhow::Result<Outcome> 
     )))
 }
 
-fn lead(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> {
+fn lead(node: &Node, args: Args, check_mode: bool) -> Result<Outcome, Failure> {
     let cluster = args.cluster_name;
-    let _report_lock = (!is_check).then(|| {
+    let _report_lock = (!check_mode).then(|| {
         // If an earlier run still holds the lock, the node waits for that run before it powers off.
         node.create_private_dir(RUNTIME_DIR)
             .and_then(|()| node.lock(member::REPORT_LOCK, Deadline::after(node, Duration::ZERO)))
     });
     let mut session =
-        Session::begin(node, args.timeout, is_check, Request::KIND, |_| shutdown::target(&cluster))?;
+        Session::begin(node, args.timeout, check_mode, Request::KIND, |_| shutdown::target(&cluster))?;
     session.audit = args.audit;
     session.describe_attempt(&cluster, None, Vec::new());
     let is_forced = args.force || shutdown::has_begun(node);
@@ -87,7 +87,7 @@ fn lead(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> {
             return Err(session.refusal(&format!("nothing was shut down; {FORCE_HINT}"), &problems));
         }
     }
-    if is_check {
+    if check_mode {
         let members = session.facts.pmxcfs.online.join(", ");
         return Ok(session
             .outcome(true, format!("the guests would be shut down and {members} would be powered off")));

@@ -22,17 +22,17 @@ pub static MODULE: Module =
     Module { spec: &spec::SPEC, run: |call| module_support::requirements::on_proxmox(call, run) };
 
 /// Runs the module with validated arguments.
-pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> {
+pub fn run(node: &Node, args: Args, check_mode: bool) -> Result<Outcome, Failure> {
     names::ensure_root(node)?;
     let parse_id = |value: &String| value.parse().with_context(|| format!("{value:?} is not a guest ID"));
     let skip = comma_list::split(&args.skip).iter().map(parse_id).collect::<anyhow::Result<Vec<u32>>>()?;
     let (own_name, timeout) = (names::own_name(node)?, Duration::from_secs(args.timeout));
-    let will_start = !is_check && start::is_due(node, true)?;
+    let will_start = !check_mode && start::is_due(node, true)?;
     if will_start {
         start::await_node(node, Deadline::after(node, timeout))?;
     }
     ensure_cluster(node, &args.cluster_name)?;
-    if !args.wait && !is_check {
+    if !args.wait && !check_mode {
         let mut steps = Steps::start(node);
         let background_result = start_in_background(node, &args, &own_name, &skip, &mut steps)
             .map(|outcome| outcome.with("started", [0; 0]).with("attached", false));
@@ -40,10 +40,10 @@ pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> 
     }
     let deadline = Deadline::after(node, timeout);
     let missing = if will_start { start::await_cluster(node, deadline)? } else { Vec::new() };
-    let _lock = (!is_check).then(|| start::lock(node)).transpose()?;
-    let mut session = Session::begin(node, START_TIMEOUT.as_secs(), is_check, start::KIND, start::target)?;
+    let _lock = (!check_mode).then(|| start::lock(node)).transpose()?;
+    let mut session = Session::begin(node, START_TIMEOUT.as_secs(), check_mode, start::KIND, start::target)?;
     session.audit = args.audit;
-    if !is_check {
+    if !check_mode {
         session.warnings.extend(start::take_warnings(node)?);
         let running_guests = if skip.is_empty() { Vec::new() } else { running_guests(node, &own_name)? };
         let already_running = running_guests.iter().filter(|(vmid, _)| skip.contains(vmid));
@@ -64,7 +64,7 @@ pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> 
     let selection =
         session.inspect("select the guests", |node| Selection::compute(node, &own_name, &skip))?;
     session.warnings.extend(selection.notes.iter().cloned());
-    if is_check {
+    if check_mode {
         let sdn_note =
             if sdn::is_outdated(node)? { "reload its network configuration for SDN and " } else { "" };
         let msg = format!(

@@ -20,9 +20,9 @@ pub static MODULE: Module =
     Module { spec: &spec::SPEC, run: |call| module_support::requirements::on_proxmox(call, run) };
 
 /// Runs the module with validated arguments.
-pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> {
+pub fn run(node: &Node, args: Args, check_mode: bool) -> Result<Outcome, Failure> {
     // A read-only call neither waits for nor recovers an earlier operation.
-    let is_read_only = is_check || args.state == State::Looked;
+    let is_read_only = check_mode || args.state == State::Looked;
     let mut session = Session::begin(node, args.timeout, is_read_only, Request::KIND, update::target)?;
     session.audit = args.audit;
     let own_name = session.facts.node.clone();
@@ -71,7 +71,7 @@ pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> 
             .with("has_monitor", has_monitor)
             .with("is_in_maintenance", is_in_maintenance)
     };
-    if args.state == State::Looked || !needs_update || is_check {
+    if args.state == State::Looked || !needs_update || check_mode {
         let msg = match (updates.packages.len(), unfinished_operation) {
             (_, Some(text)) => text,
             (0, None) if needs_update => {
@@ -80,7 +80,7 @@ pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> 
             (0, None) => format!("{own_name} is up to date"),
             (count, None) => format!("{count} packages on {own_name} have updates"),
         };
-        if args.state == State::Present && !is_check {
+        if args.state == State::Present && !check_mode {
             session.inspect("record the reasons for the reboot", |node| {
                 reboots::record_attempt(node, &updates.reboot)
             })?;

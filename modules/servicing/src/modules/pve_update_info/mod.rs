@@ -15,9 +15,9 @@ pub static MODULE: Module =
     Module { spec: &spec::SPEC, run: |call| module_support::requirements::on_proxmox(call, run) };
 
 /// Runs the module with validated arguments.
-pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> {
+pub fn run(node: &Node, args: Args, check_mode: bool) -> Result<Outcome, Failure> {
     let Args { cluster_name, timeout } = args;
     let update_args =
         pve_update::spec::Args { cluster_name, state: State::Looked, audit: AuditPolicy::Required, timeout };
-    pve_update::run(node, update_args, is_check)
+    pve_update::run(node, update_args, check_mode)
 }

@@ -26,7 +26,7 @@ pub static MODULE: Module =
 const KINDS: [&str; 3] = [Request::KIND, ceph::Request::KIND, maintenance::Request::KIND];
 
 /// Runs the module with validated arguments.
-pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> {
+pub fn run(node: &Node, args: Args, check_mode: bool) -> Result<Outcome, Failure> {
     let release = releases::find(args.to)?;
     let accepted = comma_list::split(&args.accept);
     checks::ensure_known(release, &accepted)?;
@@ -44,15 +44,15 @@ pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> 
     let target = |own_name: &str| {
         unfinished.as_ref().map_or_else(|| install::target(own_name), |journal| journal.target.clone())
     };
-    let mut session = Session::begin(node, args.timeout, is_check, kind, target)?;
+    let mut session = Session::begin(node, args.timeout, check_mode, kind, target)?;
     session.audit = args.audit;
     let own_name = session.facts.node.clone();
     session.describe_attempt(&args.cluster_name, None, vec![own_name.clone()]);
     let stage = session.inspect("read the upgrade stage", upgrade::stage)?;
     let (changed, msg, manual_steps) = match (session.unfinished.take(), args.state) {
         (Some(text), _) => (true, text, Vec::new()),
-        (None, State::Finished) => close(&mut session, release, stage, is_check)?,
-        (None, State::Complete) => complete(&mut session, release, is_check)?,
+        (None, State::Finished) => close(&mut session, release, stage, check_mode)?,
+        (None, State::Complete) => complete(&mut session, release, check_mode)?,
         (None, State::Present | State::Resumed) => {
             let is_due = match stage {
                 Some(Stage::Installing) => true,
@@ -60,16 +60,16 @@ pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> 
                 None | Some(Stage::Fetching) => {
                     args.state == State::Present
                         && session.inspect("check whether the upgrade can begin", |node| {
-                            may_begin(node, &args, is_check)
+                            may_begin(node, &args, check_mode)
                         })?
                 }
             };
-            if is_due && !is_check {
+            if is_due && !check_mode {
                 let request =
                     Request { cluster_name: args.cluster_name, own: own_name.clone(), to: args.to, accepted };
                 session.perform(request)?;
             }
-            let msg = match (is_due, is_check) {
+            let msg = match (is_due, check_mode) {
                 (true, true) => format!("{own_name} would be upgraded to Proxmox VE {}", args.to),
                 (true, false) => {
                     format!("{own_name} has been upgraded to Proxmox VE {} and must be rebooted", args.to)
@@ -84,7 +84,7 @@ pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> 
 }
 
 /// Returns whether the node needs the upgrade, and fails if the upgrade must not begin now.
-fn may_begin(node: &Node, args: &Args, is_check: bool) -> anyhow::Result<bool> {
+fn may_begin(node: &Node, args: &Args, check_mode: bool) -> anyhow::Result<bool> {
     let (own_name, to, release) = (names::own_name(node)?, args.to, releases::find(args.to)?);
     let installed = upgrade::installed(node)?;
     if installed >= to {
@@ -95,7 +95,7 @@ fn may_begin(node: &Node, args: &Args, is_check: bool) -> anyhow::Result<bool> {
         installed + 1 == to,
         "{own_name} runs Proxmox VE {installed}: upgrade one major release at a time"
     );
-    if !is_check {
+    if !check_mode {
         ensure!(
             ceph::oldest_release(node)?.is_none_or(|oldest| oldest >= release.ceph),
             "Ceph must be upgraded to release {} first: use sddc.pve.upgrade, which does this",
@@ -111,21 +111,26 @@ fn may_begin(node: &Node, args: &Args, is_check: bool) -> anyhow::Result<bool> {
 
 type StateResult = Result<(bool, String, Vec<String>), Failure>;
 
-fn close(session: &mut Session<'_>, release: &Release, stage: Option<Stage>, is_check: bool) -> StateResult {
+fn close(
+    session: &mut Session<'_>,
+    release: &Release,
+    stage: Option<Stage>,
+    check_mode: bool,
+) -> StateResult {
     let timeout = session.timeout();
     let manual_steps = session.inspect("list the remaining manual steps", |node| {
         upgrade::ensure_not_in_progress(node)?;
         finish::manual_steps_on_node(node, release, timeout)
     })?;
-    if !is_check {
+    if !check_mode {
         session.inspect("close the upgrade", finish::close)?;
     }
     Ok((stage.is_some(), format!("manual steps remaining: {}", manual_steps.len()), manual_steps))
 }
 
-fn complete(session: &mut Session<'_>, release: &Release, is_check: bool) -> StateResult {
+fn complete(session: &mut Session<'_>, release: &Release, check_mode: bool) -> StateResult {
     let deadline = session.deadline();
-    if !is_check {
+    if !check_mode {
         session.inspect("wait for HA to convert its groups", |node| {
             finish::wait_for_rules(node, release, deadline)
         })?;

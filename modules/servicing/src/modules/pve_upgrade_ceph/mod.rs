@@ -18,9 +18,9 @@ pub static MODULE: Module =
     Module { spec: &spec::SPEC, run: |call| module_support::requirements::on_proxmox(call, run) };
 
 /// Runs the module with validated arguments.
-pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> {
+pub fn run(node: &Node, args: Args, check_mode: bool) -> Result<Outcome, Failure> {
     let Args { cluster_name, to, part, may_pause, audit, timeout } = args;
-    let mut session = Session::begin(node, timeout, is_check, Request::KIND, ceph::target)?;
+    let mut session = Session::begin(node, timeout, check_mode, Request::KIND, ceph::target)?;
     session.audit = audit;
     let own_name = session.facts.node.clone();
     session.describe_attempt(&cluster_name, None, vec![own_name.clone()]);
@@ -32,7 +32,7 @@ pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> 
         settings::ensure_member(node, &request.cluster_name)?;
         request.is_due(node)
     })?;
-    let (changed, msg) = match (is_due, is_check) {
+    let (changed, msg) = match (is_due, check_mode) {
         (false, _) => (
             session.attached.is_some(),
             format!("{own_name} has nothing to do in this step of the upgrade to Ceph {to}"),

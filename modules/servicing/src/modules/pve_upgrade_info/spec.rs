@@ -24,10 +24,10 @@ pub struct Args {
     #[option(default = [])]
     pub accept: Vec<String>,
     /// All nodes with their facts, as for M(sddc.pve.pve_maintenance).
-    #[option(options = &NODE, default = [], most = limits::NODES)]
+    #[option(options = &NODE, default = [], max_items = limits::NODES)]
     pub nodes: Vec<DesiredNode>,
     /// IDs of guests that may be shut down if they cannot be migrated.
-    #[option(default = [], most = limits::GUESTS)]
+    #[option(default = [], max_items = limits::GUESTS)]
     pub shutdown: Vec<u32>,
     /// Whether disks on local storages may be copied.
     #[option(default = false)]

@@ -30,7 +30,7 @@ pub const REFUSALS: &[Check] = &[
         "guests",
         "The node has no guests, apart from those that you have agreed to give up.",
         "Migrate the guests, or [move their \
-         configurations](../collection/roles/leave/README.md#a-lost-node-that-had-guests) if the node is \
+         configurations](../collection/roles/leave/README.md#remove-a-lost-node-that-had-guests) if the node is \
          lost. To give them up, list them in `pve_leave_guests` (`pve_reset_guests` for `reset`). A copy of \
          their configurations is kept.",
         (),

@@ -27,7 +27,7 @@ const LINK_COUNT: u8 = 2;
 const SHORT_WAIT_SECONDS: u64 = 45;
 
 /// The context of a running scenario.
-pub struct Scene<'a> {
+pub struct ScenarioContext<'a> {
     /// The project checkout.
     pub project: &'a Project,
     /// The lab that provides the nodes.
@@ -45,49 +45,54 @@ pub struct Baseline {
     units: BTreeMap<Node, String>,
 }
 
-impl<'a> Scene<'a> {
+impl<'a> ScenarioContext<'a> {
     /// Creates the context for the scenario `name`, with an empty log directory.
-    pub fn open(project: &'a Project, name: &'static str) -> Result<Scene<'a>> {
-        let scene =
-            Scene { project, lab: crate::lab::open(project)?, name, container: None, has_delays: false };
-        let dir = scene.dir();
+    pub fn open(project: &'a Project, name: &'static str) -> Result<ScenarioContext<'a>> {
+        let ctx = ScenarioContext {
+            project,
+            lab: crate::lab::open(project)?,
+            name,
+            container: None,
+            has_delays: false,
+        };
+        let dir = ctx.dir();
         if dir.exists() {
             fs::remove_dir_all(&dir).with_context(|| format!("cannot remove {}", dir.display()))?;
         }
         fs::create_dir_all(&dir).with_context(|| format!("cannot create {}", dir.display()))?;
-        Ok(scene)
+        Ok(ctx)
     }
 
-    fn copy(&self) -> Result<Scene<'a>> {
+    fn copy(&self) -> Result<ScenarioContext<'a>> {
         let mut lab = crate::lab::open(self.project)?;
         (lab.disks, lab.is_debian) = (self.lab.disks, self.lab.is_debian);
-        Ok(Scene { lab, container: self.container.clone(), ..*self })
+        Ok(ScenarioContext { lab, container: self.container.clone(), ..*self })
     }
 
     /// Returns a copy of this context that runs playbooks in a container.
-    pub fn in_container(&self, container: Container) -> Result<Scene<'a>> {
-        Ok(Scene { container: Some(container), ..self.copy()? })
+    pub fn in_container(&self, container: Container) -> Result<ScenarioContext<'a>> {
+        Ok(ScenarioContext { container: Some(container), ..self.copy()? })
     }
 
     /// Returns a copy of this context whose new nodes have `count` disks and the Ceph packages.
-    pub fn with_disks(&self, count: u8) -> Result<Scene<'a>> {
-        let mut scene = self.copy()?;
-        scene.lab.disks = Some(count);
-        Ok(scene)
+    pub fn with_disks(&self, count: u8) -> Result<ScenarioContext<'a>> {
+        let mut ctx = self.copy()?;
+        ctx.lab.disks = Some(count);
+        Ok(ctx)
     }
 
     /// Returns a copy of this context whose new nodes run plain Debian.
-    pub fn with_debian(&self) -> Result<Scene<'a>> {
-        let mut scene = self.copy()?;
-        scene.lab.is_debian = true;
-        Ok(scene)
+    pub fn with_debian(&self) -> Result<ScenarioContext<'a>> {
+        let mut ctx = self.copy()?;
+        ctx.lab.is_debian = true;
+        Ok(ctx)
     }
 
     /// Returns a copy of this context in which `fresh` and `formed` leave the emulator's delays on; by default they
     /// turn them off. Use it for scenarios that need realistic timing: races, kills in the middle of a step, and quorum
     /// sampling.
-    pub fn with_delays(&self) -> Result<Scene<'a>> {
-        Ok(Scene { has_delays: true, ..self.copy()? })
+    pub fn with_delays(&self) -> Result<ScenarioContext<'a>> {
+        Ok(ScenarioContext { has_delays: true, ..self.copy()? })
     }
 
     /// Returns the directory for the logs and generated files of this scenario.
