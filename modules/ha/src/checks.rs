@@ -349,7 +349,7 @@ fn memory(subject: &Subject<'_>) -> anyhow::Result<Finding> {
             let targets = candidate.targets.iter().filter_map(|node| Some((*available.get(node)?, node)));
             match targets.max().filter(|(capacity, _)| *capacity >= candidate.config.memory) {
                 Some((capacity, node)) => {
-                    drop(available.insert(node.clone(), capacity - candidate.config.memory))
+                    available.insert(node.clone(), capacity - candidate.config.memory);
                 }
                 None => {
                     unplaced.push(format!("{} ({} MiB)", candidate.resource.sid(), candidate.config.memory))

@@ -87,10 +87,7 @@ pub fn controller_dies(ctx: &ScenarioContext<'_>) -> Result<()> {
         let play = threads.spawn(|| ctx.play("site.yml", "dies").args(["-e", &marker]).run());
         let started = await_operation(ctx, joiner, "join", || play.is_finished());
         // Kill the whole controller: its processes and their SSH connections.
-        Cmd::new("pkill").args(["-KILL", "-f", &marker]).succeeds();
-        for node in &nodes {
-            Cmd::new("pkill").args(["-KILL", "-f", &format!("ssh.*{}", node.address(LINKS[0]))]).succeeds();
-        }
+        super::interrupted_joins::kill_controller(&nodes, &marker)?;
         let run = play.join().map_err(|_| anyhow!("the playbook thread panicked"))??;
         started.map(|()| run)
     })?;

@@ -46,10 +46,11 @@ pub fn inspect(node: &Node, cluster_name: &str) -> anyhow::Result<LinkStatus> {
         nodes.iter().map(|conf_node| conf_node.name.as_str()).filter(|name| !online.contains(*name)),
     );
     ensure!(
-        offline.is_empty() && is_quorate,
+        offline.is_empty(),
         "offline members ({}) would miss the change: bring all members online first (see sddc.pve.recover)",
         offline.join(", ")
     );
+    ensure!(is_quorate, "the cluster has no quorum: run sddc.pve.recover");
     let versions = Vec::from_iter(cmapctl::config_versions(node, TOOL_TIMEOUT)?.into_values());
     ensure!(
         versions.len() == nodes.len() && versions.iter().all(|version| *version == versions[0]),

@@ -103,6 +103,16 @@ fn check_mode_shows_the_new_corosync_conf_and_changes_nothing() {
 }
 
 #[test]
+fn check_mode_predicts_the_corosync_conf_of_a_batch() {
+    let fake = three_node_cluster();
+    let nodes = json!([node_args("pve4", 14, &sample_key()), node_args("pve5", 15, &sample_key())]);
+    let args = invocation(&MODULE, json!({"cluster_name": "oracle", "nodes": nodes}));
+    let outcome = run_module(run, &fake.node(), &with_check_mode(args, true)).unwrap();
+    admit_nodes(&fake, nodes);
+    assert_eq!(outcome.diff[0].after, Some(json!(conf(&fake).render())));
+}
+
+#[test]
 fn a_rerun_converges_after_a_kill_at_any_command() {
     for number in 1.. {
         let fake = three_node_cluster();
