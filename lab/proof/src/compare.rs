@@ -185,8 +185,8 @@ fn table([new, old]: &[Contender; 2]) -> String {
 }
 
 /// Returns the median in seconds. For an even number of values, this is the larger of the two middle values.
-fn median(seconds: &[Duration]) -> f64 {
-    let mut seconds: Vec<f64> = seconds.iter().map(Duration::as_secs_f64).collect();
+fn median(durations: &[Duration]) -> f64 {
+    let mut seconds: Vec<f64> = durations.iter().map(Duration::as_secs_f64).collect();
     seconds.sort_by(f64::total_cmp);
     seconds.get(seconds.len() / 2).copied().unwrap_or(f64::NAN)
 }

@@ -171,11 +171,12 @@ fn table(lines: &BTreeMap<u8, String>, conditions: &str) -> String {
     )
 }
 
-/// Returns the number of batches in which the nodes after the first one join.
+/// Returns the number of batches in which the nodes after the first one join. The first batch has two nodes, and
+/// each later batch has one node fewer than the cluster has members.
 fn batch_count(nodes: u8) -> u32 {
     let (mut members, mut count) = (1_u32, 0);
     while members < u32::from(nodes) {
-        members += (members - 1).max(1);
+        members += (members - 1).max(2);
         count += 1;
     }
     count
@@ -191,8 +192,8 @@ mod tests {
 
     #[test]
     fn number_of_batches_grows_logarithmically() {
-        assert_eq!([2, 3, 5, 9, 17, 33].map(batch_count), [1, 2, 3, 4, 5, 6]);
-        assert_eq!([4, 6].map(batch_count), [3, 4]);
+        assert_eq!([2, 3, 5, 9, 17, 33].map(batch_count), [1, 1, 2, 3, 4, 5]);
+        assert_eq!([4, 6].map(batch_count), [2, 3]);
     }
 
     #[test]
@@ -211,8 +212,8 @@ mod tests {
         assert_eq!(rows, lines);
         rows.insert(17, row(17, "now").line());
         let text = table(&rows, "as measured");
-        assert!(text.contains("| 3 | 2.0 s | 1.0 s | 2 | 2.0 | 0.10, 0.20 | then |\n"), "{text}");
-        assert!(text.contains("| 17 | 2.0 s | 1.0 s | 5 | 2.0 | 0.10, 0.20 | now |\n"), "{text}");
+        assert!(text.contains("| 3 | 2.0 s | 1.0 s | 1 | 2.0 | 0.10, 0.20 | then |\n"), "{text}");
+        assert!(text.contains("| 17 | 2.0 s | 1.0 s | 4 | 2.0 | 0.10, 0.20 | now |\n"), "{text}");
     }
 
     #[test]

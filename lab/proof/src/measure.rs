@@ -103,7 +103,7 @@ pub fn run(project: &Project, args: &[String]) -> Result<()> {
             _ => ("the same with `pve_join_method: api`", "join of one node, `api`"),
         };
         rows.push(Row(label, seconds(first_run), "elapsed time of `ansible-playbook`".into()));
-        let durations: Vec<String> = joins.iter().map(|join_label| seconds(*join_label)).collect();
+        let durations: Vec<String> = joins.iter().map(|duration| seconds(*duration)).collect();
         let description = match method {
             "brokered" => {
                 "duration in each joining node's audit log; its API restarts while the next batch joins"
@@ -207,8 +207,8 @@ fn time_module(lab: &Lab<'_>, node: Node, module: &str, args: &Value) -> Result<
     lab.write(node, "/root/pve.args", &json!({ "ANSIBLE_MODULE_ARGS": args }).to_string())?;
     let output = lab.exec_checked(node, &["bash", "-c", TIMING_SCRIPT, "look", &RUNS.to_string(), module])?;
     let (runs, total) = output.trim_end().rsplit_once('\n').context("no run was timed")?;
-    let elapsed = runs.lines().map(|line| Ok(Duration::from_micros(line.trim().parse()?)));
-    let elapsed = median(elapsed.collect::<Result<_>>()?).context("no run was timed")?;
+    let durations = runs.lines().map(|line| Ok(Duration::from_micros(line.trim().parse()?)));
+    let elapsed = median(durations.collect::<Result<_>>()?).context("no run was timed")?;
     let cpu_time = total.split(' ').map(|seconds| Ok(seconds.parse::<f64>()?)).sum::<Result<f64>>()?;
     Ok((Duration::from_secs_f64(cpu_time / RUNS as f64), elapsed))
 }

@@ -30,7 +30,7 @@ def main() -> None:
         supports_check_mode=True,
     )
     plan = {
-        node["name"]: {"action": "refuse", "reason": "its facts are not known: reach it and run again"}
+        node["name"]: {"action": "refuse", "reason": "no facts are available: check the node and run again"}
         for node in module.params["nodes"]
     }
     report = [f"{name}: {step['action']}: {step['reason']}" for name, step in plan.items()]

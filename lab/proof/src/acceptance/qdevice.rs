@@ -126,7 +126,7 @@ pub fn grows(ctx: &ScenarioContext<'_>) -> Result<()> {
     let without_qnetd_group = inventory(ctx, "unnamed", "others", &nodes[..4], host)?;
     ensure_refused(
         &ctx.play("site.yml", "unnamed").inventory(without_qnetd_group).run()?,
-        &["name the QNetd host"],
+        &["the QNetd host is not in the inventory"],
     )?;
     await_voting(ctx, pair)?;
     play("site.yml", "four", 4, &[])?;

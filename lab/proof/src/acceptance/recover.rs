@@ -22,7 +22,7 @@ pub fn run_all(ctx: &ScenarioContext<'_>) -> Result<()> {
     let nodes = ctx.formed(3)?;
     let healthy = diagnose(ctx, "healthy", &nodes)?;
     ensure!(
-        !healthy.output.contains("by hand") && !healthy.output.contains("safe to apply"),
+        !healthy.output.contains("manual fix") && !healthy.output.contains("safe to apply"),
         "a problem is diagnosed in a healthy cluster"
     );
     not_reloaded(ctx, &nodes)?;
@@ -98,7 +98,7 @@ fn not_reloaded(ctx: &ScenarioContext<'_>, nodes: &[Node]) -> Result<()> {
     );
     ensure_reported(
         &diagnose(ctx, "behind", nodes)?,
-        &["pve2 [not-reloaded]", "safe to apply: corosync-cfgtool -R"],
+        &["pve2 [not-reloaded]", r#"safe to apply: run \"corosync-cfgtool -R\""#],
     )?;
     apply(ctx, "behind", nodes)?;
     ctx.sh(first, &has_loaded("2")).map(drop)
@@ -138,7 +138,10 @@ fn killed_operation(ctx: &ScenarioContext<'_>, nodes: &[Node]) -> Result<()> {
     })?;
     let locks = ctx.sh(member, "ls /etc/pve/priv/lock")?;
     ensure!(locks.contains("sddc-pve-nodelist"), "the killed admission holds no lock: {locks}");
-    ensure_reported(&diagnose(ctx, "killed", nodes)?, &["pve1 [unfinished-operation] admit of pve7"])?;
+    ensure_reported(
+        &diagnose(ctx, "killed", nodes)?,
+        &["pve1 [unfinished-operation] operation admit for pve7"],
+    )?;
     // pvesh either continued or died with the operation. In both cases no node of that name ever comes up.
     let run = ctx.play("recover.yml", "apply-killed").args(["-e", "pve_recover=apply"]).run()?;
     ensure_reported(&run, &["was interrupted"])?;
@@ -209,7 +212,10 @@ fn partition(ctx: &ScenarioContext<'_>, nodes: &[Node]) -> Result<()> {
     ctx.sh(last_node, &drop_rules("-A"))?;
     await_members(ctx, nodes[0], 2)?;
     await_members(ctx, last_node, 1)?;
-    ensure_reported(&diagnose(ctx, "partition", nodes)?, &["pve3 [cut-off]", "by hand: repair the network"])?;
+    ensure_reported(
+        &diagnose(ctx, "partition", nodes)?,
+        &["pve3 [cut-off]", "manual fix: repair the network"],
+    )?;
     let run = ctx.play("recover.yml", "apply-partition").args(["-e", "pve_recover=apply"]).run()?;
     ensure!(
         !run.is_success && run.changed.is_empty(),

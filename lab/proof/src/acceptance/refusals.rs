@@ -113,7 +113,7 @@ fn api_joins(ctx: &ScenarioContext<'_>, setup: Setup) -> Result<()> {
     let cases = [
         ("wrong-password", json!({ "password": "Wrong-Pass-77" }), vec!["password", &member_address]),
         ("wrong-fingerprint", json!({ "fingerprint": wrong_pin }), vec!["certificate", &member_address]),
-        ("taken-nodeid", json!({ "nodeid": 2 }), vec!["node id 2", "pve2"]),
+        ("taken-nodeid", json!({ "nodeid": 2 }), vec!["node ID 2", "pve2"]),
         ("link-not-local", json!({ "links": foreign_links }), vec![&unused_address, "pve3"]),
         ("address-clash", json!({ "links": taken_links }), vec![&second_member_address]),
         ("links-differ", json!({ "links": single_link }), vec!["pve3", "links [0]", "[0, 1]"]),
@@ -190,7 +190,7 @@ fn brokered_joins(ctx: &ScenarioContext<'_>, setup: Setup) -> Result<()> {
     let cases = [
         ("name-clash", json!({ "name": "pve2" }), vec!["pve2"]),
         ("address-clash", json!({ "links": taken_links }), vec![&second_member_address, "pve2"]),
-        ("taken-nodeid", json!({ "nodeid": 1 }), vec!["node id 1", "pve1"]),
+        ("taken-nodeid", json!({ "nodeid": 1 }), vec!["node ID 1", "pve1"]),
         ("links-differ", json!({ "links": single_link }), vec!["pve3", "links [0]", "[0, 1]"]),
     ];
     for (name, node_overrides, fragments) in cases {
@@ -218,7 +218,7 @@ fn brokered_joins(ctx: &ScenarioContext<'_>, setup: Setup) -> Result<()> {
         joiner,
         "pve_cluster_join",
         &garbled,
-        &["material"],
+        &["join data"],
     )?;
     ensure_refused_with_guest(ctx, &setup, "guests-brokered", &garbled)?;
 

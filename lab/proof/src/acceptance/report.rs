@@ -21,10 +21,7 @@ pub fn every_cluster_state(ctx: &ScenarioContext<'_>) -> Result<()> {
     let before = ctx.baseline(&nodes)?;
     let healthy = generate(ctx, "healthy", &[])?;
     ctx.ensure_unchanged_except(&before, &["/etc/pve/priv/sddc-pve-seen"])?;
-    ensure_contains(
-        &healthy,
-        &["<strong>Healthy</strong>", "Every check of the cluster passed on every node"],
-    )?;
+    ensure_contains(&healthy, &["<strong>Healthy</strong>", "Every cluster check passed on every node"])?;
     verify_figures(ctx, &nodes, &healthy)?;
 
     hostile_input(ctx, &nodes)?;
@@ -34,11 +31,11 @@ pub fn every_cluster_state(ctx: &ScenarioContext<'_>) -> Result<()> {
     let degraded = generate(ctx, "degraded", &[])?;
     ensure_contains(
         &degraded,
-        &["<strong>Needs attention</strong>", "1 of 3 nodes does not answer", "members-complete"],
+        &["<strong>Needs attention</strong>", "1 of 3 nodes does not respond", "members-complete"],
     )?;
     ensure_contains(
         &degraded,
-        &[">2 of 3</span>", "2 present ≥ 2 needed: the next vote that is lost costs quorum"],
+        &[">2 of 3</span>", "2 present ≥ 2 needed: losing one more vote means losing quorum"],
     )?;
     ensure!(degraded.contains(">down</span>"), "the report shows no path as down");
 
@@ -47,12 +44,12 @@ pub fn every_cluster_state(ctx: &ScenarioContext<'_>) -> Result<()> {
     let without_quorum = generate(ctx, "no-quorum", &[])?;
     ensure_contains(
         &without_quorum,
-        &["<strong>Without quorum</strong>", "1 present &lt; 2 needed: 1 vote is missing"],
+        &["<strong>No quorum</strong>", "1 present &lt; 2 needed: 1 vote is missing"],
     )?;
 
     ctx.lab.kill(nodes[0])?;
     let unreachable = generate(ctx, "unreachable", &[])?;
-    ensure_contains(&unreachable, &["<strong>No node answered</strong>", ">0 of 3</span>"])?;
+    ensure_contains(&unreachable, &["<strong>No node responded</strong>", ">0 of 3</span>"])?;
     for node in &nodes {
         ctx.lab.start(*node)?;
     }
@@ -64,7 +61,7 @@ pub fn every_cluster_state(ctx: &ScenarioContext<'_>) -> Result<()> {
 fn standalone(ctx: &ScenarioContext<'_>, nodes: &[Node]) -> Result<()> {
     let before = ctx.baseline(nodes)?;
     let unprobed = generate(ctx, "fresh", &[])?;
-    ensure_contains(&unprobed, &["No node reports a link to another one"])?;
+    ensure_contains(&unprobed, &["No node reports a link to another node"])?;
     let probed = generate(ctx, "fresh-probed", &["-e", "pve_report_probe=true"])?;
     ensure_contains(&probed, &["measured by <code>pve_link_probe</code>", "% lost, MTU 1500"])?;
     ensure_eq("measured paths", &12, &probed.matches("lost, MTU 1500</small>").count())?;
@@ -106,7 +103,7 @@ fn verify_figures(ctx: &ScenarioContext<'_>, nodes: &[Node], report: &str) -> Re
     let version = format!("corosync.conf version {}", ctx.config_version(nodes[0])?);
     ensure_contains(
         report,
-        &[&version, "⌊3 ÷ 2⌋ + 1 = 2", "3 present ≥ 2 needed: 1 more vote may be lost", ">12 of 12</span>"],
+        &[&version, "⌊3 ÷ 2⌋ + 1 = 2", "3 present ≥ 2 needed: 1 more vote can be lost", ">12 of 12</span>"],
     )?;
     for node in nodes {
         let print_days_left = "end=$(openssl x509 -noout -enddate -in /etc/pve/nodes/$(hostname)/pve-ssl.pem | cut -d= -f2); \
@@ -167,8 +164,5 @@ fn hostile_input(ctx: &ScenarioContext<'_>, nodes: &[Node]) -> Result<()> {
     // A node name is cut off at the first dot, so match only the beginning of the text.
     let count = report.matches("&lt;script&gt;document").count();
     ensure!(count >= 10, "the escaped text appears only {count} times");
-    ensure_contains(
-        &report,
-        &["hostname-kept", "is not as it was written", &format!("<strong>{ESCAPED}</strong>")],
-    )
+    ensure_contains(&report, &["hostname-kept", "has been altered", &format!("<strong>{ESCAPED}</strong>")])
 }

@@ -53,7 +53,7 @@ fn growth_respects_the_watchdog(ctx: &ScenarioContext<'_>) -> Result<()> {
     simulation.edit_corosync_conf("  token_coefficient: 125\n", "")?;
     simulation.use_ha()?;
     simulation.grow(33)?;
-    let fragments = ["pve33", "with 33 nodes corosync needs 50 s", "token_coefficient: 125"];
+    let fragments = ["pve33", "with 33 nodes, corosync needs 50 s", "token_coefficient: 125"];
     ensure_refused(&simulation.run_site("refused")?, &fragments)?;
     ensure_eq("members", &32, &simulation.member_count()?)?;
     simulation.edit_corosync_conf("totem {\n", "totem {\n  token_coefficient: 125\n")?;

@@ -10,7 +10,7 @@ use super::secrets::join_and_search;
 use crate::lab::{LINKS, Node};
 
 /// The error that the user's command prints for an empty request. It shows that the command ran.
-const EMPTY_REQUEST_ERROR: &str = "a node that asks must have a node's name";
+const EMPTY_REQUEST_ERROR: &str = "the request does not contain a valid node name";
 const CLUSTER: &str = "sddc-cluster";
 const METHOD_ARGS: [&str; 2] = ["-e", "pve_join_method=ssh"];
 /// A well-formed public key for which no private key exists.
@@ -30,7 +30,7 @@ pub fn method(ctx: &ScenarioContext<'_>) -> Result<()> {
     let before = ctx.baseline(&nodes)?;
     let check = ctx.site("check", &[&METHOD_ARGS[..], &["--check", "--diff"]].concat())?;
     ctx.ensure_unchanged(&before)?;
-    let predicted = check.changed.iter().filter(|command| command.ends_with("Join the cluster")).count();
+    let predicted = check.changed.iter().filter(|change| change.ends_with("Join the cluster")).count();
     ensure_eq("predicted joins", &2, &predicted)?;
 
     let initial_state: Vec<String> = leftovers(ctx, &nodes)?;
@@ -150,7 +150,7 @@ pub fn user(ctx: &ScenarioContext<'_>) -> Result<()> {
         let state = format!("pve_admin_state={state}");
         let existing_account = admin("taken", &["-e", "pve_admin_user=backup", "-e", &state])?;
         ensure!(
-            existing_account.messages().contains("an account of pve1 already"),
+            existing_account.messages().contains("the account backup already exists on pve1"),
             "an existing account was not refused: {}",
             existing_account.messages()
         );
@@ -218,7 +218,7 @@ pub fn user(ctx: &ScenarioContext<'_>) -> Result<()> {
 /// Verifies with the real sudo that the account cannot be used to gain further privileges.
 fn no_privilege_escalation(ctx: &ScenarioContext<'_>, node: Node) -> Result<()> {
     let allowed = ctx.sh(node, "runuser -u clusteradmin -- sudo -n -l")?;
-    let rules: Vec<&str> = allowed.lines().filter(|command| command.trim_start().starts_with('(')).collect();
+    let rules: Vec<&str> = allowed.lines().filter(|line| line.trim_start().starts_with('(')).collect();
     ensure_eq("rules", &vec![format!("    (root : root) NOPASSWD: {PROGRAM} admit").as_str()], &rules)?;
     let permitted =
         ctx.sh(node, &format!("echo '{{}}' | runuser -u clusteradmin -- sudo -n {PROGRAM} admit; true"))?;

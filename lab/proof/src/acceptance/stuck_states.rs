@@ -96,10 +96,8 @@ fn create_manually(ctx: &ScenarioContext<'_>, node: Node) -> Result<()> {
 /// Runs `pvecm add` with the root password, as an administrator would. It exits with 0 whatever the outcome.
 fn join_manually(ctx: &ScenarioContext<'_>, joiner: Node, member: Node, extra_args: &str) -> Result<()> {
     let certificate = format!("/etc/pve/nodes/{member}/pve-ssl.pem");
-    let fingerprint =
-        ctx.sh(member, &format!("openssl x509 -noout -fingerprint -sha256 -in {certificate}"))?;
-    let fingerprint =
-        fingerprint.trim().split('=').nth(1).context("openssl printed no fingerprint")?.to_owned();
+    let output = ctx.sh(member, &format!("openssl x509 -noout -fingerprint -sha256 -in {certificate}"))?;
+    let fingerprint = output.trim().split('=').nth(1).context("openssl printed no fingerprint")?.to_owned();
     let (address, links) = (member.address(LINKS[0]), link_options(joiner));
     ctx.sh(
         joiner,
@@ -117,7 +115,7 @@ fn regain_access(ctx: &ScenarioContext<'_>, label: &str, node: Node, nodes: &[No
         &diagnosis,
         &[
             &format!("{node} [unreachable]"),
-            "on its console, put your public key into /root/.ssh/authorized_keys2",
+            "use its console to add your public key to /root/.ssh/authorized_keys2",
         ],
     )?;
     let key = ctx.lab.public_key()?;
@@ -157,7 +155,7 @@ fn pending_admission(ctx: &ScenarioContext<'_>, nodes: &[Node]) -> Result<()> {
     ensure_reported(&diagnose(ctx, "waits", nodes)?, &["[no-quorum]", "pve2 [half-member]"])?;
     let run = ctx.play("recover.yml", "apply-waits").args(["-e", "pve_recover=apply"]).run()?;
     ensure!(!run.is_success, "a node that was admitted by hand was removed from the node list");
-    ensure_reported(&run, &["no record of this node shows that it was alone before", "pvecm delnode pve2"])?;
+    ensure_reported(&run, &["no journal shows that this was the only member", "pvecm delnode pve2"])?;
     let command = "pvecm expected 1 && pvecm delnode pve2";
     // Retry, because pmxcfs may not yet have noticed that corosync is quorate again.
     ctx.wait_until(first, command)?;
@@ -192,7 +190,7 @@ fn duplicate_id_of_only_member(ctx: &ScenarioContext<'_>, nodes: &[Node]) -> Res
     regain_access(ctx, "both-broken-unreachable", second, nodes)?;
     let diagnosis = diagnose(ctx, "both-broken", nodes)?;
     ensure_reported(&diagnosis, &["[no-quorum]", "pve2 [duplicate-nodeid]"])?;
-    let command = "safe to apply: sddc.pve.recover -e pve_recover=apply";
+    let command = "safe to apply: run sddc.pve.recover -e pve_recover=apply";
     ensure_reported(&diagnosis, &[command])?;
     // The command must be printed intact whichever result format the user has configured.
     let yaml =
@@ -200,7 +198,7 @@ fn duplicate_id_of_only_member(ctx: &ScenarioContext<'_>, nodes: &[Node]) -> Res
     ensure_reported(&yaml, &[command])?;
     // This run still fails, because the second node has yet to rejoin.
     let run = ctx.play("recover.yml", "apply-both-broken").args(["-e", "pve_recover=apply"]).run()?;
-    ensure_reported(&run, &["pve1 [duplicate-nodeid]: corosync runs with config version"])?;
+    ensure_reported(&run, &["pve1 [duplicate-nodeid]: corosync is running with config version"])?;
     await_members(ctx, first, 1)?;
     ctx.sh(first, "! grep pve2 /etc/pve/corosync.conf /etc/corosync/corosync.conf")?;
     ctx.wait_until(first, IS_WRITABLE)?;
@@ -217,7 +215,7 @@ fn duplicate_id(ctx: &ScenarioContext<'_>, nodes: &[Node], all_nodes: &[Node]) -
     join_manually(ctx, last_node, nodes[0], &format!("--nodeid {}", id.trim()))?;
     regain_access(ctx, "taken-unreachable", last_node, all_nodes)?;
     let diagnosis = diagnose(ctx, "taken", all_nodes)?;
-    ensure_reported(&diagnosis, &["pve4 [duplicate-nodeid]", "that of pve3"])?;
+    ensure_reported(&diagnosis, &["pve4 [duplicate-nodeid]", "the same node ID as pve3"])?;
     run_printed_playbook(ctx, &diagnosis, "rejoin.yml -e pve_rejoin=pve4")?;
     ctx.await_healthy(all_nodes)?;
     println!("  duplicate node ID: rejoined with the printed command");
@@ -250,7 +248,7 @@ fn invalid_configuration(ctx: &ScenarioContext<'_>, all_nodes: &[Node]) -> Resul
         "members are mistaken for former members: {}",
         diagnosis.output
     );
-    let command = printed_command(&diagnosis, "a good local copy: ", "; where /etc/pve")?;
+    let command = printed_command(&diagnosis, "an intact local copy, run: ", "; if /etc/pve")?;
     ctx.sh(all_nodes[0], &command).with_context(|| command.clone())?;
     ctx.await_healthy(all_nodes)?;
     ensure!(ctx.config_version(all_nodes[3])? > version, "the config version is still {version}");
@@ -270,7 +268,7 @@ fn deleted_online(ctx: &ScenarioContext<'_>, nodes: &[Node], all_nodes: &[Node])
     let leftovers = ctx.sh(all_nodes[3], independent_check::LIST_CLUSTER_FILES)?;
     ensure!(leftovers.is_empty(), "leftovers remain on pve4: {leftovers}");
     let recheck = ctx.play("recover.yml", "deleted-online-well").succeed()?;
-    ensure!(!recheck.output.contains("by hand"), "a problem is still reported: {}", recheck.output);
+    ensure!(!recheck.output.contains("manual fix"), "a problem is still reported: {}", recheck.output);
     println!("  deleted while online: removed with the printed command");
     Ok(())
 }

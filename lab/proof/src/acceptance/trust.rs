@@ -31,7 +31,7 @@ const BROKEN_CERTIFICATES: [(&str, &str, &str); 6] = [
     ),
     (
         "foreign",
-        "not signed by this cluster's authority",
+        "not signed by this cluster's CA",
         "openssl req -x509 -newkey rsa:2048 -nodes -keyout /root/ca.key \
         -subj /CN=other -days 30 -out /root/ca.pem 2>/dev/null; sign -CA /root/ca.pem -CAkey /root/ca.key -days 30",
     ),
@@ -42,8 +42,8 @@ const BROKEN_CERTIFICATES: [(&str, &str, &str); 6] = [
         "openssl genrsa 2048 2>/dev/null >/root/new.key; \
         cp /root/new.key pve-ssl.key",
     ),
-    ("broken-key", "can't read the certificate's key", "echo nonsense >pve-ssl.key"),
-    ("unreadable", "can't read /etc/pve/nodes/", "echo nonsense >pve-ssl.pem"),
+    ("broken-key", "cannot read the certificate's key", "echo nonsense >pve-ssl.key"),
+    ("unreadable", "cannot read /etc/pve/nodes/", "echo nonsense >pve-ssl.pem"),
 ];
 /// Defines a shell function that signs a certificate request for the node's key and name.
 const SIGN_FUNCTION: &str = "cd /etc/pve/nodes/$(hostname); sign() { printf 'subjectAltName=DNS:%s' \"$(hostname)\" >/root/san; \
@@ -101,7 +101,7 @@ fn repair(
 
 fn host_keys(ctx: &ScenarioContext<'_>, nodes: &[Node]) -> Result<()> {
     let (first, target) = (nodes[0], nodes[1]);
-    let read_on_first = |line: &str| -> Result<String> { Ok(ctx.sh(first, line)?.trim().to_owned()) };
+    let read_on_first = |command: &str| -> Result<String> { Ok(ctx.sh(first, command)?.trim().to_owned()) };
     let correct_key = ctx.sh(target, "cut -d' ' -f1,2 /etc/ssh/ssh_host_rsa_key.pub")?.trim().to_owned();
     let wrong_key = read_on_first(
         "rm -f /root/w /root/w.pub; ssh-keygen -q -t rsa -b 2048 -N '' -C '' -f /root/w; \
@@ -118,12 +118,12 @@ fn host_keys(ctx: &ScenarioContext<'_>, nodes: &[Node]) -> Result<()> {
     let mut corrupt = |path: &str, text: String, hosts: &[&str]| -> Result<()> {
         ctx.sh(first, &format!("cat >{path} <<'END'\n{text}END"))?;
         let is_wrong_entry = |line: &str| hosts.iter().any(|host| line == format!("{host} {wrong_key}"));
-        let line = |line: &str| {
+        let repair_line = |line: &str| {
             let line =
                 if is_wrong_entry(line) { line.replace(&wrong_key, &correct_key) } else { line.to_owned() };
             format!("{line}\n")
         };
-        let expected = text.lines().map(line).collect();
+        let expected = text.lines().map(repair_line).collect();
         let hosts = hosts.iter().map(|host| (*host).to_owned()).collect();
         corrupted.push(CorruptedFile { path: path.to_owned(), hosts, expected });
         Ok(())
@@ -271,7 +271,7 @@ fn root_keys(ctx: &ScenarioContext<'_>, nodes: &[Node]) -> Result<()> {
     );
     ctx.sh(target, &corrupt)?;
     let before = ctx.sh(first, &format!("cat {SHARED_KEYS}"))?;
-    repair(ctx, nodes, "authorised-keys", &[target], &["a file of its own"])?;
+    repair(ctx, nodes, "authorised-keys", &[target], &["a regular file instead of a symlink"])?;
     ensure_eq(
         "link target of root's authorized_keys",
         &SHARED_KEYS,
@@ -297,7 +297,7 @@ fn root_keys(ctx: &ScenarioContext<'_>, nodes: &[Node]) -> Result<()> {
         !can_log_in(ctx, target, &first.name(), &first.name(), file)?,
         "the node can log in although its key was removed"
     );
-    repair(ctx, nodes, "own-key", &[target], &["root's key of"])?;
+    repair(ctx, nodes, "own-key", &[target], &["the root key of"])?;
     ensure!(
         can_log_in(ctx, target, &first.name(), &first.name(), file)?,
         "the node cannot log in after its key was restored"
@@ -314,5 +314,5 @@ fn without_quorum(ctx: &ScenarioContext<'_>, nodes: &[Node]) -> Result<()> {
     for node in &nodes[1..] {
         ctx.sh(*node, "systemctl start corosync; systemctl restart pve-cluster")?;
     }
-    ensure_refused(&run?, &["no quorum", "bring its nodes up"])
+    ensure_refused(&run?, &["no quorum", "bring its nodes online"])
 }

@@ -110,7 +110,7 @@ fn follow(ctx: &ScenarioContext<'_>) -> Result<()> {
     }
     for (name, text) in pages {
         let stored = fs::read_to_string(ctx.project.path(name))?;
-        let first_difference = stored.lines().zip(text.lines()).find(|(stored, output)| stored != output);
+        let first_difference = stored.lines().zip(text.lines()).find(|(shown, actual)| shown != actual);
         ensure!(
             stored == text,
             "{name} differs from the actual output at {first_difference:?}: set {REWRITE}=1 to rewrite the page"

@@ -132,7 +132,7 @@ fn with_guests(ctx: &ScenarioContext<'_>, nodes: &[Node]) -> Result<()> {
     println!("  three nodes updated in {:.0} s", run.elapsed.as_secs_f64());
     // The nodes are queried once at the start, and three times for each node: before its guests leave, before its
     // reboot, and before the guests return.
-    let queries = run.output.matches("inventory : Ask the nodes what they have for guests").count();
+    let queries = run.output.matches("inventory : Gather each node's capacity for guests").count();
     ensure_eq("number of capacity queries", &10, &queries)?;
     ensure_version(ctx, nodes, "3")?;
     for (node, before) in nodes.iter().zip(&boot_times) {

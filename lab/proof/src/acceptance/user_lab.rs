@@ -59,7 +59,7 @@ fn molecule(ctx: &ScenarioContext<'_>) -> Result<()> {
     let verify = role.join("molecule/default/verify.yml");
     fs::write(&verify, fs::read_to_string(&verify)? + check)?;
     ensure!(
-        run_in_role("ansible-playbook sddc.pve.scenario")?.contains("unchanged"),
+        run_in_role("ansible-playbook sddc.pve.scenario")?.contains("was not changed"),
         "an existing Molecule scenario was overwritten"
     );
     run_in_role("molecule test --destroy never")?;
@@ -107,7 +107,7 @@ fn playbook(ctx: &ScenarioContext<'_>) -> Result<()> {
         "overwriting a foreign inventory was not refused: {refusal}"
     );
     ensure!(
-        user.run(&format!("{LAB_UP} --check"))?.contains("would make pve1, pve2, pve3"),
+        user.run(&format!("{LAB_UP} --check"))?.contains("would create pve1, pve2, pve3"),
         "--check shows no plan"
     );
     ensure_no_leftovers("docker")?;

@@ -71,10 +71,10 @@ impl<'a> RentedServer<'a> {
         // docs/security.md.
         let (project, log) = (self.ctx.project, self.ctx.dir().join(format!("{label}.log")));
         let play = Play::new(project, project.path(&format!("playbooks/{playbook}")), log);
-        let extra_vars = extra_vars.iter().flat_map(|variable| ["-e", variable]);
+        let extra_args = extra_vars.iter().flat_map(|variable| ["-e", variable]);
         play.inventory(self.server.inventory()?)
             .args(["-e", &self.variables.to_string()])
-            .args(extra_vars)
+            .args(extra_args)
             .run()
     }
 
@@ -118,7 +118,7 @@ impl<'a> RentedServer<'a> {
         );
         self.server
             .sh(&format!("mkdir -p {directory}; printf '[Service]\\n{fault}\\n' >{directory}/lab.conf"))?;
-        self.assert_rolls_back("no-network", "after booting with ifupdown2's network", true)?;
+        self.assert_rolls_back("no-network", "after booting with the ifupdown2 network configuration", true)?;
         self.server.sh(&format!("systemctl is-active {manager} && rm -r {directory}")).map(drop)
     }
 
@@ -190,7 +190,7 @@ fn uefi(ctx: &ScenarioContext<'_>) -> Result<()> {
 
     // Without the FAT driver, /boot/efi cannot be mounted and systemd does not start any service.
     server.break_kernel_with("mv /lib/modules/$1/kernel/fs/fat /root")?;
-    server.assert_rolls_back("emergency", "went back to Debian's kernel", false)?;
+    server.assert_rolls_back("emergency", "rolled back to the Debian kernel", false)?;
     server.assert_console_shows("emergency mode")?;
     server.run_commands(&[&format!("mv /root/fat /lib/modules/{KERNEL}/kernel/fs")])?;
 
@@ -206,11 +206,11 @@ fn bios(ctx: &ScenarioContext<'_>) -> Result<()> {
     let server = RentedServer::boot(ctx, ServerKind::NetworkManager)?;
     let (image, initramfs) = (format!("/boot/vmlinuz-{KERNEL}"), format!("/boot/initrd.img-{KERNEL}"));
     server.break_kernel_with(&format!("cp {image} {initramfs} /root; truncate --size=0 {image}"))?;
-    server.assert_rolls_back("no-kernel", "did not start", false)?;
+    server.assert_rolls_back("no-kernel", "failed to boot", false)?;
     server.assert_console_shows("premature end of file")?;
 
     server.run_commands(&[&format!("cp /root/vmlinuz-* /boot; truncate --size=1K {initramfs}")])?;
-    server.assert_rolls_back("panic", "did not start", false)?;
+    server.assert_rolls_back("panic", "failed to boot", false)?;
     server.assert_console_shows("Kernel panic")?;
     server.run_commands(&["cp /root/initrd.img-* /boot"])?;
 

@@ -63,8 +63,8 @@ pub fn two_node(ctx: &ScenarioContext<'_>) -> Result<()> {
     edit_corosync_conf(ctx, &nodes, ADD_TWO_NODE)?;
     let unhealthy = play("check.yml", "unhealthy", &full_inventory, &[]).run()?;
     ensure_refused(&unhealthy, &["is not healthy: 1 problem"])?;
-    let is_reported =
-        unhealthy.output.contains("ERROR quorum has") && unhealthy.output.contains("[config-current");
+    let is_reported = unhealthy.output.contains("ERROR the quorum section has")
+        && unhealthy.output.contains("[config-current");
     ensure!(is_reported, "two_node is not reported:\n{}", unhealthy.output);
     edit_corosync_conf(ctx, &nodes, "/two_node/d")?;
     play("check.yml", "healthy", &full_inventory, &[]).succeed().map(drop)

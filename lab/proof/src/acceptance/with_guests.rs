@@ -47,7 +47,7 @@ pub fn join(ctx: &ScenarioContext<'_>) -> Result<()> {
     let preview =
         ctx.play("site.yml", "preview").args(WITH_GUESTS).args(["--check", "--diff"]).succeed()?.output;
     for fragment in [
-        "pve3 takes along: guests 103; storages local, three; backup jobs nightly",
+        "pve3 imports into the cluster: guests 103; storages local, three; backup jobs nightly",
         "+vzdump: nightly-pve2",
         "/etc/pve/nodes/pve3/notes.txt",
     ] {

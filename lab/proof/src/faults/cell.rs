@@ -162,7 +162,7 @@ impl CellRun<'_> {
         let controller = Controller::new(lab, FAULTED_TIMEOUT_SECONDS);
         let watcher = stop_at_step::watch(self.target, operation.kind(), self.row.step)?;
         thread::scope(|threads| {
-            let first_attempt = threads.spawn(|| controller.perform(operation, &self.nodes));
+            let controller_thread = threads.spawn(|| controller.perform(operation, &self.nodes));
             let injected = watcher.await_paused().and_then(|paused| match paused {
                 Some(paused) => self.inject_fault(&controller, &paused).map(|()| paused),
                 None => bail!("the operation finished before reaching the step"),
@@ -171,7 +171,7 @@ impl CellRun<'_> {
                 let _ = stop_at_step::resume(lab, self.target);
             }
             let first_attempt =
-                first_attempt.join().map_err(|_| anyhow!("the controller's thread panicked"))??;
+                controller_thread.join().map_err(|_| anyhow!("the controller's thread panicked"))??;
             let paused =
                 injected.with_context(|| format!("the first attempt reported: {}", first_attempt.text()))?;
             if self.column == Column::Clock {
@@ -346,13 +346,16 @@ fn outcome(before: &str, after: &str) -> Outcome {
     }
 }
 
-/// Extracts the commands from a message: the quoted parts that start with a program that is run on members.
+/// Extracts the commands from a message: the quoted parts that start with a program that is run on members. A
+/// quoted command that is followed by "did not" is the subject of an error, not a remedy.
 fn commands(text: &str) -> Vec<String> {
     let mut extracted: Vec<String> = Vec::new();
-    for quoted in text.split('"').skip(1).step_by(2) {
+    let mut parts = text.split('"').skip(1);
+    while let Some(quoted) = parts.next() {
+        let has_failed = parts.next().is_some_and(|following| following.starts_with(" did not "));
         let is_new = !extracted.iter().any(|command| command == quoted);
         let is_command = quoted.starts_with("pvecm ") || quoted.starts_with("systemctl restart ");
-        if is_command && !quoted.contains("add") && is_new {
+        if is_command && !has_failed && !quoted.contains("add") && is_new {
             extracted.push(quoted.to_owned());
         }
     }
@@ -370,6 +373,7 @@ mod tests {
         // Quotes are paired by counting, so quoted names do not shift the commands.
         assert_eq!(commands(text), ["pvecm expected 1", "pvecm delnode pve2"]);
         assert!(commands("run again").is_empty());
+        assert!(commands("\"pvecm delnode\" did not remove the node: no quorum").is_empty());
     }
 
     #[test]

@@ -16,13 +16,13 @@ const MARKERS: [&str; 2] = ["<!-- faults:begin -->\n", "<!-- faults:end -->"];
 /// Returns the label of an outcome in the progress output.
 pub fn label(outcome: Outcome) -> &'static str {
     match outcome {
-        Outcome::Unaffected => "converged",
-        Outcome::AlreadySucceeded => "done",
+        Outcome::Unaffected => "unaffected",
+        Outcome::AlreadySucceeded => "already done",
         Outcome::RolledBack => "rolled back",
-        Outcome::CompletedByRerun => "finished",
-        Outcome::RolledBackByRerun => "undone",
+        Outcome::CompletedByRerun => "completed",
+        Outcome::RolledBackByRerun => "repeated",
         Outcome::Continued => "continued",
-        Outcome::Remedied => "remedy",
+        Outcome::Remedied => "remedied",
         Outcome::Failed => "FAILED",
     }
 }
@@ -34,7 +34,7 @@ pub fn write(project: &Project, record: &Record) -> Result<()> {
         all_cells.iter().filter_map(|(row, column)| record.get(*row, *column)).collect();
     if completed.len() < all_cells.len() {
         println!(
-            "only {} of {} cells have been run: {FILE} is updated when all have",
+            "only {} of {} cells have been run: {FILE} is updated once every cell has a result",
             completed.len(),
             all_cells.len()
         );
@@ -52,11 +52,11 @@ fn totals(cells: &[Cell]) -> String {
     let remedied = count(|outcome| outcome == Outcome::Remedied);
     let failed = count(|outcome| outcome == Outcome::Failed);
     format!(
-        "| out of {} runs ({}) | outcome |\n|---|---|\n\
-         | {unaffected} | the operation succeeded despite the fault |\n\
-         | {} | running the same command again succeeded |\n\
-         | {remedied} | the second run recommended a command, after which the third run succeeded |\n\
-         | {failed} | something was lost, or more intervention was needed |\n",
+        "| Cells ({} in total, run on {}) | Outcome |\n|---|---|\n\
+         | {unaffected} | The operation succeeded despite the fault. |\n\
+         | {} | The same command succeeded when it was run again. |\n\
+         | {remedied} | The second run recommended a remedy, and the third run succeeded after it was applied. |\n\
+         | {failed} | Something was lost, or further intervention was needed. |\n",
         cells.len(),
         dates.into_iter().collect::<Vec<_>>().join(", "),
         cells.len() - unaffected - remedied - failed,
@@ -81,7 +81,7 @@ mod tests {
         let text = totals(&cells);
         let counts: Vec<&str> =
             text.lines().skip(2).filter_map(|row| row.trim_start_matches("| ").split(' ').next()).collect();
-        assert!(text.starts_with("| out of 5 runs (2026-12-01) |"), "{text}");
+        assert!(text.starts_with("| Cells (5 in total, run on 2026-12-01) |"), "{text}");
         assert_eq!(counts, ["1", "2", "1", "1"]);
     }
 }

@@ -44,10 +44,10 @@ pub fn healthy_cluster(lab: &Lab<'_>, nodes: &[Node]) -> Result<()> {
     names.sort();
     for node in nodes {
         until_empty(&format!("{node} has no leftovers"), || sh(lab, *node, LIST_LEFTOVERS))?;
-        let actual =
+        let listing =
             sh(lab, *node, "sed -n 's/^ *name: //p' /etc/pve/corosync.conf | sort; ls /etc/pve/nodes")?;
         let expected = [names.as_slice(), names.as_slice()].concat();
-        let actual: Vec<&str> = actual.lines().collect();
+        let actual: Vec<&str> = listing.lines().collect();
         ensure!(
             actual == expected,
             "corosync.conf and /etc/pve/nodes on {node} list {actual:?}, but each should list {names:?}"

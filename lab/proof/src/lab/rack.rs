@@ -71,10 +71,8 @@ impl Rack {
             serde_json::json!({"execute": "set_link", "arguments": {"name": nic, "up": is_plugged}});
         writeln!(monitor, "{{\"execute\": \"qmp_capabilities\"}}{request}")?;
         // QEMU sends a greeting, followed by one response per command.
-        let lines = BufReader::new(monitor)
-            .lines()
-            .map_while(Result::ok)
-            .filter(|command| !command.contains("\"event\""));
+        let lines =
+            BufReader::new(monitor).lines().map_while(Result::ok).filter(|line| !line.contains("\"event\""));
         let response = lines.take(3).last().context("QEMU did not respond")?;
         ensure!(response.contains("\"return\""), "unexpected response from QEMU: {response}");
         Ok(())

@@ -114,8 +114,8 @@ impl<'s, 'p> Home<'s, 'p> {
 /// Returns why a run failed: the messages of the failed tasks, or the end of the output if no task failed.
 fn failure_reason(run: &Run) -> String {
     match run.messages() {
-        output if output.is_empty() => xtask::command::tail(&run.output),
-        output => output,
+        messages if messages.is_empty() => xtask::command::tail(&run.output),
+        messages => messages,
     }
 }
 
