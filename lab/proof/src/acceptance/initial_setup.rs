@@ -152,7 +152,7 @@ fn api_tokens(ctx: &ScenarioContext<'_>, node: Node, home: &Path) -> Result<()> 
     let refusal = play("no-vault", &["-e", "pve_access_rotate=ansible"])
         .err()
         .context("the rotation without a vault password was not refused")?;
-    ensure!(format!("{refusal:#}").contains("would be replaced by plain text"), "{refusal:#}");
+    ensure!(format!("{refusal:#}").contains("would be overwritten with plain text"), "{refusal:#}");
     ensure_eq("content of the encrypted file", &encrypted, &fs::read(&file)?)?;
     ensure_eq(
         "HTTP status after the refused rotation",
@@ -186,14 +186,14 @@ fn settings(ctx: &ScenarioContext<'_>, nodes: &[Node]) -> Result<()> {
     let before = ctx.baseline(nodes)?;
     ensure_refused(
         &play("datacenter.yml", "no-mail-server").run()?,
-        &["[ERROR mail-server] pve2 can't reach"],
+        &["[ERROR mail-server] pve2 cannot reach"],
     )?;
     ctx.ensure_unchanged(&before)?;
 
     start_receiver(nodes[1])?;
     let deployed = play("deploy.yml", "deploy").succeed()?;
     ensure!(
-        deployed.output.contains("101 (none yet)"),
+        deployed.output.contains("101 (no backup yet)"),
         "the guest without a backup is not reported:\n{}",
         deployed.output
     );

@@ -67,9 +67,10 @@ fn on_members(ctx: &ScenarioContext<'_>) -> Result<()> {
     let moved_address = json!([{"name": "vmbr0", "address": "192.0.2.200/32"}]);
     ensure_refused(&play("own-address", &moved_address, &[])?, &["would lose", "this connection uses"])?;
     let (file_content, state) = (ctx.sh(member, PRINT_INTERFACES)?, ctx.sh(member, PRINT_NETWORK)?);
-    for (label, bridge, reason) in
-        [("cut-off", "vmbr0", "no new connection got in"), ("link-lost", "vmbr1", "link 1 to node 2 is down")]
-    {
+    for (label, bridge, reason) in [
+        ("cut-off", "vmbr0", "no new connection was made"),
+        ("link-lost", "vmbr1", "link 1 to node 2 is down"),
+    ] {
         let run = play(label, &json!([{"name": bridge, "ports": []}]), &[])?;
         ensure_failed(&run, &["previous network configuration was restored", reason])?;
         ensure_eq(
@@ -120,11 +121,11 @@ fn hand_written_file(
         {"name": "nic1", "routes": [{"to": "203.0.113.0/24", "via": next_hop}]},
     ]);
     play("by-hand", &networks)?;
-    for (description, before, current) in [
+    for (description, before, command) in [
         ("content of /etc/network/interfaces", &file_content, PRINT_INTERFACES),
         ("network state", &state, PRINT_NETWORK),
     ] {
-        let current = ctx.sh(node, current)?;
+        let current = ctx.sh(node, command)?;
         let (added, rest): (Vec<&str>, Vec<&str>) =
             current.lines().partition(|line| line.contains("203.0.113.0/24"));
         ensure_eq(description, &(1, before.lines().collect()), &(added.len(), rest))?;

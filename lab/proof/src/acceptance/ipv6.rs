@@ -32,7 +32,7 @@ pub fn cluster(ctx: &ScenarioContext<'_>) -> Result<()> {
     play("check.yml", "check-yml").succeed()?;
     let recover_run = play("recover.yml", "recover").succeed()?;
     ensure!(
-        !recover_run.output.contains("by hand"),
+        !recover_run.output.contains("manual fix"),
         "recover.yml reports a problem on a healthy cluster: {}",
         recover_run.output
     );
@@ -80,7 +80,8 @@ fn probe_links(ctx: &ScenarioContext<'_>, nodes: &[Node], inventory: &std::path:
     impairments.drop_matching(&format!("ip6 saddr {from} ip6 daddr {to} udp dport 5406"))?;
     let run = probe("one-way")?;
     drop(impairments);
-    let fragment = format!("nothing from pve2 reaches pve3 ({to}, UDP 5406), though the other way passes");
+    let fragment =
+        format!("no packets from pve2 reach pve3 ({to}, UDP 5406), although the opposite direction works");
     ensure_outcome(&run, true, &["[ERROR links-pass] link 1: ", &fragment])?;
     println!("  one-way block: {fragment}");
 
@@ -88,7 +89,11 @@ fn probe_links(ctx: &ScenarioContext<'_>, nodes: &[Node], inventory: &std::path:
     impairments.limit_mtu(nodes[2], LINKS[1], 1400)?;
     let run = probe("mtu")?;
     drop(impairments);
-    ensure_outcome(&run, true, &["[ERROR path-mtu] link 1: ", "on the way to pve3", "interface sends 1500"])?;
+    ensure_outcome(
+        &run,
+        true,
+        &["[ERROR path-mtu] link 1: ", "on the way to pve3", "sending interface is 1500"],
+    )?;
     println!("  MTU 1400: reported");
     Ok(())
 }

@@ -100,14 +100,14 @@ fn faults(ctx: &ScenarioContext<'_>, nodes: &[Node]) -> Result<()> {
         &run,
         true,
         "delay",
-        &["[ERROR link-latency] link 0: pve1 - pve2 ", "ms at best", "below 5 ms"],
+        &["[ERROR link-latency] link 0: pve1 - pve2 ", "ms minimum", "below 5 ms"],
     )?;
 
     let mut impairments = new_impairments()?;
     impairments.delay(first, second, 1, 40)?;
     let run = probe(ctx, "jitter", nodes, 50)?;
     drop(impairments);
-    ensure_reported(&run, false, "jitter", &["[link-jitter] link 0: pve1 - pve2 differ by"])?;
+    ensure_reported(&run, false, "jitter", &["[link-jitter] link 0: pve1 - pve2 ", "ms jitter"])?;
 
     let impairments = new_impairments()?;
     impairments.drop_matching(&format!(
@@ -121,7 +121,7 @@ fn faults(ctx: &ScenarioContext<'_>, nodes: &[Node]) -> Result<()> {
         &run,
         true,
         "loss",
-        &["[ERROR link-loss] link 0: ", "% of what pve1 sends to pve3 is lost"],
+        &["[ERROR link-loss] link 0: ", "% of the packets from pve1 to pve3 are lost"],
     )?;
 
     let impairments = new_impairments()?;
@@ -129,14 +129,14 @@ fn faults(ctx: &ScenarioContext<'_>, nodes: &[Node]) -> Result<()> {
     let run = probe(ctx, "blocked-port", nodes, 20)?;
     drop(impairments);
     let blocked_fragment = format!(
-        "nothing from pve1, pve2 reaches pve3 ({}, UDP 5405), though the other way passes",
+        "no packets from pve1, pve2 reach pve3 ({}, UDP 5405), although the opposite direction works",
         address(third, 0)
     );
     ensure_reported(
         &run,
         true,
         "blocked port",
-        &["[ERROR links-pass] link 0: ", &blocked_fragment, "let UDP 5405 to 5412 in"],
+        &["[ERROR links-pass] link 0: ", &blocked_fragment, "allow UDP ports 5405 to 5412"],
     )?;
 
     let impairments = new_impairments()?;
@@ -144,12 +144,12 @@ fn faults(ctx: &ScenarioContext<'_>, nodes: &[Node]) -> Result<()> {
     let run = probe(ctx, "one-way", nodes, 20)?;
     drop(impairments);
     let blocked_fragment = format!(
-        "link 1: nothing from pve2 reaches pve1 ({}, UDP 5406), though the other way passes",
+        "link 1: no packets from pve2 reach pve1 ({}, UDP 5406), although the opposite direction works",
         address(first, 1)
     );
     ensure_reported(&run, true, "one-way block", &[&blocked_fragment, "1 of 6 checks failed"])?;
     ensure!(
-        !output(&run).contains("nothing from pve1"),
+        !output(&run).contains("no packets from pve1"),
         "the working direction is also reported as blocked: {}",
         run.output
     );
@@ -163,7 +163,12 @@ fn faults(ctx: &ScenarioContext<'_>, nodes: &[Node]) -> Result<()> {
         "[ERROR path-mtu] link 1: packets of more than 140",
         "bytes from pve1, pve2 are lost on the way to pve3",
     ];
-    ensure_reported(&run, true, "MTU 1400", &[mtu_fragments[0], mtu_fragments[1], "interface sends 1500"])?;
+    ensure_reported(
+        &run,
+        true,
+        "MTU 1400",
+        &[mtu_fragments[0], mtu_fragments[1], "sending interface is 1500"],
+    )?;
 
     ctx.lab.unplug(third, Some(LINKS[1]))?;
     // The neighbour cache would keep the entries of the disconnected node for several seconds.
@@ -173,8 +178,13 @@ fn faults(ctx: &ScenarioContext<'_>, nodes: &[Node]) -> Result<()> {
     let run = probe(ctx, "cut", nodes, 20);
     ctx.lab.plug_in(third, Some(LINKS[1]))?;
     let cut_fragment =
-        format!("the address of {third}: it is up, so its cable, VLAN or address is not right");
-    ensure_reported(&run?, true, "cable cut", &["[ERROR links-pass] link 1: no host answers", &cut_fragment])
+        format!("the address of {third}: the node is up, so its cable, VLAN or address is wrong");
+    ensure_reported(
+        &run?,
+        true,
+        "cable cut",
+        &["[ERROR links-pass] link 1: no host responds to", &cut_fragment],
+    )
 }
 
 /// Verifies that a node that dies after starting to listen is distinguished from one whose port is blocked.
@@ -192,9 +202,9 @@ fn dead_host(ctx: &ScenarioContext<'_>, nodes: &[Node]) -> Result<()> {
     plays[0]["tasks"][1]["sddc.pve.pve_link_probe"] = measure;
     let run = ctx.tasks("dead", plays, &[]);
     ctx.lab.start(failing_node)?;
-    let fragment = "took no part";
-    ensure_outcome(&run?, true, &["[ERROR links-pass]", fragment, "pve3", "down or cut off"])?;
-    println!("  dead host: {fragment} … down or cut off");
+    let fragment = "which did not take part";
+    ensure_outcome(&run?, true, &["[ERROR links-pass]", fragment, "pve3", "down or disconnected"])?;
+    println!("  dead host: {fragment} … down or disconnected");
     Ok(())
 }
 
@@ -314,7 +324,10 @@ fn role(ctx: &ScenarioContext<'_>, nodes: &[Node]) -> Result<()> {
     ensure_outcome(
         &run,
         true,
-        &["[ERROR links-pass] link 1: nothing from pve1, pve2 reaches pve3", "configuration was not changed"],
+        &[
+            "[ERROR links-pass] link 1: no packets from pve1, pve2 reach pve3",
+            "configuration was not changed",
+        ],
     )?;
     ensure!(
         check_run.is_success && !check_run.output.contains("JITTER"),
@@ -336,7 +349,7 @@ fn role(ctx: &ScenarioContext<'_>, nodes: &[Node]) -> Result<()> {
     ensure!(
         !run.changed
             .iter()
-            .any(|line| line.ends_with("Claim the nodes") || line.ends_with("Check the prepared nodes")),
+            .any(|line| line.ends_with("Lock the nodes") || line.ends_with("Check the prepared nodes")),
         "a responder is reported as a change: {:?}",
         run.changed
     );
@@ -361,7 +374,7 @@ fn alongside_corosync(ctx: &ScenarioContext<'_>, nodes: &[Node]) -> Result<()> {
     let run = probe(ctx, "beside", nodes, 100)?;
     let fragments = [
         "12 paths between 3 nodes are fit",
-        "pve1 runs corosync, which says that link 1 connects 2 of 2 nodes",
+        "pve1 is running corosync, which reports link 1 as connected to 2 of 2 other nodes",
     ];
     ensure_outcome(&run, false, &fragments)?;
     ensure_eq("corosync state after the probe", &before, &views()?)?;

@@ -40,7 +40,10 @@ pub fn change(ctx: &ScenarioContext<'_>) -> Result<()> {
         ensure_eq(&format!("changes predicted by {playbook}"), &Vec::<String>::new(), &preview.changed)?;
     }
     let linkless_inventory = super::link_networks::without_links(ctx)?;
-    ensure_refused(&ctx.play("links.yml", "bare").inventory(linkless_inventory).run()?, &["names no link"])?;
+    ensure_refused(
+        &ctx.play("links.yml", "bare").inventory(linkless_inventory).run()?,
+        &["specifies no links"],
+    )?;
 
     let ring_ids = cluster.ring_ids()?;
     let [first_prefix, second_prefix] = LINKS.map(|link| prefix(&cluster.nodes[0].address(link)));
@@ -50,7 +53,10 @@ pub fn change(ctx: &ScenarioContext<'_>) -> Result<()> {
     ensure!(site_preview.output.contains("sddc.pve.links"), "site.yml does not refer to the links playbook");
     let before = ctx.baseline(&cluster.nodes)?;
     let preview = cluster.play("links.yml", "preview", &only_first)?.args(["--check", "--diff"]).succeed()?;
-    ensure!(preview.output.contains("would change: remove link 1"), "the preview does not show the change");
+    ensure!(
+        preview.output.contains("would be changed: remove link 1"),
+        "the preview does not show the change"
+    );
     ctx.ensure_unchanged_except(&before, &["/etc/pve/ha/manager_status", "/etc/pve/nodes/"])?;
     cluster.play("links.yml", "remove", &only_first)?.succeed()?;
     cluster.ensure_links(&[(0, 0)])?;

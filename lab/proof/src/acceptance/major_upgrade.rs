@@ -85,11 +85,15 @@ fn full_upgrade(ctx: &ScenarioContext<'_>) -> Result<()> {
         ensure_outcome(
             &first_run,
             true,
-            &["pve2: waits for a later run", "Compare /etc/lab-edited.conf.dpkg-dist"],
+            &["pve2: is left for a later run", "Compare /etc/lab-edited.conf.dpkg-dist"],
         )?;
         mixed_releases(&ctx, &nodes)?;
         dpkg_is_killed_and_fails(&ctx, nodes[1])?;
-        let fragments = ["there is no way back", "Deprecated config", "Reload the web interface"];
+        let fragments = [
+            "the only way to roll back is to reinstall the node",
+            "Deprecated config",
+            "Force a reload of the web interface",
+        ];
         ensure_outcome(&upgrade(&ctx, "rest", &[])?, true, &fragments)
     })?;
     ensure_upgraded(&ctx, &nodes, &objects_hash)?;
@@ -113,9 +117,9 @@ fn all_findings_in_one_run(ctx: &ScenarioContext<'_>, nodes: &[Node]) -> Result<
     )?;
     let before = ctx.baseline(nodes)?;
     let expected_findings = [
-        "pve1: [ERROR held-packages] lab-base is held",
+        "pve1: [ERROR held-packages] lab-base is on hold",
         "pve1: [ERROR third-party-sources] file:/srv/mirror/vendor",
-        "pve1: [ERROR new-packages] apt fails with the sources of trixie",
+        "pve1: [ERROR new-packages] APT fails with the package sources for trixie",
         "pve2: [ERROR network-at-boot]",
         "pve2: [ERROR sysctl-conf]",
         "pve3: [ERROR guests] [guest-stays] VM 102",
@@ -131,7 +135,7 @@ fn all_findings_in_one_run(ctx: &ScenarioContext<'_>, nodes: &[Node]) -> Result<
     ensure_outcome(
         &preview,
         true,
-        &["Ceph: from release 18 to 19", "pve2: gets Proxmox VE 9", "VM 100 (web) migrates"],
+        &["Ceph: from release 18 to 19", "pve2: will be upgraded to Proxmox VE 9", "VM 100 (web) migrates"],
     )?;
     ensure_eq("package sources after --check", &sources, &ctx.sh(nodes[0], PRINT_SOURCES)?)
 }
@@ -140,7 +144,7 @@ fn all_findings_in_one_run(ctx: &ScenarioContext<'_>, nodes: &[Node]) -> Result<
 fn mixed_releases(ctx: &ScenarioContext<'_>, nodes: &[Node]) -> Result<()> {
     ensure_eq("version on pve2", &"8.4.14".to_owned(), &ctx.sh(nodes[1], PRINT_VERSION)?)?;
     // HA might move the container to pve1.
-    let refusal = ["nothing was changed", "container 101", "between two releases", "release-forecast"];
+    let refusal = ["nothing was changed", "container 101", "between two major releases", "release-forecast"];
     ensure_outcome(&ctx.play("update.yml", "mixed-update").run()?, false, &refusal)?;
     let site = ctx.site("mixed-site", &[])?;
     ensure_eq("changes made by site.yml", &Vec::<String>::new(), &site.changed)?;

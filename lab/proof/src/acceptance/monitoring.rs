@@ -169,7 +169,9 @@ impl<'s, 'a> MonitoredCluster<'s, 'a> {
         let run = self.play("set-up", &RECEIVER_ARGS)?;
         ensure!(run.is_success, "the monitoring setup failed: {}", run.messages());
         println!("  set up in {:.1} s", run.elapsed.as_secs_f64());
-        for (file, text) in [("mail", "^Subject: .* was set up, and can reach you"), ("hook", "PveTest")] {
+        for (file, text) in
+            [("mail", "^Subject: .* is set up, and alert delivery works"), ("hook", "PveTest")]
+        {
             let count = self.ctx.sh(self.host, &format!("grep -c '{text}' /root/{file} || true"))?;
             ensure!(count.trim() != "0", "the test notification is missing from {file}");
         }
@@ -261,7 +263,7 @@ fn basic_setup(ctx: &ScenarioContext<'_>) -> Result<()> {
     let cluster = MonitoredCluster::new(ctx)?;
     cluster.refusals()?;
     cluster.set_up()?;
-    cluster.ensure_fault_reported(&LINK_DOWN, cluster.nodes[1], Some("Link 1 of corosync is down"))?;
+    cluster.ensure_fault_reported(&LINK_DOWN, cluster.nodes[1], Some("Corosync link 1 is down"))?;
     typed(ctx, cluster.nodes[0], &["metrics"])?;
     typed(ctx, cluster.host, &["packages"])?;
     ctx.lab.down(false)
@@ -296,7 +298,7 @@ fn notifications(cluster: &MonitoredCluster<'_, '_>) -> Result<()> {
             Ok(if new_subjects.len() >= count { Ok(new_subjects) } else { Err(format!("{new_subjects:?}")) })
         })
     };
-    let expected_subject = format!("{node} is off, or cut off from the other nodes");
+    let expected_subject = format!("{node} is offline or disconnected from the other nodes");
     let first_subjects = await_notifications(1)?;
     println!("  a powered-off node was reported after {:.0} s", start.elapsed().as_secs_f64());
     ensure!(

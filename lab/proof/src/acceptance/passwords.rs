@@ -46,7 +46,7 @@ pub fn auto(ctx: &ScenarioContext<'_>) -> Result<()> {
     }
     let second_attempt = ctx.sh(nodes[0], &issue_command(60))?;
     ensure!(
-        second_attempt.contains("not stacked"),
+        second_attempt.contains("only one can be set at a time"),
         "a second temporary password was not refused: {second_attempt}"
     );
     ctx.lab.kill(nodes[2])?;
@@ -58,7 +58,7 @@ pub fn auto(ctx: &ScenarioContext<'_>) -> Result<()> {
     ctx.sh(nodes[0], HOLD_LOCK)?;
     ctx.wait_until(nodes[0], "test -e /run/held")?;
     let output = ctx.sh(nodes[0], &issue_command(60))?;
-    ensure!(output.contains("lock of passwords"), "the password file lock was ignored: {output}");
+    ensure!(output.contains("password file lock"), "the password file lock was ignored: {output}");
     ctx.sh(nodes[0], "systemctl stop hold")?;
     ensure_restored(0)?;
 
@@ -104,13 +104,13 @@ pub fn special_characters(ctx: &ScenarioContext<'_>) -> Result<()> {
             &["--check"],
         )?;
         ensure!(run.is_success, "password {number} was not accepted: {}", run.messages());
-        let mut invalid = password.clone();
-        invalid.push('x');
+        let mut wrong_password = password.clone();
+        wrong_password.push('x');
         let run = ctx.task(
             &format!("wrong-{number}"),
             joiner,
             "pve_cluster_join",
-            &join(&invalid, "api"),
+            &join(&wrong_password, "api"),
             &["--check"],
         )?;
         ensure_refused(&run, &["password"])?;
@@ -119,9 +119,9 @@ pub fn special_characters(ctx: &ScenarioContext<'_>) -> Result<()> {
     ctx.lab.write(member, "/root/line", &format!("root:{password}"))?;
     ctx.sh(member, "chpasswd </root/line; rm /root/line")?;
     let wrong_fingerprint = ["AB"; 32].join(":");
-    let mut invalid = join(password, "expect");
-    invalid["fingerprint"] = json!(wrong_fingerprint);
-    let run = ctx.task("wrong-pin", joiner, "pve_cluster_join", &invalid, &[])?;
+    let mut wrong_pin_args = join(password, "expect");
+    wrong_pin_args["fingerprint"] = json!(wrong_fingerprint);
+    let run = ctx.task("wrong-pin", joiner, "pve_cluster_join", &wrong_pin_args, &[])?;
     ensure_refused(&run, &["certificate"])?;
     let run = ctx.task("expect", joiner, "pve_cluster_join", &join(password, "expect"), &["-vvvv"])?;
     ensure!(run.is_success, "the join through a terminal failed: {}", run.messages());

@@ -29,7 +29,7 @@ pub fn lost_during_join(ctx: &ScenarioContext<'_>) -> Result<()> {
     ensure!(!run.is_success, "the playbook succeeded although {joiner} lost power");
     let output = run.messages();
     ensure!(
-        output.contains(&format!("{joiner} could not be reached any more while joining")),
+        output.contains(&format!("{joiner} became unreachable while joining")),
         "the failure message does not report {joiner} as unreachable: {output}"
     );
     ensure!(

@@ -185,7 +185,7 @@ fn three_machines(ctx: &ScenarioContext<'_>) -> Result<()> {
         site.install(second, &host_key(ctx, second)?)?;
         site.fetch_answer(third).map(drop)
     })?;
-    ensure_failed(&run, &["pve3 is not installed", "has not reported", "last seen"])?;
+    ensure_failed(&run, &["pve3 is not installed", "has not reported", "last event"])?;
     ensure_eq("failed nodes", &vec!["pve3"], &run.failed.keys().map(String::as_str).collect())?;
     ctx.lab.write(service, "/root/printed", &run.output)?;
     typed(ctx, service, &["medium"])?;

@@ -75,7 +75,7 @@ pub const ALL: &[Fault] = &[
             builder.set_for_all("pve_join_method", "api");
             builder.set_for_all("pve_join_password", "Wrong-Pass-77");
         },
-        &["can't log in to pve1 with pve_join_password", "nothing was changed"],
+        &["cannot log in to pve1 with pve_join_password", "nothing was changed"],
     ),
     fault(
         "host-twice",
@@ -101,12 +101,12 @@ pub const ALL: &[Fault] = &[
         |builder, host_index, _| {
             builder.hosts[host_index] = (builder.hosts[host_index].0.replace("pve", "pvee"), Vec::new())
         },
-        &["HOST", "make them reachable|can't be reached"],
+        &["HOST", "make every host reachable|is unreachable|are unreachable"],
     ),
     fault(
         "address-misspelt",
         |builder, host_index, _| builder.set(host_index, "ansible_host", foreign_node().address(LINKS[0])),
-        &["HOST", "pve4", "correct either|ansible_host"],
+        &["HOST", "pve4", "correct the name in the inventory|ansible_host"],
     ),
     fault(
         "address-truncated",
@@ -117,12 +117,12 @@ pub const ALL: &[Fault] = &[
                 .unwrap_or_default();
             builder.set(host_index, "ansible_host", truncated);
         },
-        &["HOST", "make them reachable|can't be reached"],
+        &["HOST", "make every host reachable|is unreachable|are unreachable"],
     ),
     fault(
         "port-misspelt",
         |builder, host_index, _| builder.set(host_index, "ansible_port", "2200"),
-        &["HOST", "make them reachable|can't be reached"],
+        &["HOST", "make every host reachable|is unreachable|are unreachable"],
     ),
     fault(
         "link-of-another-host",
@@ -200,17 +200,17 @@ pub const ALL: &[Fault] = &[
             builder.set(host_index, "pve_nodeid", "7");
             builder.set(other_index, "pve_nodeid", "7");
         },
-        &["HOST", "OTHER", "pve_nodeid|node id"],
+        &["HOST", "OTHER", "pve_nodeid|node ID"],
     ),
     fault(
         "nodeid-0",
         |builder, host_index, _| builder.set(host_index, "pve_nodeid", "0"),
-        &["HOST", "pve_nodeid|node id"],
+        &["HOST", "pve_nodeid|node ID"],
     ),
     fault(
         "nodeid-not-numeric",
         |builder, host_index, _| builder.set(host_index, "pve_nodeid", "first"),
-        &["HOST", "pve_nodeid|node id", "first"],
+        &["HOST", "pve_nodeid|node ID", "first"],
     ),
     fault(
         "node-name-unknown",

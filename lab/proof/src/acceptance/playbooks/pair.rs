@@ -24,8 +24,8 @@ pub(super) fn deploy(context: &StageContext<'_>) -> Result<()> {
 pub(super) fn ceph(context: &StageContext<'_>) -> Result<()> {
     let before = context.ctx.baseline(&context.nodes[..2])?;
     let plan = play(context, "others")?.args(["--check"]).succeed()?.output;
-    ensure_contains(&plan, "pve1 gets Ceph's packages, a monitor, a manager")?;
-    ensure_contains(&plan, "pve2 gets Ceph's packages")?;
+    ensure_contains(&plan, "pve1: add the Ceph packages, a monitor, a manager")?;
+    ensure_contains(&plan, "pve2: add the Ceph packages")?;
     context.ctx.ensure_unchanged(&before)
 }
 
@@ -111,7 +111,7 @@ pub(super) fn qdevice(context: &StageContext<'_>) -> Result<()> {
 pub(super) fn upgrade(context: &StageContext<'_>) -> Result<()> {
     let run = play(context, "others")?.args(QUICK_ARGS).succeed()?;
     for node in &context.nodes[..2] {
-        ensure_contains(&run.output, &format!("{node}: has Proxmox VE 9"))?;
+        ensure_contains(&run.output, &format!("{node}: already runs Proxmox VE 9"))?;
     }
     ensure_eq("changes", &Vec::new(), &run.changed)
 }
