@@ -122,8 +122,8 @@ fn apply_step(run: &mut Run<'_>, request: &Request, step: &Step) -> anyhow::Resu
             let args: Vec<&str> =
                 ["pool", "set", name].into_iter().chain(options.iter().map(String::as_str)).collect();
             let output = pveceph(run, &args)?;
-            let remaining_time = pools(run.node, request)?;
-            let is_pending = remaining_time
+            let pending_steps = pools(run.node, request)?;
+            let is_pending = pending_steps
                 .iter()
                 .any(|pending_step| matches!(pending_step, Step::Settings(pool, _) if pool == name));
             let remedy = match changes.contains(&("size", "1".to_owned())) {
@@ -152,13 +152,13 @@ fn apply_step(run: &mut Run<'_>, request: &Request, step: &Step) -> anyhow::Resu
         Step::Filesystem(name) => {
             let output =
                 pveceph(run, &["fs", "create", "--name", name, "--pg_num", "32", "--add-storage", "1"])?;
-            let remaining_time = pools(run.node, request)?;
+            let pending_steps = pools(run.node, request)?;
             ensure!(
-                !remaining_time.contains(step),
+                !pending_steps.contains(step),
                 "the file system {name} was not created: {}",
                 last_lines(&output)
             );
-            match remaining_time.iter().find(|step| matches!(step, Step::FilesystemStorage(_))) {
+            match pending_steps.iter().find(|step| matches!(step, Step::FilesystemStorage(_))) {
                 Some(step) => apply_step(run, request, step),
                 None => Ok(String::new()),
             }
@@ -319,13 +319,13 @@ fn create_osd(
     let args: Vec<&str> = args.iter().map(String::as_str).collect();
     let output = pveceph(run, &args)?;
     if !output.is_success() {
-        let remaining_time = failed_osd::roll_back(run.node, own_name, &disk.path).err();
-        let remaining_time =
-            remaining_time.map(|error| format!("; wiping {} afterwards also failed: {error:#}", osd.device));
+        let wipe_error = failed_osd::roll_back(run.node, own_name, &disk.path).err();
+        let wipe_note =
+            wipe_error.map(|error| format!("; wiping {} afterwards also failed: {error:#}", osd.device));
         anyhow::bail!(
             "pveceph osd create did not succeed: {}{}",
             failed_osd::cause(&output),
-            remaining_time.unwrap_or_default()
+            wipe_note.unwrap_or_default()
         );
     }
     let description = format!("{count} new OSD(s) on {own_name} ({})", last_lines(&output));

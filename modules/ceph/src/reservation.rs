@@ -54,11 +54,11 @@ pub fn record(run: &mut Run<'_>, osd: &Osd) -> anyhow::Result<()> {
 /// Puts the recorded reservation back into the CRUSH map, unless an OSD has taken its ID. Also releases the temporarily
 /// occupied IDs.
 pub fn restore(run: &mut Run<'_>) -> anyhow::Result<()> {
-    let Some(reservation) = run.mark_value(JOURNAL_MARK).filter(|text| !text.is_empty()) else {
+    let Some(mark) = run.mark_value(JOURNAL_MARK).filter(|text| !text.is_empty()) else {
         return Ok(());
     };
     let reservation: Reservation =
-        serde_json::from_str(reservation).context("cannot parse the journal mark \"ceph-place\"")?;
+        serde_json::from_str(mark).context("cannot parse the journal mark \"ceph-place\"")?;
     let node = run.node;
     let existing = osd_ids(node)?;
     for id in reservation.placeholder_ids.iter().filter(|id| existing.contains(id)) {

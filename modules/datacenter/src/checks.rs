@@ -122,7 +122,7 @@ fn addresses_within<'a>(network: &Network, addresses: &'a [Address]) -> Vec<&'a 
     let mut matching: Vec<&str> = addresses
         .iter()
         .map(|entry| entry.address.as_str())
-        .filter(|entry| network.contains(entry))
+        .filter(|address| network.contains(address))
         .collect();
     matching.sort_unstable();
     matching.dedup();

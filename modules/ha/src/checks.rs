@@ -347,9 +347,9 @@ fn memory(subject: &Subject<'_>) -> anyhow::Result<Finding> {
             .filter(|candidate| candidate.current_node == *current_node && !candidate.targets.is_empty())
         {
             let targets = candidate.targets.iter().filter_map(|node| Some((*available.get(node)?, node)));
-            match targets.max().filter(|(capacity, _)| *capacity >= candidate.config.memory) {
-                Some((capacity, node)) => {
-                    available.insert(node.clone(), capacity - candidate.config.memory);
+            match targets.max().filter(|(free_memory, _)| *free_memory >= candidate.config.memory) {
+                Some((free_memory, node)) => {
+                    available.insert(node.clone(), free_memory - candidate.config.memory);
                 }
                 None => {
                     unplaced.push(format!("{} ({} MiB)", candidate.resource.sid(), candidate.config.memory))

@@ -24,8 +24,8 @@ pub(super) fn problems(config: &Config, cluster: &Cluster) -> Vec<String> {
         let sid = resource.sid();
         if !cluster.guests.contains_key(&sid) {
             let guest_id = &resource.id;
-            let other_sid = ["vm", "ct"].map(|kind| format!("{kind}:{guest_id}"));
-            let other_sid = other_sid.iter().find(|other_sid| cluster.guests.contains_key(*other_sid));
+            let possible_sids = ["vm", "ct"].map(|kind| format!("{kind}:{guest_id}"));
+            let other_sid = possible_sids.iter().find(|other_sid| cluster.guests.contains_key(*other_sid));
             let hint = other_sid
                 .map_or(String::new(), |other_sid| format!(": ID {guest_id} belongs to {other_sid}"));
             problems.push(format!("guest {sid} does not exist{hint}"));

@@ -226,9 +226,9 @@ impl Host {
     fn listener(&self, senders: &[String]) -> Result<Value> {
         let links =
             vec![Endpoint { number: 0, address: address(&self.name)?, port: 5405, is_fallback_port: false }];
-        let senders =
+        let counts =
             senders.iter().map(|node| ProbeCount { node: node.clone(), link: 0, count: PROBES }).collect();
-        Ok(Listener { node: self.name.clone(), links, probe_counts: senders }.to_json())
+        Ok(Listener { node: self.name.clone(), links, probe_counts: counts }.to_json())
     }
 
     fn probe_row(&self) -> Result<Value> {

@@ -23,8 +23,8 @@ const REPORTERS: [(&str, &[&str]); 7] = [
 
 /// The ways in which code reports an ID. The group captures a string literal, a bare ID, a constant or a variable.
 const ID_PATTERNS: [&str; 7] = [
-    r#"Finding::(?:error|of_check)\(\s*([^,]+),"#,
-    r#"\bfault\(\s*("[^"]*"|[A-Z_]+),"#,
+    r#"Finding::(?:error|from_check)\(\s*([^,]+),"#,
+    r#"[^.\w]refusal\(\s*("[^"]*"|[A-Z_]+),"#,
     r#"\brefuse_if\([^";]*,\s*("[^"]*"),"#,
     r#"\bdiagnosis\.add\(\s*[\w:]+,\s*([^,]+),"#,
     r#"(?:["']|msg: )\[(?:ERROR |WARNING )?([a-z][a-z0-9-]*|\{[A-Z_]+\}|\{id\})\] "#,
@@ -62,13 +62,13 @@ fn each_refusal_table_has_exactly_the_ids_that_its_code_reports() {
     let mut reported = reported(&sources);
     reported.retain(|(_, id)| !CHECK_IDS.contains(&id.as_str()) && !INTERNAL.contains(&id.as_str()));
     for (title, paths) in REPORTERS {
-        let (table_ids, remaining): (Vec<_>, Vec<_>) =
+        let (own_reports, remaining): (Vec<_>, Vec<_>) =
             reported.into_iter().partition(|(file, _)| paths.iter().any(|path| file.starts_with(path)));
         reported = remaining;
         let table = tables.iter().find(|table| table.title == title).expect(title);
-        let table_ids: BTreeSet<&str> = table_ids.iter().map(|(_, id)| id.as_str()).collect();
+        let reported_ids: BTreeSet<&str> = own_reports.iter().map(|(_, id)| id.as_str()).collect();
         assert_eq!(
-            table_ids,
+            reported_ids,
             ids(&table.checks),
             "the IDs in the code (left) and in the table {title:?} (right)"
         );

@@ -82,7 +82,7 @@ fn battery_shutdown_reports_unknown_members_and_powers_off_in_time() {
         let mut lines = Vec::new();
         let result = shutdown::run_on_battery(&fake.node(), Some("60"), |line| lines.push(line));
         assert!(error_text(result).contains("the shutdown is incomplete"));
-        assert!(lines[..2].concat().contains("the other members are unknown"), "{lines:?}");
+        assert!(lines[..2].concat().contains("cannot determine the other members"), "{lines:?}");
         assert_eq!(lines.last().unwrap(), "power the nodes off: pve1");
         assert!(fake.machine().clock < Duration::from_secs(15));
     }

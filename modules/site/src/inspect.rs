@@ -70,7 +70,7 @@ fn gather(node: &Node, step: &mut Step<'_>, partial: Inspection) -> Result<Field
     info["state"] = json!(facts.state);
     let variables = args.variables.clone().unwrap_or_default();
     let any_joins_with_guests = Variables::read(&variables)
-        .is_ok_and(|value| value.cluster.is_some_and(|value| !value.with_guests().is_empty()));
+        .is_ok_and(|parsed| parsed.cluster.is_some_and(|role_vars| !role_vars.with_guests().is_empty()));
     let has_guests =
         any_joins_with_guests && facts.state == ClusterState::Standalone && !facts.guests.is_empty();
     let key = args.key.clone().unwrap_or_default();

@@ -225,8 +225,8 @@ pub(super) fn execute(run: &mut Run<'_>, request: &Request) -> anyhow::Result<Va
 /// Extracts the reason for a failure. The tool prints everything on standard output: the reason starts with `FAIL:` and
 /// is followed by its details.
 fn failure_reason(output: &Output) -> String {
-    let lines: Vec<&str> = output.stdout.lines().map(str::trim).filter(|action| !action.is_empty()).collect();
-    match lines.iter().position(|action| action.starts_with("FAIL:")) {
+    let lines: Vec<&str> = output.stdout.lines().map(str::trim).filter(|line| !line.is_empty()).collect();
+    match lines.iter().position(|line| line.starts_with("FAIL:")) {
         Some(first) => lines[first..].iter().take(12).copied().collect::<Vec<_>>().join(" | "),
         None => super::last_lines(output),
     }

@@ -304,14 +304,14 @@ fn steps(desired: &DesiredState, plan: &Plan, osds: &SelectedDisks) -> Vec<Strin
         if let Some(leaving) = plan.leaving.get(&host.name) {
             let osds = leaving.osds.iter().map(|id| format!("osd.{id}"));
             let services = leaving.services.iter().map(|service| format!("the {}", service.display_name()));
-            let description: Vec<String> = osds.chain(services).collect();
+            let removals: Vec<String> = osds.chain(services).collect();
             let suffix = match leaving.successor {
                 Successor::None => "",
                 Successor::Later => " (reserving the OSD ID for a replacement disk)",
                 Successor::Now => " (reusing the OSD ID for the new disk)",
                 Successor::Existing => " once the data has moved to the new disk",
             };
-            steps.push(format!("{}: remove {}{suffix}", host.name, description.join(", ")));
+            steps.push(format!("{}: remove {}{suffix}", host.name, removals.join(", ")));
         }
     }
     steps

@@ -126,12 +126,12 @@ fn address_unused(&Subject { node, address, .. }: &Subject<'_>) -> anyhow::Resul
         deadline.wait(node, &format!("the ARP lookup of {address}"), Duration::from_millis(500), || {
             // The connection attempt only triggers an ARP lookup. The result is read from the neighbour table below.
             let _ = node.connect(SocketAddr::new(IpAddr::V4(address), 8006), Duration::from_millis(200));
-            let neighbours = node.run_ok(&Cmd::new(
+            let output = node.run_ok(&Cmd::new(
                 "ip",
                 ["-json", "neighbour", "show", "nud", "all", "to", &address_text],
                 QUERY_TIMEOUT,
             ))?;
-            let neighbours: Vec<Value> = serde_json::from_str(&neighbours.stdout)
+            let neighbours: Vec<Value> = serde_json::from_str(&output.stdout)
                 .context("cannot parse the output of ip -json neighbour")?;
             let has_state = |neighbour: &Value, states: &[&str]| {
                 states.iter().any(|state| neighbour["state"][0] == *state)

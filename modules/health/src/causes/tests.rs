@@ -144,8 +144,8 @@ fn warnings_are_listed_by_id_only_if_there_is_an_error() {
     };
     let mut observations = cluster();
     add_warning(&mut observations);
-    let output = ["WARNING one link carries all [ha-networks, seen by pve1]", "  Remedy: add a second"];
-    assert_eq!(lines(&problems(&observations, &[]), 3), output);
+    let expected = ["WARNING one link carries all [ha-networks, seen by pve1]", "  Remedy: add a second"];
+    assert_eq!(lines(&problems(&observations, &[]), 3), expected);
     let mut observations = cluster_with_last_node_off();
     add_warning(&mut observations);
     let output = lines(&problems(&observations, &[]), 2);

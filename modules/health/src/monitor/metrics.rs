@@ -92,9 +92,7 @@ pub(super) fn render(
     metrics.add("check_failed", "Whether a check of pve_cluster_validate failed.", failed);
     let findings = inspection.checks.iter().filter(|check| check.is_unmet());
     let findings = findings.map(|check| {
-        let normalise_whitespace = |normalise_whitespace: &String| {
-            normalise_whitespace.split_whitespace().collect::<Vec<_>>().join(" ")
-        };
+        let normalise_whitespace = |text: &String| text.split_whitespace().collect::<Vec<_>>().join(" ");
         let (finding, hint) = (normalise_whitespace(&check.finding), normalise_whitespace(&check.hint));
         (vec![("check", check.id.clone()), ("finding", finding), ("hint", hint)], 1.0)
     });
@@ -104,11 +102,11 @@ pub(super) fn render(
         .iter()
         .map(|(name, unit)| (vec![("service", name.clone())], gauge_value(unit.is_active())));
     metrics.add("service_active", "Whether a cluster service is active.", services);
-    let expiry = facts.certificates.iter().filter_map(|certificate| {
+    let expiries = facts.certificates.iter().filter_map(|certificate| {
         let expiry = dates::parse_utc(certificate.expires.as_deref()?)?;
         Some((vec![("file", certificate.file.clone())], expiry as f64))
     });
-    metrics.add("certificate_end_timestamp_seconds", "When a certificate expires.", expiry);
+    metrics.add("certificate_end_timestamp_seconds", "When a certificate expires.", expiries);
     if let Some(offset) = offset {
         metrics.add_unlabelled("clock_offset_seconds", "Offset of the clock from its time source.", offset);
     }

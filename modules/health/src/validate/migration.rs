@@ -63,7 +63,7 @@ fn find_problem(node: &Node, facts: &NodeFacts, name: &str) -> anyhow::Result<Op
         return Ok(diagnose(&output, name));
     };
     let in_network = |addresses: &[Address]| {
-        addresses.iter().map(|entry| entry.address.clone()).find(|entry| network.contains(entry))
+        addresses.iter().map(|entry| entry.address.clone()).find(|address| network.contains(address))
     };
     let Some(target_address) = in_network(&network::parse(address_json)?) else {
         let hint = "assign it an address in that network, or correct pve_migration_network".to_owned();

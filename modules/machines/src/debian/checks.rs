@@ -393,16 +393,16 @@ fn check_ports(subject: &Subject<'_>) -> anyhow::Result<Finding> {
 }
 
 fn check_unused(subject: &Subject<'_>) -> anyhow::Result<Finding> {
-    let findings =
+    let uses =
         [("has ports opened by", subject.usage.services()), ("has data in", subject.usage.data.clone())];
-    let findings = findings
+    let uses = uses
         .iter()
         .filter(|(_, items)| !items.is_empty())
         .map(|(verb, items)| format!("{verb} {}", items.join(", ")));
-    match Vec::from_iter(findings).join(" and ").as_str() {
+    match Vec::from_iter(uses).join(" and ").as_str() {
         "" => Finding::passed(""),
-        findings => Finding::failed(
-            format!("the host {findings}"),
+        description => Finding::failed(
+            format!("the host {description}"),
             "services and data are kept, but the host will be renamed and rebooted twice. If that is acceptable, add \
              it to pve_convert or ignore this check",
         ),

@@ -38,12 +38,15 @@ pub(super) fn without_unmanaged(
         _ if has_pattern(iface) => "specifies its ports with a pattern",
         "bridge" | "bond" if is_created_by_commands => "is created by custom lines in the interfaces file",
         _ => {
-            let requested = [(&desired.ports, "bridge"), (&desired.slaves, "bond")];
-            let requested = requested.into_iter().find_map(|(members, kind)| members.as_ref().map(|_| kind));
-            if let Some(requested) = requested.filter(|requested| link.is_some() && kind != *requested) {
+            let member_lists = [(&desired.ports, "bridge"), (&desired.slaves, "bond")];
+            let requested_kind =
+                member_lists.into_iter().find_map(|(members, kind)| members.as_ref().map(|_| kind));
+            if let Some(requested_kind) =
+                requested_kind.filter(|requested_kind| link.is_some() && kind != *requested_kind)
+            {
                 ensure!(
                     iface.kind(name) != Kind::Nic,
-                    "{name} already exists and is not a {requested}: choose another name"
+                    "{name} already exists and is not a {requested_kind}: choose another name"
                 );
             }
             return Ok(desired);

@@ -15,7 +15,7 @@ impl Listener {
         let counts = self
             .probe_counts
             .iter()
-            .map(|counts| json!({"node": counts.node, "link": counts.link, "count": counts.count}));
+            .map(|entry| json!({"node": entry.node, "link": entry.link, "count": entry.count}));
         let (endpoints, counts) = (endpoints.collect::<Value>(), counts.collect::<Value>());
         json!({"node": self.node, "links": endpoints, "heard": counts})
     }
@@ -28,10 +28,10 @@ impl Listener {
             port: number(&endpoint["port"]) as u16,
             is_fallback_port: endpoint["is_beside"] == true,
         });
-        let counts = list(&value["heard"], |counts| ProbeCount {
-            node: text(&counts["node"]),
-            link: number(&counts["link"]) as u8,
-            count: number(&counts["count"]),
+        let counts = list(&value["heard"], |entry| ProbeCount {
+            node: text(&entry["node"]),
+            link: number(&entry["link"]) as u8,
+            count: number(&entry["count"]),
         });
         Some(Self { node: text(&value["node"]), links, probe_counts: counts })
             .filter(|listener| !listener.node.is_empty())

@@ -121,10 +121,10 @@ fn with_responder(address: &str, test: impl FnOnce(Listener, &mpsc::Receiver<Lis
 
 fn request(local: &str, peer: Listener) -> Request {
     let endpoint = Endpoint { number: 0, address: local.to_owned(), port: 5405, is_fallback_port: false };
-    let local = Listener { node: "pve1".into(), links: vec![endpoint], ..Listener::default() };
+    let own_listener = Listener { node: "pve1".into(), links: vec![endpoint], ..Listener::default() };
     // Slow replies would otherwise trigger a second burst of probes.
     let limits = Limits { latency: f64::INFINITY, ..LIMITS };
-    Request { own_name: "pve1".into(), listeners: vec![local, peer], key: key(), count: 10, limits }
+    Request { own_name: "pve1".into(), listeners: vec![own_listener, peer], key: key(), count: 10, limits }
 }
 
 fn measure_row(slowdown: u32, local: &str, peer: Listener) -> Row {

@@ -141,8 +141,8 @@ fn nothing_is_written_when_the_inventory_does_not_match_the_nodes() {
     let error = inspect(&pve1.node(), &request, SECOND).unwrap_err().to_string();
     assert_eq!(
         error,
-        "nothing was changed because the inventory does not match the nodes: pve3: the host calls itself \"pve2\", \
-         the inventory calls it \"pve3\": correct its name there (pve_node_name)"
+        "nothing was changed because the inventory does not match the nodes: pve3: the host is named \"pve2\", but \
+         the inventory calls it \"pve3\": correct the name in the inventory (pve_node_name)"
     );
 }
 

@@ -119,7 +119,7 @@ fn used_token_can_be_reused_only_by_the_same_node() {
     let request = join_request(&other_node.node(), &token, "pve3");
     let reply =
         answer::respond_to_token_request(&member.node(), USED, &serde_json::to_string(&request).unwrap());
-    assert!(reply.error.unwrap().contains("was used already, by node \"pve3\""));
+    assert!(reply.error.unwrap().contains("was already used by node \"pve3\""));
 }
 
 #[test]
@@ -189,7 +189,7 @@ fn node_lock_is_honoured_until_it_expires() {
     let node = fake.node();
     node_lock::check(&node, Some("abcdefghij0123456789")).unwrap();
     let error = node_lock::check(&node, Some("another")).unwrap_err().to_string();
-    assert!(error.contains("for 588 s at most"), "{error}");
+    assert!(error.contains("in at most 588 s"), "{error}");
 }
 
 #[test]

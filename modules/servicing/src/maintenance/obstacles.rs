@@ -132,26 +132,26 @@ impl<'a> Candidate<'a> {
             .volumes
             .iter()
             .chain(&config.inactive_volumes)
-            .find(|inactive| inactive.is_linked_clone && self.is_local(&inactive.storage));
-        reasons.extend(linked_clone.map(|inactive| {
+            .find(|volume| volume.is_linked_clone && self.is_local(&volume.storage));
+        reasons.extend(linked_clone.map(|volume| {
             format!(
                 "its disk {} is a linked clone on local storage {}: move the disk to another storage, which turns it \
                  into a full clone",
-                inactive.key, inactive.storage
+                volume.key, volume.storage
             )
         }));
         let misnamed = config
             .volumes
             .iter()
             .chain(&config.inactive_volumes)
-            .find(|inactive| self.belongs_to_other_guest(inactive));
-        reasons.extend(misnamed.map(|inactive| {
+            .find(|volume| self.belongs_to_other_guest(volume));
+        reasons.extend(misnamed.map(|volume| {
             format!(
                 "its disk {} on local storage {} is named after guest {}, and Proxmox VE does not copy another \
                  guest's disks: move the disk to another storage, which renames it",
-                inactive.key,
-                inactive.storage,
-                inactive.owner.unwrap_or_default()
+                volume.key,
+                volume.storage,
+                volume.owner.unwrap_or_default()
             )
         }));
         let snapshot = inactive_volumes.find(|inactive| {

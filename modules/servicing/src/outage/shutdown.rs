@@ -72,9 +72,9 @@ impl Operation for Request {
 
     fn run(self, run: &mut Run<'_>) -> anyhow::Result<Value> {
         let mut shutdown = Shutdown::new(run.node, run.deadline)?;
-        let aborts_on_failure = PREPARATORY_STEPS.iter().map(|step| (step, !self.is_forced));
+        let preparatory_steps = PREPARATORY_STEPS.iter().map(|step| (step, !self.is_forced));
         for ((name, step), aborts_on_failure) in
-            aborts_on_failure.chain(FINAL_STEPS.iter().map(|step| (step, false)))
+            preparatory_steps.chain(FINAL_STEPS.iter().map(|step| (step, false)))
         {
             match run.step(name, |_| step(&mut shutdown).map(|detail| ((), detail))) {
                 Err(error) if aborts_on_failure => {
@@ -396,7 +396,7 @@ impl<'n> Shutdown<'n> {
     fn power_off(&mut self) -> anyhow::Result<String> {
         let monitors = self.monitor_nodes().unwrap_or_default();
         let remaining = self.deadline.remaining(self.node);
-        let args = |name: &str| {
+        let args_for = |name: &str| {
             let powers_off_last = |name: &str| self.is_on_battery && name == self.own_name;
             let powers_off_earlier = |other: &&String| match powers_off_last(name) {
                 true => *other != name,
@@ -413,7 +413,7 @@ impl<'n> Shutdown<'n> {
             ["off", &timeout.as_secs().to_string(), if predecessors.is_empty() { "-" } else { &predecessors }]
                 .map(str::to_owned)
         };
-        let args = BTreeMap::from_iter(self.members.keys().map(|name| (name.clone(), args(name))));
+        let args = BTreeMap::from_iter(self.members.keys().map(|name| (name.clone(), args_for(name))));
         let mut failed = self.run_on_all_members(|shutdown, name| {
             match name != shutdown.own_name && shutdown.is_prepared(name) {
                 true => shutdown.run_on_member(name, &args[name], TOOL_TIMEOUT / 2),

@@ -201,7 +201,7 @@ impl Request {
         awaiting_user.extend(
             configured
                 .iter()
-                .map(|configured| configured.name.as_str())
+                .map(|conf_node| conf_node.name.as_str())
                 .filter(|name| !members.iter().any(|member| member == name)),
         );
         if !self.is_last_attempt {

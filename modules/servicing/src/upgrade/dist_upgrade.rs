@@ -32,19 +32,19 @@ pub(super) fn version_mismatch(
     })
 }
 
-/// Installs all remaining packages, unless `problems` reports any for the changes. `fix_sources` is called after every
-/// run of dpkg, even a failed one, because APT must be able to read its sources to repair the failure.
+/// Installs all remaining packages, unless `find_problems` reports any for the changes. `fix_sources` is called after
+/// every run of dpkg, even a failed one, because APT must be able to read its sources to repair the failure.
 pub(super) fn complete(
     run: &Run<'_>,
     fix_sources: impl Fn(&Node) -> anyhow::Result<()>,
-    problems: impl Fn(&Node, &[Change]) -> anyhow::Result<Vec<String>>,
+    find_problems: impl Fn(&Node, &[Change]) -> anyhow::Result<Vec<String>>,
 ) -> anyhow::Result<((), String)> {
     let timeout = || run.deadline.remaining(run.node) + GRACE_PERIOD;
     // This fails for packages whose dependencies have not been unpacked yet. APT then installs those, or fails itself.
     let configure_error =
         apt_get::configure_pending(run.node, timeout()).err().map(|error| format!("{error:#}"));
     fix_sources(run.node)?;
-    let problems = problems(run.node, &apt::remaining_changes(run.node, timeout())?)?;
+    let problems = find_problems(run.node, &apt::remaining_changes(run.node, timeout())?)?;
     ensure!(problems.is_empty(), "{}", problems.join("; "));
     let installed = apt::complete_upgrade(run.node, timeout());
     let sources_fixed = fix_sources(run.node);

@@ -80,12 +80,12 @@ fn restore_cluster(
         }
         Some(conf) => conf,
         None => {
-            let lost_nodes = comma_list::split(&args.gone);
+            let declared_lost = comma_list::split(&args.gone);
             let request = plan::Request {
                 own_name: &own_name,
                 has_begun,
                 nodes: &args.nodes,
-                lost_nodes: &lost_nodes,
+                lost_nodes: &declared_lost,
                 forks: args.forks,
             };
             let plan =

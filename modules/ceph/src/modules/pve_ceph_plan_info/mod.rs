@@ -141,7 +141,7 @@ mod tests {
             (json!({"nodes": [node("sda")]}), "\"sda\" is not a disk"),
             (json!({"nodes": [node("/dev/a")], "monitors": ["pve7"]}), "lists \"pve7\""),
             (json!({"nodes": [node("/dev/a")], "network": "10.88.0.11"}), "option \"network\""),
-            (json!({"nodes": [node("/dev/a")], "pools": [{"name": "vm", "min_size": 1}]}), "min_size 1"),
+            (json!({"nodes": [node("/dev/a")], "pools": [{"name": "vm", "min_size": 1}]}), "min_size=1"),
         ];
         for (args, expected) in cases {
             let msg = call(args)["msg"].as_str().unwrap().to_owned();

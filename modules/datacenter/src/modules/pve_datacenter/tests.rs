@@ -36,8 +36,8 @@ fn edit_section(machine: &mut Machine, path: &str, header: &str, verb: &str, pai
     lines.extend(
         pairs.iter().filter(|(key, _)| is_stored(key)).map(|(key, value)| format!("\t{key} {value}")),
     );
-    let matching = lines.join("\n");
-    let sections = others.into_iter().chain(Some(&*matching).filter(|_| verb != "delete"));
+    let edited = lines.join("\n");
+    let sections = others.into_iter().chain(Some(&*edited).filter(|_| verb != "delete"));
     machine.write(path, sections.map(|block| format!("{block}\n\n")).collect::<String>());
 }
 

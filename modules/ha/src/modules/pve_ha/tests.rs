@@ -155,7 +155,7 @@ fn invalid_arguments_are_reported_before_the_node_is_inspected() {
         ("resources", json!(["100"]), "\"100\" is not a resource"),
         ("resources", json!(["vm:100", "vm:100"]), "specified more than once"),
         ("resources", json!([{"name": "vm:100", "state": "absent"}]), "rule apart refers to it"),
-        ("rules", json!([{"name": "a1", "resources": ["vm:100"]}]), "needs either nodes"),
+        ("rules", json!([{"name": "a1", "resources": ["vm:100"]}]), "requires either the option \"nodes\""),
     ] {
         let mut args = full_args();
         args[key] = value;

@@ -230,12 +230,12 @@ fn build_jobs(
                 .to_owned(),
         );
     }
-    let desired: Vec<&DesiredNode> =
+    let desired_nodes: Vec<&DesiredNode> =
         args.nodes.iter().filter(|desired| planned.to_arm.contains(&desired.name)).collect();
-    let locales = if desired.is_empty() { Locales::parse("") } else { Locales::read(node)? };
+    let locales = if desired_nodes.is_empty() { Locales::parse("") } else { Locales::read(node)? };
     let now = job::now(node);
     let mut prepared = PreparedJobs::default();
-    for desired in desired {
+    for desired in desired_nodes {
         let report = report(desired);
         let (mac, serial) = normalise_identifiers(desired.mac.as_deref(), desired.serial.as_deref());
         let is_same = |a: &Option<String>, b: &Option<String>| a.is_some() && a == b;

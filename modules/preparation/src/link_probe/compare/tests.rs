@@ -33,8 +33,8 @@ fn healthy_mesh() -> Mesh {
         corosync: None,
     });
     let listeners = names.map(|own_name| {
-        let counts = |node: &str| ProbeCount { node: node.to_owned(), link: 0, count: 20 };
-        let counts = peers_of(own_name).into_iter().map(counts).collect();
+        let count_from = |node: &str| ProbeCount { node: node.to_owned(), link: 0, count: 20 };
+        let counts = peers_of(own_name).into_iter().map(count_from).collect();
         Listener { node: own_name.to_owned(), probe_counts: counts, ..Listener::default() }
     });
     Mesh { rows: rows.into(), listeners: listeners.into(), limits: LIMITS }

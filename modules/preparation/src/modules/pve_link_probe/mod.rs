@@ -57,20 +57,21 @@ fn start_responder(
     })?;
     let ports: Vec<String> =
         listener.links.iter().map(|endpoint| format!("{} UDP {}", endpoint.address, endpoint.port)).collect();
-    let fallback: Vec<String> = listener
+    let fallback_links: Vec<String> = listener
         .links
         .iter()
         .filter(|endpoint| endpoint.is_fallback_port)
         .map(|endpoint| endpoint.number.to_string())
         .collect();
-    let fallback = match fallback.as_slice() {
+    let fallback_note = match fallback_links.as_slice() {
         [] => String::new(),
         numbers => format!(
             "; a fallback port is used for link {} because the corosync port is in use",
             numbers.join(", ")
         ),
     };
-    let msg = format!("{node_name} is listening for {} s on {}{fallback}", args.lifetime, ports.join(", "));
+    let msg =
+        format!("{node_name} is listening for {} s on {}{fallback_note}", args.lifetime, ports.join(", "));
     Ok(Outcome::new(true, msg).with("listener", listener.to_json()))
 }
 

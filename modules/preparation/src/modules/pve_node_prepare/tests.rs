@@ -51,8 +51,8 @@ fn incorrect_inventory_changes_nothing() {
     assert_eq!(read_tree(&fake.path("/")), before);
     assert_eq!(
         result["msg"],
-        "nothing was changed because the inventory does not match the nodes: pve1: link 0 is 10.88.0.99, which the \
-         node does not have: it has 10.88.0.11: correct the address in the inventory, or configure it"
+        "nothing was changed because the inventory does not match the nodes: pve1: link 0 is set to 10.88.0.99, but \
+         the node only has 10.88.0.11: correct the address in the inventory, or configure it on the node"
     );
 }
 

@@ -49,5 +49,5 @@ pub(super) fn is_loaded(active: &ActiveRules, text: &str, rules: &[Rule]) -> boo
     };
     let mut desired =
         rules.iter().filter(is_configured).flat_map(|rule| rule.listing("PVEFW-HOST-IN", "RETURN"));
-    !active.contains("-N PVEFW-HOST-IN") || desired.all(|desired| active.contains(&desired))
+    !active.contains("-N PVEFW-HOST-IN") || desired.all(|line| active.contains(&line))
 }

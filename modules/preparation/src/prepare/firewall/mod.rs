@@ -124,7 +124,7 @@ pub fn inspect(
     };
     // Nodes that join to restore quorum are not blocked in the meantime, because pve-firewall automatically allows
     // corosync traffic between the configured nodes.
-    let is_postponed = changes.iter().any(|add_change| add_change.path == pve_firewall::PATH)
+    let is_postponed = changes.iter().any(|change| change.path == pve_firewall::PATH)
         && node.exists(formats::corosync_conf::SHARED_CONF)
         && tools::pmxcfs::members_if_mounted(node)?
             .is_some_and(|members| members.is_quorate() == Some(false));

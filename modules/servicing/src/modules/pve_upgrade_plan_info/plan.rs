@@ -291,8 +291,8 @@ mod tests {
         });
         let plan = planned(&nodes, &[], &[]);
         let steps = |to: u32| -> Vec<String> {
-            let steps = plan.ceph.iter().filter(|step| step.to == to);
-            steps.map(|step| format!("{:?} {}", step.part, step.node)).collect()
+            let matching = plan.ceph.iter().filter(|step| step.to == to);
+            matching.map(|step| format!("{:?} {}", step.part, step.node)).collect()
         };
         let expected = ["Packages a", "Packages b", "Mon b", "Mgr b", "Osd a", "Osd b", "Mds a", "Require a"];
         assert_eq!(

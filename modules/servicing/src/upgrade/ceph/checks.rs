@@ -121,8 +121,8 @@ fn is_upgrade_supported(subject: &Subject<'_>) -> anyhow::Result<Finding> {
         requirements.push(format!("pve-manager>={minimum}"));
     }
     let current_release = installed_release(node)?;
-    let minimum = first_release.from.iter().filter(|(number, _)| Some(*number) == current_release);
-    requirements.extend(minimum.map(|(_, minimum)| format!("{PACKAGE}>={minimum}")));
+    let matching = first_release.from.iter().filter(|(number, _)| Some(*number) == current_release);
+    requirements.extend(matching.map(|(_, minimum)| format!("{PACKAGE}>={minimum}")));
     let missing = packages::missing(node, &requirements)?;
     if !missing.is_empty() {
         let finding = format!("Ceph {} requires {}", display_name(subject.to), missing.join(", "));

@@ -258,7 +258,8 @@ fn read_only_cluster_fw_is_left_unchanged_and_the_reason_is_reported() {
         inspect(&node, &ports(), &group(), TIMEOUT).unwrap().apply(&node, TIMEOUT).unwrap_err().to_string();
     assert_eq!(
         error,
-        "cannot take the cluster's lock \"/etc/pve/priv/lock/firewall-cluster\": /etc/pve is not writable here, as without quorum"
+        "cannot take the cluster's lock \"/etc/pve/priv/lock/firewall-cluster\": /etc/pve is not writable on \
+         this node, for example because it has no quorum"
     );
     assert_eq!(fake.machine().read(pve_firewall::PATH), "[OPTIONS]\nenable: 1\n");
 }

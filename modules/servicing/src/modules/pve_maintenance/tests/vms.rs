@@ -58,7 +58,7 @@ fn guest_that_powers_off_after_the_run_is_started_by_the_next_run() {
         failed("", "VM quit/powerdown failed - got timeout")
     });
     let result = call_with(&fake, json!({"shutdown": [201]}));
-    assert!(!result["msg"].as_str().unwrap().contains("were rolled back"), "{result:?}");
+    assert!(!result["msg"].as_str().unwrap().contains("rolled back"), "{result:?}");
     assert!(
         result["warnings"][0]
             .as_str()
@@ -230,7 +230,7 @@ fn failure_after_guests_have_moved_is_not_reported_as_rolled_back() {
     fake.machine().guests.stuck = vec![202];
     let result = call(&fake, args("present"));
     assert!(
-        !result["msg"].as_str().unwrap().contains("were rolled back") && result["rolled_back"] == false,
+        !result["msg"].as_str().unwrap().contains("rolled back") && result["rolled_back"] == false,
         "{result:?}"
     );
     assert!(result["warnings"].to_string().contains("201 on pve1"));
