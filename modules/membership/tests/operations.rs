@@ -140,7 +140,7 @@ fn unit_consumes_its_assignment_once_and_closes_its_journal() {
     assert_eq!(journal.state, State::RolledBack, "{journal:?}");
     assert_eq!(*sent.lock().unwrap(), "username=root%40pam&password=Very-Secret-9%21");
     assert!(!node.exists(&format!("/run/sddc-pve/{id}.assignment")));
-    assert!(run_unit(&node, &id).unwrap_err().to_string().contains("waits in"));
+    assert!(run_unit(&node, &id).unwrap_err().to_string().contains("there is no request for operation"));
 }
 
 #[test]
@@ -234,12 +234,12 @@ fn killed_operation_is_rolled_back_first_and_only_reported_in_check_mode() {
     let recover = |check_mode| recover_previous(&node, "join", "x", Duration::from_secs(60), check_mode);
     let PreviousOperation::Unfinished(message) = recover(true).unwrap() else { panic!() };
     assert!(
-        message.contains("would first finish or undo it") && command_lines.lock().unwrap().is_empty(),
+        message.contains("would first finish it or roll it back") && command_lines.lock().unwrap().is_empty(),
         "{message}"
     );
     // The unit that should roll back the operation is killed as well.
     let error = recover(false).unwrap_err().to_string();
-    assert!(error.contains("was interrupted and can't be undone"), "{error}");
+    assert!(error.contains("was interrupted and cannot be rolled back"), "{error}");
     let id = command_lines.lock().unwrap()[0].rsplit(' ').next().unwrap().to_owned();
     assert_eq!(id, "1-join");
     run_unit(&node, &id).unwrap();
@@ -273,7 +273,7 @@ fn partial_rollback_is_retried_by_the_next_run_only() {
     partial.save(&node).unwrap();
     // The rollback unit does nothing here, so the journal still shows the operation as unfinished.
     let error = recover_previous(&node, "create", "x", Duration::from_secs(60), false).unwrap_err();
-    assert!(format!("{error:#}").contains("ended in the middle"), "{error:#}");
+    assert!(format!("{error:#}").contains("stopped unexpectedly"), "{error:#}");
     assert_eq!(command_lines.lock().unwrap().len(), 1);
     run_unit(&node, "1-join").unwrap();
     assert_eq!(Journal::load(&node, "1-join").unwrap().unwrap().state, State::RolledBack);
@@ -330,7 +330,7 @@ fn operation_waits_for_a_unit_that_systemd_still_has_loaded() {
     let (fake, command_lines) = with_units(|_| (), "inactive");
     fake.write("/run/systemd/transient/sddc-pve-operation.service", "[Unit]");
     let error = format!("{:#}", perform(&fake.node(), join_request(), Duration::from_secs(60)).unwrap_err());
-    assert!(error.contains("systemd still has sddc-pve-operation.service"), "{error}");
+    assert!(error.contains("sddc-pve-operation.service is still loaded in systemd"), "{error}");
     assert!(command_lines.lock().unwrap().is_empty(), "a second unit with the same name was started");
     assert!(unfinished(&fake.node()).unwrap().is_none());
 }

@@ -50,7 +50,7 @@ fn string(value: &Value) -> String {
 pub fn boolean(value: &Value) -> Result<bool, String> {
     let normalised = match value {
         Value::Bool(flag) => return Ok(*flag),
-        Value::String(normalised) => strip(&normalised.to_lowercase()).to_owned(),
+        Value::String(text) => strip(&text.to_lowercase()).to_owned(),
         Value::Number(number) => match number.as_f64() {
             Some(1.0) => "1".to_owned(),
             Some(0.0) => "0".to_owned(),

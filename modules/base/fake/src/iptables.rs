@@ -29,9 +29,8 @@ pub(super) fn run(machine: &Machine, is_ipv6: bool, args: &[&str]) -> Output {
                 continue;
             };
             for source in sources.split(',') {
-                let prefix_length =
-                    if source.contains('/') { String::new() } else { format!("/{prefix_length}") };
-                text.push_str(&format!("{chain_args} -s {source}{prefix_length} {match_args}\n"));
+                let suffix = if source.contains('/') { String::new() } else { format!("/{prefix_length}") };
+                text.push_str(&format!("{chain_args} -s {source}{suffix} {match_args}\n"));
             }
         }
     }

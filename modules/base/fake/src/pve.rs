@@ -77,9 +77,9 @@ pub(super) fn run_interactive(
     let killed = Ok(Output::default());
     let prompt = format!("Please enter superuser (root) password for '{peer}': ");
     let Some(password) = prompt_for(&prompt) else { return killed };
-    let displayed_text = machine.peer_certificate.clone();
+    let fingerprint = machine.peer_certificate.clone();
     let prompt = format!(
-        "X509 SHA256 key fingerprint is {displayed_text}.\nAre you sure you want to continue connecting (yes/no)? "
+        "X509 SHA256 key fingerprint is {fingerprint}.\nAre you sure you want to continue connecting (yes/no)? "
     );
     let Some(answer) = prompt_for(&prompt) else { return killed };
     assert_eq!(secrecy::ExposeSecret::expose_secret(&answer), "yes");

@@ -37,7 +37,7 @@ pub fn expiry_if_valid(pem: &str, key: &str, ca: &str, name: &str, now: u64, unt
             .value
             .general_names
             .iter()
-            .any(|candidate| matches!(candidate, GeneralName::DNSName(dns) if *dns == name));
+            .any(|alt_name| matches!(alt_name, GeneralName::DNSName(dns) if *dns == name));
     let expiry = u64::try_from(certificate.validity().not_after.timestamp()).ok()?;
     if is_valid { format_openssl(expiry) } else { None }
 }

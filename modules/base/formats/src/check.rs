@@ -142,8 +142,8 @@ impl<'a> Selection<'a> {
 
     /// Converts the result of a check into a finding with the check's ID and severity. A failure is marked as ignored
     /// if the user requested that and the check is not mandatory.
-    pub fn evaluate<CheckFn>(&self, check: &Check<CheckFn>, finding: anyhow::Result<Finding>) -> Finding {
-        let mut finding = Finding::from_check(check.id, check.severity, finding);
+    pub fn evaluate<CheckFn>(&self, check: &Check<CheckFn>, result: anyhow::Result<Finding>) -> Finding {
+        let mut finding = Finding::from_check(check.id, check.severity, result);
         if finding.is_unmet() && contains_id(self.ignore, check.id) {
             if check.is_mandatory {
                 finding.hint.push_str("; this check cannot be ignored");

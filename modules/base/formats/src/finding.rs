@@ -130,9 +130,9 @@ impl Finding {
     /// Converts the result of the check with this ID and severity into a finding. An error means that the check could
     /// not be performed.
     pub fn from_check(id: &str, severity: Severity, result: anyhow::Result<Self>) -> Self {
-        let result = result
+        let finding = result
             .unwrap_or_else(|error| Self::new(Status::CouldNotCheck, format!("could not check: {error:#}")));
-        Self { id: id.to_owned(), severity: severity.max(result.severity), ..result }
+        Self { id: id.to_owned(), severity: severity.max(finding.severity), ..finding }
     }
 
     fn new(status: Status, finding: impl Into<String>) -> Self {

@@ -98,10 +98,10 @@ pub fn accepts_content(text: &str, id: &str, content: &str) -> bool {
 
 /// Returns the ID and the snippets directory, where hook scripts are stored, of each local storage of a node.
 pub fn local_snippet_dirs(text: &str, node: &str) -> Vec<(String, String)> {
-    let local_monitors = sections(text).filter(|section| {
+    let local_storages = sections(text).filter(|section| {
         ["dir", "btrfs"].contains(&section.kind) && !section.is_shared() && section.is_used_by(node)
     });
-    let directory = |section: Section<'_>| {
+    let snippet_dir = |section: Section<'_>| {
         let directories = section.value("content-dirs").unwrap_or_default().split(',');
         let configured =
             directories.filter_map(|directory| directory.trim().strip_prefix("snippets=")).next();
@@ -109,7 +109,7 @@ pub fn local_snippet_dirs(text: &str, node: &str) -> Vec<(String, String)> {
             format!("{}/{}", section.value("path")?.trim_end_matches('/'), configured.unwrap_or("snippets"));
         Some((section.id.to_owned(), directory))
     };
-    local_monitors.filter_map(directory).collect()
+    local_storages.filter_map(snippet_dir).collect()
 }
 
 impl<'t> Section<'t> {

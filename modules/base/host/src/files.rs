@@ -194,16 +194,16 @@ impl Node {
     /// Writes a file with the same owner and mode as the file `reference`. If `reference` does not exist, the file is
     /// world-readable.
     pub fn write_like(&self, path: &str, content: &[u8], reference: &str) -> anyhow::Result<WriteOutcome> {
-        let reference = match fs::metadata(self.path(reference)) {
-            Ok(reference) => reference,
+        let reference_meta = match fs::metadata(self.path(reference)) {
+            Ok(meta) => meta,
             Err(error) if is_absent(&error) => return self.write(path, content, FileMode::Public),
             Err(error) => return Err(error).with_context(|| format!("cannot access {reference:?}")),
         };
         self.ensure_mounted(path)?;
         let attributes = |meta: &fs::Metadata| (meta.uid(), meta.gid(), meta.mode() & 0o7777);
-        let (target, (owner, group, bits)) = (self.path(path), attributes(&reference));
+        let (target, (owner, group, bits)) = (self.path(path), attributes(&reference_meta));
         let has_same_attributes =
-            fs::metadata(&target).is_ok_and(|meta| attributes(&meta) == attributes(&reference));
+            fs::metadata(&target).is_ok_and(|meta| attributes(&meta) == attributes(&reference_meta));
         if has_same_attributes && self.read_bytes(path)?.as_deref() == Some(content) {
             return Ok(WriteOutcome::Unchanged);
         }

@@ -87,12 +87,12 @@ fn find_problem(
         match node.read(&format!("/etc/pve/nodes/{own_name}/pve-ssl.key"))?.map(zeroize::Zeroizing::new) {
             None => None,
             Some(key) => {
-                let public_key = run_openssl(&["pkey", "-pubout"], &key)?;
-                if !public_key.is_success() {
+                let output = run_openssl(&["pkey", "-pubout"], &key)?;
+                if !output.is_success() {
                     let text = "openssl cannot read the certificate's key, pve-ssl.key".to_owned();
                     return Ok(Some(Finding::error(BAD_KEY, text)));
                 }
-                Some(public_key.stdout)
+                Some(output.stdout)
             }
         };
     let Some(pem) = node.read(path)? else {

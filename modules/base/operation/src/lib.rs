@@ -176,7 +176,7 @@ pub fn recover_previous(
         Ok(report) => {
             Ok(PreviousOperation::Finished(report, format!("{title} was interrupted: it was finished first")))
         }
-        Err(error) => match error.downcast_ref::<Failed>().map(|closed| &closed.journal) {
+        Err(error) => match error.downcast_ref::<Failed>().map(|failed| &failed.journal) {
             Some(closed) if closed.state == State::RolledBack => {
                 let action = if closed.remote_leftovers().is_some() {
                     "this node was restored first"
@@ -296,7 +296,7 @@ fn wait_for_update(node: &Node, previous: &Journal, timeout: Duration) -> anyhow
                 "{} stopped unexpectedly: it was killed, or could not record its progress{}; run again to finish it \
                  or roll it back; its journal is {}/{id}.json",
                 journal.title(),
-                run::unit_log_tail(node, unit::NAME, "2").map(|last_step| format!(" (last output: {last_step})")).unwrap_or_default(),
+                run::unit_log_tail(node, unit::NAME, "2").map(|tail| format!(" (last output: {tail})")).unwrap_or_default(),
                 journal::DIR
             );
             return Ok(Progress::Done(journal));

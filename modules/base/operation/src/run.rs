@@ -259,13 +259,13 @@ impl<'a> Run<'a> {
             }
             Ok(false) => self.conclude(State::Failed, Value::Null, Some(text)),
             // Nothing can be started during a shutdown.
-            Err(rollback) if is_shutting_down(self.node) => {
-                return Err(rollback.context("this node is shutting down"));
+            Err(rollback_error) if is_shutting_down(self.node) => {
+                return Err(rollback_error.context("this node is shutting down"));
             }
-            Err(rollback) => {
+            Err(rollback_error) => {
                 let snapshot_dir = format!("{}/{}", crate::snapshot::DIR, self.journal.id);
                 let text = format!(
-                    "{text}. The rollback failed too: {rollback:#}. The original files are in {snapshot_dir}"
+                    "{text}. The rollback failed too: {rollback_error:#}. The original files are in {snapshot_dir}"
                 );
                 // The next run retries the rollback once. There are no further attempts.
                 let mark_value = if self.journal.is_rollback_incomplete() {

@@ -190,7 +190,7 @@ impl<'a> Peer<'a> {
             online,
             has_pending_node: join_info_error.is_some(),
             node_without_certificate: join_info_error
-                .and_then(|join_info_error| parse_node_without_certificate(&join_info_error.to_string())),
+                .and_then(|error| parse_node_without_certificate(&error.to_string())),
             has_qdevice: device.as_object().is_some_and(|device| !device.is_empty()),
             is_ha_active,
             // The locks are read last, so that a join that changed any of the values above still holds its lock.

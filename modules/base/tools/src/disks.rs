@@ -283,7 +283,7 @@ fn guest_devices(node: &Node, own_name: &str) -> anyhow::Result<Vec<(String, Str
 /// with a `p` in between if the disk's name ends in a digit.
 fn is_part_of(device: &str, disk: &str) -> bool {
     device.strip_prefix(disk).is_some_and(|rest| {
-        rest.trim_start_matches('p').bytes().all(|character| character.is_ascii_digit())
+        rest.trim_start_matches('p').bytes().all(|byte| byte.is_ascii_digit())
             && (!disk.ends_with(|character: char| character.is_ascii_digit())
                 || rest.is_empty()
                 || rest.starts_with('p'))
@@ -292,7 +292,7 @@ fn is_part_of(device: &str, disk: &str) -> bool {
 
 fn find_problem(node: &Node, disk: &Disk, referenced: &[(String, String)]) -> anyhow::Result<Option<String>> {
     let device = disk.device.as_str();
-    if let Some((_, guest)) = referenced.iter().find(|(referenced, _)| is_part_of(referenced, device)) {
+    if let Some((_, guest)) = referenced.iter().find(|(path, _)| is_part_of(path, device)) {
         return Ok(Some(format!("the configuration of {guest} refers to it")));
     }
     let holders = format!("/sys/class/block/{}/holders", device.rsplit('/').next().unwrap_or_default());

@@ -29,11 +29,11 @@ pub fn run_at(
 ) -> anyhow::Result<Output> {
     let (login, alias) = (format!("root@{address}"), format!("HostKeyAlias={name}"));
     let known_hosts = format!("/etc/pve/nodes/{name}/ssh_known_hosts");
-    let (has_known_hosts, known_hosts) =
+    let (has_known_hosts, known_hosts_option) =
         (node.exists(&known_hosts), format!("UserKnownHostsFile={known_hosts}"));
     let mut args = vec!["-e", "none", "-o", "BatchMode=yes", "-o", &alias];
     if has_known_hosts {
-        args.extend(["-o", &known_hosts, "-o", "GlobalKnownHostsFile=none"]);
+        args.extend(["-o", &known_hosts_option, "-o", "GlobalKnownHostsFile=none"]);
     }
     args.push(&login);
     args.extend(command);

@@ -117,7 +117,7 @@ fn assigns_name(node: &Node, file: &str, name: &str) -> anyhow::Result<bool> {
     }
     let last_value = |key: &str| {
         let mut settings = text.lines().rev().filter_map(|line| line.split_once('='));
-        settings.find(|(entry, _)| entry.trim() == key).map_or("", |(_, value)| value.trim())
+        settings.find(|(setting, _)| setting.trim() == key).map_or("", |(_, value)| value.trim())
     };
     Ok(match last_value("NamePolicy").split_whitespace().next() {
         Some(policy) => policy == "mac",

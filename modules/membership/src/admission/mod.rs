@@ -132,13 +132,12 @@ pub fn decide(membership: &MembershipState, new_nodes: &[NewNode]) -> Result<Dec
         problems.extend(new_node_problems(&existing, &membership.nodes, new_node));
     }
     if !decision.to_admit.is_empty() {
-        let resulting_nodes = decision.to_admit.iter().map(|new_node| ConfNode {
+        let added_nodes = decision.to_admit.iter().map(|new_node| ConfNode {
             name: new_node.name.clone(),
             votes: new_node.votes.unwrap_or(1),
             ..ConfNode::default()
         });
-        let resulting_nodes: Vec<ConfNode> =
-            membership.nodes.iter().cloned().chain(resulting_nodes).collect();
+        let resulting_nodes: Vec<ConfNode> = membership.nodes.iter().cloned().chain(added_nodes).collect();
         decision.incompatible_options = membership.options.incompatible_options(&resulting_nodes);
         decision.offline_members = membership.offline_members();
         problems.extend(quorum_problems(membership, &decision));
@@ -266,7 +265,7 @@ pub fn ha_problem(is_ha_active: bool, membership: &MembershipState) -> Option<St
 fn describe_mismatch(existing: &ConfNode, requested: &NewNode) -> Option<String> {
     let is_same = existing.links.len() == requested.links.len()
         && existing.links.iter().all(|(link, address)| {
-            requested.links.get(link).is_some_and(|requested| network::addresses_equal(requested, address))
+            requested.links.get(link).is_some_and(|other| network::addresses_equal(other, address))
         });
     if !is_same {
         return Some(format!("links {:?}, not {:?}", existing.links, requested.links));

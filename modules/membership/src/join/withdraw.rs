@@ -41,7 +41,7 @@ enum Channel {
 impl Withdrawal {
     /// Returns `None` if the join method gives the node no access to a member.
     pub(crate) fn for_request(request: &Request) -> Option<Self> {
-        let method = match &request.method {
+        let channel = match &request.method {
             JoinMethod::Token(method) => Channel::Token(method.clone()),
             JoinMethod::Ssh(method) => Channel::Ssh(method.clone()),
             method => {
@@ -49,7 +49,7 @@ impl Withdrawal {
             }
         };
         let (cluster_name, node) = (request.cluster_name.clone(), request.node.clone());
-        Some(Self { cluster_name, node, links: request.links.clone(), channel: method })
+        Some(Self { cluster_name, node, links: request.links.clone(), channel })
     }
 
     /// Withdraws the admission, if one was requested. Returns a note for the result if the node is not in the node list

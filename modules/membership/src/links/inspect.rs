@@ -68,11 +68,12 @@ pub fn inspect(node: &Node, cluster_name: &str) -> anyhow::Result<LinkStatus> {
         for link in query_links(node, &own_name, &member.name)? {
             failures.extend(unreachable_peers(&link, member, &nodes).map(|failure| (link.number, failure)));
             let cluster_link = links.entry(link.number).or_default();
-            let configured = configured.get(&link.number);
+            let configured_link = configured.get(&link.number);
             cluster_link.settings =
-                configured.map(|configured| configured.settings.clone()).unwrap_or_default();
+                configured_link.map(|existing| existing.settings.clone()).unwrap_or_default();
             // Keep the notation that corosync.conf uses for the address.
-            let configured_address = configured.and_then(|configured| configured.addresses.get(&member.name));
+            let configured_address =
+                configured_link.and_then(|existing| existing.addresses.get(&member.name));
             let address = configured_address
                 .filter(|configured_address| addresses_equal(configured_address, &link.address))
                 .cloned()

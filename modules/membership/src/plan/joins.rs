@@ -130,12 +130,12 @@ fn simulate(
     decisions: &mut Decisions,
     plan: &mut Plan,
 ) {
-    let unfinished = |node: &&DesiredNode| {
+    let is_unfinished = |node: &&DesiredNode| {
         let operation = node.facts().and_then(|facts| facts.operation.as_ref());
         operation.is_some_and(|operation| operation.kind == "join")
     };
     let unfinished: Vec<&str> =
-        request.nodes.iter().filter(unfinished).map(|node| node.name.as_str()).collect();
+        request.nodes.iter().filter(is_unfinished).map(|node| node.name.as_str()).collect();
     let may_lose_quorum = batch.before.quorum_depends_on(&unfinished);
     // An unfinished join of a node that is already a member is resumed, which may fail.
     if may_lose_quorum && batch.ha.active && request.may_disarm {

@@ -232,8 +232,8 @@ fn no_quorum_reason(facts: &NodeFacts, cluster: &Cluster<'_>) -> String {
 /// Describes how a node's links, node ID or votes in the inventory differ from those in the cluster, if they do.
 pub(super) fn difference(node: &DesiredNode, entry: &ClusterNode) -> Option<String> {
     if !links_match(node, entry) {
-        let (entry, desired) = (&entry.links, node.addresses());
-        return Some(format!("its links are {entry:?} in the cluster, but {desired:?} in the inventory"));
+        let (actual, desired) = (&entry.links, node.addresses());
+        return Some(format!("its links are {actual:?} in the cluster, but {desired:?} in the inventory"));
     }
     if let Some(nodeid) = node.nodeid.filter(|nodeid| *nodeid != entry.nodeid) {
         return Some(format!(
@@ -249,8 +249,8 @@ pub(super) fn difference(node: &DesiredNode, entry: &ClusterNode) -> Option<Stri
 /// link addresses. The plan does not resolve them, so a name matches any address.
 fn links_match(node: &DesiredNode, entry: &ClusterNode) -> bool {
     let desired = node.addresses();
-    let is_match = |desired_address: &String, entry: &String| {
-        entry.parse::<IpAddr>().is_err() || addresses_equal(desired_address, entry)
+    let is_match = |desired_address: &String, actual_address: &String| {
+        actual_address.parse::<IpAddr>().is_err() || addresses_equal(desired_address, actual_address)
     };
     desired.len() == entry.links.len()
         && entry.links.iter().all(|(number, address)| {
@@ -261,10 +261,10 @@ fn links_match(node: &DesiredNode, entry: &ClusterNode) -> bool {
 fn priority_difference(node: &DesiredNode, cluster: &ClusterConfig) -> Option<String> {
     let links = CorosyncConf::parse(&cluster.text).ok()?.links();
     node.links().iter().find_map(|desired_link| {
-        let entry = links.iter().find(|link| link.number == desired_link.number)?.priority.unwrap_or(0);
-        let desired = desired_link.priority.filter(|desired| *desired != entry)?;
+        let actual = links.iter().find(|link| link.number == desired_link.number)?.priority.unwrap_or(0);
+        let desired = desired_link.priority.filter(|desired| *desired != actual)?;
         Some(format!(
-            "link {} has priority {entry} in the cluster, but {desired} in the inventory",
+            "link {} has priority {actual} in the cluster, but {desired} in the inventory",
             desired_link.number
         ))
     })

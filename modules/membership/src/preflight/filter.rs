@@ -171,7 +171,9 @@ fn is_port_open(text: &str, port: u16, sources: &[String]) -> bool {
         });
         let matches_sources = value("source").is_none_or(|list| {
             let parts = || list.split(',').map(parse_network);
-            sources.iter().all(|address| parts().any(|item| item.is_none_or(|item| item.contains(address))))
+            sources
+                .iter()
+                .all(|address| parts().any(|part| part.is_none_or(|network| network.contains(address))))
         });
         is_udp && matches_sources && ports.unwrap_or(true)
     })

@@ -18,7 +18,7 @@ const MAX_INTERFACE_DEPTH: usize = 4;
 /// Returns this node's links whose addresses are configured locally, each with its address.
 fn local_links<'a>(context: &'a Context<'_>) -> Vec<(DesiredLink, &'a Address)> {
     let links = context.own_node().map(formats::inventory::DesiredNode::links).unwrap_or_default();
-    let own_address = |link: &DesiredLink| {
+    let find_own_address = |link: &DesiredLink| {
         context
             .facts
             .addresses
@@ -27,7 +27,7 @@ fn local_links<'a>(context: &'a Context<'_>) -> Vec<(DesiredLink, &'a Address)> 
     };
     links
         .into_iter()
-        .filter_map(|link| Some((own_address(&link)?, link)))
+        .filter_map(|link| Some((find_own_address(&link)?, link)))
         .map(|(own_address, link)| (link, own_address))
         .collect()
 }

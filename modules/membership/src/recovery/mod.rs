@@ -346,7 +346,7 @@ fn check_node(diagnosis: &mut Diagnosis, cluster: &str, facts: &NodeFacts, all_f
             let entry = conf.nodes.iter().find(|conf_node| conf_node.name == name);
             let is_not_local = |address: &&String| {
                 !facts.addresses.is_empty()
-                    && !facts.addresses.iter().any(|entry| addresses_equal(&entry.address, address))
+                    && !facts.addresses.iter().any(|local| addresses_equal(&local.address, address))
             };
             let remedy = match conf.nodes.len() {
                 1 => format!("run sddc.pve.reset -e pve_reset_confirm={cluster}, then sddc.pve.site"),

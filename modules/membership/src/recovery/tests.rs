@@ -278,7 +278,7 @@ fn no_conclusions_are_drawn_from_incomplete_facts() {
     let text = golden::file_in(THREE_NODE_CONF);
     let all_names = ["pve1", "pve2", "pve3"];
     let mut facts: Vec<NodeFacts> = all_names.iter().map(|name| member(name, &text, &all_names)).collect();
-    facts[0].unknown = [("quorum".to_owned(), "\"corosync-quorumtool -s\" did not end".to_owned())].into();
+    facts[0].unknown = [("quorum".to_owned(), "\"corosync-quorumtool -s\" did not finish".to_owned())].into();
     (facts[0].quorum, facts[0].services) = (None, Default::default());
     assert_eq!(problems(facts, &[]), [problem("not-known", "pve1", Action::Manual)]);
 }

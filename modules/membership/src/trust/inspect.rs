@@ -277,7 +277,7 @@ fn published_key_problem(
 /// Does not wait for a reload that is still in progress: another reload would achieve nothing, and validation verifies
 /// the result later.
 fn check_api_certificate(node: &Node, deadline: Deadline) -> ApiCertificate {
-    let served = || -> anyhow::Result<ApiCertificate> {
+    let check = || -> anyhow::Result<ApiCertificate> {
         let address = names::own_address(node)?;
         let serves_expected =
             |timeout| observe::wait_for_api(node, address, deadline.within(node, timeout)).is_ok();
@@ -295,7 +295,7 @@ fn check_api_certificate(node: &Node, deadline: Deadline) -> ApiCertificate {
             ApiCertificate::Different(served.to_string())
         })
     };
-    served().unwrap_or_else(|error| {
+    check().unwrap_or_else(|error| {
         ApiCertificate::Unknown(format!("the API certificate cannot be checked: {error:#}"))
     })
 }

@@ -62,11 +62,11 @@ fn symlinked_known_hosts_file_is_reported_and_not_rewritten() {
 #[test]
 fn certificate_is_not_regenerated_without_a_ca() {
     let mut facts = facts();
-    facts.ca_problem = Some("the authority is missing".into());
+    facts.ca_problem = Some("the CA is missing".into());
     assert!(plan(&facts).is_ok(), "a valid certificate does not need the CA");
     facts.certificate.problem =
         Some(Finding::error(observe::node_certificate::INVALID, "the certificate expired"));
     let error = plan(&facts).err().unwrap().to_string();
-    assert!(error.starts_with("the certificate expired, and the authority is missing: "), "{error}");
+    assert!(error.starts_with("the certificate expired, and the CA is missing: "), "{error}");
     assert!(error.contains("\"pvecm updatecerts --force\" on every node"), "{error}");
 }

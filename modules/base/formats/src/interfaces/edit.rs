@@ -185,31 +185,32 @@ impl Draft<'_> {
     fn update_addressing(
         &mut self,
         name: &str,
-        candidate: usize,
+        family_index: usize,
         main_stanza: Option<usize>,
         old: &Interface,
         pending: &mut Interface,
     ) {
         let gateways =
-            self.find(name, |kind| matches!(kind, LineKind::Gateway(via) if family(*via) == candidate));
+            self.find(name, |kind| matches!(kind, LineKind::Gateway(via) if family(*via) == family_index));
         let Some(main_stanza) = main_stanza else {
             return gateways.into_iter().for_each(|index| self.texts[index].clear());
         };
-        if (&old.methods[candidate], &old.addresses[candidate])
-            != (&pending.methods[candidate], &pending.addresses[candidate])
+        if (&old.methods[family_index], &old.addresses[family_index])
+            != (&pending.methods[family_index], &pending.addresses[family_index])
         {
             for header in self.find(name, |kind| *kind == LineKind::Header) {
                 let text = if header == main_stanza {
-                    pending.iface_line(name, candidate)
+                    pending.iface_line(name, family_index)
                 } else {
-                    Interface::default().iface_line(name, candidate)
+                    Interface::default().iface_line(name, family_index)
                 };
                 // ifupdown2 accepts addresses of both families in a stanza that has only a name.
-                let is_bare = self.lines[header].tokens().len() == 2 && pending.methods[candidate].is_none();
+                let is_bare =
+                    self.lines[header].tokens().len() == 2 && pending.methods[family_index].is_none();
                 let has_addresses = header != main_stanza && (header..=self.end(header)).any(|index| {
-                    matches!(self.lines[index].kind, LineKind::Address(address) if pending.addresses[candidate].contains(&address))
+                    matches!(self.lines[index].kind, LineKind::Address(address) if pending.addresses[family_index].contains(&address))
                 });
-                if self.family_of(header) == candidate
+                if self.family_of(header) == family_index
                     && !is_bare
                     && !has_addresses
                     && self.lines[header].text != text
@@ -218,22 +219,22 @@ impl Draft<'_> {
                 }
             }
         }
-        let desired = pending.addresses[candidate].clone();
-        let keeps_primary = old.addresses[candidate].first() == desired.first();
+        let desired = pending.addresses[family_index].clone();
+        let keeps_primary = old.addresses[family_index].first() == desired.first();
         let is_obsolete = |kind: &LineKind| match kind {
             LineKind::Address(address) | LineKind::AddressOption(Some(address)) => {
-                family(address.addr()) == candidate && !(keeps_primary && desired.contains(address))
+                family(address.addr()) == family_index && !(keeps_primary && desired.contains(address))
             }
             _ => false,
         };
         let primary = desired.first().filter(|_| !keeps_primary).map(|primary| format!("address {primary}"));
         self.replace(&self.find(name, is_obsolete), primary, main_stanza);
         let is_written = |address: &_| {
-            Some(address) == desired.first() || keeps_primary && old.addresses[candidate].contains(address)
+            Some(address) == desired.first() || keeps_primary && old.addresses[family_index].contains(address)
         };
-        pending.addresses[candidate].retain(|address| !is_written(address));
-        if old.gateways[candidate] != pending.gateways[candidate] {
-            let line = pending.gateways[candidate].map(|via| format!("gateway {via}"));
+        pending.addresses[family_index].retain(|address| !is_written(address));
+        if old.gateways[family_index] != pending.gateways[family_index] {
+            let line = pending.gateways[family_index].map(|via| format!("gateway {via}"));
             self.replace(&gateways, line, self.end_of_settings(main_stanza));
         }
     }
@@ -270,14 +271,14 @@ impl Draft<'_> {
     }
 
     /// Returns the header line of the stanza that holds, or would hold, the addresses of a family.
-    fn main_stanza(&self, name: &str, candidate: usize) -> Option<usize> {
+    fn main_stanza(&self, name: &str, family_index: usize) -> Option<usize> {
         let addresses = self.find(
             name,
-            |kind| matches!(kind, LineKind::Address(address) if family(address.addr()) == candidate),
+            |kind| matches!(kind, LineKind::Address(address) if family(address.addr()) == family_index),
         );
         let headers = self.find(name, |kind| *kind == LineKind::Header);
         let first = addresses.first().and_then(|index| self.header_of(*index));
-        first.or(headers.into_iter().find(|header| self.family_of(*header) == candidate))
+        first.or(headers.into_iter().find(|header| self.family_of(*header) == family_index))
     }
 
     fn header_of(&self, index: usize) -> Option<usize> {

@@ -126,16 +126,16 @@ fn parse_option(lines: &[Line<'_>], index: usize, stanza: &Stanza) -> Option<Lin
     Some(match line.tokens()[..] {
         ["address", text] => LineKind::Address(parse_address(lines, index, stanza, text)?),
         ["netmask" | "broadcast" | "network", _] => {
-            let candidate =
+            let addresses =
                 stanza_lines(lines, stanza).filter_map(|(position, line)| match line.tokens()[..] {
                     ["address", text] => Some((position, parse_address(lines, position, stanza, text)?)),
                     _ => None,
                 });
             // The option applies to the nearest address above it, or to the first address if there is none above.
             LineKind::AddressOption(
-                candidate
+                addresses
                     .reduce(|best, next| if next.0 < index { next } else { best })
-                    .map(|(_, candidate)| candidate),
+                    .map(|(_, address)| address),
             )
         }
         ["gateway", text] => LineKind::Gateway(text.parse().ok()?),

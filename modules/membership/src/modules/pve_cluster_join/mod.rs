@@ -203,8 +203,8 @@ fn corosync_state(node: &Node, name: &str) -> Vec<(&'static str, Value)> {
     let is_stopped = evidence
         .as_ref()
         .is_some_and(|evidence| evidence.is_corosync_stopped && evidence.is_configuration_gone);
-    let evidence = evidence.map(|evidence| ("stopped_proof", json!(evidence)));
-    nodes_before_field.into_iter().chain([("stopped", json!(is_stopped))]).chain(evidence).collect()
+    let evidence_field = evidence.map(|evidence| ("stopped_proof", json!(evidence)));
+    nodes_before_field.into_iter().chain([("stopped", json!(is_stopped))]).chain(evidence_field).collect()
 }
 
 fn observed_membership(session: &Session<'_>) -> Value {

@@ -97,7 +97,7 @@ fn root_login_stays_as_restricted_as_membership_allows() {
         let result = call(&fake, api_args());
         assert_eq!(fake.machine().read(CONFIG), format!("PermitRootLogin {after}\n"), "{result:?}");
         assert_eq!(
-            json!(result.get("warnings")).to_string().contains("kept root out"),
+            json!(result.get("warnings")).to_string().contains("did not allow root to log in"),
             expects_warning,
             "{result:?}"
         );
@@ -340,7 +340,11 @@ fn refused_join_leaves_the_node_unchanged() {
         "not configured on any interface of this node",
     );
     assert_refused(&no_change, args_with("password", json!("wrong")), "rejected the password of root@pam");
-    assert_refused(&no_change, args_with("fingerprint", json!("AA:BB")), "is not SHA-256");
+    assert_refused(
+        &no_change,
+        args_with("fingerprint", json!("AA:BB")),
+        "is not a SHA-256 certificate fingerprint",
+    );
     assert_refused(
         &no_change,
         args_with("cluster_name", json!("prod")),

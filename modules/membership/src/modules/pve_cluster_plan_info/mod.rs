@@ -121,9 +121,9 @@ fn planned_state(plan: &Plan) -> String {
     let line = |name: &str, decision: &Decision| match decision.action {
         Action::Create => format!("{name}: creates the cluster\n"),
         Action::Join => {
-            let batch =
+            let batch_index =
                 plan.batches.iter().position(|batch| batch.iter().any(|other| other == name)).unwrap_or(0);
-            format!("{name}: joins through {primary} in batch {}\n", batch + 1)
+            format!("{name}: joins through {primary} in batch {}\n", batch_index + 1)
         }
         _ => format!("{name}: {}\n", decision.reason),
     };

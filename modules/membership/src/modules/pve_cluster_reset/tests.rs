@@ -539,7 +539,7 @@ fn a_node_without_pmxcfs_gets_a_specific_remedy_and_can_be_reset_afterwards() {
     assert!(refusal().contains("/etc/hosts") && !refusal().contains("mv "), "{}", refusal());
     fake.write("/etc/hosts", hosts);
     fake.write("/etc/pve/stray", "");
-    assert!(refusal().contains("/etc/pve has stray"), "{}", refusal());
+    assert!(refusal().contains("/etc/pve contains stray"), "{}", refusal());
     fake.node().remove("/etc/pve/stray").unwrap();
     // pmxcfs creates a new database, and imports the local corosync.conf.
     fake.node().remove("/var/lib/pve-cluster/config.db").unwrap();

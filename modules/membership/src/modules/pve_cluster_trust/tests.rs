@@ -166,7 +166,7 @@ fn published_host_key_of_another_member_is_corrected() {
 fn each_certificate_problem_renews_only_the_local_certificate() {
     let foreign_ca = "the certificate is not signed by this cluster's CA: error 20 at 0 depth lookup";
     for (label, expected) in [
-        ("garbage", "openssl can't read /etc/pve/nodes/pve1/pve-ssl.pem: Could not find certificate"),
+        ("garbage", "openssl cannot read /etc/pve/nodes/pve1/pve-ssl.pem: Could not find certificate"),
         ("ended", "the certificate expired on Nov 22 15:00:00 2028 GMT"),
         ("soon", "the certificate expires on Nov 22 15:00:00 2028 GMT"),
         ("foreign", foreign_ca),
@@ -200,7 +200,7 @@ fn missing_certificate_and_unusable_key_are_repaired() {
     assert_repairs(delete(OWN_PEM), &["/etc/pve/nodes/pve1/pve-ssl.pem is missing"]);
     assert_repairs(delete(OWN_KEY), &["the certificate's key, pve-ssl.key, is missing"]);
     let corrupt_key = |fake: &Fake| fake.write(OWN_KEY, "broken");
-    let fake = assert_repairs(corrupt_key, &["openssl can't read the certificate's key, pve-ssl.key"]);
+    let fake = assert_repairs(corrupt_key, &["openssl cannot read the certificate's key, pve-ssl.key"]);
     assert_eq!(fake.machine().read(OWN_KEY), "key");
 }
 

@@ -164,7 +164,7 @@ mod tests {
         assert_eq!(result["found"], json!({"PVE2": "pve2", "pve9.home.example": "pve9"}));
         let message = result["unknown"]["pve9"].as_str().unwrap();
         assert!(
-            message.starts_with("there is no node \"pve9.home.example\": the nodes are pve1 (10.88.0.11 of"),
+            message.starts_with("there is no node \"pve9.home.example\": the nodes are pve1 (10.88.0.11 in"),
             "{message}"
         );
         for invalid_name in ["10.88.0.99", "../..", ""] {
@@ -180,7 +180,7 @@ mod tests {
         let result = call(json!({"cluster_name": "prod", "hosts": hosts(), "find": ["pve2", "pve3"]}));
         assert_eq!(
             result["msg"],
-            "there is no node \"pve3\": the nodes are pve1 (10.88.0.11 of the inventory), pve2 (pve2.home.example of the inventory)"
+            "there is no node \"pve3\": the nodes are pve1 (10.88.0.11 in the inventory), pve2 (pve2.home.example in the inventory)"
         );
     }
 }

@@ -36,6 +36,6 @@ fn links_that_differ_from_the_cluster_are_refused() {
     let pve1 = with_links(member("pve1", &conf_without(&["pve2", "pve3"]), None), 11);
     let plan = plan(&request(vec![pve1, with_links(fresh("pve2"), 12)]));
     assert_eq!(actions(&plan), [Nothing, Refuse]);
-    assert!(reason(&plan, "pve2").contains("node \"pve2\" has links [0, 1] and the cluster has [0]"));
+    assert!(reason(&plan, "pve2").contains("node \"pve2\" has links [0, 1], but the cluster has [0]"));
     assert!(plan.notes[0].starts_with("pve1: its links are"), "{:?}", plan.notes);
 }

@@ -198,7 +198,7 @@ fn conflicts_are_refused_with_a_remedy() {
     joiner.address = "10.88.0.12".to_owned();
     let text = refusal_reason(joiner);
     assert!(
-        text.contains("address 10.88.0.12 of link 0 of \"pve4\" is that of link 0 of \"pve2\""),
+        text.contains("address 10.88.0.12 of link 0 of \"pve4\" is already used by link 0 of \"pve2\""),
         "{text}"
     );
     // The address is not configured on any interface of the node.
@@ -206,12 +206,12 @@ fn conflicts_are_refused_with_a_remedy() {
     joiner.address = "10.88.0.19".to_owned();
     assert_eq!(
         refusal_reason(joiner),
-        "link 0 is 10.88.0.19, which the node does not have: it has 10.88.0.14: correct the address in the inventory, or \
-         configure it"
+        "link 0 is set to 10.88.0.19, but the node only has 10.88.0.14: correct the address in the inventory, or \
+         configure it on the node"
     );
     // The node ID is already taken.
     let text = refusal_reason(DesiredNode { nodeid: Some(2), ..fresh("pve4") });
-    assert!(text.contains("node id 2 of \"pve4\" is taken by \"pve2\""), "{text}");
+    assert!(text.contains("node ID 2 of \"pve4\" is taken by \"pve2\""), "{text}");
 }
 
 #[test]
@@ -221,7 +221,9 @@ fn admitted_node_that_is_offline_blocks_joins_but_not_a_rerun() {
     assert_eq!(actions(&rerun), [Nothing, Nothing]);
     let joining = plan(&request(vec![pve1(), fresh("pve4")]));
     assert_eq!(actions(&joining), [Nothing, Refuse]);
-    assert!(reason(&joining, "pve4").contains("pve3 listed and never online: finish that join"));
+    let text = reason(&joining, "pve4");
+    assert!(text.contains("the join of pve3 is unfinished (admitted, but never online)"), "{text}");
+    assert!(text.contains(": finish that join"), "{text}");
 }
 
 #[test]
@@ -441,6 +443,7 @@ fn host_whose_name_differs_from_the_inventory_is_refused() {
     let plan = plan(&request(vec![misnamed]));
     assert_eq!(
         reason(&plan, "pve2"),
-        "the host calls itself \"pve1\", the inventory calls it \"pve2\": correct its name there (pve_node_name)"
+        "the host is named \"pve1\", but the inventory calls it \"pve2\": correct the name in the inventory \
+         (pve_node_name)"
     );
 }

@@ -108,8 +108,8 @@ fn returning_member_with_an_outdated_configuration_gets_the_current_one() {
     );
     assert_eq!(
         reason(&returned, "pve4"),
-        "its corosync.conf is out of date (version 6, the cluster has 7), so corosync keeps it out: it will receive \
-         the cluster's corosync.conf and rejoin"
+        "the node's corosync.conf is outdated (version 6, but the cluster has 7), so corosync does not accept it as a \
+         member: it will receive the cluster's corosync.conf and rejoin"
     );
     assert!(returned.has_work() && !returned.has_joins());
     nodes[4].info.as_mut().unwrap().ha.active = true;
@@ -125,7 +125,7 @@ fn join_is_refused_if_forming_a_new_membership_would_take_too_long_for_ha() {
         established_member("pve2", &slow_conf, &["pve1", "pve2"]),
         fresh("pve3"),
     ];
-    let mentions_timeout = |text: &str| text.contains("with 3 nodes corosync needs 50 s");
+    let mentions_timeout = |text: &str| text.contains("with 3 nodes, corosync needs 50 s");
     let without_ha = plan(&request(nodes.clone()));
     assert_eq!(actions(&without_ha)[2], Join);
     assert!(without_ha.notes.iter().any(|note| mentions_timeout(note)), "{:?}", without_ha.notes);

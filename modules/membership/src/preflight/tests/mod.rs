@@ -104,7 +104,7 @@ fn duplicate_node_ids_are_reported() {
             requirements.nodes[2].nodeid = Some(4);
         },
         "inventory-consistent",
-        "nodes \"pve2\" and \"pve3\" both have node id 4",
+        "nodes \"pve2\" and \"pve3\" both have node ID 4",
     );
 }
 
@@ -118,7 +118,7 @@ fn missing_bridge_and_overlong_cluster_name_are_reported() {
     assert_only_failure(
         |_, requirements| requirements.cluster_name = "a-name-that-is-too-long".into(),
         "cluster-name-valid",
-        "cluster name \"a-name-that-is-too-long\" has 23 characters: 15 at most",
+        "cluster name \"a-name-that-is-too-long\" has 23 characters, but at most 15 are allowed",
     );
 }
 

@@ -49,21 +49,20 @@ fn facts(host: &Host) -> Option<&NodeFacts> {
 
 fn resolve_node(host: &Host, cluster: Option<&ClusterConfig>) -> DesiredNode {
     let name = resolve_name(host, cluster);
-    let conf_nodes =
-        cluster.and_then(|cluster| cluster.nodes.iter().find(|conf_nodes| conf_nodes.name == name));
+    let conf_node = cluster.and_then(|cluster| cluster.nodes.iter().find(|conf_node| conf_node.name == name));
     let specified_links = host.links.clone().unwrap_or_default();
     let members = cluster.map_or(&[][..], |cluster| &cluster.nodes);
-    let default_address = resolve_address(host, &specified_links, conf_nodes);
-    let existing_link = conf_nodes.and_then(|conf_nodes| conf_nodes.links.get(&0));
+    let default_address = resolve_address(host, &specified_links, conf_node);
+    let existing_link = conf_node.and_then(|conf_node| conf_node.links.get(&0));
     let existing_link =
         existing_link.filter(|link| is_address(link) && may_have_address(host, link)).cloned();
     let is_member = facts(host).is_some_and(|facts| facts.cluster.is_some());
-    let (address, first_link) = match conf_nodes {
+    let (address, first_link) = match conf_node {
         _ if host.address.is_some() => {
             (default_address.clone(), existing_link.filter(|_| is_member).unwrap_or(default_address))
         }
-        Some(conf_nodes) => {
-            let address = member_address(host, conf_nodes).unwrap_or(default_address);
+        Some(conf_node) => {
+            let address = member_address(host, conf_node).unwrap_or(default_address);
             (address.clone(), existing_link.unwrap_or(address))
         }
         None => {
@@ -86,7 +85,7 @@ fn resolve_node(host: &Host, cluster: Option<&ClusterConfig>) -> DesiredNode {
     // A cluster that was created without link 0 stays that way, and new nodes get only the links that it has.
     let has_other_links = cluster
         .and_then(|cluster| cluster.nodes.first())
-        .is_some_and(|conf_nodes| !conf_nodes.links.is_empty() && !conf_nodes.links.contains_key(&0));
+        .is_some_and(|conf_node| !conf_node.links.is_empty() && !conf_node.links.contains_key(&0));
     if links.is_empty() || !has_other_links && !links.iter().any(|link| link.number == 0) {
         links.insert(0, DesiredLink { number: 0, address: first_link, priority: None });
     }
@@ -116,17 +115,17 @@ fn resolve_name(host: &Host, cluster: Option<&ClusterConfig>) -> String {
         };
     }
     let connection_address = host.connection_address.as_deref().unwrap_or(&host.host);
-    let is_match = |conf_nodes: &&ClusterNode| match is_anonymous {
-        true => conf_nodes.links.values().any(|address| addresses_equal(address, connection_address)),
-        false => conf_nodes.name.eq_ignore_ascii_case(short_name),
+    let is_match = |conf_node: &&ClusterNode| match is_anonymous {
+        true => conf_node.links.values().any(|address| addresses_equal(address, connection_address)),
+        false => conf_node.name.eq_ignore_ascii_case(short_name),
     };
-    let conf_nodes = cluster.and_then(|cluster| cluster.nodes.iter().find(is_match));
-    conf_nodes.map_or_else(|| short_name.to_owned(), |conf_nodes| conf_nodes.name.clone())
+    let conf_node = cluster.and_then(|cluster| cluster.nodes.iter().find(is_match));
+    conf_node.map_or_else(|| short_name.to_owned(), |conf_node| conf_node.name.clone())
 }
 
 /// Determines the address at which the other nodes reach the host. An address that only works from the controller, for
 /// example through port forwarding, is not used, because the node does not have it.
-fn resolve_address(host: &Host, links: &[DesiredLink], conf_nodes: Option<&ClusterNode>) -> String {
+fn resolve_address(host: &Host, links: &[DesiredLink], conf_node: Option<&ClusterNode>) -> String {
     if let Some(address) = &host.address {
         return address.clone();
     }
@@ -136,7 +135,7 @@ fn resolve_address(host: &Host, links: &[DesiredLink], conf_nodes: Option<&Clust
     }
     let first = links.iter().find(|link| link.number == 0).map(|link| link.address.clone());
     let local = || facts(host).and_then(|facts| facts.address.clone());
-    let from_node_list = || conf_nodes.and_then(|conf_nodes| conf_nodes.links.values().next().cloned());
+    let from_node_list = || conf_node.and_then(|conf_node| conf_node.links.values().next().cloned());
     first
         .or_else(local)
         .or_else(from_node_list)
@@ -154,8 +153,8 @@ fn may_have_address(host: &Host, address: &str) -> bool {
 
 /// Returns the address that a member's name resolves to. Migrations and API requests from other members use that
 /// address, regardless of how the controller reaches the host.
-fn member_address(host: &Host, conf_nodes: &ClusterNode) -> Option<String> {
-    let Some(facts) = facts(host) else { return conf_nodes.address.clone() };
+fn member_address(host: &Host, conf_node: &ClusterNode) -> Option<String> {
+    let Some(facts) = facts(host) else { return conf_node.address.clone() };
     // A reinstalled host that has a member's name is not a member.
     facts.cluster.as_ref()?;
     let (announced, resolved) = (facts.pmxcfs.address.iter(), &facts.name_addresses);

@@ -241,9 +241,10 @@ fn join_fails_fast_with_the_cause_and_removes_its_entry_when_corosync_exits() {
     let result = call(&fake, api_args());
     assert_eq!(
         msg(&result),
-        "wait for quorum: corosync has exited: the cluster's corosync.conf changed after this node got it, as when another node \
-         is added meanwhile ([CMAP  ] Received config version (3) is different than my config version (2)! Exiting); the \
-         cluster does not list this node; everything was undone, and this node is as it was before"
+        "wait for quorum: corosync has exited: the cluster's corosync.conf changed after this node received it, for \
+         example because another node was added at the same time ([CMAP  ] Received config version (3) is different \
+         than my config version (2)! Exiting); the cluster does not list this node; all changes were rolled back, and \
+         this node is in its previous state"
     );
     assert!(fake.machine().clock < Duration::from_secs(5) && !result.contains_key("cause"));
     assert_unchanged(&fake, &before);

@@ -229,7 +229,7 @@ fn no_certificates_are_created_while_only_joining_nodes_form_the_quorum() {
         None
     });
     let result = call(&fake, args);
-    assert!(result["msg"].to_string().contains("no /etc/pve/pve-root-ca.pem"), "{result:?}");
+    assert!(result["msg"].to_string().contains("/etc/pve/pve-root-ca.pem is missing"), "{result:?}");
     assert!(!fake.calls().iter().any(|call| call.starts_with("pvecm")));
 }
 

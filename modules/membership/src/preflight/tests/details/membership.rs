@@ -34,13 +34,13 @@ fn invalid_and_expiring_certificates_are_reported() {
         wrong_name,
         "certificate-valid",
         Severity::Error,
-        "the certificate does not name \"pve1\"",
+        "the certificate is not issued for \"pve1\"",
     );
     let foreign_ca = |fake: &Fake, _: &mut Requirements| {
         let line = format!("openssl verify -CAfile {}", fake.path("/etc/pve/pve-root-ca.pem").display());
         fake.answer(&line, 2, "");
     };
-    let finding = "the certificate is not signed by this cluster's authority: ";
+    let finding = "the certificate is not signed by this cluster's CA: ";
     assert_reports(foreign_ca, "certificate-valid", Severity::Error, finding);
     let other_key = |fake: &Fake, _: &mut Requirements| {
         fake.write("/etc/pve/nodes/pve1/pve-ssl.key", "key");

@@ -174,7 +174,7 @@ fn clocks_are_compared_using_the_dates_in_api_responses() {
         Severity::Warning,
         finding,
     );
-    let finding = "the clock is at least 600.0 s behind that of pve2: tickets are refused from 300 s on";
+    let finding = "the clock is at least 600.0 s behind that of pve2: tickets are rejected at an offset of 300 s or more";
     assert_reports(with_peer_date("Sun, 22 Nov 2026 15:10:00 GMT"), "clock-agrees", Severity::Error, finding);
 }
 
