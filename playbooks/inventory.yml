@@ -13,7 +13,7 @@
   tasks:
     - name: Check for misspelt variables
       sddc.pve.pve_site:
-        step: begin
+        step: check_inventory
 
     - name: Add the member to the in-memory inventory
       ansible.builtin.add_host:

@@ -12,7 +12,7 @@
   tasks:
     - name: Check for misspelt variables
       sddc.pve.pve_site:
-        step: begin
+        step: check_inventory
 
     - name: Start or remove the nodes (takes a few minutes if the image must be built)
       sddc.pve.pve_lab:

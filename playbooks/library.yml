@@ -20,7 +20,7 @@
   tasks:
     - name: Check for misspelt variables
       sddc.pve.pve_site:
-        step: begin
+        step: check_inventory
 
     - name: Check the module names
       ansible.builtin.assert:

@@ -10,7 +10,7 @@
   tasks:
     - name: Check the inventory and its variable names
       sddc.pve.pve_site:
-        step: begin
+        step: check_inventory
         node_groups: "{{ __pve_groups or [__pve_group] }}"
       # The first host may be unrelated to the cluster, and may use a connection plugin that cannot be loaded here.
       delegate_to: localhost

@@ -29,9 +29,16 @@ IGNORE_VARIABLE = "pve_spelling_ignore"
 # Default names of the groups, other than the nodes, that the collection's roles run on.
 OTHER_GROUPS = ("qnetd", "monitoring", "provisioner")
 # The result fields that steps read.
-RESULT_FIELDS = ("share", "failed", "msg", "cause", "checks", "view", "looks")
+RESULT_FIELDS = ("shared_data", "failed", "msg", "cause", "checks", "view", "looks")
 # The task files of the role `cluster` that a plan may select.
-PHASES = ("resume", "ready", "device", "form", "sources", "keep")
+PHASES = (
+    "recover_operations",
+    "prepare_nodes",
+    "restore_qdevice",
+    "form_cluster",
+    "test_sources",
+    "maintain_cluster",
+)
 
 
 def collect_results(
@@ -39,9 +46,9 @@ def collect_results(
 ) -> tuple[dict[str, str], str | None]:
     """Return the relevant fields of the results that these hosts registered, and the first cluster view.
 
-    Hosts that have left the play are marked with `has_left`. A view lists every node, so each view is reduced
-    to the fields that differ from the first one. Everything is returned as JSON, because ansible-core would
-    otherwise copy each value again.
+    Hosts that have left the play are marked with `has_left_play`. A view lists every node, so each view is
+    reduced to the fields that differ from the first one. Everything is returned as JSON, because ansible-core
+    would otherwise copy each value again.
     """
     found, active, variables = {}, set(task_vars["ansible_play_hosts"]), task_vars["hostvars"]
     common = None
@@ -60,7 +67,7 @@ def collect_results(
             fields["view"] = {key: value for key, value in view.items() if (key, value) not in common.items()}
             # The validation that produced the view has already evaluated these checks.
             fields.pop("checks", None)
-        found[host] = json.dumps(fields if host in active else {**fields, "has_left": True})
+        found[host] = json.dumps(fields if host in active else {**fields, "has_left_play": True})
     return found, common and json.dumps(common)
 
 
@@ -68,7 +75,7 @@ def forbidden_reference(result: dict[str, Any], task_vars: dict[str, Any]) -> st
     """Describe a task file or host that a node's result refers to but that no plan may use, if any."""
     if result.get("phase", PHASES[0]) not in PHASES:
         return f"the phase {result['phase']!r}"
-    for key in ("first", "primary"):
+    for key in ("first_host", "primary_host"):
         if result.get(key) is not None and result[key] not in task_vars["ansible_play_hosts_all"]:
             return f"the host {result[key]!r}, which is not in this play"
     return None
@@ -80,24 +87,24 @@ class ActionModule(BinaryAction):
     def _run_module(self, task_vars: dict[str, Any]) -> dict[str, Any]:
         """Run the step, and rerun it over a new connection for as long as it requests one."""
         args = self._task.args
-        if args.get("step") == "begin":
-            return self._begin(args.get("node_groups"), task_vars)
+        if args.get("step") == "check_inventory":
+            return self._check_inventory(args.get("node_groups"), task_vars)
         args.update(RUN, host=task_vars["inventory_hostname"])
         if roles := args.get("roles"):
             args["variables"] = self._variables(roles, task_vars)
-        if after := args.get("after"):
-            names = [after] if isinstance(after, str) else list(after)
+        if results_from := args.get("results_from"):
+            names = [results_from] if isinstance(results_from, str) else list(results_from)
             hosts = task_vars[
-                "ansible_play_hosts_all" if args.get("step") == "summarise" else "ansible_play_hosts"
+                "ansible_play_hosts_all" if args.get("step") == "summarise_run" else "ansible_play_hosts"
             ]
             args["results"], args["common_view"] = collect_results(
-                names, [args["host"]] if args.get("only_own") else hosts, task_vars
+                names, [args["host"]] if args.get("only_this_host") else hosts, task_vars
             )
         first = latest = super()._run_module(task_vars)
         if target := forbidden_reference(first, task_vars):
             return {"failed": True, "msg": f"a node's result refers to {target}: do not trust that node"}
-        while failure := latest.pop("unless_reconnected", None):
-            args["connection"] = args.get("connection", 0) + 1
+        while failure := latest.pop("reconnect_failure_msg", None):
+            args["reconnect_count"] = args.get("reconnect_count", 0) + 1
             self._connection.reset()
             try:
                 latest = super()._run_module(task_vars)
@@ -107,7 +114,7 @@ class ActionModule(BinaryAction):
             self._connection.reset()
         return latest if latest.get("failed") else deduplicate_diffs(first, self._task, args["host"])
 
-    def _begin(self, node_groups: list[str] | None, task_vars: dict[str, Any]) -> dict[str, Any]:
+    def _check_inventory(self, node_groups: list[str] | None, task_vars: dict[str, Any]) -> dict[str, Any]:
         """Warn about misspelt variables. Fail if a -e value is truncated or the groups contain no node."""
         groups = task_vars["groups"]
         hosts = (
@@ -133,7 +140,7 @@ class ActionModule(BinaryAction):
         """Forward the user's `module_defaults`, which apply to the modules that a step calls."""
         super()._update_module_args(module_name, module_args, task_vars, **options)
         # The password is kept out of the task's arguments, so that the task does not need no_log.
-        if module_args.get("logs_in"):
+        if module_args.get("test_login"):
             module_args["password"] = self._templar.template(task_vars["pve_join_password"])
         found: dict[str, dict[str, Any]] = {}
         for defaults in self._task.module_defaults or []:

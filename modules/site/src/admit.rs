@@ -46,21 +46,21 @@ struct JoinArgs {
 #[derive(Default, Serialize)]
 struct AdmissionResult {
     /// The hosts that join in this batch, with their join arguments.
-    joins: BTreeMap<String, Fields>,
+    join_args: BTreeMap<String, Fields>,
     /// The hosts whose admission failed. Their join is not started.
-    unadmitted: Vec<String>,
-    share: BTreeMap<String, Admission>,
+    failed_admissions: Vec<String>,
+    shared_data: BTreeMap<String, Admission>,
 }
 
 impl AdmissionResult {
     fn add(&mut self, host_plan: &HostPlan, join_args: JoinArgs, admission: Admission) {
         // If the admission was refused, another controller may have made the node a member in the meantime.
         if admission.failure.is_some() && !admission.is_refused {
-            self.unadmitted.push(host_plan.host.clone());
-        } else if host_plan.join.as_ref().is_some_and(|join| join.is_tried) {
-            self.joins.insert(host_plan.host.clone(), fields(join_args));
+            self.failed_admissions.push(host_plan.host.clone());
+        } else if host_plan.join.as_ref().is_some_and(|join| join.is_attempted) {
+            self.join_args.insert(host_plan.host.clone(), fields(join_args));
         }
-        self.share.insert(host_plan.host.clone(), admission);
+        self.shared_data.insert(host_plan.host.clone(), admission);
     }
 }
 
@@ -106,7 +106,7 @@ pub(crate) fn admit(step: &mut Step<'_>) -> Result<Fields, Failure> {
         let method = host_plan.variables()?.pve_join_method;
         // With `pvecm add`, the member only adds the node to the node list, so obsolete quorum options must be removed
         // first. A brokered admission removes them automatically.
-        if join.has_member && step.plan()?.is_outgrown && method.uses_api() {
+        if join.has_member && step.plan()?.has_incompatible_options && method.uses_api() {
             step.apply(member_args(
                 step,
                 host_plan,
@@ -277,10 +277,10 @@ fn requested_node(host_plan: &HostPlan) -> NodeArgs {
 
 /// Returns the nodes of the current batch.
 pub(crate) fn current_batch<'a>(step: &Step<'a>) -> Result<Vec<&'a HostPlan>, Failure> {
-    let host_plans = &step.plan()?.parts;
+    let host_plans = &step.plan()?.host_plans;
     let find = |name: &String| {
         let host_plan = host_plans.iter().find(|host_plan| host_plan.node.name == *name);
         host_plan.ok_or_else(|| Failure::new(format!("the plan does not contain node {name:?}")))
     };
-    step.args.wave.iter().flatten().map(find).collect()
+    step.args.batch.iter().flatten().map(find).collect()
 }

@@ -31,7 +31,7 @@ pub(crate) fn evaluate(step: &mut Step<'_>) -> Result<Fields, Failure> {
     let current_plan = step.plan()?;
     let mut plan = current_plan.clone();
     let (mut unmet_by_host, mut login_error) = (Vec::new(), None);
-    for (host_plan, updated) in current_plan.parts.iter().zip(&mut plan.parts) {
+    for (host_plan, updated) in current_plan.host_plans.iter().zip(&mut plan.host_plans) {
         let registered = step.registered(&host_plan.host)?.unwrap_or_default();
         match (registered.shared()?, &mut updated.join) {
             (Some(PasswordTest::Refused(reason)), _) => login_error = login_error.or(Some(reason)),
@@ -42,7 +42,7 @@ pub(crate) fn evaluate(step: &mut Step<'_>) -> Result<Fields, Failure> {
         step.outcome.warnings.extend(warning_lines(&checks));
         let unmet = unmet(checks);
         // The name resolution check may have been skipped because /etc/hosts was about to change.
-        check.left = Some(
+        check.to_repeat = Some(
             unmet.iter().map(|finding| finding.id.clone()).chain(["names-resolve".to_owned()]).collect(),
         );
         unmet_by_host.push((host_plan, unmet));
@@ -51,7 +51,7 @@ pub(crate) fn evaluate(step: &mut Step<'_>) -> Result<Fields, Failure> {
     if let Some(reason) = login_error {
         return Err(Failure::new(reason));
     }
-    if let Some(first) = current_plan.first().filter(|_| current_plan.phase == Phase::Form) {
+    if let Some(first) = current_plan.first().filter(|_| current_plan.phase == Phase::FormCluster) {
         lock::acquire(step, first)?;
     }
     step.add_message("all nodes passed the checks");
@@ -87,9 +87,9 @@ pub(crate) fn recheck(
         skip: variables
             .skipped_checks()
             .into_iter()
-            .chain(plan.device.map(|_| "no-qdevice".to_owned()))
+            .chain(plan.qdevice_outcome.map(|_| "no-qdevice".to_owned()))
             .collect(),
-        only: check.left.clone().filter(|_| !is_outdated),
+        only: check.to_repeat.clone().filter(|_| !is_outdated),
         report_only: true,
         ..step.defaults()?
     })?;
@@ -110,8 +110,9 @@ pub(crate) fn ensure_passed(
     unmet_by_host: &[(&HostPlan, Vec<Finding>)],
     may_postpone: bool,
 ) -> Result<(), Failure> {
-    let is_postponed =
-        |host_plan: &HostPlan, id: &str| may_postpone && host_plan.postponed.iter().any(|other| other == id);
+    let is_postponed = |host_plan: &HostPlan, id: &str| {
+        may_postpone && host_plan.postponed_checks.iter().any(|other| other == id)
+    };
     let rows =
         || unmet_by_host.iter().flat_map(|(host_plan, unmet)| unmet.iter().map(move |row| (*host_plan, row)));
     let has_closed_ports = rows().any(|(host_plan, row)| {

@@ -30,5 +30,5 @@ pub(crate) fn parse_failure(subject: &str, error: &serde_json::Error) -> Failure
 /// redacted wherever it occurs in a string.
 pub(crate) fn share(value: impl Serialize) -> Fields {
     let value = json!(value);
-    fields(json!({ "share": (!value.is_null()).then(|| value.to_string()) }))
+    fields(json!({ "shared_data": (!value.is_null()).then(|| value.to_string()) }))
 }

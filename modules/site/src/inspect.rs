@@ -38,10 +38,10 @@ pub(crate) struct Inspection {
     /// The resources with which the guests of other nodes could conflict. Set only if some node joins with guests.
     pub resources: Option<ClusterResources>,
     /// Whether the node is a member whose guests have not all been imported into the cluster yet.
-    pub has_guests_to_bring: bool,
+    pub has_pending_guest_import: bool,
     /// The checks that did not pass. This field and the following ones are only set once the nodes are locked.
-    pub unmet: Vec<Finding>,
-    pub measured: Option<ProbeData>,
+    pub unmet_checks: Vec<Finding>,
+    pub probe_data: Option<ProbeData>,
     pub key: Option<Key>,
 }
 
@@ -56,10 +56,14 @@ pub(crate) fn inspect_again(node: &Node, step: &mut Step<'_>) -> Result<Fields, 
     let host_plan = step.host_plan()?;
     // The responder must stop first, because it occupies the corosync ports that the checks test.
     let probe_data = probe::stop(step)?;
-    let unmet = check::recheck(step, host_plan, probe_data.is_outdated)?;
+    let unmet_checks = check::recheck(step, host_plan, probe_data.is_outdated)?;
     let key = admit::generate_key(step, host_plan)?;
     lock::renew(step, host_plan);
-    gather(node, step, Inspection { unmet, measured: Some(probe_data), key, ..Inspection::default() })
+    gather(
+        node,
+        step,
+        Inspection { unmet_checks, probe_data: Some(probe_data), key, ..Inspection::default() },
+    )
 }
 
 fn gather(node: &Node, step: &mut Step<'_>, partial: Inspection) -> Result<Fields, Failure> {
@@ -82,7 +86,7 @@ fn gather(node: &Node, step: &mut Step<'_>, partial: Inspection) -> Result<Field
             .then(|| ClusterResources::read(node, scope))
             .transpose()?,
         references: if is_standalone { local_config::references(node)? } else { References::new() },
-        has_guests_to_bring: facts.state == ClusterState::Member && staging::is_pending(node),
+        has_pending_guest_import: facts.state == ClusterState::Member && staging::is_pending(node),
         settings: match facts.state {
             _ if is_standalone => local_config::settings(node)?,
             ClusterState::Member => local_config::common_settings(node)?,
@@ -92,7 +96,7 @@ fn gather(node: &Node, step: &mut Step<'_>, partial: Inspection) -> Result<Field
         variables,
         is_local: args.is_local,
         is_prepared: args.is_prepared,
-        is_script_due: args.script_mark.as_ref().is_some_and(|mark| !node.exists(mark)),
+        is_script_due: args.script_marker.as_ref().is_some_and(|marker| !node.exists(marker)),
         ..partial
     });
     result.insert("info".to_owned(), info);

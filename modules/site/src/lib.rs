@@ -5,7 +5,7 @@
 mod admit;
 mod call;
 mod check;
-mod close;
+mod cleanup;
 mod fields;
 mod inspect;
 mod lock;
@@ -42,30 +42,30 @@ pub fn run(node: &Node, invocation: &Invocation, caller: &mut dyn Caller) -> Res
     let args: Args = invocation.args()?;
     let mut step = Step::new(&args, invocation, caller);
     let result = match args.step {
-        StepName::Begin => {
-            Err(Failure::new("the step \"begin\" runs on the controller: call it through Ansible"))
+        StepName::CheckInventory => {
+            Err(Failure::new("the step \"check_inventory\" runs on the controller: call it through Ansible"))
         }
-        StepName::Look => inspect::inspect_node(node, &mut step),
-        StepName::Plan => planner::plan(&mut step),
-        StepName::Disarm => resume::disarm(&mut step),
-        StepName::Settle => resume::recover(&mut step),
-        StepName::Arm => resume::arm(&mut step),
-        StepName::Try => check::test_sources_and_password(node, &mut step),
-        StepName::Judge => check::evaluate(&mut step),
-        StepName::Prepare => prepare::prepare(&mut step),
-        StepName::Return => resume::update_stale_member(&mut step),
-        StepName::Claim => lock::lock_node(node, &mut step),
-        StepName::Measure => probe::measure(&mut step),
-        StepName::Recheck => inspect::inspect_again(node, &mut step),
-        StepName::Renew => admit::renew(&mut step),
-        StepName::Admit => admit::admit(&mut step),
-        StepName::Stop => close::stop(&mut step),
-        StepName::Close => close::close(&mut step),
-        StepName::Release => lock::release(&mut step),
-        StepName::Keep => validate::try_fast_path(&mut step),
-        StepName::Trust => validate::repair_trust(&mut step),
-        StepName::Compare => validate::compare(&mut step),
-        StepName::Summarise => summary::summarise(&mut step),
+        StepName::InspectNode => inspect::inspect_node(node, &mut step),
+        StepName::ComputePlan => planner::plan(&mut step),
+        StepName::DisarmHa => resume::disarm(&mut step),
+        StepName::RecoverOperation => resume::recover(&mut step),
+        StepName::ArmHa => resume::arm(&mut step),
+        StepName::TestSourcesAndPassword => check::test_sources_and_password(node, &mut step),
+        StepName::EvaluateChecks => check::evaluate(&mut step),
+        StepName::PrepareNode => prepare::prepare(&mut step),
+        StepName::UpdateStaleMember => resume::update_stale_member(&mut step),
+        StepName::LockNode => lock::lock_node(node, &mut step),
+        StepName::MeasureLinks => probe::measure(&mut step),
+        StepName::ReinspectNode => inspect::inspect_again(node, &mut step),
+        StepName::RenewLockAndKey => admit::renew(&mut step),
+        StepName::AdmitBatch => admit::admit(&mut step),
+        StepName::RecoverFailedJoin => cleanup::recover_failed_join(&mut step),
+        StepName::FinishBatch => cleanup::finish_batch(&mut step),
+        StepName::UnlockNode => lock::unlock_node(&mut step),
+        StepName::MaintainMember => validate::try_fast_path(&mut step),
+        StepName::RepairTrust => validate::repair_trust(&mut step),
+        StepName::CompareViews => validate::compare(&mut step),
+        StepName::SummariseRun => summary::summarise(&mut step),
     };
     step.finish(result)
 }

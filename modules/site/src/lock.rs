@@ -21,7 +21,7 @@ pub(crate) fn lock_node(node: &Node, step: &mut Step<'_>) -> Result<Fields, Fail
     }
     acquire(step, host_plan)?;
     step.add_message("locked for this run");
-    let is_outdated = ObservedState::from_facts(&step.facts()) != host_plan.standing;
+    let is_outdated = ObservedState::from_facts(&step.facts()) != host_plan.observed_state;
     let probe_data = probe::listen(step, is_outdated)?;
     Ok(step.share(probe_data))
 }
@@ -40,7 +40,7 @@ pub(crate) fn renew(step: &mut Step<'_>, host_plan: &HostPlan) {
 }
 
 /// Cleans up and unlocks this node, whatever the outcome of the run. Fails if the node did not join.
-pub(crate) fn release(step: &mut Step<'_>) -> Result<Fields, Failure> {
+pub(crate) fn unlock_node(step: &mut Step<'_>) -> Result<Fields, Failure> {
     let host_plan = step.host_plan()?;
     // Each clean-up action is attempted even if another one fails.
     let stopped = probe::stop_listening(step);

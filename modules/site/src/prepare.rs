@@ -21,10 +21,10 @@ pub(crate) fn prepare(step: &mut Step<'_>) -> Result<Fields, Failure> {
         on_trial: String,
     }
 
-    let (host_plan, connection) = (step.host_plan()?, step.args.connection);
+    let (host_plan, reconnect_count) = (step.host_plan()?, step.args.reconnect_count);
     let Some(preparation) = &host_plan.preparation else { return Ok(Fields::new()) };
     let args =
-        if connection == 0 { full_args(step, preparation)? } else { firewall_args(step, preparation)? };
+        if reconnect_count == 0 { full_args(step, preparation)? } else { firewall_args(step, preparation)? };
     let mut result = step.apply(args)?;
     let PrepareResult { on_trial: blocked_traffic } = read(&result)?;
     if blocked_traffic.is_empty() {
@@ -36,10 +36,10 @@ pub(crate) fn prepare(step: &mut Step<'_>) -> Result<Fields, Failure> {
          -S\" or the datacenter firewall), then run this again",
         host_plan.host
     );
-    if connection >= MAX_RECONNECTS {
+    if reconnect_count >= MAX_RECONNECTS {
         return Err(Failure::new(format!("{blocked_message}\n  the old connection is still in use")));
     }
-    result.insert("unless_reconnected".to_owned(), blocked_message.into());
+    result.insert("reconnect_failure_msg".to_owned(), blocked_message.into());
     Ok(result)
 }
 
@@ -64,7 +64,7 @@ fn full_args(step: &Step<'_>, preparation: &Preparation) -> Result<Args, Failure
         host_keys: preparation.writes_host_keys,
         audit_rotate: variables.pve_audit_rotate,
         audit_keep: variables.pve_audit_keep,
-        trial: preparation.is_on_trial,
+        trial: preparation.uses_firewall_trial,
         ..firewall_args(step, preparation)?
     })
 }

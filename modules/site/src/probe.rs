@@ -28,7 +28,7 @@ pub(crate) struct ProbeData {
 /// Starts the responder.
 pub(crate) fn listen(step: &mut Step<'_>, is_outdated: bool) -> Result<ProbeData, Failure> {
     let host_plan = step.host_plan()?;
-    if is_outdated || !step.plan()?.is_probed {
+    if is_outdated || !step.plan()?.probes_links {
         return Ok(ProbeData { is_outdated, ..ProbeData::default() });
     }
     let listening = step.query(pve_link_probe::spec::Args {
@@ -50,7 +50,7 @@ pub(crate) fn measure(step: &mut Step<'_>) -> Result<Fields, Failure> {
         probe_data.extend(step.shared(host)?);
     }
     let is_outdated = probe_data.iter().any(|host_data| host_data.is_outdated);
-    if is_outdated || !plan.is_probed {
+    if is_outdated || !plan.probes_links {
         return Ok(share(ProbeData { is_outdated, ..ProbeData::default() }));
     }
     let variables = host_plan.variables()?;
@@ -73,7 +73,7 @@ pub(crate) fn stop(step: &mut Step<'_>) -> Result<ProbeData, Failure> {
 }
 
 pub(crate) fn stop_listening(step: &mut Step<'_>) -> Result<ProbeData, Failure> {
-    match step.plan()?.is_probed {
+    match step.plan()?.probes_links {
         true => {
             read(&step.query(pve_link_probe::spec::Args { state: State::Absent, ..step.defaults()? })?.data)
         }

@@ -13,7 +13,7 @@ use super::step::Step;
 pub(crate) fn recover(step: &mut Step<'_>) -> Result<Fields, Failure> {
     let (plan, host_plan) = (step.plan()?, step.host_plan()?);
     let variables = host_plan.variables()?;
-    match host_plan.unsettled {
+    match host_plan.unfinished_operation {
         Some(UnfinishedOperation::Join) => recover_join(step, host_plan),
         Some(UnfinishedOperation::Creation) => step.apply(pve_cluster_create::spec::Args {
             cluster_name: plan.cluster_name.clone(),
@@ -52,7 +52,7 @@ pub(crate) fn update_stale_member(step: &mut Step<'_>) -> Result<Fields, Failure
 /// Disarms HA if the plan requires it. Runs on the member that admits the nodes.
 pub(crate) fn disarm(step: &mut Step<'_>) -> Result<Fields, Failure> {
     let plan = step.plan()?;
-    let Some(primary) = plan.primary().filter(|host_plan| host_plan.disarms) else {
+    let Some(primary) = plan.primary().filter(|host_plan| host_plan.disarms_ha) else {
         return Ok(Fields::new());
     };
     let variables = primary.variables()?;
@@ -68,7 +68,7 @@ pub(crate) fn disarm(step: &mut Step<'_>) -> Result<Fields, Failure> {
 
 pub(crate) fn arm(step: &mut Step<'_>) -> Result<Fields, Failure> {
     let (plan, host_plan) = (step.plan()?, step.host_plan()?);
-    if !host_plan.arms {
+    if !host_plan.arms_ha {
         return Ok(Fields::new());
     }
     step.apply(pve_ha_disarm::spec::Args {

@@ -19,28 +19,28 @@ use super::plan::Plan;
 #[derive(Clone, Copy, Deserialize, Choices)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum StepName {
-    Begin,
-    Look,
-    Plan,
-    Disarm,
-    Settle,
-    Arm,
-    Try,
-    Judge,
-    Prepare,
-    Return,
-    Claim,
-    Measure,
-    Recheck,
-    Renew,
-    Admit,
-    Stop,
-    Close,
-    Release,
-    Keep,
-    Trust,
-    Compare,
-    Summarise,
+    CheckInventory,
+    InspectNode,
+    ComputePlan,
+    DisarmHa,
+    RecoverOperation,
+    ArmHa,
+    TestSourcesAndPassword,
+    EvaluateChecks,
+    PrepareNode,
+    UpdateStaleMember,
+    LockNode,
+    MeasureLinks,
+    ReinspectNode,
+    RenewLockAndKey,
+    AdmitBatch,
+    RecoverFailedJoin,
+    FinishBatch,
+    UnlockNode,
+    MaintainMember,
+    RepairTrust,
+    CompareViews,
+    SummariseRun,
 }
 
 /// The validated module arguments.
@@ -48,22 +48,22 @@ pub(crate) enum StepName {
 pub(crate) struct Args {
     /// The step to run.
     pub step: StepName,
-    /// For the V(begin) step, the node groups that the inventory defines.
+    /// For the V(check_inventory) step, the node groups that the inventory defines.
     pub node_groups: Option<Vec<String>>,
-    /// The RV(document) of the latest plan, or this host's entry in RV(own).
+    /// The RV(full_plan) of the latest plan, or this host's entry in RV(plan_by_host).
     #[option(kind = Dict)]
     pub plan: Option<Plan>,
     /// For the steps that prepare a node or repair its keys, the RV(nodes) of the latest plan.
     #[option(kind = Dict, max_items = limits::NODES)]
     pub nodes: Option<Vec<NodeWithFacts<PublicFacts>>>,
-    /// For the V(recheck) step, the RV(peers) of the latest plan.
+    /// For the V(reinspect_node) step, the RV(peers) of the latest plan.
     #[option(kind = Dict, max_items = limits::NODES)]
     pub peers: Option<Vec<NodeWithFacts<ComparedFacts>>>,
     /// For planning, the inventory hosts in the format of O(sddc.pve.pve_inventory_info#module:hosts).
     #[option(max_items = limits::NODES)]
     pub hosts: Option<Vec<HostEntry>>,
     /// For inspecting a node, the path of the marker file that records that the user's script has run.
-    pub script_mark: Option<String>,
+    pub script_marker: Option<String>,
     /// For inspecting a node, whether Ansible runs on the node itself.
     #[option(default = false)]
     pub is_local: bool,
@@ -71,8 +71,8 @@ pub(crate) struct Args {
     #[option(default = false)]
     pub is_prepared: bool,
     /// The names of the nodes that join in the current batch.
-    pub wave: Option<Vec<String>>,
-    /// The RV(share) of the V(admit) step.
+    pub batch: Option<Vec<String>>,
+    /// The RV(shared_data) of the V(admit_batch) step.
     pub admissions: Option<BTreeMap<String, Admission>>,
     /// The root password on the member, which is tested before a join needs it.
     #[option(kind = Str, no_log)]
@@ -80,19 +80,19 @@ pub(crate) struct Args {
     /// The roles whose variables the controller validates and sends as O(variables).
     pub roles: Option<Vec<String>>,
     /// The names of the registered results that the controller collects from each host and sends as O(results).
-    pub after: Option<Vec<String>>,
+    pub results_from: Option<Vec<String>>,
     /// Whether the controller sends only this host's results.
     #[option(default = false)]
-    pub only_own: bool,
+    pub only_this_host: bool,
     /// Whether the controller sends C(pve_join_password) as O(password).
     #[option(default = false)]
-    pub logs_in: bool,
+    pub test_login: bool,
     /// Whether the controller closes its connection after this step.
     #[option(default = false)]
     pub disconnect: bool,
     /// Set by the controller. See O(roles).
     pub variables: Option<Map<String, Value>>,
-    /// Set by the controller. See O(after).
+    /// Set by the controller. See O(results_from).
     pub results: Option<BTreeMap<String, String>>,
     /// Set by the controller. The fields that the cluster views of all members have in common. They are omitted from
     /// O(results).
@@ -106,7 +106,7 @@ pub(crate) struct Args {
     pub key: Option<SecretString>,
     /// Set by the controller. The number of new connections that this step has requested so far.
     #[option(default = 0)]
-    pub connection: u32,
+    pub reconnect_count: u32,
 }
 
 /// The module's options and documentation.
@@ -130,12 +130,12 @@ const TABLE: Spec = Spec {
         "pve_site",
         "Run one step of the cluster and node_prepare roles",
         &[
-            "The V(plan) step turns the facts and variables of all nodes into one document that specifies which \
-             nodes act, and in which order. The other steps do the work between the role's tasks that check, create, \
-             join and validate.",
-            "Every playbook starts with the V(begin) step, which does not connect to any host. In this step, the \
-             controller warns about misspelt variables. It fails if C(-e) has truncated a value at a space, or if \
-             O(node_groups) leaves no node to work on.",
+            "The V(compute_plan) step turns the facts and variables of all nodes into one document that \
+             specifies which nodes act, and in which order. The other steps do the work between the role's tasks \
+             that check, create, join and validate.",
+            "Every playbook starts with the V(check_inventory) step, which does not connect to any host. In this \
+             step, the controller warns about misspelt variables. It fails if C(-e) has truncated a value at a \
+             space, or if O(node_groups) leaves no node to work on.",
             "This module is only for these two roles and the collection's playbooks. Its options and results may \
              change in any release. In your own roles, use the other modules.",
         ],
@@ -144,15 +144,19 @@ const TABLE: Spec = Spec {
 
 const EXAMPLES: &str = r#"- name: Gather the facts of the nodes for a plan
   sddc.pve.pve_site:
-    step: look
-  register: look
+    step: inspect_node
+  register: inspection
 "#;
 
 const RETURNS: &[Ret] = &[
-    Ret::new("document", Kind::Str, &["The plan, as JSON."])
+    Ret::new("full_plan", Kind::Str, &["The plan, as JSON."])
         .returned("by steps that create or change the plan"),
-    Ret::new("own", Kind::Dict, &["For each host, the part of the plan that its steps need, as JSON."])
-        .returned("with a plan"),
+    Ret::new(
+        "plan_by_host",
+        Kind::Dict,
+        &["For each host, the part of the plan that its steps need, as JSON."],
+    )
+    .returned("with a plan"),
     Ret::new("nodes", Kind::List, &["Each node with its names, addresses and host keys, as JSON."])
         .elements(Kind::Str)
         .returned("with a plan"),
@@ -162,22 +166,23 @@ const RETURNS: &[Ret] = &[
     Ret::new(
         "phase",
         Kind::Str,
-        &["The next phase, which is V(resume), V(ready), V(device), V(form), V(sources) or V(keep)."],
+        &["The next phase, which is V(recover_operations), V(prepare_nodes), V(restore_qdevice), \
+           V(form_cluster), V(test_sources) or V(maintain_cluster)."],
     )
     .returned("with a plan"),
-    Ret::new("acts", Kind::Dict, &["The hosts on which each step runs."]).returned("with a plan"),
-    Ret::new("waves", Kind::List, &["The same as RV(sddc.pve.pve_cluster_plan_info#module:waves)."])
+    Ret::new("hosts_by_step", Kind::Dict, &["The hosts on which each step runs."]).returned("with a plan"),
+    Ret::new("batches", Kind::List, &["The same as RV(sddc.pve.pve_cluster_plan_info#module:waves)."])
         .elements(Kind::List)
         .returned("with a plan"),
     Ret::new(
-        "share",
+        "shared_data",
         Kind::Raw,
         &["The data that the next step needs from this host. Large values are encoded as JSON."],
     )
     .returned("by steps that gather data"),
-    Ret::new("is_proven", Kind::Bool, &["Whether every member has shared its view of the cluster."])
-        .returned("by the V(compare) step"),
+    Ret::new("has_all_views", Kind::Bool, &["Whether every member has shared its view of the cluster."])
+        .returned("by the V(compare_views) step"),
     Ret::new("shown", Kind::Str, &["The lines to display to the user."])
-        .returned("by the V(plan) and V(summarise) steps"),
+        .returned("by the V(compute_plan) and V(summarise_run) steps"),
     MSG,
 ];

@@ -21,10 +21,10 @@ use super::spec::Args;
 pub(crate) struct RegisteredResult {
     pub failed: bool,
     /// Whether the host has left the play because it failed or became unreachable.
-    pub has_left: bool,
+    pub has_left_play: bool,
     pub msg: Option<String>,
     /// The data shared by a step.
-    share: Option<Value>,
+    shared_data: Option<Value>,
     /// The findings of `pve_preflight`.
     pub checks: Option<Vec<Finding>>,
     /// The cause of a `pve_cluster_join` failure.
@@ -41,7 +41,11 @@ impl RegisteredResult {
             Some(text) => serde_json::from_str(text),
             None => <(T,)>::deserialize(share).map(|(value,)| value),
         };
-        self.share.as_ref().map(parsed).transpose().map_err(|error| parse_failure("share", &error))
+        self.shared_data
+            .as_ref()
+            .map(parsed)
+            .transpose()
+            .map_err(|error| parse_failure("shared_data", &error))
     }
 
     /// Returns the reason for the failure, if the task failed.
@@ -83,7 +87,7 @@ impl<'a> Step<'a> {
     /// Returns this host's part of the plan.
     pub fn host_plan(&self) -> Result<&'a HostPlan, Failure> {
         let host = self.args.host.as_deref().unwrap_or_default();
-        let host_plan = self.plan()?.parts.iter().find(|host_plan| host_plan.host == host);
+        let host_plan = self.plan()?.host_plans.iter().find(|host_plan| host_plan.host == host);
         host_plan.ok_or_else(|| Failure::new(format!("the plan does not contain host {host:?}")))
     }
 
@@ -151,7 +155,7 @@ impl<'a> Step<'a> {
     /// Like [`share`], but shares structured data instead of one string if the step has a password. The data is wrapped
     /// in a one-element list, because it may itself be a string.
     pub fn share(&self, value: impl Serialize) -> Fields {
-        if self.args.password.is_some() { fields(json!({ "share": [value] })) } else { share(value) }
+        if self.args.password.is_some() { fields(json!({ "shared_data": [value] })) } else { share(value) }
     }
 
     pub fn add_message(&mut self, text: &str) {

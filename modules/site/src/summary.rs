@@ -23,7 +23,7 @@ const DIAGNOSE_ADVICE: &str =
 /// Builds the summary. Runs once, on a member if any is still in the play.
 pub(crate) fn summarise(step: &mut Step<'_>) -> Result<Fields, Failure> {
     let plan = step.plan()?;
-    let (headline, mut rows, advice) = if step.check_mode && plan.phase == Phase::Form {
+    let (headline, mut rows, advice) = if step.check_mode && plan.phase == Phase::FormCluster {
         prediction(step, plan)?
     } else {
         let facts = step.facts();
@@ -47,16 +47,18 @@ type Rows = Vec<(&'static str, String)>;
 /// Returns the summary of a check mode run that would create the cluster or join nodes.
 fn prediction(step: &Step<'_>, plan: &Plan) -> Result<(String, Rows, &'static str), Failure> {
     let name = &plan.cluster_name;
-    if any_host_dropped_out(step, plan)? || plan.parts.iter().any(|host_plan| host_plan.failure().is_some()) {
+    if any_host_dropped_out(step, plan)?
+        || plan.host_plans.iter().any(|host_plan| host_plan.failure().is_some())
+    {
         return Ok((
             format!("Nothing was changed. A real run would fail to form the cluster {name}."),
             Vec::new(),
             RERUN_ADVICE,
         ));
     }
-    let mut rows = vec![("Members", plan.expected.join(", "))];
+    let mut rows = vec![("Members", plan.expected_members.join(", "))];
     rows.extend(plan.tolerated_failures.map(|count| ("Survives", describe_failures(count))));
-    rows.extend(web_interface(plan, &plan.expected));
+    rows.extend(web_interface(plan, &plan.expected_members));
     let headline = format!("Nothing was changed. After a real run, the cluster {name} would look like this.");
     Ok((headline, rows, "Run the same command without --check."))
 }
@@ -64,8 +66,9 @@ fn prediction(step: &Step<'_>, plan: &Plan) -> Result<(String, Rows, &'static st
 /// Whether any host in the plan has failed or become unreachable.
 fn any_host_dropped_out(step: &Step<'_>, plan: &Plan) -> Result<bool, Failure> {
     let mut has_dropped_out = false;
-    for host_plan in &plan.parts {
-        has_dropped_out |= step.registered(&host_plan.host)?.is_some_and(|registered| registered.has_left);
+    for host_plan in &plan.host_plans {
+        has_dropped_out |=
+            step.registered(&host_plan.host)?.is_some_and(|registered| registered.has_left_play);
     }
     Ok(has_dropped_out)
 }
@@ -78,20 +81,20 @@ fn cluster_status(
     facts: &NodeFacts,
 ) -> Result<(String, &'static str), Failure> {
     let (mut passed, mut failed, mut is_compared) = (Vec::new(), Vec::new(), true);
-    for host_plan in &plan.parts {
+    for host_plan in &plan.host_plans {
         let verification = Verification::for_host(step, &host_plan.host)?;
-        is_compared &=
-            verification == Some(Verification::Compared) || !plan.expected.contains(&host_plan.node.name);
+        is_compared &= verification == Some(Verification::Compared)
+            || !plan.expected_members.contains(&host_plan.node.name);
         match verification {
             Some(Verification::Failed) => failed.push(host_plan.node.name.clone()),
             Some(_) => passed.push(&host_plan.node.name),
             None => {}
         }
     }
-    let not_joined = plan.parts.iter().filter(|host_plan| host_plan.failure().is_some());
+    let not_joined = plan.host_plans.iter().filter(|host_plan| host_plan.failure().is_some());
     let not_joined: Vec<String> = not_joined.map(|host_plan| host_plan.node.name.clone()).collect();
     let unchecked: Vec<String> =
-        plan.expected.iter().filter(|name| !passed.contains(name)).cloned().collect();
+        plan.expected_members.iter().filter(|name| !passed.contains(name)).cloned().collect();
     let members = facts.cluster.iter().flat_map(|cluster| &cluster.nodes);
     let offline: Vec<String> =
         members.filter(|node| node.online == Some(false)).map(|node| node.name.clone()).collect();

@@ -30,7 +30,7 @@ struct TestRun {
     /// The facts and variables of each host. The facts are null if the host is unreachable.
     hosts: BTreeMap<String, (Value, Value)>,
     check_mode: bool,
-    script_mark: Option<&'static str>,
+    script_marker: Option<&'static str>,
     /// Files on the nodes, each as host, path and content.
     files: Vec<[&'static str; 3]>,
     stub: ModuleStub,
@@ -158,7 +158,7 @@ impl TestRun {
         Self {
             hosts: (1..=count).map(host).collect(),
             check_mode: false,
-            script_mark: None,
+            script_marker: None,
             files: Vec::new(),
             stub: Box::new(|_, _, _| None),
             api_status: None,
@@ -195,12 +195,20 @@ impl TestRun {
     /// Runs one step on one host.
     fn run_on_host(&mut self, host: &str, step: &str, extra_args: Value) -> Value {
         let results: Value = self.results.iter().map(|(host, result)| (host, result.to_string())).collect();
-        let runs_once = ["plan", "judge", "return", "admit", "close", "summarise"].contains(&step);
-        let plan = if runs_once { &self.plan["document"] } else { &self.plan["own"][host] };
+        let runs_once = [
+            "compute_plan",
+            "evaluate_checks",
+            "update_stale_member",
+            "admit_batch",
+            "finish_batch",
+            "summarise_run",
+        ]
+        .contains(&step);
+        let plan = if runs_once { &self.plan["full_plan"] } else { &self.plan["plan_by_host"][host] };
         let mut args = json!({
             "step": step, "host": host, "plan": plan, "nodes": self.plan["nodes"], "peers": self.plan["peers"],
             "results": results, "variables": self.hosts[host].1,
-            "script_mark": self.script_mark, "run_id": "this-run", "key": "k".repeat(43),
+            "script_marker": self.script_marker, "run_id": "this-run", "key": "k".repeat(43),
         });
         args.as_object_mut().unwrap().extend(fields::fields(extra_args));
         let mut call = invocation(&MODULE, fields::fields(args).into());
@@ -235,17 +243,17 @@ impl TestRun {
     }
 
     fn check(&mut self) {
-        self.run_module("preflight", &self.plan["checks"].clone());
+        self.run_module("preflight", &self.plan["preflight_args"].clone());
     }
 
     fn validate(&mut self) {
-        self.run_module("cluster_validate", &self.plan["patience"].clone());
+        self.run_module("cluster_validate", &self.plan["validation_timing"].clone());
     }
 
     /// Runs a step on the first host, and keeps the plan if the step returns one.
     fn run_once(&mut self, step: &str, extra_args: Value) -> Value {
         let result = self.run_on_host("pve1", step, extra_args);
-        if result["document"].is_string() {
+        if result["full_plan"].is_string() {
             self.plan = result.clone();
         }
         result
@@ -256,21 +264,21 @@ impl TestRun {
         let info = |host: &String| self.results.get(host).map(|result| &result["info"]);
         let host = |host: &String| json!({ "host": host, "reached_at": address(host), "info": info(host) });
         let hosts: Vec<Value> = self.hosts.keys().map(host).collect();
-        self.run_once("plan", json!({ "hosts": hosts }))
+        self.run_once("compute_plan", json!({ "hosts": hosts }))
     }
 
     fn run_to_evaluation(&mut self) -> Value {
-        self.plan_after("look");
+        self.plan_after("inspect_node");
         self.check();
-        self.run_once("judge", json!({}))
+        self.run_once("evaluate_checks", json!({}))
     }
 
     /// Runs all steps up to and including the plan that is made under the lock.
     fn run_to_locked_plan(&mut self) -> Value {
         self.run_to_evaluation();
-        self.run_on_all_hosts("claim", json!({}));
-        self.run_on_all_hosts("measure", json!({}));
-        self.plan_after("recheck")
+        self.run_on_all_hosts("lock_node", json!({}));
+        self.run_on_all_hosts("measure_links", json!({}));
+        self.plan_after("reinspect_node")
     }
 
     /// Returns the host and arguments of each call to a module with the given state.

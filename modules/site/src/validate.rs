@@ -41,7 +41,7 @@ impl Verification {
 /// change, repair or wait for. Otherwise the role takes the slow path, which makes the changes and reports them.
 pub(crate) fn try_fast_path(step: &mut Step<'_>) -> Result<Fields, Failure> {
     let mut result = prepare::prepare(step)?;
-    if step.outcome.changed || step.args.connection > 0 {
+    if step.outcome.changed || step.args.reconnect_count > 0 {
         return Ok(result);
     }
     let is_trusted =
@@ -71,12 +71,12 @@ pub(crate) fn compare(step: &mut Step<'_>) -> Result<Fields, Failure> {
     }
     let shared_view_count = views.len();
     let result = |verification: Option<Verification>| {
-        let mut result = fields(json!({ "is_proven": shared_view_count == plan.validated }));
+        let mut result = fields(json!({ "has_all_views": shared_view_count == plan.validated_host_count }));
         result.extend(share(verification));
         result
     };
     // With --limit, only some members have shared a view, and each of those has been validated.
-    if views.len() < plan.expected.iter().filter(|name| !plan.absent.contains(name)).count() {
+    if views.len() < plan.expected_members.iter().filter(|name| !plan.absent.contains(name)).count() {
         step.add_message("comparison skipped: some members did not share their view");
         return Ok(result(has_view.then_some(Verification::Validated)));
     }
@@ -106,7 +106,7 @@ fn validate_args(step: &Step<'_>) -> Result<pve_cluster_validate::spec::Args, Fa
     let plan = step.plan()?;
     Ok(pve_cluster_validate::spec::Args {
         cluster_name: Some(plan.cluster_name.clone()),
-        nodes: Some(plan.expected.clone()),
+        nodes: Some(plan.expected_members.clone()),
         absent: plan.absent.clone(),
         skip: workload_checks().map(str::to_owned).collect(),
         stable_for: 0,

@@ -6,10 +6,10 @@
 
 - name: Check that every node can use the package sources
   sddc.pve.pve_site:
-    step: try
-    plan: "{{ __pve_plan.own[inventory_hostname] }}"
+    step: test_sources_and_password
+    plan: "{{ __pve_plan.plan_by_host[inventory_hostname] }}"
     nodes: "{{ __pve_plan.nodes }}"
-  when: inventory_hostname in __pve_plan.acts.try
+  when: inventory_hostname in __pve_plan.hosts_by_step.test_sources_and_password
   any_errors_fatal: true
 
 - name: Prepare the nodes
@@ -17,4 +17,4 @@
 
 - name: Run the post-install script
   ansible.builtin.include_tasks: post_install.yml
-  when: inventory_hostname in __pve_plan.acts.script
+  when: inventory_hostname in __pve_plan.hosts_by_step.run_script

@@ -8,19 +8,19 @@
 
 - name: Gather node facts
   sddc.pve.pve_site:
-    step: look
+    step: inspect_node
     roles: "{{ __pve_roles }}"
-    script_mark: "{{ __pve_post_install_done if 'node_prepare' in __pve_roles and pve_post_install_script is defined else omit }}"
+    script_marker: "{{ __pve_post_install_marker if 'node_prepare' in __pve_roles and pve_post_install_script is defined else omit }}"
     is_local: "{{ ansible_connection | default('ssh') == 'local' }}"
     is_prepared: "{{ 'cluster' in __pve_roles and not __pve_is_preparing }}"
   register: __pve_info
 
 - name: Compute the plan
   sddc.pve.pve_site:
-    step: plan
+    step: compute_plan
     hosts: "{{ __pve_hosts }}"
-    after: __pve_info
-    plan: "{{ __pve_plan.document if __pve_plans_again | default(false) else omit }}"
+    results_from: __pve_info
+    plan: "{{ __pve_plan.full_plan if __pve_is_replanning | default(false) else omit }}"
   run_once: true
   register: __pve_plan
   any_errors_fatal: true

@@ -1,9 +1,9 @@
 ---
 - name: Set up missing prerequisites
   sddc.pve.pve_site:
-    step: prepare
-    plan: "{{ __pve_plan.own[inventory_hostname] }}"
+    step: prepare_node
+    plan: "{{ __pve_plan.plan_by_host[inventory_hostname] }}"
     nodes: "{{ __pve_plan.nodes }}"
-  when: inventory_hostname in __pve_plan.acts.prepare
-  register: __pve_prepared
+  when: inventory_hostname in __pve_plan.hosts_by_step.prepare_node
+  register: __pve_prepare_result
   any_errors_fatal: true

@@ -9,4 +9,4 @@ __pve_post_install_path: >-
 __pve_post_install_text: >-
   {{ __pve_post_install_saved | regex_replace('^\ufeff', '') | regex_replace('\r\n', '\n')
   if __pve_post_install_saved is match('\ufeff?#!') else __pve_post_install_saved }}
-__pve_post_install_done: /var/lib/sddc-pve/post-install/{{ __pve_post_install_text | hash('sha256') }}
+__pve_post_install_marker: /var/lib/sddc-pve/post-install/{{ __pve_post_install_text | hash('sha256') }}

@@ -29,26 +29,26 @@ pub(crate) struct Plan {
     pub cluster_name: String,
     pub phase: Phase,
     /// The phases that this run has already completed.
-    pub passed: Vec<Phase>,
+    pub completed_phases: Vec<Phase>,
     /// Whether this run has updated a member whose corosync.conf was outdated.
-    pub has_returned: bool,
+    pub has_updated_stale_member: bool,
     /// The hosts that responded, in inventory order.
     pub hosts: Vec<String>,
     /// The plan for each of these hosts.
-    pub parts: Vec<HostPlan>,
+    pub host_plans: Vec<HostPlan>,
     /// The number of hosts that are validated.
-    pub validated: usize,
+    pub validated_host_count: usize,
     /// The node that creates the cluster or admits the other nodes.
     pub primary: Option<String>,
     pub is_creating: bool,
     /// Whether the links are measured. This requires a responder on every node.
-    pub is_probed: bool,
+    pub probes_links: bool,
     /// Whether corosync.conf has quorum options that must be removed before nodes join.
-    pub is_outgrown: bool,
+    pub has_incompatible_options: bool,
     /// Set if the quorum device is removed before the first batch.
-    pub device: Option<DeviceOutcome>,
+    pub qdevice_outcome: Option<DeviceOutcome>,
     /// The batches of joining nodes, in order. The nodes of one batch join together.
-    pub waves: Vec<Vec<String>>,
+    pub batches: Vec<Vec<String>>,
     /// All nodes in the inventory.
     pub nodes: Vec<NodeWithFacts<PublicFacts>>,
     /// The nodes that are online, with their links. Empty unless preflight checks run.
@@ -56,7 +56,7 @@ pub(crate) struct Plan {
     /// The full facts of all nodes. Empty unless an outdated member is updated.
     pub facts: Vec<NodeWithFacts<NodeFacts>>,
     /// The members that the cluster is expected to have at the end of the run.
-    pub expected: Vec<String>,
+    pub expected_members: Vec<String>,
     /// The members that were offline before this run and that it did not reach.
     pub absent: Vec<String>,
     /// The number of node failures that the cluster tolerates once all nodes have joined.
@@ -68,17 +68,17 @@ pub(crate) struct Plan {
 #[serde(rename_all = "snake_case")]
 pub(crate) enum Phase {
     /// Resume or roll back an operation that an earlier run started, then plan again.
-    Resume,
+    RecoverOperations,
     /// Run the user's script or update outdated members, then plan again.
-    Ready,
+    PrepareNodes,
     /// Recover the quorum device that an earlier run removed, then plan again.
-    Device,
+    RestoreQdevice,
     /// Create the cluster, or join nodes.
-    Form,
-    /// Check that all nodes can use the requested package sources, then continue with `Keep`.
-    Sources,
+    FormCluster,
+    /// Check that all nodes can use the requested package sources, then continue with `MaintainCluster`.
+    TestSources,
     /// The membership does not change.
-    Keep,
+    MaintainCluster,
 }
 
 /// The plan for one host.
@@ -89,24 +89,24 @@ pub(crate) struct HostPlan {
     pub node: DesiredNode,
     /// The variables of the `cluster` role, or `None` if only the `node_prepare` role is running.
     pub variables: Option<Cluster>,
-    pub standing: ObservedState,
-    pub unsettled: Option<UnfinishedOperation>,
+    pub observed_state: ObservedState,
+    pub unfinished_operation: Option<UnfinishedOperation>,
     /// Whether the node was offline while corosync.conf changed, and must receive the cluster's version.
-    pub is_behind: bool,
+    pub is_stale: bool,
     /// Whether the node imports its guests when it joins.
     pub with_guests: bool,
     pub preparation: Option<Preparation>,
     /// The checks that are allowed to fail until the node is prepared.
-    pub postponed: Vec<String>,
+    pub postponed_checks: Vec<String>,
     pub runs_script: bool,
     pub check: Option<Check>,
     /// Whether the node disarms HA before the next batch.
-    pub disarms: bool,
+    pub disarms_ha: bool,
     /// Whether the node rearms HA at the end, even if an earlier run disarmed it.
-    pub arms: bool,
+    pub arms_ha: bool,
     pub join: Option<Join>,
     /// The timing of the validation, or `None` if the node is not validated.
-    pub patience: Option<ValidationTiming>,
+    pub validation_timing: Option<ValidationTiming>,
 }
 
 /// A node's cluster state, configuration version and current operation. The plan is valid only if these are still the
@@ -129,7 +129,7 @@ pub(crate) struct Preparation {
     pub networks: Vec<String>,
     pub writes_host_keys: bool,
     /// Whether new firewall rules only become permanent once a new connection has succeeded.
-    pub is_on_trial: bool,
+    pub uses_firewall_trial: bool,
 }
 
 /// The preflight checks of a node.
@@ -140,7 +140,7 @@ pub(crate) struct Check {
     /// The checks that are skipped in that first round.
     pub skip: Vec<String>,
     /// The checks that are repeated after the node is prepared. `None` means all checks.
-    pub left: Option<Vec<String>>,
+    pub to_repeat: Option<Vec<String>>,
 }
 
 /// The join of a node. Check mode only predicts those parts of the join that do not depend on earlier parts.
@@ -153,7 +153,7 @@ pub(crate) struct Join {
     /// Whether there is a member that can admit the node, issue its credential, or remove it from the node list.
     pub has_member: bool,
     /// Whether `pve_cluster_join` runs.
-    pub is_tried: bool,
+    pub is_attempted: bool,
     /// The reason why the node did not join.
     pub failure: Option<String>,
 }
@@ -177,11 +177,11 @@ impl Plan {
     /// Returns the first node by name. Controllers that form a cluster from the same nodes all lock this node first,
     /// and so detect each other.
     pub fn first(&self) -> Option<&HostPlan> {
-        self.parts.iter().min_by_key(|host_plan| &host_plan.node.name)
+        self.host_plans.iter().min_by_key(|host_plan| &host_plan.node.name)
     }
 
     pub fn primary(&self) -> Option<&HostPlan> {
-        self.parts.iter().find(|host_plan| Some(&host_plan.node.name) == self.primary.as_ref())
+        self.host_plans.iter().find(|host_plan| Some(&host_plan.node.name) == self.primary.as_ref())
     }
 
     /// Returns the reduced plan for the steps on one host. It omits the plans and facts of the other hosts, which would
@@ -189,15 +189,15 @@ impl Plan {
     fn for_host(&self, host_plan: &HostPlan) -> Self {
         Self {
             cluster_name: self.cluster_name.clone(),
-            passed: self.passed.clone(),
+            completed_phases: self.completed_phases.clone(),
             hosts: self.hosts.clone(),
-            parts: vec![host_plan.clone()],
+            host_plans: vec![host_plan.clone()],
             primary: self.primary.clone(),
-            waves: Vec::new(),
+            batches: Vec::new(),
             nodes: Vec::new(),
             peers: Vec::new(),
             facts: Vec::new(),
-            expected: self.expected.clone(),
+            expected_members: self.expected_members.clone(),
             absent: self.absent.clone(),
             ..*self
         }
@@ -210,9 +210,9 @@ impl Plan {
 
     /// Records that a node's join failed, and continues without that node.
     pub fn record_failed_join(&mut self, name: &str, failure: String) {
-        self.expected.retain(|expected| expected != name);
-        if let Some(host_plan) = self.parts.iter_mut().find(|host_plan| host_plan.node.name == name) {
-            self.validated -= usize::from(host_plan.patience.take().is_some());
+        self.expected_members.retain(|expected| expected != name);
+        if let Some(host_plan) = self.host_plans.iter_mut().find(|host_plan| host_plan.node.name == name) {
+            self.validated_host_count -= usize::from(host_plan.validation_timing.take().is_some());
             host_plan.join.get_or_insert_default().failure = Some(failure);
         }
     }
@@ -255,7 +255,7 @@ impl ObservedState {
 impl UnfinishedOperation {
     pub fn from_inspection(inspection: &Inspection) -> Option<Self> {
         let facts = &inspection.facts;
-        if inspection.has_guests_to_bring {
+        if inspection.has_pending_guest_import {
             return Some(Self::Join);
         }
         match facts.operation.as_ref()?.kind.as_str() {

@@ -16,33 +16,33 @@ use crate::fields::{Fields, fields};
 #[derive(Serialize)]
 struct Tasks<'a> {
     phase: Phase,
-    first: Option<&'a str>,
-    primary: Option<&'a str>,
-    waves: &'a [Vec<String>],
-    device: Option<DeviceOutcome>,
+    first_host: Option<&'a str>,
+    primary_host: Option<&'a str>,
+    batches: &'a [Vec<String>],
+    qdevice_outcome: Option<DeviceOutcome>,
     with_guests: Vec<&'a str>,
     has_failed_join: bool,
     needs_password: Vec<&'a str>,
-    tries_password: Vec<&'a str>,
-    acts: BTreeMap<&'static str, Vec<&'a str>>,
+    tests_login: Vec<&'a str>,
+    hosts_by_step: BTreeMap<&'static str, Vec<&'a str>>,
     /// The arguments for `pve_preflight`, by host. Its `nodes` option is in the next field. A mapping may be passed as
     /// a JSON string, which Ansible does not traverse.
-    checks: BTreeMap<&'a str, Value>,
+    preflight_args: BTreeMap<&'a str, Value>,
     peers: Vec<String>,
     /// The arguments for `pve_cluster_create`.
-    creation: Option<Fields>,
+    create_args: Option<Fields>,
     /// The arguments for `pve_cluster_validate`. This field and the next two are the same for all hosts, and are
     /// followed by the timing for each host.
     members: &'a [String],
     absent: &'a [String],
-    not_validated: Vec<&'static str>,
-    patience: BTreeMap<&'a str, super::ValidationTiming>,
+    skipped_validation_checks: Vec<&'static str>,
+    validation_timing: BTreeMap<&'a str, super::ValidationTiming>,
     /// The input for the steps that run on every host: this field has each host's reduced plan, and the next has all
     /// nodes. Both contain JSON strings, so that Ansible does not traverse them.
-    own: BTreeMap<&'a str, String>,
+    plan_by_host: BTreeMap<&'a str, String>,
     nodes: Vec<String>,
     /// The complete plan, for the steps that run once.
-    document: String,
+    full_plan: String,
 }
 
 impl Plan {
@@ -50,75 +50,75 @@ impl Plan {
     /// nodes.
     pub fn into_fields(self, run_id: Option<&str>) -> Result<Fields, Failure> {
         let hosts_where = |predicate: &dyn Fn(&HostPlan) -> bool| -> Vec<&str> {
-            self.parts
+            self.host_plans
                 .iter()
                 .filter(|host_plan| predicate(host_plan))
                 .map(|host_plan| host_plan.host.as_str())
                 .collect()
         };
         let is_checked = |host_plan: &HostPlan| {
-            host_plan.check.as_ref().is_some_and(|check| check.is_due && check.left.is_none())
+            host_plan.check.as_ref().is_some_and(|check| check.is_due && check.to_repeat.is_none())
         };
         let changes_sources =
             |host_plan: &HostPlan| host_plan.preparation.as_ref().is_some_and(Preparation::changes_sources);
-        let mut checks = BTreeMap::new();
-        for host_plan in self.parts.iter().filter(|host_plan| is_checked(host_plan)) {
+        let mut preflight_args = BTreeMap::new();
+        for host_plan in self.host_plans.iter().filter(|host_plan| is_checked(host_plan)) {
             let (variables, skip) =
                 (host_plan.variables()?, host_plan.check.as_ref().map(|check| &check.skip));
             let purpose = if self.purpose_of(host_plan) == Purpose::Create { "create" } else { "join" };
             let (method, ignore) = (variables.checked_method(), variables.ignored_checks());
             let args = json!({ "node": host_plan.node.name, "purpose": purpose, "method": method, "ignore": ignore, "skip": skip });
-            checks.insert(host_plan.host.as_str(), args);
+            preflight_args.insert(host_plan.host.as_str(), args);
         }
-        let creation = |host_plan: &HostPlan| {
+        let create_args = |host_plan: &HostPlan| {
             fields(
                 json!({ "links": host_plan.node.links(), "nodeid": host_plan.node.nodeid, "votes": host_plan.node.votes, "claim": run_id }),
             )
         };
         Ok(fields(Tasks {
             phase: self.phase,
-            first: self.first().map(|host_plan| host_plan.host.as_str()),
-            primary: self.primary().map(|host_plan| host_plan.host.as_str()),
-            waves: &self.waves,
-            device: self.device,
+            first_host: self.first().map(|host_plan| host_plan.host.as_str()),
+            primary_host: self.primary().map(|host_plan| host_plan.host.as_str()),
+            batches: &self.batches,
+            qdevice_outcome: self.qdevice_outcome,
             with_guests: hosts_where(&|host_plan| host_plan.with_guests),
-            has_failed_join: self.parts.iter().any(|host_plan| host_plan.failure().is_some()),
+            has_failed_join: self.host_plans.iter().any(|host_plan| host_plan.failure().is_some()),
             needs_password: hosts_where(&HostPlan::needs_password),
-            tries_password: hosts_where(&|host_plan| host_plan.login().is_some()),
-            acts: BTreeMap::from([
-                ("disarm", hosts_where(&|host_plan| host_plan.disarms)),
-                ("settle", hosts_where(&|host_plan| host_plan.unsettled.is_some())),
+            tests_login: hosts_where(&|host_plan| host_plan.login().is_some()),
+            hosts_by_step: BTreeMap::from([
+                ("disarm_ha", hosts_where(&|host_plan| host_plan.disarms_ha)),
+                ("recover_operation", hosts_where(&|host_plan| host_plan.unfinished_operation.is_some())),
                 (
-                    "try",
+                    "test_sources_and_password",
                     hosts_where(&|host_plan| {
                         changes_sources(host_plan) || is_checked(host_plan) && host_plan.login().is_some()
                     }),
                 ),
-                ("prepare", hosts_where(&|host_plan| host_plan.preparation.is_some())),
-                ("script", hosts_where(&|host_plan| host_plan.runs_script)),
-                ("return", hosts_where(&|host_plan| host_plan.is_behind)),
-                ("create", hosts_where(&|host_plan| self.purpose_of(host_plan) == Purpose::Create)),
+                ("prepare_node", hosts_where(&|host_plan| host_plan.preparation.is_some())),
+                ("run_script", hosts_where(&|host_plan| host_plan.runs_script)),
+                ("update_stale_member", hosts_where(&|host_plan| host_plan.is_stale)),
+                ("create_cluster", hosts_where(&|host_plan| self.purpose_of(host_plan) == Purpose::Create)),
             ]),
             peers: self.peers.iter().map(|peer| json!(peer).to_string()).collect(),
-            checks,
-            creation: self.primary().filter(|_| self.is_creating).map(creation),
-            members: &self.expected,
+            preflight_args,
+            create_args: self.primary().filter(|_| self.is_creating).map(create_args),
+            members: &self.expected_members,
             absent: &self.absent,
             // Ceph or HA may still be recovering, for example after a boot, without anything being wrong with the
             // cluster. The `check` playbook reports on them.
-            not_validated: workload_checks().collect(),
-            patience: self
-                .parts
+            skipped_validation_checks: workload_checks().collect(),
+            validation_timing: self
+                .host_plans
                 .iter()
-                .filter_map(|host_plan| Some((host_plan.host.as_str(), host_plan.patience?)))
+                .filter_map(|host_plan| Some((host_plan.host.as_str(), host_plan.validation_timing?)))
                 .collect(),
-            own: self
-                .parts
+            plan_by_host: self
+                .host_plans
                 .iter()
                 .map(|host_plan| (host_plan.host.as_str(), json!(self.for_host(host_plan)).to_string()))
                 .collect(),
             nodes: self.nodes.iter().map(|node| json!(node).to_string()).collect(),
-            document: json!(self).to_string(),
+            full_plan: json!(self).to_string(),
         }))
     }
 }

@@ -2,7 +2,7 @@
 //! I/O.
 
 use ansible_module::{Diff, Failure};
-use membership::plan::Plan as Decided;
+use membership::plan::Plan as ClusterPlan;
 
 use super::hosts::Host;
 use crate::check;
@@ -12,7 +12,7 @@ use crate::plan::Method;
 pub(super) fn assess(
     cluster_name: &str,
     hosts: &[Host],
-    cluster_plan: &Decided,
+    cluster_plan: &ClusterPlan,
 ) -> Result<(Vec<Diff>, Vec<String>), Failure> {
     let host = |name: &String| hosts.iter().find(|host| host.name == *name);
     let joiners = Vec::from_iter(cluster_plan.with_guests.iter().filter_map(host));

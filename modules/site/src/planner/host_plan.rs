@@ -2,7 +2,7 @@
 //! performs no I/O.
 
 use formats::inventory::DesiredNode;
-use membership::plan::Plan as Decided;
+use membership::plan::Plan as ClusterPlan;
 use preparation::modules::pve_node_prepare::spec::TimeService;
 
 use super::hosts::Host;
@@ -43,7 +43,7 @@ const UNCHANGED_TIMEOUT: u64 = 20;
 /// Everything from which the plan for a host is derived.
 pub(super) struct Context<'a> {
     pub hosts: &'a [Host],
-    pub cluster_plan: &'a Decided,
+    pub cluster_plan: &'a ClusterPlan,
     pub completed_phases: &'a [Phase],
     pub check_mode: bool,
     pub has_updated_stale_member: bool,
@@ -59,7 +59,10 @@ impl Context<'_> {
         let (cluster_plan, name) = (self.cluster_plan, &host.name);
         let (prepare, cluster) = (host.variables.node_prepare.as_ref(), host.variables.cluster.as_ref());
         let is_prepared = host.inspection.is_prepared
-            || self.completed_phases.iter().any(|phase| ![Phase::Resume, Phase::Device].contains(phase));
+            || self
+                .completed_phases
+                .iter()
+                .any(|phase| ![Phase::RecoverOperations, Phase::RestoreQdevice].contains(phase));
         // In check mode, the node was not actually prepared.
         let postponed = prepare
             .filter(|_| !is_prepared || self.check_mode)
@@ -77,22 +80,23 @@ impl Context<'_> {
                 .cloned()
                 .unwrap_or_else(|| DesiredNode { name: name.clone(), ..DesiredNode::default() }),
             variables: cluster.cloned(),
-            standing: ObservedState::from_facts(&host.inspection.facts),
-            unsettled: cluster.and_then(|_| UnfinishedOperation::from_inspection(&host.inspection)),
-            is_behind: cluster_plan.outdated_members.contains(name),
+            observed_state: ObservedState::from_facts(&host.inspection.facts),
+            unfinished_operation: cluster
+                .and_then(|_| UnfinishedOperation::from_inspection(&host.inspection)),
+            is_stale: cluster_plan.outdated_members.contains(name),
             with_guests: cluster_plan.with_guests.contains(name),
             runs_script: preparation.is_some() && host.inspection.is_script_due,
             preparation,
             check: cluster
                 .filter(|_| cluster_plan.has_joins())
                 .map(|role_vars| self.check(host, role_vars, &postponed)),
-            postponed,
-            disarms: is_admitting_member && cluster_plan.disarms_ha,
-            arms: is_admitting_member && (cluster_plan.disarms_ha || may_be_disarmed),
+            postponed_checks: postponed,
+            disarms_ha: is_admitting_member && cluster_plan.disarms_ha,
+            arms_ha: is_admitting_member && (cluster_plan.disarms_ha || may_be_disarmed),
             join: cluster
                 .filter(|_| cluster_plan.joins.contains(name))
                 .map(|role_vars| self.join(host, role_vars)),
-            patience: cluster
+            validation_timing: cluster
                 .filter(|_| !(self.check_mode && cluster_plan.has_joins()))
                 .map(|role_vars| self.validation_timing(role_vars)),
         }
@@ -137,7 +141,7 @@ impl Context<'_> {
             // reappear in a later run.
             writes_host_keys: variables.pve_host_keys_manage && self.all_hosts_responded,
             // If Ansible runs on the node itself, there is no connection to reopen.
-            is_on_trial: !host.inspection.is_local,
+            uses_firewall_trial: !host.inspection.is_local,
         }
     }
 
@@ -150,8 +154,8 @@ impl Context<'_> {
         skip.extend(self.cluster_plan.device.map(|_| "no-qdevice".to_owned()));
         // Nodes are not checked while an operation is half finished. In check mode they are not checked a second time,
         // because nothing has changed.
-        let is_checked = self.check_mode && self.completed_phases.contains(&Phase::Ready);
-        Check { is_due: !self.has_unfinished_operation && !is_checked, skip, left: None }
+        let is_checked = self.check_mode && self.completed_phases.contains(&Phase::PrepareNodes);
+        Check { is_due: !self.has_unfinished_operation && !is_checked, skip, to_repeat: None }
     }
 
     fn join(&self, host: &Host, variables: &Cluster) -> Join {
@@ -168,7 +172,7 @@ impl Context<'_> {
             key: host.inspection.key.clone(),
             login,
             has_member,
-            is_tried: has_member || method == Method::Brokered || variables.credential().is_some(),
+            is_attempted: has_member || method == Method::Brokered || variables.credential().is_some(),
             failure: None,
         }
     }
@@ -176,7 +180,7 @@ impl Context<'_> {
     /// Returns the member against which the password can be tested. The test waits for the user's script, which may set
     /// the password. An invalid fingerprint is left for the join to report.
     fn login(&self, variables: &Cluster) -> Option<Login> {
-        let has_script_run = self.completed_phases.contains(&Phase::Ready) && !self.check_mode;
+        let has_script_run = self.completed_phases.contains(&Phase::PrepareNodes) && !self.check_mode;
         if !has_script_run && self.is_script_due() {
             return None;
         }

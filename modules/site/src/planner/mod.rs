@@ -10,7 +10,7 @@ mod spelling;
 use ansible_module::{Diff, Failure, Options, Outcome};
 use formats::inventory::{DesiredNode, NodeWithFacts};
 use membership::modules::pve_cluster_plan_info;
-use membership::plan::{Plan as Decided, Request};
+use membership::plan::{Plan as ClusterPlan, Request};
 use membership::side_effects;
 
 use super::fields::Fields;
@@ -25,8 +25,9 @@ use hosts::Host;
 pub(crate) fn plan(step: &mut Step<'_>) -> Result<Fields, Failure> {
     let previous = step.args.plan.as_ref();
     let (hosts, nodes) = hosts::read(step)?;
-    let first =
-        hosts.first().ok_or_else(|| Failure::new("no host has responded: run the step \"look\" first"))?;
+    let first = hosts
+        .first()
+        .ok_or_else(|| Failure::new("no host has responded: run the step \"inspect_node\" first"))?;
     let cluster_name = &first.variables.inventory.cluster_name;
     let (request, cluster_plan) = decide(step, &hosts, &nodes)?;
     spelling::refuse_permanent_mistakes(&hosts, &cluster_plan)?;
@@ -37,7 +38,7 @@ pub(crate) fn plan(step: &mut Step<'_>) -> Result<Fields, Failure> {
     if previous.is_none() && first.variables.cluster.is_some() {
         shown = [preview::lines(cluster_name, &hosts, &cluster_plan), warnings].concat();
     }
-    match previous.filter(|previous| previous.phase == Phase::Form && cluster_plan.has_joins()) {
+    match previous.filter(|previous| previous.phase == Phase::FormCluster && cluster_plan.has_joins()) {
         Some(locked_plan) => {
             shown = [membership::plan::lines(&cluster_plan), evaluate(step, locked_plan, &hosts)?].concat()
         }
@@ -49,10 +50,11 @@ pub(crate) fn plan(step: &mut Step<'_>) -> Result<Fields, Failure> {
 
     let completed_phases: Vec<Phase> = previous
         .iter()
-        .flat_map(|previous| previous.passed.iter().copied().chain([previous.phase]))
+        .flat_map(|previous| previous.completed_phases.iter().copied().chain([previous.phase]))
         .collect();
     let updated_stale_member = |previous: &Plan| {
-        previous.has_returned || previous.phase == Phase::Ready && !previous.facts.is_empty()
+        previous.has_updated_stale_member
+            || previous.phase == Phase::PrepareNodes && !previous.facts.is_empty()
     };
     let context = Context {
         hosts: &hosts,
@@ -66,12 +68,12 @@ pub(crate) fn plan(step: &mut Step<'_>) -> Result<Fields, Failure> {
     };
     let mut host_plans: Vec<HostPlan> = hosts.iter().map(|host| context.host_plan(host)).collect();
     ensure_password_is_set(&host_plans)?;
-    if previous.is_some_and(|previous| previous.phase == Phase::Form) {
+    if previous.is_some_and(|previous| previous.phase == Phase::FormCluster) {
         host_plans.iter_mut().for_each(|host_plan| host_plan.check = None);
     }
     // In check mode, these joins have no member to contact and do not run, so their effects are reported here.
     if previous.is_none()
-        && host_plans.iter().filter_map(|host_plan| host_plan.join.as_ref()).any(|join| !join.is_tried)
+        && host_plans.iter().filter_map(|host_plan| host_plan.join.as_ref()).any(|join| !join.is_attempted)
     {
         step.outcome.diff.push(Diff::text(
             "changes on each joining node",
@@ -88,19 +90,19 @@ pub(crate) fn plan(step: &mut Step<'_>) -> Result<Fields, Failure> {
     {
         expected.extend((!expected.contains(name)).then(|| name.clone()));
     }
-    let is_probed =
+    let probes_links =
         |host_plan: &HostPlan| host_plan.variables.as_ref().is_some_and(|variables| variables.pve_probe);
     let plan = Plan {
         cluster_name: cluster_name.clone(),
         phase: phase(&context, &host_plans),
-        has_returned: context.has_updated_stale_member,
+        has_updated_stale_member: context.has_updated_stale_member,
         is_creating: cluster_plan.is_creating(),
-        is_probed: cluster_plan.has_joins()
+        probes_links: cluster_plan.has_joins()
             && !step.check_mode
             && host_plans.len() > 1
-            && host_plans.iter().all(is_probed),
-        device: cluster_plan.device,
-        is_outgrown: !cluster_plan.incompatible_options.is_empty(),
+            && host_plans.iter().all(probes_links),
+        qdevice_outcome: cluster_plan.device,
+        has_incompatible_options: !cluster_plan.incompatible_options.is_empty(),
         absent: cluster_plan
             .offline_members
             .iter()
@@ -119,13 +121,16 @@ pub(crate) fn plan(step: &mut Step<'_>) -> Result<Fields, Failure> {
             .map(NodeWithFacts::from_node)
             .collect(),
         tolerated_failures: cluster_plan.forecast.last().map(|last| last.after.tolerated_failures),
-        passed: completed_phases,
+        completed_phases,
         hosts: host_plans.iter().map(|host_plan| host_plan.host.clone()).collect(),
-        validated: host_plans.iter().filter(|host_plan| host_plan.patience.is_some()).count(),
-        parts: host_plans,
-        expected,
+        validated_host_count: host_plans
+            .iter()
+            .filter(|host_plan| host_plan.validation_timing.is_some())
+            .count(),
+        host_plans,
+        expected_members: expected,
         primary: cluster_plan.primary,
-        waves: cluster_plan.batches,
+        batches: cluster_plan.batches,
     };
     let mut result = plan.into_fields(step.args.run_id.as_deref())?;
     result.extend((!shown.is_empty()).then(|| ("shown".to_owned(), shown.join("\n").into())));
@@ -133,7 +138,11 @@ pub(crate) fn plan(step: &mut Step<'_>) -> Result<Fields, Failure> {
 }
 
 /// Decides how the cluster changes. The result is empty if only the `node_prepare` role is running.
-fn decide(step: &mut Step<'_>, hosts: &[Host], nodes: &[DesiredNode]) -> Result<(Request, Decided), Failure> {
+fn decide(
+    step: &mut Step<'_>,
+    hosts: &[Host],
+    nodes: &[DesiredNode],
+) -> Result<(Request, ClusterPlan), Failure> {
     let first = hosts.first().map(|host| &host.variables);
     let Some((inventory, cluster)) =
         first.and_then(|variables| Some((&variables.inventory, variables.cluster.as_ref()?)))
@@ -175,39 +184,39 @@ fn decide(step: &mut Step<'_>, hosts: &[Host], nodes: &[DesiredNode]) -> Result<
 fn evaluate(step: &mut Step<'_>, locked_plan: &Plan, hosts: &[Host]) -> Result<Vec<String>, Failure> {
     let unmet_checks = |host: &Host| {
         Some((
-            locked_plan.parts.iter().find(|host_plan| host_plan.host == host.host)?,
-            host.inspection.unmet.clone(),
+            locked_plan.host_plans.iter().find(|host_plan| host_plan.host == host.host)?,
+            host.inspection.unmet_checks.clone(),
         ))
     };
     check::ensure_passed(locked_plan, &hosts.iter().filter_map(unmet_checks).collect::<Vec<_>>(), false)?;
     probe::evaluate(
         step,
         locked_plan,
-        &hosts.iter().filter_map(|host| host.inspection.measured.as_ref()).collect::<Vec<_>>(),
+        &hosts.iter().filter_map(|host| host.inspection.probe_data.as_ref()).collect::<Vec<_>>(),
     )
 }
 
 /// Selects the next phase. A phase that ends with a new plan never runs twice.
 fn phase(context: &Context<'_>, host_plans: &[HostPlan]) -> Phase {
     let is_new = |phase| !context.completed_phases.contains(&phase);
-    if context.has_unfinished_operation && !context.check_mode && is_new(Phase::Resume) {
-        Phase::Resume
-    } else if host_plans.iter().any(|host_plan| host_plan.runs_script || host_plan.is_behind)
-        && is_new(Phase::Ready)
+    if context.has_unfinished_operation && !context.check_mode && is_new(Phase::RecoverOperations) {
+        Phase::RecoverOperations
+    } else if host_plans.iter().any(|host_plan| host_plan.runs_script || host_plan.is_stale)
+        && is_new(Phase::PrepareNodes)
     {
-        Phase::Ready
+        Phase::PrepareNodes
     } else if context.cluster_plan.has_joins() {
-        Phase::Form
-    } else if context.is_device_paused() && !context.check_mode && is_new(Phase::Device) {
-        Phase::Device
+        Phase::FormCluster
+    } else if context.is_device_paused() && !context.check_mode && is_new(Phase::RestoreQdevice) {
+        Phase::RestoreQdevice
     } else if host_plans
         .iter()
         .filter_map(|host_plan| host_plan.preparation.as_ref())
         .any(Preparation::changes_sources)
     {
-        Phase::Sources
+        Phase::TestSources
     } else {
-        Phase::Keep
+        Phase::MaintainCluster
     }
 }
 

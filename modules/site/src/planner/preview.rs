@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use membership::local_config::{self, BACKUP_DIR};
-use membership::plan::Plan as Decided;
+use membership::plan::Plan as ClusterPlan;
 
 use super::hosts::Host;
 
@@ -13,7 +13,7 @@ const DEFAULT_NAME: &str = "sddc-cluster";
 
 /// Returns a headline and one line for each node. Members are shown as the cluster has them configured, and other nodes
 /// as they are planned.
-pub(super) fn lines(cluster_name: &str, hosts: &[Host], cluster_plan: &Decided) -> Vec<String> {
+pub(super) fn lines(cluster_name: &str, hosts: &[Host], cluster_plan: &ClusterPlan) -> Vec<String> {
     let mut rows: Vec<(String, &str, BTreeMap<u8, String>)> = Vec::new();
     let primary = hosts.iter().find(|host| Some(&host.name) == cluster_plan.primary.as_ref());
     let members = primary
@@ -68,7 +68,7 @@ pub(super) fn lines(cluster_name: &str, hosts: &[Host], cluster_plan: &Decided) 
     lines
 }
 
-fn headline(name: &str, cluster_plan: &Decided) -> String {
+fn headline(name: &str, cluster_plan: &ClusterPlan) -> String {
     let is_default = name == DEFAULT_NAME;
     if cluster_plan.is_creating() {
         let note = match is_default {

@@ -2,7 +2,7 @@
 //! controller finds the misspellings and has already warned about all of them. This module performs no I/O.
 
 use ansible_module::Failure;
-use membership::plan::Plan as Decided;
+use membership::plan::Plan as ClusterPlan;
 
 use super::hosts::Host;
 
@@ -12,7 +12,7 @@ const CLUSTER_VARIABLES: [&str; 2] = ["cluster_name", "pve_token_coefficient"];
 const NODE_VARIABLES: [&str; 3] = ["pve_address", "pve_nodeid", "pve_votes"];
 
 /// Fails if one of these variables is not set but a similarly named one is. Hosts with the same mistake share a line.
-pub(super) fn refuse_permanent_mistakes(hosts: &[Host], cluster_plan: &Decided) -> Result<(), Failure> {
+pub(super) fn refuse_permanent_mistakes(hosts: &[Host], cluster_plan: &ClusterPlan) -> Result<(), Failure> {
     let mut mistakes: Vec<(Vec<&str>, &str, &str)> = Vec::new();
     for host in hosts {
         let is_new = host.inspection.facts.cluster.is_none()

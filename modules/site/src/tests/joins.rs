@@ -8,19 +8,19 @@ fn run_batch(run: &mut TestRun, names: &[&str]) -> Value {
     if run.admitted.is_null() {
         run.results.clear();
     }
-    run.admitted = run.run_on_host("pve1", "admit", json!({ "wave": names }));
+    run.admitted = run.run_on_host("pve1", "admit_batch", json!({ "batch": names }));
     let (admitted, extra_args) =
-        (run.admitted.clone(), json!({ "wave": names, "admissions": run.admitted["share"] }));
-    let joined = run.run_module("cluster_join", &admitted["joins"]);
+        (run.admitted.clone(), json!({ "batch": names, "admissions": run.admitted["shared_data"] }));
+    let joined = run.run_module("cluster_join", &admitted["join_args"]);
     run.run_task(|run, host| {
         match joined[host]["failed"] == true
-            || admitted["unadmitted"].as_array().unwrap().contains(&json!(host))
+            || admitted["failed_admissions"].as_array().unwrap().contains(&json!(host))
         {
-            true => run.run_on_host(host, "stop", extra_args.clone()),
+            true => run.run_on_host(host, "recover_failed_join", extra_args.clone()),
             false => json!({ "skipped": true }),
         }
     });
-    run.run_once("close", extra_args)
+    run.run_once("finish_batch", extra_args)
 }
 
 fn is_join(module: &str, args: &Value) -> bool {
@@ -58,7 +58,7 @@ fn each_method_gets_its_credential_which_is_revoked_if_possible() {
             .with_variable("pve_join_method", json!(method))
             .with_variable("pve_join_password", json!(true));
         run.host("pve1").0["fingerprint"] = json!("AA:BB");
-        assert_eq!(run.run_to_locked_plan()["waves"], json!([["pve2"], ["pve3"]]), "{method}");
+        assert_eq!(run.run_to_locked_plan()["batches"], json!([["pve2"], ["pve3"]]), "{method}");
         assert_eq!(run.plan["needs_password"].as_array().unwrap().is_empty(), issued.is_some(), "{method}");
         run_batch(&mut run, &["pve2"]);
         let [("pve2", join)] = run.calls_to("cluster_join", None)[..] else {
@@ -97,14 +97,14 @@ fn failed_join_is_rolled_back_and_the_other_nodes_are_validated() {
     });
     let plan = run_batch(&mut run, &["pve2", "pve3"]);
     assert_eq!(
-        (&plan["has_failed_join"], hosts_of(&plan["patience"]), &plan["members"]),
+        (&plan["has_failed_join"], hosts_of(&plan["validation_timing"]), &plan["members"]),
         (&json!(true), vec!["pve1", "pve2"], &json!(["pve1", "pve2"]))
     );
     assert_eq!(
         run.calls_to("cluster_member", Some("absent"))[0].1["nodes"],
         json!([{ "name": "pve3", "public_key": null, "proven_stopped": true }])
     );
-    let released = run.run_on_all_hosts("release", json!({}));
+    let released = run.run_on_all_hosts("unlock_node", json!({}));
     assert_eq!(
         released["pve3"]["msg"],
         "pve3 did not join oracle: no corosync (rollback: cluster_member is done)"
@@ -124,7 +124,7 @@ fn reason_for_a_failed_join_is_shown_once_even_if_the_member_fails_too() {
             true => Some(Err(Failure::new("no corosync"))),
             false => (args["id"] == "id1" && !is_revoked).then(|| Err(Failure::new("not revoked"))),
         });
-        let results = [run_batch(&mut run, &["pve2"]), run.run_on_host("pve2", "release", json!({}))];
+        let results = [run_batch(&mut run, &["pve2"]), run.run_on_host("pve2", "unlock_node", json!({}))];
         let has_reason = results.map(|result| result["msg"].to_string().contains("no corosync"));
         assert_eq!(has_reason, [!is_revoked, is_revoked]);
     }
@@ -151,7 +151,7 @@ fn node_that_the_member_refused_is_not_removed_from_the_node_list() {
     run_batch(&mut run, &["pve2"]);
     assert_eq!(run.calls_to("cluster_member", Some("absent")), []);
     assert_eq!(
-        run.run_on_host("pve2", "release", json!({}))["msg"],
+        run.run_on_host("pve2", "unlock_node", json!({}))["msg"],
         "pve2 did not join oracle: cluster_member (rollback: not attempted)"
     );
 }
@@ -163,10 +163,13 @@ fn node_that_was_not_admitted_does_not_join_and_is_verified_as_stopped() {
     let failure = || Err(Failure::new("no lock").with("operation", "1"));
     run.stub = Box::new(move |_, _, args| (args["state"] == "present").then(failure));
     run_batch(&mut run, &["pve2"]);
-    assert_eq!((run.calls_to("cluster_join", None), &run.admitted["unadmitted"]), (vec![], &json!(["pve2"])));
+    assert_eq!(
+        (run.calls_to("cluster_join", None), &run.admitted["failed_admissions"]),
+        (vec![], &json!(["pve2"]))
+    );
     assert_eq!(run.calls_to("cluster_member", Some("absent"))[0].1["nodes"][0]["proven_stopped"], true);
     assert!(
-        run.run_on_host("pve2", "release", json!({}))["msg"]
+        run.run_on_host("pve2", "unlock_node", json!({}))["msg"]
             .to_string()
             .contains("did not join oracle: no lock")
     );
@@ -204,7 +207,7 @@ fn nodes_in_later_batches_stay_locked_and_are_admitted_with_their_latest_key() {
     let renewed = || Ok(Outcome::unchanged("").with("join_request", json!({ "public_key": "a newer key" })));
     run.stub = Box::new(move |_, _, args| (args["state"] == "requested").then(renewed));
     run_batch(&mut run, &["pve2", "pve3"]);
-    run.run_on_all_hosts("renew", json!({}));
+    run.run_on_all_hosts("renew_lock_and_key", json!({}));
     assert_eq!(run.calls_to("cluster_create", Some("locked")).len(), 5);
     run_batch(&mut run, &["pve4", "pve5"]);
     assert_eq!(run.calls_to("cluster_member", Some("present"))[1].1["nodes"][0]["public_key"], "a newer key");

@@ -4,24 +4,27 @@ use super::*;
 
 #[test]
 fn fresh_nodes_are_checked_and_prepared_and_the_first_creates_the_cluster() {
-    let plan = TestRun::fresh(3).plan_after("look");
+    let plan = TestRun::fresh(3).plan_after("inspect_node");
     let all_hosts = json!(["pve1", "pve2", "pve3"]);
     assert_eq!(
-        (&plan["phase"], &plan["primary"], &plan["waves"]),
-        (&json!("form"), &json!("pve1"), &json!([["pve2", "pve3"]]))
+        (&plan["phase"], &plan["primary_host"], &plan["batches"]),
+        (&json!("form_cluster"), &json!("pve1"), &json!([["pve2", "pve3"]]))
     );
-    let acts = json!({ "disarm": [], "settle": [], "try": [], "prepare": all_hosts, "script": [], "return": [], "create": ["pve1"] });
-    assert_eq!(plan["acts"], acts);
+    let hosts_by_step = json!({
+        "disarm_ha": [], "recover_operation": [], "test_sources_and_password": [], "prepare_node": all_hosts,
+        "run_script": [], "update_stale_member": [], "create_cluster": ["pve1"],
+    });
+    assert_eq!(plan["hosts_by_step"], hosts_by_step);
     assert_eq!(
-        (json!(hosts_of(&plan["checks"])), json!(hosts_of(&plan["patience"]))),
+        (json!(hosts_of(&plan["preflight_args"])), json!(hosts_of(&plan["validation_timing"]))),
         (all_hosts.clone(), all_hosts)
     );
     assert_eq!(
-        (&plan["checks"]["pve1"]["purpose"], &plan["checks"]["pve2"]["purpose"]),
+        (&plan["preflight_args"]["pve1"]["purpose"], &plan["preflight_args"]["pve2"]["purpose"]),
         (&json!("create"), &json!("join"))
     );
     assert_eq!(
-        plan["creation"],
+        plan["create_args"],
         json!({ "links": [{ "number": 0, "address": "10.88.0.11" }], "claim": "this-run" })
     );
 }
@@ -29,51 +32,60 @@ fn fresh_nodes_are_checked_and_prepared_and_the_first_creates_the_cluster() {
 #[test]
 fn complete_cluster_is_validated_with_a_short_timeout_and_not_locked() {
     let mut run = TestRun::with_existing_cluster(1);
-    assert_eq!(run.plan_after("look")["phase"], "keep");
+    assert_eq!(run.plan_after("inspect_node")["phase"], "maintain_cluster");
     run.validate();
-    run.run_on_all_hosts("compare", json!({}));
+    run.run_on_all_hosts("compare_views", json!({}));
     let [(_, validated), (_, compared)] = run.calls_to("cluster_validate", None)[..] else {
         panic!("{:?}", run.calls)
     };
     assert_eq!((&validated["timeout"], &validated["stable_for"]), (&json!(20), &json!(0)));
-    assert!(run.plan["not_validated"].as_array().unwrap().contains(&json!("ceph-health")));
+    assert!(run.plan["skipped_validation_checks"].as_array().unwrap().contains(&json!("ceph-health")));
     assert_eq!((&compared["views"][0]["node"], run.calls.len()), (&json!("pve1"), 2));
 }
 
 #[test]
 fn healthy_member_takes_the_fast_path_and_any_other_the_slow_path() {
-    let run_keep_step = |stubbed_module: &'static str, response: fn() -> Result<Outcome, Failure>| {
+    let run_maintain_step = |stubbed_module: &'static str, response: fn() -> Result<Outcome, Failure>| {
         let mut run = TestRun::with_existing_cluster(1);
-        run.plan_after("look");
+        run.plan_after("inspect_node");
         run.stub = Box::new(move |_, module, _| (module == stubbed_module).then(response));
-        let result = run.run_on_all_hosts("keep", json!({}))["pve1"].take();
-        let is_proven = run.run_on_all_hosts("compare", json!({}))["pve1"]["is_proven"].take();
+        let result = run.run_on_all_hosts("maintain_member", json!({}))["pve1"].take();
+        let has_all_views = run.run_on_all_hosts("compare_views", json!({}))["pve1"]["has_all_views"].take();
         let modules: Vec<&str> = run.calls.iter().map(|(_, module, _)| *module).collect();
-        (result["changed"].as_bool(), is_proven.as_bool(), modules.join(" "))
+        (result["changed"].as_bool(), has_all_views.as_bool(), modules.join(" "))
     };
     let (changed, failed) = (|| Ok(Outcome::changed("to do")), || Err(Failure::new("wrong")));
     let all_modules = "node_prepare cluster_trust cluster_validate";
     assert_eq!(
-        run_keep_step("", changed),
+        run_maintain_step("", changed),
         (Some(false), Some(true), format!("{all_modules} cluster_validate"))
     );
-    assert_eq!(run_keep_step("node_prepare", changed), (Some(true), Some(false), "node_prepare".to_owned()));
-    assert_eq!(run_keep_step("node_prepare", failed).0, None);
+    assert_eq!(
+        run_maintain_step("node_prepare", changed),
+        (Some(true), Some(false), "node_prepare".to_owned())
+    );
+    assert_eq!(run_maintain_step("node_prepare", failed).0, None);
     for response in [changed, failed] {
         assert_eq!(
-            run_keep_step("cluster_trust", response),
+            run_maintain_step("cluster_trust", response),
             (Some(false), Some(false), "node_prepare cluster_trust".to_owned())
         );
     }
-    assert_eq!(run_keep_step("cluster_validate", failed), (Some(false), Some(false), all_modules.to_owned()));
+    assert_eq!(
+        run_maintain_step("cluster_validate", failed),
+        (Some(false), Some(false), all_modules.to_owned())
+    );
 }
 
 #[test]
 fn new_package_sources_are_tested_before_any_member_gets_them() {
     let mut run = TestRun::with_existing_cluster(1);
     run.host("pve1").1["node_prepare"]["pve_repository"] = json!("enterprise");
-    let plan = run.plan_after("look");
-    assert_eq!((&plan["phase"], &plan["acts"]["try"]), (&json!("sources"), &json!(["pve1"])));
+    let plan = run.plan_after("inspect_node");
+    assert_eq!(
+        (&plan["phase"], &plan["hosts_by_step"]["test_sources_and_password"]),
+        (&json!("test_sources"), &json!(["pve1"]))
+    );
 }
 
 #[test]
@@ -92,7 +104,7 @@ fn invalid_variable_on_any_host_stops_the_whole_run() {
     for host in ["pve2", "pve3"] {
         run.host(host).1 = json!({ "invalid": ["pve_probe is not a boolean"] });
     }
-    let result = run.plan_after("look");
+    let result = run.plan_after("inspect_node");
     assert_eq!(
         result["msg"],
         "nothing was changed: correct the following variables\npve2, pve3: pve_probe is not a boolean"
@@ -101,7 +113,7 @@ fn invalid_variable_on_any_host_stops_the_whole_run() {
 
 #[test]
 fn out_of_range_number_is_reported_with_its_variable_or_option() {
-    let result = TestRun::fresh(1).with_variable("pve_ports", json!([22, 70000])).plan_after("look");
+    let result = TestRun::fresh(1).with_variable("pve_ports", json!([22, 70000])).plan_after("inspect_node");
     assert!(
         result["msg"].as_str().unwrap().contains("\npve1: pve_ports[1]: invalid value: integer `70000`"),
         "{result}"
@@ -109,7 +121,7 @@ fn out_of_range_number_is_reported_with_its_variable_or_option() {
     let mut run = TestRun::fresh(2).with_variable("pve_probe_lifetime", json!(5));
     run.run_to_evaluation();
     assert_eq!(
-        run.run_on_host("pve1", "claim", json!({}))["msg"],
+        run.run_on_host("pve1", "lock_node", json!({}))["msg"],
         "pve_link_probe: option \"lifetime\" is 5: it must be from 10 to 3600"
     );
 }
@@ -118,7 +130,7 @@ fn out_of_range_number_is_reported_with_its_variable_or_option() {
 fn nodes_refused_for_the_same_reason_share_a_line() {
     let mut run = TestRun::fresh(3);
     run.host("pve3").0 = Value::Null;
-    let result = run.plan_after("look");
+    let result = run.plan_after("inspect_node");
     assert_eq!(result["failed"], true);
     let shown = result["shown"].as_str().unwrap();
     assert!(
@@ -129,14 +141,16 @@ fn nodes_refused_for_the_same_reason_share_a_line() {
 
 #[test]
 fn password_is_required_only_when_a_node_joins_with_it() {
-    let result = TestRun::fresh(2).with_variable("pve_join_method", json!("api")).plan_after("look");
+    let result = TestRun::fresh(2).with_variable("pve_join_method", json!("api")).plan_after("inspect_node");
     assert!(
         result["msg"].as_str().unwrap().starts_with("the join method of pve2 requires pve_join_password"),
         "{result}"
     );
     assert_eq!(
-        TestRun::with_existing_cluster(1).with_variable("pve_join_method", json!("api")).plan_after("look")["phase"],
-        "keep"
+        TestRun::with_existing_cluster(1)
+            .with_variable("pve_join_method", json!("api"))
+            .plan_after("inspect_node")["phase"],
+        "maintain_cluster"
     );
 }
 
@@ -181,24 +195,30 @@ fn check_is_not_postponed_when_preparation_will_not_fix_it() {
 #[test]
 fn user_script_runs_first_and_all_checks_are_repeated_after_it() {
     let mut run = TestRun::fresh(2);
-    run.script_mark = Some("/var/lib/sddc-pve/post-install/0123");
+    run.script_marker = Some("/var/lib/sddc-pve/post-install/0123");
     run.stub = Box::new(|_, module, _| failing("bridge-up").filter(|_| module == "preflight"));
     let plan = run.run_to_evaluation();
-    assert_eq!((&plan["phase"], &plan["acts"]["script"]), (&json!("ready"), &json!(["pve1", "pve2"])));
+    assert_eq!(
+        (&plan["phase"], &plan["hosts_by_step"]["run_script"]),
+        (&json!("prepare_nodes"), &json!(["pve1", "pve2"]))
+    );
     assert_eq!(run.run_to_evaluation()["failed"], true);
-    assert_eq!((&run.plan["phase"], &run.plan["acts"]["prepare"]), (&json!("form"), &json!([])));
+    assert_eq!(
+        (&run.plan["phase"], &run.plan["hosts_by_step"]["prepare_node"]),
+        (&json!("form_cluster"), &json!([]))
+    );
 }
 
 #[test]
 fn interrupted_join_is_recovered_once_and_before_any_check() {
     let mut run = TestRun::with_existing_cluster(2);
     run.host("pve2").0["operation"] = json!({ "id": "1", "kind": "join", "target": "pve2" });
-    let plan = run.plan_after("look");
+    let plan = run.plan_after("inspect_node");
     assert_eq!(
-        (&plan["phase"], &plan["acts"]["settle"], &plan["checks"]),
-        (&json!("resume"), &json!(["pve2"]), &json!({}))
+        (&plan["phase"], &plan["hosts_by_step"]["recover_operation"], &plan["preflight_args"]),
+        (&json!("recover_operations"), &json!(["pve2"]), &json!({}))
     );
-    assert_eq!(run.plan_after("look")["phase"], "form");
+    assert_eq!(run.plan_after("inspect_node")["phase"], "form_cluster");
 }
 
 #[test]
@@ -220,10 +240,13 @@ fn change_by_another_controller_repeats_all_checks_and_creates_no_second_cluster
     let mut run = TestRun::fresh(2);
     run.run_to_evaluation();
     run.host("pve1").0 = TestRun::with_existing_cluster(1).host("pve1").0.take();
-    run.run_on_all_hosts("claim", json!({}));
-    run.run_on_all_hosts("measure", json!({}));
-    let plan = run.plan_after("recheck");
-    assert_eq!((&plan["acts"]["create"], &plan["waves"]), (&json!([]), &json!([["pve2"]])));
+    run.run_on_all_hosts("lock_node", json!({}));
+    run.run_on_all_hosts("measure_links", json!({}));
+    let plan = run.plan_after("reinspect_node");
+    assert_eq!(
+        (&plan["hosts_by_step"]["create_cluster"], &plan["batches"]),
+        (&json!([]), &json!([["pve2"]]))
+    );
     assert_eq!(run.calls_to("link_probe", Some("probed")), []);
     assert_eq!(run.calls_to("preflight", None)[3].1["only"], Value::Null);
 }
@@ -232,10 +255,10 @@ fn change_by_another_controller_repeats_all_checks_and_creates_no_second_cluster
 fn check_mode_reports_changes_once_and_neither_locks_nor_measures() {
     let mut run = TestRun::fresh(3);
     run.check_mode = true;
-    assert_eq!(run.plan_after("look")["changed"], true);
+    assert_eq!(run.plan_after("inspect_node")["changed"], true);
     run.plan = Value::Null;
     let plan = run.run_to_locked_plan();
-    assert_eq!((&plan["changed"], &plan["patience"]), (&json!(false), &json!({})));
+    assert_eq!((&plan["changed"], &plan["validation_timing"]), (&json!(false), &json!({})));
     assert!(
         run.calls.iter().all(|(_, module, _)| ["preflight", "cluster_join"].contains(module)),
         "{:?}",
@@ -246,18 +269,18 @@ fn check_mode_reports_changes_once_and_neither_locks_nor_measures() {
 #[test]
 fn new_firewall_rules_request_at_most_two_new_connections() {
     let mut run = TestRun::fresh(1);
-    run.plan_after("look");
+    run.plan_after("inspect_node");
     run.stub = Box::new(|_, _, _| {
         Some(Ok(Outcome::changed("supplied").with("on_trial", "TCP port 22 from 10.88.0.1")))
     });
-    for connection in [0, 1] {
-        let result = run.run_on_host("pve1", "prepare", json!({ "connection": connection }));
+    for reconnect_count in [0, 1] {
+        let result = run.run_on_host("pve1", "prepare_node", json!({ "reconnect_count": reconnect_count }));
         assert!(
-            result["unless_reconnected"].as_str().unwrap().contains("drop TCP port 22 from 10.88.0.1"),
+            result["reconnect_failure_msg"].as_str().unwrap().contains("drop TCP port 22 from 10.88.0.1"),
             "{result}"
         );
     }
-    assert_eq!(run.run_on_host("pve1", "prepare", json!({ "connection": 2 }))["failed"], true);
+    assert_eq!(run.run_on_host("pve1", "prepare_node", json!({ "reconnect_count": 2 }))["failed"], true);
     assert_eq!((&run.calls[0].2["hosts"], &run.calls[1].2["hosts"]), (&json!(true), &json!(false)));
 }
 
@@ -266,8 +289,8 @@ fn host_keys_are_written_and_views_compared_only_when_all_hosts_respond() {
     let mut run = TestRun::fresh(2);
     run.hosts.values_mut().for_each(|(_, variables)| variables["cluster"] = Value::Null);
     run.host("pve2").0 = Value::Null;
-    run.plan_after("look");
-    run.run_on_all_hosts("prepare", json!({}));
+    run.plan_after("inspect_node");
+    run.run_on_all_hosts("prepare_node", json!({}));
     assert_eq!(run.calls_to("node_prepare", None)[0].1["host_keys"], false);
 
     let mut run = TestRun::fresh(2);
@@ -275,15 +298,15 @@ fn host_keys_are_written_and_views_compared_only_when_all_hosts_respond() {
     run.host("pve2").0 = Value::Null;
     run.validate();
     assert_eq!(
-        run.run_on_all_hosts("compare", json!({}))["pve1"]["msg"],
+        run.run_on_all_hosts("compare_views", json!({}))["pve1"]["msg"],
         "comparison skipped: some members did not share their view"
     );
 }
 
 #[test]
 fn plan_size_grows_linearly_and_the_batch_count_logarithmically() {
-    let plan = |count| TestRun::fresh(count).plan_after("look");
-    let document_size = |plan: &Value| plan["document"].as_str().unwrap().len();
+    let plan = |count| TestRun::fresh(count).plan_after("inspect_node");
+    let document_size = |plan: &Value| plan["full_plan"].as_str().unwrap().len();
     let (small, large) = (plan(5), plan(50));
     assert!(
         document_size(&large) < 11 * document_size(&small),
@@ -292,24 +315,25 @@ fn plan_size_grows_linearly_and_the_batch_count_logarithmically() {
         document_size(&large)
     );
     // A host's reduced plan contains little more than the names of the other hosts.
-    let host_plan_size = |plan: &Value| plan["own"]["pve2"].as_str().unwrap().len();
+    let host_plan_size = |plan: &Value| plan["plan_by_host"]["pve2"].as_str().unwrap().len();
     assert!(
         host_plan_size(&large) - host_plan_size(&small) < 45 * 20,
         "{} and {}",
         host_plan_size(&small),
         host_plan_size(&large)
     );
-    let waves: Vec<usize> =
-        large["waves"].as_array().unwrap().iter().map(|wave| wave.as_array().unwrap().len()).collect();
-    assert_eq!(waves, [2, 2, 4, 8, 16, 17]);
+    let batches: Vec<usize> =
+        large["batches"].as_array().unwrap().iter().map(|batch| batch.as_array().unwrap().len()).collect();
+    assert_eq!(batches, [2, 2, 4, 8, 16, 17]);
 }
 
 #[test]
 fn joining_with_guests_requires_every_node_to_report_its_resources() {
     let mut run = TestRun::fresh(2);
     run.host("pve2").1["cluster"]["pve_join_with_guests"] = json!(["pve2"]);
-    assert!(run.plan_after("look")["shown"].to_string().contains("set it for the whole group"));
-    let plan = TestRun::fresh(2).with_variable("pve_join_with_guests", json!(["pve2"])).plan_after("look");
+    assert!(run.plan_after("inspect_node")["shown"].to_string().contains("set it for the whole group"));
+    let plan =
+        TestRun::fresh(2).with_variable("pve_join_with_guests", json!(["pve2"])).plan_after("inspect_node");
     assert_eq!(plan["with_guests"], json!(["pve2"]));
 }
 
@@ -330,7 +354,7 @@ fn preview_of_a_join_with_guests_shows_its_consequences_but_no_secrets() {
             ["pve2", "/etc/pve/nodes/pve2/config", "acmedomain0: pve2.example.test\n"],
             ["pve2", "/etc/pve/priv/acme/default", "{}"],
         ];
-        let plan = run.plan_after("look");
+        let plan = run.plan_after("inspect_node");
         assert!(!json!([run.results, plan]).to_string().contains("Hunter"));
         plan["shown"].to_string()
     };
@@ -351,7 +375,7 @@ fn view_inherits_the_common_fields_unless_it_overrides_them() {
         "pve1" => json!({ "view": { "node": host } }),
         _ => json!({ "view": { "node": host, "members": [] } }),
     });
-    run.run_on_host("pve1", "compare", json!({ "common_view": { "members": ["pve1", "pve2"] } }));
+    run.run_on_host("pve1", "compare_views", json!({ "common_view": { "members": ["pve1", "pve2"] } }));
     let views = &run.calls.last().unwrap().2["views"];
     assert_eq!((&views[0]["members"], &views[1]["members"]), (&json!(["pve1", "pve2"]), &json!([])));
 }

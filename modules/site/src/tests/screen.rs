@@ -13,7 +13,7 @@ fn summary(run_steps: impl FnOnce(&mut TestRun), edit: impl FnOnce(&mut Value)) 
     let mut facts = member(&[1, 1, 1], "");
     edit(&mut facts);
     run.host("pve1").0 = facts;
-    run.run_on_host("pve1", "summarise", json!({}))["shown"].as_str().unwrap().to_owned()
+    run.run_on_host("pve1", "summarise_run", json!({}))["shown"].as_str().unwrap().to_owned()
 }
 
 /// Returns the facts of pve1 in a cluster whose nodes are all online and have the given votes. `quorum` is added to the
@@ -40,7 +40,7 @@ fn member(votes: &[u32], quorum: &str) -> Value {
 
 fn run_validation(run: &mut TestRun) {
     run.validate();
-    run.run_on_all_hosts("compare", json!({}));
+    run.run_on_all_hosts("compare_views", json!({}));
 }
 
 fn headline(summary: &str) -> &str {
@@ -54,12 +54,12 @@ fn first_plan_shows_the_cluster_its_nodes_and_their_links() {
         .values_mut()
         .for_each(|(_, variables)| variables["inventory"]["cluster_name"] = json!("sddc-cluster"));
     assert_eq!(
-        run.plan_after("look")["shown"],
+        run.plan_after("inspect_node")["shown"],
         "The cluster sddc-cluster will be created. This is the default name, and it cannot be changed later: set \
          cluster_name to choose a different one.\n  pve1  creates it  link 0: 10.88.0.11\n  pve2  joins       link 0: \
          10.88.0.12"
     );
-    let preview = TestRun::with_existing_cluster(2).plan_after("look")["shown"].take();
+    let preview = TestRun::with_existing_cluster(2).plan_after("inspect_node")["shown"].take();
     let lines: Vec<&str> = preview.as_str().unwrap().lines().collect();
     assert_eq!(lines[0], "The cluster oracle exists, and 1 node will join it.");
     assert!(lines[1].starts_with("  pve1  is a member  link 0: "), "{preview}");
@@ -120,13 +120,13 @@ fn cluster_is_not_reported_healthy_in_any_other_case() {
     assert_headline(
         |run| {
             run_validation(run);
-            run.results["pve2"]["has_left"] = json!(true);
+            run.results["pve2"]["has_left_play"] = json!(true);
         },
         "could not be verified as healthy: the run stopped before all members were validated",
     );
     assert_headline(
         |run| {
-            let mut plan: plan::Plan = serde_json::from_str(run.plan["document"].as_str().unwrap()).unwrap();
+            let mut plan: plan::Plan = serde_json::from_str(run.plan["full_plan"].as_str().unwrap()).unwrap();
             plan.record_failed_join("pve3", "it failed".to_owned());
             run.plan = plan.into_fields(None).unwrap().into();
             run_validation(run);
@@ -159,8 +159,8 @@ fn failure_tolerance_reflects_votes_quorum_options_and_a_voting_device() {
 #[test]
 fn ipv6_address_is_shown_in_brackets() {
     let run_steps = |run: &mut TestRun| {
-        run.plan["document"] =
-            run.plan["document"].as_str().unwrap().replace("10.88.0.11", "fd00::11").into();
+        run.plan["full_plan"] =
+            run.plan["full_plan"].as_str().unwrap().replace("10.88.0.11", "fd00::11").into();
     };
     assert!(summary(run_steps, |_| {}).contains(" https://[fd00::11]:8006\n"));
 }
@@ -170,14 +170,14 @@ fn check_mode_ends_with_a_prediction_unless_it_failed() {
     let mut run = TestRun::fresh(3);
     run.check_mode = true;
     run.run_to_locked_plan();
-    let shown = run.run_on_host("pve1", "summarise", json!({}))["shown"].take();
+    let shown = run.run_on_host("pve1", "summarise_run", json!({}))["shown"].take();
     assert!(
         shown.as_str().unwrap().contains("pve1, pve2, pve3\n  Survives:       the failure of any 1 node\n"),
         "{shown}"
     );
-    run.results["pve2"]["has_left"] = json!(true);
+    run.results["pve2"]["has_left_play"] = json!(true);
     assert_eq!(
-        run.run_on_host("pve1", "summarise", json!({}))["msg"],
+        run.run_on_host("pve1", "summarise_run", json!({}))["msg"],
         "Nothing was changed. A real run would fail to form the cluster oracle."
     );
 }
@@ -186,7 +186,7 @@ fn check_mode_ends_with_a_prediction_unless_it_failed() {
 fn misspelt_variable_stops_a_run_only_if_the_mistake_would_be_permanent() {
     let planned = |mut run: TestRun, host: &str, misspelling: &str, intended: &str| {
         run.host(host).1["misspelt"] = json!({ misspelling: intended });
-        run.plan_after("look")
+        run.plan_after("inspect_node")
     };
     assert_eq!(
         planned(TestRun::fresh(2), "pve2", "clustername", "cluster_name")["msg"],
@@ -199,12 +199,18 @@ fn misspelt_variable_stops_a_run_only_if_the_mistake_would_be_permanent() {
         planned(TestRun::with_existing_cluster(2), "pve2", "pve_node_id", "pve_nodeid")["failed"],
         true
     );
-    assert_eq!(planned(TestRun::with_existing_cluster(2), "pve1", "pve_lnk1", "pve_link1")["phase"], "form");
+    assert_eq!(
+        planned(TestRun::with_existing_cluster(2), "pve1", "pve_lnk1", "pve_link1")["phase"],
+        "form_cluster"
+    );
     assert_eq!(
         planned(TestRun::with_existing_cluster(2), "pve2", "clustername", "cluster_name")["phase"],
-        "form"
+        "form_cluster"
     );
-    assert_eq!(planned(TestRun::fresh(2), "pve2", "pve_join_metod", "pve_join_method")["phase"], "form");
+    assert_eq!(
+        planned(TestRun::fresh(2), "pve2", "pve_join_metod", "pve_join_method")["phase"],
+        "form_cluster"
+    );
 }
 
 #[test]
@@ -212,12 +218,18 @@ fn comment_after_a_value_is_reported_as_the_cause() {
     let mut run = TestRun::fresh(1);
     run.host("pve1").1["inventory"]["cluster_name"] = json!("prod  # our name");
     assert!(
-        run.plan_after("look")["shown"].as_str().unwrap().contains("put the comment on a line of its own")
+        run.plan_after("inspect_node")["shown"]
+            .as_str()
+            .unwrap()
+            .contains("put the comment on a line of its own")
     );
     run.host("pve1").1 =
         json!({ "invalid": ["value of pve_join_method must be one of: api, got: api ; fast"] });
     assert!(
-        run.plan_after("look")["msg"].as_str().unwrap().ends_with("put the comment on a line of its own")
+        run.plan_after("inspect_node")["msg"]
+            .as_str()
+            .unwrap()
+            .ends_with("put the comment on a line of its own")
     );
 }
 
@@ -229,9 +241,9 @@ fn run_with_password(status: Option<u16>) -> TestRun {
         .with_variable("pve_join_password", json!(true));
     run.host("pve1").0["fingerprint"] = json!(["AB"; 32].join(":"));
     run.api_status = status;
-    run.plan_after("look");
-    assert_eq!(run.plan["tries_password"], json!(["pve2", "pve3"]));
-    run.run_on_all_hosts("try", json!({ "password": "Secret123!" }));
+    run.plan_after("inspect_node");
+    assert_eq!(run.plan["tests_login"], json!(["pve2", "pve3"]));
+    run.run_on_all_hosts("test_sources_and_password", json!({ "password": "Secret123!" }));
     run
 }
 
@@ -254,7 +266,7 @@ pub(super) fn stub_logins(fake: &Fake, status: Option<u16>) {
 #[test]
 fn wrong_password_stops_the_run_before_any_node_is_locked() {
     let mut run = run_with_password(Some(401));
-    let msg = run.run_once("judge", json!({}))["msg"].take();
+    let msg = run.run_once("evaluate_checks", json!({}))["msg"].take();
     assert!(
         msg.as_str()
             .unwrap()
@@ -262,29 +274,29 @@ fn wrong_password_stops_the_run_before_any_node_is_locked() {
         "{msg}"
     );
     assert_eq!(run.calls_to("cluster_create", Some("locked")), []);
-    assert_eq!(run_with_password(Some(200)).run_once("judge", json!({}))["tries_password"], json!([]));
+    assert_eq!(run_with_password(Some(200)).run_once("evaluate_checks", json!({}))["tests_login"], json!([]));
 }
 
 #[test]
 fn password_test_is_postponed_until_closed_ports_are_open() {
     let mut run = run_with_password(None);
-    assert_eq!(run.run_once("judge", json!({}))["tries_password"], json!(["pve2", "pve3"]));
+    assert_eq!(run.run_once("evaluate_checks", json!({}))["tests_login"], json!(["pve2", "pve3"]));
     run.api_status = Some(401);
-    assert_eq!(run.run_on_host("pve2", "claim", json!({ "password": "Secret123!" }))["failed"], true);
+    assert_eq!(run.run_on_host("pve2", "lock_node", json!({ "password": "Secret123!" }))["failed"], true);
 }
 
 #[test]
 fn storages_lost_or_gained_in_a_join_are_shown_with_their_remedy() {
     let mut run = TestRun::fresh(2);
-    run.run_on_all_hosts("look", json!({}));
+    run.run_on_all_hosts("inspect_node", json!({}));
     for (host, storage) in [("pve1", "storage nas"), ("pve2", "storage fast")] {
         let mut inspection: Value =
-            serde_json::from_str(run.results[host]["share"].as_str().unwrap()).unwrap();
+            serde_json::from_str(run.results[host]["shared_data"].as_str().unwrap()).unwrap();
         inspection["settings"] = json!({ storage: "digest" });
-        run.results[host]["share"] = inspection.to_string().into();
+        run.results[host]["shared_data"] = inspection.to_string().into();
     }
     let hosts = ["pve1", "pve2"].map(|host| json!({ "host": host, "reached_at": address(host) }));
-    let shown = run.run_once("plan", json!({ "hosts": hosts }))["shown"].to_string();
+    let shown = run.run_once("compute_plan", json!({ "hosts": hosts }))["shown"].to_string();
     assert!(
         shown.contains("The data on fast is preserved.")
             && shown.contains("pve2 gets the cluster's storages nas."),

@@ -7,10 +7,10 @@ from ansible_collections.sddc.pve.plugins.action import pve_cluster_join
 from ansible_collections.sddc.pve.plugins.plugin_utils._binary import BinaryAction
 
 
-def test_failure_reason_is_deferred_only_within_a_wave(monkeypatch):
+def test_failure_reason_is_deferred_only_within_a_batch(monkeypatch):
     failure = {"failed": True, "msg": "no corosync"}
     monkeypatch.setattr(BinaryAction, "_run_module", lambda *_: failure)
     action = object.__new__(pve_cluster_join.ActionModule)
     assert action._run_module({}) == failure
-    in_wave = action._run_module({"__pve_is_in_wave": True})
-    assert in_wave == {"failed": True, "msg": pve_cluster_join.DEFERRED_MESSAGE, "cause": "no corosync"}
+    in_batch = action._run_module({"__pve_is_in_batch": True})
+    assert in_batch == {"failed": True, "msg": pve_cluster_join.DEFERRED_MESSAGE, "cause": "no corosync"}

@@ -52,9 +52,11 @@ def test_variables_are_converted_and_secrets_stay_on_the_controller(step):
     assert "hush" not in str(sent)
 
 
-@pytest.mark.parametrize("wrong", [{"phase": "../../x"}, {"first": "localhost"}, {"primary": ["a"]}])
+@pytest.mark.parametrize(
+    "wrong", [{"phase": "../../x"}, {"first_host": "localhost"}, {"primary_host": ["a"]}]
+)
 def test_node_cannot_select_an_arbitrary_file_or_host(step, wrong):
-    plan = {"phase": "form", "first": "a", "primary": None}
+    plan = {"phase": "form_cluster", "first_host": "a", "primary_host": None}
     assert step({}, [plan], ansible_play_hosts_all=["a"])[0] == plan
     result, _events = step({}, [plan | wrong], ansible_play_hosts_all=["a"])
     assert result.keys() == {"failed", "msg"}
@@ -72,41 +74,43 @@ def test_every_invalid_variable_is_reported(step):
 
 def test_only_results_of_hosts_still_in_the_play_are_sent(step):
     hostvars = {
-        "a": {"last": {"share": 1, "info": "large"}},
+        "a": {"last": {"shared_data": 1, "info": "large"}},
         "b": {"last": {"msg": "killed"}},
-        "lost": {"last": {"share": 2}},
+        "lost": {"last": {"shared_data": 2}},
     }
-    _result, [sent] = step({"after": "last"}, ansible_play_hosts=["a", "b"], hostvars=hostvars)
-    assert sent["results"] == {"a": '{"share": 1}', "b": '{"msg": "killed"}'}
+    _result, [sent] = step({"results_from": "last"}, ansible_play_hosts=["a", "b"], hostvars=hostvars)
+    assert sent["results"] == {"a": '{"shared_data": 1}', "b": '{"msg": "killed"}'}
 
 
-def test_only_own_sends_no_results_of_other_hosts(step):
-    hostvars = {host: {"last": {"share": host}} for host in "ab"}
+def test_only_this_host_sends_no_results_of_other_hosts(step):
+    hostvars = {host: {"last": {"shared_data": host}} for host in "ab"}
     _result, [sent] = step(
-        {"after": "last", "only_own": True}, ansible_play_hosts=["a", "b"], hostvars=hostvars
+        {"results_from": "last", "only_this_host": True}, ansible_play_hosts=["a", "b"], hostvars=hostvars
     )
-    assert sent["results"] == {"a": '{"share": "a"}'}
+    assert sent["results"] == {"a": '{"shared_data": "a"}'}
 
 
 def test_fields_common_to_all_views_are_sent_once(step):
     views = {"a": {"members": ["a", "b"]}, "b": {"members": ["a", "b"]}, "c": {"members": None}}
     hostvars = {host: {"last": {"view": view, "checks": [{}]}} for host, view in views.items()}
-    _result, [sent] = step({"after": "last"}, ansible_play_hosts=[*views], hostvars=hostvars)
+    _result, [sent] = step({"results_from": "last"}, ansible_play_hosts=[*views], hostvars=hostvars)
     assert sent["common_view"] == '{"members": ["a", "b"]}'
     assert [*sent["results"].values()] == ['{"view": {}}', '{"view": {}}', '{"view": {"members": null}}']
 
 
 def test_results_of_several_tasks_are_merged(step):
-    hostvars = {"a": {"checked": {"checks": []}, "tried": {"share": 1}}}
-    _result, [sent] = step({"after": ["checked", "tried"]}, ansible_play_hosts=["a"], hostvars=hostvars)
-    assert sent["results"] == {"a": '{"checks": [], "share": 1}'}
+    hostvars = {"a": {"checked": {"checks": []}, "tried": {"shared_data": 1}}}
+    _result, [sent] = step(
+        {"results_from": ["checked", "tried"]}, ansible_play_hosts=["a"], hostvars=hostvars
+    )
+    assert sent["results"] == {"a": '{"checks": [], "shared_data": 1}'}
 
 
 def test_summary_is_told_which_hosts_left_the_play(step):
     hosts = {"ansible_play_hosts": ["a"], "ansible_play_hosts_all": ["a", "b"]}
-    hostvars = {"a": {}, "b": {"last": {"share": 2}}}
-    _result, [sent] = step({"step": "summarise", "after": "last"}, hostvars=hostvars, **hosts)
-    assert sent["results"] == {"a": "{}", "b": '{"share": 2, "has_left": true}'}
+    hostvars = {"a": {}, "b": {"last": {"shared_data": 2}}}
+    _result, [sent] = step({"step": "summarise_run", "results_from": "last"}, hostvars=hostvars, **hosts)
+    assert sent["results"] == {"a": "{}", "b": '{"shared_data": 2, "has_left_play": true}'}
 
 
 @pytest.mark.parametrize(
@@ -129,10 +133,10 @@ def test_password_reaches_the_module_without_becoming_a_task_argument(monkeypatc
     action = object.__new__(pve_site.ActionModule)
     action._task = SimpleNamespace(module_defaults=None, args={})
     action._templar = SimpleNamespace(template=template)
-    for logs_in in (True, False):
-        sent = {"logs_in": logs_in}
+    for test_login in (True, False):
+        sent = {"test_login": test_login}
         action._update_module_args("sddc.pve.pve_site", sent, {"pve_join_password": "hush"})
-        assert ("hush" in sent.values(), action._task.args) == (logs_in, {})
+        assert ("hush" in sent.values(), action._task.args) == (test_login, {})
 
 
 def test_diff_already_shown_by_another_host_is_reduced_to_one_line(step, monkeypatch, tmp_path):
@@ -154,14 +158,14 @@ def test_diff_already_shown_by_another_host_is_reduced_to_one_line(step, monkeyp
 
 
 def test_step_is_rerun_over_a_new_connection_on_request(step):
-    answers = [{"changed": True, "unless_reconnected": "blocked"}, {"changed": False}]
+    answers = [{"changed": True, "reconnect_failure_msg": "blocked"}, {"changed": False}]
     result, [first, reset, second] = step({}, answers)
     assert result == {"changed": True}
-    assert (first.get("connection"), reset, second["connection"]) == (None, "reset", 1)
+    assert (first.get("reconnect_count"), reset, second["reconnect_count"]) == (None, "reset", 1)
 
 
 def test_failed_reconnection_reports_the_message_from_the_step(step):
-    result, _events = step({}, [{"unless_reconnected": "blocked"}, UNREACHABLE])
+    result, _events = step({}, [{"reconnect_failure_msg": "blocked"}, UNREACHABLE])
     assert result == {"failed": True, "msg": "blocked\n  timed out"}
 
 

@@ -4,23 +4,23 @@
   block:
     - name: Set up missing prerequisites and validate the cluster
       sddc.pve.pve_site:
-        step: keep
-        plan: "{{ __pve_plan.own[inventory_hostname] }}"
+        step: maintain_member
+        plan: "{{ __pve_plan.plan_by_host[inventory_hostname] }}"
         nodes: "{{ __pve_plan.nodes }}"
-      register: __pve_step
+      register: __pve_step_result
       any_errors_fatal: true
 
     - name: Compare the members' views of the cluster
       sddc.pve.pve_site:
-        step: compare
-        plan: "{{ __pve_plan.own[inventory_hostname] }}"
-        after: __pve_step
-      register: __pve_step
+        step: compare_views
+        plan: "{{ __pve_plan.plan_by_host[inventory_hostname] }}"
+        results_from: __pve_step_result
+      register: __pve_step_result
       any_errors_fatal: true
 
     - name: Repair remaining problems and verify that the cluster is healthy
       ansible.builtin.include_tasks: validate.yml
-      when: not __pve_step.is_proven
+      when: not __pve_step_result.has_all_views
   always:
     - name: Summarise the run
       ansible.builtin.import_tasks: summarise.yml

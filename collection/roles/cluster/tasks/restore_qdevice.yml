@@ -7,5 +7,5 @@
 - name: Recompute the plan
   ansible.builtin.include_tasks: main.yml
   vars:
-    __pve_plans_again: true
-  when: __pve_plan.phase == 'device'
+    __pve_is_replanning: true
+  when: __pve_plan.phase == 'restore_qdevice'

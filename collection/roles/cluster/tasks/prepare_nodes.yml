@@ -6,9 +6,9 @@
 
 - name: Confirm that all nodes passed
   sddc.pve.pve_site:
-    step: judge
-    plan: "{{ __pve_plan.document }}"
-    after: [__pve_step, __pve_tried]
+    step: evaluate_checks
+    plan: "{{ __pve_plan.full_plan }}"
+    results_from: [__pve_step_result, __pve_test_result]
   run_once: true
   any_errors_fatal: true
 
@@ -21,16 +21,16 @@
   ansible.builtin.include_role:
     name: sddc.pve.node_prepare
     tasks_from: post_install
-  when: inventory_hostname in __pve_plan.acts.script
+  when: inventory_hostname in __pve_plan.hosts_by_step.run_script
 
 - name: Copy the cluster's corosync.conf to members that were offline
   sddc.pve.pve_site:
-    step: return
-    plan: "{{ __pve_plan.document }}"
-  when: inventory_hostname in __pve_plan.acts.return
+    step: update_stale_member
+    plan: "{{ __pve_plan.full_plan }}"
+  when: inventory_hostname in __pve_plan.hosts_by_step.update_stale_member
   any_errors_fatal: true
 
 - name: Recompute the plan
   ansible.builtin.include_tasks: main.yml
   vars:
-    __pve_plans_again: true
+    __pve_is_replanning: true

@@ -18,7 +18,7 @@ use super::step::Step;
 #[derive(Deserialize, Serialize)]
 struct FailedJoin {
     reason: String,
-    left: StateAfterFailure,
+    state_after_failure: StateAfterFailure,
 }
 
 /// The state of a node after a failed join, as reported by `pve_cluster_join`.
@@ -35,7 +35,7 @@ struct StateAfterFailure {
 
 /// Recovers a node that was not admitted or whose join failed. If the join process was killed, corosync may still be
 /// running.
-pub(crate) fn stop(step: &mut Step<'_>) -> Result<Fields, Failure> {
+pub(crate) fn recover_failed_join(step: &mut Step<'_>) -> Result<Fields, Failure> {
     let host_plan = step.host_plan()?;
     let join_error = step.registered(&host_plan.host)?.and_then(|join| join.reason());
     let reason = admission_of(step, host_plan)
@@ -49,28 +49,29 @@ pub(crate) fn stop(step: &mut Step<'_>) -> Result<Fields, Failure> {
         // The recovery error is dropped, because the reason for the failed join is more informative.
         Err(error) => error.data,
     };
-    Ok(share(FailedJoin { reason, left: read(&state_after_failure)? }))
+    Ok(share(FailedJoin { reason, state_after_failure: read(&state_after_failure)? }))
 }
 
 /// Removes nodes that did not join from the node list, revokes credentials, and returns the plan for the rest of the
 /// run. Runs on the member.
-pub(crate) fn close(step: &mut Step<'_>) -> Result<Fields, Failure> {
+pub(crate) fn finish_batch(step: &mut Step<'_>) -> Result<Fields, Failure> {
     let (current_plan, batch) = (step.plan()?, admit::current_batch(step)?);
     let mut plan = current_plan.clone();
     let (mut unreachable, mut failed) = (Vec::new(), Vec::new());
-    for (host_plan, updated) in current_plan.parts.iter().zip(&mut plan.parts) {
-        updated.disarms = false;
+    for (host_plan, updated) in current_plan.host_plans.iter().zip(&mut plan.host_plans) {
+        updated.disarms_ha = false;
         let Some(join) = &mut updated.join else { continue };
-        let Some(stop_result) = step.registered(&host_plan.host)? else {
+        let Some(recovery_result) = step.registered(&host_plan.host)? else {
             unreachable.push(host_plan.node.name.as_str());
             continue;
         };
         if batch.iter().any(|joiner| joiner.host == host_plan.host) {
             join.needs_key = false;
             // If a failed node shared nothing, the `pve` binary did not exit normally and the node's state is unknown.
-            let unknown_state =
-                stop_result.reason().map(|reason| FailedJoin { reason, left: StateAfterFailure::default() });
-            failed.extend(stop_result.shared()?.or(unknown_state).map(|failed| (host_plan, failed)));
+            let unknown_state = recovery_result
+                .reason()
+                .map(|reason| FailedJoin { reason, state_after_failure: StateAfterFailure::default() });
+            failed.extend(recovery_result.shared()?.or(unknown_state).map(|failed| (host_plan, failed)));
         }
     }
     let is_refused = batch
@@ -136,7 +137,11 @@ fn revoke(step: &mut Step<'_>, host_plan: &HostPlan) -> Result<(), Failure> {
 /// Appends the reasons for all failed joins to a message. A failure on the member ends the run without returning the
 /// new plan, so these reasons would otherwise be lost.
 fn with_failed_joins(text: &str, plan: &Plan) -> String {
-    [text].into_iter().chain(plan.parts.iter().filter_map(HostPlan::failure)).collect::<Vec<_>>().join("\n")
+    [text]
+        .into_iter()
+        .chain(plan.host_plans.iter().filter_map(HostPlan::failure))
+        .collect::<Vec<_>>()
+        .join("\n")
 }
 
 /// Removes the failed nodes from the node list, and returns a description of the outcome. A refusal is not an error
@@ -147,7 +152,7 @@ fn remove_from_node_list(step: &mut Step<'_>, failed: &[(&HostPlan, FailedJoin)]
         return Ok("not attempted".to_owned());
     };
     let to_request =
-        |(host_plan, FailedJoin { left: state_after_failure, .. }): &(&HostPlan, FailedJoin)| NodeArgs {
+        |(host_plan, FailedJoin { state_after_failure, .. }): &(&HostPlan, FailedJoin)| NodeArgs {
             name: host_plan.node.name.clone(),
             proven_stopped: state_after_failure.stopped,
             nodes_before: state_after_failure.nodes_before,

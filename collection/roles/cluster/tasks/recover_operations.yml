@@ -5,26 +5,26 @@
   block:
     - name: Disarm HA temporarily
       sddc.pve.pve_site:
-        step: disarm
-        plan: "{{ __pve_plan.own[inventory_hostname] }}"
-      when: inventory_hostname in __pve_plan.acts.disarm
+        step: disarm_ha
+        plan: "{{ __pve_plan.plan_by_host[inventory_hostname] }}"
+      when: inventory_hostname in __pve_plan.hosts_by_step.disarm_ha
       any_errors_fatal: true
 
     - name: Resume or roll back the interrupted cluster creation or join
       sddc.pve.pve_site:
-        step: settle
-        plan: "{{ __pve_plan.own[inventory_hostname] }}"
-      when: inventory_hostname in __pve_plan.acts.settle
+        step: recover_operation
+        plan: "{{ __pve_plan.plan_by_host[inventory_hostname] }}"
+      when: inventory_hostname in __pve_plan.hosts_by_step.recover_operation
   always:
     - name: Re-arm HA unless quorum depends on the next join
       sddc.pve.pve_site:
-        step: arm
-        plan: "{{ __pve_plan.own[inventory_hostname] }}"
-      when: inventory_hostname in __pve_plan.acts.disarm
+        step: arm_ha
+        plan: "{{ __pve_plan.plan_by_host[inventory_hostname] }}"
+      when: inventory_hostname in __pve_plan.hosts_by_step.disarm_ha
       # The member keeps retrying, so HA is re-armed after the joins.
       ignore_errors: true # noqa: ignore-errors
 
 - name: Recompute the plan
   ansible.builtin.include_tasks: main.yml
   vars:
-    __pve_plans_again: true
+    __pve_is_replanning: true

@@ -5,15 +5,15 @@
 
 - name: Confirm that all nodes passed and no other controller is active
   sddc.pve.pve_site:
-    step: judge
-    plan: "{{ __pve_plan.document }}"
-    after: [__pve_step, __pve_tried]
-  delegate_to: "{{ __pve_plan.first }}"
+    step: evaluate_checks
+    plan: "{{ __pve_plan.full_plan }}"
+    results_from: [__pve_step_result, __pve_test_result]
+  delegate_to: "{{ __pve_plan.first_host }}"
   run_once: true
-  register: __pve_checked
+  register: __pve_checked_plan
   # The retries are long enough to wait for another controller that is joining nodes. The lock of a controller that has died expires much
   # sooner.
-  until: not __pve_checked.claimed_by_another | default(false)
+  until: not __pve_checked_plan.claimed_by_another | default(false)
   retries: 300
   delay: 2
   any_errors_fatal: true
@@ -29,27 +29,27 @@
 
         - name: Lock the nodes
           sddc.pve.pve_site:
-            step: claim
-            plan: "{{ __pve_checked.own[inventory_hostname] }}"
-            logs_in: "{{ inventory_hostname in __pve_checked.tries_password }}"
-          register: __pve_step
+            step: lock_node
+            plan: "{{ __pve_checked_plan.plan_by_host[inventory_hostname] }}"
+            test_login: "{{ inventory_hostname in __pve_checked_plan.tests_login }}"
+          register: __pve_step_result
           any_errors_fatal: true
 
         - name: Measure the corosync links
           sddc.pve.pve_site:
-            step: measure
-            plan: "{{ __pve_checked.own[inventory_hostname] }}"
-            after: __pve_step
-          register: __pve_step
+            step: measure_links
+            plan: "{{ __pve_checked_plan.plan_by_host[inventory_hostname] }}"
+            results_from: __pve_step_result
+          register: __pve_step_result
           any_errors_fatal: true
 
         - name: Check the prepared nodes
           sddc.pve.pve_site:
-            step: recheck
-            plan: "{{ __pve_checked.own[inventory_hostname] }}"
-            peers: "{{ __pve_checked.peers }}"
-            only_own: true
-            after: __pve_step
+            step: reinspect_node
+            plan: "{{ __pve_checked_plan.plan_by_host[inventory_hostname] }}"
+            peers: "{{ __pve_checked_plan.peers }}"
+            only_this_host: true
+            results_from: __pve_step_result
             roles: [inventory, cluster]
           register: __pve_info
           any_errors_fatal: true
@@ -60,10 +60,10 @@
           block:
             - name: Confirm the plan
               sddc.pve.pve_site:
-                step: plan
-                plan: "{{ __pve_checked.document }}"
+                step: compute_plan
+                plan: "{{ __pve_checked_plan.full_plan }}"
                 hosts: "{{ __pve_hosts }}"
-                after: __pve_info
+                results_from: __pve_info
               run_once: true
               register: __pve_plan
               any_errors_fatal: true
@@ -71,32 +71,32 @@
         - name: Create the cluster
           sddc.pve.pve_cluster_create:
             cluster_name: "{{ cluster_name }}"
-            links: "{{ __pve_plan.creation.links }}"
-            nodeid: "{{ __pve_plan.creation.nodeid | default(omit) }}"
-            votes: "{{ __pve_plan.creation.votes | default(omit) }}"
+            links: "{{ __pve_plan.create_args.links }}"
+            nodeid: "{{ __pve_plan.create_args.nodeid | default(omit) }}"
+            votes: "{{ __pve_plan.create_args.votes | default(omit) }}"
             token_coefficient: "{{ pve_token_coefficient | default(omit) }}"
-            claim: "{{ __pve_plan.creation.claim }}"
+            claim: "{{ __pve_plan.create_args.claim }}"
             audit: "{{ pve_audit }}"
             timeout: "{{ pve_create_timeout }}"
-          when: inventory_hostname in __pve_plan.acts.create
+          when: inventory_hostname in __pve_plan.hosts_by_step.create_cluster
           any_errors_fatal: true
 
         - name: Join the nodes in batches
-          # The first batch skips wave.yml, because no join can have failed yet. A quorum device is removed before the first batch and, if
-          # it is still needed, restored after the last one.
-          ansible.builtin.include_tasks: "{{ 'device' if not __pve_wave else 'wave' if __pve_wave_index else __pve_first_wave }}.yml"
-          loop: "{{ __pve_plan.waves + ([[]] if __pve_plan.device is defined else []) }}"
+          # The first batch skips split_batch.yml, because no join can have failed yet. A quorum device is removed before the first batch
+          # and, if it is still needed, restored after the last one.
+          ansible.builtin.include_tasks: "{{ 'restore_qdevice' if not __pve_batch else 'split_batch' if __pve_batch_index else __pve_first_batch_tasks }}.yml"
+          loop: "{{ __pve_plan.batches + ([[]] if __pve_plan.qdevice_outcome is defined else []) }}"
           loop_control:
-            loop_var: __pve_wave
-            index_var: __pve_wave_index
+            loop_var: __pve_batch
+            index_var: __pve_batch_index
           vars:
-            __pve_first_wave: "{{ 'pause' if __pve_plan.device is defined else 'join' }}"
+            __pve_first_batch_tasks: "{{ 'pause_qdevice' if __pve_plan.qdevice_outcome is defined else 'join' }}"
       always:
         - name: Unlock the nodes
           sddc.pve.pve_site:
-            step: release
+            step: unlock_node
             # If planning failed, the result has no per-host parts, so the earlier plan is used.
-            plan: "{{ (__pve_plan.own | default(__pve_checked.own))[inventory_hostname] }}"
+            plan: "{{ (__pve_plan.plan_by_host | default(__pve_checked_plan.plan_by_host))[inventory_hostname] }}"
 
     - name: Verify that the cluster is healthy
       ansible.builtin.import_tasks: validate.yml
