@@ -58,6 +58,9 @@ pub(super) fn plan(facts: &NodeFacts, args: &Args) -> Result<Plan, Vec<String>> 
             votes: new_node.votes.unwrap_or(1),
             links: new_node.links.clone(),
         });
+    }
+    // All nodes are added in a single write.
+    if args.state == State::Present && !decision.to_admit.is_empty() {
         desired.increment_version();
     }
     Ok(Plan { decision, before: conf.render(), after: desired.render() })
