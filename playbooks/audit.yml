@@ -10,16 +10,16 @@
   gather_facts: false
   vars_files: vars/group.yml
   vars:
-    __pve_line: "%-20s  %-8s  %-13s  %-9s  %-11s  %-10s  %-20s  %s"
-    __pve_seen: "{{ ansible_play_hosts | map('extract', hostvars, '__pve_audit') | selectattr('entries', 'defined') | list }}"
+    __pve_row_format: "%-20s  %-8s  %-13s  %-9s  %-11s  %-10s  %-20s  %s"
+    __pve_audit_logs: "{{ ansible_play_hosts | map('extract', hostvars, '__pve_audit') | selectattr('entries', 'defined') | list }}"
     __pve_table: >-
-      {%- set lines = [__pve_line | format('time', 'node', 'operation', 'method', 'result', 'credential', 'user', 'subjects')] -%}
-      {%- for entry in __pve_seen | map(attribute='entries') | flatten | selectattr('time', 'defined') | sort(attribute='time') -%}
-      {%-   set of = entry.who | default({}) -%}
-      {%-   set who = [of.sudo_user | default(of.user | default('-'), true), of.controller | default('local', true)] | join('@') -%}
-      {%-   set _ = lines.append(__pve_line | format(entry.time, entry.node | default('?'), entry.operation | default('?'),
+      {%- set lines = [__pve_row_format | format('time', 'node', 'operation', 'method', 'result', 'credential', 'user', 'subjects')] -%}
+      {%- for entry in __pve_audit_logs | map(attribute='entries') | flatten | selectattr('time', 'defined') | sort(attribute='time') -%}
+      {%-   set actor = entry.who | default({}) -%}
+      {%-   set user = [actor.sudo_user | default(actor.user | default('-'), true), actor.controller | default('local', true)] | join('@') -%}
+      {%-   set _ = lines.append(__pve_row_format | format(entry.time, entry.node | default('?'), entry.operation | default('?'),
                                  entry.method | default('-', true), entry.result | default('?'),
-                                 entry.credential | default('-', true), who, entry.subjects | default([]) | join(','))) -%}
+                                 entry.credential | default('-', true), user, entry.subjects | default([]) | join(','))) -%}
       {%- endfor -%}
       {{ lines }}
   tasks:

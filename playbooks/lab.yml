@@ -8,7 +8,7 @@
   gather_facts: false
   become: false
   vars:
-    __pve_here: "{{ lookup('ansible.builtin.env', 'PWD', default='.' | realpath) }}"
+    __pve_working_directory: "{{ lookup('ansible.builtin.env', 'PWD', default='.' | realpath) }}"
   tasks:
     - name: Check for misspelt variables
       sddc.pve.pve_site:
@@ -22,13 +22,13 @@
         disks: "{{ pve_lab_disks | default(omit) }}"
         packages: "{{ pve_lab_packages | default(omit) }}"
         delays: "{{ pve_lab_delays | default(omit) }}"
-        inventory: "{{ [__pve_here, pve_lab_inventory | default('lab.ini') | expanduser] | ansible.builtin.path_join }}"
-        cache: "{{ [__pve_here, pve_lab_cache | expanduser] | ansible.builtin.path_join if pve_lab_cache is defined else omit }}"
+        inventory: "{{ [__pve_working_directory, pve_lab_inventory | default('lab.ini') | expanduser] | ansible.builtin.path_join }}"
+        cache: "{{ [__pve_working_directory, pve_lab_cache | expanduser] | ansible.builtin.path_join if pve_lab_cache is defined else omit }}"
         debian_image: "{{ pve_lab_debian_image | default(omit) }}"
         force: "{{ pve_lab_force | default(omit) }}"
         number: "{{ pve_lab_number | default(omit) }}"
         engine: "{{ pve_lab_engine | default(omit) }}"
-        directory: "{{ [__pve_here, pve_lab_directory | expanduser] | ansible.builtin.path_join if pve_lab_directory is defined else omit }}"
+        directory: "{{ [__pve_working_directory, pve_lab_directory | expanduser] | ansible.builtin.path_join if pve_lab_directory is defined else omit }}"
       register: __pve_lab
 
     - name: Show the result

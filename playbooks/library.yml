@@ -11,12 +11,12 @@
     __pve_plugins: "{{ playbook_dir }}/../plugins"
     __pve_directory: >-
       {{ [lookup('ansible.builtin.env', 'PWD', default='.' | realpath), pve_library | default('library') | expanduser] | ansible.builtin.path_join }}
-    __pve_given: "{{ pve_modules | default([]) }}"
-    __pve_modules: "{{ (__pve_given.split(',') if __pve_given is string else __pve_given) | map('trim') | map('replace', 'sddc.pve.', '') }}"
-    __pve_known: "{{ query('ansible.builtin.fileglob', __pve_plugins ~ '/modules/*.py') | map('basename') | map('splitext') | map('first') }}"
+    __pve_requested: "{{ pve_modules | default([]) }}"
+    __pve_modules: "{{ (__pve_requested.split(',') if __pve_requested is string else __pve_requested) | map('trim') | map('replace', 'sddc.pve.', '') }}"
+    __pve_module_names: "{{ query('ansible.builtin.fileglob', __pve_plugins ~ '/modules/*.py') | map('basename') | map('splitext') | map('first') }}"
     # The binaries also accept the former names of modules.
-    __pve_former: "{{ (lookup('ansible.builtin.file', __pve_plugins ~ '/../meta/runtime.yml') | from_yaml).plugin_routing.modules | list }}"
-    __pve_unknown: "{{ __pve_modules | reject('in', __pve_known + __pve_former) | list }}"
+    __pve_former_module_names: "{{ (lookup('ansible.builtin.file', __pve_plugins ~ '/../meta/runtime.yml') | from_yaml).plugin_routing.modules | list }}"
+    __pve_unknown: "{{ __pve_modules | reject('in', __pve_module_names + __pve_former_module_names) | list }}"
   tasks:
     - name: Check for misspelt variables
       sddc.pve.pve_site:
@@ -27,7 +27,7 @@
         that: __pve_modules | length > 0 and __pve_unknown | length == 0
         fail_msg: >-
           Nothing was changed: {{ 'unknown module ' ~ __pve_unknown | join(', ') if __pve_unknown else 'no module was specified' }}.
-          Set pve_modules to one or more of {{ __pve_known | sort | join(', ') }}
+          Set pve_modules to one or more of {{ __pve_module_names | sort | join(', ') }}
         quiet: true
 
     - name: Create the target directory

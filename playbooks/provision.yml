@@ -24,5 +24,5 @@
         name: sddc.pve.debian
       vars:
         # A bare-metal host does not respond yet, and site.yml reports missing nodes itself.
-        __pve_may_be_off: "{{ __pve_installer_wanted or __pve_is_deploying | default(false) }}"
+        __pve_may_be_offline: "{{ __pve_installer_wanted or __pve_is_deploying | default(false) }}"
       when: pve_provision_state | default('present') == 'present'

@@ -9,11 +9,11 @@ __pve_groups: >-
   {%-   set _ = limit.extend(lookup('ansible.builtin.file', path).splitlines() if part[:1] == '@' else [part]) -%}
   {%- endfor -%}
   {%- set limited = lookup('ansible.builtin.inventory_hostnames', limit | join(','), wantlist=true) -%}
-  {%- set found = [] -%}
-  {%- for hosts in [limited, groups.all] if found | length == 0 -%}
-  {%-   set _ = found.extend(hosts | map('extract', hostvars) | selectattr('pve_group', 'defined') | map(attribute='pve_group') | unique) -%}
+  {%- set node_groups = [] -%}
+  {%- for hosts in [limited, groups.all] if node_groups | length == 0 -%}
+  {%-   set _ = node_groups.extend(hosts | map('extract', hostvars) | selectattr('pve_group', 'defined') | map(attribute='pve_group') | unique) -%}
   {%- endfor -%}
-  {{ found }}
+  {{ node_groups }}
 __pve_group: "{{ __pve_groups | first | default('proxmox_nodes') }}"
 
 # For provision.yml: whether to manage the installation service. deploy.yml starts it only if pve_reinstall lists hosts.

@@ -13,24 +13,24 @@ __pve_report:
 __pve_report_nodes: >-
   {%- set nodes = [] -%}
   {%- for host in __pve_hosts -%}
-  {%-   set of = hostvars[host.host] -%}
+  {%-   set host_vars = hostvars[host.host] -%}
   {%-   set info = host.info or {} -%}
-  {%-   set written = {'name': host.name or host.host, 'address': host.address or host.reached_at} -%}
-  {%-   set node = __pve_inventory.node_of[host.host] | default(written) -%}
-  {%-   set listed = (info.cluster | default({}, true)).nodes | default([]) -%}
-  {%-   set name_of = dict(listed | map(attribute='nodeid') | zip(listed | map(attribute='name'))) -%}
+  {%-   set configured = {'name': host.name or host.host, 'address': host.address or host.reached_at} -%}
+  {%-   set node = __pve_inventory.node_of[host.host] | default(configured) -%}
+  {%-   set members = (info.cluster | default({}, true)).nodes | default([]) -%}
+  {%-   set name_of = dict(members | map(attribute='nodeid') | zip(members | map(attribute='name'))) -%}
   {%-   set paths, measured = [], [] -%}
-  {%-   set probed = ((of.__pve_probed | default({}, true)).row | default({}, true)).paths | default([], true) -%}
+  {%-   set probed = ((host_vars.__pve_probed | default({}, true)).row | default({}, true)).paths | default([], true) -%}
   {%-   for path in probed -%}
-  {%-     set took = path.round_trip | default({}, true) -%}
+  {%-     set round_trip = path.round_trip | default({}, true) -%}
   {%-     set _ = measured.append([path.to, path.link]) -%}
   {%-     set _ = paths.append({
             'to': path.to,
             'link': path.link,
             'is_up': path.answered > 0,
             'state': 'reachable' if path.answered > 0 else 'no response: %s' | format(path.silence),
-            'milliseconds': took.median | default(none),
-            'detail': 'p99 %.1f ms, %.0f %% lost, MTU %s' | format(took.p99, path.loss, path.path_mtu | default('?', true)) if took else '',
+            'milliseconds': round_trip.median | default(none),
+            'detail': 'p99 %.1f ms, %.0f %% lost, MTU %s' | format(round_trip.p99, path.loss, path.path_mtu | default('?', true)) if round_trip else '',
           }) -%}
   {%-   endfor -%}
   {%-   for link in info.links | default([]) -%}
@@ -52,11 +52,11 @@ __pve_report_nodes: >-
           'address': node.address,
           'is_reached': info | length > 0,
           'is_good': node.name in __pve_inventory.passed | default([]),
-          'reason': '' if info else of.__pve_info.msg | default('the node was not queried: check --limit'),
+          'reason': '' if info else host_vars.__pve_info.msg | default('the node was not queried: check --limit'),
           'info': info,
           'checks': __pve_inventory.checks[node.name] | default([]),
-          'preflight': of.__pve_preflight.checks | default([]),
-          'audit': of.__pve_audit | default({}),
+          'preflight': host_vars.__pve_preflight.checks | default([]),
+          'audit': host_vars.__pve_audit | default({}),
           'paths': paths,
         }) -%}
   {%- endfor -%}

@@ -13,21 +13,22 @@
       {%-   set is_reached = node.is_reached | default(true) -%}
       {%-   set results = {} -%}
       {%-   for key in ['checks', 'preflight'] if is_reached -%}
-      {%-     set own = node[key] | default([]) -%}
-      {%-     set known = own + defaults[key] -%}
-      {%-     set all = [] -%}
-      {%-     for id in (defaults[key] + own) | map(attribute='id') | unique -%}
-      {%-       set _ = all.append(known | selectattr('id', 'equalto', id) | first) -%}
+      {%-     set overrides = node[key] | default([]) -%}
+      {%-     set candidates = overrides + defaults[key] -%}
+      {%-     set merged = [] -%}
+      {%-     for id in (defaults[key] + overrides) | map(attribute='id') | unique -%}
+      {%-       set _ = merged.append(candidates | selectattr('id', 'equalto', id) | first) -%}
       {%-     endfor -%}
-      {%-     set _ = results.update({key: all}) -%}
+      {%-     set _ = results.update({key: merged}) -%}
       {%-   endfor -%}
       {%-   set _ = nodes.append(defaults.node if is_reached else defaults.silent) -%}
       {%-   set _ = nodes.append(nodes.pop() | combine(node, results, recursive=true)) -%}
       {%- endfor -%}
       {%- set findings = [] -%}
       {%- for node in nodes if not node.is_reached and nodes | selectattr('is_reached') -%}
-      {%-   set _ = findings.append({'id': 'node-off', 'severity': 'error', 'finding': node.name ~ ' is off: ' ~ node.reason, 'hint': 'x',
-              'seen_by': [], 'follows': []}) -%}
+      {%-   set _ = findings.append({'id': 'node-off', 'severity': 'error',
+              'finding': node.name ~ ' is powered off or disconnected from the network: ' ~ node.reason,
+              'hint': 'x', 'seen_by': [], 'follows': []}) -%}
       {%- endfor -%}
       {%- for node in nodes if node.is_reached -%}
       {%-   for check in node.checks if check.status in ['failed', 'could_not_check'] -%}

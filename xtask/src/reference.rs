@@ -236,7 +236,7 @@ fn texts(value: &Value) -> Vec<String> {
         Value::Null => Vec::new(),
         Value::String(text) => vec![text.trim().to_owned()],
         Value::Array(items) => items.iter().flat_map(texts).collect(),
-        Value::Object(items) => items.keys().cloned().collect(),
+        Value::Object(fields) => fields.keys().cloned().collect(),
         other => vec![other.to_string()],
     }
 }

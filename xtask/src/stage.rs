@@ -137,8 +137,8 @@ fn assemble_with(
 /// Adds the documentation pages to the tree, with their links rewritten for the collection.
 fn put_pages(project: &Project, tree: &mut Tree) -> Result<()> {
     let mut pages = Vec::new();
-    for relative_path in PAGES {
-        let path = project.path(relative_path);
+    for name in PAGES {
+        let path = project.path(name);
         pages.extend(if path.is_dir() { list(&path)? } else { vec![path] });
     }
     pages.extend(

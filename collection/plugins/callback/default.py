@@ -107,8 +107,10 @@ class CallbackModule(Default):  # type: ignore[misc]
         message = None if wants_fields else failure_message(result.task, result.result)
         if message is not None:
             host = result.host.get_name()
-            first = self._shown_for.setdefault(message, host)
-            result.result[TEXT_KEY] = format_message(message) if first == host else f"the same as {first}"
+            first_host = self._shown_for.setdefault(message, host)
+            result.result[TEXT_KEY] = (
+                format_message(message) if first_host == host else f"the same as {first_host}"
+            )
             result.result.pop("exception", None)
         return result
 

@@ -106,14 +106,14 @@ def escape_template(text: str) -> str:
 
 def parse_version(version: str) -> tuple[int, int]:
     """Return the major and minor version. An unknown version is assumed to support everything."""
-    found = re.match(r"(?:\d+:)?(\d+)\.(\d+)", version)
-    return (int(found[1]), int(found[2])) if found else (99, 0)
+    match = re.match(r"(?:\d+:)?(\d+)\.(\d+)", version)
+    return (int(match[1]), int(match[2])) if match else (99, 0)
 
 
 def parse_addresses(value: Any, name: str) -> list[str]:
     """Parse a list or string of email addresses, keeping any display names."""
     text = ", ".join(map(str, value)) if isinstance(value, list) else str(value)
-    found, end = [], 0
+    addresses, end = [], 0
     while address := ADDRESS.match(text, end):
         display_name = (address["name"] or address["comment"] or "").strip("\"' ")
         user, domain = (address["named"] or address["bare"]).split("@")
@@ -124,20 +124,20 @@ def parse_addresses(value: Any, name: str) -> list[str]:
         if not user.isascii():
             break
         # Drop a non-ASCII display name, because Alertmanager would encode the address along with it.
-        found.append(formataddr((display_name if display_name.isascii() else "", f"{user}@{domain}")))
+        addresses.append(formataddr((display_name if display_name.isascii() else "", f"{user}@{domain}")))
         end = address.end()
-    if not found or end < len(text):
+    if not addresses or end < len(text):
         raise InvalidSettingError(
             f"{name} is {text!r}: specify email addresses, such as admin@example.org or "
             "Jane Doe <jane@example.org>"
         )
-    return found
+    return addresses
 
 
 def parse_smarthost(value: str, *, has_login: bool) -> tuple[str, bool]:
     """Return the mail server as `host:port`, and whether STARTTLS is required."""
-    found = re.fullmatch(r"(?:(\w+)://)?(.*?)/?", value.strip())
-    scheme, location = found.groups() if found else (None, "")
+    url_match = re.fullmatch(r"(?:(\w+)://)?(.*?)/?", value.strip())
+    scheme, location = url_match.groups() if url_match else (None, "")
     scheme = scheme and scheme.lower()
     invalid = InvalidSettingError(
         f"pve_monitoring_smarthost is {value!r}: specify the mail server's name and port, such as "
@@ -150,16 +150,18 @@ def parse_smarthost(value: str, *, has_login: bool) -> tuple[str, bool]:
         )
     if scheme not in (None, "smtp", "smtps"):
         raise invalid
-    bare = re.fullmatch(r"\[([^]]*)](?::(\w+))?|([^:]*)(?::(\w+))?", location)
-    host, port = (bare[1] or bare[3], bare[2] or bare[4]) if bare else (location, None)
+    host_match = re.fullmatch(r"\[([^]]*)](?::(\w+))?|([^:]*)(?::(\w+))?", location)
+    host, port = (
+        (host_match[1] or host_match[3], host_match[2] or host_match[4]) if host_match else (location, None)
+    )
     if not HOST.fullmatch(host or ""):
         try:
             host = f"[{ip_address(host or '')}]"
         except ValueError:
             raise invalid from None
     default = IMPLICIT_TLS_PORT if scheme == "smtps" else STARTTLS_PORT if has_login else PORTS["smtp"]
-    named = str(port or default)
-    number = PORTS.get(named, int(named) if named.isdecimal() else 0)
+    port_text = str(port or default)
+    number = PORTS.get(port_text, int(port_text) if port_text.isdecimal() else 0)
     if not 0 < number < 1 << 16:
         raise invalid
     if scheme == "smtps" and number != IMPLICIT_TLS_PORT:
@@ -282,8 +284,10 @@ def ntfy(url: SplitResult, _version: tuple[int, int]) -> tuple[str, dict[str, An
     """Return the receiver for ntfy, which formats Alertmanager's JSON using a template in the URL."""
     if re.search(r"(^|&)(tpl|template)=", url.query):
         return "webhook", {"url": urlunsplit(url)}
-    form = urlencode({"tpl": "1", "t": "{{ .commonLabels.cluster }}", "m": NTFY_TEXT})
-    return "webhook", {"url": urlunsplit(url._replace(query="&".join(filter(None, [url.query, form]))))}
+    template_query = urlencode({"tpl": "1", "t": "{{ .commonLabels.cluster }}", "m": NTFY_TEXT})
+    return "webhook", {
+        "url": urlunsplit(url._replace(query="&".join(filter(None, [url.query, template_query]))))
+    }
 
 
 def require_version(version: tuple[int, int], minimum: tuple[int, int], chat: str) -> None:
@@ -340,9 +344,9 @@ def route(ignored: list[str]) -> dict[str, Any]:
         {"receiver": "test", "matchers": ['alertname="PveTest"'], "group_by": ["run"], "group_wait": "0s"},
     ]
     if ignored:
-        known = "|".join(ignored)
+        ignored_pattern = "|".join(ignored)
         routes += [
-            {"receiver": "nobody", "matchers": ['severity="warning"', f'{label}=~"{known}"']}
+            {"receiver": "nobody", "matchers": ['severity="warning"', f'{label}=~"{ignored_pattern}"']}
             for label in ("alertname", "check", "name")
         ]
     urgent = {"group_interval": "30s", "repeat_interval": "12h"}
@@ -382,8 +386,8 @@ def alertmanager(options: dict[str, Any]) -> dict[str, Any]:
         if options.get(name):
             try:
                 integration, settings = receiver(options, version)
-            except InvalidSettingError as fault:
-                faults.append(str(fault))
+            except InvalidSettingError as error:
+                faults.append(str(error))
             else:
                 receivers[integration] = settings
     if not receivers and not faults:

@@ -74,7 +74,7 @@ def collect(
     """Return each host's value at the path."""
     paths = [path] if isinstance(path, str) else path
     host_of = hosts if isinstance(hosts, Mapping) else {host: host for host in hosts}
-    found = {}
+    collected = {}
     for name, host in host_of.items():
         # Look the host up only once, because Ansible computes all of its variables on every lookup.
         host_vars = variables[host]
@@ -82,11 +82,11 @@ def collect(
             (value for candidate in paths if (value := value_at(host_vars, candidate)) is not None), None
         )
         if value is not None:
-            found[name] = value if only is None else {key: value[key] for key in only if key in value}
+            collected[name] = value if only is None else {key: value[key] for key in only if key in value}
     if into is None:
-        return found
+        return collected
     key = paths[0].rpartition(".")[2]
-    return {name: {**row, key: found[name]} if name in found else row for name, row in into.items()}
+    return {name: {**row, key: collected[name]} if name in collected else row for name, row in into.items()}
 
 
 class FilterModule:

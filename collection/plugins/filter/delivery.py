@@ -57,7 +57,7 @@ def count(metrics: str, counter: str, name: str) -> float:
     return sum(map(float, re.findall(line, metrics, re.MULTILINE)))
 
 
-def delivery(ways: list[str], before: str, after: str) -> dict[str, list[str]]:
+def delivery(integrations: list[str], before: str, after: str) -> dict[str, list[str]]:
     """Return the integrations with no new successful request, and those that Alertmanager has given up on.
 
     Alertmanager counts a notification before it tries to send it, and counts it as failed only when it stops
@@ -70,10 +70,10 @@ def delivery(ways: list[str], before: str, after: str) -> dict[str, list[str]]:
     return {
         "missing": [
             name
-            for name in ways
+            for name in integrations
             if increase("notification_requests", name) <= increase("notification_requests_failed", name)
         ],
-        "given_up": [name for name in ways if increase("notifications_failed", name) > 0],
+        "given_up": [name for name in integrations if increase("notifications_failed", name) > 0],
     }
 
 

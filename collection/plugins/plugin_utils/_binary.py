@@ -150,7 +150,7 @@ def configure_keepalive(connection: ConnectionBase) -> None:
     """Configure ssh to detect a lost connection and reconnect, unless the user has already done so."""
     if getattr(connection, "_load_name", "").rpartition(".")[2] != "ssh":
         return
-    arguments = [connection.get_option(f"ssh_{which}args") or "" for which in ("", "common_", "extra_")]
+    arguments = [connection.get_option(f"ssh_{prefix}args") or "" for prefix in ("", "common_", "extra_")]
     if "serveralive" not in " ".join(arguments).lower():
         connection.set_option("ssh_args", f"{arguments[0]} {KEEPALIVE}".lstrip())
     if connection.get_option_and_origin("reconnection_retries")[1] == "default":
@@ -312,16 +312,16 @@ class BinaryAction(ActionBase):  # type: ignore[misc]
 
     def _binary_for(self, response: dict[str, Any]) -> bytes:
         """Return the binary for the architecture that the host reported."""
-        found = re.search(r"^MISSING (\S+) (\S+)\s*$", response["stdout"], re.MULTILINE)
-        if found is None:
+        match = re.search(r"^MISSING (\S+) (\S+)\s*$", response["stdout"], re.MULTILINE)
+        if match is None:
             # A copy exists but could not be started, so the script did not print the architecture.
             probe = self._low_level_execute_command('echo "MISSING $(uname -s) $(uname -m)"', sudoable=False)
-            found = re.search(r"^MISSING (\S+) (\S+)\s*$", probe["stdout"], re.MULTILINE)
-        if found is None:
+            match = re.search(r"^MISSING (\S+) (\S+)\s*$", probe["stdout"], re.MULTILINE)
+        if match is None:
             raise AnsibleActionFail(
                 f"could not determine the host's architecture: {response['stdout']}{response['stderr']}"
             )
-        system, machine = found.groups()
+        system, machine = match.groups()
         path = shipped_binaries(self.program).get(machine)
         if path is None or system != "Linux":
             supported = ", ".join(f"Linux {name}" for name in shipped_binaries(self.program))

@@ -57,25 +57,25 @@ def normalise(name: str) -> str:
     return name.lower().replace("_", "").replace("-", "")
 
 
-def is_within_distance(edits: int, one: str, other: str) -> bool:
+def is_within_distance(edits: int, left: str, right: str) -> bool:
     """Return whether the strings differ by at most `edits` insertions, deletions, substitutions or swaps."""
-    if one == other:
+    if left == right:
         return True
-    if edits == 0 or abs(len(one) - len(other)) > edits:
+    if edits == 0 or abs(len(left) - len(right)) > edits:
         return False
-    while one and other and one[0] == other[0]:
-        one, other = one[1:], other[1:]
-    rests = [(one[1:], other), (one, other[1:]), (one[1:], other[1:])]
-    if one[:2] == other[1::-1]:
-        rests.append((one[2:], other[2:]))
-    return any(is_within_distance(edits - 1, *rest) for rest in rests)
+    while left and right and left[0] == right[0]:
+        left, right = left[1:], right[1:]
+    remainders = [(left[1:], right), (left, right[1:]), (left[1:], right[1:])]
+    if left[:2] == right[1::-1]:
+        remainders.append((left[2:], right[2:]))
+    return any(is_within_distance(edits - 1, *remainder) for remainder in remainders)
 
 
 @functools.cache
 def intended_variable(name: str) -> str | None:
     """Return the collection variable of which the name is a likely misspelling, if any."""
-    ours = our_variables()
-    if name in ours or name in THIRD_PARTY_VARIABLES or name.startswith(("_", "ansible_")):
+    variables = our_variables()
+    if name in variables or name in THIRD_PARTY_VARIABLES or name.startswith(("_", "ansible_")):
         return None
     normalised = normalise(name)
     # A different prefix such as pxe_ belongs to another product, whereas pev_ is a typo.
@@ -84,24 +84,26 @@ def intended_variable(name: str) -> str | None:
     ):
         return None
     for edits in range(3 if len(normalised) >= LONG_NAME_LENGTH else 2):
-        for meant, candidate in ours.items():
+        for variable, candidate in variables.items():
             if is_within_distance(edits, normalised, candidate):
-                return meant
+                return variable
     return None
 
 
-def near_misses(names: Iterable[str], given: Collection[str], ignored: Any) -> dict[str, str]:
+def near_misses(names: Iterable[str], defined: Collection[str], ignored: Any) -> dict[str, str]:
     """Map each likely misspelling to the variable that was probably intended.
 
-    `given` holds the variables that the user has set, and `ignored` is the value of pve_spelling_ignore.
+    `defined` holds the variables that the user has set, and `ignored` is the value of pve_spelling_ignore.
     """
-    words = re.findall(r"[\w-]+", ignored if isinstance(ignored, str) else ",".join(map(str, ignored or [])))
-    found = {}
-    for name in sorted(set(map(str, names)).difference(words)):
-        meant = PLAUSIBLE_ALIASES.get(name) or intended_variable(name)
-        if meant and not (name in PLAUSIBLE_ALIASES and meant in given):
-            found[name] = meant
-    return found
+    ignored_names = re.findall(
+        r"[\w-]+", ignored if isinstance(ignored, str) else ",".join(map(str, ignored or []))
+    )
+    misses = {}
+    for name in sorted(set(map(str, names)).difference(ignored_names)):
+        intended = PLAUSIBLE_ALIASES.get(name) or intended_variable(name)
+        if intended and not (name in PLAUSIBLE_ALIASES and intended in defined):
+            misses[name] = intended
+    return misses
 
 
 def warnings(misses_by_host: Mapping[str, Mapping[str, str]]) -> list[str]:
@@ -112,9 +114,9 @@ def warnings(misses_by_host: Mapping[str, Mapping[str, str]]) -> list[str]:
             hosts_by_miss.setdefault(miss, []).append(host)
     return [
         f"sddc.pve does not use the variable {name}"
-        f"{'' if len(hosts) == len(misses_by_host) else ' on ' + ', '.join(hosts)}: did you mean {meant}? "
+        f"{'' if len(hosts) == len(misses_by_host) else ' on ' + ', '.join(hosts)}: did you mean {intended}? "
         f"If the variable serves another purpose, set pve_spelling_ignore={name}"
-        for (name, meant), hosts in sorted(hosts_by_miss.items())
+        for (name, intended), hosts in sorted(hosts_by_miss.items())
     ]
 
 
@@ -124,16 +126,16 @@ def truncated_value_error(arguments: Iterable[str]) -> str | None:
     Ansible splits `a=x, y` at the space, so `a` becomes `x,` and `y` ends up in a variable that is never
     read. The message contains no values, because they may include a password.
     """
-    ours = our_variables()
+    variables = our_variables()
     for argument in arguments:
         if not argument or argument.startswith(("@", "{", "[")):
             continue
-        words = [pair for word in split_args(argument) for pair in parse_kv(word).items()]
-        for (name, value), (following, _) in itertools.pairwise(words):
+        pairs = [pair for word in split_args(argument) for pair in parse_kv(word).items()]
+        for (name, value), (next_name, _) in itertools.pairwise(pairs):
             # If there is a space before the equals sign, the name itself ends up in the raw parameters.
             variable = value if name == RAW_PARAMS else name
-            is_known = following in ours or following.startswith("ansible_")
-            if variable in ours and (following == RAW_PARAMS or (value.endswith(",") and not is_known)):
+            is_known = next_name in variables or next_name.startswith("ansible_")
+            if variable in variables and (next_name == RAW_PARAMS or (value.endswith(",") and not is_known)):
                 return (
                     "nothing was changed: Ansible splits -e at spaces, "
                     f"so the value of {variable} is incomplete. "

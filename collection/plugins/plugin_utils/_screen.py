@@ -136,8 +136,8 @@ def is_read_outside_play() -> bool:
         return True
     name = stdout_callback()._load_name  # noqa: SLF001
     if constants.config.get_configuration_definition("result_format", "callback", name):
-        chosen = constants.config.get_config_value_and_origin("result_format", None, "callback", name)
-        if chosen[0] == "json" and chosen[1] != "default":
+        setting = constants.config.get_config_value_and_origin("result_format", None, "callback", name)
+        if setting[0] == "json" and setting[1] != "default":
             return True
     if any(name.rpartition(".")[2] not in TIMING_CALLBACKS for name in constants.CALLBACKS_ENABLED):
         return True
@@ -166,7 +166,7 @@ def deduplicate_diffs(result: dict[str, Any], task: Any, host: str) -> dict[str,
     is_printed = result.get("changed") and not result.get("failed") and not task.no_log
     if not result.get("diff") or not is_printed or audience() not in {Audience.HUMAN, Audience.JOB}:
         return result
-    own: list[dict[str, Any]] = []
+    unique_diffs: list[dict[str, Any]] = []
     same_as: dict[str, list[str]] = {}
     for diff in result["diff"] if isinstance(result["diff"], list) else [result["diff"]]:
         digest = hashlib.sha256(json.dumps([task._uuid, printed_part(diff)]).encode()).hexdigest()  # noqa: SLF001
@@ -174,11 +174,12 @@ def deduplicate_diffs(result: dict[str, Any], task: Any, host: str) -> dict[str,
         try:
             marker.symlink_to(host)
         except FileExistsError:
-            if (first := str(marker.readlink())) != host and (header := diff.get("after_header")):
-                same_as.setdefault(first, []).append(header)
+            if (first_host := str(marker.readlink())) != host and (header := diff.get("after_header")):
+                same_as.setdefault(first_host, []).append(header)
                 continue
-        own.append(diff)
+        unique_diffs.append(diff)
     lines = [
-        f"{host} has the same changes as {first} in: {', '.join(files)}\n" for first, files in same_as.items()
+        f"{host} has the same changes as {first_host} in: {', '.join(files)}\n"
+        for first_host, files in same_as.items()
     ]
-    return {**result, "diff": own + [{"prepared": line} for line in lines]}
+    return {**result, "diff": unique_diffs + [{"prepared": line} for line in lines]}

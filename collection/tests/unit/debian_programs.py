@@ -10,8 +10,8 @@ import pytest
 
 def program(directory: Path, package: str, name: str) -> Path:
     """Return the installed program, or unpack it from whichever of these packages Debian provides."""
-    if found := shutil.which(name):
-        return Path(found)
+    if installed := shutil.which(name):
+        return Path(installed)
     if not shutil.which("apt-get"):
         pytest.skip("needs Debian")
     for candidate in package.split():

@@ -79,9 +79,9 @@ class Mail(socketserver.StreamRequestHandler):
                 while (line := self.rfile.readline()) not in (b".\r\n", b""):
                     text += line
                 message = email.message_from_bytes(text, policy=default)
-                found = {"port": port, "encrypted": is_encrypted, "login": login}
-                found |= {name: str(message[name]) for name in ("From", "To", "Subject")}
-                arrived.append(found | {"text": message.get_body(("plain",)).get_content()})
+                mail = {"port": port, "encrypted": is_encrypted, "login": login}
+                mail |= {name: str(message[name]) for name in ("From", "To", "Subject")}
+                arrived.append(mail | {"text": message.get_body(("plain",)).get_content()})
                 self.reply("250 ok")
             elif verb == b"QUIT":
                 self.reply("221 bye")
@@ -100,13 +100,13 @@ class Chat(http.server.BaseHTTPRequestHandler):
         is_valid = REQUIRED_FIELD.get(host, "") in {"", *message}
         if is_valid:
             arrived.append({"host": host, "path": self.path, "message": message})
-        answer = b"ok" if is_valid else b"no_text"
+        body = b"ok" if is_valid else b"no_text"
         if host == "api.telegram.org":
-            answer = b'{"ok": true, "result": {"message_id": 1, "chat": {"id": 1}}}'
+            body = b'{"ok": true, "result": {"message_id": 1, "chat": {"id": 1}}}'
         self.send_response(200 if is_valid else 400)
-        self.send_header("Content-Length", str(len(answer)))
+        self.send_header("Content-Length", str(len(body)))
         self.end_headers()
-        self.wfile.write(answer)
+        self.wfile.write(body)
 
 
 def serve(server):
@@ -139,8 +139,8 @@ def run_alertmanager(options):
                     time.sleep(0.02)
         while time.monotonic() < deadline and not arrived:
             time.sleep(0.02)
-        with urllib.request.urlopen(f"{API}/alerts/groups?inhibited=false", timeout=TIMEOUT) as answer:
-            return [group["receiver"]["name"] for group in json.load(answer)]
+        with urllib.request.urlopen(f"{API}/alerts/groups?inhibited=false", timeout=TIMEOUT) as response:
+            return [group["receiver"]["name"] for group in json.load(response)]
     finally:
         process.terminate()
         process.wait()
@@ -154,8 +154,16 @@ if __name__ == "__main__":
     # If the package was only unpacked, make Alertmanager's templates available under /usr/share.
     share = Path(options["program"]).resolve().parents[1] / "share"
     if share != Path("/usr/share"):
-        over = ["mount", "-t", "overlay", "-o", f"lowerdir={share}:/usr/share", "overlay", "/usr/share"]
-        subprocess.run(over, check=True)
+        mount_overlay = [
+            "mount",
+            "-t",
+            "overlay",
+            "-o",
+            f"lowerdir={share}:/usr/share",
+            "overlay",
+            "/usr/share",
+        ]
+        subprocess.run(mount_overlay, check=True)
     names = ",".join(f"DNS:{name}" for name in NAMES)
     certificate = [
         "openssl",

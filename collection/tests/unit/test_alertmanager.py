@@ -18,16 +18,16 @@ MAIL = {"mail": "admin@example.org", "smarthost": "localhost:25"}
 LOGIN = {"login": "jane", "password": 'x{{ y }}: "ß"'}
 
 
-def settings(way, **options):
+def settings(integration, **options):
     result = alertmanager(options)
     assert result["faults"] == []
-    assert result["ways"] == [way]
+    assert result["ways"] == [integration]
     receiver = next(item for item in result["config"]["receivers"] if item["name"] == "told")
-    return receiver[f"{way}_configs"][0]
+    return receiver[f"{integration}_configs"][0]
 
 
 @pytest.mark.parametrize(
-    ("written", "login", "smarthost", "starttls"),
+    ("notation", "login", "smarthost", "starttls"),
     [
         ("localhost:25", {}, "localhost:25", False),
         ("mail.example.org:25", {}, "mail.example.org:25", False),
@@ -47,13 +47,13 @@ def settings(way, **options):
         ("SMTPS://smtp.example.org", {}, "smtp.example.org:465", False),
     ],
 )
-def test_common_mail_server_notations_are_accepted(written, login, smarthost, starttls):
-    result = settings("email", mail="a@example.org", smarthost=written, **login)
+def test_common_mail_server_notations_are_accepted(notation, login, smarthost, starttls):
+    result = settings("email", mail="a@example.org", smarthost=notation, **login)
     assert (result["smarthost"], result["require_tls"]) == (smarthost, starttls)
 
 
 @pytest.mark.parametrize(
-    ("written", "recipients", "sender"),
+    ("notation", "recipients", "sender"),
     [
         ("admin@example.org", "admin@example.org", "admin@example.org"),
         ("a@example.org; b@example.org", "a@example.org, b@example.org", "a@example.org"),
@@ -67,8 +67,8 @@ def test_common_mail_server_notations_are_accepted(written, login, smarthost, st
         ("a@example.org b@example.org", "a@example.org, b@example.org", "a@example.org"),
     ],
 )
-def test_common_address_notations_are_accepted(written, recipients, sender):
-    result = settings("email", mail=written)
+def test_common_address_notations_are_accepted(notation, recipients, sender):
+    result = settings("email", mail=notation)
     assert (result["to"], result["from"]) == (recipients, sender)
 
 
@@ -130,7 +130,7 @@ def test_invalid_settings_are_reported_without_revealing_secrets(options, expect
 
 
 @pytest.mark.parametrize(
-    ("url", "version", "way", "field", "value"),
+    ("url", "version", "integration", "field", "value"),
     [
         ("https://hooks.slack.com/services/T/B/x", "", "slack", "api_url", None),
         ("hooks.slack.com/services/T/B/x", "", "slack", "api_url", "https://hooks.slack.com/services/T/B/x"),
@@ -167,8 +167,8 @@ def test_invalid_settings_are_reported_without_revealing_secrets(options, expect
         ("https://example.org/services/x", "", "webhook", "url", None),
     ],
 )
-def test_chat_service_is_recognised_by_its_url(url, version, way, field, value):
-    assert settings(way, webhook=url, version=version)[field] == (value or url)
+def test_chat_service_is_recognised_by_its_url(url, version, integration, field, value):
+    assert settings(integration, webhook=url, version=version)[field] == (value or url)
 
 
 def test_ntfy_url_includes_a_message_template():
@@ -179,7 +179,7 @@ def test_ntfy_url_includes_a_message_template():
 
 
 @pytest.fixture(scope="module")
-def real(tmp_path_factory):
+def binary(tmp_path_factory):
     if os.geteuid() != 0:
         pytest.skip("a network namespace needs root")
     directory = tmp_path_factory.mktemp("alertmanager")
@@ -196,20 +196,20 @@ def alert(alertname, severity="info", summary=None, **labels):
     }
 
 
-def deliver(directory, real, options, *batches):
-    result = alertmanager({**options, "version": real["version"], "host": "mon.example.org"})
+def deliver(directory, binary, options, *batches):
+    result = alertmanager({**options, "version": binary["version"], "host": "mon.example.org"})
     assert result["faults"] == []
     config = yaml.safe_dump(result["config"], allow_unicode=True, width=1000)
-    given = {"program": real["program"], "config": config, "alerts": batches}
+    request = {"program": binary["program"], "config": config, "alerts": batches}
     command = ["unshare", "--net", "--mount", sys.executable, HERE.with_name("fake_receivers.py")]
-    done = subprocess.run(
-        command, check=False, cwd=directory, input=json.dumps(given), capture_output=True, text=True
+    process = subprocess.run(
+        command, check=False, cwd=directory, input=json.dumps(request), capture_output=True, text=True
     )
-    assert done.returncode == 0, done.stderr
-    found = json.loads(done.stdout)
+    assert process.returncode == 0, process.stderr
+    output = json.loads(process.stdout)
     # Each alert group produces one message, so there is no need to wait for further messages.
-    assert len([name for name in found["receivers"] if name != "nobody"]) == 1, found
-    arrived = found["arrived"]
+    assert len([name for name in output["receivers"] if name != "nobody"]) == 1, output
+    arrived = output["arrived"]
     assert len(arrived) == 1, (arrived, (directory / "am.log").read_text())
     return arrived[0]
 
@@ -224,9 +224,9 @@ def deliver(directory, real, options, *batches):
         ("smtp.example.org:25", {}, False),
     ],
 )
-def test_mail_is_delivered_on_each_port(tmp_path, real, server, login, encrypted):
+def test_mail_is_delivered_on_each_port(tmp_path, binary, server, login, encrypted):
     options = {"mail": '"Jane {{ .Status }}" <jane@example.org>', "smarthost": server, **login}
-    mail = deliver(tmp_path, real, options, [alert("PveTest", summary="It works")])
+    mail = deliver(tmp_path, binary, options, [alert("PveTest", summary="It works")])
     assert (mail["port"], mail["encrypted"]) == (int(server.split(":")[1]), encrypted)
     assert bool(mail["login"]) == bool(login)
     assert mail["To"] == '"Jane {{ .Status }}" <jane@example.org>'
@@ -243,15 +243,15 @@ def test_mail_is_delivered_on_each_port(tmp_path, real, server, login, encrypted
         ("https://x.westeurope.logic.azure.com:443/workflows/x/triggers/manual/paths/invoke?sig=y", "0.28"),
     ],
 )
-def test_chat_service_accepts_the_message(tmp_path, real, url, minimum):
-    if real["version"] < minimum:
-        pytest.skip(f"Alertmanager {real['version']}")
-    message = deliver(tmp_path, real, {"webhook": url}, [alert("PveTest", summary="It works")])
+def test_chat_service_accepts_the_message(tmp_path, binary, url, minimum):
+    if binary["version"] < minimum:
+        pytest.skip(f"Alertmanager {binary['version']}")
+    message = deliver(tmp_path, binary, {"webhook": url}, [alert("PveTest", summary="It works")])
     assert message["host"] in url
     assert "homelab: It works" in json.dumps(message["message"])
 
 
-def test_related_failures_send_one_message_and_ignored_warnings_send_none(tmp_path, real):
+def test_related_failures_send_one_message_and_ignored_warnings_send_none(tmp_path, binary):
     alerts = [
         [
             alert("PveCheckFailed", "warning", check="ha-memory"),
@@ -262,12 +262,12 @@ def test_related_failures_send_one_message_and_ignored_warnings_send_none(tmp_pa
         [alert("CephHealthWarning", "warning", name="POOL_NO_REDUNDANCY")],
     ]
     options = {**MAIL, "ignore": ["ha-memory", "certificates", "POOL_NO_REDUNDANCY"]}
-    mail = deliver(tmp_path, real, options, *alerts)
+    mail = deliver(tmp_path, binary, options, *alerts)
     assert mail["Subject"] == "homelab: PveNoQuorum is wrong (1 of 3)"
 
 
-def test_same_problem_on_several_nodes_is_reported_once(tmp_path: Path, real: dict[str, str]) -> None:
+def test_same_problem_on_several_nodes_is_reported_once(tmp_path: Path, binary: dict[str, str]) -> None:
     alerts = [alert("PveNoQuorum", "critical", node=node) for node in ("pve1", "pve2", "pve3")]
-    mail = deliver(tmp_path, real, MAIL, alerts)
+    mail = deliver(tmp_path, binary, MAIL, alerts)
     assert mail["Subject"] == "homelab: PveNoQuorum is wrong"
     assert mail["text"].strip().splitlines() == ["PveNoQuorum is wrong", "Do something."]

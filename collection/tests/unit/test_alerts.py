@@ -31,8 +31,8 @@ class Case(NamedTuple):
 
 def on(node: str, metric: str, **labels: str) -> str:
     """Return the name of a series from a node's exporter."""
-    more = "".join(f', {label}="{value}"' for label, value in labels.items())
-    return f'{metric}{{job="sddc_pve", cluster="c", node="{node}", instance="{node}:9100"{more}}}'
+    extra_labels = "".join(f', {label}="{value}"' for label, value in labels.items())
+    return f'{metric}{{job="sddc_pve", cluster="c", node="{node}", instance="{node}:9100"{extra_labels}}}'
 
 
 def health(*names: str, severity: str = "HEALTH_WARN") -> Series:
@@ -45,8 +45,8 @@ def check(node: str, name: str, severity: str = "error") -> Series:
 
 
 def certificate(file: str, days: int) -> Series:
-    ends = on("pve1", "sddc_pve_certificate_end_timestamp_seconds", file=file)
-    return {ends: days * DAY} | check("pve1", "certificates", "warning")
+    expiry = on("pve1", "sddc_pve_certificate_end_timestamp_seconds", file=file)
+    return {expiry: days * DAY} | check("pve1", "certificates", "warning")
 
 
 def cut(*pairs: tuple[str, str]) -> Series:
@@ -61,11 +61,13 @@ def cut(*pairs: tuple[str, str]) -> Series:
     }
 
 
-def packets(device: str, lost: str, each_minute: int) -> Series:
+def packets(device: str, loss_kind: str, per_minute: int) -> Series:
     """Return packet counters for a device that receives 1000 packets per second."""
-    counted = {"receive_packets": 60000, "transmit_packets": 0, f"transmit_{lost}": 0}
-    counted[f"receive_{lost}"] = each_minute
-    return {on("pve1", f"node_network_{n}_total", device=device): f"0+{by}x70" for n, by in counted.items()}
+    increments = {"receive_packets": 60000, "transmit_packets": 0, f"transmit_{loss_kind}": 0}
+    increments[f"receive_{loss_kind}"] = per_minute
+    return {
+        on("pve1", f"node_network_{n}_total", device=device): f"0+{step}x70" for n, step in increments.items()
+    }
 
 
 def mtus(device: str, *sizes: int) -> Series:
@@ -161,8 +163,8 @@ MERGED = {
 # - The 14 NVMeoF* alerts read a gateway's exporter, and the four CephRBDMirror* alerts read ceph-exporter.
 #   No release has scraped either.
 FORMER = {
-    **{name: Case(health(found), name) for name, found in NAMED.items()},
-    **{name: Case(health(found), "CephHealthWarning", 16) for name, found in MERGED.items()},
+    **{name: Case(health(code), name) for name, code in NAMED.items()},
+    **{name: Case(health(code), "CephHealthWarning", 16) for name, code in MERGED.items()},
     "PveNodeMissing": Case(MISSED, "PveNodeMissing@pve2"),
     "PveNoQuorum": Case(votes(1, 1, 1), "PveNoQuorum@pve1 PveNoQuorum@pve2 PveNoQuorum@pve3"),
     "PveNoQuorum, one node": Case(MISSED | votes(2, 1, 2), "PveNodeMissing@pve2"),
@@ -259,9 +261,11 @@ def as_test(name: str, case: Case) -> dict[str, Any]:
         {"labels": f'{{alertname="{alert}"' + (f', node="{node}"}}' if node else "}"), "value": 1}
         for alert, _at, node in fired
     ]
-    ever = f'count by (alertname, node) (count_over_time(ALERTS{{alertstate="firing"}}[{case.minutes + 1}m]))'
+    has_fired = (
+        f'count by (alertname, node) (count_over_time(ALERTS{{alertstate="firing"}}[{case.minutes + 1}m]))'
+    )
     # The case name is embedded as a comment in the query, which promtool quotes when the case fails.
-    query = {"expr": f"{ever} # <{name}>", "eval_time": f"{case.minutes}m", "exp_samples": samples}
+    query = {"expr": f"{has_fired} # <{name}>", "eval_time": f"{case.minutes}m", "exp_samples": samples}
     return {"interval": "1m", "input_series": series, "promql_expr_test": [query]}
 
 
@@ -282,12 +286,12 @@ def failures(promtool: Path, tmp_path_factory: pytest.TempPathFactory) -> dict[s
     }
     file = tmp_path_factory.mktemp("alerts") / "test.yml"
     file.write_text(json.dumps(tests))
-    done = subprocess.run([promtool, "test", "rules", file], check=False, capture_output=True, text=True)
-    output = done.stdout + done.stderr
-    found = dict(re.findall(r'# <(.+?)>", time: .*\n(\s*exp: .*\n\s*got: .*)', output))
-    assert bool(found) == bool(done.returncode), output
+    process = subprocess.run([promtool, "test", "rules", file], check=False, capture_output=True, text=True)
+    output = process.stdout + process.stderr
+    mismatches = dict(re.findall(r'# <(.+?)>", time: .*\n(\s*exp: .*\n\s*got: .*)', output))
+    assert bool(mismatches) == bool(process.returncode), output
     assert "err:" not in output, output
-    return found
+    return mismatches
 
 
 @pytest.mark.parametrize("name", CASES)
@@ -298,5 +302,5 @@ def test_a_condition_raises_its_alert_and_no_other(failures: dict[str, str], nam
 @pytest.mark.parametrize("name", ["sddc_pve", "sddc_pve_ceph"])
 def test_each_cause_is_reported_only_once(promtool: Path, name: str) -> None:
     command = [promtool, "test", "rules", RULES / f"{name}.rules.test.yml"]
-    done = subprocess.run(command, check=False, capture_output=True, text=True)
-    assert done.returncode == 0, done.stdout + done.stderr
+    process = subprocess.run(command, check=False, capture_output=True, text=True)
+    assert process.returncode == 0, process.stdout + process.stderr

@@ -15,12 +15,12 @@ COLLECTION = Path(__file__).resolve().parents[2]
 REASONS = ["[guests] pve2 has guests: 100", '[quorum] 1 of 2 votes: see "corosync-quorumtool -s"']
 REFUSAL = {
     "failed": True,
-    "msg": "pve2 can't be removed:\n- " + "\n- ".join(REASONS),
+    "msg": "pve2 cannot be removed:\n- " + "\n- ".join(REASONS),
     "faults": REASONS,
     "refusals": REASONS,
     "checks": [{"finding": reason} for reason in REASONS],
 }
-SHOWN = f"FAILED! => \n  pve2 can't be removed:\n    - {REASONS[0]}\n    - {REASONS[1]}\n"
+SHOWN = f"FAILED! => \n  pve2 cannot be removed:\n    - {REASONS[0]}\n    - {REASONS[1]}\n"
 REFUSE = {"sddc.pve.pve_echo": REFUSAL}
 # A fake module that returns its arguments as its result.
 ECHO = """
@@ -105,7 +105,7 @@ def screen(tmp_path):
             command = [sys.executable, "-m", "ansible_runner", "run", ".", "-p", str(tmp_path / "own.yml")]
             command += [f"--cmdline=-i {hosts} -c local"]
             environment["PATH"] = f"{Path(sys.executable).parent}:{environment['PATH']}"
-        done = subprocess.run(
+        process = subprocess.run(
             command,
             env=environment,
             cwd=tmp_path,
@@ -116,9 +116,9 @@ def screen(tmp_path):
             check=False,
         )
         if stream:
-            return getattr(done, stream)
-        assert "PLAY RECAP" in done.stdout, done.stdout
-        return done.stdout
+            return getattr(process, stream)
+        assert "PLAY RECAP" in process.stdout, process.stdout
+        return process.stdout
 
     return run
 
@@ -139,12 +139,12 @@ def test_each_reason_is_displayed_once_below_the_headline(screen, settings):
 
 
 def test_register_and_rescue_get_every_field(screen):
-    kept = [
-        f"{result}.{field} == wanted.{field}"
+    conditions = [
+        f"{result}.{field} == expected.{field}"
         for result in ("registered", "ansible_failed_result")
         for field in REFUSAL
     ]
-    check = {"ansible.builtin.assert": {"that": kept}, "vars": {"wanted": REFUSAL}}
+    check = {"ansible.builtin.assert": {"that": conditions}, "vars": {"expected": REFUSAL}}
     output = screen([{"block": [{**REFUSE, "register": "registered"}], "rescue": [check]}])
     assert SHOWN in output
     assert "All assertions passed" in output
@@ -152,9 +152,9 @@ def test_register_and_rescue_get_every_field(screen):
 
 def test_role_and_loop_messages_are_displayed_once_and_fit_three_lines(screen):
     command = 'run "systemctl reset-failed corosync; systemctl restart corosync"'
-    long = f"pve1 has no quorum; {command}; " + "word " * 100
+    long_message = f"pve1 has no quorum; {command}; " + "word " * 100
     tasks = [
-        {"ansible.builtin.fail": {"msg": long}},
+        {"ansible.builtin.fail": {"msg": long_message}},
         {"ansible.builtin.assert": {"that": "false", "fail_msg": ["no disk", "name one"]}},
         {**REFUSE, "loop": ["a"]},
     ]

@@ -74,8 +74,8 @@ fn forward_replies(replies: &UdpSocket, listener: &UdpSocket, client: SocketAddr
         for shift in [13, -7, 17] {
             random ^= if shift > 0 { random << shift } else { random >> -shift };
         }
-        let extra = latency.jitter.as_micros() as u64;
-        let extra = Duration::from_micros(if extra == 0 { 0 } else { random % extra });
+        let jitter_micros = latency.jitter.as_micros() as u64;
+        let extra = Duration::from_micros(if jitter_micros == 0 { 0 } else { random % jitter_micros });
         let _ = sender.send((Instant::now() + latency.delay + extra, buffer[..length].to_vec()));
     }
 }

@@ -108,13 +108,13 @@ mod tests {
 
     #[test]
     fn an_ansible_retry_is_not_counted_as_a_failed_test() {
-        let log = "FAILED - RETRYING: [localhost]: Wait until corosync has noticed (30 retries left).\nok: [pve1]\n";
+        let log = "FAILED - RETRYING: [localhost]: Wait until corosync detects the fault (30 retries left).\nok: [pve1]\n";
         assert_eq!(TestCounts::from_log(log), TestCounts::default());
     }
 
     #[test]
     fn a_layer_without_tests_is_summarised_by_its_last_line() {
-        assert_eq!(summary("$ cargo build\n13 rules hold\n"), "13 rules hold");
+        assert_eq!(summary("$ cargo build\n13 rules checked on 9 files\n"), "13 rules checked on 9 files");
         assert_eq!(summary("$ cargo fmt --check\n"), "");
         assert_eq!(summary("3 passed in 0.1s\ndone\n"), "3 tests");
     }

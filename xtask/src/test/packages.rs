@@ -97,7 +97,7 @@ fn check_direct_calls(project: &Project, user: &Newcomer) -> Result<()> {
     user.run(&library("pve_cluster_info,pve_preflight_info,pve_inventory"))?;
     let error_output = user.run(&format!("! {}", library("pve_preflight,pve_preflite")))?;
     ensure!(
-        error_output.contains("there is no module pve_preflite."),
+        error_output.contains("unknown module pve_preflite."),
         "unexpected output for an unknown module name: {error_output}"
     );
     let page = std::fs::read_to_string(project.path("docs/modules.md")).context("docs/modules.md")?;

@@ -47,17 +47,17 @@ pub fn commands_are_tested(sources: &[Source]) -> Vec<Finding> {
         sources_in(SCRIPTS).flat_map(|script| script.text.lines().filter_map(tested_command)).collect();
     findings(sources, messages, |_, text| {
         let text = texts::fill_placeholders(text, "{}");
-        let command_problems =
+        let untested_commands =
             node_commands(&text).into_iter().filter(|command| !tested_commands.contains(command.as_str()));
         let command_problems =
-            command_problems.map(|command| format!("no script in {SCRIPTS} runs {command:?}"));
-        let playbook_problems = playbook_settings(&text).into_iter().filter(|(playbook, setting)| {
+            untested_commands.map(|command| format!("no script in {SCRIPTS} runs {command:?}"));
+        let untested_settings = playbook_settings(&text).into_iter().filter(|(playbook, setting)| {
             let names = [format!("{playbook}.yml\""), format!(" sddc.pve.{playbook}")];
             !sources_in(SCENARIOS).any(|scenario| {
                 names.iter().any(|name| scenario.text.contains(name)) && scenario.text.contains(setting)
             })
         });
-        let playbook_problems = playbook_problems
+        let playbook_problems = untested_settings
             .map(|(playbook, setting)| format!("no scenario runs {playbook} with -e {setting}"));
         command_problems.chain(playbook_problems).collect()
     })

@@ -5,7 +5,7 @@
     name: sddc.pve.inventory
     tasks_from: gather
   vars:
-    __pve_may_be_off: true
+    __pve_may_be_offline: true
 
 - name: Create the directory for the secrets on the controller
   ansible.builtin.file:

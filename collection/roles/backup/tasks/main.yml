@@ -36,7 +36,7 @@
     name: sddc.pve.inventory
     tasks_from: gather
   vars:
-    __pve_may_be_off: true
+    __pve_may_be_offline: true
 
 - name: Create the archive
   sddc.pve.pve_backup:

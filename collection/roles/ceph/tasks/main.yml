@@ -4,7 +4,7 @@
     name: sddc.pve.inventory
     tasks_from: gather
   vars:
-    __pve_requested_names: "{{ __pve_ceph_named }}"
+    __pve_requested_names: "{{ __pve_ceph_requested_names }}"
     # Ceph may still list a node that is no longer in the cluster.
     __pve_requested_may_be_gone: true
 

@@ -1,6 +1,6 @@
 ---
 # The node names that the user specified, as lists or separated by commas. OSDs in pve_ceph_drain are filtered out.
-__pve_ceph_named: >-
+__pve_ceph_requested_names: >-
   {{ [pve_ceph_drain, pve_ceph_monitors | default([]), pve_ceph_managers | default([]), pve_ceph_metadata_servers | default([])]
   | flatten | join(',') | split(',') | map('trim') | select | reject('match', '(osd[.])?[0-9]+$') | list }}
 
@@ -28,8 +28,8 @@ __pve_ceph_is_backfilling: "{{ __pve_ceph_unmet == ['ceph-copies'] }}"
 # The pools in the form that the modules expect, with each plain name converted to a mapping.
 __pve_ceph_pools: >-
   {%- set pools = [] -%}
-  {%- set written = pve_ceph_pools | default([]) -%}
-  {%- for pool in (written | split(',') | map('trim') if written is string else written) -%}
+  {%- set configured = pve_ceph_pools | default([]) -%}
+  {%- for pool in (configured | split(',') | map('trim') if configured is string else configured) -%}
   {%-   set _ = pools.append({'name': pool} if pool is string else pool) -%}
   {%- endfor -%}
   {{ pools }}

@@ -8,7 +8,7 @@
     quiet: true
   any_errors_fatal: true
   vars:
-    __pve_admin_invalid_keys: "{{ __pve_admin_further_keys | reject('match', __pve_admin_key_form) }}"
+    __pve_admin_invalid_keys: "{{ __pve_admin_extra_keys | reject('match', __pve_admin_key_pattern) }}"
 
 - name: Gather node facts
   ansible.builtin.include_role:

@@ -46,7 +46,7 @@
     address: "{{ pve_api_address }}"
     nodes: "{{ __pve_nodes_with_keys }}"
     migration_network: "{{ pve_migration_network }}"
-    wait: "{{ __pve_waits | default(false) }}"
+    wait: "{{ __pve_wait_for_address | default(false) }}"
     ignore: "{{ __pve_datacenter_ignored | select('match', 'address-') | list }}"
     audit: "{{ pve_audit }}"
   when: pve_api_address | length > 0
@@ -72,7 +72,7 @@
     - name: Check from every node which member responds at the address
       sddc.pve.pve_api_address: *address
       vars:
-        __pve_waits: true
+        __pve_wait_for_address: true
       register: __pve_address
 
     - name: Release the address on all but one node if several hold it

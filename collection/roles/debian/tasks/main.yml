@@ -7,7 +7,7 @@
   changed_when: ansible_check_mode and __pve_debian is changed
   register: __pve_debian
   when: pve_install_mac is not defined and pve_install_serial is not defined
-  ignore_unreachable: "{{ __pve_may_be_off }}"
+  ignore_unreachable: "{{ __pve_may_be_offline }}"
   any_errors_fatal: true
 
 - name: Show the hosts on which Proxmox VE will be installed

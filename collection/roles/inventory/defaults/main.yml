@@ -6,6 +6,6 @@ __pve_requested_names: []
 __pve_requested_may_be_gone: false
 __pve_requested_must_be_members: false
 # Whether the play continues if some hosts are unreachable.
-__pve_may_be_off: false
+__pve_may_be_offline: false
 # The host that processes the inventory if no node is reachable.
 __pve_fallback_host: ""

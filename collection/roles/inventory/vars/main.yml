@@ -4,22 +4,22 @@
 __pve_hosts: >-
   {%- set hosts = [] -%}
   {%- for host in groups[pve_group] -%}
-  {%-   set of = hostvars[host] -%}
+  {%-   set host_vars = hostvars[host] -%}
   {%-   set links = [] -%}
-  {%-   for number in range(8) if of['pve_link' ~ number] is defined -%}
-  {%-     set part = (of['pve_link' ~ number] | string).split(',priority=') -%}
-  {%-     set priority = {'priority': part[1] | int} if part | length > 1 else {} -%}
-  {%-     set _ = links.append({'number': number, 'address': part[0]} | combine(priority)) -%}
+  {%-   for number in range(8) if host_vars['pve_link' ~ number] is defined -%}
+  {%-     set parts = (host_vars['pve_link' ~ number] | string).split(',priority=') -%}
+  {%-     set priority = {'priority': parts[1] | int} if parts | length > 1 else {} -%}
+  {%-     set _ = links.append({'number': number, 'address': parts[0]} | combine(priority)) -%}
   {%-   endfor -%}
   {%-   set _ = hosts.append({
           'host': host,
-          'reached_at': of.ansible_host | default(host),
-          'name': of.pve_node_name | default(none),
-          'address': of.pve_address | default(none),
+          'reached_at': host_vars.ansible_host | default(host),
+          'name': host_vars.pve_node_name | default(none),
+          'address': host_vars.pve_address | default(none),
           'links': links,
-          'nodeid': of.pve_nodeid | string if of.pve_nodeid is defined else none,
-          'votes': of.pve_votes | string if of.pve_votes is defined else none,
-          'info': (of.__pve_info | default({}, true)).info | default(none),
+          'nodeid': host_vars.pve_nodeid | string if host_vars.pve_nodeid is defined else none,
+          'votes': host_vars.pve_votes | string if host_vars.pve_votes is defined else none,
+          'info': (host_vars.__pve_info | default({}, true)).info | default(none),
         }) -%}
   {%- endfor -%}
   {{ hosts }}

@@ -12,7 +12,7 @@
     name: sddc.pve.inventory
     tasks_from: gather
   vars:
-    __pve_may_be_off: true
+    __pve_may_be_offline: true
     __pve_requested_names: "{{ pve_leave_nodes }}"
     # A node that is in neither the inventory nor corosync.conf may still have leftovers.
     __pve_requested_may_be_gone: "{{ not pve_leave_reachable | bool }}"
@@ -116,8 +116,8 @@
           ansible.builtin.include_tasks: node.yml
           loop: "{{ __pve_leave_plan.turns }}"
           loop_control:
-            loop_var: __pve_turn
-            label: "{{ __pve_turn.name }}"
+            loop_var: __pve_removal
+            label: "{{ __pve_removal.name }}"
       always:
         - name: Restore the quorum device if the cluster needs one
           ansible.builtin.include_role:

@@ -7,7 +7,7 @@
     ignore: "{{ __pve_leave_plan.separation_ignores }}"
     timeout: "{{ pve_leave_timeout }}"
   register: __pve_left
-  when: inventory_hostname == __pve_turn.host
+  when: inventory_hostname == __pve_removal.host
   any_errors_fatal: true
 
 - name: Remove the node and its leftovers from the cluster
@@ -15,7 +15,7 @@
     cluster_name: "{{ cluster_name }}"
     audit: "{{ pve_audit }}"
     state: absent
-    nodes: ["{{ __pve_turn.node | combine({'proven_stopped': __pve_separation.node is defined}) }}"]
+    nodes: ["{{ __pve_removal.node | combine({'proven_stopped': __pve_separation.node is defined}) }}"]
     guests: "{{ pve_leave_guests }}"
     ignore: "{{ __pve_leave_plan.removal_ignores }}"
     member_keys: "{{ __pve_leave_plan.member_keys }}"

@@ -8,7 +8,7 @@ __pve_leave_unknown: >-
   {{ __pve_leave_check.clean | default([]) | intersect(__pve_inventory.unknown) | map('extract', __pve_inventory.unknown) | list }}
 
 # The result of separating the current node. If there is a result, the node has confirmed that its corosync is stopped.
-__pve_separation: "{{ hostvars[__pve_turn.host].__pve_left | default({}) if __pve_turn.host else {} }}"
+__pve_separation: "{{ hostvars[__pve_removal.host].__pve_left | default({}) if __pve_removal.host else {} }}"
 # In check mode the node is still a member or the quorum device is still configured, so a member would refuse to remove the node from
 # corosync.conf.
 __pve_leave_is_simulated: "{{ ansible_check_mode and (__pve_separation.changed | default(false) or __pve_leave_plan.device is string) }}"

@@ -12,7 +12,7 @@
     name: sddc.pve.inventory
     tasks_from: require_all
   vars:
-    __pve_may_be_off: true
+    __pve_may_be_offline: true
     __pve_reason: Guests are migrated to and from the other nodes, so run the playbook without --limit
 
 - name: Gather node facts
@@ -20,7 +20,7 @@
     name: sddc.pve.inventory
     tasks_from: gather
   vars:
-    __pve_may_be_off: true
+    __pve_may_be_offline: true
     __pve_requested_must_be_members: true
     __pve_requested_names: ["{{ pve_maintenance }}"]
 

@@ -24,8 +24,8 @@
     - name: Remove the drop-in directory if it is empty
       ansible.builtin.command:
         argv: [find, "{{ __pve_restriction_file | dirname }}", -maxdepth, "0", -empty, -print, -delete]
-      register: __pve_emptied
-      changed_when: __pve_emptied.stdout | length > 0
+      register: __pve_directory_removal
+      changed_when: __pve_directory_removal.stdout | length > 0
 
     - name: Restart the pre-existing exporter without the restriction
       ansible.builtin.systemd_service:

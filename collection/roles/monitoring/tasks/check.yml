@@ -2,8 +2,8 @@
 # Most inventories set these variables only for the group of the nodes.
 - name: Inherit unset variables from the first node
   ansible.builtin.set_fact:
-    "{{ item }}": "{{ hostvars[__pve_first][item] }}"
-  loop: "{{ __pve_shared | select('in', hostvars[__pve_first]) | reject('in', hostvars[inventory_hostname]) }}"
+    "{{ item }}": "{{ hostvars[__pve_first_node][item] }}"
+  loop: "{{ __pve_inherited_variables | select('in', hostvars[__pve_first_node]) | reject('in', hostvars[inventory_hostname]) }}"
   # The variables may include a password.
   no_log: true
 

@@ -43,16 +43,16 @@
       - -c
       # An unmodified file from the Debian package may be replaced.
       - |
-        ours=$1 of_cluster=$2; shift 2
+        marker=$1 cluster_marker=$2; shift 2
         for file; do
             [ -s "$file" ] || continue
-            head -n 1 "$file" | grep -qxF -e "$ours" -e "$of_cluster" && continue
+            head -n 1 "$file" | grep -qxF -e "$marker" -e "$cluster_marker" && continue
             sum=$(md5sum <"$file" | cut -c 1-32)
             dpkg-query --showformat '${Conffiles}' --show prometheus prometheus-alertmanager 2>/dev/null | grep -q "$sum" || echo "$file"
         done
-      - look
-      - "{{ __pve_mark }}"
-      - "{{ __pve_mark_of_cluster }}"
+      - sh
+      - "{{ __pve_marker }}"
+      - "{{ __pve_cluster_marker }}"
       - /etc/prometheus/prometheus.yml
       - /etc/prometheus/alertmanager.yml
   register: __pve_foreign
@@ -71,7 +71,7 @@
 - name: Check that the Prometheus and Alertmanager ports are free
   ansible.builtin.include_tasks: ports.yml
   vars:
-    __pve_at: "{{ __pve_listen }}"
+    __pve_bind_address: "{{ __pve_listen }}"
     __pve_ports: {prometheus: 9090, prometheus-alertmanager: 9093}
     __pve_ports_remedy: >-
       Use another host. To keep an existing Prometheus, remove this host from the monitoring group and set pve_monitoring_from to its address

@@ -14,7 +14,7 @@
 - name: Check that the node exporter port is free
   ansible.builtin.include_tasks: ports.yml
   vars:
-    __pve_at: 0.0.0.0
+    __pve_bind_address: 0.0.0.0
     __pve_ports: {prometheus-node-exporter: 9100}
     __pve_ports_remedy: >-
       Disable that exporter ("systemctl disable --now node_exporter") and rerun the playbook to replace it with Debian's exporter.

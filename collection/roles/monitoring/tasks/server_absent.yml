@@ -1,18 +1,18 @@
 ---
 - name: Check whether this role wrote the configuration
   ansible.builtin.command:
-    argv: [grep, -qsxF, -e, "{{ __pve_mark }}", -e, "{{ __pve_mark_of_cluster }}", /etc/prometheus/prometheus.yml]
-  register: __pve_is_ours
+    argv: [grep, -qsxF, -e, "{{ __pve_marker }}", -e, "{{ __pve_cluster_marker }}", /etc/prometheus/prometheus.yml]
+  register: __pve_marker_search
   changed_when: false
   check_mode: false
-  failed_when: __pve_is_ours.rc > 2
+  failed_when: __pve_marker_search.rc > 2
 
 - name: Purge Prometheus and Alertmanager, including their data
   ansible.builtin.apt:
     name: [prometheus, prometheus-alertmanager, ceph-prometheus-alerts]
     state: absent
     purge: true
-  when: __pve_is_ours.rc == 0
+  when: __pve_marker_search.rc == 0
 
 # The files are listed individually because other exporters may keep files in the same directories.
 - name: Remove the configuration and data files
@@ -28,11 +28,11 @@
     - /var/lib/prometheus/alertmanager
     - /etc/default/prometheus
     - /etc/default/prometheus-alertmanager
-  when: __pve_is_ours.rc == 0
+  when: __pve_marker_search.rc == 0
 
 - name: Remove the Prometheus directories if they are empty
   ansible.builtin.command:
     argv: [find, /etc, /var/lib, -maxdepth, "1", -type, d, -name, prometheus, -empty, -print, -delete]
-  register: __pve_emptied
-  changed_when: __pve_emptied.stdout | length > 0
-  when: __pve_is_ours.rc == 0
+  register: __pve_directory_removal
+  changed_when: __pve_directory_removal.stdout | length > 0
+  when: __pve_marker_search.rc == 0

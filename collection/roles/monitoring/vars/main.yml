@@ -1,7 +1,7 @@
 ---
 # The variables that the monitoring hosts inherit from the first node.
-__pve_first: "{{ groups[pve_group] | first }}"
-__pve_shared:
+__pve_first_node: "{{ groups[pve_group] | first }}"
+__pve_inherited_variables:
   - cluster_name
   - pve_monitoring_state
   - pve_monitoring_interval
@@ -47,9 +47,9 @@ __pve_alerting: >-
   'password': pve_monitoring_password, 'webhook': pve_monitoring_webhook, 'ignore': pve_validate_ignore,
   'version': __pve_monitoring_host.stdout | default('') | regex_search('(?m)(?<=^version ).*') | default('', true),
   'host': __pve_monitoring_host.stdout | default('') | regex_search('(?m)(?<=^host ).*') | default('', true)} | sddc.pve.alertmanager }}
-__pve_mark: "# Written by sddc.pve"
+__pve_marker: "# Written by sddc.pve"
 # The marker that also records which cluster the host monitors. Earlier releases wrote the marker without a cluster name.
-__pve_mark_of_cluster: "{{ __pve_mark }} for {{ cluster_name }}"
+__pve_cluster_marker: "{{ __pve_marker }} for {{ cluster_name }}"
 # An IPv6 address is accepted with or without brackets.
 __pve_listen: "{{ '[' ~ pve_monitoring_listen ~ ']' if ':' in pve_monitoring_listen and '[' not in pve_monitoring_listen else pve_monitoring_listen }}"
 # The address at which Prometheus and Alertmanager are reachable from their own host.

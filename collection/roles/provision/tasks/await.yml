@@ -46,8 +46,8 @@
 - name: Record the host keys that the machines reported
   ansible.builtin.known_hosts:
     path: "{{ pve_known_hosts }}"
-    name: "{{ __pve_known_as }}"
-    key: "{{ __pve_known_as }} {{ item.split()[:2] | join(' ') }}"
+    name: "{{ __pve_known_hosts_name }}"
+    key: "{{ __pve_known_hosts_name }} {{ item.split()[:2] | join(' ') }}"
   loop: "{{ __pve_provisioned.host_keys | default([]) }}"
   loop_control:
     label: "{{ item.split() | first }}"

@@ -5,7 +5,7 @@
     name: sddc.pve.inventory
     tasks_from: gather
   vars:
-    __pve_may_be_off: true
+    __pve_may_be_offline: true
     __pve_fallback_host: "{{ __pve_provisioner }}"
 
 - name: Check whether the nodes to install have Ceph
@@ -20,7 +20,7 @@
     name: sddc.pve.inventory
     tasks_from: require_all
   vars:
-    __pve_may_be_off: true
+    __pve_may_be_offline: true
     __pve_reason: >-
       Only the other members can confirm whether an offline node is a member. Run the playbook without --limit, and select the nodes with
       pve_reinstall

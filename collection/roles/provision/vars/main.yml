@@ -75,7 +75,7 @@ __pve_provisioned: "{{ __pve_progress.nodes | default([]) | selectattr('name', '
 # delegated host.
 __pve_ssh_host: "{{ hostvars[inventory_hostname].ansible_host | default(inventory_hostname) }}"
 __pve_ssh_port: "{{ hostvars[inventory_hostname].ansible_port | default(22) | int }}"
-__pve_known_as: "{{ __pve_ssh_host if __pve_ssh_port == 22 else '[%s]:%s' | format(__pve_ssh_host, __pve_ssh_port) }}"
+__pve_known_hosts_name: "{{ __pve_ssh_host if __pve_ssh_port == 22 else '[%s]:%s' | format(__pve_ssh_host, __pve_ssh_port) }}"
 
 # ssh uses the first value that it gets for each option, so these options precede the user's options.
 __pve_strict_ssh: >-

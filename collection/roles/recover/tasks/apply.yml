@@ -79,6 +79,6 @@
   ansible.builtin.assert:
     that: __pve_diagnosis.diagnoses | length == 0
     success_msg: "{{ __pve_recover_report }}"
-    fail_msg: "{{ __pve_recover_left }}"
+    fail_msg: "{{ __pve_recover_unresolved }}"
   run_once: true
   when: not ansible_check_mode

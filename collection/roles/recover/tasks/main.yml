@@ -4,7 +4,7 @@
     name: sddc.pve.inventory
     tasks_from: gather
   vars:
-    __pve_may_be_off: true
+    __pve_may_be_offline: true
     __pve_requested_names: "{{ __pve_gone }}"
     __pve_requested_may_be_gone: true
 

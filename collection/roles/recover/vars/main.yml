@@ -7,5 +7,5 @@ __pve_recover_refused: >-
 # Commands in the report must be printed so that they can be copied and run. YAML output wraps long list items, but preserves the lines of a
 # string.
 __pve_recover_report: "{{ __pve_diagnosis.report | join('\n') if __pve_is_yaml else __pve_diagnosis.report }}"
-__pve_recover_left: "{{ __pve_left_lines | join('\n') if __pve_is_yaml else __pve_left_lines }}"
-__pve_left_lines: "{{ __pve_diagnosis.report + __pve_recover_refused }}"
+__pve_recover_unresolved: "{{ __pve_recover_unresolved_lines | join('\n') if __pve_is_yaml else __pve_recover_unresolved_lines }}"
+__pve_recover_unresolved_lines: "{{ __pve_diagnosis.report + __pve_recover_refused }}"

@@ -16,5 +16,5 @@
 - name: Finish the work of an interrupted run
   ansible.builtin.include_tasks: workload.yml
   when:
-    - __pve_held.root_keys is defined and not ansible_check_mode
+    - __pve_guest_hold.root_keys is defined and not ansible_check_mode
     - __pve_info.info.operation.kind | default('') in ['ceph', 'start']

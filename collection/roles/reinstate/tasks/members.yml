@@ -40,7 +40,7 @@
     cluster_name: "{{ cluster_name }}"
     step: hold
   when: __pve_name in __pve_reinstate_names
-  register: __pve_held
+  register: __pve_guest_hold
   any_errors_fatal: true
 
 - name: Prevent HA from moving guests to the nodes too early
@@ -64,7 +64,7 @@
     names: "{{ __pve_reinstate_names }}"
     gone: "{{ __pve_reinstate_gone | default([]) }}"
     known_keys: "{{ __pve_reinstate_plan.known_keys }}"
-    root_keys: "{{ (ansible_play_hosts | sddc.pve.collect(hostvars, '__pve_held.root_keys')).values() | flatten }}"
+    root_keys: "{{ (ansible_play_hosts | sddc.pve.collect(hostvars, '__pve_guest_hold.root_keys')).values() | flatten }}"
     audit: "{{ pve_audit }}"
   any_errors_fatal: true
 

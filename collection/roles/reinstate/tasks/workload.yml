@@ -14,10 +14,10 @@
   sddc.pve.pve_start:
     cluster_name: "{{ cluster_name }}"
     audit: "{{ pve_audit }}"
-  when: __pve_held.root_keys is defined and not __pve_reinstate_plan.is_restored
+  when: __pve_guest_hold.root_keys is defined and not __pve_reinstate_plan.is_restored
   register: __pve_started
 
 - name: Show which guests were started
   ansible.builtin.debug:
     msg: "{{ __pve_started.msg | default('guests in a restored cluster stay stopped until you run sddc.pve.start') }}"
-  when: __pve_held.root_keys is defined
+  when: __pve_guest_hold.root_keys is defined

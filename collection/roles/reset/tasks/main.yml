@@ -4,7 +4,7 @@
     name: sddc.pve.inventory
     tasks_from: require_all
   vars:
-    __pve_needed: "{{ ansible_play_hosts_all }}"
+    __pve_required_hosts: "{{ ansible_play_hosts_all }}"
     __pve_reason: >-
       They would be left in a cluster that has lost its other members. To remove only the reachable nodes, select them with --limit,
       provided that a majority of the members remains

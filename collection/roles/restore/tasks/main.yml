@@ -43,7 +43,7 @@
     name: sddc.pve.inventory
     tasks_from: gather
   vars:
-    __pve_may_be_off: "{{ __pve_restore_only | length > 0 }}"
+    __pve_may_be_offline: "{{ __pve_restore_only | length > 0 }}"
     __pve_requested_names: "{{ __pve_gone }}"
     __pve_requested_may_be_gone: true
 

@@ -4,7 +4,7 @@
     name: sddc.pve.inventory
     tasks_from: gather
   vars:
-    __pve_may_be_off: true
+    __pve_may_be_offline: true
 
 - name: Prepare every member for the shutdown
   sddc.pve.pve_shutdown:

@@ -12,7 +12,7 @@
     name: sddc.pve.inventory
     tasks_from: gather
   vars:
-    __pve_may_be_off: true
+    __pve_may_be_offline: true
 
 # Members wait for each other to preserve the startup order. The operation must therefore be running on all of them before the play waits
 # for any, regardless of the number of forks.

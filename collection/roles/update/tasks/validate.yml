@@ -7,7 +7,7 @@
     # An API server that is being reloaded presents its certificate within 20 seconds.
     timeout: "{{ pve_validate_timeout if __pve_waits_until_stable else [pve_validate_timeout | int, 20] | min }}"
     stable_for: "{{ [pve_validate_stable_for | int, pve_validate_timeout | int - 1] | min if __pve_waits_until_stable else 0 }}"
-  register: __pve_seen
+  register: __pve_update_validation
   any_errors_fatal: true
 
 - name: Compare the nodes' views of the cluster
@@ -15,7 +15,7 @@
     cluster_name: "{{ cluster_name }}"
     skip: [ceph, ha]
     nodes: "{{ __pve_members }}"
-    views: "{{ ansible_play_hosts | map('extract', hostvars, ['__pve_seen', 'view']) | list }}"
+    views: "{{ ansible_play_hosts | map('extract', hostvars, ['__pve_update_validation', 'view']) | list }}"
     timeout: "{{ pve_validate_timeout }}"
   any_errors_fatal: true
 

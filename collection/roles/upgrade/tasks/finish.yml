@@ -37,12 +37,12 @@
 
 - name: Record the remaining manual steps for the node
   ansible.builtin.set_fact:
-    __pve_upgrade_left: "{{ __pve_upgrade_finished.left }}"
+    __pve_upgrade_remaining_steps: "{{ __pve_upgrade_finished.left }}"
   when: __pve_name == __pve_updating
 
 - name: Show the remaining manual steps for the node
   ansible.builtin.debug:
-    msg: "{{ __pve_upgrade_left | join('\n') if __pve_is_yaml else __pve_upgrade_left }}"
+    msg: "{{ __pve_upgrade_remaining_steps | join('\n') if __pve_is_yaml else __pve_upgrade_remaining_steps }}"
   when:
     - __pve_name == __pve_updating
-    - __pve_upgrade_left | length > 0
+    - __pve_upgrade_remaining_steps | length > 0

@@ -62,7 +62,7 @@
     shutdown: "{{ pve_maintenance_shutdown }}"
     local_disks: "{{ pve_maintenance_local_disks }}"
     migrate_back: "{{ pve_maintenance_return }}"
-    ignore: "{{ __pve_upgrade_forecasts }}"
+    ignore: "{{ __pve_upgrade_user_ignored }}"
   register: __pve_readiness
   changed_when: ansible_check_mode and __pve_readiness.is_due | default(false)
   any_errors_fatal: true
@@ -92,7 +92,7 @@
   ansible.builtin.include_tasks: ceph.yml
   loop: "{{ __pve_upgrade_plan.ceph }}"
   loop_control:
-    loop_var: __pve_turn
+    loop_var: __pve_ceph_step
   when: not ansible_check_mode
 
 - name: Upgrade one node at a time
@@ -118,7 +118,7 @@
     msg: "{{ __pve_manual_steps | to_nice_yaml(width=1000) if __pve_is_yaml else __pve_manual_steps }}"
   vars:
     __pve_manual_steps: >-
-      {{ __pve_host_of | sddc.pve.collect(hostvars, '__pve_upgrade_left')
+      {{ __pve_host_of | sddc.pve.collect(hostvars, '__pve_upgrade_remaining_steps')
       | combine({'the cluster': __pve_completed.left | default(['Upgrade the remaining nodes soon to minimise the time on mixed releases.'])}) }}
   run_once: true
   when: not ansible_check_mode and __pve_upgrade_only_ceph == ''

@@ -93,7 +93,7 @@ pub fn state(guest: &Guest, is_running: bool) -> Value {
 
 pub(super) fn guests(host: &Host) -> Vec<Value> {
     let (cfg, members) = (UserCfg::load(host), members(host));
-    let entry = |(node, guest): (String, Guest)| {
+    let to_entry = |(node, guest): (String, Guest)| {
         let kind = if guest.is_container { "lxc" } else { "qemu" };
         let mut entry = json!({"id": format!("{kind}/{}", guest.id), "node": node, "status": "unknown", "type": kind, "vmid": guest.id});
         if members.contains(&(node.clone(), true)) {
@@ -111,7 +111,7 @@ pub(super) fn guests(host: &Host) -> Vec<Value> {
         pool.into_iter().for_each(|pool| entry["pool"] = pool.get(field::ID).into());
         entry
     };
-    guests::cluster_guests(host).into_iter().map(entry).collect()
+    guests::cluster_guests(host).into_iter().map(to_entry).collect()
 }
 
 pub(super) fn storages(host: &Host) -> Vec<Value> {

@@ -105,8 +105,8 @@ fn list_entry(disk: &Disk, components: &[OsdComponent]) -> Value {
         entry.insert("used".to_owned(), usage.as_str().into());
     }
     // Only a data device counts as an OSD (PVE/Diskmanage.pm, `get_disks`).
-    for (component, key) in [("block.db", "db"), ("block.wal", "wal")] {
-        let count = components.iter().filter(|other| other.kind == component).count();
+    for (kind, key) in [("block.db", "db"), ("block.wal", "wal")] {
+        let count = components.iter().filter(|other| other.kind == kind).count();
         if count > 0 {
             entry.insert(key.to_owned(), count.into());
         }

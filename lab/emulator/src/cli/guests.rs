@@ -175,8 +175,7 @@ fn list(host: &Host, is_container: bool, is_full: bool) -> Status {
 
 /// Sets a container's features immediately. On PVE, they stay pending for a running container until its next start.
 fn set_features(host: &Host, guest: &Guest, features: &str) -> Result<(), ApiError> {
-    let previous =
-        guest.value("features").map(|previous| format!("features: {previous}\n")).unwrap_or_default();
+    let previous = guest.value("features").map(|value| format!("features: {value}\n")).unwrap_or_default();
     let config = format!("features: {features}\n{}", guest.config.replacen(&previous, "", 1));
     let path = host.node_file(&format!("lxc/{}.conf", guest.id));
     Ok(host.write(&path, config.as_bytes(), 0o640)?)

@@ -33,9 +33,9 @@ pub fn rows(host: &Host) -> Vec<Value> {
             false if is_quorate && configured.is_empty() => "idle",
             false => "old timestamp - dead?",
         };
-        let disarm_note = status.disarm.as_ref();
-        let disarm_note = disarm_note
-            .map(|entry| format!(" - {}, resource mode: {}", entry.state, entry.mode))
+        let disarm = status.disarm.as_ref();
+        let disarm_note = disarm
+            .map(|disarm| format!(" - {}, resource mode: {}", disarm.state, disarm.mode))
             .unwrap_or_default();
         rows.push(json!({
             "id": "master", "node": master, "status": format!("{master} ({state}, {}){disarm_note}", date(time)),
@@ -46,7 +46,7 @@ pub fn rows(host: &Host) -> Vec<Value> {
     for node in status.node_status.keys() {
         let lrm = lrm_status(host, node);
         let has_active_resources =
-            status.service_status.values().any(|entry| entry.node == *node && entry.state != "stopped");
+            status.service_status.values().any(|service| service.node == *node && service.state != "stopped");
         let text = format!("{node} ({}, {})", lrm_summary(&lrm, has_active_resources), date(lrm.timestamp));
         rows.push(json!({"id": format!("lrm:{node}"), "node": node, "status": text, "timestamp": lrm.timestamp, "type": "lrm"}));
     }

@@ -50,12 +50,12 @@ pub(super) fn plan(
         (!names.is_empty()).then(|| Change(verb, names.join(", ")))
     };
     let changes = [
-        change_for(["create", "created"], &|current| current.is_none()),
-        change_for(["restore power and network on", "restored power and network on"], &|current| {
-            current.is_some_and(|existing| !existing.is_up)
+        change_for(["create", "created"], &|existing| existing.is_none()),
+        change_for(["restore power and network on", "restored power and network on"], &|existing| {
+            existing.is_some_and(|existing| !existing.is_up)
         }),
-        change_for(["set up clustering on"; 2], &|current| {
-            is_cluster && current.is_none_or(|existing| existing.is_standalone)
+        change_for(["set up clustering on"; 2], &|existing| {
+            is_cluster && existing.is_none_or(|existing| existing.is_standalone)
         }),
     ];
     Ok(changes.into_iter().flatten().collect())

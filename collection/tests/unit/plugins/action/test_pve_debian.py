@@ -14,21 +14,21 @@ Result = dict[str, Any]
 LOST: Result = {"lost": True}
 REBOOT: Result = {"changed": True, "reboot": True}
 CONFIRMED: Result = {"is_at_work": False}
-ROLLED_BACK: Result = {"failed": True, "msg": "went back"}
+ROLLED_BACK: Result = {"failed": True, "msg": "the host rolled back"}
 
 
-def install(monkeypatch: pytest.MonkeyPatch, *answers: Result) -> tuple[Result, str]:
+def install(monkeypatch: pytest.MonkeyPatch, *results: Result) -> tuple[Result, str]:
     """Run the action, and return its result and the sequence of module calls and connection resets."""
     events: list[str] = []
-    remaining = list(answers)
+    remaining = list(results)
 
-    def answer(action: BinaryAction, _task_vars: Result) -> Result:
+    def run_module(action: BinaryAction, _task_vars: Result) -> Result:
         events.append("confirm" if action._task.args.get("confirm") else "install")
-        if (first := remaining.pop(0) if remaining else LOST) is LOST:
+        if (result := remaining.pop(0) if remaining else LOST) is LOST:
             raise AnsibleConnectionFailure(str(LOST))
-        return first
+        return result
 
-    monkeypatch.setattr(BinaryAction, "_run_module", answer)
+    monkeypatch.setattr(BinaryAction, "_run_module", run_module)
     clock = SimpleNamespace(monotonic=itertools.count(step=10).__next__, sleep=lambda _: None)
     monkeypatch.setattr(pve_debian, "time", clock)
     action: Any = object.__new__(pve_debian.ActionModule)
@@ -38,7 +38,7 @@ def install(monkeypatch: pytest.MonkeyPatch, *answers: Result) -> tuple[Result, 
     return action._run_module({"inventory_hostname": "a"}), " ".join(events)
 
 
-@pytest.mark.parametrize("result", [REBOOT, {"failed": True, "msg": "dpkg fails"}])
+@pytest.mark.parametrize("result", [REBOOT, {"failed": True, "msg": "cannot remove the packages"}])
 def test_installation_is_confirmed_over_a_new_connection(
     monkeypatch: pytest.MonkeyPatch, result: Result
 ) -> None:

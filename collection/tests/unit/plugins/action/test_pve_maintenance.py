@@ -11,7 +11,7 @@ from ansible_collections.sddc.pve.plugins.plugin_utils._binary import BinaryActi
 
 def test_interim_results_are_shown_and_their_warnings_kept(monkeypatch):
     results = [
-        {"msg": "pve3 waits for a backup", "resume": {"until": 7}, "warnings": ["early"]},
+        {"msg": "pve3 is waiting for a backup", "resume": {"until": 7}, "warnings": ["early"]},
         {"msg": "40% of 8 GiB", "resume": {"operation": "1"}},
         {"changed": True, "warnings": ["late"]},
     ]
@@ -27,5 +27,5 @@ def test_interim_results_are_shown_and_their_warnings_kept(monkeypatch):
     action._task = SimpleNamespace(args={}, async_val=0, no_log=False)
     assert action._run_module({}) == {"changed": True, "warnings": ["early", "late"]}
     assert sent == [None, {"until": 7}, {"operation": "1"}]
-    assert shown == ["pve3 waits for a backup", "40% of 8 GiB"]
+    assert shown == ["pve3 is waiting for a backup", "40% of 8 GiB"]
     assert "resume" not in action._task.args

@@ -10,23 +10,23 @@ from ansible_collections.sddc.pve.plugins.action import pve_network
 from ansible_collections.sddc.pve.plugins.plugin_utils._binary import BinaryAction
 
 LOST = "timed out"
-ON_TRIAL = {"changed": True, "on_trial": 45, "msg": "it got vmbr0"}
+ON_TRIAL = {"changed": True, "on_trial": 45, "msg": "configured vmbr0"}
 
 
 @pytest.fixture
 def change(monkeypatch):
     """Run the action, and return its result and the sequence of attempt IDs and connection resets."""
 
-    def run(*answers):
-        events, answers = [], list(answers)
+    def run(*results):
+        events, results = [], list(results)
 
-        def answer(action, _task_vars):
+        def run_module(action, _task_vars):
             events.append(action._task.args["attempt"])
-            if (first := answers.pop(0) if answers else LOST) == LOST:
+            if (result := results.pop(0) if results else LOST) == LOST:
                 raise AnsibleConnectionFailure(LOST)
-            return first
+            return result
 
-        monkeypatch.setattr(BinaryAction, "_run_module", answer)
+        monkeypatch.setattr(BinaryAction, "_run_module", run_module)
         clock = SimpleNamespace(monotonic=itertools.count(step=10).__next__, sleep=lambda _: None)
         monkeypatch.setattr(pve_network, "time", clock)
         action = object.__new__(pve_network.ActionModule)
@@ -39,14 +39,16 @@ def change(monkeypatch):
 
 
 def test_pending_change_is_confirmed_over_a_new_connection_with_the_same_attempt_id(change):
-    result, [first, reset, second] = change(ON_TRIAL, {"changed": True, "on_trial": 0, "msg": "it stays"})
+    result, [first, reset, second] = change(
+        ON_TRIAL, {"changed": True, "on_trial": 0, "msg": "a new connection confirmed the network change"}
+    )
     assert result == {**ON_TRIAL, "on_trial": 0}
     assert (reset, second) == ("reset", first)
 
 
 def test_rollback_is_reported_after_the_node_was_unreachable(change):
-    undone = {"failed": True, "msg": "restored"}
-    assert change(LOST, LOST, undone)[0] == undone
+    rolled_back = {"failed": True, "msg": "restored"}
+    assert change(LOST, LOST, rolled_back)[0] == rolled_back
 
 
 def test_unreachable_node_times_out(change):

@@ -31,10 +31,14 @@ class Host:
         if self.machine:
             cmd = f'uname() {{ [ "$1" = -m ] && echo {self.machine} || echo Linux; }}; {cmd}'
         environment = {"HOME": str(self.home), "PATH": os.environ["PATH"]}
-        done = subprocess.run(
+        process = subprocess.run(
             ["/bin/sh", "-c", cmd], input=in_data, capture_output=True, env=environment, check=False
         )
-        return {"rc": done.returncode, "stdout": done.stdout.decode(), "stderr": done.stderr.decode()}
+        return {
+            "rc": process.returncode,
+            "stdout": process.stdout.decode(),
+            "stderr": process.stderr.decode(),
+        }
 
     def caches(self):
         return sorted(self.home.glob(".ansible/tmp/sddc.pve-*"))
@@ -56,7 +60,7 @@ def shipped(tmp_path, monkeypatch):
 
 @pytest.fixture
 def host(tmp_path):
-    home = tmp_path / "home with a blank"
+    home = tmp_path / "home with a space"
     home.mkdir()
     return Host(home)
 
@@ -167,11 +171,11 @@ def test_planted_symlink_is_refused(host, action):
 
 def test_corrupt_upload_is_not_cached(host, action, monkeypatch):
     original = action._binary_for
-    monkeypatch.setattr(action, "_binary_for", lambda answer: original(answer)[:-1] + b"\0")
-    real = host.execute
+    monkeypatch.setattr(action, "_binary_for", lambda response: original(response)[:-1] + b"\0")
+    original_execute = host.execute
 
     def tampering(cmd, in_data=None, **options):
-        return real(cmd, in_data=in_data.replace(b"\0", b"\1"), **options)
+        return original_execute(cmd, in_data=in_data.replace(b"\0", b"\1"), **options)
 
     monkeypatch.setattr(host, "execute", tampering)
     with pytest.raises(AnsibleActionFail, match="is incomplete or corrupt"):
@@ -354,13 +358,17 @@ def test_terminal_detected_only_on_the_host_falls_back_to_core(host, action, mon
         controller, terminal = pty.openpty()
         try:
             os.write(controller, in_data)
-            done = subprocess.run(
+            process = subprocess.run(
                 ["/bin/sh", "-c", cmd], stdin=terminal, capture_output=True, timeout=120, check=False
             )
         finally:
             os.close(controller)
             os.close(terminal)
-        return {"rc": done.returncode, "stdout": done.stdout.decode(), "stderr": done.stderr.decode()}
+        return {
+            "rc": process.returncode,
+            "stdout": process.stdout.decode(),
+            "stderr": process.stderr.decode(),
+        }
 
     monkeypatch.setattr(host, "execute", on_a_terminal)
     assert "fallback" in action.run(task_vars={})
@@ -392,11 +400,11 @@ def test_cache_is_created_in_a_shared_remote_tmp(host, tmp_path):
 
 
 @pytest.mark.parametrize(
-    ("before", "has_remedy"), [("", True), ("WARNING: REMOTE HOST IDENTIFICATION HAS CHANGED! ", False)]
+    ("prefix", "has_remedy"), [("", True), ("WARNING: REMOTE HOST IDENTIFICATION HAS CHANGED! ", False)]
 )
-def test_remedy_is_added_for_an_unknown_host_key_but_not_a_changed_one(host, action, before, has_remedy):
+def test_remedy_is_added_for_an_unknown_host_key_but_not_a_changed_one(host, action, prefix, has_remedy):
     def fail(*_arguments, **_options):
-        raise AnsibleConnectionFailure(f"{before}Host key verification failed.")
+        raise AnsibleConnectionFailure(f"{prefix}Host key verification failed.")
 
     host.execute = fail
     with pytest.raises(AnsibleConnectionFailure) as failure:

@@ -26,7 +26,7 @@ pxe_address pbs_group ve_group cluster cluster_id cluster_nodes cluster_domain k
 
 
 @pytest.mark.parametrize(
-    ("written", "meant"),
+    ("misspelt", "intended"),
     [
         ("clustername", "cluster_name"),
         ("CLUSTER_NAME", "cluster_name"),
@@ -42,8 +42,8 @@ pxe_address pbs_group ve_group cluster cluster_id cluster_nodes cluster_domain k
         ("pve_check_timout", "pve_check_timeout"),
     ],
 )
-def test_typo_is_detected(written, meant):
-    assert near_misses([written], [], None) == {written: meant}
+def test_typo_is_detected(misspelt, intended):
+    assert near_misses([misspelt], [], None) == {misspelt: intended}
 
 
 def test_unrelated_variables_are_not_reported_as_typos():
@@ -64,10 +64,10 @@ def begin(tmp_path):
         settings["collections_path"] = str(COLLECTION.parents[2])
         environment |= {f"ANSIBLE_{name.upper()}": value for name, value in settings.items()}
         command = [sys.executable, "-m", "ansible", "playbook", "own.yml", *arguments]
-        done = subprocess.run(
+        process = subprocess.run(
             command, env=environment, cwd=tmp_path, input="", capture_output=True, text=True, check=False
         )
-        return done.returncode, done.stdout + done.stderr
+        return process.returncode, process.stdout + process.stderr
 
     return run
 
@@ -139,7 +139,7 @@ def test_a_truncated_value_stops_the_run_and_is_not_shown(begin):
 
 
 def test_every_playbook_checks_its_variables_first():
-    first = re.compile(r"import_playbook: (nodes|provision)\.yml|step: begin")
+    variable_check = re.compile(r"import_playbook: (nodes|provision)\.yml|step: begin")
     playbooks = [*COLLECTION.glob("playbooks/*.yml")]
     assert playbooks
-    assert [path.name for path in playbooks if not first.search(path.read_text())] == []
+    assert [path.name for path in playbooks if not variable_check.search(path.read_text())] == []
