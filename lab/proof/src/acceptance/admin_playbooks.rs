@@ -28,8 +28,8 @@ fn tokens(ctx: &ScenarioContext<'_>, member: Node) -> Result<()> {
         ensure!(run.is_success, "{label} failed: {}", run.messages());
         Ok(run)
     };
-    let first_token = succeed("issue", &["pve_token=issue", "pve_token_node=pve9", "pve_token_ttl=600"])?;
-    let first_token = issued_token_id(&first_token)?;
+    let issue_run = succeed("issue", &["pve_token=issue", "pve_token_node=pve9", "pve_token_ttl=600"])?;
+    let first_token = issued_token_id(&issue_run)?;
     ensure!(
         ctx.sh(member, LIST_TOKEN_KEYS)?.contains(&first_token),
         "token {first_token} is missing from authorized_keys"

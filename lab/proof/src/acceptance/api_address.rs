@@ -38,7 +38,10 @@ fn address_fails_over(ctx: &ScenarioContext<'_>) -> Result<()> {
         nodes.iter().map(|node| ctx.sh(*node, "ip -4 address | grep inet; ip -4 route")).collect()
     };
     let (initial_networks, before) = (networks()?, ctx.baseline(&nodes)?);
-    ensure_refused(&play("taken", &LINKS[0].gateway()).run()?, &["[ERROR address-free]", "is in use"])?;
+    ensure_refused(
+        &play("taken", &LINKS[0].gateway()).run()?,
+        &["[ERROR address-free]", "is already in use"],
+    )?;
     ctx.ensure_unchanged(&before)?;
 
     let edit_vrrp_block = |flag: &str| {
@@ -46,7 +49,7 @@ fn address_fails_over(ctx: &ScenarioContext<'_>) -> Result<()> {
         nodes.iter().try_for_each(|node| ctx.sh(*node, &command).map(drop))
     };
     edit_vrrp_block("-I")?;
-    ensure_failed(&play("vrrp-blocked", &address).run()?, &["do not hear each other"])?;
+    ensure_failed(&play("vrrp-blocked", &address).run()?, &["do not receive each other's VRRP packets"])?;
     ensure_eq(
         "nodes that hold the address",
         &1,

@@ -39,7 +39,7 @@ pub fn stays_verifiable(ctx: &ScenarioContext<'_>) -> Result<()> {
             label,
             joiner,
             &token,
-            &["audit trail can't be written", "nothing was done"],
+            &["audit log cannot be written", "nothing was done"],
         );
         ctx.sh(node, repair)?;
         outcome_of_join?;
@@ -67,7 +67,7 @@ pub fn stays_verifiable(ctx: &ScenarioContext<'_>) -> Result<()> {
     }
     let files = ctx.sh(member, &format!("ls {LOG}* | tr '\\n' ' '; stat -c '%a %U' {LOG}"))?;
     ensure_eq("audit log files", &format!("{LOG} {LOG}.1 {LOG}.2.gz {LOG}.3.gz 600 root\n"), &files)?;
-    for (description, break_log) in [
+    for (description, alteration) in [
         (
             "an operation name changed in the current file",
             format!("sed -i '1s/issue_token/revoke_token/' {LOG}"),
@@ -85,7 +85,7 @@ pub fn stays_verifiable(ctx: &ScenarioContext<'_>) -> Result<()> {
     ] {
         ctx.sh(
             member,
-            &format!("rm -rf /root/kept; mkdir /root/kept; cp -p {LOG}* /root/kept/; {break_log}"),
+            &format!("rm -rf /root/kept; mkdir /root/kept; cp -p {LOG}* /root/kept/; {alteration}"),
         )?;
         let outcome = ensure_verdict(ctx, member, false);
         ctx.sh(member, &format!("rm {LOG}*; cp -p /root/kept/* /var/log/"))?;

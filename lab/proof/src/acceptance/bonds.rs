@@ -50,7 +50,7 @@ fn two_machines(ctx: &ScenarioContext<'_>) -> Result<()> {
     let state = rack.sh(first, PRINT_NETWORK)?;
     let wrong_vlan = json!({"pve_network_undo_after": 60, "pve_networks": [{"name": "vmbr0.20", "address": "{{ ansible_host }}/24"}]});
     let run = play("network.yml", "wrong-vlan", &wrong_vlan).run()?;
-    ensure_failed(&run, &["previous network configuration was restored", "no new connection got in"])?;
+    ensure_failed(&run, &["previous network configuration was restored", "no new connection was made"])?;
     ensure_eq("network state after the rollback", &state, &rack.sh(first, PRINT_NETWORK)?)
 }
 

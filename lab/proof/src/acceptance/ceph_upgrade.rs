@@ -124,11 +124,12 @@ fn upgrade_under_load(ctx: &ScenarioContext<'_>) -> Result<()> {
     let before = ctx.baseline(&nodes)?;
     let refusal = [
         "nothing was changed",
-        "pve1, pve2, pve3: [ERROR ceph-packages] apt fails with the source of tentacle",
+        "pve1, pve2, pve3: [ERROR ceph-packages] APT fails with the package source for tentacle",
     ];
     ensure_outcome(&upgrade(&ctx, "no-source", &[])?, false, &refusal)?;
     fill_mirror(&ctx, first)?;
-    let plan = ["Ceph: from reef (18) to tentacle (20)", "no way back: pve1, pve2, pve3"];
+    let plan =
+        ["Ceph: from reef (18) to tentacle (20)", "(no rollback after the first one): pve1, pve2, pve3"];
     ensure_outcome(&upgrade(&ctx, "check", &["--check"])?, true, &plan)?;
     ctx.ensure_unchanged_except(&before, &["/etc/pve"])?;
 
@@ -149,7 +150,7 @@ fn upgrade_under_load(ctx: &ScenarioContext<'_>) -> Result<()> {
     ensure_outcome(
         &upgrade(&ctx, "rest", &[])?,
         true,
-        &["Running VMs keep the old library", "keys insecure"],
+        &["Running VMs keep using the old Ceph library", "keys are insecure"],
     )?;
     ctx.sh(client, "systemctl is-active client && touch /root/stop")?;
     ctx.wait_until(client, "! systemctl is-active client")?;
@@ -195,7 +196,7 @@ fn replace_old_keys(ctx: &ScenarioContext<'_>, nodes: &[Node]) -> Result<()> {
     // Destroying an encrypted OSD leaves a key like this behind.
     let orphan = "client.osd-lockbox.00000000-0000-4000-8000-000000000001";
     ctx.sh(first, &format!("ceph auth get-or-create {orphan}"))?;
-    ensure_outcome(&replace_keys("clients", &[])?, false, &["the daemons go first"])?;
+    ensure_outcome(&replace_keys("clients", &[])?, false, &["the daemon keys must be replaced first"])?;
     ensure_outcome(
         &replace_keys("daemons", &["--check"])?,
         true,
@@ -207,7 +208,7 @@ fn replace_old_keys(ctx: &ScenarioContext<'_>, nodes: &[Node]) -> Result<()> {
         "ceph health detail >/tmp/health && ! grep -E 'HEALTH_ERR|OSD_|PG_|FS_|MDS_' /tmp/health",
     )?;
     ensure_eq("changes in the second run", &Vec::<String>::new(), &replace_keys("daemons", &[])?.changed)?;
-    ensure_outcome(&replace_keys("clients-refreshed", &[])?, false, &["client.admin has no new key yet"])?;
+    ensure_outcome(&replace_keys("clients-refreshed", &[])?, false, &["no new key for client.admin yet"])?;
     ensure_outcome(
         &replace_keys("clients", &[])?,
         true,
@@ -215,7 +216,7 @@ fn replace_old_keys(ctx: &ScenarioContext<'_>, nodes: &[Node]) -> Result<()> {
     )?;
     ctx.sh(first, &format!("ceph auth rm {orphan}"))?;
     ensure!(has_old_key(), "the old key was revoked without confirmation");
-    ensure_outcome(&replace_keys("clients-refreshed", &[])?, true, &["All keys are new"])?;
+    ensure_outcome(&replace_keys("clients-refreshed", &[])?, true, &["All keys have been replaced"])?;
     ensure!(!has_old_key(), "the old key still works");
     ctx.sh(client, "python3 /root/client.py compare")?;
     // The rotating service keys expire within hours. The wait for health also verifies that no noout flag is left.
@@ -252,7 +253,9 @@ fn routine_playbooks(ctx: &ScenarioContext<'_>) -> Result<()> {
     ensure_outcome(
         &undersized,
         true,
-        &["Ceph can't become healthy: 3 nodes must have OSDs for the copies of .mgr, and 2 have"],
+        &[
+            "Ceph cannot become healthy: 3 nodes need OSDs to hold the replicas of .mgr, but only 2 would have any",
+        ],
     )?;
     ensure!(
         !undersized.output.contains("still copying"),

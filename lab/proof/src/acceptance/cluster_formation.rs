@@ -57,7 +57,7 @@ fn check_mode(ctx: &ScenarioContext<'_>, nodes: &[Node]) -> Result<()> {
     ensure_eq("files in our directories", &files_before, &files_after)?;
     let ring0 = format!("ring0_addr: {}", nodes[1].address(LINKS[0]));
     let ring1 = format!("ring1_addr: {}", nodes[2].address(LINKS[1]));
-    let batch_fragments = ["wave 1: pve2, pve3 ", "of 3 votes, quorum 2, survives 1 failure"];
+    let batch_fragments = ["batch 1: pve2, pve3 ", "of 3 votes, quorum 2, survives 1 failure"];
     for fragment in
         [["create", "join", "config_version", &ring0, &ring1].as_slice(), &batch_fragments].concat()
     {
@@ -110,7 +110,7 @@ pub fn reset(ctx: &ScenarioContext<'_>) -> Result<()> {
     let guest_config = "/etc/pve/nodes/pve2/qemu-server/107.conf";
     let refusals: [(&str, &[&str], &str); 3] = [
         ("no-confirm", &[], "pve_reset_confirm"),
-        ("other-name", &["-e", "pve_reset_confirm=prod"], "confirm is"),
+        ("other-name", &["-e", "pve_reset_confirm=prod"], r#"the option \"confirm\" is"#),
         (
             "limit-other-name",
             &["-e", "pve_reset_confirm=prod", "--limit", "pve3"],

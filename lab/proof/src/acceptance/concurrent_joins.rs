@@ -172,7 +172,9 @@ fn corosync_exits(ctx: &ScenarioContext<'_>) -> Result<()> {
         let mut attempts = (0..4).map(|_| join_with_outdated_config());
         let failed = attempts.find(|run| !run.as_ref().is_ok_and(|run| run.is_success));
         let failed = failed.with_context(|| format!("{method}: corosync never exited"))??.messages();
-        for fragment in ["corosync has exited", "different than my config version", "everything was undone"] {
+        for fragment in
+            ["corosync has exited", "different than my config version", "all changes were rolled back"]
+        {
             ensure!(
                 failed.contains(fragment),
                 "{method}: the failure message does not contain {fragment:?}: {failed}"

@@ -17,7 +17,7 @@ use crate::wait;
 
 /// Text that must not appear in the output of any run, whether it succeeds or fails.
 const FORBIDDEN_OUTPUT: [&str; 5] =
-    ["panicked", "Traceback", "MODULE FAILURE", "could not be undone", "two certificate authorities"];
+    ["panicked", "Traceback", "MODULE FAILURE", "the rollback also failed", "their CAs differ"];
 /// Prints a node's cluster state, one item per line: a key followed by its value.
 const PRINT_CLUSTER_STATE: &str = "for file in /etc/corosync/authkey /etc/corosync/corosync.conf /etc/pve/corosync.conf /etc/pve/pve-root-ca.pem; do \
                     [ -e $file ] && echo \"$(basename $(dirname $file))/$(basename $file) $(sha256sum <$file)\"; done; \

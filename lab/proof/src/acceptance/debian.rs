@@ -143,10 +143,10 @@ fn refusals(servers: &Servers<'_>) -> Result<()> {
     let invalid_variables = json!({"pve_debian_ignore": [], "pve_convert": [], "pve_mirror_key_checksum": "0".repeat(64), "pve_networks": [{"name": "vmbr0", "ports": ["eno1"]}]});
     let run = servers.play("provision.yml", "refused", &["-e", &invalid_variables.to_string()])?;
     let reasons = [
-        "this is a container",
-        "serves dnsmasq (5353)",
-        "cannot get the key with its checksum",
-        "no network card eno1",
+        "the host is a container",
+        "has ports opened by dnsmasq (5353)",
+        "cannot download the signing key or verify its checksum",
+        "no NIC named eno1",
     ];
     ensure_refused(&run, &reasons)?;
     let run = servers.play("deploy.yml", "check", &["--check", "--diff"])?;
@@ -155,7 +155,7 @@ fn refusals(servers: &Servers<'_>) -> Result<()> {
         "+\tbridge-ports nic0",
         "+\tpost-up ip address replace 192.0.2.7/32 dev vmbr0",
         "dnsmasq (5353), /srv",
-        "becomes a fixed one",
+        "will become static",
     ] {
         ensure!(run.output.contains(fragment), "--check does not show {fragment:?}");
     }
@@ -172,7 +172,10 @@ fn rolls_back(servers: &Servers<'_>) -> Result<()> {
     };
     let state = ctx.sh(node, PRINT_NETWORK)?;
     block_ssh_at_boot_if("grep -q pve /run/osrelease")?;
-    ensure_failed(&play("kernel-blocks-ssh")?, &["nobody got in", "went back to Debian's kernel"])?;
+    ensure_failed(
+        &play("kernel-blocks-ssh")?,
+        &["no new connection was made", "rolled back to the Debian kernel"],
+    )?;
     ensure_eq("kernel", &"6.12.48+deb13-amd64\n", &ctx.sh(node, PRINT_KERNEL)?.as_str())?;
 
     block_ssh_at_boot_if("test -L /etc/systemd/system/systemd-networkd.service")?;
@@ -181,7 +184,7 @@ fn rolls_back(servers: &Servers<'_>) -> Result<()> {
                   systemctl kill --signal=KILL sddc-pve-operation; fi";
     ctx.lab.write(node, "/root/strike", hook)?;
     ctx.sh(node, "chmod +x /root/strike")?;
-    ensure_failed(&play("killed")?, &["ended in the middle"])?;
+    ensure_failed(&play("killed")?, &["stopped unexpectedly"])?;
     ctx.lab.write(node, "/etc/dpkg/dpkg.cfg.d/strike", "status-logger=/root/strike")?;
     let hook = format!(
         "#!/bin/sh\nif grep -q 'proxmox-ve.*half-configured'; then rm /etc/dpkg/dpkg.cfg.d/strike; {BLOCK_SSH}; fi; cat >/dev/null"
@@ -190,10 +193,10 @@ fn rolls_back(servers: &Servers<'_>) -> Result<()> {
     ctx.sh(node, "chmod +x /root/strike")?;
     ensure_failed(
         &play("package-blocks-ssh")?,
-        &["after the packages were installed", "went back to the network"],
+        &["after the packages were installed", "rolled back to its previous network"],
     )?;
     ensure_eq("network state", &state, &ctx.sh(node, PRINT_NETWORK)?)?;
-    ensure_failed(&play("network-blocks-ssh")?, &["went back to the network that it had before"])?;
+    ensure_failed(&play("network-blocks-ssh")?, &["rolled back to its previous network configuration"])?;
     ensure_eq("network state", &state, &ctx.sh(node, PRINT_NETWORK)?)?;
     ctx.sh(node, "systemctl is-active systemd-networkd && rm /var/lib/pve-lab/at-boot").map(drop)
 }

@@ -112,12 +112,12 @@ fn cache_locations(ctx: &ScenarioContext<'_>, node: Node, expected: &Value) -> R
     let result = run_one(ctx, "noexec-elsewhere", &json!({ "sddc.pve.pve_cluster_info": {} }))?;
     ensure_eq("noexec /tmp", &normalise(expected), &normalise(&result))?;
     let result = run_one(ctx, "noexec", &task_with_remote_tmp("/tmp/ansible"))?;
-    assert_fails_with(&result, &["does not start", "noexec", "ansible_remote_tmp"])?;
+    assert_fails_with(&result, &["cannot execute the binary", "noexec", "ansible_remote_tmp"])?;
     ctx.sh(node, "mount -o remount,exec /tmp")?;
 
     ctx.sh(node, "mkdir -p /small && mount -t tmpfs -o size=1m none /small")?;
     let result = run_one(ctx, "full", &task_with_remote_tmp("/small/ansible"))?;
-    assert_fails_with(&result, &["cannot keep the binary on the host", "No space left on device"])?;
+    assert_fails_with(&result, &["cannot store the binary on the host", "No space left on device"])?;
     let leftovers = ctx.sh(node, "find /small -type f")?;
     ensure!(leftovers.is_empty(), "a partial binary was left on the full disk: {leftovers}");
     // Provide just enough space for the binary. Once it is cached, a full disk does not matter.
@@ -179,10 +179,10 @@ fn prepare_nodes(ctx: &ScenarioContext<'_>) -> Result<Vec<Node>> {
 /// The named tasks whose results are compared across the delivery methods.
 fn test_tasks() -> Vec<(&'static str, Value)> {
     let info = |extra: Value| merged(json!({ "sddc.pve.pve_cluster_info": {} }), extra);
-    let user_check = json!({ "sddc.pve.pve_preflight": {
+    let user_check_task = json!({ "sddc.pve.pve_preflight": {
         "cluster_name": "x", "nodes": [], "only": ["running-as-root"], "report_only": true
     }});
-    let user_check = |extra: Value| merged(user_check.clone(), extra);
+    let user_check = |extra: Value| merged(user_check_task.clone(), extra);
     let create = json!({ "sddc.pve.pve_cluster_create": { "cluster_name": "delivered" }});
     let join = |nodeid: &str| {
         json!({ "sddc.pve.pve_cluster_join": {
@@ -248,7 +248,7 @@ fn assert_results(rows: &Map<String, Value>, run: &Run) -> Result<()> {
         ensure_eq(row, &"runs as root".to_owned(), &user(row))?;
     }
     for row in ["become_other", "sudo_other"] {
-        ensure!(user(row).starts_with("runs as user id 1"), "{row}: {}", rows[row]);
+        ensure!(user(row).starts_with("runs as user ID 1"), "{row}: {}", rows[row]);
     }
     let loop_results = rows["loop"]["results"].as_array().map_or(0, Vec::len);
     ensure_eq("number of loop results", &2, &loop_results)?;
@@ -366,8 +366,8 @@ fn normalise_text(text: &str) -> Option<String> {
         return Some(format!("free space on {directory}"));
     }
     let (before, rest) = text.split_once(" after ")?;
-    let (_, limit) = rest.split_once(" attempts in ")?.1.split_once(" of ")?;
-    Some(format!("{before} after attempts in {limit}"))
+    let (_, limit) = rest.split_once(" attempts in ")?.1.split_once(" s (timeout ")?;
+    Some(format!("{before} after attempts (timeout {limit}"))
 }
 
 /// Returns whether a field holds only the warning that Ansible emits when its own mechanism becomes another user.
@@ -413,7 +413,7 @@ mod tests {
     fn number_and_duration_of_attempts_are_ignored() {
         let text = |attempts: u8, failed: u8| {
             normalise_text(&format!(
-                "seen after {attempts} attempts in {attempts} of 60 s: {failed} of 16 checks failed"
+                "seen after {attempts} attempts in {attempts} s (timeout 60 s): {failed} of 16 checks failed"
             ))
         };
         assert_eq!(text(1, 1), text(2, 1));

@@ -115,7 +115,10 @@ fn decrypt_with_age(ctx: &ScenarioContext<'_>, file: &std::path::Path) -> Result
 fn refused_backups(ctx: &ScenarioContext<'_>) -> Result<()> {
     let numeric_password =
         ctx.play("backup.yml", "number").args(["-e", "{pve_archive_password: 012345670123456}"]);
-    ensure_refused(&numeric_password.run()?, &["put pve_archive_password in quotes"])?;
+    ensure_refused(
+        &numeric_password.run()?,
+        &["pve_archive_password is not a string", "put the password in quotes"],
+    )?;
     let dir = ctx.dir().join("taken");
     fs::create_dir(&dir)?;
     let list_archive_names = "seq $(date +%s) $(($(date +%s) + 3600)) | sed s/^/@/ | date -uf - +sddc-cluster-%Y%m%dT%H%M%SZ.tar.gz.age";
@@ -173,10 +176,13 @@ fn restore(ctx: &ScenarioContext<'_>) -> Result<()> {
     ensure_eq("restored files", &before, &ctx.sh(nodes[1], state_command)?)?;
     ctx.lab.reset(&nodes[..2])?;
     let baseline = ctx.baseline(&nodes[..2])?;
-    ensure_refused(&restore_from(&file, "member-lives").run()?, &["pve3 is a member", "sddc.pve.reinstate"])?;
+    ensure_refused(
+        &restore_from(&file, "member-lives").run()?,
+        &["pve3 is still a member", "sddc.pve.reinstate"],
+    )?;
     let (damaged, content) = (ctx.dir().join("damaged"), fs::read(&file)?);
     fs::write(&damaged, &content[..content.len() / 2])?;
-    ensure_refused(&restore_from(&damaged, "damaged").run()?, &["damaged or cut short"])?;
+    ensure_refused(&restore_from(&damaged, "damaged").run()?, &["damaged or truncated"])?;
     fs::File::create(&damaged)?.set_len(21 << 20)?;
     ensure_refused(&restore_from(&damaged, "oversized").run()?, &["larger than 20 MiB"])?;
     ctx.ensure_unchanged(&baseline)?;
@@ -204,7 +210,7 @@ fn restore(ctx: &ScenarioContext<'_>) -> Result<()> {
     let start_run = ctx.play("start.yml", "start").succeed()?;
     ctx.wait_until(nodes[0], "grep nightly /etc/pve/jobs.cfg && systemctl is-active pvescheduler")?;
     ensure!(
-        start_run.output.contains("container 101 on pve2 stays off"),
+        start_run.output.contains("container 101 on pve2 stays stopped"),
         "the guest whose disk is missing is not reported"
     );
     ctx.wait_until(nodes[2], "pct status 102 | grep running")?;
@@ -245,7 +251,7 @@ fn reinstate(ctx: &ScenarioContext<'_>) -> Result<()> {
     kill_at_step(ctx, reinstate_play("killed"), lost_node, "join", "start pve-cluster")?;
     let run = reinstate_play("reinstate").succeed()?;
     ensure!(
-        run.output.contains("container 101 on pve2 stays off"),
+        run.output.contains("container 101 on pve2 stays stopped"),
         "the guest whose disk is missing is not reported"
     );
     ctx.await_healthy(pair)?;
@@ -296,7 +302,7 @@ fn quorum_lost(ctx: &ScenarioContext<'_>) -> Result<()> {
     ctx.sh(nodes[4], "systemctl stop corosync")?;
     await_members(ctx, nodes[0], 2)?;
     let baseline = ctx.baseline(survivors)?;
-    ensure_refused(&recover_play("still-responds").run()?, &["pve5 answers"])?;
+    ensure_refused(&recover_play("still-responds").run()?, &["pve5 is reachable"])?;
     ctx.lab.kill(nodes[4])?;
     ctx.play("recover.yml", "diagnose-only").args(["-e", "pve_gone=pve3,pve4,pve5"]).succeed()?;
     ctx.ensure_unchanged(&baseline)?;
@@ -348,7 +354,7 @@ fn cold_start(ctx: &ScenarioContext<'_>) -> Result<()> {
     kill_at_step(ctx, ctx.play("shutdown.yml", "killed"), nodes[0], "shutdown", "shut the guests down")?;
     let output = ctx.play("shutdown.yml", "shutdown").succeed()?.output;
     ensure!(
-        !output.contains("by force") && !output.contains("order was not kept"),
+        !output.contains("stopped forcibly") && !output.contains("order was not kept"),
         "the shutdown was not clean"
     );
     await_off(&nodes)?;

@@ -375,9 +375,9 @@ impl<'s, 'a> Reader<'s, 'a> {
 
     /// Runs the commands. The example token ID is replaced with the real one, which is looked up as the page describes.
     fn run_commands(&self, entries: &[DocumentedCommand]) -> Result<()> {
-        for line in entries {
-            (line.prepare)(self).with_context(|| format!("cannot prepare for {}", line.command))?;
-            let mut command = self.adapt(line.command)?;
+        for entry in entries {
+            (entry.prepare)(self).with_context(|| format!("cannot prepare for {}", entry.command))?;
+            let mut command = self.adapt(entry.command)?;
             if command.contains("k3x9mqp2ab") {
                 let print_token_ids = "sed -n 's/.* sddc-pve-token-//p' /etc/pve/priv/authorized_keys";
                 command = command.replace("k3x9mqp2ab", self.ctx.sh(self.nodes[0], print_token_ids)?.trim());
@@ -385,7 +385,7 @@ impl<'s, 'a> Reader<'s, 'a> {
             let start = std::time::Instant::now();
             let output = self.user.run(&command)?;
             fs::write(self.ctx.dir().join("last.log"), output)?;
-            println!("  {:5.1} s  {}", start.elapsed().as_secs_f64(), line.command);
+            println!("  {:5.1} s  {}", start.elapsed().as_secs_f64(), entry.command);
         }
         Ok(())
     }
@@ -465,7 +465,7 @@ mod tests {
             .into_iter()
             .flatten()
             .map(|entry| entry.command.to_owned());
-        let covered = covered.chain(RUN_BY_OTHER_SCENARIOS.iter().map(|(entry, _)| (*entry).to_owned()));
+        let covered = covered.chain(RUN_BY_OTHER_SCENARIOS.iter().map(|(command, _)| (*command).to_owned()));
         let covered: BTreeSet<String> = covered.collect();
         let missing: Vec<_> = documented.difference(&covered).collect();
         assert!(missing.is_empty(), "no scenario runs these documented commands: {missing:#?}");

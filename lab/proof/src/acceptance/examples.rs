@@ -19,7 +19,7 @@ const COLLECTION: &str = "sddc.pve.";
 const FACTS_VARIABLE: &str = "node";
 /// Fragments of argument validation errors. An example that causes one of them is wrong, regardless of the state of the
 /// node.
-const ARGUMENT_ERRORS: [&str; 13] = [
+const ARGUMENT_ERRORS: [&str; 14] = [
     "Unsupported parameters",
     "missing required arguments",
     "must be one of",
@@ -31,14 +31,15 @@ const ARGUMENT_ERRORS: [&str; 13] = [
     "of the following are missing",
     "missing parameter(s) required by",
     "no module",
+    "unknown module",
     "is undefined",
     "Finalization of task args",
 ];
 /// Examples that must be refused because the lab's cluster is healthy and every node is a member, each with the text
 /// expected in the refusal.
 const EXPECTED_REFUSALS: [(&str, &str); 2] = [
-    ("Remove a node that never came up", "online"),
-    ("Join all new nodes with root's password, in turn", "fingerprint"),
+    ("Remove a node that never came online", "online"),
+    ("Join all new nodes with root's password, one at a time", "fingerprint"),
 ];
 
 /// Runs the examples of every module, through the collection and from a role's `library/`.
@@ -227,7 +228,7 @@ fn play(
               if is_library { "pve_cluster_info" } else { "sddc.pve.pve_cluster_info" }: {}, "register": FACTS_VARIABLE },
             { "name": "Gather each node's view of the cluster",
               if is_library { "pve_cluster_validate" } else { "sddc.pve.pve_cluster_validate" }: { "report_only": true },
-              "register": "look" }
+              "register": "validation" }
         ]},
         // The example that compares views only has this node's view, and would otherwise wait a minute for the others.
         { "hosts": "pve1", "gather_facts": false, "vars": variables, "roles": ["mine"], "module_defaults": {

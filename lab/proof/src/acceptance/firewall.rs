@@ -164,7 +164,7 @@ pub fn lockout_is_rolled_back(ctx: &ScenarioContext<'_>) -> Result<()> {
     assert_reachable(ctx, node, "before")?;
     let run = prepare(ctx, "lockout", &[])?;
     ensure!(!run.is_success, "the role succeeded although the node refuses new connections");
-    for fragment in ["loads its former rules again within two minutes", "TCP port 22 from"] {
+    for fragment in ["will reload its previous rules within two minutes", "TCP port 22 from"] {
         ensure!(
             run.messages().contains(fragment),
             "the error does not contain {fragment:?}: {}",

@@ -43,12 +43,12 @@ fn snippets(ctx: &ScenarioContext<'_>, nodes: &[Node]) -> Result<()> {
     let ha = |label| ctx.play("ha.yml", label).args(["-e", r#"{"pve_ha_resources": ["vm:200"]}"#]);
     ensure_refused(
         &ha("no-snippet").run()?,
-        &["vm:200 can't start on pve2, pve3 without local:snippets/user.yml"],
+        &["vm:200 cannot start on pve2, pve3 without local:snippets/user.yml"],
     )?;
     nodes.iter().try_for_each(install_snippet)?;
     ha("with-snippet").succeed()?;
     ctx.sh(nodes[1], &format!("rm {SNIPPET}"))?;
-    assert_check_fails(ctx, "snippet-lost", "vm:200 can't start on pve2 without local:snippets/user.yml")?;
+    assert_check_fails(ctx, "snippet-lost", "vm:200 cannot start on pve2 without local:snippets/user.yml")?;
     install_snippet(&nodes[1])
 }
 
@@ -69,7 +69,7 @@ fn replication(ctx: &ScenarioContext<'_>, node: Node) -> Result<()> {
         "mkdir -p /var/lib/pve-manager; printf 'local: 200-0\\n\\ttarget pve2\\n' >/etc/pve/replication.cfg",
     )?;
     ctx.lab.write(node, "/var/lib/pve-manager/pve-replication-state.json", FAILING_REPLICATION)?;
-    assert_check_fails(ctx, "job-fails", "replication job 200-0 to pve2 fails")?;
+    assert_check_fails(ctx, "job-fails", "replication job 200-0 to pve2 is failing")?;
     ctx.sh(node, "rm /etc/pve/replication.cfg").map(drop)
 }
 
@@ -83,7 +83,7 @@ fn local_disk(ctx: &ScenarioContext<'_>, node: Node) -> Result<()> {
     start_vm(ctx, node, 202, "scsi0: local:202/vm-202-disk-0.raw,size=9000T\\n")?;
     ensure_failed(
         &play("no-space", COPY_LOCAL_DISKS).run()?,
-        &["pve1 lacks storage tank (it is not active there)", "can spare"],
+        &["pve1 lacks storage tank (not active on that node)", "can spare"],
     )?;
     ctx.sh(node, "qm stop 201 && sed -i s/9000T/1M/ /etc/pve/nodes/pve3/qemu-server/202.conf")?;
 
@@ -92,7 +92,7 @@ fn local_disk(ctx: &ScenarioContext<'_>, node: Node) -> Result<()> {
     ctx.wait_until(node, "grep -q vzdump /var/log/pve/tasks/active")?;
     let waiting = play("backup-runs", COPY_LOCAL_DISKS).args(["-e", "pve_maintenance_timeout=45"]).run()?;
     ensure_failed(&waiting, &["[tasks-running]"])?;
-    let progress = "\npve3 waits for the backup of guest 100 (INFO: 40% of 8 GiB)\n";
+    let progress = "\npve3 is waiting for the backup of guest 100 (INFO: 40% of 8 GiB)\n";
     ensure!(waiting.output.contains(progress), "no progress is shown:\n{}", waiting.output);
     ctx.sh(node, "systemctl stop backup")?;
     let run = play("backup-ended", COPY_LOCAL_DISKS).succeed()?;

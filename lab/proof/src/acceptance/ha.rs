@@ -48,7 +48,12 @@ const NO_FAULT: Fault = Fault {
 };
 const FAULTS: [Fault; 6] = [
     Fault { id: "ha-guests", expected_text: "scsi0 on local", resource: Some("vm:102"), ..NO_FAULT },
-    Fault { id: "ha-rules", expected_text: "no guest vm:777", resource: Some("vm:777"), ..NO_FAULT },
+    Fault {
+        id: "ha-rules",
+        expected_text: "guest vm:777 does not exist",
+        resource: Some("vm:777"),
+        ..NO_FAULT
+    },
     Fault {
         id: "ha-nodes",
         expected_text: "pve3 could not be checked",
@@ -57,14 +62,14 @@ const FAULTS: [Fault; 6] = [
     },
     Fault {
         id: "ha-services",
-        expected_text: "pve-ha-crm is inactive",
+        expected_text: "pve-ha-crm is not running (state: inactive)",
         inject: |ctx, node| ctx.sh(node, "systemctl stop pve-ha-crm").map(drop),
         repair: |ctx, node| ctx.sh(node, "systemctl start pve-ha-crm").map(drop),
         ..NO_FAULT
     },
     Fault {
         id: "ha-mail",
-        expected_text: "does not answer",
+        expected_text: "does not respond",
         inject: |ctx, node| ctx.sh(node, "echo 'exec sleep 600' >>/usr/sbin/sendmail").map(drop),
         repair: |ctx, node| ctx.sh(node, INSTALL_SENDMAIL_STUB).map(drop),
         ..NO_FAULT

@@ -121,8 +121,7 @@ pub fn faults_are_reported(ctx: &ScenarioContext<'_>) -> Result<()> {
             let run = ctx.play("check.yml", label).run()?;
             Ok(if run.is_success { Ok(run.output) } else { Err(run.output) })
         })?;
-        let is_reported =
-            output.lines().any(|command| command.ends_with("is healthy: 3 nodes, 3 of 3 votes"));
+        let is_reported = output.lines().any(|line| line.ends_with("is healthy: 3 nodes, 3 of 3 votes"));
         ensure!(is_reported, "the output does not report that the cluster is healthy:\n{output}");
         Ok(())
     };
