@@ -21,8 +21,8 @@ const TERMINATORS: &str =
     "and by copies first for here in no of on or then there to where which with without";
 /// Words showing that a text is a statement about a program rather than a command to run, as in "pvecm add did not
 /// join".
-const STATEMENT_WORDS: &str = "added and asks can can't could did ended fails gave has is leaves listed made only prints reads \
-    shows still takes would";
+const STATEMENT_WORDS: &str = "added and asks can can't cannot could did ended failed fails gave has is keeps leaves listed \
+    made only prints reads reports shows still takes would";
 /// Strings that look like commands for the user but are not: step names, input for other programs, and text fragments.
 const NOT_USER_COMMANDS: &[&str] = &[
     "ceph",

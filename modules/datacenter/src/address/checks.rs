@@ -131,8 +131,8 @@ fn address_unused(&Subject { node, address, .. }: &Subject<'_>) -> anyhow::Resul
                 ["-json", "neighbour", "show", "nud", "all", "to", &address_text],
                 QUERY_TIMEOUT,
             ))?;
-            let neighbours: Vec<Value> = serde_json::from_str(&output.stdout)
-                .context("cannot parse the output of ip -json neighbour")?;
+            let neighbours: Vec<Value> =
+                serde_json::from_str(&output.stdout).context("cannot parse the neighbour table")?;
             let has_state = |neighbour: &Value, states: &[&str]| {
                 states.iter().any(|state| neighbour["state"][0] == *state)
             };

@@ -127,8 +127,8 @@ impl Settings {
 
 fn settings(node: &Node) -> anyhow::Result<Settings> {
     let output = ceph_output(node, &["config", "dump", "--format", "json"])?;
-    let entries: Value = serde_json::from_str(output.stdout.trim())
-        .context("\"ceph config dump\" did not print valid JSON")?;
+    let entries: Value =
+        serde_json::from_str(output.stdout.trim()).context("ceph config dump did not print valid JSON")?;
     let mut settings =
         Settings { shared_address: None, manager_overrides: Vec::new(), exclude_counters: None };
     for entry in entries.as_array().into_iter().flatten().filter(|entry| entry["section"] == "mgr") {
@@ -146,8 +146,8 @@ fn settings(node: &Node) -> anyhow::Result<Settings> {
 
 fn is_enabled(node: &Node) -> anyhow::Result<bool> {
     let output = ceph_output(node, &["mgr", "module", "ls", "--format", "json"])?;
-    let modules: Value = serde_json::from_str(output.stdout.trim())
-        .context("\"ceph mgr module ls\" did not print valid JSON")?;
+    let modules: Value =
+        serde_json::from_str(output.stdout.trim()).context("ceph mgr module ls did not print valid JSON")?;
     Ok(modules["enabled_modules"].as_array().into_iter().flatten().any(|name| name == MODULE))
 }
 

@@ -40,7 +40,7 @@ pub fn ensure_recoverable(node: &Node, journal: &Journal, is_leaving: bool) -> a
     observe::wait_until_quorate(node, cluster, &[], deadline).map(drop).with_context(|| {
         format!(
             "{} was interrupted after this node became a member, and needs quorum to finish: run \"systemctl start \
-             pve-cluster\" here, start the other members, and run again\n  only if all others are permanently lost: \
+             pve-cluster\" here, start the other members, and run again\n  only if all others are lost, \
              run \"pvecm expected 1\" here (otherwise it splits the cluster)",
             journal.title()
         )

@@ -40,7 +40,7 @@ pub fn node_problems(facts: &NodeFacts, links: &[LinkAddress], ignores_guests: b
     for leftover in facts.leftovers.iter().filter(|leftover| leftover.id != "unfinished-operation") {
         let remedy = match leftover.id == FORMER_NAME {
             true => "move them first",
-            false => "separate the node as described in the pvecm manual",
+            false => "separate the node as described in pvecm(1)",
         };
         problems.push(format!(
             "{} is left over from an earlier cluster: {}; {remedy}",

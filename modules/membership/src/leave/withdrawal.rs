@@ -209,7 +209,7 @@ impl Operation for Request {
                         Some(_) => Progress::Pending("the node is still in the node list".to_owned()),
                     })
                 })
-                .with_context(|| format!("\"pvecm delnode\" did not remove the node: {message}"))?;
+                .with_context(|| format!("pvecm delnode did not remove the node: {message}"))?;
             reload::wait_until_loaded(run.node, run.deadline.within(run.node, Duration::from_secs(30)))?;
             Ok(((), message))
         })?;

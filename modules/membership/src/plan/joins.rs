@@ -289,7 +289,7 @@ fn pause_device(request: &Request, batch: &mut Batch, plan: &mut Plan) -> Vec<St
     if !missing.is_empty() {
         problems.push(format!(
             "the quorum device must be removed for a join, which requires every member to be online and included in \
-             this run: bring {missing} online, and do not use --limit"
+             this run: bring {missing} online, and run this without --limit"
         ));
     }
     if batch.conf.qdevice_host().is_none() {

@@ -139,7 +139,7 @@ def test_a_truncated_value_stops_the_run_and_is_not_shown(begin):
 
 
 def test_every_playbook_checks_its_variables_first():
-    variable_check = re.compile(r"import_playbook: (nodes|provision)\.yml|step: begin")
+    variable_check = re.compile(r"import_playbook: (nodes|provision)\.yml|step: check_inventory")
     playbooks = [*COLLECTION.glob("playbooks/*.yml")]
     assert playbooks
     assert [path.name for path in playbooks if not variable_check.search(path.read_text())] == []

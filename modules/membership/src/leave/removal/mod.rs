@@ -156,7 +156,7 @@ fn delete_node(run: &mut Run<'_>, request: &Request) -> anyhow::Result<((), Stri
             }
             Err(_) if message.contains("lock") && !run.deadline.is_expired(node) => {}
             Err(error) => {
-                return Err(error.context(format!("\"pvecm delnode\" did not remove the node: {message}")));
+                return Err(error.context(format!("pvecm delnode did not remove the node: {message}")));
             }
         }
     }

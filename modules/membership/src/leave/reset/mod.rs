@@ -190,9 +190,8 @@ fn run_phases(run: &mut Run<'_>, request: &Request) -> anyhow::Result<Value> {
         let cmd = Cmd::new("pvecm", ["updatecerts", "--force"], run.deadline.remaining(run.node));
         let output = run.node.run(&cmd)?;
         let certificate = observe::own_certificate(run.node)?;
-        let certificate = certificate.with_context(|| {
-            format!("\"pvecm updatecerts\" did not create a certificate: {}", output.tail())
-        })?;
+        let certificate = certificate
+            .with_context(|| format!("pvecm updatecerts did not create a certificate: {}", output.tail()))?;
         Ok((certificate, certificate.to_string()))
     })?;
     run.step("restart the API", |run| {

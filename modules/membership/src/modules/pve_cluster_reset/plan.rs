@@ -195,7 +195,7 @@ fn check_shared_storages(facts: &NodeFacts, dependents: &Dependents, args: &Args
     (!affected.is_empty()).then(|| {
         format!(
             "[shared-storages] these guests would lose their disks on shared storages: {}. Migrate them\n  or move \
-             the disks to local storage on {}: \"qm disk move ID DISK TO\", \"pct move-volume ID DISK TO\"\n  or keep \
+             the disks to storage on {}: \"qm disk move ID DISK TO\", \"pct move-volume ID DISK TO\"\n  or keep \
              the storages, without shared locks: -e '{{\"pve_leave_ignore\": [\"shared-storages\"]}}'",
             affected.join("; "),
             facts.node

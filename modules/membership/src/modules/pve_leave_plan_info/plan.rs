@@ -163,7 +163,7 @@ fn plan_qdevice(
     ensure!(
         unreachable.is_empty(),
         "the quorum device must be removed while nodes leave, which requires {} to take part in this run: make every \
-         member reachable, and do not use --limit",
+         member reachable, and run this without --limit",
         unreachable.join(", ")
     );
     let final_nodes = if args.returns { cluster.nodes.iter().collect() } else { staying };

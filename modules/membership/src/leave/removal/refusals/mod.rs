@@ -181,8 +181,8 @@ fn check_guests(facts: &Facts, request: &Request) -> Option<Finding> {
         "guests",
         format!(
             "node \"{name}\" has guests ({blocking_guests}): migrate them\n  if the node is lost, move their configuration \
-             from /etc/pve/nodes/{name} to another node's directory\n  or give them up (a copy is kept) by listing \
-             them in the option \"guests\" (pve_leave_guests in the playbooks)",
+             from /etc/pve/nodes/{name} to another node\n  or discard them (a copy is kept) with the \
+             option \"guests\" (pve_leave_guests in the playbooks)",
             name = request.name,
             blocking_guests = blocking_guests.join(", ")
         ),
@@ -200,8 +200,8 @@ fn check_quorum(facts: &Facts, request: &Request) -> Option<Finding> {
             "no-quorum",
             format!(
                 "\"{name}\" is no longer in corosync.conf, but removing its files requires quorum, and the cluster \
-                 has {online} of {expected} votes: bring the other members online\n  a member that does not reconnect \
-                 has an outdated corosync.conf: run sddc.pve.recover -e pve_recover=apply",
+                 has {online} of {expected} votes: bring the other members online\n  if one stays out with \
+                 an old corosync.conf, run sddc.pve.recover -e pve_recover=apply",
                 name = request.name
             ),
         );
@@ -227,8 +227,8 @@ fn check_quorum_without_node(facts: &Facts, request: &Request) -> Option<Finding
     refusal(
         "quorum-forecast",
         format!(
-            "removing \"{name}\" would break quorum ({remaining_votes} of {expected} votes left, {needed_votes} needed): bring the \
-             other members online\n  with two nodes, dissolve the cluster with sddc.pve.reset\n  or power \"{name}\" \
+            "removing \"{name}\" would break quorum ({remaining_votes} of {expected} votes left, {needed_votes} needed): start \
+             other members\n  with two nodes, dissolve the cluster with sddc.pve.reset\n  or power \"{name}\" \
              off permanently, then run \"pvecm expected {remaining_votes}\" and \"pvecm delnode {name}\" here",
             name = request.name
         ),
