@@ -173,7 +173,7 @@ fn links(subject: &Subject<'_>) -> anyhow::Result<Finding> {
     }
     let hint =
         "bring the node online, or repair its network. \"corosync-cfgtool -n\" shows the state of each link";
-    Finding::failed_by(
+    Finding::failed_due_to(
         format!("not connected: {}", disconnected.join(", ")),
         hint,
         affected_nodes.into_iter().collect(),
@@ -368,7 +368,7 @@ fn memory(subject: &Subject<'_>) -> anyhow::Result<Finding> {
     }
     // An offline node may be the cause, because its guests use up memory on the other nodes.
     let hint = "add memory, assign less memory to the guests, or remove some of them from HA";
-    Finding::failed_by(problems.join("; "), hint, subject.cluster.offline())
+    Finding::failed_due_to(problems.join("; "), hint, subject.cluster.offline())
 }
 
 fn mail(subject: &Subject<'_>) -> anyhow::Result<Finding> {

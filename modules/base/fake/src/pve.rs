@@ -1,5 +1,5 @@
-//! Simulates the Proxmox VE programs that are needed to form a cluster. They change the fake as the real ones change a
-//! node and, like the real ones, exit with status 0 regardless of the outcome.
+//! Simulates the Proxmox VE programs that are needed to form a cluster. They modify the fake node in the same way as
+//! the real programs and, like them, exit with status 0 regardless of the outcome.
 
 use std::fs;
 
@@ -149,10 +149,10 @@ fn add(machine: &mut Machine, _options: &[&str], password: &str) -> String {
         return "An error occurred on the cluster node: invalid corosync.conf\nCluster join aborted!\n"
             .to_owned();
     };
-    let keys = machine.path("/root/.ssh/authorized_keys");
-    let _ = fs::remove_file(&keys);
+    let keys_path = machine.path("/root/.ssh/authorized_keys");
+    let _ = fs::remove_file(&keys_path);
     let _ = fs::create_dir_all(machine.path("/root/.ssh"));
-    let _ = std::os::unix::fs::symlink("/etc/pve/priv/authorized_keys", keys);
+    let _ = std::os::unix::fs::symlink("/etc/pve/priv/authorized_keys", keys_path);
     machine.write("/etc/corosync/authkey", [7; 256]);
     machine.write(LOCAL, conf);
     machine.stop("pve-cluster.service");
@@ -183,7 +183,7 @@ fn updatecerts(machine: &mut Machine, is_forced: bool) -> String {
     "(re)generate node files\ngenerate new node certificate\n".to_owned()
 }
 
-/// Creates root's key and the link to the cluster's authorised keys, and adds the key to that file.
+/// Creates root's key and the symlink to the cluster's authorized_keys file, and adds the key to that file.
 fn share_root_keys(machine: &mut Machine, name: &str) {
     const SHARED_KEYS: &str = "/etc/pve/priv/authorized_keys";
     let public_key_path = machine.path("/root/.ssh/id_rsa.pub");
@@ -209,8 +209,8 @@ fn delnode(machine: &mut Machine, name: &str) -> String {
     if let Ok(mut conf) = CorosyncConf::parse(&machine.read(SHARED))
         && is_quorate
     {
-        let id = |name: &str| conf.node(name).map(|node| node.nodeid);
-        if id(name) == id(&machine.hostname) {
+        let nodeid_of = |name: &str| conf.node(name).map(|node| node.nodeid);
+        if nodeid_of(name) == nodeid_of(&machine.hostname) {
             // pvecm kills corosync by node ID before it writes the configuration.
             machine.stop("corosync.service");
             return "Killing node 1\n".to_owned();

@@ -27,8 +27,8 @@ impl Machine {
             && self.local_conf().is_some_and(|local| local.conf.qdevice_votes() > 0)
     }
 
-    /// Returns a function that gives a node's `Qdevice` column in quorumtool, or `None` if no member has registered a
-    /// device.
+    /// Returns a function that maps a node name to its `Qdevice` column in the output of corosync-quorumtool, or `None`
+    /// if no member has registered a device.
     pub(super) fn device_flags(&self, conf: &CorosyncConf) -> Option<impl Fn(&str) -> &'static str> {
         let is_registered_locally = self.is_active("corosync-qdevice.service") && conf.qdevice_votes() > 0;
         (is_registered_locally || !self.qdevice_members.is_empty()).then(|| {
@@ -51,17 +51,17 @@ pub(super) fn run(machine: &mut Machine, program: &str, args: &[&str]) -> Result
     if !is_installed {
         return Err(RunError::NotFound { program: program.to_owned() });
     }
-    let content = |machine: &Machine, path: &str| machine.read(path);
+    let read_file = |machine: &Machine, path: &str| machine.read(path);
     match (program, args) {
         ("certutil", ["-L", "-d", db, "-n", name, ..]) => match machine.path(db).join(name).exists() {
-            true => Ok(success(content(machine, &format!("{db}/{name}")))),
+            true => Ok(success(read_file(machine, &format!("{db}/{name}")))),
             false => failed("certutil: Could not find cert\n"),
         },
         ("corosync-qdevice-net-certutil", ["-i", "-c", file]) => {
             if machine.path(MEMBER_DB).join("cert9.db").exists() {
                 return failed("Certificate database already exists. Delete it to continue\n");
             }
-            let ca = content(machine, file);
+            let ca = read_file(machine, file);
             machine.write(&format!("{MEMBER_DB}/cert9.db"), "");
             machine.write(&format!("{MEMBER_DB}/QNet CA"), ca);
             Ok(success("Importing CA\n".to_owned()))
@@ -74,8 +74,8 @@ pub(super) fn run(machine: &mut Machine, program: &str, args: &[&str]) -> Result
             Ok(success("Certificate request stored\n".to_owned()))
         }
         ("corosync-qdevice-net-certutil", ["-M", "-c", file]) => {
-            let request = content(machine, &format!("{MEMBER_DB}/qdevice-net-node.crq"));
-            let certificate = content(machine, file);
+            let request = read_file(machine, &format!("{MEMBER_DB}/qdevice-net-node.crq"));
+            let certificate = read_file(machine, file);
             // The flag is set only if the database holds the matching key.
             let flag = if certificate == format!("signed {request}") { "User" } else { "" };
             machine.write(&format!("{MEMBER_DB}/Cluster Cert"), format!("{certificate}\n{flag}\n"));
@@ -93,7 +93,7 @@ pub(super) fn run(machine: &mut Machine, program: &str, args: &[&str]) -> Result
             Ok(success("Creating new CA\n".to_owned()))
         }
         ("corosync-qnetd-certutil", ["-s", "-c", file, "-n", cluster]) => {
-            let request = content(machine, file);
+            let request = read_file(machine, file);
             machine.write(&format!("{QNETD_DB}/cluster-{cluster}.crt"), format!("signed {request}"));
             Ok(success("Signing cluster certificate\n".to_owned()))
         }

@@ -29,7 +29,7 @@ fn corosync_starts_only_with_a_configuration() {
 #[test]
 fn member_output_matches_the_recorded_output() {
     let fake = Fake::member("pve1", "10.88.0.11", &golden::file_in(CONF));
-    let text = |case: &str| {
+    let recorded = |case: &str| {
         let text = golden::stdout(case);
         text.lines()
             .filter(|line| !line.starts_with("Date:"))
@@ -40,7 +40,7 @@ fn member_output_matches_the_recorded_output() {
     let simulated = run(&fake, "corosync-quorumtool -s").stdout;
     let simulated: Vec<&str> =
         simulated.lines().filter(|line| !line.starts_with("Date:")).map(str::trim_end).collect();
-    assert_eq!(simulated.join("\n"), text("12-three-nodes/pve1/quorumtool-s"));
+    assert_eq!(simulated.join("\n"), recorded("12-three-nodes/pve1/quorumtool-s"));
     assert_eq!(run(&fake, "corosync-cfgtool -s").stdout, golden::stdout("12-three-nodes/pve1/cfgtool-s"));
 }
 
@@ -71,7 +71,7 @@ fn removed_database_is_replaced_by_the_clusters_files() {
     assert!(!fake.path("/etc/pve/pve-root-ca.pem").exists());
 }
 
-/// The open file simulates a reader that was preempted between opening and reading it.
+/// The open handle simulates a reader that was preempted after opening the file but before reading it.
 #[test]
 fn open_members_file_is_not_affected_by_an_update() {
     let fake = Fake::member("pve1", "10.88.0.11", &golden::file_in(CONF));

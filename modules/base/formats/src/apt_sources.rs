@@ -103,8 +103,8 @@ pub fn disable_entry(text: &str, source: &Source) -> String {
     edited
 }
 
-/// Returns the file's text with each token of the enabled entries replaced by the result of `replacement`, if there is
-/// one. Comments and whitespace are preserved.
+/// Passes each token of the enabled entries to `replacement` and returns the updated text. A token is kept if
+/// `replacement` returns `None`. Comments and whitespace are preserved.
 pub fn replace_tokens(path: &str, text: &str, replacement: impl Fn(&str) -> Option<String>) -> String {
     let sources = parse(path, text);
     let mut edited = String::with_capacity(text.len());

@@ -25,11 +25,11 @@ pub struct CephFacts {
     pub daemons: Vec<String>,
     /// The node's IP addresses.
     pub addresses: Vec<Address>,
-    /// The networks from which the Proxmox VE firewall accepts Ceph traffic, or `None` if it does not filter on this
-    /// node.
+    /// The networks from which the Proxmox VE firewall accepts Ceph traffic, or `None` if the firewall does not filter
+    /// traffic on this node.
     #[serde(rename = "let_in")]
     pub firewall_networks: Option<Vec<String>>,
-    /// The offset of the clock from its time source in seconds, or `None` if it has no time source.
+    /// The clock offset in seconds, or `None` if the node has no time source.
     pub clock_offset: Option<f64>,
     /// The node's memory in MiB.
     pub memory: u64,
@@ -73,11 +73,11 @@ pub struct GlobalConf {
 #[derive(Clone, Debug, Default, Deserialize, Serialize, PartialEq, Eq)]
 #[serde(default)]
 pub struct Disk {
-    /// A persistent path: under `/dev/disk/by-id` if there is one, then `by-path`, and otherwise the kernel name.
+    /// The most stable path available. In order of preference: `/dev/disk/by-id`, `/dev/disk/by-path`, the kernel name.
     pub path: String,
     /// The kernel name, which may refer to a different disk after a reboot.
     pub device: String,
-    /// All names of the disk.
+    /// All names by which the disk is known.
     pub names: Vec<String>,
     /// The size in bytes.
     pub size: u64,
@@ -145,7 +145,7 @@ impl Status {
 #[derive(Clone, Debug, Default, Deserialize, Serialize, PartialEq, Eq)]
 #[serde(default, deny_unknown_fields)]
 pub struct DesiredOsd {
-    /// A path of the disk under `/dev/disk`.
+    /// The disk's path under `/dev/disk`.
     pub device: String,
     /// The device class.
     pub class: Option<String>,
@@ -228,12 +228,12 @@ impl DesiredOsd {
 }
 
 impl DesiredPool {
-    /// Returns the number of replicas that the pool gets if it is created.
+    /// Returns the number of replicas to use when creating the pool.
     pub fn initial_size(&self) -> u32 {
         self.size.unwrap_or(3)
     }
 
-    /// Returns the minimum number of replicas for writes that the pool gets if it is created.
+    /// Returns the `min_size` to use when creating the pool.
     pub fn initial_min_size(&self) -> u32 {
         self.min_size.unwrap_or_else(|| self.initial_size().min(2))
     }
@@ -265,13 +265,13 @@ impl DesiredPool {
     }
 }
 
-/// Parses the `[global]` section of a ceph.conf, or returns `None` if it does not identify a cluster. A hand-written
-/// file may list only the monitors.
+/// Parses the `[global]` section of a ceph.conf, or returns `None` if it has neither an fsid nor monitors. A
+/// hand-written file might list only the monitors.
 pub fn parse_conf(text: &str) -> Option<GlobalConf> {
     Some(parse_global(text)).filter(|conf| !conf.fsid.is_empty() || !conf.monitors.is_empty())
 }
 
-/// Parses the `[global]` section of a ceph.conf, even if it does not identify a cluster.
+/// Parses the `[global]` section of a ceph.conf, even if it has neither an fsid nor monitors.
 pub fn parse_global(text: &str) -> GlobalConf {
     let mut conf = GlobalConf::default();
     for (key, value) in global_settings(text) {

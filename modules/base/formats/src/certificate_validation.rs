@@ -1,8 +1,7 @@
-//! Verifies that a certificate is definitely valid: it is signed by its CA, matches the given name and key, and does
-//! not expire too soon.
+//! Verifies that a certificate is signed by its CA, matches the given name and key, and does not expire too soon.
 //!
-//! No reason is given if verification fails. Only the algorithms of `ring` are supported, whereas OpenSSL supports
-//! more.
+//! A failure carries no reason and does not prove that the certificate is invalid, because `ring` supports fewer
+//! algorithms than OpenSSL.
 
 use rustls::crypto::ring::sign::any_supported_type;
 use rustls::pki_types::PrivateKeyDer;
@@ -66,7 +65,7 @@ mod tests {
     }
 
     #[test]
-    fn doubtful_certificate_is_not_reported_as_valid() {
+    fn certificate_that_fails_any_check_is_not_reported_as_valid() {
         let (other_key, far_future) = (file!("other.key"), 4_000_000_000);
         let invalid = [
             ("wrong name", expiry_if_valid(NODE, KEY, CA, "pve2", NOW, NOW)),

@@ -1,13 +1,13 @@
-//! Defines checks and runs tables of them, independently of what they examine. A failing check never prevents the
+//! A generic framework for defining tables of checks and running them. A failing check never prevents the
 //! others from running.
 
 use std::thread;
 
 use super::finding::{Finding, Severity, Status};
 
-/// A row in a table of checks. `CheckFn` is a function from the table's subject to a [`Finding`]. It returns an error
-/// if the check could not be performed, not if the check fails. Without `CheckFn`, the row only describes an ID that
-/// other code reports.
+/// A row in a table of checks. `CheckFn` takes the data being checked (the subject) and returns a [`Finding`]. It
+/// returns an error only if the check could not be performed. A row without a function documents a check ID that is
+/// reported elsewhere.
 #[derive(Clone, Copy, Debug)]
 pub struct Check<CheckFn = ()> {
     /// The stable check ID, in kebab case.
@@ -59,7 +59,7 @@ impl<CheckFn: Copy> Check<CheckFn> {
 
 /// Returns the rows of a table without their functions, so that tables with different subjects can be combined.
 pub fn describe<CheckFn>(table: &[Check<CheckFn>]) -> Vec<Check> {
-    let describe = |&Check { id, doc, remedy, severity, is_mandatory, .. }: &Check<CheckFn>| Check {
+    let strip = |&Check { id, doc, remedy, severity, is_mandatory, .. }: &Check<CheckFn>| Check {
         id,
         doc,
         remedy,
@@ -67,7 +67,7 @@ pub fn describe<CheckFn>(table: &[Check<CheckFn>]) -> Vec<Check> {
         is_mandatory,
         function: (),
     };
-    table.iter().map(describe).collect()
+    table.iter().map(strip).collect()
 }
 
 /// The user's choice of checks to run, skip or ignore, by check ID.
@@ -135,7 +135,7 @@ impl<'a> Selection<'a> {
             };
             handles
                 .into_iter()
-                .map(|(check, thread)| thread.join().unwrap_or_else(|_| panicked(check)))
+                .map(|(check, handle)| handle.join().unwrap_or_else(|_| panicked(check)))
                 .collect()
         })
     }

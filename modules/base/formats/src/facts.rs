@@ -31,7 +31,7 @@ pub struct NodeFacts {
     pub addresses: Vec<Address>,
     /// The addresses that the node's own name resolves to.
     pub name_addresses: Vec<String>,
-    /// The address at which other nodes reach this node, as far as it can determine locally.
+    /// The address at which other nodes reach this node, as far as can be determined locally.
     pub address: Option<String>,
     /// This node's copy of the cluster configuration, or `None` if the node is not in a cluster.
     pub cluster: Option<ClusterConfig>,
@@ -78,7 +78,8 @@ pub struct NodeFacts {
     /// The hook scripts and other snippets on local storages, such as `local:snippets/start.sh`, or `None` if the node
     /// does not report them.
     pub hook_scripts: Option<Vec<String>>,
-    /// The CPU vendor followed by the CPU flags that matter to programs, or `None` if the node does not report them.
+    /// The CPU vendor followed by the CPU flags that are relevant to software, or `None` if the node does not report
+    /// them.
     pub processor: Option<Vec<String>>,
     /// The number of CPUs, or `None` if the node does not report it.
     pub cpus: Option<u32>,
@@ -87,7 +88,7 @@ pub struct NodeFacts {
     pub id_ranges: Option<Vec<String>>,
     /// The HA state of this node.
     pub ha: Ha,
-    /// The size of the corosync key, or `None` if the key is missing.
+    /// The size of the corosync key in bytes, or `None` if the key is missing.
     pub authkey_bytes: Option<u64>,
     /// The systemd units that this collection depends on.
     pub services: BTreeMap<String, Service>,
@@ -321,11 +322,11 @@ impl Service {
 pub const SEPARATE_NODE_REMEDY: &str = "to make the node standalone, stop corosync and remove the listed leftovers as described in pvecm(1), \"separate \
      a node without reinstalling\"";
 
-/// The ID of the leftover that contains this node's guests under a former node name.
+/// The leftover ID reported when this node's guests are still stored under a former node name.
 pub const FORMER_NAME: &str = "former-name";
 
-/// Returns the remedy for the given leftovers. Guests take precedence, so that they are not deleted along with the
-/// leftovers.
+/// Returns the remedy for the given leftovers. Any guests must be moved first, so that they are not deleted along with
+/// the leftovers.
 pub fn leftover_remedy(leftovers: &[Leftover]) -> &'static str {
     match leftovers.iter().any(|leftover| leftover.id == FORMER_NAME) {
         true => "first move the guests as described, then run this again",
@@ -353,7 +354,7 @@ pub struct UnfinishedOperation {
     pub id: String,
     /// `create`, `join`, `admit`, `withdraw`, `remove` or `reset`.
     pub kind: String,
-    /// The subject of the operation.
+    /// What the operation acts on.
     pub target: String,
 }
 
@@ -406,12 +407,12 @@ impl NodeFacts {
     }
 
     /// Returns whether the node is in the process of becoming a member, so that its facts reflect neither its old nor
-    /// its new state. The module that started the operation attaches to it, or rolls back what a crash left behind.
+    /// its new state. The module that started the operation will reattach to it or, after a crash, roll it back.
     pub fn is_in_transition(&self) -> bool {
-        let is_local_address = self
+        let is_becoming_member = self
             .operation
             .as_ref()
             .is_some_and(|operation| ["create", "join"].contains(&operation.kind.as_str()));
-        is_local_address && self.state != ClusterState::Member
+        is_becoming_member && self.state != ClusterState::Member
     }
 }

@@ -94,11 +94,11 @@ impl Finding {
 
     /// Returns a failed finding with a remedy.
     pub fn failed(finding: impl Into<String>, hint: impl Into<String>) -> anyhow::Result<Self> {
-        Self::failed_by(finding, hint, Vec::new())
+        Self::failed_due_to(finding, hint, Vec::new())
     }
 
     /// Returns a failed finding with a remedy, for a problem caused solely by the other nodes in `caused_by`.
-    pub fn failed_by(
+    pub fn failed_due_to(
         finding: impl Into<String>,
         hint: impl Into<String>,
         caused_by: Vec<String>,
@@ -127,7 +127,7 @@ impl Finding {
         Self { id: id.to_owned(), ..Self::new(Status::Failed, finding) }
     }
 
-    /// Converts the result of the check with this ID and severity into a finding. An error means that the check could
+    /// Converts a check's result into a finding, using the check's ID and severity. An error means that the check could
     /// not be performed.
     pub fn from_check(id: &str, severity: Severity, result: anyhow::Result<Self>) -> Self {
         let finding = result

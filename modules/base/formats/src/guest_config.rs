@@ -48,7 +48,7 @@ pub struct GuestConfig {
     pub startup: Startup,
     /// The configuration keys that this parser does not recognise.
     pub unknown_keys: Vec<String>,
-    /// The number of CPUs of a virtual machine: sockets times cores.
+    /// A virtual machine's CPU count (sockets times cores).
     pub cpus: u32,
     /// A container's custom mappings to user and group IDs on the node.
     pub id_maps: Vec<IdMap>,
@@ -175,7 +175,7 @@ const UNIVERSAL_PATHS: [&str; 12] = [
     "/etc/localtime",
 ];
 
-/// Directories whose files, such as sockets, QEMU recreates on whichever node it starts.
+/// Directories for runtime files, such as sockets, that QEMU recreates on whichever node the guest starts on.
 const RUNTIME_DIRS: [&str; 3] = ["/run", "/var/run", "/tmp"];
 /// QEMU devices that are tied to their node.
 const LOCAL_QEMU_DEVICES: [&str; 4] = ["vfio-pci", "usb-host", "vhost-user", "ivshmem"];
@@ -319,7 +319,8 @@ fn nic_addresses(nic: &str) -> impl Iterator<Item = String> {
     })
 }
 
-/// Returns the local resources that custom QEMU arguments refer to: devices, and files that another node may not have.
+/// Returns the local resources that custom QEMU arguments refer to: devices, and files that another node might not
+/// have.
 fn local_resources_in_args(args: &str) -> impl Iterator<Item = &str> {
     args.split([' ', '\t', ',', '=', ':', '"', '\'']).filter(|token| {
         let is_file = token.starts_with('/') && !token.starts_with("//") && token.len() > 1;
@@ -396,9 +397,9 @@ fn is_cloud_init(path: &str) -> bool {
 
 /// Converts a size such as `32G`, `1.5T` or a number of bytes to MiB (PVE/JSONSchema.pm, `parse_size`).
 fn parse_size_mib(size: &str) -> Option<u64> {
-    let unit = ['K', 'M', 'G', 'T'].into_iter().zip(1..).find(|(character, _)| size.ends_with(*character));
+    let unit = ['K', 'M', 'G', 'T'].into_iter().zip(1..).find(|(suffix, _)| size.ends_with(*suffix));
     let (number, power) =
-        unit.map_or((size, 0), |(character, power)| (size.trim_end_matches(character), power));
+        unit.map_or((size, 0), |(suffix, power)| (size.trim_end_matches(suffix), power));
     Some((number.parse::<f64>().ok()? * 1024_f64.powi(power - 2)).ceil() as u64)
 }
 

@@ -45,7 +45,7 @@ impl Section {
         self.value("disable").is_none_or(|flag| flag == "0")
     }
 
-    /// Returns whether a node affinity rule forbids its resources to run on any other node.
+    /// Returns whether a node affinity rule restricts its resources to the nodes that it selects.
     pub fn is_strict(&self) -> bool {
         self.value("strict") == Some("1")
     }
@@ -234,7 +234,7 @@ impl<'r> RuleIndex<'r> {
     }
 }
 
-/// Returns the nodes among which the HA manager chooses for a resource: the online nodes with the highest priority
+/// Returns the nodes on which the HA manager may place a resource: the online nodes with the highest priority
 /// (PVE/HA/Rules/NodeAffinity.pm, `get_node_affinity`). If the rule is not strict, nodes that it does not list have the
 /// lowest priority.
 pub fn candidate_nodes<'n>(rules: &[Section], sid: &str, online: &[&'n str]) -> Vec<&'n str> {
@@ -344,7 +344,7 @@ pub struct DesiredRule {
     /// The nodes on which the resources should run, such as `pve1:2`. The available node with the highest priority is
     /// preferred.
     pub nodes: Vec<String>,
-    /// Whether the resources are forbidden to run on any other node.
+    /// Whether the resources are restricted to the nodes that the rule selects.
     pub strict: bool,
     /// `positive` keeps the resources on the same node, and `negative` keeps them on separate nodes. Combined with
     /// `nodes`, `negative` means that those nodes are avoided.

@@ -15,19 +15,20 @@ pub struct NodeEntry {
     pub name: String,
     /// The address that the name must resolve to.
     pub address: String,
-    /// The node's other known addresses. The name may also map to those that belong to the other address family.
+    /// The node's other known addresses. The name may also resolve to any of these that are in the other address
+    /// family.
     pub other_addresses: Vec<String>,
 }
 
 /// Returns all addresses that the file lists for a name, in file order. Names are compared case-insensitively.
 pub fn addresses(text: &str, name: &str) -> Vec<String> {
     let mut seen = BTreeSet::new();
-    let lines = text.lines().filter_map(|line| {
+    let matching = text.lines().filter_map(|line| {
         let mut fields = strip_comment(line).split_whitespace();
         let address = fields.next()?;
         fields.any(|hostname| hostname.eq_ignore_ascii_case(name)).then_some(address)
     });
-    lines.filter(|address| seen.insert(*address)).map(str::to_owned).collect()
+    matching.filter(|address| seen.insert(*address)).map(str::to_owned).collect()
 }
 
 /// Returns the text updated so that every node name resolves to its address. Correct entries are kept, node names are
@@ -58,9 +59,9 @@ pub fn with_nodes(text: &str, cluster: &str, local_node: &str, nodes: &[NodeEntr
 
 /// Returns whether a line is the first or last line of the managed block. The cluster name is ignored, because a node
 /// belongs to at most one cluster.
-fn is_block_marker(line: &str, hostname: &str) -> bool {
+fn is_block_marker(line: &str, keyword: &str) -> bool {
     line.strip_prefix("# ")
-        .and_then(|rest| rest.strip_prefix(hostname))
+        .and_then(|rest| rest.strip_prefix(keyword))
         .is_some_and(|rest| rest.starts_with(" cluster ") && rest.trim_end().ends_with(" (sddc.pve)"))
 }
 
@@ -68,7 +69,7 @@ fn strip_comment(line: &str) -> &str {
     line.split('#').next().unwrap_or_default()
 }
 
-/// Removes the node names that belong to another address from a line. Returns `None` if no names remain.
+/// Removes from a line any node names that belong to another address. Returns `None` if no names remain.
 fn repair_line(line: &str, local_node: &str, nodes: &[NodeEntry]) -> Option<String> {
     let (content, comment) = line.split_at(strip_comment(line).len());
     let mut fields = content.split_whitespace();

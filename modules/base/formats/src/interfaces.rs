@@ -31,7 +31,7 @@ pub const PARENT: &str = "vlan-raw-device";
 /// The option that sets the maximum packet size.
 pub const MTU: &str = "mtu";
 
-/// The comment that ends the route lines managed by this collection, to distinguish them from the administrator's.
+/// The trailing comment that distinguishes the route lines managed by this collection from the administrator's own.
 const ROUTE_MARKER: &str = "# sddc.pve";
 /// The single-valued options, in the order in which they are written.
 const SETTINGS: [&str; 13] = [
@@ -392,7 +392,7 @@ impl Interfaces {
             .map(|(master, _)| master.as_str())
     }
 
-    /// Returns the bonds and bridges of all interfaces, for callers that look up many of them.
+    /// Builds a map from each interface to the bonds and bridges that contain it, for callers that need many lookups.
     pub fn masters(&self) -> Masters {
         let mut masters = Masters::default();
         for (master, interface) in &self.by_name {

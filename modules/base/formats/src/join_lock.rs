@@ -29,7 +29,7 @@ impl JoinLock {
     }
 
     /// Returns all join locks in the content of /etc/pve/user.cfg, where groups have the form
-    /// `group:NAME:MEMBERS:KEY_COMMENT:`.
+    /// `group:NAME:MEMBERS:COMMENT:`.
     pub fn parse_all(user_config: &str) -> Vec<Self> {
         let parse_line = |line: &str| match line.split(':').collect::<Vec<_>>()[..] {
             ["group", group, _, comment, ..] => Self::parse(group, comment),

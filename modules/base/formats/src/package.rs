@@ -78,8 +78,8 @@ impl<'t> PackageSpec<'t> {
         match (self.constraint, package) {
             (VersionConstraint::Any | VersionConstraint::Release, Some(_)) => InstallState::Installed,
             (VersionConstraint::Any | VersionConstraint::Release, None) => {
-                let is_match = |candidate: &&InstalledPackage<'_>| candidate.provides.contains(&self.name);
-                installed.iter().find(is_match).map_or(InstallState::Missing, |_| InstallState::Installed)
+                let is_provider = |candidate: &&InstalledPackage<'_>| candidate.provides.contains(&self.name);
+                installed.iter().find(is_provider).map_or(InstallState::Missing, |_| InstallState::Installed)
             }
             (VersionConstraint::Version(requested), Some(candidate)) => {
                 let is_match = match requested.strip_suffix('*') {
@@ -95,7 +95,7 @@ impl<'t> PackageSpec<'t> {
         }
     }
 
-    /// Returns a specification in a form that apt-get accepts, which means without a minimum version.
+    /// Strips any minimum version from a specification, because apt-get does not accept one.
     pub fn for_apt(text: &str) -> &str {
         text.split_once(">=").map_or(text, |(package, _)| package.trim())
     }

@@ -7,7 +7,7 @@ use serde::Deserialize;
 
 use crate::facts::Guest;
 
-/// The path of the cluster-wide settings.
+/// The file that holds the cluster-wide settings.
 pub const DATACENTER: &str = "/etc/pve/datacenter.cfg";
 
 const REMEDY: &str = "run this again, and if the error persists, run \"systemctl restart pve-cluster\"";

@@ -20,7 +20,8 @@ pub fn is_passed_through(model: &str) -> bool {
     ["host", "max"].contains(&model)
 }
 
-/// Describes what `processor` lacks for QEMU to start a virtual machine with this CPU type, if anything.
+/// Describes the requirements of this CPU type that `processor` does not meet, if any. QEMU cannot start the virtual
+/// machine unless they are met.
 pub fn missing_for_cpu_type(model: &str, processor: &[String]) -> Option<String> {
     let levels: &[&str] = match model {
         "x86-64-v2" => &[V2],
@@ -42,10 +43,10 @@ pub fn missing_for_migration(model: &str, source: &[String], processor: &[String
     describe_missing(model, Some(vendor), flags.iter().map(String::as_str), processor)
 }
 
-fn describe_missing<'w>(
+fn describe_missing<'a>(
     model: &str,
     vendor: Option<&str>,
-    flags: impl Iterator<Item = &'w str>,
+    flags: impl Iterator<Item = &'a str>,
     processor: &[String],
 ) -> Option<String> {
     let has_flag = |flag: &str| processor.iter().any(|available| available == flag);

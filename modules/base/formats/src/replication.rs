@@ -7,9 +7,9 @@ use serde::Deserialize;
 
 use crate::ha_config;
 
-/// The path of the cluster's replication jobs.
+/// The file that defines the cluster's replication jobs.
 pub const JOBS: &str = "/etc/pve/replication.cfg";
-/// The path of the job states for the node's own guests.
+/// The file that holds the job states for the node's own guests.
 pub const STATES: &str = "/var/lib/pve-manager/pve-replication-state.json";
 
 /// A replication job.

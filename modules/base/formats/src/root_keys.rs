@@ -35,7 +35,7 @@ impl KeyLine<'_> {
     }
 }
 
-/// Returns the effective lines, which means the first line for each key.
+/// Returns the first line for each key, which is the one that takes effect.
 pub fn effective_lines(text: &str) -> Vec<KeyLine<'_>> {
     let mut key_lines: Vec<KeyLine<'_>> = Vec::new();
     for (number, line) in (1..).zip(text.lines()) {

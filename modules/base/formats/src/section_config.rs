@@ -12,7 +12,7 @@ pub struct Section<'t> {
     pub text: &'t str,
 }
 
-/// Decodes a file to text that [`encode`] converts back to the same bytes regardless of the encoding, because Proxmox
+/// Decodes a file so that [`encode`] restores the same bytes regardless of the encoding. This is needed because Proxmox
 /// VE writes some comments in Latin-1. The only change is that whitespace-only lines become empty, since they also end
 /// a section.
 pub fn decode(bytes: &[u8]) -> String {

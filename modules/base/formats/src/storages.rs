@@ -96,7 +96,7 @@ pub fn accepts_content(text: &str, id: &str, content: &str) -> bool {
     contents.is_none_or(|contents| contents.split(',').any(|item| item.trim() == content))
 }
 
-/// Returns the ID and the snippets directory, where hook scripts are stored, of each local storage of a node.
+/// Returns the ID and snippets directory of each of a node's local storages. Hook scripts are stored in that directory.
 pub fn local_snippet_dirs(text: &str, node: &str) -> Vec<(String, String)> {
     let local_storages = sections(text).filter(|section| {
         ["dir", "btrfs"].contains(&section.kind) && !section.is_shared() && section.is_used_by(node)

@@ -11,7 +11,7 @@ const DEFAULT_COEFFICIENT: u64 = 650;
 /// The limit for the recovery time with HA, according to pvecm(1) in Proxmox VE 9.2. The watchdog resets a node after
 /// 60 seconds.
 const MAX_RECOVERY_TIME: Duration = Duration::from_secs(45);
-/// The recovery time from which pvecm(1) recommends shorter timeouts.
+/// The recovery time at or above which pvecm(1) recommends shorter timeouts.
 const WARNING_THRESHOLD: Duration = Duration::from_secs(30);
 
 /// The `token_coefficient` that `pvecm create` sets for new clusters since pve-cluster 9.1.0.
@@ -21,8 +21,8 @@ fn totem_setting(conf: &CorosyncConf, name: &str) -> Option<u64> {
     conf.totem()?.value(name)?.parse().ok()
 }
 
-/// Returns the time that a cluster of this size needs to continue without a failed node: the token timeout followed by
-/// the consensus timeout.
+/// Returns how long a cluster of this size takes to recover from a node failure: the token timeout plus the consensus
+/// timeout.
 fn recovery_time(conf: &CorosyncConf, nodes: usize) -> Duration {
     let coefficient = totem_setting(conf, "token_coefficient").unwrap_or(DEFAULT_COEFFICIENT);
     let token =

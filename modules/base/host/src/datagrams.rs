@@ -31,8 +31,8 @@ impl Socket {
         let _ = setsockopt(&inner, sockopt::RcvBufForce, &RECEIVE_BUFFER_SIZE);
         if address.is_ipv6() {
             // Reject datagrams larger than the path MTU instead of fragmenting them. No such option is available here
-            // for IPv4, so nothing larger than `path_mtu` is sent, and such packets leave with DF set (ip(7),
-            // IP_PMTUDISC_WANT).
+            // for IPv4, so callers send nothing larger than `path_mtu`. Packets within that size are sent with DF set
+            // (ip(7), IP_PMTUDISC_WANT).
             setsockopt(&inner, sockopt::Ipv6DontFrag, &true)?;
         }
         Ok(Self { inner })

@@ -39,7 +39,7 @@ impl Deadline {
         Self { expires_at: node.monotonic().saturating_add(duration) }
     }
 
-    /// Returns the earlier of this deadline and the one that is `duration` from now.
+    /// Returns this deadline, capped at `duration` from now.
     pub fn within(self, node: &Node, duration: Duration) -> Self {
         Self { expires_at: self.expires_at.min(Self::after(node, duration).expires_at) }
     }

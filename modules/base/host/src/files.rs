@@ -1,5 +1,5 @@
-//! File access on a node, with lenient reads and atomic writes. pmxcfs does not support chmod, chown or links, so
-//! nothing here depends on them below /etc/pve.
+//! File access on a node. Reads tolerate missing files, and writes are atomic. pmxcfs does not support chmod, chown or
+//! links, so this module does not rely on them for files under /etc/pve.
 
 use std::fs::{self, OpenOptions};
 use std::io::{self, Read, Write};
@@ -308,8 +308,8 @@ fn temp_file_prefix(name: &str) -> String {
     format!(".{name}.sddc.")
 }
 
-/// Whether an error means that there is nothing to read, as for a path that leads through a non-directory or is below
-/// an unmounted pmxcfs.
+/// Whether an error means that there is nothing to read, for example because a path component is not a directory or
+/// pmxcfs is not mounted.
 fn is_absent(error: &io::Error) -> bool {
     matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::NotADirectory)
 }
@@ -415,11 +415,11 @@ mod tests {
         fs::create_dir_all(node.path("/etc/pve")).unwrap();
         let path = node.path("/etc/pve/.members");
         nix::unistd::mkfifo(&path, nix::sys::stat::Mode::S_IRWXU).unwrap();
-        let (sender, content) = std::sync::mpsc::channel();
+        let (sender, receiver) = std::sync::mpsc::channel();
         std::thread::spawn(move || sender.send(node.read("/etc/pve/.members").unwrap()));
         let mut pipe = OpenOptions::new().write(true).open(&path).unwrap();
         pipe.write_all(b"{}").unwrap();
-        let content = content.recv_timeout(std::time::Duration::from_secs(120));
+        let content = receiver.recv_timeout(std::time::Duration::from_secs(120));
         assert_eq!(content.unwrap().as_deref(), Some("{}"));
     }
 

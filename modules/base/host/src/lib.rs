@@ -137,7 +137,8 @@ impl Cmd {
         self
     }
 
-    /// Lets the program run as long as it reports progress. The timeout then applies to the time since its last output.
+    /// Lets the program run for as long as it keeps producing output. The timeout then applies to the time since its
+    /// last output.
     #[must_use]
     pub fn with_idle_timeout(mut self) -> Self {
         self.has_idle_timeout = true;

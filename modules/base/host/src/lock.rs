@@ -1,6 +1,6 @@
 //! Locks between the processes of one node. Each is an flock on a file that is never deleted, and is released when its
-//! guard is dropped or the process exits. pmxcfs has no such locks across nodes; see `operation::cluster_lock` for
-//! those.
+//! guard is dropped or the process exits. pmxcfs does not support such locks across nodes. For cluster-wide locks, see
+//! `operation::cluster_lock`.
 
 use std::fs::OpenOptions;
 use std::os::unix::fs::OpenOptionsExt;

@@ -13,7 +13,7 @@ pub const MAINTENANCE: &str = "/etc/pve/priv/sddc-pve/maintenance";
 pub const HA_DISARMED: &str = "/etc/pve/priv/sddc-pve/ha-disarmed";
 /// Records the host of a quorum device that was temporarily removed while nodes join or leave.
 pub const QDEVICE_PAUSED: &str = "/etc/pve/priv/sddc-pve/qdevice-paused";
-/// Records the Ceph settings that are changed during a Ceph upgrade.
+/// Records the settings that are changed during a Ceph upgrade.
 pub const CEPH_UPGRADE: &str = "/etc/pve/priv/sddc-pve/ceph-upgrade.json";
 /// Holds the record of each token, shared by all members.
 pub const TOKENS: &str = "/etc/pve/priv/sddc-pve/tokens";

@@ -1,4 +1,4 @@
-//! Reads of /etc/pve that are safe to base decisions on. While pmxcfs is down or restarting, /etc/pve is an empty
+//! Reliable read access to /etc/pve. While pmxcfs is down or restarting, /etc/pve is an empty
 //! directory, so [`Node::read`] would find no guests, no cluster and no HA. The methods here report a file as missing
 //! only if pmxcfs is mounted.
 

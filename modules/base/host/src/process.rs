@@ -71,7 +71,7 @@ pub(super) fn command(cmd: &Cmd) -> Result<Command, RunError> {
     Ok(command)
 }
 
-/// The system interface for looking up programs. The default one of the `which` crate queries the user's home
+/// The system interface for looking up programs. The `which` crate's default implementation looks up the user's home
 /// directory, which a statically linked binary cannot do.
 struct ProgramLookup;
 

@@ -1,7 +1,7 @@
 //! Runs an interactive program on its own pseudo-terminal, and passes its output to a callback that answers the
 //! prompts. Echo is disabled, so even an answer that is typed too early never appears in the output.
 //!
-//! Only the pseudo-terminal process of rexpect is used. Its reader treats every byte as a character, and its writer
+//! Only `PtyProcess` is used from rexpect, because that crate's reader treats every byte as a character and its writer
 //! keeps typed text in memory that is never zeroed.
 
 use std::fs::File;
@@ -34,7 +34,7 @@ pub(super) fn run_interactive(cmd: &Cmd, responder: &mut PromptResponder<'_>) ->
     let mut last_activity = started;
     // The output since the last answer, and the complete output.
     let (mut unanswered, mut transcript) = (String::new(), String::new());
-    // The program is a session leader, so its process group ID equals the session ID. The ID is available once the
+    // The program is a session leader, so its process group ID equals the session ID. It is only available once the
     // program has started.
     let mut process_group = None;
     let must_kill = loop {

@@ -30,7 +30,7 @@ use tokio_rustls::{LazyConfigAcceptor, TlsAcceptor};
 
 use super::https::Fingerprint;
 
-/// Maximum size of a request body. The report of a host with a hundred disks takes half of this.
+/// Maximum size of a request body. A report from a host with a hundred disks is half this size.
 const BODY_LIMIT: usize = 1 << 20;
 /// How much of an oversized body is read and discarded so that the client receives the error. Closing a connection with
 /// unread data would reset it.
@@ -397,8 +397,8 @@ mod tests {
     #[test]
     fn a_client_that_rejects_the_certificate_is_reported() {
         let (_, https_address, _, rejections) = start_server();
-        let idle_connection = TcpStream::connect(https_address).unwrap();
-        drop(idle_connection);
+        let port_probe = TcpStream::connect(https_address).unwrap();
+        drop(port_probe);
         let exchange = Exchange {
             address: https_address,
             purpose: Purpose::Request { pin: Fingerprint([7; 32]), request: Request::default() },

@@ -1,5 +1,5 @@
-//! Code shared by the modules of all areas: common option definitions, step records, the audit log, and running an
-//! operation. This crate does not depend on any area.
+//! Code shared by the Ansible modules in all feature areas: common option definitions, step records, audit logging and
+//! operation execution. This crate does not depend on any feature area.
 
 pub mod audit;
 pub mod comma_list;

@@ -45,7 +45,7 @@ fn add_failure(node: &mut NodeObservation, id: &str, finding: &str, caused_by: &
     node.checks.push(Finding::from_check(
         id,
         Severity::Error,
-        Finding::failed_by(finding, "do it", caused_by),
+        Finding::failed_due_to(finding, "do it", caused_by),
     ));
 }
 

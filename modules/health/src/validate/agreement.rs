@@ -29,7 +29,7 @@ pub(super) fn replicated(subject: &Subject<'_>) -> anyhow::Result<Finding> {
             views_with_nonce.len()
         ));
     }
-    Finding::failed_by(
+    Finding::failed_due_to(
         format!("the test file written by {} has not been replicated to this node", missing.join(", ")),
         "pmxcfs is not synchronising between these nodes: on both sides, read the output of journalctl -u \
          pve-cluster",
@@ -50,7 +50,7 @@ pub(super) fn views_complete(subject: &Subject<'_>) -> anyhow::Result<Finding> {
     if missing.is_empty() {
         return Finding::passed(format!("{} views", supplied.len()));
     }
-    Finding::failed_by(
+    Finding::failed_due_to(
         format!("no view was supplied for {}", missing.join(", ")),
         "run the module on these nodes first, and pass in each view that it returns",
         missing.into_iter().map(str::to_owned).collect(),
@@ -78,7 +78,7 @@ pub(super) fn views_agree(subject: &Subject<'_>) -> anyhow::Result<Finding> {
     if problems.is_empty() {
         return Finding::passed("all views agree");
     }
-    Finding::failed_by(
+    Finding::failed_due_to(
         problems.join("; "),
         "a member that pmxcfs cannot reach keeps an outdated view: on that node, run systemctl restart pve-cluster",
         differing_nodes,

@@ -137,7 +137,7 @@ fn osds(ceph: &Subject<'_>) -> anyhow::Result<Finding> {
         if num_up < total || num_in < total {
             let hint = if num_up < total { down_hint } else { out_hint };
             let finding = format!("of {total} OSDs, {num_up} are up and {num_in} are in");
-            return Finding::failed_by(finding, hint, ceph.lost_hosts(status));
+            return Finding::failed_due_to(finding, hint, ceph.lost_hosts(status));
         }
     }
     Finding::passed(format!("{total} OSDs"))
@@ -160,7 +160,7 @@ fn placement_groups(ceph: &Subject<'_>, id: &str) -> anyhow::Result<Finding> {
     if messages.is_empty() {
         return Finding::passed(format!("{total} placement groups"));
     }
-    Finding::failed_by(messages.join("; "), DETAIL_HINT, ceph.lost_hosts(status))
+    Finding::failed_due_to(messages.join("; "), DETAIL_HINT, ceph.lost_hosts(status))
 }
 
 fn health(ceph: &Subject<'_>, id: &str, hint: &str) -> anyhow::Result<Finding> {
@@ -224,7 +224,7 @@ impl Subject<'_> {
         }
         (!messages.is_empty()).then(|| {
             let lost_host_names = if is_due_to_lost_host { self.lost_hosts(status) } else { Vec::new() };
-            Finding::failed_by(messages.join("; "), hint, lost_host_names)
+            Finding::failed_due_to(messages.join("; "), hint, lost_host_names)
         })
     }
 

@@ -18,7 +18,7 @@ pub(super) fn quorate(subject: &Subject<'_>) -> anyhow::Result<Finding> {
     };
     let text = format!("{} of {} votes, quorum {}", quorum.total_votes, quorum.expected_votes, quorum.quorum);
     if !quorum.quorate {
-        return Finding::failed_by(
+        return Finding::failed_due_to(
             format!("no quorum: {text}"),
             "bring the missing nodes online, or repair their links",
             subject.cluster.offline(),

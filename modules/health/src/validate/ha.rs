@@ -112,7 +112,7 @@ fn manager(&Subject { node, cluster, config, .. }: &Subject<'_>) -> anyhow::Resu
         }
     }
     if !failed.is_empty() {
-        return Finding::failed_by(
+        return Finding::failed_due_to(
             format!("HA cannot run {}", failed.join(", ")),
             "read \"journalctl -u pve-ha-lrm\" on the resource's node; after fixing the cause, set the resource's \
              state to disabled and then to started",

@@ -83,7 +83,7 @@ pub(super) fn complete(subject: &Subject<'_>) -> anyhow::Result<Finding> {
         _ => {}
     }
     let affected_nodes = if problems.len() == 1 { affected_nodes } else { Vec::new() };
-    Finding::failed_by(
+    Finding::failed_due_to(
         problems.join("; "),
         "bring the nodes online, join them, or remove them from the cluster",
         affected_nodes,
@@ -131,7 +131,7 @@ pub(super) fn links_connected(subject: &Subject<'_>) -> anyhow::Result<Finding> 
     if problems.is_empty() {
         return Finding::passed(format!("{} links to {} nodes", expected.len(), others.len()));
     }
-    Finding::failed_by(
+    Finding::failed_due_to(
         problems.join("; "),
         "bring the node or its link up, and open UDP port 5405 plus the link number on both sides; pve_link_probe \
          shows which direction is blocked",

@@ -39,7 +39,7 @@ pub(super) fn run(node: &Node, facts: &NodeFacts) -> Option<anyhow::Result<Findi
 fn try_login(node: &Node, facts: &NodeFacts, name: &str) -> anyhow::Result<Finding> {
     match find_problem(node, facts, name)? {
         None => Finding::passed(format!("root can log in to {name}, and its sshd forwards tunnels")),
-        Some((problem, hint)) => Finding::failed_by(
+        Some((problem, hint)) => Finding::failed_due_to(
             format!("running guests cannot migrate to {name}: {problem}"),
             hint,
             vec![name.to_owned()],

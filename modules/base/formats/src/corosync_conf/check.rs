@@ -29,8 +29,8 @@ impl CorosyncConf {
         problems
     }
 
-    /// Returns a message for each line that corosync accepts but the Proxmox VE parser rejects. While there are any,
-    /// nodes can neither join nor leave.
+    /// Returns a message for each line that corosync accepts but the Proxmox VE parser rejects. Nodes can neither join
+    /// nor leave until these lines are fixed.
     pub fn pve_syntax_errors(&self) -> &[String] {
         &self.pve_syntax_errors
     }

@@ -15,7 +15,7 @@ pub struct NewCluster {
     pub node: String,
     /// The node ID of the first node.
     pub nodeid: u32,
-    /// The votes of the first node.
+    /// The number of votes that the first node has.
     pub votes: u32,
     /// The links of the first node.
     pub links: Vec<LinkAddress>,
@@ -59,8 +59,8 @@ impl CorosyncConf {
         logging.set("to_syslog", "yes");
         conf.root.section_mut("quorum").set("provider", "corosync_votequorum");
         let totem = conf.root.section_mut("totem");
-        let fixed = [("ip_version", "ipv4-6"), ("link_mode", "passive"), ("secauth", "on"), ("version", "2")];
-        for (key, value) in fixed {
+        let presets = [("ip_version", "ipv4-6"), ("link_mode", "passive"), ("secauth", "on"), ("version", "2")];
+        for (key, value) in presets {
             totem.set(key, value);
         }
         totem.set("cluster_name", &params.cluster_name);
@@ -149,16 +149,16 @@ impl CorosyncConf {
 
     /// Removes the quorum device and returns whether there was one.
     pub fn remove_qdevice(&mut self) -> bool {
-        // An empty list renders as nothing, so clearing it is enough. This would be the only place that removes a key
-        // from the map, and the code for that adds kilobytes to the binary.
+        // An empty list renders as nothing, so clearing it is enough. Removing the key instead would add kilobytes to
+        // the binary, because no other code removes keys from this map.
         let devices = self.root.section_mut("quorum").sections_mut("device");
         let existed = !devices.is_empty();
         devices.clear();
         existed
     }
 
-    /// Returns whether another node has the same node ID as `name`. corosync does not start with such a file on any
-    /// node.
+    /// Returns whether another node has the same node ID as `name`. A duplicate ID prevents corosync from starting on
+    /// every node.
     pub fn has_duplicate_id(&self, name: &str) -> bool {
         let nodes = self.nodes();
         let nodeid = nodes.iter().find(|node| node.name == name).map(|node| node.nodeid);

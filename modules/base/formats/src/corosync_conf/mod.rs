@@ -20,7 +20,7 @@ pub use parse::ConfError;
 pub const SHARED_CONF: &str = "/etc/pve/corosync.conf";
 /// The path from which corosync reads its configuration. pmxcfs copies the file there.
 pub const LOCAL_CONF: &str = "/etc/corosync/corosync.conf";
-/// The path of the corosync key.
+/// The path of the corosync authentication key.
 pub const AUTHKEY: &str = "/etc/corosync/authkey";
 /// The highest link number. corosync supports links 0 to 7.
 pub const MAX_LINK: u8 = 7;

@@ -180,8 +180,8 @@ impl Draft<'_> {
         Ok(())
     }
 
-    /// Updates the method, primary address and gateway of one address family. Addresses that the updated text contains
-    /// are removed from `pending`.
+    /// Updates the method, primary address and gateway of one address family. Addresses that are then present in the
+    /// text are removed from `pending`.
     fn update_addressing(
         &mut self,
         name: &str,

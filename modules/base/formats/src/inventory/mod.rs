@@ -44,7 +44,7 @@ pub struct DesiredNode {
     pub info: Option<Box<NodeFacts>>,
 }
 
-/// A node with only those facts that the receiver needs, because sending all facts of all nodes to every node would be
+/// A node with only the facts that the receiver needs. Sending every node's full facts to all the others would transfer
 /// too much data.
 #[derive(Clone, Debug, Deserialize, Serialize)]
 pub struct NodeWithFacts<Facts> {
@@ -111,7 +111,7 @@ impl DesiredNode {
         addresses
     }
 
-    /// Returns the facts gathered from the node. Empty facts count as none.
+    /// Returns the facts gathered from the node. Returns `None` if they are empty.
     pub fn facts(&self) -> Option<&NodeFacts> {
         self.info.as_deref().filter(|facts| !facts.node.is_empty())
     }
@@ -179,9 +179,9 @@ impl DesiredNode {
                 continue;
             };
             let has_opposite_networks = |peer: &&DesiredNode| {
-                let peer = peer.addresses();
+                let peer_addresses = peer.addresses();
                 let is_link_in = |network: &Network, link: &u8| {
-                    peer.get(link).is_some_and(|address| network.contains(address))
+                    peer_addresses.get(link).is_some_and(|address| network.contains(address))
                 };
                 first_link < second_link
                     && is_link_in(&first_network, second_link)
@@ -189,7 +189,7 @@ impl DesiredNode {
                     && !is_link_in(&first_network, first_link)
             };
             let peers = || nodes.iter().filter(|peer| peer.name != self.name);
-            // If only two nodes disagree, neither is known to be wrong, so the majority decides.
+            // A disagreement between just two nodes does not show which one is wrong, so a majority is required.
             if peers().filter(has_opposite_networks).count() * 2 > peers().count().max(1) {
                 return Some(format!(
                     "its addresses on link {first_link} and link {second_link} are swapped: {} is in the network that the other \
@@ -256,7 +256,7 @@ pub fn is_node_name(name: &str) -> bool {
     NODE_NAME.is_match(name)
 }
 
-/// Returns the problems within the inventory itself, each stating what to change.
+/// Returns the problems in the inventory itself. Each message states what to change.
 pub fn problems(nodes: &[DesiredNode]) -> Vec<String> {
     let mut problems = Vec::new();
     let (mut names, mut ids) = (BTreeSet::new(), BTreeMap::new());
@@ -317,9 +317,9 @@ fn check_addresses(nodes: &[DesiredNode], problems: &mut Vec<String>) {
                 if node.facts().is_none() && link.address == node.address {
                     continue;
                 }
-                let text = "corosync would have to resolve this name before the cluster exists: specify an IP address";
+                let reason = "corosync would have to resolve this name before the cluster exists: specify an IP address";
                 problems
-                    .push(format!("link {} of {:?} is {:?}: {text}", link.number, node.name, link.address));
+                    .push(format!("link {} of {:?} is {:?}: {reason}", link.number, node.name, link.address));
                 continue;
             };
             if let Some((other, number)) = seen.insert(ip.to_string(), (&node.name, link.number)) {

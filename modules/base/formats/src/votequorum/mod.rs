@@ -1,17 +1,18 @@
-//! Calculates quorum the way corosync's votequorum does (votequorum(5), `exec/votequorum.c` in corosync 3.1). This is
-//! the single place that decides whether votes suffice and which options in `quorum { }` are compatible.
+//! Calculates quorum the way corosync's votequorum does (votequorum(5), `exec/votequorum.c` in corosync 3.1). All other
+//! code relies on this module to determine whether there are enough votes and which options in `quorum { }` are
+//! compatible.
 
 use crate::corosync_conf::{ConfNode, CorosyncConf, Section};
 
 /// The options in the `quorum { }` section of corosync.conf that affect how votes are counted.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Options {
-    /// Whether each of two nodes has quorum on its own.
+    /// Whether either node of a two-node cluster has quorum on its own.
     pub two_node: bool,
     /// Whether a node without quorum only gains it once all nodes are present, or by joining a quorate partition. It
     /// defaults to the value of `two_node`.
     pub wait_for_all: bool,
-    /// Whether the expected votes are lowered ten seconds after each loss of a node.
+    /// Whether the expected votes are lowered ten seconds after a node is lost.
     pub last_man_standing: bool,
     /// Selects the node whose half of the cluster keeps quorum in an even split: `lowest`, `highest` or a list of node
     /// IDs (`auto_tie_breaker_node`).
@@ -130,8 +131,7 @@ impl Options {
         self.expected_votes.is_some_and(|expected| nodes.len() > 2 && 2 * (expected / 2 + 1) <= votes(nodes))
     }
 
-    /// Returns the options that must be removed before the cluster has these nodes and that can be removed without
-    /// restarting corosync.
+    /// Returns the options that are incompatible with this node list and can be removed without restarting corosync.
     pub fn incompatible_options(&self, nodes: &[ConfNode]) -> Vec<&'static str> {
         let has_device = self.device.is_some();
         let is_removed = [

@@ -122,17 +122,17 @@ const DEVICE: &str = "device {, model: net, }";
 
 #[test]
 fn device_votes_are_explicit_or_derived_from_the_node_count() {
-    for (text, count, device, expected_totals) in
+    for (text, count, device_votes, expected_totals) in
         [(DEVICE, 3, 2, (5, 3)), (DEVICE, 2, 1, (3, 2)), ("device {, model: net, votes: 1, }", 4, 1, (5, 3))]
     {
         let (options, nodes) = (options(text), nodes(&vec![1; count]));
-        assert_eq!(options.device_votes(&nodes), device, "{text}");
+        assert_eq!(options.device_votes(&nodes), device_votes, "{text}");
         assert_eq!((options.expected(&nodes), options.quorum(&nodes, count)), expected_totals, "{text}");
     }
 }
 
 #[test]
-fn tolerated_failures_assume_that_the_nodes_with_most_votes_fail() {
+fn tolerated_failures_assume_that_the_nodes_with_the_most_votes_fail() {
     let tolerated = |text: &str, votes: &[u32]| {
         let nodes = nodes(votes);
         options(text).tolerated_failures(&nodes, &nodes.iter().collect::<Vec<_>>())

@@ -1,5 +1,5 @@
-//! Types and wire format for HTTPS requests to another node's API with a pinned certificate. The host provides sockets
-//! and TLS. The meaning of the API calls is not handled here.
+//! Types and wire format for HTTPS requests to another node's API with a pinned certificate. The `Host` implementation
+//! provides sockets and TLS, and callers interpret the API responses.
 
 pub(super) mod client;
 

@@ -53,17 +53,17 @@ fn resolve_node(host: &Host, cluster: Option<&ClusterConfig>) -> DesiredNode {
     let specified_links = host.links.clone().unwrap_or_default();
     let members = cluster.map_or(&[][..], |cluster| &cluster.nodes);
     let default_address = resolve_address(host, &specified_links, conf_node);
-    let existing_link = conf_node.and_then(|conf_node| conf_node.links.get(&0));
-    let existing_link =
-        existing_link.filter(|link| is_address(link) && may_have_address(host, link)).cloned();
+    let existing_address = conf_node.and_then(|conf_node| conf_node.links.get(&0));
+    let existing_address =
+        existing_address.filter(|text| is_address(text) && may_have_address(host, text)).cloned();
     let is_member = facts(host).is_some_and(|facts| facts.cluster.is_some());
-    let (address, first_link) = match conf_node {
+    let (address, link_0_address) = match conf_node {
         _ if host.address.is_some() => {
-            (default_address.clone(), existing_link.filter(|_| is_member).unwrap_or(default_address))
+            (default_address.clone(), existing_address.filter(|_| is_member).unwrap_or(default_address))
         }
         Some(conf_node) => {
             let address = member_address(host, conf_node).unwrap_or(default_address);
-            (address.clone(), existing_link.unwrap_or(address))
+            (address.clone(), existing_address.unwrap_or(address))
         }
         None => {
             let address = address_in_member_network(
@@ -83,11 +83,11 @@ fn resolve_node(host: &Host, cluster: Option<&ClusterConfig>) -> DesiredNode {
     };
     let mut links = specified_links;
     // A cluster that was created without link 0 stays that way, and new nodes get only the links that it has.
-    let has_other_links = cluster
+    let lacks_link_0 = cluster
         .and_then(|cluster| cluster.nodes.first())
         .is_some_and(|conf_node| !conf_node.links.is_empty() && !conf_node.links.contains_key(&0));
-    if links.is_empty() || !has_other_links && !links.iter().any(|link| link.number == 0) {
-        links.insert(0, DesiredLink { number: 0, address: first_link, priority: None });
+    if links.is_empty() || !lacks_link_0 && !links.iter().any(|link| link.number == 0) {
+        links.insert(0, DesiredLink { number: 0, address: link_0_address, priority: None });
     }
     DesiredNode {
         name,
@@ -133,17 +133,16 @@ fn resolve_address(host: &Host, links: &[DesiredLink], conf_node: Option<&Cluste
     if is_address(connection_address) && may_have_address(host, connection_address) {
         return connection_address.to_owned();
     }
-    let first = links.iter().find(|link| link.number == 0).map(|link| link.address.clone());
+    let link_0 = links.iter().find(|link| link.number == 0).map(|link| link.address.clone());
     let local = || facts(host).and_then(|facts| facts.address.clone());
     let from_node_list = || conf_node.and_then(|conf_node| conf_node.links.values().next().cloned());
-    first
-        .or_else(local)
+    link_0.or_else(local)
         .or_else(from_node_list)
         .or_else(|| links.first().map(|link| link.address.clone()))
         .unwrap_or_else(|| connection_address.to_owned())
 }
 
-/// Returns whether the host may have `address`, which is true unless its facts show otherwise.
+/// Returns true unless the host's facts show that it does not have `address`.
 fn may_have_address(host: &Host, address: &str) -> bool {
     facts(host).is_none_or(|facts| {
         facts.addresses.is_empty()

@@ -42,8 +42,8 @@ fn name_and_address_come_from_the_facts_regardless_of_the_inventory_name() {
 fn address_that_only_the_controller_uses_is_not_the_node_address() {
     let forwarded = resolve(json!([{"host": "pve1", "reached_at": "127.0.0.1", "info": info("pve1", 1)}]));
     assert_eq!(describe(&forwarded), [r#"pve1 10.88.0.11 {0: "10.88.0.11"}"#]);
-    let second = resolve(json!([{"host": "pve1", "reached_at": "10.89.0.11", "info": info("pve1", 1)}]));
-    assert_eq!(describe(&second), [r#"pve1 10.89.0.11 {0: "10.89.0.11"}"#]);
+    let other_nic = resolve(json!([{"host": "pve1", "reached_at": "10.89.0.11", "info": info("pve1", 1)}]));
+    assert_eq!(describe(&other_nic), [r#"pve1 10.89.0.11 {0: "10.89.0.11"}"#]);
 }
 
 #[test]

@@ -1,5 +1,5 @@
 //! The TLS client of the real host, with certificate pinning. The certificate is verified during the handshake, so a
-//! request is only ever sent to a server that holds the key of the pinned certificate.
+//! request is only ever sent to a server that holds the private key for the pinned certificate.
 
 mod p521;
 

@@ -1,5 +1,5 @@
-//! Verification of signatures on the P-521 curve, which ring does not implement. The only TLS detail here is the name
-//! of the signature scheme.
+//! Verification of signatures on the P-521 curve, which ring does not implement. Only the signature scheme identifier
+//! is specific to TLS.
 
 use p521::ecdsa::signature::Verifier;
 use p521::ecdsa::{Signature, VerifyingKey};

@@ -146,8 +146,8 @@ fn pin(Identity(certificate, _): Identity) -> Fingerprint {
 }
 
 fn post(address: SocketAddr, pin: Fingerprint) -> Result<Reply, HttpsError> {
-    let f = Some("password=secret".into());
-    let request = Request { method: "POST", path: "/x".to_owned(), form: f, ..Request::default() };
+    let form = Some("password=secret".into());
+    let request = Request { method: "POST", path: "/x".to_owned(), form, ..Request::default() };
     exchange(&Exchange {
         address,
         purpose: Purpose::Request { pin, request },
@@ -194,7 +194,7 @@ fn pinning_is_equally_strict_with_tls_1_2() {
 }
 
 #[test]
-fn nothing_is_sent_to_a_server_that_lacks_the_key_of_the_certificate() {
+fn nothing_is_sent_to_a_server_that_lacks_the_private_key() {
     for identity in [STOLEN, STOLEN_P521] {
         let server = Server::start(identity, RESPONSE);
         let error = post(server.address, pin(identity)).unwrap_err();
@@ -261,9 +261,9 @@ fn the_date_is_fetched_from_any_peer_without_sending_credentials() {
 }
 
 #[test]
-fn a_peer_that_does_not_listen_is_unreachable() {
+fn a_peer_that_is_not_listening_is_unreachable() {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-    // Keep the port reserved with a socket that does not listen.
+    // Keep the port reserved with a socket that is not listening.
     let reserved = TcpStream::connect(listener.local_addr().unwrap()).unwrap();
     let address = reserved.local_addr().unwrap();
     let probe = Exchange { address, purpose: Purpose::Certificate, timeout: Duration::from_secs(60) };
