@@ -54,14 +54,14 @@ impl NodeCapabilities {
         })
     }
 
-    /// Returns what `node` lacks to accept the guest in a migration that also copies its local disks.
+    /// Returns the requirements that `node` does not meet as the target of a migration that also copies local disks.
     pub fn missing_for_migration(&self, guest: HostedGuest<'_>, node: &str) -> Vec<String> {
         let config = guest.config;
         // A storage that is missing on the guest's current node as well prevents migration to any node, so it is not
         // reported here.
-        let used =
+        let used_storages =
             config.used_storages().into_iter().filter(|id| self.is_shared(id, guest.current_node).is_some());
-        let mut missing: Vec<String> = used.filter_map(|id| self.missing_storage(id, node)).collect();
+        let mut missing: Vec<String> = used_storages.filter_map(|id| self.missing_storage(id, node)).collect();
         let devices = config.devices.iter().filter(|device| {
             (self.mappings.for_device(device).is_some() || self.has_device(device, guest.current_node))
                 && !self.has_device(device, node)
@@ -72,8 +72,8 @@ impl NodeCapabilities {
         missing
     }
 
-    /// Returns what `node` lacks to start the guest after the guest's own node has failed. Disks and devices are
-    /// identified by their configuration keys.
+    /// Returns the requirements that `node` does not meet for starting the guest after the guest's own node has failed.
+    /// Disks and devices are identified by their configuration keys.
     pub fn missing_for_recovery(&self, guest: HostedGuest<'_>, node: &str) -> Vec<String> {
         let config = guest.config;
         let mut missing: Vec<String> =
@@ -88,8 +88,8 @@ impl NodeCapabilities {
     /// Returns the cloud-init snippets that `node` lacks. A VM can migrate to such a node, but cannot be restarted
     /// there (PVE/QemuServer.pm, `vm_start_nolock`).
     pub fn missing_snippets(&self, guest: HostedGuest<'_>, node: &str) -> Vec<String> {
-        let has_drive = guest.config.volumes.iter().any(|volume| volume.is_regenerated);
-        let snippets = guest.config.snippets.iter().filter(|file| has_drive && !self.has_snippet(file, node));
+        let has_cloud_init = guest.config.volumes.iter().any(|volume| volume.is_regenerated);
+        let snippets = guest.config.snippets.iter().filter(|file| has_cloud_init && !self.has_snippet(file, node));
         snippets.cloned().collect()
     }
 

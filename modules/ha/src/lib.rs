@@ -27,7 +27,7 @@ pub const RULES_FILE: &str = "/etc/pve/ha/rules.cfg";
 /// The file that defines the HA groups, which Proxmox VE 9 replaces with rules.
 pub const GROUPS_FILE: &str = "/etc/pve/ha/groups.cfg";
 
-/// Timeout for `ha-manager`, which waits up to 14 s for a lock that it cannot acquire.
+/// Timeout for `ha-manager`, which waits up to 14 s for a lock before giving up.
 const HA_MANAGER_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The HA configuration of a cluster.

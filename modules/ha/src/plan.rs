@@ -28,7 +28,8 @@ pub struct Plan {
 }
 
 impl Plan {
-    /// Returns whether any step extends what HA has to do, and therefore requires the checks to pass.
+    /// Returns whether any step adds a resource to recover or changes a rule, and therefore requires the checks to
+    /// pass.
     pub fn extends_ha(&self) -> bool {
         self.steps.iter().any(|step| step.extends_ha)
     }
@@ -70,7 +71,7 @@ fn owned_args(args: &[&str]) -> Vec<String> {
     args.iter().map(|arg| (*arg).to_owned()).collect()
 }
 
-/// Removes the rule if it must be absent or has a different type, because the type of a rule cannot be changed.
+/// Plans the removal of a rule that should be absent or has the wrong type. A rule's type cannot be changed in place.
 fn plan_rule_removal(plan: &mut Plan, desired: &DesiredRule) {
     let name = &desired.name;
     let kind = desired.to_section().kind;

@@ -1,5 +1,5 @@
 //! Root cause analysis. Groups the findings of all nodes so that each cause is reported as one problem, together with
-//! the nodes that see it and its consequences. This module is pure: only the checks inspect the nodes.
+//! the nodes that see it and its consequences. This module performs no I/O.
 
 mod links;
 mod text;
@@ -22,7 +22,7 @@ pub struct NodeObservation {
     pub facts: Option<NodeFacts>,
     /// The results of the checks on this node.
     pub checks: Vec<Finding>,
-    /// The reason why the node did not respond.
+    /// Why the node did not respond.
     pub connection_error: String,
 }
 
@@ -113,8 +113,8 @@ const REQUIRE_QUORUM: [&str; 7] = [
 const INDEPENDENT_OF_PMXCFS: [&str; 4] =
     ["time-synchronised", "clocks-agree", "no-remnants", "guests-released"];
 
-/// Checks whose failure stops guests. They are reported even if their cause is ignored, because more may have failed
-/// since the administrator chose to ignore it.
+/// Checks whose failure means an outage for guests. They are reported even if their cause is ignored, because the
+/// situation may have worsened since the administrator chose to ignore it.
 const CRITICAL: [&str; 2] = ["quorate", "ceph-data"];
 
 /// Returns the root causes, errors first. Checks whose IDs are in `ignore` are omitted, and so are their consequences
@@ -179,7 +179,7 @@ fn add_finding(all_problems: &mut Vec<Problem>, node: &str, check: &Finding) {
 /// members have a record of it.
 fn advise_reinstating(problem: &mut Problem, observations: &[NodeObservation]) {
     let facts = || observations.iter().filter_map(|node| node.facts.as_ref());
-    let is_fresh = |name: &str| {
+    let is_fresh_install = |name: &str| {
         facts().any(|own_facts| {
             own_facts.node == name
                 && own_facts.cluster.is_none()
@@ -193,7 +193,7 @@ fn advise_reinstating(problem: &mut Problem, observations: &[NodeObservation]) {
         cluster_nodes.any(|cluster_node| cluster_node.name == name && cluster_node.has_certificate)
     };
     let (reinstalled, others): (Vec<&str>, Vec<&str>) =
-        problem.seen_by.iter().map(String::as_str).partition(|name| is_fresh(name) && was_member(name));
+        problem.seen_by.iter().map(String::as_str).partition(|name| is_fresh_install(name) && was_member(name));
     if reinstalled.is_empty() {
         return;
     }

@@ -1,4 +1,4 @@
-//! Health of a running cluster: the checks, the analysis of root causes, and the metrics for alerting.
+//! Monitors the health of a running cluster: health checks, root cause analysis and metrics for alerting.
 
 pub mod causes;
 pub mod modules;

@@ -35,7 +35,7 @@ pub(super) fn merge(problems: &mut Vec<Problem>, observations: &[NodeObservation
         _ => format!("links {}", numbers.iter().map(u8::to_string).collect::<Vec<_>>().join(" and ")),
     };
     let (finding, attributed_to) = match common_nodes.as_slice() {
-        [node] => (format!("{link_label} of {node} down"), BTreeSet::from([(**node).clone()])),
+        [node] => (format!("{link_label} on {node} down"), BTreeSet::from([(**node).clone()])),
         _ => {
             let pairs: BTreeSet<String> =
                 failed.iter().map(|(_, node_a, node_b)| format!("{node_a} and {node_b}")).collect();

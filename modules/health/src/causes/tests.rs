@@ -49,7 +49,7 @@ fn add_failure(node: &mut NodeObservation, id: &str, finding: &str, caused_by: &
     ));
 }
 
-/// Returns a cluster whose last node does not respond and is offline for the other members.
+/// Returns a cluster whose last node does not respond and is seen as offline by the other members.
 fn cluster_with_last_node_off() -> Vec<NodeObservation> {
     let mut observations = cluster();
     let [first, second, last] = &mut observations[..] else { unreachable!() };
@@ -186,7 +186,7 @@ fn lost_quorum_is_reported_as_a_consequence_of_the_missing_nodes() {
 }
 
 #[test]
-fn failed_link_is_reported_once_with_the_node_at_its_end() {
+fn failed_link_is_reported_once_and_attributed_to_the_common_node() {
     let mut observations = cluster();
     for (node, peers) in [(0, vec![3]), (1, vec![3]), (2, vec![1, 2])] {
         let names: Vec<&str> = peers.iter().map(|id| NODES[*id as usize - 1]).collect();
@@ -209,7 +209,7 @@ fn failed_link_is_reported_once_with_the_node_at_its_end() {
     }
     let causes = problems(&observations, &[]);
     assert_eq!(ids(&causes), ["links-connected"]);
-    assert_eq!((causes[0].finding.as_str(), causes[0].seen_by.len()), ("link 1 of pve3 is down", 3));
+    assert_eq!((causes[0].finding.as_str(), causes[0].seen_by.len()), ("link 1 on pve3 is down", 3));
     // A single failed connection cannot be attributed to either node.
     for node in [1, 2] {
         for link in &mut observations[node].facts.as_mut().unwrap().links {

@@ -64,8 +64,7 @@ fn wrap(lines: &mut Vec<String>, indent: &str, text: &str) {
     lines.push(line);
 }
 
-/// Formats as many check IDs as fit on one line, followed by the number of remaining ones. The report contains all of
-/// them.
+/// Formats as many check IDs as fit on one line, followed by a count of the rest. The full report lists them all.
 fn consequences_line(consequences: &[&str]) -> String {
     let line = |count: usize| {
         let suffix = match consequences.len() - count {

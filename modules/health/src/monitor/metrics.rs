@@ -1,5 +1,5 @@
 //! Renders the result of an inspection in the Prometheus text format (Prometheus manual, "Exposition formats" and
-//! "Metric and label naming"). This module is pure.
+//! "Metric and label naming"). This module performs no I/O.
 
 use std::collections::BTreeSet;
 use std::fmt::Write;

@@ -168,7 +168,7 @@ fn health(ceph: &Subject<'_>, id: &str, hint: &str) -> anyhow::Result<Finding> {
     ceph.warnings(status, id, hint).unwrap_or_else(|| Finding::passed(""))
 }
 
-/// Reports insecure keys as one finding, although Ceph has six health checks for this one cause.
+/// Reports insecure keys as a single finding, although Ceph has six separate health checks for them.
 fn keys(ceph: &Subject<'_>) -> anyhow::Result<Finding> {
     let Ok(status) = &ceph.status else { return Finding::skipped(NO_RESPONSE) };
     let has_warning =

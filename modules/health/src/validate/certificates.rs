@@ -30,7 +30,7 @@ pub(super) fn certificates(subject: &Subject<'_>) -> anyhow::Result<Finding> {
     let own_fingerprint = observe::own_certificate(subject.node)?;
     let address = names::own_address(subject.node)?;
     let timeout = subject.timeout.min(Duration::from_secs(5));
-    // The API cannot be checked from here if its access rules exclude its own node.
+    // The API cannot be checked from here if its access rules deny connections from this node.
     if pveproxy::access(subject.node)?.allows_local_connection(address) {
         match api::served_certificate(subject.node, address, timeout) {
             Ok(served) if Some(served) == own_fingerprint => {}

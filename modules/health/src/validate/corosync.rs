@@ -1,4 +1,4 @@
-//! Checks of quorum, the quorum device and corosync.conf.
+//! Checks quorum, the quorum device and corosync.conf.
 
 use formats::corosync_conf::{CorosyncConf, LOCAL_CONF};
 use formats::facts::Service;
@@ -60,10 +60,10 @@ pub(super) fn qdevice_votes(subject: &Subject<'_>) -> anyhow::Result<Finding> {
 }
 
 pub(super) fn config_current(subject: &Subject<'_>) -> anyhow::Result<Finding> {
-    let findings = CorosyncConf::parse(&subject.cluster.text)?.problems();
-    if !findings.is_empty() {
+    let problems = CorosyncConf::parse(&subject.cluster.text)?.problems();
+    if !problems.is_empty() {
         return Finding::failed(
-            findings.join("; "),
+            problems.join("; "),
             "correct /etc/pve/corosync.conf and increase config_version",
         );
     }

@@ -1,4 +1,4 @@
-//! Checks for the leftovers of former members (their directories and root keys), and for the authorized_keys link.
+//! Checks for leftovers from former members (their directories and root keys), and for the authorized_keys link.
 //! Without that link, a member keeps accepting revoked keys.
 
 use std::collections::BTreeSet;
@@ -29,19 +29,19 @@ pub(super) fn no_former_members(subject: &Subject<'_>) -> anyhow::Result<Finding
     leftovers.extend(keys.iter().map(|key| format!("a key for root@{} in {}", key.node, key.entry.path)));
     leftovers.dedup();
     if leftovers.is_empty() {
-        return Finding::passed("there are no leftovers of former members");
+        return Finding::passed("there are no leftovers from former members");
     }
     // Do not suggest removing the node: that would remove the current member of the same name.
     if keys.iter().any(|key| member_names.contains(key.node.as_str())) {
         return Finding::failed(
-            format!("leftovers of former members or earlier installations: {}", leftovers.join(", ")),
+            format!("leftovers from former members or earlier installations: {}", leftovers.join(", ")),
             format!(
                 "delete the keys whose fingerprints are listed in {RECORD_PATH}: anyone who holds such a key can log in \
                  as root"
             ),
         );
     }
-    let finding = format!("leftovers of nodes that are no longer in the cluster: {}", leftovers.join(", "));
+    let finding = format!("leftovers from nodes that are no longer in the cluster: {}", leftovers.join(", "));
     if !stranded_guests.is_empty() {
         let remedy = format!(
             "first move the guest configurations ({}) to the node that has their disks: mv \

@@ -1,4 +1,4 @@
-//! Checks of the cluster's membership and of the links between its members.
+//! Checks the cluster membership and the links between the members.
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
@@ -109,7 +109,7 @@ pub(super) fn links_connected(subject: &Subject<'_>) -> anyhow::Result<Finding> 
         expected.difference(&configured).map(|number| format!("link {number} is not configured")).collect();
     let own_entry = subject.cluster.nodes.iter().find(|node| node.name == subject.facts.node);
     for (number, address) in own_entry.iter().flat_map(|node| &node.links) {
-        // `pvecm create` accepts an address that the node does not have, and corosync runs with it.
+        // `pvecm create` accepts an address that the node does not have, and corosync still starts.
         let is_local = subject.facts.addresses.iter().any(|local| addresses_equal(&local.address, address));
         if !is_local && address.parse::<IpAddr>().is_ok() {
             problems.push(format!("link {number} uses {address}, which is not an address of this node"));

@@ -14,7 +14,7 @@ use tools::{member_ssh, network, sshd};
 
 pub(super) const CHECK: Check = Check::error(
     "migration-login",
-    "Root can log in to the next member as a migration does, the login prints nothing, and sshd on that \
+    "Root can log in to the next member with the SSH options used for migration, the login prints nothing, and sshd on that \
      member forwards the tunnel. Without O(report_only), a failure is only a warning.",
     "Configure sshd to accept root's key and local forwarding, and make sure that `/root/.bashrc` prints \
      nothing. Then run `trust`.",

@@ -141,7 +141,8 @@ fn inspect_with_nonce(
     earlier_nonce: Option<String>,
 ) -> Inspection {
     let facts = gather(node, timeout);
-    // No nonce is written while views are compared, because the other members still have to read the one in the view.
+    // No nonce is written while views are compared, because the other members still have to read the nonce in this
+    // node's earlier view.
     let nonce = match (&facts.cluster, expected.is_read_only || expected.views.is_some()) {
         (Some(cluster), false) if cluster.name == expected.cluster_name => {
             earlier_nonce.or_else(|| view::write_nonce(node, &facts.node))
@@ -171,8 +172,8 @@ fn inspect_with_nonce(
 }
 
 /// Adds the check that guests can migrate to the next member. The check is not part of every inspection, because
-/// retrying would not help. A cluster can be formed successfully without supporting migration, so a failure is an error
-/// only in a report.
+/// retrying would not help. A cluster can be formed even if migration does not work, so a failure is an error only with
+/// `report_only`.
 pub fn add_migration(node: &Node, expected: &Expected, is_report: bool, inspection: &mut Inspection) {
     let (selection, mut check) = (expected.selection(), migration::CHECK);
     if !is_report {

@@ -8,9 +8,9 @@ use observe::replicas::{self, Replica};
 /// The ID, description and remedy of the replication check.
 pub(super) const CHECK: Check = Check::error(
     "replication-fresh",
-    "Each enabled replication job has succeeded, is not failing, and has not missed two runs. A job that is \
-     creating its first replica, or has just missed an offline node, is a warning. Runs only for alerts and \
-     with the option C(backups), which C(sddc.pve.check) sets.",
+    "Each enabled replication job has succeeded, is not failing, and has not missed two runs. A job that is creating \
+     its first replica, or whose target was briefly unreachable, causes only a warning. Runs only for alerts and with \
+     the option C(backups), which C(sddc.pve.check) sets.",
     "Read the job's log in the guest's *Replication* panel, fix the cause, and click *Schedule now*.",
     (),
 );

@@ -1,4 +1,4 @@
-//! Checks of this member's pmxcfs, services, operations and clock.
+//! Checks this member's pmxcfs, services, operations and clock.
 
 use std::net::IpAddr;
 use std::time::Duration;
@@ -75,7 +75,7 @@ pub(super) fn no_remnants(subject: &Subject<'_>) -> anyhow::Result<Finding> {
         .map(|leftover| format!("{}: {}", leftover.path, leftover.detail))
         .collect();
     if leftovers.is_empty() {
-        return Finding::passed("no operation is unfinished");
+        return Finding::passed("there are no unfinished operations");
     }
     Finding::failed(
         leftovers.join("; "),
@@ -103,7 +103,7 @@ pub(super) fn guests_released(subject: &Subject<'_>) -> anyhow::Result<Finding> 
             "run sddc.pve.start on all members",
         );
     }
-    // A node that is online reports this itself.
+    // Other nodes that are online report their own failback hold.
     let mut awaited_nodes = node.list(outage::failback::HELD_FAILBACK)?;
     awaited_nodes.retain(|name| *name == subject.facts.node || !subject.facts.pmxcfs.online.contains(name));
     if !awaited_nodes.is_empty() {

@@ -27,15 +27,15 @@ pub(super) const CHECKS: &[Check<CheckFn>] = &[
     ),
     Check::error(
         "qdevice-votes",
-        "If a quorum device is configured, it casts its vote, including through this member's \
-         corosync-qdevice service, which starts at boot.",
+        "If a quorum device is configured, it casts its vote, and this member's corosync-qdevice service is \
+         connected to it and starts at boot.",
         "Start the QNetd host, open TCP port 5403 on it, and run `qdevice`.",
         corosync::qdevice_votes,
     ),
     Check::error(
         "members-complete",
-        "The cluster consists of exactly the expected nodes, and all are online in corosync and pmxcfs. A \
-         member that is known to be powered off is a warning.",
+        "The cluster consists of exactly the expected nodes, and all are online in corosync and pmxcfs. A member \
+         that is known to be powered off causes only a warning.",
         "Power the missing nodes on, join them with `site`, or remove them with `remove`.",
         members::complete,
     ),
@@ -82,14 +82,14 @@ pub(super) const CHECKS: &[Check<CheckFn>] = &[
     ),
     Check::error(
         "no-remnants",
-        "No operation is unfinished, and the node is in the node list of its own cluster.",
+        "There are no unfinished operations, and the node is in the node list of its own cluster.",
         "If a run was interrupted, repeat it. Otherwise run `recover`, which reports the leftovers and how \
          to remove them.",
         system::no_remnants,
     ),
     Check::warning(
         "no-former-members",
-        "No files or authorised keys remain of nodes that are no longer in the cluster.",
+        "No files or authorised keys are left over from nodes that are no longer in the cluster.",
         "Move any guest configurations to a member, then run `remove` for the former node.",
         former_members::no_former_members,
     ),

@@ -102,7 +102,7 @@ impl View {
         }))
     }
 
-    /// Returns the names of the parts in which the two views differ, or an empty list if they agree.
+    /// Returns a label for each field that differs between the two views, or an empty list if they agree.
     pub fn differences(&self, other: &Self) -> Vec<&'static str> {
         let parts = [
             ("cluster name", self.cluster == other.cluster),
@@ -217,14 +217,14 @@ mod tests {
     #[test]
     fn volatile_files_do_not_affect_the_digest() {
         let fake = Fake::standalone("pve1", "10.88.0.11");
-        let previous_nonces = pve_digest(&fake.node()).unwrap();
+        let original_digest = pve_digest(&fake.node()).unwrap();
         fake.write("/etc/pve/nodes/pve1/lrm_status", "{}");
         fake.write("/etc/pve/nodes/pve1/lrm_status.tmp.1234", "{");
         fake.write("/etc/pve/nodes/pve1/lxc/101.conf", "lock: backup");
         fake.write("/etc/pve/ha/resources.cfg", "ct: 101");
         fake.write("/etc/pve/priv/sddc-pve/ha-disarmed", "");
-        assert_eq!(pve_digest(&fake.node()).unwrap(), previous_nonces);
+        assert_eq!(pve_digest(&fake.node()).unwrap(), original_digest);
         fake.write("/etc/pve/nodes/pve1/lrm_status.old", "{}");
-        assert_ne!(pve_digest(&fake.node()).unwrap(), previous_nonces);
+        assert_ne!(pve_digest(&fake.node()).unwrap(), original_digest);
     }
 }

@@ -1,7 +1,7 @@
 //! Automatic rollback of an installation stage. A stage can make the host unreachable at two points: when its packages
 //! are installed, because their scripts may reload the network, and when the host reboots into the Proxmox kernel or
-//! the ifupdown2 network. Each is followed by a trial period. If no new connection arrives during that period, the host
-//! rolls back and reboots.
+//! the ifupdown2 network configuration. Each is followed by a trial period. If no new connection arrives during that
+//! period, the host rolls back and reboots.
 
 use std::time::Duration;
 
@@ -34,8 +34,8 @@ const ROLLBACK: Deferred = Deferred {
     unit_lines: "DefaultDependencies=no\nAfter=local-fs.target\nConflicts=shutdown.target\nBefore=shutdown.target\n",
     service_lines: "RestartSec=15\n",
 };
-/// A timeout, in seconds, that never expires in practice. A trial is started by the end of the package installation or
-/// by a boot, however late that is, and never by the timer.
+/// A timeout, in seconds, that never expires in practice. A trial starts when the package installation finishes or the
+/// host boots, however long that takes. The timer never starts one.
 const NEVER: u64 = 365 * 86400;
 const TIMEOUT: Duration = Duration::from_secs(60);
 
@@ -69,8 +69,8 @@ pub fn record_connection(node: &Node) -> anyhow::Result<bool> {
     let _lock = lock(node)?;
     node.remove(UNCONFIRMED)?;
     if let Some(mut record) = Record::read(node)?.filter(|record| record.is_installing) {
-        // The stage has failed and is left to the administrator who connected. The next boot must not load a file that
-        // a package has staged.
+        // The stage has failed, and it is up to the administrator who connected to repair it. The next boot must not
+        // load a file that a package has staged.
         if record.stage == Stage::Packages {
             node.remove(STAGED)?;
         }
@@ -176,8 +176,8 @@ fn wait(node: &Node, seconds: u64, condition: impl Fn() -> anyhow::Result<bool>)
     result.or_else(|error| if error.is::<Expired>() { Ok(()) } else { Err(error) })
 }
 
-/// Ends the trial and returns `true` if a kernel other than the one on trial is running. This means that the Proxmox
-/// kernel failed to boot or that the host was reset.
+/// Returns whether a kernel other than the one on trial is running, which means that the Proxmox kernel failed to boot
+/// or that the host was reset. If so, also ends the trial.
 fn has_fallen_back(node: &Node, record: &mut Record) -> anyhow::Result<bool> {
     let running = running_kernel(node)?;
     if record.stage != Stage::Kernel || running == record.kernel {

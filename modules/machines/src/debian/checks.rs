@@ -46,7 +46,7 @@ pub const CHECKS: &[Check<CheckFn>] = &[
     ),
     Check::error(
         "debian-efi",
-        "UEFI cannot start a copy of GRUB that the Proxmox packages would leave outdated.",
+        "The Proxmox packages would update every copy of GRUB that UEFI can start.",
         "Mirror the EFI partitions, or remove the boot loader. If the firmware never starts it, ignore this \
          check.",
         check_efi_loaders,
@@ -110,7 +110,7 @@ pub const CHECKS: &[Check<CheckFn>] = &[
     Check::error(
         "debian-unused",
         "The host is not in use: it has no listening services and no data.",
-        "If the host may be renamed and rebooted twice, add it to `pve_convert`.",
+        "If it is acceptable to rename the host and reboot it twice, add it to `pve_convert`.",
         check_unused,
     ),
     Check::mandatory(

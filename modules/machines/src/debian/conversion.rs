@@ -22,7 +22,7 @@ const MANAGERS: [(&str, &[&str]); 3] = [
     ("NetworkManager", &["NetworkManager-wait-online.service"]),
     ("dhcpcd", &[]),
 ];
-/// A copy of the interfaces file as it was before the first rollback.
+/// The path at which the first rollback saves the failed interfaces file.
 pub(super) const FAILED_CONFIG: &str = "/etc/network/interfaces.failed-sddc-pve";
 const RESOLV_CONF: &str = "/etc/resolv.conf";
 const TIMEOUT: Duration = Duration::from_secs(60);
@@ -140,8 +140,8 @@ pub(super) fn switch_to_ifupdown2(node: &Node, record: &Record) -> anyhow::Resul
     // When it is installed, the Proxmox ifupdown2 package stages a rewritten file, which may be missing addresses.
     node.remove(STAGED)?;
     services::systemctl(node, &["enable", "networking.service"], TIMEOUT)?;
-    // systemd is not reloaded, because a running network manager that turns out to be masked would be killed by its
-    // watchdog and lose its lease.
+    // systemd is not reloaded, because the running network manager, once masked, would be killed by its watchdog and
+    // lose its lease.
     systemctl_managers(node, record, "mask")
 }
 

@@ -17,7 +17,7 @@ use super::name::HostName;
 use super::record::{Record, Stage};
 use super::sources::{self, Repository};
 
-/// The target of the operation. It is a fixed text because the operation changes the host name.
+/// The target of the operation. It is a fixed string because the operation changes the host name.
 pub const TARGET: &str = "this machine";
 /// The name of the journal mark that stores the request.
 const MARK: &str = "debian";

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use host::{Cmd, Node};
 
-/// Programs that listen on a standard Debian system.
+/// Programs that have listening sockets on a standard Debian system.
 const STANDARD_PROGRAMS: &str =
     "sshd systemd-resolve systemd-network NetworkManager dhclient dhcpcd rpcbind rpc.statd avahi-daemon";
 /// Programs that count as standard only if they listen on a loopback address.

@@ -69,7 +69,7 @@ fn check_and_apply(
     let checks = steps.attempt(node, "run the checks", || run_checks(node, args, &plan))?;
     let changes: Vec<&str> = plan.steps.iter().map(|step| step.description.as_str()).collect();
     let refusals = fatal_lines(&checks);
-    // Failed checks do not block changes that only remove something or reduce what HA has to do.
+    // Failed checks do not block changes that only remove resources and rules or scale HA back.
     if plan.extends_ha() && !refusals.is_empty() {
         let message = format!("nothing was changed: HA would not work\n{}", refusals.join("\n"));
         return Err(Failure::new(message).with("checks", &checks).with("refusals", refusals));

@@ -96,7 +96,7 @@ fn rearm_ha(node: &Node, check_mode: bool, args: &Args, steps: &mut Steps) -> an
     let deadline = Deadline::after(node, Duration::from_secs(args.timeout));
     // The audit log is not checked first, because an unwritable log is no reason to leave HA disarmed.
     let has_armed = steps.attempt(node, "rearm HA", || disarm::arm(node, deadline))?;
-    // Check for frozen resources in any case, because the node's timer or an administrator may have armed HA before
+    // Always check for frozen resources, because the node's timer or an administrator may have armed HA before
     // this task.
     let frozen = disarm::frozen_warning(node)
         .unwrap_or_else(|error| Some(format!("cannot check for frozen HA resources: {error:#}")));

@@ -70,7 +70,7 @@ fn set_quorate(fake: &Fake, is_quorate: bool) {
     refresh(fake);
 }
 
-/// Runs a command, which makes the fake pmxcfs show the new state.
+/// Runs a command so that the fake pmxcfs picks up the new state.
 fn refresh(fake: &Fake) {
     let _ = observe::gather::gather(&fake.node(), Duration::from_secs(1));
 }

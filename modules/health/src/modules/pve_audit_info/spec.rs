@@ -52,7 +52,7 @@ const TABLE: Spec = Spec {
                 ),
                 Ret::new("method", Kind::Str, &["The method that was used, such as V(brokered)."]),
                 Ret::new("credential", Kind::Str, &["The ID of the credential that was used."]),
-                Ret::new("subjects", Kind::List, &["The nodes that the operation concerned."])
+                Ret::new("subjects", Kind::List, &["The nodes affected by the operation."])
                     .elements(Kind::Str),
                 Ret::new("who", Kind::Dict, &["The user, the sudo user and the controller's address."]),
                 Ret::new("result", Kind::Str, &["V(succeeded), V(failed) or V(rolled_back)."]),

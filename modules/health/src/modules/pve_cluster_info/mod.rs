@@ -17,7 +17,7 @@ pub static MODULE: Module =
     Module { spec: &spec::SPEC, run: |call| run(&Node::real(), call.args()?, call.check_mode) };
 
 /// Runs the module with validated arguments.
-pub fn run(node: &Node, args: Args, _is_check: bool) -> Result<Outcome, Failure> {
+pub fn run(node: &Node, args: Args, _check_mode: bool) -> Result<Outcome, Failure> {
     let mut steps = Steps::start(node);
     let timeout = Duration::from_secs(args.timeout);
     let mut info = steps.run(node, "gather facts", || gather(node, timeout));
@@ -43,7 +43,7 @@ pub fn summary(info: &NodeFacts) -> String {
             let mut leftovers: Vec<&str> =
                 info.leftovers.iter().map(|leftover| leftover.id.as_str()).collect();
             leftovers.dedup();
-            format!("node {node:?} is not in a cluster, but has leftovers of one: {}", leftovers.join(", "))
+            format!("node {node:?} is not in a cluster, but has leftovers from one: {}", leftovers.join(", "))
         }
         ClusterState::Member => format!("node {node:?} is a member of {cluster:?} and has quorum"),
         ClusterState::NoQuorum => format!("node {node:?} is a member of {cluster:?} but has no quorum"),

@@ -54,9 +54,9 @@ const TABLE: Spec = Spec {
         "pve_cluster_info",
         "Gather facts about a Proxmox VE node and its cluster",
         &[
-            "Returns the state of a node (not installed, standalone, with leftovers of an earlier cluster, member, \
-             or member without quorum) and its view of the cluster: nodes, votes, links, certificates, host keys, \
-             guests, HA and services.",
+            "Returns the state of a node (not installed, standalone, standalone with leftovers from an earlier \
+             cluster, member, or member without quorum) and its view of the cluster: nodes, votes, links, \
+             certificates, host keys, guests, HA and services.",
             "A run takes about 50 milliseconds.",
         ],
     )
@@ -97,7 +97,7 @@ const INFO: Ret = Ret::new("info", Kind::Dict, &["All facts. Every key is always
         Ret::new(
             "state",
             Kind::Str,
-            &["V(not_installed), V(standalone), V(remnants) (not in a cluster, but with leftovers of one), \
+            &["V(not_installed), V(standalone), V(remnants) (not in a cluster, but with leftovers from one), \
                  V(member) (both corosync and pmxcfs have quorum) or V(no_quorum) (in a cluster, but without quorum \
                  or with corosync or pmxcfs down)."],
         )
@@ -125,8 +125,8 @@ const INFO: Ret = Ret::new("info", Kind::Dict, &["All facts. Every key is always
                 Ret::new("config_version", Kind::Int, &["The configuration version that the node's corosync is running with, or C(null) if the node is \
                      not in the membership."]),
                 Ret::new("has_certificate", Kind::Bool, &["Whether the cluster has a certificate for the node. If not, the node's join is unfinished."]),
-                Ret::new("address", Kind::Str, &["The address that belongs to the node's name, as announced by its pmxcfs or otherwise as listed \
-                     in C(/etc/hosts)."]),
+                Ret::new("address", Kind::Str, &["The address that the node's name resolves to, as announced by its pmxcfs or, failing that, as \
+                     listed in C(/etc/hosts)."]),
             ]),
             Ret::new("qdevice", Kind::Bool, &["Whether a quorum device is configured."]),
             Ret::new("qdevice_host", Kind::Str, &["The QNetd host of the quorum device, or C(null) if there is none."]),
@@ -166,7 +166,7 @@ const INFO: Ret = Ret::new("info", Kind::Dict, &["All facts. Every key is always
              generated on this node."])
             .elements(Kind::Str)
             .sample(r#"["SHA256:lWpe…"]"#),
-        Ret::new("root_pam_problem", Kind::Str, &["The reason why root@pam cannot log in to the API, or C(null) if it can."])
+        Ret::new("root_pam_problem", Kind::Str, &["Why root@pam cannot log in to the API, or C(null) if it can."])
             .sample(r#""root@pam is disabled""#),
         Ret::new("guests", Kind::List, &["The guests on this node."])
             .elements(Kind::Dict)
@@ -184,7 +184,7 @@ const INFO: Ret = Ret::new("info", Kind::Dict, &["All facts. Every key is always
         Ret::new("hook_scripts", Kind::List, &["The hook scripts and other snippets on storages that are not shared with other nodes."])
             .elements(Kind::Str)
             .sample(r#"["local:snippets/start.sh"]"#),
-        Ret::new("processor", Kind::List, &["The CPU vendor, and the instruction sets that programs use."])
+        Ret::new("processor", Kind::List, &["The CPU vendor, and the CPU flags for instruction set extensions that software may depend on."])
             .elements(Kind::Str)
             .sample(r#"["GenuineIntel", "aes", "avx2"]"#),
         Ret::new("cpus", Kind::Int, &["The number of CPUs."]).sample("32"),
@@ -201,7 +201,7 @@ const INFO: Ret = Ret::new("info", Kind::Dict, &["All facts. Every key is always
         Ret::new("services", Kind::Dict, &["The state of the systemd units for Proxmox VE, corosync, SSH and time synchronisation. C(enabled) is \
              empty if the unit is not installed."])
             .sample(r#"{"corosync": {"active": "active", "enabled": "enabled"}}"#),
-        Ret::new("remnants", Kind::List, &["Leftovers of an earlier cluster or of an unfinished join: V(corosync-conf), V(authkey), \
+        Ret::new("remnants", Kind::List, &["Leftovers from an earlier cluster or an unfinished join: V(corosync-conf), V(authkey), \
              V(pmxcfs-corosync-conf), V(foreign-nodes), V(former-name) (a directory under a former name that holds \
              guests of this node), V(not-listed) or V(unfinished-operation)."])
             .elements(Kind::Dict)
@@ -210,7 +210,7 @@ const INFO: Ret = Ret::new("info", Kind::Dict, &["All facts. Every key is always
         Ret::new("operation", Kind::Dict, &["An unfinished operation of this collection, which is either still running or was killed. C(null) if \
              there is none."])
             .sample(r#"{"id": "1795359600-123-join-7", "kind": "join", "target": "pve2 into \"sddc-cluster\""}"#),
-        Ret::new("cluster_problem", Kind::Str, &["The reason why RV(info.cluster) could not be read, or C(null) if it could. The reason also appears in \
+        Ret::new("cluster_problem", Kind::Str, &["Why RV(info.cluster) could not be read, or C(null) if it could. The reason also appears in \
              RV(info.problems)."]),
         Ret::new("problems", Kind::List, &["The facts that could not be read, each with the reason. The list is empty on a healthy node."])
             .elements(Kind::Str),

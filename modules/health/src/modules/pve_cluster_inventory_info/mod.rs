@@ -25,7 +25,7 @@ pub static MODULE: Module =
     Module { spec: &spec::SPEC, run: |call| module_support::requirements::on_proxmox(call, run) };
 
 /// Runs the module with validated arguments.
-pub fn run(node: &Node, args: Args, _is_check: bool) -> Result<Outcome, Failure> {
+pub fn run(node: &Node, args: Args, _check_mode: bool) -> Result<Outcome, Failure> {
     names::ensure_root(node)?;
     let timeout = Duration::from_secs(args.timeout);
     let facts = gather(node, timeout);

@@ -47,7 +47,7 @@ fn inventory_contains_nodes_links_quorum_device_and_ha_rules() {
 }
 
 #[test]
-fn template_from_a_node_is_not_written_to_the_inventory() {
+fn jinja_expression_from_a_node_is_not_written_to_the_inventory() {
     let fake = Fake::member("pve1", "10.88.0.11", &conf_with_second_node());
     fake.write("/etc/pve/ha/resources.cfg", "vm: {{lookup('pipe','id')}}\n");
     let result = call(&fake);

@@ -1,5 +1,5 @@
 //! `pve_cluster_validate`: checks the cluster from the point of view of this member, and compares the views of all
-//! members. Its only writes are a lock that it releases again and a test file for the other members to read.
+//! members. It writes only a temporary lock and a test file for the other members to read.
 
 mod names;
 pub mod spec;

@@ -1,4 +1,4 @@
-//! Maps the names and addresses used in an inventory to the cluster's node names. This module is pure.
+//! Maps the names and addresses used in an inventory to the cluster's node names. This module performs no I/O.
 
 use formats::corosync_conf::ConfNode;
 use formats::inventory::node_name;

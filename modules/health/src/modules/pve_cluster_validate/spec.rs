@@ -46,9 +46,9 @@ pub struct Args {
     /// M(sddc.pve.pve_cluster_findings_info).
     #[option(default = false)]
     pub report_only: bool,
-    /// How long the members and links must have been unchanged once all checks pass, in seconds. This must be reached
-    /// within O(timeout). Time before the module started counts if corosync's log covers it. Otherwise, all checks must
-    /// keep passing for this long. The module fails if the cluster does not become stable.
+    /// How long the members and links must have been unchanged once all checks pass, in seconds. This period must
+    /// elapse within O(timeout). Time before the module started counts if corosync's log covers it. Otherwise, all
+    /// checks must keep passing for this long. The module fails if the cluster does not become stable.
     #[option(default = 0, range = 0..=86400)]
     pub stable_for: u64,
     /// How long to keep retrying, in seconds. The checks run twice a second.

@@ -103,7 +103,7 @@ mod tests {
         );
     }
 
-    /// Returns a node with Debian's node exporter, on which starting the service writes the metrics file.
+    /// Returns a node that has Debian's node exporter installed and writes the metrics file when the service starts.
     fn with_exporter() -> Fake {
         let fake = Fake::standalone("pve1", "10.88.0.11");
         fake.write("/var/lib/prometheus/node-exporter/.keep", "");

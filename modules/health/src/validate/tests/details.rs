@@ -1,4 +1,4 @@
-//! Tests of individual checks: corosync 2 output, certificates, clocks, pmxcfs replication and leftovers of former
+//! Tests of individual checks: corosync 2 output, certificates, clocks, pmxcfs replication and leftovers from former
 //! members.
 
 use formats::finding::Severity;
@@ -88,7 +88,7 @@ fn nonce_of_a_member_must_be_readable_on_the_others() {
 }
 
 #[test]
-fn leftovers_of_former_members_are_a_warning() {
+fn leftovers_from_former_members_cause_a_warning() {
     let fake = healthy_member("pve1", "10.88.0.11");
     let run_check = |fake: &Fake| {
         let inspection = inspect(&fake.node(), &expected(&ALL_NODES), Duration::from_secs(1));
@@ -105,7 +105,7 @@ fn leftovers_of_former_members_are_a_warning() {
     assert_eq!((report.severity, report.is_unmet()), (Severity::Warning, true));
     assert_eq!(
         report.finding,
-        "leftovers of nodes that are no longer in the cluster: /etc/pve/nodes/pve8, a key for root@pve9 in \
+        "leftovers from nodes that are no longer in the cluster: /etc/pve/nodes/pve8, a key for root@pve9 in \
          /etc/pve/priv/authorized_keys"
     );
     // The remedy must not lead to a guest being removed along with the leftovers.

@@ -91,7 +91,7 @@ fn install(node: &Node, check_mode: bool, args: Args) -> Result<Outcome, Failure
     Ok(report.diff.into_iter().fold(outcome, Outcome::diff))
 }
 
-/// Runs the checks. Returns their results and the services and data found, or refuses with a list of all failed checks.
+/// Runs the checks. Returns their results and the services and data found, or an error that lists all failed checks.
 fn run_checks(session: &mut Session<'_>, args: &Args, check_mode: bool) -> Result<Outcome, Failure> {
     let usage = session.inspect("inspect services and data", Usage::inspect)?;
     let request = args.request();

@@ -80,8 +80,8 @@ pub(crate) const INTERFACE: &[Opt] = &[
     Opt::new(
         "address",
         Kind::Str,
-        &["The interface's only IPv4 or only IPv6 address, such as V(10.10.2.21/24). Addresses of the other family \
-             are kept."],
+        &["A single IPv4 or IPv6 address, such as V(10.10.2.21/24), which replaces the interface's addresses of \
+             that family. Addresses of the other family are kept."],
     ),
     Opt::new("addresses", Kind::List, &["All IPv4 and IPv6 addresses of the interface. An empty list removes all addresses."])
         .elements(Kind::Str),

@@ -150,7 +150,7 @@ fn address_in_the_controller_network_is_put_on_trial() {
 }
 
 #[test]
-fn change_that_does_not_come_up_is_rolled_back() {
+fn change_is_rolled_back_if_an_interface_does_not_come_up() {
     let fake = node();
     fake.on(|machine, cmd| {
         let is_reload = cmd.line().ends_with("pvesh set /nodes/pve1/network");

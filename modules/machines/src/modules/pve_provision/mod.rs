@@ -29,7 +29,7 @@ use spec::{Args, State};
 pub static MODULE: Module =
     Module { spec: &spec::SPEC, run: |call| run(&Node::real(), call.args()?, call.check_mode) };
 
-/// Ports that show that a machine is running: SSH and the API.
+/// The ports that are probed to detect a running machine: SSH and the API.
 const PROBED_PORTS: [u16; 2] = [22, 8006];
 
 /// Runs the module with validated arguments.
@@ -160,7 +160,7 @@ fn arm(node: &Node, check_mode: bool, args: &Args, steps: &mut Steps) -> Result<
         .with("running", &planned.running)
         .with("installed", &planned.installed)
         .with("disarmed", &disarmed);
-    // A certificate generated in check mode is discarded, so no medium must be prepared for it.
+    // A certificate generated in check mode is discarded, so it must not be used to prepare a medium.
     let outcome = match is_new && check_mode {
         true => outcome,
         false => outcome.with("prepare", prepare_command(args, &server, fingerprint)),
@@ -221,7 +221,7 @@ fn build_jobs(
     node: &Node,
     args: &Args,
     planned: &Plan,
-    report: impl Fn(&DesiredNode) -> ReportTarget,
+    report_target: impl Fn(&DesiredNode) -> ReportTarget,
 ) -> anyhow::Result<PreparedJobs> {
     let mut refusals = planned.refusal_reasons.clone();
     if args.medium.as_ref().is_some_and(|url| !is_url(url)) {
@@ -236,10 +236,10 @@ fn build_jobs(
     let now = job::now(node);
     let mut prepared = PreparedJobs::default();
     for desired in desired_nodes {
-        let report = report(desired);
+        let target = report_target(desired);
         let (mac, serial) = normalise_identifiers(desired.mac.as_deref(), desired.serial.as_deref());
         let is_same = |a: &Option<String>, b: &Option<String>| a.is_some() && a == b;
-        // Nodes that are not being installed are compared too, because their machine would be wiped.
+        // Nodes that are not being installed are compared too, because a match would wipe that node's machine.
         let is_same_machine = |other: &&DesiredNode| {
             let (other_mac, other_serial) =
                 normalise_identifiers(other.mac.as_deref(), other.serial.as_deref());
@@ -257,7 +257,7 @@ fn build_jobs(
                 desired.name, other.name
             ));
         }
-        let answer = match desired.answer(&report, &locales) {
+        let answer = match desired.answer(&target, &locales) {
             Ok(file) => {
                 for warning in &file.warnings {
                     prepared.warnings.entry(warning.clone()).or_default().push(desired.name.clone());
@@ -281,7 +281,7 @@ fn build_jobs(
             other_macs,
             uses_dhcp: answer.as_ref().is_some_and(|file| file.uses_dhcp),
             answer: answer.map(|file| file.text),
-            token: Some(report.token),
+            token: Some(target.token),
             is_medium_public: is_medium_public(args),
             timeouts: Timeouts {
                 start: args.start_timeout,

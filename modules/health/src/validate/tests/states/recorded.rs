@@ -314,7 +314,7 @@ pub(super) const STATES: &[State] = &[
         ..HEALTHY
     },
     State {
-        description: "link 1 of a node is down, seen from another node",
+        description: "link 1 on a node is down, seen from another node",
         conf: dual_link_conf,
         quorum: Some("30-dual-link/11-link1-of-pve3-down-pve1/quorumtool-s"),
         links: Some("30-dual-link/11-link1-of-pve3-down-pve1/cfgtool-s"),
@@ -322,7 +322,7 @@ pub(super) const STATES: &[State] = &[
         ..HEALTHY
     },
     State {
-        description: "link 1 of a node is down, seen from that node",
+        description: "link 1 on a node is down, seen from that node",
         node: PVE3,
         conf: dual_link_conf,
         quorum: Some("30-dual-link/11-link1-of-pve3-down-pve3/quorumtool-s"),
@@ -332,7 +332,7 @@ pub(super) const STATES: &[State] = &[
     },
 ];
 
-/// Creates the leftovers of two nodes that were removed long ago.
+/// Creates leftovers from two nodes that were removed long ago.
 fn add_former_node_files(fake: &Fake) {
     for former in ["pve8", "pve9"] {
         fake.write(&format!("/etc/pve/nodes/{former}/pve-ssl.pem"), "left");
