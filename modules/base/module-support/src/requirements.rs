@@ -30,7 +30,7 @@ pub fn with_proxmox(
         Some(version) if packages::major(&version).is_some_and(|major| SUPPORTED_MAJORS.contains(&major)) => {
             work()
         }
-        // Only warn, because users may ignore the pve-version-supported check.
+        // This is only a warning, because users can choose to ignore the pve-version-supported check.
         Some(version) => {
             let warning = format!("{requirement}, but this host has version {version}");
             work().map(|outcome| outcome.warn(&warning)).map_err(|failure| failure.warn(&warning))

@@ -1,5 +1,5 @@
 //! The common flow of modules that run operations: recovering an unfinished operation, gathering facts, and building
-//! the result or failure with all steps.
+//! the outcome or failure, including the list of steps.
 
 use std::time::Duration;
 
@@ -41,8 +41,8 @@ pub struct Session<'a> {
 }
 
 impl<'a> Session<'a> {
-    /// Waits for or recovers an unfinished operation, then gathers facts. `target` receives the node name, because the
-    /// operation's target may depend on it.
+    /// Waits for an unfinished operation or recovers it, then gathers facts. The `target` closure is passed the node
+    /// name, because the operation's target may depend on it.
     pub fn begin(
         node: &'a Node,
         timeout: u64,
@@ -167,8 +167,8 @@ impl<'a> Session<'a> {
         self.audit_refusal(anyhow::anyhow!(text)).with("faults", problems)
     }
 
-    /// Audits an attempt that was refused before anything changed, for example because of a wrong password, and builds
-    /// the failure. The entry omits the reason, because that is free text.
+    /// Writes an audit entry for an attempt that was refused before anything changed, for example because of a wrong
+    /// password, and builds the failure. The entry omits the reason, because that is free text.
     fn audit_refusal(&mut self, error: anyhow::Error) -> Failure {
         if let Some(attempt) = self.attempt.clone() {
             let duration = self.steps.elapsed(self.node);

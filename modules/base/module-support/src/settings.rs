@@ -12,8 +12,8 @@ use tools::pvesh::{self, Change};
 use crate::audit::{AuditPolicy, Entry};
 use crate::steps::Steps;
 
-/// Fails unless the caller is root and this node is a quorate member of the cluster. Without quorum, its settings may
-/// be outdated.
+/// Fails unless the caller is root and this node is a quorate member of the cluster. Without quorum, the node's copy of
+/// the settings may be outdated.
 pub fn ensure_member(node: &Node, cluster_name: &str) -> anyhow::Result<()> {
     names::ensure_root(node)?;
     let conf = observe::shared_conf(node)?;

@@ -158,6 +158,6 @@ pub const CHECKS: Ret =
         ),
         Ret::new("finding", Kind::Str, &["A one-sentence description of what the check found."]),
         Ret::new("hint", Kind::Str, &["How to fix the problem. Empty if no action is needed."]),
-        Ret::new("about", Kind::List, &["The other nodes that cause the problem, if they are its only cause."])
+        Ret::new("about", Kind::List, &["If the problem is caused entirely by other nodes, the names of those nodes."])
             .elements(Kind::Str),
     ]);

@@ -52,17 +52,17 @@ pub fn compare(node: &Node, peers: &[(&str, IpAddr)]) -> anyhow::Result<Finding>
 fn offset(node: &Node, address: IpAddr) -> Option<f64> {
     let exchange =
         Exchange { address: SocketAddr::new(address, PORT), purpose: Purpose::Date, timeout: TIMEOUT };
-    let clock = || node.now().duration_since(UNIX_EPOCH).map_or(0.0, |elapsed| elapsed.as_secs_f64());
-    let before = clock();
+    let local_time = || node.now().duration_since(UNIX_EPOCH).map_or(0.0, |elapsed| elapsed.as_secs_f64());
+    let before = local_time();
     let date_header = node.https(&exchange).ok()?.date?;
-    let after = clock();
+    let after = local_time();
     let date = parse_http_date(&date_header)? as f64;
     // The peer's clock was in [date, date + 1) at some moment between the two local readings.
-    let (min_lead, min_lag) = (before - (date + 1.0), date - after);
-    Some(if min_lead > 0.0 {
-        min_lead
-    } else if min_lag > 0.0 {
-        -min_lag
+    let (min_ahead_secs, min_behind_secs) = (before - (date + 1.0), date - after);
+    Some(if min_ahead_secs > 0.0 {
+        min_ahead_secs
+    } else if min_behind_secs > 0.0 {
+        -min_behind_secs
     } else {
         0.0
     })

@@ -25,7 +25,7 @@ use tools::{api, names, pmxcfs, pveproxy, quorumtool};
 const TOOL_TIMEOUT: Duration = Duration::from_secs(10);
 /// Poll interval for pmxcfs files.
 const PMXCFS_POLL_INTERVAL: Duration = Duration::from_millis(75);
-/// Poll interval for corosync-quorumtool, whose four connections block corosync for 20 ms.
+/// Poll interval for corosync-quorumtool. Each call opens four connections, which block corosync for 20 ms.
 const QUORUM_POLL_INTERVAL: Duration = Duration::from_millis(200);
 /// Poll interval for the API. Each handshake takes CPU time away from a pveproxy that is starting.
 const API_POLL_INTERVAL: Duration = Duration::from_millis(150);

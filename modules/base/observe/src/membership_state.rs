@@ -104,7 +104,7 @@ impl MembershipState {
         (votequorum::votes(&self.nodes), votequorum::votes(self.online_nodes()))
     }
 
-    /// Whether the online nodes keep quorum if the named one goes offline.
+    /// Whether the remaining nodes keep quorum if the named node goes offline.
     pub fn is_quorate_without(&self, name: &str) -> bool {
         let online = self.online_nodes();
         let remaining: Vec<&ConfNode> = online.iter().copied().filter(|node| node.name != name).collect();
@@ -128,8 +128,8 @@ impl MembershipState {
             && (!self.options.wait_for_all || online.len() == self.nodes.len())
     }
 
-    /// Whether this is a single-node cluster. Such a cluster loses quorum from its first admission until a new node is
-    /// online, but may admit nodes anyway.
+    /// Whether this is a single-node cluster. Such a cluster has no quorum from the time it admits a node until that
+    /// node is online, but is still allowed to admit nodes.
     pub fn is_single_node(&self) -> bool {
         self.nodes.len() == 1
     }

@@ -1,5 +1,5 @@
-//! Checks a node's certificate in /etc/pve: its name, key, CA and expiry date. Unless the certificate is clearly valid,
-//! it is examined with openssl, which Proxmox VE uses to create it.
+//! Checks a node's certificate in /etc/pve: its name, key, CA and expiry date. If a quick built-in check cannot confirm
+//! that the certificate is valid, it is examined with openssl, the tool that Proxmox VE uses to create it.
 
 use std::time::{Duration, UNIX_EPOCH};
 
@@ -56,7 +56,8 @@ pub fn inspect(
     Ok(CertificateState { expires, problem })
 }
 
-/// Returns the expiry date if the certificate is clearly valid. This saves running four programs on a healthy node.
+/// Returns the expiry date if the built-in check confirms that the certificate is valid. This avoids running four
+/// programs on a healthy node.
 fn expiry_if_clearly_valid(
     node: &Node,
     own_name: &str,
@@ -109,7 +110,7 @@ fn find_problem(
         return invalid(format!("the certificate expired on {expires}"));
     }
     if output.stdout.contains("does NOT match") {
-        return invalid(format!("the certificate is not issued for {own_name:?}"));
+        return invalid(format!("the certificate was not issued for {own_name:?}"));
     }
     let ca = node.path(CA_CERTIFICATE);
     let verified = run_openssl(&["verify", "-CAfile", &ca.to_string_lossy()], &pem)?;
@@ -137,7 +138,7 @@ pub fn ca_problem(node: &Node, days: u32, timeout: Duration) -> anyhow::Result<O
     if !node.exists("/etc/pve/priv/pve-root-ca.key") {
         return Ok(Some("the cluster CA key, /etc/pve/priv/pve-root-ca.key, is missing".to_owned()));
     }
-    // A certificate expires at the latest two days before its CA, and the CA signs nothing during its last two weeks
+    // A certificate must expire at least two days before its CA, and the CA signs nothing during its last two weeks
     // (PVE/Cluster/Setup.pm, `gen_pve_ssl_cert`).
     let seconds = (u64::from(days + 3).max(14) * 86400).to_string();
     let output = openssl(node, &["x509", "-noout", "-enddate", "-checkend", &seconds], &pem, timeout)?;

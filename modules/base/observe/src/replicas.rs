@@ -10,7 +10,7 @@ use formats::replication::{self, JOBS, Job, STATES, State, States};
 use host::Node;
 use tools::{calendar, tasks};
 
-/// How long a due job may take to start while a few others run first, in seconds.
+/// How long a job that is due may be queued behind other jobs, in seconds.
 const START_DELAY_SECS: u64 = 600;
 /// How long a migration waits for a replication job of its guest, in seconds (PVE/API2/Qemu.pm, `migrate_vm`).
 const LOCK_WAIT_SECS: f64 = 10.0;
@@ -62,8 +62,8 @@ pub fn local(node: &Node, own_name: &str) -> anyhow::Result<Vec<Replica>> {
     Ok(jobs.into_iter().map(replica).collect())
 }
 
-/// Returns the problem of each job whose replica is unreliable, by job ID. A job that has only just failed to reach its
-/// target is not included.
+/// Maps the ID of each job whose replica is unreliable to a description of the problem. A job whose target has been
+/// unreachable only briefly is not included.
 pub fn stale(node: &Node, replicas: &[Replica]) -> anyhow::Result<BTreeMap<String, String>> {
     let mut problems = BTreeMap::new();
     let mut by_schedule: BTreeMap<&str, Vec<&Replica>> = BTreeMap::new();

@@ -86,8 +86,8 @@ impl<'a> ClusterLock<'a> {
 }
 
 /// Releases the lock that a killed operation recorded in `mark`, and returns whether it did. The lock is released only
-/// if its timestamp matches the mark. Another process can take over an abandoned lock no sooner than 120 s later, so
-/// its timestamp would differ.
+/// if its timestamp matches the mark. Another process can take over an abandoned lock only after 120 s, so the lock
+/// would then have a different timestamp.
 pub fn release(node: &Node, mark: &str) -> bool {
     held_lock_path(node, mark).is_some_and(|path| fs::remove_dir(node.path(&path)).is_ok())
 }
@@ -132,8 +132,8 @@ impl Drop for ClusterLock<'_> {
     }
 }
 
-/// Asks pmxcfs to remove an abandoned lock. pmxcfs removes a lock that has not been renewed when its timestamp is set
-/// to zero.
+/// Asks pmxcfs to remove an abandoned lock. When a lock's timestamp is set to zero, pmxcfs removes the lock if it has
+/// not been renewed.
 fn request_expiry(node: &Node, path: &str) -> io::Result<()> {
     set_times(node, path, UNIX_EPOCH)
 }

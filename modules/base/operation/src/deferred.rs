@@ -107,7 +107,7 @@ impl Deferred {
         node.remove(&self.path("timer"))?;
         // Remove the timestamp file that systemd keeps for a persistent timer.
         node.remove(&format!("/var/lib/systemd/timers/stamp-{}.timer", self.unit))?;
-        // Remove the service file last, because it indicates that something is left to clean up.
+        // Remove the service file last, because its presence shows that the cleanup is incomplete.
         node.remove(&self.path("service"))?;
         services::systemctl(node, &["daemon-reload"], TIMEOUT)
     }

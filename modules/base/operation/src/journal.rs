@@ -1,6 +1,6 @@
-//! The journal of an operation. It is a typed file that is written atomically, so it survives a crash at any point, and
-//! parsed leniently, so other versions of this program can read it. It contains no secrets, and does not depend on how
-//! the operation is run.
+//! The journal of an operation. It is a JSON file that is written atomically, so it survives a crash at any point. It
+//! is parsed leniently, so other versions of this program can read it. It contains no secrets, and does not depend on
+//! how the operation is run.
 
 use std::collections::BTreeMap;
 use std::time::UNIX_EPOCH;

@@ -1,5 +1,5 @@
-//! The registry of operation kinds. Each area defines its own as a request type that implements [`Operation`], next to
-//! a [`register!`](crate::register) call. The registration lets the program find the implementation for a journal.
+//! The registry of operation kinds. A crate defines a kind by implementing [`Operation`] for a request type and calling
+//! [`register!`](crate::register). The registration lets the program find the implementation for a journal.
 
 use host::Node;
 use serde::de::DeserializeOwned;

@@ -144,8 +144,8 @@ pub fn recover_previous(
             journal.title()
         )));
     }
-    // The state may have changed between the two checks, so read it again under the lock. The lock's directory does not
-    // survive a power failure.
+    // The state may have changed between the two checks, so read it again under the lock. The lock's directory is
+    // created first, because it does not survive a power failure.
     node.create_private_dir(host::paths::RUNTIME_DIR)?;
     let lock = node.lock(LOCK, Deadline::after(node, Duration::from_secs(10)))?;
     let Some(mut journal) = unfinished(node)?.filter(|current| current.id == journal.id) else {
@@ -159,7 +159,8 @@ pub fn recover_previous(
     journal.state = State::Running;
     journal.save(node)?;
     let title = journal.title();
-    // A resumed operation gets its original timeout again, because packages and guests may need it.
+    // A resumed operation gets its original timeout again, because installing packages or moving guests may take that
+    // long.
     let original_timeout = Duration::from_secs(journal.deadline.saturating_sub(journal.started));
     // Such a long timeout means that the operation was interrupted while its deadline was suspended.
     let original_timeout =
@@ -183,8 +184,8 @@ pub fn recover_previous(
                 } else {
                     "it was rolled back first"
                 };
-                let warnings = [&[action.to_owned()][..], &closed.warnings].concat().join("; ");
-                Ok(PreviousOperation::Recovered(format!("{title} was interrupted: {warnings}")))
+                let details = [&[action.to_owned()][..], &closed.warnings].concat().join("; ");
+                Ok(PreviousOperation::Recovered(format!("{title} was interrupted: {details}")))
             }
             // The changes made so far are visible in the cluster configuration, and are taken into account.
             Some(closed) if !closed.marks.contains_key(journal::ROLLBACK_MARK) => {

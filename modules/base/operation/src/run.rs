@@ -136,8 +136,8 @@ impl<'a> Run<'a> {
         self.save_journal()
     }
 
-    /// Describes what would remain on other nodes if this node were rolled back now. The text is saved with the next
-    /// step or mark.
+    /// Describes what would remain on other nodes if this node were rolled back now. The text is written to the journal
+    /// together with the next step or mark.
     pub fn set_remote_leftovers(&mut self, text: Option<&str>) {
         match text {
             Some(text) => self.journal.marks.insert(LEFTOVERS_MARK.to_owned(), text.to_owned()),

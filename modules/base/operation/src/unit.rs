@@ -20,7 +20,7 @@ pub const COMMAND: &str = "__operation";
 /// The installation directory. It is the same in every release, so the units, keys and sudo rules that refer to it
 /// always run the newest binary.
 const PROGRAM_DIR: &str = "/usr/local/lib/sddc-pve/0.1.0";
-/// The name of the binary for hosts that install other hosts.
+/// The name of the binary that runs on a provisioning host and serves the Proxmox VE installer.
 pub const INSTALLER: &str = "pve-provision";
 
 /// The request that is passed to the unit.

@@ -267,15 +267,13 @@ impl<'a> Peer<'a> {
 }
 
 /// Calls `attempt` up to [`MAX_ATTEMPTS`] times, for as long as its result may be transient.
-fn retry<T>(node: &Node, mut purpose: impl FnMut() -> T, is_transient: impl Fn(&T) -> bool) -> T {
+fn retry<T>(node: &Node, mut attempt: impl FnMut() -> T, is_transient: impl Fn(&T) -> bool) -> T {
     for _ in 1..MAX_ATTEMPTS {
-        match purpose() {
+        match attempt() {
             result if is_transient(&result) => node.sleep(RETRY_INTERVAL),
             result => return result,
         }
-    }
-    purpose()
-}
+    @@PLACEHOLDER@@
 
 fn is_server_error(reply: &Reply) -> bool {
     reply.status.as_ref().is_some_and(|(code, _)| *code >= 500)

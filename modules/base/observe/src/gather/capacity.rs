@@ -1,5 +1,5 @@
-//! Gathers what a node can offer to guests that migrate to it: memory, interfaces, hook scripts, CPU features and ID
-//! ranges.
+//! Gathers the resources that a node can offer to migrating guests: memory, interfaces, hook scripts, CPU features and
+//! ID ranges.
 
 use std::time::Duration;
 
@@ -75,9 +75,9 @@ pub(super) fn id_ranges(node: &Node) -> anyhow::Result<Option<Vec<String>>> {
 /// Returns the available memory in MiB: the kernel's estimate (proc(5), `MemAvailable`) plus the reclaimable part of
 /// the ZFS cache, which the kernel does not count.
 pub(super) fn memory(node: &Node) -> anyhow::Result<Option<u64>> {
-    let cache = node.read("/proc/spl/kstat/zfs/arcstats")?.unwrap_or_default();
+    let arc_stats = node.read("/proc/spl/kstat/zfs/arcstats")?.unwrap_or_default();
     let bytes = |key: &str| {
-        let mut lines = cache.lines().map(|line| line.split_whitespace().collect::<Vec<_>>());
+        let mut lines = arc_stats.lines().map(|line| line.split_whitespace().collect::<Vec<_>>());
         lines.find_map(|fields| {
             if let [name, _, value] = fields[..]
                 && name == key
@@ -111,8 +111,8 @@ pub(super) fn huge_pages(node: &Node) -> anyhow::Result<u64> {
 /// for a guest's NIC (PVE/Network.pm, `read_bridge_mtu`).
 pub(super) fn interfaces(node: &Node) -> anyhow::Result<Option<Vec<String>>> {
     let is_guest_interface = |name: &String| {
-        let number = GUEST_INTERFACE_PREFIXES.iter().find_map(|prefix| name.strip_prefix(prefix));
-        number.is_some_and(|rest| rest.starts_with(|character: char| character.is_ascii_digit()))
+        let suffix = GUEST_INTERFACE_PREFIXES.iter().find_map(|prefix| name.strip_prefix(prefix));
+        suffix.is_some_and(|rest| rest.starts_with(|character: char| character.is_ascii_digit()))
     };
     let mut names = node.list("/sys/class/net")?;
     names.retain(|name| !is_guest_interface(name));
@@ -120,8 +120,8 @@ pub(super) fn interfaces(node: &Node) -> anyhow::Result<Option<Vec<String>>> {
     Ok((!names.is_empty()).then_some(names))
 }
 
-/// Lists the snippets that guests can use as hook scripts. It runs `find`, which can time out, because a directory may
-/// be on an unreachable server.
+/// Lists the snippets that guests can use as hook scripts. A directory may be on an unreachable server, so the listing
+/// runs `find` with a timeout.
 pub(super) fn hook_scripts(
     node: &Node,
     name: &str,

@@ -1,4 +1,4 @@
-//! Finds leftovers of an earlier cluster or an unfinished join. They either make Proxmox VE refuse a join
+//! Finds leftovers from an earlier cluster or an unfinished join. They either make Proxmox VE refuse a join
 //! (`PVE::Cluster::Setup::assert_joinable`), or would carry files of the old cluster into a new one.
 
 use std::collections::BTreeMap;
@@ -68,13 +68,13 @@ fn other_node_directories(node: &Node, own_name: &str) -> anyhow::Result<Vec<Lef
             Some(guests) => {
                 let ids: Vec<String> = guests.iter().map(|guest| guest.vmid.to_string()).collect();
                 let kinds = [("qemu", "qemu-server"), ("lxc", "lxc")];
-                let has_guests_of = |kind: &str| guests.iter().any(|guest| guest.kind == kind);
-                let moves = kinds.into_iter().filter(|(kind, _)| has_guests_of(kind));
+                let has_guests_of_kind = |kind: &str| guests.iter().any(|guest| guest.kind == kind);
+                let moves = kinds.into_iter().filter(|(kind, _)| has_guests_of_kind(kind));
                 let moves: Vec<String> = moves
                     .map(|(_, dir)| format!("mv {path}/{dir}/*.conf /etc/pve/nodes/{own_name}/{dir}/"))
                     .collect();
                 let detail = format!(
-                    "the configuration of this node's guests {} is stored under a former node name: {}",
+                    "the configuration of this node's guests ({}) is stored under a former node name: {}",
                     ids.join(", "),
                     moves.join("; ")
                 );

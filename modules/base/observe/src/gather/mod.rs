@@ -32,7 +32,7 @@ use crate::replicas;
 /// Minimum timeout for querying storages. Each storage whose server is unreachable adds several seconds.
 const STORAGE_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// The results of the six programs.
+/// The results of the programs that [`run_programs`] runs concurrently.
 struct ProgramResults {
     addresses: anyhow::Result<Vec<formats::facts::Address>>,
     name_addresses: anyhow::Result<Vec<String>>,
@@ -263,7 +263,7 @@ fn cluster_config(
     versions: &BTreeMap<u32, u64>,
 ) -> ClusterConfig {
     let text = conf.render_or_original();
-    // Errors in reading these files are already listed as problems, or are reported by a separate check.
+    // Errors from reading these files are already listed as problems, or are reported by a separate check.
     let members = pmxcfs::members_if_mounted(node).ok().flatten().unwrap_or_default();
     let hosts = node.read("/etc/hosts").ok().flatten().unwrap_or_default();
     let address = |name: &str| {
@@ -342,7 +342,7 @@ fn cluster_state(facts: &NodeFacts) -> ClusterState {
     }
 }
 
-/// Returns the line numbers of the cluster-wide authorised keys that have a forced command, by fingerprint. Only
+/// Maps the fingerprint of each cluster-wide authorised key that has a forced command to its line number. Only
 /// manually added keys are included, not tokens or entries written by cloud-init.
 fn forced_keys(node: &Node) -> anyhow::Result<BTreeMap<String, u32>> {
     let text = node.read(root_keys::SHARED)?.unwrap_or_default();

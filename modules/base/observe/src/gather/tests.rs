@@ -108,7 +108,8 @@ fn a_two_node_cluster_is_reported_from_the_second_node() {
     assert_eq!((peers(&facts), facts.quorum.unwrap().quorum), (vec![(0, 1, true)], 2));
 }
 
-/// Case 09 has no corosync.conf, so this derives one from case 12 by removing the third node.
+/// Returns a two-node corosync.conf. The golden files in 09-two-nodes do not include one, so it is derived from the one
+/// in 12-three-nodes by removing the third node.
 fn two_nodes() -> String {
     let mut conf =
         CorosyncConf::parse(&golden::file_in("12-three-nodes/pve1-files/corosync-conf-pve")).unwrap();
@@ -150,8 +151,9 @@ fn reports_two_links_gaps_in_node_ids_and_a_broken_link() {
 }
 
 #[test]
-fn leftovers_of_a_separated_node_are_reported() {
-    // In 18-separate-node/6-state, the node pve3 has the directories of four other nodes but no cluster configuration.
+fn leftovers_on_a_separated_node_are_reported() {
+    // In the golden file 18-separate-node/6-state, pve3 has the directories of four other nodes but no cluster
+    // configuration.
     let fake = Fake::standalone("pve3", "10.88.0.13");
     let listing = golden::stdout("18-separate-node/6-state");
     let listing =
@@ -162,7 +164,7 @@ fn leftovers_of_a_separated_node_are_reported() {
     }
     let facts = gather(&fake.node(), TIMEOUT);
     assert_eq!(facts.state, ClusterState::Leftovers);
-    let leftovers: Vec<_> = facts.leftovers.iter().map(|r| (r.id.as_str(), r.detail.as_str())).collect();
+    let leftovers: Vec<_> = facts.leftovers.iter().map(|leftover| (leftover.id.as_str(), leftover.detail.as_str())).collect();
     assert_eq!(leftovers, [("foreign-nodes", "files of another node"); 4]);
     let paths: Vec<_> = facts.leftovers.iter().map(|leftover| leftover.path.as_str()).collect();
     assert_eq!(paths, ["pve1", "pve2", "pve8", "pve9"].map(|name| format!("/etc/pve/nodes/{name}")));
@@ -180,7 +182,7 @@ fn guests_under_a_former_node_name_belong_to_this_node() {
     assert_eq!(facts.guests, [Guest { vmid: 100, kind: "qemu".into() }]);
     let [leftover] = &facts.leftovers[..] else { panic!("{:?}", facts.leftovers) };
     assert_eq!((leftover.id.as_str(), leftover.path.as_str()), ("former-name", "/etc/pve/nodes/pve"));
-    let message = "the configuration of this node's guests 100 is stored under a former node name: mv \
+    let message = "the configuration of this node's guests (100) is stored under a former node name: mv \
          /etc/pve/nodes/pve/qemu-server/*.conf /etc/pve/nodes/pve1/qemu-server/";
     assert_eq!(leftover.detail, message);
     assert!(!formats::facts::leftover_remedy(&facts.leftovers).contains("remove the listed leftovers"));
@@ -205,7 +207,7 @@ fn guests_of_another_machine_do_not_belong_to_this_node() {
 }
 
 #[test]
-fn leftovers_of_an_unfinished_join_are_reported() {
+fn leftovers_from_an_unfinished_join_are_reported() {
     let fake = Fake::standalone("pve2", "10.88.0.12");
     fake.write("/etc/corosync/corosync.conf", two_nodes());
     fake.write("/etc/corosync/authkey", [1; 256]);
@@ -231,7 +233,7 @@ fn a_member_without_pmxcfs_is_a_member_without_quorum_not_a_standalone_node() {
 #[test]
 fn a_removed_node_reports_that_it_is_not_in_the_node_list() {
     let fake = Fake::member("pve3", "10.88.0.13", &two_nodes());
-    let ids: Vec<String> = gather(&fake.node(), TIMEOUT).leftovers.into_iter().map(|r| r.id).collect();
+    let ids: Vec<String> = gather(&fake.node(), TIMEOUT).leftovers.into_iter().map(|leftover| leftover.id).collect();
     assert_eq!(ids, ["not-listed"]);
 }
 

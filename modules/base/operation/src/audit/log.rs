@@ -1,6 +1,6 @@
 //! Reads and verifies a node's complete audit log, including rotated files. It checks that no line was altered, that
-//! each line follows the previous one, and that the end is intact. The systemd journal keeps a copy of each line, which
-//! reveals lines removed from the end of the file.
+//! each line contains the hash of the previous one, and that the log was not truncated. The systemd journal keeps a
+//! copy of each line, which reveals lines removed from the end of the file.
 
 use std::time::Duration;
 
@@ -86,7 +86,7 @@ fn files(node: &Node) -> anyhow::Result<Vec<(String, bool)>> {
             None => (rest, false),
         };
         let number =
-            if number.is_empty() { Some(0) } else { number.strip_prefix('.').and_then(|n| n.parse().ok()) };
+            if number.is_empty() { Some(0) } else { number.strip_prefix('.').and_then(|digits| digits.parse().ok()) };
         log_files.extend(number.map(|number| (number, format!("{DIR}/{name}"), is_compressed)));
     }
     log_files.sort_by_key(|(number, ..)| std::cmp::Reverse(*number));

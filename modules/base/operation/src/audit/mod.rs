@@ -148,7 +148,7 @@ fn append_chained(node: &Node, entry: Entry) -> anyhow::Result<String> {
     let line = Line {
         time: format_utc(now),
         entry,
-        previous: previous.map_or(INITIAL_HASH.to_owned(), |l| hash(&l)),
+        previous: previous.map_or(INITIAL_HASH.to_owned(), |previous_line| hash(&previous_line)),
     };
     let mut text = serde_json::to_string(&line).context("cannot serialise the audit entry as JSON")?;
     text.push('\n');
@@ -206,7 +206,7 @@ fn hash(line: &str) -> String {
     Sha256::digest(line.trim_end_matches('\n')).iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
-/// Returns the last line. Only the end of the file is read, since a line takes a few hundred bytes.
+/// Returns the last line. Only the end of the file is read, since a line is only a few hundred bytes long.
 fn last_line(file: &mut std::fs::File) -> std::io::Result<Option<String>> {
     let length = file.seek(SeekFrom::End(0))?;
     file.seek(SeekFrom::Start(length.saturating_sub(64 << 10)))?;
@@ -265,11 +265,11 @@ mod tests {
             })
         });
         append(&fake.node(), entry("succeeded")).unwrap_err();
-        let output: serde_json::Value = serde_json::from_str(&logged.lock().unwrap()).unwrap();
+        let logged_entry: serde_json::Value = serde_json::from_str(&logged.lock().unwrap()).unwrap();
         assert_eq!(
-            (output["result"].as_str(), output.get("previous")),
+            (logged_entry["result"].as_str(), logged_entry.get("previous")),
             (Some("succeeded"), None),
-            "{output}"
+            "{logged_entry}"
         );
     }
 

@@ -170,7 +170,7 @@ fn each_certificate_problem_renews_only_the_local_certificate() {
         ("ended", "the certificate expired on Nov 22 15:00:00 2028 GMT"),
         ("soon", "the certificate expires on Nov 22 15:00:00 2028 GMT"),
         ("foreign", foreign_ca),
-        ("of another", "the certificate is not issued for \"pve1\""),
+        ("of another", "the certificate was not issued for \"pve1\""),
     ] {
         let fake = assert_repairs(
             |fake| {

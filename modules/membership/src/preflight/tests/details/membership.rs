@@ -34,7 +34,7 @@ fn invalid_and_expiring_certificates_are_reported() {
         wrong_name,
         "certificate-valid",
         Severity::Error,
-        "the certificate is not issued for \"pve1\"",
+        "the certificate was not issued for \"pve1\"",
     );
     let foreign_ca = |fake: &Fake, _: &mut Requirements| {
         let line = format!("openssl verify -CAfile {}", fake.path("/etc/pve/pve-root-ca.pem").display());
