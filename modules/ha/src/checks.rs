@@ -259,7 +259,7 @@ fn recoverable_resources<'a>(subject: &'a Subject<'_>) -> anyhow::Result<Vec<Rec
     let cluster = nodes_and_guests(subject)?;
     let placement = subject.config.placement();
     let (rules, mut resources) = (RuleIndex::new(&placement), Vec::new());
-    for resource in subject.config.resources.iter().filter(|resource| resource.is_recovered()) {
+    for resource in subject.config.resources.iter().filter(|resource| resource.is_recoverable()) {
         let sid = resource.sid();
         // A guest that does not exist is reported by the `ha-rules` check.
         let Some(current_node) = cluster.guests.get(&sid) else { continue };

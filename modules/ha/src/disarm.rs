@@ -164,7 +164,7 @@ fn unfenced_members(node: &Node, members_while_disarmed: &BTreeSet<String>) -> a
     let (resources, guests) = (Config::read(node)?.resources, observe::all_guests(node)?);
     let has_resource = |name: &String| {
         let mut guest_ids = guests.get(name).into_iter().flatten().map(|guest| guest.vmid.to_string());
-        guest_ids.any(|vmid| resources.iter().any(|resource| resource.id == vmid && resource.is_recovered()))
+        guest_ids.any(|vmid| resources.iter().any(|resource| resource.id == vmid && resource.is_recoverable()))
     };
     let is_unfenced =
         |name: &String| conf.node(name).is_some() && !online.contains(name) && has_resource(name);

@@ -164,8 +164,8 @@ fn plan_resource(plan: &mut Plan, desired: &DesiredResource, index: Option<usize
             false => after.values.insert(key.to_owned(), value),
         };
     }
-    let was_recovered = current.is_some_and(|current| current.is_recovered());
-    plan.steps.push(Step { description, command, extends_ha: after.is_recovered() && !was_recovered });
+    let was_recoverable = current.is_some_and(|current| current.is_recoverable());
+    plan.steps.push(Step { description, command, extends_ha: after.is_recoverable() && !was_recoverable });
     match index {
         Some(position) => plan.after.resources[position] = after,
         None => plan.after.resources.push(after),

@@ -36,7 +36,7 @@ impl Section {
     }
 
     /// Returns whether the HA manager recovers the resource on another node if its node fails.
-    pub fn is_recovered(&self) -> bool {
+    pub fn is_recoverable(&self) -> bool {
         ["started", "stopped"].contains(&self.state())
     }
 
@@ -496,7 +496,7 @@ mod tests {
         let resources = parse(b"ct: 100\n\tcomment hello\n\tmax_restart 2\n\tstate enabled\n\nvm: 7\n\n");
         assert_eq!((resources[0].sid().as_str(), resources[0].state()), ("ct:100", "started"));
         assert_eq!(render(&resources[..1]), "ct: 100\n\tcomment hello\n\tmax_restart 2\n\tstate enabled\n\n");
-        assert!(resources[1].is_recovered() && resources[1].values.is_empty());
+        assert!(resources[1].is_recoverable() && resources[1].values.is_empty());
     }
 
     #[test]
