@@ -15,7 +15,7 @@ from ansible_collections.sddc.pve.plugins.plugin_utils._binary import BinaryActi
 BOOT_TIMEOUT = 900
 # Seconds between connection attempts.
 RETRY_INTERVAL = 3
-# Maximum number of attempts at a stage whose connection is lost.
+# Maximum number of attempts at an installation stage if the connection keeps dropping.
 MAX_ATTEMPTS = 3
 
 

@@ -1,9 +1,9 @@
 # Copyright: the sddc.pve contributors
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""Gives the steps of pve_site what only the controller has: variables, host results and new connections.
+"""Supplies pve_site with what only the controller has: variables, host results and new connections.
 
-This plugin does not depend on what the steps do, and makes no decisions.
+The logic of the steps that run on nodes is implemented in the module, not in this plugin.
 """
 
 from __future__ import annotations
@@ -53,9 +53,9 @@ def collect_results(
     found, active, variables = {}, set(task_vars["ansible_play_hosts"]), task_vars["hostvars"]
     common = None
     # Results contain no templates, so skip ansible-core's search for them in every value.
-    untemplated = getattr(variables, "raw_get", variables.get)
+    get_raw_vars = getattr(variables, "raw_get", variables.get)
     for host in hosts:
-        host_vars = untemplated(host)
+        host_vars = get_raw_vars(host)
         fields = {
             key: host_vars[name][key]
             for name in names
@@ -101,8 +101,8 @@ class ActionModule(BinaryAction):
                 names, [args["host"]] if args.get("only_this_host") else hosts, task_vars
             )
         first = latest = super()._run_module(task_vars)
-        if target := forbidden_reference(first, task_vars):
-            return {"failed": True, "msg": f"a node's result refers to {target}: do not trust that node"}
+        if reference := forbidden_reference(first, task_vars):
+            return {"failed": True, "msg": f"a node's result refers to {reference}: do not trust that node"}
         while failure := latest.pop("reconnect_failure_msg", None):
             args["reconnect_count"] = args.get("reconnect_count", 0) + 1
             self._connection.reset()
@@ -190,4 +190,4 @@ class ActionModule(BinaryAction):
         if values.get("cluster_name") == default and "cluster_name" not in host_vars:
             given.discard("cluster_name")
         misses = _inventory.near_misses(task_vars, given, values.get(IGNORE_VARIABLE))
-        return {name: meant for name, meant in misses.items() if meant not in given}
+        return {name: intended for name, intended in misses.items() if intended not in given}

@@ -3,8 +3,8 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """Builds an Alertmanager configuration from the user's mail server and chat settings.
 
-This runs on the controller, because a monitoring host may have any architecture. The only knowledge of the
-alerts in this file is which of them are urgent.
+This runs on the controller, because a monitoring host may have any architecture. It does not depend on the
+alert rules, except that it identifies the urgent alerts.
 """
 
 from __future__ import annotations
@@ -100,7 +100,7 @@ class InvalidSettingError(ValueError):
 
 
 def escape_template(text: str) -> str:
-    """Escape a text that Alertmanager treats as a template, so that it is rendered unchanged."""
+    """Escape text that Alertmanager treats as a template, so that it is rendered unchanged."""
     return text.replace("{{", '{{ "{{" }}')
 
 

@@ -53,8 +53,8 @@ _value:
 
 def count(metrics: str, counter: str, name: str) -> float:
     """Return the sum of a counter across all series of one integration."""
-    line = rf'^alertmanager_{counter}_total\{{[^}}]*integration="{re.escape(name)}"[^}}]*\}} (\S+)$'
-    return sum(map(float, re.findall(line, metrics, re.MULTILINE)))
+    pattern = rf'^alertmanager_{counter}_total\{{[^}}]*integration="{re.escape(name)}"[^}}]*\}} (\S+)$'
+    return sum(map(float, re.findall(pattern, metrics, re.MULTILINE)))
 
 
 def delivery(integrations: list[str], before: str, after: str) -> dict[str, list[str]]:

@@ -5,7 +5,7 @@
 
 Ansible uploads a binary module again for every task, which takes seven `ssh` invocations. With the cache, a
 task takes one. The host stores the binary under its remote_tmp, in a directory named after the content, and
-the binary is uploaded only if it is missing. This file does not depend on what any module does.
+the binary is uploaded only if it is missing. This mechanism is the same for every module.
 """
 
 from __future__ import annotations
@@ -49,8 +49,7 @@ PLAIN_PATH = re.compile(r"(~[\w.-]*)?((?:/[\w.@%+=:,-]+)*)/?")
 # happens with a shared remote_tmp or when root uses a user's home directory (sudo without -H).
 LOCATE = 'd={base}/sddc.pve-{digest}; if [ -e "$d" ] && [ ! -O "$d" ]; then d="$d-$(id -u)"; fi'
 # Prints the size, modification time and mode of the cached copy. The time is derived from the content, so
-# stat alone detects a truncated or overwritten copy. A checksum would add a tenth to the duration of every
-# task.
+# stat alone detects a truncated or overwritten copy. A checksum would make every task 10% slower.
 STAT = '$(stat -c %s.%Y.%a "$d/pve" 2>/dev/null)'
 # Runs the cached copy. If the copy is missing, stdin is drained so that ssh does not report a broken pipe.
 # The script exits early on a terminal ("RequestTTY force" in ssh_config), where a module would wait forever
@@ -82,7 +81,7 @@ UPLOAD = (
 )
 KEPT_CACHES = 4
 # The architecture of the binary to use when ansible-core does the upload, since it does not query the host's.
-UPLOADED_MACHINE = "x86_64"
+ASSUMED_ARCHITECTURE = "x86_64"
 
 # A join changes the network that its own connection uses. These settings detect a dead connection within 15
 # seconds and rerun the command. Any operation already started on the node continues, and the rerun finds it.
@@ -189,7 +188,7 @@ class BinaryLoader:
     def find_plugin_with_context(self, *_arguments: Any, **_options: Any) -> SimpleNamespace:
         """Return the binary's path in the form that ansible-core's module loader uses."""
         shipped = shipped_binaries(self.program)
-        path = shipped.get(UPLOADED_MACHINE) or next(iter(shipped.values()))
+        path = shipped.get(ASSUMED_ARCHITECTURE) or next(iter(shipped.values()))
         return SimpleNamespace(resolved=True, redirect_list=[], plugin_resolved_path=str(path))
 
 

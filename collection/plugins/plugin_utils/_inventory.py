@@ -3,7 +3,7 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """Detects problems before any host is contacted: no nodes, misspelt variables and truncated -e values.
 
-These checks are here because the binary runs only on nodes. The plan decides which mistakes stop a run.
+These checks are in Python because the binary runs only on nodes. The plan decides which mistakes stop a run.
 """
 
 from __future__ import annotations
@@ -25,9 +25,9 @@ COLLECTION = Path(__file__).parents[2]
 PLAYBOOK_VARIABLE = re.compile(r"#.*|(?<![\w.])(pve_\w*[a-z0-9])\b")
 # Variables used by lae.proxmox and by the many roles that call the API.
 THIRD_PARTY_VARIABLES = frozenset({"pve_groups", "pve_port"})
-# Plausible names for a user's own variable that feeds ours. They are reported only if ours is unset.
+# Users may define these names and derive our variable from them, so they are reported only if ours is unset.
 PLAUSIBLE_ALIASES = {"pve_cluster_name": "cluster_name"}
-# From this length on, a name with two typos is unlikely to be a different word.
+# A name of at least this length is still recognised as a misspelling if it has two typos.
 LONG_NAME_LENGTH = 17
 # The key under which Ansible stores the parts of -e that are not NAME=VALUE.
 RAW_PARAMS = "_raw_params"

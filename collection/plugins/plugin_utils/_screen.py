@@ -3,7 +3,7 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """Controls which parts of a result are displayed, whichever stdout callback is in use.
 
-This file depends on the callbacks and on the task that produced a result, but not on what any module does.
+The output depends on the active callbacks and on the task, but the same rules apply to every module.
 """
 
 from __future__ import annotations

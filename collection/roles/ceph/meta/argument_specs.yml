@@ -15,7 +15,7 @@ argument_specs:
           - Disks to use as OSDs. As a host variable this is a list. As a group variable it is a mapping from each node name to its list.
           - Each disk is either a name under C(/dev/disk/by-id) or C(by-path), or a mapping with C(device) and optionally C(class),
             C(db_device), C(db_size), C(encrypted) and C(osds). See M(sddc.pve.pve_ceph).
-          - C(--check) shows the available disks as a mapping by node name, ready to be copied into the group variables.
+          - C(--check) shows the available disks as a mapping keyed by node name, ready to be copied into the group variables.
       pve_ceph_network:
         type: str
         description: >-

@@ -18,8 +18,8 @@ __pve_ceph_key_host: >-
 
 # The OSDs and daemons to remove from this node.
 __pve_ceph_leaving: "{{ __pve_ceph_plan.leaving[__pve_name] | default({'osds': [], 'services': [], 'successor': 'none'}) }}"
-# The IDs of the checks that failed in the final validation. Missing copies alone are tolerated, because Ceph creates them automatically and
-# filling a disk can take hours.
+# The IDs of the checks that failed in the final validation. Missing replicas are tolerated if nothing else fails, because Ceph creates them
+# automatically and filling a disk can take hours.
 __pve_ceph_unmet: >-
   {{ __pve_ceph_validation.checks | default([]) | selectattr('severity', 'equalto', 'error')
   | selectattr('status', 'in', ['failed', 'could_not_check']) | map(attribute='id') | sort }}

@@ -17,7 +17,7 @@ argument_specs:
       pve_primary:
         type: str
         description: >-
-          Name of the node that creates the cluster. If exactly one node has guests and is not set to join with them, that node is the
+          Name of the node that creates the cluster. If exactly one node has guests and is not configured to join with them, that node is the
           default. Otherwise the default is the first node.
       pve_join_method:
         type: str

@@ -1,6 +1,6 @@
 ---
-# Each node only reports its findings. The `evaluate_checks` step evaluates them for all nodes, because a prerequisite may be missing at
-# this point if preparing the node will provide it.
+# Each node only reports its findings. The `evaluate_checks` step evaluates them for all nodes, because a missing prerequisite is acceptable
+# at this point if preparing the node will provide it.
 - name: Check the nodes
   sddc.pve.pve_preflight:
     cluster_name: "{{ cluster_name }}"

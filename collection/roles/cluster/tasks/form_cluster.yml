@@ -11,7 +11,7 @@
   delegate_to: "{{ __pve_plan.first_host }}"
   run_once: true
   register: __pve_checked_plan
-  # The retries are long enough to wait for another controller that is joining nodes. The lock of a controller that has died expires much
+  # The retries allow enough time for another controller to finish joining nodes. The lock of a controller that has died expires much
   # sooner.
   until: not __pve_checked_plan.claimed_by_another | default(false)
   retries: 300
@@ -95,7 +95,7 @@
         - name: Unlock the nodes
           sddc.pve.pve_site:
             step: unlock_node
-            # If planning failed, the result has no per-host parts, so the earlier plan is used.
+            # If planning failed, the result has no `plan_by_host`, so the earlier plan is used.
             plan: "{{ (__pve_plan.plan_by_host | default(__pve_checked_plan.plan_by_host))[inventory_hostname] }}"
 
     - name: Verify that the cluster is healthy

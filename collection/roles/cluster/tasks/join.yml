@@ -38,7 +38,7 @@
   when: inventory_hostname in __pve_admission.join_args
   no_log: "{{ inventory_hostname in __pve_plan.needs_password }}"
   register: __pve_step_result
-  # The following tasks roll back a failed join, and the node fails when it is unlocked.
+  # The following tasks roll back a failed join, and the host is marked as failed in the task that unlocks it.
   ignore_errors: true
 
 - name: Stop anything left running by a failed join

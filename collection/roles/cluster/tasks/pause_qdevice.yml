@@ -1,6 +1,6 @@
 ---
-# Joins the first batch to a cluster that has a quorum device. The device is removed first, because its votes apply to the nodes that it was
-# set up with.
+# Joins the first batch to a cluster that has a quorum device. The device is removed first, because it is configured for the current set of
+# nodes.
 - name: Check the QNetd host that is needed to restore the quorum device
   ansible.builtin.include_role:
     name: sddc.pve.qdevice

@@ -8,7 +8,7 @@ argument_specs:
       - Each node gets its own key and the host keys of all other nodes. sshd accepts a key only from the addresses of its node, and always
         runs the permitted command, whichever command is requested. The user has no password and cannot modify its keys or the program.
       - An admitted node becomes a member, and every member has root access to the cluster. Anyone who has one of the keys and the matching
-        address can therefore add their own host to the cluster. That is the purpose of the user, and it can do nothing else.
+        address can therefore add their own host to the cluster. This is by design. The user cannot do anything else.
       - Must run on the whole group. Run it again after updating this collection and after adding a node.
     options:
       pve_admin_user:

@@ -4,7 +4,7 @@ argument_specs:
     short_description: Remove nodes from a Proxmox VE cluster
     description:
       - A reachable node is separated from the cluster over its own connection and can join a cluster again immediately. An unreachable node
-        must be powered off, as far as can be determined from the cluster and from the node's addresses.
+        must be powered off. The role checks this as far as it can, using the cluster's state and the node's addresses.
       - A member then removes the node from the cluster, and every member removes the node's leftovers. The first member keeps a copy of
         them under C(/var/lib/sddc-pve/removed), where the ten newest copies are retained. Finally the remaining cluster is validated.
       - All checks run before the first node is changed. If a run is interrupted, the next run resumes it.

@@ -23,7 +23,7 @@
     nodes: >-
       {{ (__pve_reachable | sddc.pve.collect(hostvars, '__pve_info.info', into=__pve_node_of,
       only=['node', 'state', 'cluster', 'ha', 'root_keys'])).values() | list }}
-    # Pass the actual node names, whichever names the user gave.
+    # Pass the actual node names, regardless of how the user specified the nodes.
     leave: "{{ pve_leave_nodes | map('extract', __pve_found) }}"
     unknown: "{{ __pve_inventory.unknown | list }}"
     reachable: "{{ pve_leave_reachable }}"

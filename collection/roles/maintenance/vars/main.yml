@@ -1,3 +1,3 @@
 ---
-# The actual name of the node, whichever name the user gave.
+# The actual name of the node, regardless of how the user specified it.
 __pve_serviced: "{{ __pve_found[pve_maintenance] | default('') }}"

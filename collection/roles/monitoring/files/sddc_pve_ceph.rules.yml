@@ -3,11 +3,11 @@
 # of the two sets. Prometheus must scrape the managers as job `ceph`, and the nodes as described in sddc_pve.rules.yml.
 # Ceph's own rules also fire for standby managers, disks of different sizes and rebooting nodes. These rules report each root cause once,
 # and CephHealthWarning and CephHealthError cover the health checks that have no rule of their own.
-# The label `check` is for pve_validate_ignore: accepting a finding of check.yml also accepts its alert.
+# The label `check` is for pve_validate_ignore: accepting a finding from check.yml also silences its alert.
 groups:
   - name: sddc_pve_ceph
     rules:
-      # last_over_time bridges the gap during a manager failover. No health check counts while all remaining ones are muted in Ceph.
+      # last_over_time bridges the gap during a manager failover. Health checks are ignored if all of them are muted in Ceph.
       - record: sddc_pve:ceph_health
         expr: >-
           max by (name, severity) (last_over_time(ceph_health_detail[2m])) == 1
@@ -202,7 +202,7 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: A Ceph disk had failed reads that succeeded on retry
+          summary: Reads from a Ceph disk failed but succeeded on retry
           description: *inspect
 
       - alert: CephDeviceFailurePredicted

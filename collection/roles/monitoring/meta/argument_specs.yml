@@ -6,7 +6,7 @@ argument_specs:
       - Installs Debian's node exporter on every node, and uses M(sddc.pve.pve_metrics) to set up a timer that writes the node's cluster
         metrics for the exporter.
       - Sets up Prometheus and Alertmanager on the hosts in the C(monitoring) group, then waits until every node is being scraped and a test
-        alert has been delivered. Alerts point to the playbook that helps with the problem. No alerts are sent for the consequences of
+        alert has been delivered. Alerts recommend a playbook for solving the problem. No alerts are sent for the consequences of
         another alert or for a node in maintenance.
       - If you already run Prometheus, set O(pve_monitoring_from) to its address. The alert rules and a Grafana dashboard are in the
         role's C(files) directory.

@@ -1,5 +1,5 @@
 ---
-# Most inventories set these variables only for the group of the nodes.
+# Most inventories set these variables only for the node group.
 - name: Inherit unset variables from the first node
   ansible.builtin.set_fact:
     "{{ item }}": "{{ hostvars[__pve_first_node][item] }}"

@@ -16,7 +16,7 @@ argument_specs:
           - V(no-subscription) adds the public Proxmox repository and disables the enterprise repository, including the one for Ceph. Until
             this is done, a freshly installed node without a subscription cannot install any packages.
           - V(enterprise) adds the repository for nodes with a subscription. It is refused on a node without a subscription.
-          - Only C(/etc/apt/sources.list.d/sddc-pve.sources) is written. Mirrors and sources that you have disabled are left unchanged.
+          - Only C(/etc/apt/sources.list.d/sddc-pve.sources) is written. Your own mirrors and any disabled sources are left unchanged.
       pve_packages:
         type: list
         elements: str

@@ -1,5 +1,5 @@
 ---
-# Only opens the firewall ports, to the nodes in the inventory and the addresses in __pve_extra_sources.
+# Opens the firewall ports to the nodes in the inventory and the addresses in __pve_extra_sources. Makes no other changes.
 - name: Open the cluster's ports
   sddc.pve.pve_node_prepare:
     cluster_name: "{{ cluster_name }}"

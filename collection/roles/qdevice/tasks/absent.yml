@@ -44,7 +44,7 @@
     state: forgotten
     audit: "{{ pve_audit }}"
   delegate_to: "{{ __pve_qnetd }}"
-  # With run_once, the play would end if the QNetd host is unreachable.
+  # run_once is not used, because it would end the play if the QNetd host were unreachable.
   when:
     - __pve_qnetd in hostvars
     - inventory_hostname == ansible_play_hosts | sddc.pve.collect(hostvars, '__pve_info.info.cluster.name') | first

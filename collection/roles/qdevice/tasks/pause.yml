@@ -1,5 +1,5 @@
 ---
-# Removes the device temporarily before nodes join or leave, and resume.yml restores it afterwards. Requires __pve_info on each host.
+# Removes the device temporarily before nodes join or leave. resume.yml restores it afterwards. Requires __pve_info on each host.
 - name: Stop the daemons and remove the device from corosync.conf
   sddc.pve.pve_qdevice:
     cluster_name: "{{ cluster_name }}"

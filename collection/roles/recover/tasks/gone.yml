@@ -1,5 +1,5 @@
 ---
-- name: Check that exactly the specified members are lost
+- name: Check that the specified members, and no others, are lost
   sddc.pve.pve_cluster_quorum: &quorum
     cluster_name: "{{ cluster_name }}"
     nodes: "{{ __pve_nodes_with_info }}"

@@ -6,7 +6,7 @@ argument_specs:
       - Separates every node in the group from the cluster. The nodes keep their names and addresses and can create or join a cluster
         immediately. Guests, storages and users are kept.
       - Every node is checked before the first one is changed. The whole reset is refused if any node has guests that you have not listed,
-        or has HA active.
+        or if HA is active on any node.
       - Runs on the whole group. With C(--limit), only the selected nodes leave, one at a time as in the C(sddc.pve.leave) role, and the
         remaining members remove them from the cluster.
       - If a run is interrupted, the next run resumes it.
@@ -26,7 +26,7 @@ argument_specs:
         choices: [ceph-services]
         default: []
         description: >-
-          IDs of the refusals to ignore. V(ceph-services) refuses the reset if a node has Ceph daemons, because they depend on the cluster's
+          IDs of the refusals to ignore. V(ceph-services) is reported if a node has Ceph daemons, because they depend on the cluster's
           files.
       pve_reset_timeout:
         type: int

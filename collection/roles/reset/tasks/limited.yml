@@ -13,7 +13,7 @@
   loop: "{{ __pve_reset_staying }}"
   register: __pve_reset_found
   ignore_unreachable: true
-  # With run_once, the play would end if one of these nodes is unreachable.
+  # run_once is not used, because it would end the play if one of these nodes were unreachable.
   when: inventory_hostname == ansible_play_hosts | first
 
 - name: Pass the facts to the leave role

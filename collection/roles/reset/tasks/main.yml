@@ -14,7 +14,7 @@
   ansible.builtin.assert:
     that: ansible_play_batch | length == ansible_play_hosts | length
     fail_msg: >-
-      a cluster must be dissolved on all of its nodes together: remove "serial" from the play
+      to dissolve a cluster, all of its nodes must be reset together: remove "serial" from the play
     quiet: true
   run_once: true
   any_errors_fatal: true
