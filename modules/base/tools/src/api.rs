@@ -1,5 +1,5 @@
-//! The client that a joining node uses for a member's API: it logs in, reads the cluster's state and node list, and
-//! manages the join locks. This file defines the API paths and response formats; the transport is in `host`.
+//! The client through which a joining node calls a member's API: it logs in, reads the cluster's state and node list,
+//! and manages the join locks. This file defines the API paths and response formats; the transport is in `host`.
 
 use std::net::{IpAddr, SocketAddr};
 use std::time::{Duration, UNIX_EPOCH};
@@ -19,7 +19,7 @@ use crate::lrm;
 pub const PORT: u16 = 8006;
 /// Timeout for one request. pveproxy delays a rejected login by 3 s, and takes even longer when it is busy.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(15);
-/// How long a read is retried on a member that has responded before.
+/// How long a GET request is retried after connection errors, once the login has succeeded.
 const RETRY_TIMEOUT: Duration = Duration::from_secs(20);
 /// Number of attempts per request. A member may fail a request while another node is joining the cluster, so only a
 /// repeated failure is final.
@@ -266,14 +266,14 @@ impl<'a> Peer<'a> {
     }
 }
 
-/// Calls `attempt` up to [`MAX_ATTEMPTS`] times, for as long as its result may be transient.
+/// Calls `attempt` up to [`MAX_ATTEMPTS`] times, retrying while `is_transient` is true for its result.
 fn retry<T>(node: &Node, mut attempt: impl FnMut() -> T, is_transient: impl Fn(&T) -> bool) -> T {
     for _ in 1..MAX_ATTEMPTS {
         match attempt() {
             result if is_transient(&result) => node.sleep(RETRY_INTERVAL),
             result => return result,
         }
-    @@PLACEHOLDER@@
+    } attempt() }
 
 fn is_server_error(reply: &Reply) -> bool {
     reply.status.as_ref().is_some_and(|(code, _)| *code >= 500)

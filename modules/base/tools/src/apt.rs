@@ -139,8 +139,8 @@ fn run_with_fix_broken(node: &Node, command: &[&str], timeout: Duration) -> anyh
     Ok(())
 }
 
-/// Extracts the cause of a failure. apt only reports that dpkg failed; the real cause is next to dpkg's first error,
-/// long before the end of the output.
+/// Extracts the cause of a failure. apt only reports that dpkg failed; the real cause is in the lines around dpkg's
+/// first error, long before the end of the output.
 fn failure_cause(output: &Output) -> String {
     let lines: Vec<&str> = output.stdout.lines().chain(output.stderr.lines()).map(str::trim).collect();
     match lines.iter().position(|line| line.starts_with("dpkg: error")) {

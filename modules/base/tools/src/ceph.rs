@@ -1,5 +1,5 @@
 //! Queries the Ceph daemons of a node and the state of Ceph, from that node or from another member. If Ceph is not in
-//! use, a query costs only a check for a file.
+//! use, a query only reads ceph.conf and runs no command.
 
 use std::time::{Duration, UNIX_EPOCH};
 
@@ -80,7 +80,7 @@ pub fn all_daemons_on(node: &Node, name: &str) -> anyhow::Result<Vec<String>> {
     stopped_daemons.retain(|daemon| daemon.starts_with("mds."));
     let manager = format!("mgr.{name}");
     let has_key =
-        || node.run(&command(&["auth", "get", &manager], TIMEOUT)).is_ok_and(|key| key.is_success());
+        || node.run(&command(&["auth", "get", &manager], TIMEOUT)).is_ok_and(|output| output.is_success());
     stopped_daemons.extend((is_used(node)? && has_key()).then(|| manager.clone()));
     stopped_daemons.retain(|daemon| !daemons.contains(daemon));
     Ok([daemons, stopped_daemons].concat())
@@ -195,7 +195,7 @@ pub fn risks(node: &Node) -> anyhow::Result<Vec<String>> {
     let checks = health["checks"].as_object().into_iter().flatten();
     let is_risk = |id: &str, check: &Value| {
         let is_error = check["severity"] == "HEALTH_ERR" && id != MODULE_ERROR && !is_old_key_check(id);
-        check["muted"] != true && (is_error || RISK_PREFIXES.iter().any(|risk| id.starts_with(risk)))
+        check["muted"] != true && (is_error || RISK_PREFIXES.iter().any(|prefix| id.starts_with(prefix)))
     };
     let describe = |(id, check): (&String, &Value)| {
         let text = check["summary"]["message"].as_str().unwrap_or_default();
@@ -218,8 +218,8 @@ pub fn is_old_key_check(id: &str) -> bool {
     id.starts_with("AUTH_INSECURE_") && !id.contains("GLOBAL_ID")
 }
 
-/// Reports a daemon restart by Proxmox VE that is in progress, during which no other daemon may be stopped. This is
-/// either a rolling restart or a key rotation. Each has an entry in Ceph's config-key store, which is left behind if
+/// Reports whether Proxmox VE is currently restarting Ceph daemons, in which case no other daemon may be stopped. This
+/// is either a rolling restart or a key rotation. Each has an entry in Ceph's config-key store, which is left behind if
 /// the task is killed (PVE/Ceph/Services.pm, `acquire_cluster_bulk_restart_lock`).
 pub fn bulk_restarts(node: &Node) -> anyhow::Result<Vec<String>> {
     if !is_used(node)? {
@@ -295,7 +295,7 @@ pub fn stop_blockers_for(node: &Node, node_name: &str, kinds: &[&str]) -> anyhow
     Ok(reasons)
 }
 
-/// Returns the reason if `ok-to-stop` refused, which it indicates by its exit status. Standard error is preferred,
+/// Returns the reason for the refusal if `ok-to-stop` exited with an error. Standard error is preferred,
 /// because the rest of the output lists every placement group.
 pub fn stop_refusal(output: &host::Output) -> Option<String> {
     let reason =

@@ -29,12 +29,12 @@ pub struct Setting {
 
 /// Reads the configuration. Returns `None` if cloud-init is not installed or is disabled.
 pub fn read(node: &Node) -> anyhow::Result<Option<CloudInit>> {
-    let Some(first_drop_in) = node.read(CONFIG)? else { return Ok(None) };
+    let Some(main_config) = node.read(CONFIG)? else { return Ok(None) };
     // The configuration files remain after the package has been removed.
     if DISABLE_MARKERS.iter().any(|path| node.exists(path)) || packages::is_removed(node, "cloud-init")? {
         return Ok(None);
     }
-    let mut files = vec![(CONFIG.to_owned(), first_drop_in)];
+    let mut files = vec![(CONFIG.to_owned(), main_config)];
     let mut names = node.list(DROP_INS)?;
     names.retain(|name| name.ends_with(".cfg"));
     names.sort_unstable();

@@ -10,8 +10,8 @@ use regex::Regex;
 /// The number of journal lines to read, which is enough to include the last change in a busy cluster.
 const JOURNAL_LINES: &str = "500";
 
-/// Whether the membership and links have been unchanged for the `required` time. If they will reach that time within
-/// `max_wait`, waits until then and checks again.
+/// Whether the membership and links have been unchanged for the `required` time. If no more than `max_wait` of that
+/// time remains, waits for it to pass and checks again.
 pub fn stays_unchanged(
     node: &Node,
     members: &[u32],
@@ -97,8 +97,8 @@ mod tests {
         let text = golden::stdout("30-dual-link/05c-pve2-state");
         let lines = text.lines().filter(|line| line.starts_with("  [")).enumerate();
         lines
-            .map(|(change_time, line)| {
-                format!("{}.250000 pve2 corosync[614]: {line}\n", start_time + change_time as u64)
+            .map(|(index, line)| {
+                format!("{}.250000 pve2 corosync[614]: {line}\n", start_time + index as u64)
             })
             .collect()
     }
@@ -117,7 +117,7 @@ mod tests {
     }
 
     #[test]
-    fn short_remainder_is_awaited_and_changes_during_the_wait_count() {
+    fn waits_out_a_short_remaining_time_and_detects_changes_during_the_wait() {
         let is_stable = |required_ms: u64, is_flapping: bool| {
             let fake = Fake::standalone("pve2", "10.88.0.12");
             let now = fake.node().now().duration_since(UNIX_EPOCH).unwrap().as_secs();

@@ -26,8 +26,7 @@ const TAIL_SIZE: u64 = 1 << 20;
 const BLOCK_SIZE: usize = 1 << 20;
 const UNKNOWN_DATA: &str = "there is data on it, without a known signature";
 const NAME_DIRS: [&str; 2] = ["/dev/disk/by-id", "/dev/disk/by-path"];
-/// Timeout for reading the signatures of a device. The kernel allows the same time for a RAM device and for a slow
-/// disk.
+/// Timeout for reading the signatures of a device. It must be long enough for a slow disk.
 const WIPEFS_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// Lists all disks on which Proxmox VE has created an OSD or could create one.
@@ -92,12 +91,12 @@ pub fn remedy(disk: &Disk, name: &str, has_ceph_volume: bool) -> String {
     if !has_unused_data(disk) && disk.osds.is_empty() {
         return "specify another disk".to_owned();
     }
-    // The databases of running OSDs look the same as those of a Ceph cluster that no longer exists.
+    // OSD databases that are in use look the same as those left over from a Ceph cluster that no longer exists.
     let condition = match disk.databases + disk.logs > 0 && has_ceph_volume {
         false => "if its data is no longer needed".to_owned(),
         true => format!(
-            "it holds the databases of OSDs, which are lost without them: specify another disk. Only if Ceph has \
-             none of the OSDs that \"ceph-volume lvm list {name}\" prints"
+            "it holds OSD databases, and wiping it destroys those OSDs: specify another disk. If you are sure that \
+             no OSD listed by \"ceph-volume lvm list {name}\" still exists in Ceph"
         ),
     };
     let wipe = match has_ceph_volume {
@@ -122,9 +121,9 @@ pub fn has_unused_data(disk: &Disk) -> bool {
     ["there is", "it has partitions", "it is used by"].iter().any(|prefix| problem.starts_with(prefix))
 }
 
-/// Whether two nodes see the same disk, for example on a SAN. A whole series of cheap disks may share one `eui`, and
-/// virtual machines may have identical serial numbers. All persistent names must therefore match, and one of them must
-/// be globally unique.
+/// Whether two nodes see the same disk, for example on a SAN. Cheap disks of the same model may all report the same
+/// `eui`, and virtual machines may have identical serial numbers. All persistent names must therefore match, and one of
+/// them must be globally unique.
 pub fn is_shared(disk: &Disk, other: &Disk) -> bool {
     let by_id = |disk: &Disk| -> BTreeSet<String> {
         disk.names.iter().filter(|name| name.starts_with(NAME_DIRS[0])).cloned().collect()
@@ -195,8 +194,8 @@ fn reported_use(entry: &Value) -> Option<String> {
     })
 }
 
-/// Describes the active use, if any, of a disk that Proxmox VE reports as used. The kernel does not keep a disk open
-/// that only has the leftovers of an old system, pool or array. It does keep LVM volumes open even if they are unused,
+/// Describes the active use, if any, of a disk that Proxmox VE reports as used. The kernel does not hold a disk open if
+/// it contains only leftovers from an old system, pool or array. It does keep LVM volumes open even if they are unused,
 /// so those only count if they are mounted or belong to a Proxmox VE storage.
 fn active_use(node: &Node, disk: &Disk) -> anyhow::Result<Option<String>> {
     let name = disk.device.rsplit('/').next().unwrap_or_default();
@@ -242,7 +241,7 @@ fn persistent_names(node: &Node, device: &str) -> anyhow::Result<Vec<String>> {
         let mut paths: Vec<String> = Vec::new();
         for name in node.list(directory)? {
             let path = format!("{directory}/{name}");
-            // LVM's name disappears when the physical volume is removed from the disk.
+            // The name that LVM adds disappears when the physical volume is removed from the disk.
             if !name.starts_with("lvm-pv-uuid-") && node.canonicalize(&path).as_deref() == Some(device) {
                 paths.push(path);
             }

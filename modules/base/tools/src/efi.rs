@@ -21,7 +21,7 @@ const PARTITION_TYPES: [&str; 2] = ["c12a7328-f81f-11d2-ba4b-00a0c93ec93b", "0xe
 /// The device prefixes of disks that the firmware can see. This excludes guest volumes, which may also have EFI
 /// partitions.
 const DISK_PREFIXES: [&str; 5] = ["/dev/sd", "/dev/nvme", "/dev/vd", "/dev/xvd", "/dev/mmcblk"];
-/// A symbol that every GRUB image contains, but neither shim nor systemd-boot does.
+/// A symbol that is in every GRUB image, but not in shim or systemd-boot.
 const GRUB_SYMBOL: &[u8] = b"grub_mod_init";
 const TIMEOUT: Duration = Duration::from_secs(60);
 
@@ -29,7 +29,7 @@ const TIMEOUT: Duration = Duration::from_secs(60);
 /// already outdated.
 pub fn unmaintained_loaders(node: &Node) -> anyhow::Result<Vec<String>> {
     let loaders = loaders(node)?.into_iter().filter(|loader| !loader.is_on_primary || !loader.is_current);
-    Ok(loaders.map(|loader| format!("nothing updates the GRUB in {}", loader.location)).collect())
+    Ok(loaders.map(|loader| format!("package updates do not refresh the copy of GRUB in {}", loader.location)).collect())
 }
 
 /// Returns the location of each copy of GRUB that differs from the installed one.

@@ -90,7 +90,7 @@ fn entry_position(menu: &str, version: &str) -> Option<usize> {
 /// Reverts [`boot_once`]. GRUB clears the selection automatically, except on storage that it cannot write to: RAID,
 /// LVM, ZFS and Btrfs (GRUB manual, "The GRUB environment block").
 pub fn clear_boot_once(node: &Node) -> anyhow::Result<()> {
-    // The kernel under test may lack the driver for /boot.
+    // The kernel that was booted once may lack the driver needed to mount /boot.
     if !node.exists(MENU) {
         return Ok(());
     }
@@ -111,9 +111,9 @@ fn has_bios_image(node: &Node) -> bool {
     ["/boot/grub/i386-pc/core.img", "/boot/grub/core.img"].iter().any(|path| node.exists(path))
 }
 
-/// Returns the reason why an update of grub-pc would stop at a prompt, or `None` if it would not or debconf gives no
-/// information. If GRUB for BIOS was ever installed, the package's postinst writes to the disks that are recorded in
-/// debconf.
+/// Returns the reason why an update of grub-pc would stop at a prompt, or `None` if there is no such problem or debconf
+/// gives no information. If GRUB for BIOS was ever installed, the package's postinst writes to the disks that are
+/// recorded in debconf.
 pub fn install_device_problem(node: &Node) -> anyhow::Result<Option<String>> {
     if !has_bios_image(node) || packages::versions(node, &["grub-pc"])?.is_empty() {
         return Ok(None);
@@ -127,12 +127,12 @@ pub fn install_device_problem(node: &Node) -> anyhow::Result<Option<String>> {
             _ if value("grub-pc/cloud_style_installation:") == Some("true") => return Ok(None),
             Some(disk) => format!("{disk} no longer exists"),
             None if disks.is_empty() && value("grub-pc/install_devices_empty:") != Some("true") => {
-                "none is selected".to_owned()
+                "no disk is selected".to_owned()
             }
             None => return Ok(None),
         };
     Ok(Some(format!(
-        "the grub-pc package does not know the disks to install GRUB on ({reason}), so updating it would fail"
+        "the grub-pc package cannot determine which disks to install GRUB on ({reason}), so updating it would fail"
     )))
 }
 

@@ -140,9 +140,9 @@ pub fn running_machine_type(node: &Node, vmid: u32, timeout: Duration) -> anyhow
     Ok(machine.map(|machine| machine.trim().to_owned()))
 }
 
-/// How long a migration may clean up after SIGTERM. Both programs forward the signal to the migration worker, which
-/// unlocks the guest and restarts a container (`PVE/AbstractMigrate.pm`). Killing the worker would leave the guest
-/// locked and a container stopped.
+/// How long a migration is given to clean up after SIGTERM. Both programs forward the signal to the migration worker,
+/// which unlocks the guest and restarts a container (`PVE/AbstractMigrate.pm`). Killing the worker would leave the
+/// guest locked and a container stopped.
 const MIGRATION_CLEANUP_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// Options for the migration of a virtual machine.

@@ -27,7 +27,7 @@ pub struct Instance {
 impl Instance {
     /// Renders the configuration. `check` is a command that fails while this node must not hold the address.
     ///
-    /// VRRP uses unicast, so that routers that run VRRP in the same network never receive its packets. The address is a
+    /// VRRP uses unicast, so routers running VRRP on the same network never receive its packets. The address is a
     /// /32, which adds no route, so it is never the source of the node's own traffic. Preemption is off, so the address
     /// moves only when necessary.
     pub fn conf(&self, check: &str) -> String {

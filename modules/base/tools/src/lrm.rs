@@ -11,8 +11,8 @@ use host::Node;
 use serde_json::Value;
 
 /// How long after its last heartbeat an LRM may still hold its watchdog. It writes a heartbeat every ten seconds, and
-/// watchdog-mux resets the node after 60 s without one; the remainder allows for clock skew. The HA manager waits
-/// equally long before it considers a node fenced.
+/// watchdog-mux resets the node after 60 s without one; the remainder allows for clock skew. The HA manager waits for
+/// the same time before it considers a node fenced.
 pub const HEARTBEAT_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// Instructions for releasing the watchdogs of the whole cluster, including that of a node whose HA resources cannot

@@ -12,10 +12,10 @@ const MOUNTS: &str = "/proc/mounts";
 const UNMOUNT_TIMEOUT: Duration = Duration::from_secs(10);
 const COMMAND_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Returns the paths that are mount points.
+/// Returns those of the given paths that are mount points.
 pub fn mounted(node: &Node, mut paths: Vec<String>) -> anyhow::Result<Vec<String>> {
-    let mounted = node.read(MOUNTS)?.unwrap_or_default();
-    paths.retain(|path| mounted.lines().any(|line| line.split(' ').nth(1) == Some(path)));
+    let mount_table = node.read(MOUNTS)?.unwrap_or_default();
+    paths.retain(|path| mount_table.lines().any(|line| line.split(' ').nth(1) == Some(path)));
     Ok(paths)
 }
 

@@ -50,8 +50,8 @@ pub fn parse(text: &str) -> anyhow::Result<Vec<Address>> {
     let entries: Vec<serde_json::Value> = serde_json::from_str(text)
         .map_err(|error| anyhow::anyhow!("cannot parse the output of \"ip -json address\": {error}"))?;
     let interfaces = entries.into_iter().filter_map(|value| serde_json::from_value::<Interface>(value).ok());
-    let entry = interfaces.filter(|interface| !interface.flags.iter().any(|flag| flag == "LOOPBACK"));
-    Ok(entry
+    let non_loopback = interfaces.filter(|interface| !interface.flags.iter().any(|flag| flag == "LOOPBACK"));
+    Ok(non_loopback
         .flat_map(|interface| {
             let (name, mtu) = (interface.ifname, interface.mtu);
             interface

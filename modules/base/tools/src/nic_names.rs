@@ -89,9 +89,9 @@ fn attribute(node: &Node, name: &str, file_name: &str) -> anyhow::Result<String>
 /// Returns the link file that udev applied to a NIC, unless it is the default or no longer exists. udev applies only
 /// one file, so ours must not hide the settings of another.
 fn link_file(node: &Node, name: &str) -> anyhow::Result<Option<String>> {
-    let entry =
+    let udev_data =
         node.read(&format!("/run/udev/data/n{}", attribute(node, name, "ifindex")?))?.unwrap_or_default();
-    let applied = entry.lines().find_map(|line| line.strip_prefix("E:ID_NET_LINK_FILE="));
+    let applied = udev_data.lines().find_map(|line| line.strip_prefix("E:ID_NET_LINK_FILE="));
     // Only the file name is used, because the initramfs keeps all link files in one directory.
     let file_name =
         applied.and_then(|path| path.rsplit('/').next()).filter(|file_name| *file_name != DEFAULT_LINK_FILE);

@@ -1,5 +1,5 @@
-//! Queries the installed packages by reading dpkg's status file. A program is run only for information that the file
-//! does not have.
+//! Queries the installed packages by reading dpkg's status file. dpkg or apt-get is run only for information that is
+//! not in the file.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -1,5 +1,5 @@
-//! Evaluates the API's access control in `/etc/default/pveproxy`, as pveproxy(8) describes it. The code is pure except
-//! for reading that file.
+//! Evaluates the API's access control in `/etc/default/pveproxy`, as pveproxy(8) describes it. Reading that file is the
+//! only I/O.
 //!
 //! pveproxy closes a denied connection before it presents a certificate, even if the connection comes from another
 //! member or from the node itself.
@@ -19,7 +19,7 @@ pub struct Access {
     pub allow: Vec<String>,
     /// The entries of `DENY_FROM`, as written in the file.
     pub deny: Vec<String>,
-    /// Whether `POLICY` is `deny`. The policy decides for an address that matches both lists or neither.
+    /// Whether `POLICY` is `deny`. The policy applies to an address that matches both lists or neither.
     pub is_default_deny: bool,
     /// The value of `LISTEN_IP`, unless pveproxy listens on all addresses.
     pub listen: Option<IpAddr>,

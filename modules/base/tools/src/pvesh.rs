@@ -76,7 +76,7 @@ impl Change {
 }
 
 /// Applies the changes that `plan` returns. A change has succeeded once `plan` no longer returns it. Each change is
-/// self-contained, so the next run completes an interrupted one.
+/// self-contained, so if a run is interrupted, the next run applies the remaining changes.
 pub fn apply(
     node: &Node,
     deadline: Deadline,
@@ -84,14 +84,14 @@ pub fn apply(
 ) -> anyhow::Result<()> {
     for change in plan()? {
         let description = &change.description;
-        ensure!(!deadline.is_expired(node), "no time was left to {description}: run this again to continue");
+        ensure!(!deadline.is_expired(node), "timed out before the step to {description}: run this again to continue");
         let output = change.run(node)?;
         let is_pending = plan()?.iter().any(|pending| pending.description == *description);
         ensure!(!is_pending, "Proxmox VE failed to {description}: {}", reason(&output));
     }
     if let Some(pending) = plan()?.first() {
         bail!(
-            "another user or process is changing the same settings, so it is still necessary to {}: run this again",
+            "another user or process is changing the same settings, and the step to {} is still pending: run this again",
             pending.description
         );
     }

@@ -15,7 +15,7 @@ pub struct QuorumStatus {
     pub nodeid: u32,
     /// The ring ID, such as `1.d`, which changes with every new membership.
     pub ring_id: String,
-    /// The values of the `Flags:` line, such as `Direct`, `Qdevice` and `2Node`.
+    /// The values of the `Flags:` line, such as `Quorate`, `Qdevice` and `2Node`.
     pub flags: Vec<String>,
     /// The votes of each member, by node ID.
     pub votes: Vec<(u32, u32)>,
@@ -38,7 +38,7 @@ pub fn query(node: &Node, timeout: Duration) -> anyhow::Result<Option<QuorumStat
 }
 
 /// Parses the output of `-s` (not `-l`), with decimal or hexadecimal (`-H`) node IDs. Returns `None` if it has no
-/// `Direct:` line.
+/// `Quorate:` line.
 pub fn parse(text: &str) -> Option<QuorumStatus> {
     let mut status = QuorumStatus::default();
     let mut has_quorate_line = false;

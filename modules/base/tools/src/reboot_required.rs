@@ -12,7 +12,8 @@ const FLAG_FILE: &str = "/run/reboot-required";
 /// and permanently.
 const PIN_FILES: [&str; 2] = ["/etc/kernel/next-boot-pin", "/etc/kernel/proxmox-boot-pin"];
 
-/// Returns a message for each reason to reboot. The list is empty if the node runs the software that is installed.
+/// Returns a message for each reason to reboot. The list is empty if the node is already running the installed
+/// software.
 pub fn reasons(node: &Node) -> anyhow::Result<Vec<String>> {
     let mut reboot_reasons = Vec::new();
     let running = node.read("/proc/sys/kernel/osrelease")?.unwrap_or_default();

@@ -74,7 +74,8 @@ fn reload(node: &Node, own_name: &str, config: &Value) -> anyhow::Result<()> {
     ensure_safe(node, config)?;
     let path = format!("/nodes/{own_name}/network");
     let mut args = vec!["set", &path];
-    // Releases without this parameter always regenerate FRR's configuration; the first ones with it do so only on request.
+    // Releases without the `regenerate-frr` parameter always regenerate FRR's configuration. The first releases that
+    // have it do so only on request.
     let has_parameter = || {
         anyhow::Ok(
             node.read("/usr/share/perl5/PVE/API2/Network.pm")?

@@ -50,8 +50,8 @@ pub struct Settings {
 /// installed. `Match` blocks are evaluated against these addresses (sshd(8), `-C`), and sshd fails if a block tests a
 /// parameter that is not given.
 pub fn settings(node: &Node, source: &str, destination: &str) -> anyhow::Result<Option<Settings>> {
-    let login = connection_spec(source, destination);
-    match node.run(&Cmd::new("sshd", ["-T", "-C", login.as_str()], TIMEOUT)) {
+    let spec = connection_spec(source, destination);
+    match node.run(&Cmd::new("sshd", ["-T", "-C", spec.as_str()], TIMEOUT)) {
         Ok(output) if output.is_success() => Ok(Some(parse(&output.stdout))),
         Ok(output) => Err(anyhow::anyhow!(
             "\"sshd -T\" failed, so the key files that sshd reads are unknown: correct sshd_config: {}",
@@ -166,14 +166,14 @@ fn keep_keys_except(node: &Node, other_keys: &str, excluded_keys: &[String]) -> 
         missing
     };
     if missing_in("").is_empty() {
-        return Ok("no key depends on /root/.ssh/authorized_keys alone".to_owned());
+        return Ok("no key needs to be copied from /root/.ssh/authorized_keys".to_owned());
     }
     // This is done before any key is written, because keys that an earlier run copied are useless unless sshd reads the
     // file.
-    let drop_in = ensure_second_file_is_read(node, &settings)?;
+    let drop_in_note = ensure_second_file_is_read(node, &settings)?;
     let missing = missing_in(&local_keys);
     if missing.is_empty() {
-        return Ok(format!("every key is already in {OWN_KEYS}{drop_in}"));
+        return Ok(format!("every key is already in {OWN_KEYS}{drop_in_note}"));
     }
     // sshd uses the first line that matches a key, so an outdated cloud-init line that refuses the login must not
     // precede the copied key.
@@ -186,7 +186,7 @@ fn keep_keys_except(node: &Node, other_keys: &str, excluded_keys: &[String]) -> 
     text.push_str(&missing_text);
     node.create_private_dir("/root/.ssh")?;
     node.write(OWN_KEYS, text.as_bytes(), FileMode::Private)?;
-    Ok(format!("{} authorised in {OWN_KEYS}{drop_in}", plural(missing.len(), "key")))
+    Ok(format!("{} authorised in {OWN_KEYS}{drop_in_note}", plural(missing.len(), "key")))
 }
 
 /// Returns the key lines that are in `authorised` but not in `local_keys`. The node's own key is skipped: Proxmox VE
@@ -224,7 +224,7 @@ fn ensure_second_file_is_read(node: &Node, settings: &Settings) -> anyhow::Resul
     if !reads_second(&updated) {
         node.remove(DROP_IN)?;
         bail!(
-            "sshd reads only {} and does not include {DROP_IN}, so root would lose its access during the join: add \
+            "sshd reads only {} and does not include {DROP_IN}, so root would lose SSH access during the join: add \
              \"AuthorizedKeysFile {}\" to sshd_config",
             settings.key_files.join(" "),
             files.join(" ")
@@ -369,7 +369,7 @@ mod tests {
         // The second attempt must fail too, because keys in a file that sshd ignores do not grant access.
         for _ in 0..2 {
             let error = keep_own_keys(&node).unwrap_err().to_string();
-            assert!(error.contains("root would lose its access"), "{error}");
+            assert!(error.contains("root would lose SSH access"), "{error}");
             assert!(!node.exists(DROP_IN));
         }
         node.write(OWN_KEYS, format!("{CONTROLLER}\n").as_bytes(), FileMode::Private).unwrap();

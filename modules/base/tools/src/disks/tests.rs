@@ -95,7 +95,7 @@ fn no_wipe_command_is_suggested_for_a_disk_in_use() {
 #[test]
 fn wiping_is_suggested_only_for_unused_lvm_volumes() {
     for (uuid, volume, mounts, problem) in [
-        // The leftovers of an old installation.
+        // Leftovers from an old installation.
         ("LVM-x", "old--group-root", "", "it is used by LVM"),
         ("LVM-x", "my--vms-vm--100--disk--0", "", "it holds a Proxmox VE storage, in volume group my-vms"),
         (
@@ -128,7 +128,7 @@ fn osd_databases_are_not_treated_as_old_data() {
     for entry in [r#","used":"LVM","db":3"#, r#","used":"LVM","wal":"2""#] {
         let message = remedy(&only_disk(&with_disk(entry)), BY_ID, true);
         assert!(
-            message.starts_with("it holds the databases of OSDs") && message.contains("specify another disk"),
+            message.starts_with("it holds OSD databases") && message.contains("specify another disk"),
             "{message}"
         );
     }
@@ -142,7 +142,7 @@ fn disk_is_shared_when_all_its_names_match() {
     };
     let san_disk = disk(&["scsi-3600", "wwn-0x600"]);
     assert!(is_shared(&san_disk, &disk(&["wwn-0x600", "scsi-3600"])));
-    // Neither a series of disks with the same `eui` nor identical virtual disks count as shared.
+    // Neither different disks with the same `eui` nor identical virtual disks count as shared.
     assert!(!is_shared(&disk(&["nvme-A_1", "nvme-eui.01"]), &disk(&["nvme-A_2", "nvme-eui.01"])));
     assert!(!is_shared(&disk(&["scsi-0QEMU_drive-scsi1"]), &disk(&["scsi-0QEMU_drive-scsi1"])));
 }

@@ -340,7 +340,7 @@ fn installation_that_cannot_succeed_is_refused_before_any_change() {
                 fake.write("/boot/grub/i386-pc/core.img", "");
                 stub_command(fake, "debconf-show", 0, "* grub-pc/install_devices: /dev/disk/by-id/gone\n");
             },
-            "does not know the disks",
+            "cannot determine which disks",
         ),
         (
             |fake| {
@@ -351,7 +351,7 @@ fn installation_that_cannot_succeed_is_refused_before_any_change() {
                 let second_esp = r#"{"blockdevices": [{"path": "/dev/nvme1n1p1", "parttype": "0xef", "fstype": "vfat", "mountpoints": ["/boot/efi2"]}]}"#;
                 stub_command(fake, "lsblk", 0, second_esp);
             },
-            "debian-efi] nothing updates the GRUB in /boot/efi2/EFI/debian/grubx64.efi",
+            "debian-efi] package updates do not refresh the copy of GRUB in /boot/efi2/EFI/debian/grubx64.efi",
         ),
         (|fake| stub_command(fake, "findmnt", 0, "/dev/md1 ext3"), "debian-fallback]"),
         (|fake| fake.write("/var/lib/dkms/zfs/source", ""), "kernel module zfs was built by DKMS"),
