@@ -1,7 +1,7 @@
 //! The operation that creates a single-node cluster on this node.
 //!
 //! `pvecm create` exits with 0 on several failures, so success is determined from the state of corosync, pmxcfs and the
-//! API afterwards. On failure, the node is separated from the cluster by the procedure that Proxmox VE documents.
+//! API afterwards. On failure, the node is separated from the cluster using the procedure that Proxmox VE documents.
 
 use std::time::Duration;
 
@@ -81,7 +81,7 @@ pub fn link_value(link: &LinkAddress) -> String {
     }
 }
 
-/// Returns why `name` is not a valid cluster name, if it is not. Proxmox VE requires 1 to 15 characters in node name
+/// Returns the problem with a cluster name, if any. Proxmox VE requires 1 to 15 characters in node name
 /// syntax.
 pub fn name_problem(name: &str) -> Option<String> {
     let is_allowed_char = |byte: u8| byte.is_ascii_alphanumeric() || byte == b'-';
@@ -213,9 +213,9 @@ impl Operation for Request {
         }
         run.step("restore files", |run| {
             let had_drop_in = run.node.exists(sshd::DROP_IN);
-            let config = run.node.read("/etc/ssh/sshd_config")?;
+            let sshd_config = run.node.read("/etc/ssh/sshd_config")?;
             snapshot.restore(&MODIFIED_PATHS)?;
-            let is_changed = run.node.read("/etc/ssh/sshd_config")? != config;
+            let is_changed = run.node.read("/etc/ssh/sshd_config")? != sshd_config;
             if is_changed || had_drop_in != run.node.exists(sshd::DROP_IN) {
                 sshd::reload(run.node)?;
             }

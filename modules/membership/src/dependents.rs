@@ -1,4 +1,4 @@
-//! Finds what depends on a node that leaves its cluster and could be lost or damaged without warning: guests whose
+//! Finds the resources that could be lost or damaged without warning when a node leaves its cluster: guests whose
 //! configuration no other node keeps, Ceph daemons, and shared storages. Read-only.
 
 use std::collections::BTreeMap;
@@ -25,8 +25,8 @@ pub struct Dependents {
     pub shared_storages: Vec<String>,
     /// For each guest of this node that has disks on shared storages, the IDs of those storages.
     pub shared_disks: BTreeMap<u32, Vec<String>>,
-    /// The storages on the cluster's Ceph, to which this node loses access when it leaves. Only set if the node has
-    /// neither Ceph daemons nor guests, and the other nodes stay in the cluster.
+    /// The cluster's Ceph-backed storages, which this node can no longer access after it leaves. Only set if the node
+    /// has neither Ceph daemons nor guests, and the other nodes stay in the cluster.
     pub ceph_access: Option<Vec<String>>,
 }
 

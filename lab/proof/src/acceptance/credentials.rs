@@ -260,7 +260,7 @@ fn changed_host_key_is_refused(
         "other-host-key",
         joiner,
         token_text,
-        &["another host key", "nothing was sent"],
+        &["different host key", "nothing was sent"],
     );
     for node in [member, second_member] {
         ctx.sh(node, restore)?;

@@ -95,7 +95,7 @@ pub fn leaks_no_secret(ctx: &ScenarioContext<'_>) -> Result<()> {
         ensure_refused(&run, &["certificate", &listener_pin])?;
     }
     let token_run = ctx.task("middle-token", joiner, "pve_cluster_join", &join_args(&token, joiner), &[])?;
-    ensure_refused(&token_run, &["another host key", "nothing was sent"])?;
+    ensure_refused(&token_run, &["different host key", "nothing was sent"])?;
     ctx.ensure_unchanged(&before)?;
     for (kind, method) in [("ticket", "ticket"), ("temporary_password", "expect")] {
         let run = setup.join_with_credential(kind, method, &member_pin, joiner)?;

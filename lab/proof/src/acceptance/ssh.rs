@@ -36,7 +36,7 @@ pub fn method(ctx: &ScenarioContext<'_>) -> Result<()> {
     let initial_state: Vec<String> = leftovers(ctx, &nodes)?;
     let run = ctx.play("site.yml", "other-host-key").args(METHOD_ARGS).args(["-e", WRONG_HOST_KEY]).run()?;
     ensure!(!run.is_success, "a wrong host key was accepted");
-    for fragment in ["another host key", "nothing was sent"] {
+    for fragment in ["different host key", "nothing was sent"] {
         ensure!(
             run.messages().contains(fragment),
             "the refusal does not contain {fragment:?}: {}",

@@ -29,7 +29,7 @@ const ADDRESS_KEYWORDS: [&str; 12] = [
 
 /// Moves the addresses of each new port or slave, and of its aliases, to the topmost interface, because a member cannot
 /// have addresses.
-pub(super) fn take_over_members(
+pub(super) fn take_over_member_addresses(
     file: &mut Interfaces,
     before: &Interfaces,
     masters: &Masters,
@@ -37,7 +37,7 @@ pub(super) fn take_over_members(
     desired: &[DesiredInterface],
     links: &[Link],
 ) -> anyhow::Result<()> {
-    let chain = std::iter::successors(Some(name), |below| masters.first(below)).take(file.by_name.len() + 1);
+    let chain = std::iter::successors(Some(name), |lower| masters.first(lower)).take(file.by_name.len() + 1);
     let top = chain.last().unwrap_or(name).to_owned();
     for member in new_members(file, before, name) {
         for from in Vec::from_iter(file.with_aliases(&member).map(|(from, _)| from.clone())) {
@@ -122,15 +122,15 @@ fn should_move(
             return Ok(false);
         }
     }
-    let [lower, other] = [without_alias(from), to].map(|name| [file.all_lower(name), vec![name]].concat());
-    let shares_lower_interface = lower.iter().any(|iface| other.contains(iface));
-    let is_stacked = lower.contains(&to) || other.contains(&without_alias(from));
+    let [from_stack, to_stack] = [without_alias(from), to].map(|name| [file.all_lower(name), vec![name]].concat());
+    let shares_lower_interface = from_stack.iter().any(|iface| to_stack.contains(iface));
+    let is_stacked = from_stack.contains(&to) || to_stack.contains(&without_alias(from));
     // The address has only just been taken over from a new port or slave.
     let is_in_transit = !before.by_name.get(from).is_some_and(|old| old.has_address(address.addr()));
     let may_move = is_stacked || shares_lower_interface && (is_in_transit || source_request.is_some());
     // Duplicate addresses are normal when a hosting provider routes guest addresses, and on links that have no network
     // of their own.
-    let is_duplicate_allowed = is_without_ports(file, to) || address.prefix_len() == address.max_prefix_len();
+    let is_duplicate_allowed = is_portless_bridge(file, to) || address.prefix_len() == address.max_prefix_len();
     ensure!(
         may_move || is_duplicate_allowed,
         "{from} already has the address {}, which is requested for {to}: list {from} too, either with that address \
@@ -141,7 +141,7 @@ fn should_move(
 }
 
 /// Returns whether the interface is a bridge without ports, which serves only guests.
-pub(super) fn is_without_ports(file: &Interfaces, name: &str) -> bool {
+pub(super) fn is_portless_bridge(file: &Interfaces, name: &str) -> bool {
     file.by_name.get(name).is_some_and(|iface| iface.kind(name) == Kind::Bridge && iface.members().is_empty())
 }
 

@@ -59,15 +59,15 @@ fn check_custom_lines(before: &Interfaces, after: &Interfaces, name: &str) -> an
         (Some(old), Some(new)) if has_addressing(old) && !has_addressing(new) => ("have no address", false),
         _ => return Ok(()),
     };
-    for (dependant, iface) in &after.by_name {
+    for (dependent, iface) in &after.by_name {
         let refers_to_interface =
-            |line: &&String| mentions(line, name) || dependant == name && mentions(line, "IFACE");
+            |line: &&String| mentions(line, name) || dependent == name && mentions(line, "IFACE");
         let would_break =
             |line: &&String| is_removed || ROUTING_FRAGMENTS.iter().any(|fragment| line.contains(fragment));
         if let Some(line) = iface.custom_lines.iter().flatten().filter(refers_to_interface).find(would_break)
         {
             bail!(
-                "{name} would {effect}, but the line {line:?} of {dependant} depends on it: change or remove that line \
+                "{name} would {effect}, but the line {line:?} of {dependent} depends on it: change or remove that line \
                  first"
             );
         }
@@ -81,10 +81,10 @@ fn mentions(line: &str, name: &str) -> bool {
     let is_name_char = |character: char| character.is_ascii_alphanumeric() || "_-".contains(character);
     line.match_indices(name).any(|(index, _)| {
         let rest = &line[index + name.len()..];
-        let is_longer = rest
+        let has_numeric_suffix = rest
             .strip_prefix(['.', ':'])
-            .is_some_and(|id| id.starts_with(|digit: char| digit.is_ascii_digit()));
-        !line[..index].ends_with(is_name_char) && !rest.starts_with(is_name_char) && !is_longer
+            .is_some_and(|id| id.starts_with(|character: char| character.is_ascii_digit()));
+        !line[..index].ends_with(is_name_char) && !rest.starts_with(is_name_char) && !has_numeric_suffix
     })
 }
 

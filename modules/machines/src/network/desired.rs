@@ -91,7 +91,7 @@ impl DesiredInterface {
                 .get("bridge-vids")
                 .is_some_and(|current| expand_vlan_ids(current) == expand_vlan_ids(ids))
         };
-        let has_by_default = |policy: &str| {
+        let is_implicit_policy = |policy: &str| {
             policy == "layer2"
                 && previous_mode.is_some()
                 && !previous.settings.contains_key("bond-xmit-hash-policy")
@@ -118,7 +118,7 @@ impl DesiredInterface {
             (SLAVES, self.slaves.as_ref().map(|slaves| slaves.join(" "))),
             ("bond-mode", mode.map(str::to_owned)),
             ("bond-primary", self.primary.clone()),
-            ("bond-xmit-hash-policy", self.hash_policy.clone().filter(|policy| !has_by_default(policy))),
+            ("bond-xmit-hash-policy", self.hash_policy.clone().filter(|policy| !is_implicit_policy(policy))),
             (PARENT, self.parent.clone().filter(|_| vlan_parent_from_name(name).is_none())),
             ("vlan-id", self.vlan_id.filter(|_| vlan_id_in_name(name).is_none()).map(|id| id.to_string())),
             (MTU, self.mtu.map(|mtu| mtu.to_string())),
@@ -152,12 +152,10 @@ impl DesiredInterface {
             "{name} is not a bond, so the options \"mode\", \"primary\" and \"hash_policy\" do not apply: specify \
              its slaves"
         );
-        let is_same =
-            self.vlan_id.is_none_or(|requested| vlan_id_in_name(name).is_none_or(|id| requested == id))
+        let agrees_with_name = self.vlan_id.is_none_or(|requested| vlan_id_in_name(name).is_none_or(|id| requested == id))
                 && self.parent.as_deref().is_none_or(|requested| Some(requested) == iface.parent(name));
         ensure!(
-            is_same,
-            "the name {name} contradicts the option \"parent\" or \"vlan_id\": omit those options"
+            agrees_with_name, "the name {name} contradicts the option \"parent\" or \"vlan_id\": omit those options"
         );
         Ok(())
     }
@@ -211,7 +209,7 @@ impl DesiredInterface {
         if ![LACP, "balance-xor"].contains(&mode.as_str()) {
             ensure!(
                 self.hash_policy.is_none(),
-                "mode={mode} of {name} does not support the option \"hash_policy\""
+                "{name} uses mode={mode}, which does not support the option \"hash_policy\""
             );
             iface.settings.remove("bond-xmit-hash-policy");
         }
@@ -357,11 +355,11 @@ pub(super) fn same_items<T: PartialEq>(left: &[T], right: &[T]) -> bool {
 
 /// Expands a `bridge-vids` value into individual VLAN IDs.
 fn expand_vlan_ids(ids: &str) -> BTreeSet<u16> {
-    let range = |word: &str| {
+    let parse_range = |word: &str| {
         let (first, last) = word.split_once('-').unwrap_or((word, word));
         Some(first.parse::<u16>().ok()?..=last.parse().ok()?)
     };
-    ids.split([',', ' ']).filter_map(range).flatten().collect()
+    ids.split([',', ' ']).filter_map(parse_range).flatten().collect()
 }
 
 fn yes_or_no(flag: bool) -> &'static str {

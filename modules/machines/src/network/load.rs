@@ -30,7 +30,7 @@ pub(super) fn apply_staged(
     let is_relevant = |mismatch: &Mismatch| {
         change.changed_names.contains(&mismatch.name) || !known_mismatches.contains(&mismatch.text)
     };
-    // An unchanged interface that was down before may come up only partially, which is ignored.
+    // An unchanged interface that was down before may come up only partially, so its mismatches are ignored.
     let was_up = |mismatch: &Mismatch| {
         change.changed_names.contains(&mismatch.name)
             || !known_mismatches.contains(&format!("{} {DOWN}", mismatch.name))
@@ -41,7 +41,7 @@ pub(super) fn apply_staged(
         Duration::from_millis(200),
         || {
             let pending = mismatches(node, &after)?.into_iter().filter(is_relevant).filter(was_up);
-            let pending: Vec<String> = pending.map(|entry| entry.text).collect();
+            let pending: Vec<String> = pending.map(|mismatch| mismatch.text).collect();
             Ok(if pending.is_empty() { Progress::Done(()) } else { Progress::Pending(pending.join("; ")) })
         },
     );
@@ -76,7 +76,7 @@ pub(super) fn restore(
         remove_obsolete(node, &new_file, &file)?;
         remaining = mismatches(node, &file)?
             .into_iter()
-            .map(|entry| entry.text)
+            .map(|mismatch| mismatch.text)
             .filter(|text| !known_mismatches.contains(text))
             .collect();
         if remaining.is_empty() {

@@ -73,7 +73,7 @@ pub fn predict(
     links: &[links::Link],
 ) -> anyhow::Result<Interfaces> {
     let after = plan::plan(before, desired, links)?;
-    // A NIC that is requested with an address gets the address first, and then passes it to the bridge.
+    // An address that is requested for a NIC is assigned to the NIC first, and then moved to the bridge.
     match bridge.and_then(|name| plan::first_bridge(&after, name)) {
         Some(bridge_request) => plan::plan(&after, &[bridge_request], links),
         None => Ok(after),

@@ -50,9 +50,9 @@ pub(super) fn adjust(
 ) -> anyhow::Result<()> {
     let (masters, old_masters) = (&file.masters(), &before.masters());
     for name in present.iter().map(|iface| &iface.name) {
-        let is_same = effective_mtu(file, masters, name) == effective_mtu(before, old_masters, name)
+        let is_unchanged = effective_mtu(file, masters, name) == effective_mtu(before, old_masters, name)
             && file.all_lower(name) == before.all_lower(name);
-        if !is_same {
+        if !is_unchanged {
             adjust_lower(file, [masters, old_masters], name, present, links)?;
         }
     }

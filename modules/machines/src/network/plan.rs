@@ -61,7 +61,7 @@ pub(super) fn plan(
         mtus::inherit(&mut after, before, &masters, &iface.name, links);
     }
     for iface in &present {
-        addressing::take_over_members(&mut after, before, &masters, &iface.name, &desired, links)?;
+        addressing::take_over_member_addresses(&mut after, before, &masters, &iface.name, &desired, links)?;
     }
     addressing::assign_addresses(&mut after, before, &masters, &desired)?;
     for iface in &absent {

@@ -13,7 +13,7 @@ use operation::audit;
 use tools::links::{self, Link};
 use tools::{cfgtool, guests, names, packages};
 
-use super::addressing::is_without_ports;
+use super::addressing::is_portless_bridge;
 use super::{Change, dependencies, files, load, plan};
 
 const TIMEOUT: Duration = Duration::from_secs(10);
@@ -40,11 +40,11 @@ pub(super) fn ensure_safe(node: &Node, change: &Change, links: &[Link]) -> anyho
     }
     let node_name = names::own_name(node)?;
     for name in change.changed_names.iter().filter(|name| !change.after.by_name.contains_key(*name)) {
-        let is_guest = |link: &&Link| {
+        let is_guest_port = |link: &&Link| {
             link.master.as_ref() == Some(name) && !change.before.all_lower(name).contains(&&*link.name)
         };
-        if let Some(guest) = links.iter().find(is_guest) {
-            bail!("{name} is in use by guest port {}: move that guest to another bridge first", guest.name);
+        if let Some(port) = links.iter().find(is_guest_port) {
+            bail!("{name} is in use by guest port {}: move that guest to another bridge first", port.name);
         }
         if let Some(guest) = guest_using_bridge(node, &node_name, name)? {
             bail!("{guest} has a NIC on {name} and would no longer start: move it to another bridge first");
@@ -123,7 +123,8 @@ fn guest_using_bridge(node: &Node, node_name: &str, bridge: &str) -> anyhow::Res
     Ok(None)
 }
 
-/// Refuses to leave a network that the node needs for migration, replication, Ceph OSDs or a mounted storage.
+/// Refuses a change that would take the node off a network that it needs for migration, replication, Ceph OSDs or a
+/// mounted storage.
 fn ensure_networks_kept(node: &Node, change: &Change) -> anyhow::Result<()> {
     let networks = |path: &str, keys: &[&str]| {
         let text = node.pmxcfs().read(path)?.unwrap_or_default();
@@ -184,9 +185,9 @@ fn ensure_addresses_kept(node: &Node, node_name: &str, change: &Change) -> anyho
     let corosync_addresses =
         cfgtool::query(node, TIMEOUT)?.unwrap_or_default().links.into_iter().map(|link| link.address);
     let corosync_addresses: Vec<String> = corosync_addresses.collect();
-    let ceph = node.pmxcfs().read("/etc/pve/ceph.conf")?.unwrap_or_default();
+    let ceph_conf = node.pmxcfs().read("/etc/pve/ceph.conf")?.unwrap_or_default();
     let monitor_addresses =
-        ceph.lines().filter_map(|line| line.trim().strip_prefix("public_addr")?.split('=').nth(1));
+        ceph_conf.lines().filter_map(|line| line.trim().strip_prefix("public_addr")?.split('=').nth(1));
     let needed = [
         (
             "this connection uses",
@@ -200,7 +201,7 @@ fn ensure_addresses_kept(node: &Node, node_name: &str, change: &Change) -> anyho
         for address in addresses.iter().filter_map(|text| text.parse::<IpAddr>().ok()) {
             // A bridge without ports that duplicates a NIC's address is no substitute for that NIC.
             let [old_owner, new_owner] = [&change.before, &change.after].map(|file| {
-                file.owners(address).into_iter().map(|name| (!is_without_ports(file, name), name)).max()
+                file.owners(address).into_iter().map(|name| (!is_portless_bridge(file, name), name)).max()
             });
             let Some((was_connected, owner)) = old_owner else { continue };
             ensure!(

@@ -1,6 +1,6 @@
-//! Handles interfaces that are defined in ways this crate does not manage: by Open vSwitch, name patterns, commands or
-//! other programs. A request may describe them as they are, but is refused if it would change their definition.
-//! Performs no I/O.
+//! Handles interfaces that are defined in ways this crate does not manage: by Open vSwitch, port name patterns, custom
+//! commands or other programs. A request may describe them as they are, but is refused if it would change their
+//! definition. Performs no I/O.
 
 use anyhow::{bail, ensure};
 use formats::interfaces::{Interface, Interfaces, Kind};

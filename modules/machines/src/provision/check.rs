@@ -24,13 +24,13 @@ const KEYBOARDS: [&str; 25] = [
 const HASH_FORMATS: [(&str, usize); 8] =
     [("y", 43), ("gy", 43), ("7", 43), ("6", 86), ("5", 43), ("2b", 53), ("2y", 53), ("2a", 53)];
 
-/// Returns every problem with an answer file, each with a remedy. The list is empty if the file would work. `disks` is
-/// the number of selected disks, if known.
-pub fn validate(answer: &Answer, disks: Option<usize>, locales: &Locales) -> Vec<String> {
+/// Returns every problem with an answer file, each with a remedy. The list is empty if the file would work.
+/// `disk_count` is the number of selected disks, if known.
+pub fn validate(answer: &Answer, disk_count: Option<usize>, locales: &Locales) -> Vec<String> {
     let mut problems = Vec::new();
     check_global(&answer.global, locales, &mut problems);
     network::validate(&answer.network, &mut problems);
-    disks::validate(&answer.disk_setup, disks, &mut problems);
+    disks::validate(&answer.disk_setup, disk_count, &mut problems);
     if let Some(webhook) = &answer.post_installation_webhook {
         check_webhook(webhook, &mut problems);
     }

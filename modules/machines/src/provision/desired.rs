@@ -27,9 +27,9 @@ pub struct DesiredNode {
     pub host: Option<String>,
     /// IP address that the node has or will receive.
     pub address: String,
-    /// Facts of the node, if it could be inspected.
+    /// Facts about the node, if it could be inspected.
     pub info: Option<Box<NodeFacts>>,
-    /// Ceph facts of the node, if it could be inspected.
+    /// Ceph facts about the node, if it could be inspected.
     pub ceph: Option<CephFacts>,
     /// MAC address of the NIC that receives the node's address.
     pub mac: Option<String>,
@@ -88,7 +88,7 @@ pub struct ReportTarget {
     pub fingerprint: Fingerprint,
     /// Token that the report must contain.
     pub token: SecretString,
-    /// Whether the installer supports tokens, which it does from 9.2. Otherwise the token is part of the URL.
+    /// Whether the installer supports tokens, as version 9.2 and later do. Otherwise the token is part of the URL.
     pub supports_token: bool,
     /// Whether someone other than the machine could obtain the answer file. If so, the file contains no usable
     /// password.
@@ -111,7 +111,7 @@ impl DesiredNode {
             // Fall back to DHCP, because any further network errors would only be consequences of this one.
             draft.set("network", "source", "from-dhcp");
         }
-        let disks = self.fill_disks(&mut draft).map_err(|problem| problems.push(problem)).ok();
+        let disk_count = self.fill_disks(&mut draft).map_err(|problem| problems.push(problem)).ok();
         let mut warnings = Vec::new();
         if draft.remove_section("post-installation-webhook") {
             warnings.push(
@@ -121,9 +121,9 @@ impl DesiredNode {
         }
         self.fill_webhook(&mut draft, report);
         let answer = draft.to_answer().map_err(|errors| problems.extend(errors)).ok();
-        if let (Some(answer), Some(disks)) = (&answer, disks) {
-            problems.extend(check::validate(answer, disks, locales));
-            warnings.extend(check::selection_warning(&answer.disk_setup, disks));
+        if let (Some(answer), Some(disk_count)) = (&answer, disk_count) {
+            problems.extend(check::validate(answer, disk_count, locales));
+            warnings.extend(check::selection_warning(&answer.disk_setup, disk_count));
             problems.extend(self.login_problem(&answer.global.root_ssh_keys, report.is_medium_public));
         }
         let Some(answer) = answer.filter(|_| problems.is_empty()) else { return Err(problems) };

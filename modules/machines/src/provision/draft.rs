@@ -22,7 +22,7 @@ impl Draft {
         let table = text.parse::<Table>().map_err(|error| {
             let preceding_text = error.span().and_then(|span| text.get(..span.start));
             let line = preceding_text.map_or(1, |preceding_text| preceding_text.matches('\n').count() + 1);
-            format!("the answer file is not valid TOML: syntax error in line {line}")
+            format!("the answer file is not valid TOML: syntax error on line {line}")
         })?;
         let mut duplicates = Vec::new();
         let table = normalise_keys(table, &mut duplicates);
@@ -125,8 +125,8 @@ fn describe_error(section: &str, error: &toml::de::Error) -> String {
     format!("{key} in [{section}] of the answer file is not valid: expected {expected}")
 }
 
-/// Converts keys to their current spelling, with hyphens in place of the underscores that were used until 8.4. Keys
-/// that appear in both spellings are added to `duplicates`.
+/// Converts keys to their current spelling, with hyphens in place of the underscores that the installer used until
+/// version 8.4. Keys that appear in both spellings are added to `duplicates`.
 fn normalise_keys(table: Table, duplicates: &mut Vec<String>) -> Table {
     let mut normalised = Table::new();
     for (key, value) in table {
@@ -168,7 +168,7 @@ mod tests {
             Ok(draft) => draft.to_answer().unwrap_err().join("\n"),
             Err(problem) => problem,
         };
-        assert!(problem("[global]\nroot-password = Secret1\n").contains("in line 2"));
+        assert!(problem("[global]\nroot-password = Secret1\n").contains("on line 2"));
         assert!(
             problem("[global]\nroot-password = \"a\"\nroot_password = \"b\"\n")
                 .contains("root-password twice")

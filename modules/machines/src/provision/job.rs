@@ -78,7 +78,7 @@ pub struct InstallJob {
     /// Timeouts for the stages of the installation.
     #[serde(rename = "limits")]
     pub timeouts: Timeouts,
-    /// Time at which the node was armed. All times in this struct are in seconds since 1970.
+    /// Time at which the node was armed. All times in this struct are Unix timestamps.
     #[serde(rename = "armed")]
     pub armed_at: u64,
     /// Time at which the machine fetched the answer file.
@@ -92,7 +92,7 @@ pub struct InstallJob {
     /// Time at which a later run restarted the wait for the node's API.
     #[serde(rename = "awaited")]
     pub boot_wait_restarted_at: Option<u64>,
-    /// What prevents the node from coming up, with a remedy.
+    /// The problem that prevents the node from coming up, with a remedy.
     pub obstacle: Option<String>,
     /// Time at which the node's API first responded.
     #[serde(rename = "up")]
@@ -143,7 +143,7 @@ impl InstallJob {
         let (pending, timeout) = match (self.fetched_at, self.reported_at) {
             _ if self.ready_at.is_some() => return self.last_event.clone(),
             (None, _) if self.last_refusal.is_some() => {
-                ("the answer file has not been given to any machine", self.timeouts.start)
+                ("the answer file has not been served to any machine", self.timeouts.start)
             }
             (None, _) => ("the machine has not requested its answer file", self.timeouts.start),
             (Some(_), None) => {
@@ -152,7 +152,7 @@ impl InstallJob {
             (_, Some(_)) => ("the node is installed, but its API has not responded", self.timeouts.boot),
         };
         let time_note = match self.phase(now) {
-            // The job was ended before its deadline.
+            // The job was aborted before its deadline.
             Phase::Failed if timeout == 0 => String::new(),
             Phase::Failed => format!(" within {} min", timeout.div_ceil(60)),
             _ => " yet".to_owned(),
@@ -195,9 +195,9 @@ impl InstallJob {
     }
 }
 
-/// Returns the current time in seconds since 1970.
+/// Returns the current time as a Unix timestamp.
 pub fn now(node: &Node) -> u64 {
-    node.now().duration_since(UNIX_EPOCH).map_or(0, |time| time.as_secs())
+    node.now().duration_since(UNIX_EPOCH).map_or(0, |elapsed| elapsed.as_secs())
 }
 
 /// Takes the lock that serialises changes to jobs.

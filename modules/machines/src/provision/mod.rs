@@ -1,10 +1,10 @@
-//! Turns bare machines into nodes. A service gives each machine that is to be installed its answer file, exactly once,
+//! Turns bare machines into nodes. A service sends each target machine its answer file exactly once,
 //! and receives the machine's report when the installation has finished.
 //!
 //! `draft` holds an incomplete answer file, which `desired` completes with the settings from the inventory. `disks`
-//! selects disks by stable properties, `check` rejects answer files that would not work, and `plan` decides whose disks
-//! may be wiped. Arming a node stores a `job` for it. The `service` responds according to these jobs once `sender` has
-//! verified where a request came from, and `unit` runs the service under systemd.
+//! selects disks by stable properties, `check` rejects answer files that would not work, and `plan` decides which
+//! nodes' disks may be wiped. Arming a node stores a `job` for it. The `service` responds according to these jobs once
+//! `sender` has verified where a request came from, and `unit` runs the service under systemd.
 
 mod answer;
 mod check;

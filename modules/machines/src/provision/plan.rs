@@ -73,12 +73,12 @@ fn refusal_reasons(
     open_port: impl Fn(&DesiredNode) -> Option<String>,
 ) -> Vec<String> {
     let mut reasons = Vec::new();
-    let cluster_listing_node = |info: &NodeFacts| {
+    let containing_cluster = |info: &NodeFacts| {
         let cluster = info.cluster.as_ref()?;
         cluster.nodes.iter().any(|member| member.name == node.name).then(|| cluster.name.clone())
     };
     let membership =
-        nodes.iter().find_map(|other| Some((other, cluster_listing_node(other.info.as_deref()?)?)));
+        nodes.iter().find_map(|other| Some((other, containing_cluster(other.info.as_deref()?)?)));
     if let Some((other, cluster)) = &membership {
         reasons.push(format!(
             "it is a member of cluster {cluster:?} according to {}: remove it with sddc.pve.remove first",
@@ -200,10 +200,10 @@ mod tests {
 
     #[test]
     fn running_installation_continues_and_finished_one_is_kept() {
-        let limits = super::super::job::Timeouts { start: 10, install: 10, boot: 10 };
+        let timeouts = super::super::job::Timeouts { start: 10, install: 10, boot: 10 };
         let job = InstallJob {
             name: "node1".into(),
-            timeouts: limits,
+            timeouts,
             armed_at: 1,
             fetched_at: Some(5),
             ..InstallJob::default()

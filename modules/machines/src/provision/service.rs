@@ -123,7 +123,7 @@ fn serve_answer(node: &Node, config: &ServiceConfig, request: &HttpRequest) -> a
         return Ok(Response::text(400, "the request has neither a MAC address nor a serial number"));
     }
     let has_valid_token = config.token.as_ref().is_none_or(|token| {
-        request.bearer.as_ref().is_some_and(|presented| token_matches(token, presented.expose_secret()))
+        request.bearer.as_ref().is_some_and(|presented_token| token_matches(token, presented_token.expose_secret()))
     });
     let _lock = job::lock(node)?;
     let now = job::now(node);
@@ -176,7 +176,7 @@ fn serve_answer(node: &Node, config: &ServiceConfig, request: &HttpRequest) -> a
     if let Some(other) = armed.pop() {
         return Ok(Response::text(
             409,
-            format!("both {} and {} are to be installed on this machine", other.name, job.name),
+            format!("this machine matches two armed nodes, {} and {}", other.name, job.name),
         ));
     }
     if !has_valid_token {
@@ -277,18 +277,18 @@ fn handle_wrong_serial(node: &Node, mut job: InstallJob, now: u64, peer: IpAddr)
 fn receive_report(
     node: &Node,
     name: &str,
-    presented: Option<&str>,
+    presented_token: Option<&str>,
     request: &HttpRequest,
 ) -> anyhow::Result<Response> {
     let Ok(report) = serde_json::from_slice::<Value>(&request.body) else {
         return Ok(Response::text(400, "the report is not valid JSON"));
     };
-    let presented = presented.or(report["token"].as_str()).unwrap_or_default();
+    let presented_token = presented_token.or(report["token"].as_str()).unwrap_or_default();
     let _lock = job::lock(node)?;
     let now = job::now(node);
     let job = job::load_all(node)?.into_iter().find(|job| job.name == name);
     let Some((mut job, true)) = job.map(|job| {
-        let has_valid_token = job.token.as_ref().is_some_and(|token| token_matches(token, presented));
+        let has_valid_token = job.token.as_ref().is_some_and(|token| token_matches(token, presented_token));
         (job, has_valid_token)
     }) else {
         return Ok(Response::text(
@@ -323,11 +323,11 @@ fn receive_report(
         ),
     );
     job.save(node)?;
-    Ok(Response::text(200, "thank you"))
+    Ok(Response::text(200, "report received"))
 }
 
-fn token_matches(token: &SecretString, presented: &str) -> bool {
-    token.expose_secret().as_bytes().ct_eq(presented.as_bytes()).into()
+fn token_matches(token: &SecretString, presented_token: &str) -> bool {
+    token.expose_secret().as_bytes().ct_eq(presented_token.as_bytes()).into()
 }
 
 fn serve_boot_script(

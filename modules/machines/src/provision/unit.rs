@@ -1,5 +1,5 @@
-//! Runs the provisioning service as a systemd unit. The unit is enabled at boot, because machines that boot from the
-//! network query the service every time they start.
+//! Runs the provisioning service as a systemd unit. The unit is enabled at boot, because network-booted machines query
+//! the service every time they start.
 
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::sync::Arc;
@@ -154,7 +154,7 @@ pub fn run(node: Node) -> anyhow::Result<()> {
     let config = ServiceConfig { medium: settings.medium, token };
     let node = Arc::new(node);
     let (polling_node, rejection_node) = (node.clone(), node.clone());
-    let handler: RequestHandler = Arc::new(move |call| service::handle_request(&node, &config, call));
+    let handler: RequestHandler = Arc::new(move |request| service::handle_request(&node, &config, request));
     let on_rejection: RejectionHandler = Arc::new(move |peer| {
         if let Err(error) = service::record_certificate_rejection(&rejection_node, peer) {
             eprintln!("{error:#}");

@@ -49,7 +49,7 @@ pub fn other_joining_nodes(
 ) -> anyhow::Result<Vec<String>> {
     let mut joining_nodes = joining_over_api(node, name)?;
     if has_changed_recently(node) {
-        let configured = membership.nodes.iter().map(|configured| &configured.name);
+        let configured = membership.nodes.iter().map(|entry| &entry.name);
         joining_nodes.extend(
             configured.filter(|other| *other != name && !node.exists(&certificate_path(other))).cloned(),
         );
@@ -89,7 +89,7 @@ fn read_locks(node: &Node) -> anyhow::Result<Vec<JoinLock>> {
 /// Whether corosync.conf was changed recently. The modification time comes from the member that wrote the file, whose
 /// clock may be ahead.
 fn has_changed_recently(node: &Node) -> bool {
-    let modified = std::fs::metadata(node.path(SHARED_CONF)).and_then(|file| file.modified());
+    let modified = std::fs::metadata(node.path(SHARED_CONF)).and_then(|metadata| metadata.modified());
     modified.is_ok_and(|modified_at| {
         node.now().duration_since(modified_at).unwrap_or_else(|clock_skew| clock_skew.duration())
             < MAX_JOIN_DURATION

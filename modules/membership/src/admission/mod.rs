@@ -213,17 +213,16 @@ fn quorum_problems(membership: &MembershipState, decision: &Decision) -> Vec<Str
     for line in &membership.unparsable {
         problems.push(format!("corosync.conf, {line}"));
     }
-    let names =
-        |names: &mut dyn Iterator<Item = &String>| names.map(String::as_str).collect::<Vec<_>>().join(", ");
+    let join_names = |names: &mut dyn Iterator<Item = &String>| names.map(String::as_str).collect::<Vec<_>>().join(", ");
     if !membership.pending.is_empty() {
         problems.push(format!(
             "the join of {} is unfinished (admitted, but never online). If another node is admitted now, it may \
              start with an outdated corosync.conf and hang: finish that join (sddc.pve.site) or remove the node \
              (sddc.pve.remove) first. To add several nodes, admit them in one call, or use tokens",
-            names(&mut membership.pending.iter())
+            join_names(&mut membership.pending.iter())
         ));
     }
-    let offline_members = names(&mut decision.offline_members.iter());
+    let offline_members = join_names(&mut decision.offline_members.iter());
     if !offline_members.is_empty() && !decision.incompatible_options.is_empty() {
         problems.push(format!(
             "{offline_members} would come back online with {} still set in corosync.conf, and so have quorum independently of \
@@ -246,7 +245,7 @@ fn quorum_problems(membership: &MembershipState, decision: &Decision) -> Vec<Str
             }
         };
         problems.push(format!(
-            "adding {new_votes} votes now would break quorum until the new nodes are online (currently online: \
+            "adding {new_votes} vote(s) now would break quorum until the new nodes are online (currently online: \
              {online} of {expected} votes): {remedy}"
         ));
     }

@@ -1,4 +1,4 @@
-//! Tests the admission decision on plain facts: the quorum limits, and each kind of conflict between nodes.
+//! Unit tests for the admission decision: the quorum limits and each kind of conflict between nodes.
 
 use formats::votequorum::Options;
 
@@ -60,7 +60,7 @@ fn a_member_may_be_offline_if_the_others_have_enough_votes() {
     assert_eq!(
         problems,
         [
-            "adding 1 votes now would break quorum until the new nodes are online (currently online: 2 of 3 votes): \
+            "adding 1 vote(s) now would break quorum until the new nodes are online (currently online: 2 of 3 votes): \
              bring pve3 online first, or admit fewer nodes at a time"
         ]
     );
@@ -173,8 +173,8 @@ fn join_data_contains_the_node_list_that_every_member_has_loaded() {
         None
     });
     let joining_node = fake::Fake::standalone("pve3", "10.88.0.13");
-    let requested = crate::credential::seal::request(&joining_node.node(), "pve3").unwrap();
-    let encrypted = encrypted_join_data(&member.node(), "pve3", &requested.public_key).unwrap();
+    let join_request = crate::credential::seal::request(&joining_node.node(), "pve3").unwrap();
+    let encrypted = encrypted_join_data(&member.node(), "pve3", &join_request.public_key).unwrap();
     let decrypted = JoinData::open(&joining_node.node(), "pve3", &encrypted).unwrap();
     assert_eq!(decrypted.config_version, 4);
 }

@@ -55,8 +55,8 @@ pub fn respond_to_admin_request(node: &Node, request: &str) -> Reply {
     parse_and_handle(request, &|request| {
         names::ensure_root(node)?;
         let conf = observe::shared_conf(node)?.context("this node is not in a cluster")?;
-        let (name, requested_name) = (conf.cluster_name().unwrap_or_default(), &request.cluster_name);
-        ensure!(name == requested_name, "this member is in cluster {name:?}, not {requested_name:?}");
+        let (actual_name, requested_name) = (conf.cluster_name().unwrap_or_default(), &request.cluster_name);
+        ensure!(actual_name == requested_name, "this member is in cluster {actual_name:?}, not {requested_name:?}");
         crate::credential::seal::parse_public_key(&request.public_key)?;
         match request.action {
             Action::Precheck => precheck(node, request),
@@ -155,8 +155,8 @@ pub(super) fn find_token(node: &Node, id: &str) -> anyhow::Result<RegisteredToke
     })
 }
 
-/// Returns the public key that identifies the user of a token. For pvecm this is the token's own key, because pvecm has
-/// no key for which join data could be encrypted.
+/// Returns the public key that identifies the node that spends a token. For pvecm this is the token's own key, because
+/// pvecm has no key for which join data could be encrypted.
 fn spender_key<'a>(token: &'a RegisteredToken, request: &'a PeerRequest) -> &'a str {
     if token.for_pvecm { &token.public_key } else { &request.public_key }
 }
@@ -239,9 +239,9 @@ fn decide(node: &Node, new_node: &NewNode) -> anyhow::Result<(Decision, usize)> 
 
 fn join(node: &Node, token: Option<&RegisteredToken>, request: &PeerRequest) -> anyhow::Result<Reply> {
     let spender = token.map(|token| (token, request.public_key.as_str()));
-    let requested_by = &request.public_key;
+    let requester_key = &request.public_key;
     let Admitted { node_count, warnings } =
-        admit(node, &request.cluster_name, requested_node(request), requested_by, spender)?;
+        admit(node, &request.cluster_name, requested_node(request), requester_key, spender)?;
     let join_data = admission::encrypted_join_data(node, &request.node, &request.public_key)?;
     Ok(Reply { ok: true, material: Some(join_data), nodes: node_count, warnings, ..Reply::default() })
 }
@@ -251,7 +251,7 @@ pub(super) fn admit(
     node: &Node,
     cluster_name: &str,
     new_node: NewNode,
-    requested_by: &str,
+    requester_key: &str,
     spender: Option<(&RegisteredToken, &str)>,
 ) -> anyhow::Result<Admitted> {
     // The lock serialises concurrent requests, so later requests see the first request's node in the node list.
@@ -260,7 +260,7 @@ pub(super) fn admit(
         .lock(ADMISSION_LOCK, Deadline::after(node, ADMISSION_TIMEOUT))
         .map_err(|error| Busy(format!("{error:#}")))?;
     retry_until_quorate(node, || {
-        admit_locked(node, cluster_name, new_node.clone(), requested_by, spender).map_err(|error| {
+        admit_locked(node, cluster_name, new_node.clone(), requester_key, spender).map_err(|error| {
             // Another member may have admitted a node in the meantime.
             decide(node, &new_node).err().filter(|new_error| new_error.is::<Busy>()).unwrap_or(error)
         })
@@ -271,14 +271,14 @@ fn admit_locked(
     node: &Node,
     cluster_name: &str,
     new_node: NewNode,
-    requested_by: &str,
+    requester_key: &str,
     spender: Option<(&RegisteredToken, &str)>,
 ) -> anyhow::Result<Admitted> {
     let name = new_node.name.clone();
     let operation_request = admission::Request {
         cluster_name: cluster_name.to_owned(),
         nodes: vec![new_node.clone()],
-        requester_key: Some(requested_by.to_owned()),
+        requester_key: Some(requester_key.to_owned()),
         for_pvecm: false,
     };
     operation::recover_previous(

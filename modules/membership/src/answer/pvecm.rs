@@ -38,7 +38,7 @@ enum PvecmCommand {
     DownloadFiles(String),
 }
 
-/// Handles a command that was authenticated with a key for pvecm. Returns `None` for a request of the joining node
+/// Handles a command that was authenticated with a key for pvecm. Returns `None` for a request from the joining node
 /// itself, and for any other kind of key.
 pub fn serve(node: &Node, id: &str) -> Option<anyhow::Result<Response>> {
     let command = node.env_var(ORIGINAL_COMMAND).filter(|command| command != REQUEST_COMMAND)?;
@@ -114,10 +114,10 @@ fn are_allowed_flags(flags: &str) -> bool {
 fn parse_addnode(name: &str, options: &[&str]) -> anyhow::Result<NewNode> {
     let mut new_node = NewNode { name: name.to_owned(), ..NewNode::default() };
     let mut fallback_address = None;
-    let number = |value: &str| -> anyhow::Result<u32> {
+    let parse_number = |value: &str| -> anyhow::Result<u32> {
         value.parse().with_context(|| format!("{value:?} is not a number"))
     };
-    let address = |value: &str| -> anyhow::Result<String> {
+    let parse_address = |value: &str| -> anyhow::Result<String> {
         let address = value.split(',').next().unwrap_or_default();
         let address = address.strip_prefix("address=").unwrap_or(address);
         let address: IpAddr = address.parse().with_context(|| format!("{value:?} is not an IP address"))?;
@@ -128,13 +128,13 @@ fn parse_addnode(name: &str, options: &[&str]) -> anyhow::Result<NewNode> {
         match *option {
             // These options are ignored, because this admission never overwrites an existing node.
             "--force" | "--apiversion" => {}
-            "--nodeid" => new_node.nodeid = Some(number(value)?),
-            "--votes" => new_node.votes = Some(number(value)?),
-            "--new_node_ip" => fallback_address = Some(address(value)?),
+            "--nodeid" => new_node.nodeid = Some(parse_number(value)?),
+            "--votes" => new_node.votes = Some(parse_number(value)?),
+            "--new_node_ip" => fallback_address = Some(parse_address(value)?),
             other => {
                 let link = other.strip_prefix("--link").and_then(|number| number.parse().ok());
                 let link = link.with_context(|| format!("option {other:?} is not allowed"))?;
-                new_node.links.insert(link, address(value)?);
+                new_node.links.insert(link, parse_address(value)?);
             }
         }
     }

@@ -78,12 +78,12 @@ pub struct ShadowingLine {
 pub fn shadowing_lines(node: &Node) -> anyhow::Result<Vec<ShadowingLine>> {
     let own_keys = node.read(sshd::OWN_KEYS)?.unwrap_or_default();
     let shared_keys = node.pmxcfs().read(SHARED)?.unwrap_or_default();
-    let shadow = |line: &KeyLine<'_>| ShadowingLine {
+    let to_shadowing_line = |line: &KeyLine<'_>| ShadowingLine {
         key: line.key.to_owned(),
         line: line.number,
         is_cloud_init_block: line.is_cloud_init_disable_root(),
     };
-    Ok(root_keys::shadowing(&shared_keys, &own_keys).iter().map(shadow).collect())
+    Ok(root_keys::shadowing(&shared_keys, &own_keys).iter().map(to_shadowing_line).collect())
 }
 
 /// Removes the lines with which cloud-init blocks root login for the given keys. Proxmox VE shares these lines across
@@ -135,8 +135,8 @@ pub fn token_ids(node: &Node) -> anyhow::Result<Vec<String>> {
 /// Removes the given public keys (base64) from the cluster-wide file and from this node's own files, and reports
 /// anything that still authorises them on this node.
 ///
-/// Quorum is required only if a file in /etc/pve contains one of the keys. `sources` are the addresses of the keys'
-/// holder, if known.
+/// Quorum is required only if a file in /etc/pve contains one of the keys. `sources` are the addresses of the host that
+/// holds the keys, if known.
 pub fn revoke(
     node: &Node,
     keys: &[String],

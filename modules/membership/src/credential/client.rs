@@ -52,7 +52,7 @@ pub enum Key {
 }
 
 impl SshAccess {
-    /// Logs in as root with the token's key, on the members that the token lists.
+    /// Returns the settings for logging in as root with the token's key, on the members that the token lists.
     pub fn from_token(token: &Token) -> Self {
         Self {
             account: "root".to_owned(),
@@ -84,10 +84,10 @@ pub fn problems(node: &Node, token: &Token, cluster_name: &str, name: &str) -> V
 
 /// The error returned when every member has refused the request or is unreachable.
 #[derive(Debug, thiserror::Error)]
-#[error("no member admits this node: {reasons}")]
+#[error("no member admitted this node: {reasons}")]
 pub struct Refused {
     reasons: String,
-    /// The links of the first refusing member that reported any.
+    /// The corosync links of the first member that included its links in a refusal.
     pub links: BTreeMap<u8, String>,
 }
 
@@ -150,7 +150,7 @@ impl<'a> PendingRequest<'a> {
                     busy_reason = busy_reason.or(reply.error.clone().filter(|_| reply.is_busy));
                     reply.error.unwrap_or_default()
                 }
-                Err(reason) => format!("{reason:#}"),
+                Err(error) => format!("{error:#}"),
             };
             reasons.push(format!("{}: {reason}", member.address));
         }
@@ -171,7 +171,7 @@ fn send_to_member(
     files: &mut SshFiles<'_>,
     access: &SshAccess,
     member: &Member,
-    peer_request: &str,
+    request_json: &str,
     deadline: Deadline,
 ) -> anyhow::Result<Reply> {
     files.trust_member(member)?;
@@ -180,7 +180,7 @@ fn send_to_member(
     args.extend(files.options().into_iter().flat_map(|option| ["-o".to_owned(), option]));
     args.extend(["--".to_owned(), format!("{}@{}", access.account, member.address), access.command.clone()]);
     let timeout = deadline.remaining(node).max(Duration::from_secs(1));
-    let output = node.run(&Cmd::new("ssh", args, timeout).stdin(peer_request.to_owned().into()))?;
+    let output = node.run(&Cmd::new("ssh", args, timeout).stdin(request_json.to_owned().into()))?;
     if let Some(reply) = output.stdout.lines().find_map(|line| serde_json::from_str(line).ok()) {
         return Ok(reply);
     }
@@ -194,11 +194,11 @@ fn send_to_member(
         }
         Some(SSH_FAILED) if message.contains("Host key verification failed") => {
             bail!(
-                "it presented another host key instead of the pinned one, so nothing was sent to it: {message}"
+                "it presented a different host key from the pinned one, so nothing was sent to it: {message}"
             )
         }
         Some(COMMAND_NOT_FOUND) => {
-            bail!("the pve binary is not installed on it: list a member that has the binary first")
+            bail!("the pve binary is not installed on it: put a member that has the binary at the start of the list")
         }
         _ => bail!("{message}"),
     }

@@ -45,7 +45,7 @@ fn scan(node: &Node, member: &Member) -> anyhow::Result<String> {
             has_mismatch = true;
         }
         reason = match (has_mismatch, output.stderr.trim()) {
-            (true, _) => "it presented another host key instead of the pinned one, so nothing was sent to it"
+            (true, _) => "it presented a different host key from the pinned one, so nothing was sent to it"
                 .to_owned(),
             (false, "") => format!("its sshd presented no host key on port {port}"),
             (false, message) => {
@@ -107,7 +107,7 @@ mod tests {
         );
         // sshd no longer offers one of the pinned key types.
         assert_eq!(fetch(&fake_with_host_keys(std::slice::from_ref(&rsa)), &with_both_pins), Ok(rsa.clone()));
-        let error = "it presented another host key instead of the pinned one, so nothing was sent to it";
+        let error = "it presented a different host key from the pinned one, so nothing was sent to it";
         assert_eq!(
             fetch(&fake_with_host_keys(&[other, ecdsa]), &member(vec![pin(&rsa)])),
             Err(error.to_owned())

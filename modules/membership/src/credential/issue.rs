@@ -110,7 +110,7 @@ pub fn problems(node: &Node, options: &TokenOptions) -> anyhow::Result<Vec<Strin
         ));
     }
     let output = node.run(&Cmd::new("ssh", ["-V"], Duration::from_secs(10)))?;
-    if let Some(version) = sshd_version(&output.stderr)
+    if let Some(version) = parse_openssh_version(&output.stderr)
         && version < MIN_OPENSSH_VERSION
     {
         problems.push(format!(
@@ -166,9 +166,9 @@ pub fn token<'a>(node: &'a Node, options: &TokenOptions) -> anyhow::Result<Issue
     };
     let pending = PendingToken::begin(node, &token.id)?;
     // The key is authorised last, so that the registration exists by the time the key can be used.
-    let issued = registry::register(node, &registered)
+    let result = registry::register(node, &registered)
         .and_then(|()| authorized_keys::add(node, &registered, &program));
-    match issued {
+    match result {
         Ok(()) => Ok(Issued { id: token.id, text, expires, pending }),
         Err(error) => Err(revoke_undelivered(node, pending, error).1),
     }
@@ -234,7 +234,7 @@ pub fn list(node: &Node) -> anyhow::Result<Vec<TokenInfo>> {
     Ok(tokens)
 }
 
-/// Revokes tokens by removing first their keys and then their registrations. Returns the IDs of the tokens that
+/// Revokes tokens by removing their keys first and their registrations afterwards. Returns the IDs of the tokens that
 /// existed.
 pub fn revoke(node: &Node, ids: &[String]) -> anyhow::Result<Vec<String>> {
     let authorised = authorized_keys::token_ids(node)?;
@@ -316,7 +316,7 @@ fn pins(keys: &[HostKey]) -> Vec<Pin> {
 }
 
 /// Parses the major and minor version from output such as `OpenSSH_10.0p2 Debian-7, OpenSSL 3.5.1 1 Jul 2025`.
-fn sshd_version(text: &str) -> Option<(u32, u32)> {
+fn parse_openssh_version(text: &str) -> Option<(u32, u32)> {
     let numbers = text.trim().strip_prefix("OpenSSH_")?;
     let (major, rest) = numbers.split_once('.')?;
     let minor: String = rest.chars().take_while(char::is_ascii_digit).collect();
@@ -327,7 +327,7 @@ fn sshd_version(text: &str) -> Option<(u32, u32)> {
 mod tests {
     #[test]
     fn openssh_version_is_parsed() {
-        let version = super::sshd_version;
+        let version = super::parse_openssh_version;
         assert_eq!(version("OpenSSH_10.0p2 Debian-7, OpenSSL 3.5.1 1 Jul 2025\n"), Some((10, 0)));
         assert_eq!(version("OpenSSH_8.4p1 Debian-5+deb11u3, OpenSSL 1.1.1w"), Some((8, 4)));
         assert_eq!(version("dropbear"), None);

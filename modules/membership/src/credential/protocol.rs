@@ -29,7 +29,7 @@ pub struct PeerRequest {
     /// For a withdrawal: whether the node has stopped corosync and removed its configuration.
     pub is_stopped: bool,
     /// For [`Action::Precheck`] with a key for `pvecm add`: whether to add the node to corosync.conf as well. A member
-    /// running 1.0.0 only performs the check, and adds the node when pvecm requests it.
+    /// running release 1.0.0 only performs the check, and adds the node when pvecm requests it.
     #[serde(rename = "lists_for_pvecm")]
     pub admit_for_pvecm: bool,
 }

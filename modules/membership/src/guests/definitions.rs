@@ -91,7 +91,7 @@ pub(super) fn read_all(node: &Node, scope: Scope<'_>) -> anyhow::Result<Definiti
 
 /// Returns the names of the objects that one section of a guest's configuration refers to.
 pub(super) fn references<'c>(settings: impl Iterator<Item = (&'c str, &'c str)>) -> BTreeSet<String> {
-    let name = |(key, value): (&str, &str)| {
+    let referenced_name = |(key, value): (&str, &str)| {
         let option = |name: &str| properties::option(value, name);
         let unnamed_value = value.split(',').find(|part| !part.contains('='));
         let key = key.trim_end_matches(|character: char| character.is_ascii_digit());
@@ -107,7 +107,7 @@ pub(super) fn references<'c>(settings: impl Iterator<Item = (&'c str, &'c str)>)
         };
         Some(format!("{kind} {id}"))
     };
-    settings.filter_map(name).collect()
+    settings.filter_map(referenced_name).collect()
 }
 
 /// Describes why the cluster's object `name` cannot replace the one that the guest used on `node`. Returns `None` if
@@ -127,7 +127,7 @@ pub(super) fn mismatch(
     Some(format!("{} depends on {name}, {problem}, or change the guest", dependency.referrer))
 }
 
-/// Returns whether the cluster has an object that matches a name in the format stored by 1.1.0.
+/// Returns whether the cluster has an object that matches a name in the format stored by release 1.1.0.
 pub(super) fn has_legacy_name(cluster: &BTreeMap<String, Properties>, name: &str) -> bool {
     if let Some(id) = name.strip_prefix("the mapping ") {
         return MAPPINGS.iter().any(|(_, kind, _)| cluster.contains_key(&format!("{kind} {id}")));
@@ -140,8 +140,8 @@ pub(super) fn has_legacy_name(cluster: &BTreeMap<String, Properties>, name: &str
 }
 
 fn difference(name: &str, own_definition: &Properties, cluster: &Properties, node: &str) -> Option<String> {
-    let own_entry = format!("map {node}");
-    if let (Some(entries), None) = (own_definition.get(&own_entry), cluster.get(&own_entry))
+    let own_map_key = format!("map {node}");
+    if let (Some(entries), None) = (own_definition.get(&own_map_key), cluster.get(&own_map_key))
         && let Some((.., path)) = MAPPINGS.iter().find(|(_, kind, _)| name.starts_with(kind))
     {
         let lines = Vec::from_iter(entries.lines().map(|entry| format!("\"map {entry}\""))).join(" and ");
@@ -153,7 +153,7 @@ fn difference(name: &str, own_definition: &Properties, cluster: &Properties, nod
     let is_node_list = |key: &str| key.trim_end_matches(APPLIED) == "nodes";
     let mut differences = properties::differences(own_definition, cluster);
     differences.retain(|difference| {
-        !is_node_list(difference.key) && (!difference.key.starts_with("map ") || difference.key == own_entry)
+        !is_node_list(difference.key) && (!difference.key.starts_with("map ") || difference.key == own_map_key)
     });
     if !differences.is_empty() {
         let describe = |difference: &Difference<'_>| {
@@ -162,9 +162,9 @@ fn difference(name: &str, own_definition: &Properties, cluster: &Properties, nod
         let summary =
             properties::summary(&Vec::from_iter(differences.iter().map(describe))).replace('\n', " ");
         let is_applied = differences.iter().any(|difference| difference.key.ends_with(APPLIED));
-        let apply = if is_applied { " and apply the SDN configuration" } else { "" };
+        let apply_hint = if is_applied { " and apply the SDN configuration" } else { "" };
         return Some(format!(
-            "which is defined differently in the cluster ({summary}): make the two definitions match{apply}"
+            "which is defined differently in the cluster ({summary}): make the two definitions match{apply_hint}"
         ));
     }
     // A guest does not start in a zone that excludes its node (PVE/Network/SDN/Zones.pm, `tap_plug`).

@@ -39,7 +39,8 @@ pub struct GuestImport {
     pub(super) vzdump_defaults: Properties,
     /// The cluster-wide objects that guests refer to, by name.
     pub(super) dependencies: BTreeMap<String, Dependency>,
-    /// The form in which 1.1.0 stored the dependencies: only their names, each with the ID of a guest that uses it.
+    /// The form in which release 1.1.0 stored the dependencies: only their names, each with the ID of a guest that uses
+    /// it.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     #[serde(rename = "names")]
     pub(super) legacy_dependencies: BTreeMap<String, u32>,
@@ -153,15 +154,15 @@ impl Reader {
             self.add_volumes(kind, section);
             self.add_paths(section, &referrer);
         }
-        let firewall = format!("/etc/pve/firewall/{vmid}.fw");
-        let rules = read(node, &firewall)?;
+        let firewall_path = format!("/etc/pve/firewall/{vmid}.fw");
+        let rules = read(node, &firewall_path)?;
         self.depend_on(firewall::references(&rules), &referrer, false);
         if firewall::is_enabled(&rules) {
             self.depend_on([firewall::DATACENTER.to_owned()], &referrer, false);
             self.depend_on(firewall::IMPLICIT.map(str::to_owned), &referrer, true);
         }
-        let firewall = node.pmxcfs().exists(&firewall)?.then_some(firewall);
-        self.import.guests.insert(vmid, firewall.into_iter().chain([path]).collect());
+        let firewall_path = node.pmxcfs().exists(&firewall_path)?.then_some(firewall_path);
+        self.import.guests.insert(vmid, firewall_path.into_iter().chain([path]).collect());
         Ok(())
     }
 

@@ -23,7 +23,7 @@ pub(super) fn defaults(text: &str) -> Properties {
     relevant.map(|(key, value)| (key.trim().to_owned(), value.trim().to_owned())).collect()
 }
 
-/// Returns the retention in canonical form, taken from the first source (job, storage, defaults) that sets one.
+/// Returns the retention policy in canonical form, taken from the first source (job, storage, defaults) that sets one.
 pub(super) fn retention(sources: &[&Properties]) -> String {
     let retention_of = |source: &&Properties| {
         let legacy = || source.get("maxfiles").map(|count| format!("keep-last={count}"));
@@ -93,7 +93,7 @@ pub(super) fn collect(node: &Node, import: &mut GuestImport) -> anyhow::Result<V
     Ok(collected)
 }
 
-/// Adds the node's jobs to the cluster's, unless they are already present. Jobs that use a storage in `conflicting` are
+/// Adds the node's jobs to the cluster, unless they are already present. Jobs that use a storage in `conflicting` are
 /// disabled, because they could prune or encrypt differently. Returns the names of the disabled jobs.
 pub(super) fn add(cluster: &mut ClusterResources, import: &GuestImport, conflicting: &[&str]) -> Vec<String> {
     let must_disable = |job: &Properties| {

@@ -31,7 +31,7 @@ pub(super) fn collect(node: &Node, import: &mut GuestImport, macs: &BTreeSet<Str
             continue;
         }
         for (subnet, leases) in entries(&subnets["subnets"]) {
-            let own_entries = entries(&leases["ips"]).filter(|(_, entry)| macs.contains(&mac_of(entry)));
+            let own_entries = entries(&leases["ips"]).filter(|(_, record)| macs.contains(&mac_of(record)));
             import.leases.extend(own_entries.map(|(address, entry)| Lease {
                 zone: zone.clone(),
                 subnet: subnet.clone(),
@@ -47,7 +47,7 @@ pub(super) fn collect(node: &Node, import: &mut GuestImport, macs: &BTreeSet<Str
     Ok(())
 }
 
-/// Adds the leases to the cluster's, and returns the conflicts.
+/// Adds the node's leases to the cluster, and returns the conflicts.
 pub(super) fn add(cluster: &mut ClusterResources, import: &GuestImport) -> Vec<String> {
     let (mut conflicts, mut conflicting_macs) = (Vec::new(), BTreeSet::new());
     for Lease { zone, subnet, address, entry } in &import.leases {

@@ -16,7 +16,7 @@ pub(super) type Task = (String, String);
 /// Returns the running tasks that a join could break.
 pub(super) fn tasks(node: &Node) -> anyhow::Result<Vec<Task>> {
     let list = node.read_bytes(ACTIVE_TASKS)?.unwrap_or_default();
-    let task = |line: &str| {
+    let parse_task = |line: &str| {
         // The line for a finished task has more fields (PVE/INotify.pm, `write_active_workers`).
         let [upid, _] = Vec::from_iter(line.split(' '))[..] else { return None };
         let ["UPID", _, pid, ticks, _, kind, id, ..] = Vec::from_iter(upid.split(':'))[..] else {
@@ -26,7 +26,7 @@ pub(super) fn tasks(node: &Node) -> anyhow::Result<Vec<Task>> {
         let is_relevant = !HARMLESS_TASKS.contains(&kind) && tools::tasks::is_alive(node, pid, ticks);
         is_relevant.then(|| (kind.to_owned(), id.to_owned()))
     };
-    Ok(String::from_utf8_lossy(&list).lines().filter_map(task).collect())
+    Ok(String::from_utf8_lossy(&list).lines().filter_map(parse_task).collect())
 }
 
 /// Returns the obstacles that affect the node as a whole: running tasks, HA and Ceph.

@@ -186,7 +186,7 @@ fn service_listens_only_on_the_address_that_machines_use() {
     let fake = host();
     call(&fake, default_args());
     assert_eq!(unit::load_settings(&fake.node()).unwrap().unwrap().address, "10.10.1.10".parse().ok());
-    // The address belongs to a device in front of this host.
+    // The address is not configured on this host, but on a device that forwards to it.
     let mut args = default_args();
     args["address"] = json!("192.0.2.1");
     fake.machine().ports.insert(([127, 0, 0, 1], 8080).into(), Port::Open);

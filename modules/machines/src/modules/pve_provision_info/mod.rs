@@ -31,15 +31,15 @@ struct Snapshot {
 /// Runs the module with validated arguments.
 pub fn run(node: &Node, args: Args, _is_check: bool) -> Result<Outcome, Failure> {
     let mut steps = Steps::start(node);
-    let previous_lines = steps.attempt(node, "wait for the nodes", || wait_for_change(node, &args))?;
-    let msg = if previous_lines.lines.is_empty() {
+    let snapshot = steps.attempt(node, "wait for the nodes", || wait_for_change(node, &args))?;
+    let msg = if snapshot.lines.is_empty() {
         "no nodes are being installed".to_owned()
     } else {
-        previous_lines.lines.join("; ")
+        snapshot.lines.join("; ")
     };
     let outcome =
-        Outcome::unchanged(msg).with("nodes", previous_lines.nodes).with("lines", previous_lines.lines);
-    steps.finish(node, Ok::<_, Failure>(outcome.with("is_over", previous_lines.is_finished)))
+        Outcome::unchanged(msg).with("nodes", snapshot.nodes).with("lines", snapshot.lines);
+    steps.finish(node, Ok::<_, Failure>(outcome.with("is_over", snapshot.is_finished)))
 }
 
 fn wait_for_change(node: &Node, args: &Args) -> anyhow::Result<Snapshot> {

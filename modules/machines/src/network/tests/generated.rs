@@ -121,7 +121,7 @@ fn cases() -> impl Strategy<Value = Case> {
     })
 }
 
-fn check(test: impl Fn(&Case, &dyn Fn(&str, &[Value]) -> Change)) {
+fn for_each_case(test: impl Fn(&Case, &dyn Fn(&str, &[Value]) -> Change)) {
     let config = Config { cases: 60, max_shrink_iters: 40, ..Config::default() };
     let mut runner = TestRunner::new(config);
     let result = runner.run(&cases(), |case| {
@@ -148,7 +148,7 @@ fn check(test: impl Fn(&Case, &dyn Fn(&str, &[Value]) -> Change)) {
 
 #[test]
 fn describing_the_current_network_changes_nothing() {
-    check(|case, plan_change| {
+    for_each_case(|case, plan_change| {
         let change = plan_change(&case.main, &case.described);
         assert_eq!((change.changed_names, &change.edited), (Vec::new(), &case.main));
     });
@@ -156,7 +156,7 @@ fn describing_the_current_network_changes_nothing() {
 
 #[test]
 fn adding_and_removing_a_bridge_restores_the_file_byte_for_byte() {
-    check(|case, plan_change| {
+    for_each_case(|case, plan_change| {
         let bridge =
             json!({"name": "vmbr9", "ports": [], "addresses": ["10.9.0.1/24", "fd00:9::1/64"], "mtu": 1400});
         let desired = [&case.described[..], &[bridge]].concat();
@@ -172,7 +172,7 @@ fn adding_and_removing_a_bridge_restores_the_file_byte_for_byte() {
 
 #[test]
 fn adding_a_route_to_any_interface_adds_exactly_one_line() {
-    check(|case, plan_change| {
+    for_each_case(|case, plan_change| {
         let file = Interfaces::parse(&case.main).unwrap();
         let has_address =
             |name: &&String| !name.contains(':') && !file.by_name[*name].addresses[0].is_empty();

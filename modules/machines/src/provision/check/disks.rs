@@ -42,7 +42,7 @@ pub fn validate(disks: &Disks, count: Option<usize>, problems: &mut Vec<String>)
     let names = disks.disk_list.iter().chain(disks.filter.values());
     problems.extend(names.filter_map(|name| crate::provision::disks::ensure_not_mmc(name).err()));
     for name in &disks.disk_list {
-        if !is_disk(name) {
+        if !is_kernel_disk_name(name) {
             problems.push(format!(
                 "disk {name:?} is not the kernel name of a whole disk, such as \"sda\" or \"nvme0n1\""
             ));
@@ -193,7 +193,7 @@ fn check_lvm_sizes(lvm: &Lvm, problems: &mut Vec<String>) {
 
 /// Returns whether this is the complete kernel name of a disk. The installer selects every disk whose path ends with
 /// the name, so a partial name could match another disk.
-pub(super) fn is_disk(name: &str) -> bool {
+pub(super) fn is_kernel_disk_name(name: &str) -> bool {
     let is_digits = |text: &str| !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit());
     if let Some((controller, namespace)) = name.strip_prefix("nvme").and_then(|rest| rest.split_once('n')) {
         return is_digits(controller) && is_digits(namespace);

@@ -2,7 +2,7 @@
 //! validator.
 
 use super::super::draft::Draft;
-use super::disks::is_disk;
+use super::disks::is_kernel_disk_name;
 use super::*;
 
 const ZONE_TAB_SAMPLE: &str =
@@ -82,10 +82,10 @@ fn link_local_gateway_is_valid_in_any_ipv6_network() {
 #[test]
 fn only_complete_kernel_names_of_whole_disks_are_accepted() {
     for name in ["sda", "sdaa", "vdb", "nvme0n1", "mmcblk0"] {
-        assert!(is_disk(name), "{name}");
+        assert!(is_kernel_disk_name(name), "{name}");
     }
     for name in ["", "a", "da", "sda1", "sd", "nvme0", "nvme0n1p1", "/dev/sda", "sdA", "me0n1"] {
-        assert!(!is_disk(name), "{name}");
+        assert!(!is_kernel_disk_name(name), "{name}");
     }
 }
 

@@ -1,4 +1,4 @@
-//! Tests the service with the requests of the Proxmox VE 9.2 installer, and with requests that other clients might
+//! Tests the service with requests from the Proxmox VE 9.2 installer, and with requests that other clients might
 //! send.
 
 use fake::Fake;
@@ -33,7 +33,7 @@ fn arm(fake: &Fake, number: u8) {
     job.save(&fake.node()).unwrap();
 }
 
-fn call(method: &str, path: &str, body: &str) -> HttpRequest {
+fn http_request(method: &str, path: &str, body: &str) -> HttpRequest {
     HttpRequest {
         method: method.to_owned(),
         path: path.to_owned(),
@@ -44,9 +44,9 @@ fn call(method: &str, path: &str, body: &str) -> HttpRequest {
     }
 }
 
-fn send(fake: &Fake, call: &HttpRequest) -> (u16, String) {
+fn send(fake: &Fake, request: &HttpRequest) -> (u16, String) {
     let medium = Some("http://10.10.1.10/pve/auto.iso".to_owned());
-    let response = handle_request(&fake.node(), &ServiceConfig { medium, token: Some(TOKEN.into()) }, call);
+    let response = handle_request(&fake.node(), &ServiceConfig { medium, token: Some(TOKEN.into()) }, request);
     (response.status, response.body.expose_secret().to_owned())
 }
 
@@ -59,12 +59,12 @@ fn answer_request(mac: &str) -> HttpRequest {
         "dmi": {"system": {"serial": "To Be Filled By O.E.M.", "uuid": "1-2-3", "name": "x"}, "baseboard": {}, "chassis": {}},
         "network_interfaces": [{"link": "eno2", "mac": "52:54:00:99:00:01"}, {"link": "eno1", "mac": mac}],
     });
-    call("POST", "/answer", &body.to_string())
+    http_request("POST", "/answer", &body.to_string())
 }
 
 fn report(token: &str) -> HttpRequest {
     let keys = json!({"ecdsa": "unknown", "ed25519": format!("{KEY} root@node1"), "rsa": "unknown"});
-    call(
+    http_request(
         "POST",
         "/installed/node1",
         &json!({"fqdn": "node1", "ssh-public-host-keys": keys, "token": token}).to_string(),
@@ -72,7 +72,7 @@ fn report(token: &str) -> HttpRequest {
 }
 
 fn phases(fake: &Fake) -> String {
-    send(fake, &HttpRequest { is_tls: false, ..call("GET", "/api/status", "") }).1
+    send(fake, &HttpRequest { is_tls: false, ..http_request("GET", "/api/status", "") }).1
 }
 
 #[test]
@@ -105,9 +105,9 @@ fn requests_with_a_wrong_token_or_format_are_rejected() {
     for body in
         ["", "{", "[]", "7", "{\"network_interfaces\": [{\"mac\": \"x\"}]}", "{\"network_interfaces\": 1}"]
     {
-        assert_eq!(send(&fake, &call("POST", "/answer", body)).0, 400, "{body}");
+        assert_eq!(send(&fake, &http_request("POST", "/answer", body)).0, 400, "{body}");
     }
-    assert_eq!(send(&fake, &call("GET", "/../../etc/shadow", "")).0, 404);
+    assert_eq!(send(&fake, &http_request("GET", "/../../etc/shadow", "")).0, 404);
     assert_eq!(send(&fake, &valid_request).0, 200);
 }
 
@@ -117,7 +117,7 @@ fn report_stores_host_keys_and_node_is_ready_once_its_api_responds() {
     assert_eq!(send(&fake, &report("token1")).0, 409);
     send(&fake, &answer_request("52:54:00:12:00:01"));
     assert_eq!(send(&fake, &report("token2")).0, 403);
-    assert_eq!(send(&fake, &call("POST", "/installed/node1", "{\"token\": \"token1\"}")).0, 400);
+    assert_eq!(send(&fake, &http_request("POST", "/installed/node1", "{\"token\": \"token1\"}")).0, 400);
     assert_eq!(send(&fake, &report("token1")).0, 200);
     assert_eq!(send(&fake, &report("token1")).0, 403);
     probe_installed_nodes(&fake.node()).unwrap();
@@ -140,7 +140,7 @@ fn installer_without_token_support_reports_with_the_token_in_the_url() {
 #[test]
 fn machine_boots_the_installer_while_armed_and_its_disk_afterwards() {
     let fake = host();
-    let boot = |mac: &str| send(&fake, &call("GET", &format!("/boot/{mac}"), "")).1;
+    let boot = |mac: &str| send(&fake, &http_request("GET", &format!("/boot/{mac}"), "")).1;
     let script = boot("52-54-00-12-00-01");
     assert!(
         script.starts_with("#!ipxe\n") && script.contains("kernel http://10.10.1.10/pve/vmlinuz "),
@@ -151,7 +151,7 @@ fn machine_boots_the_installer_while_armed_and_its_disk_afterwards() {
     for mac in ["52:54:00:12:00:01", "52%3a54%3a00%3a12%3a00%3a07"] {
         assert!(boot(mac).contains("sanboot"), "{mac}");
     }
-    assert_eq!(send(&fake, &call("GET", "/boot/x", "")).0, 400);
+    assert_eq!(send(&fake, &http_request("GET", "/boot/x", "")).0, 400);
 }
 
 #[test]
@@ -215,7 +215,7 @@ fn update_job(fake: &Fake, change: impl FnOnce(&mut InstallJob, u64)) {
 fn request_with_serial(serial: &str) -> HttpRequest {
     let body =
         json!({"dmi": {"system": {"serial": serial}}, "network_interfaces": [{"mac": "52:54:00:12:00:01"}]});
-    call("POST", "/answer", &body.to_string())
+    http_request("POST", "/answer", &body.to_string())
 }
 
 #[test]
@@ -335,8 +335,8 @@ fn machine_of_another_node_is_not_wiped_even_if_its_serial_number_matches() {
         json!({"dmi": {"system": {"serial": "ABC123"}}, "network_interfaces": [{"mac": mac}]}).to_string()
     };
     job::disarm(&fake.node(), "node2").unwrap();
-    assert_ne!(send(&fake, &call("POST", "/answer", &body("52:54:00:12:00:02"))).0, 200);
-    assert_eq!(send(&fake, &call("POST", "/answer", &body("52:54:00:12:00:09"))).0, 200);
+    assert_ne!(send(&fake, &http_request("POST", "/answer", &body("52:54:00:12:00:02"))).0, 200);
+    assert_eq!(send(&fake, &http_request("POST", "/answer", &body("52:54:00:12:00:09"))).0, 200);
 }
 
 #[test]

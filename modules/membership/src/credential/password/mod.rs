@@ -60,7 +60,7 @@ impl SavedState {
     fn lock_prefix<'a>(&self, current: &'a str) -> Option<&'a str> {
         current
             .strip_suffix(self.temporary_hash.as_str())
-            .filter(|lock_marks| lock_marks.bytes().all(|byte| byte == b'!'))
+            .filter(|prefix| prefix.bytes().all(|byte| byte == b'!'))
     }
 }
 
@@ -166,7 +166,7 @@ pub fn issue(node: &Node, ttl: u64) -> anyhow::Result<Issued> {
 }
 
 /// Returns whether the state file or the restore units exist, either for an active temporary password or as leftovers
-/// of a crash.
+/// from a crash.
 pub fn has_leftovers(node: &Node) -> bool {
     node.exists(STATE) || RESTORE.is_scheduled(node)
 }
@@ -185,8 +185,8 @@ fn restore_locked(node: &Node) -> anyhow::Result<RestoreOutcome> {
         None => RestoreOutcome::NotSet,
         Some(saved) => {
             let current = root_hash(node)?;
-            if let Some(lock_marks) = saved.lock_prefix(&current) {
-                let original_hash = Zeroizing::new(format!("{lock_marks}{}", saved.original_hash.as_str()));
+            if let Some(prefix) = saved.lock_prefix(&current) {
+                let original_hash = Zeroizing::new(format!("{prefix}{}", saved.original_hash.as_str()));
                 set_root_hash(node, &current, &original_hash)?;
                 RestoreOutcome::OriginalRestored
             } else if current == saved.original_hash {
@@ -209,7 +209,7 @@ pub fn restore_as_unit(node: &Node) -> anyhow::Result<String> {
     let password = current(node).ok().flatten();
     let outcome = restore(node)?;
     if let Some(password) = password {
-        record_end(node, password.id, outcome);
+        audit_password_end(node, password.id, outcome);
     }
     Ok(match outcome {
         RestoreOutcome::NotSet => "no temporary password was set".to_owned(),
@@ -222,7 +222,7 @@ pub fn restore_as_unit(node: &Node) -> anyhow::Result<String> {
 
 /// Records the end of a temporary password in the audit log. A failure is ignored because there is no caller to report
 /// it to.
-fn record_end(node: &Node, id: String, outcome: RestoreOutcome) {
+fn audit_password_end(node: &Node, id: String, outcome: RestoreOutcome) {
     let result = if outcome == RestoreOutcome::ChangeKept { "changed_by_others" } else { "succeeded" };
     let entry = Entry {
         node: names::own_name(node).unwrap_or_default(),

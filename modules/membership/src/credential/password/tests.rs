@@ -173,8 +173,8 @@ fn original_entry_is_restored_after_issuing_is_killed_at_any_command() {
             None
         });
         let node = fake.node();
-        let killed = std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| issue(&node, 60).is_ok()));
-        assert!(killed.is_err(), "killed at {number}");
+        let result = std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| issue(&node, 60).is_ok()));
+        assert!(result.is_err(), "killed at {number}");
         restore(&fake.node()).unwrap();
         assert_eq!(fake.machine().read(SHADOW), BEFORE);
         assert_no_leftovers(&fake);
@@ -209,11 +209,11 @@ fn restore_killed_at_any_command_is_completed_by_the_next_one() {
             None
         });
         let node = fake.node();
-        let killed = std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| restore(&node).is_ok()));
+        let result = std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| restore(&node).is_ok()));
         restore(&fake.node()).unwrap();
         assert_eq!(fake.machine().read(SHADOW), BEFORE, "killed at {number}");
         assert_no_leftovers(&fake);
-        if killed.is_ok() {
+        if result.is_ok() {
             assert!(number > 1, "the restore was never interrupted");
             break;
         }

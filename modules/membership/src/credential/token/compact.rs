@@ -3,7 +3,7 @@
 //! | bytes | content |
 //! |---|---|
 //! | 1 | format version, 2 |
-//! | 2 | total length, including the check |
+//! | 2 | total length, including the check value |
 //! | 4 | expiry time, as a Unix timestamp |
 //! | 1 + n | cluster name: length, UTF-8 |
 //! | 1 + n | the only node that may use the token; length 0 means any node |
@@ -12,7 +12,7 @@
 //! | 4 or 16, 0 or 2 | address, SSH port |
 //! | 1 | number of pins, followed for each pin by: |
 //! | 1 + 32 | 0: an ed25519 host key; 1 or 2: SHA-256 of an RSA or ECDSA host key |
-//! | 16 | check: HMAC-SHA256, keyed with the token's seed, of `sddc.pve token 2`, a zero byte, the token ID and all of the above |
+//! | 16 | check value: HMAC-SHA256, keyed with the token's seed, of `sddc.pve token 2`, a zero byte, the token ID and all of the above |
 //!
 //! Numbers are big-endian. The first three bytes encode to four base64 characters, from which a parser can determine
 //! the length of the token.
@@ -35,7 +35,7 @@ const LABEL: &[u8] = b"sddc.pve token 2\0";
 const IPV6: u8 = 1;
 const PORT: u8 = 2;
 
-/// Encodes a context, followed by its check.
+/// Encodes a context, followed by its check value.
 pub(super) fn write(context: &Context, id: &str, seed: &[u8]) -> anyhow::Result<Vec<u8>> {
     let mut bytes = vec![VERSION, 0, 0];
     let expires =

@@ -2,10 +2,11 @@
 //! module defines the format and derives the key. Registration and authorisation are handled elsewhere.
 //!
 //! The format is `proxmox.<id>.<seed>.<context>.<check>`. The context lists the members, their host keys, the cluster
-//! and the expiry time. The check binds the context to the seed, so it cannot be altered without knowing the seed.
+//! and the expiry time. The check value binds the context to the seed, so it cannot be altered without knowing the
+//! seed.
 //!
-//! Every release can read this `plain` format, including an old binary in an image. The `compact` format is used for
-//! contexts that the plain format cannot express.
+//! This `plain` format can be read by every release, even by an old binary in a system image. The `compact` format is
+//! used for contexts that the plain format cannot express.
 
 mod compact;
 pub mod pin;
@@ -121,7 +122,7 @@ impl Token {
                 let present = PREFIX.len() + text.len();
                 let expected = present + length - rest.len();
                 format!(
-                    "the token is truncated, only {present} of {expected} characters are present: {REMEDY}"
+                    "the token is truncated (only {present} of {expected} characters are present): {REMEDY}"
                 )
             })?;
             base64::decode_url(encoded).and_then(|bytes| compact::read(&bytes, id, seed.as_slice()))

@@ -7,7 +7,7 @@ use sha2::{Digest, Sha256};
 
 const ED25519: &str = "ssh-ed25519";
 /// The prefix of the 32 key bytes in every encoded ed25519 key (RFC 8709, section 4).
-const ED25519_FRAME: &[u8] = b"\0\0\0\x0bssh-ed25519\0\0\0\x20";
+const ED25519_BLOB_PREFIX: &[u8] = b"\0\0\0\x0bssh-ed25519\0\0\0\x20";
 
 /// A host key that a member may present.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -79,14 +79,14 @@ impl Pin {
 
     /// Creates a pin from the 32 bytes of an ed25519 key.
     pub(super) fn ed25519(bytes: &[u8; 32]) -> Self {
-        Self::Key(format!("{ED25519} {}", base64::encode(&[ED25519_FRAME, bytes].concat())))
+        Self::Key(format!("{ED25519} {}", base64::encode(&[ED25519_BLOB_PREFIX, bytes].concat())))
     }
 
     /// Returns the 32 bytes of an ed25519 key, or `None` for any other pin.
     pub(super) fn ed25519_bytes(&self) -> Option<[u8; 32]> {
         let Self::Key(key) = self else { return None };
         let blob = base64::decode(key.strip_prefix(ED25519)?)?;
-        blob.strip_prefix(ED25519_FRAME)?.try_into().ok()
+        blob.strip_prefix(ED25519_BLOB_PREFIX)?.try_into().ok()
     }
 
     /// Returns whether `key` is the pinned key.

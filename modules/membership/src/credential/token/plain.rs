@@ -1,5 +1,5 @@
 //! The encoding of a token's context that every release can read: JSON with complete host keys, followed by a separate
-//! check in hexadecimal. It cannot express an SSH port or a host key fingerprint.
+//! check value in hexadecimal. It cannot express an SSH port or a host key fingerprint.
 
 use std::net::IpAddr;
 
@@ -13,7 +13,7 @@ use crate::credential::is_same_secret;
 
 /// The first base64 characters of a JSON object that starts with a named field.
 pub(super) const PREFIX: &str = "eyJ";
-/// The number of characters in the check.
+/// The number of characters in the check value.
 pub(super) const CHECK_LENGTH: usize = 32;
 
 #[derive(Deserialize, Serialize)]
@@ -31,20 +31,20 @@ struct MemberJson {
     keys: Vec<String>,
 }
 
-/// Encodes a context, followed by its check. Returns `None` if this format cannot express the context.
+/// Encodes a context, followed by its check value. Returns `None` if this format cannot express the context.
 pub(super) fn write(context: &Context, id: &str, seed: &str) -> Option<String> {
     let key = |pin: &Pin| if let Pin::Key(key) = pin { Some(key.clone()) } else { None };
     let member = |member: &Member| {
         let keys = member.pins.iter().map(key).collect::<Option<_>>()?;
         member.port.is_none().then_some(MemberJson { address: member.address, keys })
     };
-    let text = ContextJson {
+    let json = ContextJson {
         cluster: context.cluster.clone(),
         expires: context.expires,
         node: context.node.clone(),
         members: context.members.iter().map(member).collect::<Option<_>>()?,
     };
-    let text = base64::encode_url(&serde_json::to_vec(&text).ok()?);
+    let text = base64::encode_url(&serde_json::to_vec(&json).ok()?);
     let check = compute_check(&text, id, seed);
     Some(format!("{text}.{check}"))
 }

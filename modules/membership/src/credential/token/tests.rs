@@ -74,7 +74,7 @@ fn debug_output_and_public_key_do_not_reveal_the_secret() {
 #[test]
 fn token_from_the_first_release_is_parsed() {
     let token = Token::parse(&FIRST_RELEASE_TOKEN.into()).unwrap();
-    let key = |letters: &str| Pin::Key(format!("ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAI{letters}"));
+    let key = |key_suffix: &str| Pin::Key(format!("ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAI{key_suffix}"));
     let expected = Context {
         cluster: "oracle".into(),
         expires: 1_795_446_000,
@@ -140,8 +140,8 @@ fn parse_errors_describe_the_problem_and_the_remedy() {
         ("proxmox.abcdefghij".into(), "the token is truncated"),
         (text[..40].into(), "the token is truncated"),
         (text[..66].into(), "the token is truncated"),
-        (text[..text.len() - 1].into(), "the token is truncated, only 272 of 273 characters are present"),
-        (text[..200].into(), "the token is truncated, only 200 of 273 characters are present"),
+        (text[..text.len() - 1].into(), "the token is truncated (only 272 of 273 characters are present)"),
+        (text[..200].into(), "the token is truncated (only 200 of 273 characters are present)"),
         (FIRST_RELEASE_TOKEN.trim()[..400].into(), "the token is truncated"),
         (FIRST_RELEASE_TOKEN.trim()[..FIRST_RELEASE_TOKEN.trim().len() - 1].into(), "the token is truncated"),
         (text.replacen(&token.id, "abcdefghij", 1), "the token was altered or damaged in transit"),
@@ -196,11 +196,11 @@ proptest! {
         let token = Token::new(context);
         let mut received: Vec<char> = token_text(&token).chars().collect();
         // Characters outside the token alphabet may be inserted anywhere.
-        let foreign = insertions.iter().filter(|(_, letter)| {
-            !letter.is_ascii_alphanumeric() && !"._-\u{2010}\u{2011}\u{2212}\u{2013}\u{2014}".contains(*letter)
+        let foreign = insertions.iter().filter(|(_, character)| {
+            !character.is_ascii_alphanumeric() && !"._-\u{2010}\u{2011}\u{2212}\u{2013}\u{2014}".contains(*character)
         });
-        for (index, letter) in foreign {
-            received.insert(index.index(received.len()), *letter);
+        for (index, character) in foreign {
+            received.insert(index.index(received.len()), *character);
         }
         let received = received.into_iter().chain(suffix.chars()).collect::<String>();
         prop_assert!(parses_as(&token, &received), "{}", received);
@@ -211,8 +211,8 @@ proptest! {
         const LETTERS: &[u8] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
         let mut altered = token_text(&Token::new(context)).into_bytes();
         let position = position.index(altered.len());
-        if let Some(letter) = LETTERS.iter().position(|letter| *letter == altered[position]) {
-            altered[position] = LETTERS[(letter + shift) % 64];
+        if let Some(index) = LETTERS.iter().position(|character| *character == altered[position]) {
+            altered[position] = LETTERS[(index + shift) % 64];
             prop_assert!(Token::parse(&String::from_utf8(altered).unwrap().into()).is_err());
         }
     }

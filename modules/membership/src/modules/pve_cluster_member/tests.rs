@@ -218,10 +218,10 @@ fn admissions_that_would_break_the_cluster_are_refused() {
     assert_refused(&three_node_cluster(), json!([no_key]), "requires the option \"public_key\"");
     let batch =
         json!([node_args("pve4", 14, &key), node_args("pve5", 15, &key), node_args("pve6", 16, &key)]);
-    assert_refused(&three_node_cluster(), batch, "adding 3 votes now would break quorum");
+    assert_refused(&three_node_cluster(), batch, "adding 3 vote(s) now would break quorum");
     let batch =
         json!([node_args("pve2", 12, &key), node_args("pve3", 13, &key), node_args("pve4", 14, &key)]);
-    assert_refused(&single_node_cluster(), batch, "adding 3 votes now would break quorum");
+    assert_refused(&single_node_cluster(), batch, "adding 3 vote(s) now would break quorum");
     let one_down = three_node_cluster();
     one_down.machine().online = Some(["pve2".to_owned()].into());
     assert_refused(&one_down, json!([node_args("pve4", 14, &key)]), "the join of pve3 is unfinished");
