@@ -28,8 +28,7 @@ argument_specs:
         elements: str
         default: []
         description: >-
-          Hosts on which Proxmox VE is installed even though they run services or hold data. Other hosts do not need to be
-          listed.
+          Hosts on which Proxmox VE is installed even though they run services or hold data. Other hosts do not need to be listed.
       pve_debian_ignore:
         type: list
         elements: str

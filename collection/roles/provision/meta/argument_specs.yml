@@ -3,8 +3,8 @@ argument_specs:
   main:
     short_description: Install Proxmox VE on bare-metal machines
     description:
-      - Uses M(sddc.pve.pve_provision) to run a service on a host that the machines can reach. The service sends each machine its answer file for the Proxmox VE
-        automated installer, once. It keeps running afterwards for machines that boot from the network.
+      - Uses M(sddc.pve.pve_provision) to run a service on a host that the machines can reach. It sends each machine its answer file for the Proxmox VE
+        automated installer, once. The service keeps running afterwards for machines that boot from the network.
       - Waits until all nodes are installed, connects to them using the SSH host keys that the machines reported, and configures them.
       - Stops before changing anything if a node is a cluster member or has guests or Ceph, or if an answer file would not work.
     options:
