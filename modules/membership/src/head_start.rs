@@ -3,8 +3,8 @@
 //! Normally the units start pmxcfs first, and pmxcfs writes corosync's configuration file. Since corosync is not
 //! running at that point, pmxcfs retries only after five seconds (pmxcfs: loop.c), and restarting pmxcfs takes two
 //! seconds. However, the old pmxcfs takes more than a second to exit, and corosync's start job is already queued by
-//! then. If the file is written and corosync is started without regard to the unit ordering at that moment, corosync is
-//! up in time. If corosync were started any earlier, `pvecm` would restart it again.
+//! then. Writing the file at that moment and starting corosync regardless of the unit ordering brings corosync up
+//! before the new pmxcfs needs it. If corosync were started any earlier, `pvecm` would restart it again.
 
 use std::time::Duration;
 
@@ -19,7 +19,7 @@ const START_WITHOUT_ORDERING: [&str; 4] =
     ["start", "--no-block", "--job-mode=ignore-dependencies", "corosync"];
 
 /// Runs `create` and starts corosync as soon as pmxcfs begins to stop. If that moment is missed or the early start
-/// fails, the units start in their usual order, which is merely slower.
+/// fails, the units start in their usual order. That takes longer, but is harmless.
 pub(super) fn with_early_corosync_start<T>(
     node: &Node,
     create: impl FnOnce() -> T,

@@ -35,7 +35,7 @@ const REGENERATED: [&str; 21] = [
     "priv/pve-root-ca.srl",
     // The join keeps these keys in /root/.ssh/authorized_keys2.
     "priv/authorized_keys",
-    // Run-time state of Proxmox VE and of this collection.
+    // Runtime state of Proxmox VE and of this collection.
     "ha/crm_commands",
     "ha/manager_status",
     "priv/lock",
@@ -99,7 +99,7 @@ pub fn common_settings(node: &Node) -> anyhow::Result<Settings> {
 /// Returns the ACME account and plugins that the node's `config` uses (PVE/NodeConfig.pm, `get_acme_conf`), and the
 /// datacenter firewall objects that its `host.fw` uses.
 pub fn references(node: &Node) -> anyhow::Result<References> {
-    let [_, _, firewall_path, config] = own_files(&tools::names::own_name(node)?);
+    let [_, _, firewall_path, config_path] = own_files(&tools::names::own_name(node)?);
     let mut references = References::new();
     let mut add = |path: &str, object_name: String| {
         _ = references.entry(path.to_owned()).or_default().insert(object_name)
@@ -107,7 +107,7 @@ pub fn references(node: &Node) -> anyhow::Result<References> {
     for object in firewall::references(&read_text(node, &firewall_path)?) {
         add(tools::pve_firewall::PATH, object);
     }
-    let config = read_text(node, &config)?;
+    let config = read_text(node, &config_path)?;
     let acme_lines = Vec::from_iter(config.lines().filter(|line| line.starts_with("acme")));
     let option_values = |option: &'static str| {
         let parts = acme_lines.iter().flat_map(|line| line.split([':', ',']));

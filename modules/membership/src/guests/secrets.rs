@@ -13,7 +13,7 @@ const PRIVATE: &str = "/etc/pve/priv/";
 /// The directories in which storage plugins keep passwords and keys (PVE/Storage, PVE/CephConfig.pm).
 const DIRECTORIES: [&str; 4] = ["", "storage/", "ceph/", "zfs/"];
 
-/// Where the collected data will be used, which determines how secrets are digested.
+/// Where the collected data will be used. This determines the key with which secrets are hashed.
 #[derive(Clone, Copy)]
 pub enum Scope<'k> {
     /// On this node only.

@@ -20,7 +20,7 @@ use crate::local_config::{self, BACKUP_DIR, References, Settings};
 const PATH: &str = "/var/lib/sddc-pve/guests.json";
 /// A marker under /run. Its absence shows that the node has rebooted since the import was staged.
 const BOOT_MARKER: &str = "/run/sddc-pve/guests-staged";
-/// The Proxmox VE locks for the files other than `storage.cfg` that an import edits (PVE/Cluster.pm, `cfs_lock_file`).
+/// The Proxmox VE locks for the files that an import edits, apart from `storage.cfg` (PVE/Cluster.pm, `cfs_lock_file`).
 const LOCKS: [&str; 4] =
     ["file-jobs_cfg", "file-vzdump_cron", "file-sdn_pve-ipam-state_json", "file-sdn_mac-cache_json"];
 /// The journal mark of a join that has started to write its guests to the cluster. From then on, a rollback would leave
@@ -53,7 +53,7 @@ impl Staged {
         let Some(bytes) = node.read_bytes(PATH)? else { return Ok(None) };
         let mut staged: Self =
             serde_json::from_slice(&bytes).with_context(|| format!("cannot read {PATH:?}"))?;
-        // Files written by 1.1.0 contain no digests.
+        // Files written by version 1.1.0 contain no digests.
         for path in staged.import.storages.values().flat_map(|storage| &storage.secrets) {
             let digest = Scope::Local.digest(&staged.content(path)?);
             staged.import.secrets.insert(path.clone(), digest);
@@ -143,8 +143,8 @@ pub(crate) fn export(run: &mut Run<'_>, name: &str) -> anyhow::Result<()> {
         let settings = local_config::settings_with_digests(node)?;
         let (import, mut files) = (GuestImport::read(node, name, Scope::Local)?, BTreeMap::new());
         ensure!(import.problems.is_empty(), "{}", import.problems.join("; "));
-        // The snapshot also contains the node's own files, but it is discarded if the join fails after the import has
-        // started.
+        // The node's own files are staged too. The snapshot has a copy of them, but it is discarded if the join fails
+        // after the import has started.
         let own_files = local_config::own_files(name);
         for path in import.files().chain(own_files.iter().filter(|path| node.exists(path))) {
             let content = node

@@ -1,5 +1,5 @@
-//! Compares a joining node's storage with the cluster's storage of the same ID, and adds it to the cluster. Performs no
-//! I/O.
+//! Compares a joining node's storage with the cluster's storage with the same ID, and adds it to the cluster. Performs
+//! no I/O.
 //!
 //! All properties and secret files must match, with these exceptions: `nodes` and `content` are extended, differences
 //! in the [`TUNING`] properties are only reported, and different spellings of the same value count as equal.
@@ -68,11 +68,11 @@ pub(super) fn add(
         Properties::from_iter(storage_secrets.map(|(path, digest)| (path.clone(), digest.clone())))
     };
     let (own_secrets, cluster_secrets) = (secrets_in(&import.secrets), secrets_in(&cluster.secrets));
-    let secrets = properties::differences(&own_secrets, &cluster_secrets);
+    let secret_differences = properties::differences(&own_secrets, &cluster_secrets);
     let Some(existing) = section(&cluster.storages, id) else {
         // Proxmox VE uses a key file whenever it exists, regardless of the storage's settings
         // (PVE/Storage/PBSPlugin.pm).
-        if let Some(file) = secrets.iter().find(|file| file.cluster.is_some()) {
+        if let Some(file) = secret_differences.iter().find(|file| file.cluster.is_some()) {
             return Err(format!(
                 "storage {id} would use the cluster's file {}, which is missing or different on this node: move the \
                  file away if no cluster storage needs it, or use the same file on this node",
@@ -92,8 +92,8 @@ pub(super) fn add(
         properties::differences(&own_properties, &cluster_properties).into_iter().partition(|difference| {
             contains_key(TUNING, difference.key) || difference.key == RETENTION && !holds_backups
         });
-    if !conflicts.is_empty() || !secrets.is_empty() {
-        return Err(describe_conflict(id, &conflicts, &secrets));
+    if !conflicts.is_empty() || !secret_differences.is_empty() {
+        return Err(describe_conflict(id, &conflicts, &secret_differences));
     }
 
     let extended = extended(existing, own_section, name, &required.contents);
@@ -152,8 +152,8 @@ fn extended(
     if let Some(nodes) = existing.nodes().map(Vec::from_iter).filter(|nodes| !nodes.contains(&name)) {
         text = with_value(&text, "nodes", Some(&format!("{},{name}", nodes.join(","))));
     }
-    let is_set = existing.value("content").or(own_section.value("content")).is_some();
-    if let Some(mut contents) = contents(existing).filter(|_| is_set)
+    let has_content_setting = existing.value("content").or(own_section.value("content")).is_some();
+    if let Some(mut contents) = contents(existing).filter(|_| has_content_setting)
         && required.iter().any(|content| !contents.contains(content.as_str()))
     {
         contents.extend(required.iter().map(String::as_str));
@@ -236,12 +236,12 @@ pub(crate) fn is_public(key: &str, value: &str) -> bool {
 }
 
 fn replace_secrets(storage_cfg: &str, replacement: impl Fn(&str) -> String) -> String {
-    let line = |line: &str| match properties::entry(line) {
+    let redact_line = |line: &str| match properties::entry(line) {
         _ if line.trim_start().starts_with('#') => "# (hidden)".to_owned(),
         Some((key, value)) if !is_public(key, value) => format!("\t{key} {}", replacement(value)),
         _ => line.to_owned(),
     };
-    Vec::from_iter(storage_cfg.split('\n').map(line)).join("\n")
+    Vec::from_iter(storage_cfg.split('\n').map(redact_line)).join("\n")
 }
 
 fn contains_key(keys: &str, key: &str) -> bool {

@@ -134,12 +134,12 @@ fn conflicts_and_missing_objects_are_reported() {
 #[test]
 fn plan_compares_secrets_without_containing_them() {
     let files = |password: &'static str| {
-        let list =
+        let storage_cfg =
             format!("custom: nas\n\tapi_login {password}\n\ncifs: smb\n\toptions password={password}\n");
         let zone = ("sdn/zones.cfg", "simple: z\n\tipam box\n");
         let ipam = format!("netbox: box\n\ttoken {password}\n");
         let files = [
-            ("storage.cfg", list.as_str()),
+            ("storage.cfg", storage_cfg.as_str()),
             ("priv/storage/nas.pw", password),
             ("sdn/ipams.cfg", &ipam),
             zone,
@@ -185,9 +185,8 @@ fn retention_falls_back_to_node_defaults_and_tuning_only_causes_a_warning() {
         format!("{LOCAL}zfspool: tank\n\tpool tank\n").replace("backup\n", &format!("backup\n{line}"))
     };
     let assess = |cluster_storages: &str, own_storages: &str, defaults: &str| {
-        let own_config =
-            [("storage.cfg", own_storages), ("vzdump.cron", "0 2 * * 6 root vzdump 200 --storage=local\n")];
-        let fake = fake_node("pve2", &[(200, "scsi0: tank:a\n")], &own_config);
+        let own_files = [("storage.cfg", own_storages), ("vzdump.cron", "0 2 * * 6 root vzdump 200 --storage=local\n")];
+        let fake = fake_node("pve2", &[(200, "scsi0: tank:a\n")], &own_files);
         fake.write("/etc/vzdump.conf", defaults);
         let cluster = fake_node("pve1", &[], &[("storage.cfg", cluster_storages)]);
         let import = GuestImport::read(&fake.node(), "pve2", Scope::Local).unwrap();

@@ -1,4 +1,4 @@
-//! Recovers a join whose process was killed, during the next run.
+//! Lets the next run recover a join whose process was killed.
 //!
 //! If the node is a quorate member by then, the join is finished. If it had become a member but has no quorum, the run
 //! refuses to continue. Otherwise `rollback` rolls the join back.
@@ -24,8 +24,8 @@ const QUORUM_TIMEOUT: Duration = Duration::from_secs(30);
 /// Fails unless a join whose process was killed can be resumed or rolled back now.
 ///
 /// A member without quorum cannot finish its join, and a rollback would remove what may be the last copy of the
-/// cluster's configuration. A rollback is nevertheless allowed if the node is being reset to leave the cluster. The
-/// exception is a node with guests, because their configuration must be specified explicitly.
+/// cluster's configuration. A rollback is nevertheless allowed if the node is being reset to leave the cluster. That
+/// does not apply to a node with guests, because a guest's configuration may only be discarded on explicit request.
 pub fn ensure_recoverable(node: &Node, journal: &Journal, is_leaving: bool) -> anyhow::Result<()> {
     let Some(cluster) = journal.marks.get(finish::MEMBER_MARK) else { return Ok(()) };
     let is_rolling_back = journal.marks.get("pmxcfs").is_some_and(|mark| mark == "restored");

@@ -63,7 +63,7 @@ pub(super) fn run(
         run_pvecm_add(run, request, options, password, has_exited)
     })?;
     run.step("end this node's turn", |_| {
-        // If this fails, the lock is released later, when the node is a member. That is merely slower.
+        // A failure here only delays other nodes, because the lock is also released at the end of the join.
         Ok((
             (),
             lock::release(&peer, &request.node)
@@ -72,8 +72,7 @@ pub(super) fn run(
     })
 }
 
-/// Copies the database, runs `pvecm add` through `run_pvecm`, and monitors the join until the node is a complete
-/// member.
+/// Copies the database, runs `pvecm add` through `run_pvecm`, and monitors the join until it is complete.
 pub(super) fn add(
     run: &mut Run<'_>,
     request: &Request,
@@ -227,8 +226,8 @@ fn task_log(run: &Run<'_>) -> String {
     let (node, started) = (run.node, run.started());
     let dir = "/var/log/pve/tasks";
     let mut latest: Option<(u64, String)> = None;
-    for digit in node.list(dir).unwrap_or_default() {
-        for upid in node.list(&format!("{dir}/{digit}")).unwrap_or_default() {
+    for subdir in node.list(dir).unwrap_or_default() {
+        for upid in node.list(&format!("{dir}/{subdir}")).unwrap_or_default() {
             // The format is `UPID:node:pid:pstart:starttime:type:id:user:`, with hexadecimal numbers.
             let fields: Vec<&str> = upid.split(':').collect();
             let start =
@@ -236,7 +235,7 @@ fn task_log(run: &Run<'_>) -> String {
             let is_later =
                 start >= started && latest.as_ref().is_none_or(|(latest_start, _)| *latest_start < start);
             if fields.get(5) == Some(&"clusterjoin") && is_later {
-                latest = Some((start, format!("{dir}/{digit}/{upid}")));
+                latest = Some((start, format!("{dir}/{subdir}/{upid}")));
             }
         }
     }

@@ -19,8 +19,7 @@ const TOOL_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Writes a dump of the database and leaves the database in place. Returns a description of the backup.
 pub fn dump_database(node: &Node) -> anyhow::Result<String> {
-    let backups = new_backup_path(node)?;
-    let dump_path = format!("{backups}.sql");
+    let base_path = new_backup_path(node)?; let dump_path = format!("{base_path}.sql");
     let dump = node.run(&Cmd::new("sqlite3", [DATABASE[0], ".dump"], TOOL_TIMEOUT));
     let dump = dump.ok().filter(|output| output.is_success() && output.stdout.contains("COMMIT"));
     let Some(dump) = dump else {
@@ -28,11 +27,11 @@ pub fn dump_database(node: &Node) -> anyhow::Result<String> {
         // instead.
         for (path, suffix) in DATABASE.iter().zip(FILE_SUFFIXES) {
             if let Some(bytes) = node.read_bytes(path)? {
-                node.write(&format!("{backups}{suffix}"), &bytes, FileMode::Private)?;
+                node.write(&format!("{base_path}{suffix}"), &bytes, FileMode::Private)?;
             }
         }
         prune(node)?;
-        return Ok(format!("{backups}.db, a plain copy because sqlite3 cannot read the database"));
+        return Ok(format!("{base_path}.db, a plain copy because sqlite3 cannot read the database"));
     };
     node.write(&dump_path, dump.stdout.as_bytes(), FileMode::Private)?;
     node.run_ok(&Cmd::new("gzip", ["-f", dump_path.as_str()], TOOL_TIMEOUT))?;
@@ -42,9 +41,9 @@ pub fn dump_database(node: &Node) -> anyhow::Result<String> {
 
 /// Moves the database into the backup directory, which needs no free disk space.
 pub(super) fn move_database(node: &Node) -> anyhow::Result<()> {
-    let backups = new_backup_path(node)?;
+    let base_path = new_backup_path(node)?;
     for (path, suffix) in DATABASE.iter().zip(FILE_SUFFIXES).filter(|(path, _)| node.exists(path)) {
-        let destination = format!("{backups}{suffix}");
+        let destination = format!("{base_path}{suffix}");
         std::fs::rename(node.path(path), node.path(&destination))
             .with_context(|| format!("cannot move {path:?} to {destination:?}"))?;
     }

@@ -1,5 +1,5 @@
 //! The brokered join. A member has added this node to the node list and encrypted corosync.conf and the authkey for it,
-//! so corosync is the only traffic between the nodes. The equivalent in PVE is `PVE::Cluster::Setup::finish_join`.
+//! so the nodes communicate only through corosync. The equivalent in PVE is `PVE::Cluster::Setup::finish_join`.
 
 use std::time::Duration;
 
@@ -25,10 +25,10 @@ pub(super) fn run(
 ) -> anyhow::Result<()> {
     let join_data = JoinData::open(run.node, &request.node, encrypted)?;
     check::validate_join_data(&join_data, &request.cluster_name, &request.links)?;
-    // knet needs two seconds to find the other nodes, and pmxcfs takes almost as long to stop, so the two overlap. This
-    // is safe because a standalone pmxcfs never connects to corosync. A node with guests uses the opposite order: its
-    // database may survive an interrupted join, and the node must not boot with both that database and the cluster's
-    // files.
+    // knet needs two seconds to find the other nodes, and pmxcfs takes almost as long to stop, so both are done in
+    // parallel. This is safe because a standalone pmxcfs never connects to corosync. A node with guests uses the
+    // opposite order: its database may survive an interrupted join, and the node must not boot with both that database
+    // and the cluster's files.
     if request.with_guests {
         staging::export(run, &request.node)?;
         clear_database(run)?;

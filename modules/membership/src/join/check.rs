@@ -133,7 +133,7 @@ pub fn validate_join_data(
     Ok(())
 }
 
-/// When a node can join a cluster that is able to accept it.
+/// Whether a node that the cluster would accept can join now, or what must happen first.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Readiness {
     /// The node can join immediately.
@@ -222,8 +222,8 @@ pub fn readiness(
     })
 }
 
-/// Fails unless a node may be removed from the node list through the API. This applies the rules that `withdrawal`
-/// applies on a member, to the state that the API reports.
+/// Fails unless a node may be removed from the node list through the API. The rules are the same as in `withdrawal`,
+/// but are evaluated against the state that the API reports.
 pub(super) fn ensure_removable(peer: IpAddr, cluster: &PeerCluster, name: &str) -> anyhow::Result<()> {
     let was_never_online = cluster.node_without_certificate.as_deref() == Some(name);
     let are_others_online =

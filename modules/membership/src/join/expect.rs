@@ -1,7 +1,7 @@
 //! Answers the prompts of `pvecm add` on a terminal, as an administrator would.
 //!
 //! It types the password when prompted, confirms the fingerprint only if it matches the pinned one, and answers no
-//! other prompt. The code is pure: it takes the terminal output and returns what to type.
+//! other prompt. It performs no I/O: it takes the terminal output and returns what to type.
 
 use std::sync::LazyLock;
 
@@ -105,7 +105,7 @@ mod tests {
     }
 
     #[test]
-    fn prompts_of_pvecm_add_are_answered_in_order() {
+    fn pvecm_add_prompts_are_answered_in_order() {
         let (pin, password) = (Fingerprint([7; 32]), SecretString::from("geheim"));
         let mut responder = PromptResponder::new("10.88.0.11", pin, &password);
         assert!(matches!(responder.respond("", true), PromptAction::Wait));

@@ -1,5 +1,6 @@
-//! Completes the join of a quorate member: a certificate from the cluster's CA, root's keys as PVE sets them up, and a
-//! restart of the API with the new certificate. These are also the steps that remain when a join is interrupted late.
+//! Completes a join once the node is a quorate member: obtains a certificate from the cluster's CA, sets up root's keys
+//! as PVE does, and restarts the API with the new certificate. These are also the steps that remain when a join is
+//! interrupted late.
 
 use std::time::Duration;
 
@@ -17,9 +18,9 @@ use crate::local_config;
 /// Maximum number of attempts to run `pvecm updatecerts`. The command can lose a race with other nodes on
 /// /etc/pve/priv/authorized_keys, and then leaves the member without a certificate.
 const CERTIFICATE_ATTEMPTS: u32 = 3;
-/// The units that are restarted once the node is a member. The second one serves the certificate.
+/// The units that are restarted once the node is a member. Only pveproxy serves the certificate.
 pub(super) const API_UNITS: [&str; 2] = ["pvedaemon", "pveproxy"];
-/// Timeout for commands that do not wait for their effect. systemd accepts such a job immediately.
+/// Timeout for commands that only trigger an action and return without waiting for it to complete.
 const COMMAND_TIMEOUT: Duration = Duration::from_secs(30);
 const KNOWN_HOSTS: &str = "/etc/ssh/ssh_known_hosts";
 const ROOT_CA: &str = "/etc/pve/pve-root-ca.pem";
@@ -34,7 +35,8 @@ pub(super) const MEMBER_MARK: &str = "member";
 pub(super) enum ApiRestart {
     /// The join waits until the restart has finished.
     Awaited,
-    /// The join only triggers the restart. Other nodes can join in the meantime, and validation checks the result.
+    /// The join only triggers the restart. Other nodes can join in the meantime, and `pve_cluster_validate` checks the
+    /// result.
     Triggered,
 }
 

@@ -1,8 +1,8 @@
 //! Acquires the join lock through a member's API, so that only one node joins at a time.
 //!
 //! Proxmox VE adds every requesting node to the node list immediately. If two nodes join concurrently, one of them
-//! starts with an outdated corosync.conf, and several cost the cluster its quorum. See `formats::join_lock` for how the
-//! lock is represented.
+//! starts with an outdated corosync.conf, and if more do, the cluster loses quorum. See `formats::join_lock` for how
+//! the lock is represented.
 
 use std::time::Duration;
 

@@ -233,7 +233,7 @@ impl Operation for Request {
                 snapshot.take(&SYSTEM_FILES)?;
                 snapshot.take(&[PVE_KEYS])?;
                 snapshot.take(&local_config::own_files(&self.node).each_ref().map(String::as_str))?;
-                Ok(((), "files of corosync, sshd and root".to_owned()))
+                Ok(((), "corosync, sshd and root SSH files".to_owned()))
             })?;
             run.step("keep root's keys on this node", |run| {
                 run.mark("access", "kept")?;
@@ -302,7 +302,7 @@ fn conclude(run: &mut Run<'_>, cluster_name: &str, name: &str) -> anyhow::Result
     ssh::remove_config_section(run.node)?;
     ssh::remove_key_files(run.node)?;
     snapshot::discard(run.node, run.id())?;
-    // The node is a member even if this fails, and the check `sdn-loaded` repeats the warning.
+    // The node is a member even if this fails, and the `sdn-loaded` check repeats the warning.
     if let Err(error) = tools::sdn::load(run.node) {
         run.warn(format!("{error:#}"));
     }
@@ -367,8 +367,8 @@ pub fn nodes_before(node: &Node, name: &str) -> Option<usize> {
     last_journal.marks.get("nodes_before").filter(|_| is_this_join)?.parse().ok().filter(|count| *count > 0)
 }
 
-/// Serialises a secret in clear text. The secret is only written to a file that is readable by root alone, and the unit
-/// removes that file immediately.
+/// Serialises a secret in clear text. The secret is only written to a file that is readable by root alone, and the
+/// operation's systemd unit removes that file immediately.
 fn expose<S: serde::Serializer>(secret: &SecretString, serializer: S) -> Result<S::Ok, S::Error> {
     use secrecy::ExposeSecret;
     serializer.serialize_str(secret.expose_secret())

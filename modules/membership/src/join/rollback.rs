@@ -34,8 +34,8 @@ pub fn roll_back(run: &mut Run<'_>) -> anyhow::Result<bool> {
         return staging::discard(run.node).map(|()| true);
     };
     // If the node has guests other than those that it exported, the join was interrupted long ago and the node has been
-    // in use since. The cluster's files may list guests of a former node with the same name, which are no reason to
-    // leave the node half joined.
+    // in use since. This only applies to a standalone node: the cluster's files may list guests from a former node with
+    // the same name, and those must not prevent the rollback.
     let guests = guests_if_mounted(run.node)?;
     let is_standalone = !run.node.exists(SHARED_CONF);
     let has_own_database =
@@ -64,8 +64,8 @@ pub fn roll_back(run: &mut Run<'_>) -> anyhow::Result<bool> {
     let is_pmxcfs_touched =
         run.mark_value("pmxcfs").is_some() || (run.mark_value("pvecm").is_some() && has_corosync_files);
     if is_pmxcfs_touched && !has_own_database {
-        // The mark is needed because an interrupted rollback leaves pve-cluster stopped and none of the files checked
-        // above.
+        // The mark is needed because an interrupted rollback may have stopped pve-cluster and already removed the files
+        // that are checked above.
         run.mark("pmxcfs", "restored")?;
         staging::record_reboot(run)?;
         restore_pmxcfs(run, &snapshot)?;
@@ -107,8 +107,8 @@ fn restore_pmxcfs(run: &mut Run<'_>, snapshot: &Snapshot<'_>) -> anyhow::Result<
     })?;
     run.step("restore the database and corosync's files", |run| {
         if snapshot.contains(DATABASE[0]) {
-            // The database may hold the last copy of later changes, made either in the cluster or, if the join was
-            // interrupted long ago, on this node.
+            // The database may hold the only copy of changes made since the snapshot, either in the cluster or, if the
+            // join was interrupted long ago, on this node.
             backup::move_database(run.node)?;
             // A remaining write-ahead log or index would not match the restored database.
             for path in DATABASE {

@@ -70,8 +70,8 @@ impl SshJoin {
         })
     }
 
-    /// Builds the request to the member, with the default action. In check mode, the key for the join data is only
-    /// simulated.
+    /// Builds the request to the member, with the default action. In check mode, a newly generated key for the join
+    /// data is not stored.
     pub fn peer_request(
         &self,
         node: &Node,
@@ -93,8 +93,8 @@ impl SshJoin {
     }
 }
 
-/// Checks that the dedicated user's private key exists and that only root can read it. The errors of `ssh` itself are
-/// less clear.
+/// Checks that the dedicated user's private key exists and that only root can read it. The error messages from `ssh`
+/// itself are less clear.
 pub fn check_user_key(node: &Node, key: &str) -> anyhow::Result<()> {
     ensure!(
         node.exists(key) && node.is_private(key)?,
@@ -123,8 +123,8 @@ fn with_pvecm(
     api_restart: ApiRestart,
 ) -> anyhow::Result<()> {
     let access = ssh_join.ssh_access()?;
-    // pvecm cannot wait for the join lock, so the node is admitted first. pvecm then finds the node already in the node
-    // list, which the key for pvecm allows.
+    // pvecm cannot wait for the join lock, so the node is admitted first. The node is therefore already in the node
+    // list when pvecm runs, and the key that was issued for pvecm permits that.
     run.step("ask a member over ssh", |run| {
         let base_request =
             ssh_join.peer_request(run.node, &request.cluster_name, &request.node, &request.links, false)?;
@@ -169,7 +169,7 @@ fn with_sudo(
         let base_request =
             ssh_join.peer_request(run.node, &request.cluster_name, &request.node, &request.links, false)?;
         let peer_request = PeerRequest { action: Action::Join, ..base_request };
-        // There is no credential ID, because the user has a permanent key that a join does not spend.
+        // There is no credential ID, because the user has a permanent key that a join does not consume.
         let reply = token::request_admission(run, &ssh_join.ssh_access()?, &peer_request, "")?;
         let join_data = reply.material.context("the member did not return any join data")?;
         Ok((join_data, format!("admitted to a cluster of {} nodes", reply.nodes)))
@@ -279,7 +279,7 @@ mod tests {
     }
 
     #[test]
-    fn key_files_of_a_killed_process_are_removed() {
+    fn key_files_left_by_a_killed_process_are_removed() {
         let fake = Fake::standalone("pve2", "10.88.0.12");
         for name in ["token-7.key", "ssh-7.hosts", ".token-7.key.sddc.7", "operation.lock"] {
             fake.write(&format!("{}/{name}", paths::RUNTIME_DIR), "");

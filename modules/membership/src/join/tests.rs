@@ -1,4 +1,4 @@
-//! Tests the checks of a node's facts and its join data. Complete joins are tested with the module.
+//! Tests the validation of a node's facts and join data. The tests for `pve_cluster_join` cover complete joins.
 
 use fake::{Fake, golden};
 use formats::facts::{Address, ClusterState, NodeFacts, PveVersion};

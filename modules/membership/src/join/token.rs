@@ -1,4 +1,4 @@
-//! Joins with a token alone. This node contacts one of the members listed in the token over SSH. The member admits it
+//! Joins using only a token. This node contacts one of the members listed in the token over SSH. The member admits it
 //! and encrypts the join data for the key that this node generated. The rest is a brokered join.
 
 use anyhow::Context;
@@ -31,7 +31,7 @@ pub struct TokenJoin {
     pub votes: Option<u32>,
 }
 
-/// Builds the request that a node sends with a token. In check mode, a key that does not exist yet is only simulated.
+/// Builds the request that a node sends with a token. In check mode, a newly generated key is not stored.
 pub fn peer_request(
     node: &Node,
     token: &Token,

@@ -13,7 +13,7 @@ use tools::{corosync_log, services};
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 const TOOL_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// The error for a corosync that has exited, with the reason.
+/// The error returned when corosync has exited. It contains the reason.
 #[derive(Debug, thiserror::Error)]
 #[error("corosync has exited: {0}")]
 pub(super) struct Exited(String);

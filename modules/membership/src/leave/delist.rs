@@ -10,9 +10,9 @@ use operation::cluster_lock::{COROSYNC_CONF_LOCK, ClusterLock};
 /// the removal succeeded.
 ///
 /// `pvecm delnode` tells corosync to kill the node by its *ID* before it writes the list (`PVE::API2::ClusterConfig`).
-/// If another node has the same ID, that node is killed instead. On a member with that ID, quorum would be lost before
-/// the list is written, and corosync would not restart with the unchanged list. In that case the list is therefore
-/// written directly.
+/// If another node has the same ID, that node is killed instead. If this member has that ID, it would lose quorum
+/// before the list is written, and corosync would not restart with the unchanged list. If the ID is not unique, the
+/// list is therefore written directly.
 pub(crate) fn remove(run: &mut Run<'_>, name: &str) -> anyhow::Result<String> {
     let node = run.node;
     let read_shared_conf = || observe::shared_conf(node)?.context("this node is not in a cluster");

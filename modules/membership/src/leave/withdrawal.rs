@@ -1,5 +1,5 @@
-//! Removes a node from corosync.conf that was admitted but never came online. Any other node is refused, because a node
-//! that has been a member may have guests, and may come back and break the cluster.
+//! Withdraws the admission of a node that never came online, by removing it from corosync.conf. Any other node is
+//! refused, because a node that has been a member may have guests, and may come back and break the cluster.
 
 use std::time::Duration;
 
@@ -49,8 +49,8 @@ pub enum Method {
     LowerExpectedVotes,
 }
 
-/// Decides whether the node's admission is unfinished and may be withdrawn. The error tells the administrator what to
-/// do otherwise.
+/// Decides whether the node's admission is unfinished and may be withdrawn. If not, the error tells the administrator
+/// what to do.
 pub fn decide(node: &Node, request: &Request) -> anyhow::Result<Method> {
     let conf = observe::shared_conf(node)?.context("this node is not in a cluster")?;
     ensure!(

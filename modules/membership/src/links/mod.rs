@@ -122,13 +122,13 @@ impl Request {
         };
         let request: Self =
             serde_json::from_str(text).context("the link request in the journal cannot be parsed")?;
-        Ok((request.has_no_foreign_changes(run, &conf) && ha_armed_members(run.node, &conf)?.is_empty())
+        Ok((request.has_no_external_changes(run, &conf) && ha_armed_members(run.node, &conf)?.is_empty())
             .then_some(request))
     }
 
     /// Returns whether only this operation has changed corosync.conf. Each version is recorded before it is written, so
     /// the file may be one version behind the journal.
-    fn has_no_foreign_changes(&self, run: &Run<'_>, conf: &CorosyncConf) -> bool {
+    fn has_no_external_changes(&self, run: &Run<'_>, conf: &CorosyncConf) -> bool {
         let version = conf.config_version().unwrap_or_default();
         match run.mark_value(VERSION_MARK).and_then(|recorded| recorded.parse::<u64>().ok()) {
             Some(recorded) => version == recorded || version + 1 == recorded,
@@ -185,7 +185,7 @@ impl Request {
         // cannot rejoin the cluster.
         let current = inspect(run.node, &self.cluster_name)?;
         ensure!(
-            current.conf == status.conf && self.has_no_foreign_changes(run, &current.conf),
+            current.conf == status.conf && self.has_no_external_changes(run, &current.conf),
             "corosync.conf was changed by another process in the meantime: run this again"
         );
         ensure!(
@@ -198,12 +198,13 @@ impl Request {
         run.mark(VERSION_MARK, &version.to_string())?;
         // A node may temporarily have the same address on two links.
         let mut existing_problems = conf.problems();
-        existing_problems.retain(|finding| finding.starts_with("address "));
+        existing_problems.retain(|problem| problem.starts_with("address "));
         reload::write_next_version(run.node, conf, &existing_problems)?;
         Ok(version)
     }
 
-    /// Waits until every member uses `links` and the `added` link, or any link if none was added, connects all members.
+    /// Waits until every member uses `links`, and `added_link` connects all members. If no link was added, any working
+    /// link is enough.
     fn verify(&self, run: &Run<'_>, links: &Links, added_link: Option<u8>) -> anyhow::Result<LinkStatus> {
         let subject = added_link.map_or("a link".to_owned(), |number| format!("link {number}"));
         self.wait_for(run, &format!("{subject} to connect all members"), |status| {

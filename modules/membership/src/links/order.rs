@@ -2,8 +2,8 @@
 //! no I/O.
 //!
 //! corosync rejects an entire reload if the address of a link has changed (totemconfig.c,
-//! `check_things_have_not_changed`). So a link is moved by removing it and adding it again while another link carries
-//! the traffic.
+//! `check_things_have_not_changed`). A link is therefore moved by removing it and adding it again while another link
+//! carries the traffic.
 
 use std::collections::BTreeSet;
 use std::fmt;

@@ -55,7 +55,7 @@ pub struct Facts {
     pub leftovers: Leftovers,
 }
 
-/// Gathers the facts about the requested node of this member's cluster.
+/// Gathers the facts about the node to remove. Fails unless this node is in the requested cluster.
 pub fn inspect(node: &Node, request: &Request) -> anyhow::Result<Facts> {
     let conf = observe::shared_conf(node)?.context("this node is not in a cluster")?;
     let cluster = conf.cluster_name().unwrap_or_default();

@@ -10,7 +10,7 @@ use tools::root_access::{self, Entry};
 use super::{Edit, Request};
 use crate::revoked_keys::{self, RECORD_PATH};
 
-/// The keys of a node that this member accepts.
+/// A node's SSH keys that are authorised on this member, and the edits needed to revoke them.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct NodeKeys {
     /// The keys to revoke, in base64.

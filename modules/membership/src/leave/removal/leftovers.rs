@@ -76,22 +76,22 @@ impl Leftovers {
     }
 }
 
-/// Finds the leftovers of the requested node, which has the given addresses.
+/// Finds what the requested node has left behind, under its name or any of its `addresses`.
 pub(super) fn find(node: &Node, request: &Request, addresses: &[String]) -> anyhow::Result<Leftovers> {
     let name = request.name.as_str();
     let keys = keys::find(node, request, addresses)?;
     let mut leftovers = Leftovers { warnings: keys.warnings.clone(), keys, ..Leftovers::default() };
     let directory = format!("/etc/pve/nodes/{name}");
     if node.exists(&directory) {
-        let content = node.list(&directory)?;
-        leftovers.directory = Some((directory, content));
+        let entries = node.list(&directory)?;
+        leftovers.directory = Some((directory, entries));
     }
     leftovers.nonce = Some(format!("{NONCES}/{name}")).filter(|path| node.exists(path));
     let hosts: Vec<String> =
         std::iter::once(name).chain(addresses.iter().map(String::as_str)).map(str::to_owned).collect();
     for path in known_hosts::FILES {
-        // A symbolic link points either to a file that is checked under its own name, or to a file that is not ours to
-        // edit.
+        // A symbolic link points either to a file that is checked under its own name, or to a file that this collection
+        // must not edit.
         if !node.path(path).is_symlink() {
             leftovers.plan_edit(node, path, |content| known_hosts::remove_hosts(content, &hosts))?;
         }
@@ -132,7 +132,7 @@ impl Leftovers {
     }
 }
 
-/// Removes the leftovers of a node and returns their paths.
+/// Removes what a node has left behind, and returns the affected paths.
 pub(super) fn clean(node: &Node, request: &Request, deadline: Deadline) -> anyhow::Result<Vec<String>> {
     let leftovers = find(node, request, &request.addresses)?;
     // Update the record first. Once a key is deleted from the shared file, the other members may have no other way to

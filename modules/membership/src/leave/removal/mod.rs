@@ -1,4 +1,4 @@
-//! Removes a node that has been a member from corosync.conf, and deletes its leftovers on this member and in /etc/pve.
+//! Removes a member from corosync.conf, and deletes its leftovers on this member and in /etc/pve.
 //! `refusals` lists the conditions that prevent a removal, and `leftovers` finds what the node left behind. Nodes that
 //! were admitted but never came online are handled by `withdrawal`.
 //!
@@ -45,7 +45,7 @@ pub struct Request {
     pub own_name: String,
     /// Name of the node to remove.
     pub name: String,
-    /// The node's addresses that the caller knows. Its addresses from corosync.conf are added to them.
+    /// The node's addresses as supplied by the caller. Its addresses from corosync.conf are added to them.
     pub addresses: Vec<String>,
     /// Whether the caller has verified, over a direct connection to the node, that its corosync is stopped and its
     /// configuration is removed.
@@ -135,7 +135,7 @@ fn run_phases(run: &mut Run<'_>, request: &Request) -> anyhow::Result<Value> {
     let facts_after = inspect(run.node, request)?;
     ensure!(
         facts_after.conf_entry.is_none() && facts_after.leftovers.is_clean(),
-        "leftovers of {:?} reappeared during the removal: {}: run this again",
+        "leftovers from {:?} reappeared during the removal: {}: run this again",
         request.name,
         facts_after.leftovers.paths().join(", ")
     );
@@ -144,7 +144,7 @@ fn run_phases(run: &mut Run<'_>, request: &Request) -> anyhow::Result<Value> {
 }
 
 /// Runs `pvecm delnode`, and verifies that corosync on this node no longer counts the removed node's vote. If another
-/// pvecm process was killed, the Proxmox VE lock stays blocked for 120 s, so the command is retried until the deadline.
+/// pvecm process was killed, the Proxmox VE lock remains held for 120 s, so the command is retried until the deadline.
 fn delete_node(run: &mut Run<'_>, request: &Request) -> anyhow::Result<((), String)> {
     let (node, name) = (run.node, &request.name);
     loop {

@@ -1,4 +1,4 @@
-//! Removes a leaving node's access to the cluster's Ceph. The other nodes continue to use that Ceph, and without shared
+//! Removes a leaving node's access to the Ceph cluster. The other nodes continue to use it, and without shared
 //! locks the two sides would overwrite each other's disks.
 
 use formats::storages::LocalCeph;
@@ -13,7 +13,7 @@ const ADMIN_KEYRING: &str = "/etc/pve/priv/ceph.client.admin.keyring";
 /// OSDs.
 const LOCAL_KEYRINGS: [&str; 2] =
     ["/etc/ceph/ceph.client.admin.keyring", "/var/lib/ceph/bootstrap-osd/ceph.keyring"];
-/// The Ceph files in /etc/pve, apart from the keys of storages.
+/// The Ceph files in /etc/pve, apart from the storage keys.
 const FILES: [&str; 4] = [
     ADMIN_KEYRING,
     "/etc/pve/priv/ceph.mon.keyring",

@@ -63,8 +63,8 @@ pub struct Request {
     /// Former names of this node, under which some of its guests are stored.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub former_names: Vec<String>,
-    /// Whether the node loses its access to the cluster's Ceph, because it has no Ceph daemons and the other nodes
-    /// continue to use that Ceph.
+    /// Whether the node loses its access to the Ceph cluster, because it has no Ceph daemons and the other nodes
+    /// continue to use Ceph.
     #[serde(default)]
     pub leaves_ceph: bool,
     /// The storages to remove from this node, because the other nodes continue to use them.
@@ -120,8 +120,8 @@ impl Operation for Request {
     }
 }
 
-/// Returns the request of this node's last operation, if that was a failed reset. The facts may no longer show what
-/// remains to be done.
+/// Returns the request of this node's last operation, if that was a failed reset. The request is needed because the
+/// node's facts may no longer show what remains to be done.
 pub fn failed_request(node: &Node, target: &str) -> anyhow::Result<Option<Request>> {
     let last_journal = Journal::all(node)?.pop();
     let is_failed_reset = |last_journal: &Journal| {
@@ -136,7 +136,7 @@ pub fn failed_request(node: &Node, target: &str) -> anyhow::Result<Option<Reques
 fn run_phases(run: &mut Run<'_>, request: &Request) -> anyhow::Result<Value> {
     run.step("keep root's keys on this node", |run| {
         let message = sshd::keep_own_keys(run.node)?;
-        // Keys that gave other nodes access on behalf of the cluster do not belong to this node.
+        // The other nodes' keys and the join token keys were only authorised because of the cluster.
         let should_keep = |line: &str| !is_other_nodes_key(line, &request.others) && !root_keys::is_token(line);
         let removed = retain_lines(run.node, sshd::OWN_KEYS, should_keep)?;
         let is_key = |line: &str| !line.trim().is_empty() && !line.starts_with('#');
@@ -178,7 +178,7 @@ fn run_phases(run: &mut Run<'_>, request: &Request) -> anyhow::Result<Value> {
             let busy_mounts = mounts::unmount(run.node, mounts.lines()).join(", ");
             if !busy_mounts.is_empty() {
                 run.warn(format!(
-                    "{busy_mounts}, a storage of the former cluster, was busy or did not respond. It has been detached, but \
+                    "the former cluster's storage at {busy_mounts} was busy or did not respond. It has been detached, but \
                      a process with an open file there can still write to it: stop that process, or reboot"
                 ));
             }
@@ -210,7 +210,7 @@ fn run_phases(run: &mut Run<'_>, request: &Request) -> anyhow::Result<Value> {
             .collect();
         ensure!(
             leftovers.is_empty(),
-            "leftovers of the cluster remain: {}: run this again",
+            "leftovers from the cluster remain: {}: run this again",
             leftovers.join(", ")
         );
         ensure!(
@@ -238,11 +238,11 @@ fn remove_cluster_data(node: &Node, request: &Request) -> anyhow::Result<()> {
     if request.leaves_ceph {
         ceph_access::remove(node)?;
     }
-    let certificate = ["pve-ssl.pem", "pve-ssl.key"].map(|file| format!("/etc/pve/nodes/{own_name}/{file}"));
-    for path in IDENTITY_FILES.into_iter().chain(certificate.iter().map(String::as_str)) {
+    let certificate_paths = ["pve-ssl.pem", "pve-ssl.key"].map(|file| format!("/etc/pve/nodes/{own_name}/{file}"));
+    for path in IDENTITY_FILES.into_iter().chain(certificate_paths.iter().map(String::as_str)) {
         node.remove(path)?;
     }
-    // A join token of the old cluster would grant access to a new cluster with the same name.
+    // A join token from the old cluster would grant access to a new cluster with the same name.
     for path in [paths::TOKENS, paths::MAINTENANCE, NONCES] {
         remove_tree(node, path)?;
     }

@@ -83,8 +83,8 @@ fn update_lock(node: &Node, check_mode: bool, args: &Args) -> anyhow::Result<Out
     Ok(Outcome::unchanged("nothing on this node has changed").with("steps", [0; 0]).with("elapsed", 0))
 }
 
-/// Converts an error into a failure that tells the caller whether to retry. Only another controller's lock goes away
-/// without intervention.
+/// Converts an error into a failure that tells the caller whether to retry. Retrying only helps if another controller
+/// holds the lock.
 fn lock_failure(error: anyhow::Error) -> Failure {
     let is_locked = error.is::<node_lock::AlreadyLocked>();
     Failure::from(error).with("claimed_by_another", is_locked)

@@ -27,7 +27,7 @@ pub(super) enum Plan {
     },
 }
 
-/// Returns the plan, or every reason for refusing.
+/// Returns the plan, or every reason why the cluster cannot be created.
 pub(super) fn plan(facts: &NodeFacts, args: &Args) -> Result<Plan, Vec<String>> {
     let links = links_or_default(args.links.clone(), facts);
     match &facts.cluster {

@@ -89,7 +89,7 @@ fn node_locked_by_another_controller_does_not_create_a_cluster() {
         let refused = call(&fake, args);
         assert_eq!(refused["claimed_by_another"], true, "{refused:?}");
     }
-    // Only the owner can release the lock, and a lock that is no longer held does not allow the creation.
+    // Only the owner can release the lock, and an owner that no longer holds it cannot create the cluster.
     set_lock("b", "unlocked");
     assert_eq!(call(&fake, args())["failed"], true);
     set_lock("a", "unlocked");

@@ -1,4 +1,4 @@
-//! Decides from a node's facts what the join has to do. The code is pure.
+//! Decides from a node's facts what the join has to do. Performs no I/O.
 
 use formats::corosync_conf::LinkAddress;
 use formats::facts::{ClusterState, NodeFacts};
@@ -8,7 +8,7 @@ use crate::join::check;
 /// The action that the module takes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Plan {
-    /// The node is already a complete member.
+    /// The node is already a member, and its join is complete.
     Unchanged,
     /// The node is a member but lacks its certificate or keys, because an earlier join was interrupted late.
     Finish,

@@ -22,7 +22,7 @@ use crate::join::{self, ApiSecret, JoinMethod, SshJoin, TokenJoin, check};
 /// What the pre-checks found out about the cluster.
 #[derive(Default)]
 pub(super) struct Preview {
-    /// The future corosync.conf, if the join data contains it.
+    /// The corosync.conf that this node will use, if the join data contains it.
     pub(super) corosync_conf: Option<String>,
     /// Number of nodes in the cluster before the join.
     pub(super) nodes_before: usize,
@@ -276,8 +276,9 @@ impl LinkSelector {
         Self(args.links.as_ref().is_none_or(Vec::is_empty).then(|| session.facts.clone()))
     }
 
-    /// Adapts the links to those of a member. The default, link 0 on the address of the node's name, is kept if the
-    /// cluster uses the same link numbers. Returns whether the links were replaced.
+    /// Adapts the links to those of a member. By default, the node has only link 0, with the address that its name
+    /// resolves to. That default is kept if the cluster uses the same link numbers. Returns whether the links were
+    /// replaced.
     fn adapt(&self, links: &mut Vec<LinkAddress>, member_links: &BTreeMap<u8, String>) -> bool {
         let facts = self.0.as_ref().filter(|_| !member_links.keys().eq(by_number(links).keys()));
         facts

@@ -28,7 +28,7 @@ pub struct Args {
     #[option(default = "present")]
     pub state: State,
     /// V(brokered) joins with the O(material) returned by M(sddc.pve.pve_cluster_member). It needs no password, and
-    /// corosync is the only traffic between the nodes.
+    /// the nodes communicate only through corosync.
     ///
     /// V(ticket) passes O(credential), a ticket that root created on a member, to C(pvecm add) in place of the
     /// password. This also works if root has a second factor or no password at all.

@@ -1,4 +1,4 @@
-//! Implements `state: absent`, which removes pending nodes after a failed join, members, and the leftovers of former
+//! Implements `state: absent`, which removes members, pending nodes whose join failed, and leftovers from former
 //! members.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -182,7 +182,7 @@ fn inspect_all(
             continue;
         }
         if args.only_pending {
-            inspection.findings.extend(check_never_was_member(&facts, &requested.name));
+            inspection.findings.extend(check_was_never_member(&facts, &requested.name));
             continue;
         }
         inspection.warnings.extend(facts.leftovers.warnings.iter().cloned());
@@ -238,7 +238,7 @@ fn concerns_requested_node(journal: &Journal, args: &Args) -> bool {
         && args.nodes.iter().any(|requested| removal_request(args, "", requested).target() == journal.target)
 }
 
-fn check_never_was_member(facts: &Facts, name: &str) -> Option<Finding> {
+fn check_was_never_member(facts: &Facts, name: &str) -> Option<Finding> {
     facts.conf_entry.as_ref()?;
     let text = match facts.membership.online.contains(name) {
         true => format!("node {name:?} is online, so it is a member"),
@@ -296,7 +296,7 @@ fn summary(names: &[String], removed: &[String], cluster: &str, changed: bool, c
         (true, false) => {
             format!("not in cluster {cluster:?}, and no leftovers found: {}", names.join(", "))
         }
-        (true, true) => format!("all leftover data of {} {verb} removed", names.join(", ")),
+        (true, true) => format!("all all data left behind by {} {verb} removed", names.join(", ")),
         (false, _) => format!("{} {verb} removed from cluster {cluster:?}", removed.join(", ")),
     }
 }
@@ -313,8 +313,8 @@ fn conf_without(before: &str, removed: &[String]) -> String {
 
 fn leftover_diffs(leftovers: &Leftovers) -> Vec<Diff> {
     let mut diffs = Vec::new();
-    if let Some((path, content)) = &leftovers.directory {
-        let listing: String = content.iter().map(|name| format!("{name}\n")).collect();
+    if let Some((path, entries)) = &leftovers.directory {
+        let listing: String = entries.iter().map(|name| format!("{name}\n")).collect();
         diffs.push(Diff::text(path, listing, ""));
     }
     for edit in leftovers.all_edits() {

@@ -63,8 +63,8 @@ fn admit(node: &Node, check_mode: bool, args: &Args) -> Result<Outcome, Failure>
     let mut join_data = Map::new();
     let admitted = decision.to_admit.iter().map(|new_node| &new_node.name);
     let joining_nodes = Vec::from_iter(admitted.chain(&decision.pending).cloned());
-    // Every node with a public key gets join data, even if it is online. Its join may have been interrupted, and must
-    // then start again.
+    // Every node with a public key gets join data, even if it is online. Its join may have been interrupted, in which
+    // case it must start over.
     for (requested, key) in
         args.nodes.iter().filter_map(|requested| Some((requested, requested.public_key.as_deref()?)))
     {

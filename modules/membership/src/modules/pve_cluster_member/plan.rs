@@ -1,4 +1,4 @@
-//! Plans an admission from the facts of a member, without any I/O.
+//! Plans an admission from a member's facts, without any I/O.
 
 use formats::corosync_conf::{ConfNode, CorosyncConf};
 use formats::facts::{ClusterState, NodeFacts};

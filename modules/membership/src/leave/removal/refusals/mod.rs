@@ -1,8 +1,8 @@
 //! The checks that can prevent the removal of a node, each with a stable ID. They perform no I/O.
 //!
 //! A check can only be ignored if that risks neither data nor quorum. The check for guests cannot be ignored, because
-//! the cluster loses their configuration and only the backup copy remains. Instead, each guest must be specified
-//! individually.
+//! the cluster loses their configuration and only the backup copy remains. Instead, the caller must list each guest
+//! that may be discarded.
 
 use std::time::Duration;
 
@@ -28,10 +28,10 @@ pub const REFUSALS: &[Check] = &[
     ),
     Check::mandatory(
         "guests",
-        "The node has no guests, apart from those that you have agreed to give up.",
+        "The node has no guests, apart from those that you have chosen to discard.",
         "Migrate the guests, or [move their \
          configurations](../collection/roles/leave/README.md#remove-a-lost-node-that-had-guests) if the node is \
-         lost. To give them up, list them in `pve_leave_guests` (`pve_reset_guests` for `reset`). A copy of \
+         lost. To discard them, list them in `pve_leave_guests` (`pve_reset_guests` for `reset`). A copy of \
          their configurations is kept.",
         (),
     ),
@@ -69,7 +69,7 @@ pub const REFUSALS: &[Check] = &[
     ),
     Check::mandatory(
         "ha-active",
-        "HA can no longer be running guests on the node, and is not fencing it.",
+        "HA is no longer able to run guests on the node, and is not fencing it.",
         "Wait two minutes, or make the node reachable from the controller so that the playbook can separate \
          it.",
         (),
@@ -194,14 +194,14 @@ fn check_quorum(facts: &Facts, request: &Request) -> Option<Finding> {
     (needs_quorum && !facts.membership.is_quorate).then_some(())?;
     let (expected, online) = facts.membership.votes();
     if facts.conf_entry.is_none() {
-        // A member that was offline when the node list changed has an outdated configuration, with which corosync does
-        // not stay in the cluster.
+        // A member that was offline when the node list changed has an outdated configuration, so its corosync cannot
+        // rejoin the cluster.
         return refusal(
             "no-quorum",
             format!(
                 "\"{name}\" is no longer in corosync.conf, but removing its files requires quorum, and the cluster \
-                 has {online} of {expected} votes: bring the other members online\n  if one stays out with \
-                 an old corosync.conf, run sddc.pve.recover -e pve_recover=apply",
+                 has {online} of {expected} votes: bring the other members online\n  if an outdated corosync.conf \
+                 keeps one from rejoining, run sddc.pve.recover -e pve_recover=apply",
                 name = request.name
             ),
         );

@@ -10,7 +10,7 @@ fn conf_node(number: u32) -> ConfNode {
     ConfNode { name: format!("pve{number}"), nodeid: number, votes: 1, links }
 }
 
-/// Returns the facts for pve4, the offline node of a four-node cluster. Nothing prevents its removal.
+/// Returns the facts for pve4, the offline node in a four-node cluster. Nothing prevents its removal.
 fn facts() -> Facts {
     let online = ["pve1", "pve2", "pve3"].map(str::to_owned).into();
     let nodes = (1..=4).map(conf_node).collect();
@@ -133,7 +133,7 @@ fn deleting_a_replication_job_to_an_offline_node_requires_force() {
 }
 
 #[test]
-fn the_guests_finding_mentions_the_variable_for_giving_them_up() {
+fn the_guests_finding_mentions_the_variable_for_discarding_them() {
     let refusal = refusals(&Facts { guests: vec![100], ..facts() }, &request()).remove(0).to_string();
     assert!(refusal.contains("has guests (100)") && refusal.contains("pve_leave_guests"), "{refusal}");
 }

@@ -16,8 +16,8 @@ const OUTDATED_CONFIG_LOG: &str = "Starting corosync.service - Corosync Cluster 
     [CMAP  ] Received config version (3) is different than my config version (2)! Exiting\n  [SERV  ] Unloading all Corosync \
     service engines.\n  [MAIN  ] Corosync Cluster Engine exiting normally\n";
 
-fn lock_group(number: u32, node: &str, until: u64) -> (String, String) {
-    let lock = JoinLock { number, node: node.to_owned(), expires_at: until };
+fn lock_group(number: u32, node: &str, expires_at: u64) -> (String, String) {
+    let lock = JoinLock { number, node: node.to_owned(), expires_at };
     (lock.group(), lock.comment())
 }
 
@@ -300,8 +300,8 @@ fn entry_of_an_earlier_join_is_replaced_but_a_members_entry_is_not() {
     }
 }
 
-/// Simulates that pve1 admitted pve3 the given number of seconds ago.
-fn admit_third(member: &Fake, seconds_ago: u64) {
+/// Simulates pve1 having admitted pve3 the given number of seconds ago.
+fn admit_third_node(member: &Fake, seconds_ago: u64) {
     let conf = conf_with_second_node().replace("pve2", "pve3").replace("10.88.0.12", "10.88.0.13");
     member.write("/etc/pve/corosync.conf", &conf);
     member.write("/etc/corosync/corosync.conf", conf);
@@ -328,7 +328,7 @@ fn ssh_admission_waits_until_the_previous_node_has_its_certificate() {
     for method in ["token", "ssh"] {
         let (member, joiner) = (member(), joiner());
         let args = ssh_args(method, &joiner, &member);
-        admit_third(&member, 0);
+        admit_third_node(&member, 0);
         let shared_member = member.clone();
         joiner.on(move |machine, _| {
             let (now, is_listed) = (
@@ -365,7 +365,7 @@ fn token_join_waits_for_an_api_join_lock_but_not_for_an_abandoned_join() {
     assert_eq!(credentials::list_tokens(&member)[0]["state"], "unspent");
 
     member.write("/etc/pve/user.cfg", "");
-    admit_third(&member, 241);
+    admit_third_node(&member, 241);
     let started_at = joiner.machine().clock;
     assert!(
         msg(&call(&joiner, args)).contains("the join of pve3 is unfinished (admitted, but never online)")
@@ -384,7 +384,7 @@ fn join_tolerates_a_brief_loss_of_quorum_after_the_previous_join() {
         for method in ["token", "ssh"] {
             let (member, joiner) = (member(), joiner());
             let args = ssh_args(method, &joiner, &member);
-            admit_third(&member, 0);
+            admit_third_node(&member, 0);
             member.write("/etc/pve/nodes/pve3/pve-ssl.pem", "its certificate");
             member.on(move |machine, _| {
                 if machine.clock.as_secs() >= quorum_returns_at {

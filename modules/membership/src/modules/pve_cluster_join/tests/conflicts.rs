@@ -209,15 +209,15 @@ fn mapping_without_an_entry_for_the_node_is_refused() {
 #[test]
 fn firewall_objects_are_compared_by_content() {
     let rules = ("firewall/200.fw", "[ALIASES]\nown 10.0.0.9\n[RULES]\nGROUP Web\nIN ACCEPT -source own\n");
-    let file = "[ALIASES]\noffice 10.0.0.1\nown 10.0.0.2\n[IPSET admins]\ndc/office\n10.0.0.3\n[group web]\nIN ACCEPT -source \
+    let cluster_fw = "[ALIASES]\noffice 10.0.0.1\nown 10.0.0.2\n[IPSET admins]\ndc/office\n10.0.0.3\n[group web]\nIN ACCEPT -source \
                 +dc/admins -p tcp -dport 443\n";
-    let own_files = [rules, ("firewall/cluster.fw", file)];
+    let own_files = [rules, ("firewall/cluster.fw", cluster_fw)];
     for (old, new, object) in
         [("443", "22", "security group web"), ("0.3", "0.4", "IP set admins"), ("0.1", "0.5", "alias office")]
     {
-        assert_refused(&[("firewall/cluster.fw", &file.replace(old, new))], &own_files, &[object]);
+        assert_refused(&[("firewall/cluster.fw", &cluster_fw.replace(old, new))], &own_files, &[object]);
     }
-    let equivalent = file.replace("dc/office\n10.0.0.3", "10.0.0.3 # a\ndc/office").replace("0.2", "0.7");
+    let equivalent = cluster_fw.replace("dc/office\n10.0.0.3", "10.0.0.3 # a\ndc/office").replace("0.2", "0.7");
     assert_joins(&[("firewall/cluster.fw", &equivalent)], &own_files);
 }
 
@@ -269,7 +269,7 @@ fn dhcp_leases_are_imported_unless_the_address_is_in_use() {
 
 #[test]
 fn pending_changes_are_checked_and_snapshots_are_reported() {
-    let model = |flags| ("virtual-guest/cpu-models.conf", flags);
+    let model = |text| ("virtual-guest/cpu-models.conf", text);
     let (own_model, cluster_model) =
         (model("cpu-model: a\n\tflags +aes\n"), model("cpu-model: a\n\tflags -aes\n"));
     assert_refused(

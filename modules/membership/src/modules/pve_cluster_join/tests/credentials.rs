@@ -33,13 +33,13 @@ pub(super) fn connect(joiner: &Fake, member: &Arc<Fake>) {
         if cmd.program != "ssh" || cmd.args.first().is_none_or(|first| first == "-V") {
             return None;
         }
-        let option = |name: &str| {
+        let read_option_file = |name: &str| {
             let value =
                 cmd.args.iter().find_map(|arg| arg.strip_prefix(&format!("{name}=")).map(str::to_owned));
             joiner.read(&value.unwrap())
         };
-        assert!(option("IdentityFile").contains("OPENSSH PRIVATE KEY"));
-        assert!(option("UserKnownHostsFile").starts_with("10.88.0.11 ssh-ed25519 AAAA"));
+        assert!(read_option_file("IdentityFile").contains("OPENSSH PRIVATE KEY"));
+        assert!(read_option_file("UserKnownHostsFile").starts_with("10.88.0.11 ssh-ed25519 AAAA"));
         let failure = |code: i32, stderr: &str| {
             Some(Ok(Output { code: Some(code), stdout: String::new(), stderr: stderr.to_owned() }))
         };

@@ -1,5 +1,5 @@
-//! Tests joins with guests. Wherever the join is killed, each guest ends up either in the cluster or on the standalone
-//! node.
+//! Tests joins with guests. No matter when the join is killed, each guest ends up either in the cluster or on the
+//! standalone node.
 
 use super::*;
 
@@ -68,7 +68,7 @@ fn guest_id_in_use_in_the_cluster_rolls_the_join_back() {
 
 #[test]
 fn guest_survives_a_kill_at_any_command_in_the_cluster_or_on_the_standalone_node() {
-    let recovered = json!({"cluster_name": "oracle", "state": "recovered"});
+    let recover_args = json!({"cluster_name": "oracle", "state": "recovered"});
     let mut outcomes = std::collections::BTreeSet::new();
     for (number, is_rebooted) in (1..).flat_map(|number| [(number, false), (number, true)]) {
         let (fake, args) = with_vm();
@@ -79,7 +79,7 @@ fn guest_survives_a_kill_at_any_command_in_the_cluster_or_on_the_standalone_node
             fake.machine().start("pve-cluster.service");
             fake.machine().start("corosync.service");
         }
-        let result = call(&fake, recovered.clone());
+        let result = call(&fake, recover_args.clone());
         assert_has_guest(&fake, &format!("{number} {is_rebooted}: {result:?}"));
         outcomes.insert(result["cluster"].to_string());
     }

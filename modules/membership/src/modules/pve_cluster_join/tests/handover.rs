@@ -81,7 +81,7 @@ fn node_joins_with_a_token_file_and_no_controller() {
     connect(&joiner, &member);
     let issued = issue(&member, json!({}));
     let file = "/etc/sddc-pve/join-token";
-    // The token is wrapped as in an email and encoded as Windows would save it.
+    // The token is line-wrapped as in an email and encoded as Windows would save it.
     let lines = issued["join_string"].as_str().unwrap().as_bytes().chunks(76);
     let text: String = lines.map(|line| format!("{}\r\n", str::from_utf8(line).unwrap())).collect();
     joiner

@@ -17,7 +17,7 @@ fn ids(member: &Fake) -> Vec<Value> {
 
 /// Makes the audit log unwritable as soon as the given command runs.
 fn break_audit_log_at(member: &Fake, program: &'static str) {
-    break_audit_log_when(member, move |_, last_key_line| last_key_line.starts_with(program));
+    break_audit_log_when(member, move |_, command_line| command_line.starts_with(program));
 }
 
 fn break_audit_log_when(member: &Fake, condition: impl Fn(&fake::Machine, &str) -> bool + Send + 'static) {

@@ -1,4 +1,4 @@
-//! A fake of pve1's API, modelled on the transcripts. Requests can change its groups and nodes.
+//! A fake of pve1's API, modelled on the recorded transcripts. Requests can change its groups and nodes.
 
 use std::sync::{Arc, Mutex};
 use std::time::Duration;

@@ -43,9 +43,8 @@ fn collect_entries(fake: &Fake, dir: &Path, entries: &mut BTreeMap<String, Strin
 }
 
 fn listing(fake: &Fake) -> BTreeMap<String, String> {
-    let mut lines = BTreeMap::new();
-    collect_entries(fake, &fake.path("/"), &mut lines);
-    lines
+    let mut entries = BTreeMap::new();
+    collect_entries(fake, &fake.path("/"), &mut entries); entries
 }
 
 fn assert_same(fake: &Fake, before: &BTreeMap<String, String>, context: &str) {
@@ -154,7 +153,7 @@ fn assert_restored_after_any_kill(method: &str) {
         let finished =
             killed_at(&joiner, number, |node| run_module(run, node, &invocation(&MODULE, args.clone())))
                 .is_some();
-        // The next run rolls the join back, and then fails itself.
+        // The next run rolls the join back, and then its own join fails too.
         let result = call(&joiner, args);
         let context = format!("{method}, killed at command {number}: {:?}", result["msg"]);
         assert_same(&joiner, &before, &context);
@@ -256,7 +255,7 @@ fn interrupted_join(is_api: bool, number: usize) -> (Option<Fake>, bool) {
     let finished =
         killed_at(&fake, number, |node| run_module(run, node, &invocation(&MODULE, args))).is_some();
     let interrupted = operation::unfinished(&fake.node()).unwrap();
-    let was_member = interrupted.is_some_and(|interrupted| interrupted.marks.contains_key("member"));
+    let was_member = interrupted.is_some_and(|journal| journal.marks.contains_key("member"));
     (was_member.then_some(fake), finished)
 }
 

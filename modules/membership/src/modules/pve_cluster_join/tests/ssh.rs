@@ -32,8 +32,8 @@ fn connect(joiner: &Fake, member: &Arc<Fake>) {
             return None;
         }
         assert!(cmd.args.contains(&format!("IdentityFile={KEY}")));
-        let pins = cmd.args.iter().find_map(|arg| arg.strip_prefix("UserKnownHostsFile=")).unwrap();
-        assert_eq!(joiner.read(pins), format!("10.88.0.11 {HOST_KEY}\n"));
+        let known_hosts_path = cmd.args.iter().find_map(|arg| arg.strip_prefix("UserKnownHostsFile=")).unwrap();
+        assert_eq!(joiner.read(known_hosts_path), format!("10.88.0.11 {HOST_KEY}\n"));
         let expected = ["clusteradmin@10.88.0.11", "sudo -n /usr/local/lib/sddc-pve/admin/pve admit"];
         assert!(cmd.args.ends_with(&expected.map(str::to_owned)), "{:?}", cmd.args);
         let reply = answer::respond_to_admin_request(&member.node(), cmd.input());

@@ -115,8 +115,8 @@ fn check_mode_shows_what_would_be_removed_and_changes_nothing() {
 fn a_rerun_finishes_the_removal_after_a_kill_at_any_command() {
     for number in 1.. {
         let fake = member();
-        let module = |node: &Node| run_module(super::super::run, node, &invocation(&MODULE, args()));
-        let has_completed = killed_at(&fake, number, module).is_some();
+        let run_removal = |node: &Node| run_module(super::super::run, node, &invocation(&MODULE, args()));
+        let has_completed = killed_at(&fake, number, run_removal).is_some();
         let rerun = call(&fake, args());
         assert!(!rerun.contains_key("failed"), "killed at command {number}: {rerun:?}");
         assert_removed(&fake);
@@ -158,7 +158,7 @@ fn an_unknown_or_invalid_node_name_changes_nothing() {
     assert_unchanged(&fake, &before);
 }
 
-/// This is the state after `pvecm delnode` of a host that now has a different name and still has the guests' disks.
+/// Simulates a host that was removed with `pvecm delnode` and has since been renamed, but still has the guests' disks.
 #[test]
 fn guests_of_a_deleted_node_are_not_removed_unless_they_are_listed() {
     let fake = member();
@@ -201,8 +201,8 @@ fn refusals_report_their_ids_and_change_nothing() {
     assert_refused(&|fake| fake.machine().online = None, json!(["node-online"]));
     assert_refused(&|fake| fake.machine().online = Some([].into()), json!(["no-quorum"]));
     assert_refused(&|fake| fake.machine().ports.clear(), json!(["node-answers"]));
-    let guest = r#"{"version": 1, "ids": {"100": {"node": "pve3", "type": "qemu", "version": 1}}}"#;
-    assert_refused(&|fake| fake.write("/etc/pve/.vmlist", guest), json!(["guests"]));
+    let vmlist = r#"{"version": 1, "ids": {"100": {"node": "pve3", "type": "qemu", "version": 1}}}"#;
+    assert_refused(&|fake| fake.write("/etc/pve/.vmlist", vmlist), json!(["guests"]));
     let arm_ha = |fake: &Fake| fake.write("/etc/pve/nodes/pve3/lrm_status", r#"{"state":"active"}"#);
     assert_refused(&arm_ha, json!(["ha-active"]));
     let place_resource = |fake: &Fake| {
@@ -370,7 +370,7 @@ fn a_key_is_still_recognised_after_it_is_deleted_from_the_shared_file() {
 }
 
 #[test]
-fn a_key_with_a_foreign_comment_is_revoked_by_fingerprint_or_reported_as_unknown() {
+fn a_key_with_an_unrelated_comment_is_revoked_by_fingerprint_or_reported_as_unknown() {
     let remove_with_root_keys = |root_keys: Value| {
         let fake = member();
         fake.write(KEYS, "ssh-rsa AAAAgone root@template\n");
