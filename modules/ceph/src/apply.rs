@@ -100,7 +100,7 @@ fn apply_step(run: &mut Run<'_>, request: &Request, step: &Step) -> anyhow::Resu
                 }
                 // The ID of a metadata server cannot start with a digit (PVE/API2/Ceph/MDS.pm, `createmds`).
                 None if *service == Service::Mds
-                    && own_name.starts_with(|letter: char| letter.is_ascii_digit()) =>
+                    && own_name.starts_with(|first: char| first.is_ascii_digit()) =>
                 {
                     Some(last_lines(&pveceph(run, &[kind, "create", "--name", &format!("mds-{own_name}")])?))
                 }
@@ -323,7 +323,7 @@ fn create_osd(
         let wipe_note =
             wipe_error.map(|error| format!("; wiping {} afterwards also failed: {error:#}", osd.device));
         anyhow::bail!(
-            "pveceph osd create did not succeed: {}{}",
+            "pveceph osd create failed: {}{}",
             failed_osd::cause(&output),
             wipe_note.unwrap_or_default()
         );
@@ -357,13 +357,13 @@ fn create_pool(run: &mut Run<'_>, request: &Request, pool: &DesiredPool) -> anyh
     args.extend(["--add_storages", if pool.storage { "1" } else { "0" }]);
     let output = pveceph(run, &args)?;
     // `pveceph pool create` exits with 0 even when it fails.
-    let remaining_time = pools(run.node, request)?;
-    let is_pending = remaining_time
+    let pending_steps = pools(run.node, request)?;
+    let is_pending = pending_steps
         .iter()
         .any(|pending_step| matches!(pending_step, Step::Pool(other) if other.name == pool.name));
     ensure!(!is_pending, "the pool {} was not created: {}", pool.name, last_lines(&output));
     // The command also exits with 0 when Ceph rejects one of the pool's settings.
-    match remaining_time
+    match pending_steps
         .iter()
         .find(|pending_step| matches!(pending_step, Step::Settings(name, _) if *name == pool.name))
     {

@@ -1,4 +1,4 @@
-//! Keeps records for later runs in the config-key store of Ceph.
+//! Keeps records for later runs in Ceph's config-key store.
 //!
 //! One type of record identifies an OSD whose replacement has been created. Once both OSDs exist, nothing else shows
 //! which of them is to be removed. The other type lists permanently removed nodes and OSDs, so that their names can be

@@ -25,7 +25,7 @@ const STORAGE_CONFIG: &str = "/etc/pve/storage.cfg";
 /// The keyring that a node uses to create OSDs. `pveceph` fetches it only if it is missing, so a leftover keyring would
 /// be used for the next Ceph cluster.
 const BOOTSTRAP_KEYRING: &str = "/var/lib/ceph/bootstrap-osd/ceph.keyring";
-/// The files of the Ceph cluster that `pveceph purge` may leave behind.
+/// The Ceph cluster files that `pveceph purge` may leave behind.
 ///
 /// Since pve-manager 9.1.12, the command keeps these files, and still exits with 0, if the address of the last monitor
 /// is written differently in `mon_host` and in the monitor's own section, as happens with IPv6 (PVE/Ceph/Tools.pm,
@@ -66,7 +66,7 @@ pub fn is_set_up(node: &Node) -> anyhow::Result<bool> {
     Ok(conf(node)?.is_some() || !ceph::local_daemons(node)?.is_empty())
 }
 
-/// Returns the reasons why Ceph must not be destroyed, each prefixed with its ID.
+/// Returns the reasons why Ceph must not be destroyed, each prefixed with its check ID.
 pub fn problems(node: &Node, request: &Request) -> anyhow::Result<Vec<String>> {
     let mut problems = Vec::new();
     if let Some(conf) = conf(node)?.filter(|conf| conf.fsid != request.fsid) {

@@ -30,14 +30,14 @@ pub(super) fn allowed_sources(node: &Node) -> anyhow::Result<Option<Vec<String>>
 /// A rule added by this collection still counts if it has been disabled with a leading "|", so that it is never
 /// re-enabled automatically.
 fn parse_sources(text: &str) -> Vec<String> {
-    let rule = |line: &str| {
+    let rule_options = |line: &str| {
         let line = line.trim();
         let is_disabled = line.starts_with('|') && line.ends_with(RULE_MARKER);
         line.trim_start_matches(if is_disabled { "|" } else { "" }).strip_prefix(MACRO).map(str::to_owned)
     };
     let mut allowed = Vec::new();
-    for rule in text.lines().filter_map(rule) {
-        let tokens: Vec<&str> = rule.split('#').next().unwrap_or_default().split_whitespace().collect();
+    for options in text.lines().filter_map(rule_options) {
+        let tokens: Vec<&str> = options.split('#').next().unwrap_or_default().split_whitespace().collect();
         let option_value =
             |key: &str| tokens.iter().position(|token| *token == key).and_then(|index| tokens.get(index + 1));
         match option_value("-source") {
@@ -111,17 +111,17 @@ fn first_unloaded(node: &Node, networks: &[Network]) -> anyhow::Result<Option<Ne
     Ok(None)
 }
 
-/// Returns whether the node has loaded the rule. Returns `true` if the loaded rules cannot be listed, as there is then
-/// nothing to wait for.
+/// Returns whether the node has loaded a Ceph rule for this network. Returns `true` if the loaded rules cannot be
+/// listed, as there is then nothing to wait for.
 fn is_loaded(node: &Node, network: &Network) -> anyhow::Result<bool> {
     let Some(loaded) = pve_firewall::loaded_rules(node, network.is_ipv6(), HOST_IN)? else { return Ok(true) };
     let allows_ceph = |line: &str| {
         let tokens: Vec<&str> = line.split(' ').collect();
         let option_value =
             |key: &str| tokens.iter().position(|token| *token == key).and_then(|index| tokens.get(index + 1));
-        let source = option_value("-s")
+        let covers_network = option_value("-s")
             .map_or(Some(true), |source| Some(source.parse::<Network>().ok()?.covers(network)));
-        option_value("--dport") == Some(&"3300") && source == Some(true)
+        option_value("--dport") == Some(&"3300") && covers_network == Some(true)
     };
     Ok(loaded.lines().any(allows_ceph))
 }

@@ -70,8 +70,8 @@ pub fn existing_services(node: &Node, request: &Request) -> anyhow::Result<Vec<S
     Ok(request.services.iter().copied().filter(is_local).collect())
 }
 
-/// Returns the disks that the removal frees: those that hold only OSDs that are removed permanently, and those that
-/// hold only databases of removed OSDs. A freed database disk can be reused for the replacement OSD.
+/// Returns the disks that the removal frees: data disks whose OSDs are all removed permanently, and database disks that
+/// no remaining OSD uses. A freed database disk can be reused for the replacement OSD.
 pub fn freed_disks(node: &Node, request: &Request) -> anyhow::Result<Vec<String>> {
     if request.osds.is_empty() {
         return Ok(Vec::new());
@@ -92,7 +92,7 @@ pub fn freed_disks(node: &Node, request: &Request) -> anyhow::Result<Vec<String>
     Ok(all_disks.iter().filter(is_freed).map(|disk| disk.path.clone()).collect())
 }
 
-/// Returns the reasons why the OSDs cannot be removed, each prefixed with its ID.
+/// Returns the reasons why the OSDs cannot be removed, each prefixed with its check ID.
 ///
 /// `progress` describes the data that still has to move. In a dry run, the replacement OSDs may not exist yet.
 pub fn problems(map: &Map, request: &Request, progress: &RecoveryProgress, is_dry_run: bool) -> Vec<String> {
@@ -123,7 +123,7 @@ pub fn problems(map: &Map, request: &Request, progress: &RecoveryProgress, is_dr
     }
     let (unplaceable, shortage) =
         (map.placement_problems(&ids_with_data), map.capacity_shortage(&ids_with_data));
-    let (id, reason, remedy) = match shortage {
+    let (check_id, reason, remedy) = match shortage {
         _ if !unplaceable.is_empty() => (
             "ceph-hosts",
             unplaceable.join("; "),
@@ -133,19 +133,19 @@ pub fn problems(map: &Map, request: &Request, progress: &RecoveryProgress, is_dr
         None => return problems,
     };
     match request.successor {
-        Successor::None => problems.push(format!("[{id}] {reason}: {remedy}")),
+        Successor::None => problems.push(format!("[{check_id}] {reason}: {remedy}")),
         // The replacement OSD exists but cannot hold the data: it is out, has another class, or is elsewhere in the
         // CRUSH map.
-        Successor::Existing if id == "ceph-hosts" && !is_dry_run => problems.push(format!(
-            "[{id}] the new OSD cannot take over the data of osd.{}, which was left unchanged ({reason}): compare their \
-             device classes and CRUSH locations with \"ceph osd tree\"",
+        Successor::Existing if check_id == "ceph-hosts" && !is_dry_run => problems.push(format!(
+            "[{check_id}] the new OSD cannot take over the data of osd.{}, which was left unchanged ({reason}): \
+             compare their device classes and CRUSH locations with \"ceph osd tree\"",
             ids_with_data[0]
         )),
         // Nothing is reported, because either the data is complete without the OSD or there is no remedy.
         Successor::Now | Successor::Existing => {}
         Successor::Later if leaving.iter().all(|osd| !osd.is_up) => {}
         Successor::Later => problems.push(format!(
-            "[{id}] the OSD is still running, and its data cannot be moved elsewhere ({reason}). Add the new disk to \
+            "[{check_id}] the OSD is still running, and its data cannot be moved elsewhere ({reason}). Add the new disk to \
              pve_ceph_osds first. If there is no free drive bay, run \"systemctl stop ceph-osd@{}\" on {}",
             ids_with_data[0], request.own
         )),
@@ -360,7 +360,7 @@ pub(super) fn stop_osd(run: &Run<'_>, id: u32) -> anyhow::Result<()> {
     )
 }
 
-/// Wipes the leftover data of an OSD from its disk. This data has no signature and would prevent the disk from being
+/// Wipes the data that an OSD has left on its disk. This data has no signature and would prevent the disk from being
 /// reused.
 pub(super) fn wipe_disk(node: &Node, request: &Request, path: &str) -> anyhow::Result<String> {
     let all_disks = disks::list(node, &request.own, LIST_TIMEOUT)?;

@@ -203,8 +203,8 @@ pub struct Request {
 
 /// Runs a `ceph` command and parses its JSON output.
 fn ceph_json(node: &Node, args: &[&str]) -> anyhow::Result<Value> {
-    let arguments: Vec<&str> = args.iter().chain(&["--format", "json"]).copied().collect();
-    serde_json::from_str(ceph_output(node, &arguments)?.stdout.trim())
+    let json_args: Vec<&str> = args.iter().chain(&["--format", "json"]).copied().collect();
+    serde_json::from_str(ceph_output(node, &json_args)?.stdout.trim())
         .with_context(|| format!("ceph {} did not print valid JSON", args.join(" ")))
 }
 
@@ -216,7 +216,7 @@ fn run_ceph(node: &Node, args: &[&str]) -> anyhow::Result<()> {
 fn ceph_output(node: &Node, args: &[&str]) -> anyhow::Result<Output> {
     let output = node.run(&ceph::command(args, COMMAND_TIMEOUT))?;
     if !output.is_success() {
-        bail!("ceph {} did not succeed: {}", args.join(" "), output.tail().replace('\n', " | "));
+        bail!("ceph {} failed: {}", args.join(" "), output.tail().replace('\n', " | "));
     }
     Ok(output)
 }

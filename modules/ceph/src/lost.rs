@@ -49,11 +49,11 @@ pub struct Leftovers {
 }
 
 impl Leftovers {
-    /// Queries Ceph for the entries of the node.
+    /// Queries Ceph for the entries that it has for the lost node.
     pub fn query(node: &Node, lost_node: &str) -> anyhow::Result<Self> {
-        let monitors = ceph_json(node, &["mon", "dump"])?;
+        let monitor_map = ceph_json(node, &["mon", "dump"])?;
         let names =
-            monitors["mons"].as_array().into_iter().flatten().filter_map(|monitor| monitor["name"].as_str());
+            monitor_map["mons"].as_array().into_iter().flatten().filter_map(|monitor| monitor["name"].as_str());
         let tree = ceph_json(node, &["osd", "tree"])?;
         let buckets = tree["nodes"].as_array().into_iter().flatten();
         let daemons = ceph::daemons_on(node, lost_node)?;
@@ -95,8 +95,8 @@ impl Leftovers {
     }
 }
 
-/// Returns the reasons why the node cannot be removed, each prefixed with its ID. Retries for a while, because Ceph
-/// needs half a minute to detect that a node is offline.
+/// Returns the reasons why the node cannot be removed, each prefixed with its check ID. Retries for a while, because
+/// Ceph needs half a minute to detect that a node is offline.
 pub fn problems(node: &Node, lost_node: &str) -> anyhow::Result<Vec<String>> {
     let mut problems = Vec::new();
     let outcome = Deadline::after(node, DETECTION_TIMEOUT).wait(
@@ -166,7 +166,7 @@ pub(super) fn execute(run: &mut Run<'_>, request: &Request) -> anyhow::Result<Va
     run_ceph(run.node, &["auth", "rm", &format!("mgr.{lost_node}")])?;
     config_keys::mark_removed(run.node, lost_node)?;
     let remaining = Leftovers::query(run.node, lost_node)?;
-    ensure!(remaining.is_empty(), "Ceph still lists {} of {lost_node}", remaining.names().join(", "));
+    ensure!(remaining.is_empty(), "Ceph still has entries for {lost_node}: {}", remaining.names().join(", "));
     Ok(log.into_result())
 }
 
@@ -179,7 +179,7 @@ fn remove_daemon(run: &Run<'_>, kind: &str, id: &str) -> anyhow::Result<()> {
     let still_exists = Path::new(&run.node.path(&directory)).exists();
     ensure!(
         !still_exists && output.is_success(),
-        "pveceph {kind} destroy did not succeed: {}",
+        "pveceph {kind} destroy failed: {}",
         last_lines(&output)
     );
     Ok(())

@@ -124,12 +124,12 @@ fn daemons(node: &Node, request: &Request) -> anyhow::Result<Vec<Step>> {
     if request.services.is_empty() {
         return Ok(Vec::new());
     }
-    let local = ceph::local_daemons(node)?;
+    let local_daemons = ceph::local_daemons(node)?;
     // If Ceph does not respond, rely on the daemon directories alone.
     let status =
         if conf(node)?.is_some_and(|conf| !conf.monitors.is_empty()) { status(node).ok() } else { None };
     let is_up = |service: Service| {
-        let is_present = ceph::daemon_id(&local, service.short_name(), &request.own).is_some();
+        let is_present = ceph::daemon_id(&local_daemons, service.short_name(), &request.own).is_some();
         is_present && status.as_ref().is_none_or(|status| has_daemon(status, service, &request.own))
     };
     Ok(request
@@ -175,7 +175,7 @@ pub(super) fn pools(node: &Node, request: &Request) -> anyhow::Result<Vec<Step>>
     let has_monitors = conf(node)?.is_some_and(|conf| !conf.monitors.is_empty());
     let ceph_json = |args: &[&str]| if has_monitors { ceph_json(node, args) } else { Ok(json!([])) };
     let (pools, mut steps) = (ceph_json(&["osd", "pool", "ls", "detail"])?, Vec::new());
-    let storages = node.pmxcfs().read("/etc/pve/storage.cfg")?.unwrap_or_default();
+    let storage_config = node.pmxcfs().read("/etc/pve/storage.cfg")?.unwrap_or_default();
     let monitors = ceph::monitors(node)?;
     let local_ceph = LocalCeph { monitors: &monitors };
     for requested in &request.pools {
@@ -192,7 +192,7 @@ pub(super) fn pools(node: &Node, request: &Request) -> anyhow::Result<Vec<Step>>
         // An erasure-coded pool is accessed through another pool, and the storage is defined on that other pool (Ceph
         // manual, "Erasure code", `--data-pool`).
         let can_have_storage = pool["type"] != ERASURE_CODED;
-        if requested.storage && can_have_storage && !local_ceph.has_pool(&storages, &requested.name) {
+        if requested.storage && can_have_storage && !local_ceph.has_pool(&storage_config, &requested.name) {
             steps.push(Step::Storage(requested.name.clone()));
         }
     }
@@ -200,7 +200,7 @@ pub(super) fn pools(node: &Node, request: &Request) -> anyhow::Result<Vec<Step>>
         let existing = ceph_json(&["fs", "ls"])?;
         if !existing.as_array().into_iter().flatten().any(|filesystem| filesystem["name"] == name.as_str()) {
             steps.push(Step::Filesystem(name.clone()));
-        } else if !local_ceph.has_filesystem(&storages, name) {
+        } else if !local_ceph.has_filesystem(&storage_config, name) {
             // Proxmox VE adds the storage last, and skips it if the metadata server is slow to start.
             steps.push(Step::FilesystemStorage(name.clone()));
         }

@@ -59,7 +59,7 @@ pub(super) fn unlisted(node: &Node, osds: &[u32]) -> anyhow::Result<Vec<u32>> {
         let field = |key: &str| osd.and_then(|osd| osd[key].as_str()).unwrap_or_default();
         let device = field("bluestore_bdev_devices");
         let has_listed_type =
-            LISTED_DEVICE_PREFIXES.iter().any(|kind| device.starts_with(kind)) && !device.contains(',');
+            LISTED_DEVICE_PREFIXES.iter().any(|prefix| device.starts_with(prefix)) && !device.contains(',');
         has_listed_type
             && !field("device_paths")
                 .split(',')
@@ -216,13 +216,13 @@ impl Map {
     }
 }
 
-fn parse_osds(tree: &Value, used: &Value) -> Vec<Osd> {
+fn parse_osds(tree: &Value, usage: &Value) -> Vec<Osd> {
     let nodes: Vec<&Value> = tree["nodes"].as_array().into_iter().flatten().collect();
     let parent = |id: &Value| {
         nodes.iter().find(|node| node["children"].as_array().is_some_and(|children| children.contains(id)))
     };
-    let used = |id: &Value, key: &str| {
-        let mut rows = used["nodes"].as_array().into_iter().flatten();
+    let usage_field = |id: &Value, key: &str| {
+        let mut rows = usage["nodes"].as_array().into_iter().flatten();
         rows.find(|row| row["id"] == *id).and_then(|row| row[key].as_u64()).unwrap_or(0)
     };
     let osd = |node: &&&Value| {
@@ -242,8 +242,8 @@ fn parse_osds(tree: &Value, used: &Value) -> Vec<Osd> {
             is_up: node["status"] == "up",
             is_in: node["reweight"].as_f64().is_some_and(|weight| weight > 0.0),
             is_destroyed: node["status"] == "destroyed",
-            total_kib: used(id, "kb"),
-            used_kib: used(id, "kb_used"),
+            total_kib: usage_field(id, "kb"),
+            used_kib: usage_field(id, "kb_used"),
         })
     };
     nodes.iter().filter(|node| node["type"] == "osd").filter_map(|node| osd(&node)).collect()
@@ -261,8 +261,8 @@ fn parse_pools(pools: &Value, rules: &Value) -> Vec<Pool> {
     };
     let domain = |id: &Value| {
         let steps = steps(id);
-        let mut kinds = steps.filter(|step| step["op"].as_str().is_some_and(|op| op.starts_with("choose")));
-        kinds.next_back().and_then(|step| step["type"].as_str()).unwrap_or_default().to_owned()
+        let mut choose_steps = steps.filter(|step| step["op"].as_str().is_some_and(|op| op.starts_with("choose")));
+        choose_steps.next_back().and_then(|step| step["type"].as_str()).unwrap_or_default().to_owned()
     };
     let pool = |pool: &Value| Pool {
         name: pool["pool_name"].as_str().unwrap_or_default().to_owned(),
@@ -283,12 +283,12 @@ mod tests {
     /// Builds a map with one node per entry of `counts`, each with that number of 8 GiB OSDs.
     fn map(counts: &[u32], size: u64, used: u64) -> Map {
         let (mut nodes, mut usage, mut id, mut hosts) = (Vec::new(), Vec::new(), 0u32, Vec::new());
-        for (number, count) in counts.iter().enumerate() {
+        for (index, count) in counts.iter().enumerate() {
             let host_osds: Vec<u32> = (id..id + count).collect();
-            let bucket = -2 - i64::try_from(number).unwrap();
+            let bucket = -2 - i64::try_from(index).unwrap();
             hosts.push(bucket);
             nodes.push(
-                json!({"id": bucket, "name": format!("pve{}", number + 1), "type": "host", "children": host_osds}),
+                json!({"id": bucket, "name": format!("pve{}", index + 1), "type": "host", "children": host_osds}),
             );
             for osd in &host_osds {
                 nodes.push(json!({"id": osd, "type": "osd", "status": "up", "reweight": 1, "crush_weight": 0.0078, "device_class": "hdd"}));

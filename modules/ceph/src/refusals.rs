@@ -6,7 +6,7 @@ use formats::check::Check;
 pub const REFUSALS: &[Check] = &[
     Check::mandatory(
         "ceph-node",
-        "An OSD to be removed is under its own node in the CRUSH map. A node that is removed as lost has no \
+        "An OSD to be removed is under its own node in the CRUSH map. A node that is specified as lost has no \
          running monitor or OSD.",
         "Move the OSD in the CRUSH map with the command in the message. If a supposedly lost node is still \
          running, add it to the inventory so that its data can be moved first.",

@@ -41,7 +41,7 @@ enum Volume {
 /// Finds the daemons that are missing from this node.
 pub fn missing_daemons(node: &Node, own_name: &str) -> anyhow::Result<MissingDaemons> {
     let mut daemons = ceph::all_daemons_on(node, own_name)?;
-    daemons.sort_by_key(|daemon| RESTORE_ORDER.iter().position(|kind| daemon.starts_with(kind)));
+    daemons.sort_by_key(|daemon| RESTORE_ORDER.iter().position(|prefix| daemon.starts_with(prefix)));
     if daemons.is_empty() || !installed(node)?.1.is_empty() {
         return Ok(MissingDaemons { daemons, ..MissingDaemons::default() });
     }
@@ -59,7 +59,7 @@ pub fn missing_daemons(node: &Node, own_name: &str) -> anyhow::Result<MissingDae
     Ok(missing)
 }
 
-/// Sets up one daemon again and waits until it is running.
+/// Restores one daemon and waits until it is running.
 pub(super) fn restore_daemon(run: &Run<'_>, daemon: &str, own_name: &str) -> anyhow::Result<()> {
     let node = run.node;
     let (kind, id) =
@@ -127,11 +127,11 @@ fn create_data_directory(node: &Node, kind: &str, id: &str) -> anyhow::Result<()
 /// Activates one OSD, and is safe to repeat. Avoids `activate --all`, which would also start the OSDs of another Ceph
 /// cluster.
 fn activate(node: &Node, id: u32) -> anyhow::Result<()> {
-    let osd_number = id.to_string();
+    let id_arg = id.to_string();
     let volume =
         find_volume(node, id)?.with_context(|| format!("osd.{id} was not found on any disk of this node"))?;
     let args = match &volume {
-        Volume::Logical { uuid } => vec!["lvm", "activate", &osd_number, uuid],
+        Volume::Logical { uuid } => vec!["lvm", "activate", &id_arg, uuid],
         Volume::Raw { device } => vec!["raw", "activate", "--device", device, "--no-systemd", "--no-tmpfs"],
     };
     node.run_ok(&Cmd::new("ceph-volume", args, TOOL_TIMEOUT)).map(drop)

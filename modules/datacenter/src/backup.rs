@@ -16,7 +16,7 @@ use super::Setting;
 pub const JOBS_FILE: &str = "/etc/pve/jobs.cfg";
 /// The ID of the managed job. Without a fixed ID, each run would add another job.
 const JOB_ID: &str = "sddc-nightly";
-/// The retention of a new job if none is specified and the storage does not control retention itself.
+/// The retention policy for a new job if none is specified and the storage does not control retention itself.
 const DEFAULT_RETENTION: &str = "keep-daily=7,keep-weekly=4";
 const PERIODS: [&str; 7] = ["all", "last", "hourly", "daily", "weekly", "monthly", "yearly"];
 
@@ -27,7 +27,8 @@ pub struct Job {
     pub storage: String,
     /// The schedule, as a Proxmox VE calendar event.
     pub schedule: String,
-    /// The retention, as returned by [`normalise_retention`]. If `None`, an existing job keeps its current retention.
+    /// The retention policy, as returned by [`normalise_retention`]. If `None`, an existing job keeps its current
+    /// policy.
     pub retention: Option<String>,
 }
 
@@ -35,7 +36,7 @@ pub struct Job {
 /// Proxmox VE stores them. The `keep-` prefix is optional in the input.
 pub fn normalise_retention(input: &str) -> anyhow::Result<String> {
     let error_message = || {
-        format!("{input:?} is not a valid backup retention: use the form {DEFAULT_RETENTION} or keep-all=1")
+        format!("{input:?} is not a valid backup retention policy: use the form {DEFAULT_RETENTION} or keep-all=1")
     };
     let mut counts = BTreeMap::new();
     for entry in input.split(',') {

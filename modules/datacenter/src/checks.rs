@@ -52,7 +52,7 @@ pub const CHECKS: &[Check<CheckFn>] = &[
     ),
     Check::error(
         "backup-schedule",
-        "The schedule is valid in Proxmox VE and has a next run.",
+        "The schedule is valid in Proxmox VE and has a future run time.",
         "Use a schedule such as `02:00` or `sat 21:30`.",
         backup_schedule,
     ),
@@ -70,9 +70,9 @@ pub const CHECKS: &[Check<CheckFn>] = &[
     ),
     Check::mandatory(
         "backup-kept",
-        "When the job starts using a new storage, the node can read that storage. A retention must be specified if \
-         the storage already has backups, another job or its own retention settings, because the job prunes all \
-         backups outside its retention.",
+        "When the job starts using a new storage, the node can read that storage. A retention policy must be \
+         specified if the storage already has backups, another job or its own retention settings, because the job \
+         prunes every backup that its policy does not keep.",
         "Set `pve_backup_keep`. Use `keep-all=1` to keep every backup.",
         existing_backups_preserved,
     ),
@@ -157,7 +157,7 @@ fn backup_schedule(&Subject { node, desired, .. }: &Subject<'_>) -> anyhow::Resu
         &[node.now().duration_since(UNIX_EPOCH)?.as_secs()],
     ) {
         Ok(times) if times == [None] => {
-            Finding::failed(format!("the schedule {:?} has no next run", job.schedule), hint)
+            Finding::failed(format!("the schedule {:?} has no future run time", job.schedule), hint)
         }
         Ok(_) => Finding::passed(""),
         Err(error) => {
@@ -208,24 +208,24 @@ fn existing_backups_preserved(
     if job.retention.is_some() {
         return Finding::passed("");
     }
-    // Proxmox VE prunes per guest, regardless of which job created a backup, and a job's retention takes precedence
-    // over the storage's.
+    // Proxmox VE prunes per guest, regardless of which job created a backup, and a job's retention policy takes
+    // precedence over the storage's.
     let other_job =
         backup::jobs(node)?.into_iter().find(|other_job| other_job.value("storage").unwrap_or("local") == id);
-    let has_own_retention = current.backup.has_retention(job);
+    let job_has_retention = current.backup.has_retention(job);
     let reason = match (other_job, storages::retention(&storage_list(node)?, id)) {
-        (Some(other_job), storage_retention) if has_own_retention || storage_retention.is_some() => {
+        (Some(other_job), storage_retention) if job_has_retention || storage_retention.is_some() => {
             format!("is also used by backup job {}", other_job.id)
         }
-        _ if !has_own_retention => return Finding::passed("the storage controls the retention"),
+        _ if !job_has_retention => return Finding::passed("the storage controls the retention"),
         _ if has_backups => "already contains backups".to_owned(),
-        (_, Some(storage_retention)) => format!("has the retention {storage_retention}"),
+        (_, Some(storage_retention)) => format!("has the retention policy {storage_retention}"),
         _ => return Finding::passed(""),
     };
     let message = format!("storage {id} {reason}, and this job would delete older backups");
     Finding::failed(
         message,
-        "specify a retention, for example pve_backup_keep=keep-daily=7,keep-weekly=4, or keep-all=1 to keep every \
+        "specify a retention policy, for example pve_backup_keep=keep-daily=7,keep-weekly=4, or keep-all=1 to keep every \
          backup",
     )
 }

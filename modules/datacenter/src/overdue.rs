@@ -135,11 +135,11 @@ fn overdue_guests(
     let mut last_backups: BTreeMap<u32, Option<u64>> =
         guests.iter().map(|vmid| (*vmid, newest(*vmid))).collect();
     let now = node.now().duration_since(UNIX_EPOCH)?.as_secs();
-    let is_running = tasks::running(node)?.iter().any(tasks::Task::is_backup);
+    let is_backup_running = tasks::running(node)?.iter().any(tasks::Task::is_backup);
     let backup_times: Vec<u64> = last_backups.values().flatten().copied().collect();
     let due_times: BTreeMap<_, _> = backup_times
         .iter()
-        .zip(calendar::nth_event_after(node, schedule, 1 + u8::from(is_running), &backup_times)?)
+        .zip(calendar::nth_event_after(node, schedule, 1 + u8::from(is_backup_running), &backup_times)?)
         .collect();
     last_backups.retain(|_, last_backup| {
         last_backup.is_none_or(|last_backup| {

@@ -179,7 +179,7 @@ fn wait_until_disarmed(node: &Node, deadline: Deadline) -> anyhow::Result<()> {
         let armed_nodes = nodes_with_watchdog(node, &manager)?;
         Ok(match (manager.is_fully_disarmed(), armed_nodes.is_empty()) {
             (true, true) => Progress::Done(()),
-            (false, true) => Progress::Pending("the HA manager has not confirmed the release yet".to_owned()),
+            (false, true) => Progress::Pending("the HA manager has not yet confirmed that HA is disarmed".to_owned()),
             (_, false) => Progress::Pending(format!("still active on {}", armed_nodes.join(", "))),
         })
     })
@@ -309,8 +309,8 @@ pub fn disarm_and_ignore_resources(node: &Node, deadline: Deadline) -> anyhow::R
 /// on this node, so that systemd retries later.
 pub fn arm_as_unit(node: &Node) -> anyhow::Result<String> {
     let name = operation::UNIT.trim_end_matches(".service");
-    let running = services::query(node, &[name], TIMEOUT)?;
-    let is_busy = running.values().any(formats::facts::Service::is_active);
+    let units = services::query(node, &[name], TIMEOUT)?;
+    let is_busy = units.values().any(formats::facts::Service::is_active);
     ensure!(!is_busy, "an operation that may cause a loss of quorum is in progress");
     let was_disarmed = node.exists(HA_DISARMED);
     undo_disarm(node, Deadline::after(node, ARM_TIMEOUT))?;

@@ -254,7 +254,7 @@ fn routine_playbooks(ctx: &ScenarioContext<'_>) -> Result<()> {
         &undersized,
         true,
         &[
-            "Ceph cannot become healthy: 3 nodes need OSDs to hold the replicas of .mgr, but only 2 would have any",
+            "Ceph cannot become healthy: the replicas of .mgr require 3 nodes with OSDs, but there would be only 2",
         ],
     )?;
     ensure!(

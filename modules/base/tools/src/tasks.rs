@@ -7,7 +7,7 @@ use std::io::{Read, Seek, SeekFrom};
 use host::Node;
 
 const DIR: &str = "/var/log/pve/tasks";
-/// The number of bytes to read from the end of a log, which is more than its last line needs.
+/// The number of bytes to read from the end of a log, which is enough to include its last line.
 const TAIL_SIZE: u64 = 1024;
 
 const BACKUP: &str = "backup";
@@ -73,7 +73,7 @@ impl fmt::Display for Task {
     }
 }
 
-/// Lists the running tasks. Each process is checked, because the file still has the tasks that were active when the
+/// Lists the running tasks. Each process is checked, because the file still lists the tasks that were active when the
 /// node lost power.
 pub fn running(node: &Node) -> anyhow::Result<Vec<Task>> {
     let list = node.read_bytes(&format!("{DIR}/active"))?.unwrap_or_default();

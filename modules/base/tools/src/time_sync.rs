@@ -25,8 +25,8 @@ pub struct TimeSync {
 
 /// Queries chrony, then systemd. Returns `None` if neither responds.
 pub fn query(node: &Node, timeout: Duration) -> anyhow::Result<Option<TimeSync>> {
-    // chronyc blocks if chrony is suspended or hangs. That timeout is an error, so that it is not mistaken for a node
-    // without chrony.
+    // chronyc blocks if chrony is suspended or hangs. A timeout is returned as an error, so that this case is not
+    // mistaken for a node without chrony.
     let chrony = match node.run(&Cmd::new("chronyc", ["-c", "tracking"], timeout.min(CHRONYC_TIMEOUT))) {
         Ok(output) if output.is_success() => parse_tracking(&output.stdout),
         Ok(_) | Err(RunError::NotFound { .. }) => None,

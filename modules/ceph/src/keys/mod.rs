@@ -65,7 +65,7 @@ pub struct Plan {
     pub actions: Vec<String>,
     /// The reasons why the step cannot run.
     pub problems: Vec<String>,
-    /// Instructions for what the administrator must do next.
+    /// Instructions that tell the administrator what to do next.
     pub next_instructions: Vec<String>,
     options: Vec<&'static str>,
 }
@@ -75,7 +75,7 @@ pub fn target(own_name: &str) -> String {
     format!("the keys of Ceph, from {own_name}")
 }
 
-/// Inspects the keys and checks whether the step can run. The dry run of the migration tool is not used, because it
+/// Inspects the keys and checks whether the step can run. The migration tool's dry run is not used, because it
 /// takes a lock and may make changes.
 pub fn plan(node: &Node, step: Step) -> anyhow::Result<Plan> {
     ensure!(
@@ -169,7 +169,7 @@ fn next_instructions(keys: &Keys) -> Vec<String> {
             .to_owned()
     } else if !keys.other_clients.is_empty() {
         format!(
-            "No storage of this cluster uses {}, so their old keys were not replaced. Replace them as described in \
+            "No storage in this cluster uses {}, so their old keys were not replaced. Replace them as described in \
              the Ceph manual, then run with pve_ceph_keys=clients-refreshed to disable the old key type.",
             keys.other_clients.join(", ")
         )

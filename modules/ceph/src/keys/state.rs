@@ -115,8 +115,8 @@ fn journal(node: &Node) -> anyhow::Result<Value> {
 
 /// Returns the admin user and the users of the storages backed by this cluster's own Ceph. Storages with `monhost` are
 /// skipped, as they are by the migration tool.
-fn users(storages: &str) -> Vec<String> {
-    let local_storages = sections(storages)
+fn users(storage_config: &str) -> Vec<String> {
+    let local_storages = sections(storage_config)
         .filter(|section| ["rbd", "cephfs"].contains(&section.kind) && section.value("monhost").is_none());
     let configured_users =
         local_storages.filter_map(|section| section.value("username")).map(|name| format!("client.{name}"));

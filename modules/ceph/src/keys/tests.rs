@@ -126,7 +126,7 @@ fn old_key_type_stays_allowed_while_an_external_client_uses_it() {
         .push(external_client);
     let results = ["daemons", "clients", "clients-refreshed"].map(|step| call(&fake, step, false));
     assert_eq!(tool_options(&fake)[2], "--confirm-all-clients-refreshed");
-    assert!(results[2]["next"].to_string().contains("No storage of this cluster uses client.k8s"));
+    assert!(results[2]["next"].to_string().contains("No storage in this cluster uses client.k8s"));
     // The user of a storage on an external Ceph cluster is not migrated.
     let storages = "rbd: far\n\tmonhost 10.0.0.9\n\tusername k8s\n";
     fake.write("/etc/pve/storage.cfg", storages);

@@ -59,7 +59,7 @@ pub(super) const CHECKS: &[Check<CheckFn>] = &[
     ),
     Check::warning(
         "ceph-short-pools",
-        "All other pools can become healthy too, such as the pool that Ceph creates for its managers.",
+        "Pools without a requested size, such as the one that Ceph creates for its managers, can also become healthy.",
         "Add disks on more nodes, or reduce the number of replicas with `pveceph pool set POOL --size N`.",
         undersized_pool_check,
     ),
@@ -338,10 +338,10 @@ fn memory(&Subject { desired, osds, .. }: &Subject<'_>) -> anyhow::Result<Findin
     let mut problems = Vec::new();
     for host in &desired.hosts {
         let Some(facts) = &host.facts else { continue };
-        let existing = facts.daemons.iter().filter(|daemon| daemon.starts_with("osd.")).count();
-        let new_osds: u32 =
+        let existing_count = facts.daemons.iter().filter(|daemon| daemon.starts_with("osd.")).count();
+        let new_count: u32 =
             osds.get(&host.name).into_iter().flatten().map(|(osd, _)| osd.osds.unwrap_or(1)).sum();
-        let count = existing as u64 + u64::from(new_osds);
+        let count = existing_count as u64 + u64::from(new_count);
         if count > 0 && facts.memory < count * OSD_MEMORY_MIB {
             problems.push(format!(
                 "{} has only {} GiB of memory for {count} OSDs",
@@ -377,22 +377,22 @@ fn encryption(&Subject { desired, osds, .. }: &Subject<'_>) -> anyhow::Result<Fi
 }
 
 fn undersized_pool_check(
-    &Subject { undersized_pools, osd_host_count: hosts, .. }: &Subject<'_>,
+    &Subject { undersized_pools, osd_host_count, .. }: &Subject<'_>,
 ) -> anyhow::Result<Finding> {
     let Some(max_replicas) = undersized_pools.values().max() else { return Finding::passed("") };
     let names = Vec::from_iter(undersized_pools.keys().map(String::as_str)).join(", ");
     // Ceph rejects a pool size of 1, so do not suggest it.
-    let alternative = match hosts {
+    let alternative = match osd_host_count {
         1 => String::new(),
         _ => format!(
-            ", or afterwards run \"pveceph pool set POOL --size {hosts} --min_size 2\" for each pool that is not \
+            ", or afterwards run \"pveceph pool set POOL --size {osd_host_count} --min_size 2\" for each pool that is not \
              erasure-coded"
         ),
     };
     Finding::failed(
         format!(
-            "Ceph cannot become healthy: {max_replicas} nodes need OSDs to hold the replicas of {names}, but only {hosts} \
-             would have any"
+            "Ceph cannot become healthy: the replicas of {names} require {max_replicas} nodes with OSDs, but there \
+             would be only {osd_host_count}"
         ),
         format!(
             "add disks on more nodes to pve_ceph_osds{alternative}. Until then, the update and upgrade playbooks refuse to \
@@ -424,7 +424,7 @@ fn staged_keys(&Subject { desired, plan, .. }: &Subject<'_>) -> anyhow::Result<F
 }
 
 fn hosts(
-    &Subject { desired, plan, osd_host_count: hosts, undersized_pools, .. }: &Subject<'_>,
+    &Subject { desired, plan, osd_host_count, undersized_pools, .. }: &Subject<'_>,
 ) -> anyhow::Result<Finding> {
     if plan.has_no_disks {
         return Finding::passed("");
@@ -451,16 +451,16 @@ fn hosts(
     let filesystem_pools = undersized::new_filesystem_pools(desired);
     let inactive = undersized_pools
         .iter()
-        .filter(|(name, size)| filesystem_pools.contains(name) && undersized::is_inactive(**size, hosts));
+        .filter(|(name, size)| filesystem_pools.contains(name) && undersized::is_inactive(**size, osd_host_count));
     sizes.extend(inactive.map(|(name, size)| (name.as_str(), *size)));
     // A pool that already has too few nodes is no worse off as long as it loses none of them.
-    let current_hosts =
+    let current_host_count =
         all_facts.iter().find_map(|facts| facts.status.as_ref()).map_or(0, |status| status.osds.len());
-    let is_unaffected = |name: &str, size: usize| hosts >= current_hosts && current_size(name) == Some(size);
-    let too_large = sizes.into_iter().filter(|(name, size)| *size > hosts && !is_unaffected(name, *size));
+    let is_unaffected = |name: &str, size: usize| osd_host_count >= current_host_count && current_size(name) == Some(size);
+    let too_large = sizes.into_iter().filter(|(name, size)| *size > osd_host_count && !is_unaffected(name, *size));
     let problems: Vec<String> = too_large
         .map(|(name, size)| {
-            format!("pool {name} needs {size} replicas on different nodes, but only {hosts} would have OSDs")
+            format!("pool {name} needs {size} replicas on different nodes, but only {osd_host_count} would have OSDs")
         })
         .collect();
     Finding::failed_if_any(

@@ -136,7 +136,7 @@ pub(crate) fn find<'d>(
     Ok(Some(disk))
 }
 
-/// Finds a database disk, which must be empty or already hold databases of other OSDs.
+/// Finds a database disk, which must be empty or already be in use as a database disk.
 pub(crate) fn database<'d>(
     all_disks: &'d [Disk],
     name: &str,

@@ -250,15 +250,15 @@ fn implicitly_replaced(
     let facts = desired.hosts.iter().find(|host| host.name == name).and_then(|host| host.facts.as_ref());
     let diskless = facts.map_or_else(Vec::new, |facts| without_disk(facts, status, name));
     let reserved_count = status.destroyed_by_host.get(name).map_or(0, Vec::len);
-    let spare_disks = new_disk_count.saturating_sub(planned.len() + reserved_count);
-    diskless.into_iter().filter(|id| !planned.contains(id)).take(spare_disks).collect()
+    let spare_disk_count = new_disk_count.saturating_sub(planned.len() + reserved_count);
+    diskless.into_iter().filter(|id| !planned.contains(id)).take(spare_disk_count).collect()
 }
 
 /// Returns the OSDs of a node that are not running and whose disks are no longer present.
 pub(super) fn without_disk(facts: &CephFacts, status: &Status, name: &str) -> Vec<u32> {
     let is_on_a_disk = |id: &u32| facts.disks.iter().any(|disk| disk.osds.contains(id));
     let node_osds = || status.osds.get(name).into_iter().flatten();
-    // Proxmox VE does not list every disk, multipath devices for example. If the disk of a running OSD is not listed,
+    // Proxmox VE does not list some disks, such as multipath devices. If the disk of a running OSD is not listed,
     // the list proves nothing about the other OSDs either.
     if node_osds().any(|id| status.is_up(*id) && !is_on_a_disk(id)) {
         return Vec::new();

@@ -104,7 +104,7 @@ pub struct Plan {
     /// The nodes and OSDs to be drained that an earlier run has already removed.
     #[serde(rename = "unknown")]
     pub already_removed: Vec<String>,
-    /// Whether no OSD exists and none was requested.
+    /// Whether there are no OSDs and none were requested.
     #[serde(rename = "is_without_disks")]
     pub has_no_disks: bool,
     /// The validation checks that cannot pass with so few nodes. The caller should not wait for them.
@@ -112,7 +112,7 @@ pub struct Plan {
     pub unsatisfiable_checks: Vec<&'static str>,
     /// A one-line description of each planned change.
     pub steps: Vec<String>,
-    /// A listing of each node's usable disks, with the reason why each other disk cannot be used.
+    /// A listing of each node's usable disks, with the reasons why the other disks cannot be used.
     pub disks: Vec<String>,
 }
 
@@ -195,9 +195,9 @@ pub fn plan(desired: &DesiredState) -> Plan {
     // A node also counts if it has an OSD ID reserved for a replacement disk.
     let host_count =
         hosts.iter().copied().chain(status.destroyed_by_host.keys()).collect::<BTreeSet<_>>().len();
-    let new_osds = plan.osds.values().flatten().map(|osd| osd.osds.unwrap_or(1) as usize);
+    let new_osd_counts = plan.osds.values().flatten().map(|osd| osd.osds.unwrap_or(1) as usize);
     let undersized_pools =
-        undersized::pools(desired, host_count, status.osds.values().map(Vec::len).chain(new_osds).sum());
+        undersized::pools(desired, host_count, status.osds.values().map(Vec::len).chain(new_osd_counts).sum());
     plan.unsatisfiable_checks.extend((!undersized_pools.is_empty()).then_some("ceph-copies"));
     plan.unsatisfiable_checks.extend(
         undersized_pools
@@ -238,7 +238,7 @@ fn networks_to_allow(desired: &DesiredState, plan: &Plan) -> Vec<String> {
 }
 
 /// Assigns monitors, managers and metadata servers to nodes, keeping the existing ones. The default number of monitors
-/// is odd and at most five, because an even number tolerates no additional failure.
+/// is odd and at most five, because adding a monitor to an odd number does not improve fault tolerance.
 fn services(desired: &DesiredState, status: &Status) -> BTreeMap<String, Vec<Service>> {
     let is_retained = |name: &&String| !desired.drain.contains(name);
     let names: Vec<&String> = desired.hosts.iter().map(|host| &host.name).filter(is_retained).collect();

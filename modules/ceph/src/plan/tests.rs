@@ -634,7 +634,7 @@ fn pools_that_cannot_become_healthy_are_reported_and_not_waited_for() {
     let (finding, unsatisfiable, errors) = reported(&small_cluster(2, 2));
     assert_eq!(
         finding,
-        "Ceph cannot become healthy: 3 nodes need OSDs to hold the replicas of .mgr, but only 2 would have any"
+        "Ceph cannot become healthy: the replicas of .mgr require 3 nodes with OSDs, but there would be only 2"
     );
     assert_eq!((unsatisfiable, errors.as_str()), (vec!["ceph-copies"], ""));
     assert_eq!(reported(&small_cluster(1, 3)).1, ["ceph-copies", "ceph-data"]);
@@ -645,7 +645,7 @@ fn pools_that_cannot_become_healthy_are_reported_and_not_waited_for() {
     facts(&mut repaired, 0).internal_replicas.insert(".mgr".to_owned(), 2);
     assert!(reported(&repaired).1.is_empty());
     facts(&mut repaired, 0).replicas.insert("theirs".to_owned(), 3);
-    assert!(reported(&repaired).0.contains("replicas of theirs,"));
+    assert!(reported(&repaired).0.contains("replicas of theirs require"));
     let mut with_lower_default = small_cluster(2, 2);
     facts(&mut with_lower_default, 0).default_replicas =
         formats::ceph::default_pool_size("[global]\n\tosd pool default size = 2\n");

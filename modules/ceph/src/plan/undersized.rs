@@ -7,7 +7,7 @@ use super::DesiredState;
 
 /// The default of `osd_pool_default_size`, in both Ceph and `pveceph init`.
 const DEFAULT_POOL_SIZE: usize = 3;
-/// The internal pool of the managers. They create it once the number of OSDs reaches its number of replicas
+/// The managers' internal pool. They create it once the number of OSDs reaches its number of replicas
 /// (mgr_module.py, `have_enough_osds`).
 const MANAGER_POOL: &str = ".mgr";
 

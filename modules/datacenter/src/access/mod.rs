@@ -106,11 +106,11 @@ impl DesiredLogins {
         let mut seen = BTreeSet::new();
         for name in self.logins.iter().map(|login| &login.name).chain(&self.revoked) {
             let has_valid_characters =
-                name.chars().all(|letter| letter.is_ascii_alphanumeric() || "-_".contains(letter));
+                name.chars().all(|character| character.is_ascii_alphanumeric() || "-_".contains(character));
             ensure!(
                 has_valid_characters
                     && name.len() <= 32
-                    && name.starts_with(|letter: char| letter.is_ascii_alphabetic()),
+                    && name.starts_with(|first: char| first.is_ascii_alphabetic()),
                 "{name:?} is not a valid login name: it must start with a letter and consist of at most 32 letters, \
                  digits, hyphens and underscores"
             );
@@ -129,7 +129,7 @@ impl DesiredLogins {
                 "login {name:?} has no purpose: specify at least one"
             );
             let is_valid = |privilege: &&String| {
-                privilege.chars().all(|letter| letter.is_ascii_alphabetic() || letter == '.')
+                privilege.chars().all(|character| character.is_ascii_alphabetic() || character == '.')
             };
             if let Some(privilege) =
                 login.privileges.iter().find(|privilege| privilege.is_empty() || !is_valid(privilege))

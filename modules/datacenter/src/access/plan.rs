@@ -8,10 +8,10 @@ use super::{Config, DesiredLogins, Login, MARKER, TOKEN_NAME, role, token, user}
 /// Returns the changes in the order in which they must be applied. A requested rotation is planned only while the login
 /// still has the secret that it had in `before`.
 pub fn plan(current: &Config, before: &Config, desired: &DesiredLogins) -> Vec<Change> {
-    let revoked = desired.revoked.iter().flat_map(|name| revoke(current, name));
+    let revocations = desired.revoked.iter().flat_map(|name| revoke(current, name));
     // Roles are created first. Proxmox VE rejects a role with an unknown privilege, and this order ensures that no
     // incomplete user is left behind.
-    let roles = desired.logins.iter().filter_map(|login| plan_role(current, login, desired.version));
+    let role_changes = desired.logins.iter().filter_map(|login| plan_role(current, login, desired.version));
     let grants = desired.logins.iter().flat_map(|Login { name, .. }| {
         let [current_secret, original_secret] =
             [current, before].map(|config| config.secret(name).ok().map(ExposeSecret::expose_secret));
@@ -21,7 +21,7 @@ pub fn plan(current: &Config, before: &Config, desired: &DesiredLogins) -> Vec<C
             current_secret.is_none() || (desired.rotated.contains(name) && current_secret == original_secret),
         )
     });
-    revoked.chain(roles).chain(grants).collect()
+    revocations.chain(role_changes).chain(grants).collect()
 }
 
 /// Returns warnings about manual changes to the logins (such changes are preserved), and about requests to revoke

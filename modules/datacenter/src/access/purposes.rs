@@ -41,7 +41,7 @@ impl Purpose {
             }
             Self::Storages => &["Datastore.Allocate Datastore.Audit"],
             Self::Guests => &[GUEST_PRIVILEGES, GUEST_DEPENDENCIES],
-            // Packer types on the console and deletes the ISO that it uploaded.
+            // Packer sends keystrokes to the console and deletes the ISO that it uploaded.
             Self::Templates => &[GUEST_PRIVILEGES, GUEST_DEPENDENCIES, "Datastore.Allocate VM.Console"],
             Self::Downloads => &["Datastore.AllocateTemplate Datastore.Audit Sys.AccessNetwork"],
             // A restore uses the bridges of the guest's NICs, and creates the guest if it no longer exists

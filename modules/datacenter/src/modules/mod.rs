@@ -1,4 +1,4 @@
-//! The Ansible modules of this area, each in its own directory.
+//! The Ansible modules for cluster-wide settings, each in its own directory.
 
 use ansible_module::Module;
 

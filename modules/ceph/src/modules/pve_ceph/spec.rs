@@ -67,7 +67,7 @@ const TABLE: Spec = Spec {
     examples: EXAMPLES,
     returns: &[
         MSG,
-        Ret::new("did", Kind::List, &["The completed steps, one per line."])
+        Ret::new("did", Kind::List, &["The names of the completed steps."])
             .elements(Kind::Str)
             .sample(r#"["make a monitor", "make an OSD of /dev/disk/by-id/ata-Maker_Disk_S1"]"#),
         ATTACHED,

@@ -203,7 +203,7 @@ fn failed_osd_creation_reports_its_cause_and_the_next_run_reuses_the_disk() {
     });
     let msg = call(&fake, full_setup())["msg"].to_string();
     assert!(
-        msg.contains("did not succeed: stderr: mkfs failed: (5) Input/output error | command 'ceph-volume"),
+        msg.contains("osd create failed: stderr: mkfs failed: (5) Input/output error | command 'ceph-volume"),
         "{msg}"
     );
     let rerun = call(&fake, full_setup());

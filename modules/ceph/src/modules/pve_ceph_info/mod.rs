@@ -17,18 +17,18 @@ pub static MODULE: Module =
     Module { spec: &spec::SPEC, run: |call| run(&Node::real(), call.args()?, call.check_mode) };
 
 /// Runs the module with validated arguments.
-pub fn run(node: &Node, args: Args, _is_check: bool) -> Result<Outcome, Failure> {
+pub fn run(node: &Node, args: Args, _check_mode: bool) -> Result<Outcome, Failure> {
     let mut steps = Steps::start(node);
     let timeout = Duration::from_secs(args.timeout);
     let facts: CephFacts =
         steps.attempt(node, "inspect Ceph and the disks", || facts::gather(node, timeout))?;
-    let empty_disks = facts.disks.iter().filter(|disk| disk.problem.is_none()).count();
+    let empty_count = facts.disks.iter().filter(|disk| disk.problem.is_none()).count();
     let summary = match (&facts.version, facts.daemons.as_slice()) {
         (None, _) => "Ceph is not installed".to_owned(),
         (Some(version), []) => format!("Ceph {version} with no daemons"),
         (Some(version), daemons) => format!("Ceph {version} with {}", daemons.join(", ")),
     };
-    let msg = format!("{}: {summary}; {empty_disks} of {} disks are empty", facts.node, facts.disks.len());
+    let msg = format!("{}: {summary}; {empty_count} of {} disks are empty", facts.node, facts.disks.len());
     steps.finish(node, Ok::<_, Failure>(Outcome::unchanged(msg).with("ceph", facts)))
 }
 

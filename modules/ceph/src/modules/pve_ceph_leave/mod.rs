@@ -163,13 +163,13 @@ fn remove_lost_node(
     }
     let names = leftovers.names().join(", ");
     if check_mode {
-        let outcome = session.outcome(true, format!("would remove {names} of {lost_node} from Ceph"));
+        let outcome = session.outcome(true, format!("would remove the Ceph entries for {lost_node}: {names}"));
         return Ok(outcome.with("is_done", false).with("did", json!([])));
     }
     let own_name = session.facts.node.clone();
     let request = lost::Request { cluster_name: args.cluster_name, own: own_name, lost: lost_node.clone() };
     let result = session.perform(Change::RemoveLostNode(request))?;
-    let outcome = session.outcome(true, format!("removed {names} of {lost_node} from Ceph"));
+    let outcome = session.outcome(true, format!("removed the Ceph entries for {lost_node}: {names}"));
     Ok(outcome.with("is_done", true).with("did", &result["did"]))
 }
 

@@ -20,7 +20,7 @@ pub struct Args {
     /// IDs of the OSDs to remove from this node. Each OSD is destroyed once all its data is stored elsewhere.
     #[option(default = [])]
     pub osds: Vec<u32>,
-    /// Daemons to remove from this node after the OSDs. Daemons on other nodes must exist to take over their work.
+    /// Daemons to remove from this node after the OSDs. Other nodes must already run daemons that can take over.
     #[option(choices = ["mon", "mgr", "mds"], default = [])]
     pub services: Vec<Service>,
     /// Whether and when the OSDs are replaced: not at all (V(none)), by a disk that is added later (V(later)), by a
@@ -71,13 +71,13 @@ const TABLE: Spec = Spec {
             Kind::Bool,
             &["Whether everything that was specified has been removed from the node."],
         ),
-        Ret::new("did", Kind::List, &["The completed steps, one per line."])
+        Ret::new("did", Kind::List, &["The names of the completed steps."])
             .elements(Kind::Str)
             .sample(r#"["mark osd.3 out", "destroy osd.3"]"#),
         Ret::new(
             "refusals",
             Kind::List,
-            &["The reasons for the refusal, each with an ID: V(ceph-node), V(ceph-flags), V(ceph-hosts), \
+            &["The reasons for the refusal, each with a check ID: V(ceph-node), V(ceph-flags), V(ceph-hosts), \
              V(ceph-space), V(ceph-data), V(ceph-fsid), V(ceph-nodes), V(ceph-guests)."],
         )
         .elements(Kind::Str)

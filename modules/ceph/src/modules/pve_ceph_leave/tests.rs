@@ -43,11 +43,11 @@ struct FakeCeph {
 }
 
 impl FakeCeph {
-    fn new(hosts: u32, size: u32) -> Self {
+    fn new(host_count: u32, size: u32) -> Self {
         let names = ["pve1", "pve2", "pve3", "pve4"];
         let osd = |id: u32| (id, Osd { host: names[id as usize], status: "up", is_in: true });
         Self {
-            osds: (0..hosts).map(osd).collect(),
+            osds: (0..host_count).map(osd).collect(),
             size,
             objects: 50,
             speed: 20,
@@ -63,10 +63,10 @@ impl FakeCeph {
     fn tree(&self) -> Value {
         let mut nodes =
             vec![json!({"id": -1, "type": "root", "name": "default", "children": [-2, -3, -4, -5]})];
-        for (number, host) in self.hosts.iter().enumerate() {
+        for (index, host) in self.hosts.iter().enumerate() {
             let host_osds: Vec<&u32> =
                 self.osds.iter().filter(|(_, osd)| osd.host == *host).map(|(id, _)| id).collect();
-            nodes.push(json!({"id": -2 - i64::try_from(number).unwrap(), "type": "host", "name": host, "children": host_osds}));
+            nodes.push(json!({"id": -2 - i64::try_from(index).unwrap(), "type": "host", "name": host, "children": host_osds}));
         }
         for (id, osd) in &self.osds {
             nodes.push(json!({"id": id, "type": "osd", "status": osd.status, "reweight": u8::from(osd.is_in), "device_class": "ssd",
@@ -390,7 +390,7 @@ fn osds_and_daemons_of_a_lost_node_are_removed() {
     ceph.lock().unwrap().osds.get_mut(&3).unwrap().status = "down";
     ceph.lock().unwrap().offline_monitor = Some("pve4");
     let result = call(&fake, lost_args.clone());
-    assert_eq!(result["msg"], "removed osd.3, the monitor of pve4 from Ceph", "{result:?}");
+    assert_eq!(result["msg"], "removed the Ceph entries for pve4: osd.3, the monitor", "{result:?}");
     let final_state = ceph.lock().unwrap();
     assert_eq!((final_state.osds.len(), final_state.monitors.len(), final_state.hosts.len()), (3, 3, 3));
     drop(final_state);

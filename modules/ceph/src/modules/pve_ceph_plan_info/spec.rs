@@ -29,8 +29,8 @@ pub struct Args {
     pub aliases: Option<BTreeMap<String, String>>,
     /// Pool to create in addition to O(pools). This pool is not created if Ceph already has other pools.
     pub default_pool: Option<String>,
-    /// Public network, used by monitors and clients, such as V(10.10.3.0/24). Any address in the network can be used to
-    /// specify it. Defaults to the network in which the nodes reach each other. It cannot be changed later.
+    /// Public network, used by monitors and clients, such as V(10.10.3.0/24). The host part of the address is ignored.
+    /// Defaults to the network in which the nodes reach each other. It cannot be changed later.
     pub network: Option<String>,
     /// Network for traffic between OSDs. Defaults to O(network).
     pub cluster_network: Option<String>,
@@ -156,8 +156,8 @@ const TABLE: Spec = Spec {
     examples: EXAMPLES,
     returns: &[
         MSG,
-        Ret::new("steps", Kind::List, &["The planned changes, one per line."]).elements(Kind::Str),
-        Ret::new("disks", Kind::List, &["The usable disks of each node, ready to copy into the inventory, and the reason why each other disk \
+        Ret::new("steps", Kind::List, &["A description of each planned change."]).elements(Kind::Str),
+        Ret::new("disks", Kind::List, &["The usable disks of each node, ready to copy into the inventory, and the reasons why the other disks \
              cannot be used."])
             .elements(Kind::Str),
         Ret::new("services", Kind::Dict, &["Daemons other than OSDs that each node should run."])
@@ -187,7 +187,7 @@ const TABLE: Spec = Spec {
         Ret::new("out_of_reach", Kind::List, &["Checks of M(sddc.pve.pve_cluster_validate) that cannot pass with so few nodes."])
             .elements(Kind::Str)
             .sample("[]"),
-        Ret::new("is_without_disks", Kind::Bool, &["Whether no OSD exists and no disk was specified."]),
+        Ret::new("is_without_disks", Kind::Bool, &["Whether there are no OSDs and no disks were specified."]),
         Ret::new("network", Kind::Str, &["Public network, used by monitors and clients."]).sample("\"10.10.3.0/24\""),
         Ret::new("cluster_network", Kind::Str, &["Network for traffic between OSDs."]).sample("\"10.10.4.0/24\""),
         Ret::new("checks", Kind::List, &["The result of every check."]).elements(Kind::Dict),

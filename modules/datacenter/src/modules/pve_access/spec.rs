@@ -101,7 +101,7 @@ const TABLE: Spec = Spec {
         Ret::new(
             "did",
             Kind::List,
-            &["The changes that were made, or would be made in check mode, one per line."],
+            &["The changes that were made or, in check mode, would be made."],
         )
         .elements(Kind::Str)
         .sample(r#"["create role sddc-ansible", "create user ansible@pve"]"#),
@@ -111,7 +111,7 @@ const TABLE: Spec = Spec {
             &["The names of the logins in O(logins), except those that were revoked."],
         )
         .elements(Kind::Str),
-        Ret::new("revoked", Kind::List, &["The names in O(revoke), one per element."]).elements(Kind::Str),
+        Ret::new("revoked", Kind::List, &["The login names specified in O(revoke)."]).elements(Kind::Str),
         Ret::new(
             "usage",
             Kind::Str,

@@ -27,7 +27,7 @@ pub(crate) fn ensure_no_log(call: &Invocation) -> Result<(), Failure> {
 }
 
 /// Runs the module with validated arguments.
-pub fn run(node: &Node, args: Args, _is_check: bool) -> Result<Outcome, Failure> {
+pub fn run(node: &Node, args: Args, _check_mode: bool) -> Result<Outcome, Failure> {
     settings::ensure_member(node, &args.cluster_name)?;
     let config = Config::read(node)?;
     let mut secrets = Map::new();

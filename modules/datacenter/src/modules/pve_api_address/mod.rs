@@ -59,12 +59,12 @@ fn remove(
     steps: &mut Steps,
 ) -> anyhow::Result<Outcome> {
     names::ensure_root(node)?;
-    let (is_installed, rules) = (address::is_installed(node), firewall::content_without_rules(node)?);
-    if !is_installed && rules.is_none() {
+    let (is_installed, new_firewall_file) = (address::is_installed(node), firewall::content_without_rules(node)?);
+    if !is_installed && new_firewall_file.is_none() {
         return Ok(Outcome::unchanged("no cluster address is configured on this node"));
     }
     let mut outcome =
-        with_firewall_diff(node, Outcome::changed("the cluster address was removed from this node"), rules)?;
+        with_firewall_diff(node, Outcome::changed("the cluster address was removed from this node"), new_firewall_file)?;
     if is_installed {
         let removed = address::paths().into_iter().map(|path| (path, String::new())).collect();
         outcome = with_file_diffs(node, outcome, removed, "removed")?;
@@ -80,21 +80,21 @@ fn remove(
     Ok(outcome)
 }
 
-/// Adds the change to the firewall rules, if any, to the diff.
-fn with_firewall_diff(node: &Node, outcome: Outcome, rules: Option<String>) -> anyhow::Result<Outcome> {
+/// Adds any firewall rule changes to the diff.
+fn with_firewall_diff(node: &Node, outcome: Outcome, new_content: Option<String>) -> anyhow::Result<Outcome> {
     let before = node.read(pve_firewall::PATH)?.unwrap_or_default();
-    Ok(match rules.filter(|after| *after != before) {
+    Ok(match new_content.filter(|after| *after != before) {
         Some(after) => outcome.diff(Diff::text(pve_firewall::PATH, before, after)),
         None => outcome,
     })
 }
 
-/// Adds the changed files and the change to the API certificate to the diff.
+/// Adds the changed files and a note about the API certificate to the diff.
 fn with_file_diffs(
     node: &Node,
     mut outcome: Outcome,
     files: Vec<(String, String)>,
-    certificate: &str,
+    certificate_note: &str,
 ) -> anyhow::Result<Outcome> {
     for (path, text) in files {
         let before = node.read(&path)?.unwrap_or_default();
@@ -106,7 +106,7 @@ fn with_file_diffs(
         return Ok(outcome);
     }
     let directory = format!("/etc/pve/nodes/{}", names::own_name(node)?);
-    let line = format!("{directory}/pveproxy-ssl.pem, {directory}/pveproxy-ssl.key: {certificate}\n");
+    let line = format!("{directory}/pveproxy-ssl.pem, {directory}/pveproxy-ssl.key: {certificate_note}\n");
     Ok(outcome.diff(Diff::text("API certificate", "", line)))
 }
 
@@ -135,14 +135,14 @@ fn set_up(
     }
     steps.warnings.extend(warning_lines(&findings));
 
-    let (is_set_up, rules) =
+    let (is_set_up, new_firewall_file) =
         (address::is_set_up(node, cluster, &instance)?, firewall::pending_content(node, &instance)?);
-    let needs_firewall_rules = rules.is_some();
+    let needs_firewall_rules = new_firewall_file.is_some();
     let is_changed = !is_set_up || needs_firewall_rules;
     let outcome =
         Outcome::new(is_changed, format!("this node is configured for the cluster address {address}"))
             .with("checks", findings);
-    let mut outcome = with_firewall_diff(node, outcome, rules)?;
+    let mut outcome = with_firewall_diff(node, outcome, new_firewall_file)?;
     let missing = tools::packages::missing(node, &["keepalived".to_owned()])?;
     if !is_set_up {
         outcome = with_file_diffs(

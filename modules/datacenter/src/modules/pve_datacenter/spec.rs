@@ -42,8 +42,8 @@ pub struct Args {
     /// Which backups of each guest are kept, such as V(keep-last=3,keep-monthly=6) or V(keep-all=1). B(The job deletes
     /// all other unprotected backups) on its storage, regardless of how they were created.
     ///
-    /// If omitted, an existing job keeps its retention. A new job uses V(keep-daily=7,keep-weekly=4), unless the
-    /// storage has its own retention or is a Proxmox Backup Server. Required when the job would prune a new storage
+    /// If omitted, an existing job keeps its retention policy. A new job uses V(keep-daily=7,keep-weekly=4), unless the
+    /// storage has its own policy or is a Proxmox Backup Server. Required when the job would prune a new storage
     /// that already contains backups.
     pub backup_keep: Option<String>,
     /// All nodes with their facts, which provide the nodes' addresses in the migration network.
@@ -94,7 +94,7 @@ const TABLE: Spec = Spec {
         Ret::new(
             "did",
             Kind::List,
-            &["The changes that were made, or would be made in check mode, one per line."],
+            &["The changes that were made or, in check mode, would be made."],
         )
         .elements(Kind::Str)
         .sample(r#"["migrate guests over 10.10.2.0/24", "back up all guests to nas at 02:00"]"#),
