@@ -296,7 +296,7 @@ fn summary(names: &[String], removed: &[String], cluster: &str, changed: bool, c
         (true, false) => {
             format!("not in cluster {cluster:?}, and no leftovers found: {}", names.join(", "))
         }
-        (true, true) => format!("all all data left behind by {} {verb} removed", names.join(", ")),
+        (true, true) => format!("all data left behind by {} {verb} removed", names.join(", ")),
         (false, _) => format!("{} {verb} removed from cluster {cluster:?}", removed.join(", ")),
     }
 }
