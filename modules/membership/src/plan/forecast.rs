@@ -73,7 +73,7 @@ impl Forecast {
     }
 }
 
-/// Returns advice on weaknesses of a cluster that is otherwise functional.
+/// Returns advice about weak points in an otherwise working cluster.
 pub(super) fn advice(cluster: &MembershipState) -> Vec<String> {
     let (nodes, has_qdevice) = (&cluster.nodes, cluster.has_qdevice);
     let mut notes = Vec::new();
@@ -92,8 +92,8 @@ pub(super) fn advice(cluster: &MembershipState) -> Vec<String> {
                 .to_owned(),
         ),
         count if votes % 2 == 0 && !has_qdevice => notes.push(format!(
-            "{count} nodes have {votes} votes, and an even number of votes tolerates no more failures than one vote \
-             fewer: add a node or a quorum device (sddc.pve.qdevice)"
+            "{count} nodes have {votes} votes, and an even number of votes tolerates no more failures than the odd \
+             number below it: add a node or a quorum device (sddc.pve.qdevice)"
         )),
         count if votes % 2 == 1 && has_qdevice => notes.push(format!(
             "{count} nodes have {votes} votes and a quorum device, but with an odd number of nodes the cluster \

@@ -92,7 +92,7 @@ struct Batch {
 impl Batch {
     /// Whether a node must wait for the next batch, because adding it could cost quorum or would exceed `limit`.
     fn is_full_for(&self, new_node: &NewNode, limit: Option<usize>) -> bool {
-        let is_listed = |name: &str| self.before.nodes.iter().any(|entry| entry.name == name);
+        let is_in_node_list = |name: &str| self.before.nodes.iter().any(|entry| entry.name == name);
         if self.nodes.is_empty() {
             return false;
         }
@@ -100,8 +100,8 @@ impl Batch {
             return true;
         }
         // Nodes that are already in the node list must be online before any other node is admitted.
-        if is_listed(&new_node.name) || self.nodes.iter().any(|node| is_listed(&node.name)) {
-            return !(is_listed(&new_node.name) && self.nodes.iter().all(|node| is_listed(&node.name)));
+        if is_in_node_list(&new_node.name) || self.nodes.iter().any(|node| is_in_node_list(&node.name)) {
+            return !(is_in_node_list(&new_node.name) && self.nodes.iter().all(|node| is_in_node_list(&node.name)));
         }
         let votes: u32 = self.nodes.iter().chain([new_node]).map(|node| node.votes.unwrap_or(1)).sum();
         i64::from(votes) > self.before.admissible_votes()
@@ -137,7 +137,7 @@ fn simulate(
     let unfinished: Vec<&str> =
         request.nodes.iter().filter(is_unfinished).map(|node| node.name.as_str()).collect();
     let may_lose_quorum = batch.before.quorum_depends_on(&unfinished);
-    // An unfinished join of a node that is already a member is resumed, which may fail.
+    // If a node is already a member but its join is unfinished, the join is resumed, and that may fail.
     if may_lose_quorum && batch.ha.active && request.may_disarm {
         plan.disarms_ha = true;
         plan.notes.push(format!(
@@ -171,7 +171,7 @@ fn simulate(
             batch.before.online.remove(&node.name);
         }
         let candidates: Vec<NewNode> = batch.nodes.iter().chain([&new_node]).cloned().collect();
-        let is_listed = match admission::decide(&batch.before, &candidates) {
+        let is_in_node_list = match admission::decide(&batch.before, &candidates) {
             Ok(decision) => !decision.to_admit.iter().any(|admitted| admitted.name == node.name),
             Err(admission_problems) => {
                 problems.extend(admission_problems);
@@ -185,7 +185,7 @@ fn simulate(
                 node.name
             ));
         }
-        let is_quorum_at_risk = rollback_risks_quorum || (batch.before.is_single_node() && !is_listed);
+        let is_quorum_at_risk = rollback_risks_quorum || (batch.before.is_single_node() && !is_in_node_list);
         if is_quorum_at_risk && batch.ha.active && !request.may_disarm {
             problems.push(
                 "high availability is active on the member, which would be fenced when it loses quorum during the \
@@ -195,7 +195,7 @@ fn simulate(
         }
         // If HA resources are configured, HA can become active at any moment.
         let is_ha_used = batch.ha.active || !batch.ha.resources.is_empty();
-        if is_ha_used && !is_listed {
+        if is_ha_used && !is_in_node_list {
             problems.extend(timeouts::problem(&batch.conf, batch.conf.nodes().len() + 1));
         }
         if !problems.is_empty() {
@@ -209,7 +209,7 @@ fn simulate(
                 primary.name, node.name
             ));
         }
-        if !is_listed {
+        if !is_in_node_list {
             let nodeid = node.nodeid.unwrap_or_else(|| batch.conf.free_nodeid());
             batch.conf.upsert_node(&node.to_conf_node(nodeid));
             if !std::mem::replace(&mut batch.adds_nodes, true) {
@@ -233,7 +233,7 @@ fn simulate(
         batch.after.online.insert(node.name.clone());
         batch.nodes.push(new_node);
         plan.with_guests.extend(request.with_guests.contains(&node.name).then(|| node.name.clone()));
-        let reason = match (facts.is_in_transition(), is_listed) {
+        let reason = match (facts.is_in_transition(), is_in_node_list) {
             (true, _) => {
                 "an earlier run left an operation unfinished: the join will attach to it or roll it back first"
                     .to_owned()
@@ -330,14 +330,14 @@ fn join_order<'a>(
         .filter(|node| !decisions.contains_key(&node.name) && node.facts().is_some())
         .collect();
     nodes.sort_by_key(|node| {
-        let is_listed = membership.nodes.iter().any(|entry| entry.name == node.name);
-        (!is_listed, node.nodeid.is_none())
+        let is_in_node_list = membership.nodes.iter().any(|entry| entry.name == node.name);
+        (!is_in_node_list, node.nodeid.is_none())
     });
     nodes
 }
 
-/// Returns the problems of the node itself that prevent its join. `nodes_with_guests` lists all joining nodes that have
-/// guests.
+/// Returns the problems on the node itself that prevent it from joining. `nodes_with_guests` lists all joining nodes
+/// that have guests.
 fn joiner_problems(
     request: &Request,
     node: &DesiredNode,

@@ -84,7 +84,7 @@ pub(super) fn missing_link0_note(cluster: &ClusterConfig) -> Option<String> {
 /// a link takes precedence.
 pub(crate) fn links_of(node: &DesiredNode, networks: &[(u8, Network)]) -> Result<Vec<DesiredLink>, String> {
     let mut links: Vec<DesiredLink> = node.links.clone().unwrap_or_default();
-    // Link 0 on the node's own address is only a default, so a network for that link overrides it.
+    // The node's own address is only the default for link 0, so a network specified for that link overrides it.
     links.retain(|link| {
         link.address != node.address || !networks.iter().any(|(number, _)| *number == link.number)
     });

@@ -23,7 +23,7 @@ pub(super) struct Cluster<'a> {
     pub(super) view: &'a ClusterConfig,
     /// The votes and quorum that the primary reports.
     pub(super) quorum: Quorum,
-    /// The offline nodes in the node list that this plan can bring online, which restores quorum.
+    /// The offline nodes in the node list that this plan can bring online to restore quorum.
     pub(super) pending_nodes: Vec<&'a str>,
 }
 
@@ -209,19 +209,19 @@ fn no_quorum_reason(facts: &NodeFacts, cluster: &Cluster<'_>) -> String {
                 state("corosync")
             )
         }
-        Some(votes) if !votes.quorate => {
+        Some(quorum) if !quorum.quorate => {
             let missing: Vec<&str> = cluster
                 .view
                 .nodes
                 .iter()
-                .filter(|node| !votes.members.contains(&node.nodeid))
+                .filter(|node| !quorum.members.contains(&node.nodeid))
                 .map(|node| node.name.as_str())
                 .collect();
             format!(
                 "the node has no quorum ({} of {} votes): bring {} online, or check the node's links with \
                  corosync-cfgtool -s",
-                votes.total_votes,
-                votes.expected_votes,
+                quorum.total_votes,
+                quorum.expected_votes,
                 missing.join(", ")
             )
         }

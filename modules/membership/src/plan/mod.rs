@@ -176,7 +176,7 @@ pub fn plan(request: &Request) -> Plan {
             for node in &request.nodes {
                 members::decide(node, &cluster, &mut decisions, &mut plan.notes);
             }
-            // The join of these members failed at a late stage. Completing the join does not change the cluster.
+            // These members' joins failed at a late stage. Completing them does not change the cluster.
             let unfinished = decisions.iter().filter(|(_, decision)| decision.action == Action::Join);
             for (name, _) in unfinished {
                 plan.joins.push(name.clone());
@@ -323,7 +323,7 @@ fn plan_creation(request: &Request, decisions: &mut Decisions, plan: &mut Plan) 
     joins::plan_joins_to_new_cluster(request, primary, conf, decisions, plan);
 }
 
-/// Whether an earlier run has an unfinished cluster creation on this node.
+/// Whether an earlier run started to create the cluster on this node and has not finished.
 fn is_creating(node: &DesiredNode) -> bool {
     node.facts().is_some_and(|facts| {
         facts.is_in_transition()

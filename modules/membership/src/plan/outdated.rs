@@ -14,22 +14,22 @@ pub(super) fn decide(request: &Request, cluster: &Cluster<'_>, decisions: &mut D
     if !cluster.quorum.quorate {
         return outdated;
     }
-    let observed = recovery::diagnose(&request.cluster_name, &request.nodes);
-    for diagnosis in observed.diagnoses.iter().filter(|diagnosis| diagnosis.id == "older-configuration") {
-        let is_safe = diagnosis.action == finding::Action::SyncConfig;
+    let diagnosis = recovery::diagnose(&request.cluster_name, &request.nodes);
+    for problem in diagnosis.diagnoses.iter().filter(|problem| problem.id == "older-configuration") {
+        let is_safe = problem.action == finding::Action::SyncConfig;
         let decision = match is_safe {
             true => Decision {
                 action: Action::None,
                 reason: format!(
                     "{}: it will receive the cluster's corosync.conf and rejoin",
-                    diagnosis.finding
+                    problem.finding
                 ),
             },
-            false => refusal(format!("{}: {}", diagnosis.finding, diagnosis.hint)),
+            false => refusal(format!("{}: {}", problem.finding, problem.hint)),
         };
-        if !decisions.contains_key(&diagnosis.node) {
-            outdated.extend(is_safe.then(|| diagnosis.node.clone()));
-            decisions.insert(diagnosis.node.clone(), decision);
+        if !decisions.contains_key(&problem.node) {
+            outdated.extend(is_safe.then(|| problem.node.clone()));
+            decisions.insert(problem.node.clone(), decision);
         }
     }
     outdated

@@ -138,12 +138,12 @@ pub(super) fn api_open_to_nodes(context: &Context<'_>) -> anyhow::Result<Finding
     if refused.is_empty() {
         return Finding::passed("pveproxy accepts all nodes");
     }
-    let names = refused.iter().map(IpAddr::to_string).collect::<Vec<_>>();
+    let refused_addresses = refused.iter().map(IpAddr::to_string).collect::<Vec<_>>();
     // With the deny policy, an address must be in ALLOW_FROM and must not be in DENY_FROM.
     let is_denied = access.is_default_deny && refused.iter().any(|address| access.denies(*address));
-    let allow: Vec<&str> = access.allow.iter().chain(&names).map(String::as_str).collect();
+    let allow: Vec<&str> = access.allow.iter().chain(&refused_addresses).map(String::as_str).collect();
     Finding::failed(
-        format!("pveproxy rejects the node addresses {} (see {file})", names.join(", ")),
+        format!("pveproxy rejects the node addresses {} (see {file})", refused_addresses.join(", ")),
         format!(
             "set ALLOW_FROM=\"{}\" in {file}{}, then run systemctl restart pveproxy",
             allow.join(","),

@@ -1,4 +1,4 @@
-//! Checks of the node against the desired cluster, and for leftovers from an earlier one.
+//! Checks that the node is compatible with the desired cluster and has no leftovers from an earlier one.
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;

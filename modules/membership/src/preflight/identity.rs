@@ -1,5 +1,5 @@
-//! Checks that the node's identity is unique and stable: its name, machine ID, addresses and host keys, and leftovers
-//! from a rename.
+//! Checks that the node's identity is unique and stable: its name, machine ID, addresses and host keys. Also detects
+//! leftovers from a rename.
 
 use formats::facts::NodeFacts;
 use formats::finding::Finding;
@@ -101,9 +101,9 @@ pub(super) fn address_current(context: &Context<'_>) -> anyhow::Result<Finding> 
     };
     let matches_name =
         |candidate: &&String| facts.name_addresses.iter().any(|address| addresses_equal(address, candidate));
-    if let Some(candidate) = facts.pmxcfs.address.as_ref().filter(|candidate| !matches_name(candidate)) {
+    if let Some(announced) = facts.pmxcfs.address.as_ref().filter(|address| !matches_name(address)) {
         return Finding::failed(
-            format!("pmxcfs announces this node at {candidate}, but its name resolves to {current}"),
+            format!("pmxcfs announces this node at {announced}, but its name resolves to {current}"),
             "run systemctl restart pve-cluster, then pvecm updatecerts --force and systemctl reload-or-restart \
              pveproxy",
         );
@@ -147,7 +147,7 @@ pub(super) fn local_directory_matches_name(context: &Context<'_>) -> anyhow::Res
 
 pub(super) fn machine_id_unique(context: &Context<'_>) -> anyhow::Result<Finding> {
     let Some(own_id) = context.facts.machine_id.as_deref().filter(|id| !id.is_empty()) else {
-        return Finding::failed("the node has no /etc/machine-id", "systemd-machine-id-setup");
+        return Finding::failed("the node has no /etc/machine-id", "run systemd-machine-id-setup");
     };
     let peers = peers_with_facts(context);
     if peers.is_empty() {

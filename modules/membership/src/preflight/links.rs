@@ -89,7 +89,7 @@ pub(super) fn link_addresses(context: &Context<'_>) -> anyhow::Result<Finding> {
                     "address {} of link {} is also configured on {}",
                     own_address.address, link.number, other.interface
                 ));
-            // An interface gets several IPv6 addresses automatically. A second link in the network is reported by
+            // An interface gets several IPv6 addresses automatically. Two links in the same network are reported by
             // link-networks.
             } else if !is_same_address
                 && network.contains(&other.address)
@@ -226,8 +226,8 @@ fn underlying_bonds(context: &Context<'_>, name: &str, depth: usize) -> anyhow::
     lower_interfaces.sort();
     lower_interfaces.dedup();
     let mut bonds = Vec::new();
-    for port in lower_interfaces.iter().filter(|_| depth > 0) {
-        bonds.extend(underlying_bonds(context, port, depth - 1)?);
+    for interface in lower_interfaces.iter().filter(|_| depth > 0) {
+        bonds.extend(underlying_bonds(context, interface, depth - 1)?);
     }
     bonds.dedup();
     Ok(bonds)

@@ -68,8 +68,8 @@ pub(super) fn no_pending_upgrade(context: &Context<'_>) -> anyhow::Result<Findin
             "run dpkg --configure -a, then apt-get -f install",
         );
     }
-    let release = context.node.read("/etc/os-release")?.unwrap_or_default();
-    let installed = release.lines().find_map(|line| line.strip_prefix("VERSION_CODENAME="));
+    let os_release = context.node.read("/etc/os-release")?.unwrap_or_default();
+    let installed = os_release.lines().find_map(|line| line.strip_prefix("VERSION_CODENAME="));
     let Some(installed) = installed.map(|codename| codename.trim_matches('"')).and_then(release_index) else {
         return Finding::skipped("the Debian release is not known");
     };
@@ -134,7 +134,7 @@ pub(super) fn repository_configured(context: &Context<'_>) -> anyhow::Result<Fin
         .iter()
         .flat_map(|source| &source.uris)
         .map(String::as_str)
-        .filter(|address| address.contains("proxmox.com") && address.contains("/pve"))
+        .filter(|uri| uri.contains("proxmox.com") && uri.contains("/pve"))
         .collect();
     match pve_uris.first() {
         Some(first) => Finding::passed(format!(
@@ -143,7 +143,7 @@ pub(super) fn repository_configured(context: &Context<'_>) -> anyhow::Result<Fin
         )),
         None => Finding::failed(
             format!(
-                "none of the {} repositories provides Proxmox VE, so it receives no updates",
+                "none of the {} repositories provides Proxmox VE, so the node receives no updates",
                 sources.len()
             ),
             "add the enterprise or the no-subscription repository, and use the same one on all nodes",

@@ -80,14 +80,14 @@ pub(super) fn names_resolve(context: &Context<'_>) -> anyhow::Result<Finding> {
     let results = context.node.parallel_map(nodes, NETWORK_CONCURRENCY, |node| {
         resolution_problem(context, &node.name, &node.address)
     });
-    let (mut problems, mut is_unreachable) = (Vec::new(), false);
+    let (mut problems, mut has_unresolved_address) = (Vec::new(), false);
     for result in results {
         let Some(ResolutionProblem { text, is_address_unresolved }) = result? else { continue };
-        is_unreachable |= is_address_unresolved;
+        has_unresolved_address |= is_address_unresolved;
         problems.push(text);
     }
     let hint = "add all nodes to /etc/hosts, as sddc.pve.node_prepare does";
-    match (problems.is_empty(), is_unreachable) {
+    match (problems.is_empty(), has_unresolved_address) {
         (true, _) => Finding::passed(format!("{} names resolve", nodes.len())),
         (false, true) => Finding::failed(problems.join("; "), hint),
         (false, false) => Finding::warned(problems.join("; "), hint),

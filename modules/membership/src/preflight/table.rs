@@ -182,7 +182,7 @@ pub(super) const CHECKS: &[Check<CheckFn>] = &[
     ),
     Check::error(
         "sshd-lets-root-in",
-        "Root can log in with an SSH key. A failure is only a warning if the join method does not need this.",
+        "Root can log in with an SSH key. A failure is only a warning if the join method does not use SSH logins.",
         "Set `PermitRootLogin prohibit-password`, add root to any `AllowUsers`, and leave \
          `AuthorizedKeysFile` at its default.",
         access::sshd_allows_root_login,
@@ -223,7 +223,7 @@ pub(super) const CHECKS: &[Check<CheckFn>] = &[
     Check::warning(
         "link-addresses",
         "Each link has exactly one address on this node, on one interface.",
-        "Keep only one address of the node in each link's network.",
+        "Give the node only one address in each link's network.",
         links::link_addresses,
     ),
     Check::warning(
@@ -252,7 +252,7 @@ pub(super) const CHECKS: &[Check<CheckFn>] = &[
     ),
     Check::error(
         "firewall-open",
-        "The firewall rules with which sddc.pve.node_prepare opens the cluster ports are active and are \
+        "The firewall rules that sddc.pve.node_prepare installs to open the cluster ports are active and are \
          loaded at boot. Skipped if the rules are not installed, unless the check is listed in O(only).",
         "Run `site`, or restart `sddc-pve-firewall.service`.",
         network::firewall_open,

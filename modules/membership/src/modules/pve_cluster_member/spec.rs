@@ -35,8 +35,8 @@ pub struct Args {
     /// If a node is no longer in corosync.conf, V(absent) removes its leftovers from this member and from C(/etc/pve).
     #[option(default = "present")]
     pub state: State,
-    /// The nodes to admit or remove. Several nodes are admitted in order, and all receive the same final corosync.conf.
-    /// They must then be started together.
+    /// The nodes to admit or remove. If there are several, they are admitted in order, and all receive the same final
+    /// corosync.conf. They must then be started together.
     #[option(max_items = limits::NODES)]
     pub nodes: Vec<NodeArgs>,
     /// Refuse to remove a node that has been a member, so that only unfinished admissions are rolled back. Used with
@@ -154,7 +154,7 @@ const TABLE: Spec = Spec {
             "absent",
             Kind::List,
             &["Members that are offline during the admission. They come back with an outdated corosync.conf, \
-                 cannot reconnect, and disturb the other members until C(sddc.pve.site) or C(sddc.pve.recover) gives \
+                 cannot reconnect, and disrupt the other members until C(sddc.pve.site) or C(sddc.pve.recover) gives \
                  them the new file."],
         )
         .elements(Kind::Str),
@@ -187,9 +187,9 @@ const TABLE: Spec = Spec {
     ],
     notes: &[
         "An admission is refused if the cluster would lose quorum until the new nodes are online. With E expected \
-         and O online votes, at most 2 O - E - 1 votes are admitted at a time. A single-node cluster can admit two \
-         nodes with one vote each, and regains quorum when either is online. Members may therefore be offline, but no \
-         other admission may be unfinished.",
+         and O online votes, at most 2 * O - E - 1 votes are admitted at a time. A single-node cluster can admit two \
+         nodes with one vote each, and regains quorum when either is online. Members may be offline as long as this \
+         limit is respected, but all earlier admissions must have finished.",
         "With more than two nodes, C(two_node: 1) in C(quorum { }) of corosync.conf would give every partition \
          quorum. The option is removed before the third node is added, as is C(expected_votes) if it is too low. Both \
          are restored if that node is withdrawn.",
@@ -218,7 +218,7 @@ const TABLE: Spec = Spec {
         "A node that was admitted in a batch is only removed if every other node that was admitted but never came \
          online is also verified to be stopped. A node that starts with an outdated corosync.conf hangs.",
         "Removing the second node from a cluster without quorum requires C(pvecm expected 1). The module runs it \
-         only with O(nodes[].proven_stopped=true), and only if a journal shows that the node was the second one. That \
+         only with O(nodes[].proven_stopped=true), and only if a journal shows that it was the cluster's second node. That \
          can be the journal of the admission on this member, or the journal of the join, as passed in \
          O(nodes[].nodes_before).",
     ],
@@ -230,7 +230,7 @@ const TABLE: Spec = Spec {
     author: AUTHOR,
     ..Spec::new(
         "pve_cluster_member",
-        "Admit nodes to a Proxmox VE cluster, on one of its members",
+        "Admit nodes to a Proxmox VE cluster from one of its members",
         &[
             "Runs on a quorate member. Adds new nodes to the cluster configuration, and returns the data that they \
              need to become members, encrypted with a key that each node generated.",

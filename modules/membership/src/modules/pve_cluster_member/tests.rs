@@ -128,14 +128,14 @@ fn a_rerun_converges_after_a_kill_at_any_command() {
         }
         assert!(conf(&fake).node("pve4").is_some() && conf(&fake).node("pve5").is_some());
         if completed.is_some() {
-            assert!(number > 1, "no command was killed");
+            assert!(number > 1, "no kill point was tested");
             break;
         }
     }
 }
 
 #[test]
-fn an_operation_killed_while_logging_its_result_only_logs_it_again() {
+fn an_operation_killed_while_logging_its_result_is_logged_again_but_not_repeated() {
     let nodes = json!([node_args("pve4", 14, &sample_key())]);
     let args = || invocation(&MODULE, json!({"cluster_name": "oracle", "nodes": nodes}));
     let kill_at = |number| {
@@ -176,8 +176,8 @@ fn two_nodes_can_be_admitted_to_a_single_node_cluster_and_withdrawn() {
     assert_eq!(result["admitted"], json!(["pve2", "pve3"]), "{result:?}");
     let version = conf(&fake).config_version();
     assert_eq!(conf(&fake).nodes().len(), 3);
-    let names = ["pve2", "pve3"].map(|name| json!({"name": name, "proven_stopped": true}));
-    let args = json!({"cluster_name": "oracle", "state": "absent", "only_pending": true, "nodes": names});
+    let nodes = ["pve2", "pve3"].map(|name| json!({"name": name, "proven_stopped": true}));
+    let args = json!({"cluster_name": "oracle", "state": "absent", "only_pending": true, "nodes": nodes});
     let withdrawn = fields(run_module(run, &fake.node(), &invocation(&MODULE, args)));
     assert_eq!(withdrawn["removed"], json!(["pve2", "pve3"]), "{withdrawn:?}");
     assert!(conf(&fake).nodes().len() == 1 && conf(&fake).config_version() > version);
@@ -318,7 +318,7 @@ fn withdrawing_the_second_node_requires_a_journal_and_a_verified_stop() {
 }
 
 #[test]
-fn a_node_that_comes_online_during_the_wait_for_the_lock_is_kept() {
+fn a_node_that_comes_online_while_the_module_waits_for_the_lock_is_kept() {
     let fake = single_node_cluster();
     admit_nodes(&fake, json!([node_args("pve2", 12, &sample_key())]));
     fake.on(|machine, cmd| {

@@ -70,9 +70,9 @@ fn summary(request: &Request, plan: &Plan) -> String {
         let matching = plan.decisions.iter().filter(|(_, decision)| decision.action == action);
         matching.map(|(name, _)| name.as_str()).collect()
     };
-    let (refused, creates) = (nodes_with(Action::Refuse), nodes_with(Action::Create));
+    let (refused, creators) = (nodes_with(Action::Refuse), nodes_with(Action::Create));
     let mut parts = Vec::new();
-    parts.extend(creates.first().map(|creator| format!("{creator} creates {name:?}")));
+    parts.extend(creators.first().map(|creator| format!("{creator} creates {name:?}")));
     if !plan.joins.is_empty() {
         let verb = if plan.joins.len() == 1 { "joins" } else { "join" };
         let batches: Vec<String> = plan.batches.iter().map(|batch| batch.join(", ")).collect();

@@ -25,14 +25,14 @@ pub struct Args {
     /// the first node does. In an existing cluster, the first quorate member admits the other nodes by default.
     pub primary: Option<String>,
     /// The C(totem.token_coefficient) of a new cluster in milliseconds, used for the preview of corosync.conf. Defaults
-    /// to the value that C(pvecm create) writes, which is 125 since pve-cluster 9.1.0 and none in earlier versions.
+    /// to the value that C(pvecm create) writes, which is 125 since pve-cluster 9.1.0. Earlier versions do not set it.
     #[option(range = 0..=60000)]
     pub token_coefficient: Option<u32>,
     /// The network of each link by link number, such as V({0: 10.10.1.0/24, 1: 10.10.2.0/24}). Each node uses its only
     /// address in that network. A link address in O(nodes[].links) takes precedence.
     pub link_networks: Option<Map<String, Value>>,
-    /// Whether HA may be disarmed while the second node joins, during which the first node loses quorum. Otherwise this
-    /// join is refused if HA is active.
+    /// Whether HA may be disarmed while the second node joins, because the first node temporarily loses quorum. If this
+    /// is disabled and HA is active, that join is refused.
     #[option(default = false)]
     pub disarm_ha: bool,
     /// The nodes that may import their guests into the cluster. See O(sddc.pve.pve_cluster_join#module:with_guests).
@@ -110,7 +110,7 @@ const TABLE: Spec = Spec {
              Also refuses conflicting names, addresses and node IDs, links that the cluster does not have, and any \
              join while the cluster has no quorum or has a quorum device.",
             "Groups the joining nodes into batches, which are returned in RV(waves). With E expected votes and O \
-             online votes, at most 2 O - E - 1 votes are admitted together, so that the members stay quorate until \
+             online votes, at most 2 * O - E - 1 votes are admitted together, so that the members stay quorate until \
              the new nodes are online. This gives batches of 2, 2, 4 and 8 nodes. The only exception to the rule is \
              the second node of a cluster.",
             "Predicts the votes, the quorum and the number of tolerated node failures before and after each batch, \

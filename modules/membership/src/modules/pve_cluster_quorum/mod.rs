@@ -78,7 +78,7 @@ fn follow_up_notes(node: &Node, plan: &Plan, lost_names: &[String]) -> anyhow::R
         let guests = Vec::from_iter(observe::guests(node, name)?.iter().map(u32::to_string)).join(", ");
         if !guests.is_empty() {
             notes.push(format!(
-                "{name} hosted the guests {guests}: HA recovers those that it manages; move the others out of \
+                "{name} hosted guests {guests}: HA recovers those that it manages; move the others out of \
                  /etc/pve/nodes/{name}"
             ));
         }
@@ -88,7 +88,7 @@ fn follow_up_notes(node: &Node, plan: &Plan, lost_names: &[String]) -> anyhow::R
     }
     if tools::ceph::is_used(node)? {
         notes.push(
-            "Ceph has its own quorum, which this does not restore: check it with \"ceph -s\"".to_owned(),
+            "Ceph has its own quorum, which this module does not restore: check it with \"ceph -s\"".to_owned(),
         );
     }
     Ok(notes)

@@ -63,8 +63,8 @@ const TABLE: Spec = Spec {
         "pve_cluster_quorum",
         "Restore quorum for the surviving members of a Proxmox VE cluster",
         &[
-            "Removes permanently lost members from a cluster that has no quorum without them. The module refuses if \
-             one of them responds, or if any other member does not.",
+            "Removes permanently lost members from a cluster that has no quorum without them. The module refuses to \
+             proceed if any of the lost members responds, or if any other member is unreachable.",
         ],
     )
 };

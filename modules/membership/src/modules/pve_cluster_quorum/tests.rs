@@ -40,7 +40,7 @@ fn survivor_regains_quorum_and_keeps_the_guests_of_the_lost_members() {
 
     let result = call(&[&fake], "pve2,pve3", false);
     assert_eq!(result["msg"], "\"oracle\" consists of pve1 and has quorum");
-    assert!(result["warnings"].to_string().contains("pve2 hosted the guests 102"), "{result:?}");
+    assert!(result["warnings"].to_string().contains("pve2 hosted guests 102"), "{result:?}");
     let conf = observe::shared_conf(&fake.node()).unwrap().unwrap();
     assert_eq!((conf.nodes().len(), conf.config_version()), (1, Some(4)));
     assert!(fake.path("/etc/pve/nodes/pve2/qemu-server/102.conf").exists());

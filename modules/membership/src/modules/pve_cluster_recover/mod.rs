@@ -87,8 +87,8 @@ pub fn run(node: &Node, args: Args, check_mode: bool) -> Result<Outcome, Failure
 }
 
 /// Converts a finding into an entry of the `diagnoses` return value.
-fn finding_to_json(diagnosis: &Finding) -> serde_json::Value {
-    let Finding { id, node, finding, hint, action, .. } = diagnosis;
+fn finding_to_json(problem: &Finding) -> serde_json::Value {
+    let Finding { id, node, finding, hint, action, .. } = problem;
     serde_json::json!({"id": id, "node": node, "finding": finding, "remedy": hint, "action": action})
 }
 

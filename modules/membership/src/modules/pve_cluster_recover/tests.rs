@@ -115,7 +115,7 @@ fn rerun_repairs_the_node_after_a_kill_at_any_command() {
         assert!(fake.machine().is_active("corosync.service"), "killed at command {number}");
         assert_eq!(fake.machine().read(LOCAL_CONF_PATH), newest_conf, "killed at command {number}");
         if has_completed {
-            assert!(number > 2, "the run was killed at only {number} commands");
+            assert!(number > 2, "only {number} kill points were tested");
             break;
         }
     }

@@ -54,7 +54,7 @@ pub fn run(node: &Node, mut args: Args, check_mode: bool) -> Result<Outcome, Fai
     };
     let Some(request) = failed_request.or(planned_request) else {
         let result_fields = json!({ "node": name, "fingerprint": session.facts.fingerprint });
-        let msg = format!("node {name:?} is not in a cluster, and has no leftovers of one");
+        let msg = format!("node {name:?} is not in a cluster and has no leftovers from one");
         return Ok(with_result(session.outcome(session.attached.is_some(), msg), &result_fields));
     };
     session.warnings.extend(plan::warnings(&dependents, &args));

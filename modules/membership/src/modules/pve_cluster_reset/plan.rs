@@ -10,7 +10,7 @@ use crate::dependents::Dependents;
 use crate::leave::reset::{OtherNode, Request};
 use crate::pmxcfs_down;
 
-/// Describes the reset checks that have an ID, for the documentation.
+/// Documentation entries for the reset checks that have an ID.
 pub const REFUSALS: &[Check] = &[
     Check::error(
         "ceph-services",
@@ -31,7 +31,7 @@ pub const REFUSALS: &[Check] = &[
 
 /// The action that the node needs.
 pub(super) enum Plan {
-    /// The node is not in a cluster and has no leftovers of one.
+    /// The node is not in a cluster and has no leftovers from one.
     Unchanged,
     /// The node must be reset.
     Reset(Request),
@@ -82,7 +82,7 @@ fn has_only_unfinished_operation(facts: &NodeFacts) -> bool {
     facts.leftovers.iter().all(|leftover| leftover.id == "unfinished-operation")
 }
 
-/// Refuses incomplete facts, with which the checks below would miss guests and active HA.
+/// Refuses the reset if the facts are incomplete, because the checks below could then miss guests or active HA.
 fn check_facts_complete(facts: &NodeFacts) -> Option<String> {
     match facts.pmxcfs.mounted {
         true => facts.ensure_known(&["guests", "ha"]).err().map(|error| error.to_string()),
@@ -148,7 +148,7 @@ fn former_names(facts: &NodeFacts) -> impl Iterator<Item = &Leftover> {
 }
 
 /// Refuses to delete the guests of offline nodes. No other node keeps their configuration, and this node's copy would
-/// be removed with the files of their node.
+/// be deleted together with the offline node's directory.
 fn check_orphaned_guests(own_name: &str, dependents: &Dependents, args: &Args) -> Option<String> {
     let mut locations = Vec::new();
     for (name, guests) in &dependents.orphans {
@@ -161,8 +161,8 @@ fn check_orphaned_guests(own_name: &str, dependents: &Dependents, args: &Args) -
     let name = dependents.orphans.keys().next()?;
     (!locations.is_empty()).then(|| {
         format!(
-            "guests of offline nodes would lose their configuration ({}): move it to the node with their disks\n  mv \
-             /etc/pve/nodes/{name}/qemu-server/ID.conf /etc/pve/nodes/{own_name}/qemu-server/ (or lxc)\n  or give them up \
+            "guests of offline nodes would lose their configuration ({}): move it to the node that has their disks\n  mv \
+             /etc/pve/nodes/{name}/qemu-server/ID.conf /etc/pve/nodes/{own_name}/qemu-server/ (or lxc)\n  or discard them \
              (a copy is kept) by listing them in the option \"guests\"",
             locations.join("; ")
         )
@@ -209,7 +209,7 @@ fn keeps_storages(args: &Args) -> bool {
     args.scope == Scope::Cluster || args.ignore.iter().any(|ignored| ignored == "shared-storages")
 }
 
-/// Returns the warnings for a node that may be reset.
+/// Returns the warnings for a reset that has passed all checks.
 pub(super) fn warnings(dependents: &Dependents, args: &Args) -> Vec<String> {
     let mut messages = Vec::new();
     if let Some(storages) = dependents.ceph_access.as_ref().filter(|storages| !storages.is_empty()) {
@@ -279,7 +279,7 @@ fn total_votes<'a>(nodes: impl IntoIterator<Item = &'a ClusterNode>) -> u32 {
     nodes.into_iter().map(|node| node.votes).sum()
 }
 
-/// Returns every other node in the cluster configuration, with the addresses that do not belong to this node.
+/// Returns every other node in the cluster configuration, with its addresses, except any that this node also has.
 fn other_nodes(facts: &NodeFacts) -> Vec<OtherNode> {
     let nodes = facts.cluster.iter().flat_map(|cluster| &cluster.nodes);
     let is_own =

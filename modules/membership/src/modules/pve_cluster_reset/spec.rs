@@ -14,10 +14,10 @@ use serde::Deserialize;
 pub struct Args {
     /// Name of the cluster that this node should leave. The module refuses to leave any other cluster.
     pub confirm: String,
-    /// V(node) refuses while other members are online, because they would still count this node's vote.
+    /// V(node) refuses the reset while other members are online, because they would still count this node's vote.
     ///
     /// V(leaving) declares that a member removes this node from the cluster immediately afterwards, with
-    /// M(sddc.pve.pve_cluster_member). The module refuses if the other members would have no quorum in the meantime.
+    /// M(sddc.pve.pve_cluster_member). The reset is refused if the other members would have no quorum in the meantime.
     ///
     /// V(cluster) declares that every member is being reset, so the state of the other members is not checked.
     #[option(default = "node")]
@@ -103,7 +103,7 @@ const TABLE: Spec = Spec {
          Ceph: the storages, C(ceph.conf) and the keys.",
         "Runs as a transient systemd unit with a journal in C(/var/lib/sddc-pve/operations). A reset is never rolled \
          back: the next run resumes an interrupted reset.",
-        "Refuses while HA is active, because the node would be fenced when it loses quorum.",
+        "The reset is refused while HA is active, because the node would be fenced when it loses quorum.",
     ],
     seealso: &[
         SeeAlso::Module("sddc.pve.pve_cluster_member", "Removes a node from its cluster."),
@@ -118,7 +118,7 @@ const TABLE: Spec = Spec {
         &[
             "Separates this node from its cluster, and leaves it ready to create or join a cluster immediately, with \
              the same name and address.",
-            "A node that is not in a cluster and has no leftovers of one is not changed.",
+            "A node that is not in a cluster and has no leftovers from one is not changed.",
         ],
     )
 };

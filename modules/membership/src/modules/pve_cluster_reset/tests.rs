@@ -103,14 +103,14 @@ fn a_rerun_finishes_the_reset_after_a_kill_at_any_command() {
         assert_eq!(facts.state, formats::facts::ClusterState::Standalone, "killed at command {number}");
         assert_eq!(call(&fake, args())["changed"], false);
         if has_completed {
-            assert!(number > 5, "only {number} commands were killed");
+            assert!(number > 5, "only {number} kill points were tested");
             break;
         }
     }
 }
 
 #[test]
-fn a_failed_reset_is_repeated_even_if_the_cluster_has_no_leftovers() {
+fn a_failed_reset_is_retried_even_if_the_node_has_no_cluster_leftovers() {
     let fake = member();
     let is_broken = std::sync::Arc::new(std::sync::atomic::AtomicBool::new(true));
     let broken = is_broken.clone();
@@ -334,7 +334,8 @@ fn guests_of_an_offline_node_must_be_listed_to_dissolve_the_cluster() {
     let vmlist = r#"{"version": 1, "ids": {"200": {"node": "pve2", "type": "qemu", "version": 1},
                                          "300": {"node": "pve3", "type": "qemu", "version": 1}}}"#;
     fake.write("/etc/pve/.vmlist", vmlist);
-    // pve3 refuses connections, as a running host does. It may have just been separated, and keeps its own guests.
+    // pve3 refuses connections, so it is still running. It may have just been separated, in which case it keeps its own
+    // guests.
     let fake_node = fake.node();
     let facts = observe::gather::gather(&fake_node, std::time::Duration::from_secs(1));
     assert!(dependents::find(&fake_node, &facts, false).unwrap().orphans.is_empty());
@@ -532,14 +533,14 @@ fn ha_keeps_only_the_resources_of_guests_that_stay_on_the_node() {
 fn a_node_without_pmxcfs_gets_a_specific_remedy_and_can_be_reset_afterwards() {
     let fake = member();
     fake.machine().stop("pve-cluster.service");
-    let refusal = || call(&fake, args())["msg"].to_string();
-    assert!(refusal().contains("mv /var/lib/pve-cluster /var/lib/pve-cluster.damaged"), "{}", refusal());
+    let result_msg = || call(&fake, args())["msg"].to_string();
+    assert!(result_msg().contains("mv /var/lib/pve-cluster /var/lib/pve-cluster.damaged"), "{}", result_msg());
     let hosts = fake.machine().read("/etc/hosts");
     fake.write("/etc/hosts", "127.0.1.1 pve1\n");
-    assert!(refusal().contains("/etc/hosts") && !refusal().contains("mv "), "{}", refusal());
+    assert!(result_msg().contains("/etc/hosts") && !result_msg().contains("mv "), "{}", result_msg());
     fake.write("/etc/hosts", hosts);
     fake.write("/etc/pve/stray", "");
-    assert!(refusal().contains("/etc/pve contains stray"), "{}", refusal());
+    assert!(result_msg().contains("/etc/pve contains stray"), "{}", result_msg());
     fake.node().remove("/etc/pve/stray").unwrap();
     // pmxcfs creates a new database, and imports the local corosync.conf.
     fake.node().remove("/var/lib/pve-cluster/config.db").unwrap();
@@ -547,5 +548,5 @@ fn a_node_without_pmxcfs_gets_a_specific_remedy_and_can_be_reset_afterwards() {
         .cluster_files
         .insert("/etc/pve/corosync.conf".into(), golden::file_in(THREE_NODE_CONF).into());
     fake.machine().start("pve-cluster.service");
-    assert!(refusal().contains("can join again"));
+    assert!(result_msg().contains("can join again"));
 }

@@ -42,7 +42,7 @@ fn check_and_repair(
     let mut plan = trust::plan(&facts)?;
     if plan.has_work() && !check_mode {
         audit.ensure_writable(node)?;
-        let repaired = steps.attempt(node, "apply the repairs", || trust::apply(node, request, deadline));
+        let repair_result = steps.attempt(node, "apply the repairs", || trust::apply(node, request, deadline));
         let entry = Entry {
             cluster: request.cluster_name.clone(),
             operation: "mend_trust".to_owned(),
@@ -50,7 +50,7 @@ fn check_and_repair(
             duration: steps.elapsed(node),
             ..Entry::default()
         };
-        plan = audit.record_result(node, entry, repaired, &mut steps.warnings)?;
+        plan = audit.record_result(node, entry, repair_result, &mut steps.warnings)?;
     }
     let descriptions = plan.descriptions();
     let changed = plan.has_work();

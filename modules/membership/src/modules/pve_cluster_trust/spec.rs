@@ -93,7 +93,7 @@ const TABLE: Spec = Spec {
     author: AUTHOR,
     ..Spec::new(
         "pve_cluster_trust",
-        "Repair host keys, root's keys and the certificate of a member of a Proxmox VE cluster",
+        "Repair host keys, root's keys and the certificate on a Proxmox VE cluster member",
         &[
             "Runs on each member of a quorate cluster. Finds entries that contradict the members' actual host keys, \
              for example after a reinstallation, and repairs those that match a member's exact name or address.",

@@ -263,12 +263,13 @@ fn root_keys_are_restored_to_the_proxmox_ve_setup_without_losing_access() {
     );
     assert_eq!(fs::read_link(fake.path(link)).unwrap().to_str(), Some(SHARED_KEYS));
     assert!(fake.machine().read("/root/.ssh/authorized_keys.before-sddc-pve").contains("AAAAtwo"));
-    // The node's own keys are not added to the cluster's, although Proxmox VE would do that.
+    // The node's own keys are not added to the cluster's shared keys, although Proxmox VE would do that.
     assert!(
         !fake.machine().read(SHARED_KEYS).contains("AAAAdesk"),
         "a node's own key must not grant root access on all nodes"
     );
-    // The cluster's keys are not added to this node's own, where they would outlive the nodes that they belong to.
+    // The cluster's keys are not copied to this node's own key file, where they would outlive the nodes that they
+    // belong to.
     assert_eq!(fake.machine().read("/root/.ssh/authorized_keys2"), "ssh-ed25519 AAAAdesk me@desk\n");
     let message = "the root key of pve1 is not in /etc/pve/priv/authorized_keys";
     let fake = assert_repairs(|fake| fake.write(SHARED_KEYS, "ssh-rsa AAAAtwo root@pve2\n"), &[message]);
@@ -404,7 +405,7 @@ fn rerun_succeeds_after_a_kill_at_any_command() {
         assert_eq!(call(&fake, false)["changed"], false, "killed before command {number}");
         assert_eq!(fake.machine().read("/root/.ssh/authorized_keys2"), "ssh-ed25519 AAAAdesk me@desk\n");
         if completed.is_some() {
-            assert!(number > 10, "the run was killed at too few commands");
+            assert!(number > 10, "too few kill points were tested");
             return;
         }
     }
@@ -412,7 +413,7 @@ fn rerun_succeeds_after_a_kill_at_any_command() {
 
 #[test]
 fn failure_to_write_the_audit_log_is_reported() {
-    for (audit, is_failed) in [("required", true), ("best_effort", false)] {
+    for (audit, should_fail) in [("required", true), ("best_effort", false)] {
         let fake = member();
         fs::remove_file(fake.path(OWN_PEM)).unwrap();
         fake.write(operation::audit::LOG, "");
@@ -426,8 +427,8 @@ fn failure_to_write_the_audit_log_is_reported() {
         let mut args = args();
         args["audit"] = audit.into();
         match run_module(run, &fake.node(), &invocation(&MODULE, args)) {
-            Ok(outcome) => assert!(!is_failed && outcome.warnings.concat().contains("not audited")),
-            Err(failure) => assert!(is_failed && failure.msg.contains("audit"), "{}", failure.msg),
+            Ok(outcome) => assert!(!should_fail && outcome.warnings.concat().contains("not audited")),
+            Err(failure) => assert!(should_fail && failure.msg.contains("audit"), "{}", failure.msg),
         }
     }
 }
@@ -438,8 +439,8 @@ fn key_of_a_former_member_is_not_kept_as_an_administrator_key() {
     let fake = member();
     fs::remove_file(fake.path(link)).unwrap();
     // sddc.pve.remove removed pve4, and "pvecm delnode" left the directory of pve5 behind.
-    let removed = tools::ssh_keys::fingerprint_of("AAAAfour").unwrap();
-    fake.write("/etc/pve/priv/sddc-pve/revoked-keys", format!("{removed} pve4\n"));
+    let revoked_fingerprint = tools::ssh_keys::fingerprint_of("AAAAfour").unwrap();
+    fake.write("/etc/pve/priv/sddc-pve/revoked-keys", format!("{revoked_fingerprint} pve4\n"));
     fake.write("/etc/pve/nodes/pve5/pve-ssl.pem", "");
     let admin_key = "ssh-ed25519 AAAAdesk root@desk\n";
     fake.write(link, format!("no-pty ssh-rsa AAAAfour backup\n{admin_key}ssh-rsa AAAAfive root@pve5\n"));

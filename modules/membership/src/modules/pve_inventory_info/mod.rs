@@ -20,7 +20,7 @@ pub static MODULE: Module =
     Module { spec: &spec::SPEC, run: |call| run(&Node::real(), call.args()?, call.check_mode) };
 
 /// Runs the module with validated arguments.
-pub fn run(node: &Node, args: Args, _is_check: bool) -> Result<Outcome, Failure> {
+pub fn run(node: &Node, args: Args, _check_mode: bool) -> Result<Outcome, Failure> {
     let steps = Steps::start(node);
     let hosts = hosts(args.hosts)?;
     let nodes = hosts::nodes(&hosts, &args.cluster_name);

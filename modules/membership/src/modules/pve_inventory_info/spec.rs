@@ -30,7 +30,7 @@ pub struct Args {
     pub must_be_members: bool,
 }
 
-/// A host as specified in the inventory. Its numbers have not been validated yet.
+/// A host as specified in the inventory. Its node ID and votes have not been validated yet.
 #[derive(Clone, Deserialize, Options)]
 pub struct HostEntry {
     /// The host's name in the inventory.

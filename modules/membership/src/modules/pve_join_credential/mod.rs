@@ -51,8 +51,8 @@ pub fn run(node: &Node, args: Args, check_mode: bool) -> Result<Outcome, Failure
         false => audit_policy(&args).ensure_writable(node),
     });
     let outcome = outcome.inspect(|()| {
-        let are_tokens = matches!(args.r#type, Kind::Token | Kind::SshKey);
-        is_any_revoked = are_tokens && !check_mode && revoke_leftovers(node, &args, &mut steps);
+        let is_token_or_key = matches!(args.r#type, Kind::Token | Kind::SshKey);
+        is_any_revoked = is_token_or_key && !check_mode && revoke_leftovers(node, &args, &mut steps);
     });
     let outcome = outcome.and_then(|()| match (args.state, args.r#type) {
         (State::Present, Kind::Token | Kind::SshKey) => issue_token(node, check_mode, &args, &mut steps),
@@ -302,7 +302,7 @@ fn issue_password(node: &Node, check_mode: bool, args: &Args, steps: &mut Steps)
     if check_mode {
         return Ok(Outcome::new(
             true,
-            format!("a temporary root password for the join of node {name:?} would be set"),
+            format!("a temporary root password would be set for joining node {name:?}"),
         ));
     }
     let ttl = args.ttl.unwrap_or(DEFAULT_PASSWORD_TTL);
@@ -314,7 +314,7 @@ fn issue_password(node: &Node, check_mode: bool, args: &Args, steps: &mut Steps)
     }
     let expires = format_utc(issued.expires);
     let msg = format!(
-        "set temporary root password {} for the join of node {name:?}, valid until {expires}",
+        "set temporary root password {} for joining node {name:?}, valid until {expires}",
         issued.id
     );
     Ok(Outcome::new(true, msg).with("id", issued.id).with("expires", expires).with("credential", credential?))

@@ -32,7 +32,7 @@ pub struct Args {
     ///
     /// V(absent) revokes the token or key given by O(id), or the temporary password.
     ///
-    /// V(pruned) removes the leftovers of expired credentials.
+    /// V(pruned) cleans up expired credentials.
     #[option(default = "present")]
     pub state: State,
     /// Name of the only node that may use the credential, with or without its domain. Required if O(public_key) is set.
@@ -53,8 +53,8 @@ pub struct Args {
     pub from: Vec<String>,
     /// IDs of tokens to revoke once the new token has been issued. Use this option to rotate a token. No token is
     /// issued if any of the IDs is unknown. If exactly one token is replaced, the new token inherits its node, source
-    /// addresses and lifetime, unless O(node), O(from) or O(ttl) overrides them. If the old tokens cannot be revoked,
-    /// the new token is revoked instead.
+    /// addresses and lifetime, unless O(node), O(from) or O(ttl) overrides them. If the replaced tokens cannot be
+    /// revoked, the new token is revoked instead.
     #[option(default = [])]
     pub replaces: Vec<String>,
     #[option(like = AUDIT)]
@@ -133,7 +133,7 @@ const TABLE: Spec = Spec {
         &[
             "Issues a credential that allows a node to join the cluster. The credential expires automatically, even \
              if the controller fails. The module must run on a quorate member.",
-            "Also revokes tokens and removes the leftovers of expired ones.",
+            "Also revokes tokens and cleans up expired ones.",
         ],
     )
 };
@@ -162,7 +162,7 @@ const EXAMPLES: &str = r#"- name: Issue a token that is valid for one hour and f
     state: absent
     id: k3x9mqp2ab
 
-- name: Remove the leftovers of expired tokens
+- name: Clean up expired tokens
   sddc.pve.pve_join_credential:
     cluster_name: sddc-cluster
     type: token

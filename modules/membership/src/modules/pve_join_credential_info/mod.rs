@@ -15,7 +15,7 @@ pub static MODULE: Module =
     Module { spec: &spec::SPEC, run: |call| module_support::requirements::on_proxmox(call, run) };
 
 /// Runs the module. It changes nothing, so check mode makes no difference.
-pub fn run(node: &Node, _args: Args, _is_check: bool) -> Result<Outcome, Failure> {
+pub fn run(node: &Node, _args: Args, _check_mode: bool) -> Result<Outcome, Failure> {
     let steps = Steps::start(node);
     names::ensure_root(node)?;
     let tokens = issue::list(node)?;

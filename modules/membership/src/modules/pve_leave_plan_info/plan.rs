@@ -82,7 +82,7 @@ pub(super) fn plan(args: &Args) -> anyhow::Result<Plan> {
         unreachable.join(", ")
     );
     // An unreachable node cannot separate itself, so its state as seen by the cluster still counts.
-    let all_separate = unreachable.iter().all(|name| args.unknown.contains(name));
+    let all_can_separate = unreachable.iter().all(|name| args.unknown.contains(name));
     // If the Ceph check is ignored, Ceph is left unchanged.
     let lost = if is_ignored(CEPH_CHECK) { Vec::new() } else { unreachable };
 
@@ -108,7 +108,7 @@ pub(super) fn plan(args: &Args) -> anyhow::Result<Plan> {
         "high availability is active, and the quorum device must be removed while nodes leave: run again with -e \
          pve_ha_disarm=true"
     );
-    let mut cleared_by_separation = if all_separate { CLEARED_BY_SEPARATION.to_vec() } else { Vec::new() };
+    let mut cleared_by_separation = if all_can_separate { CLEARED_BY_SEPARATION.to_vec() } else { Vec::new() };
     cleared_by_separation.extend(device.map(|_| "qdevice"));
     let configured_names = cluster.nodes.iter().map(|node| node.name.clone());
     let staying = Vec::from_iter(configured_names.filter(|name| !leaving_names.contains(name)));
@@ -137,7 +137,7 @@ pub(super) fn plan(args: &Args) -> anyhow::Result<Plan> {
 }
 
 /// Decides what happens to a quorum device, which must be removed before nodes leave. If the other nodes need its vote,
-/// it is kept, and the removal is then refused.
+/// the device is kept, and removing the nodes is then refused.
 fn plan_qdevice(
     args: &Args,
     cluster: &ClusterConfig,

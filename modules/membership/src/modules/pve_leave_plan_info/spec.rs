@@ -33,7 +33,7 @@ pub struct Args {
     /// Whether HA may be disarmed.
     #[option(default = false)]
     pub disarm: bool,
-    /// Timeout in seconds for the separation of a node, and again for its removal.
+    /// Timeout in seconds, applied separately to each node's separation and to its removal.
     #[option(default = 180, range = TIMEOUT_RANGE)]
     pub timeout: u64,
 }

@@ -1,4 +1,4 @@
-//! `pve_preflight`: runs all checks of a node and reports whether it is ready. The module is read-only.
+//! `pve_preflight`: runs all checks on a node and reports whether it is ready. The module is read-only.
 
 mod nodes;
 pub mod spec;
@@ -55,8 +55,8 @@ pub fn run(node: &Node, mut args: Args, _is_check: bool) -> Result<Outcome, Fail
     steps.finish(node, result)
 }
 
-/// Returns the role to check for. A node that is already in the desired cluster is checked as a member, regardless of
-/// the requested purpose.
+/// Returns the role for which the node is checked. A node that is already in the desired cluster is checked as a
+/// member, regardless of the requested purpose.
 fn purpose(requested: Purpose, facts: &NodeFacts, cluster_name: &str) -> Purpose {
     if is_member(facts, cluster_name) { Purpose::Member } else { requested }
 }
@@ -172,8 +172,8 @@ mod tests {
     #[test]
     fn report_only_never_fails() {
         let fake = Fake::standalone("pve1", "10.88.0.11");
-        let only = json!({"report_only": true, "only": ["packages-installed", "firewall-open"], "packages": ["chrony"]});
-        let result = call(&fake, only);
+        let extra_args = json!({"report_only": true, "only": ["packages-installed", "firewall-open"], "packages": ["chrony"]});
+        let result = call(&fake, extra_args);
         assert_eq!((result.get("failed"), &result["ok"]), (None, &json!(false)));
         assert_eq!(status(&result, "packages-installed"), "failed");
     }
@@ -212,10 +212,10 @@ mod tests {
     #[test]
     fn names_known_only_to_the_inventory_do_not_prevent_a_join() {
         let fake = Fake::standalone("pve1", "10.88.0.11");
-        let described =
+        let with_addresses =
             json!([{"name": "pve1", "address": "10.88.0.11"}, {"name": "pve2", "address": "10.88.0.12"}]);
         for (extra_args, warning) in [
-            (json!({"nodes": described, "ports": []}), "\"pve2\" does not resolve"),
+            (json!({"nodes": with_addresses, "ports": []}), "\"pve2\" does not resolve"),
             (json!({"nodes": ["node1", "node2"]}), "node \"pve1\" is not one of node1, node2"),
             (json!({"nodes": ["pve1", "10.88.0.12"]}), "10.88.0.12:22: refused"),
         ] {

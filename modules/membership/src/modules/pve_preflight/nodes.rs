@@ -1,5 +1,5 @@
 //! Normalises the `nodes` option, which may contain full descriptions, names or addresses, or may be omitted. Missing
-//! details of this node are taken from its facts. The code is pure.
+//! details of this node are taken from its facts. Performs no I/O.
 
 use formats::facts::NodeFacts;
 use formats::inventory::{DesiredLink, DesiredNode, node_name};
@@ -12,7 +12,7 @@ pub(super) struct Nodes {
     pub with_address: Vec<DesiredNode>,
     /// The names or addresses of the remaining nodes, including this node if it was specified that way.
     pub without_address: Vec<String>,
-    /// Whether no node was specified with an address field or links.
+    /// Whether all nodes were specified without an `address` field or links.
     pub has_only_names: bool,
 }
 

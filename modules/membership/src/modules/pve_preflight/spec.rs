@@ -31,8 +31,8 @@ pub struct Args {
     #[option(choices = ["join", "create", "member"], default = "join")]
     #[serde(deserialize_with = "purpose")]
     pub purpose: OrDefault<Purpose>,
-    /// The join method, as in O(sddc.pve.pve_cluster_join#module:method) or the role. Some settings matter only for
-    /// certain methods.
+    /// The join method, as passed to O(sddc.pve.pve_cluster_join#module:method) or to the role. Some settings matter
+    /// only for certain methods.
     pub method: Option<String>,
     /// Whether the node imports its guests when it joins. See O(sddc.pve.pve_cluster_join#module:with_guests).
     #[option(default = false)]
@@ -115,7 +115,7 @@ const TABLE: Spec = Spec {
         Ret::new(
             "ok",
             Kind::Bool,
-            &["Whether no check of severity V(error) failed, not counting ignored checks."],
+            &["V(false) if a check of severity V(error) failed and was not ignored, otherwise V(true)."],
         ),
         Ret::new("is_member", Kind::Bool, &["Whether the node is already a member of O(cluster_name)."]),
         MSG,

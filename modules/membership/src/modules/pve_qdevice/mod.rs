@@ -130,7 +130,7 @@ impl Run<'_> {
             if !self.check_mode {
                 qdevice::set_up(node, &request, &facts, deadline)?;
             }
-            return Ok(build_outcome("the quorum device is set up, and this member casts its vote", &[]));
+            return Ok(build_outcome("the quorum device is set up, and this member receives its vote", &[]));
         }
         self.refuse(qdevice::setup_refusals(node, &facts, &request)?)?;
         if is_request && can_authenticate {

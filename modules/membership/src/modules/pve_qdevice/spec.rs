@@ -19,7 +19,7 @@ pub struct Args {
     /// for this QNetd host.
     ///
     /// V(present), on a member, imports the certificate, adds the device to corosync.conf, starts corosync-qdevice and
-    /// waits until the member casts the device's vote.
+    /// waits until the member receives the device's vote.
     ///
     /// V(absent), on a member, stops corosync-qdevice and deletes its certificates. The last member to do so removes
     /// the device from corosync.conf.

@@ -185,7 +185,7 @@ fn rerun_sets_up_the_device_after_a_kill_at_any_command() {
         assert_eq!(conf(&fake).qdevice_votes(), 1, "command {number}");
         assert!(set_up(&fake, &host).iter().all(|result| result["changed"] == false), "command {number}");
         if has_completed {
-            assert!(number > 8, "the run was killed at only {number} commands");
+            assert!(number > 8, "only {number} kill points were tested");
             break;
         }
     }
@@ -205,7 +205,7 @@ fn rerun_removes_the_device_after_a_kill_at_any_command() {
             (0, false.into())
         );
         if has_completed {
-            assert!(number > 1, "the run was killed at only {number} commands");
+            assert!(number > 1, "only {number} kill points were tested");
             break;
         }
     }

@@ -57,7 +57,7 @@ mod tests {
     }
 
     #[test]
-    fn ha_stays_disarmed_until_the_timeout_of_the_last_node() {
+    fn ha_stays_disarmed_until_the_last_nodes_timeout_has_elapsed() {
         // The last node has already left.
         let check_results = json!([{"node": "a", "members": ["a", "b"]}, {"node": "b", "members": ["a", "b"]}, {"node": "c"}]);
         assert_eq!(

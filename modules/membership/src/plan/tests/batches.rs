@@ -1,4 +1,4 @@
-//! Tests of batches, advice, and link addresses that are chosen by network.
+//! Tests batching, advice and the selection of link addresses by network.
 
 use super::*;
 

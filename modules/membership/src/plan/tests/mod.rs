@@ -428,7 +428,7 @@ fn requested_node_id_is_not_assigned_to_another_node() {
 }
 
 #[test]
-fn inconsistent_inventory_refuses_all_nodes() {
+fn all_nodes_are_refused_if_the_inventory_is_inconsistent() {
     let mut same_address = fresh("pve2");
     same_address.address = "10.88.0.11".to_owned();
     let plan = plan(&request(vec![fresh("pve1"), same_address]));

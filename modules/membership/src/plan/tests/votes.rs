@@ -34,7 +34,7 @@ fn established_member(name: &str, conf: &str, online: &[&str]) -> DesiredNode {
 }
 
 #[test]
-fn third_node_removes_the_two_node_option() {
+fn adding_a_third_node_removes_the_two_node_option() {
     let two_node_conf = conf(2, "  two_node: 1\n  wait_for_all: 0\n");
     let plan = plan(&request(vec![
         established_member("pve1", &two_node_conf, &["pve2"]),

@@ -1,4 +1,4 @@
-//! Tests the exact findings of the checks of remote access to a node.
+//! Tests the exact findings that the remote access checks report.
 
 use formats::facts::ClusterState;
 use formats::root_keys;
@@ -16,9 +16,9 @@ const CLOUD_INIT_LINE: &str = "no-port-forwarding,command=\"echo 'Please login a
 
 #[test]
 fn key_restricted_to_a_forced_command_in_the_cluster_is_reported() {
-    let first = Fake::standalone("pve2", "10.88.0.12");
-    first.write(root_keys::SHARED, format!("{CLOUD_INIT_LINE}# x\ncommand=\"backup\" ssh-rsa AAAAkey2 b\n"));
-    let facts = gather(&first.node(), TIMEOUT);
+    let peer = Fake::standalone("pve2", "10.88.0.12");
+    peer.write(root_keys::SHARED, format!("{CLOUD_INIT_LINE}# x\ncommand=\"backup\" ssh-rsa AAAAkey2 b\n"));
+    let facts = gather(&peer.node(), TIMEOUT);
     assert_eq!(
         facts.forced_keys.into_values().collect::<Vec<_>>(),
         [3],
@@ -91,12 +91,12 @@ fn cloud_init_settings_that_reset_names_are_reported() {
         |fake: &Fake, _: &mut Requirements| fake.write(CONFIG, format!("hostname: debian\n{MODULES}"));
     let finding = "cloud-init renames the node to \"debian\" at boot (see /etc/cloud/cloud.cfg)";
     assert_reports(renamed, "hosts-kept", Severity::Warning, finding);
-    let by_template = |fake: &Fake, _: &mut Requirements| {
+    let with_template = |fake: &Fake, _: &mut Requirements| {
         fake.write(CONFIG, format!("manage_etc_hosts: true\n{MODULES}"));
         let template = "10.88.0.11 {{hostname}}\n10.88.0.12 pve2\n10.88.0.13 pve3\n";
         fake.write("/etc/cloud/templates/hosts.debian.tmpl", template);
     };
-    assert_passes(by_template, "hosts-kept", Purpose::Join);
+    assert_passes(with_template, "hosts-kept", Purpose::Join);
 }
 
 /// The member had a different address when pmxcfs started, or when corosync.conf or the certificate was written.

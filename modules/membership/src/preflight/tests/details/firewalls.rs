@@ -1,4 +1,4 @@
-//! Tests of the checks of pve-firewall and of the rules that sddc.pve.node_prepare installs.
+//! Tests the checks for pve-firewall and for the rules that sddc.pve.node_prepare installs.
 
 use fake::FakeUnit;
 

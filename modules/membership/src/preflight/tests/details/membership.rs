@@ -1,4 +1,4 @@
-//! Tests of the checks of cluster-related state: certificate, corosync key, quorum device, HA and second factors.
+//! Tests the cluster-related checks: certificate, corosync key, quorum device, HA and second factors.
 
 use super::*;
 

@@ -133,7 +133,7 @@ fn package_and_repository_problems_are_reported() {
         disabled_repository,
         "repositories",
         Severity::Info,
-        "none of the 0 repositories provides Proxmox VE, so it receives no updates",
+        "none of the 0 repositories provides Proxmox VE, so the node receives no updates",
     );
     let older_manager = |_: &Fake, requirements: &mut Requirements| {
         peer(requirements).version.as_mut().unwrap().manager = "9.0.3".into();
