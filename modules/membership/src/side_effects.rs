@@ -1,7 +1,7 @@
 //! The side effects of creating or joining a cluster with the Proxmox VE tools (`PVE/Cluster/Setup.pm`), apart from
 //! corosync.conf.
 //!
-//! They are listed for the diff, and an sshd setting that the tools relax is tightened again.
+//! This file lists them for the diff, and restores an sshd setting that the tools relax.
 
 use operation::Run;
 use operation::snapshot::Snapshot;

@@ -85,7 +85,7 @@ fn link_probe_responder_is_stopped_before_the_operation_starts() {
     });
     let _ = perform(&fake.node(), join_request(), Duration::from_secs(60));
     let calls = fake.calls();
-    let position = |start: &str| calls.iter().position(|line| line.starts_with(start)).unwrap();
+    let position = |prefix: &str| calls.iter().position(|line| line.starts_with(prefix)).unwrap();
     assert!(position("systemctl stop sddc-pve-link-probe.service") < position("systemd-run"), "{calls:?}");
 }
 

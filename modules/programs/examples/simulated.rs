@@ -1,6 +1,6 @@
 //! Replaces the `pve` binary on simulated nodes, so that `site.yml` can run for more nodes than one host could handle.
 //! The steps, the plan, the facts, the views and the link comparison are the product's own code, running on the fake
-//! node. Calls that would change a node change the directory given in `SIMULATED` instead. `cargo xtask large` runs
+//! node. Calls that would modify a node write to the directory given in `SIMULATED` instead. `cargo xtask large` runs
 //! this program.
 
 use std::fs::{self, File};
@@ -35,7 +35,7 @@ static MODULES: &[&Module] = &[
     &Module { spec: pve_cluster_join::MODULE.spec, run: |call| task(call, Call::Join) },
     &Module { spec: pve_cluster_validate::MODULE.spec, run: |call| task(call, Call::Validate) },
 ];
-const PROBES: u32 = 20;
+const PROBE_COUNT: u32 = 20;
 
 fn main() {
     ansible_module::main(MODULES);
@@ -67,7 +67,7 @@ fn run_and_log(
         result.as_ref().map_or_else(|failure| size(&failure.data), |outcome| size(&outcome.data));
     let mut calls =
         File::options().create(true).append(true).open(host.state_dir.join("calls")).context("calls")?;
-    let line = format!("{} {}\n", size(&call.params) + result_size, ticks()?);
+    let line = format!("{} {}\n", size(&call.params) + result_size, cpu_ticks()?);
     calls.write_all(line.as_bytes()).context("calls")?;
     result
 }
@@ -77,7 +77,7 @@ fn size(fields: &Map<String, Value>) -> usize {
 }
 
 /// Returns the CPU time of this process: `utime` plus `stime` in proc_pid_stat(5).
-fn ticks() -> Result<u64> {
+fn cpu_ticks() -> Result<u64> {
     let stat = fs::read_to_string("/proc/self/stat")?;
     let fields = stat.rsplit_once(") ").context("/proc/self/stat")?.1.split(' ');
     fields.skip(11).take(2).map(|field| Ok(field.parse::<u64>()?)).sum()
@@ -109,9 +109,9 @@ impl Caller for Host {
             _ => ("", String::new()),
         };
         let (state, unchanged) = (state.to_lowercase(), Outcome::unchanged("simulated"));
-        let name = format!("{} {module} {state}", self.name);
-        if self.state_dir.join(name.trim_end()).exists() {
-            return Err(Failure::new(format!("simulated failure of {}", name.trim_end())));
+        let call_name = format!("{} {module} {state}", self.name);
+        if self.state_dir.join(call_name.trim_end()).exists() {
+            return Err(Failure::new(format!("simulated failure of {}", call_name.trim_end())));
         }
         Ok(match (call, state.as_str()) {
             (call @ Call::EvaluateLinks(_), _) => return (&self.fresh_fake()?.node()).call(call, check_mode),
@@ -227,7 +227,7 @@ impl Host {
         let links =
             vec![Endpoint { number: 0, address: address(&self.name)?, port: 5405, is_fallback_port: false }];
         let counts =
-            senders.iter().map(|node| ProbeCount { node: node.clone(), link: 0, count: PROBES }).collect();
+            senders.iter().map(|node| ProbeCount { node: node.clone(), link: 0, count: PROBE_COUNT }).collect();
         Ok(Listener { node: self.name.clone(), links, probe_counts: counts }.to_json())
     }
 
@@ -237,8 +237,8 @@ impl Host {
                 address: address(&to)?,
                 to,
                 port: 5405,
-                sent: PROBES,
-                answered: PROBES,
+                sent: PROBE_COUNT,
+                answered: PROBE_COUNT,
                 round_trip: Some(RoundTrip { fastest: 0.112, median: 0.205, p99: 0.331, jitter: 0.021 }),
                 path_mtu: Some(1500),
                 interface_mtu: Some(1500),

@@ -1,4 +1,4 @@
-//! Lists the tables of checks of all areas for the documentation: by module for `ansible-doc`, and by playbook for
+//! Collects the check tables from all areas for the documentation: by module for `ansible-doc`, and by playbook for
 //! `docs/checks.md`. The binaries do not use it.
 
 use formats::check::{Check, describe};
@@ -142,8 +142,8 @@ pub fn by_playbook() -> Vec<Table> {
         Table {
             playbooks: &["upgrade"],
             title: "Before the reboot",
-            text: "The checklist runs again after the packages are installed, and its failures that concern \
-                   booting also stop the upgrade. To accept a finding, add its ID to `pve_upgrade_accept`."
+            text: "The checklist runs again after the packages are installed, and any boot-related failure also stops \
+                 the upgrade. To accept a finding, add its ID to `pve_upgrade_accept`."
                 .into(),
             checks: upgrade::install::REFUSALS.to_vec(),
         },
@@ -201,11 +201,12 @@ fn cluster_health() -> Vec<Check> {
     checks
 }
 
-/// The messages of the Proxmox checklists have no rows, because the checklist supplies their text and remedy.
+/// Returns the introduction to the upgrade table. Messages from the Proxmox checklists have no rows in that table,
+/// because the checklist supplies their text and remedy.
 fn upgrade_text() -> String {
     let known_ids: Vec<String> = upgrade::releases::topic_ids().map(|id| format!("`{id}`")).collect();
     format!(
-        "To accept a finding, add its ID to `pve_upgrade_accept`. Known messages of the checklists `pve8to9` \
+        "To accept a finding, add its ID to `pve_upgrade_accept`. Known messages from the checklists `pve8to9` \
          and `pbs3to4` have these IDs: {}. Any other message gets an ID made of the checklist's name and its \
          first words, such as `pve8to9-storage-enabled-but-not-active`.",
         known_ids.join(", ")

@@ -1,7 +1,7 @@
 //! Verifies that `docs/checks.md` describes every ID that the product can print, and no ID that it cannot.
 //!
-//! A row with a function cannot drift, because the finding takes its ID from the row. Refusals and diagnoses are reported by
-//! other code, so this test finds their IDs in the sources.
+//! A table row that has a check function always matches the code, because the finding takes its ID from the row.
+//! Refusals and diagnoses are reported by other code, so this test finds their IDs in the sources.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -10,7 +10,7 @@ use formats::check::Check;
 use programs::checks::{by_module, by_playbook};
 use regex::Regex;
 
-/// The title of each table without functions, and the paths below `modules/` of the code that reports its IDs.
+/// The title of each table without check functions, and the paths under `modules/` of the code that reports its IDs.
 const REPORTERS: [(&str, &[&str]); 7] = [
     ("Diagnoses", &["membership/src/recovery"]),
     ("Removing a node", &["membership/src/leave/removal", "membership/src/modules/pve_cluster_member"]),
@@ -148,7 +148,7 @@ fn resolve(text: &str, is_argument: bool, source: &Source, sources: &[Source]) -
     if is_literal {
         return vec![name.to_owned()];
     }
-    if name.chars().all(|letter| letter.is_ascii_uppercase() || letter == '_') {
+    if name.chars().all(|c| c.is_ascii_uppercase() || c == '_') {
         return vec![constant(name, source, sources)];
     }
     let Some((_, ids)) = FROM_VARIABLES.iter().find(|(path, _)| source.path == Path::new(path)) else {

@@ -192,13 +192,13 @@ proptest! {
         if is_member {
             fake = Fake::member("pve1", "10.88.0.11", &golden::file_in("12-three-nodes/pve1-files/corosync-conf-pve"));
         }
-        for (path, content) in files {
+        for (file_index, other_index) in files {
             // Usually mutate the file's own content, and occasionally that of another file.
-            let content = if mutations.len() > 3 { content } else { path };
-            fake.write(FILES[path].0, mutate(FILES[content].1, &mutations));
+            let content_index = if mutations.len() > 3 { other_index } else { file_index };
+            fake.write(FILES[file_index].0, mutate(FILES[content_index].1, &mutations));
         }
-        for (program, text) in programs {
-            let (program, text) = (OUTPUTS[program].0, mutate(OUTPUTS[if mutations.len() > 3 { text } else { program }].1, &mutations));
+        for (program_index, other_index) in programs {
+            let (program, text) = (OUTPUTS[program_index].0, mutate(OUTPUTS[if mutations.len() > 3 { other_index } else { program_index }].1, &mutations));
             fake.on(move |_, cmd| {
                 let output = Output { code: Some(0), stdout: text.clone(), stderr: String::new() };
                 (cmd.program == program).then_some(Ok(output))

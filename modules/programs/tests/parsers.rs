@@ -35,7 +35,7 @@ const PARSERS: &[Parser] = &[
         use formats::interfaces::{Interfaces, edit};
         let Ok(file) = Interfaces::parse(text) else { return };
         let mut cleared = file.clone();
-        cleared.by_name.values_mut().for_each(|item| *item = Default::default());
+        cleared.by_name.values_mut().for_each(|interface| *interface = Default::default());
         _ = (file.body(), edit(text, &cleared, &file.differing(&cleared)));
     }),
     ("corosync-quorumtool -s", |text| _ = quorumtool::parse(text)),
@@ -169,7 +169,7 @@ proptest! {
         mutations in proptest::collection::vec((any::<u8>(), 0.0..1.0_f64, 0_usize..60, 0_usize..1000), 1..6),
     ) {
         let text = corpus()[seed % corpus().len()].clone();
-        let text = mutations.into_iter().fold(text, |text, item| apply_mutation(&text, item));
+        let text = mutations.into_iter().fold(text, |text, mutation| apply_mutation(&text, mutation));
         for (_, parse) in PARSERS {
             parse(&text);
         }

@@ -11,7 +11,7 @@ use servicing::outage::{Hold, member, shutdown};
 use servicing::{maintenance, modules::pve_start};
 
 const NOT_MOUNTED: &str = "/etc/pve is not mounted";
-const LIMIT: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Returns pve1 of a two-node cluster, with VM 100 running on it.
 fn with_guest() -> Fake {
@@ -93,10 +93,10 @@ fn node_without_pmxcfs_does_not_count_as_empty_idle_or_started() {
     let fake = unmounted();
     let node = fake.node();
     assert!(
-        error_text(maintenance::ensure_empty(&node, Deadline::after(&node, LIMIT))).contains(NOT_MOUNTED)
+        error_text(maintenance::ensure_empty(&node, Deadline::after(&node, TIMEOUT))).contains(NOT_MOUNTED)
     );
     assert!(
-        error_text(maintenance::idle::wait_until_idle(&node, Deadline::after(&node, LIMIT)))
+        error_text(maintenance::idle::wait_until_idle(&node, Deadline::after(&node, TIMEOUT)))
             .contains(NOT_MOUNTED)
     );
     let call = invocation(&pve_start::MODULE, json!({"cluster_name": "oracle"}));
@@ -120,7 +120,7 @@ fn no_reader_treats_an_unmounted_pmxcfs_as_empty() {
         ("watchdog", |node| error_text(observe::gather::is_ha_active(node, "pve1"))),
         ("Ceph", |node| error_text(tools::ceph::risks(node))),
         ("Ceph daemons", |node| error_text(tools::ceph::daemons_on(node, "pve2"))),
-        ("Ceph facts", |node| error_text(ceph::facts::gather(node, LIMIT))),
+        ("Ceph facts", |node| error_text(ceph::facts::gather(node, TIMEOUT))),
         ("firewall", |node| error_text(tools::pve_firewall::edit(node, str::to_owned))),
         ("maintenance", |node| error_text(maintenance::in_maintenance(node))),
         ("maintenance record", |node| error_text(maintenance::Record::load(node, "pve1"))),
@@ -138,8 +138,8 @@ fn no_reader_treats_an_unmounted_pmxcfs_as_empty() {
 fn wait_survives_a_long_pmxcfs_restart() {
     let fake = unmounted();
     let node = fake.node();
-    let guests = Deadline::after(&node, LIMIT).wait(&node, "guests", Duration::from_secs(1), || {
-        if node.monotonic() > LIMIT / 2 {
+    let guests = Deadline::after(&node, TIMEOUT).wait(&node, "guests", Duration::from_secs(1), || {
+        if node.monotonic() > TIMEOUT / 2 {
             fake.machine().start("pve-cluster.service");
         }
         observe::guests(&node, "pve1").map(Progress::Done)
@@ -172,7 +172,7 @@ fn reset_is_refused_while_guests_or_ha_state_are_unknown() {
 fn node_with_unknown_guests_cannot_join() {
     let fake = Fake::standalone("pve2", "10.88.0.12");
     fake.write("/etc/pve/.vmlist", "");
-    let facts = observe::gather::gather(&fake.node(), LIMIT);
+    let facts = observe::gather::gather(&fake.node(), TIMEOUT);
     assert!(membership::join::check::node_problems(&facts, &[], false).concat().contains("/etc/pve/.vmlist"));
 }
 
@@ -194,7 +194,7 @@ fn disarming_ha_fails_when_pmxcfs_is_down() {
 fn node_without_pmxcfs_is_diagnosed_promptly_and_without_extra_findings() {
     let fake = unmounted();
     let expected = health::validate::Expected { cluster_name: "oracle".to_owned(), ..Default::default() };
-    let mut snapshot = health::validate::inspect(&fake.node(), &expected, LIMIT);
+    let mut snapshot = health::validate::inspect(&fake.node(), &expected, TIMEOUT);
     health::validate::add_backups(&fake.node(), &expected, &mut snapshot);
     health::validate::add_replication(&fake.node(), &expected, &mut snapshot);
     assert!(

@@ -1,5 +1,5 @@
 //! Manages a member's certificate database with the tool that ships with corosync-qdevice. The contents are queried
-//! with NSS's `certutil`, because an interrupted tool leaves an incomplete database.
+//! with NSS's `certutil`, because the tool leaves an incomplete database if it is interrupted.
 
 use std::time::Duration;
 

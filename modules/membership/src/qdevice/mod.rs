@@ -117,16 +117,16 @@ pub fn record_pause(node: &Node, host: &str) -> anyhow::Result<()> {
 
 /// Gathers the state of the quorum device on this member.
 pub fn inspect(node: &Node, request: &Request) -> anyhow::Result<Facts> {
-    let own_flags = names::own_name(node)?;
+    let own_name = names::own_name(node)?;
     let conf = shared_conf(node, request)?;
     Ok(Facts {
         conf,
         status: quorumtool::query(node, TOOL_TIMEOUT)?.unwrap_or_default(),
-        is_ha_active: gather::is_ha_active(node, &own_flags)?,
+        is_ha_active: gather::is_ha_active(node, &own_name)?,
         daemon: services::query(node, &[UNIT], TOOL_TIMEOUT)?.get(UNIT).cloned().unwrap_or_default(),
         ca_fingerprint: database::ca_fingerprint(node)?,
         has_certificate: database::has_certificate(node, &request.cluster_name)?,
-        node_name: own_flags,
+        node_name: own_name,
     })
 }
 
@@ -179,8 +179,8 @@ pub fn set_up(
         actions.push(format!("device at {} added to corosync.conf", request.host));
         actions.extend(removed_lines.iter().map(|line| format!("\"{line}\" removed from corosync.conf")));
     }
-    let start_result = start_daemon(node, facts, deadline).and_then(|lines| {
-        actions.extend(lines);
+    let start_result = start_daemon(node, facts, deadline).and_then(|action| {
+        actions.extend(action);
         wait(node, deadline, DEVICE_VOTING)
     });
     match (start_result, added) {
@@ -188,7 +188,7 @@ pub fn set_up(
         (Err(error), Some(removed_lines)) => {
             let rollback_deadline = Deadline::after(node, Duration::from_secs(60));
             let rollback = match remove_and_restore(node, request, &removed_lines, rollback_deadline) {
-                Ok(lines) => format!("the change was rolled back: {}", lines.join(", ")),
+                Ok(steps) => format!("the change was rolled back: {}", steps.join(", ")),
                 Err(rollback_error) => {
                     format!("the rollback also failed: {rollback_error:#}: run this module with state=absent")
                 }

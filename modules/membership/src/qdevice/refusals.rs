@@ -123,9 +123,9 @@ pub fn setup_refusals(node: &Node, facts: &Facts, request: &Request) -> anyhow::
             );
         }
     }
-    for finding in facts.desired_conf(request).problems() {
-        // Each finding already includes its remedy.
-        refuse_if(true, "corosync-conf", finding);
+    for problem in facts.desired_conf(request).problems() {
+        // Each problem already includes its remedy.
+        refuse_if(true, "corosync-conf", problem);
     }
     let offline = offline_nodes(facts);
     refuse_if(

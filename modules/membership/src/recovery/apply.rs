@@ -1,5 +1,5 @@
-//! Applies remedies on this node. Each remedy is self-contained and can be repeated, so the next run diagnoses an
-//! interrupted one again.
+//! Applies remedies on this node. Each remedy is self-contained and can be repeated, so if one is interrupted, the next
+//! run simply diagnoses the problem again.
 
 use std::time::Duration;
 
@@ -160,10 +160,10 @@ fn clear_mount_point(node: &Node) -> anyhow::Result<()> {
 }
 
 fn start_services(node: &Node) -> anyhow::Result<String> {
-    let stopped = tools::services::query(node, &MEMBER_UNITS, TOOL_TIMEOUT)?;
+    let states = tools::services::query(node, &MEMBER_UNITS, TOOL_TIMEOUT)?;
     let stopped: Vec<&str> = MEMBER_UNITS
         .into_iter()
-        .filter(|unit| stopped.get(*unit).is_none_or(|service| service.active != "active"))
+        .filter(|unit| states.get(*unit).is_none_or(|service| service.active != "active"))
         .collect();
     if stopped.is_empty() {
         return Ok("all services are already running".to_owned());

@@ -85,7 +85,7 @@ pub const DIAGNOSES: &[Check] = &[
     ),
     Check::mandatory(
         "authkey-differs",
-        "Each member has a corosync key of the same size as the running members.",
+        "Each member's corosync key is the same size as the key on the running members.",
         "Copy `/etc/corosync/authkey` from a running member and restart corosync, using the command in the \
          message.",
         (),

@@ -7,7 +7,7 @@ use tools::services::MEMBER_UNITS;
 use super::{Action, DUPLICATE_NODEID, Diagnosis, join_names, online_ids};
 use crate::pmxcfs_down;
 
-/// The diagnoses that must be fixed before starting the stopped services can help.
+/// The IDs of the problems that must be fixed first, because starting the stopped services does not help until then.
 const BLOCKS_SERVICE_START: [&str; 2] = ["address-not-local", DUPLICATE_NODEID];
 
 /// Reports nodes that use the node ID of an earlier member.
@@ -123,8 +123,8 @@ pub(super) fn report_no_quorum(
         format!("no member has quorum; partitions: {}", partitions.join(" | ")),
         format!(
             "bring {others} online, or repair the network between the partitions. A network partition looks the same \
-             as lost nodes, so only if you are sure that they are permanently lost, run sddc.pve.recover -e \
-             pve_recover=apply -e pve_gone={}",
+             as lost nodes, so be careful: if you are certain that the nodes are permanently lost, run \
+             sddc.pve.recover -e pve_recover=apply -e pve_gone={}",
             join_names(conf, reference_online, false, ",")
         ),
     );
@@ -176,7 +176,7 @@ pub(super) fn check_configured_node(
 ) {
     let name = facts.node.as_str();
     let is_active = |unit: &str| facts.services.get(unit).is_some_and(|service| service.active == "active");
-    let Some(own) = &facts.cluster else {
+    let Some(own_conf) = &facts.cluster else {
         if facts.operation.is_some() {
             // Whether the node is a member depends on the outcome of its unfinished operation.
             return;
@@ -213,11 +213,11 @@ pub(super) fn check_configured_node(
         diagnosis.add(action, "half-member", name, finding, remedy);
         return;
     };
-    if own.name != conf.name {
+    if own_conf.name != conf.name {
         return;
     }
-    if !is_online && own.config_version < conf.config_version {
-        let (version, newest_version) = (own.config_version, conf.config_version);
+    if !is_online && own_conf.config_version < conf.config_version {
+        let (version, newest_version) = (own_conf.config_version, conf.config_version);
         let (action, remedy) = match (facts.ha.active, is_certain) {
             (true, _) => (
                 Action::Manual,

@@ -1,4 +1,4 @@
-//! Tests the diagnosis of each broken state from its facts, which are based on the golden files if there are any.
+//! Tests the diagnosis of each broken state from its facts, which are based on the golden files where available.
 
 use fake::{Fake, golden};
 use formats::corosync_conf::{ConfNode, CorosyncConf};
@@ -68,7 +68,7 @@ fn healthy_cluster_and_fresh_nodes_have_no_problems() {
     assert!(problems(vec![standalone("pve1"), standalone("pve2")], &[]).is_empty());
 }
 
-/// Based on the golden files 14-one-down, 17-delnode and 19-rejoin-same-name.
+/// Based on the golden files in 14-one-down, 17-delnode and 19-rejoin-same-name.
 #[test]
 fn offline_removed_and_reinstalled_nodes_are_diagnosed() {
     let text = golden::file_in(THREE_NODE_CONF);
@@ -109,7 +109,7 @@ fn offline_removed_and_reinstalled_nodes_are_diagnosed() {
     assert_eq!(problems(removed, &[]), [problem("removed", "pve3", Action::Manual)]);
 }
 
-/// Based on 22-concurrent-join: pve4 received config version 3, but the cluster has 4.
+/// Based on the golden files in 22-concurrent-join: pve4 received config version 3, but the cluster has 4.
 #[test]
 fn stuck_join_with_an_outdated_configuration_gets_the_current_one() {
     let (newest, older) = (conf(4, &["pve1", "pve2", "pve3", "pve4"]), conf(3, &["pve1", "pve2", "pve4"]));
@@ -138,7 +138,7 @@ fn member_that_missed_a_reload_is_reloaded() {
     assert_eq!(problems(facts, &[]), [problem("not-reloaded", "pve2", Action::Reload)]);
 }
 
-/// Based on 15-no-quorum: the newest configuration is only certain if all nodes have responded.
+/// Based on the golden files in 15-no-quorum: the newest configuration is only certain if all nodes have responded.
 #[test]
 fn without_quorum_the_newest_configuration_is_used_only_if_all_nodes_respond() {
     let (newest, older) = (conf(12, &["pve1", "pve2", "pve3"]), conf(11, &["pve1", "pve2", "pve3"]));
@@ -174,7 +174,8 @@ fn partition_is_reported_and_left_to_the_administrator() {
     assert_eq!(split_brain.diagnoses[0].id, "two-quorate-parts");
 }
 
-/// Based on 03-create-errors/link0-not-local, 07-add-errors/nodeid-taken, 30-dual-link/07 and 40-pmxcfs.
+/// Based on the golden files in 03-create-errors/link0-not-local, 07-add-errors/nodeid-taken, 30-dual-link/07 and
+/// 40-pmxcfs.
 #[test]
 fn broken_states_that_proxmox_ve_allows_are_diagnosed() {
     let text = golden::file_in(THREE_NODE_CONF);
@@ -304,7 +305,8 @@ fn half_member_of_a_single_node_cluster_is_withdrawn() {
     assert_eq!(diagnosis.nodes(Action::Withdraw), ["pve2"]);
 }
 
-/// Based on 07-add-errors/nodeid-taken: the second node took the node ID of the first and has no certificate.
+/// Based on the golden files in 07-add-errors/nodeid-taken: the second node took the node ID of the first and has no
+/// certificate.
 #[test]
 fn joiner_with_a_duplicate_node_id_is_distinguished_from_the_original_owner() {
     let text = conf(2, &["pve1", "pve2"]).replace("nodeid: 2", "nodeid: 1");

@@ -73,11 +73,11 @@ fn update_certificates(
 ) -> anyhow::Result<()> {
     let mut args = vec!["updatecerts"];
     args.extend(repairs.certificate_problem.as_ref().map(|_| "--force"));
-    let (mut problems, mut message) = (Vec::new(), String::new());
+    let (mut problems, mut last_output) = (Vec::new(), String::new());
     for _ in 0..MAX_ATTEMPTS {
         let cmd =
             Cmd::new("pvecm", args.iter().copied(), deadline.remaining(node).max(Duration::from_secs(1)));
-        message = node.run(&cmd)?.tail().replace('\n', " | ");
+        last_output = node.run(&cmd)?.tail().replace('\n', " | ");
         lock.renew();
         let current_facts = inspect::inspect_files(node, request)?;
         problems = current_facts.key_problems;
@@ -90,7 +90,7 @@ fn update_certificates(
         }
     }
     bail!(
-        "\"pvecm {}\" did not fix these problems: {}; its output was: {message}",
+        "\"pvecm {}\" did not fix these problems: {}; its output was: {last_output}",
         args.join(" "),
         problems.join("; ")
     )

@@ -200,8 +200,8 @@ fn check_root_keys(
         }
     }
     let names = members.iter().map(|member| member.name.as_str()).collect();
-    let historical_nodes = observe::known_node_names(node)?;
-    notes.extend(keys_of_former_nodes(&authorized, &names, &historical_nodes).into_iter().map(|comment| {
+    let known_nodes = observe::known_node_names(node)?;
+    notes.extend(keys_of_former_nodes(&authorized, &names, &known_nodes).into_iter().map(|comment| {
         format!("{shared} has a key for {comment}, a node that is not in the cluster: remove it")
     }));
     problems.extend(published_key_problem(node, own_name, identities)?);

@@ -150,15 +150,15 @@ const CA_REMEDY: &str = "a new CA invalidates every node's certificate, so it is
 pub fn plan(facts: &Facts) -> anyhow::Result<Plan> {
     let mut plan =
         Plan { key_problems: facts.key_problems.clone(), notes: facts.key_notes.clone(), ..Plan::default() };
-    for shadow in &facts.shadowing_entries {
-        match shadow.is_cloud_init_block {
-            true => plan.cloud_init_blocks.push(shadow.clone()),
+    for entry in &facts.shadowing_entries {
+        match entry.is_cloud_init_block {
+            true => plan.cloud_init_blocks.push(entry.clone()),
             false => plan.notes.push(format!(
                 "a key authorised for root in {} is restricted to the forced command in {} line {}, which sshd reads \
                  first: remove one of the two entries",
                 sshd::OWN_KEYS,
                 root_keys::SHARED,
-                shadow.line
+                entry.line
             )),
         }
     }
@@ -178,7 +178,7 @@ pub fn plan(facts: &Facts) -> anyhow::Result<Plan> {
     match (&facts.certificate.problem, &facts.ca_problem) {
         (problem, None) => plan.certificate_problem.clone_from(problem),
         (None, Some(_)) => {}
-        // The certificate is still valid, and a new one from this CA would not be valid for any longer.
+        // The certificate is still valid, and a new one from this CA would not extend its validity.
         (Some(problem), Some(ca_problem)) if problem.id == EXPIRING => {
             plan.notes.push(format!("{}, and {ca_problem}: {CA_REMEDY}", problem.finding));
         }

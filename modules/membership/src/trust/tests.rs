@@ -1,4 +1,4 @@
-//! Tests the planning of trust repairs. The tests of the module cover their effect on a node.
+//! Tests the planning of trust repairs. The `pve_cluster_trust` tests cover their effect on a node.
 
 use formats::facts::HostKey;
 

@@ -141,7 +141,7 @@ pub enum SilenceReason {
     /// The target or a device on the path reported that the port is closed. A firewall that rejects packets has the
     /// same effect.
     Refused,
-    /// No host on the target network responds to the address.
+    /// No host on the target network responds at the address.
     HostUnreachable,
     /// The host responds to other traffic, so it is up, but the probe or the reply is dropped.
     Dropped,

@@ -127,8 +127,8 @@ mod tests {
     #[test]
     fn listener_and_row_survive_a_json_round_trip() {
         let endpoint = Endpoint { number: 1, address: "fd00::1".into(), port: 5411, is_fallback_port: true };
-        let counts = ProbeCount { node: "pve2".into(), link: 1, count: 7 };
-        let listener = Listener { node: "pve1".into(), links: vec![endpoint], probe_counts: vec![counts] };
+        let count = ProbeCount { node: "pve2".into(), link: 1, count: 7 };
+        let listener = Listener { node: "pve1".into(), links: vec![endpoint], probe_counts: vec![count] };
         assert_eq!(Listener::from_json(&listener.to_json()), Some(listener));
         let round_trip_times = RoundTrip { fastest: 0.25, median: 1.0, p99: 2.5, jitter: 0.125 };
         let paths = SilenceReason::ALL.into_iter().map(|reason| Path {

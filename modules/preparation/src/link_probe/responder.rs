@@ -1,4 +1,4 @@
-//! The responder of the link probe. It replies once to each probe that is authenticated with the key of the current
+//! The link probe responder. It replies once to each probe that is authenticated with the key of the current
 //! run, and counts the probes per sender. A reply is never longer than its probe, and all other datagrams are ignored.
 //! The responder exits when its lifetime expires.
 
@@ -97,31 +97,31 @@ pub(super) fn listen(node: &Node, links: &[LinkAddress]) -> anyhow::Result<Vec<(
     for link in links {
         let address = parse_address(&link.address)?;
         let bind = |port: u16| node.bind(SocketAddr::new(address, port));
-        let [own_name, fallback] = ports(link.number);
-        let (port, socket) = match bind(own_name) {
+        let [corosync_port, fallback] = ports(link.number);
+        let (port, socket) = match bind(corosync_port) {
             Err(error) if error.kind() == ErrorKind::AddrInUse => (fallback, bind(fallback)),
-            socket => (own_name, socket),
+            socket => (corosync_port, socket),
         };
-        let socket = socket.map_err(|error| bind_error(link, own_name, port, &error))?;
+        let socket = socket.map_err(|error| bind_error(link, corosync_port, port, &error))?;
         let endpoint = Endpoint {
             number: link.number,
             address: link.address.clone(),
             port,
-            is_fallback_port: port != own_name,
+            is_fallback_port: port != corosync_port,
         };
         bound_sockets.push((endpoint, socket));
     }
     Ok(bound_sockets)
 }
 
-fn bind_error(link: &LinkAddress, own_name: u16, port: u16, error: &Error) -> anyhow::Error {
+fn bind_error(link: &LinkAddress, corosync_port: u16, port: u16, error: &Error) -> anyhow::Error {
     let (number, address) = (link.number, &link.address);
     match error.kind() {
         ErrorKind::AddrNotAvailable => anyhow::anyhow!(
             "link {number}: {address} is not an address of this node: check \"ip address\" and correct the inventory"
         ),
         ErrorKind::AddrInUse => anyhow::anyhow!(
-            "link {number}: UDP ports {own_name} and {port} on {address} are both in use: find the programs with \"ss \
+            "link {number}: UDP ports {corosync_port} and {port} on {address} are both in use: find the programs with \"ss \
              -ulpn\" and stop them"
         ),
         _ => anyhow::anyhow!("link {number}: cannot listen on UDP port {port} on {address}: {error}"),

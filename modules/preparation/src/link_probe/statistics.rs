@@ -6,7 +6,7 @@ use super::RoundTrip;
 
 /// Computes the statistics from round-trip times given in sending order. Returns `None` if there are none.
 pub(super) fn round_trip(times: &[Duration]) -> Option<RoundTrip> {
-    let differences = times.windows(2).map(|pair| pair[0].abs_diff(pair[1])).sum::<Duration>();
+    let total_difference = times.windows(2).map(|pair| pair[0].abs_diff(pair[1])).sum::<Duration>();
     let mut sorted = times.to_vec();
     sorted.sort();
     // Nearest-rank method: with 20 samples, p99 is the slowest one, so a single slow reply is visible.
@@ -15,7 +15,7 @@ pub(super) fn round_trip(times: &[Duration]) -> Option<RoundTrip> {
         fastest: millis(percentile(0)?),
         median: millis(percentile(50)?),
         p99: millis(percentile(99)?),
-        jitter: millis(differences / u32::try_from(times.len().max(2) - 1).unwrap_or(u32::MAX)),
+        jitter: millis(total_difference / u32::try_from(times.len().max(2) - 1).unwrap_or(u32::MAX)),
     })
 }
 

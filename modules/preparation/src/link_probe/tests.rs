@@ -101,13 +101,13 @@ fn link(address: &str) -> LinkAddress {
 /// later reports.
 fn with_responder(address: &str, test: impl FnOnce(Listener, &mpsc::Receiver<Listener>)) {
     let bound_sockets = responder::listen(&node(), &[link(address)]).unwrap();
-    let (state, reports) = mpsc::channel();
+    let (sender, reports) = mpsc::channel();
     let should_stop = Arc::new(AtomicBool::new(false));
     let node = node_with(SLOWDOWN, should_stop.clone());
     let responder_thread = thread::spawn(move || {
         let deadline = Deadline::after(&node, MINUTE);
         responder::serve(&node, "pve2", key(), bound_sockets, deadline, |report| {
-            Ok(state.send(report.clone())?)
+            Ok(sender.send(report.clone())?)
         })
     });
     let initial_state = reports.recv_timeout(MINUTE).unwrap();

@@ -20,7 +20,7 @@ const RAW_BYTE_BASE: u32 = 0xf700;
 /// Returns the changes for the files that do not have the desired content.
 pub(super) fn pending_changes(node: &Node, request: &Request, own_name: &str) -> anyhow::Result<Vec<Change>> {
     let mut desired = Vec::new();
-    if request.names {
+    if request.manage_hosts {
         let text = read(node, HOSTS)?;
         desired.push((
             HOSTS,
@@ -72,7 +72,7 @@ pub(super) fn encode(text: &str) -> Vec<u8> {
 }
 
 fn hosts_entries(request: &Request) -> Vec<NodeEntry> {
-    let node = |node: &DesiredNode| NodeEntry {
+    let to_entry = |node: &DesiredNode| NodeEntry {
         name: node.name.clone(),
         address: node.address.clone(),
         other_addresses: node
@@ -80,7 +80,7 @@ fn hosts_entries(request: &Request) -> Vec<NodeEntry> {
             .map(|facts| facts.addresses.iter().map(|assigned| assigned.address.clone()).collect())
             .unwrap_or_default(),
     };
-    request.nodes.iter().map(node).collect()
+    request.nodes.iter().map(to_entry).collect()
 }
 
 fn known_hosts(nodes: &[DesiredNode]) -> String {

@@ -40,7 +40,7 @@ pub struct Request {
     /// Packages that must be installed.
     pub packages: Vec<String>,
     /// Whether /etc/hosts must list every node.
-    pub names: bool,
+    pub manage_hosts: bool,
     /// How many seconds to wait for the clock to synchronise. `None` leaves time synchronisation unmanaged.
     pub time_wait: Option<u64>,
     /// Whether the node must know the SSH host keys of all nodes.
@@ -59,7 +59,7 @@ pub struct Plan {
     /// Changes to other files.
     pub files: Vec<Change>,
     /// A description of the clock's state, if it is not synchronised.
-    pub clock: Option<String>,
+    pub clock_problem: Option<String>,
 }
 
 impl Plan {
@@ -68,7 +68,7 @@ impl Plan {
         self.repositories.is_empty()
             && self.packages.is_empty()
             && self.files.is_empty()
-            && self.clock.is_none()
+            && self.clock_problem.is_none()
     }
 }
 
@@ -81,7 +81,7 @@ pub fn inspect(node: &Node, request: &Request, timeout: Duration) -> anyhow::Res
         repositories: repositories::pending_changes(node, request.repository)?,
         packages: tools::packages::missing(node, &request.packages)?,
         files: files::pending_changes(node, request, &own_name)?,
-        clock: match request.time_wait {
+        clock_problem: match request.time_wait {
             Some(_) => time::unsynchronised_state(node, timeout)?,
             None => None,
         },
@@ -128,7 +128,7 @@ pub fn apply(node: &Node, request: &Request, plan: &Plan, deadline: Deadline) ->
     packages::install(node, &plan.packages, deadline)?;
     write(node, &plan.files)?;
     // This comes last, because the time service may be one of the packages that were just installed.
-    if let Some(wait) = request.time_wait.filter(|_| plan.clock.is_some()) {
+    if let Some(wait) = request.time_wait.filter(|_| plan.clock_problem.is_some()) {
         warnings.extend(time::synchronise(node, deadline.within(node, Duration::from_secs(wait)))?);
     }
     Ok(warnings)

@@ -11,17 +11,17 @@ use super::*;
 const SECOND: Duration = Duration::from_secs(1);
 
 fn request(fakes: &[&Fake]) -> Request {
-    let node = |fake: &&Fake| {
+    let desired_node = |fake: &&Fake| {
         let facts = gather(&fake.node(), SECOND);
         let (name, address) = (facts.node.clone(), facts.address.clone().unwrap());
         DesiredNode { name, address, info: Some(Box::new(facts)), ..DesiredNode::default() }
     };
     Request {
         cluster_name: "prod".to_owned(),
-        nodes: fakes.iter().map(node).collect(),
+        nodes: fakes.iter().map(desired_node).collect(),
         repository: Repository::Keep,
         packages: vec!["chrony".to_owned()],
-        names: true,
+        manage_hosts: true,
         time_wait: Some(5),
         host_keys: true,
         audit_keep: Some(24),
@@ -63,7 +63,7 @@ fn missing_packages_and_files_are_set_up_once() {
     let plan = inspect(&pve2.node(), &request, SECOND).unwrap();
     let paths: Vec<&str> = plan.files.iter().map(|file| file.path.as_str()).collect();
     assert_eq!(paths, ["/etc/hosts", "/etc/ssh/ssh_known_hosts2", "/etc/logrotate.d/sddc-pve"]);
-    assert_eq!((plan.packages.as_slice(), plan.clock), (["chrony".to_owned()].as_slice(), None));
+    assert_eq!((plan.packages.as_slice(), plan.clock_problem), (["chrony".to_owned()].as_slice(), None));
 
     assert!(inspect_and_apply(&pve2, &request).is_empty());
     let hosts = std::fs::read(pve2.path("/etc/hosts")).unwrap();
@@ -120,7 +120,7 @@ fn unsynchronised_clock_starts_a_time_service_and_waits_for_it() {
         "{warnings:?}"
     );
     assert_eq!(
-        inspect(&fake.node(), &request, SECOND).unwrap().clock.as_deref(),
+        inspect(&fake.node(), &request, SECOND).unwrap().clock_problem.as_deref(),
         Some("not synchronised according to chrony")
     );
 

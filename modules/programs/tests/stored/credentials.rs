@@ -74,9 +74,8 @@ fn every_token_is_listed_with_its_state() {
 #[test]
 fn token_registrations_are_read_without_loss() {
     let fixture = Fixture::read("credentials");
-    let tokens: Vec<_> = fixture.below(TOKENS).filter(|file| file.path.ends_with("/token.json")).collect();
-    assert_eq!(tokens.len(), 4);
-    tokens.iter().for_each(|file| assert_round_trip::<RegisteredToken>(&file.text));
+    let files: Vec<_> = fixture.below(TOKENS).filter(|file| file.path.ends_with("/token.json")).collect();
+    assert_eq!(files.len(), 4); files.iter().for_each(|file| assert_round_trip::<RegisteredToken>(&file.text));
 }
 
 #[test]
@@ -149,8 +148,8 @@ fn revoking_tokens_keeps_other_authorized_keys() {
     let ids = [UNUSED, USED, FOR_PVECM].map(str::to_owned);
     assert_eq!(issue::revoke(&node, &ids).unwrap(), ids);
     let remaining = fake.machine().read(KEYS);
-    let names: Vec<_> = remaining.lines().filter_map(|line| line.split(' ').next_back()).collect();
-    assert_eq!(names, ["sddc-pve-lab", "root@pve1", "root@pve2", "root@pve3"]);
+    let comments: Vec<_> = remaining.lines().filter_map(|line| line.split(' ').next_back()).collect();
+    assert_eq!(comments, ["sddc-pve-lab", "root@pve1", "root@pve2", "root@pve3"]);
     assert_eq!(node.list(TOKENS).unwrap(), [BEING_ISSUED]);
 }
 
@@ -196,14 +195,14 @@ fn node_lock_is_honoured_until_it_expires() {
 fn link_probe_responder_reports_its_results() {
     let fake = member();
     let deadline = Deadline::after(&fake.node(), Duration::from_secs(5));
-    let result = link_probe::unit::stop(&fake.node(), deadline).unwrap().unwrap();
-    let sockets: Vec<_> = result
+    let listener = link_probe::unit::stop(&fake.node(), deadline).unwrap().unwrap();
+    let endpoints: Vec<_> = listener
         .links
         .iter()
-        .map(|socket| (socket.number, socket.address.as_str(), socket.port, socket.is_fallback_port))
+        .map(|link| (link.number, link.address.as_str(), link.port, link.is_fallback_port))
         .collect();
     assert_eq!(
-        (result.node.as_str(), sockets),
+        (listener.node.as_str(), endpoints),
         ("pve1", vec![(0, "10.90.0.11", 5412, true), (1, "10.91.0.11", 5411, true)])
     );
 }

@@ -1,5 +1,5 @@
-//! Loads fixtures of nodes as format version 1 left them. Each fixture is one text file that contains all the node's
-//! files, which are placed on a fake node. This file parses the fixture format, and does not interpret the files
+//! Loads fixtures that capture a node's state in format version 1. Each fixture is one text file that contains all the
+//! node's files, which are placed on a fake node. This file parses the fixture format, and does not interpret the files
 //! themselves.
 
 use std::fs;

@@ -1,4 +1,4 @@
-//! Verifies how the current code recovers operations that were killed while running with format version 1.
+//! Verifies how the current code recovers operations that were journalled in format version 1 and then killed.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -147,7 +147,7 @@ fn late_join_is_rolled_back_only_for_a_reset() {
     assert!(error.contains("was interrupted after this node became a member"), "{error}");
 
     let reset_target = membership::leave::reset::target("pve3", "sddc-cluster");
-    let before = fake.calls().len();
+    let earlier_calls = fake.calls().len();
     let outcome = operation::recover_previous(&node, "reset", &reset_target, timeout, false).unwrap();
     assert!(matches!(outcome, PreviousOperation::Recovered(_)), "{outcome:?}");
     assert_restored(&fixture, &fake);
@@ -156,7 +156,7 @@ fn late_join_is_rolled_back_only_for_a_reset() {
     let backups = node.list("/var/lib/pve-cluster/backup").unwrap();
     assert!(backups.len() > fixture.below("/var/lib/pve-cluster/backup/").count(), "{backups:?}");
     assert!(
-        fake.calls()[before..].iter().any(|line| line.starts_with("systemctl") && line.contains("pveproxy"))
+        fake.calls()[earlier_calls..].iter().any(|line| line.starts_with("systemctl") && line.contains("pveproxy"))
     );
 }
 

@@ -140,8 +140,8 @@ fn version_1_copies_are_pruned_before_newer_ones() {
     names.iter().for_each(|name| fake.write(&format!("{dir}/{name}"), "a copy"));
     // One day after the newest copy.
     fake.machine().booted = UNIX_EPOCH + Duration::from_secs(1_797_600_000);
-    let journals = fake.path(JOURNALS);
-    std::fs::remove_dir_all(journals).unwrap();
+    let journal_dir = fake.path(JOURNALS);
+    std::fs::remove_dir_all(journal_dir).unwrap();
 
     let request = Request {
         cluster_name: "sddc-cluster".into(),

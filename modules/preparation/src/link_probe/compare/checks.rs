@@ -85,7 +85,7 @@ pub(super) fn links_pass(mesh: &Mesh) -> anyhow::Result<Finding> {
     )
 }
 
-/// Describes why the probes of a node do not arrive. Returns the text before and after the node's name.
+/// Describes why a node's probes do not arrive. Returns the text before and after the node's name.
 fn describe_blocked(mesh: &Mesh, row: &Row, path: &Path) -> (String, String) {
     let Path { to, address, port, .. } = path;
     let (took_part, reverse_works) = (mesh.took_part(to), mesh.reaches(to, &row.node, path.link));

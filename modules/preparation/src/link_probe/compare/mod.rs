@@ -1,6 +1,6 @@
-//! Evaluates the measurements of all nodes together, to find which direction of a link is blocked, lossy, slow or has
-//! too low an MTU. A single node cannot distinguish a dropped probe from a dropped reply, but the data of both nodes
-//! can.
+//! Evaluates the measurements of all nodes together, to find which direction of a link is blocked, lossy or slow, or
+//! has too low an MTU. A single node cannot distinguish a dropped probe from a dropped reply, but the combined data
+//! from both nodes shows the difference.
 
 mod checks;
 mod table;

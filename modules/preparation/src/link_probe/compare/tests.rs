@@ -115,7 +115,7 @@ fn blocked_port_is_reported_with_the_affected_senders() {
 
 #[test]
 fn only_the_blocked_direction_is_reported() {
-    // All packets from pve2 to pve1 are dropped, including replies. The probes of pve1 arrive, but pve1 receives
+    // All packets from pve2 to pve1 are dropped, including replies. The probes from pve1 arrive, but pve1 receives
     // nothing.
     let mut mesh = healthy_mesh();
     block(&mut mesh, "pve2", "pve1", Some(SilenceReason::Dropped));

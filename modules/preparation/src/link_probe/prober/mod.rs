@@ -155,7 +155,7 @@ impl Prober {
         }
     }
 
-    /// Returns the time until which the prober only waits for replies, or `None` if the measurement is finished.
+    /// Returns when the prober next needs to run if no reply arrives, or `None` if the measurement is finished.
     pub fn next_wakeup(&self, now: Duration) -> Option<Duration> {
         let Some(burst_end) = self.burst_end else { return Some(self.next_probe_at) };
         if let Some(test) = &self.mtu_search.current_test {
@@ -167,7 +167,7 @@ impl Prober {
         if self.needs_another_burst(now) {
             return Some(now);
         }
-        Some(burst_end + REPLY_TIMEOUT).filter(|timeout| !self.is_complete() && now < *timeout)
+        Some(burst_end + REPLY_TIMEOUT).filter(|expires_at| !self.is_complete() && now < *expires_at)
     }
 
     fn is_complete(&self) -> bool {

@@ -140,13 +140,13 @@ fn invalid_arguments_are_rejected() {
 fn info_modules_return_the_same_results_as_the_legacy_states() {
     let fake = node(json!({}));
     let rows = json!({"rows": [row("pve1", "pve2", 12.0), row("pve2", "pve1", 0.2)]});
-    let evaluated = invocation(&pve_link_findings_info::MODULE, rows.clone());
+    let findings_call = invocation(&pve_link_findings_info::MODULE, rows.clone());
     assert_eq!(
-        fields(run_module(pve_link_findings_info::run, &fake.node(), &evaluated)),
+        fields(run_module(pve_link_findings_info::run, &fake.node(), &findings_call)),
         call(&fake, json!({"state": "compared", "rows": rows["rows"]}), false)
     );
-    let measured = invocation(&pve_link_probe_info::MODULE, json!({"key": KEY, "listeners": [null]}));
-    let message = fields(run_module(pve_link_probe_info::run, &fake.node(), &measured))["msg"].to_string();
+    let probe_call = invocation(&pve_link_probe_info::MODULE, json!({"key": KEY, "listeners": [null]}));
+    let message = fields(run_module(pve_link_probe_info::run, &fake.node(), &probe_call))["msg"].to_string();
     assert!(message.contains("there is no listener"), "{message}");
 }
 
@@ -159,10 +159,10 @@ fn row(own_name: &str, peer: &str, fastest: f64) -> Value {
 #[test]
 fn any_node_can_evaluate_the_rows_of_all_nodes() {
     let fake = Fake::standalone("pve1", "10.88.0.11");
-    let probe_counts = |own_name: &str, peer: &str| json!({"node": own_name, "links": [], "heard": [{"node": peer, "link": 0, "count": 20}]});
+    let listener = |own_name: &str, peer: &str| json!({"node": own_name, "links": [], "heard": [{"node": peer, "link": 0, "count": 20}]});
     let evaluate = |fastest: f64, extra_args: Value| {
         let mut args = json!({"state": "compared", "rows": [row("pve1", "pve2", fastest), row("pve2", "pve1", 0.2)],
-            "listeners": [probe_counts("pve1", "pve2"), probe_counts("pve2", "pve1"), null]});
+            "listeners": [listener("pve1", "pve2"), listener("pve2", "pve1"), null]});
         args.as_object_mut().unwrap().extend(extra_args.as_object().unwrap().clone());
         call(&fake, args, false)
     };

@@ -84,7 +84,7 @@ fn describe(plan: &Plan, needs_open_ports: bool) -> Vec<String> {
         lines.push(format!("packages {}", plan.packages.join(", ")));
     }
     lines.extend(plan.files.iter().map(|file| file.path.clone()));
-    if plan.clock.is_some() {
+    if plan.clock_problem.is_some() {
         lines.push("a time service".to_owned());
     }
     if needs_open_ports {
@@ -110,7 +110,7 @@ fn diffs(plan: &Plan, firewall_plan: Option<&FirewallPlan>) -> Vec<Diff> {
     if !plan.packages.is_empty() {
         diffs.push(Diff::text("packages", "", plan.packages.join("\n") + "\n"));
     }
-    if let Some(state) = &plan.clock {
+    if let Some(state) = &plan.clock_problem {
         diffs.push(Diff::text("clock", format!("{state}\n"), "managed by a time service\n"));
     }
     diffs

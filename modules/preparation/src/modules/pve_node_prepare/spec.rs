@@ -23,9 +23,9 @@ pub struct Args {
     pub nodes: Vec<DesiredNode>,
     /// The repository to install Proxmox VE packages from. V(keep) leaves the apt sources unchanged.
     ///
-    /// V(no-subscription) adds the public Proxmox repository and disables the enterprise repository, which makes apt
-    /// fail on a node without a subscription. The same is done for Ceph. V(enterprise) adds the enterprise repository,
-    /// and fails if the node has no subscription.
+    /// V(no-subscription) adds the public Proxmox repository and disables the enterprise repository, because apt cannot
+    /// read it on a node without a subscription. The same is done for Ceph. V(enterprise) adds the enterprise
+    /// repository, and fails if the node has no subscription.
     ///
     /// New entries are written to C(/etc/apt/sources.list.d/sddc-pve.sources) (C(.list) before Proxmox VE 9), unless
     /// another file already provides the repository or a mirror of it. All other entries, including disabled ones, are
@@ -50,7 +50,7 @@ pub struct Args {
     ///
     /// If the node's other rules would block the controller, the TCP ports are also opened to the source address of its
     /// SSH connection. If an earlier release opened these ports to all sources and the other rules would block some
-    /// clients, they stay open to all sources, unless pve-firewall filters the node.
+    /// clients, the ports stay open to all sources, unless pve-firewall filters the node.
     #[option(default = true)]
     pub firewall: bool,
     /// TCP ports to open, each as a single port or as FIRST:LAST.
@@ -79,9 +79,9 @@ pub struct Args {
     /// Path of a marker file that exists once your own script has run. RV(is_script_due) reports whether the file is
     /// missing. This module neither runs the script nor creates the file.
     pub script_mark: Option<String>,
-    /// Whether to roll back firewall rules that replace earlier rules of this collection after two minutes, unless this
-    /// module is called again over a new SSH connection from the same address. The role P(sddc.pve.node_prepare#role)
-    /// makes that second call.
+    /// Whether to treat firewall rules that replace this collection's earlier rules as provisional. They are rolled
+    /// back after two minutes unless this module is called again over a new SSH connection from the same address. The
+    /// role P(sddc.pve.node_prepare#role) makes that second call.
     #[option(default = false)]
     pub trial: bool,
     /// Overall timeout in seconds. Allow time for downloading packages.
@@ -129,7 +129,7 @@ impl From<Args> for Request {
             nodes: args.nodes,
             repository: args.repository,
             packages: args.packages,
-            names: args.hosts,
+            manage_hosts: args.hosts,
             time_wait: (args.time_service == TimeService::Auto).then_some(args.time_wait),
             host_keys: args.host_keys,
             audit_keep: args.audit_rotate.then_some(args.audit_keep),

@@ -20,13 +20,13 @@ const CONTROLLER_MARKER: &str = "# sddc.pve.node_prepare: controller";
 
 /// Returns the file content with our rules replaced in place or, if there are none yet, appended after all other rules.
 pub(super) fn with_rules(text: &str, rules: &[Rule]) -> String {
-    let (controllers, group): (Vec<&Rule>, Vec<&Rule>) = rules.iter().partition(|rule| rule.is_controller);
+    let (controller_rules, group_rules): (Vec<&Rule>, Vec<&Rule>) = rules.iter().partition(|rule| rule.is_controller);
     let text = pve_firewall::with_rules_replaced(
         text,
         MARKER,
-        &group.into_iter().map(format_rule).collect::<Vec<_>>(),
+        &group_rules.into_iter().map(format_rule).collect::<Vec<_>>(),
     );
-    pve_firewall::with_rules_added(&text, MARKER, controllers.into_iter().map(format_rule).collect())
+    pve_firewall::with_rules_added(&text, MARKER, controller_rules.into_iter().map(format_rule).collect())
 }
 
 /// Whether the file contains any of our rules.

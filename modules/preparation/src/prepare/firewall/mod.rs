@@ -8,7 +8,7 @@
 //! Rule precedence: if the administrator has a rule that drops a single address, that rule is meant for a specific
 //! node, so it takes precedence over our rules. A rule that drops a port, a network or all traffic is meant for the
 //! outside world, and a cluster cannot work unless its nodes are exempt. Our chain is therefore inserted before such a
-//! rule; inserting it afterwards would disconnect existing clusters.
+//! rule; inserting it after that rule would disconnect existing clusters.
 //!
 //! In the pve-firewall configuration, all of the administrator's rules come first. Our rules precede only the default
 //! policy, as do the built-in rules for corosync and `management`. On a node that drops nothing, the chain has no

@@ -37,15 +37,14 @@ fn pve_firewall_allows_the_group_and_closes_previously_open_ports_to_outsiders()
     assert_eq!(reachable_ports(&testbed).1, ["tcp/22", "tcp/111", "tcp/8006"]);
 
     open_ports(&testbed);
-    let group = ["tcp/22", "udp/5405", "udp/5406", "tcp/8006"].map(str::to_owned).to_vec();
-    assert_eq!(reachable_ports(&testbed), (group, vec![]));
-    assert!(!testbed.run("iptables -S; ip6tables -S").contains("SDDC-PVE"));
+    let group_ports = ["tcp/22", "udp/5405", "udp/5406", "tcp/8006"].map(str::to_owned).to_vec();
+    assert_eq!(reachable_ports(&testbed), (group_ports, vec![])); assert!(!testbed.run("iptables -S; ip6tables -S").contains("SDDC-PVE"));
 }
 
 #[test]
 fn chain_allows_the_group_when_the_administrator_blocks_everything_else() {
-    for iptables in ["legacy", "nft"] {
-        let Some(testbed) = Testbed::with(iptables) else { return };
+    for variant in ["legacy", "nft"] {
+        let Some(testbed) = Testbed::with(variant) else { return };
         check_with_everything_else_blocked(&testbed);
     }
 }
@@ -60,9 +59,9 @@ fn check_with_everything_else_blocked(testbed: &Testbed) {
     }
     open_ports(testbed);
     // A rejection counts as a response, even if it comes from the firewall.
-    let group = ["tcp/22", "tcp/111", "udp/5405", "udp/5406", "tcp/8006"].map(str::to_owned).to_vec();
-    assert_eq!(reachable_ports(testbed), (group.clone(), vec!["tcp/8006".into()]));
-    assert_eq!(testbed.reachable_from("member", "fd00::11", &PORTS), group);
+    let group_ports = ["tcp/22", "tcp/111", "udp/5405", "udp/5406", "tcp/8006"].map(str::to_owned).to_vec();
+    assert_eq!(reachable_ports(testbed), (group_ports.clone(), vec!["tcp/8006".into()]));
+    assert_eq!(testbed.reachable_from("member", "fd00::11", &PORTS), group_ports);
     assert_eq!(testbed.reachable_from("stranger", "2001:db8::1", &PORTS), ["tcp/8006"]);
 }
 
@@ -131,8 +130,8 @@ fn node_dropped_by_the_administrator_stays_blocked() {
     let Some(testbed) = Testbed::new() else { return };
     testbed.run("iptables -A INPUT -i lo -j ACCEPT; iptables -A INPUT -s 10.88.0.12 -p tcp --dport 22 -j DROP; iptables -P INPUT DROP");
     open_ports(&testbed);
-    let group = ["tcp/111", "udp/5405", "udp/5406", "tcp/8006"].map(str::to_owned).to_vec();
-    assert_eq!(reachable_ports(&testbed), (group, vec![]));
+    let group_ports = ["tcp/111", "udp/5405", "udp/5406", "tcp/8006"].map(str::to_owned).to_vec();
+    assert_eq!(reachable_ports(&testbed), (group_ports, vec![]));
     let rules = testbed.run("iptables -S INPUT");
     // Loading the chain again inserts the jump at the same position.
     testbed.run("iptables -I INPUT -s 10.88.0.13 -j DROP");

@@ -1,5 +1,5 @@
-# Loads what pve-firewall 6.0 makes of a cluster.fw for the node itself, rule by rule as "pve-firewall compile" has it.
-# $1: iptables or ip6tables; $2: the file; $3: how to match the set `management`; $4: address of another member
+# Loads the host rules that pve-firewall 6.0 generates from a cluster.fw, as shown by "pve-firewall compile".
+# $1: iptables or ip6tables; $2: path of cluster.fw; $3: match for the `management` IP set; $4: another member's address
 host='-A PVEFW-HOST-IN'
 $1 -w -S INPUT | grep -q PVEFW && hook= || hook='-A INPUT -j PVEFW-INPUT'
 if [ $1 = iptables ]; then

@@ -1,6 +1,6 @@
 //! A testbed of three network namespaces with the real iptables: the node under test, another node and an outside host
 //! ("stranger"). Access is verified by sending packets. Two components are simulated: systemd, by running the unit's
-//! commands, and pve-firewall, by translating cluster.fw into the rules that its release 6.0 generates.
+//! commands, and pve-firewall, by translating cluster.fw into the rules that pve-firewall 6.0 generates.
 #![expect(clippy::disallowed_methods, reason = "this file implements the host abstraction for tests")]
 
 use std::io::{BufRead, BufReader};
