@@ -21,7 +21,7 @@ pub static MODULE: Module =
     Module { spec: &spec::SPEC, run: |call| run(&Node::real(), call.args()?, call.check_mode) };
 
 /// Runs the module with validated arguments.
-pub fn run(node: &Node, mut args: Args, _is_check: bool) -> Result<Outcome, Failure> {
+pub fn run(node: &Node, mut args: Args, _check_mode: bool) -> Result<Outcome, Failure> {
     let mut steps = Steps::start(node);
     let timeout = Duration::from_secs(args.timeout);
     let facts = steps.run(node, "gather facts", || gather(node, timeout));
