@@ -68,7 +68,8 @@ fn list_options_enforce_the_documented_limits() {
             };
             let label = format!("{}: {}", module.spec.name, option.name);
             assert_eq!(length_error_index(limit + 1), Some(0), "{label}");
-            // A real cluster only comes close to the limit for nodes, so test acceptance up to that size.
+            // The node limit is the only one that a real cluster approaches, so valid lists are only tested up to that
+            // size.
             assert_eq!(length_error_index(limit.min(limits::NODES.count)), None, "{label}");
         }
     }

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use formats::capacity::NodeCapacity;
 use formats::guest_config::GuestConfig;
 
-/// Amount of data to copy, in MiB, by storage ID.
+/// Amount of data to copy in MiB, keyed by storage ID.
 pub(super) type CopySizes<'a> = BTreeMap<&'a str, u64>;
 
 /// Remaining capacity of each node that has reported its facts.

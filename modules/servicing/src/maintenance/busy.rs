@@ -25,7 +25,7 @@ pub(super) fn migration_progress(node: &Node) -> anyhow::Result<Vec<String>> {
     Ok(migrations.filter_map(|task| task.last_line(node)).collect())
 }
 
-/// Returns whether a task or a replication job is working on the guest, or was until a moment ago.
+/// Returns whether a task or a replication job is working on the guest, or has only just finished.
 pub(super) fn is_guest_busy(node: &Node, own_name: &str, vmid: u32) -> anyhow::Result<bool> {
     let mut jobs = replicas::local(node, own_name)?.into_iter();
     Ok(jobs.any(|replica| replica.job.vmid == vmid && replica.may_have_blocked_migration(node))

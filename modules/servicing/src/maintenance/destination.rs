@@ -69,13 +69,13 @@ fn rejection_reason(
     let (capabilities, own_name, copy_sizes) =
         (&candidate.facts.capabilities, &candidate.facts.own_name, candidate.copy_sizes_for(node));
     let unless_ignored = |id: &str, text: Option<String>| text.filter(|_| !request.is_ignored(id));
-    let release = |name: &str| capabilities.capacities.get(name)?.release;
+    let release_of = |name: &str| capabilities.capacities.get(name)?.release;
     // Proxmox does not support migration to an older major release. A guest that moves to a different release makes
     // such a migration either now or on its way back.
-    let cross_release = release(own_name).zip(release(node)).filter(|(source, target)| source != target).map(|_| {
+    let cross_release = release_of(own_name).zip(release_of(node)).filter(|(source, target)| source != target).map(|_| {
         format!(
-            "it would migrate to {node} and back between two major releases of Proxmox VE: finish sddc.pve.upgrade \
-             first, or accept the risk with pve_maintenance_ignore={RELEASE_FORECAST}"
+            "it would migrate to {node}, which runs a different major release of Proxmox VE, and back: finish \
+             sddc.pve.upgrade first, or accept the risk with pve_maintenance_ignore={RELEASE_FORECAST}"
         )
     });
     let copy_not_allowed = (!copy_sizes.is_empty() && !request.local_disks).then(|| {
@@ -142,7 +142,7 @@ fn unmanaged_targets<'a>(
     {
         return Err(vec![format!("it {text}")]);
     }
-    // A node that did not report its memory is only considered if no node did.
+    // A node that did not report its memory is only considered if none of the nodes reported theirs.
     let best = *best;
     nodes.retain(|name| *name == best || budget.has_memory(name, config));
     // Prefer nodes on which the guest could also be restarted.
@@ -180,7 +180,7 @@ fn ha_targets<'a>(
             describe_missing(candidate, &nodes)
         ));
     }
-    // HA forces the migration, which destroys the snapshot that the replication job continues from (PVE/QemuMigrate.pm,
+    // HA forces the migration, which destroys the base snapshot of the next replication run (PVE/QemuMigrate.pm,
     // `phase3_cleanup`).
     let unreplicated_target = nodes
         .iter()

@@ -79,7 +79,7 @@ pub(super) fn evacuate(run: &mut Run<'_>, request: &Request) -> anyhow::Result<V
             record.has_set_noout = true;
             record.save(run.node, own_name)?;
             ceph::set_node_noout(run.node, own_name, true)?;
-            Ok(((), "its data will not be rebalanced".to_owned()))
+            Ok(((), "Ceph will not rebalance the node's data".to_owned()))
         })?;
     }
     Ok(json!({ "moved": moved, "stopped": request.stops, "report": request.report }))
@@ -119,8 +119,8 @@ fn wait_for_ha_guests(run: &Run<'_>, own_name: &str, stall_timeout: Duration) ->
         let status = ha_manager::status(node, TOOL_TIMEOUT)?;
         // HA reports maintenance mode before the guests have left.
         let state = match (status.is_in_maintenance(own_name), status.active_on(own_name)) {
-            (true, busy) if busy.is_empty() => return Ok(Progress::Done(())),
-            (true, busy) => busy.join(", "),
+            (true, active_guests) if active_guests.is_empty() => return Ok(Progress::Done(())),
+            (true, active_guests) => active_guests.join(", "),
             (false, _) => format!("{own_name} is not in maintenance mode yet"),
         };
         let progress = busy::migration_progress(node)?;

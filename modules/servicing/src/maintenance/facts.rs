@@ -1,4 +1,4 @@
-//! The facts on which the plan for a node's guests is based. Performs no I/O.
+//! The facts from which the migration of a node's guests is planned. Performs no I/O.
 
 use formats::guest_config::GuestConfig;
 use formats::ha_config::Section;
@@ -34,7 +34,7 @@ impl Guest {
     }
 }
 
-/// The state of the node and its cluster that planning requires.
+/// The node and cluster state that is needed to plan the maintenance.
 #[derive(Clone, Debug, Default)]
 pub struct Facts {
     /// Name of this node.
@@ -55,7 +55,7 @@ pub struct Facts {
     pub capabilities: NodeCapabilities,
     /// Proxmox VE tasks that are running on this node.
     pub tasks: Vec<Task>,
-    /// Reasons why Ceph cannot do without this node.
+    /// Reasons why Ceph cannot tolerate the loss of this node.
     pub ceph_blockers: Vec<String>,
     /// Ceph daemon restarts that Proxmox VE is performing. Only gathered if this node has a Ceph daemon.
     pub ceph_restarts: Vec<String>,

@@ -1,5 +1,5 @@
 //! Checks whether HA and, if it is in use, Ceph are idle. No further node may be taken out of service while either is
-//! recovering from a loss.
+//! recovering from a failure.
 
 use std::time::Duration;
 

@@ -44,7 +44,7 @@ pub fn gather_facts(node: &Node, nodes: &[DesiredNode], action: &Action) -> anyh
         local_guests.push(Guest { vmid, kind, config, machine_type, is_paused: paused.contains(&vmid) });
     }
     let mut capacities = eligibility::capacities(nodes);
-    if matches!(action, Action::Leave) {
+    if matches!(action, Action::Evacuate) {
         let stale = replicas::stale(node, &replicas::local(node, &own_name)?)?;
         capacities.entry(own_name.clone()).or_default().stale_replicas = stale;
     }
@@ -59,15 +59,15 @@ pub fn gather_facts(node: &Node, nodes: &[DesiredNode], action: &Action) -> anyh
         capabilities: NodeCapabilities::read(node, capacities)?,
         tasks: tasks::running(node)?,
         controller_addresses: controller_addresses(node)?,
-        // Only needed when the node leaves. After a reboot, Ceph may have no manager for a while and cannot answer this
-        // query.
-        ceph_blockers: if matches!(action, Action::Leave) {
+        // This is only needed to take the node out of service. After a reboot, Ceph may have no manager for a while and
+        // cannot answer this query.
+        ceph_blockers: if matches!(action, Action::Evacuate) {
             ceph::stop_blockers(node, &own_name)?
         } else {
             Vec::new()
         },
         ceph_restarts: match action {
-            Action::Leave if !ceph::local_daemons(node)?.is_empty() => ceph::bulk_restarts(node)?,
+            Action::Evacuate if !ceph::local_daemons(node)?.is_empty() => ceph::bulk_restarts(node)?,
             _ => Vec::new(),
         },
         own_name,
@@ -78,14 +78,14 @@ pub fn gather_facts(node: &Node, nodes: &[DesiredNode], action: &Action) -> anyh
 pub fn is_done(node: &Node, request: &Request, facts: &Facts) -> anyhow::Result<bool> {
     let is_in_ha_maintenance = facts.ha.as_ref().is_some_and(|ha| ha.is_in_maintenance(&facts.own_name));
     Ok(match &request.action {
-        Action::Leave => {
+        Action::Evacuate => {
             let is_recorded =
                 Record::load(node, &facts.own_name)?.is_some_and(|record| !record.is_in_service);
             let is_empty = facts.guests.iter().all(|guest| request.remaining_guests.contains(&guest.vmid));
             is_recorded && is_empty && (facts.ha.is_none() || is_in_ha_maintenance)
         }
         Action::Return { .. } => Record::load(node, &facts.own_name)?.is_none() && !is_in_ha_maintenance,
-        Action::MigrateBack { to } => guests_of(node, to, &facts.own_name)?.is_empty(),
+        Action::MigrateBack { to } => guests_migrated_from(node, to, &facts.own_name)?.is_empty(),
     })
 }
 
@@ -116,8 +116,8 @@ pub(super) fn is_on_node(node: &Node, name: &str, vmid: u32) -> anyhow::Result<b
     Ok(observe::guests(node, name)?.contains(&vmid))
 }
 
-/// Returns whether HA has resources or has a node in maintenance mode. The mode outlasts the last resource, and would
-/// affect the next resource that is added.
+/// Returns whether HA has resources or has a node in maintenance mode. Maintenance mode persists after the last
+/// resource is removed, and would affect the next one that is added.
 pub(super) fn has_ha(node: &Node) -> anyhow::Result<bool> {
     let has_resources = node.pmxcfs().read(RESOURCES)?.is_some_and(|text| !text.trim().is_empty());
     Ok(has_resources || lrm::ManagerStatus::read(node)?.has_node_in_maintenance())
@@ -136,7 +136,7 @@ pub(super) fn split_by_ha(
 }
 
 /// Returns the guests that were migrated to this node for the maintenance of node `name` and are still here.
-pub fn guests_of(node: &Node, name: &str, own_name: &str) -> anyhow::Result<Vec<MovedGuest>> {
+pub fn guests_migrated_from(node: &Node, name: &str, own_name: &str) -> anyhow::Result<Vec<MovedGuest>> {
     let local_guests = observe::guests(node, own_name)?;
     let record = Record::load(node, name)?.unwrap_or_default();
     Ok(record

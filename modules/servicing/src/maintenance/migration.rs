@@ -38,9 +38,9 @@ pub(super) fn migrate(
             "timed out, and the guest is still running on {own_name}: run again to continue"
         );
         run.with_deadline_suspended(|run, timeout| {
-            let started = run.node.monotonic();
+            let started_at = run.node.monotonic();
             let output = migrate_with_retry(run.node, request, &guest, to, timeout)?;
-            verify_migration(run, request, &guest, to, &output, run.node.monotonic().saturating_sub(started))
+            verify_migration(run, request, &guest, to, &output, run.node.monotonic().saturating_sub(started_at))
         })?;
         Ok(((), format!("the guest is on {to}")))
     })
@@ -121,7 +121,7 @@ fn verify_migration(
             );
         }
     }
-    run.warn(format!("{guest_name} is on {to}, but its migration left something to clean up: {message}"));
+    run.warn(format!("{guest_name} is on {to}, but its migration reported errors and may need manual cleanup: {message}"));
     Ok(())
 }
 

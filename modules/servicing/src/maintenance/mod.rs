@@ -1,5 +1,5 @@
 //! Takes a member out of service and returns it to service. Its guests are moved away before the administrator powers
-//! it off, and are moved back afterwards. HA moves the guests that it manages, through its maintenance mode. All other
+//! it off, and are moved back afterwards. HA maintenance mode moves the guests that HA manages. All other
 //! guests are migrated directly.
 //!
 //! Every phase can be repeated, and no migration is rolled back, because a guest that has moved runs just as well on
@@ -39,13 +39,13 @@ pub use destination::RELEASE_FORECAST;
 use evacuation::evacuate;
 pub use facts::{Facts, Guest};
 pub(crate) use inspect::running_guests;
-pub use inspect::{ensure_empty, gather_facts, guests_of, is_done, out_of_service};
+pub use inspect::{ensure_empty, gather_facts, guests_migrated_from, is_done, out_of_service};
 pub use plan::{Plan, plan};
 pub(crate) use power::SHUTDOWN_TIMEOUT;
 pub use record::{MovedGuest, Record, StoppedGuest, all as in_maintenance};
 pub use refusals::REFUSALS;
 pub use reinstatement::cannot_return_message;
-use reinstatement::{reinstate, return_to_service, send_back};
+use reinstatement::{reinstate, return_to_service, migrate_guests_back};
 pub use return_plan::plan_return;
 
 /// Name of the journal mark that stores the request.
@@ -100,7 +100,7 @@ pub struct Request {
 pub enum Action {
     /// Moves all guests off this node.
     #[default]
-    Leave,
+    #[serde(rename = "leave")] Evacuate,
     /// Returns this node to service. Its guests either move back or stay where they are.
     Return {
         /// Whether the guests move back.
@@ -125,7 +125,7 @@ impl Request {
 /// recognise it.
 pub fn target(own_name: &str, action: &Action) -> String {
     match action {
-        Action::Leave => format!("{own_name} out of service"),
+        Action::Evacuate => format!("{own_name} out of service"),
         Action::Return { .. } => format!("{own_name} back into service"),
         Action::MigrateBack { to } => format!("guests of {to} back from {own_name}"),
     }
@@ -158,7 +158,7 @@ impl Operation for Request {
     /// Returns the node to service after a failed evacuation, and restarts the guests that were shut down. Guests that
     /// have already moved keep running on their new nodes.
     fn roll_back(run: &mut Run<'_>) -> anyhow::Result<bool> {
-        let Some(request) = stored_request(run)?.filter(|request| request.action == Action::Leave) else {
+        let Some(request) = stored_request(run)?.filter(|request| request.action == Action::Evacuate) else {
             return Ok(false);
         };
         let own_name = &request.own;
@@ -166,8 +166,8 @@ impl Operation for Request {
             return Ok(false);
         }
         return_to_service(run, &request, true, false)?;
-        let remaining = Record::load(run.node, own_name)?;
-        let migrated = remaining.iter().flat_map(|record| &record.moved);
+        let remaining_record = Record::load(run.node, own_name)?;
+        let migrated = remaining_record.iter().flat_map(|record| &record.moved);
         let migrated: Vec<String> = migrated.map(|guest| format!("{} on {}", guest.vmid, guest.to)).collect();
         let note = match migrated.is_empty() {
             true => String::new(),
@@ -179,7 +179,7 @@ impl Operation for Request {
         };
         run.warn(format!("{own_name} is back in service{note}"));
         // The rollback is incomplete if guests are still on other nodes, or if a guest may still power off.
-        Ok(remaining.is_none())
+        Ok(remaining_record.is_none())
     }
 }
 
@@ -190,8 +190,8 @@ fn stored_request(run: &Run<'_>) -> anyhow::Result<Option<Request>> {
 
 fn run_phases(run: &mut Run<'_>, request: &Request) -> anyhow::Result<Value> {
     match &request.action {
-        Action::Leave => evacuate(run, request),
+        Action::Evacuate => evacuate(run, request),
         Action::Return { with_guests } => reinstate(run, request, *with_guests),
-        Action::MigrateBack { to } => send_back(run, request, to),
+        Action::MigrateBack { to } => migrate_guests_back(run, request, to),
     }
 }

@@ -170,8 +170,8 @@ impl<'a> Candidate<'a> {
         reasons
     }
 
-    /// Returns whether a device ties the guest to this node, because it can neither be migrated nor be found on another
-    /// node.
+    /// Returns whether a device ties the guest to this node, because it cannot be migrated and is not available on
+    /// other nodes.
     fn is_node_bound(&self, device: &str) -> bool {
         match self.facts.capabilities.mappings.for_device(device) {
             Some(mapped) => !(device.starts_with("hostpci") && mapped.supports_live_migration()),
@@ -186,14 +186,14 @@ impl<'a> Candidate<'a> {
     }
 
     fn clipboard_obstacle(&self) -> Option<String> {
-        let version = |machine: &str| {
+        let parse_version = |machine: &str| {
             let (_, version) = machine.rsplit_once('-')?;
             let mut numbers = version.split(['.', '+']).map_while(|number| number.parse::<u32>().ok());
             Some((numbers.next()?, numbers.next()?))
         };
         let machine = self.guest.machine_type.as_deref();
         let is_blocked = self.guest.config.has_vnc_clipboard
-            && machine.and_then(version).is_none_or(|found_version| found_version < MIN_CLIPBOARD_MACHINE);
+            && machine.and_then(parse_version).is_none_or(|version| version < MIN_CLIPBOARD_MACHINE);
         is_blocked.then(|| {
             format!(
                 "it uses the VNC clipboard, which prevents migration before machine version 10.1, and its machine \
@@ -214,8 +214,8 @@ impl<'a> Candidate<'a> {
         }
     }
 
-    /// Returns what a node lacks to run the guest. If other nodes reported facts and this one did not, it is assumed to
-    /// lack the guest's bridges and hook script.
+    /// Returns the guest's requirements that a node does not meet. If other nodes reported facts and this one did not,
+    /// it is assumed to lack the guest's bridges and hook script.
     pub(super) fn missing_on(&self, node: &str) -> Vec<String> {
         let (capabilities, config) = (&self.facts.capabilities, &self.guest.config);
         let mut missing = capabilities.missing_for_migration(self.hosted_guest(), node);

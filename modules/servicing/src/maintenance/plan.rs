@@ -1,5 +1,5 @@
-//! Plans what happens to each guest of a node that is taken out of service, or reports what prevents this. Performs no
-//! I/O.
+//! Plans what happens to each guest of a node that is taken out of service, or reports why the node cannot be
+//! evacuated. Performs no I/O.
 
 use std::collections::BTreeMap;
 

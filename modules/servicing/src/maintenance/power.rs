@@ -1,5 +1,6 @@
 //! Shuts guests down and starts them again, following the startup order and delays configured in Proxmox VE. A guest
-//! that was asked to shut down stays in the maintenance record until it has been seen stopped and is running again.
+//! that was asked to shut down stays in the maintenance record until it is confirmed to have stopped and has been
+//! started again.
 
 use std::time::Duration;
 
@@ -96,13 +97,13 @@ pub(super) fn start_all(
 ) -> anyhow::Result<Vec<(StoppedGuest, String)>> {
     let (mut failed, mut delay) = (Vec::new(), Deadline::after(run.node, Duration::ZERO));
     for (guest, startup) in in_startup_order(run.node, own_name, guests)? {
-        let started = run.step(&format!("start {}", guest.display_name()), |run| {
+        let start_result = run.step(&format!("start {}", guest.display_name()), |run| {
             if !delay.is_expired(run.node) && !is_running(run.node, own_name, guest.vmid)? {
                 run.with_deadline_suspended(|run, _| wait_for_delay(run.node, delay))?;
             }
             start(run, own_name, &guest)
         });
-        match started {
+        match start_result {
             Ok(()) => delay = Deadline::after(run.node, Duration::from_secs(startup.up)),
             Err(error) => failed.push((guest, format!("{error:#}"))),
         }

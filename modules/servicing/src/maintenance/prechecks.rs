@@ -1,5 +1,5 @@
-//! Checks whether the cluster can do without a node, regardless of its guests: quorum, other nodes that are out of
-//! service, and Ceph. Performs no I/O.
+//! Checks whether the cluster can operate without a node. Covers quorum, other nodes that are out of service, and Ceph,
+//! but not the node's guests. Performs no I/O.
 
 use formats::finding::Finding;
 

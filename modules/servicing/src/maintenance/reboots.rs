@@ -1,5 +1,5 @@
-//! Tracks reboot reasons that a reboot did not resolve, for example because the boot loader starts a different kernel.
-//! Such reasons are reported, but do not trigger another reboot.
+//! Tracks reasons for a reboot that persist after the node has been rebooted, for example because the boot loader
+//! starts a different kernel. Such reasons are reported, but do not trigger another reboot.
 
 use std::time::{Duration, UNIX_EPOCH};
 
@@ -40,7 +40,7 @@ pub struct Reasons {
 
 /// Returns whether dpkg has changed anything since the node booted. If so, a reason with the same text may have a new
 /// cause.
-fn is_changed_since_boot(node: &Node) -> anyhow::Result<bool> {
+fn have_packages_changed_since_boot(node: &Node) -> anyhow::Result<bool> {
     let stat = node.read("/proc/stat")?.unwrap_or_default();
     let boot_time =
         stat.lines().find_map(|line| line.strip_prefix("btime ")?.trim().parse().ok()).unwrap_or(0);
@@ -52,7 +52,7 @@ fn is_changed_since_boot(node: &Node) -> anyhow::Result<bool> {
 pub fn current_reasons(node: &Node) -> anyhow::Result<Reasons> {
     let text = node.read(&path())?.unwrap_or_default();
     let attempt: RebootAttempt = serde_json::from_str(&text).unwrap_or_default();
-    let was_rebooted = attempt.boot != boot_id(node)? && !is_changed_since_boot(node)?;
+    let was_rebooted = attempt.boot != boot_id(node)? && !have_packages_changed_since_boot(node)?;
     let (unresolved, pending) = reboot_required::reasons(node)?
         .into_iter()
         .partition(|reason| was_rebooted && attempt.reasons.contains(reason));

@@ -18,11 +18,11 @@ pub struct Record {
     pub moved: Vec<MovedGuest>,
     /// Guests that were shut down, or were about to be.
     pub stopped: Vec<StoppedGuest>,
-    /// Guests that were asked to shut down but have not been seen stopped yet, each with the time of the request in
-    /// seconds since 1970.
+    /// Guests that were asked to shut down but are not yet confirmed to have stopped, each with the time of the request
+    /// in seconds since 1970.
     #[serde(rename = "asked")]
     pub shutdown_requests: BTreeMap<u32, u64>,
-    /// Whether local disks were allowed to be copied. This also applies when the guests migrate back.
+    /// Whether copying local disks was allowed. This also applies when the guests migrate back.
     pub local_disks: bool,
     /// IDs of the checks that were ignored. They are also ignored when the guests migrate back.
     pub ignore: Vec<String>,

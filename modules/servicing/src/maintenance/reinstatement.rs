@@ -11,12 +11,12 @@ use serde_json::{Value, json};
 use tools::guests::Kind;
 use tools::{ceph, ha_manager};
 
-use super::inspect::{guests_of, has_ha, split_by_ha};
+use super::inspect::{guests_migrated_from, has_ha, split_by_ha};
 use super::migration::migrate;
 use super::power::{is_running, start_all};
 use super::{MovedGuest, POLL_INTERVAL, Record, Request, StoppedGuest, TOOL_TIMEOUT};
 
-/// How long HA must be idle to count as stable. This is longer than one ten-second round of the HA manager.
+/// How long HA must be idle to count as stable. This is longer than one ten-second cycle of the HA manager.
 const HA_IDLE_PERIOD: Duration = Duration::from_secs(12);
 
 /// Number of seconds after which a guest that is still running is assumed to have ignored its shutdown request.
@@ -64,8 +64,8 @@ pub(super) fn return_to_service(
         run.step("give the node back to high availability", |run| {
             ha_manager::set_maintenance(run.node, own_name, false, TOOL_TIMEOUT)?;
             let description = format!("HA to end maintenance mode on {own_name} and move its guests back");
-            // HA decides one round later which guests move back, so it only counts as idle after it has stayed idle for
-            // more than a round.
+            // HA does not decide which guests move back until its next cycle, so it has to stay idle for more than one
+            // cycle.
             let mut idle_since = None;
             run.deadline.wait(run.node, &description, POLL_INTERVAL, || {
                 let status = ha_manager::status(run.node, TOOL_TIMEOUT)?;
@@ -153,13 +153,13 @@ fn split_by_pending_shutdown(
     Ok((pending, others))
 }
 
-pub(super) fn send_back(run: &mut Run<'_>, request: &Request, to: &str) -> anyhow::Result<Value> {
+pub(super) fn migrate_guests_back(run: &mut Run<'_>, request: &Request, to: &str) -> anyhow::Result<Value> {
     let own_name = &request.own;
     let conf = observe::shared_conf(run.node)?.context("this node is not in a cluster")?;
     if !MembershipState::query(run.node, &conf)?.online.contains(to) {
         bail!("{to} is offline: its guests stay on this node until it is back online");
     }
-    let mut guests = guests_of(run.node, to, own_name)?;
+    let mut guests = guests_migrated_from(run.node, to, own_name)?;
     guests.retain(|guest| !request.remaining_guests.contains(&guest.vmid));
     let remove_from_record = |run: &Run<'_>, should_remove: &dyn Fn(&MovedGuest) -> bool| {
         let Some(mut record) = Record::load(run.node, to)? else { return Ok(()) };

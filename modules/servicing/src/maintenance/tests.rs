@@ -20,7 +20,7 @@ fn guest(vmid: u32, config: &str) -> Guest {
     Guest { vmid, config: guest_config::parse(config), ..Guest::default() }
 }
 
-/// Returns the facts of pve3, one of three nodes, running these guests.
+/// Returns the facts for pve3, which runs these guests in a three-node cluster.
 fn facts(guests: Vec<Guest>) -> Facts {
     let conf = CorosyncConf::parse(&golden::file_in("12-three-nodes/pve1-files/corosync-conf-pve")).unwrap();
     let mut membership = MembershipState::from_conf(&conf);
@@ -237,9 +237,9 @@ fn facts_with(guest: Guest, is_managed: bool) -> Facts {
 
 #[test]
 fn guests_that_proxmox_ve_cannot_migrate_are_refused() {
-    type Make = fn(u32, &str) -> Guest;
-    let (vm, ct): (Make, Make) = (guest, container);
-    let cases: [(Make, &str, &str); 16] = [
+    type GuestFactory = fn(u32, &str) -> Guest;
+    let (vm, ct): (GuestFactory, GuestFactory) = (guest, container);
+    let cases: [(GuestFactory, &str, &str); 16] = [
         (
             ct,
             "rootfs: thin:vm-1-disk-0\n\n[clean]\nrootfs: thin:vm-1-disk-0\n",
@@ -464,7 +464,7 @@ fn guests_stay_within_their_major_release_during_an_upgrade() {
     assert_eq!(describe_with_releases([9, 8, 8], &Request::default()), "VM 1 migrates to pve2");
     assert!(
         describe_with_releases([8, 8, 9], &Request::default())
-            .contains("to pve1 and back between two major releases of Proxmox VE")
+            .contains("to pve1, which runs a different major release of Proxmox VE")
     );
     let request = Request { ignore: vec!["release-forecast".to_owned()], ..Request::default() };
     assert_eq!(describe_with_releases([9, 9, 8], &request), "VM 1 migrates to pve1");
@@ -479,14 +479,14 @@ fn set_thin_pool(facts: &mut Facts, name: &str, free: u64) {
 
 #[test]
 fn copied_disks_must_not_fill_the_target_pool() {
-    let disk = |vmid| guest(vmid, &format!("scsi0: thin:vm-{vmid}-disk-0,size=30G\n"));
+    let guest_with_disk = |vmid| guest(vmid, &format!("scsi0: thin:vm-{vmid}-disk-0,size=30G\n"));
     let (mut facts, request) =
-        (facts_with(disk(1), false), Request { local_disks: true, ..Request::default() });
+        (facts_with(guest_with_disk(1), false), Request { local_disks: true, ..Request::default() });
     set_thin_pool(&mut facts, "pve1", 40);
     set_thin_pool(&mut facts, "pve2", 40);
-    facts.guests.push(disk(2));
+    facts.guests.push(guest_with_disk(2));
     assert_eq!(describe_plan(&facts, &request), ["VM 1 migrates to pve1", "VM 2 migrates to pve2"]);
-    facts.guests.push(disk(3));
+    facts.guests.push(guest_with_disk(3));
     let refusal = describe_plan(&facts, &request).concat();
     assert!(
         refusal.contains(
@@ -500,7 +500,7 @@ fn copied_disks_must_not_fill_the_target_pool() {
         3
     );
     // HA may select either node, so both need enough space.
-    let mut managed = facts_with(disk(1), true);
+    let mut managed = facts_with(guest_with_disk(1), true);
     set_thin_pool(&mut managed, "pve2", 34);
     assert!(describe_plan(&managed, &request)[0].contains("pve2 can spare"));
 }

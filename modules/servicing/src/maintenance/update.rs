@@ -69,7 +69,7 @@ pub struct PendingUpdates {
     pub reboot_after: Vec<String>,
     /// Packages that an earlier update left half-configured.
     pub unfinished: Vec<String>,
-    /// Packages that have an update which apt keeps back.
+    /// Packages whose updates apt has kept back.
     pub kept_back: Vec<String>,
 }
 
@@ -214,7 +214,7 @@ fn run_phases(run: &mut Run<'_>) -> anyhow::Result<Value> {
     run.step("look at what is left", |run| {
         let unfinished = packages::unfinished(run.node)?;
         ensure!(unfinished.is_empty(), "some packages are not configured: {}", unfinished.join(", "));
-        // Updated services restart. The node must have rejoined the cluster before it is rebooted.
+        // The update restarts services, and the node must have rejoined the cluster before it is rebooted.
         observe::wait_until_writable(run.node, run.deadline)?;
         Ok(((), "all packages are configured".to_owned()))
     })?;

@@ -1,4 +1,4 @@
-//! The Ansible modules of this area, each in its own directory.
+//! The Ansible modules of this crate, each in its own directory.
 
 use ansible_module::Module;
 
@@ -13,7 +13,7 @@ pub mod pve_upgrade_ceph;
 pub mod pve_upgrade_info;
 pub mod pve_upgrade_plan_info;
 
-/// The modules that this area contributes to the `pve` binary, which runs on nodes.
+/// The modules that this crate contributes to the `pve` binary, which runs on nodes.
 pub static ON_NODES: &[&Module] = &[
     &pve_maintenance::MODULE,
     &pve_update::MODULE,

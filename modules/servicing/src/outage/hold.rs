@@ -47,7 +47,8 @@ pub fn is_holding(node: &Node) -> bool {
     node.exists(DROP_IN)
 }
 
-/// On a node that is about to join, additionally prevents the LRM from starting HA guests until the node is released.
+/// On a node that is about to join, additionally prevents the local resource manager (LRM) from starting HA guests
+/// until the node is released.
 pub fn hold_services(node: &Node) -> anyhow::Result<()> {
     hold_service(node, LRM)?;
     services::systemctl(node, &["daemon-reload"], TOOL_TIMEOUT)?;
@@ -59,7 +60,7 @@ pub(super) fn is_lrm_held(node: &Node) -> bool {
     is_holding(node) && node.exists(&drop_in_path(LRM))
 }
 
-/// Stops the scheduler, which prevents new jobs and terminates the running ones.
+/// Stops the scheduler, so that no new jobs start and the running ones are terminated.
 pub(super) fn stop_scheduler(node: &Node) -> anyhow::Result<()> {
     services::systemctl(node, &["stop", "--no-block", SCHEDULER], TOOL_TIMEOUT)
 }

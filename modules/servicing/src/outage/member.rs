@@ -24,7 +24,7 @@ pub const REPORT_LOCK: &str = "/run/sddc-pve/shutdown.lock";
 /// Prefix of the response line that lists the startup orders of the running guests.
 pub(super) const ORDERS_PREFIX: &str = "startup orders:";
 const POWER_OFF_UNIT: &str = "sddc-pve-power-off.service";
-/// Timeout for each of the waits that let the result be reported before the node powers off.
+/// Timeout for each wait before the power-off. These waits give the module time to report its result.
 const REPORT_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Runs the step that `step_args` specifies. Returns the step's response, or its notes for the administrator, one per
@@ -73,7 +73,7 @@ pub fn run_step(node: &Node, step_args: &[String]) -> anyhow::Result<String> {
 /// Returns the reasons why this node should not be shut down right now.
 pub fn obstacles(node: &Node) -> anyhow::Result<Vec<String>> {
     let mut reasons =
-        BTreeSet::from_iter(tasks::running(node)?.iter().map(|task| format!("a {} is running", task.kind)));
+        BTreeSet::from_iter(tasks::running(node)?.iter().map(|task| format!("a {} task is running", task.kind)));
     let other_operation = operation::unfinished(node)?
         .filter(|journal| !["shutdown", start::KIND].contains(&journal.kind.as_str()));
     reasons.extend(other_operation.map(|journal| format!("{} is unfinished", journal.title())));
@@ -94,7 +94,7 @@ pub fn locked_guests(node: &Node, own_name: &str) -> anyhow::Result<Vec<String>>
     Ok(lines)
 }
 
-/// Aborts a start that is in progress. The power may fail again while the cluster is starting.
+/// Aborts a guest startup that is in progress. The power may fail again while the cluster is starting.
 fn abort_start(node: &Node) -> anyhow::Result<()> {
     AT_BOOT.stop(node)?;
     let is_starting = operation::unfinished(node)?.is_some_and(|journal| journal.kind == start::KIND);
@@ -140,13 +140,13 @@ fn stop_jobs(node: &Node, own_name: &str) -> anyhow::Result<(Vec<StoppedGuest>, 
 }
 
 fn record_guests(node: &Node, running_guests: &[StoppedGuest], osds: u64) -> anyhow::Result<()> {
-    // Guests that the start is still retrying count as running.
+    // Guests whose startup is still being retried count as running.
     let mut hold =
         if AT_BOOT.is_scheduled(node) { Hold::load(node)?.unwrap_or_default() } else { Hold::active(node)? };
     hold.guests.retain(|guest| !running_guests.contains(guest));
     hold.guests.extend_from_slice(running_guests);
-    // Recording the guests must not fail because the member list is unreadable. In that case the start waits for all
-    // configured nodes.
+    // Recording the guests must not fail because the member list is unreadable. In that case the next startup waits for
+    // all configured nodes.
     hold.members.extend(online(node).unwrap_or_else(|_| configured_nodes(node)));
     hold.osds = hold.osds.max(osds);
     Attempt::remove(node)?;

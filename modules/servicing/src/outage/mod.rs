@@ -1,7 +1,7 @@
 //! Shuts the whole cluster down and starts it again, in the order given in pveceph(1), "Shutdown Proxmox VE + Ceph HCI
-//! Cluster". The start also releases the guests of restored and reinstalled nodes.
+//! Cluster". The startup also releases the guests of restored and reinstalled nodes.
 //!
-//! One node leads the shutdown and does not need the controller once it has begun. The start has no leader: at boot,
+//! One node leads the shutdown and does not need the controller once it has begun. The startup has no leader: at boot,
 //! each node waits for the cluster and starts its own guests, because the controller may be one of those guests.
 
 mod disks;

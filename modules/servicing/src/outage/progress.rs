@@ -50,15 +50,15 @@ impl Attempt {
 #[derive(Clone, Debug, Default, Deserialize, Serialize, PartialEq, Eq)]
 #[serde(default)]
 pub(super) struct Status {
-    /// Whether the member was reinstalled and the user has not yet requested its start.
+    /// Whether the member was reinstalled and the user has not yet asked it to start its guests.
     pub(super) awaits_user: bool,
-    /// Whether the member's start is in progress.
+    /// Whether the member is currently starting its guests.
     is_starting: bool,
     /// The lowest startup order that the member has not finished.
     next_order: Option<u64>,
     /// Whether an `up` delay is still running.
     is_delayed: bool,
-    /// The guests that the member still has on record.
+    /// The guests that the member has yet to start.
     pub(super) guests: Vec<u32>,
 }
 
@@ -93,8 +93,8 @@ impl Status {
         })
     }
 
-    /// Queries the status of another member. A member without a record has nothing to start, and does not need the
-    /// `pve` binary to respond.
+    /// Queries the status of another member. A member without a record has nothing to start, and can respond even if
+    /// the `pve` binary is not installed.
     pub(super) fn query(node: &Node, name: &str, age: Duration) -> anyhow::Result<Self> {
         let (program, age) = (operation::program_path(), age.as_secs().to_string());
         let args = [
@@ -124,7 +124,8 @@ impl Status {
     }
 }
 
-/// The other online members that may have guests to start, each with its lowest startup order that may be unfinished.
+/// The other online members that may have guests to start, each with the lowest startup order that it may not have
+/// finished.
 pub(super) struct OtherMembers {
     started_at: Duration,
     next_orders: BTreeMap<String, u64>,
@@ -137,10 +138,10 @@ impl OtherMembers {
             .into_iter()
             .filter(|(name, _)| name != own_name && online.contains(name))
         {
-            let order = |guest: &formats::facts::Guest| {
+            let order_of = |guest: &formats::facts::Guest| {
                 Ok(guests::config(node, &name, Kind::from_vmlist(&guest.kind), guest.vmid)?.startup.order())
             };
-            let lowest = node_guests.iter().map(order).collect::<anyhow::Result<BTreeSet<_>>>()?.pop_first();
+            let lowest = node_guests.iter().map(order_of).collect::<anyhow::Result<BTreeSet<_>>>()?.pop_first();
             next_orders.extend(lowest.map(|order| (name, order)));
         }
         Ok(Self { started_at: node.monotonic(), next_orders })

@@ -68,8 +68,8 @@ impl Selection {
             self.notes.push(format!("{} on {own_name} stays stopped: {reason}", guest.display_name()));
             unstartable.insert(guest.vmid);
         }
-        // The HA request state overrides `onboot`. Resources that HA is already managing are left to HA, which may know
-        // of another copy.
+        // The HA request state overrides `onboot`. Resources that HA is already managing are left to HA, which may be
+        // able to use another copy of their disks.
         let (ha_guests, managed) =
             (resources::guests_in_state(node, |state| state != "ignored")?, resources::managed_guests(node)?);
         let started = resources::guests_in_state(node, |state| state == "started")?;
@@ -99,7 +99,7 @@ impl Selection {
         }
         let comparison =
             replicas::compare(node, own_name, &Vec::from_iter(local_guests.iter().map(|guest| guest.vmid)))?;
-        let (verdicts, was_enabled) = (comparison.jobs, node.pmxcfs().list(HELD_REPLICATION)?);
+        let (verdicts, previously_enabled_jobs) = (comparison.jobs, node.pmxcfs().list(HELD_REPLICATION)?);
         self.notes.extend(comparison.without_job.iter().map(|vmid| {
             format!("guest {vmid} was replicated by a job that is not in the archive: another node may have a newer copy \
                  of its disks")
@@ -126,7 +126,7 @@ impl Selection {
                      copy, which the job would overwrite, then run \"pvesr enable {id}\""
                 )),
             });
-            let should_enable = verdict == Verdict::Safe && was_enabled.contains(&job.id);
+            let should_enable = verdict == Verdict::Safe && previously_enabled_jobs.contains(&job.id);
             self.jobs.push((job, should_enable));
         }
         Ok(outdated)

@@ -277,13 +277,13 @@ impl<'n> Shutdown<'n> {
         if !Outage::load(node)?.is_some_and(|outage| outage.has_disarmed_ha) {
             return Ok("HA is not armed".to_owned());
         }
-        let timeout = self.guest_deadline.within(node, self.guest_deadline.remaining(node) / 2);
-        disarm::disarm_and_ignore_resources(node, timeout).map(|()| "no node holds a watchdog".to_owned())
+        let disarm_deadline = self.guest_deadline.within(node, self.guest_deadline.remaining(node) / 2);
+        disarm::disarm_and_ignore_resources(node, disarm_deadline).map(|()| "no node holds a watchdog".to_owned())
     }
 
     fn stop_guests(&mut self) -> anyhow::Result<String> {
         let node = self.node;
-        // If Ceph does not respond, the count is 0, so the start will not wait for OSDs.
+        // If Ceph does not respond, the count is 0, so the next startup will not wait for OSDs.
         let osds = ceph::osds_up(node).unwrap_or(0);
         // Unprepared members are powered off first. Proxmox VE shuts their guests down with the node, and has the whole
         // timeout to do so.
@@ -299,11 +299,11 @@ impl<'n> Shutdown<'n> {
             true => shutdown.run_on_member(name, &args, timeout),
             false => Ok(String::new()),
         }));
-        let is_empty = |name: &String| {
+        let has_stopped_all_guests = |name: &String| {
             self.members.contains_key(name) && !failed.contains_key(name) && !self.unprepared.contains(name)
         };
         if node.exists(OUTAGE) {
-            Outage::update(node, |outage| outage.without_watchdog.retain(|name| !is_empty(name)))?;
+            Outage::update(node, |outage| outage.without_watchdog.retain(|name| !has_stopped_all_guests(name)))?;
         }
         self.ensure_no_failures(&failed)
     }
@@ -340,8 +340,8 @@ impl<'n> Shutdown<'n> {
             }
             false
         });
-        // The lockstep is skipped if any member failed, because a member with an older `pve` binary would have no time
-        // left for its own guests.
+        // The members are not coordinated if any of them failed, because a member with an older `pve` binary would have
+        // no time left for its own guests.
         if failed.is_empty() && orders.len() > 1 {
             for (later_orders, (order, names)) in orders.iter().enumerate().rev() {
                 let remaining = self.guest_deadline.remaining(node);

@@ -23,7 +23,7 @@ use super::progress::Status;
 use super::record::Outage;
 use super::{TOOL_TIMEOUT, failback, resources, restored, starting};
 
-/// The subcommand of the `pve` binary that runs the start at boot.
+/// The subcommand of the `pve` binary that starts the guests at boot.
 pub const COMMAND: &str = "__start";
 /// The operation kind of a start, as recorded in journals.
 pub const KIND: &str = "start";
@@ -37,7 +37,7 @@ pub(super) const AT_BOOT: Deferred = Deferred {
 };
 /// Lock file that serialises starts. The boot unit and a module may run at the same time.
 const LOCK: &str = "/run/sddc-pve/start.lock";
-/// File that keeps the warnings of the boot unit's start until a module has shown them.
+/// File that stores the boot unit's warnings until a module has shown them.
 const WARNINGS_FILE: &str = "/run/sddc-pve/start.warnings";
 /// How long to wait for missing members and OSDs, and then again for storages. Boot times differ by minutes between
 /// servers.
@@ -51,7 +51,7 @@ pub const START_TIMEOUT: Duration = Duration::from_secs(3 * 3600);
 /// waited for.
 const POLL_INTERVAL: Duration = Duration::from_secs(3);
 
-/// The start of one node's guests.
+/// A request to start one node's guests.
 #[derive(Clone, Debug, Default, Deserialize, Serialize)]
 pub struct Request {
     /// Cluster name.
@@ -119,7 +119,7 @@ impl Operation for Request {
             }
             Ok(((), String::new()))
         })?;
-        let released = run.step("release the cluster", |run| {
+        let release_result = run.step("release the cluster", |run| {
             self.release_cluster(run).map(|waiting| (waiting, String::new()))
         });
         if !failures.is_empty() {
@@ -128,8 +128,7 @@ impl Operation for Request {
                     .iter()
                     .map(|(guest, reason)| format!("{} is not running: {reason}", guest.display_name())),
             );
-            released
-                .unwrap_or_else(|error| Some(format!("{error:#}")))
+            release_result.unwrap_or_else(|error| Some(format!("{error:#}")))
                 .into_iter()
                 .for_each(|note| run.warn(note));
             bail!(
@@ -138,7 +137,7 @@ impl Operation for Request {
                 Vec::from_iter(failures.iter().map(|(guest, _)| guest.vmid.to_string())).join(",")
             );
         }
-        let waiting = released?;
+        let waiting = release_result?;
         AT_BOOT.clear(node)?;
         Ok(
             json!({ "started": Vec::from_iter(hold.guests.iter().map(|guest| guest.vmid)), "waiting": waiting }),
@@ -192,7 +191,7 @@ impl Request {
             if is_restored { "HA and the scheduled jobs stay held back" } else { "HA stays disarmed" };
         if !unstarted.is_empty() {
             return Ok(Some(format!(
-                "{held_back} until the HA guests of {} are running or have been skipped",
+                "{held_back} until the HA guests on {} are running or have been skipped",
                 unstarted.join(", ")
             )));
         }
@@ -290,7 +289,8 @@ pub fn await_cluster(node: &Node, deadline: Deadline) -> anyhow::Result<Vec<Stri
     })
 }
 
-/// Returns and deletes the warnings of a start that the boot unit has finished. The caller must hold the [`lock`].
+/// Returns and deletes the warnings that the boot unit recorded while it started the guests. The caller must hold the
+/// [`lock`].
 pub fn take_warnings(node: &Node) -> anyhow::Result<Vec<String>> {
     let warnings = node.read(WARNINGS_FILE)?.unwrap_or_default().lines().map(str::to_owned).collect();
     node.remove(WARNINGS_FILE).map(|_| warnings)

@@ -96,11 +96,11 @@ pub(super) fn start_all(
         while let Some((guest, config)) =
             storages.next_ready(node, &group)?.and_then(|vmid| group.remove(&vmid))
         {
-            let started = run.step(&format!("start {}", guest.display_name()), |run| {
+            let start_result = run.step(&format!("start {}", guest.display_name()), |run| {
                 await_delay(run, attempt.delay.1)?;
                 start(run, own_name, guest).map(|was_started| (was_started, String::new()))
             });
-            match started {
+            match start_result {
                 Ok(true) => attempt.delay = (order, unix_seconds(node) + config.startup.up),
                 Ok(false) => {}
                 Err(error) if node.is_terminating() => return Err(error),
@@ -152,7 +152,7 @@ pub(super) fn await_ha_guests(node: &Node, own_name: &str, deadline: Deadline) -
     })
 }
 
-/// The storages that are known to be active, and the deadline for the others.
+/// The storages that are known to be active, and the deadline for the others to become active.
 struct Storages {
     active: BTreeSet<String>,
     deadline: Deadline,
@@ -214,11 +214,11 @@ fn start(run: &mut Run<'_>, own_name: &str, guest: &StoppedGuest) -> anyhow::Res
     let lock = guests::config(node, &host, *kind, *vmid)?.lock;
     // A backup starts a stopped VM in a paused state, and stops it afterwards unless a start has resumed it
     // (PVE/QemuServer.pm, `vm_start`).
-    let is_for_backup = host == own_name
+    let is_paused_for_backup = host == own_name
         && lock.as_deref() == Some("backup")
         && guests::paused(node, TOOL_TIMEOUT)?.contains(vmid);
     let (is_running, is_managed) = (
-        !is_for_backup && is_guest_running(node, own_name, guest)?,
+        !is_paused_for_backup && is_guest_running(node, own_name, guest)?,
         resources::managed_guests(node)?.contains(vmid),
     );
     if !is_running && !is_managed {

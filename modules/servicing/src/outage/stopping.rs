@@ -13,7 +13,7 @@ use tools::guests::{self, Kind};
 use super::{POLL_INTERVAL, TOOL_TIMEOUT, resources};
 use crate::maintenance::{SHUTDOWN_TIMEOUT, StoppedGuest};
 
-/// The maximum number of concurrent requests. Each `qm` call is a Perl process of 150 MB.
+/// The maximum number of concurrent requests. Each `qm` call starts a Perl process that uses 150 MB of memory.
 const MAX_PARALLEL: usize = 16;
 /// The time reserved for each later startup order.
 const RESERVED_PER_ORDER: Duration = Duration::from_secs(20);
@@ -124,11 +124,11 @@ impl<'n> GuestShutdown<'n> {
                 () if group.len() > MAX_PARALLEL => DELIVERY_TIMEOUT.min(deadline.remaining(node)),
                 () => limit.remaining(node).max(DELIVERY_TIMEOUT).min(deadline.remaining(node)),
             };
-            let timed_out = Deadline::after(node, Duration::from_secs(timeout.as_secs()));
+            let request_deadline = Deadline::after(node, Duration::from_secs(timeout.as_secs()));
             let shut_down = if config.lock.is_some() { guests::shut_down_locked } else { guests::shut_down };
             match shut_down(node, id.kind, id.vmid, timeout) {
                 Ok(output) if output.is_success() => Ok(managed.contains(&id.vmid)),
-                Ok(_) if timed_out.is_expired(node) => Ok(true),
+                Ok(_) if request_deadline.is_expired(node) => Ok(true),
                 Ok(output) => Err(output.tail().replace('\n', " | ")),
                 Err(error) => Err(format!("{error:#}")),
             }

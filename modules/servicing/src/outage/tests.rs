@@ -117,10 +117,10 @@ fn running(fake: &Fake) -> Vec<u32> {
 fn assert_in_order(fake: &Fake, suffixes: &[&str]) {
     let calls = fake.calls();
     let mut remaining_calls = calls.iter();
-    for fragment in suffixes {
+    for suffix in suffixes {
         assert!(
-            remaining_calls.any(|line| line.ends_with(fragment)),
-            "no call ends with {fragment:?} at the expected position: {calls:#?}"
+            remaining_calls.any(|line| line.ends_with(suffix)),
+            "no call ends with {suffix:?} at the expected position: {calls:#?}"
         );
     }
 }

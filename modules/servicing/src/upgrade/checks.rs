@@ -406,7 +406,7 @@ fn keeps_network(subject: &Subject<'_>) -> anyhow::Result<Finding> {
 
 fn can_enter_maintenance(subject: &Subject<'_>) -> anyhow::Result<Finding> {
     let mut facts =
-        maintenance::gather_facts(subject.node, subject.parameters.nodes, &maintenance::Action::Leave)?;
+        maintenance::gather_facts(subject.node, subject.parameters.nodes, &maintenance::Action::Evacuate)?;
     // A node that is currently out of service is upgraded first, and will be back in service before this node is
     // upgraded.
     facts.in_maintenance.clear();

@@ -1,6 +1,6 @@
 //! Handles configuration files that were changed both locally and by their package. dpkg keeps the local file and
 //! stores the maintainer's version next to it. The maintainer's version is adopted afterwards if the Proxmox upgrade
-//! guide recommends it and no setting of the administrator would be lost.
+//! guide recommends it and none of the administrator's settings would be lost.
 
 use host::{Cmd, Node};
 
@@ -29,9 +29,9 @@ pub(super) fn adopt(node: &Node, release: &Release) -> anyhow::Result<Vec<String
                 node.write_like(&backup_path, local.as_bytes(), file.path)?;
                 node.rewrite(file.path, text.as_bytes())?;
             }
-            let test =
+            let validation =
                 Cmd::new(file.validate_command[0], file.validate_command[1..].iter().copied(), TOOL_TIMEOUT);
-            if node.run(&test).is_ok_and(|output| output.is_success()) {
+            if node.run(&validation).is_ok_and(|output| output.is_success()) {
                 node.remove(&packaged_path)?;
                 adopted.push(file.path.to_owned());
             } else if let Some(backup) = node.read(&backup_path)? {
@@ -65,7 +65,7 @@ pub(super) fn merged(file: &Conffile, local: &str, packaged: &str) -> Option<Str
     let lines: String = added.iter().flat_map(|line| [line.trim(), "\n"]).collect();
     Some(match lines.is_empty() {
         true => packaged.to_owned(),
-        false => format!("{}\n\n{}{lines}{}", packaged.trim_end(), file.frame.0, file.frame.1),
+        false => format!("{}\n\n{}{lines}{}", packaged.trim_end(), file.delimiters.0, file.delimiters.1),
     })
 }
 

@@ -32,9 +32,10 @@ pub(super) fn version_mismatch(
     })
 }
 
-/// Installs all remaining packages, unless `find_problems` reports any for the changes. `fix_sources` is called after
-/// every run of dpkg, even a failed one, because APT must be able to read its sources to repair the failure.
-pub(super) fn complete(
+/// Installs all remaining packages, unless `find_problems` reports a problem with the planned changes. `fix_sources` is
+/// called after every run of dpkg, even a failed one, because APT must be able to read its sources to repair the
+/// failure.
+pub(super) fn install_remaining(
     run: &Run<'_>,
     fix_sources: impl Fn(&Node) -> anyhow::Result<()>,
     find_problems: impl Fn(&Node, &[Change]) -> anyhow::Result<Vec<String>>,
@@ -46,7 +47,7 @@ pub(super) fn complete(
     fix_sources(run.node)?;
     let problems = find_problems(run.node, &apt::remaining_changes(run.node, timeout())?)?;
     ensure!(problems.is_empty(), "{}", problems.join("; "));
-    let installed = apt::complete_upgrade(run.node, timeout());
-    let sources_fixed = fix_sources(run.node);
-    installed.and(sources_fixed).map(|()| ((), configure_error.unwrap_or_default()))
+    let install_result = apt::complete_upgrade(run.node, timeout());
+    let fix_result = fix_sources(run.node);
+    install_result.and(fix_result).map(|()| ((), configure_error.unwrap_or_default()))
 }

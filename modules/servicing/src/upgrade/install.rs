@@ -13,7 +13,7 @@ use tools::apt::{self, Change};
 use tools::upgrade_checklist::Level;
 use tools::{efi, nic_names, packages, reboot_required, systemd_boot};
 
-use super::dist_upgrade::{complete, version_mismatch};
+use super::dist_upgrade::{install_remaining, version_mismatch};
 use super::record::{Record, Stage};
 use super::releases::{self, Release};
 use super::{TOOL_TIMEOUT, ceph, checklist, conffiles, sources};
@@ -21,7 +21,7 @@ use crate::maintenance::update;
 
 /// The journal mark that stores the request.
 const MARK: &str = "upgrade";
-/// The ID of the finding that a copy of GRUB is still outdated when the reboot is due.
+/// The ID of the check that fails if a copy of GRUB is still outdated before the reboot.
 pub(super) const OLD_LOADER: &str = "old-efi-loader";
 
 /// Describes the check that can block the reboot after the installation, for the documentation.
@@ -150,7 +150,7 @@ fn install(run: &mut Run<'_>, release: &Release, record: &mut Record) -> anyhow:
     };
     run.step("pin the names of the network cards", |run| Ok(((), nic_names::pin(run.node)?.join(", "))))?;
     run.step("install the packages", |run| {
-        complete(run, fix_sources, |node, changes| package_problems(node, release, changes))
+        install_remaining(run, fix_sources, |node, changes| package_problems(node, release, changes))
             .context("do not reboot this node. Fix the cause, then run sddc.pve.upgrade again")
     })?;
     run.step("take the maintainers' configuration files", |run| {
@@ -164,10 +164,10 @@ fn install(run: &mut Run<'_>, release: &Release, record: &mut Record) -> anyhow:
     run.step("check that the node can boot", |run| {
         let advice = "do not reboot this node. Fix the following problem, then run sddc.pve.upgrade again";
         let detail = ensure_bootable(run.node, release).context(advice)?;
-        if let Some(accepted) = ensure_loaders(run.node, release, &record.accepted).context(advice)? {
-            run.warn(accepted);
+        if let Some(checklist_error) = verify_boot_loaders(run.node, release, &record.accepted).context(advice)? {
+            run.warn(checklist_error);
         }
-        // Upgraded services restart, and the node must have rejoined the cluster before it is rebooted.
+        // The upgrade restarts services, and the node must have rejoined the cluster before it is rebooted.
         observe::wait_until_writable(run.node, run.deadline)?;
         Ok(((), detail))
     })?;
@@ -175,7 +175,7 @@ fn install(run: &mut Run<'_>, release: &Release, record: &mut Record) -> anyhow:
     Ok(Value::Null)
 }
 
-/// Verifies that the node will boot and accept SSH logins afterwards. Returns the detail for the step.
+/// Verifies that the node will boot and accept SSH logins afterwards. Returns the detail text for the journal step.
 fn ensure_bootable(node: &Node, release: &Release) -> anyhow::Result<String> {
     let unfinished = packages::unfinished(node)?;
     ensure!(unfinished.is_empty(), "these packages are not configured: {}", unfinished.join(", "));
@@ -193,7 +193,7 @@ fn ensure_bootable(node: &Node, release: &Release) -> anyhow::Result<String> {
 
 /// Checks for problems that only appear with the new packages: an outdated boot loader, and boot-related failures in
 /// the checklist. If the checklist did not complete and that finding is accepted, returns the reason.
-fn ensure_loaders(node: &Node, release: &Release, accepted: &[String]) -> anyhow::Result<Option<String>> {
+fn verify_boot_loaders(node: &Node, release: &Release, accepted: &[String]) -> anyhow::Result<Option<String>> {
     let program = release.checklist;
     let result = tools::upgrade_checklist::run(node, program, false, 5 * TOOL_TIMEOUT);
     let mut checklist_error =

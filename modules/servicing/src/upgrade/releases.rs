@@ -55,7 +55,7 @@ pub struct Conffile {
     /// Prefixes of the settings that Proxmox VE adds. These settings are carried over.
     pub added_prefixes: &'static [&'static str],
     /// The text that precedes and follows the carried-over settings in the new file.
-    pub frame: (&'static str, &'static str),
+    pub delimiters: (&'static str, &'static str),
     /// A command that fails if the file is invalid.
     pub validate_command: &'static [&'static str],
 }
@@ -99,9 +99,9 @@ const RELEASES: &[Release] = &[Release {
         Conffile {
             path: "/etc/lvm/lvm.conf",
             shipped_settings: &[],
-            // From debian/postinst of pve-manager, which recognises its own lines by the comment in `frame`.
+            // From debian/postinst of pve-manager, which recognises its own lines by the comment in `delimiters`.
             added_prefixes: &["global_filter=[\"r|/dev/zd.*|\"", "scan_lvs=0"],
-            frame: ("devices {\n# added by pve-manager to avoid scanning ZFS zvols and Ceph rbds\n", "}\n"),
+            delimiters: ("devices {\n# added by pve-manager to avoid scanning ZFS zvols and Ceph rbds\n", "}\n"),
             validate_command: &["lvmconfig", "--validate"],
         },
         Conffile {
@@ -117,7 +117,7 @@ const RELEASES: &[Release] = &[Release {
                 "Subsystemsftp/usr/lib/openssh/sftp-server",
             ],
             added_prefixes: &["PermitRootLogin"],
-            frame: ("", ""),
+            delimiters: ("", ""),
             validate_command: &["sshd", "-t"],
         },
     ],

@@ -15,7 +15,7 @@ use super::releases::Release;
 /// The content of package source files, by path.
 pub(super) type Files = BTreeMap<String, String>;
 
-/// The keyring with the keys of all releases, whereas `proxmox-release-SUITE.gpg` contains only one.
+/// The keyring that contains the keys for all releases. In contrast, `proxmox-release-SUITE.gpg` contains only one.
 const KEYRING: &str = "/usr/share/keyrings/proxmox-archive-keyring.gpg";
 
 /// Reads all package source files.

@@ -29,7 +29,7 @@ pub fn run(node: &Node, args: Args, check_mode: bool) -> Result<Outcome, Failure
     let own_name = names::own_name(node).map_err(|error| Failure::new(format!("{error:#}")))?;
     let migrate_back = args.migrate_back.given_or(args.bring_home);
     let action = match (args.state, own_name == args.node) {
-        (State::Present, true) => Action::Leave,
+        (State::Present, true) => Action::Evacuate,
         (State::Absent, true) => Action::Return { with_guests: migrate_back },
         (State::Absent, false) => Action::MigrateBack { to: args.node.clone() },
         (State::Present, false) => {
@@ -60,8 +60,8 @@ pub fn run(node: &Node, args: Args, check_mode: bool) -> Result<Outcome, Failure
         ..Request::default()
     };
     session.inspect("inspect the cluster", |node| {
-        let cluster = observe::shared_conf(node)?;
-        let name = cluster.as_ref().and_then(|conf| conf.cluster_name()).unwrap_or_default().to_owned();
+        let shared_conf = observe::shared_conf(node)?;
+        let name = shared_conf.as_ref().and_then(|conf| conf.cluster_name()).unwrap_or_default().to_owned();
         anyhow::ensure!(
             name == args.cluster_name,
             "this node is in cluster {name:?}, not in {:?}",
@@ -90,12 +90,12 @@ pub fn run(node: &Node, args: Args, check_mode: bool) -> Result<Outcome, Failure
     request.remaining_guests = plan.remaining_guests;
     if session.inspect("inspect the node", |node| maintenance::is_done(node, &request, &facts))? {
         let msg = match &action {
-            Action::Leave if !request.remaining_guests.is_empty() => {
+            Action::Evacuate if !request.remaining_guests.is_empty() => {
                 format!(
                     "{own_name} is out of service: only guests that cannot be migrated are still running on it"
                 )
             }
-            Action::Leave => format!("{own_name} is out of service: no guests are running on it"),
+            Action::Evacuate => format!("{own_name} is out of service: no guests are running on it"),
             Action::Return { .. } => format!("{own_name} is in service"),
             Action::MigrateBack { to } => format!("{own_name} hosts no guests from {to}"),
         };
@@ -106,9 +106,9 @@ pub fn run(node: &Node, args: Args, check_mode: bool) -> Result<Outcome, Failure
     }
     if check_mode {
         let prediction = match &action {
-            Action::Leave => format!("{own_name} would be taken out of service"),
+            Action::Evacuate => format!("{own_name} would be taken out of service"),
             Action::Return { .. } => format!("{own_name} would be returned to service"),
-            Action::MigrateBack { to } => format!("the guests of {to} would be migrated back"),
+            Action::MigrateBack { to } => format!("the guests would be migrated back to {to}"),
         };
         return Ok(session.outcome(true, prediction).with("report", plan.report));
     }
@@ -127,7 +127,7 @@ pub fn run(node: &Node, args: Args, check_mode: bool) -> Result<Outcome, Failure
 fn plan(session: &mut Session<'_>, facts: &Facts, request: &Request) -> Result<Plan, Failure> {
     let own_name = &facts.own_name;
     match &request.action {
-        Action::Leave => maintenance::plan(facts, request).map_err(|refusals| {
+        Action::Evacuate => maintenance::plan(facts, request).map_err(|refusals| {
             refusal(
                 session,
                 &format!("{own_name} cannot be taken out of service"),
@@ -136,7 +136,7 @@ fn plan(session: &mut Session<'_>, facts: &Facts, request: &Request) -> Result<P
         }),
         Action::Return { .. } => Ok(Plan::default()),
         Action::MigrateBack { to } => session.inspect("plan the migration back", |node| {
-            Ok(maintenance::plan_return(facts, request, to, &maintenance::guests_of(node, to, own_name)?))
+            Ok(maintenance::plan_return(facts, request, to, &maintenance::guests_migrated_from(node, to, own_name)?))
         }),
     }
 }
@@ -145,8 +145,8 @@ fn refusal(session: &mut Session<'_>, summary: &str, refusals: Vec<String>) -> F
     session.refusal(&format!("nothing was changed: {summary}"), &refusals).with("refusals", refusals)
 }
 
-/// Waits for backups and other tasks before guests leave this node. Returns an interim result if the interim interval
-/// elapses before the tasks finish.
+/// Waits for backups and other tasks before guests leave this node. Returns an interim result if the tasks are still
+/// running when the next progress report is due.
 fn wait_for_tasks(
     session: &mut Session<'_>,
     args: &Args,
@@ -156,7 +156,7 @@ fn wait_for_tasks(
     let (node, own_name) = (session.node, &request.own);
     let activities = session.inspect("list the running tasks", |node| match &request.action {
         Action::Return { .. } => Ok(Vec::new()),
-        Action::MigrateBack { to } if maintenance::guests_of(node, to, own_name)?.is_empty() => {
+        Action::MigrateBack { to } if maintenance::guests_migrated_from(node, to, own_name)?.is_empty() => {
             Ok(Vec::new())
         }
         _ => busy::activities(node, own_name),
@@ -190,14 +190,14 @@ fn wait_for_tasks(
     );
     match wait_result.map_err(anyhow::Error::downcast::<Expired>) {
         Ok(()) => Ok(None),
-        Err(Ok(Expired { last_state: last, .. })) if interim_interval(args) < remaining => Ok(Some(interim(
+        Err(Ok(Expired { last_state: pending_tasks, .. })) if interim_interval(args) < remaining => Ok(Some(interim(
             session,
-            &format!("{own_name} is waiting for {last}"),
+            &format!("{own_name} is waiting for {pending_tasks}"),
             Resume { until: Some(until), operation: None },
         ))),
-        Err(Ok(Expired { last_state: last, .. })) => {
+        Err(Ok(Expired { last_state: pending_tasks, .. })) => {
             let message = format!(
-                "[{TASKS_RUNNING}] {last} did not finish within {} s. Run again later, or increase \
+                "[{TASKS_RUNNING}] {pending_tasks} did not finish within {} s. Run again later, or increase \
                  pve_maintenance_timeout. To continue anyway, set pve_maintenance_ignore={TASKS_RUNNING}",
                 args.timeout
             );
@@ -220,14 +220,14 @@ fn follow(
         Progress::Pending(step) => {
             let activities =
                 session.inspect("list the running tasks", |node| busy::activities(node, own_name))?;
-            let message = [vec![format!("{own_name} is at {step}")], activities].concat().join(": ");
+            let message = [vec![format!("{own_name} is running {step}")], activities].concat().join(": ");
             return Ok(interim(&session, &message, Resume { operation: Some(id.to_owned()), until: None }));
         }
     };
     let msg = match action {
-        Action::Leave => format!("{own_name} is out of service"),
+        Action::Evacuate => format!("{own_name} is out of service"),
         Action::Return { .. } => format!("{own_name} is back in service"),
-        Action::MigrateBack { to } => format!("the guests of {to} were migrated back"),
+        Action::MigrateBack { to } => format!("the guests were migrated back to {to}"),
     };
     let outcome = session.outcome(true, msg).with("report", result.get("report").unwrap_or(&json!([])));
     Ok(outcome.with("moved", &result["moved"]).with("stopped", &result["stopped"]))

@@ -69,7 +69,7 @@ pub struct Args {
     pub resume: Option<Resume>,
 }
 
-/// State with which a call continues after an interim result.
+/// State that lets the next call continue after an interim result.
 #[derive(Clone, Deserialize, Serialize)]
 pub struct Resume {
     /// ID of the operation that was started.

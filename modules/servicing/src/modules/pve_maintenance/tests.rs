@@ -174,7 +174,7 @@ fn member_with_device_containers() -> (Fake, Value) {
 }
 
 #[test]
-fn only_ha_guests_stay_stopped_for_the_whole_of_ha_maintenance_mode() {
+fn only_ha_guests_stay_stopped_throughout_ha_maintenance_mode() {
     let (fake, arguments) = member_with_device_containers();
     call(&fake, arguments);
     call(&fake, args("absent"));

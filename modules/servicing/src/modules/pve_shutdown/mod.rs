@@ -1,4 +1,4 @@
-//! `pve_shutdown`: prepares a node for a cluster shutdown, or leads the shutdown.
+//! `pve_shutdown`: prepares a node for a cluster shutdown, or coordinates the shutdown.
 
 pub mod spec;
 
@@ -30,7 +30,7 @@ pub fn run(node: &Node, args: Args, check_mode: bool) -> Result<Outcome, Failure
     ensure_cluster(node, &args.cluster_name)?;
     match args.state {
         State::Ready => Steps::start(node).finish(node, prepare(node, &args, check_mode)),
-        State::Off => lead(node, args, check_mode),
+        State::Off => shut_down_cluster(node, args, check_mode),
     }
 }
 
@@ -69,7 +69,7 @@ fn prepare(node: &Node, args: &Args, check_mode: bool) -> anyhow::Result<Outcome
     )))
 }
 
-fn lead(node: &Node, args: Args, check_mode: bool) -> Result<Outcome, Failure> {
+fn shut_down_cluster(node: &Node, args: Args, check_mode: bool) -> Result<Outcome, Failure> {
     let cluster = args.cluster_name;
     let _report_lock = (!check_mode).then(|| {
         // If an earlier run still holds the lock, the node waits for that run before it powers off.

@@ -104,8 +104,7 @@ fn start_in_background(
     if !start::is_due(node, true)? {
         return Ok(Outcome::unchanged(format!("{own_name} has no guests left to start")));
     }
-    // The unit holds the lock only during an attempt. Before the attempt begins, the unit still picks up a new
-    // selection.
+    // The boot unit holds the lock only while it is starting guests. Until then, the selection can still be changed.
     let is_needed = !skip.is_empty() || !start::is_unit_running(node)?;
     let Some(_lock) = is_needed.then(|| start::try_lock(node)).transpose()?.flatten() else {
         return Ok(Outcome::unchanged(format!("{own_name} is starting its guests")));
@@ -123,7 +122,7 @@ fn start_in_background(
 
 fn format_ids(ids: impl Iterator<Item = u32>) -> String {
     let ids = Vec::from_iter(ids.map(|vmid| vmid.to_string()));
-    if ids.is_empty() { "no guests".to_owned() } else { ids.join(", ") }
+    if ids.is_empty() { "no guests".to_owned() } else { format!("guest(s) {}", ids.join(", ")) }
 }
 
 fn ensure_cluster(node: &Node, expected: &str) -> anyhow::Result<()> {

@@ -51,7 +51,7 @@ pub fn run(node: &Node, args: Args, check_mode: bool) -> Result<Outcome, Failure
     }
     if !updates.kept_back.is_empty() {
         session.warnings.push(format!(
-            "apt keeps back some packages on {own_name}: {}. \"apt-mark showhold\" lists held packages, and \"apt-get \
+            "apt has kept back some packages on {own_name}: {}. \"apt-mark showhold\" lists held packages, and \"apt-get \
              --simulate install {}\" shows any other cause",
             updates.kept_back.join(", "),
             updates.kept_back[0]

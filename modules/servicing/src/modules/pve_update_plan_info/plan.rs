@@ -53,9 +53,9 @@ pub(super) fn plan(args: &Args) -> anyhow::Result<Plan> {
         };
         let updates = Updates::deserialize(result).with_context(invalid_result)?;
         let is_due = updates.is_due.with_context(invalid_result)?;
-        let reboots = settings.reboot && !updates.reboot_reasons().is_empty();
+        let will_reboot = settings.reboot && !updates.reboot_reasons().is_empty();
         ensure!(
-            !(reboots && settings.is_controller),
+            !(will_reboot && settings.is_controller),
             "this playbook is running on {name}, which needs a reboot. Nothing was changed. Run the playbook from \
              another host, or use -e pve_update_reboot=never and reboot {name} yourself"
         );
@@ -63,7 +63,7 @@ pub(super) fn plan(args: &Args) -> anyhow::Result<Plan> {
         if is_due && (needs_update || updates.is_in_maintenance || settings.reboot) {
             due_nodes.push(((!updates.is_in_maintenance, !updates.has_monitor), name.clone()));
         }
-        ignore.insert(name.clone(), ignored_checks(&settings.ignore, reboots));
+        ignore.insert(name.clone(), ignored_checks(&settings.ignore, will_reboot));
         may_reboot.extend(settings.reboot.then(|| name.clone()));
         report.push(format!("{name}: {}", updates.report_line(settings.reboot)));
     }
@@ -71,13 +71,13 @@ pub(super) fn plan(args: &Args) -> anyhow::Result<Plan> {
     Ok(Plan { order: due_nodes.into_iter().map(|(_, name)| name).collect(), ignore, may_reboot, report })
 }
 
-fn ignored_checks(requested: &[String], reboots: bool) -> IgnoredChecks {
+fn ignored_checks(requested: &[String], will_reboot: bool) -> IgnoredChecks {
     // A node that an earlier run left out of service is not powered off.
     let always_ignored =
         requested.iter().map(|id| id.trim()).filter(|id| !id.is_empty()).chain(["maintenance-forecast"]);
     // It does not matter if quorum or Ceph depends on a node that stays powered on. Both are still checked before a
     // reboot, because an update can require one unexpectedly.
-    let ignored_without_reboot = ["quorum-forecast", "ceph-forecast"].into_iter().filter(|_| !reboots);
+    let ignored_without_reboot = ["quorum-forecast", "ceph-forecast"].into_iter().filter(|_| !will_reboot);
     IgnoredChecks {
         packages: always_ignored.clone().chain(ignored_without_reboot).map(str::to_owned).collect(),
         reboot: always_ignored.map(str::to_owned).collect(),

@@ -31,8 +31,8 @@ pub fn run(node: &Node, args: Args, check_mode: bool) -> Result<Outcome, Failure
     let accepted = comma_list::split(&args.accept);
     checks::ensure_known(release, &accepted)?;
     names::ensure_root(node)?;
-    // pmxcfs may be down in the middle of an upgrade. The node's own upgrade record then shows that this is the right
-    // node.
+    // pmxcfs may be down in the middle of an upgrade. In that case the local upgrade record is enough to confirm that
+    // this is the right node.
     if let Some(conf) = observe::shared_conf_if_mounted(node).ok().flatten()
         && conf.cluster_name() != Some(&args.cluster_name)
     {
@@ -51,8 +51,8 @@ pub fn run(node: &Node, args: Args, check_mode: bool) -> Result<Outcome, Failure
     let stage = session.inspect("read the upgrade stage", upgrade::stage)?;
     let (changed, msg, manual_steps) = match (session.unfinished.take(), args.state) {
         (Some(text), _) => (true, text, Vec::new()),
-        (None, State::Finished) => close(&mut session, release, stage, check_mode)?,
-        (None, State::Complete) => complete(&mut session, release, check_mode)?,
+        (None, State::Finished) => close_node_upgrade(&mut session, release, stage, check_mode)?,
+        (None, State::Complete) => complete_cluster_upgrade(&mut session, release, check_mode)?,
         (None, State::Present | State::Resumed) => {
             let is_due = match stage {
                 Some(Stage::Installing) => true,
@@ -111,7 +111,7 @@ fn may_begin(node: &Node, args: &Args, check_mode: bool) -> anyhow::Result<bool>
 
 type StateResult = Result<(bool, String, Vec<String>), Failure>;
 
-fn close(
+fn close_node_upgrade(
     session: &mut Session<'_>,
     release: &Release,
     stage: Option<Stage>,
@@ -128,7 +128,7 @@ fn close(
     Ok((stage.is_some(), format!("manual steps remaining: {}", manual_steps.len()), manual_steps))
 }
 
-fn complete(session: &mut Session<'_>, release: &Release, check_mode: bool) -> StateResult {
+fn complete_cluster_upgrade(session: &mut Session<'_>, release: &Release, check_mode: bool) -> StateResult {
     let deadline = session.deadline();
     if !check_mode {
         session.inspect("wait for HA to convert its groups", |node| {

@@ -129,9 +129,9 @@ fn all_findings_are_reported_together_and_only_mandatory_ones_cannot_be_accepted
 #[test]
 fn node_is_upgraded_once_and_is_finished_only_after_its_reboot() {
     let fake = member();
-    let mut check = invocation(&MODULE, json!({"cluster_name": "oracle", "to": 9}));
-    check.check_mode = true;
-    assert_eq!(fields(run_module(run, &fake.node(), &check))["changed"], true);
+    let mut check_mode_call = invocation(&MODULE, json!({"cluster_name": "oracle", "to": 9}));
+    check_mode_call.check_mode = true;
+    assert_eq!(fields(run_module(run, &fake.node(), &check_mode_call))["changed"], true);
     assert_eq!(call(&fake, "resumed")["changed"], false);
     assert_eq!(fake.machine().read(LIST), OLD_SOURCES);
 

@@ -20,7 +20,7 @@ pub static MODULE: Module =
     Module { spec: &spec::SPEC, run: |call| module_support::requirements::on_proxmox(call, run) };
 
 /// Runs the module with validated arguments.
-pub fn run(node: &Node, args: Args, _is_check: bool) -> Result<Outcome, Failure> {
+pub fn run(node: &Node, args: Args, _check_mode: bool) -> Result<Outcome, Failure> {
     let mut steps = Steps::start(node);
     let result = inspect(node, args, &mut steps);
     steps.finish(node, result)

@@ -1,5 +1,5 @@
-//! Tests that guests start in their startup order across all nodes, that HA waits for them, and that success means they
-//! are running.
+//! Tests that guests start in their startup order across all nodes, that HA waits for them, and that success is only
+//! reported once they are running.
 
 use super::*;
 
@@ -118,7 +118,7 @@ fn ha_waits_for_the_ha_guests_of_other_members() {
     let result = start(&fake, &[]);
     assert_eq!(
         result["msg"],
-        "pve1 has started 100, 101; HA stays disarmed until the HA guests of pve2 are running or have been skipped"
+        "pve1 has started guest(s) 100, 101; HA stays disarmed until the HA guests on pve2 are running or have been skipped"
     );
     assert!(!is_armed(&fake));
     fake.node().sleep(Duration::from_secs(100));
@@ -253,7 +253,7 @@ fn without_wait_the_boot_unit_starts_the_selected_guests() {
     let args = json!({"cluster_name": "oracle", "skip": ["101"], "wait": false});
     assert_eq!(
         fields(run_module(pve_start::run, &fake.node(), &invocation(&pve_start::MODULE, args)))["msg"],
-        "pve1 is starting 100"
+        "pve1 is starting guest(s) 100"
     );
     assert!(running(&fake).is_empty() && fake.machine().is_active("sddc-pve-start.service"));
     start::at_boot(&fake.node()).unwrap();

@@ -1,4 +1,4 @@
-//! Tests that a restored cluster is released only as far as is safe.
+//! Tests that a restored cluster releases only those guests and jobs that are safe to run.
 
 use super::*;
 

@@ -15,7 +15,8 @@ use super::releases::{self, Release, display_name};
 use super::{PACKAGE, has_daemons, has_source, inspect, installed_release, package_problems};
 use crate::upgrade::{self, sources};
 
-/// The IDs of the findings that guest I/O would pause: the first for a monitor or metadata server, the second for OSDs.
+/// The IDs of the checks that fail if a restart would pause guest I/O: the first for a monitor or metadata server, the
+/// second for OSDs.
 pub const PAUSE_IDS: [&str; 2] = ["ceph-pauses", "ceph-min-size"];
 
 /// The data that the checks evaluate.
@@ -104,14 +105,13 @@ fn is_upgrade_supported(subject: &Subject<'_>) -> anyhow::Result<Finding> {
     if let Err(error) = upgrade::ensure_not_in_progress(node) {
         return Finding::failed(error.to_string(), "do not set pve_upgrade_ceph for that run");
     }
-    let proxmox = packages::pve_version(node)?.context("pve-manager is not installed")?;
+    let pve_version = packages::pve_version(node)?.context("pve-manager is not installed")?;
     let mut requirements = Vec::new();
     for release in &path {
-        let Some((_, minimum)) = release.proxmox.iter().find(|(major, _)| *major == proxmox.major) else {
+        let Some((_, minimum)) = release.proxmox.iter().find(|(major, _)| *major == pve_version.major) else {
             let finding = format!(
                 "Ceph {} is not available for Proxmox VE {}",
-                display_name(release.number),
-                proxmox.major
+                display_name(release.number), pve_version.major
             );
             return Finding::failed(
                 finding,

@@ -79,7 +79,7 @@ pub(super) fn daemon_hosts(node: &Node) -> anyhow::Result<BTreeSet<String>> {
     Ok(hosts.map(|host| node_name(host).to_owned()).collect())
 }
 
-/// Returns those of the given manager modules that are enabled.
+/// Returns the enabled manager modules among `names`.
 pub(super) fn enabled_modules(node: &Node, names: &[&'static str]) -> anyhow::Result<Vec<Module>> {
     if names.is_empty() {
         return Ok(Vec::new());
@@ -88,11 +88,11 @@ pub(super) fn enabled_modules(node: &Node, names: &[&'static str]) -> anyhow::Re
     let is_enabled = |name: &&&str| {
         map["modules"].as_array().is_some_and(|enabled| enabled.iter().any(|entry| entry == **name))
     };
-    let module = |name: &&'static str| Module {
+    let to_module = |name: &&'static str| Module {
         name,
         is_used: *name != DEFAULT_MODULE || map["services"].get(name).is_some(),
     };
-    Ok(names.iter().filter(is_enabled).map(module).collect())
+    Ok(names.iter().filter(is_enabled).map(to_module).collect())
 }
 
 /// Returns whether a manager is active and has started its modules.

@@ -22,7 +22,7 @@ use serde_json::Value;
 use tools::apt::{self, Change};
 use tools::{ceph, packages, services};
 
-use super::dist_upgrade::{complete, version_mismatch};
+use super::dist_upgrade::{install_remaining, version_mismatch};
 use super::sources;
 use crate::maintenance::update;
 use inspect::{filesystems, oldest_of, query_json, release_of, required_osd_release};
@@ -108,7 +108,7 @@ fn package_problems(node: &Node, to: u32, changes: &[Change]) -> anyhow::Result<
     if let Some(Change { from: Some(from), to: Some(new_version), .. }) =
         changes.iter().find(|candidate| candidate.name == PACKAGE)
     {
-        for (since, minimum) in releases::find(to)?.successors {
+        for (since, minimum) in releases::find(to)?.version_constraints {
             if packages::is_at_least(node, from, since)?
                 && !packages::is_at_least(node, new_version, minimum)?
             {
@@ -254,7 +254,7 @@ fn run_part(run: &mut Run<'_>, request: &Request) -> anyhow::Result<Value> {
     Ok(Value::Null)
 }
 
-/// Disables the manager modules that the new release lacks, and resets the limit of three starts for this node's
+/// Disables the manager modules that the new release lacks, and resets systemd's start rate limit for this node's
 /// managers. Returns the disabled modules.
 ///
 /// Managers restart whenever their modules change, and also when a monitor is upgraded. They then run whichever release
@@ -280,7 +280,7 @@ fn install(run: &mut Run<'_>, to: u32) -> anyhow::Result<()> {
         Ok(((), changed.join(", ")))
     })?;
     run.step("install the packages of Ceph", |run| {
-        complete(run, |_| Ok(()), |node, changes| package_problems(node, to, changes))
+        install_remaining(run, |_| Ok(()), |node, changes| package_problems(node, to, changes))
     })?;
     // `pveceph install` finishes with the same step.
     run.step("let Proxmox VE load the new library", |run| {
@@ -289,8 +289,8 @@ fn install(run: &mut Run<'_>, to: u32) -> anyhow::Result<()> {
     })
 }
 
-/// Waits until all daemons earlier in the upgrade order run the new release. Ceph does not support a daemon that is
-/// newer than those.
+/// Waits until all daemons earlier in the upgrade order run the new release. Ceph does not support upgrading daemons
+/// out of order.
 fn ensure_upgrade_order(run: &Run<'_>, request: &Request) -> anyhow::Result<()> {
     let to = request.to;
     ensure!(

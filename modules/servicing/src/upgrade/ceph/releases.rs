@@ -1,4 +1,4 @@
-//! The Ceph releases that can be upgraded to, with their requirements. To support another release, add an entry to
+//! The supported target releases of Ceph, with their requirements. To support another release, add an entry to
 //! [`RELEASES`].
 
 use anyhow::Context;
@@ -16,7 +16,7 @@ pub struct Release {
     /// immediate predecessor.
     pub from: &'static [(u32, &'static str)],
     /// Pairs of versions. A node with at least the first version must be upgraded to at least the second.
-    pub successors: &'static [(&'static str, &'static str)],
+    pub version_constraints: &'static [(&'static str, &'static str)],
     /// Manager modules that were removed in this release.
     pub removed_modules: &'static [&'static str],
     /// Whether the release supports OSDs that use FileStore.
@@ -29,7 +29,7 @@ const RELEASES: &[Release] = &[
         number: 17,
         proxmox: &[(7, "7.2"), (8, "8.0")],
         from: &[(16, "16.2")],
-        successors: &[],
+        version_constraints: &[],
         removed_modules: &[],
         has_filestore: true,
     },
@@ -37,7 +37,7 @@ const RELEASES: &[Release] = &[
         number: 18,
         proxmox: &[(8, "8.0")],
         from: &[(17, "17.2")],
-        successors: &[],
+        version_constraints: &[],
         removed_modules: &[],
         has_filestore: false,
     },
@@ -45,7 +45,7 @@ const RELEASES: &[Release] = &[
         number: 19,
         proxmox: &[(8, "8.2.8"), (9, "9.0")],
         from: &[(18, "18.2")],
-        successors: &[],
+        version_constraints: &[],
         removed_modules: &[],
         has_filestore: false,
     },
@@ -54,7 +54,7 @@ const RELEASES: &[Release] = &[
         proxmox: &[(9, "9.1.4")],
         from: &[(18, "18.2"), (19, "19.2.3-pve3")],
         // Earlier versions cannot read the keys that 19.2.6 creates.
-        successors: &[("19.2.6", "20.2.4")],
+        version_constraints: &[("19.2.6", "20.2.4")],
         removed_modules: &["restful", "zabbix"],
         has_filestore: false,
     },

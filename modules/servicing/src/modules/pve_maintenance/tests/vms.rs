@@ -108,7 +108,7 @@ fn after_a_late_migration_error_a_vm_is_resumed_unless_it_was_paused_before() {
         });
         let result = call(&fake, args("present"));
         assert!(
-            result["changed"] == true && result["warnings"].to_string().contains("to clean up"),
+            result["changed"] == true && result["warnings"].to_string().contains("manual cleanup"),
             "{result:?}"
         );
         assert_eq!(fake.machine().guests.paused.is_empty(), !was_paused);
