@@ -46,7 +46,7 @@ impl fmt::Display for View {
 /// Queries each node for its view of the cluster.
 pub fn inspect(lab: &Lab<'_>, nodes: &[Node]) -> Result<Vec<(Node, View)>> {
     let inspect_node = |node: &Node| -> Result<(Node, View)> {
-        // The exit status only repeats the quorum state, so ignore it and parse the output.
+        // The exit status is non-zero without quorum, so ignore it and parse the output.
         let quorum = lab.exec(*node, &["corosync-quorumtool", "-s"])?;
         let mut view = parse_quorum(&String::from_utf8_lossy(&quorum.stdout));
         let links = lab.exec(*node, &["corosync-cfgtool", "-n"])?;
@@ -73,7 +73,7 @@ pub fn problems(views: &[(Node, View)], links: u8) -> Vec<String> {
             let peers = view.links.get(&link).copied().unwrap_or(0);
             if peers + 1 != views.len() {
                 problems.push(format!(
-                    "link {link} of {node} connects {peers} peers, expected {}",
+                    "link {link} of {node} reaches {peers} of {} peers",
                     views.len() - 1
                 ));
             }
@@ -166,7 +166,7 @@ nodeid: 7 reachable
         assert_eq!(problems_after(|view| view.members = 2), ["pve2 sees 2 members, expected 3"]);
         assert_eq!(
             problems_after(|view| view.links = [(0, 2), (1, 1)].into()),
-            ["link 1 of pve2 connects 1 peers, expected 2"]
+            ["link 1 of pve2 reaches 1 of 2 peers"]
         );
         assert_eq!(
             problems_after(|view| view.digest = "b".into()),

@@ -55,7 +55,7 @@ cargo xtask lab COMMAND
 
 The nodes are pve1, pve2, … at 10.88.0.11, … (link 0) and 10.89.0.11, … (link 1). SDDC_PVE_LAB=1 selects a second
 lab at 10.90.0.11 and 10.91.0.11, and so on up to 9. up, add, reset and selftest accept --emulator FILE instead of
-building pve-lab. The key, known hosts and inventory are in target/lab, followed by the lab's number if it has one.
+building pve-lab. The key, known hosts and inventory are in target/lab (with the lab number appended, if set).
 ";
 
 /// Runs a `lab` subcommand.
@@ -85,8 +85,8 @@ pub fn run(project: &Project, args: &[String]) -> Result<()> {
             }
             status::print()?;
         }
-        ("add" | "reset", nodes) => {
-            let mut options = Options::parse(nodes, &["--disks", "--emulator"])?;
+        ("add" | "reset", options) => {
+            let mut options = Options::parse(options, &["--disks", "--emulator"])?;
             let mut lab = open(project)?;
             lab.disks = options.number("--disks")?;
             options.apply_emulator(&mut lab)?;

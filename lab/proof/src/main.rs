@@ -48,7 +48,7 @@ fn run(args: &[String]) -> Result<()> {
         ["large", ..] => large::run(&project, rest),
         ["measure", ..] => measure::run(&project, rest),
         ["soak", ..] => soak::run(&project, rest),
-        // The short soak run that the test command uses.
+        // The short soak run that is part of `cargo xtask test`.
         ["layer", "soak"] => soak::run_short(&project),
         _ => bail!("invalid arguments {args:?}: run `cargo xtask` to list the commands"),
     }

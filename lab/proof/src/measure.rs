@@ -31,11 +31,11 @@ const PREFLIGHT_LIMIT: Duration = Duration::from_secs(1);
 /// Script that runs a module repeatedly and prints each duration in microseconds, with only shell overhead between the
 /// two clock readings. The last line is the CPU time of all runs in seconds, including their child processes.
 const TIMING_SCRIPT: &str = r#"TIMEFORMAT='%3U %3S'
-look() { /root/pve "$2" - </root/pve.args >/root/pve.out; }
+run_once() { /root/pve "$2" - </root/pve.args >/root/pve.out; }
 all() {
   for i in $(seq "$1"); do
     a=$EPOCHREALTIME
-    look "$@" || exit 1
+    run_once "$@" || exit 1
     b=$EPOCHREALTIME
     echo $((${b/./} - ${a/./}))
   done
@@ -160,10 +160,10 @@ pub fn run(project: &Project, args: &[String]) -> Result<()> {
 
 fn run_site(project: &Project, method: &str) -> Result<(Duration, Vec<Step>)> {
     // Pass the variables in a file, because every user can read a command line.
-    let vars = project.lab().join("measure.json");
+    let vars_file = project.lab().join("measure.json");
     let content = json!({"pve_join_method": method, "pve_join_password": PASSWORD});
-    fs::write(&vars, content.to_string()).with_context(|| format!("cannot write {}", vars.display()))?;
-    let play = playbook(project, "site.yml", &["-e", &format!("@{}", vars.display())]);
+    fs::write(&vars_file, content.to_string()).with_context(|| format!("cannot write {}", vars_file.display()))?;
+    let play = playbook(project, "site.yml", &["-e", &format!("@{}", vars_file.display())]);
     let start = Instant::now();
     let steps = steps::timed(project, play, Cmd::run)?;
     Ok((start.elapsed(), steps))
@@ -205,7 +205,7 @@ fn module_rows(
 /// Returns the CPU time and the elapsed time of a module, run without Ansible or SSH.
 fn time_module(lab: &Lab<'_>, node: Node, module: &str, args: &Value) -> Result<(Duration, Duration)> {
     lab.write(node, "/root/pve.args", &json!({ "ANSIBLE_MODULE_ARGS": args }).to_string())?;
-    let output = lab.exec_checked(node, &["bash", "-c", TIMING_SCRIPT, "look", &RUNS.to_string(), module])?;
+    let output = lab.exec_checked(node, &["bash", "-c", TIMING_SCRIPT, "run_once", &RUNS.to_string(), module])?;
     let (runs, total) = output.trim_end().rsplit_once('\n').context("no run was timed")?;
     let durations = runs.lines().map(|line| Ok(Duration::from_micros(line.trim().parse()?)));
     let elapsed = median(durations.collect::<Result<_>>()?).context("no run was timed")?;

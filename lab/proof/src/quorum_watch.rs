@@ -63,7 +63,7 @@ pub fn stop_and_verify(lab: &Lab<'_>, nodes: &[Node]) -> Result<usize> {
         let lost = losses(&samples);
         ensure!(lost.is_empty(), "{node} lost quorum in the samples {lost:?}; all samples: {samples:?}");
         let gap = longest_gap(&samples);
-        ensure!(gap < MAX_GAP_SECONDS, "{node} was not watched for {gap:.0} s");
+        ensure!(gap < MAX_GAP_SECONDS, "the samples from {node} have a gap of {gap:.0} s");
         println!(
             "  {node}: {} samples, {quorate_count} of them quorate, at most {gap:.1} s apart",
             samples.len()

@@ -1,6 +1,6 @@
-//! `cargo xtask soak [--rounds N] [--write] [--restart]`: repeatedly runs the playbooks that form, extend, rejoin,
-//! remove and reset on three nodes, and checks for leaks after each round. Results are stored, so an interrupted run
-//! resumes with the next round. `counters` defines what counts as a leak.
+//! `cargo xtask soak [--rounds N] [--write] [--restart]`: checks for leaks on three nodes. Each round forms a cluster,
+//! adds a node, rejoins it, removes it, and resets the cluster. Results are stored, so an interrupted run resumes with
+//! the next round. `counters` defines what counts as a leak.
 
 mod counters;
 mod record;
@@ -22,7 +22,7 @@ use xtask::{stage, venv};
 
 const USAGE: &str = "usage: cargo xtask soak [--rounds N] [--write] [--restart]";
 const ROUNDS: usize = 50;
-/// The number of rounds in the long test. Two are enough to show that reset nodes can form a cluster again.
+/// The number of rounds in the short run. Two are enough to show that reset nodes can form a cluster again.
 const SHORT_RUN_ROUNDS: usize = 2;
 const NODES: u8 = 3;
 const LINKS: u8 = 2;
@@ -45,7 +45,7 @@ pub fn run(project: &Project, args: &[String]) -> Result<()> {
     soak(project, &options)
 }
 
-/// Runs the short soak test that the test command uses.
+/// Runs the short soak test that is part of `cargo xtask test`.
 pub fn run_short(project: &Project) -> Result<()> {
     stage::for_tests(project)?;
     soak(project, &Options { rounds: SHORT_RUN_ROUNDS, should_write: false, should_restart: true })
@@ -110,7 +110,7 @@ fn run_remaining_rounds(
     Ok(())
 }
 
-/// Returns a checksum over the staged collection. Stored rounds only count for the build that they ran with.
+/// Returns a checksum over the staged collection. Stored rounds are only valid for the build that produced them.
 fn collection_checksum(project: &Project) -> Result<String> {
     let script = "find . -type f -print0 | sort -z | xargs -0 sha256sum | sha256sum";
     let sum = Cmd::new("sh").args(["-c", script]).dir(project.staged()).read()?;
@@ -165,7 +165,7 @@ impl<'a> Setup<'a> {
     /// Runs one round, which starts and ends with standalone nodes.
     fn run_round(&self, number: usize, machine_ids: &str, record: &Record) -> Result<Round> {
         let nodes = &self.nodes;
-        let before = self.cpu_time()?;
+        let cpu_before = self.cpu_time()?;
         let mut round = Round {
             number,
             machine_ids: machine_ids.to_owned(),
@@ -173,9 +173,9 @@ impl<'a> Setup<'a> {
             ..Round::default()
         };
         let start = Instant::now();
-        let mut timed = |label: &str, playbook: &str, hosts: u8, vars: &[&str]| -> Result<()> {
+        let mut timed = |label: &str, playbook: &str, host_count: u8, vars: &[&str]| -> Result<()> {
             let start = Instant::now();
-            self.run_playbook(label, playbook, hosts, vars)?;
+            self.run_playbook(label, playbook, host_count, vars)?;
             round.plays.push((label.to_owned(), start.elapsed().as_secs_f64()));
             Ok(())
         };
@@ -192,7 +192,7 @@ impl<'a> Setup<'a> {
         self.verify_standalone()?;
         let standalone = self.collect_counters(record, machine_ids, |round| &round.standalone)?;
         round.seconds = start.elapsed().as_secs_f64();
-        round.cpu_seconds = self.cpu_time()? - before;
+        round.cpu_seconds = self.cpu_time()? - cpu_before;
         round.load_after = load_average()?;
         let with_phase = |phase: &'static str, leaks: Vec<String>| {
             leaks.into_iter().map(move |leak| format!("{phase}: {leak}"))
@@ -232,12 +232,12 @@ impl<'a> Setup<'a> {
         Ok(())
     }
 
-    /// Runs a playbook on the first `hosts` lab nodes, and fails if the playbook fails.
-    fn run_playbook(&self, label: &str, playbook: &str, hosts: u8, vars: &[&str]) -> Result<()> {
+    /// Runs a playbook on the first `host_count` lab nodes, and fails if the playbook fails.
+    fn run_playbook(&self, label: &str, playbook: &str, host_count: u8, vars: &[&str]) -> Result<()> {
         let path = self.dir.join(format!("{label}.log"));
         let log = fs::File::create(&path).with_context(|| format!("cannot write {}", path.display()))?;
         let inventory =
-            if hosts == 2 { self.two_node_inventory.clone() } else { self.project.lab_inventory() };
+            if host_count == 2 { self.two_node_inventory.clone() } else { self.project.lab_inventory() };
         let vars = vars.iter().flat_map(|var| ["-e", var]);
         let status = venv::program(self.project, "ansible-playbook")
             .arg("-i")

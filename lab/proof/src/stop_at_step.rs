@@ -17,46 +17,46 @@ pub const UNIT: &str = "sddc-pve-operation.service";
 /// uses inotify to see every journal update and runs at a higher priority than the operation.
 const WATCHER_SCRIPT: &str = r#"
 import ctypes, glob, json, os, select, signal, sys, time
-kind, wanted, limit = sys.argv[1], sys.argv[2], time.monotonic() + float(sys.argv[3])
-folder = "/var/lib/sddc-pve/operations"
+kind, target, deadline = sys.argv[1], sys.argv[2], time.monotonic() + float(sys.argv[3])
+directory = "/var/lib/sddc-pve/operations"
 os.umask(0o077)
-os.makedirs(folder, exist_ok=True)
+os.makedirs(directory, exist_ok=True)
 try:
     os.nice(-10)
 except OSError:
     pass
 libc = ctypes.CDLL(None)
 events = libc.inotify_init1(0o4000)
-libc.inotify_add_watch(events, folder.encode(), 0x80)
+libc.inotify_add_watch(events, directory.encode(), 0x80)
 # A named step is also searched for in an interrupted operation, because the next run may resume it.
-seen = set(glob.glob(folder + "/*.json")) if wanted.isdigit() else set()
+seen = set(glob.glob(directory + "/*.json")) if target.isdigit() else set()
 print("ready", flush=True)
 
 def reached(steps):
-    if wanted.isdigit():
-        return int(wanted) if len(steps) >= int(wanted) else None
-    return next((number for number, step in enumerate(steps, 1) if step["name"].startswith(wanted)), None)
+    if target.isdigit():
+        return int(target) if len(steps) >= int(target) else None
+    return next((number for number, step in enumerate(steps, 1) if step["name"].startswith(target)), None)
 
-def stopped():
+def pause_operation():
     found = False
     for process in glob.glob("/proc/[0-9]*/cmdline"):
         try:
             with open(process) as file:
-                words = file.read().split("\0")
+                argv = file.read().split("\0")
         except OSError:
             continue
-        if "__operation" in words and words[0].startswith("/usr/local/lib/sddc-pve/"):
+        if "__operation" in argv and argv[0].startswith("/usr/local/lib/sddc-pve/"):
             os.kill(int(process.split("/")[2]), signal.SIGSTOP)
             found = True
     return found
 
-while time.monotonic() < limit:
+while time.monotonic() < deadline:
     select.select([events], [], [], 0.5)
     try:
         os.read(events, 65536)
     except BlockingIOError:
         pass
-    for path in set(glob.glob(folder + "/*.json")) - seen:
+    for path in set(glob.glob(directory + "/*.json")) - seen:
         try:
             with open(path) as file:
                 journal = json.load(file)
@@ -64,20 +64,20 @@ while time.monotonic() < limit:
                 continue
             step = reached(journal["steps"])
             if journal["state"] != "running":
-                if wanted.isdigit():
+                if target.isdigit():
                     print("ended", flush=True)
                     sys.exit()
                 # The step may belong to the next operation.
                 seen.add(path)
                 continue
-            if step is None or not stopped():
+            if step is None or not pause_operation():
                 continue
             with open(path) as file:
                 journal = json.load(file)
         except (OSError, ValueError):
             continue
         late = len(journal["steps"]) - step
-        print("struck", journal["id"], late, journal["steps"][step - 1]["name"], flush=True)
+        print("paused", journal["id"], late, journal["steps"][step - 1]["name"], flush=True)
         sys.exit()
 print("nothing", flush=True)
 "#;
@@ -168,7 +168,7 @@ fn parse(text: &str) -> Result<Option<Paused>> {
     let mut fields = text.trim().splitn(4, ' ');
     match (fields.next(), fields.next(), fields.next(), fields.next()) {
         (Some("ended"), None, ..) => Ok(None),
-        (Some("struck"), Some(id), Some(late), Some(name)) => {
+        (Some("paused"), Some(id), Some(late), Some(name)) => {
             Ok(Some(Paused { id: id.to_owned(), steps_late: late.parse()?, name: name.to_owned() }))
         }
         _ => bail!("unexpected output from the watcher: {text:?}"),
@@ -206,9 +206,9 @@ mod tests {
     #[test]
     fn watcher_output_is_parsed() {
         assert_eq!(parse("ended\n").unwrap(), None);
-        let paused = parse("struck 17-join-3 0 wait for quorum\n").unwrap().unwrap();
+        let paused = parse("paused 17-join-3 0 wait for quorum\n").unwrap().unwrap();
         assert_eq!((paused.steps_late, paused.name.as_str()), (0, "wait for quorum"));
-        for text in ["", "nothing\n", "struck 17-join-3 0\n"] {
+        for text in ["", "nothing\n", "paused 17-join-3 0\n"] {
             assert!(parse(text).is_err(), "{text:?}");
         }
     }

@@ -6,7 +6,7 @@
   vars:
     first: "{{ groups.proxmox_nodes[0] }}"
     joiners: "{{ groups.proxmox_nodes[1:] }}"
-    way: "{{ (methods | default({}))[inventory_hostname] | default(method) }}"
+    join_method: "{{ (methods | default({}))[inventory_hostname] | default(method) }}"
     member: "{{ hostvars[first].node.info }}"
     credentials: {ticket: ticket, ssh: ssh_key, token: token}
   module_defaults:
@@ -31,27 +31,27 @@
     - name: Admit the nodes in one call
       sddc.pve.pve_cluster_member:
         nodes: "{{ joiners | map('extract', hostvars, ['request', 'join_request']) | list }}"
-      when: inventory_hostname == first and way == 'brokered'
+      when: inventory_hostname == first and join_method == 'brokered'
       register: admission
 
     - name: Issue a credential for each node
       sddc.pve.pve_join_credential:
-        type: "{{ credentials[way] }}"
+        type: "{{ credentials[join_method] }}"
         node: "{{ request.join_request.name }}"
         public_key: "{{ request.join_request.public_key }}"
       delegate_to: "{{ first }}"
-      when: inventory_hostname != first and way in credentials
+      when: inventory_hostname != first and join_method in credentials
       register: issued
 
     - name: Join the cluster
       sddc.pve.pve_cluster_join:
-        method: "{{ way }}"
+        method: "{{ join_method }}"
         peer: "{{ hostvars[first].created.address }}"
         fingerprint: "{{ hostvars[first].created.fingerprint }}"
         host_keys: "{{ member.host_keys | map(attribute='algorithm') | zip(member.host_keys | map(attribute='key')) | map('join', ' ') }}"
         material: "{{ hostvars[first].admission.join_material[inventory_hostname] | default(omit) }}"
         credential: "{{ issued.credential | default(omit) }}"
-        password: "{{ root_password if way in ['api', 'expect'] else omit }}"
+        password: "{{ root_password if join_method in ['api', 'expect'] else omit }}"
       when: inventory_hostname != first
 
     - name: Verify that the cluster is healthy

@@ -187,7 +187,7 @@ fn exit_with_failure(failure: Failure) -> ! {
 }
 
 /// Returns the arguments to report under `invocation`. The values of unknown options are masked, because such an option
-/// may be a misspelt secret one.
+/// may be a misspelling of a secret option.
 fn reported_arguments(checked: &Checked) -> Map<String, Value> {
     let mut reported = checked.params.clone();
     for path in &checked.unsupported {

@@ -37,7 +37,8 @@ pub struct Invocation {
     pub diff_mode: bool,
     /// The number of `-v` flags.
     pub verbosity: u8,
-    /// The temporary directory that Ansible created for this task and later removes. It is `None` on the fast path.
+    /// The temporary directory that Ansible created for this task and later removes. It is `None` if Ansible did not
+    /// create one.
     pub tmpdir: Option<PathBuf>,
     /// The unexpanded path under which Ansible creates its temporary directories on this host.
     pub remote_tmp: Option<String>,

@@ -73,7 +73,7 @@ pub struct Outcome {
     pub changed: bool,
     /// A one-sentence summary of what happened.
     pub msg: String,
-    /// The changes to show with `--diff`. They are omitted from the result otherwise.
+    /// The changes to show with `--diff`. Without that option, they are omitted from the result.
     pub diff: Vec<Diff>,
     /// The warnings to show to the user.
     pub warnings: Vec<String>,
@@ -119,7 +119,7 @@ impl Outcome {
         self
     }
 
-    /// Adds a diff. It can be called more than once.
+    /// Adds a diff. An outcome can have several.
     #[must_use]
     pub fn diff(mut self, diff: Diff) -> Outcome {
         self.diff.push(diff);

@@ -148,8 +148,8 @@ fn signal_produces_a_single_failed_result() {
 #[test]
 fn deferred_signal_lets_the_current_step_finish_but_not_the_next_one_start() {
     for _ in 0..5 {
-        let (result, errors) = run_and_signal("step", "-TERM");
-        assert_eq!(errors, "step done\n");
+        let (result, stderr) = run_and_signal("step", "-TERM");
+        assert_eq!(stderr, "step done\n");
         assert_eq!(result["msg"], "interrupted by SIGTERM before the task finished: run the task again");
     }
 }
@@ -160,15 +160,15 @@ fn run_and_signal(action: &str, signal: &str) -> (Value, String) {
     let mut stdin = child.stdin.take().expect("a pipe");
     stdin.write_all(json!({"action": action}).to_string().as_bytes()).expect("written");
     drop(stdin);
-    let mut errors = BufReader::new(child.stderr.take().expect("a pipe"));
+    let mut stderr = BufReader::new(child.stderr.take().expect("a pipe"));
     let mut ready = String::new();
-    errors.read_line(&mut ready).expect("the module should start");
+    stderr.read_line(&mut ready).expect("the module should start");
     assert_eq!(ready, "started\n");
     let kill_status =
         Command::new("kill").args([signal, &child.id().to_string()]).status().expect("kill should start");
     assert!(kill_status.success());
     let mut rest = String::new();
-    errors.read_to_string(&mut rest).expect("read");
+    stderr.read_to_string(&mut rest).expect("read");
     (single_result(&child.wait_with_output().expect("the probe should exit")), rest)
 }
 
@@ -177,9 +177,9 @@ fn closed_standard_output_does_not_cause_a_panic() {
     let mut child = start(&["-"]);
     drop(child.stdout.take());
     child.stdin.take().expect("a pipe").write_all(b"{}").expect("written");
-    let mut errors = String::new();
-    child.stderr.take().expect("a pipe").read_to_string(&mut errors).expect("read");
-    assert_eq!(errors, "");
+    let mut stderr = String::new();
+    child.stderr.take().expect("a pipe").read_to_string(&mut stderr).expect("read");
+    assert_eq!(stderr, "");
     assert_eq!(child.wait().expect("the probe should exit").code(), Some(0));
 }
 

@@ -119,7 +119,7 @@ fn out_of_range_number_is_reported_at_any_depth() {
 }
 
 #[test]
-fn numbers_in_range_absent_or_outside_options_are_accepted() {
+fn range_check_accepts_valid_missing_and_undeclared_numbers() {
     let hosts = json!([{"links": [{"priority": 255}, {}], "info": {"count": -1}}]);
     assert_eq!(validation_error(json!({"count": 1, "ports": [65535], "hosts": hosts})), None);
 }

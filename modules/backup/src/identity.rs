@@ -6,8 +6,8 @@ use formats::guest_config;
 /// Returns the reason why the current guest is not the archived one, or `None` if they are the same guest.
 pub fn difference(archived: &[u8], current: &[u8]) -> Option<&'static str> {
     let [archived, current] = [archived, current].map(String::from_utf8_lossy);
-    if let Some((archived_id, current_id)) = uuid(&archived).zip(uuid(&current)) {
-        return (!archived_id.eq_ignore_ascii_case(current_id)).then_some("its UUID differs");
+    if let Some((archived_uuid, current_uuid)) = uuid(&archived).zip(uuid(&current)) {
+        return (!archived_uuid.eq_ignore_ascii_case(current_uuid)).then_some("its UUID differs");
     }
     let (archived, current) = (guest_config::parse(&archived), guest_config::parse(&current));
     let macs = |addresses: Vec<String>| {
@@ -26,9 +26,8 @@ pub fn difference(archived: &[u8], current: &[u8]) -> Option<&'static str> {
 }
 
 fn uuid(config: &str) -> Option<&str> {
-    let mut current = config.lines().take_while(|line| !line.starts_with('['));
-    current
-        .find_map(|line| line.strip_prefix("smbios1:"))?
+    let mut current_section = config.lines().take_while(|line| !line.starts_with('['));
+    current_section.find_map(|line| line.strip_prefix("smbios1:"))?
         .trim()
         .split(',')
         .find_map(|property| property.strip_prefix("uuid="))

@@ -8,7 +8,7 @@ use unicode_normalization::{UnicodeNormalization, is_nfc};
 
 const MIN_LENGTH: usize = 12;
 
-/// Fails if the password is too short, or contains characters that its owner would not type.
+/// Fails if the password is too short, or contains characters that are invisible or cannot be typed.
 pub fn ensure_usable(password: &SecretString) -> anyhow::Result<()> {
     let text = password.expose_secret();
     ensure!(

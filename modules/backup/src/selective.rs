@@ -54,13 +54,13 @@ pub fn plan(
          decrypt it with age and copy what you need"
     );
     let mut plan = Plan { node, archive, writes: Vec::new(), warnings: Vec::new() };
-    for name in items {
+    for item in items {
         // HA resource IDs such as `vm:100` are accepted too.
-        let id = name.strip_prefix("vm:").or(name.strip_prefix("ct:")).unwrap_or(name);
-        match (id.parse(), name.strip_prefix("storage:")) {
+        let id = item.strip_prefix("vm:").or(item.strip_prefix("ct:")).unwrap_or(item);
+        match (id.parse(), item.strip_prefix("storage:")) {
             (Ok(vmid), _) => plan.plan_guest(vmid)?,
             (_, Some(id)) => plan.plan_storage(id)?,
-            _ => plan.plan_file(name.strip_prefix("/etc/pve/").unwrap_or(name))?,
+            _ => plan.plan_file(item.strip_prefix("/etc/pve/").unwrap_or(item))?,
         }
     }
     Ok((plan.writes, plan.warnings))
@@ -128,7 +128,7 @@ impl<'a> Plan<'a> {
             .remove(&vmid)
             .with_context(|| format!("the archive does not contain guest {vmid}"))?;
         let existing = self.find_matching_guest(vmid)?;
-        let (own_name, members) = (names::own_name(node)?, observe::shared_conf(node)?.unwrap_or_default());
+        let (own_name, conf) = (names::own_name(node)?, observe::shared_conf(node)?.unwrap_or_default());
         // A replicated guest may have been migrated since the archive was created. If it were restored on its previous
         // node, its replication job would overwrite the newer disks with the older ones.
         let jobs = replication::jobs(&node.pmxcfs().read_bytes(replication::JOBS)?.unwrap_or_default());
@@ -136,16 +136,16 @@ impl<'a> Plan<'a> {
         let last_node = source.unwrap_or(guest.node);
         let target_node = match &existing {
             Some((name, _)) => name,
-            None if members.node(last_node).is_some() => last_node,
+            None if conf.node(last_node).is_some() => last_node,
             None => &own_name,
         };
         // The firewall rules are written first, so that the guest never runs without them.
-        let rules = format!("firewall/{vmid}.fw");
-        match self.archived_file(&rules) {
-            Some(content) => _ = self.plan_write(rules, content)?,
-            None if node.pmxcfs().exists(&format!("/{CLUSTER_FS_PATH}/{rules}"))? => {
+        let rules_path = format!("firewall/{vmid}.fw");
+        match self.archived_file(&rules_path) {
+            Some(content) => _ = self.plan_write(rules_path, content)?,
+            None if node.pmxcfs().exists(&format!("/{CLUSTER_FS_PATH}/{rules_path}"))? => {
                 self.warnings.push(format!(
-                    "/etc/pve/{rules} is not in the archive and remains in effect for guest {vmid}"
+                    "/etc/pve/{rules_path} is not in the archive and remains in effect for guest {vmid}"
                 ));
             }
             None => {}

@@ -1,6 +1,6 @@
 //! Two virtual machines that act as nodes without a bridge, with a kernel that supports bonds and VLANs. Each has two
 //! NICs on the lab's first network. Two more NICs connect the VMs directly, so that each is the other's LACP partner.
-//! The VMs share no store, so the emulator cannot form a cluster from them.
+//! The VMs have no shared store for pmxcfs, so the emulator cannot form a cluster from them.
 
 use std::fs;
 use std::io::{BufRead, BufReader, Write};

@@ -1,4 +1,4 @@
-//! A server as a hosting provider delivers it: a virtual machine whose firmware starts GRUB from its own disk. The
+//! A server as delivered by a hosting provider: a virtual machine whose firmware starts GRUB from its own disk. The
 //! scripts in `lab/proof/servers` build the disks.
 
 use std::fs::{self, File};
@@ -17,7 +17,8 @@ use xtask::command::{Cmd, tail};
 use xtask::project::Project;
 use xtask::tool;
 
-/// The kernel command line. A renamed kernel needs `nokaslr`; the other options reduce the load on the emulated CPU.
+/// The kernel command line. A kernel that is patched to report a Proxmox release only boots with `nokaslr`. The other
+/// options reduce the load on the emulated CPU.
 const KERNEL_OPTIONS: &str =
     "console=ttyS0 nokaslr norandmaps mitigations=off cryptomgr.notests init_on_alloc=0 audit=0";
 const FIRMWARE: &str = "/usr/share/OVMF/OVMF_CODE_4M.fd";

@@ -55,7 +55,7 @@ impl VmNetwork {
     fn ssh_options(&self) -> Vec<String> {
         let files =
             [("IdentityFile", self.key.clone()), ("UserKnownHostsFile", self.dir.join("known_hosts"))];
-        let files = files.map(|(option, file)| format!("-o{option}={}", file.display()));
+        let file_options = files.map(|(option, file)| format!("-o{option}={}", file.display()));
         // The VMs have new host keys, and only this host can reach them.
         let other_options = [
             "-oIdentitiesOnly=yes",
@@ -63,7 +63,7 @@ impl VmNetwork {
             "-oLogLevel=ERROR",
             "-oConnectTimeout=30",
         ];
-        files.into_iter().chain(other_options.map(str::to_owned)).collect()
+        file_options.into_iter().chain(other_options.map(str::to_owned)).collect()
     }
 }
 

@@ -9,8 +9,8 @@ use serde::{Deserialize, Serialize};
 
 use super::counters::NodeCounters;
 
-/// The fraction by which the CPU time of the last rounds may exceed that of the first rounds. It allows for other work
-/// that evicts the caches.
+/// The fraction by which the CPU time of the last rounds may exceed that of the first rounds. It allows for cache
+/// eviction by other processes on the host.
 pub const TOLERANCE: f64 = 0.25;
 /// The number of rounds that are compared at the start and at the end of a run.
 pub const COMPARED_ROUNDS: usize = 10;
@@ -47,7 +47,7 @@ pub struct Round {
     pub load_after: f64,
     /// The elapsed time of each play.
     pub plays: Vec<(String, f64)>,
-    /// The counters while the nodes formed a cluster.
+    /// The counters while the nodes were clustered.
     #[serde(rename = "together")]
     pub clustered: NodeCounters,
     /// The counters after the nodes were reset.

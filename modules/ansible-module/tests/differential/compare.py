@@ -44,16 +44,16 @@ def main() -> int:
     cases = [CaseGenerator(seed).case(table) for table in tables for seed in seeds]
     lines = "".join(json.dumps(case, ensure_ascii=False) + "\n" for case in cases)
     validator = arguments.validator or build()
-    done = subprocess.run([validator], input=lines.encode(), stdout=subprocess.PIPE, check=True)
+    process = subprocess.run([validator], input=lines.encode(), stdout=subprocess.PIPE, check=True)
     # Split as bytes, because str.splitlines would also split at Unicode line separators inside strings.
-    ours = [json.loads(line) for line in done.stdout.splitlines()]
+    our_results = [json.loads(line) for line in process.stdout.splitlines()]
 
     tally: collections.Counter[str] = collections.Counter()
     failures = 0
-    for index, (case, mine) in enumerate(zip(cases, ours, strict=True)):
+    for index, (case, ours) in enumerate(zip(cases, our_results, strict=True)):
         theirs = reference.validate(case)
         tally["accepted" if theirs["ok"] else "refused"] += 1
-        mismatches, rule = compare(case, theirs, mine)
+        mismatches, rule = compare(case, theirs, ours)
         if rule:
             tally[rule] += 1
         if mismatches:
@@ -62,7 +62,7 @@ def main() -> int:
                 report(seeds[index % len(seeds)], case, mismatches)
     print(
         f"{len(cases)} cases, {failures} mismatches: "
-        + ", ".join(f"{n} {what}" for what, n in sorted(tally.items()))
+        + ", ".join(f"{n} {label}" for label, n in sorted(tally.items()))
     )
     if (
         not arguments.table
@@ -86,48 +86,48 @@ def build() -> str:
         "--message-format",
         "json",
     ]
-    done = subprocess.run(command, stdout=subprocess.PIPE, check=True)
-    messages = [json.loads(line) for line in done.stdout.splitlines()]
+    process = subprocess.run(command, stdout=subprocess.PIPE, check=True)
+    messages = [json.loads(line) for line in process.stdout.splitlines()]
     return next(
         m["executable"] for m in messages if m.get("executable") and m["target"]["name"] == "validate"
     )
 
 
 def compare(
-    case: dict[str, Any], theirs: dict[str, Any], mine: dict[str, Any]
+    case: dict[str, Any], theirs: dict[str, Any], ours: dict[str, Any]
 ) -> tuple[list[Mismatch], str | None]:
     """Returns the mismatches, and the row of differences.md that was applied, if any."""
     rule = deliberate_difference(case, theirs)
     if rule in ("no JSON form", "64 bits", "crash"):
-        return ([] if not mine["ok"] else [("ok", False, True)]), rule
-    if rule in ("secret structures", "digits of other scripts"):
+        return ([] if not ours["ok"] else [("ok", False, True)]), rule
+    if rule in ("secret structures", "non-ASCII digits"):
         return [], rule
     found: list[Mismatch] = []
-    if theirs["ok"] != mine["ok"]:
-        found.append(("ok", theirs["ok"], mine["ok"]))
-    if not same(theirs["params"], mine["params"]):
-        found.append(("params", theirs["params"], mine["params"]))
+    if theirs["ok"] != ours["ok"]:
+        found.append(("ok", theirs["ok"], ours["ok"]))
+    if not same(theirs["params"], ours["params"]):
+        found.append(("params", theirs["params"], ours["params"]))
     expected = [[name, normalise_message(text)] for name, text in theirs["errors"]]
-    actual = [[name, normalise_message(text)] for name, text in mine["errors"]]
+    actual = [[name, normalise_message(text)] for name, text in ours["errors"]]
     if expected != actual:
-        found.append(("errors", theirs["errors"], mine["errors"]))
-    found.extend(compare_secrets(case, theirs, mine))
+        found.append(("errors", theirs["errors"], ours["errors"]))
+    found.extend(compare_secrets(case, theirs, ours))
     return found, rule
 
 
-def compare_secrets(case: dict[str, Any], theirs: dict[str, Any], mine: dict[str, Any]) -> list[Mismatch]:
+def compare_secrets(case: dict[str, Any], theirs: dict[str, Any], ours: dict[str, Any]) -> list[Mismatch]:
     """Compares secrets. We may find more (rows "converted secrets" and "every secret") but never fewer, and must mask them identically."""
-    secrets = set(mine["secrets"])
+    secrets = set(ours["secrets"])
     found: list[Mismatch] = []
     # Row "booleans are not secrets".
     if missing := {s for s in theirs["secrets"] if s and s not in ("True", "False")} - secrets:
         found.append(("secrets", missing, secrets))
-    converted = reference.secrets_in(case["argument_spec"], mine["params"])
+    converted = reference.secrets_in(case["argument_spec"], ours["params"])
     if theirs["ok"] and (extra := secrets - theirs["secrets"] - converted):
         found.append(("extra secrets", theirs["secrets"] | converted, extra))
-    expected = reference.masked(mine["params"], secrets)
-    if not same(expected, mine["masked"]):
-        found.append(("masked", expected, mine["masked"]))
+    expected = reference.masked(ours["params"], secrets)
+    if not same(expected, ours["masked"]):
+        found.append(("masked", expected, ours["masked"]))
     return found
 
 
@@ -138,7 +138,7 @@ def deliberate_difference(case: dict[str, Any], theirs: dict[str, Any]) -> str |
     if any(
         c.isdecimal() and not c.isascii() for value in leaves(case) if isinstance(value, str) for c in value
     ):
-        return "digits of other scripts"
+        return "non-ASCII digits"
     values = list(leaves(theirs["params"]))
     if not theirs["ok"] and any(
         literal in str(value) for value in leaves(case["params"]) for literal in ("b'x'", "1j")
@@ -182,7 +182,7 @@ def json_key(key: Any) -> str:
 
 
 def same(a: Any, b: Any) -> bool:
-    """Compares values including their scalar types: 1 differs from 1.0, but True equals 1 (row "whole booleans")."""
+    """Compares values including their scalar types: 1 differs from 1.0, but True equals 1 (row "integer booleans")."""
     a, b = plain(a), plain(b)
     if isinstance(a, dict) and isinstance(b, dict):
         return a.keys() == b.keys() and all(same(a[key], b[key]) for key in a)
@@ -194,15 +194,15 @@ def same(a: Any, b: Any) -> bool:
 
 
 def normalise_message(text: str) -> str:
-    """Normalises an error message for the rows "boolean words", "supported parameters" (random order) and "whole booleans"."""
-    for mark in ("got: ", "Got no match for: "):
-        head, found, rest = text.partition(mark)
+    """Normalises an error message for the rows "boolean words", "supported parameters" (random order) and "integer booleans"."""
+    for marker in ("got: ", "Got no match for: "):
+        head, found, rest = text.partition(marker)
         text = head + found + rest.replace("True", "1").replace("False", "0") if found else text
-    head, mark, words = text.partition("Valid booleans include: ")
-    if mark:
-        text = head + mark + ", ".join(sorted(words.split(", ")))
-    head, mark, _ = text.partition(". Supported parameters include: ")
-    return head if mark and ", " in head else text
+    head, marker, words = text.partition("Valid booleans include: ")
+    if marker:
+        text = head + marker + ", ".join(sorted(words.split(", ")))
+    head, marker, _ = text.partition(". Supported parameters include: ")
+    return head if marker and ", " in head else text
 
 
 def report(seed: int, case: dict[str, Any], mismatches: list[Mismatch]) -> None:

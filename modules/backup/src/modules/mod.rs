@@ -1,4 +1,4 @@
-//! The Ansible modules of this area, one per directory.
+//! The Ansible modules in this crate, one per directory.
 
 use ansible_module::{Kind, Module, Opt};
 

@@ -143,7 +143,7 @@ fn not_restored_warnings(
     let mut warnings = Vec::new();
     for name in lost_nodes.iter().filter(|name| archive.guests().values().any(|guest| guest.node == *name)) {
         warnings.push(format!(
-            "the guests of {name} are in /etc/pve/nodes/{name}: move them to the nodes that have their disks"
+            "{name}'s guests remain in /etc/pve/nodes/{name}: move them to the nodes that have their disks"
         ));
     }
     if archived_conf.has_qdevice() {

@@ -131,7 +131,7 @@ fn cluster_is_restored_without_a_lost_member_and_with_new_addresses() {
     assert_msg_contains(&result, "pve1 has restored cluster");
     assert_eq!((&result["members"], &result["gone"]), (&json!(["pve1", "pve2"]), &json!(["pve3"])));
     assert!(fake.machine().read("/etc/pve/corosync.conf").contains("ring0_addr: 10.88.0.22"));
-    assert!(result["warnings"].to_string().contains("the guests of pve3 are in /etc/pve/nodes/pve3"));
+    assert!(result["warnings"].to_string().contains("pve3's guests remain in /etc/pve/nodes/pve3"));
     assert_eq!(
         fake.machine().read(&format!("{HELD_HA}/resources.cfg")),
         "vm: 100\n\nct: 101\n\tstate ignored\n\n"

@@ -32,7 +32,7 @@ fn restore_over(only: &str, path: &str, archived: &str, current: &str) -> (Fake,
 
 #[test]
 fn different_guest_with_the_same_id_is_not_overwritten() {
-    let nic = |last: u8| format!("hostname: db\nnet0: name=eth0,hwaddr=BC:24:11:00:00:0{last}\n");
+    let nic = |last_digit: u8| format!("hostname: db\nnet0: name=eth0,hwaddr=BC:24:11:00:00:0{last_digit}\n");
     for (only, path, archived, current, reason) in [
         ("100", VM, "name: web\nsmbios1: uuid=1\n", "name: web\nsmbios1: uuid=2\n", "its UUID differs"),
         ("firewall/100.fw", VM, "smbios1: uuid=1\n", "smbios1: uuid=2\n", "its UUID differs"),

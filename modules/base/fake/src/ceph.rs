@@ -1,4 +1,4 @@
-//! A member of a cluster with Ceph, which replays responses recorded from real daemons in the lab.
+//! A fake cluster member that runs Ceph. It replays responses recorded from real daemons in the lab.
 //!
 //! The recorded cluster has the pool `ceph-vm`, the CephFS `files` and three nodes, each with a monitor, a manager and
 //! an OSD. The Ceph 20 cluster was upgraded from 18 and still has its old keys. `ceph/RELEASE.json` maps each command

@@ -18,8 +18,8 @@ impl Machine {
 
     /// Like `quorum`, but takes a local configuration that is already parsed.
     pub(super) fn quorum_with(&self, local: &ParsedConf) -> Option<Quorum> {
-        let started = self.corosync_started.filter(|_| self.is_active("corosync.service"))?;
-        let has_found_peers = self.clock >= started + self.discovery_delay;
+        let started_at = self.corosync_started.filter(|_| self.is_active("corosync.service"))?;
+        let has_found_peers = self.clock >= started_at + self.discovery_delay;
         let is_present =
             |node: &&ConfNode| node.name == self.hostname || (has_found_peers && self.is_online(&node.name));
         let present: Vec<&ConfNode> = local.nodes.iter().filter(is_present).collect();
@@ -68,12 +68,12 @@ impl Machine {
         );
         let flags_of = self.device_flags(&parsed.conf);
         for node in parsed.nodes.iter().filter(|node| quorum.members.contains(&node.nodeid)) {
-            let local = if node.name == self.hostname { " (local)" } else { "" };
+            let local_marker = if node.name == self.hostname { " (local)" } else { "" };
             let device = flags_of
                 .as_ref()
                 .map(|flags_of| format!("{:>10} ", flags_of(&node.name)))
                 .unwrap_or_default();
-            let _ = writeln!(text, "{:>10} {:>10} {device}{}{local}", node.nodeid, node.votes, node.name);
+            let _ = writeln!(text, "{:>10} {:>10} {device}{}{local_marker}", node.nodeid, node.votes, node.name);
         }
         if flags_of.is_some() {
             let device_votes = if self.is_device_voting() { parsed.conf.qdevice_votes() } else { 0 };

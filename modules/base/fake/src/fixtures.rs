@@ -21,7 +21,7 @@ const KILLED: &str = "killed before";
 /// The controller's SSH key, which is authorised on the joining node but not in the cluster.
 pub const CONTROLLER_KEY: &str = "ssh-ed25519 AAAAC3NzaC1controller controller";
 
-/// Creates a freshly installed node with root's SSH files set up as Proxmox VE does.
+/// Creates a freshly installed node with root's SSH files as Proxmox VE sets them up.
 pub fn fresh_node(name: &str, address: &str) -> Fake {
     let fake = Fake::standalone(name, address);
     fake.write("/etc/pve/priv/authorized_keys", format!("{CONTROLLER_KEY}\n"));
@@ -70,7 +70,7 @@ pub fn state(fake: &Fake) -> BTreeMap<PathBuf, String> {
     let excluded = [&excluded[..], &["/var/lib/pve-cluster/backup"]].concat();
     let excluded: Vec<PathBuf> = excluded.into_iter().map(|path| fake.path(path)).collect();
     let mut files = read_tree(&fake.path("/"));
-    files.retain(|path, _| !excluded.iter().any(|record| path.starts_with(record)));
+    files.retain(|path, _| !excluded.iter().any(|prefix| path.starts_with(prefix)));
     files.into_iter().map(|(path, bytes)| (path, String::from_utf8_lossy(&bytes).into_owned())).collect()
 }
 

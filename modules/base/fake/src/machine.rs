@@ -417,10 +417,10 @@ impl Machine {
         if !self.path("/etc/pve/.vmlist").exists() {
             self.write("/etc/pve/.vmlist", "{\n\"version\": 0\n\n}\n");
         }
-        let local = self.path("/etc/pve/local");
-        if fs::symlink_metadata(&local).is_err() {
+        let local_link = self.path("/etc/pve/local");
+        if fs::symlink_metadata(&local_link).is_err() {
             let target = Path::new("nodes").join(&self.hostname);
-            std::os::unix::fs::symlink(target, local).expect("the fake root should be writable");
+            std::os::unix::fs::symlink(target, local_link).expect("the fake root should be writable");
         }
     }
 }

@@ -168,7 +168,7 @@ fn hold_failback(
         }
     }
     Ok(if lines.is_empty() {
-        Outcome::unchanged("no HA resource needs failback disabled")
+        Outcome::unchanged("failback does not need to be disabled for any HA resource")
     } else {
         Outcome::changed(lines.join("; "))
     })
@@ -191,10 +191,10 @@ fn revoke(node: &Node, args: &Args, check_mode: bool, steps: &mut Steps) -> anyh
     if files.is_empty() {
         return Ok(Outcome::unchanged("no old key grants root access to this node"));
     }
-    let login = operation::audit::ssh_connection(node)
+    let login_fingerprint = operation::audit::ssh_connection(node)
         .and_then(|connection| root_access::login_fingerprint(node, &connection));
     ensure!(
-        login.is_none() || old_keys.iter().all(|key| ssh_keys::fingerprint_of(key) != login),
+        login_fingerprint.is_none() || old_keys.iter().all(|key| ssh_keys::fingerprint_of(key) != login_fingerprint),
         "Ansible logs in with a key from a previous installation, which is about to be revoked: log in with a \
          different key, then run this again"
     );
