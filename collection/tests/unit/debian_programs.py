@@ -8,13 +8,13 @@ from pathlib import Path
 import pytest
 
 
-def program(directory: Path, package: str, name: str) -> Path:
-    """Return the installed program, or unpack it from whichever of these packages Debian provides."""
+def program(directory: Path, packages: str, name: str) -> Path:
+    """Return the installed program, or unpack it from whichever of the space-separated packages exists."""
     if installed := shutil.which(name):
         return Path(installed)
     if not shutil.which("apt-get"):
         pytest.skip("needs Debian")
-    for candidate in package.split():
+    for candidate in packages.split():
         subprocess.run(
             ["apt-get", "-qq", "download", candidate], cwd=directory, check=False, capture_output=True
         )

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""Tests alert routing and delivery, both in the filter alone and with Debian's Alertmanager."""
+"""Tests alert routing and delivery, both with the filter on its own and with Debian's Alertmanager."""
 
 import json
 import os

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""Tests with Debian's promtool that every condition any release alerted on still raises one alert.
+"""Uses Debian's promtool to test that every condition that an earlier release alerted on raises one alert.
 
 Build b4dcb61 had its own rules and also loaded those of the package ceph-prometheus-alerts (16.2.15 in Debian
 12, 18.2.7 in Debian 13). The tables below are keyed by the alert names used in that build.
@@ -116,11 +116,11 @@ HEALTHY: Series = {
     **{on(node, "up"): 1 for node in NODES},
     **{on(node, "sddc_pve_last_look_timestamp_seconds"): "0+60x70" for node in NODES},
 }
-MISSED: Series = {on("pve1", "sddc_pve_peer_online", peer="pve2"): 0}
-OFF = MISSED | {on("pve2", "up"): 0} | osds("up", 1, 0, 1) | health("OSD_DOWN", "OSD_HOST_DOWN")
+PEER_OFFLINE: Series = {on("pve1", "sddc_pve_peer_online", peer="pve2"): 0}
+NODE_OFF = PEER_OFFLINE | {on("pve2", "up"): 0} | osds("up", 1, 0, 1) | health("OSD_DOWN", "OSD_HOST_DOWN")
 
 # Ceph health checks that have a dedicated alert, which keeps its former name.
-NAMED = {
+DEDICATED = {
     "CephDaemonCrash": "RECENT_CRASH",
     "CephDeviceFailurePredicted": "DEVICE_HEALTH",
     "CephFilesystemDamaged": "MDS_DAMAGE",
@@ -163,11 +163,11 @@ MERGED = {
 # - The 14 NVMeoF* alerts read a gateway's exporter, and the four CephRBDMirror* alerts read ceph-exporter.
 #   No release has scraped either.
 FORMER = {
-    **{name: Case(health(code), name) for name, code in NAMED.items()},
+    **{name: Case(health(code), name) for name, code in DEDICATED.items()},
     **{name: Case(health(code), "CephHealthWarning", 16) for name, code in MERGED.items()},
-    "PveNodeMissing": Case(MISSED, "PveNodeMissing@pve2"),
+    "PveNodeMissing": Case(PEER_OFFLINE, "PveNodeMissing@pve2"),
     "PveNoQuorum": Case(votes(1, 1, 1), "PveNoQuorum@pve1 PveNoQuorum@pve2 PveNoQuorum@pve3"),
-    "PveNoQuorum, one node": Case(MISSED | votes(2, 1, 2), "PveNodeMissing@pve2"),
+    "PveNoQuorum, one node": Case(PEER_OFFLINE | votes(2, 1, 2), "PveNodeMissing@pve2"),
     "PveLinkDown, a NIC": Case(cut(("pve1", "pve3"), ("pve2", "pve3")), "PveLinkDown@pve3"),
     "PveLinkDown, a path": Case(cut(("pve1", "pve2")), "PveLinkDown@pve1 PveLinkDown@pve2"),
     "PveLinkDown, a switch": Case(
@@ -191,7 +191,7 @@ FORMER = {
     "CephOSDDown": Case(health("OSD_DOWN") | osds("up", 0), "CephOSDDown@pve1"),
     "CephOSDDownHigh": Case(osds("up", 0, 0), "CephOSDDown@pve1 CephOSDDown@pve2 CephOSDDownHigh"),
     "CephOSDHostDown": Case(health("OSD_DOWN", "OSD_HOST_DOWN") | osds("up", 0), "CephOSDDown@pve1", 16),
-    "CephOSDHostDown, node off": Case(OFF, "PveNodeMissing@pve2", 16),
+    "CephOSDHostDown, node off": Case(NODE_OFF, "PveNodeMissing@pve2", 16),
     "CephOSDFlapping": Case(osds("up", " ".join("10" * 5)), "CephOSDFlapping@pve1"),
     "CephPGImbalance": Case(osds("numpg", 100, 100, 40), "CephPGImbalance@pve3"),
     "CephPGsInactive": Case(pool(pg_total=32, pg_active=30, pg_clean=30), "CephPGsInactive", 16),
@@ -237,7 +237,7 @@ QUIET = {
     "a few drops": Case(packets("eno1", "drop", 500), ""),
     "a certificate that Proxmox VE renews tonight": Case(certificate("pve-ssl.pem", 13), ""),
     "a powered-off node": Case(
-        OFF | {STANDBY: 0, "ceph_healthcheck_slow_ops": 3} | pool(pg_total=32, pg_active=32, pg_clean=0),
+        NODE_OFF | {STANDBY: 0, "ceph_healthcheck_slow_ops": 3} | pool(pg_total=32, pg_active=32, pg_clean=0),
         "PveNodeMissing@pve2",
         16,
     ),
@@ -261,17 +261,17 @@ def as_test(name: str, case: Case) -> dict[str, Any]:
         {"labels": f'{{alertname="{alert}"' + (f', node="{node}"}}' if node else "}"), "value": 1}
         for alert, _at, node in fired
     ]
-    has_fired = (
+    count_expr = (
         f'count by (alertname, node) (count_over_time(ALERTS{{alertstate="firing"}}[{case.minutes + 1}m]))'
     )
     # The case name is embedded as a comment in the query, which promtool quotes when the case fails.
-    query = {"expr": f"{has_fired} # <{name}>", "eval_time": f"{case.minutes}m", "exp_samples": samples}
+    query = {"expr": f"{count_expr} # <{name}>", "eval_time": f"{case.minutes}m", "exp_samples": samples}
     return {"interval": "1m", "input_series": series, "promql_expr_test": [query]}
 
 
 @pytest.fixture(scope="module")
 def promtool(tmp_path_factory: pytest.TempPathFactory) -> Path:
-    # promtool is a separate package since Debian 13.
+    # In Debian 13 and later, promtool is a separate package.
     return program(tmp_path_factory.mktemp("prometheus"), "promtool prometheus", "promtool")
 
 

@@ -12,7 +12,7 @@ import yaml
 ROLE = Path(__file__).resolve().parents[2] / "roles/monitoring"
 
 
-def play(directory, address, retention="30d"):
+def run_check(directory, address, retention="30d"):
     tasks = yaml.safe_load((ROLE / "tasks/check_present.yml").read_text())
     check = next(task for task in tasks if "listen address" in task["name"])
     report = {
@@ -51,7 +51,7 @@ def play(directory, address, retention="30d"):
     ],
 )
 def test_listen_address_is_accepted_in_every_notation(tmp_path, address, listen_address, api_address):
-    process = play(tmp_path, address)
+    process = run_check(tmp_path, address)
     assert f"listens at {listen_address}, queried at {api_address}" in process.stdout, (
         process.stdout + process.stderr
     )
@@ -63,7 +63,7 @@ def test_listen_address_is_accepted_in_every_notation(tmp_path, address, listen_
 def test_values_that_would_expose_the_web_interface_or_add_an_argument_are_refused(
     tmp_path, address, retention
 ):
-    process = play(tmp_path, address, retention)
+    process = run_check(tmp_path, address, retention)
     assert process.returncode == 2, process.stdout + process.stderr
     assert "a single IP address" in process.stdout
 
@@ -136,7 +136,7 @@ def test_missing_package_lists_are_fetched_first(tmp_path, apt_policy, version):
 
 
 def test_configuration_is_validated_after_the_rules_are_written():
-    """The rules must exist, as validation cannot use options that Prometheus 2.31 (Ubuntu 22.04) lacks."""
+    """The rule files must exist, because Prometheus 2.31 (Ubuntu 22.04) has no option to validate without them."""
     tasks = yaml.safe_load((ROLE / "tasks/server_present.yml").read_text())
     names = [task["name"] for task in tasks]
     assert names.index("Write the alert rules") < names.index("Write the configuration")

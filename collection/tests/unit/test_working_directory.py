@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""Tests that files for the user go to the working directory even if PWD is unset, as it is under sudo."""
+"""Tests that output files are written to the working directory even if PWD is unset, as under sudo."""
 
 import os
 import subprocess

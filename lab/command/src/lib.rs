@@ -9,7 +9,7 @@ use std::process::{Command, Output, Stdio};
 
 use anyhow::{Context, Error, Result, bail};
 
-/// Number of trailing output lines that are included in the error of a failed command.
+/// Number of trailing output lines that are included in the error for a failed command.
 const TAIL_LINES: usize = 20;
 
 /// A program to run, with its arguments.
@@ -38,7 +38,7 @@ impl Cmd {
         for component in ["MAJOR", "MINOR", "PATCH", "PRE"] {
             cmd.command.env_remove(format!("CARGO_PKG_VERSION_{component}"));
         }
-        // No date is compiled in, but every change of this variable would recompile all C code.
+        // No date is compiled in, but every change to this variable would recompile all C code.
         cmd.command.env_remove("SOURCE_DATE_EPOCH");
         cmd
     }
@@ -164,7 +164,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_error_of_a_failed_command_shows_the_command_and_the_end_of_its_output() {
+    fn the_error_for_a_failed_command_shows_the_command_and_the_end_of_its_output() {
         let error = Cmd::new("sh").args(["-c", "echo lost >&2; exit 3"]).read().unwrap_err().to_string();
         assert_eq!(error, "sh -c 'echo lost >&2; exit 3': exit status: 3\nlost");
     }

@@ -70,8 +70,8 @@ pub fn check_csrf(host: &Host, user: &str, token: &str) -> bool {
     is_fresh(time) && hmac::verify(&key, format!("{time}:{user}").as_bytes(), &mac).is_ok()
 }
 
-/// Whether this login also needs a second factor. It does if the user has one in priv/tfa.cfg, unless the password is a
-/// ticket, which already counts as a complete login (`PVE::API2::AccessControl`).
+/// Returns whether this login also needs a second factor. This is the case if the user has one in priv/tfa.cfg, unless
+/// the password is a ticket, which already counts as a complete login (`PVE::API2::AccessControl`).
 pub fn needs_second_factor(host: &Host, user: &str, password: &str) -> bool {
     let text = host.read_text("/etc/pve/priv/tfa.cfg").unwrap_or_default();
     let config: serde_json::Value = serde_json::from_str(&text).unwrap_or_default();
@@ -82,7 +82,7 @@ pub fn needs_second_factor(host: &Host, user: &str, password: &str) -> bool {
     has_factor && check_ticket(host, password).as_deref() != Some(user)
 }
 
-/// Verifies a password, or a ticket of the same user that is passed as the password. A user must exist and be enabled
+/// Verifies a password, or the user's own ticket if that is passed as the password. A user must exist and be enabled
 /// in user.cfg. The exception is root@pam, who may log in unless user.cfg disables the account.
 pub fn check_password(host: &Host, user: &str, password: &str) -> bool {
     if user == "root@pam" && UserCfg::load(host).is_blocked(user) {
@@ -101,7 +101,7 @@ pub fn check_password(host: &Host, user: &str, password: &str) -> bool {
     if name.is_empty() || !name.bytes().all(|b| b.is_ascii_alphanumeric() || b"-_.".contains(&b)) {
         return false;
     }
-    // This helper of pam_unix reads the password up to a NUL byte and compares it with /etc/shadow.
+    // This pam_unix helper reads the password up to a NUL byte and compares it with /etc/shadow.
     let mut input = password.as_bytes().to_vec();
     input.push(0);
     host.system.run(&["unix_chkpwd", name, "nonull"], Some(&input)).succeeded()

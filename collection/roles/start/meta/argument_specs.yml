@@ -9,7 +9,7 @@ argument_specs:
       pve_start_timeout:
         type: int
         default: 600
-        description: Timeout in seconds that applies separately to waiting for the nodes to respond, for quorum, and for Ceph and the storages.
+        description: Timeout in seconds for each of three waits, first for the nodes, then for quorum, and then for Ceph and the storages.
       pve_start_skip:
         type: raw
         default: []

@@ -3,7 +3,7 @@
   ansible.builtin.wait_for_connection:
     timeout: "{{ pve_start_timeout }}"
   register: __pve_booted
-  # The reachable nodes continue, and the validation reports any missing nodes.
+  # The play continues with the reachable nodes, and the validation reports any missing ones.
   failed_when: false
   when: not ansible_check_mode
 
@@ -15,7 +15,7 @@
     __pve_may_be_offline: true
 
 # Members wait for each other to preserve the startup order. The operation must therefore be running on all of them before the play waits
-# for any, regardless of the number of forks.
+# for any one of them, regardless of the number of forks.
 - name: Start the guests in the background
   sddc.pve.pve_start:
     cluster_name: "{{ cluster_name }}"

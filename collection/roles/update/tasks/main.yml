@@ -9,7 +9,7 @@
     name: sddc.pve.inventory
     tasks_from: require_all
   vars:
-    __pve_reason: Nodes are updated only while all of them are available
+    __pve_reason: An update requires every node to be available
 
 - name: Finish any operation left by an earlier run
   sddc.pve.pve_update:
@@ -44,7 +44,7 @@
       is_controller: "{{ ansible_connection | default('ssh') == 'local' }}"
       ignore: "{{ pve_maintenance_ignore }}"
 
-- name: Plan the order of the nodes
+- name: Plan the order in which the nodes are updated
   sddc.pve.pve_update_plan_info:
     updates: "{{ dict(__pve_members | zip(groups[pve_group] | map('extract', hostvars, '__pve_updates'))) }}"
     settings: "{{ ansible_play_hosts | map('extract', hostvars, '__pve_update_settings') }}"

@@ -37,7 +37,7 @@
     tasks_from: return
   vars: *serviced
 
-- name: Validate the cluster before the next node
+- name: Validate the cluster before moving on to the next node
   ansible.builtin.include_tasks: validate.yml
   vars:
     __pve_waits_until_stable: true

@@ -39,14 +39,14 @@
     fail_msg: >-
       {{ __pve_updating }} {{ 'did not come back up within %s seconds of its reboot' | format(pve_update_boot_timeout) if
       __pve_reboot.rebooted | default(true) else 'failed to reboot (%s)' | format(__pve_reboot.msg | default('no reason given')) }}. Its
-      guests are running on the other nodes. Check its console, and run the playbook again to continue once the node is up
+      guests are running on the other nodes. Check its console. Once the node is up, run the playbook again to continue
     quiet: true
   vars:
     __pve_reboot: "{{ hostvars[__pve_host_of[__pve_updating]].__pve_rebooted }}"
   run_once: true
   any_errors_fatal: true
 
-- name: Wait until the node is a member again
+- name: Wait until the node is back in the cluster
   sddc.pve.pve_cluster_validate:
     cluster_name: "{{ cluster_name }}"
     skip: [ceph, ha]

@@ -4,7 +4,7 @@
     cluster_name: "{{ cluster_name }}"
     skip: [ceph, ha]
     nodes: "{{ __pve_members }}"
-    # An API server that is being reloaded presents its certificate within 20 seconds.
+    # After a reload, the API server can take up to 20 seconds to present its certificate.
     timeout: "{{ pve_validate_timeout if __pve_waits_until_stable else [pve_validate_timeout | int, 20] | min }}"
     stable_for: "{{ [pve_validate_stable_for | int, pve_validate_timeout | int - 1] | min if __pve_waits_until_stable else 0 }}"
   register: __pve_update_validation

@@ -21,7 +21,7 @@
   vars:
     __pve_serviced: "{{ __pve_updating }}"
 
-- name: Validate the cluster before the next node
+- name: Validate the cluster before moving on to the next node
   ansible.builtin.include_role: *validate
   vars: *settles
 

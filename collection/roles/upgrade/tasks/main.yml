@@ -11,7 +11,7 @@
     name: sddc.pve.inventory
     tasks_from: require_all
   vars:
-    __pve_reason: Nodes are upgraded only while all of them are available. To upgrade only some nodes, list them in pve_upgrade_nodes
+    __pve_reason: An upgrade requires every node to be available. To upgrade only some nodes, list them in pve_upgrade_nodes
 
 # This must precede the validation, because a node whose packages are only partly upgraded is not healthy.
 - name: Finish any operation left by an earlier run
@@ -25,7 +25,7 @@
   register: __pve_resumed
   any_errors_fatal: true
 
-- name: Return any node upgraded by an earlier run to service
+- name: Finish any node upgrade that an earlier run started
   ansible.builtin.include_tasks: finish.yml
   loop: "{{ __pve_upgrade_stages | dict2items | selectattr('value', 'in', ['installed', 'rebooted']) | map(attribute='key') | list }}"
   loop_control:
@@ -119,6 +119,6 @@
   vars:
     __pve_manual_steps: >-
       {{ __pve_host_of | sddc.pve.collect(hostvars, '__pve_upgrade_remaining_steps')
-      | combine({'the cluster': __pve_completed.left | default(['Upgrade the remaining nodes soon to minimise the time on mixed releases.'])}) }}
+      | combine({'the cluster': __pve_completed.left | default(['Upgrade the remaining nodes soon to avoid running mixed releases for long.'])}) }}
   run_once: true
   when: not ansible_check_mode and __pve_upgrade_only_ceph == ''

@@ -1,4 +1,4 @@
-//! Parses, validates and writes /etc/network/interfaces as Proxmox VE does, including its loss of data: if an interface
+//! Parses, validates and writes /etc/network/interfaces as Proxmox VE does. This includes losing data: if an interface
 //! has several addresses, only the last is kept. Open vSwitch and VXLAN are not modelled.
 
 use std::collections::BTreeMap;
@@ -17,7 +17,7 @@ const HEADER: &str = "\
 # the PVE managed interfaces into external files!
 
 ";
-/// The recognised options of the file, each with its name in the API.
+/// The recognised options, as pairs of the name in the file and the name in the API.
 const KNOWN_OPTIONS: [(&str, &str); 13] = [
     ("bridge-ports", "bridge_ports"),
     ("bridge-stp", "bridge_stp"),

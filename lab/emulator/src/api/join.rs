@@ -231,8 +231,8 @@ pub fn finish_with_files(host: &Host, task: &Task) -> Result<(), String> {
     Ok(())
 }
 
-/// Deletes the node's certificate, key and known hosts file. Only one real join has been observed to fail this late,
-/// and these files were missing afterwards even though they had been written.
+/// Deletes the node's certificate, key and known hosts file. In the only real join that was observed to fail this late,
+/// these files were missing afterwards even though they had been written.
 fn remove_node_files(host: &Host) {
     for file in ["pve-ssl.pem", "pve-ssl.key", "ssh_known_hosts"] {
         let _ = host.remove(&host.node_file(file));

@@ -16,7 +16,7 @@ pub fn join_over_ssh(host: &Host, task: &Task, params: &Params) -> Result<(), St
     let peer = params["hostname"].as_str();
     copy_ssh_id(host, peer)?;
     let output = host.run(&["ssh", peer, "-o", "BatchMode=yes", "pvecm", "apiver"]);
-    // A member that does not respond is assumed to have API version 0, which can still be joined.
+    // If the member does not report a version, API version 0 is assumed, which still allows the join.
     let version = output.stdout.trim().parse::<u32>().unwrap_or(0);
     add_node(host, task, params, version)?;
     task.line("copy corosync auth key");
@@ -38,7 +38,7 @@ fn copy_ssh_id(host: &Host, peer: &str) -> Result<(), String> {
     if output.succeeded() {
         return Ok(());
     }
-    let last_line = output.stderr.lines().rfind(|base_argv| !base_argv.trim().is_empty()).unwrap_or_default();
+    let last_line = output.stderr.lines().rfind(|line| !line.trim().is_empty()).unwrap_or_default();
     // Messages from ssh are passed on, but those from ssh-copy-id itself are not.
     let reason = match last_line.contains("ssh-copy-id") || last_line.is_empty() {
         true => format!("exit code {}", output.status),

@@ -49,7 +49,7 @@ pub fn with_cluster_lock<T>(
 const LOCAL_LOCK: &str = "/var/lock/pvecm.lock";
 const LOCAL_LOCK_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Runs `work` while holding the lock that excludes other membership changes on this node.
+/// Runs `work` while holding the lock that serialises membership changes on this node.
 pub fn with_local_lock<T>(host: &Host, work: impl FnOnce() -> Result<T, ApiError>) -> Result<T, ApiError> {
     let path = host.path(LOCAL_LOCK);
     let deadline = Instant::now() + LOCAL_LOCK_TIMEOUT;

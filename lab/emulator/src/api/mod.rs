@@ -118,7 +118,7 @@ impl ApiError {
         ApiError { message: message.into(), exit_code: 255, ..ApiError::default() }
     }
 
-    /// Creates the error of a `die` that follows a failed system call.
+    /// Creates the error for a `die` that follows a failed system call.
     pub fn errno(message: impl Into<String>, exit_code: u8) -> ApiError {
         ApiError { exit_code, ..ApiError::die(message) }
     }
@@ -132,7 +132,8 @@ impl ApiError {
         ApiError::parameters([(name.to_owned(), problem.to_owned())].into())
     }
 
-    /// Prepends `prefix` to the message of a plain `die`, as PVE does when the error leaves a locked section.
+    /// Prepends `prefix` to the message of a plain `die`, as PVE does when the error propagates out of a locked
+    /// section.
     fn with_prefix(self, prefix: &str) -> ApiError {
         match self.status {
             None => ApiError { message: format!("{prefix}: {}", self.message), ..self },

@@ -104,7 +104,7 @@ fn read(host: &Host) -> Config {
 }
 
 fn stage(host: &Host, config: Config) -> Result<(), ApiError> {
-    let text = config.write().map_err(|text| ApiError::die(format!("{text}\n")))?;
+    let text = config.write().map_err(|error| ApiError::die(format!("{error}\n")))?;
     Ok(host.write(STAGED_FILE, text.as_bytes(), 0o644)?)
 }
 

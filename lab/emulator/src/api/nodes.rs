@@ -7,7 +7,7 @@ use crate::ceph;
 use crate::host::Host;
 use crate::tasks::{self, Upid};
 
-/// The used and total size in bytes of the root disk of the nodes on which the transcripts were recorded.
+/// The root disk's used and total size in bytes, taken from the nodes on which the transcripts were recorded.
 pub(super) const ROOT_DISK: (u64, u64) = (22_583_631_872, 270_553_174_016);
 
 /// Dispatches a request for a path under `/nodes/X`.

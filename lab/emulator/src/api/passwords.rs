@@ -13,8 +13,8 @@ pub(super) fn name_without_realm(user: &str) -> &str {
     user.rsplit_once('@').map_or(user, |(name, _)| name)
 }
 
-/// `PUT /access/password`: updates shadow.cfg for a user of the `pve` realm, or the account on this node only for a
-/// user of the `pam` realm.
+/// `PUT /access/password`: for a user in the `pve` realm, updates shadow.cfg. For a user in the `pam` realm, updates
+/// the system account on this node only.
 pub fn change_password(request: &Request<'_>) -> ApiResult {
     let params = &request.params;
     schema::verify(&[required("userid", Kind::Text), required("password", Kind::Password)], params)?;

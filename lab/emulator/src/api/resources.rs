@@ -8,8 +8,8 @@ use crate::guests::{self, Guest};
 use crate::host::Host;
 use crate::{ceph, certificates, corosync, migration};
 
-/// If this file exists, the status daemon has not reported on any node, as was the case when transcripts 01 to 70 were
-/// recorded.
+/// If this file exists, the emulator behaves as if the status daemon had reported no data about any node, as was the
+/// case when transcripts 01 to 70 were recorded.
 const NO_STATUS_MARKER: &str = "/var/lib/pve-lab/no-status";
 
 /// `GET /cluster/resources`: lists only the guests and storages that the caller may audit.

@@ -176,8 +176,8 @@ pub fn options(host: &Host) -> ApiResult {
     let text = host.read_text(DATACENTER_CFG).unwrap_or_default();
     for (key, value) in text.lines().filter_map(|line| line.split_once(": ")) {
         let pairs = || value.split(',').filter_map(|pair| pair.split_once('='));
-        let is_list = pairs().next().is_some();
-        let value = match is_list {
+        let is_property_string = pairs().next().is_some();
+        let value = match is_property_string {
             true => Value::Object(pairs().map(|(key, value)| (key.to_owned(), value.into())).collect()),
             false => value.into(),
         };

@@ -29,7 +29,7 @@ pub fn call(request: &Request<'_>, user: &str, name: Option<&str>) -> ApiResult 
         return Err(ApiError::parameter("tokenid", "value does not match the regex pattern"));
     }
     let id = format!("{user}!{name}");
-    let verb = match request.method {
+    let action = match request.method {
         "POST" if cfg.find("token", &id).is_some() => {
             return Err(ApiError::parameter("tokenid", "Token already exists."));
         }
@@ -37,7 +37,7 @@ pub fn call(request: &Request<'_>, user: &str, name: Option<&str>) -> ApiResult 
         "PUT" => cfg.existing("token", &id).and(Ok("updating token info"))?,
         _ => cfg.existing("token", &id).and(Ok("deleting token"))?,
     };
-    UserCfg::change(host, &format!("{verb} failed"), |cfg| {
+    UserCfg::change(host, &format!("{action} failed"), |cfg| {
         let line = match request.method {
             "POST" => cfg.add(&["token", &id, "0", "1"])?,
             "PUT" => cfg.existing("token", &id)?,

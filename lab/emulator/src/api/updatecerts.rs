@@ -26,8 +26,8 @@ pub fn ensure_node_files(host: &Host, force: bool) -> io::Result<bool> {
 
 fn ensure_cluster_files(host: &Host) -> io::Result<()> {
     ssh_keys::publish_host_key(host)?;
-    // On PVE, the HA local resource manager writes this file a few seconds after it starts. None runs here, so the
-    // status stays idle.
+    // On PVE, the HA local resource manager writes this file a few seconds after it starts. It does not run here, so
+    // the status stays idle.
     let status = host.node_file("lrm_status");
     if !host.exists(&status) {
         let since_epoch =
@@ -75,8 +75,8 @@ pub fn finish(host: &Host) -> io::Result<()> {
     ensure_cluster_files(host)
 }
 
-/// Waits until the cluster file system is quorate and writable, for as long as `updatecerts` does. Returns false on
-/// timeout.
+/// Waits until the cluster file system is quorate and writable, with the same timeout as `updatecerts`. Returns false
+/// on timeout.
 pub fn wait_for_quorum(host: &Host) -> bool {
     let deadline = std::time::Instant::now() + host.delays.duration(Step::UpdatecertsWait);
     while !corosync::has_quorum(host) {

@@ -19,7 +19,7 @@ const SCHEMA: [Param; 10] = [
     optional("groups", Kind::Text),
     optional("append", Kind::Boolean),
 ];
-/// The free-text fields of a user's line: the index and parameter name of each.
+/// The free-text fields in a user's line, as pairs of field index and parameter name.
 const TEXT_FIELDS: [(usize, &str); 4] = [
     (field::USER_FIRSTNAME, "firstname"),
     (field::USER_LASTNAME, "lastname"),

@@ -106,6 +106,6 @@ pub fn wipe(host: &Host, task: &Task, device: &str) -> Result<(), ApiError> {
     run_logged(host, task, &["wipefs", "--all", device])?;
     let size = host.run(&["blockdev", "--getsize64", device]).stdout.trim().parse::<u64>().unwrap_or(0);
     let count = format!("count={}", (size >> 20).min(200));
-    let output = format!("of={device}");
-    run_logged(host, task, &["dd", "if=/dev/zero", &output, "bs=1M", "conv=fdatasync", &count])
+    let target = format!("of={device}");
+    run_logged(host, task, &["dd", "if=/dev/zero", &target, "bs=1M", "conv=fdatasync", &count])
 }

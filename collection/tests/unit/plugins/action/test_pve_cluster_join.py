@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""Tests how the role `cluster` reports a failed join."""
+"""Tests how the `cluster` role reports a failed join."""
 
 from __future__ import annotations
 

@@ -29,8 +29,8 @@ def install(monkeypatch: pytest.MonkeyPatch, *results: Result) -> tuple[Result, 
         return result
 
     monkeypatch.setattr(BinaryAction, "_run_module", run_module)
-    clock = SimpleNamespace(monotonic=itertools.count(step=10).__next__, sleep=lambda _: None)
-    monkeypatch.setattr(pve_debian, "time", clock)
+    fake_time = SimpleNamespace(monotonic=itertools.count(step=10).__next__, sleep=lambda _: None)
+    monkeypatch.setattr(pve_debian, "time", fake_time)
     action: Any = object.__new__(pve_debian.ActionModule)
     action._task = SimpleNamespace(args={}, check_mode=False, async_val=0)
     action._connection = SimpleNamespace(reset=lambda: events.append("reset"))

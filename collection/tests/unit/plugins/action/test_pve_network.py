@@ -27,8 +27,8 @@ def change(monkeypatch):
             return result
 
         monkeypatch.setattr(BinaryAction, "_run_module", run_module)
-        clock = SimpleNamespace(monotonic=itertools.count(step=10).__next__, sleep=lambda _: None)
-        monkeypatch.setattr(pve_network, "time", clock)
+        fake_time = SimpleNamespace(monotonic=itertools.count(step=10).__next__, sleep=lambda _: None)
+        monkeypatch.setattr(pve_network, "time", fake_time)
         action = object.__new__(pve_network.ActionModule)
         action._task = SimpleNamespace(args={}, check_mode=False, async_val=0)
         action._connection = SimpleNamespace(reset=lambda: events.append("reset"))

@@ -23,16 +23,16 @@ def template(value):
 def step(monkeypatch):
     """Run a step, and return its result and the sequence of module arguments and connection resets."""
 
-    def run(args, answers=({},), **task_vars):
-        events, answers = [], list(answers)
+    def run(args, results=({},), **task_vars):
+        events, results = [], list(results)
 
-        def answer(action, _task_vars):
+        def run_module(action, _task_vars):
             events.append(dict(action._task.args))
-            if answers[0] == UNREACHABLE:
+            if results[0] == UNREACHABLE:
                 raise AnsibleConnectionFailure(UNREACHABLE)
-            return answers.pop(0)
+            return results.pop(0)
 
-        monkeypatch.setattr(BinaryAction, "_run_module", answer)
+        monkeypatch.setattr(BinaryAction, "_run_module", run_module)
         action = object.__new__(pve_site.ActionModule)
         action._task = SimpleNamespace(args=args, no_log=False, _uuid="task")
         action._templar = SimpleNamespace(template=template)
@@ -43,8 +43,8 @@ def step(monkeypatch):
 
 
 def test_variables_are_converted_and_secrets_stay_on_the_controller(step):
-    given = {"pve_probe": "no", "pve_ports": "22,8006", "pve_join_password": "hush"}
-    _result, [sent] = step({"roles": ["cluster"]}, **given)
+    task_vars = {"pve_probe": "no", "pve_ports": "22,8006", "pve_join_password": "hush"}
+    _result, [sent] = step({"roles": ["cluster"]}, **task_vars)
     variables = sent["variables"]["cluster"]
     assert (variables["pve_probe"], variables["pve_ports"]) == (False, [22, 8006])
     assert (variables["pve_join_timeout"], variables["pve_primary"]) == (180, None)
@@ -53,23 +53,23 @@ def test_variables_are_converted_and_secrets_stay_on_the_controller(step):
 
 
 @pytest.mark.parametrize(
-    "wrong", [{"phase": "../../x"}, {"first_host": "localhost"}, {"primary_host": ["a"]}]
+    "invalid", [{"phase": "../../x"}, {"first_host": "localhost"}, {"primary_host": ["a"]}]
 )
-def test_node_cannot_select_an_arbitrary_file_or_host(step, wrong):
+def test_node_cannot_select_an_arbitrary_file_or_host(step, invalid):
     plan = {"phase": "form_cluster", "first_host": "a", "primary_host": None}
     assert step({}, [plan], ansible_play_hosts_all=["a"])[0] == plan
-    result, _events = step({}, [plan | wrong], ansible_play_hosts_all=["a"])
+    result, _events = step({}, [plan | invalid], ansible_play_hosts_all=["a"])
     assert result.keys() == {"failed", "msg"}
-    assert repr(*wrong.values()) in result["msg"]
+    assert repr(*invalid.values()) in result["msg"]
 
 
 def test_every_invalid_variable_is_reported(step):
     _result, [sent] = step(
         {"roles": ["inventory", "cluster"]}, pve_join_method="mail", cluster_name="{{ missing }}"
     )
-    undefined, wrong = sent["variables"]["invalid"]
+    undefined, invalid = sent["variables"]["invalid"]
     assert undefined == "cluster_name: 'missing' is undefined"
-    assert wrong.startswith("value of pve_join_method must be one of: brokered,")
+    assert invalid.startswith("value of pve_join_method must be one of: brokered,")
 
 
 def test_only_results_of_hosts_still_in_the_play_are_sent(step):
@@ -82,7 +82,7 @@ def test_only_results_of_hosts_still_in_the_play_are_sent(step):
     assert sent["results"] == {"a": '{"shared_data": 1}', "b": '{"msg": "killed"}'}
 
 
-def test_only_this_host_sends_no_results_of_other_hosts(step):
+def test_only_this_host_option_omits_the_results_of_other_hosts(step):
     hostvars = {host: {"last": {"shared_data": host}} for host in "ab"}
     _result, [sent] = step(
         {"results_from": "last", "only_this_host": True}, ansible_play_hosts=["a", "b"], hostvars=hostvars
@@ -106,7 +106,7 @@ def test_results_of_several_tasks_are_merged(step):
     assert sent["results"] == {"a": '{"checks": [], "shared_data": 1}'}
 
 
-def test_summary_is_told_which_hosts_left_the_play(step):
+def test_summary_receives_the_hosts_that_left_the_play(step):
     hosts = {"ansible_play_hosts": ["a"], "ansible_play_hosts_all": ["a", "b"]}
     hostvars = {"a": {}, "b": {"last": {"shared_data": 2}}}
     _result, [sent] = step({"step": "summarise_run", "results_from": "last"}, hostvars=hostvars, **hosts)
@@ -147,19 +147,19 @@ def test_diff_already_shown_by_another_host_is_reduced_to_one_line(step, monkeyp
         # The files also differ well above the changed line.
         start = host + "\n" * 9
         keys = {"before": start, "after": f"{start}keys", "after_header": "/etc/keys"}
-        own = {"before": "", "after": host, "after_header": "/etc/hosts"}
-        return step({}, [{"changed": True, "diff": [keys, own]}], inventory_hostname=host)[0]["diff"]
+        hosts_diff = {"before": "", "after": host, "after_header": "/etc/hosts"}
+        return step({}, [{"changed": True, "diff": [keys, hosts_diff]}], inventory_hostname=host)[0]["diff"]
 
     assert [diff["after_header"] for diff in shown_by("a")] == ["/etc/keys", "/etc/hosts"]
-    own, line = shown_by("b")
-    assert (own["after"], line) == ("b", {"prepared": "b has the same changes as a in: /etc/keys\n"})
+    hosts_diff, line = shown_by("b")
+    assert (hosts_diff["after"], line) == ("b", {"prepared": "b has the same changes as a in: /etc/keys\n"})
     monkeypatch.setattr(_screen, "audience", lambda: _screen.Audience.PROGRAM)
     assert shown_by("c")[0]["after_header"] == "/etc/keys"
 
 
 def test_step_is_rerun_over_a_new_connection_on_request(step):
-    answers = [{"changed": True, "reconnect_failure_msg": "blocked"}, {"changed": False}]
-    result, [first, reset, second] = step({}, answers)
+    results = [{"changed": True, "reconnect_failure_msg": "blocked"}, {"changed": False}]
+    result, [first, reset, second] = step({}, results)
     assert result == {"changed": True}
     assert (first.get("reconnect_count"), reset, second["reconnect_count"]) == (None, "reset", 1)
 

@@ -299,7 +299,7 @@ def test_keepalive_and_retries_are_configured():
         assert connection.get_option("reconnection_retries") == 2
 
 
-def test_connection_settings_of_the_user_are_preserved():
+def test_custom_connection_settings_are_preserved():
     connection = ssh_connection(
         ssh_common_args="-oServerAliveInterval=60", ssh_args="-4", reconnection_retries=0
     )
@@ -308,31 +308,31 @@ def test_connection_settings_of_the_user_are_preserved():
     assert connection.get_option("reconnection_retries") == 0
 
 
-def unusual_async(action):
+def enable_async(action):
     action._task.async_val = 60
 
 
-def unusual_connection(action):
+def disable_pipelining(action):
     action._connection.has_pipelining = False
 
 
-def unusual_become(action):
+def disable_become_pipelining(action):
     action._connection.become = SimpleNamespace(pipelining=False)
 
 
-def unusual_shell(action):
+def use_powershell(action):
     action._connection._shell.SHELL_FAMILY = "powershell"
 
 
-def unusual_terminal(action):
+def request_tty(action):
     action._connection._is_tty_requested = lambda: True
 
 
 @pytest.mark.parametrize(
-    "unusual", [unusual_async, unusual_connection, unusual_become, unusual_shell, unusual_terminal]
+    "configure", [enable_async, disable_pipelining, disable_become_pipelining, use_powershell, request_tty]
 )
-def test_unsupported_setups_fall_back_to_core(host, action, unusual):
-    unusual(action)
+def test_unsupported_setups_fall_back_to_core(host, action, configure):
+    configure(action)
     assert "fallback" in action.run(task_vars={})
     assert not host.commands
 

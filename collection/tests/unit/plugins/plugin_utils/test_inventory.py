@@ -53,8 +53,8 @@ def test_unrelated_variables_are_not_reported_as_typos():
 
 
 @pytest.fixture
-def begin(tmp_path):
-    """Run the playbook that all others import first, twice as `deploy` does. Return exit code and output."""
+def run_nodes(tmp_path):
+    """Import the `nodes` playbook twice, as `deploy` does, and return the exit code and the output."""
 
     def run(*arguments, **settings):
         (tmp_path / "own.yml").write_text("- import_playbook: sddc.pve.nodes\n" * 2)
@@ -73,13 +73,13 @@ def begin(tmp_path):
 
 
 @pytest.mark.parametrize("callback", ["default", "minimal", "oneline"])
-def test_each_misspelling_causes_one_warning_wherever_it_is_defined(begin, tmp_path, callback):
+def test_each_misspelling_causes_one_warning_wherever_it_is_defined(run_nodes, tmp_path, callback):
     other_host = "first ansible_connection=not_installed ansible_host='{{ missing }}' pve_vote=1\n"
     nodes = "[proxmox_nodes]\na\nb\n[proxmox_nodes:vars]\nclustername=prod\n"
     (tmp_path / "hosts.ini").write_text(other_host + nodes)
     (tmp_path / "host_vars").mkdir()
     (tmp_path / "host_vars/b.yml").write_text("pve_lnk1: '{{ never_evaluated }}'\n")
-    code, output = begin("-i", "hosts.ini", "-e", "pve_join_metod=api", stdout_callback=callback)
+    code, output = run_nodes("-i", "hosts.ini", "-e", "pve_join_metod=api", stdout_callback=callback)
     assert (code, "pve_vote" in output) == (0, False), output
     for text in ("clustername: did you mean cluster_name?", "pve_lnk1 on b: did", "pve_join_metod: did"):
         assert " ".join(output.split()).count(text) == 1, output
@@ -93,8 +93,8 @@ def test_each_misspelling_causes_one_warning_wherever_it_is_defined(begin, tmp_p
         (["-i", "a,"], "Specify the group of your nodes with -e pve_group=NAME"),
     ],
 )
-def test_remedy_for_missing_nodes_matches_the_cause(begin, arguments, remedy):
-    code, output = begin(*arguments)
+def test_remedy_for_missing_nodes_matches_the_cause(run_nodes, arguments, remedy):
+    code, output = run_nodes(*arguments)
     assert (code, remedy in output) == (2, True), output
 
 
@@ -130,9 +130,9 @@ def test_complete_values_and_unrelated_variables_are_accepted(argument):
     assert _inventory.truncated_value_error([argument]) is None
 
 
-def test_a_truncated_value_stops_the_run_and_is_not_shown(begin):
+def test_a_truncated_value_stops_the_run_and_is_not_shown(run_nodes):
     arguments = ("-i", "a,b", "-e", "pve_group=all", "-e", "pve_archive_password=correct horse")
-    code, output = begin(*arguments)
+    code, output = run_nodes(*arguments)
     assert (code, output.count("PLAY [")) == (2, 1), output
     assert "value of pve_archive_password" in " ".join(output.split())
     assert "horse" not in output
