@@ -1,5 +1,5 @@
-//! `cargo xtask bench`: measures in the lab how long a task takes with each way of delivering a module to a host, and
-//! writes the results to BENCHMARKS.md. It does not depend on what the modules do.
+//! `cargo xtask bench`: uses the lab to measure how long a task takes with each way of delivering a module to a host,
+//! and writes the results to BENCHMARKS.md. It does not depend on what the modules do.
 
 use std::fmt::Write as _;
 use std::fs;
@@ -61,13 +61,13 @@ pub fn run(project: &Project, args: &[String]) -> Result<()> {
     let lab = crate::lab::open(project)?;
     let bench = Bench::prepare(project)?;
     let mut columns = Vec::new();
-    let mut idle = Vec::new();
+    let mut idle_samples = Vec::new();
     for (hosts, tasks) in SIZES {
         lab.up(hosts)?;
         let mut times: Vec<Vec<f64>> = METHODS.iter().map(|_| Vec::new()).collect();
         for round in 0..rounds {
             for (method, times) in METHODS.iter().zip(&mut times) {
-                idle.push(idle_host::wait()?);
+                idle_samples.push(idle_host::wait()?);
                 let durations = bench.play(method, hosts, tasks)?;
                 eprintln!(
                     "{hosts} hosts, round {}: {}: {:.1} ms",
@@ -82,7 +82,7 @@ pub fn run(project: &Project, args: &[String]) -> Result<()> {
     }
     let table = table(&columns);
     let conditions = conditions(project, rounds)?;
-    let is_busy = idle.iter().filter(|idle| **idle >= IDLE_THRESHOLD).count() * 2 < idle.len();
+    let is_busy = idle_samples.iter().filter(|idle| **idle >= IDLE_THRESHOLD).count() * 2 < idle_samples.len();
     let warning = if is_busy { BUSY_WARNING } else { "" };
     let verdict = verdict(&columns) + warning;
     print!("{table}\n{verdict}\n{conditions}");

@@ -93,7 +93,7 @@ pub fn packages(project: &Project, commit: &str) -> Result<Packages> {
     tree::remove(&stub_dir)?;
     fs::create_dir_all(&stub_dir)?;
     symlink("/bin/true", stub_dir.join("cargo"))?;
-    let wheel = venv::program(project, "python").args([
+    let build_wheel = venv::program(project, "python").args([
         "-m",
         "hatchling",
         "build",
@@ -101,9 +101,9 @@ pub fn packages(project: &Project, commit: &str) -> Result<Packages> {
         "wheel",
         "--directory",
     ]);
-    wheel.arg(&output_dir).env("PATH", &stub_dir).dir(&root).read()?;
-    let tarball = venv::program(project, "ansible-galaxy").args(["collection", "build", "--output-path"]);
-    tarball.arg(&output_dir).arg(staged).read()?;
+    build_wheel.arg(&output_dir).env("PATH", &stub_dir).dir(&root).read()?;
+    let build_tarball = venv::program(project, "ansible-galaxy").args(["collection", "build", "--output-path"]);
+    build_tarball.arg(&output_dir).arg(staged).read()?;
     let artifacts = tree::list(&output_dir)?;
     let find = |extension: &str| {
         artifacts.iter().find(|file| file.extension().is_some_and(|actual| actual == extension)).cloned()
@@ -155,14 +155,14 @@ impl Contender {
 
     /// Runs and times `site.yml` as a user of this checkout would, with its own `ansible.cfg`, then verifies the result
     /// with corosync's tools.
-    fn run_job(&mut self, project: &Project, lab: &Lab<'_>, job: usize, nodes: u8) -> Result<()> {
+    fn run_job(&mut self, project: &Project, lab: &Lab<'_>, job: usize, node_count: u8) -> Result<()> {
         let idle = idle_host::wait()?;
         let command = venv::program(project, "ansible-playbook").arg("-i").arg(project.lab_inventory());
         let command = command.arg("playbooks/site.yml").dir(&self.root);
         let start = Instant::now();
         self.steps[job] = steps::timed(project, command, Cmd::run)?;
         let elapsed = start.elapsed();
-        independent_check::await_healthy(lab, &Node::first(nodes), LINKS.len() as u8)?;
+        independent_check::await_healthy(lab, &Node::first(node_count), LINKS.len() as u8)?;
         eprintln!(
             "== {}, {}: {:.1} s, CPU {:.0} % idle at the start",
             self.name,

@@ -82,7 +82,7 @@ pub fn run(project: &Project, args: &[String]) -> Result<()> {
     }
 }
 
-/// Returns all cells of the matrix that are possible.
+/// Returns all cells of the matrix whose fault applies to the operation.
 fn all_cells() -> Vec<(Row, Column)> {
     let cells_of_row = |row: Row| Column::ALL.into_iter().map(move |column| (row, column));
     Row::all()
@@ -169,14 +169,14 @@ fn run_cells(
 /// group. Even-numbered groups run the cells with up to two nodes first.
 fn next_cell(
     queue: &Mutex<Queue>,
-    members: Option<usize>,
+    member_count: Option<usize>,
     worker_index: usize,
     workers: usize,
 ) -> Option<(Row, Column)> {
     let mut state = queue.lock().unwrap_or_else(PoisonError::into_inner);
     let is_preferred =
         |(row, _): &(Row, Column)| (row.operation <= Operation::JoinSecond) == worker_index.is_multiple_of(2);
-    let matches_state = |(row, _): &(Row, Column)| Some(row.operation.member_counts().0) == members;
+    let matches_state = |(row, _): &(Row, Column)| Some(row.operation.member_counts().0) == member_count;
     let find = |predicate: &dyn Fn(&(Row, Column)) -> bool| state.cells.iter().position(predicate);
     let index = match workers {
         1 => 0,

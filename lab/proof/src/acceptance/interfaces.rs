@@ -96,8 +96,8 @@ fn on_members(ctx: &ScenarioContext<'_>) -> Result<()> {
     ctx.lab.down(false)
 }
 
-/// Verifies that a hand-written configuration is preserved. It has two uplinks, a routed bridge that repeats the
-/// address of a NIC, and custom lines.
+/// Verifies that a hand-written configuration is preserved. It has two uplinks, a routed bridge that reuses the address
+/// of a NIC, and custom lines.
 fn hand_written_file(
     ctx: &ScenarioContext<'_>,
     node: Node,
@@ -146,6 +146,6 @@ pub(super) fn assert_no_trial(ctx: &ScenarioContext<'_>, nodes: &[Node]) -> Resu
     let find_leftovers = "find /etc/systemd/system /etc/network /etc/default /var/lib/sddc-pve -name '*sddc-pve-undo*' -o -name '*.new' \
                 -o -name 'zz-sddc*' -o -name '*-trial.json'";
     nodes.iter().try_for_each(|node| {
-        ensure_eq("leftovers of trials", &String::new(), &ctx.sh(*node, find_leftovers)?)
+        ensure_eq("leftovers from network trials", &String::new(), &ctx.sh(*node, find_leftovers)?)
     })
 }

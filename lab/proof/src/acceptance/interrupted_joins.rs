@@ -1,9 +1,9 @@
 //! Scenario for interrupted joins that use a credential: the join process, its controller or the member being joined is
 //! killed.
 //!
-//! One more run must make the node a full member and leave nothing of the credential behind. If the member is left
+//! One more run must make the node a full member and leave no trace of the credential. If the member is left
 //! alone without quorum, the run must report what the administrator has to do instead. The unit tests kill the join at
-//! every program call, whereas this scenario sends real signals at selected steps.
+//! every external command, whereas this scenario sends real signals at selected steps.
 
 use std::fs;
 use std::thread;
@@ -52,13 +52,13 @@ const LONG_TIMEOUT: u64 = 240;
 const SSH_TIMEOUT_ARGS: [&str; 2] = ["-e", "ansible_ssh_timeout=30"];
 /// Shell script that saves the state of the joining node before its first join, on the node itself. Everything that a
 /// join can leave behind is below these directories, and /etc/pve is a separate file system. The state is kept as an
-/// archive, because the check against docs/security.md would report loose copies.
+/// archive, because the check against docs/security.md would flag unpacked copies.
 const SAVE_STATE: &str = "systemctl stop pvedaemon pveproxy pve-cluster; mkdir -p /var/tmp/before/var/lib; \
     cp -ax /etc /root /var/tmp/before; rm -rf /var/tmp/before/root/.ansible; \
     cp -ax /var/lib/pve-cluster /var/lib/corosync /var/tmp/before/var/lib; \
     tar -C /var/tmp -cf /var/tmp/before.tar before; rm -rf /var/tmp/before; systemctl start pve-cluster pvedaemon pveproxy";
-/// Shell script that restores the saved state. Logs and the tools that the controller left are kept, because they are
-/// not part of the node's state.
+/// Shell script that restores the saved state. Logs and the files that the controller uploaded are kept, because they
+/// are not part of the node's state.
 const RESTORE_STATE: &str = "set -e; systemctl stop pvedaemon pveproxy corosync pve-cluster; \
     tar -C /var/tmp -xpf /var/tmp/before.tar; cd /var/tmp/before; \
     rm -rf /var/lib/sddc-pve /run/sddc-pve; rsync -ax --delete --exclude=/pve etc/ /etc; \
@@ -143,8 +143,8 @@ fn run_all(ctx: &ScenarioContext<'_>) -> Result<()> {
             restore_nodes(ctx, &nodes)?;
         }
         let before = read_shadow(ctx, nodes[0])?;
-        // The join waits out its timeout if the member has lost power, so keep it short then. Otherwise, allow enough
-        // time for a busy host.
+        // The join waits out its timeout if the member has lost power, so keep it short in that case. Otherwise, allow
+        // enough time for a busy host.
         let timeout = if victim == Victim::Member { SHORT_TIMEOUT } else { LONG_TIMEOUT };
         let join = prepare_join(ctx, &nodes, timeout)?;
         let description = format!("case {number}: {victim:?} killed at {step:?}");
@@ -231,7 +231,7 @@ fn kill_matching(is_match: impl Fn(&[&str]) -> bool) -> Result<()> {
     Ok(())
 }
 
-/// Verifies that one more run completes the join and leaves nothing of the token behind.
+/// Verifies that one more run completes the join and leaves no trace of the credential.
 fn assert_join_completes(
     ctx: &ScenarioContext<'_>,
     nodes: &[Node],
@@ -284,7 +284,7 @@ fn apply_remedy(
 }
 
 /// Verifies that root's password on the member is restored, either immediately or by its timer. The timer must be set,
-/// but is not waited for, because the scenario `auto` covers that.
+/// but this test does not wait for it to fire, because the `auto` scenario covers that.
 fn assert_password_restored(ctx: &ScenarioContext<'_>, member: Node, before: &str) -> Result<()> {
     let unit = "sddc-pve-restore-password";
     let timer = ctx.sh(member, &format!("systemctl is-active {unit}.timer || true"))?;
@@ -300,7 +300,7 @@ fn assert_password_restored(ctx: &ScenarioContext<'_>, member: Node, before: &st
     wait::until_ok("the password is restored by the join or by its timer", || {
         ensure_eq("root's entry in /etc/shadow", &before.to_owned(), &read_shadow(ctx, member)?)?;
         ensure_eq(
-            "leftovers of the temporary password",
+            "leftovers from the temporary password",
             &String::new(),
             &ctx.sh(member, LIST_PASSWORD_LEFTOVERS)?,
         )

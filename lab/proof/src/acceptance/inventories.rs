@@ -1,4 +1,4 @@
-//! Lists the scenarios for realistic inventories: every common form of inventory forms the cluster, an invalid
+//! Lists the scenarios for realistic inventories: every common inventory style produces a cluster, an invalid
 //! inventory is refused without any change, and arguments accept both inventory host names and cluster node names.
 
 mod arguments;
@@ -16,13 +16,14 @@ use super::Scenario;
 pub const SCENARIOS: &[Scenario] = &[
     Scenario {
         name: "inventories",
-        description: "every common form of inventory forms a cluster: addresses, FQDNs, other groups, a local node, ports, a \
+        description: "every common inventory style produces a cluster: addresses, FQDNs, other groups, a local node, ports, a \
              jump host, sudo, a vault",
         run: forms::run_all,
     },
     Scenario {
         name: "wrong-inventories",
-        description: "an inventory with a mistake in one host is refused on a single screen of output, and no node is changed",
+        description: "an inventory with a mistake in one host is refused with an error that fits on one screen, and no node \
+             is changed",
         run: invalid::run_all,
     },
     Scenario {

@@ -99,14 +99,14 @@ pub fn controller_dies(ctx: &ScenarioContext<'_>) -> Result<()> {
     );
     let rerun = ctx.site("attaches", &[])?;
     ctx.await_healthy(&nodes)?;
-    // Version 1 is the creation, and version 2 the single admission of both pve2 and pve3.
+    // Creating the cluster wrote version 1, and admitting pve2 and pve3 together wrote version 2.
     ensure_eq("config_version", &2, &ctx.config_version(nodes[0])?)?;
     ensure!(rerun.output.contains("pve2"), "the output of the second run does not mention pve2");
     ctx.lab.set_delay_factor(joiner, None)
 }
 
 /// A join process that receives SIGTERM rolls back. If it is killed instead, the next run completes the join or rolls
-/// it back. The cluster is healthy in the end.
+/// it back. Either way, the cluster ends up healthy.
 pub fn join_is_killed(ctx: &ScenarioContext<'_>) -> Result<()> {
     let ctx = &ctx.with_delays()?;
     let nodes = ctx.fresh(3)?;

@@ -1,6 +1,6 @@
 //! Scenarios in which a node leaves the cluster. They cover every refusal, a powered-off node, a removal that is
-//! killed, a removed node that boots again, and a node that leaves and rejoins. Leftovers are searched for with grep
-//! and ls.
+//! killed, a removed node that boots again, and a node that leaves and rejoins. The search for leftovers uses grep and
+//! ls.
 
 use std::thread;
 
@@ -222,7 +222,7 @@ fn kill_removal(ctx: &ScenarioContext<'_>, member: Node) -> Result<()> {
         let run = play.join().map_err(|_| anyhow!("the playbook thread panicked"))??;
         ensure!(!run.is_success, "the removal succeeded although its process was killed");
         let locks = ctx.sh(member, "ls /etc/pve/priv/lock")?;
-        ensure!(locks.contains("sddc-pve-nodelist"), "the killed operation holds no lock: {locks}");
+        ensure!(locks.contains("sddc-pve-nodelist"), "the killed operation did not leave its lock behind: {locks}");
         Ok(())
     })
 }
@@ -243,7 +243,7 @@ fn leftovers(ctx: &ScenarioContext<'_>, member: Node, removed: Node) -> Result<S
     )
 }
 
-/// Verifies that no member has leftovers of the removed node, and that the members form one cluster.
+/// Verifies that no member has leftovers from the removed node, and that the members form one cluster.
 fn ensure_removed(ctx: &ScenarioContext<'_>, remaining: &[Node], leaving_node: Node) -> Result<()> {
     ctx.await_healthy(remaining)?;
     let versions: Vec<u64> = remaining.iter().map(|node| ctx.config_version(*node)).collect::<Result<_>>()?;

@@ -1,5 +1,5 @@
-//! Tests links that are specified by network: the inventory lists networks, and each node uses its only address in each
-//! of them.
+//! Tests links that are specified by network: the inventory lists networks, and each node uses the one address that it
+//! has in each network.
 
 use std::fs;
 use std::path::PathBuf;
@@ -14,7 +14,7 @@ use crate::lab::{LINKS, Node};
 pub fn links_by_network(ctx: &ScenarioContext<'_>) -> Result<()> {
     let nodes = ctx.fresh(3)?;
     let inventory = without_links(ctx)?;
-    // The order is the reverse of that in the lab's own inventory.
+    // The networks are in the opposite order from the lab's own inventory.
     let networks =
         format!("{{\"pve_links\": {{\"0\": \"{}\", \"1\": \"{}\"}}}}", LINKS[1].subnet(), LINKS[0].subnet());
     let play = |label: &str, playbook: &str, networks: &str| -> Result<Run> {

@@ -61,7 +61,7 @@ pub(super) fn ensure_outcome(run: &Run, is_refused: bool, fragments: &[&str]) ->
     let output = output(run);
     ensure!(
         run.is_success != is_refused,
-        "the run was refused: {}, expected: {is_refused}: {output}",
+        "unexpected outcome (refused: {}, expected: {is_refused}): {output}",
         !run.is_success
     );
     for fragment in fragments {
@@ -266,12 +266,12 @@ fn responder(ctx: &ScenarioContext<'_>, nodes: &[Node]) -> Result<()> {
     ensure_eq("files and journal lines that contain the key", &"0\n".to_owned(), &ctx.sh(first, &search)?)?;
 
     ctx.lab.write(second, "/dev/shm/replay.py", REPLAY_SCRIPT)?;
-    let script = format!(
+    let start_script = format!(
         "python3 /dev/shm/replay.py {} {} >/dev/shm/replayed 2>&1 & echo started",
         second.address(LINKS[0]),
         first.address(LINKS[0])
     );
-    ctx.sh(second, &script)?;
+    ctx.sh(second, &start_script)?;
     let capture_endpoint = json!({ "number": 0, "address": second.address(LINKS[0]), "port": 7777 });
     let listeners = json!([listener(second), { "node": "pve1", "links": [capture_endpoint] }]);
     let measure =
@@ -361,14 +361,15 @@ fn role(ctx: &ScenarioContext<'_>, nodes: &[Node]) -> Result<()> {
     ensure_eq("changes in the second run", &Vec::<String>::new(), &second_run.changed)
 }
 
-/// Verifies that a running corosync keeps its ports, ring and links, and that the probe reports measuring alongside it.
+/// Verifies that a running corosync keeps its ports, ring and links, and that the probe reports that corosync is
+/// running.
 fn alongside_corosync(ctx: &ScenarioContext<'_>, nodes: &[Node]) -> Result<()> {
     let state_command = "ss --no-header -ulpn 'sport >= 5405 and sport <= 5412' | sort; corosync-cfgtool -s; corosync-quorumtool -s | \
                 grep -v ^Date; systemctl show --property=MainPID,ActiveEnterTimestampMonotonic corosync";
-    let views = || nodes.iter().map(|node| ctx.sh(*node, state_command)).collect::<Result<Vec<_>>>();
-    let before = views()?;
+    let corosync_states = || nodes.iter().map(|node| ctx.sh(*node, state_command)).collect::<Result<Vec<_>>>();
+    let before = corosync_states()?;
     ensure!(
-        before.iter().all(|view| view.contains("corosync\"") && view.contains("connected")),
+        before.iter().all(|state| state.contains("corosync\"") && state.contains("connected")),
         "{before:?}"
     );
     let run = probe(ctx, "beside", nodes, 100)?;
@@ -377,7 +378,7 @@ fn alongside_corosync(ctx: &ScenarioContext<'_>, nodes: &[Node]) -> Result<()> {
         "pve1 is running corosync, which reports link 1 as connected to 2 of 2 other nodes",
     ];
     ensure_outcome(&run, false, &fragments)?;
-    ensure_eq("corosync state after the probe", &before, &views()?)?;
+    ensure_eq("corosync state after the probe", &before, &corosync_states()?)?;
     ctx.await_healthy(nodes)?;
     let listen = json!({ "state": "listening", "links": [{ "number": 0, "address": nodes[0].address(LINKS[0]) }], "key": KEY });
     ctx.task("beside-listen", nodes[0], "pve_link_probe", &listen, &[])?;
@@ -387,7 +388,7 @@ fn alongside_corosync(ctx: &ScenarioContext<'_>, nodes: &[Node]) -> Result<()> {
         "the responder does not listen on the alternative port: {sockets}"
     );
     ctx.task("beside-stop", nodes[0], "pve_link_probe", &json!({ "state": "absent" }), &[])?;
-    ensure_eq("corosync state at the end", &before, &views()?)?;
+    ensure_eq("corosync state at the end", &before, &corosync_states()?)?;
     println!("  alongside corosync: probed on UDP 5412; corosync's sockets, ring and links are unchanged");
     Ok(())
 }

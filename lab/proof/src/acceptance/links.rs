@@ -1,5 +1,5 @@
 //! Scenarios for changing corosync links. The `inventory` playbook generates an inventory from a cluster, and the
-//! `links` playbook applies edits of that file. The results are verified with corosync's own tools.
+//! `links` playbook applies the edits made to that file. The results are verified with corosync's own tools.
 
 use std::fs;
 use std::path::PathBuf;
@@ -48,24 +48,24 @@ pub fn change(ctx: &ScenarioContext<'_>) -> Result<()> {
     let ring_ids = cluster.ring_ids()?;
     let [first_prefix, second_prefix] = LINKS.map(|link| prefix(&cluster.nodes[0].address(link)));
     let (link0, link1) = (format!("pve_link0={first_prefix}"), format!("pve_link1={second_prefix}"));
-    let only_first = [(link1.as_str(), "unused=")];
-    let site_preview = cluster.play("site.yml", "noted", &only_first)?.args(["--check"]).succeed()?;
+    let without_link1 = [(link1.as_str(), "unused=")];
+    let site_preview = cluster.play("site.yml", "noted", &without_link1)?.args(["--check"]).succeed()?;
     ensure!(site_preview.output.contains("sddc.pve.links"), "site.yml does not refer to the links playbook");
     let before = ctx.baseline(&cluster.nodes)?;
-    let preview = cluster.play("links.yml", "preview", &only_first)?.args(["--check", "--diff"]).succeed()?;
+    let preview = cluster.play("links.yml", "preview", &without_link1)?.args(["--check", "--diff"]).succeed()?;
     ensure!(
         preview.output.contains("would be changed: remove link 1"),
         "the preview does not show the change"
     );
     ctx.ensure_unchanged_except(&before, &["/etc/pve/ha/manager_status", "/etc/pve/nodes/"])?;
-    cluster.play("links.yml", "remove", &only_first)?.succeed()?;
+    cluster.play("links.yml", "remove", &without_link1)?.succeed()?;
     cluster.ensure_links(&[(0, 0)])?;
 
     // Only one node changes its address, so the temporary link shares two addresses with the old link.
     let (old, new) = (cluster.nodes[2].address(LINKS[0]), format!("{first_prefix}203"));
     ctx.sh(cluster.nodes[2], &format!("ip address add {new}/24 dev vmbr0"))?;
     let (old, new) = (format!("pve_link0={old}"), format!("pve_link0={new}"));
-    cluster.play("links.yml", "spare", &[only_first[0], (&old, &new)])?.succeed()?;
+    cluster.play("links.yml", "spare", &[without_link1[0], (&old, &new)])?.succeed()?;
     ctx.sh(cluster.nodes[2], &format!("corosync-cfgtool -s | grep -q '= {first_prefix}203'"))?;
 
     let (moved, added) = (format!("pve_link0={second_prefix}"), format!("pve_link3={first_prefix}"));
@@ -79,7 +79,7 @@ pub fn change(ctx: &ScenarioContext<'_>) -> Result<()> {
         &Vec::<String>::new(),
         &cluster.play("links.yml", "again", &swapped)?.succeed()?.changed,
     )?;
-    ensure_eq("rings", &ring_ids, &cluster.ring_ids()?)?;
+    ensure_eq("ring IDs", &ring_ids, &cluster.ring_ids()?)?;
     let disarm_count =
         ctx.sh(cluster.nodes[0], "grep -c '\"disarm_high_availability\"' /var/log/pve-cluster-audit.jsonl")?;
     ensure_eq("number of times HA was disarmed", &"3", &disarm_count.trim())?;
@@ -87,8 +87,8 @@ pub fn change(ctx: &ScenarioContext<'_>) -> Result<()> {
     ctx.lab.down(false)
 }
 
-/// Verifies that a new link whose packets one node drops is refused, or rolled back without the controller if the probe
-/// is skipped.
+/// Verifies that a new link is refused if one node drops its packets. If the probe is skipped, the change must be
+/// rolled back even without the controller.
 pub fn rolled_back(ctx: &ScenarioContext<'_>) -> Result<()> {
     let ctx = &ctx.with_delays()?;
     let cluster = InventoriedCluster::new(ctx, ctx.formed(3)?)?;
@@ -114,12 +114,12 @@ pub fn rolled_back(ctx: &ScenarioContext<'_>) -> Result<()> {
     ctx.sh(nodes[2], &format!("iptables -t mangle -D {rule}"))?;
     ensure_eq("config_version", &(version + 2), &ctx.config_version(nodes[2])?)?;
     cluster.ensure_links(&[(0, 0), (1, 1)])?;
-    ensure_eq("rings", &ring_ids, &cluster.ring_ids()?)
+    ensure_eq("ring IDs", &ring_ids, &cluster.ring_ids()?)
 }
 
 /// Returns an address without its last octet, such as `10.88.0.`.
 fn prefix(address: &str) -> String {
-    address.trim_end_matches(|letter: char| letter.is_ascii_digit()).to_owned()
+    address.trim_end_matches(|c: char| c.is_ascii_digit()).to_owned()
 }
 
 impl<'s, 'a> InventoriedCluster<'s, 'a> {
@@ -141,8 +141,8 @@ impl<'s, 'a> InventoriedCluster<'s, 'a> {
             &path,
             edits.iter().fold(self.inventory.clone(), |text, (old, new)| text.replace(old, new)),
         )?;
-        let config = format!("-F {}", self.ctx.dir().join("ssh_config").display());
-        Ok(self.ctx.play(playbook, label).inventory(path).env("ANSIBLE_SSH_COMMON_ARGS", &config))
+        let ssh_args = format!("-F {}", self.ctx.dir().join("ssh_config").display());
+        Ok(self.ctx.play(playbook, label).inventory(path).env("ANSIBLE_SSH_COMMON_ARGS", &ssh_args))
     }
 
     /// Returns the ring ID of each node. Every membership change produces a new ring ID.

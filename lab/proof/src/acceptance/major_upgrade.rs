@@ -1,5 +1,5 @@
 //! Tests upgrade.yml. Three nodes with guests, HA and Ceph are upgraded from Proxmox VE 8.4 and Reef to Proxmox VE 9
-//! and Squid, and the upgrade is killed repeatedly along the way. `lab/proof/releases` turns the nodes into 8.4 with
+//! and Squid, and the upgrade is killed repeatedly along the way. The scripts in `lab/proof/releases` simulate 8.4 with
 //! stand-in packages; apt, dpkg, ucf, corosync and the Ceph daemons are real.
 
 use std::thread;
@@ -16,7 +16,7 @@ use crate::stop_at_step;
 
 pub(super) const SCENARIOS: &[Scenario] = &[Scenario {
     name: "major",
-    description: "8.4 is upgraded to 9 without losing quorum, a guest or an object, even when killed at each step; mixed \
+    description: "8.4 is upgraded to 9 without losing quorum, guests or Ceph objects, even when killed at each step; mixed \
          releases work",
     run: full_upgrade,
 }];
@@ -74,7 +74,7 @@ fn full_upgrade(ctx: &ScenarioContext<'_>) -> Result<()> {
     let (ctx, nodes, objects_hash) = old_cluster(ctx)?;
     all_findings_in_one_run(&ctx, &nodes)?;
     ensure_available_during(&ctx, &nodes, || {
-        // Each run first finishes the work that the previous run left, and is then killed at the next step.
+        // Each run first finishes the interrupted work of the previous run, and is then killed at the next step.
         for step in CEPH_STEPS {
             kill_at_ceph_step(&ctx, &nodes, step, &[])?;
         }
@@ -102,7 +102,7 @@ fn full_upgrade(ctx: &ScenarioContext<'_>) -> Result<()> {
     ctx.lab.down(false)
 }
 
-/// Gives each node different obstacles to the upgrade, and verifies that one run reports all of them.
+/// Creates different upgrade blockers on each node, and verifies that one run reports all of them.
 fn all_findings_in_one_run(ctx: &ScenarioContext<'_>, nodes: &[Node]) -> Result<()> {
     let add_vendor_source =
         "echo 'deb [trusted=yes] file:/srv/mirror/vendor bookworm main' >/etc/apt/sources.list.d/vendor.list";
@@ -207,17 +207,17 @@ const NODE_STEPS: [&str; 7] = [
     "check that the node can boot",
 ];
 
-/// Runs the upgrade and kills its operation as soon as `await_moment` returns.
+/// Runs the upgrade and kills its operation as soon as `await_kill_point` returns.
 fn kill_upgrade_when(
     ctx: &ScenarioContext<'_>,
     node: Node,
     label: &str,
     args: &[&str],
-    await_moment: impl FnOnce() -> Result<()>,
+    await_kill_point: impl FnOnce() -> Result<()>,
 ) -> Result<()> {
     let run = thread::scope(|threads| {
         let play = threads.spawn(|| upgrade(ctx, &label.replace(' ', "-"), args));
-        await_moment()?;
+        await_kill_point()?;
         stop_at_step::kill(&ctx.lab, node)?;
         play.join().map_err(|_| anyhow!("the playbook thread panicked"))?
     })?;

@@ -193,7 +193,7 @@ impl<'s, 'a> MonitoredCluster<'s, 'a> {
         self.ctx.ensure_unchanged(before)
     }
 
-    /// Returns the subjects of the mails received so far.
+    /// Returns the subjects of the emails received so far.
     fn subjects(&self) -> Result<Vec<String>> {
         let output = self.ctx.sh(self.host, "grep -a '^Subject: ' /root/mail || true")?;
         Ok(output.lines().map(|line| line.trim_start_matches("Subject: ").trim().to_owned()).collect())
@@ -220,8 +220,8 @@ impl<'s, 'a> MonitoredCluster<'s, 'a> {
         Ok(names)
     }
 
-    /// Waits until exactly these alerts are firing, and returns how long that took. If any are expected, another alert
-    /// that fires in the meantime is an error.
+    /// Waits until exactly these alerts are firing, and returns how long that took. Unless `expected` is empty, fails
+    /// as soon as any other alert fires.
     fn await_alerts(&self, expected: &[&str]) -> Result<Duration> {
         let start = Instant::now();
         wait::until(&format!("the firing alerts are {expected:?}"), || {
@@ -235,8 +235,9 @@ impl<'s, 'a> MonitoredCluster<'s, 'a> {
         })
     }
 
-    /// Injects a fault, waits for its alert, repairs it, and waits for the alert to clear. The `mail` text is awaited
-    /// before the repair, because Alertmanager sends nothing for an alert that clears within half a minute.
+    /// Injects a fault, waits for its alert, repairs it, and waits for the alert to clear. If `mail` is given, first
+    /// waits for an email with that text before repairing the fault, because Alertmanager sends nothing for an alert
+    /// that clears within half a minute.
     fn ensure_fault_reported(&self, fault: &Fault, node: Node, mail: Option<&str>) -> Result<()> {
         (fault.inject)(self.ctx, node)?;
         let time_to_fire = self.await_alerts(&[fault.alert]).context(fault.alert)?;
@@ -275,8 +276,8 @@ fn notifications(cluster: &MonitoredCluster<'_, '_>) -> Result<()> {
     let (ctx, node) = (cluster.ctx, cluster.nodes[2]);
     let play = |state: &str| {
         let play = ctx.play("maintenance.yml", state).inventory(cluster.inventory.clone());
-        let node = format!("pve_maintenance={node}");
-        play.args(["-e", &node, "-e", &format!("pve_maintenance_state={state}")]).succeed().map(drop)
+        let node_arg = format!("pve_maintenance={node}");
+        play.args(["-e", &node_arg, "-e", &format!("pve_maintenance_state={state}")]).succeed().map(drop)
     };
     let before = cluster.subjects()?;
     play("present")?;
@@ -306,7 +307,7 @@ fn notifications(cluster: &MonitoredCluster<'_, '_>) -> Result<()> {
         "got {first_subjects:?}, expected one notification that {expected_subject}"
     );
     cluster.await_alerts(&["PveNodeMissing"])?;
-    // No node rule waits longer than this, so any follow-up alert would have been sent by then.
+    // No alert rule for nodes has a longer delay than this, so any follow-up alert would have been sent by then.
     std::thread::sleep(Duration::from_secs(300));
     ctx.lab.start(node)?;
     ctx.await_healthy(&cluster.nodes)?;
@@ -327,9 +328,9 @@ fn notifications(cluster: &MonitoredCluster<'_, '_>) -> Result<()> {
 fn faults_and_removal(ctx: &ScenarioContext<'_>) -> Result<()> {
     let cluster = MonitoredCluster::new(ctx)?;
     cluster.set_up()?;
-    let rules = ctx.project.path("collection/roles/monitoring/files");
+    let files_dir = ctx.project.path("collection/roles/monitoring/files");
     let dashboard: Value =
-        serde_json::from_str(&std::fs::read_to_string(rules.join("sddc_pve.dashboard.json"))?)?;
+        serde_json::from_str(&std::fs::read_to_string(files_dir.join("sddc_pve.dashboard.json"))?)?;
     let mut queries = Vec::new();
     collect_queries(&dashboard, &mut queries);
     ensure!(!queries.is_empty(), "the dashboard has no queries");
@@ -343,7 +344,7 @@ fn faults_and_removal(ctx: &ScenarioContext<'_>) -> Result<()> {
         cluster.ensure_fault_reported(fault, cluster.nodes[1], None)?;
     }
     let removal = cluster.play("absent", &["-e", "pve_monitoring_state=absent"])?;
-    ensure!(removal.is_success, "the removal of the monitoring failed: {}", removal.messages());
+    ensure!(removal.is_success, "removing the monitoring setup failed: {}", removal.messages());
     for node in cluster.nodes.iter().chain([&cluster.host]) {
         ensure_eq(&format!("leftovers on {node}"), &String::new(), &ctx.sh(*node, LIST_LEFTOVERS)?)?;
     }

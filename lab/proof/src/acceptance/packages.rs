@@ -44,7 +44,8 @@ pub fn every_method(ctx: &ScenarioContext<'_>) -> Result<()> {
         if name == "tarball" || name == "url" {
             user.run("pip install 'ansible-core>=2.19'")?;
         }
-        // `pip install .` is also the prefix of a command that specifies a file.
+        // `pip install .` is also a prefix of the command that installs the wheel, so the checkout needs an exact
+        // match.
         let commands = match name {
             // The README contains no URL to install from.
             "url" => vec![install.to_owned()],

@@ -22,27 +22,27 @@ const HOLD_LOCK: &str = "systemd-run --quiet --collect --unit=hold python3 -c 'i
 /// dies, the timer or a reboot must remove the temporary password.
 pub fn auto(ctx: &ScenarioContext<'_>) -> Result<()> {
     let nodes = ctx.fresh(3)?;
-    let entries: Vec<String> = nodes.iter().map(|node| read_shadow(ctx, *node)).collect::<Result<_>>()?;
+    let shadow_entries: Vec<String> = nodes.iter().map(|node| read_shadow(ctx, *node)).collect::<Result<_>>()?;
     let args = ["-e", "pve_join_method=auto"];
     let run = join_and_search(ctx, &nodes, "auto")?;
     ensure!(!run.output.contains("$6$"), "the output at -vvvv contains a password hash");
     let second_run = ctx.site("again", &args)?;
     ensure_eq("changes in the second run", &Vec::<String>::new(), &second_run.changed)?;
-    let ensure_restored = |node: usize| -> Result<()> {
-        ensure_eq("root's entry in /etc/shadow", &entries[node], &read_shadow(ctx, nodes[node])?)?;
+    let ensure_restored = |index: usize| -> Result<()> {
+        ensure_eq("root's entry in /etc/shadow", &shadow_entries[index], &read_shadow(ctx, nodes[index])?)?;
         ensure_eq(
-            "leftovers of a temporary password",
+            "leftovers from a temporary password",
             &String::new(),
-            &ctx.sh(nodes[node], LIST_PASSWORD_LEFTOVERS)?,
+            &ctx.sh(nodes[index], LIST_PASSWORD_LEFTOVERS)?,
         )
     };
     (0..3).try_for_each(ensure_restored)?;
 
-    // No controller returns to remove these passwords. The timer removes one, and a reboot the other.
+    // These passwords are never revoked by a controller. The timer removes one, and a reboot the other.
     issue_password(ctx, nodes[0], 60)?;
     issue_password(ctx, nodes[2], 3600)?;
-    for node in [0, 2] {
-        ensure!(read_shadow(ctx, nodes[node])? != entries[node], "{} has no temporary password", nodes[node]);
+    for index in [0, 2] {
+        ensure!(read_shadow(ctx, nodes[index])? != shadow_entries[index], "{} has no temporary password", nodes[index]);
     }
     let second_attempt = ctx.sh(nodes[0], &issue_command(60))?;
     ensure!(
@@ -78,8 +78,8 @@ pub fn special_characters(ctx: &ScenarioContext<'_>) -> Result<()> {
     let create = json!({ "cluster_name": CLUSTER, "links": links(member) });
     let run = ctx.task("create", member, "pve_cluster_create", &create, &[])?;
     ensure!(run.is_success, "creating the cluster failed: {}", run.messages());
-    let pin = "openssl x509 -in /etc/pve/local/pve-ssl.pem -noout -fingerprint -sha256 | cut -d= -f2";
-    let pin = ctx.sh(member, pin)?.trim().to_owned();
+    let print_fingerprint = "openssl x509 -in /etc/pve/local/pve-ssl.pem -noout -fingerprint -sha256 | cut -d= -f2";
+    let pin = ctx.sh(member, print_fingerprint)?.trim().to_owned();
     let join = |password: &str, method: &str| {
         json!({ "cluster_name": CLUSTER, "method": method, "peer": member.address(LINKS[0]), "fingerprint": pin,
             "password": password, "links": links(joiner), "timeout": 90 })

@@ -123,8 +123,9 @@ impl<'a> Play<'a> {
             status.success(),
             start.elapsed(),
         );
-        // This check applies only to the project's own playbooks; those of an earlier release are run from another
-        // location. Nodes that are powering off cannot be queried, so the run that starts them again checks them.
+        // The exposure check applies only to the project's own playbooks; those of an earlier release are run from
+        // another location. Nodes that are powering off cannot be queried, so they are checked after the run that
+        // starts them again.
         if run.is_success
             && self.playbook.starts_with("playbooks")
             && !self.playbook.ends_with("shutdown.yml")

@@ -1,6 +1,6 @@
-//! Runs every playbook at least once in each CI run. The README's test command runs the first scenario, and two labs
-//! share the others. This file defines the order of the stages. A stage runs one playbook once and verifies its effect;
-//! reruns, refusals and faults are covered by the long tests.
+//! Runs every playbook at least once in each CI run. The README's test command runs the first scenario, and the other
+//! scenarios are split between two labs. This file defines the order of the stages. A stage runs one playbook once and
+//! verifies its effect; reruns, refusals and faults are covered by the long tests.
 
 mod controller;
 mod pair;

@@ -15,11 +15,11 @@ use crate::quorum_watch::{FAST_INTERVAL, start, stop_and_verify};
 use crate::wait;
 
 const ABSENT: [&str; 2] = ["-e", "pve_qdevice_state=absent"];
-/// Lists any leftovers of a quorum device on a member.
+/// Lists any leftovers from a quorum device on a member.
 const LIST_LEFTOVERS: &str = "ls -d /etc/corosync/qdevice /run/sddc-pve/qdevice 2>/dev/null; grep -n device /etc/corosync/corosync.conf; \
                       systemctl is-enabled corosync-qdevice | grep -v disabled; systemctl is-active corosync-qdevice | grep -v \
                       inactive; corosync-quorumtool -s | grep -i qdevice; true";
-/// Lists exported copies of a key, which must never leave its database.
+/// Lists exported copies of a key, which must never leave its NSS database.
 const LIST_EXPORTED_KEYS: &str =
     "find /etc /run /root /tmp /var/tmp /var/lib -xdev -name '*.p12' 2>/dev/null; true";
 
@@ -49,9 +49,9 @@ pub fn run_all(ctx: &ScenarioContext<'_>) -> Result<()> {
 
     let before = ctx.baseline(&nodes[..3])?;
     let unused_address = host.address(LINKS[0]).replace(".13", ".250");
-    let member = pair[1].address(LINKS[0]);
+    let member_address = pair[1].address(LINKS[0]);
     for (label, address, id) in
-        [("unreachable", unused_address, "[qnetd-unreachable]"), ("member", member, "[host-is-member]")]
+        [("unreachable", unused_address, "[qnetd-unreachable]"), ("member", member_address, "[host-is-member]")]
     {
         let run = play("qdevice.yml", label, &["-e", &format!("pve_qdevice_address={address}")])?;
         ensure_refused(&run, &[id])?;
@@ -72,8 +72,8 @@ pub fn run_all(ctx: &ScenarioContext<'_>) -> Result<()> {
     await_voting(ctx, pair)?;
     ensure_certificates(ctx, pair, host)?;
     ensure_eq("config_version", &(version + 1), &ctx.config_version(pair[1])?)?;
-    let by_name = format!("pve_qdevice_host={host}");
-    let second_run = succeed("qdevice.yml", "again", &["-e", "pve_qdevice_group=none", "-e", &by_name])?;
+    let host_arg = format!("pve_qdevice_host={host}");
+    let second_run = succeed("qdevice.yml", "again", &["-e", "pve_qdevice_group=none", "-e", &host_arg])?;
     ensure_eq("changes in the second run", &Vec::<String>::new(), &second_run.changed)?;
     let site = succeed("site.yml", "site-again", &[])?;
     ensure_eq("changes made by site.yml", &Vec::<String>::new(), &site.changed)?;
@@ -152,7 +152,7 @@ pub fn grows(ctx: &ScenarioContext<'_>) -> Result<()> {
 }
 
 /// Verifies that the surviving node stays quorate, that removing the device is refused in this state, and that the lost
-/// node returns.
+/// node comes back as a member.
 fn node_loss(ctx: &ScenarioContext<'_>, pair: &[Node], play: &PlaybookRunner<'_>) -> Result<()> {
     start(&ctx.lab, &pair[..1], FAST_INTERVAL)?;
     ctx.lab.kill(pair[1])?;
@@ -204,7 +204,7 @@ pub fn await_voting(ctx: &ScenarioContext<'_>, members: &[Node]) -> Result<()> {
     Ok(())
 }
 
-/// Verifies that each member presented its own certificate to the QNetd host, and that no key was exported from its
+/// Verifies that each member presented its own certificate to the QNetd host, and that no key was exported from its NSS
 /// database.
 fn ensure_certificates(ctx: &ScenarioContext<'_>, pair: &[Node], host: Node) -> Result<()> {
     let clients = ctx.sh(host, "corosync-qnetd-tool -lv")?;
@@ -228,10 +228,10 @@ fn ensure_certificates(ctx: &ScenarioContext<'_>, pair: &[Node], host: Node) -> 
 
 pub fn ensure_removed(ctx: &ScenarioContext<'_>, members: &[Node], host: Node) -> Result<()> {
     for node in members {
-        ensure_eq("leftovers of the device", &String::new(), &ctx.sh(*node, LIST_LEFTOVERS)?)?;
+        ensure_eq("leftovers from the device", &String::new(), &ctx.sh(*node, LIST_LEFTOVERS)?)?;
         let text = ctx.sh(*node, "corosync-quorumtool -s || true")?;
-        let nodes = value(&text, "Nodes:").map(str::to_owned);
-        ensure_eq("expected votes", &nodes, &value(&text, "Expected votes:").map(str::to_owned))?;
+        let node_count = value(&text, "Nodes:").map(str::to_owned);
+        ensure_eq("expected votes", &node_count, &value(&text, "Expected votes:").map(str::to_owned))?;
     }
     let leftovers = ctx.sh(host, "ls /etc/corosync/qnetd/nssdb | grep cluster-; corosync-qnetd-tool -l")?;
     ensure_eq("leftovers on the QNetd host", &String::new(), &leftovers)

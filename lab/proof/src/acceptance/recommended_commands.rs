@@ -17,7 +17,8 @@ pub(super) const NODE_PACKAGES: [&str; 1] = ["prometheus-node-exporter"];
 pub(super) const SCENARIOS: &[Scenario] = &[
     Scenario {
         name: "advised-variables",
-        description: "the variables that messages recommend and no other scenario sets have the intended effect",
+        description: "variables that are recommended in messages, but not covered by another scenario, have the intended \
+             effect",
         run: recommended_variables,
     },
     Scenario {
@@ -60,8 +61,8 @@ fn commands_on_real_node(ctx: &ScenarioContext<'_>) -> Result<()> {
 /// tested in check mode.
 fn recommended_variables(ctx: &ScenarioContext<'_>) -> Result<()> {
     let nodes = ctx.formed(3)?;
-    let run = ctx.play("site.yml", "sources");
-    let run = run.args(["--check", "--diff", "-e", "pve_repository=no-subscription"]).succeed()?;
+    let play = ctx.play("site.yml", "sources");
+    let run = play.args(["--check", "--diff", "-e", "pve_repository=no-subscription"]).succeed()?;
     ensure!(
         run.output.contains("+Components: pve-no-subscription"),
         "the preview does not add the package source:\n{}",

@@ -12,7 +12,7 @@ use crate::lab::{LINKS, Node};
 use crate::stop_at_step;
 
 const CLUSTER: &str = "sddc-cluster";
-/// Raises the config version and leaves the rest of the configuration unchanged.
+/// Increases the config version and leaves the rest of the configuration unchanged.
 const RAISE_VERSION: &str = "sed 's/config_version: \\([0-9]*\\)/config_version: 9\\1/' /etc/pve/corosync.conf >/etc/pve/corosync.conf.new \
                      && mv /etc/pve/corosync.conf.new /etc/pve/corosync.conf";
 
@@ -104,7 +104,8 @@ fn not_reloaded(ctx: &ScenarioContext<'_>, nodes: &[Node]) -> Result<()> {
     ctx.sh(first, &has_loaded("2")).map(drop)
 }
 
-/// The state from golden file 22: a node has an older corosync.conf than the quorate members, so corosync excludes it.
+/// The state recorded in the golden files in `22-concurrent-join`: a node has an older corosync.conf than the quorate
+/// members, so corosync excludes it.
 fn older_configuration(ctx: &ScenarioContext<'_>, nodes: &[Node]) -> Result<()> {
     let last_node = nodes[2];
     ctx.lab.stop(last_node)?;
@@ -137,12 +138,12 @@ fn killed_operation(ctx: &ScenarioContext<'_>, nodes: &[Node]) -> Result<()> {
         admission.join().map_err(|_| anyhow::anyhow!("the admission thread panicked"))?
     })?;
     let locks = ctx.sh(member, "ls /etc/pve/priv/lock")?;
-    ensure!(locks.contains("sddc-pve-nodelist"), "the killed admission holds no lock: {locks}");
+    ensure!(locks.contains("sddc-pve-nodelist"), "the killed admission did not leave its lock behind: {locks}");
     ensure_reported(
         &diagnose(ctx, "killed", nodes)?,
         &["pve1 [unfinished-operation] operation admit for pve7"],
     )?;
-    // pvesh either continued or died with the operation. In both cases no node of that name ever comes up.
+    // pvesh either continued or died with the operation. Either way, pve7 never comes up.
     let run = ctx.play("recover.yml", "apply-killed").args(["-e", "pve_recover=apply"]).run()?;
     ensure_reported(&run, &["was interrupted"])?;
     let locks = ctx.sh(member, "ls /etc/pve/priv/lock")?;
@@ -226,7 +227,8 @@ fn partition(ctx: &ScenarioContext<'_>, nodes: &[Node]) -> Result<()> {
     ctx.await_healthy(nodes)
 }
 
-/// The state from golden file 17: a node was removed by hand while it was powered off, and then booted again.
+/// The state recorded in the golden files in `17-delnode`: a node was removed by hand while it was powered off, and
+/// then booted again.
 fn removed_while_off(ctx: &ScenarioContext<'_>, nodes: &[Node]) -> Result<()> {
     let last_node = nodes[2];
     ctx.lab.kill(last_node)?;

@@ -1,5 +1,5 @@
-//! Tests the requests that the modules themselves must refuse. A refusal must come before the timeout, state what is
-//! wrong, where, and how to fix it, and leave both sides unchanged.
+//! Tests the requests that the modules themselves must refuse. A refusal must occur before any timeout expires, state
+//! what is wrong, where, and how to fix it, and leave both sides unchanged.
 
 use anyhow::{Context, Result};
 use serde_json::{Value, json};

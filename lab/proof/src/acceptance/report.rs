@@ -1,5 +1,5 @@
-//! Tests the HTML report. It must be written whatever the nodes respond, its figures must agree with corosync and
-//! openssl, and markup from a hostile node or inventory must be shown as plain text.
+//! Tests the HTML report. It must be written regardless of how the nodes respond, its figures must agree with corosync
+//! and openssl, and markup from a hostile node or inventory must be shown as plain text.
 
 use std::fs;
 
@@ -12,8 +12,8 @@ use xtask::report::check_legible;
 const SCRIPT: &str = "<script>document.title=1</script>";
 const ESCAPED: &str = "&lt;script&gt;document.title=1&lt;/script&gt;";
 
-/// Generates the report for standalone nodes, a healthy cluster, hostile input, a cluster with one node off, and a
-/// cluster without quorum.
+/// Generates the report for standalone nodes, a healthy cluster, hostile input, a cluster with one node powered off,
+/// and a cluster without quorum.
 pub fn every_cluster_state(ctx: &ScenarioContext<'_>) -> Result<()> {
     let nodes = ctx.fresh(3)?;
     standalone(ctx, &nodes)?;
@@ -73,8 +73,8 @@ fn standalone(ctx: &ScenarioContext<'_>, nodes: &[Node]) -> Result<()> {
     Ok(())
 }
 
-/// Runs report.yml, which never fails because of its findings, and returns the report. Only the owner may be able to
-/// read the file.
+/// Runs report.yml, which never fails because of its findings, and returns the report. The file must be readable only
+/// by its owner.
 fn generate(ctx: &ScenarioContext<'_>, label: &str, args: &[&str]) -> Result<String> {
     use std::os::unix::fs::PermissionsExt;
     let file = ctx.dir().join(format!("{label}.html"));

@@ -1,6 +1,6 @@
 //! Tests joins that fail at the worst moment: corosync does not start after the node has already discarded its
-//! standalone state. Afterwards both the node and the cluster must be restored byte for byte, so that the next method
-//! can try again.
+//! standalone state. Afterwards both the node and the cluster must be restored byte for byte, so that the next join
+//! method can be tried.
 
 use std::fs;
 

@@ -81,8 +81,8 @@ for pid in subprocess.run(["pgrep", "--oldest", "-x", "pmxcfs"], capture_output=
     print("read", read > 65536)
 "#;
 
-/// Tests the methods that have no scenario of their own. The scenarios `ticket`, `token`, `auto` and `ssh` run the same
-/// search.
+/// Tests the join methods that have no scenario of their own. The scenarios `ticket`, `token`, `auto` and `ssh` run the
+/// same search.
 pub fn never_leak(ctx: &ScenarioContext<'_>) -> Result<()> {
     for method in ["brokered", "api", "expect"] {
         let nodes = ctx.fresh(3)?;
@@ -96,8 +96,8 @@ pub fn never_leak(ctx: &ScenarioContext<'_>) -> Result<()> {
 pub(super) fn join_and_search(ctx: &ScenarioContext<'_>, nodes: &[Node], method: &str) -> Result<Run> {
     let shadows = || nodes.iter().map(|node| read_shadow(ctx, *node)).collect::<Result<Vec<_>>>();
     let before = shadows()?;
-    let secrets = ctx.dir().join("secrets.yml");
-    std::fs::write(&secrets, format!("pve_join_password: \"{PASSWORD}\"\n"))?;
+    let secrets_file = ctx.dir().join("secrets.yml");
+    std::fs::write(&secrets_file, format!("pve_join_password: \"{PASSWORD}\"\n"))?;
     for node in nodes {
         ctx.sh(*node, INSTALL_WRAPPERS)?;
         ctx.lab.write(*node, "/root/ps-watch.sh", WATCH_SCRIPT)?;
@@ -109,7 +109,7 @@ pub(super) fn join_and_search(ctx: &ScenarioContext<'_>, nodes: &[Node], method:
     let run = ctx
         .play("site.yml", &format!("vvvv-{method}"))
         .args(["-vvvv", "--diff", "-e", &format!("pve_join_method={method}"), "-e"])
-        .args([format!("@{}", secrets.display())])
+        .args([format!("@{}", secrets_file.display())])
         .run()?;
     for node in nodes {
         ctx.sh(*node, "rm /run/ps-watch")?;

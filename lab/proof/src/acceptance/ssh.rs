@@ -9,7 +9,7 @@ use super::credentials::{assert_no_credentials, run_task};
 use super::secrets::join_and_search;
 use crate::lab::{LINKS, Node};
 
-/// The error that the user's command prints for an empty request. It shows that the command ran.
+/// The error that the dedicated user's command prints for an empty request. It shows that the command ran.
 const EMPTY_REQUEST_ERROR: &str = "the request does not contain a valid node name";
 const CLUSTER: &str = "sddc-cluster";
 const METHOD_ARGS: [&str; 2] = ["-e", "pve_join_method=ssh"];
@@ -69,9 +69,9 @@ pub fn method(ctx: &ScenarioContext<'_>) -> Result<()> {
 /// Verifies with the real ssh that a join key permits nothing except its join.
 fn key_is_limited_to_its_join(ctx: &ScenarioContext<'_>, member: Node, attacker: Node) -> Result<()> {
     let address = attacker.address(LINKS[0]);
-    let key = json!({ "cluster_name": CLUSTER, "type": "ssh_key", "node": "pve9", "from": [address],
+    let credential_args = json!({ "cluster_name": CLUSTER, "type": "ssh_key", "node": "pve9", "from": [address],
         "public_key": "AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA=" });
-    run_task(ctx, "issue", member, "pve_join_credential", &key)?;
+    run_task(ctx, "issue", member, "pve_join_credential", &credential_args)?;
     // The secret is encrypted for a dummy key and cannot be read, so authorise the attacker's own key with the same
     // restrictions.
     let public_key =
@@ -170,12 +170,12 @@ pub fn user(ctx: &ScenarioContext<'_>) -> Result<()> {
         json!({ "pve_admin_keys": [format!("\u{feff}{EXTRA_KEY} a\r\n\r\n{EXTRA_KEY} b\r\n")] }).to_string();
     let creation = admin("present", &["-e", &keys])?;
     ensure!(creation.is_success, "the role failed: {}", creation.messages());
-    let key_lines = "grep -c '^restrict,command=.* ssh-ed25519 .* [ab]$' /var/lib/sddc-pve-admin/.ssh/authorized_keys; \
+    let check_key_lines = "grep -c '^restrict,command=.* ssh-ed25519 .* [ab]$' /var/lib/sddc-pve-admin/.ssh/authorized_keys; \
         grep -v '^restrict,command=\\|^#' /var/lib/sddc-pve-admin/.ssh/authorized_keys; true";
     ensure_eq(
         "number of extra keys, and lines without a forced command",
         &"2",
-        &ctx.sh(nodes[0], key_lines)?.trim(),
+        &ctx.sh(nodes[0], check_key_lines)?.trim(),
     )?;
     ensure_eq("changes in the second run", &Vec::<String>::new(), &admin("again", &["-e", &keys])?.changed)?;
     // If a second line in a node's public key file were copied, it would allow a login without a forced command.
@@ -188,7 +188,7 @@ pub fn user(ctx: &ScenarioContext<'_>) -> Result<()> {
     ensure_eq(
         "number of extra keys, and lines without a forced command",
         &"2",
-        &ctx.sh(nodes[0], key_lines)?.trim(),
+        &ctx.sh(nodes[0], check_key_lines)?.trim(),
     )?;
 
     let check = ctx.site("join-check", &[&AS_USER_ARGS[..], &["--check", "--diff"]].concat())?;
@@ -280,7 +280,7 @@ fn node_key_is_restricted(ctx: &ScenarioContext<'_>, member: Node, attacker: Nod
     let permitted = ctx.sh(attacker, &format!("echo '{{}}' | {ssh} anything; true"))?;
     ensure!(
         permitted.contains(EMPTY_REQUEST_ERROR),
-        "the key does not reach its forced command with the pinned host keys: {permitted}"
+        "a login with the key and the pinned host keys does not run the forced command: {permitted}"
     );
     for (description, command) in [
         ("a shell", format!("{ssh} </dev/null")),

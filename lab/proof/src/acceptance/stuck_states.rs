@@ -1,6 +1,6 @@
-//! Reproduces the stuck states from the golden files in the way they originally arose. recover.yml must diagnose each
-//! one. The instructions that it prints are then followed verbatim, and the repairs that it applies are verified with
-//! corosync's own tools.
+//! Reproduces the stuck states recorded in `lab/emulator/tests/golden`, in the way they originally arose. recover.yml
+//! must diagnose each one. The instructions that it prints are then followed verbatim, and the repairs that it applies
+//! are verified with corosync's own tools.
 //!
 //! | golden files | how it is reproduced | diagnosis of recover.yml | repair |
 //! |---|---|---|---|
@@ -93,7 +93,8 @@ fn create_manually(ctx: &ScenarioContext<'_>, node: Node) -> Result<()> {
     ctx.wait_until(node, IS_WRITABLE)
 }
 
-/// Runs `pvecm add` with the root password, as an administrator would. It exits with 0 whatever the outcome.
+/// Runs `pvecm add` with the root password, as an administrator would. The command exits with status 0 regardless of
+/// the outcome.
 fn join_manually(ctx: &ScenarioContext<'_>, joiner: Node, member: Node, extra_args: &str) -> Result<()> {
     let certificate = format!("/etc/pve/nodes/{member}/pve-ssl.pem");
     let output = ctx.sh(member, &format!("openssl x509 -noout -fingerprint -sha256 -in {certificate}"))?;
@@ -122,7 +123,7 @@ fn regain_access(ctx: &ScenarioContext<'_>, label: &str, node: Node, nodes: &[No
     ctx.sh(node, &format!("echo 'ssh-ed25519 {key}' >>/root/.ssh/authorized_keys2")).map(drop)
 }
 
-/// Golden file 03: the cluster's only address is unreachable.
+/// Reproduces `03-create-errors`: the cluster's only address is unreachable.
 fn unreachable_address(ctx: &ScenarioContext<'_>, nodes: &[Node]) -> Result<()> {
     let first = nodes[0];
     for (label, address) in [("not-local", LINKS[0].address(99)), ("unresolvable", "nosuchhost".to_owned())] {
@@ -144,7 +145,7 @@ fn unreachable_address(ctx: &ScenarioContext<'_>, nodes: &[Node]) -> Result<()> 
     Ok(())
 }
 
-/// Golden file 21: a single-node cluster has admitted a node and has no quorum while it waits for that node.
+/// Reproduces `21-api-join`: a single-node cluster has admitted a node and has no quorum while it waits for that node.
 fn pending_admission(ctx: &ScenarioContext<'_>, nodes: &[Node]) -> Result<()> {
     let (first, second) = (nodes[0], nodes[1]);
     create_manually(ctx, first)?;
@@ -181,7 +182,8 @@ fn pending_admission(ctx: &ScenarioContext<'_>, nodes: &[Node]) -> Result<()> {
     apply(ctx, "waits-for-us", &nodes[..1])
 }
 
-/// Golden file 07: the second node joins with the ID of the first, and corosync on the first is then restarted.
+/// Reproduces `07-add-errors`: the second node joins with the ID of the first, and corosync on the first is then
+/// restarted.
 fn duplicate_id_of_only_member(ctx: &ScenarioContext<'_>, nodes: &[Node]) -> Result<()> {
     let (first, second) = (nodes[0], nodes[1]);
     join_manually(ctx, second, first, "--nodeid 1")?;
@@ -193,9 +195,9 @@ fn duplicate_id_of_only_member(ctx: &ScenarioContext<'_>, nodes: &[Node]) -> Res
     let command = "safe to apply: run sddc.pve.recover -e pve_recover=apply";
     ensure_reported(&diagnosis, &[command])?;
     // The command must be printed intact whichever result format the user has configured.
-    let yaml =
+    let yaml_run =
         ctx.play("recover.yml", "both-broken-yaml").env("ANSIBLE_CALLBACK_RESULT_FORMAT", "yaml").run()?;
-    ensure_reported(&yaml, &[command])?;
+    ensure_reported(&yaml_run, &[command])?;
     // This run still fails, because the second node has yet to rejoin.
     let run = ctx.play("recover.yml", "apply-both-broken").args(["-e", "pve_recover=apply"]).run()?;
     ensure_reported(&run, &["pve1 [duplicate-nodeid]: corosync is running with config version"])?;
@@ -208,7 +210,7 @@ fn duplicate_id_of_only_member(ctx: &ScenarioContext<'_>, nodes: &[Node]) -> Res
     Ok(())
 }
 
-/// Golden file 07: a fourth node joins with the ID of the third.
+/// Reproduces `07-add-errors`: a fourth node joins with the ID of the third.
 fn duplicate_id(ctx: &ScenarioContext<'_>, nodes: &[Node], all_nodes: &[Node]) -> Result<()> {
     let last_node = all_nodes[3];
     let id = ctx.sh(nodes[2], "corosync-quorumtool -s | sed -n 's/^Node ID: *//p'")?;
@@ -222,7 +224,7 @@ fn duplicate_id(ctx: &ScenarioContext<'_>, nodes: &[Node], all_nodes: &[Node]) -
     Ok(())
 }
 
-/// Golden file 30/07: a member has no certificate.
+/// Reproduces case 07 of `30-dual-link`: a member has no certificate.
 fn missing_certificate(ctx: &ScenarioContext<'_>, all_nodes: &[Node]) -> Result<()> {
     ctx.sh(all_nodes[3], "rm /etc/pve/nodes/pve4/pve-ssl.pem /etc/pve/nodes/pve4/pve-ssl.key")?;
     ensure_reported(
@@ -234,7 +236,7 @@ fn missing_certificate(ctx: &ScenarioContext<'_>, all_nodes: &[Node]) -> Result<
         .map(drop)
 }
 
-/// Golden file 40: a file with invalid content was renamed to corosync.conf.
+/// Reproduces `40-pmxcfs`: a file with invalid content was renamed to corosync.conf.
 fn invalid_configuration(ctx: &ScenarioContext<'_>, all_nodes: &[Node]) -> Result<()> {
     let version = ctx.config_version(all_nodes[0])?;
     ctx.sh(
@@ -256,7 +258,7 @@ fn invalid_configuration(ctx: &ScenarioContext<'_>, all_nodes: &[Node]) -> Resul
     Ok(())
 }
 
-/// Golden file 17: a node was removed while it was online, so its corosync was killed and it keeps the old
+/// Reproduces `17-delnode`: a node was removed while it was online, so its corosync was killed and it keeps the old
 /// configuration.
 fn deleted_online(ctx: &ScenarioContext<'_>, nodes: &[Node], all_nodes: &[Node]) -> Result<()> {
     ctx.sh(nodes[0], "pvecm delnode pve4")?;
@@ -273,7 +275,8 @@ fn deleted_online(ctx: &ScenarioContext<'_>, nodes: &[Node], all_nodes: &[Node])
     Ok(())
 }
 
-/// Golden file 22: two nodes were admitted at the same time, and one received a node list without the other.
+/// Reproduces `22-concurrent-join`: two nodes were admitted at the same time, and one received a node list without the
+/// other.
 fn older_configuration(ctx: &ScenarioContext<'_>, all_nodes: &[Node]) -> Result<()> {
     let (first, last_node) = (all_nodes[0], all_nodes[3]);
     ctx.sh(
@@ -285,8 +288,8 @@ fn older_configuration(ctx: &ScenarioContext<'_>, all_nodes: &[Node]) -> Result<
     let raise_version = "perl -pe 's/(?<=config_version: )[0-9]+/$&+1/e' /etc/pve/corosync.conf >/etc/pve/corosync.conf.new \
                  && mv /etc/pve/corosync.conf.new /etc/pve/corosync.conf";
     ctx.sh(first, raise_version)?;
-    // Repeat what Proxmox VE does during a join: link root's keys to /etc/pve, delete the database, and start corosync
-    // and pmxcfs.
+    // Reproduce what Proxmox VE does during a join: link root's keys to /etc/pve, delete the database, and start
+    // corosync and pmxcfs.
     ctx.sh(
         last_node,
         &format!(
@@ -305,7 +308,7 @@ fn older_configuration(ctx: &ScenarioContext<'_>, all_nodes: &[Node]) -> Result<
     ctx.sh(first, "openssl verify -CAfile /etc/pve/pve-root-ca.pem /etc/pve/nodes/pve4/pve-ssl.pem").map(drop)
 }
 
-/// Golden file 18: a node was separated by hand as the manual describes, but is still in the node list.
+/// Reproduces `18-separate-node`: a node was separated by hand as the manual describes, but is still in the node list.
 fn separated(ctx: &ScenarioContext<'_>, all_nodes: &[Node]) -> Result<()> {
     ctx.sh(
         all_nodes[3],
@@ -325,7 +328,7 @@ fn separated(ctx: &ScenarioContext<'_>, all_nodes: &[Node]) -> Result<()> {
     Ok(())
 }
 
-/// Golden file 19: a node was reinstalled under the same name.
+/// Reproduces `19-rejoin-same-name`: a node was reinstalled under the same name.
 fn reinstalled(ctx: &ScenarioContext<'_>, all_nodes: &[Node]) -> Result<()> {
     ctx.lab.reset(&all_nodes[3..])?;
     await_members(ctx, all_nodes[0], 3)?;
@@ -341,7 +344,7 @@ fn reinstalled(ctx: &ScenarioContext<'_>, all_nodes: &[Node]) -> Result<()> {
     Ok(())
 }
 
-/// Golden file 15: the other members are permanently lost, which only the administrator can know.
+/// Reproduces `15-no-quorum`: the other members are permanently lost, which only the administrator can know.
 fn last_member(ctx: &ScenarioContext<'_>, all_nodes: &[Node]) -> Result<()> {
     let first = all_nodes[0];
     for node in &all_nodes[1..] {

@@ -1,5 +1,5 @@
 //! Tests the token registry under failure: a member that was interrupted while spending a token, a member that is down,
-//! and clocks that differ. In the last case sshd and the forced command must each reject the token independently.
+//! and clock skew. With clock skew, sshd and the forced command must each reject the token independently.
 
 use anyhow::{Result, ensure};
 use serde_json::json;

@@ -1,6 +1,6 @@
-//! Tests the keys and certificates by which members trust each other. Each problem is injected, shown in check mode,
-//! repaired by trust.yml, verified with ssh and openssl, and must not be reported again. Unrelated lines and
-//! certificates must stay byte for byte the same.
+//! Tests the keys and certificates that establish trust between members. Each injected problem must be shown in check
+//! mode, repaired by trust.yml, and not reported again. The repairs are verified with ssh and openssl. Unrelated lines
+//! and certificates must remain byte-for-byte identical.
 
 use anyhow::{Context, Result, ensure};
 
@@ -209,7 +209,7 @@ fn can_log_in(ctx: &ScenarioContext<'_>, from: Node, host: &str, name: &str, fil
     } else {
         "-oCheckHostIP=no".to_owned()
     };
-    let file = format!("-oUserKnownHostsFile={file}");
+    let known_hosts_option = format!("-oUserKnownHostsFile={file}");
     let argv = [
         "ssh",
         "-oBatchMode=yes",
@@ -218,8 +218,7 @@ fn can_log_in(ctx: &ScenarioContext<'_>, from: Node, host: &str, name: &str, fil
         "-oConnectTimeout=5",
         "-oGlobalKnownHostsFile=/dev/null",
         "-oUpdateHostKeys=no",
-        &file,
-        &alias,
+        &known_hosts_option, &alias,
         &format!("root@{host}"),
         "true",
     ];

@@ -1,5 +1,5 @@
-//! Follows the tutorial directly from its page: saves each file, runs each command, and compares the output with what
-//! the page shows. This file provides the tutorial's prerequisites, but contains none of its steps.
+//! Runs the tutorial as written in its Markdown page: saves each file, runs each command, and compares the output with
+//! what the page shows. This file provides the tutorial's prerequisites, but contains none of its steps.
 
 use std::fs;
 
@@ -18,7 +18,7 @@ use xtask::report::Browser;
 pub(super) const SCENARIOS: &[Scenario] = &[Scenario {
     name: "tutorial",
     description: "each command of the tutorial prints what the page shows",
-    // The page shows the output produced with the timing of real nodes.
+    // Delays are enabled because the output on the page assumes that nodes are as slow as real ones.
     run: |ctx| follow(&ctx.with_disks(1)?.with_delays()?),
 }];
 
@@ -28,7 +28,7 @@ const REWRITE: &str = "SDDC_PVE_REWRITE";
 const README_MARKERS: [&str; 2] = ["<!-- tutorial:begin -->\n```text\n", "```\n<!-- tutorial:end -->"];
 const SUMMARY: &str = "The cluster prod is healthy";
 
-/// The meaning of a fenced code block for the reader.
+/// The purpose of a fenced code block in the tutorial.
 #[derive(Debug, PartialEq)]
 enum Block<'p> {
     /// An `ini` or `yaml` file to save. Its first line is a comment with its path.
@@ -119,7 +119,7 @@ fn follow(ctx: &ScenarioContext<'_>) -> Result<()> {
     Ok(())
 }
 
-/// Returns a reader who meets the prerequisites that the page lists.
+/// Sets up a simulated reader with the prerequisites that the page lists.
 fn prepare_reader<'s, 'a>(ctx: &'s ScenarioContext<'a>) -> Result<Reader<'s, 'a>> {
     let reader = Reader::new(ctx, 3)?;
     // ssh reads its configuration from the account's home directory and ignores HOME.
@@ -142,8 +142,8 @@ fn substitutions() -> [(&'static str, String); 4] {
     ]
 }
 
-/// Returns the whole output or, if `from` is given, the message from the line that contains it up to Ansible's next own
-/// line.
+/// Returns the whole output or, if `from` is given, the message from the line that contains it up to the next blank
+/// line or Ansible status line.
 fn excerpt(output: &str, from: Option<&str>) -> Result<String> {
     let Some(from) = from else { return Ok(format!("{}\n", output.trim_end())) };
     let ends_message =

@@ -1,5 +1,5 @@
 //! Tests update.yml and maintenance.yml. Three nodes are rebooted one after another while a watcher samples quorum and
-//! guests. Further cases are a node that does not come back and a killed dpkg. The packages are real and come from a
+//! guests. Other cases cover a node that does not come back and a killed dpkg. The packages are real and come from a
 //! local repository on each node.
 
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -162,13 +162,14 @@ pub(super) fn ensure_available_during<T: Send>(
     };
     ensure!(
         !samples.windows(2).any(was_down_until_node_returned),
-        "the container was stopped until a node returned: {samples:?}"
+        "the container remained stopped until a node returned: {samples:?}"
     );
     println!("  {} samples; the container was stopped for at most {downtime:.1?}", samples.len());
     Ok(result)
 }
 
-/// Verifies that a guest that cannot be moved blocks maintenance without any change, unless it may be shut down.
+/// Verifies that a guest that cannot be moved blocks maintenance without any change, unless shutting it down is
+/// allowed.
 pub fn maintenance(ctx: &ScenarioContext<'_>) -> Result<()> {
     let nodes = ctx.formed(3)?;
     start_guests(ctx, &nodes)?;
@@ -197,8 +198,8 @@ pub fn maintenance(ctx: &ScenarioContext<'_>) -> Result<()> {
     ctx.lab.down(false)
 }
 
-/// Runs `work` and meanwhile samples once a second, from outside, how many nodes are quorate and whether the guests are
-/// running.
+/// Runs `work` while sampling the cluster from outside once a second. Each sample records how many nodes are quorate
+/// and whether the guests are running.
 fn sample_during<T: Send>(
     ctx: &ScenarioContext<'_>,
     nodes: &[Node],
@@ -236,10 +237,10 @@ fn take_sample(ctx: &ScenarioContext<'_>, nodes: &[Node], start_time: Instant) -
     }
 }
 
-fn longest_downtime(samples: &[Sample], guest: usize) -> Duration {
+fn longest_downtime(samples: &[Sample], guest_index: usize) -> Duration {
     let (mut down_since, mut longest) = (None, Duration::ZERO);
     for sample in samples {
-        if sample.guests_running[guest] {
+        if sample.guests_running[guest_index] {
             down_since = None;
             continue;
         }

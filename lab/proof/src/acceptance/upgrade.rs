@@ -39,8 +39,8 @@ pub const SCENARIOS: &[Scenario] = &[
     },
     Scenario {
         name: "upgrade-methods",
-        description: "nodes join a cluster of an earlier release with every credential that a member issues, and through its \
-             dedicated user",
+        description: "nodes join a cluster formed by an earlier release with every credential that a member issues, and \
+             through its dedicated user",
         run: |ctx| RELEASES.iter().try_for_each(|release| existing_setup::methods(ctx, release)),
     },
 ];
@@ -56,7 +56,7 @@ struct UseCase {
 }
 
 /// Forms a two-node cluster with the release, upgrades the collection, and runs every use case, even if an earlier one
-/// fails. Two further nodes start as standalone.
+/// fails. Two more nodes are initially standalone.
 fn run_use_cases(ctx: &ScenarioContext<'_>, release: &str, use_cases: &[UseCase]) -> Result<()> {
     let home = Home::new(ctx, release)?;
     let nodes = ctx.fresh(4)?;

@@ -1,4 +1,4 @@
-//! Tests the lab as `docs/lab.md` offers it to users who want to test their own role: installed from the tarball,
+//! Tests the lab as `docs/lab.md` describes it for users who want to test their own role: installed from the tarball,
 //! without Rust and without a checkout.
 
 use std::fs;
@@ -180,7 +180,7 @@ fn user_with_tarball(ctx: &ScenarioContext<'_>) -> Result<Newcomer> {
     user.set_env(lab_number::VARIABLE, lab_number::suffix());
     let tarball = package::tarball(ctx.project, &ctx.dir())?;
     fs::copy(ctx.project.path("xtask/requirements.txt"), user.home().join("requirements.txt"))
-        .context("versions")?;
+        .context("cannot copy requirements.txt")?;
     user.run("pip install --quiet --constraint requirements.txt ansible-core")?;
     user.run(&format!("ansible-galaxy collection install {}", tarball.display()))?;
     Ok(user)

@@ -14,8 +14,8 @@ use crate::lab::{LINKS, Server, ServerKind};
 pub(super) const SCENARIOS: &[Scenario] = &[
     Scenario {
         name: "boot-cloud",
-        description: "a cloud image keeps its bond, recovers when a package breaks its network, and boots the kernel from its \
-             first update",
+        description: "a cloud image keeps its bond, recovers when a package breaks its network, and boots the kernel that its \
+             first update installs",
         run: cloud,
     },
     Scenario {
@@ -26,8 +26,8 @@ pub(super) const SCENARIOS: &[Scenario] = &[
     },
     Scenario {
         name: "boot-bios",
-        description: "a NetworkManager host recovers from a kernel that does not load, a kernel that panics, and a network \
-             start that hangs",
+        description: "a NetworkManager host recovers from a kernel that does not load, a kernel that panics, and a hang \
+             during network startup",
         run: bios,
     },
     Scenario {
@@ -109,8 +109,8 @@ impl<'a> RentedServer<'a> {
             .map(drop)
     }
 
-    /// Verifies the rollback of the network: on a boot with `manager` disabled, ifupdown2 runs `command` and does not
-    /// bring the network up.
+    /// Verifies that the network configuration is rolled back. When the server boots with `manager` disabled, `command`
+    /// runs before ifupdown2 and prevents it from bringing the network up.
     fn assert_network_rolls_back(&self, manager: &str, command: &str) -> Result<()> {
         let directory = "/etc/systemd/system/networking.service.d";
         let fault = format!(

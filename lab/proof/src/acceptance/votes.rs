@@ -1,6 +1,6 @@
-//! Tests how corosync counts votes. Two nodes that may each run alone get a quorum device or a third node, and a node
-//! joins while a member is powered off, which later returns. Quorum is watched on every node, and each node is cut off
-//! from the others in turn.
+//! Tests how corosync counts votes. In one scenario, a cluster with `two_node: 1` gains a quorum device and then a
+//! third node. In the other, a node joins while a member is powered off, and that member later returns. Quorum is
+//! watched on every node, and each node is cut off from the others in turn.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -76,14 +76,14 @@ fn isolate_each_node(ctx: &ScenarioContext<'_>, nodes: &[Node]) -> Result<()> {
         let others: Vec<Node> = nodes.iter().copied().filter(|node| node != isolated).collect();
         start(&ctx.lab, &others, FAST_INTERVAL)?;
         let rule = |flag: &str| {
-            format!("for way in INPUT OUTPUT; do iptables {flag} $way -p udp --dport 5405:5412 -j DROP; done")
+            format!("for chain in INPUT OUTPUT; do iptables {flag} $chain -p udp --dport 5405:5412 -j DROP; done")
         };
         ctx.sh(*isolated, &rule("-I"))?;
         await_members(ctx, *isolated, 1)?;
         await_members(ctx, others[0], others.len())?;
-        for (node, is_quorate) in others.iter().map(|node| (*node, "Yes")).chain([(*isolated, "No")]) {
+        for (node, expected) in others.iter().map(|node| (*node, "Yes")).chain([(*isolated, "No")]) {
             let output = ctx.sh(node, "corosync-quorumtool -s | sed -n 's/^Quorate: *//p'; true")?;
-            ensure_eq(&format!("quorum of {node} while {isolated} is cut off"), &is_quorate, &output.trim())?;
+            ensure_eq(&format!("quorum of {node} while {isolated} is cut off"), &expected, &output.trim())?;
         }
         ensure!(
             ctx.sh(*isolated, "touch /etc/pve/written 2>&1; true")?.contains("denied"),
@@ -96,8 +96,8 @@ fn isolate_each_node(ctx: &ScenarioContext<'_>, nodes: &[Node]) -> Result<()> {
     Ok(())
 }
 
-/// Joins a fifth node while the fourth is powered off. site.yml brings the fourth node back, and after a second outage
-/// recover.yml does.
+/// Joins a fifth node while the fourth is powered off. The fourth node is then brought back by site.yml and, after a
+/// second outage, by recover.yml.
 pub fn member_offline(ctx: &ScenarioContext<'_>) -> Result<()> {
     let ctx = &ctx.with_delays()?;
     let nodes = ctx.formed(4)?;
@@ -141,7 +141,8 @@ pub fn member_offline(ctx: &ScenarioContext<'_>) -> Result<()> {
 /// Verifies that the node stays out of the cluster after its corosync has had time to try joining.
 fn ensure_excluded(ctx: &ScenarioContext<'_>, node: Node) -> Result<()> {
     ctx.wait_until(node, "systemctl is-active pve-cluster")?;
-    // corosync exits after comparing config versions, which first requires a membership with the other nodes.
+    // corosync exits after comparing config versions, which it can only do once it has formed a membership with the
+    // other nodes.
     wait::at_most(&ctx.lab, node, "systemctl is-failed corosync", Duration::from_secs(15))?;
     let output =
         ctx.sh(node, "corosync-quorumtool -s 2>&1; journalctl -u corosync -b --no-pager | tail -5; true")?;

@@ -91,7 +91,7 @@ impl Page {
         };
         let listen_address = row.cell("Listens on");
         if listen_address == "loopback" || socket.is_wildcard() && listen_address != "all addresses" {
-            return Some(format!("{description}: it should only listen at {listen_address}"));
+            return Some(format!("{description}: it should only listen on {listen_address}"));
         }
         let unrestricted =
             units(row.cell("Who has access")).find(|unit| !restricted.iter().any(|name| name == unit));
@@ -243,11 +243,11 @@ limit exporter.service
             ("socket UDP UNCONN 0 0 *:22 *:*", "UDP port 22 at * is not documented"),
             (
                 "socket UDP UNCONN 0 0 *:5406 *:*",
-                "UDP port 5406 at *: it should only listen at the links' addresses",
+                "UDP port 5406 at *: it should only listen on the links' addresses",
             ),
             (
                 "socket TCP LISTEN 0 5 10.88.0.11:9093 *:*",
-                "TCP port 9093 at 10.88.0.11: it should only listen at loopback",
+                "TCP port 9093 at 10.88.0.11: it should only listen on loopback",
             ),
             (
                 "socket TCP LISTEN 0 5 *:9100 *:*",

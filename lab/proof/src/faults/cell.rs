@@ -57,7 +57,7 @@ pub fn run_cell(group: &mut Group<'_>, row: Row, column: Column) -> Result<Cell>
         row,
         column,
         target: nodes[operation.target_index()],
-        peer: operation.peer().map(|other| nodes[other]),
+        peer: operation.peer().map(|index| nodes[index]),
         powered_on: nodes[..running_count].to_vec(),
         nodes,
         nonce: format!("nonce-{}-{}-{now}", row.id(), column.id()),
@@ -101,8 +101,8 @@ impl CellRun<'_> {
     fn run(&self) -> Result<Cell> {
         let (lab, operation) = (self.lab, self.row.operation);
         if operation == Operation::Remove {
-            // To the other members, a disconnected node looks like a powered-off one, and it does not have to boot
-            // afterwards.
+            // To the other members, a disconnected node looks like a powered-off one, and disconnecting it avoids a
+            // boot afterwards.
             lab.unplug(self.nodes[2], None)?;
             verify::quorate(lab, &self.nodes[..2], 2)?;
         }
@@ -111,9 +111,9 @@ impl CellRun<'_> {
         }
         if operation == Operation::Links {
             let mut attempt = Attempt::default();
-            let is_ready =
+            let is_renumbered =
                 Controller::new(lab, TIMEOUT_SECONDS).renumber_second_link(&mut attempt, &self.nodes, 2)?;
-            ensure!(is_ready, "changing the links failed without an injected fault: {}", attempt.text());
+            ensure!(is_renumbered, "changing the links failed without an injected fault: {}", attempt.text());
         }
         verify::write_shared(lab, self.nodes[0], "nonce", &self.nonce)?;
         if let Some(joiner) = self.joining_node() {
@@ -228,11 +228,12 @@ impl CellRun<'_> {
             verify::shared_file(lab, joiner, "nonce-own", &format!("own-{}", self.nonce))?;
         }
         if matches!(self.column, Column::NodeOff | Column::PeerOff | Column::LinkCut) {
-            // A single member that has admitted a second node does not regain quorum by waiting.
+            // A single member that has admitted a second node will not regain quorum on its own, so it gets a shorter
+            // timeout.
             let is_single_member =
                 matches!(self.row.operation, Operation::AdmitSecond | Operation::JoinSecond);
-            let period = Duration::from_secs(if is_single_member { 6 } else { 25 });
-            wait::at_most(lab, self.nodes[0], verify::IS_WRITABLE, period)?;
+            let timeout = Duration::from_secs(if is_single_member { 6 } else { 25 });
+            wait::at_most(lab, self.nodes[0], verify::IS_WRITABLE, timeout)?;
         }
         Ok(())
     }
@@ -282,7 +283,7 @@ impl CellRun<'_> {
         }
     }
 
-    /// Verifies that all data is where it belongs.
+    /// Verifies that no data was lost from /etc/pve, the database backup or the archives.
     fn verify_data(&self) -> Result<()> {
         let (lab, nodes) = (self.lab, &self.nodes);
         for node in &self.powered_on {
@@ -346,7 +347,7 @@ fn outcome(before: &str, after: &str) -> Outcome {
     }
 }
 
-/// Extracts the commands from a message: the quoted parts that start with a program that is run on members. A
+/// Extracts the commands from a message: the quoted parts that start with `pvecm` or `systemctl restart`. A
 /// quoted command that is followed by "did not" is the subject of an error, not a remedy.
 fn commands(text: &str) -> Vec<String> {
     let mut extracted: Vec<String> = Vec::new();
@@ -370,7 +371,7 @@ mod tests {
     fn remedy_commands_are_extracted_once_and_in_order() {
         let text = "no quorum since \"pve2\" was admitted: run \"pvecm expected 1\" and \"pvecm delnode pve2\" here | \
                     then again \"pvecm expected 1\"";
-        // Quotes are paired by counting, so quoted names do not shift the commands.
+        // Quotes are matched in pairs, so a quoted node name does not affect which commands are found.
         assert_eq!(commands(text), ["pvecm expected 1", "pvecm delnode pve2"]);
         assert!(commands("run again").is_empty());
         assert!(commands("\"pvecm delnode\" did not remove the node: no quorum").is_empty());

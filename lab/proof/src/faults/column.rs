@@ -187,7 +187,7 @@ impl Column {
     }
 }
 
-/// Moves the contents of the small disk back to their original locations, without involving the operation.
+/// Moves the contents of the small disk back to their original locations.
 pub fn remove_small_disk(lab: &Lab<'_>, target: Node) -> Result<()> {
     let script = format!(
         "set -e; was=$(systemctl is-active corosync || true); systemctl stop pve-cluster corosync; for dir in {SMALL_DISK_DIRS}; do \
@@ -197,8 +197,8 @@ pub fn remove_small_disk(lab: &Lab<'_>, target: Node) -> Result<()> {
     lab.exec_checked(target, &["sh", "-c", &script]).map(drop)
 }
 
-/// Simulates a clock jump by shifting the timestamps stored on a node: those of the journals, of the cluster locks, and
-/// of the lock recorded in a journal. To a reader of these timestamps, the clock has jumped in the opposite direction.
+/// Simulates a clock jump by shifting the timestamps of a node's journals, its cluster locks, and any lock recorded in
+/// a journal. To a program that reads these timestamps, the clock appears to have jumped in the opposite direction.
 pub fn shift_timestamps(lab: &Lab<'_>, target: Node, seconds: i64) -> Result<()> {
     const SCRIPT: &str = r#"
 import glob, json, os, sys

@@ -196,8 +196,8 @@ impl<'l> Controller<'l> {
         Ok(true)
     }
 
-    /// Calls a module and records its messages. Returns `None` if the call failed, in which case later calls are
-    /// pointless.
+    /// Calls a module and records its messages. Returns `None` if the call failed, in which case the caller should
+    /// stop.
     fn call_checked(
         &self,
         attempt: &mut Attempt,

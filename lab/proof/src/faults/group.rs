@@ -55,10 +55,10 @@ impl<'l> Group<'l> {
         self.member_count = Some(members);
     }
 
-    /// Makes the first `members` nodes a cluster and the remaining nodes standalone.
+    /// Forms a cluster from the first `members` nodes, and makes the remaining nodes standalone.
     pub fn bring_to(&mut self, members: usize) -> Result<()> {
         let Err(error) = self.transition_to(members) else { return Ok(()) };
-        println!("  recreating the group of {}: {error:#}", self.nodes[0]);
+        println!("  recreating the group that contains {}: {error:#}", self.nodes[0]);
         self.invalidate();
         self.transition_to(members)
     }
@@ -74,8 +74,8 @@ impl<'l> Group<'l> {
         if !self.nodes.iter().all(is_intact) {
             return Ok(());
         }
-        let members = sh(self.lab, self.nodes[0], "corosync-quorumtool -s | sed -n 's/^Nodes: *//p'");
-        let members = members.ok().and_then(|count| count.trim().parse::<usize>().ok()).unwrap_or(0).min(3);
+        let output = sh(self.lab, self.nodes[0], "corosync-quorumtool -s | sed -n 's/^Nodes: *//p'");
+        let members = output.ok().and_then(|count| count.trim().parse::<usize>().ok()).unwrap_or(0).min(3);
         let standalone = &self.nodes[members..];
         if (members == 0 || verify::healthy_cluster(self.lab, &self.nodes[..members]).is_ok())
             && standalone.iter().all(|node| verify::standalone(self.lab, *node).is_ok())
@@ -115,8 +115,9 @@ impl<'l> Group<'l> {
             self.lab.add(&to_add)?;
         }
         nodes.iter().try_for_each(|node| {
-            // Otherwise every login waits for root's user manager to start, which nothing needs. The command does the
-            // same as loginctl, which cannot be used because logind refuses the request on a node that has just booted.
+            // Without lingering, every login waits needlessly for root's user manager to start. The command has the
+            // same effect as loginctl, which cannot be used because logind refuses the request on a node that has just
+            // booted.
             sh(self.lab, *node, ENABLE_LINGER)?;
             self.lab.install(*node, &self.program, PROGRAM)
         })

@@ -17,7 +17,7 @@ pub enum Outcome {
     /// The operation succeeded despite the fault.
     #[serde(rename = "by_itself")]
     Unaffected,
-    /// The operation had succeeded. The rerun detected this and performed the remaining steps.
+    /// The operation had already succeeded. The rerun detected this and performed the remaining steps.
     #[serde(rename = "done")]
     AlreadySucceeded,
     /// The operation rolled itself back, and the rerun succeeded.

@@ -1,6 +1,6 @@
 //! The rows of the matrix: every step of every operation, named as in the operation's journal.
 
-/// An operation at a particular stage in a cluster's life.
+/// An operation at a particular stage in a cluster's life cycle.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Operation {
     /// A node creates a cluster.
@@ -76,7 +76,7 @@ const REMOVE: &[&str] =
     &["keep a copy of its files", "remove NODE from the cluster", "remove what it leaves"];
 
 impl Operation {
-    /// All operations, in the order of a cluster's life.
+    /// All operations, in the order in which they occur in a cluster's life cycle.
     pub const ALL: [Operation; 9] = [
         Self::Create,
         Self::AdmitSecond,
@@ -140,7 +140,7 @@ impl Operation {
         }
     }
 
-    /// Returns the index of the node in the group on which the operation runs.
+    /// Returns the index, within the group, of the node on which the operation runs.
     pub fn target_index(self) -> usize {
         match self {
             Self::Create | Self::AdmitSecond | Self::AdmitThird | Self::Links | Self::Remove => 0,

@@ -19,9 +19,9 @@ const LIST_LEFTOVERS: &str = "grep -l '\"state\":\"running\"' /var/lib/sddc-pve/
     served=$(timeout 10 openssl s_client -connect localhost:8006 </dev/null 2>/dev/null | openssl x509 -noout -fingerprint -sha256); \
     own=$(openssl x509 -in /etc/pve/local/pve-ssl.pem -noout -fingerprint -sha256); \
     test \"$served\" = \"$own\" || echo \"the API serves $served, not $own\"; true";
-/// Command that lists the additional problems that a standalone node must not have.
-const LIST_STANDALONE_PROBLEMS: &str = "systemctl is-active --quiet corosync && echo corosync runs; ls /etc/pve/nodes | grep -vx $(hostname); \
-    touch /etc/pve/probe && rm /etc/pve/probe || echo /etc/pve is not writable; true";
+/// Command that lists the problems that are specific to a standalone node.
+const LIST_STANDALONE_PROBLEMS: &str = "systemctl is-active --quiet corosync && echo corosync is running; ls /etc/pve/nodes | grep -vx $(hostname); \
+     touch /etc/pve/probe && rm /etc/pve/probe || echo /etc/pve is not writable; true";
 
 /// Runs a shell command on a node and returns its standard output.
 pub fn sh(lab: &Lab<'_>, node: Node, command: &str) -> Result<String> {
@@ -71,8 +71,8 @@ pub fn quorate(lab: &Lab<'_>, nodes: &[Node], members: usize) -> Result<()> {
     nodes.iter().try_for_each(|node| {
         until_empty(&format!("{node} is quorate"), || {
             let query = format!(
-                "said=$(corosync-quorumtool -s); echo \"$said\" | grep -q 'Nodes: *{members}$' && echo \"$said\" | grep -q \
-                 'Quorate: *Yes' || echo \"$said\" | grep -e Nodes: -e Quorate:; true"
+                "output=$(corosync-quorumtool -s); echo \"$output\" | grep -q 'Nodes: *{members}$' && echo \"$output\" | \
+                 grep -q 'Quorate: *Yes' || echo \"$output\" | grep -e Nodes: -e Quorate:; true"
             );
             sh(lab, *node, &query)
         })
@@ -84,11 +84,11 @@ pub fn write_shared(lab: &Lab<'_>, node: Node, name: &str, text: &str) -> Result
     sh(lab, node, &format!("echo '{text}' >/etc/pve/{name}")).map(drop)
 }
 
-/// Verifies that a file in /etc/pve still has the given text, and that the pmxcfs database contains it too.
+/// Verifies that a file in /etc/pve still contains the given text, and that the pmxcfs database contains it too.
 pub fn shared_file(lab: &Lab<'_>, node: Node, name: &str, text: &str) -> Result<()> {
     let query = format!(
         "grep -qx '{text}' /etc/pve/{name} || echo /etc/pve/{name} of {node} is lost; \
-         grep -qa '{text}' /var/lib/pve-cluster/config.db || echo config.db of {node} has lost it"
+         grep -qa '{text}' /var/lib/pve-cluster/config.db || echo it is missing from config.db on {node}"
     );
     until_empty("the data is intact", || sh(lab, node, &query))
 }

@@ -4,7 +4,7 @@
 
 use anyhow::{Context, Result, bail, ensure};
 
-use super::controller::{Controller, last_screen};
+use super::controller::{Controller, output_tail};
 use super::forms::with_lab_addresses;
 use super::members::assert_members;
 use crate::acceptance::context::{ScenarioContext, ensure_eq};
@@ -24,7 +24,7 @@ proxmox_nodes:
 /// The same hosts in a group that the playbooks do not use by default.
 const OTHER_GROUP: &str = "[proxmox]\npve1\npve2\npve3\n";
 const HOSTS: &str = "hosts.yml";
-/// The inventory name and the cluster name of the last node, and variants of both in different case.
+/// The inventory name and the cluster name of the last node, and variants of both with different capitalisation.
 const SPELLINGS: [&str; 4] = ["pve3.home.example", "pve3", "PVE3", "Pve3.Home.Example"];
 
 /// Runs all cases on one three-node cluster.
@@ -62,7 +62,7 @@ pub fn run_all(ctx: &ScenarioContext<'_>) -> Result<()> {
         }
     }
     for name in SPELLINGS {
-        record(&format!("a token for {name}"), token(&controller, name));
+        record(&format!("a token for {name}"), assert_token_is_for_pve3(&controller, name));
     }
     record("token.yml on pve2", list_tokens_on(&controller, "pve2"));
     let reset_args = ["--limit", "pve2.home.example", "-e", "pve_reset_confirm=homelab"];
@@ -88,8 +88,8 @@ fn playbooks(ctx: &ScenarioContext<'_>) -> Result<Vec<String>> {
     let files = tree::list(&ctx.project.path("playbooks"))?;
     let top_level = files.iter().filter(|file| file.parent().is_some_and(|dir| dir.ends_with("playbooks")));
     let names = top_level.filter_map(|file| file.file_name()?.to_str().map(str::to_owned));
-    let without_nodes = ["inventory.yml", "lab.yml", "library.yml", "scenario.yml"];
-    Ok(names.filter(|name| name.ends_with(".yml") && !without_nodes.contains(&name.as_str())).collect())
+    let controller_only = ["inventory.yml", "lab.yml", "library.yml", "scenario.yml"];
+    Ok(names.filter(|name| name.ends_with(".yml") && !controller_only.contains(&name.as_str())).collect())
 }
 
 fn assert_reports_empty_group(controller: &Controller<'_, '_>, playbook: &str) -> Result<()> {
@@ -99,7 +99,7 @@ fn assert_reports_empty_group(controller: &Controller<'_, '_>, playbook: &str) -
     ensure!(
         run.output.contains("pve_group"),
         "the output does not mention pve_group:\n{}",
-        last_screen(&run)
+        output_tail(&run)
     );
     Ok(())
 }
@@ -140,13 +140,13 @@ fn assert_predicts_change(controller: &Controller<'_, '_>, playbook: &str, argum
     Ok(())
 }
 
-fn token(controller: &Controller<'_, '_>, name: &str) -> Result<()> {
-    let node = format!("pve_token_node={name}");
+fn assert_token_is_for_pve3(controller: &Controller<'_, '_>, name: &str) -> Result<()> {
+    let node_arg = format!("pve_token_node={name}");
     let issued = controller.succeed(
         "token.yml",
         &format!("token-{name}"),
         HOSTS,
-        &["-e", "pve_token=issue", "-e", &node],
+        &["-e", "pve_token=issue", "-e", &node_arg],
     )?;
     let id = issued
         .output
@@ -155,8 +155,8 @@ fn token(controller: &Controller<'_, '_>, name: &str) -> Result<()> {
         .and_then(|rest| rest.split('.').next())
         .context("the output does not contain a token")?;
     let bound_nodes = bound_to(&issued);
-    let id = format!("pve_token_id={id}");
-    controller.succeed("token.yml", "revoke", HOSTS, &["-e", "pve_token=revoke", "-e", &id])?;
+    let id_arg = format!("pve_token_id={id}");
+    controller.succeed("token.yml", "revoke", HOSTS, &["-e", "pve_token=revoke", "-e", &id_arg])?;
     ensure!(
         bound_nodes.iter().any(|node| node.eq_ignore_ascii_case("pve3")),
         "the token is for {bound_nodes:?}, not for pve3"
@@ -170,8 +170,8 @@ fn bound_to(run: &Run) -> Vec<&str> {
 }
 
 fn list_tokens_on(controller: &Controller<'_, '_>, member: &str) -> Result<()> {
-    let member = format!("pve_token_member={member}");
-    let run = controller.succeed("token.yml", "list", HOSTS, &["-e", &member])?;
+    let member_arg = format!("pve_token_member={member}");
+    let run = controller.succeed("token.yml", "list", HOSTS, &["-e", &member_arg])?;
     ensure!(run.output.contains("ok: ["), "no member was queried:\n{}", run.output);
     Ok(())
 }

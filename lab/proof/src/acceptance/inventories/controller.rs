@@ -1,6 +1,6 @@
-//! A typical user's controller: only its SSH configuration knows the node names, and it runs playbooks with the user's
-//! own inventory. Names other than those of the lab's nodes do not resolve, so a playbook cannot connect to anything
-//! outside the lab.
+//! A typical user's controller: the node names are defined only in its SSH configuration, and it runs playbooks with
+//! the user's own inventory. Names other than those of the lab's nodes do not resolve, so a playbook cannot connect to
+//! anything outside the lab.
 
 use std::fmt::Write as _;
 use std::fs;
@@ -62,7 +62,7 @@ impl<'s, 'a> Controller<'s, 'a> {
     /// Runs a playbook, which must succeed.
     pub fn succeed(&self, playbook: &str, label: &str, inventory: &str, args: &[&str]) -> Result<Run> {
         let run = self.play(playbook, label, inventory).args(args.iter().copied()).run()?;
-        ensure!(run.is_success, "{label}: {playbook} failed:\n{}", last_screen(&run));
+        ensure!(run.is_success, "{label}: {playbook} failed:\n{}", output_tail(&run));
         Ok(run)
     }
 
@@ -114,7 +114,7 @@ pub fn ssh_config(nodes: &[Node], key_dir: &Path) -> String {
 }
 
 /// Returns what a user sees of a run without scrolling: the last lines before the play recap.
-pub fn last_screen(run: &Run) -> String {
+pub fn output_tail(run: &Run) -> String {
     let text = run.output.split("\nPLAY RECAP").next().unwrap_or_default().trim_end();
     let mut rows = 0;
     let fits = |line: &&str| {
@@ -136,9 +136,8 @@ pub fn copy(
 ) -> Result<()> {
     let script = "set -e; from=$1 node=$2 to=$3; shift 3; docker exec \"$node\" mkdir -p \"$to\"; \
                   tar -C \"$from\" -c \"$@\" | docker exec -i \"$node\" tar -C \"$to\" --no-same-owner -x";
-    let script =
-        Cmd::new("sh").args(["-c", script, "copy"]).arg(source_dir).arg(node.container()).arg(target_dir);
-    script.args(paths).dir(ctx.project.root()).read().map(drop)
+    let cmd = Cmd::new("sh").args(["-c", script, "copy"]).arg(source_dir).arg(node.container()).arg(target_dir);
+    cmd.args(paths).dir(ctx.project.root()).read().map(drop)
 }
 
 #[cfg(test)]
@@ -148,8 +147,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn last_screen_is_limited_to_the_terminal_size() {
-        let screen = |output: String| last_screen(&Run::parse(output, false, Duration::ZERO));
+    fn output_tail_is_limited_to_the_terminal_size() {
+        let screen = |output: String| output_tail(&Run::parse(output, false, Duration::ZERO));
         assert_eq!(
             screen("TASK [x]\nfatal: [a]\n\nPLAY RECAP ***\na : ok=1\n".to_owned()),
             "TASK [x]\nfatal: [a]"

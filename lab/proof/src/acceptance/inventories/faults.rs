@@ -8,8 +8,8 @@ use crate::lab::{LINKS, Node};
 pub struct Fault {
     /// A short description of the mistake, usable as a file name.
     pub name: &'static str,
-    /// Introduces the mistake at the host with the first index. The second index is the host that a wrong value is
-    /// taken from.
+    /// Introduces the mistake. The first index selects the host to modify, and the second selects the host from which a
+    /// wrong value is copied.
     pub inject: fn(&mut InventoryBuilder, usize, usize),
     /// The texts that the refusal must contain. `HOST` and `OTHER` stand for the inventory names of the two hosts, and
     /// `|` separates alternatives.

@@ -1,9 +1,9 @@
-//! The common forms of an inventory. With each form, site.yml must produce three quorate members with their own names,
-//! a second run must change nothing, and the connection settings in the inventory must still work.
+//! Common ways of writing an inventory. With each one, site.yml must produce three quorate members that keep their host
+//! names, a second run must change nothing, and the connection settings in the inventory must still work.
 
 use anyhow::{Result, bail, ensure};
 
-use super::controller::{Controller, last_screen};
+use super::controller::{Controller, output_tail};
 use super::members::assert_members;
 use super::on_node;
 use crate::acceptance::context::{PASSWORD, ScenarioContext, ensure_eq};
@@ -26,7 +26,7 @@ struct Form {
 
 const POST_INSTALL_ARG: &str = "pve_post_install_script=@dir/post-install.sh";
 
-/// Independent features are combined in one form, because each form requires forming a cluster.
+/// Independent features are combined in one form, because each form needs a new cluster.
 const FORMS: &[Form] = &[
     Form {
         name: "addresses",
@@ -178,18 +178,18 @@ fn run_form(ctx: &ScenarioContext<'_>, form: &Form) -> Result<()> {
     assert_members(ctx, nodes, form.links)?;
     controller.assert_all_reachable(form.file, &args)?;
     let second_run = controller.play("site.yml", "again", form.file).args(args.iter().copied()).run()?;
-    ensure!(second_run.is_success, "the second run failed:\n{}", last_screen(&second_run));
+    ensure!(second_run.is_success, "the second run failed:\n{}", output_tail(&second_run));
     ensure_eq("changes in the second run", &Vec::<String>::new(), &second_run.changed)?;
     ensure!(
         first_run.output.contains(" will be created."),
         "the first run does not announce the cluster that it creates"
     );
     for run in [&first_run, &second_run] {
-        let summary = last_screen(run);
+        let summary = output_tail(run);
         let fragments = [" is healthy.", "the failure of any 1 node", "https://"];
         ensure!(
             fragments.iter().all(|fragment| summary.contains(fragment)),
-            "the run ends without its summary:\n{summary}"
+            "the output does not end with the summary:\n{summary}"
         );
     }
     if uses_sudo {
@@ -202,7 +202,7 @@ fn run_form(ctx: &ScenarioContext<'_>, form: &Form) -> Result<()> {
     }
     for node in nodes.iter().filter(|_| form.args.contains(&POST_INSTALL_ARG)) {
         ensure_eq(
-            "runs of the script",
+            "log of the post-install script",
             &"ran\n".to_owned(),
             &ctx.sh(*node, "cat /root/post-install.log; true")?,
         )?;

@@ -1,7 +1,7 @@
-//! Runs site.yml on standalone nodes with inventories that have a mistake in one host, chosen from a seed.
+//! Runs site.yml on standalone nodes with inventories that have a mistake in one host. A seed determines which host.
 //!
-//! Each inventory must be refused before any timeout expires, on a single screen of output that mentions the host and
-//! the remedy. The nodes must remain unchanged, apart from the cached binary and a line in the audit log.
+//! Each inventory must be refused before any timeout expires, with an error that fits on one screen and mentions the
+//! host and the remedy. The nodes must remain unchanged, apart from the cached binary and a line in the audit log.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::thread;
@@ -9,7 +9,7 @@ use std::thread;
 use anyhow::{Result, bail};
 
 use super::builder::InventoryBuilder;
-use super::controller::{Controller, last_screen};
+use super::controller::{Controller, output_tail};
 use super::faults::{self, Fault};
 use crate::acceptance::context::{Baseline, ScenarioContext, has_timed_out};
 use crate::independent_check;
@@ -22,7 +22,7 @@ const CONCURRENCY: usize = 4;
 /// Shell command that lists the files outside /etc and /root/.ssh that only a playbook changes.
 const LIST_OTHER_FILES: &str = "find /root /home /opt /srv /usr/local /var/spool /var/lib/sddc-pve /run/sddc-pve /var/log/pve-cluster-audit.jsonl \
     -path /root/.ssh -prune -o -type f -printf '%p %s\\n' 2>/dev/null | sort";
-/// Path prefixes of the files that a refused run may create or change there.
+/// Path prefixes of the listed files that a refused run may create or change.
 const ALLOWED_CHANGES: [&str; 2] = ["/root/.ansible/tmp/sddc.pve-", "/var/log/pve-cluster-audit.jsonl"];
 
 /// Tests every mistake and reports all failures at the end. Refused runs do not interfere with each other, so several
@@ -141,7 +141,7 @@ fn run_with_mistake(
     number: usize,
 ) -> Result<Vec<String>> {
     let mut inventory = InventoryBuilder::valid(&nodes[..3]);
-    // Every second mistake is placed in the last host.
+    // Every other mistake is placed in the last host.
     let index = if number.is_multiple_of(2) { 2 } else { (number + SEED) % 3 };
     let other = (index + 1 + (number / 2 + SEED) % 2) % 3;
     (fault.inject)(&mut inventory, index, other);
@@ -153,7 +153,7 @@ fn run_with_mistake(
     let play = controller.play("site.yml", "site", name).args(inventory.args.clone());
     let run = play.env("ANSIBLE_CALLBACK_RESULT_FORMAT", "yaml").run()?;
 
-    let output = last_screen(&run);
+    let output = output_tail(&run);
     let mut problems = Vec::new();
     if run.is_success {
         problems.push("the inventory was not refused".to_owned());

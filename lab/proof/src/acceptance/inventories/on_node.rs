@@ -5,7 +5,7 @@ use std::time::Instant;
 
 use anyhow::{Result, ensure};
 
-use super::controller::{copy, last_screen, ssh_config};
+use super::controller::{copy, output_tail, ssh_config};
 use super::members::assert_members;
 use crate::acceptance::container::Container;
 use crate::acceptance::context::{ScenarioContext, ensure_eq};
@@ -43,10 +43,10 @@ pub fn local_first_node(ctx: &ScenarioContext<'_>) -> Result<()> {
     )?;
     ctx.lab.write(first, &format!("{CHECKOUT_DIR}/hosts.ini"), INVENTORY)?;
     let run = play(ctx, first, "first")?;
-    ensure!(run.is_success, "site.yml failed:\n{}", last_screen(&run));
+    ensure!(run.is_success, "site.yml failed:\n{}", output_tail(&run));
     assert_members(ctx, &nodes, 1)?;
     let second_run = play(ctx, first, "again")?;
-    ensure!(second_run.is_success, "the second run failed:\n{}", last_screen(&second_run));
+    ensure!(second_run.is_success, "the second run failed:\n{}", output_tail(&second_run));
     ensure_eq("changes in the second run", &Vec::<String>::new(), &second_run.changed)
 }
 

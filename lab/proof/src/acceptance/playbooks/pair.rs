@@ -38,7 +38,7 @@ pub(super) fn update(context: &StageContext<'_>) -> Result<()> {
     context.ensure_prints(node, "dpkg-query --show lab-sample", "lab-sample\t2")
 }
 
-/// Tests only the plan, for an existing Prometheus server, because the nodes cannot reach a mirror with the required
+/// Only previews the setup for an existing Prometheus server, because the nodes cannot reach a mirror with the required
 /// packages.
 pub(super) fn monitoring(context: &StageContext<'_>) -> Result<()> {
     let before = context.ctx.baseline(&context.nodes[..2])?;
@@ -49,8 +49,8 @@ pub(super) fn monitoring(context: &StageContext<'_>) -> Result<()> {
     context.ctx.ensure_unchanged(&before)
 }
 
-/// Tests the first step, which installs no host: the service for the installers is running and is not waiting for any
-/// host.
+/// Tests only the first step, which does not install any host. Afterwards the provisioning service must be running,
+/// with no pending installations.
 pub(super) fn provision(context: &StageContext<'_>) -> Result<()> {
     let host = context.nodes[2];
     let variables = json!({
@@ -63,8 +63,8 @@ pub(super) fn provision(context: &StageContext<'_>) -> Result<()> {
     });
     let run = play(context, "provisioner")?.args(["-e", &variables.to_string()]).succeed()?;
     ensure_contains(&run.output, "proxmox-auto-install-assistant prepare-iso")?;
-    let status = format!("curl --silent --fail http://{}:8080/api/status", host.address(LINKS[0]));
-    context.ensure_prints(context.nodes[0], &status, r#"{"nodes":[]}"#)
+    let status_command = format!("curl --silent --fail http://{}:8080/api/status", host.address(LINKS[0]));
+    context.ensure_prints(context.nodes[0], &status_command, r#"{"nodes":[]}"#)
 }
 
 pub(super) fn cluster_admin(context: &StageContext<'_>) -> Result<()> {

@@ -15,7 +15,8 @@ pub(super) fn site(context: &StageContext<'_>) -> Result<()> {
     context.ctx.await_healthy(&context.nodes)
 }
 
-/// Verifies that each member writes the file that shows the other members that /etc/pve replicates.
+/// Verifies that each member writes its marker file, which the other members use to confirm that /etc/pve is
+/// replicated.
 pub(super) fn check(context: &StageContext<'_>) -> Result<()> {
     let probe_dir = "/etc/pve/priv/sddc-pve-seen";
     context.ctx.sh(context.nodes[0], &format!("rm -rf {probe_dir}"))?;
@@ -50,19 +51,19 @@ pub(super) fn audit(context: &StageContext<'_>) -> Result<()> {
     Ok(())
 }
 
-/// Verifies the token secret and the CA certificate that were written to the controller by calling the API with them.
+/// Verifies that the API can be called with the token secret and the CA certificate that were saved on the controller.
 pub(super) fn access(context: &StageContext<'_>) -> Result<()> {
     let home = context.home();
     context.play().env("HOME", &home.display().to_string()).succeed()?;
     let config_dir = home.join(".config/sddc-pve").join(CLUSTER);
     let secret =
         fs::read_to_string(config_dir.join("ansible.token")).context("no token secret was written")?;
-    let status = Cmd::new("curl")
+    let request = Cmd::new("curl")
         .args(["--silent", "--show-error", "--fail", "--noproxy", "*"])
         .args(["--header", &format!("Authorization: PVEAPIToken=ansible@pve!api={secret}"), "--cacert"])
         .arg(config_dir.join("authority.pem"))
         .arg(format!("https://{}:8006/api2/json/cluster/status", context.nodes[1].address(LINKS[0])));
-    ensure_contains(&status.read()?, CLUSTER)
+    ensure_contains(&request.read()?, CLUSTER)
 }
 
 pub(super) fn datacenter(context: &StageContext<'_>) -> Result<()> {

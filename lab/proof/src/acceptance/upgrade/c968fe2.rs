@@ -1,5 +1,5 @@
-//! The use cases of release c968fe2, each with the behaviour that its user relies on. That is what the release
-//! documented or did, as observed with independent tools.
+//! The use cases of release c968fe2, each with the behaviour that its user relies on. This behaviour was either
+//! documented by the release or observed with independent tools.
 
 use std::net::TcpStream;
 use std::time::Duration;
@@ -63,7 +63,7 @@ pub const USE_CASES: &[UseCase] = &[
     },
     UseCase {
         name: "already removed",
-        description: "the leftovers of an already removed node are cleaned up",
+        description: "leftovers from a previously removed node are cleaned up",
         run: already_removed,
     },
 ];
@@ -75,7 +75,8 @@ const SITE: &str = "sddc.pve.site";
 const HOSTS: &str = "hosts.ini";
 const ALL_HOSTS: &str = "hosts-with-bridges.ini";
 
-/// One node drops all traffic that is not explicitly allowed, and relies on the chain that is evaluated first.
+/// One node drops all traffic that is not explicitly allowed, and relies on the collection's iptables chain, which is
+/// evaluated first.
 fn custom_firewall(home: &Home<'_, '_>, nodes: &[Node]) -> Result<()> {
     let (ctx, node) = (home.ctx, nodes[1]);
     ctx.sh(
@@ -101,7 +102,7 @@ fn ensure_reachable(home: &Home<'_, '_>, node: Node) -> Result<()> {
 }
 
 fn packages(home: &Home<'_, '_>, _: &[Node]) -> Result<()> {
-    // The first run of a later release takes over the port rules of this release.
+    // The first run of a later release takes over the port rules that c968fe2 created.
     home.succeed("packages-first", HOSTS, "packages.yml", &[])?;
     let run = home.succeed("packages", HOSTS, "packages.yml", &[])?;
     ensure_eq("changes when all packages are installed", &Vec::<String>::new(), &run.changed)
@@ -119,7 +120,7 @@ fn pipeline(home: &Home<'_, '_>, _: &[Node]) -> Result<()> {
     home.succeed("pipeline", HOSTS, "gate.yml", &[]).map(drop)
 }
 
-/// The emulator cannot serve a certificate with such a key, so a web server responds in its place.
+/// The emulator cannot serve a certificate with such a key, so a web server takes its place.
 fn custom_certificate(home: &Home<'_, '_>, nodes: &[Node]) -> Result<()> {
     let (ctx, node) = (home.ctx, nodes[1]);
     ctx.lab.write(node, "/root/api.py", SERVER)?;
@@ -233,7 +234,7 @@ fn already_removed(home: &Home<'_, '_>, nodes: &[Node]) -> Result<()> {
     let args = ["-e", "pve_remove=pve9"];
     home.succeed("gone-already", HOSTS, "sddc.pve.remove", &args)?;
     ensure_eq(
-        "leftovers of pve9",
+        "leftovers from pve9",
         &String::new(),
         &home.ctx.sh(nodes[0], &format!("ls -d {node_dir} 2>/dev/null; true"))?,
     )?;

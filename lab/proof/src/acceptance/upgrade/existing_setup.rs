@@ -65,7 +65,7 @@ pub fn methods(ctx: &ScenarioContext<'_>, release: &str) -> Result<()> {
     home.succeed("admin-absent", "hosts-three.ini", ADMIN, &["-e", "pve_admin_state=absent"])?;
     let leftovers =
         ctx.sh(nodes[0], "getent passwd clusteradmin; grep -rl clusteradmin /etc/sudoers.d; true")?;
-    ensure_eq("leftovers of the dedicated user", &String::new(), &leftovers)?;
+    ensure_eq("leftovers from the dedicated user", &String::new(), &leftovers)?;
     ensure!(failed.is_empty(), "{}", failed.join("\n"));
     ctx.await_healthy(&nodes)
 }

@@ -1,5 +1,5 @@
 //! Verifies that the current collection resumes operations that an earlier release started and that were killed
-//! together with their controller. One node repeatedly joins and leaves the same cluster. The release runs each
+//! together with their controller. One node repeatedly joins and leaves the same cluster. The earlier release runs each
 //! operation until it is killed, and the current collection takes over from there.
 
 use std::thread;

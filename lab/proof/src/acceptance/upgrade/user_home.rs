@@ -17,7 +17,7 @@ use xtask::tree;
 const USERS: &str = "lab/proof/users";
 /// The collections path that each user's `ansible.cfg` specifies.
 const COLLECTIONS: &str = "collections";
-/// Address prefixes from the documentation. Its hosts 21, 22, … correspond to the first lab nodes.
+/// Address prefixes from the documentation. Addresses ending in 21, 22, … correspond to the first lab nodes.
 const DOCUMENTED_PREFIXES: [&str; 2] = ["10.10.1.2", "10.10.2.2"];
 
 /// A release that hangs when the Proxmox VE firewall has its default settings, and the arguments that its users pass to
@@ -84,8 +84,8 @@ impl<'s, 'p> Home<'s, 'p> {
     /// Runs `ansible-playbook -i INVENTORY PLAYBOOK ARGS…` in this directory.
     pub fn play(&self, label: &str, inventory: &str, playbook: &str, args: &[&str]) -> Result<Run> {
         let ssh_args = format!("-F {}", self.ctx.ssh_config(&self.dir)?.display());
-        let has_release = fs::read_link(self.dir.join(COLLECTIONS))? == self.release_path;
-        let release_args = if has_release { self.release_args } else { &[] };
+        let uses_earlier_release = fs::read_link(self.dir.join(COLLECTIONS))? == self.release_path;
+        let release_args = if uses_earlier_release { self.release_args } else { &[] };
         Play::new(self.ctx.project, playbook, self.ctx.dir().join(format!("{label}.log")))
             .dir(self.dir.clone())
             .inventory(inventory.into())
