@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""Uses Debian's promtool to test that every condition that an earlier release alerted on raises one alert.
+"""Tests, using Debian's promtool, that each condition an earlier release alerted on still raises one alert.
 
 Build b4dcb61 had its own rules and also loaded those of the package ceph-prometheus-alerts (16.2.15 in Debian
 12, 18.2.7 in Debian 13). The tables below are keyed by the alert names used in that build.

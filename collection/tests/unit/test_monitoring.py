@@ -136,7 +136,7 @@ def test_missing_package_lists_are_fetched_first(tmp_path, apt_policy, version):
 
 
 def test_configuration_is_validated_after_the_rules_are_written():
-    """The rule files must exist, because Prometheus 2.31 (Ubuntu 22.04) has no option to validate without them."""
+    """Prometheus 2.31 (Ubuntu 22.04) cannot validate a configuration unless its rule files exist."""
     tasks = yaml.safe_load((ROLE / "tasks/server_present.yml").read_text())
     names = [task["name"] for task in tasks]
     assert names.index("Write the alert rules") < names.index("Write the configuration")
