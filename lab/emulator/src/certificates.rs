@@ -24,8 +24,8 @@ fn stdout_or_error(output: Output, context: &str) -> io::Result<String> {
 }
 
 fn new_key(host: &Host, bits: &str) -> io::Result<String> {
-    // Four short primes are found ten times as fast as two long ones. The `ring` crate rejects such keys, but the CA
-    // key is only used by openssl.
+    // Generating a key from four short primes is ten times faster than from two long ones. The `ring` crate rejects
+    // such keys, but the CA key is only used by openssl.
     let primes = if bits == "4096" { "4" } else { "2" };
     stdout_or_error(host.run(&["openssl", "genrsa", "-primes", primes, bits]), "openssl genrsa")
 }

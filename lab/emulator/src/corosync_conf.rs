@@ -205,8 +205,8 @@ impl CorosyncConf {
         self.nodes().first().map(links_of).unwrap_or_default()
     }
 
-    /// Returns the errors that PVE reports before it admits a node (`verify_conf`). If interfaces are declared, every
-    /// link of every node needs one.
+    /// Returns the errors that PVE reports before it admits a node (`verify_conf`). If the file has `interface`
+    /// sections, there must be one for every link of every node.
     pub fn errors(&self) -> Vec<String> {
         let interfaces = self.totem().map_or(&[][..], |totem| totem.sections("interface"));
         let declared: BTreeSet<u8> =
@@ -356,9 +356,9 @@ mod tests {
         assert_eq!((conf.links(), conf.errors()), ([0].into(), vec![]));
         assert_eq!(conf.node("10.88.0.11").and_then(|node| node.get("nodeid")), Some("1"));
         assert_eq!(conf.totem_json()["interface"]["0"]["bindnetaddr"], "10.88.0.0");
-        let second = CorosyncConf::parse(&legacy.replace("ringnumber: 0", "ringnumber: 1")).unwrap();
+        let renumbered = CorosyncConf::parse(&legacy.replace("ringnumber: 0", "ringnumber: 1")).unwrap();
         assert_eq!(
-            second.errors(),
+            renumbered.errors(),
             [
                 "node '10.88.0.11' has 'ring0_addr', but there is no interface number 0 configured",
                 "node '10.88.0.11' is missing address forinterface number 1"

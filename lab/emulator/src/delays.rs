@@ -1,5 +1,5 @@
-//! Durations measured on real PVE nodes, and the switch that scales them. `/var/lib/pve-lab/delays` contains `off` or a
-//! factor (`0.2`). Without that file, every step takes as long as on PVE.
+//! Durations measured on real PVE nodes, and the setting that scales them. `/var/lib/pve-lab/delays` contains `off` or
+//! a factor (`0.2`). Without that file, every step takes as long as on PVE.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -21,7 +21,7 @@ pub enum Step {
     ConfigPropagation,
     /// Interval at which pmxcfs retries connecting to corosync.
     CorosyncRetry,
-    /// Login of a joining node to the member's API.
+    /// A joining node's login to the API of an existing member.
     JoinLogin,
     /// Key generation for a new cluster.
     CreateCluster,
@@ -51,11 +51,11 @@ pub enum Step {
     HaFenceDelay,
     /// Time until an HA lock expires if it is not renewed.
     HaLock,
-    /// Migration of a guest.
+    /// A guest migration.
     Migration,
-    /// Shutdown of a guest.
+    /// A guest shutdown.
     GuestShutdown,
-    /// How long a starting container does not respond to `pct list`.
+    /// How long a container remains unresponsive to `pct list` after it is started.
     ContainerStart,
     /// How long one run of `pvecm updatecerts` waits for a quorate file system.
     UpdatecertsWait,

@@ -15,7 +15,7 @@ pub struct FaultSet {
     /// A PEM file (certificate and key) to serve on port 8006 instead of the node's own certificate.
     pub wrong_certificate: Option<String>,
     /// Files that cannot be replaced by a rename. This was once observed for /etc/pve/priv/authorized_keys at the end
-    /// of a join, and the joined node also lost its certificate and key. The emulated join reproduces both.
+    /// of a join, and the joining node also lost its certificate and key. The emulated join reproduces both.
     pub rename_fails: Vec<String>,
     /// Makes the cluster file system reject every write: `read-only` (EACCES) or `full` (ENOSPC).
     pub pmxcfs: Option<String>,

@@ -207,7 +207,7 @@ pub fn change_power_state(
     Ok(String::new())
 }
 
-/// Waits for a slow shutdown. The timeout only ends the wait, and the guest continues to shut down (PVE/QemuServer.pm,
+/// Waits for a slow shutdown. If the wait times out, the guest still continues to shut down (PVE/QemuServer.pm,
 /// `_do_vm_stop`).
 fn shuts_down_in_time(host: &Host, guest: &Guest, params: &Params) -> std::io::Result<bool> {
     let Some(shutdown_seconds) = host.faults.current().slow_shutdown.remove(&guest.id) else {

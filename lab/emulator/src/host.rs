@@ -47,7 +47,7 @@ impl Host {
         hostname.split('.').next().unwrap_or_default().to_owned()
     }
 
-    /// Returns the path `/etc/pve/nodes/<own name>/<file>`.
+    /// Returns the path `/etc/pve/nodes/<this node>/<file>`.
     pub fn node_file(&self, file: &str) -> String {
         format!("/etc/pve/nodes/{}/{file}", self.nodename())
     }

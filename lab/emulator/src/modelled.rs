@@ -1,5 +1,5 @@
 //! Decides which calls the emulator models, based on the tables in `docs/lab-calls.md`. Any other call fails with an
-//! error that names it. It is also logged, so that a test detects it even if the caller ignores the failure.
+//! error that identifies the call. It is also logged, so that a test detects it even if the caller ignores the failure.
 
 use std::io::Write;
 

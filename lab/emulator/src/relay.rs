@@ -1,6 +1,6 @@
 //! `udp-relay LISTEN TARGET DELAY JITTER` forwards datagrams and returns the replies after DELAY milliseconds plus a
-//! random time of up to JITTER milliseconds. The lab uses it instead of delays in the kernel. It has no counterpart in
-//! PVE.
+//! random time of up to JITTER milliseconds. The lab uses it instead of having the kernel delay packets. It has no
+//! counterpart in PVE.
 
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;

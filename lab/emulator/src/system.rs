@@ -1,5 +1,5 @@
-//! The interface to the operating system: programs, host names and addresses. This file has the real implementation,
-//! which tests replace with a scripted node.
+//! The interface to the operating system: programs, host names and addresses. This file contains the real
+//! implementation, which tests replace with a scripted node.
 
 use std::io::{self, Write};
 use std::net::{IpAddr, ToSocketAddrs};

@@ -106,7 +106,7 @@ fn list_entry(disk: &Disk, components: &[OsdComponent]) -> Value {
     }
     // Only a data device counts as an OSD (PVE/Diskmanage.pm, `get_disks`).
     for (kind, key) in [("block.db", "db"), ("block.wal", "wal")] {
-        let count = components.iter().filter(|other| other.kind == kind).count();
+        let count = components.iter().filter(|component| component.kind == kind).count();
         if count > 0 {
             entry.insert(key.to_owned(), count.into());
         }
@@ -136,7 +136,7 @@ pub fn block_device(path: &str) -> Result<String, ApiError> {
     }
 }
 
-/// Fails if a disk counts as used. A shared DB or WAL disk may already hold other volumes.
+/// Fails if a disk is in use. A shared DB or WAL disk may already hold other volumes.
 pub fn check_unused(host: &Host, path: &str, is_shared: bool) -> Result<(), ApiError> {
     match list_disks(host).into_iter().find(|disk| disk.path == path) {
         None => Err(ApiError::die(format!("unable to get device info for '{path}'\n"))),

@@ -140,7 +140,7 @@ fn create_admin_keyring(host: &Host) -> Result<(), ApiError> {
     Ok(())
 }
 
-/// `pveceph purge`: removes Ceph from this node, unless pools or local daemons have to be removed first.
+/// `pveceph purge`: removes Ceph from this node, or fails if pools or local daemons must be removed first.
 pub fn purge(host: &Host, params: &Params) -> Result<(), ApiError> {
     let is_enabled = |name: &str| params.get(name).and_then(|text| schema::parse_boolean(text)) == Some(true);
     let conf = CephConf::load(host);

@@ -1,5 +1,5 @@
 //! Proxmox VE's Ceph layer: `pveceph` and the API behind it. The Ceph daemons, units and programs are real. This module
-//! emulates what PVE queries, writes, refuses and prints around them.
+//! emulates only PVE's own queries, file changes, checks and output.
 
 mod conf;
 mod daemon;

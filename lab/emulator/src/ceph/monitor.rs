@@ -14,7 +14,7 @@ use crate::host::Host;
 use crate::tasks::Task;
 
 pub const CREATE_SCHEMA: [Param; 2] = [optional("monid", Kind::Text), optional("mon-address", Kind::Address)];
-/// A marker file that records that a monitor was purged. PVE assumes that the monitor still exists until pvestatd has
+/// A marker file that is written when a monitor is purged. PVE assumes that the monitor still exists until pvestatd has
 /// read the next ceph.conf. The emulator imitates this by failing the next attempt to create a monitor.
 pub(super) const PURGED_MARKER: &str = "/var/lib/pve-lab/shared/purged-monitor";
 const MONMAP_PATH: &str = "/tmp/monmap";
@@ -189,7 +189,7 @@ fn create_keyring(host: &Host, task: &Task) -> Result<(), ApiError> {
     Ok(())
 }
 
-/// Applies the settings that PVE makes on the first monitor as soon as it responds.
+/// Waits until the first monitor responds, then applies PVE's initial settings.
 fn configure_first_monitor(host: &Host, task: &Task, conf: &mut CephConf) -> Result<(), ApiError> {
     task.line(
         "created the first monitor, assume it's safe to disable insecure global ID reclaim for new setup",

@@ -53,7 +53,7 @@ pub fn create(request: &Request<'_>) -> ApiResult {
             task_params.insert(name.to_owned(), disks::block_device(path)?);
         }
     }
-    // Whatever the cause of the failure, PVE waits for its timeout and reports only that.
+    // Whatever the cause of the failure, PVE waits for its timeout and then reports only the timeout.
     rados::send_all(host, &[json!({"prefix": "mon stat"})])
         .map_err(|_| ApiError::errno("got timeout\n", 4))?;
     let has_volumes = volumes::are_supported(host);

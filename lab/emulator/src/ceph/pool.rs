@@ -109,7 +109,7 @@ pub fn run_create(host: &Host, task: &Task, params: &Params) -> Result<(), ApiEr
     Ok(())
 }
 
-/// Creates a pool with the default size. It is not an error if the pool already exists.
+/// Creates a pool with the default number of replicas. It is not an error if the pool already exists.
 pub fn create_with_defaults(host: &Host, task: &Task, name: &str, pg_count: &str) -> Result<(), ApiError> {
     let pg_count: u64 = pg_count.parse().unwrap_or(128);
     daemon::mon_command(host, task, &json!({"prefix": "osd pool create", "pool": name, "pg_num": pg_count}))

@@ -75,13 +75,13 @@ pub fn metadata(host: &Host) -> ApiResult {
             .map(|prefix| json!({"prefix": prefix})),
     )?;
     let mut versions = Map::new();
-    for osd_or_mon in [&mons, &managers, &osds].into_iter().filter_map(Value::as_array).flatten() {
+    for daemon in [&mons, &managers, &osds].into_iter().filter_map(Value::as_array).flatten() {
         let (Some(node), Some(version)) =
-            (osd_or_mon["hostname"].as_str(), osd_or_mon["ceph_version_short"].as_str())
+            (daemon["hostname"].as_str(), daemon["ceph_version_short"].as_str())
         else {
             continue;
         };
-        let commit = osd_or_mon["ceph_version"].as_str().and_then(|text| text.split(['(', ')']).nth(1));
+        let commit = daemon["ceph_version"].as_str().and_then(|text| text.split(['(', ')']).nth(1));
         versions.insert(
             node.to_owned(),
             json!({

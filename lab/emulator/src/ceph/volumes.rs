@@ -1,4 +1,4 @@
-//! OSDs on logical volumes, as Proxmox VE creates them. This requires a kernel with device-mapper, which a
+//! Creates and removes OSDs on logical volumes, as Proxmox VE does. This requires a kernel with device-mapper, which a
 //! container-based lab may not have.
 
 use serde_json::Value;
@@ -10,7 +10,7 @@ use crate::api::{ApiError, Params};
 use crate::host::Host;
 use crate::tasks::Task;
 
-/// A component of an OSD on a disk.
+/// An OSD's data, DB or WAL device.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct OsdComponent {
     /// The name of its link in the OSD's directory: `block`, `block.db` or `block.wal`.

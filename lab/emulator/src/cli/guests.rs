@@ -134,7 +134,7 @@ fn indented(object: &Value, tabs: &str) -> String {
     sorted.into_iter().map(line).collect()
 }
 
-/// Lists the guests. Only a full listing queries QEMU for its own state.
+/// Lists the guests. Only a full listing queries QEMU for the state of each VM.
 fn list(host: &Host, is_container: bool, is_full: bool) -> Status {
     let node_guests = guests::local_guests(host, is_container);
     if node_guests.is_empty() {

@@ -1,4 +1,4 @@
-//! The commands that the binary provides through its links. Each parses its arguments, calls the API tree and prints
+//! The commands that the binary provides through symlinks. Each parses its arguments, calls the API tree and prints
 //! the same output as PVE.
 
 mod guests;
@@ -23,7 +23,7 @@ use crate::{api, auth, guests as model, ha, http, modelled, pmxcfs, relay};
 /// A command's exit code. Any output has already been printed.
 pub type Status = u8;
 
-/// Programs that only the node itself runs.
+/// Daemons and helpers that are not meant to be run by users.
 const INTERNAL_PROGRAMS: [&str; 8] = [
     "pmxcfs",
     "pveproxy",

@@ -20,7 +20,7 @@ const FAILED: Status = 255;
 struct Subcommand {
     method: &'static str,
     path: &'static str,
-    /// The parameter that is appended to the path, and its default value.
+    /// The parameter whose value is appended to the path, and its default value.
     name: Option<(&'static str, DefaultName)>,
     reports_task_failure: bool,
     command: Command,

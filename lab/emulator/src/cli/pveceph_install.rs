@@ -8,8 +8,8 @@ use crate::host::Host;
 const REPOSITORIES: &[&str] = &["enterprise", "no-subscription", "test", "manual"];
 const OPTIONS: [Param; 3] = [
     optional("repository", Kind::OneOf(REPOSITORIES)),
-    // Proxmox VE 9 does not offer Reef. It is accepted because the lab runs Debian's Reef, and an additional node
-    // requests the release that the other nodes run.
+    // Proxmox VE 9 does not offer Reef. It is accepted because the lab runs Debian's Reef, and a node that is added
+    // later requests the same release as the existing nodes.
     optional("version", Kind::OneOf(&["reef", "squid", "tentacle"])),
     optional("allow-experimental", Kind::Boolean),
 ];

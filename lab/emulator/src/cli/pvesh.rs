@@ -137,8 +137,8 @@ fn cell(value: &Value) -> String {
     }
 }
 
-/// Returns the columns that the API's return schema defines for a path. The columns that the schema gives priority to
-/// come first, followed by the rest in alphabetical order.
+/// Returns the columns that the API's return schema defines for a path. Columns that have priority in the schema come
+/// first, followed by the rest in alphabetical order.
 fn columns(path: &str) -> Option<&'static [(&'static str, bool)]> {
     match path.trim_matches('/') {
         "cluster/config/nodes" => Some(&[("node", false)]),

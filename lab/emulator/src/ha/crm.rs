@@ -1,4 +1,4 @@
-//! The cluster resource manager (CRM). On the node that is the master, it processes commands and decides the state of
+//! The cluster resource manager (CRM). On the master node, it processes commands and decides the state of
 //! every node and resource (PVE/HA/Manager.pm).
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -148,7 +148,7 @@ impl Round<'_> {
         status.service_status.retain(|sid, _| managed.contains_key(sid));
     }
 
-    /// Processes the queued commands. Their senders receive no response.
+    /// Processes the queued commands. No response is sent to the caller.
     fn run_commands(&self, status: &mut ManagerStatus) {
         if read_or_empty(self.host, COMMANDS).is_empty() {
             return;
@@ -326,8 +326,8 @@ impl Round<'_> {
         }
     }
 
-    /// Selects the node on which a resource should run. The resource stays on its current node if the rules prefer no
-    /// other.
+    /// Selects the node on which a resource should run. The resource stays on its current node unless the rules prefer
+    /// another one.
     fn select_node(
         &self,
         sid: &str,
@@ -355,9 +355,9 @@ impl Round<'_> {
         if let Some(node) = peer_nodes("positive").into_iter().find(|node| candidates.contains_key(*node)) {
             candidates.retain(|candidate, _| candidate == node);
         }
-        let best = *candidates.values().max()?;
+        let top_priority = *candidates.values().max()?;
         let mut best: Vec<&String> =
-            candidates.iter().filter(|(_, priority)| **priority == best).map(|(node, _)| node).collect();
+            candidates.iter().filter(|(_, priority)| **priority == top_priority).map(|(node, _)| node).collect();
         best.retain(|node| !must_leave || !service.failed_nodes.contains(node));
         if let Some(original_node) =
             service.maintenance_node.as_ref().filter(|original_node| best.contains(original_node))

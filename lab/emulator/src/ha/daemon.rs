@@ -17,7 +17,7 @@ use crate::delays::Step;
 use crate::host::Host;
 use crate::tasks::epoch;
 
-/// The file that records the time of each self-reset of the node.
+/// The file that records a timestamp whenever the node resets itself.
 const RESETS_FILE: &str = "/var/lib/pve-lab/resets";
 /// Control file for single-stepping. While the file exists, the daemon starts a round only when the file is not empty,
 /// and empties the file after the round. This lets even a slow test observe every state.
@@ -44,7 +44,7 @@ pub fn run(host: &Host) -> ExitCode {
             }
             std::thread::sleep(Duration::from_millis(100));
         }
-        let is_step = host.exists(STEP_CONTROL_FILE);
+        let is_single_stepping = host.exists(STEP_CONTROL_FILE);
         match round(host, &mut crm, &mut lrm) {
             Some(is_armed) => last_fed = is_armed.then(Instant::now),
             None if last_fed
@@ -57,7 +57,7 @@ pub fn run(host: &Host) -> ExitCode {
             }
             None => {}
         }
-        if is_step {
+        if is_single_stepping {
             let _ = host.write(STEP_CONTROL_FILE, b"", 0o644);
         }
     }

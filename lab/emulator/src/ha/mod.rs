@@ -49,7 +49,7 @@ pub struct Disarm {
     pub state: String,
 }
 
-/// The manager's state of one resource.
+/// The state of one resource, as tracked by the manager.
 #[derive(Clone, Debug, Default, Deserialize, Serialize, PartialEq)]
 #[serde(default)]
 pub struct Service {
@@ -144,12 +144,12 @@ pub fn queue_command(host: &Host, line: &str) -> Result<(), ApiError> {
     })
 }
 
-/// Returns the status that the manager wrote last.
+/// Returns the latest status written by the manager.
 pub fn manager_status(host: &Host) -> ManagerStatus {
     serde_json::from_str(&read_or_empty(host, MANAGER)).unwrap_or_default()
 }
 
-/// Returns the status that a node's LRM wrote last.
+/// Returns the latest status written by a node's LRM.
 pub fn lrm_status(host: &Host, node: &str) -> LrmStatus {
     serde_json::from_str(&read_or_empty(host, &format!("/etc/pve/nodes/{node}/lrm_status")))
         .unwrap_or_default()

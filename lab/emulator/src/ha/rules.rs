@@ -77,15 +77,15 @@ fn check_names(host: &Host, rule: &Section) -> Result<(), ApiError> {
     Ok(())
 }
 
-/// Returns the conflicts, within a rule or with other rules, that prevent it from taking effect.
+/// Returns the conflicts that prevent a rule from taking effect, whether internal or with other rules.
 fn conflicts(rule: &Section, all_rules: &[Section], node_count: usize) -> Vec<String> {
     let mut problems = Vec::new();
     let rule_resources = rule.list("resources");
     let others = || {
-        let other = |candidate: &&Section| candidate.id != rule.id && candidate.value("disable").is_none();
+        let is_relevant = |candidate: &&Section| candidate.id != rule.id && candidate.value("disable").is_none();
         all_rules
             .iter()
-            .filter(other)
+            .filter(is_relevant)
             .filter(|candidate| candidate.list("resources").iter().any(|sid| rule_resources.contains(sid)))
     };
     let has_multiple_priorities = |candidate: &Section| {

@@ -1,4 +1,5 @@
-//! The output of `ha-manager status` and the responses of `/cluster/ha/status` (PVE/API2/HA/Status.pm; golden 61-ha).
+//! The output of `ha-manager status` and the responses of `/cluster/ha/status` (see PVE/API2/HA/Status.pm and the
+//! golden transcripts in 61-ha).
 
 use std::collections::BTreeSet;
 
@@ -164,9 +165,9 @@ pub fn full_status(host: &Host) -> Value {
 fn date(time: u64) -> String {
     let text = http_date(time);
     let fields: Vec<&str> = text.split_whitespace().collect();
-    let [weekday, day, month, year, clock, ..] = fields[..] else { return text };
+    let [weekday, day, month, year, time_of_day, ..] = fields[..] else { return text };
     let day = day.trim_start_matches('0');
-    format!("{} {month} {day:>2} {clock} {year}", weekday.trim_end_matches(','))
+    format!("{} {month} {day:>2} {time_of_day} {year}", weekday.trim_end_matches(','))
 }
 
 /// Returns the output of `ha-manager status`.

@@ -1,6 +1,6 @@
-//! The `pveproxy` process (TLS on port 8006) and the `pvedaemon` process (of which only the service state matters). A
-//! reload starts new workers with the current certificate, while the old workers keep serving theirs for a few seconds.
-//! A client can therefore see either certificate.
+//! The `pveproxy` process (TLS on port 8006) and the `pvedaemon` process (only its service state matters). A
+//! reload starts new workers with the current certificate, while the old workers keep serving the previous one for a
+//! few seconds. A client can therefore see either certificate.
 
 use std::io::{self, Write};
 use std::net::{TcpListener, TcpStream};
@@ -118,7 +118,7 @@ pub fn run_daemon(host: &Host) -> ExitCode {
     };
     let listener = TcpListener::bind(("127.0.0.1", 85));
     let lrm_host = host.clone();
-    std::thread::spawn(move || keep_lrm_status(&lrm_host));
+    std::thread::spawn(move || maintain_lrm_status(&lrm_host));
     report_started(host, DAEMON_PID);
     for signal in signals.forever() {
         if signal != SIGHUP {
@@ -129,9 +129,9 @@ pub fn run_daemon(host: &Host) -> ExitCode {
     ExitCode::SUCCESS
 }
 
-/// Keeps the status file that PVE's local resource manager writes on a node without HA. The file is created soon after
-/// the cluster file system becomes writable.
-fn keep_lrm_status(host: &Host) {
+/// Maintains the status file that PVE's local resource manager writes on a node without HA. The file is created soon
+/// after the cluster file system becomes writable.
+fn maintain_lrm_status(host: &Host) {
     loop {
         let path = host.node_file("lrm_status");
         if !host.exists(&path) && corosync::has_quorum(host) {
@@ -146,8 +146,8 @@ fn keep_lrm_status(host: &Host) {
     }
 }
 
-/// Implements `pveproxy restart` and `pvedaemon restart`, which systemd runs for a reload. Waits for Perl's start-up
-/// time, then sends the signal.
+/// Implements `pveproxy restart` and `pvedaemon restart`, which systemd runs for a reload. Simulates Perl's start-up
+/// time, then sends SIGHUP.
 pub fn restart(host: &Host, name: &str) -> ExitCode {
     let (step, file) = match name {
         "pveproxy" => (Step::ReloadProxy, PROXY_PID),

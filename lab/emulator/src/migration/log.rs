@@ -1,4 +1,4 @@
-//! The log output of a migration (PVE/AbstractMigrate.pm; golden 70-vm). This file makes no decisions.
+//! Formats the log output of a migration (see PVE/AbstractMigrate.pm and the golden transcripts in 70-vm).
 
 use std::net::Ipv4Addr;
 
@@ -41,13 +41,13 @@ impl<'a> Log<'a> {
         let now = epoch();
         let (year, month, day) = civil_date(now);
         for line in text.lines() {
-            (self.print)(&format!("{year}-{month:02}-{day:02} {} {line}\n", clock(now % 86400)));
+            (self.print)(&format!("{year}-{month:02}-{day:02} {} {line}\n", format_hms(now % 86400)));
         }
     }
 
     /// Logs the memory transfer. Nothing runs inside an emulated guest, so the speed and size are those of the recorded
     /// guest, which was idle.
-    pub(super) fn memory_sent(&self, guest: &Guest) {
+    pub(super) fn memory_transferred(&self, guest: &Guest) {
         let socket = format!("unix:/run/qemu-server/{}.migrate", guest.id);
         let memory: u64 = guest.value("memory").and_then(|text| text.parse().ok()).unwrap_or(512);
         self.line(&format!(
@@ -79,11 +79,11 @@ impl<'a> Log<'a> {
     }
 
     fn duration(&self) -> String {
-        format!("duration {}", clock(epoch().saturating_sub(self.started_at)))
+        format!("duration {}", format_hms(epoch().saturating_sub(self.started_at)))
     }
 }
 
-fn clock(seconds: u64) -> String {
+fn format_hms(seconds: u64) -> String {
     format!("{:02}:{:02}:{:02}", seconds / 3600, seconds / 60 % 60, seconds % 60)
 }
 

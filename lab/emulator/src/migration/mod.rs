@@ -16,7 +16,7 @@ use log::Log;
 pub struct Options {
     /// Copies disks on local storages, even while the guest is running.
     pub with_local_disks: bool,
-    /// Allows a stopped VM to migrate although it uses local devices. HA sets this option.
+    /// Allows a stopped VM to migrate even if it uses local devices. HA sets this option.
     pub force: bool,
 }
 
@@ -113,7 +113,7 @@ pub fn is_available_on(storage: &Storage, node: &str) -> bool {
 }
 
 /// Returns the devices of a VM that restrict migration (PVE/QemuMigrate/Helpers.pm, `check_local_resources`): first the
-/// node's local devices, then the mapped devices, of which each node has its own.
+/// node's local devices, then the mapped devices, which resolve to a different device on each node.
 fn devices<'a>(host: &Host, guest: &'a Guest) -> (Vec<&'a str>, Vec<&'a str>) {
     let pci = host.read_text("/etc/pve/mapping/pci.cfg").unwrap_or_default();
     let is_device = |(key, value): &(&str, &str)| match kind(key) {
@@ -320,7 +320,7 @@ pub fn migrate(
         if let Some(reason) = start_error {
             return Err(log.finished_with_problems(&format!("online migrate failure - {reason}")));
         }
-        log.memory_sent(guest);
+        log.memory_transferred(guest);
     }
     guests::move_to(host, guest, target, was_running && start_error.is_none()).map_err(|error| {
         abort(format!("Failed to move config to node '{target}' - rename failed: {error}"))

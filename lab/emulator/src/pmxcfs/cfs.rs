@@ -1,5 +1,5 @@
-//! The core logic of the cluster file system: when the tree may be changed, where it is loaded from, and what a change
-//! triggers (corosync.conf is handed to corosync). It is independent of FUSE and of how corosync is monitored.
+//! The core logic of the cluster file system: when the tree may be changed, where it is loaded from, and how a changed
+//! corosync.conf is passed on to corosync. It is independent of FUSE and of how corosync is monitored.
 
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -339,7 +339,8 @@ impl Cfs {
             state.shared = self.shared_store().ok().filter(|_| state.is_quorate);
         }
         if state.registration.is_none() && !state.corosync_members.is_empty() {
-            // Another member may be probing this same file at the moment. In that case the next tick retries.
+            // Another member may be probing this node's registration file at the same time. In that case the next tick
+            // retries.
             state.registration =
                 self.shared_store().ok().and_then(|store| store.register(&self.nodename, &self.address).ok());
         }

@@ -44,7 +44,7 @@ pub fn run(host: Host, args: &[String]) -> ExitCode {
 }
 
 /// Starts a second process with `-f` and waits until it has mounted the file system. Its output up to that point is
-/// passed on, and later output is not shown. It keeps none of the caller's streams open.
+/// printed, and any later output is not shown. The daemon does not keep any of the caller's streams open.
 fn start_in_background(force_local: bool) -> ExitCode {
     match spawn_daemon(force_local) {
         Ok((is_ready, output)) => {
@@ -131,7 +131,7 @@ fn lock(host: &Host, retry_interval: Duration) -> anyhow::Result<Flock<File>> {
     anyhow::bail!("unable to acquire pmxcfs lock: Resource temporarily unavailable")
 }
 
-/// Mounts the file system with the same options as the real pmxcfs. See the golden transcript 40/mount.
+/// Mounts the file system with the same options as the real pmxcfs. See the golden transcript 40-pmxcfs/mount.
 pub fn mount(cfs: &Arc<Cfs>, mount_point: &Path) -> std::io::Result<BackgroundSession> {
     let mut config = Config::default();
     config.mount_options = vec![

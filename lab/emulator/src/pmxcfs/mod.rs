@@ -1,6 +1,6 @@
 //! pmxcfs, the cluster file system mounted on /etc/pve. `tree` holds the data, `store` persists it, and `cfs` decides
 //! when it may change. `operations` and `filesystem` implement FUSE, `monitor` watches corosync, and `daemon` is the
-//! process.
+//! entry point.
 
 mod cfs;
 mod cluster_info;

@@ -1,6 +1,6 @@
 //! Monitors corosync. A long-running `corosync-quorumtool -m` signals that something has changed, and `-s` then
-//! provides the current state. The output of `-m` alone is not enough: it can lag one event behind, and a changed vote
-//! count produces none. While corosync is down, the monitor retries at the same slow rate as pmxcfs.
+//! provides the current state. The output of `-m` alone is not enough: it can lag one event behind, and a change in the
+//! vote count produces no output. While corosync is down, the monitor retries at the same slow rate as pmxcfs.
 
 use std::io::{BufReader, Read};
 use std::process::{Command, Stdio};

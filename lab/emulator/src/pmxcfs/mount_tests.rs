@@ -1,5 +1,5 @@
-//! Tests the mounted file system against the behaviour measured on a real pmxcfs (golden 40). Like all tests of the
-//! lab, they need root and /dev/fuse.
+//! Tests the mounted file system against the behaviour measured on a real pmxcfs (see the golden transcripts in
+//! 40-pmxcfs). Like all lab tests, these need root and /dev/fuse.
 
 use std::fs::{self, OpenOptions};
 use std::io::{ErrorKind, Write};

@@ -1,6 +1,6 @@
-//! File system operations on inodes, with the modes, owners and errors that were measured on PVE (golden 40 and 15).
-//! Inode 1 is the root, and the tree's inodes follow it. Virtual files and symlinks have much higher numbers. Nothing
-//! here handles FUSE requests directly.
+//! File system operations on inodes, with the modes, owners and errors that were measured on PVE (see the golden
+//! transcripts in 40-pmxcfs and 15-no-quorum). Inode 1 is the root, and the tree's inodes follow it. Virtual files and
+//! symlinks have much higher numbers. Nothing here handles FUSE requests directly.
 
 use std::ffi::OsStr;
 use std::sync::{Arc, Mutex, PoisonError};

@@ -1,4 +1,4 @@
-//! Tests the tree's rules against the behaviour measured on a real pmxcfs (golden 40).
+//! Tests the tree's rules against the behaviour measured on a real pmxcfs (see the golden transcripts in 40-pmxcfs).
 
 use super::*;
 

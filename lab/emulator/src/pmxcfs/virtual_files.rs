@@ -77,7 +77,7 @@ pub fn link_names() -> impl Iterator<Item = &'static str> {
     LINKS.iter().map(|(name, _)| *name)
 }
 
-/// The change counters in `.version` and `.vmlist`, which count from the start of this pmxcfs process.
+/// The change counters in `.version` and `.vmlist`, which are reset whenever pmxcfs restarts.
 #[derive(Default)]
 pub struct Counters {
     files: BTreeMap<&'static str, (u64, u64)>,

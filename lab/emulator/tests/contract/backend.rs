@@ -20,16 +20,17 @@ pub trait Backend {
     fn command(&self, node: &str, argv: &[&str], on_terminal: bool) -> Command;
     /// Builds a command that reads a raw request, sends it to the address over TLS and prints the raw response.
     fn https(&self, address: &str) -> Command;
-    /// Replaces the recorded addresses in a text with the nodes' actual addresses. The recorded ones may belong to
-    /// another lab.
-    fn to_actual(&self, text: &str) -> String {
+    /// Replaces the recorded addresses in `text` with the nodes' actual addresses, because the recorded ones may belong
+    /// to another lab.
+    fn to_actual_addresses(&self, text: &str) -> String {
         text.to_owned()
     }
-    /// Replaces the nodes' actual addresses in a text with the recorded ones.
-    fn to_recorded(&self, text: &str) -> String {
+    /// Replaces the nodes' actual addresses in `text` with the recorded ones.
+    fn to_recorded_addresses(&self, text: &str) -> String {
         text.to_owned()
     }
-    /// Gives all nodes that are created afterwards this many disks and the Ceph packages, if the backend supports that.
+    /// Sets the number of disks for nodes created from now on, which also get the Ceph packages. A backend may ignore
+    /// this.
     fn set_disk_count(&mut self, _count: u8) {}
     /// Whether corosync and systemd are the real ones.
     fn uses_real_programs(&self) -> bool;

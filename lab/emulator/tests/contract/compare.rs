@@ -42,7 +42,7 @@ pub fn run(backend: &dyn Backend, issued: &mut IssuedValues, transcript: &Transc
             let command = format!("stty echo; {command}");
             let command = backend.command(transcript.node(), &["bash", "-c", &command], true);
             let (exit, stdout) = terminal::run(command, &answers, TERMINAL_TIMEOUT);
-            let stdout = backend.to_recorded(&stdout);
+            let stdout = backend.to_recorded_addresses(&stdout);
             Outcome { exit, stdout, stderr: String::new() }
         }
         Transport::Https(request) => https(backend, issued, transcript, &request),
@@ -60,7 +60,7 @@ pub fn run(backend: &dyn Backend, issued: &mut IssuedValues, transcript: &Transc
 /// Runs a shell command on a node.
 pub fn shell(backend: &dyn Backend, node: &str, command: &str, input: &str) -> Outcome {
     let output = run_with_input(backend.command(node, &["bash", "-c", command], false), input.as_bytes());
-    let text = |bytes: &[u8]| backend.to_recorded(&String::from_utf8_lossy(bytes));
+    let text = |bytes: &[u8]| backend.to_recorded_addresses(&String::from_utf8_lossy(bytes));
     Outcome {
         exit: output.status.code().map_or("signal".to_owned(), |code| code.to_string()),
         stdout: text(&output.stdout),
@@ -106,11 +106,11 @@ fn run_with_input(mut command: Command, input: &[u8]) -> Output {
 
 /// Sends a raw request. The status line and headers are returned in `stdout`, and the body in `stderr`.
 fn exchange(backend: &dyn Backend, address: &str, request: &str) -> Outcome {
-    let output = run_with_input(backend.https(address), backend.to_actual(request).as_bytes());
-    let response = backend.to_recorded(&String::from_utf8_lossy(&output.stdout));
+    let output = run_with_input(backend.https(address), backend.to_actual_addresses(request).as_bytes());
+    let response = backend.to_recorded_addresses(&String::from_utf8_lossy(&output.stdout));
     let stderr = String::from_utf8_lossy(&output.stderr).into_owned();
     let Some((head, body)) = response.split_once("\r\n\r\n") else {
-        return Outcome { exit: "no response".to_owned(), stdout: response, stderr: stderr };
+        return Outcome { exit: "no response".to_owned(), stdout: response, stderr };
     };
     let status = head.split(' ').nth(1).unwrap_or_default();
     Outcome { exit: format!("HTTP {status}"), stdout: head.replace('\r', ""), stderr: body.to_owned() }
@@ -122,24 +122,24 @@ fn https(
     transcript: &Transcript,
     request: &str,
 ) -> Outcome {
-    let host = Regex::new(r"(?m)^Host: (.+)$").expect("valid regex");
-    let host = host
+    let host_pattern = Regex::new(r"(?m)^Host: (.+)$").expect("valid regex");
+    let host = host_pattern
         .captures(request)
         .map(|captures| captures[1].to_owned())
         .expect("every request has a Host header");
     let (head, body) = request.split_once("\n\n").unwrap_or((request.trim_end_matches('\n'), ""));
     let mut head = substitute(backend, issued, head);
     let body = substitute(backend, issued, body);
-    let user = Regex::new(r"PVEAuthCookie=PVE%3A(.+?)%3A[0-9A-F]{8}").expect("valid regex");
-    if let Some(user) = user.captures(&head).map(|captures| captures[1].replace("%40", "@")) {
+    let user_pattern = Regex::new(r"PVEAuthCookie=PVE%3A(.+?)%3A[0-9A-F]{8}").expect("valid regex");
+    if let Some(user) = user_pattern.captures(&head).map(|captures| captures[1].replace("%40", "@")) {
         let (cookie, csrf) = ticket(backend, issued, &host, &user);
         let header_pattern = Regex::new(r"(?m)(PVEAuthCookie=).*$").expect("valid regex");
         head = header_pattern.replace(&head, format!("${{1}}{cookie}")).into_owned();
         let header_pattern = Regex::new(r"(?m)(CSRFPreventionToken: ).*$").expect("valid regex");
         head = header_pattern.replace(&head, format!("${{1}}{csrf}")).into_owned();
     }
-    let length = Regex::new(r"(?m)^Content-Length: \d+$").expect("valid regex");
-    head = length.replace(&head, format!("Content-Length: {}", body.len())).into_owned();
+    let length_pattern = Regex::new(r"(?m)^Content-Length: \d+$").expect("valid regex");
+    head = length_pattern.replace(&head, format!("Content-Length: {}", body.len())).into_owned();
     let request = format!("{}\r\n\r\n{body}", head.replace('\n', "\r\n"));
     let outcome = exchange(backend, &host, &request);
     if outcome.exit == "no response" {
@@ -183,13 +183,13 @@ pub fn fingerprint(backend: &dyn Backend, host: &str) -> Option<String> {
 fn substitute(backend: &dyn Backend, issued: &IssuedValues, text: &str) -> String {
     let fingerprint_pattern =
         Regex::new(r"(?i)(?:[0-9a-f]{2}(?::|%3A)){31}[0-9a-f]{2}").expect("valid regex");
-    let target = Regex::new(r"(?:pvecm add |hostname[= ])(\S+?)(?:[& ]|$)").expect("valid regex");
+    let target_pattern = Regex::new(r"(?:pvecm add |hostname[= ])(\S+?)(?:[& ]|$)").expect("valid regex");
     let mut text = text.to_owned();
-    if let (Some(matched), Some(host)) = (fingerprint_pattern.find(&text), target.captures(&text)) {
+    if let (Some(matched), Some(host)) = (fingerprint_pattern.find(&text), target_pattern.captures(&text)) {
         let recorded = matched.as_str().to_owned();
-        // Keep a deliberately invented fingerprint, and the fingerprint of a host that does not exist.
-        let is_invented = recorded.replace("%3A", ":").starts_with("AA:AA:");
-        if let Some(mut current) = fingerprint(backend, &host[1]).filter(|_| !is_invented) {
+        // Keep the recorded fingerprint if it is deliberately bogus or if the host does not exist.
+        let is_bogus = recorded.replace("%3A", ":").starts_with("AA:AA:");
+        if let Some(mut current) = fingerprint(backend, &host[1]).filter(|_| !is_bogus) {
             if recorded.contains("%3A") {
                 current = current.replace(':', "%3A");
             } else if recorded == recorded.to_lowercase() {
@@ -198,14 +198,14 @@ fn substitute(backend: &dyn Backend, issued: &IssuedValues, text: &str) -> Strin
             text = text.replace(&recorded, &current);
         }
     }
-    let token = Regex::new(r"(PVEAPIToken=(\S+?)=)[0-9a-f]{8}-[0-9a-f-]{27}").expect("valid regex");
-    if let Some(matched) = token.captures(&text)
+    let token_pattern = Regex::new(r"(PVEAPIToken=(\S+?)=)[0-9a-f]{8}-[0-9a-f-]{27}").expect("valid regex");
+    if let Some(matched) = token_pattern.captures(&text)
         && let Some(secret) = issued.tokens.get(&matched[2]).filter(|_| !matched[0].contains("00000000-"))
     {
-        text = token.replace(&text, format!("${{1}}{secret}")).into_owned();
+        text = token_pattern.replace(&text, format!("${{1}}{secret}")).into_owned();
     }
-    let task = Regex::new(r"UPID%3A(\w+)%3A\w+%3A\w+%3A\w+%3A(\w+)%3A").expect("valid regex");
-    let replaced = task.replace_all(&text, |matched: &regex::Captures<'_>| {
+    let task_pattern = Regex::new(r"UPID%3A(\w+)%3A\w+%3A\w+%3A\w+%3A(\w+)%3A").expect("valid regex");
+    let replaced = task_pattern.replace_all(&text, |matched: &regex::Captures<'_>| {
         issued
             .tasks
             .get(&format!("{} {}", &matched[1], &matched[2]))
@@ -222,9 +222,9 @@ impl IssuedValues {
     }
 
     fn remember(&mut self, outcome: &Outcome) {
-        let task = Regex::new(r"UPID:(\w+):\w+:\w+:\w+:(\w+):").expect("valid regex");
+        let task_pattern = Regex::new(r"UPID:(\w+):\w+:\w+:\w+:(\w+):").expect("valid regex");
         for text in [&outcome.stdout, &outcome.stderr] {
-            for captures in task.captures_iter(text) {
+            for captures in task_pattern.captures_iter(text) {
                 self.tasks
                     .insert(format!("{} {}", &captures[1], &captures[2]), captures[0].replace(':', "%3A"));
             }

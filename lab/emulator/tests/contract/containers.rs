@@ -84,7 +84,7 @@ impl Backend for Containers {
         for setting in ENVIRONMENT {
             command.args(["--env", setting]);
         }
-        command.arg(container(node)).args(argv.iter().map(|value| self.to_actual(value)));
+        command.arg(container(node)).args(argv.iter().map(|arg| self.to_actual_addresses(arg)));
         command
     }
 
@@ -92,16 +92,16 @@ impl Backend for Containers {
         // The container network is reachable from this host. The client is this test binary under another name.
         let mut command = Command::new("bash");
         let program = std::env::current_exe().expect("the path of the test binary is known");
-        command.args(["-c", "exec -a https-request \"$0\" \"$@\""]).arg(program).arg(self.to_actual(address));
+        command.args(["-c", "exec -a https-request \"$0\" \"$@\""]).arg(program).arg(self.to_actual_addresses(address));
         command
     }
 
-    fn to_actual(&self, text: &str) -> String {
+    fn to_actual_addresses(&self, text: &str) -> String {
         let [first, second] = address_prefixes();
         text.replace("10.89.", &second).replace("10.88.", &first)
     }
 
-    fn to_recorded(&self, text: &str) -> String {
+    fn to_recorded_addresses(&self, text: &str) -> String {
         let [first, second] = address_prefixes();
         text.replace(&first, "10.88.").replace(&second, "10.89.")
     }

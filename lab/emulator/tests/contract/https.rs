@@ -80,8 +80,8 @@ fn exchange(address: &str, request: &[u8], only_fingerprint: bool) -> Result<Vec
         .with_no_client_auth();
     let name = ServerName::try_from("pve").map_err(|error| describe(&error))?;
     let connection = ClientConnection::new(Arc::new(config), name).map_err(|error| describe(&error))?;
-    let socket = address.to_socket_addrs().map_err(|error| describe(&error))?.next().ok_or("no address")?;
-    let socket = TcpStream::connect_timeout(&socket, TIMEOUT).map_err(|error| describe(&error))?;
+    let peer = address.to_socket_addrs().map_err(|error| describe(&error))?.next().ok_or("no address")?;
+    let socket = TcpStream::connect_timeout(&peer, TIMEOUT).map_err(|error| describe(&error))?;
     socket.set_read_timeout(Some(TIMEOUT)).map_err(|error| describe(&error))?;
     let mut stream = StreamOwned::new(connection, socket);
     stream.write_all(request).and_then(|()| stream.flush()).map_err(|error| describe(&error))?;

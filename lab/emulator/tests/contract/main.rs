@@ -56,7 +56,8 @@ fn main() -> ExitCode {
     report(&verdicts, &findings, &exceptions)
 }
 
-/// Runs the scenarios: one at a time in the lab, of which there is only one, or one per processor in namespaces.
+/// Runs the scenarios. In the lab, they share the same containers and run one at a time. In namespaces, they run in
+/// parallel, one per CPU.
 fn run_scenarios(
     selected: &[&scenarios::Scenario],
     exceptions: &Exceptions,

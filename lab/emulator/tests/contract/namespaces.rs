@@ -86,7 +86,7 @@ struct Node {
     child: Child,
     /// The node shuts down when this pipe is closed.
     _stdin: Option<ChildStdin>,
-    /// The host's PID for process 1 of the node.
+    /// The PID of the node's init process, as seen from the host.
     pid: u32,
 }
 

@@ -1,4 +1,4 @@
-//! Defines everything that may differ between a transcript and its replay, each with a reason. Both sides are
+//! Defines every permitted difference between a transcript and its replay, along with its reason. Both sides are
 //! normalised here. Anything that no rule covers must match byte for byte.
 
 use std::sync::LazyLock;
@@ -120,7 +120,8 @@ const TEXT_PATTERNS: &[(&str, &str, &str)] = &[
     ),
 ];
 
-/// Transcripts recorded on nodes whose history no scenario reproduces, so their change counters differ.
+/// Transcripts whose change counters differ, because the scenarios do not reproduce the full history of the recorded
+/// nodes.
 const TRANSCRIPTS_WITH_HISTORY: &[&str] = &[
     "12-three-nodes/*",
     "13-addnode-api/*",
@@ -298,7 +299,7 @@ fn apply(rules: &Rules, text: String) -> String {
         .fold(text, |text, (pattern, replacement)| pattern.replace_all(&text, *replacement).into_owned())
 }
 
-/// Normalises lines that are JSON documents of their own, as in the combined output of several commands.
+/// Normalises lines that are complete JSON documents, as in the combined output of several commands.
 fn normalise_json_lines(text: &str) -> String {
     let lines = text.split_inclusive('\n').map(|line| match serde_json::from_str::<Value>(line) {
         Ok(value) if value.is_object() || value.is_array() => json(&value, false),
@@ -307,8 +308,8 @@ fn normalise_json_lines(text: &str) -> String {
     lines.collect()
 }
 
-/// Normalises JSON in the cells of a table drawn by `pvesh`. Such a list is unordered too, and has the same width in
-/// any order.
+/// Normalises JSON in the cells of a table drawn by `pvesh`. These lists are also unordered, and sorting them does not
+/// change the width of the cell.
 fn normalise_table_cells(text: &str) -> String {
     static CELLS: LazyLock<Regex> =
         LazyLock::new(|| Regex::new(r"(?m)^(│[^│]*│ )(\[\{.*\}\])( *│)$").expect("valid regex"));

@@ -37,12 +37,12 @@ pub fn mark_running(node: &str) -> io::Result<Flock<File>> {
     for stale in ["expected", "kill"] {
         let _ = fs::remove_file(file(node, stale));
     }
-    let lock = OpenOptions::new().write(true).create(true).truncate(false).open(file(node, "alive"))?;
+    let lock_file = OpenOptions::new().write(true).create(true).truncate(false).open(file(node, "alive"))?;
     if is_running(node) {
         return Err(io::ErrorKind::AlreadyExists.into());
     }
     // Use a blocking lock, because a process that checks whether the daemon is running holds the lock briefly.
-    Flock::lock(lock, FlockArg::LockExclusive).map_err(|(_, errno)| errno.into())
+    Flock::lock(lock_file, FlockArg::LockExclusive).map_err(|(_, errno)| errno.into())
 }
 
 /// Publishes the key and configuration that this node's corosync is using. The files are renamed into place, because a

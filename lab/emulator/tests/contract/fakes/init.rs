@@ -1,5 +1,5 @@
-//! Process 1 of a node. It starts the services, reaps child processes, and exits when its standard input is closed. All
-//! other processes of the node exit with it.
+//! The init process (PID 1) of a node. It starts the services, reaps child processes, and exits when its standard input
+//! is closed. All other processes of the node exit with it.
 
 use std::io::{Read, Write};
 use std::thread::sleep;

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 pub const VARIABLE: &str = "NOTIFY_SOCKET";
 
-/// Tells the process that started this one that it is ready.
+/// Notifies the service manager that this process is ready.
 pub fn ready() {
     let Some(path) = std::env::var_os(VARIABLE) else { return };
     if let Ok(socket) = UnixDatagram::unbound() {
@@ -15,7 +15,7 @@ pub fn ready() {
     }
 }
 
-/// The socket on which one service start waits for the notification.
+/// The socket that receives a starting service's readiness notification.
 pub struct Listener {
     socket: UnixDatagram,
     pub path: PathBuf,

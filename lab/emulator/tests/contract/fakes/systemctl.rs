@@ -1,5 +1,5 @@
-//! A fake systemctl for the few relevant units. It starts and stops their programs in the same way as the units of the
-//! lab's image. It supports only the units in its table, and no ordering other than the one it is given.
+//! A fake systemctl for the few relevant units. It starts and stops their programs in the same way as the units in the
+//! lab's image. It supports only the units in `UNITS`, and handles them in the order given.
 
 use std::fs::{self, File};
 use std::os::unix::process::CommandExt;

@@ -1,4 +1,4 @@
-//! Creating and joining a cluster through the API (golden 20 and 21).
+//! Creating and joining a cluster through the API (see the golden transcripts in 20-api-create and 21-api-join).
 
 use crate::session::Session;
 

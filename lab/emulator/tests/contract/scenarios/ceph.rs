@@ -1,5 +1,6 @@
-//! Ceph through `pveceph` (golden 60). The commands that fail before Ceph is set up are replayed on every backend. The
-//! life cycle of a three-node cluster with one disk per node runs only on the lab's containers.
+//! Ceph through `pveceph` (see the golden transcripts in 60-ceph). The commands that fail before Ceph is set up are
+//! replayed on every backend. The life cycle of a three-node cluster with one disk per node runs only on the lab's
+//! containers.
 
 use crate::session::Session;
 
@@ -68,7 +69,7 @@ pub fn cluster(session: &mut Session<'_>) {
     session.replay_in_order("60-ceph/11-no-quorum", "api init mon-create osd-create pool-create status");
 }
 
-/// Waits until Ceph reports `count`, or a list of that length, under this key.
+/// Waits until the value of `key` in the output of a Ceph command is `count`, or a list of that length.
 fn wait_for_ceph(session: &Session<'_>, command: &str, key: &str, count: usize) {
     let script = format!(
         "import json, sys; found = json.load(sys.stdin)['{key}']; \

@@ -1,5 +1,5 @@
-//! Creating a cluster: requests that are refused, requests that are wrongly accepted, and the resulting state (golden
-//! 03 to 06).
+//! Creating a cluster: requests that are refused, requests that are wrongly accepted, and the resulting state (see the
+//! golden transcripts in directories 03 to 06).
 
 use crate::session::Session;
 

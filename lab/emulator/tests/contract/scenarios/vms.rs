@@ -79,7 +79,7 @@ fn cluster(session: &mut Session<'_>) {
     session.set_delays(&NODES, false);
     let settings = "printf '\\ndir: shared\\n\\tpath /srv\\n\\tshared 1\\n' >>/etc/pve/storage.cfg
         pvesh set /cluster/options --migration secure,network=10.89.0.0/24";
-    session.run_ok("pve1", &session.backend.to_actual(settings));
+    session.run_ok("pve1", &session.backend.to_actual_addresses(settings));
 }
 
 fn start(session: &Session<'_>, node: &str, id: u32, storage: &str) {
