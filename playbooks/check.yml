@@ -1,6 +1,6 @@
 ---
 # Confirms in one line that the cluster is healthy, or lists the problems: root causes first, each one once and with its remedy. Fails on any
-# finding more severe than a warning. The only change it makes is that each member writes below /etc/pve/priv/sddc-pve-seen, for the other
+# finding more severe than a warning. The only change it makes is that each member writes under /etc/pve/priv/sddc-pve-seen, for the other
 # members to read.
 #   ansible-playbook -i hosts.ini sddc.pve.check [-e pve_validate_ignore=no-former-members]
 # An unhealthy node is rechecked for pve_check_timeout seconds (default: 5). With -e pve_check_stable_for=30, every node must stay healthy

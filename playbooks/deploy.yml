@@ -1,7 +1,7 @@
 ---
 # Deploys everything that the inventory specifies in one run. Installs Proxmox VE on the hosts listed in pve_reinstall and on those that run
-# Debian, forms the cluster, and sets up Ceph, HA, monitoring, API tokens and the cluster-wide settings. A repeated run continues where the
-# last one stopped, and leaves completed parts unchanged.
+# Debian, forms the cluster, and sets up Ceph, HA, monitoring, API tokens and the cluster-wide settings. Running it again resumes where the
+# last run stopped, and leaves completed parts unchanged.
 #   ansible-playbook -i hosts.ini sddc.pve.deploy [-e pve_reinstall=node1,node2,node3]
 - name: Install Proxmox VE on the hosts
   ansible.builtin.import_playbook: provision.yml

@@ -1,5 +1,6 @@
 ---
-# Takes a node out of service by migrating its guests away, so that it can be powered off. Also returns the node and its guests to service.
+# Takes a node out of service by migrating its guests away, so that it can be powered off. With pve_maintenance_state=absent, returns the
+# node and its guests to service.
 #   ansible-playbook -i hosts.ini sddc.pve.maintenance -e pve_maintenance=node3 [--check]
 #   ansible-playbook -i hosts.ini sddc.pve.maintenance -e pve_maintenance=node3 -e pve_maintenance_state=absent
 # If some guests cannot be migrated, the playbook lists them and changes nothing.

@@ -4,7 +4,7 @@
 # By default, latencies come from corosync's continuous measurements between members. With -e pve_report_probe=true, each link is also
 # probed (round-trip time, loss, MTU), including the links of nodes that are not members yet.
 # The report is always written. Unlike check.yml, this playbook does not fail if nodes are unhealthy or unreachable. The only change it
-# makes on the nodes is that each member writes below /etc/pve/priv/sddc-pve-seen, for the other members to read.
+# makes on the nodes is that each member writes under /etc/pve/priv/sddc-pve-seen, for the other members to read.
 - name: Find the nodes in the inventory
   ansible.builtin.import_playbook: nodes.yml
 

@@ -24,5 +24,5 @@
       ansible.builtin.include_role:
         name: sddc.pve.cluster
         tasks_from: trust
-      # No member trusts a node outside the cluster. Use site.yml to join it.
+      # Members do not trust a node outside the cluster. Use site.yml to join such a node.
       when: __pve_info.info.cluster is not none

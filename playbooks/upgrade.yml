@@ -1,6 +1,6 @@
 ---
 # Upgrades the cluster from Proxmox VE 8 to 9. Checks all nodes, upgrades Ceph, then upgrades one node at a time. Changes nothing until
-# every finding is resolved or accepted. Stops at the first problem. A repeated run continues from there.
+# every finding is resolved or accepted. Stops at the first problem. Running it again resumes from there.
 #   ansible-playbook -i hosts.ini sddc.pve.upgrade --check      # shows all blockers, or the plan
 #   ansible-playbook -i hosts.ini sddc.pve.upgrade
 #   ansible-playbook -i hosts.ini sddc.pve.upgrade -e pve_upgrade_ceph=tentacle    # upgrades only Ceph, to this release

@@ -1,5 +1,5 @@
 #!/bin/bash
-# Prints any credential leftovers on a node. Prints nothing if the node is clean.
+# Prints any leftover credentials on a node. Prints nothing if the node is clean.
 exec 2>/dev/null
 grep -h 'sddc-pve-token-' /etc/pve/priv/authorized_keys /root/.ssh/authorized_keys2
 find /etc/pve/priv/sddc-pve /run/sddc-pve /var/lib/sddc-pve -type f ! -name '*.lock' ! -path '*/operations/*.json'

@@ -25,7 +25,7 @@ pub const STAGED_VARIABLE: &str = "SDDC_PVE_STAGED";
 pub const PROGRAMS: [&str; 3] = [NODE_PROGRAM, "pve-provision", LAB_PROGRAM];
 /// The name of the binary that contains the lab modules and the emulator.
 pub const LAB_PROGRAM: &str = "pve-lab-host";
-/// Maximum size of the `pve` binary in bytes. It is copied to each node once.
+/// Maximum size of the `pve` binary in bytes. The binary is copied to each node once.
 const MAX_SIZE: usize = 12_000_000;
 const STATIC_FLAG: &str = "-Ctarget-feature=+crt-static";
 
@@ -135,7 +135,7 @@ pub fn for_earlier_release(project: &Project) -> Result<Binary> {
     inspect_binary(program, dev_binary(project, program)?)
 }
 
-/// Builds an example of the workspace, and returns its path.
+/// Builds one of the workspace's examples, and returns its path.
 pub fn example(project: &Project, name: &str) -> Result<PathBuf> {
     if !was_just_built(project) {
         dev_cargo(project, "build")?.args(["--example", name]).run()?;
@@ -154,8 +154,8 @@ fn compile(project: &Project, program: &'static str, target: Option<&str>) -> Re
         Some(triple) => triple.to_owned(),
         None => host_triple()?,
     };
-    let libraries = Cmd::new("rustc").args(["--print", "target-libdir", "--target", &target]).read()?;
-    if !PathBuf::from(libraries.trim()).is_dir() {
+    let lib_dir = Cmd::new("rustc").args(["--print", "target-libdir", "--target", &target]).read()?;
+    if !PathBuf::from(lib_dir.trim()).is_dir() {
         bail!("the Rust standard library for {target} is not installed: run `rustup target add {target}`");
     }
     Cmd::cargo()
@@ -202,7 +202,7 @@ fn rustflags(project: &Project) -> String {
 /// A C string that is linked in with `getaddrinfo`, `getpwnam` and similar functions: the path of the name service
 /// configuration.
 const NSS_MARKER: &[u8] = b"/etc/nsswitch.conf\0";
-/// A string that identifies the provisioning web server, which hosts query for what to boot.
+/// A string that identifies the provisioning web server, which tells hosts what to boot.
 const WEB_SERVER_MARKER: &[u8] = b"sanboot --no-describe";
 
 fn contains_bytes(binary: &[u8], needle: &[u8]) -> bool {

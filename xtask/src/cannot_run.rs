@@ -6,7 +6,7 @@ use std::process::ExitCode;
 /// The exit status of a test that cannot run, following Automake's convention.
 pub const STATUS: u8 = 77;
 
-/// The error of a test that cannot run. It contains the reason and the remedy.
+/// The error returned by a test that cannot run. It contains the reason and the remedy.
 #[derive(Debug)]
 pub struct CannotRun(pub String);
 
@@ -18,7 +18,7 @@ impl fmt::Display for CannotRun {
 
 impl std::error::Error for CannotRun {}
 
-/// Prints the error of a project tool, if any, and returns the matching exit code.
+/// Prints a tool's error, if any, and returns the matching exit code.
 pub fn exit(outcome: anyhow::Result<()>) -> ExitCode {
     let Err(error) = outcome else { return ExitCode::SUCCESS };
     eprintln!("xtask: {error:#}");

@@ -10,7 +10,7 @@ use crate::command::Cmd;
 use crate::project::Project;
 use crate::{test, tidy, venv};
 
-/// Runs the command `check`.
+/// Runs the `check` command.
 pub fn run(project: &Project, args: &[String]) -> Result<()> {
     ensure!(args.is_empty(), "usage: cargo xtask check");
     let changed = changed_paths(project)?;

@@ -1,5 +1,5 @@
-//! Generates the files of the staged collection that derive from the module specs: a documentation file and an action
-//! plugin for each module, and the action group for `module_defaults`.
+//! Generates the files of the staged collection that are derived from the module specs: a documentation file and an
+//! action plugin for each module, and the action group for `module_defaults`.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};

@@ -1,5 +1,4 @@
-//! Selects the lab that a command works on. Each lab on a host has its own networks, nodes, images and files. This
-//! module does not depend on the contents of a lab.
+//! Selects the lab that a command works on. Each lab on a host has its own networks, nodes, images and files.
 
 use std::sync::OnceLock;
 

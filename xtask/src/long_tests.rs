@@ -1,5 +1,5 @@
 //! Reads and updates `xtask/long-tests.txt`, which lists the tests that CI does not run, with their areas, durations
-//! and last passes. Running the tests is not handled here.
+//! and most recent passing runs.
 
 use std::fmt;
 use std::fs;
@@ -24,7 +24,7 @@ pub struct LongTest {
     pub area: String,
     /// The preceding test, if this test may reuse its nodes.
     pub predecessor: Option<String>,
-    /// The duration of the last pass, or an estimate.
+    /// The duration of the last passing run, or an estimate.
     pub seconds: u64,
     /// The last time that the test passed on the first attempt.
     pub last_pass: Option<Pass>,
@@ -130,7 +130,7 @@ fn parse_numbered(text: &str) -> Result<Vec<(usize, LongTest)>> {
 
 fn parse_line(line: &str, area: Option<&str>, previous: Option<&LongTest>) -> Result<LongTest> {
     let area = area.context("a test is listed before the first [AREA]")?;
-    let (follows, line) = match line.strip_prefix('+') {
+    let (predecessor, line) = match line.strip_prefix('+') {
         Some(rest) => {
             let previous = previous.filter(|previous| previous.area == area);
             (Some(previous.context("the first test of an area can't have `+`")?.name.clone()), rest)
@@ -154,7 +154,7 @@ fn parse_line(line: &str, area: Option<&str>, previous: Option<&LongTest>) -> Re
     Ok(LongTest {
         name: name.to_owned(),
         area: area.to_owned(),
-        predecessor: follows,
+        predecessor,
         seconds,
         last_pass,
         problem,

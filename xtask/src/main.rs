@@ -26,7 +26,7 @@ cargo xtask COMMAND
   test --ci                 run .ci/run: the same tests, then linters, type checks and all other playbooks
   test NAME…                run these tests; xtask/long-tests.txt lists the long ones and records their results
   test --area AREA…         run the long tests of these areas
-  test --stale MINUTES      run the long tests that passed least recently, on two labs for about that time
+  test --stale MINUTES      run the long tests that passed least recently, on two labs for about that long
   test --full               run all tests, except long tests that have already passed with this version
   layer NAME                run one test with its output on the terminal
   acceptance [SCENARIO…]    run the acceptance scenarios, which verify the documented behaviour in the lab

@@ -1,5 +1,5 @@
 //! Simulates a new user with an empty home directory and a private virtual environment, who runs commands exactly as
-//! the README shows them. This module does not depend on what the commands do.
+//! the README shows them.
 
 use std::fs;
 use std::os::unix::fs::{MetadataExt, PermissionsExt};
@@ -39,9 +39,9 @@ impl Newcomer {
         let mut environment = vec![from_host("PIP_CACHE_DIR", ".cache/pip")];
         let mut path = format!("{0}/bin:{0}/venv/bin:{SYSTEM_PATH}", home.display());
         if has_rust {
-            let cargo = from_host("CARGO_HOME", ".cargo");
-            path = format!("{path}:{}/bin", cargo.1);
-            environment.extend([cargo, from_host("RUSTUP_HOME", ".rustup")]);
+            let cargo_home = from_host("CARGO_HOME", ".cargo");
+            path = format!("{path}:{}/bin", cargo_home.1);
+            environment.extend([cargo_home, from_host("RUSTUP_HOME", ".rustup")]);
         } else {
             let cargo = bin_dir.join("cargo");
             fs::write(&cargo, "#!/bin/sh\necho 'there is no Rust here' >&2\nexit 127\n")?;

@@ -1,6 +1,5 @@
 //! `cargo xtask package`: builds the wheel and the Galaxy tarball in `target/packages`, with their checksums. The same
-//! commit and Rust version always produce identical files. This module does not depend on the contents of the
-//! collection.
+//! commit and Rust version always produce identical files.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -21,7 +20,7 @@ pub struct Packages {
     pub tarball: PathBuf,
 }
 
-/// Runs the command `package`.
+/// Runs the `package` command.
 pub fn run(project: &Project, args: &[String]) -> Result<()> {
     if !args.is_empty() {
         bail!("usage: cargo xtask package");

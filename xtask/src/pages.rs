@@ -1,5 +1,5 @@
 //! Rewrites the links in the project's pages for the packaged collection, where the contents of `collection` are at the
-//! root and the sources are absent. The rest of a page is not interpreted.
+//! root and the sources are absent. The rest of each page is left unchanged.
 
 /// Returns the repository URL from `galaxy.yml`, unless it is the placeholder.
 pub fn repository(galaxy: &str) -> Option<&str> {
@@ -13,7 +13,8 @@ pub fn collection_path(path: &str) -> &str {
 }
 
 /// Rewrites the links of a page to point to this version's tag in the repository. `page` is the page's path in the
-/// project. No other links work on Galaxy, which does not serve a collection's files and gives headings no IDs.
+/// project. Relative links do not work on Galaxy, which neither serves a collection's files nor assigns IDs to
+/// headings.
 pub fn published(page: &str, text: &str, repository: &str) -> String {
     rewrite_links(page, text, |path, heading| {
         let view = if path.ends_with(".png") { "raw" } else { "blob" };

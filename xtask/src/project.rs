@@ -1,4 +1,4 @@
-//! Defines every path that several commands must agree on, independently of how the paths are used.
+//! Defines every path that several commands must agree on.
 
 use std::path::{Path, PathBuf};
 
@@ -29,7 +29,7 @@ impl Project {
         Ok(project)
     }
 
-    /// Refers to another checkout, which shares nothing with this one.
+    /// Returns the project for another checkout, which shares nothing with this one.
     pub fn at(root: PathBuf) -> Project {
         Project { cargo_target: root.join("target"), root }
     }

@@ -5,7 +5,7 @@ use xtask::long_tests::{self, LongTest, VERSION};
 use xtask::package;
 use xtask::project::Project;
 
-/// Runs the command `release`.
+/// Runs the `release` command.
 pub fn run(project: &Project, args: &[String]) -> Result<()> {
     ensure!(args.is_empty(), "usage: cargo xtask release");
     require_current(&long_tests::read(project)?, VERSION)?;

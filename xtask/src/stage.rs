@@ -55,11 +55,11 @@ pub fn for_tests(project: &Project) -> Result<()> {
     if was_just_built(project) {
         return Ok(());
     }
-    let programs = build::for_tests(project)?;
+    let binaries = build::for_tests(project)?;
     if std::env::var_os(SHIPPED_VARIABLE).is_some() {
         stage(project, &[None])
     } else {
-        assemble(project, programs)
+        assemble(project, binaries)
     }
 }
 
@@ -96,7 +96,7 @@ fn assemble_with(
         tree.put_file(file, &project.path(file))?;
     }
     put_pages(project, &mut tree)?;
-    // Earlier releases include the files that derive from the module specs in their sources.
+    // In earlier releases, the files derived from the module specs are already part of the sources.
     if modules(&tree).is_empty() {
         for (destination, entry) in docs::files(&build_docs_example()?)? {
             // An action plugin that does more than run its module is hand-written, so it must not be replaced.

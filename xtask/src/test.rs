@@ -1,6 +1,5 @@
 //! `cargo xtask test`: runs the selected tests, prints a line for each and a summary, and records the results of long
-//! tests. Each test runs in a separate process (`cargo xtask layer NAME`) with a timeout and a log. The tests
-//! themselves are defined elsewhere.
+//! tests. Each test runs in a separate process (`cargo xtask layer NAME`) with a timeout and a log.
 
 mod collection;
 mod counts;
@@ -46,7 +45,7 @@ struct Run<'a> {
     progress: Progress,
     /// When the first long test started.
     long_tests_started: OnceLock<Instant>,
-    /// Errors of the test runner itself. This lock also serialises updates to the list of long tests.
+    /// Errors in the test runner itself. This lock also serialises updates to the list of long tests.
     errors: Mutex<Vec<String>>,
 }
 
@@ -223,11 +222,11 @@ impl Run<'_> {
     /// Returns the environment variables for a test. `is_built` means that the `build` layer has passed, so cargo need
     /// not run again.
     fn environment(&self, lab: Option<Lab>, is_built: bool) -> Vec<(&'static str, OsString)> {
-        let number =
+        let lab_variable =
             (lab == Some(Lab::Second)).then(|| (lab_number::VARIABLE, lab_number::second_lab().into()));
         let staged = is_built.then(|| (build::STAGED_VARIABLE, self.project.root().into()));
         let manifest = self.project.path("xtask").into_os_string();
-        number.into_iter().chain(staged).chain([("CARGO_MANIFEST_DIR", manifest)]).collect()
+        lab_variable.into_iter().chain(staged).chain([("CARGO_MANIFEST_DIR", manifest)]).collect()
     }
 }
 

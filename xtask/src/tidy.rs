@@ -52,7 +52,7 @@ const RULES: &[Rule] = &[
     Rule { name: "scripts-are-run", check: commands::scripts_are_run },
 ];
 
-/// Runs the command `tidy`.
+/// Runs the `tidy` command.
 pub fn run(project: &Project, _args: &[String]) -> Result<()> {
     let sources = sources::read(project)?;
     let mut count = 0;

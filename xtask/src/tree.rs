@@ -1,5 +1,4 @@
-//! Describes a desired directory tree, compares it with the file system, and installs it in one step. Not specific to
-//! collections.
+//! Describes a desired directory tree, compares it with the file system, and installs it in one step.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -102,7 +101,7 @@ impl Entry {
                     .is_ok_and(|actual| actual.is_file() && actual.mode() & 0o777 == 0o644)
                     && fs::read(path).is_ok_and(|actual| actual == text.as_bytes())
             }
-            Entry::Link(text) => fs::read_link(path).is_ok_and(|actual| actual == *text),
+            Entry::Link(target) => fs::read_link(path).is_ok_and(|actual| actual == *target),
             Entry::File { source, mode } => {
                 let Ok(actual) = fs::symlink_metadata(path) else { return false };
                 actual.is_file()
@@ -122,8 +121,8 @@ impl Entry {
                 fs::write(path, text).with_context(|| format!("can't write {}", path.display()))?;
                 Ok(fs::set_permissions(path, fs::Permissions::from_mode(0o644))?)
             }
-            Entry::Link(text) => {
-                symlink(text, path).with_context(|| format!("can't create the link {}", path.display()))
+            Entry::Link(target) => {
+                symlink(target, path).with_context(|| format!("can't create the link {}", path.display()))
             }
             Entry::File { source, mode } => {
                 fs::copy(source, path).with_context(|| format!("can't copy {}", source.display()))?;

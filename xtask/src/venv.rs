@@ -20,7 +20,7 @@ const COMPILE_SCRIPT: &str = "import compileall, sys, sysconfig; site = sysconfi
 /// The ansible-core versions that are tested, oldest first. `target/venv` uses the oldest.
 pub const TESTED_VERSIONS: [&str; 3] = ["2.19.14", "2.20.10", "2.21.5"];
 
-/// Runs the command `venv`.
+/// Runs the `venv` command.
 pub fn run(project: &Project, _args: &[String]) -> Result<()> {
     ensure(project)
 }

@@ -95,26 +95,26 @@ pub(crate) fn finish_batch(step: &mut Step<'_>) -> Result<Fields, Failure> {
     }
     // Fail here, because any problem that the other members would report is a consequence of the unreachable node and
     // is less informative.
-    let text = format!(
+    let message = format!(
         "{} became unreachable while joining {}, and may already be in its node list: bring the node back online and \
          run this again to finish the join. If the node is permanently lost, run sddc.pve.remove to remove it from \
          the cluster",
         unreachable.join(", "),
         plan.cluster_name
     );
-    Err(Failure::new(with_failed_joins(&text, &plan)))
+    Err(Failure::new(with_failed_joins(&message, &plan)))
 }
 
 fn admission_of<'a>(step: &Step<'a>, host_plan: &HostPlan) -> Option<&'a Admission> {
     step.args.admissions.as_ref()?.get(&host_plan.host)
 }
 
-/// Revokes the credential that was issued for a node. Only the failure to revoke a temporary password is an error.
-/// Other credentials cannot be revoked without quorum, and they expire automatically.
+/// Revokes the credential that was issued for a node. A failed revocation is an error only for a temporary password.
+/// Revoking other credentials requires quorum, and they expire automatically anyway.
 fn revoke(step: &mut Step<'_>, host_plan: &HostPlan) -> Result<(), Failure> {
     let variables = host_plan.variables()?;
     let id = admission_of(step, host_plan).and_then(|admission| admission.credential.clone());
-    // A ticket cannot be revoked. It is valid until Proxmox VE lets it expire.
+    // A ticket cannot be revoked. It stays valid until it expires.
     let Some(kind) = variables.credential().filter(|kind| id.is_some() && *kind != Kind::Ticket) else {
         return Ok(());
     };

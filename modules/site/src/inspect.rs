@@ -30,7 +30,7 @@ pub(crate) struct Inspection {
     pub is_script_due: bool,
     /// The node's settings in /etc/pve. For a member, this is limited to the settings that a new node can also have.
     pub settings: Settings,
-    /// The references in the files that the node keeps when it joins.
+    /// The ACME and firewall objects referenced by the files that the node keeps when it joins.
     pub references: References,
     /// What the node would import along with its guests. Set only if the node is standalone and some node joins with
     /// guests.

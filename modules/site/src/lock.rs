@@ -11,7 +11,7 @@ use super::plan::{HostPlan, ObservedState};
 use super::step::Step;
 use super::{probe, resume};
 
-/// Locks this node and starts the link probe's responder, unless another controller has changed the node in the
+/// Locks this node. Also starts the link probe's responder, unless another controller has changed the node in the
 /// meantime.
 pub(crate) fn lock_node(node: &Node, step: &mut Step<'_>) -> Result<Fields, Failure> {
     let host_plan = step.host_plan()?;

@@ -18,7 +18,7 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
 #[derive(Clone, Default, Deserialize, Serialize, PartialEq, Eq)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum PasswordTest {
-    /// The test was not made, because there is no password or the API is unreachable until the nodes are prepared.
+    /// The test was skipped, because there is no password or the API is unreachable until the nodes are prepared.
     #[default]
     NotMade,
     Accepted,

@@ -8,12 +8,12 @@ use super::fields::{Fields, read};
 use super::plan::Preparation;
 use super::step::Step;
 
-/// The maximum number of new connections that are attempted. If a connection only succeeds after the node has reverted
+/// The maximum number of reconnection attempts. If a connection only succeeds after the node has reverted
 /// to its previous firewall rules, the new rules are applied provisionally again.
 const MAX_RECONNECTS: u32 = 2;
 
-/// Applies whatever the node is missing. New firewall rules only become permanent once a new connection has succeeded,
-/// so the step asks the controller to reconnect.
+/// Makes any preparatory changes that the node still needs. New firewall rules only become permanent once a new
+/// connection has succeeded, so the step asks the controller to reconnect.
 pub(crate) fn prepare(step: &mut Step<'_>) -> Result<Fields, Failure> {
     #[derive(Deserialize)]
     struct PrepareResult {

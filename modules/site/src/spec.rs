@@ -131,7 +131,7 @@ const TABLE: Spec = Spec {
         "Run one step of the cluster and node_prepare roles",
         &[
             "The V(compute_plan) step turns the facts and variables of all nodes into one document that \
-             specifies which nodes act, and in which order. The other steps do the work between the role's tasks \
+             specifies what each node does, and in what order. The other steps do the work between the role's tasks \
              that check, create, join and validate.",
             "Every playbook starts with the V(check_inventory) step, which does not connect to any host. In this \
              step, the controller warns about misspelt variables. It fails if C(-e) has truncated a value at a \

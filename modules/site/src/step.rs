@@ -37,13 +37,13 @@ pub(crate) struct RegisteredResult {
 impl RegisteredResult {
     /// Returns the data that a step shared, or `None` if the step was skipped or produced no result.
     pub fn shared<T: DeserializeOwned>(&self) -> Result<Option<T>, Failure> {
-        let parsed = |share: &Value| match share.as_str() {
+        let parse = |data: &Value| match data.as_str() {
             Some(text) => serde_json::from_str(text),
-            None => <(T,)>::deserialize(share).map(|(value,)| value),
+            None => <(T,)>::deserialize(data).map(|(value,)| value),
         };
         self.shared_data
             .as_ref()
-            .map(parsed)
+            .map(parse)
             .transpose()
             .map_err(|error| parse_failure("shared_data", &error))
     }

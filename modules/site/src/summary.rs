@@ -144,11 +144,11 @@ fn describe_unvalidated(names: &[String]) -> String {
 
 /// Returns the summary rows for the cluster as this member currently sees it.
 fn cluster_rows(plan: &Plan, facts: &NodeFacts, cluster: &ClusterConfig) -> Rows {
-    let member = |node: &formats::facts::ClusterNode| match node.online {
+    let label = |node: &formats::facts::ClusterNode| match node.online {
         Some(false) => format!("{} (offline)", node.name),
         _ => node.name.clone(),
     };
-    let members: Vec<String> = cluster.nodes.iter().map(member).collect();
+    let members: Vec<String> = cluster.nodes.iter().map(label).collect();
     let online = cluster.nodes.iter().filter(|node| node.online == Some(true));
     let online: Vec<String> = online.map(|node| node.name.clone()).collect();
     let mut rows = vec![("Members", members.join(", ")), ("Survives", failure_tolerance(facts, cluster))];

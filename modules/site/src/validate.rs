@@ -12,7 +12,8 @@ use super::fields::{Fields, fields, share};
 use super::prepare;
 use super::step::Step;
 
-/// Checks that the comparison skips. Every member has just run them, and the views of other members do not affect them.
+/// The checks that are skipped during the comparison. Every member has just run them, and the views of other members do
+/// not affect them.
 const CHECKS_SKIPPED_IN_COMPARISON: [&str; 3] = ["certificates", "time-synchronised", "clocks-agree"];
 
 /// How far a member got in verifying that the cluster is healthy.

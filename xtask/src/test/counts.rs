@@ -1,8 +1,8 @@
-//! Extracts the test counts from a layer's log, and the relevant part of the log of a failed layer.
+//! Extracts the test counts from a layer's log, and the relevant excerpt if the layer failed.
 
 use std::fmt;
 
-/// Number of lines that are shown from the log of a failed layer.
+/// Number of log lines shown for a failed layer.
 const EXCERPT_LINES: usize = 80;
 
 /// Tests counted in a log.

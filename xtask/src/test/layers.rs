@@ -124,7 +124,7 @@ pub const LAYERS: &[Layer] = &[
     staged("galaxy", "the Galaxy importer and installation from the tarball", collection::galaxy),
     staged("wheel", "wheel and tarball, installed and used without Rust", packages::packages),
     staged("browser", "the report in Chromium: escaped, legible and self-contained", report::report),
-    on_nodes("lab", "nodes, networks and faults of the lab itself", |project| {
+    on_nodes("lab", "the lab's own nodes, networks and fault injection", |project| {
         proof::exec(project, &["lab", "selftest"])
     }),
     on_nodes(
@@ -230,7 +230,7 @@ pub fn fast_temp_dir() -> PathBuf {
     if shm_mount.is_some_and(|line| !line.contains("noexec")) { "/dev/shm".into() } else { env::temp_dir() }
 }
 
-/// Stages the optimised programs in place of the development build, for the rest of the run.
+/// Stages the optimised binaries in place of the development build, for the rest of the run.
 fn shipped(project: &Project) -> Result<()> {
     stage::stage(project, &[None])?;
     build::run(project, &[])
@@ -275,8 +275,8 @@ fn integration_tests(project: &Project) -> Result<Vec<String>> {
         .read()?;
     let metadata: Value =
         serde_json::from_str(&metadata).context("can't parse the output of cargo metadata")?;
-    let targets = metadata["packages"].as_array().into_iter().flatten();
-    let targets = targets.flat_map(|package| package["targets"].as_array().into_iter().flatten());
+    let packages = metadata["packages"].as_array().into_iter().flatten();
+    let targets = packages.flat_map(|package| package["targets"].as_array().into_iter().flatten());
     let tests = targets.filter(|target| target["kind"][0] == "test" && target["test"] == true);
     let mut names: Vec<String> = tests.filter_map(|test| test["name"].as_str()).map(str::to_owned).collect();
     names.sort();

@@ -12,7 +12,7 @@ use super::counts;
 use crate::duration::format_duration;
 
 const REPORT_INTERVAL: Duration = Duration::from_secs(30);
-/// Maximum number of characters that are shown of a log line.
+/// Maximum number of characters shown from a log line.
 const WIDTH: usize = 40;
 
 /// The running tests and their log files.

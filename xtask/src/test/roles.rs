@@ -11,7 +11,7 @@ pub struct Role {
     pub defaults: Value,
 }
 
-/// Variable names from users' existing files, which are exempt from the prefix.
+/// Variable names that are exempt from the `pve_` prefix, because users' existing files already use them.
 const UNPREFIXED_NAMES: [&str; 1] = ["cluster_name"];
 
 /// Returns the problems with a role's variables.

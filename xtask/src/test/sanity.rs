@@ -42,8 +42,8 @@ pub fn sanity(project: &Project) -> Result<()> {
     };
     let test_names = ansible_test().arg("--list-tests").read()?;
     let script = "import sys; print('%d.%d' % sys.version_info[:2])";
-    let python = program(project, "python").args(["-c", script]).read()?;
-    let output = ansible_test().args(["--color", "no", "--venv", "--python", python.trim()]).output()?;
+    let version = program(project, "python").args(["-c", script]).read()?;
+    let output = ansible_test().args(["--color", "no", "--venv", "--python", version.trim()]).output()?;
     let log_text = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
     println!("{log_text}");
     ensure!(output.status.success(), "ansible-test sanity: {}", output.status);
@@ -58,7 +58,7 @@ pub fn sanity(project: &Project) -> Result<()> {
             (false, None) => anyhow::bail!("ansible-test unexpectedly skipped {test}"),
         }
     }
-    println!("{run_count} sanity tests on Python {}", python.trim());
+    println!("{run_count} sanity tests on Python {}", version.trim());
     Ok(())
 }
 

@@ -9,7 +9,7 @@ use xtask::long_tests::{self, LongTest};
 use super::layers::{LAYERS, Lane, Layer, NODE_PREREQUISITES};
 
 const USAGE: &str = "usage: cargo xtask test [NAME… | --area AREA… | --stale MINUTES | --full | --ci]";
-/// The minimum timeout of a test. It exists only to end a hang, so that no test fails for being slow.
+/// The minimum timeout of a test. It exists only to stop a hung test, so that no test fails for being slow.
 const MINIMUM_TIMEOUT: Duration = Duration::from_secs(45 * 60);
 /// The timeout of a long test, as a multiple of its recorded duration.
 const TIMEOUT_FACTOR: u64 = 6;
@@ -72,7 +72,7 @@ impl Selection {
     }
 
     /// Selects the stalest tests that fit on two labs within `limit` seconds. Tests without nodes run before the labs
-    /// start, so their time counts against both.
+    /// start, so their time counts against both labs.
     fn add_stalest(&mut self, all_long_tests: &[LongTest], version: &str, limit: u64) -> Result<()> {
         let mut stalest_first: Vec<&LongTest> = all_long_tests.iter().collect();
         stalest_first.sort_by_key(|test| test.freshness(version));
@@ -156,8 +156,8 @@ impl Job {
     }
 
     fn from_layer(layer: &Layer) -> Job {
-        let &Layer { name, description, prerequisites: needs, lane, .. } = layer;
-        Job { description, prerequisites: needs, lane, ..Job::on_nodes(name) }
+        let &Layer { name, description, prerequisites, lane, .. } = layer;
+        Job { description, prerequisites, lane, ..Job::on_nodes(name) }
     }
 
     fn from_long_test(test: &LongTest) -> Job {

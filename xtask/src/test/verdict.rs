@@ -49,7 +49,7 @@ impl Verdict {
     }
 }
 
-/// Returns the last lines of a run: the names of the tests that did not pass, and the counts.
+/// Returns the summary of a run: the names of the tests that did not pass, and the counts.
 pub fn summary(verdicts: &Verdicts) -> String {
     let (mut lines, mut counts) = (Vec::new(), Vec::new());
     for kind in [Verdict::Passed(Duration::ZERO), Verdict::Flaky, Verdict::Failed, Verdict::NotRun] {

@@ -65,9 +65,9 @@ pub fn commands_are_tested(sources: &[Source]) -> Vec<Finding> {
 
 /// Checks that every script is run by a scenario. `typed.sh` is exempt, because it is prepended to all others.
 pub fn scripts_are_run(sources: &[Source]) -> Vec<Finding> {
-    let calls = sources.iter().filter(|source| source.path.starts_with(SCENARIOS));
-    let calls = calls.flat_map(|scenario| scenario.text.lines());
-    let calls = calls.filter(|line| line.contains("typed(") || line.contains("typed_by("));
+    let scenarios = sources.iter().filter(|source| source.path.starts_with(SCENARIOS));
+    let lines = scenarios.flat_map(|scenario| scenario.text.lines());
+    let calls = lines.filter(|line| line.contains("typed(") || line.contains("typed_by("));
     let scripts_run: BTreeSet<&str> =
         calls.flat_map(|line| texts::quoted(line, '"')).chain(["typed"]).collect();
     let untested = sources.iter().filter(|source| {

@@ -19,8 +19,8 @@ pub fn file_header(sources: &[Source]) -> Vec<Finding> {
 /// Checks that no file or directory has a vague name.
 pub fn descriptive_names(sources: &[Source]) -> Vec<Finding> {
     let vague = sources.iter().filter_map(|source| {
-        let name = source.path.split('/').map(|component| component.split('.').next().unwrap_or(component));
-        let name = name.into_iter().find(|component| VAGUE_NAMES.contains(component))?;
+        let stems = source.path.split('/').map(|component| component.split('.').next().unwrap_or(component));
+        let name = stems.into_iter().find(|component| VAGUE_NAMES.contains(component))?;
         Some(finding(source, 1, format!("{name:?} is too vague: choose a name that describes what it does")))
     });
     vague.collect()

@@ -1,4 +1,5 @@
-//! Rules for the messages of the product: they are short, and they refer only to playbooks, modules and variables that exist.
+//! Rules for the product's messages: they are short, and they refer only to playbooks, modules and variables that
+//! exist.
 
 use std::collections::BTreeSet;
 
@@ -31,7 +32,7 @@ pub fn short_messages(sources: &[Source]) -> Vec<Finding> {
     })
 }
 
-/// Checks that every playbook, role, module and variable mentioned in a product text exists. A playbook must be
+/// Checks that every playbook, role, module and variable mentioned in user-facing text exists. A playbook must be
 /// referred to by its name in the installed collection, not by its file name.
 pub fn names_exist(sources: &[Source]) -> Vec<Finding> {
     let defined_names: BTreeSet<String> = sources.iter().flat_map(public_names).collect();

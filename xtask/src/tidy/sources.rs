@@ -1,4 +1,4 @@
-//! Loads the project's text files for the rules. Independent of the rules themselves.
+//! Loads the project's text files for the rules to check.
 
 use anyhow::Result;
 

@@ -1,8 +1,8 @@
-//! Extracts the user-facing texts from the sources. Other modules check them.
+//! Extracts the user-facing strings from the sources, for the rules to check.
 
 use super::sources::Source;
 
-/// Returns the product's user-facing texts in a file, each with the line on which it begins.
+/// Returns the product's user-facing strings in a file, each with the line on which it begins.
 pub fn user_facing(source: &Source) -> Vec<(usize, String)> {
     let is_below =
         |directories: &[&str]| directories.iter().any(|directory| source.path.starts_with(directory));
@@ -26,7 +26,7 @@ pub fn user_facing(source: &Source) -> Vec<(usize, String)> {
     } else {
         Vec::new()
     };
-    // A text without a space is a name, a path or a field.
+    // A string without a space is a name, a path or a field.
     texts.into_iter().filter(|(_, text)| text.contains(' ')).collect()
 }
 

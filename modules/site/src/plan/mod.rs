@@ -1,5 +1,5 @@
-//! The plan that is passed from step to step: which nodes act, and in which order. It exists for one run and is never
-//! stored.
+//! The plan that is passed from step to step: what each node does, and in what order. It exists for one run and is
+//! never stored.
 
 mod tasks;
 mod variables;
@@ -20,7 +20,7 @@ use serde::{Deserialize, Serialize};
 use crate::inspect::Inspection;
 pub(crate) use variables::{Cluster, Method, Prepare, Variables};
 
-/// The public key that a node generated for its join, or the reason why that failed.
+/// The public key that a node generated for its join, or the reason why key generation failed.
 pub(crate) type Key = Result<String, String>;
 
 /// The plan for the next phase of a run.
@@ -57,7 +57,7 @@ pub(crate) struct Plan {
     pub facts: Vec<NodeWithFacts<NodeFacts>>,
     /// The members that the cluster is expected to have at the end of the run.
     pub expected_members: Vec<String>,
-    /// The members that were offline before this run and that it did not reach.
+    /// The members that were already offline before this run and have not responded.
     pub absent: Vec<String>,
     /// The number of node failures that the cluster tolerates once all nodes have joined.
     pub tolerated_failures: Option<usize>,
@@ -71,7 +71,7 @@ pub(crate) enum Phase {
     RecoverOperations,
     /// Run the user's script or update outdated members, then plan again.
     PrepareNodes,
-    /// Recover the quorum device that an earlier run removed, then plan again.
+    /// Restore the quorum device that an earlier run removed, then plan again.
     RestoreQdevice,
     /// Create the cluster, or join nodes.
     FormCluster,

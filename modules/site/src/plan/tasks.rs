@@ -25,14 +25,14 @@ struct Tasks<'a> {
     needs_password: Vec<&'a str>,
     tests_login: Vec<&'a str>,
     hosts_by_step: BTreeMap<&'static str, Vec<&'a str>>,
-    /// The arguments for `pve_preflight`, by host. Its `nodes` option is in the next field. A mapping may be passed as
-    /// a JSON string, which Ansible does not traverse.
+    /// The arguments for `pve_preflight`, by host. The value of its `nodes` option is in `peers`. A mapping may be
+    /// passed as a JSON string, which Ansible does not traverse.
     preflight_args: BTreeMap<&'a str, Value>,
     peers: Vec<String>,
     /// The arguments for `pve_cluster_create`.
     create_args: Option<Fields>,
-    /// The arguments for `pve_cluster_validate`. This field and the next two are the same for all hosts, and are
-    /// followed by the timing for each host.
+    /// The arguments for `pve_cluster_validate`. This field and the next two are the same for all hosts, whereas
+    /// `validation_timing` is set per host.
     members: &'a [String],
     absent: &'a [String],
     skipped_validation_checks: Vec<&'static str>,

@@ -40,7 +40,7 @@ const SCRIPT_FIXABLE_CHECKS: [&str; 21] = [
 /// already, or will be as soon as its API has finished reloading and serves its certificate.
 const UNCHANGED_TIMEOUT: u64 = 20;
 
-/// Everything from which the plan for a host is derived.
+/// The inputs for building a host's plan.
 pub(super) struct Context<'a> {
     pub hosts: &'a [Host],
     pub cluster_plan: &'a ClusterPlan,
@@ -102,7 +102,7 @@ impl Context<'_> {
         }
     }
 
-    /// Whether an earlier run removed the quorum device and it can be recovered now, which requires all members.
+    /// Whether an earlier run removed the quorum device and it can be restored now, which requires all members.
     pub fn is_device_paused(&self) -> bool {
         let mut clusters = self.hosts.iter().filter_map(|host| host.inspection.facts.cluster.as_ref());
         self.all_hosts_responded
@@ -154,8 +154,8 @@ impl Context<'_> {
         skip.extend(self.cluster_plan.device.map(|_| "no-qdevice".to_owned()));
         // Nodes are not checked while an operation is half finished. In check mode they are not checked a second time,
         // because nothing has changed.
-        let is_checked = self.check_mode && self.completed_phases.contains(&Phase::PrepareNodes);
-        Check { is_due: !self.has_unfinished_operation && !is_checked, skip, to_repeat: None }
+        let is_already_checked = self.check_mode && self.completed_phases.contains(&Phase::PrepareNodes);
+        Check { is_due: !self.has_unfinished_operation && !is_already_checked, skip, to_repeat: None }
     }
 
     fn join(&self, host: &Host, variables: &Cluster) -> Join {

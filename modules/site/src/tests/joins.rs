@@ -131,7 +131,7 @@ fn reason_for_a_failed_join_is_shown_once_even_if_the_member_fails_too() {
 }
 
 #[test]
-fn join_that_recovery_completes_does_not_count_as_failed() {
+fn join_completed_by_recovery_does_not_count_as_failed() {
     let mut run = TestRun::fresh(2);
     run.run_to_locked_plan();
     run.stub = Box::new(|_, module, args| match args["state"].as_str() {

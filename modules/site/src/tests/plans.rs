@@ -44,7 +44,7 @@ fn complete_cluster_is_validated_with_a_short_timeout_and_not_locked() {
 }
 
 #[test]
-fn healthy_member_takes_the_fast_path_and_any_other_the_slow_path() {
+fn only_a_healthy_member_takes_the_fast_path() {
     let run_maintain_step = |stubbed_module: &'static str, response: fn() -> Result<Outcome, Failure>| {
         let mut run = TestRun::with_existing_cluster(1);
         run.plan_after("inspect_node");
@@ -166,7 +166,7 @@ fn failed_check_stops_the_run_before_any_node_is_locked() {
 }
 
 #[test]
-fn check_that_preparation_can_fix_may_fail_before_it_but_not_after() {
+fn fixable_check_may_fail_before_preparation_but_not_after() {
     let mut run = TestRun::fresh(2);
     run.stub = Box::new(|host, module, _| match (host, module) {
         ("pve1", "preflight") => failing("packet-filter-open"),

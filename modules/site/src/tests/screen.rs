@@ -84,7 +84,7 @@ fn root_login_is_not_suggested_when_it_is_disabled() {
 }
 
 #[test]
-fn cluster_is_not_reported_healthy_in_any_other_case() {
+fn summary_explains_why_the_cluster_is_not_healthy() {
     let assert_headline = |run_steps: fn(&mut TestRun), text: &str| {
         assert_eq!(headline(&summary(run_steps, |_| {})), format!("The cluster oracle {text}."));
     };
