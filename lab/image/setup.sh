@@ -28,11 +28,11 @@ install -d /etc/apt/sources.list.d /var/lib/apt/lists/partial
 # Syncing is unnecessary, because killing a container loses no written data.
 echo force-unsafe-io >/etc/dpkg/dpkg.cfg.d/lab
 echo 'Acquire::Retries "0";' >/etc/apt/apt.conf.d/80lab
-source_of() {
+print_apt_source() {
     printf 'Types: deb\nURIs: %s\nSuites: trixie\nComponents: %s\nSigned-By: /usr/share/keyrings/proxmox-archive-keyring.gpg\n' "$@"
 }
-source_of https://enterprise.proxmox.com/debian/pve pve-enterprise >/etc/apt/sources.list.d/pve-enterprise.sources
-source_of https://enterprise.proxmox.com/debian/ceph-squid enterprise >/etc/apt/sources.list.d/ceph.sources
+print_apt_source https://enterprise.proxmox.com/debian/pve pve-enterprise >/etc/apt/sources.list.d/pve-enterprise.sources
+print_apt_source https://enterprise.proxmox.com/debian/ceph-squid enterprise >/etc/apt/sources.list.d/ceph.sources
 # The packages that `pveceph install` needs are in a local repository on the node.
 if [ -d /srv/repository ]; then
     cd /srv/repository

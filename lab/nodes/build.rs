@@ -6,9 +6,9 @@ use std::path::{Path, PathBuf};
 use std::{env, fs};
 
 fn main() -> Result<(), Box<dyn std::error::Error>> {
-    let recipe = Path::new(&env::var("CARGO_MANIFEST_DIR")?).join("../image");
+    let image_dir = Path::new(&env::var("CARGO_MANIFEST_DIR")?).join("../image");
     println!("cargo::rerun-if-changed=../image");
-    let (mut pending, mut files) = (vec![recipe.clone()], Vec::new());
+    let (mut pending, mut files) = (vec![image_dir.clone()], Vec::new());
     while let Some(path) = pending.pop() {
         match path.is_dir() {
             true => {
@@ -22,7 +22,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     let mut list = String::from("&[\n");
     for file in files {
         let mode = if fs::metadata(&file)?.permissions().mode() & 0o100 == 0 { "0o644" } else { "0o755" };
-        writeln!(list, "({:?}, {mode}, include_str!({file:?})),", file.strip_prefix(&recipe)?)?;
+        writeln!(list, "({:?}, {mode}, include_str!({file:?})),", file.strip_prefix(&image_dir)?)?;
     }
     Ok(fs::write(PathBuf::from(env::var("OUT_DIR")?).join("recipe.rs"), list + "]")?)
 }

@@ -11,12 +11,12 @@ command=$(cat)
 node=$($ssh hostname </dev/null)
 version=$($ssh pveversion </dev/null)
 
-begin=$(date +%s) status=0
+start_time=$(date +%s) status=0
 $ssh "$command" </dev/null >"$work/stdout" 2>"$work/stderr" || status=$?
 mkdir -p "$(dirname "$file")"
 {
     printf '# case: %s\n# node: %s\n# via: ssh, no pty, stdin /dev/null\n# command: %s\n' "$2" "$node" "$command"
-    printf '# exit: %s\n# wall_s: %s\n# state: %s\n# note: %s\n' "$status" $(($(date +%s) - begin)) "$3" "${version%% *}"
+    printf '# exit: %s\n# wall_s: %s\n# state: %s\n# note: %s\n' "$status" $(($(date +%s) - start_time)) "$3" "${version%% *}"
     for stream in stdout stderr; do
         echo "===== $stream ====="
         cat "$work/$stream"

@@ -38,7 +38,7 @@ pub const REQUIREMENTS: &[&str] = &[
     "Podman and disks require root privileges or passwordless sudo.",
 ];
 
-/// A pair of lengths: what one of Ansible's SSH control sockets adds to the directory path, and the maximum for a
+/// The length of the suffix that an Ansible SSH control socket adds to the directory path, and the maximum length of a
 /// socket path (unix(7)).
 const SOCKET_PATH_LENGTHS: (usize, usize) = ("/cp/pve99/0123456789.0123456789abcdef".len(), 107);
 
@@ -83,7 +83,7 @@ pub fn absolute(path: &str) -> Result<PathBuf> {
     std::path::absolute(&path).with_context(|| format!("{path:?} is not a valid path"))
 }
 
-/// Checks that the directory path can be used in SSH options, because the inventory contains it in such options.
+/// Checks that the directory path is safe to use in the SSH options that are written to the inventory.
 fn check_ssh_compatible(directory: &Path) -> Result<()> {
     let text = directory.to_string_lossy();
     let has_safe_chars = text.chars().all(|c| c.is_alphanumeric() || "/._-+@".contains(c));

@@ -59,8 +59,8 @@ pub(crate) fn name(packages: &[String]) -> String {
 }
 
 /// Builds the layer and imports it into the container engine, unless the engine already has it. `dir` holds temporary
-/// files, `cache` keeps the layer for engines that start without images, and `debian` is the image in which the layer
-/// is built.
+/// files, `cache` keeps the layer for engines that start without images, and `debian_image` is the image in which the
+/// layer is built.
 pub(crate) fn ensure(
     dir: &Path,
     cache: Option<&Path>,
@@ -99,10 +99,10 @@ fn mmdebstrap(dir: &Path, debian_image: Option<&str>, packages: &[String]) -> Re
     let can_run_on_host =
         privileges::is_root() && which::which("mmdebstrap").is_ok() && Path::new(KEYRING).is_file();
     if let (true, None, Ok(mirror)) = (can_run_on_host, debian_image, mirror()) {
-        let options = dir.join("apt.conf");
-        fs::write(&options, apt_options()?)?;
+        let apt_conf = dir.join("apt.conf");
+        fs::write(&apt_conf, apt_options()?)?;
         let cmd = Cmd::new("mmdebstrap").args(["--quiet", "--format=tar", &format!("--keyring={KEYRING}")]);
-        let cmd = cmd.args(packages).args(ARGUMENTS).arg(format!("--aptopt={}", options.display()));
+        let cmd = cmd.args(packages).args(ARGUMENTS).arg(format!("--aptopt={}", apt_conf.display()));
         return Ok(cmd.args([SUITE, "-", &mirror]));
     }
     let debian_image = debian_image.map_or_else(|| format!("debian:{SUITE}"), str::to_owned);

@@ -14,7 +14,7 @@ const JOIN_TIMEOUT: Duration = Duration::from_secs(180);
 const SERVED_FINGERPRINT: &str = "openssl s_client -connect 127.0.0.1:8006 </dev/null 2>/dev/null | openssl x509 -noout -fingerprint -sha256";
 
 impl Lab<'_> {
-    /// Returns those of the given running nodes that are not in a cluster.
+    /// Returns the nodes that are not in a cluster. All of `nodes` must be running.
     pub fn standalone(&self, nodes: &[Node]) -> Result<Vec<Node>> {
         let mut standalone_nodes = Vec::new();
         for node in nodes {

@@ -1,5 +1,5 @@
 //! The nodes' disks: sparse files attached to loop devices on the lab host. Each disk has a fixed device number, so
-//! that leftovers from a crash can be found again. The contents of the disks are not interpreted here.
+//! that leftovers from a crash can be found again.
 
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
@@ -119,8 +119,8 @@ impl Disks {
             "{node} has no disk {number}: its disk count is {disk_count}"
         );
         let name = device(node, number).file_name().unwrap_or_default().to_owned();
-        let offset = Path::new("/sys/block").join(name).join("loop/offset");
-        Ok(fs::read_to_string(&offset).with_context(|| format!("can't read {}", offset.display()))?.trim()
+        let offset_file = Path::new("/sys/block").join(name).join("loop/offset");
+        Ok(fs::read_to_string(&offset_file).with_context(|| format!("can't read {}", offset_file.display()))?.trim()
             != "0")
     }
 

@@ -52,7 +52,7 @@ fn check_available(engine: Engine) -> Result<()> {
     };
     ensure!(
         !info.contains("Docker Desktop") && !info.contains("name=rootless"),
-        "the addresses of containers are not reachable with Docker Desktop or rootless Docker: use Docker Engine"
+        "container addresses are not reachable with Docker Desktop or rootless Docker: use Docker Engine"
     );
     Ok(())
 }

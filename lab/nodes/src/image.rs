@@ -163,7 +163,7 @@ fn packages(recipe: &Recipe<'_>, kind: Kind) -> Vec<String> {
     arguments
 }
 
-/// Returns the files to copy into the root of the image: `rootfs`, the emulator, and the inputs of the setup.
+/// Returns the files to copy into the root of the image: `rootfs`, the emulator, and the files that `setup.sh` needs.
 fn image_files(emulator: &Path) -> Result<Vec<(String, u32, Vec<u8>)>> {
     let to_image_file = |(path, mode, text): &(&str, u32, &str)| {
         let path = path
@@ -171,10 +171,10 @@ fn image_files(emulator: &Path) -> Result<Vec<(String, u32, Vec<u8>)>> {
             .map_or_else(|| format!("usr/lib/pve-lab/image/{path}"), str::to_owned);
         (path, *mode, text.as_bytes().to_vec())
     };
-    let program =
+    let emulator_binary =
         fs::read(emulator).with_context(|| format!("can't read the emulator {}", emulator.display()))?;
     let generated = [
-        (EMULATOR[1..].to_owned(), 0o755, program),
+        (EMULATOR[1..].to_owned(), 0o755, emulator_binary),
         ("usr/lib/pve-lab/lab.env".to_owned(), 0o644, layout::environment().into_bytes()),
     ];
     Ok(FILES.iter().map(to_image_file).chain(generated).collect())

@@ -18,7 +18,7 @@ pub fn add(node: Node, link: Link) -> Result<String> {
         .read()?;
     let address = node.address_v6(link);
     let script = format!(
-        "card=$(ip -o -4 address show to {} | cut -d' ' -f2); ip -6 address replace {address}/64 dev $card nodad",
+        "nic=$(ip -o -4 address show to {} | cut -d' ' -f2); ip -6 address replace {address}/64 dev $nic nodad",
         node.address(link)
     );
     let output = engine::exec(&node.container(), &["sh", "-ec", &script], 10)?;

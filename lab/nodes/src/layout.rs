@@ -1,4 +1,4 @@
-//! The single source of the lab's names and addresses. Independent of Docker.
+//! Defines all names and addresses that the lab uses.
 
 use std::fmt;
 use std::str::FromStr;

@@ -1,5 +1,5 @@
 //! The lab as a whole: creates nodes, powers them on and off, injects faults and removes them. This is the interface
-//! that the demo and the tests use. It is independent of what the nodes are used for.
+//! that the demo and the tests use.
 
 mod execution;
 mod login;
@@ -340,8 +340,8 @@ impl<'a> Lab<'a> {
         Ok(image)
     }
 
-    /// Returns the image of the last `up`, so that a reset is fast and does not depend on a source tree that is being
-    /// edited.
+    /// Returns the image that the last `up` built, so that a reset is fast and does not depend on a source tree that is
+    /// being edited.
     fn image(&self, kind: Kind) -> Result<String> {
         match fs::read_to_string(self.image_name_file(kind)) {
             Ok(image) if engine::exists("image", &image) => Ok(image),

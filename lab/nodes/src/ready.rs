@@ -79,12 +79,12 @@ pub fn reachable(access: &Access, node: Node, timeout: Duration) -> Result<()> {
         if output.status.success() {
             return Ok(Ok(()));
         }
-        let output = String::from_utf8_lossy(&output.stderr).trim().to_owned();
-        rejections += usize::from(output.contains("Permission denied"));
+        let stderr = String::from_utf8_lossy(&output.stderr).trim().to_owned();
+        rejections += usize::from(stderr.contains("Permission denied"));
         if rejections == 3 {
-            bail!("{node} rejects the lab's SSH key; take the lab down and start it again: {output}");
+            bail!("{node} rejects the lab's SSH key; take the lab down and start it again: {stderr}");
         }
-        Ok(Err(output))
+        Ok(Err(stderr))
     })
 }
 

@@ -1,21 +1,21 @@
 # Ceph commands. Runs on a node with one OSD and an empty second disk, in a cluster that is discarded afterwards.
-own=$(hostname)
-id=$(ls /var/lib/ceph/osd | sed s/ceph-//)
-spare=$(readlink -f "/dev/disk/by-id/virtio-$own-disk2")
+node=$(hostname)
+osd_id=$(ls /var/lib/ceph/osd | sed s/ceph-//)
+spare=$(readlink -f "/dev/disk/by-id/virtio-$node-disk2")
 
 typed 'ceph -s'; says 'osd: 3 osds'
 typed 'ceph fsid'; says '^[0-9a-f-]{36}$'
 typed 'ceph versions'; says '"mon"'
-typed 'ceph osd tree'; says "host $own"
+typed 'ceph osd tree'; says "host $node"
 typed 'grep network /etc/pve/ceph.conf'; says public_network
-typed 'journalctl -u ceph-mon@NODE' NODE="$own"; says "ceph-mon@$own.service"
-typed 'journalctl -u ceph-osd@NUMBER' NUMBER="$id"; says "ceph-osd@$id.service"
-typed 'journalctl -u ceph-mgr@{}' {}="$own"
+typed 'journalctl -u ceph-mon@NODE' NODE="$node"; says "ceph-mon@$node.service"
+typed 'journalctl -u ceph-osd@NUMBER' NUMBER="$osd_id"; says "ceph-osd@$osd_id.service"
+typed 'journalctl -u ceph-mgr@{}' {}="$node"
 typed 'ceph pg dump_stuck inactive'
 typed 'ceph pg dump_stuck unclean'
-typed 'ceph osd df tree'; says "host $own"
+typed 'ceph osd df tree'; says "host $node"
 typed 'ceph balancer status'; says '"mode"'
-typed 'ceph daemon {} ops' {}="osd.$id"; says num_ops
+typed 'ceph daemon {} ops' {}="osd.$osd_id"; says num_ops
 typed 'ceph df'; says 'RAW STORAGE'
 typed 'ceph crash ls'
 typed 'ceph crash archive-all'
@@ -36,13 +36,13 @@ await 'ceph health detail | grep -q OSDMAP_FLAGS'
 typed 'ceph health detail'; says noout
 typed 'ceph health mute {}' {}=OSDMAP_FLAGS
 typed 'ceph osd unset {}' {}=noout; says 'noout is unset'
-ceph osd out "$id"
-typed 'ceph osd in ID' ID="$id"; says "marked in osd.$id"
-ceph osd crush move "osd.$id" root=default
-typed 'ceph osd crush move osd.{} host={}' {}="$id" {}="$own"; [ "$(ceph osd ls-tree "$own")" = "$id" ]
+ceph osd out "$osd_id"
+typed 'ceph osd in ID' ID="$osd_id"; says "marked in osd.$osd_id"
+ceph osd crush move "osd.$osd_id" root=default
+typed 'ceph osd crush move osd.{} host={}' {}="$osd_id" {}="$node"; [ "$(ceph osd ls-tree "$node")" = "$osd_id" ]
 
-typed 'systemctl stop ceph-osd@{}' {}="$id"
-typed 'systemctl reset-failed; systemctl start ceph-osd@ID' ID="$id"; systemctl is-active --quiet "ceph-osd@$id"
+typed 'systemctl stop ceph-osd@{}' {}="$osd_id"
+typed 'systemctl reset-failed; systemctl start ceph-osd@ID' ID="$osd_id"; systemctl is-active --quiet "ceph-osd@$osd_id"
 
 # A wiped disk has no signature and is zeroed at both ends.
 is_wiped() { [ -z "$(wipefs "$spare")" ] && cmp --bytes 1M "$spare" /dev/zero && tail --bytes 512 "$spare" | cmp --bytes 512 - /dev/zero; }

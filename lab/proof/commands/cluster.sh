@@ -1,8 +1,8 @@
 # Commands for corosync and /etc/pve. Runs on pve1 in a three-node cluster without HA, and leaves pve1 as the only member.
 address_of() { sed -n "/name: $1\$/,/}/s/.*ring0_addr: //p" /etc/corosync/corosync.conf; }
-version() { corosync-cmapctl -g totem.config_version | sed 's/.* //'; }
-second=$(address_of pve2) third=$(address_of pve3)
-is_writable='touch /etc/pve/typed && rm /etc/pve/typed'
+config_version() { corosync-cmapctl -g totem.config_version | sed 's/.* //'; }
+pve2_address=$(address_of pve2) pve3_address=$(address_of pve3)
+write_test='touch /etc/pve/typed && rm /etc/pve/typed'
 
 typed 'corosync-cfgtool -s'; says connected
 typed 'corosync-cfgtool -n'; says 'nodeid: . reachable'
@@ -18,8 +18,8 @@ typed 'systemctl restart {}' {}=pvestatd
 systemctl disable --quiet --now pvestatd
 typed 'systemctl enable --now {}' {}=pvestatd; systemctl is-active --quiet pvestatd
 
-for guest in 1 2 3 4; do
-    mkdir -p /etc/pve/nodes/old$guest/qemu-server && echo 'memory: 64' >/etc/pve/nodes/old$guest/qemu-server/90$guest.conf
+for number in 1 2 3 4; do
+    mkdir -p /etc/pve/nodes/old$number/qemu-server && echo 'memory: 64' >/etc/pve/nodes/old$number/qemu-server/90$number.conf
 done
 typed 'mv /etc/pve/nodes/OLD/qemu-server/ID.conf /etc/pve/nodes/NODE/qemu-server/' OLD=old1 ID=901 NODE=pve1
 typed 'mv /etc/pve/nodes/{}/qemu-server/*.conf /etc/pve/nodes/NODE/qemu-server/' {}=old2 NODE=pve1
@@ -29,10 +29,10 @@ typed 'mv {}/{}/*.conf /etc/pve/nodes/{}/{}/' {}=/etc/pve/nodes/old4 {}=qemu-ser
 echo '{}' >/etc/pve/nodes/old1/lrm_status
 typed 'rm /etc/pve/nodes/{}/lrm_status' {}=old1
 
-next=$(($(version) + 1))
+next_version=$(($(config_version) + 1))
 typed "perl -pe 's/(?<=config_version: )[0-9]+/$&+1/e' /etc/corosync/corosync.conf >/etc/pve/corosync.conf.new && mv /etc/pve/corosync.conf.new /etc/pve/corosync.conf"
-await "corosync-cmapctl -g totem.config_version | grep -q ' $next\$'"
-typed "scp -p /etc/corosync/authkey root@{}:/etc/corosync/authkey && ssh root@{} 'systemctl reset-failed corosync; systemctl restart corosync'" {}="$second" {}="$second"
+await "corosync-cmapctl -g totem.config_version | grep -q ' $next_version\$'"
+typed "scp -p /etc/corosync/authkey root@{}:/etc/corosync/authkey && ssh root@{} 'systemctl reset-failed corosync; systemctl restart corosync'" {}="$pve2_address" {}="$pve2_address"
 
 typed 'systemctl restart corosync'
 typed 'systemctl restart pve-cluster'
@@ -40,13 +40,13 @@ typed 'systemctl restart pve-cluster pveproxy pvedaemon pvestatd'
 systemctl stop pve-cluster
 typed 'systemctl start pve-cluster'
 typed 'systemctl stop corosync'
-typed 'systemctl start {}' {}=corosync; await "$is_writable"
+typed 'systemctl start {}' {}=corosync; await "$write_test"
 
-for other in "$second" "$third"; do ssh -n "root@$other" systemctl stop corosync; done
+for address in "$pve2_address" "$pve3_address"; do ssh -n "root@$address" systemctl stop corosync; done
 await '! corosync-quorumtool -s'
 await 'pvecm expected 1 && pvecm delnode pve3'
 await '! grep -q pve3 /etc/corosync/corosync.conf && ! corosync-quorumtool -s'
 typed 'pvecm expected 1'
-typed 'pvecm expected {}' {}=1; await "$is_writable"
+typed 'pvecm expected {}' {}=1; await "$write_test"
 typed 'pvecm delnode {}' {}=pve2; await '! grep -q pve2 /etc/corosync/corosync.conf'
 typed 'systemctl disable --now corosync'; [ "$(systemctl is-active corosync)" = inactive ]

@@ -2,10 +2,11 @@
 cd "$(mktemp -d)"
 touch proxmox-ve.iso
 server=$(hostname --ip-address | cut -d" " -f1):8443
-served=$(openssl s_client -connect "$server" </dev/null 2>/dev/null | openssl x509 -noout -fingerprint -sha256)
+fingerprint_line=$(openssl s_client -connect "$server" </dev/null 2>/dev/null | openssl x509 -noout -fingerprint -sha256)
 
-# This program is available only from Proxmox. The stub accepts the prepare-iso options for fetching an answer over HTTP (pve-installer,
-# proxmox-auto-install-assistant/src/main.rs), and stores each one in a file instead of writing it to the ISO.
+# The real program is available only from Proxmox. This stub accepts the prepare-iso options for fetching an answer over
+# HTTP (pve-installer, proxmox-auto-install-assistant/src/main.rs), and stores each one in a file instead of writing it
+# to the ISO.
 proxmox-auto-install-assistant() {
     [ "$1" = prepare-iso ] && [ -f "$2" ] && shift 2 || return
     while [ $# -gt 0 ]; do
@@ -18,7 +19,7 @@ proxmox-auto-install-assistant() {
 export -f proxmox-auto-install-assistant
 
 typed 'proxmox-auto-install-assistant prepare-iso proxmox-ve.iso --fetch-from http --url https://{}/answer --cert-fingerprint {}{}{}{}' \
-    {}="$server" {}="${served#*=}" {}=' --answer-auth-token "$(cat /var/lib/sddc-pve/provision/token)"' {}= {}=
+    {}="$server" {}="${fingerprint_line#*=}" {}=' --answer-auth-token "$(cat /var/lib/sddc-pve/provision/token)"' {}= {}=
 grep -qF -- "${command//\"/\\\"}" /root/printed
 
 # The ISO must point to the service, and carry the token with which the scenario's hosts fetched their answer files.

@@ -1,6 +1,6 @@
 # Standard Debian commands. Runs on a member of a cluster that is discarded afterwards.
 cd "$(mktemp -d)"
-own=$(hostname)
+node=$(hostname)
 
 typed 'journalctl -b -p err'
 typed 'journalctl -u corosync'; says 'Corosync Cluster Engine'
@@ -51,10 +51,10 @@ ssh-keygen -q -p -N secret -f key
 answer=$'secret\n\n' typed 'ssh-keygen -p -f {}' {}=key; ssh-keygen -y -P '' -f key >/dev/null
 
 # As on a normal Debian installation, D-Bus has its own copy of the machine ID.
-former=$(cat /etc/machine-id) && cp --remove-destination /etc/machine-id /var/lib/dbus/machine-id
-typed 'rm -f /etc/machine-id /var/lib/dbus/machine-id && systemd-machine-id-setup'; [ "$(cat /etc/machine-id)" != "$former" ]
+old_machine_id=$(cat /etc/machine-id) && cp --remove-destination /etc/machine-id /var/lib/dbus/machine-id
+typed 'rm -f /etc/machine-id /var/lib/dbus/machine-id && systemd-machine-id-setup'; [ "$(cat /etc/machine-id)" != "$old_machine_id" ]
 mkdir -p /etc/cloud
 typed 'touch /etc/cloud/cloud-init.disabled'
-typed 'hostnamectl set-hostname {}' {}="$own"
-typed 'hostnamectl hostname {}' {}="$own"; [ "$(hostnamectl --static)" = "$own" ]
+typed 'hostnamectl set-hostname {}' {}="$node"
+typed 'hostnamectl hostname {}' {}="$node"; [ "$(hostnamectl --static)" = "$node" ]
 typed 'rm /etc/systemd/system/sddc-pve-firewall.service'

@@ -1,4 +1,5 @@
-# Commands that the emulator lacks. Runs on a real Proxmox VE node that is discarded afterwards. No cluster or guests are required.
+# Commands that the emulator does not implement. Runs on a real Proxmox VE node that is discarded afterwards. No cluster
+# or guests are required.
 typed 'pvenode cert info'; says 'pve-ssl.pem'; says 'fingerprint'
 typed 'pve-firewall compile'; says 'firewall'
 typed 'ifreload -a'

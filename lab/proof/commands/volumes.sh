@@ -1,4 +1,5 @@
-# Commands that need the node's own kernel. Runs on a node with osd.0 to osd.2 and the empty disk /dev/vde, and restores that state.
+# Commands that need a node with its own kernel. Runs on a node with osd.0 to osd.2 and the empty disk /dev/vde, and
+# restores that state.
 typed 'dmesg'; says vde
 typed 'ceph-volume lvm create --data DISK' DISK=/dev/vde; says 'create successful'
 typed 'ceph-volume lvm list {}' {}=/dev/vde; says "cluster fsid +$(ceph fsid)"

@@ -41,7 +41,7 @@
       sddc.pve.pve_lab_fault: {node: pve1, fault: disk_full, state: absent}
       delegate_to: localhost
 
-    - name: Verify that writes succeed, and that /etc/pve needs a restart first
+    - name: Verify that writes succeed again, but in /etc/pve only after pve-cluster is restarted
       ansible.builtin.shell: |
         set -e
         echo text >/var/lib/vz/new

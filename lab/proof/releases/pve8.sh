@@ -6,9 +6,9 @@ export DEBIAN_FRONTEND=noninteractive
 
 . "$here/packages.sh"
 
-# proxmox SUITE MANAGER CLUSTER KERNEL
+# proxmox SUITE MANAGER CLUSTER KERNEL: builds the packages of one release. The last three arguments are versions.
 proxmox() {
-    local at=(pve "$1" pve-no-subscription)
+    local repository=(pve "$1" pve-no-subscription)
     put usr/bin/pve8to9 755 <"$here/pve8to9"
     echo "# of $1" | put etc/lab-edited.conf
     { echo "# of $1"; cat /root/lvm.conf; } | put etc/lvm/lvm.conf
@@ -24,13 +24,13 @@ END
         # A scenario interrupts the upgrade here, which leaves pve-manager half-installed.
         printf '#!/bin/sh\n[ ! -p /root/unpacking ] || cat /root/unpacking\n' | put DEBIAN/preinst 755
     fi
-    build "${at[@]}" pve-manager "$2" "Depends: pve-cluster (= $3)" 'Replaces: lvm2'
+    build "${repository[@]}" pve-manager "$2" "Depends: pve-cluster (= $3)" 'Replaces: lvm2'
     [ "$1" != trixie ] || printf '#!/bin/sh\nsystemctl restart corosync pve-cluster\n' | put DEBIAN/postinst 755
-    build "${at[@]}" pve-cluster "$3"
+    build "${repository[@]}" pve-cluster "$3"
     echo kernel | put "boot/vmlinuz-$4-pve"
     echo initramfs | put "boot/initrd.img-$4-pve"
-    build "${at[@]}" proxmox-default-kernel "$4"
-    build "${at[@]}" proxmox-ve "${2%.*}.0" "Depends: pve-manager (>= $2), proxmox-default-kernel (>= $4)"
+    build "${repository[@]}" proxmox-default-kernel "$4"
+    build "${repository[@]}" proxmox-ve "${2%.*}.0" "Depends: pve-manager (>= $2), proxmox-default-kernel (>= $4)"
     build debian "$1" main lab-base "$2"
 }
 
@@ -44,11 +44,11 @@ build debian bookworm-backports main lab-backport 1
 build vendor bookworm main lab-agent 1
 
 # Debian's Ceph stays installed, but a stub package takes over its name. The `ceph` wrapper in this directory reports the stub's release.
-real=$(dpkg-query --showformat='${Version}' --show ceph-common)
+real_version=$(dpkg-query --showformat='${Version}' --show ceph-common)
 for version in reef:bookworm:18.2.8-pve1 squid:bookworm:19.2.3-pve1~bpo12 squid:trixie:19.2.3-pve1; do
     IFS=: read -r name suite version <<<"$version"
     echo "${version%%-*}" | put usr/share/ceph/release
-    build "ceph-$name" "$suite" no-subscription ceph-common "$version" "Provides: ceph-common (= $real)"
+    build "ceph-$name" "$suite" no-subscription ceph-common "$version" "Provides: ceph-common (= $real_version)"
 done
 rm /var/lib/dpkg/info/ceph-common.*
 : >/var/lib/dpkg/info/ceph-common.list

@@ -11,12 +11,12 @@ mirror=$system/srv/mirror
 . "$here/proxmox.sh"
 umask 022
 
-# inside COMMAND…
-inside() {
+# in_chroot COMMAND…: runs a command in the server's root file system.
+in_chroot() {
     DEBIAN_FRONTEND=noninteractive SYSTEMD_OFFLINE=1 LC_ALL=C unshare --mount --wd "$system" sh -ec \
         'mount -t proc proc proc; mount -t tmpfs tmpfs dev; mknod -m 666 dev/null c 1 3; mknod dev/urandom c 1 9; exec chroot . "$@"' sh "$@"
 }
-apt() { inside apt-get --quiet --yes --no-install-recommends --option Dpkg::Options::=--force-confold "$@"; }
+apt() { in_chroot apt-get --quiet --yes --no-install-recommends --option Dpkg::Options::=--force-confold "$@"; }
 # write PATH [MODE]: writes stdin to a file on the server.
 write() { root=$system put "$@"; }
 
@@ -36,15 +36,15 @@ small_initramfs() {
 }
 
 # The packages that Proxmox VE needs, except for those that take over part of the system.
-harmless=$(grep -v '^#\|corosync\|chrony\|ifupdown2' "$system/usr/lib/pve-lab/image/packages.txt")
+base_packages=$(grep -v '^#\|corosync\|chrony\|ifupdown2' "$system/usr/lib/pve-lab/image/packages.txt")
 # Preinstalling these packages saves minutes per installation. One kind of server omits them.
-ahead='dma open-iscsi libknet1t64 libnss3-tools xsltproc'
+preinstalled='dma open-iscsi libknet1t64 libnss3-tools xsltproc'
 
 rented() {
     small_initramfs
     online trixie
-    apt install $harmless busybox zstd e2fsprogs "$@" lvm2- cryptsetup-bin- dnsmasq-base-
-    inside dpkg --purge lvm2 cryptsetup-bin
+    apt install $base_packages busybox zstd e2fsprogs "$@" lvm2- cryptsetup-bin- dnsmasq-base-
+    in_chroot dpkg --purge lvm2 cryptsetup-bin
     proxmox_9
 }
 
@@ -64,7 +64,7 @@ END
 
 # A server like Debian's cloud images: BIOS boot, and a bond that cloud-init configures through ifupdown.
 cloud() {
-    rented $ahead grub-cloud-amd64 cloud-init ifenslave netplan-generator-
+    rented $preinstalled grub-cloud-amd64 cloud-init ifenslave netplan-generator-
     with_ifupdown
     echo 'LABEL=EFI1 /boot/efi vfat umask=0077 0 0' >>"$system/etc/fstab"
     printf '#!/bin/sh -e\ntouch /etc/grub.d/enable_cloud\ndpkg-reconfigure -f noninteractive grub-cloud-amd64\n' | write root/install-grub 755
@@ -92,11 +92,11 @@ END
 }
 
 netplan() {
-    rented $ahead grub-efi-amd64 efibootmgr ifupdown- dhcpcd-base-
-    inside dpkg --purge ifupdown
+    rented $preinstalled grub-efi-amd64 efibootmgr ifupdown- dhcpcd-base-
+    in_chroot dpkg --purge ifupdown
     rm -rf "$system"/etc/network/interfaces*
     two_efi_partitions
-    inside systemctl enable systemd-networkd
+    in_chroot systemctl enable systemd-networkd
     write etc/netplan/50-hoster.yaml 600 <<END
 network:
   version: 2
@@ -111,22 +111,22 @@ END
 network-manager() {
     rented grub-pc network-manager netplan-generator-
     with_ifupdown
-    echo 'grub-pc grub-pc/install_devices multiselect /dev/vda' | inside debconf-set-selections
+    echo 'grub-pc grub-pc/install_devices multiselect /dev/vda' | in_chroot debconf-set-selections
     printf '#!/bin/sh -e\ngrub-install /dev/vda\n' | write root/install-grub 755
 }
 
 # A Proxmox VE 8 node on Debian 12, whose mirrors offer the next release of both.
 bookworm() {
-    local newer=$PWD/trixie kernel
-    mv "$system" "$newer"
+    local trixie_tree=$PWD/trixie kernel
+    mv "$system" "$trixie_tree"
     mmdebstrap --quiet --variant=apt --aptopt="$PWD/apt.conf" --dpkgopt=force-unsafe-io --dpkgopt='path-exclude=/usr/share/man/*' \
         --dpkgopt='path-exclude=/usr/share/doc/*' --dpkgopt='path-exclude=/usr/share/locale/*' bookworm "$system" "$DEBIAN"
     rm "$system"/etc/apt/{sources.list,apt.conf.d/99mmdebstrap}
-    (cd "$newer" && cp -a --parents etc/chrony/chrony.conf etc/default/chrony etc/fstab usr/lib/systemd/system/pve-lab-boot.service "$system")
+    (cd "$trixie_tree" && cp -a --parents etc/chrony/chrony.conf etc/default/chrony etc/fstab usr/lib/systemd/system/pve-lab-boot.service "$system")
     small_initramfs
     online bookworm
-    kernel=$(inside apt-cache depends linux-image-cloud-amd64 | sed -n 's/ *Depends: //p')
-    apt install $harmless corosync chrony ifupdown2 udev kmod busybox zstd e2fsprogs initramfs-tools grub-efi-amd64 efibootmgr "$kernel"
+    kernel=$(in_chroot apt-cache depends linux-image-cloud-amd64 | sed -n 's/ *Depends: //p')
+    apt install $base_packages corosync chrony ifupdown2 udev kmod busybox zstd e2fsprogs initramfs-tools grub-efi-amd64 efibootmgr "$kernel"
     rm "$system/etc/corosync/corosync.conf"
     two_efi_partitions
     write etc/network/interfaces <<END
@@ -143,8 +143,8 @@ iface vmbr0 inet static
 	bridge-stp off
 	bridge-fd 0
 END
-    proxmox_8_and_9 "$newer" "$kernel"
-    rm -r "$newer"
+    proxmox_8_and_9 "$trixie_tree" "$kernel"
+    rm -r "$trixie_tree"
     echo 'deb [trusted=yes] file:/srv/mirror/pve bookworm pve-no-subscription' | write etc/apt/sources.list.d/pve.list
     online bookworm
     apt install proxmox-ve
@@ -154,13 +154,13 @@ END
     mkdir -p "$mirror/debian/pool"
     # apt would interpret the percent sign in an epoch as an escape character.
     for file in "$system"/var/cache/apt/archives/*.deb; do mv "$file" "$mirror/debian/pool/$(basename "${file//%/-}")"; done
-    offer debian trixie main $(ls "$mirror/debian/pool")
+    add_to_index debian trixie main $(ls "$mirror/debian/pool")
     # apt reports no origin for a source that has no packages.
     build debian bookworm main lab-base 1
     echo 'deb [trusted=yes] file:/srv/mirror/debian bookworm main' | write etc/apt/sources.list
     mkdir -p "$system/etc/iproute2/rt_tables.d" "$system/var/lib/pve-lab/shared"
-    inside systemctl enable pve-lab-boot
-    inside systemctl mask apt-daily.timer apt-daily-upgrade.timer dpkg-db-backup.timer fstrim.timer e2scrub_all.timer
+    in_chroot systemctl enable pve-lab-boot
+    in_chroot systemctl mask apt-daily.timer apt-daily-upgrade.timer dpkg-db-backup.timer fstrim.timer e2scrub_all.timer
 }
 
 # disk FILE SIZE LABEL: creates an image with a BIOS boot partition, an EFI partition, and a Linux partition starting at 66 MiB.
@@ -185,11 +185,11 @@ echo $name | write etc/hostname
 printf '127.0.0.1 localhost\n%s %s\n' "$([ $name = rented ] && echo 127.0.1.1 || echo "$ADDRESS $name.sddc.test")" $name | write etc/hosts
 printf 'nameserver %s\noptions timeout:1 attempts:1\n' "$GATEWAY" | write etc/resolv.conf
 write root/.ssh/authorized_keys 600 <"$KEY"
-inside ssh-keygen -A
-inside systemd-machine-id-setup
+in_chroot ssh-keygen -A
+in_chroot systemd-machine-id-setup
 mkdir -p "$system/boot/efi" "$system/var/log/journal"
 # Each of these would add seconds to a boot or a login.
-inside systemctl mask e2scrub_reap.service getty.target
+in_chroot systemctl mask e2scrub_reap.service getty.target
 mkdir -p "$system/etc/systemd/system-generators"
 for generator in debug getty gpt-auto hibernate-resume rc-local run ssh system-update sysv tpm2; do
     ln -s /dev/null "$system/etc/systemd/system-generators/systemd-$generator-generator"
@@ -206,7 +206,7 @@ printf '[Unit]\nAfter=local-fs.target network-pre.target systemd-udev-trigger.se
 # Emulate pvenetcommit.service.
 printf '#!/bin/sh\n[ ! -e /etc/network/interfaces.new ] || mv /etc/network/interfaces.new /etc/network/interfaces\n' | write usr/lib/pve-lab/boot 755
 printf 'GRUB_TIMEOUT=0\nGRUB_TERMINAL=console\nGRUB_CMDLINE_LINUX="%s"\n' "$OPTIONS" | write etc/default/grub.d/lab.cfg
-inside update-initramfs -u -k all
+in_chroot update-initramfs -u -k all
 cp "$system"/boot/vmlinuz-* kernel
 cp "$system"/boot/initrd.img-* initrd
 

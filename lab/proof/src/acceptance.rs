@@ -1,4 +1,4 @@
-//! `cargo xtask acceptance [SCENARIO…]`: verifies the collection's promises to its users in the lab, one scenario at
+//! `cargo xtask acceptance [SCENARIO…]`: verifies the collection's documented behaviour in the lab, one scenario at
 //! a time, using tools other than our own modules. This file lists the scenarios and runs them.
 
 mod admin_playbooks;
@@ -82,7 +82,7 @@ use xtask::duration::format_duration;
 use xtask::project::Project;
 use xtask::{stage, venv};
 
-/// A promised behaviour and the function that verifies it.
+/// A documented behaviour and the function that verifies it.
 pub struct Scenario {
     name: &'static str,
     description: &'static str,
@@ -108,8 +108,7 @@ const SCENARIOS: &[Scenario] = &[
     },
     Scenario {
         name: "firewall",
-        description: "clients that could reach a node still can after its preparation and after a reboot, whichever firewall \
-             it uses",
+        description: "clients keep their access to a node after it is prepared and after a reboot, whichever firewall it uses",
         run: firewall::access_is_preserved,
     },
     Scenario {
@@ -146,7 +145,8 @@ const SCENARIOS: &[Scenario] = &[
     },
     Scenario {
         name: "report",
-        description: "report.yml describes a cluster accurately when it is healthy, unhealthy, hostile or without quorum",
+        description: "report.yml describes a cluster accurately when it is healthy, is unhealthy, contains hostile text or \
+             has no quorum",
         run: report::every_cluster_state,
     },
     Scenario {
@@ -162,7 +162,7 @@ const SCENARIOS: &[Scenario] = &[
     },
     Scenario {
         name: "refused",
-        description: "joins that must be refused are refused, both brokered and over the API",
+        description: "invalid joins are refused, whether they are brokered or use the API",
         run: refusals::run_all,
     },
     Scenario {
@@ -197,7 +197,7 @@ const SCENARIOS: &[Scenario] = &[
     },
     Scenario {
         name: "odd-passwords",
-        description: "a password may contain any character, also when it is entered at a terminal",
+        description: "a password may contain any character, even when it is entered at a terminal",
         run: passwords::special_characters,
     },
     Scenario {
@@ -207,7 +207,7 @@ const SCENARIOS: &[Scenario] = &[
     },
     Scenario {
         name: "token-attacks",
-        description: "a token is valid only for one node, one use, a limited time and a join",
+        description: "a token allows a single join by one node within a limited time, and nothing else",
         run: credentials::token_attacks,
     },
     Scenario {
@@ -222,7 +222,7 @@ const SCENARIOS: &[Scenario] = &[
     },
     Scenario {
         name: "token-registry",
-        description: "a token's guarantees hold when a member is isolated, is down or has a different time",
+        description: "a token's guarantees hold when a member is isolated, is down or has a skewed clock",
         run: token_registry::survives_faults,
     },
     Scenario {
@@ -262,7 +262,8 @@ const SCENARIOS: &[Scenario] = &[
     },
     Scenario {
         name: "qdevice",
-        description: "a quorum device votes for two nodes, is reported when it stops voting, and is removed without leftovers",
+        description: "a quorum device adds a vote to a two-node cluster, is reported when it stops voting, and is removed \
+             without leftovers",
         run: qdevice::run_all,
     },
     Scenario {
@@ -309,8 +310,8 @@ const SCENARIOS: &[Scenario] = &[
     },
     Scenario {
         name: "guests",
-        description: "snippets, replicas and storages are checked on each node, a running backup is awaited, and a copied \
-             disk is moved back",
+        description: "snippets, replicas and storages are checked on each node, the run waits for a backup in progress, and a \
+             copied disk is moved back",
         run: guests::run_all,
     },
     Scenario {
@@ -340,8 +341,8 @@ const SCENARIOS: &[Scenario] = &[
     },
     Scenario {
         name: "packages",
-        description: "wheel, tarball, git URL and checkout each form a cluster with the README's commands, replace b4dcb61, \
-             and uninstall cleanly",
+        description: "wheel, tarball, git URL and checkout each form a cluster with the README's commands, replace an \
+             installation of b4dcb61, and uninstall cleanly",
         run: packages::every_method,
     },
     Scenario {

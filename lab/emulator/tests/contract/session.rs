@@ -27,8 +27,7 @@ pub struct Session<'a> {
     pub verdicts: Vec<(String, Verdict)>,
 }
 
-/// If this file exists, a node behaves like those in transcripts 01 to 70, whose status daemon reported no data about
-/// them.
+/// If this file exists, the status daemon reports no data about the node, as in transcripts 01 to 70.
 pub const NO_STATUS: &str = "/var/lib/pve-lab/no-status";
 
 /// If this file exists, a node's HA daemon waits before each round until something is written to the file.
@@ -211,7 +210,7 @@ impl<'a> Session<'a> {
 }
 
 /// Verifies that the normalised comparison still detects a missing line, a different exit status and extra output.
-/// Otherwise it would be meaningless.
+/// A comparison that missed these would be meaningless.
 fn check_sensitivity(path: &str, raw: &Outcome, recorded: &Outcome) {
     let is_detected = |changed: Outcome| normalise::outcome(path, &changed) != *recorded;
     assert!(
@@ -274,11 +273,11 @@ fn difference(recorded: &Outcome, actual: &Outcome) -> String {
             .iter()
             .for_each(|line| out.push_str(&format!("    + {line}\n")));
         if recorded_lines == actual_lines {
-            let end = |text: &str| format!("{:?}", text.chars().rev().take(20).collect::<Vec<_>>());
+            let last_chars = |text: &str| format!("{:?}", text.chars().rev().take(20).collect::<Vec<_>>());
             out.push_str(&format!(
                 "    last characters (reversed): recorded {}, actual {}\n",
-                end(recorded),
-                end(actual)
+                last_chars(recorded),
+                last_chars(actual)
             ));
         }
     }

@@ -1,5 +1,4 @@
-//! Parses a golden transcript into its header, its sections and the information needed to replay it. It is independent
-//! of the nodes and of how outputs are compared.
+//! Parses a golden transcript into its header, its sections and the information needed to replay it.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -187,8 +186,8 @@ pub fn check_parser() {
     assert!(wrong_password.outcome().stdout.ends_with("\n401 authentication failure\n"));
     let piped = Transcript::load("07-add-errors/no-pty-wrong-password-on-stdin");
     assert_eq!(piped.transport(), Transport::Shell("wrong\n".into()));
-    let body = Transcript::load("02-http-standalone/ticket-GET-config-nodes").outcome();
-    assert_eq!((body.exit.as_str(), body.stderr.as_str()), ("HTTP 200", "{\"data\":[]}"));
+    let response = Transcript::load("02-http-standalone/ticket-GET-config-nodes").outcome();
+    assert_eq!((response.exit.as_str(), response.stderr.as_str()), ("HTTP 200", "{\"data\":[]}"));
     let multi_line = Transcript::load("40-pmxcfs/replication-visibility");
     assert!(multi_line.command().ends_with("\nX"), "a command can span several lines");
     assert!(glob_matches("1*/a*c", "12/abc") && !glob_matches("1*/a*c", "12/abd"));

@@ -39,15 +39,15 @@ class CallbackModule(CallbackBase):  # type: ignore[misc]
     def __init__(self) -> None:
         """Start with no current task."""
         super().__init__()
-        self.began = time.monotonic()
+        self.start_time = time.monotonic()
         self.task = ""
         self.lines: list[str] = []
 
     def _next(self, task: str) -> None:
         now = time.monotonic()
         if self.task:
-            self.lines.append(f"{(now - self.began) * 1000:.3f}\t{self.task}\n")
-        self.began, self.task = now, task
+            self.lines.append(f"{(now - self.start_time) * 1000:.3f}\t{self.task}\n")
+        self.start_time, self.task = now, task
 
     def v2_playbook_on_task_start(self, task: Any, is_conditional: bool) -> None:  # noqa: FBT001
         """Record the duration of the previous task."""

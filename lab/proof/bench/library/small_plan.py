@@ -11,7 +11,7 @@ from ansible.module_utils.basic import AnsibleModule
 
 def main() -> None:
     """Refuse every node for lack of facts, as pve_cluster_plan_info does."""
-    began = time.monotonic()
+    start_time = time.monotonic()
     module = AnsibleModule(
         argument_spec={
             "cluster_name": {"type": "str", "required": True},
@@ -40,7 +40,7 @@ def main() -> None:
         plan=plan,
         report=report,
         primary=None,
-        elapsed=time.monotonic() - began,
+        elapsed=time.monotonic() - start_time,
     )
 
 

@@ -29,14 +29,14 @@ fn tokens(ctx: &ScenarioContext<'_>, member: Node) -> Result<()> {
         Ok(run)
     };
     let issue_run = succeed("issue", &["pve_token=issue", "pve_token_node=pve9", "pve_token_ttl=600"])?;
-    let first_token = issued_token_id(&issue_run)?;
+    let first_token_id = issued_token_id(&issue_run)?;
     ensure!(
-        ctx.sh(member, LIST_TOKEN_KEYS)?.contains(&first_token),
-        "token {first_token} is missing from authorized_keys"
+        ctx.sh(member, LIST_TOKEN_KEYS)?.contains(&first_token_id),
+        "token {first_token_id} is missing from authorized_keys"
     );
     let listing = succeed("list", &[])?;
     ensure!(
-        listing.output.contains(&first_token) && !listing.output.contains("proxmox."),
+        listing.output.contains(&first_token_id) && !listing.output.contains("proxmox."),
         "the list omits the token or reveals its secret"
     );
 
@@ -55,14 +55,14 @@ fn tokens(ctx: &ScenarioContext<'_>, member: Node) -> Result<()> {
         );
     }
     let before = ctx.sh(member, LIST_TOKEN_KEYS)?;
-    let rotated =
-        issued_token_id(&succeed("rotate", &["pve_token=rotate", &format!("pve_token_id={first_token}")])?)?;
+    let new_token_id =
+        issued_token_id(&succeed("rotate", &["pve_token=rotate", &format!("pve_token_id={first_token_id}")])?)?;
     let after = ctx.sh(member, LIST_TOKEN_KEYS)?;
     ensure!(
-        after.contains(&rotated) && !after.contains(&first_token),
+        after.contains(&new_token_id) && !after.contains(&first_token_id),
         "the token was not rotated: the keys were {before} and are now {after}"
     );
-    succeed("revoke", &["pve_token=revoke", &format!("pve_token_id={rotated}")])?;
+    succeed("revoke", &["pve_token=revoke", &format!("pve_token_id={new_token_id}")])?;
     ensure_eq("keys after the last token was revoked", &String::new(), &ctx.sh(member, LIST_TOKEN_KEYS)?)?;
     let pruned = succeed("prune", &["pve_token=prune"])?;
     ensure_eq("changes when there is nothing to prune", &Vec::<String>::new(), &pruned.changed)
@@ -81,7 +81,7 @@ fn audit_logs(ctx: &ScenarioContext<'_>, node: Node) -> Result<()> {
     for fragment in ["create", "join", "issue_token", "revoke_token", "pve3"] {
         ensure!(intact.output.contains(fragment), "the table does not show {fragment}");
     }
-    // Append a foreign line, then modify an existing entry.
+    // Append a forged line, then modify an existing entry.
     for (label, edit) in [
         ("foreign", format!("echo '{{\"previous\":\"x\"}}' >>{AUDIT_LOG}")),
         ("changed", format!("sed -i '1s/\"result\":\"[a-z_]*\"/\"result\":\"refused\"/' {AUDIT_LOG}")),

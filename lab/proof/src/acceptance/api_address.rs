@@ -23,7 +23,7 @@ const CLUSTER_FW: &str = "/etc/pve/firewall/cluster.fw";
 pub(super) const SCENARIOS: &[Scenario] = &[Scenario {
     name: "api-address",
     description: "the API address moves away from a node that loses its API, quorum or power; an address in use is refused; \
-         absent removes everything",
+         the value `absent` removes everything",
     run: address_fails_over,
 }];
 

@@ -25,16 +25,16 @@ pub fn stays_verifiable(ctx: &ScenarioContext<'_>) -> Result<()> {
         &json!({ "cluster_name": CLUSTER, "links": links(member) }),
     )?;
     let token = issue_token(ctx, member, "token", json!({ "node": joiner.name() }))?;
-    let read_only = MAKE_READ_ONLY.replace("LOG", LOG);
+    let make_read_only = MAKE_READ_ONLY.replace("LOG", LOG);
     let make_writable = format!("umount {LOG}");
     for (label, node, break_log, repair) in [
-        ("read-only", joiner, read_only.as_str(), make_writable.as_str()),
+        ("read-only", joiner, make_read_only.as_str(), make_writable.as_str()),
         ("full", joiner, "mount -t tmpfs -o size=4k,mode=755 tmpfs /var/log", "umount /var/log"),
-        ("member-read-only", member, &read_only, &make_writable),
+        ("member-read-only", member, &make_read_only, &make_writable),
     ] {
         ctx.sh(node, break_log)?;
         let before = ctx.baseline(&[member])?;
-        let outcome_of_join = assert_join_refused(
+        let join_outcome = assert_join_refused(
             ctx,
             label,
             joiner,
@@ -42,13 +42,13 @@ pub fn stays_verifiable(ctx: &ScenarioContext<'_>) -> Result<()> {
             &["audit log cannot be written", "nothing was done"],
         );
         ctx.sh(node, repair)?;
-        outcome_of_join?;
+        join_outcome?;
         ctx.ensure_unchanged(&before)?;
     }
-    let unspent = ctx.sh(member, "cd /etc/pve/priv/sddc-pve/tokens && ls *")?;
-    ensure_eq("registry files of the unspent token", &"token.json\n".to_owned(), &unspent)?;
+    let registry_files = ctx.sh(member, "cd /etc/pve/priv/sddc-pve/tokens && ls *")?;
+    ensure_eq("registry files of the unused token", &"token.json\n".to_owned(), &registry_files)?;
 
-    ctx.sh(joiner, &read_only)?;
+    ctx.sh(joiner, &make_read_only)?;
     let mut args = join_args(&token, joiner);
     args["audit"] = json!("best_effort");
     let run = ctx.task("best-effort", joiner, "pve_cluster_join", &args, &[])?;

@@ -160,11 +160,11 @@ fn faults(ctx: &ScenarioContext<'_>) -> Result<()> {
     ctx.play("ceph.yml", "ceph").args(["-e", &osd_variables(&nodes)]).succeed()?;
     let written = hash_objects(&ctx, nodes[0], "write")?;
     let assert_fails = |label: &str, extra_args: &[&str], fragment: &str| -> Result<()> {
-        let mut osds = serde_json::from_str::<Value>(&osd_variables(&nodes))?;
-        osds["pve_ceph_osds"]["pve1"] = json!([disk(nodes[0], 1), disk(nodes[0], 2)]);
+        let mut variables = serde_json::from_str::<Value>(&osd_variables(&nodes))?;
+        variables["pve_ceph_osds"]["pve1"] = json!([disk(nodes[0], 1), disk(nodes[0], 2)]);
         let run = ctx
             .play("ceph.yml", label)
-            .args(["-e", &osds.to_string()])
+            .args(["-e", &variables.to_string()])
             .args(extra_args.iter().copied())
             .run()?;
         ensure!(
@@ -213,7 +213,7 @@ fn failed_disk_is_replaced(ctx: &ScenarioContext<'_>, nodes: &[Node]) -> Result<
         "check.yml does not report the failed OSD:\n{}",
         check.output
     );
-    ensure_eq("objects while a disk has failed", &written, &hash_objects(ctx, nodes[2], "read")?)?;
+    ensure_eq("objects after the disk failure", &written, &hash_objects(ctx, nodes[2], "read")?)?;
 
     let mut variables: Value = serde_json::from_str(&osd_variables(nodes))?;
     variables["pve_ceph_osds"][node.name()] = json!([disk(node, 2)]);

@@ -56,9 +56,9 @@ fn hash_files(ctx: &ScenarioContext<'_>, node: Node, mode: &str) -> Result<Strin
 
 /// Verifies that there are `count` OSDs with a database on a separate disk and with the requested device class.
 fn assert_separate_databases(ctx: &ScenarioContext<'_>, node: Node, count: usize) -> Result<()> {
-    let reported: Value = serde_json::from_str(&ctx.sh(node, "ceph osd metadata --format json")?)?;
+    let metadata: Value = serde_json::from_str(&ctx.sh(node, "ceph osd metadata --format json")?)?;
     let with_database =
-        reported.as_array().into_iter().flatten().filter(|osd| osd["bluefs_dedicated_db"] == "1").count();
+        metadata.as_array().into_iter().flatten().filter(|osd| osd["bluefs_dedicated_db"] == "1").count();
     ensure_eq("OSDs with a database on a separate disk", &count, &with_database)?;
     let in_class = ctx.sh(node, "ceph osd crush class ls-osd fast | wc -l")?;
     ensure_eq("OSDs in the device class", &count.to_string().as_str(), &in_class.trim())
@@ -91,10 +91,10 @@ fn filesystem(ctx: &ScenarioContext<'_>) -> Result<()> {
     ensure_eq("files", &written, &hash_files(&ctx, nodes[3], "read")?)?;
 
     // Find the node that runs the active metadata server.
-    let reported: Value =
+    let fs_status: Value =
         serde_json::from_str(&ctx.sh(nodes[0], "ceph fs status --format json 2>/dev/null")?)?;
     let active =
-        reported["mdsmap"].as_array().into_iter().flatten().find(|daemon| daemon["state"] == "active");
+        fs_status["mdsmap"].as_array().into_iter().flatten().find(|daemon| daemon["state"] == "active");
     let active = active.and_then(|daemon| daemon["name"].as_str()).unwrap_or_default();
     println!("  draining {active}, which runs the active metadata server");
     play("drain", &replacement_disk, &json!({ "pve_ceph_drain": active }))?;

@@ -59,7 +59,7 @@ fn killed_at_each_step(ctx: &ScenarioContext<'_>) -> Result<()> {
     let storages = ctx.sh(nodes[1], "grep '^rbd: ' /etc/pve/storage.cfg | sort")?;
     ensure_eq("storages", &"rbd: ceph-vm\nrbd: more\nrbd: most", &storages.trim())?;
     ensure_eq("objects", &written, &hash_objects(&ctx, nodes[2], "read")?)?;
-    let second_run = ctx.play("ceph.yml", "again").args(["-e", &variables]).succeed()?;
-    ensure_eq("changes in the last run", &Vec::<String>::new(), &second_run.changed)?;
+    let last_run = ctx.play("ceph.yml", "again").args(["-e", &variables]).succeed()?;
+    ensure_eq("changes in the last run", &Vec::<String>::new(), &last_run.changed)?;
     ctx.lab.down(false)
 }

@@ -29,17 +29,17 @@ pub(super) const SCENARIOS: &[Scenario] = &[
 /// prints its observations.
 const LOAD_SCRIPT: &str = r#"
 import hashlib, json, rados, signal, time
-ends, count, slowest, faults, next_look = [], 0, 0.0, set(), 0.0
-signal.signal(signal.SIGTERM, lambda *_: ends.append(1))
+stop_signals, count, slowest, faults, next_poll = [], 0, 0.0, set(), 0.0
+signal.signal(signal.SIGTERM, lambda *_: stop_signals.append(1))
 with rados.Rados(conffile="/etc/ceph/ceph.conf") as cluster, cluster.open_ioctx("ceph-vm") as pool:
-    while not ends:
-        began = time.monotonic()
+    while not stop_signals:
+        start = time.monotonic()
         pool.write_full(f"load{count}", hashlib.sha256(str(count).encode()).digest() * 64)
-        count, slowest = count + 1, max(slowest, time.monotonic() - began)
-        if began >= next_look:
-            next_look = began + 1
-            _, reported, _ = cluster.mon_command(json.dumps({"prefix": "status", "format": "json"}), b"")
-            states = {state["state_name"] for state in json.loads(reported)["pgmap"].get("pgs_by_state", [])}
+        count, slowest = count + 1, max(slowest, time.monotonic() - start)
+        if start >= next_poll:
+            next_poll = start + 1
+            _, status_json, _ = cluster.mon_command(json.dumps({"prefix": "status", "format": "json"}), b"")
+            states = {state["state_name"] for state in json.loads(status_json)["pgmap"].get("pgs_by_state", [])}
             # These states mean that data has fewer replicas than the pool's min_size.
             faults |= {state for state in states if "peered" in state or "incomplete" in state or "down" in state}
         time.sleep(0.02)
@@ -103,18 +103,18 @@ fn replace(ctx: &ScenarioContext<'_>, nodes: &[Node]) -> Result<()> {
 
 fn drain(ctx: &ScenarioContext<'_>, nodes: &[Node]) -> Result<()> {
     let last_node = nodes[3];
-    let mut osds: Value = serde_json::from_str(&osd_variables(nodes))?;
-    osds["pve_ceph_osds"][nodes[2].name()] = json!([disk(nodes[2], 2)]);
+    let mut base_variables: Value = serde_json::from_str(&osd_variables(nodes))?;
+    base_variables["pve_ceph_osds"][nodes[2].name()] = json!([disk(nodes[2], 2)]);
     let too_few_hosts = ctx
         .play("ceph.yml", "too-few")
-        .args(["-e", &merged(osds.clone(), &json!({"pve_ceph_drain": "pve3,pve4"}))])
+        .args(["-e", &merged(base_variables.clone(), &json!({"pve_ceph_drain": "pve3,pve4"}))])
         .run()?;
     ensure_refused(&too_few_hosts, &["ceph-hosts"])?;
     let run =
         ctx.play("remove.yml", "remove-too-early").args(["-e", &format!("pve_remove={last_node}")]).run()?;
     ensure_refused(&run, &["ceph-services", "pve_ceph_drain=pve4"])?;
 
-    let variables = merged(osds.clone(), &json!({ "pve_ceph_drain": last_node.name() }));
+    let variables = merged(base_variables.clone(), &json!({ "pve_ceph_drain": last_node.name() }));
     run_and_kill(ctx, last_node, 1, "drain-killed", &variables)?;
     ctx.play("ceph.yml", "drain").args(["-e", &variables]).succeed()?;
     await_ceph_healthy(ctx, nodes[0])?;
@@ -124,15 +124,15 @@ fn drain(ctx: &ScenarioContext<'_>, nodes: &[Node]) -> Result<()> {
     ctx.play("remove.yml", "remove").args(["-e", &format!("pve_remove={last_node}")]).succeed()?;
     ctx.lab.reset(&[last_node])?;
     ctx.site("again", &QUICK_ARGS)?;
-    ctx.play("ceph.yml", "again").args(["-e", &osds.to_string()]).succeed()?;
+    ctx.play("ceph.yml", "again").args(["-e", &base_variables.to_string()]).succeed()?;
     ensure_eq("OSDs", &"4", &ctx.sh(last_node, "ceph osd ls | wc -l")?.trim())?;
 
     // A single OSD can be drained by specifying its name.
     let id = ctx.sh(last_node, &format!("ceph osd ls-tree {last_node}"))?;
-    if let Some(disks) = osds["pve_ceph_osds"].as_object_mut() {
+    if let Some(disks) = base_variables["pve_ceph_osds"].as_object_mut() {
         disks.remove(&last_node.name());
     }
-    let variables = merged(osds, &json!({ "pve_ceph_drain": format!("osd.{}", id.trim()) }));
+    let variables = merged(base_variables, &json!({ "pve_ceph_drain": format!("osd.{}", id.trim()) }));
     ctx.play("ceph.yml", "drain-osd").args(["-e", &variables]).succeed()?;
     ensure_eq("OSDs", &"3", &ctx.sh(last_node, "ceph osd ls | wc -l")?.trim())
 }

@@ -20,14 +20,14 @@ use crate::lab::Node;
 pub(super) const SCENARIOS: &[Scenario] = &[
     Scenario {
         name: "ceph-next",
-        description: "Ceph 18 is upgraded to 20 under load and killed in each phase; no data is lost or falls below min_size; \
-             the keys are replaced",
+        description: "an upgrade from Ceph 18 to 20 under load is killed in each phase; no data is lost or falls below \
+             min_size; the keys are replaced",
         run: upgrade_under_load,
     },
     Scenario {
         name: "ceph-20",
-        description: "ceph, check, report, monitoring, maintenance and update work with Ceph 20; too few nodes are reported \
-             immediately",
+        description: "ceph, check, report, monitoring, maintenance and update work with Ceph 20; a shortage of nodes is \
+             reported immediately",
         run: routine_playbooks,
     },
 ];
@@ -58,45 +58,45 @@ import hashlib, json, os, rados, sys, threading, time
 def content(number):
     return hashlib.sha256(str(number).encode()).digest() * 128
 
-def ask(prefix, **more):
-    code, text, why = cluster.mon_command(json.dumps({"prefix": prefix, "format": "json", **more}), b"")
-    assert code == 0, why
+def query(prefix, **args):
+    code, text, error = cluster.mon_command(json.dumps({"prefix": prefix, "format": "json", **args}), b"")
+    assert code == 0, error
     return json.loads(text)
 
 def watch():
     while not os.path.exists("/root/stop"):
-        seen["states"] |= {state["state_name"] for state in ask("status")["pgmap"].get("pgs_by_state", [])}
+        stats["states"] |= {state["state_name"] for state in query("status")["pgmap"].get("pgs_by_state", [])}
         time.sleep(1)
 
 with rados.Rados(conffile="/etc/ceph/ceph.conf") as cluster, cluster.open_ioctx("ceph-vm") as pool:
     if sys.argv[1] == "write":
-        seen = {"epoch": ask("osd dump")["epoch"], "count": 0, "longest": 0, "states": set()}
+        stats = {"epoch": query("osd dump")["epoch"], "count": 0, "longest": 0, "states": set()}
         watcher = threading.Thread(target=watch)
         watcher.start()
         while not os.path.exists("/root/stop"):
-            began = time.monotonic()
-            pool.write_full(f"written{seen['count']}", content(seen["count"]))
-            seen.update(count=seen["count"] + 1, longest=max(seen["longest"], time.monotonic() - began))
+            start = time.monotonic()
+            pool.write_full(f"written{stats['count']}", content(stats["count"]))
+            stats.update(count=stats["count"] + 1, longest=max(stats["longest"], time.monotonic() - start))
             assert watcher.is_alive() or os.path.exists("/root/stop")
             time.sleep(0.2)
         watcher.join()
         with open("/root/written", "w") as file:
-            json.dump(seen, file, default=sorted)
+            json.dump(stats, file, default=sorted)
     else:
         with open("/root/written") as file:
-            seen = json.load(file)
-        wrong = [n for n in range(seen["count"]) if pool.read(f"written{n}", 8192) != content(n)]
-        assert seen["count"] > 100 and not wrong, (seen, wrong)
+            stats = json.load(file)
+        wrong = [n for n in range(stats["count"]) if pool.read(f"written{n}", 8192) != content(n)]
+        assert stats["count"] > 100 and not wrong, (stats, wrong)
     if sys.argv[1] == "read":
         # The state "peered" means fewer replicas than min_size.
-        assert not [state for state in seen["states"] if {"peered", "down", "incomplete"} & set(state.split("+"))], seen
-        maps = [ask("osd dump", epoch=epoch) for epoch in range(seen["epoch"], ask("osd dump")["epoch"] + 1)]
-        fewest = min(sum(osd["up"] for osd in one["osds"]) for one in maps)
-        assert fewest == 2, f"{fewest} of 3 OSDs were up at the worst moment"
-        print(f"{seen['count']} objects are right; the longest write took {seen['longest']:.0f} s; {len(maps)} maps of OSDs")
+        assert not [state for state in stats["states"] if {"peered", "down", "incomplete"} & set(state.split("+"))], stats
+        maps = [query("osd dump", epoch=epoch) for epoch in range(stats["epoch"], query("osd dump")["epoch"] + 1)]
+        fewest = min(sum(osd["up"] for osd in osd_map["osds"]) for osd_map in maps)
+        assert fewest == 2, f"the minimum number of OSDs up was {fewest}, expected 2 of 3"
+        print(f"{stats['count']} objects intact; slowest write: {stats['longest']:.0f} s; {len(maps)} OSD maps checked")
 "#;
 
-/// Configures a Ceph package source on the nodes, named like those of Proxmox. The source for Reef is empty.
+/// Configures a Ceph package source on the nodes, following Proxmox's naming scheme. The source for Reef is empty.
 fn set_package_source(ctx: &ScenarioContext<'_>, nodes: &[Node], release: &str) -> Result<()> {
     ctx.sh(nodes[0], &format!("mkdir -p {MIRROR}/ceph-reef; : >{MIRROR}/ceph-reef/Packages"))?;
     let source = format!("echo 'deb [trusted=yes] file:{MIRROR}/ceph-{release} ./' >ceph.list");
@@ -169,7 +169,7 @@ fn upgrade_under_load(ctx: &ScenarioContext<'_>) -> Result<()> {
     ctx.lab.down(false)
 }
 
-/// Ceph 20 reports the keys of Ceph 18 as an error. Verifies that check.yml reports them and that ceph.yml replaces
+/// Ceph 20 reports keys created by Ceph 18 as an error. Verifies that check.yml reports them and that ceph.yml replaces
 /// them.
 fn replace_old_keys(ctx: &ScenarioContext<'_>, nodes: &[Node]) -> Result<()> {
     let (first, client) = (nodes[0], nodes[2]);
@@ -219,7 +219,7 @@ fn replace_old_keys(ctx: &ScenarioContext<'_>, nodes: &[Node]) -> Result<()> {
     ensure_outcome(&replace_keys("clients-refreshed", &[])?, true, &["All keys have been replaced"])?;
     ensure!(!has_old_key(), "the old key still works");
     ctx.sh(client, "python3 /root/client.py compare")?;
-    // The rotating service keys expire within hours. The wait for health also verifies that no noout flag is left.
+    // The rotating service keys expire within hours. Waiting for HEALTH_OK also verifies that noout was cleared.
     ctx.sh(first, "ceph health mute AUTH_INSECURE_ROTATING_SERVICE_KEY_TYPE")?;
     await_ceph_healthy(ctx, first)
 }
@@ -309,7 +309,7 @@ fn assert_runs_ceph_20(ctx: &ScenarioContext<'_>, node: Node) -> Result<()> {
 fn assert_metrics(ctx: &ScenarioContext<'_>, host: Node) -> Result<()> {
     let rules = ctx.project.path("collection/roles/monitoring/files/sddc_pve_ceph.rules.yml");
     let rules = std::fs::read_to_string(rules)?;
-    let tokens = rules.split(|letter: char| !letter.is_ascii_alphanumeric() && !"_:".contains(letter));
+    let tokens = rules.split(|c: char| !c.is_ascii_alphanumeric() && !"_:".contains(c));
     let names: BTreeSet<&str> = tokens.filter(|token| token.starts_with("ceph_")).collect();
     let api = "curl --silent http://127.0.0.1:9090/api/v1";
     ctx.wait_until(host, &format!("{api}/label/__name__/values | grep -q ceph_osd_numpg"))?;

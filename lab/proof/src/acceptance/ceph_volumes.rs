@@ -55,8 +55,8 @@ fn volumes(ctx: &ScenarioContext<'_>) -> Result<()> {
 
     typed_by(ctx, "volumes", |command| machine.sh(command))?;
 
-    let id = machine.sh("ceph fsid")?;
-    play("ceph.yml", "end", &json!({ "pve_ceph_destroy": id.trim() }))?;
+    let fsid = machine.sh("ceph fsid")?;
+    play("ceph.yml", "end", &json!({ "pve_ceph_destroy": fsid.trim() }))?;
     let leftovers =
         machine.sh("lvs --noheadings; pvs --noheadings; dmsetup ls --target crypt | sed '/^No devices/d'")?;
     ensure_eq("volumes", &"", &leftovers.trim())?;

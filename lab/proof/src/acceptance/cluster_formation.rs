@@ -213,8 +213,8 @@ pub fn no_second_cluster(ctx: &ScenarioContext<'_>) -> Result<()> {
     assert_no_cluster("a run without pve3")?;
     ctx.lab.start(nodes[2])?;
 
-    // The cluster exists, one member is down, and a fourth node is to join. It must neither be admitted nor create a
-    // second cluster.
+    // The cluster exists, one member is down, and a fourth node is about to join. It must neither be admitted nor
+    // create a second cluster.
     ctx.form(&nodes)?;
     ctx.lab.up(4)?;
     ctx.lab.kill(nodes[2])?;
@@ -242,7 +242,7 @@ impl NodeSet<'_> {
 /// Waits until corosync on the node reports `count` members.
 pub fn await_members(ctx: &ScenarioContext<'_>, node: Node, count: usize) -> Result<()> {
     let condition = format!(
-        "said=$(corosync-quorumtool -s); echo \"$said\"; echo \"$said\" | grep -q '^Nodes: *{count}$'"
+        "out=$(corosync-quorumtool -s); echo \"$out\"; echo \"$out\" | grep -q '^Nodes: *{count}$'"
     );
     ctx.wait_until(node, &condition)?;
     // pmxcfs is notified a moment later. The file modes in /etc/pve then show whether there is quorum.

@@ -1,8 +1,8 @@
 //! Scenarios with two concurrent controllers: both run on the same fresh nodes, both create a cluster of the same name,
 //! or one joins a node while the other removes a node or resets the cluster.
 //!
-//! One controller wins, and the other attaches or reports the conflict. There is never a second cluster, and no member
-//! loses quorum.
+//! One controller wins, and the other attaches to the running operation or reports the conflict. There is never a
+//! second cluster, and no member loses quorum.
 
 use anyhow::{Result, ensure};
 use serde_json::{Value, json};
@@ -138,7 +138,7 @@ fn joined_twice(ctx: &ScenarioContext<'_>) -> Result<()> {
     Ok(())
 }
 
-/// pve4 joins while pve3 is being removed. Each operation starts slightly ahead of the other once.
+/// pve4 joins while pve3 is being removed. Both start orders are tested.
 fn joined_and_removed(ctx: &ScenarioContext<'_>) -> Result<()> {
     for (join_delay, removal_delay) in [(0.0, 3.0), (4.0, 0.0)] {
         let nodes = ctx.fresh(4)?;

@@ -1,5 +1,5 @@
-//! Tests concurrent joins: user-written plays in which all nodes join at the same time, as Ansible runs any task, and
-//! nodes that join concurrently without a play.
+//! Tests concurrent joins: user-written plays in which all nodes join at the same time (Ansible's default for any
+//! task), and nodes that join concurrently without a play.
 
 use std::fs;
 use std::path::Path;
@@ -34,8 +34,8 @@ pub const SCENARIOS: &[Scenario] = &[
     },
     Scenario {
         name: "together-exited",
-        description: "a join whose corosync exits reports the cause and is removed from the node list; the same play then \
-             joins the node",
+        description: "if corosync exits during a join, the cause is reported and the node is removed from the node list; the \
+             same play then joins the node",
         run: corosync_exits,
     },
 ];
@@ -60,7 +60,7 @@ fn play<'a>(ctx: &ScenarioContext<'a>, playbook: impl AsRef<Path>, label: &str) 
         .args(["-e".to_owned(), format!("root_password={PASSWORD}")])
 }
 
-/// Verifies that the nodes form one cluster over one link, with no leftovers of a join lock or a credential.
+/// Verifies that the nodes form one cluster over one link, and that no join lock or credential is left behind.
 fn ensure_formed(ctx: &ScenarioContext<'_>, nodes: &[Node]) -> Result<()> {
     independent_check::await_healthy(&ctx.lab, nodes, 1)?;
     let list_leftovers =
@@ -170,14 +170,14 @@ fn corosync_exits(ctx: &ScenarioContext<'_>) -> Result<()> {
         };
         // Occasionally corosync accepts the old version and the node joins, so try several times.
         let mut attempts = (0..4).map(|_| join_with_outdated_config());
-        let failed = attempts.find(|run| !run.as_ref().is_ok_and(|run| run.is_success));
-        let failed = failed.with_context(|| format!("{method}: corosync never exited"))??.messages();
+        let failed_run = attempts.find(|run| !run.as_ref().is_ok_and(|run| run.is_success));
+        let messages = failed_run.with_context(|| format!("{method}: corosync never exited"))??.messages();
         for fragment in
             ["corosync has exited", "different than my config version", "all changes were rolled back"]
         {
             ensure!(
-                failed.contains(fragment),
-                "{method}: the failure message does not contain {fragment:?}: {failed}"
+                messages.contains(fragment),
+                "{method}: the failure message does not contain {fragment:?}: {messages}"
             );
         }
         let conf = ctx.sh(nodes[0], "cat /etc/pve/corosync.conf")?;

@@ -90,9 +90,9 @@ pub fn run_concurrently(ctx: &ScenarioContext<'_>, specs: &[ConcurrentRun]) -> R
     });
     let runs = runs.into_iter().collect::<Result<Vec<_>>>()?;
     for (spec, run) in specs.iter().zip(&runs) {
-        let output = run.messages();
+        let messages = run.messages();
         let verdict =
-            if run.is_success { "succeeded".to_owned() } else { format!("failed: {}", first_line(&output)) };
+            if run.is_success { "succeeded".to_owned() } else { format!("failed: {}", first_line(&messages)) };
         println!(
             "  {}: {:.1} s, {} changes, {verdict}",
             spec.label,
@@ -102,11 +102,11 @@ pub fn run_concurrently(ctx: &ScenarioContext<'_>, specs: &[ConcurrentRun]) -> R
         for fragment in FORBIDDEN_OUTPUT {
             ensure!(
                 !run.output.contains(fragment),
-                "the output of {} contains {fragment:?}: {output}",
+                "the output of {} contains {fragment:?}: {messages}",
                 spec.label
             );
         }
-        ensure!(run.is_success || !output.is_empty(), "{} failed without a message", spec.label);
+        ensure!(run.is_success || !messages.is_empty(), "{} failed without a message", spec.label);
     }
     Ok(runs)
 }
@@ -270,14 +270,14 @@ mod tests {
             problems_in(&[MEMBER, MEMBER, standalone])
         );
         assert!(problems_in(&[standalone, standalone]).is_empty());
-        let reported = |texts: &[&str], fragment: &str| {
+        let is_reported = |texts: &[&str], fragment: &str| {
             problems_in(texts).iter().any(|problem| problem.contains(fragment))
         };
-        assert!(reported(&[MEMBER, &MEMBER.replace("aa", "ee")], "corosync/authkey"));
-        assert!(reported(&[MEMBER, &MEMBER.replace("cc", "ee")], "pve-root-ca"));
-        assert!(reported(&[MEMBER, &MEMBER.replace("nodeid: 2", "nodeid: 1")], "twice"));
-        assert!(reported(&[MEMBER, &MEMBER.replace("Yes", "No")], "not quorate"));
-        assert!(reported(&[MEMBER, MEMBER, MEMBER], "3 nodes have cluster state"));
-        assert!(reported(&[MEMBER, "corosync/authkey aa  -\n"], "is missing"));
+        assert!(is_reported(&[MEMBER, &MEMBER.replace("aa", "ee")], "corosync/authkey"));
+        assert!(is_reported(&[MEMBER, &MEMBER.replace("cc", "ee")], "pve-root-ca"));
+        assert!(is_reported(&[MEMBER, &MEMBER.replace("nodeid: 2", "nodeid: 1")], "twice"));
+        assert!(is_reported(&[MEMBER, &MEMBER.replace("Yes", "No")], "not quorate"));
+        assert!(is_reported(&[MEMBER, MEMBER, MEMBER], "3 nodes have cluster state"));
+        assert!(is_reported(&[MEMBER, "corosync/authkey aa  -\n"], "is missing"));
     }
 }

@@ -1,5 +1,4 @@
-//! A controller that runs in a container of the node image, with its own version of ansible-core. This file is
-//! independent of the playbooks that are run.
+//! A controller that runs in a container of the node image, with its own version of ansible-core.
 
 use std::fs;
 use std::path::PathBuf;

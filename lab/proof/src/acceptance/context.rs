@@ -311,7 +311,7 @@ pub fn ensure_refused(run: &Run, fragments: &[&str]) -> Result<()> {
     Ok(())
 }
 
-/// Returns whether the product reports that it gave up on a wait as long as a task's `timeout`.
+/// Returns whether the output reports a wait that timed out after more than `SHORT_WAIT_SECONDS`.
 pub fn has_timed_out(output: &str) -> bool {
     let text = output.split_whitespace().collect::<Vec<_>>().join(" ");
     let seconds =
@@ -321,15 +321,15 @@ pub fn has_timed_out(output: &str) -> bool {
 
 /// Verifies that the run failed with all the given fragments in its output. A timeout is accepted as the cause.
 pub fn ensure_failed(run: &Run, fragments: &[&str]) -> Result<()> {
-    let output = run.messages();
+    let messages = run.messages();
     ensure!(!run.is_success, "the run succeeded, but was expected to fail");
     // If there are several reasons, they are printed above the failure message.
     let full_output = run.output.to_lowercase();
     for fragment in fragments {
         // The output contains JSON strings, in which quotes are escaped.
-        let is_shown = output.to_lowercase().contains(&fragment.to_lowercase())
+        let is_shown = messages.to_lowercase().contains(&fragment.to_lowercase())
             || full_output.contains(&fragment.to_lowercase().replace('"', "\\\""));
-        ensure!(is_shown, "the failure message does not contain {fragment:?}: {output}");
+        ensure!(is_shown, "the failure message does not contain {fragment:?}: {messages}");
     }
     Ok(())
 }

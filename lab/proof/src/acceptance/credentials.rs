@@ -14,7 +14,7 @@ const CLUSTER: &str = "sddc-cluster";
 /// A public key for which no private key is known.
 const SAMPLE_KEY: &str = "AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA=";
 /// Shell command that lists any credential leftovers on a node. The lock of a killed controller is excluded, because it
-/// expires at the time that it records.
+/// records its own expiry time.
 const FIND_LEFTOVERS: &str = "grep -l 'sddc-pve-token-' /etc/pve/priv/authorized_keys; \
     find /etc/pve/priv/sddc-pve /var/lib/sddc-pve/token-key.json /var/lib/sddc-pve/asker-key.json \
     /var/lib/sddc-pve/issuing /run/sddc-pve -type f ! -name '*.lock' ! -name claim \
@@ -67,7 +67,7 @@ pub fn token(ctx: &ScenarioContext<'_>) -> Result<()> {
     ctx.lab.up(4)?;
     let all_nodes = Node::first(4);
     let joiner = all_nodes[3];
-    // Provide the binary that would be part of the image of a node that joins on its first boot.
+    // A node that joins on its first boot would have the binary in its image, so install the binary here.
     ctx.play("site.yml", "prepare").args(["--check"]).run()?;
     let binary_path = ctx.sh(joiner, "find /root/.ansible -type f -name pve | head -1")?;
     let token_text = issue_token(ctx, nodes[1], "alone", json!({ "node": joiner.name() }))?;
@@ -178,7 +178,7 @@ fn race(
     };
     let mut responses = send_all()?;
     // On a busy host, twenty concurrent requests can interrupt the communication between the two members. Requests that
-    // were refused for lack of quorum have not spent the token, so they are repeated.
+    // were refused for lack of quorum have not used up the token, so they are repeated.
     for _ in 0..3 {
         if !responses.lines().all(|line| line.contains("quorum")) {
             break;

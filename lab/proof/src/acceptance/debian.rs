@@ -16,7 +16,7 @@ use crate::lab::{LINKS, Node};
 
 pub(super) const SCENARIOS: &[Scenario] = &[Scenario {
     name: "debian",
-    description: "plain Debian servers become a cluster; a server that a package or a reboot makes unreachable rolls back, \
+    description: "plain Debian servers become a cluster; a server rolls back if a package or a reboot makes it unreachable, \
          and a killed run resumes",
     run: rented_servers,
 }];

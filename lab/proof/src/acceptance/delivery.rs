@@ -51,8 +51,8 @@ fn compare(ctx: &ScenarioContext<'_>, methods: &[Method]) -> Result<()> {
     let nodes = prepare_nodes(ctx)?;
     let mut reference: Option<Map<String, Value>> = None;
     for (method, environment) in methods.iter().copied() {
-        let (run, rows) = play(ctx, method, &test_tasks(), environment)?;
-        assert_results(&rows, &run).with_context(|| format!("with the delivery method {method}"))?;
+        let (run, results) = play(ctx, method, &test_tasks(), environment)?;
+        assert_results(&results, &run).with_context(|| format!("with the delivery method {method}"))?;
         let cached_count = ctx.sh(nodes[0], &format!("ls -d {CACHE} 2>/dev/null | wc -l"))?;
         ensure!(
             cached_count.trim() == "1",
@@ -61,9 +61,9 @@ fn compare(ctx: &ScenarioContext<'_>, methods: &[Method]) -> Result<()> {
             nodes[0]
         );
         match &reference {
-            None => reference = Some(rows),
+            None => reference = Some(results),
             Some(reference) => {
-                assert_equal(reference, &rows).with_context(|| format!("the results with {method} differ"))?
+                assert_equal(reference, &results).with_context(|| format!("the results with {method} differ"))?
             }
         }
     }
@@ -228,35 +228,35 @@ fn test_tasks() -> Vec<(&'static str, Value)> {
 }
 
 /// Verifies the expected result of each task, which does not depend on the delivery method.
-fn assert_results(rows: &Map<String, Value>, run: &Run) -> Result<()> {
-    let node = |row: &str| rows[row]["info"]["node"].as_str().unwrap_or_default().to_owned();
-    for row in ["root", "no_log", "async", "once", "environment", "other_tmp", "text"] {
-        ensure!(rows[row]["failed"] == false, "{row} failed: {}", rows[row]);
-        ensure_eq(row, &"pve1".to_owned(), &node(row))?;
+fn assert_results(results: &Map<String, Value>, run: &Run) -> Result<()> {
+    let node = |name: &str| results[name]["info"]["node"].as_str().unwrap_or_default().to_owned();
+    for name in ["root", "no_log", "async", "once", "environment", "other_tmp", "text"] {
+        ensure!(results[name]["failed"] == false, "{name} failed: {}", results[name]);
+        ensure_eq(name, &"pve1".to_owned(), &node(name))?;
     }
     ensure_eq("delegated", &"pve2".to_owned(), &node("delegated"))?;
     ensure_eq(
         "run_once result on the other node",
         &"pve1",
-        &rows["once_elsewhere"]["info"]["node"].as_str().unwrap_or_default(),
+        &results["once_elsewhere"]["info"]["node"].as_str().unwrap_or_default(),
     )?;
-    ensure!(rows["check"]["changed"] == true, "check mode does not predict a change: {}", rows["check"]);
-    ensure!(rows["check"].get("diff").is_none(), "the result contains a diff that was not requested");
-    ensure!(!rows["diff"]["diff"].is_null(), "the result contains no diff: {}", rows["diff"]);
-    let user = |row: &str| rows[row]["checks"][0]["finding"].as_str().unwrap_or_default().to_owned();
-    for row in ["as_root", "sudo", "sudo_password"] {
-        ensure_eq(row, &"runs as root".to_owned(), &user(row))?;
+    ensure!(results["check"]["changed"] == true, "check mode does not predict a change: {}", results["check"]);
+    ensure!(results["check"].get("diff").is_none(), "the result contains a diff that was not requested");
+    ensure!(!results["diff"]["diff"].is_null(), "the result contains no diff: {}", results["diff"]);
+    let user = |name: &str| results[name]["checks"][0]["finding"].as_str().unwrap_or_default().to_owned();
+    for name in ["as_root", "sudo", "sudo_password"] {
+        ensure_eq(name, &"runs as root".to_owned(), &user(name))?;
     }
-    for row in ["become_other", "sudo_other"] {
-        ensure!(user(row).starts_with("runs as user ID 1"), "{row}: {}", rows[row]);
+    for name in ["become_other", "sudo_other"] {
+        ensure!(user(name).starts_with("runs as user ID 1"), "{name}: {}", results[name]);
     }
-    let loop_results = rows["loop"]["results"].as_array().map_or(0, Vec::len);
+    let loop_results = results["loop"]["results"].as_array().map_or(0, Vec::len);
     ensure_eq("number of loop results", &2, &loop_results)?;
-    assert_fails_with(&rows["unknown"], &["Unsupported parameters", "tiemout", "timeout"])?;
-    assert_fails_with(&rows["secret"], &["nodeid", "unable to convert to int"])?;
+    assert_fails_with(&results["unknown"], &["Unsupported parameters", "tiemout", "timeout"])?;
+    assert_fails_with(&results["secret"], &["nodeid", "unable to convert to int"])?;
     for secret in [SECRET, SUDO_PASSWORD] {
         ensure!(!run.output.contains(secret), "the output contains a secret");
-        ensure!(!rows["secret"].to_string().contains(secret), "the result contains a secret");
+        ensure!(!results["secret"].to_string().contains(secret), "the result contains a secret");
     }
     ensure!(run.output.contains("no_log: true"), "the output does not mention that no_log hides a result");
     Ok(())
@@ -267,63 +267,63 @@ fn assert_results(rows: &Map<String, Value>, run: &Run) -> Result<()> {
 fn play(
     ctx: &ScenarioContext<'_>,
     label: &str,
-    rows: &[(&'static str, Value)],
+    named_tasks: &[(&'static str, Value)],
     environment: &[(&str, &str)],
 ) -> Result<(Run, Map<String, Value>)> {
     let file = ctx.dir().join(format!("{label}.json"));
-    let variable_name = |row: &str| format!("row_{row}");
-    let mut tasks: Vec<Value> = rows
+    let variable_name = |name: &str| format!("row_{name}");
+    let mut tasks: Vec<Value> = named_tasks
         .iter()
-        .map(|(row, task)| {
+        .map(|(name, task)| {
             merged(
                 task.clone(),
-                json!({ "name": row, "register": variable_name(row), "ignore_errors": true }),
+                json!({ "name": name, "register": variable_name(name), "ignore_errors": true }),
             )
         })
         .collect();
-    let mut results: Vec<String> =
-        rows.iter().map(|(row, _)| format!("'{row}': {}", variable_name(row))).collect();
-    if rows.iter().any(|(row, _)| *row == "once") {
-        results.push("'once_elsewhere': hostvars.pve2.row_once".to_owned());
+    let mut entries: Vec<String> =
+        named_tasks.iter().map(|(name, _)| format!("'{name}': {}", variable_name(name))).collect();
+    if named_tasks.iter().any(|(name, _)| *name == "once") {
+        entries.push("'once_elsewhere': hostvars.pve2.row_once".to_owned());
     }
     tasks.push(json!({
         "name": "Save the results",
         "ansible.builtin.copy": {
-            "content": format!("{{{{ {{{}}} | to_json }}}}", results.join(", ")),
+            "content": format!("{{{{ {{{}}} | to_json }}}}", entries.join(", ")),
             "dest": file.display().to_string(),
             "mode": "0600",
         },
         "delegate_to": "localhost", "connection": "local", "run_once": true, "no_log": true, "diff": false,
         "vars": { "ansible_python_interpreter": "{{ ansible_playbook_python }}" },
     }));
-    let hosts = if rows.len() > 1 { "pve1,pve2" } else { "pve1" };
+    let hosts = if named_tasks.len() > 1 { "pve1,pve2" } else { "pve1" };
     let plays = json!([{ "hosts": hosts, "gather_facts": false, "tasks": tasks }]);
     let run = ctx.tasks_with_env(label, plays, &["-vv"], environment)?;
     ensure!(run.is_success, "the playbook {label} failed: {}", run.messages());
     let text = std::fs::read_to_string(&file).with_context(|| format!("cannot read {}", file.display()))?;
     match serde_json::from_str(&text)? {
-        Value::Object(rows) => Ok((run, rows)),
+        Value::Object(results) => Ok((run, results)),
         other => bail!("{}: {other}", file.display()),
     }
 }
 
 /// Runs a single task on the first node and returns its result.
 fn run_one(ctx: &ScenarioContext<'_>, label: &str, task: &Value) -> Result<Value> {
-    let (_, mut rows) = play(ctx, label, &[("only", task.clone())], &[])?;
-    rows.remove("only").context("the result of the task is missing")
+    let (_, mut results) = play(ctx, label, &[("only", task.clone())], &[])?;
+    results.remove("only").context("the result of the task is missing")
 }
 
 /// Verifies that two sets of results are equal, apart from volatile fields such as durations and the result file of an
 /// asynchronous job.
 pub fn assert_equal(first: &Map<String, Value>, second: &Map<String, Value>) -> Result<()> {
-    for (row, value) in first {
-        let (first_result, second_result) = (normalise(value), normalise(&second[row]));
-        ensure!(first_result == second_result, "{row}:\n{first_result}\n{second_result}");
+    for (name, value) in first {
+        let (first_result, second_result) = (normalise(value), normalise(&second[name]));
+        ensure!(first_result == second_result, "{name}:\n{first_result}\n{second_result}");
     }
     Ok(())
 }
 
-/// Removes the fields that differ between any two runs from a result.
+/// Returns the result without the fields that vary between runs.
 pub fn normalise(value: &Value) -> Value {
     // Join keys and probe keys are generated for each run, and link latencies vary.
     const VOLATILE_FIELDS: [&str; 13] = [
@@ -360,7 +360,8 @@ pub fn normalise(value: &Value) -> Value {
     }
 }
 
-/// Removes the figures that vary between runs from a message: free disk space, and the number and duration of attempts.
+/// Returns the message without the figures that vary between runs: free disk space, and the number and duration of
+/// attempts.
 fn normalise_text(text: &str) -> Option<String> {
     if let Some((_, directory)) = text.split_once(" MiB left on ") {
         return Some(format!("free space on {directory}"));
@@ -370,7 +371,8 @@ fn normalise_text(text: &str) -> Option<String> {
     Some(format!("{before} after attempts (timeout {limit}"))
 }
 
-/// Returns whether a field holds only the warning that Ansible emits when its own mechanism becomes another user.
+/// Returns whether a field holds only the warning that Ansible emits when it delivers a module itself and `become`
+/// switches to another user.
 fn is_become_warning(key: &str, value: &Value) -> bool {
     let is_world_readable =
         |warning: &Value| warning.as_str().is_some_and(|text| text.contains("world-readable"));
@@ -378,10 +380,10 @@ fn is_become_warning(key: &str, value: &Value) -> bool {
 }
 
 fn assert_fails_with(result: &Value, fragments: &[&str]) -> Result<()> {
-    let output = result["msg"].as_str().unwrap_or_default();
+    let msg = result["msg"].as_str().unwrap_or_default();
     ensure!(result["failed"] == true, "the task did not fail: {result}");
     for fragment in fragments {
-        ensure!(output.contains(fragment), "the error does not contain {fragment:?}: {output}");
+        ensure!(msg.contains(fragment), "the error does not contain {fragment:?}: {msg}");
     }
     Ok(())
 }
@@ -399,13 +401,13 @@ mod tests {
 
     #[test]
     fn results_are_compared_without_durations() {
-        let rows = |seconds: f64, node: &str| {
-            let row =
+        let results = |seconds: f64, node: &str| {
+            let result =
                 json!({ "elapsed": seconds, "steps": [{ "elapsed": seconds, "name": "a" }], "node": node });
-            Map::from_iter([("row".to_owned(), row)])
+            Map::from_iter([("row".to_owned(), result)])
         };
-        assert!(assert_equal(&rows(0.1, "pve1"), &rows(0.2, "pve1")).is_ok());
-        let error = assert_equal(&rows(0.1, "pve1"), &rows(0.1, "pve2")).unwrap_err().to_string();
+        assert!(assert_equal(&results(0.1, "pve1"), &results(0.2, "pve1")).is_ok());
+        let error = assert_equal(&results(0.1, "pve1"), &results(0.1, "pve2")).unwrap_err().to_string();
         assert!(error.starts_with("row:"), "{error}");
     }
 

@@ -37,7 +37,7 @@ pub(super) const SCENARIOS: &[Scenario] = &[
     },
     Scenario {
         name: "quorum-lost",
-        description: "two of five nodes continue without the others, but refuse to while one of those still responds",
+        description: "two of five nodes continue without the other three, but only once none of those three responds",
         run: quorum_lost,
     },
     Scenario {

@@ -362,9 +362,9 @@ impl<'s, 'a> Reader<'s, 'a> {
         let generated = fs::read_to_string(self.user.home().join("hosts.ini")).context("hosts.ini")?;
         let mut text = String::new();
         for line in generated.lines() {
-            let is_host = ["; [qnetd]", "; qnetd1 ", "; [monitoring]", "; monitor1 "];
-            let is_host = is_host.iter().any(|prefix| line.starts_with(prefix));
-            text += &format!("{}\n", if is_host { &line[2..] } else { line });
+            let prefixes = ["; [qnetd]", "; qnetd1 ", "; [monitoring]", "; monitor1 "];
+            let should_uncomment = prefixes.iter().any(|prefix| line.starts_with(prefix));
+            text += &format!("{}\n", if should_uncomment { &line[2..] } else { line });
             if line == "node3" {
                 let extra_numbers = 4..=self.nodes.len();
                 text.extend(extra_numbers.map(|number| format!("node{number}\n")));
@@ -458,9 +458,9 @@ mod tests {
     fn every_documented_command_is_run_by_a_scenario() {
         let pages = pages(&root()).unwrap();
         let in_blocks = pages.iter().flat_map(|page| commands(page, "ansible-playbook "));
-        let in_trouble = TROUBLESHOOTING_ROWS.iter().map(|(_, command, _)| (*command).to_owned());
-        let in_trouble = in_trouble.filter(|command| command.starts_with("ansible-playbook "));
-        let documented: BTreeSet<String> = in_blocks.chain(in_trouble).collect();
+        let in_troubleshooting = TROUBLESHOOTING_ROWS.iter().map(|(_, command, _)| (*command).to_owned());
+        let in_troubleshooting = in_troubleshooting.filter(|command| command.starts_with("ansible-playbook "));
+        let documented: BTreeSet<String> = in_blocks.chain(in_troubleshooting).collect();
         let covered = [PROVISIONING, FORMING, DAILY, CHANGES]
             .into_iter()
             .flatten()

@@ -55,8 +55,8 @@ pub fn run_all(ctx: &ScenarioContext<'_>) -> Result<()> {
         );
         modules.insert(module, tasks);
     }
-    let collection = play(ctx, "collection", &modules, false)?;
-    assert_equal(&collection, &play(ctx, "library", &modules, true)?)
+    let collection_results = play(ctx, "collection", &modules, false)?;
+    assert_equal(&collection_results, &play(ctx, "library", &modules, true)?)
         .context("the results from a role's library/ differ")?;
     let (mut count, mut refused) = (0, Vec::new());
     for (module, tasks) in &modules {
@@ -64,7 +64,7 @@ pub fn run_all(ctx: &ScenarioContext<'_>) -> Result<()> {
             let Some(name) = action(task) else { continue };
             let title = task["name"].as_str().unwrap_or(name);
             let result =
-                collection[module].get(index).with_context(|| format!("{module}: {title} has no result"))?;
+                collection_results[module].get(index).with_context(|| format!("{module}: {title} has no result"))?;
             if let Some(reason) =
                 refusal_reason(title, result).with_context(|| format!("{module}: {title}"))?
             {
@@ -103,8 +103,8 @@ fn refusal_reason(title: &str, result: &Value) -> Result<Option<String>> {
 /// Returns the examples of each module, as ansible-doc reports them.
 fn examples(ctx: &ScenarioContext<'_>) -> Result<BTreeMap<String, String>> {
     let doc = |args: &[&str]| -> Result<Value> {
-        let doc = venv::program(ctx.project, "ansible-doc").args(["--json"]).args(args);
-        let output = doc.env("ANSIBLE_COLLECTIONS_PATH", ctx.project.collections()).read()?;
+        let command = venv::program(ctx.project, "ansible-doc").args(["--json"]).args(args);
+        let output = command.env("ANSIBLE_COLLECTIONS_PATH", ctx.project.collections()).read()?;
         serde_json::from_str(&output).context("ansible-doc --json")
     };
     let listing = doc(&["--list", COLLECTION.trim_end_matches('.')])?;
@@ -125,10 +125,10 @@ fn tasks(ctx: &ScenarioContext<'_>, text: &str, nodes: &[Node]) -> Result<Vec<Va
     let mut text = text.replace(", node4]", "]").replace("count: 4", "count: 3");
     // The first node stands in for the host outside the cluster.
     text = text.replace("deploy1", &nodes[0].name());
-    for (index, node) in nodes.iter().enumerate().map(|(index, node)| (index + 1, node)) {
-        text = text.replace(&format!("node{index}"), &node.name());
+    for (number, node) in nodes.iter().enumerate().map(|(index, node)| (index + 1, node)) {
+        text = text.replace(&format!("node{number}"), &node.name());
         for link in LINKS {
-            text = text.replace(&format!("10.10.{}.2{index}", link.0 + 1), &node.address(link));
+            text = text.replace(&format!("10.10.{}.2{number}", link.0 + 1), &node.address(link));
         }
     }
     let file = ctx.dir().join("example.yml");

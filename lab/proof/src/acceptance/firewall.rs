@@ -28,8 +28,8 @@ ExecStop=iptables -w -P INPUT ACCEPT
 [Install]
 WantedBy=multi-user.target
 ";
-/// Script that imitates what pve-firewall does every ten seconds, on a node whose management network is a different
-/// one.
+/// Script that imitates what pve-firewall does every ten seconds, on a node whose management network is not the lab
+/// network.
 pub(super) const PVE_FIREWALL: &str =
     include_str!("../../../../modules/preparation/src/prepare/firewall/tests/pve-firewall.sh");
 const MANAGEMENT_IPSET: &str = "PVEFW-0-management-v4";

@@ -1,4 +1,4 @@
-//! Scenarios for operations that cost a node its quorum while HA is active on it. They are either refused or run with
+//! Scenarios for operations that make a node lose quorum while HA is active on it. They are either refused or run with
 //! HA disarmed. HA must be armed again even if the operation, the controller or the node responsible for arming it is
 //! killed.
 
@@ -23,8 +23,8 @@ const CREATE_HA_GUEST: &str = "printf 'dir: shared\\n\\tpath /srv\\n\\tshared 1\
 /// Shell command that lists the files that a node keeps while it is responsible for arming HA again.
 const LIST_LEFTOVERS: &str =
     "ls /etc/pve/priv/sddc-pve/ha-disarmed /etc/systemd/system/sddc-pve-arm-ha.* 2>/dev/null; true";
-/// The longest timer, in seconds, that is expected to arm HA by expiring. The timer that a playbook sets runs for at
-/// least six minutes.
+/// A timer that is due within this many seconds is expected to expire and arm HA. The timer that a playbook sets runs
+/// for at least six minutes.
 const SHORT_TIMER: i64 = 90;
 /// The step of a join that starts corosync, after the node's own database has been removed.
 const JOIN_STEP: usize = 6;
@@ -34,7 +34,7 @@ const RESET_STEP: usize = 3;
 pub(super) const SCENARIOS: &[Scenario] = &[
     Scenario {
         name: "ha-disarm",
-        description: "a join, a reset and a rejoin disarm HA if allowed to, and HA is armed again after a kill",
+        description: "a join, a reset and a rejoin disarm HA if allowed to, and HA is armed again even if they are killed",
         run: run_all,
     },
     Scenario {
@@ -99,7 +99,7 @@ fn assert_no_watchdog_resets(ctx: &ScenarioContext<'_>, nodes: &[Node]) -> Resul
     ctx.lab.down(false)
 }
 
-/// Without any request, the node arms HA again when the lifetime expires, and after a power loss.
+/// The node arms HA again automatically, both when the lifetime expires and after a power loss.
 fn arms_automatically(ctx: &ScenarioContext<'_>, node: Node) -> Result<()> {
     for (label, lifetime) in [("lifetime-expired", 10), ("power-lost", 3600)] {
         let args = json!({ "cluster_name": "sddc-cluster", "lifetime": lifetime });
@@ -138,7 +138,7 @@ fn reset(ctx: &ScenarioContext<'_>, nodes: &[Node]) -> Result<()> {
     await_armed(ctx, nodes[0])?;
     let run = run_and_kill(ctx, play("reset-killed").args(ALLOW_DISARM), nodes[0], "reset", RESET_STEP)?;
     ensure!(!run.is_success, "the reset succeeded although it was killed");
-    // The other node has left, so HA cannot be armed for lack of quorum until the reset is complete.
+    // The other node has left, so there is no quorum and HA cannot be armed until the reset is complete.
     play("reset-again").args(ALLOW_DISARM).succeed()?;
     nodes.iter().try_for_each(|node| {
         ensure_eq("leftover files for arming HA", &String::new(), &ctx.sh(*node, LIST_LEFTOVERS)?)
@@ -205,7 +205,8 @@ fn rejoin(ctx: &ScenarioContext<'_>, nodes: &[Node]) -> Result<()> {
     await_armed(ctx, first)
 }
 
-/// Verifies that a run was refused with the cause and the remedy. site.yml prints them in the lines above the failure.
+/// Verifies that a run was refused, and that its output shows the cause and the remedy. site.yml prints them in the
+/// lines above the failure.
 fn assert_refused_for_ha(run: &Run) -> Result<()> {
     super::context::ensure_refused(run, &["high availability is active", "pve_ha_disarm=true"])
 }

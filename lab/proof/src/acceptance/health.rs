@@ -1,4 +1,4 @@
-//! Scenario for validation: when a cluster is broken in one way, check.yml reports exactly that problem, and it reports
+//! Scenario for validation: when a cluster has a single fault, check.yml reports exactly that problem, and it reports
 //! a healthy cluster after the repair.
 
 use anyhow::{Context, Result, ensure};
@@ -60,8 +60,8 @@ const FAULTS: &[Fault] = &[
         id: "config-current",
         is_local: true,
         inject: |ctx, node| {
-            let line = "cp /etc/corosync/corosync.conf /root/kept.conf && sed -i s/token/tokem/ /etc/corosync/corosync.conf";
-            ctx.sh(node, line).map(drop)
+            let command = "cp /etc/corosync/corosync.conf /root/kept.conf && sed -i s/token/tokem/ /etc/corosync/corosync.conf";
+            ctx.sh(node, command).map(drop)
         },
         repair: |ctx, node| ctx.sh(node, "cp /root/kept.conf /etc/corosync/corosync.conf").map(drop),
     },

@@ -1,5 +1,5 @@
-//! Scenario for what a new cluster needs before it goes into use: an API token that works with community.proxmox and
-//! permits nothing more, the datacenter settings, and a check that reports guests without a backup.
+//! Scenario for what a new cluster needs before it goes into production: an API token that works with community.proxmox
+//! and permits nothing more, the datacenter settings, and a check that reports guests without a backup.
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
@@ -48,8 +48,8 @@ pub(super) fn community_proxmox_dir(ctx: &ScenarioContext<'_>) -> Result<PathBuf
         let pip = |subcommand: &str| {
             python().args(["-m", "pip", subcommand, "--quiet", "--disable-pip-version-check", "--no-deps"])
         };
-        // The `ansible` package requires a newer Python version than the community.proxmox collection, which is all
-        // that is used from it.
+        // The `ansible` package requires a newer Python version, but community.proxmox, the only part of it that is
+        // used, does not.
         let options =
             ["--only-binary=:all:", "--python-version=3.13", &format!("ansible=={ANSIBLE}"), "--dest"];
         pip("download").args(options).arg(&directory).run()?;
@@ -62,12 +62,12 @@ pub(super) fn community_proxmox_dir(ctx: &ScenarioContext<'_>) -> Result<PathBuf
 }
 
 fn example(ctx: &ScenarioContext<'_>, home: &Path) -> Result<()> {
-    let community = community_proxmox_dir(ctx)?.display().to_string();
+    let community_dir = community_proxmox_dir(ctx)?.display().to_string();
     let play = |label: &str| {
         Play::new(ctx.project, "docs/examples/site.yml", ctx.dir().join(format!("{label}.log")))
             .env("HOME", &home.display().to_string())
-            .env("PYTHONPATH", &community)
-            .env("ANSIBLE_COLLECTIONS_PATH", &format!("{}:{community}", ctx.project.collections().display()))
+            .env("PYTHONPATH", &community_dir)
+            .env("ANSIBLE_COLLECTIONS_PATH", &format!("{}:{community_dir}", ctx.project.collections().display()))
             .succeed()
     };
     let first_run = play("example")?;
@@ -132,7 +132,7 @@ fn api_tokens(ctx: &ScenarioContext<'_>, node: Node, home: &Path) -> Result<()> 
     )?;
     // Status 400 means that the request was authorised and only lacks parameters.
     ensure_eq(
-        "HTTP status for a purpose that the rotation did not specify",
+        "HTTP status for a privilege that must survive the rotation",
         &"400",
         &http_status(&new_secret, "POST", "/storage")?.trim(),
     )?;

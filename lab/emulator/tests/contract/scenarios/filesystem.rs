@@ -1,4 +1,4 @@
-//! The cluster file system (golden 40).
+//! The cluster file system (golden files in 40-pmxcfs).
 
 use crate::session::Session;
 

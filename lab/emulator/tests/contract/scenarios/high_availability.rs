@@ -1,10 +1,11 @@
-//! HA-managed containers: configuration, node maintenance, power loss, and disarming the watchdogs (golden 61).
+//! HA-managed containers: configuration, node maintenance, power loss, and disarming the watchdogs (golden files in
+//! 61-ha).
 
 use crate::session::Session;
 
 const NODES: [&str; 3] = ["pve1", "pve2", "pve3"];
 
-/// Commands that create a container on a shared storage.
+/// Commands that create a container on shared storage.
 const CREATE_GUEST: &str = "printf '\\ndir: shared\\n\\tpath /srv\\n\\tshared 1\\n' >>/etc/pve/storage.cfg
     printf 'hostname: ct100\\nrootfs: shared:100/vm-100-disk-0.raw\\n' >/etc/pve/local/lxc/100.conf";
 
@@ -20,7 +21,7 @@ pub fn maintenance(session: &mut Session<'_>) {
     session.set_delays(&NODES, false);
     session.run_ok("pve1", CREATE_GUEST);
     session.replay_in_order("61-ha/03-resources", "add-bad-sid add");
-    // The first node to run a round becomes the master.
+    // The first node whose HA daemon runs becomes the master.
     start_ha(session, "pve2");
     session.wait_until("pve1", "ha-manager status | grep -q '^master pve2'");
     start_ha(session, "pve1");

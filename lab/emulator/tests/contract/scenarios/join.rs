@@ -1,5 +1,5 @@
-//! Joining a cluster: refused joins and their leftovers, successful joins, and a repeated join on a member (golden 07
-//! to 11).
+//! Joining a cluster: refused joins and what they leave behind, successful joins, and a repeated join on a member
+//! (golden files in directories 07 to 11).
 
 use crate::session::Session;
 

@@ -1,4 +1,5 @@
-//! A three-node cluster: healthy, with one node down, without quorum, and admitting further nodes (golden 12 to 15).
+//! A three-node cluster: healthy, with one node down, without quorum, and admitting further nodes (golden files in
+//! directories 12 to 15).
 
 use crate::session::Session;
 
@@ -37,7 +38,7 @@ pub fn admission(session: &mut Session<'_>) {
 
 pub fn without_quorum(session: &mut Session<'_>) {
     session.form_cluster(&NODES);
-    // The recorded cluster had this token too, and its file appears in a listing.
+    // The recorded cluster had this API token too, and the token file appears in a directory listing.
     session.replay("12-three-nodes/token-on-cluster");
     session.backend.kill("pve3");
     session.wait_until("pve1", "grep -q '\"pve3\": { \"id\": 3, \"online\": 0' /etc/pve/.members");

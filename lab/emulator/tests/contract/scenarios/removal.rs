@@ -1,4 +1,5 @@
-//! Removing nodes, separating a node without reinstalling it, and rejoining under the same name (golden 17 to 19).
+//! Removing nodes, separating a node without reinstalling it, and rejoining under the same name (golden files in
+//! directories 17 to 19).
 
 use crate::session::Session;
 
@@ -9,7 +10,7 @@ pub fn removal(session: &mut Session<'_>) {
     session.form_cluster(&NODES);
     session.backend.kill("pve3");
     session.wait_for_quorum("pve1", 2);
-    // The transcripts in group 13 left these directories on the recorded cluster.
+    // The transcripts in 13-addnode-api left these directories on the recorded cluster.
     session.run_ok("pve1", "mkdir /etc/pve/nodes/pve8 /etc/pve/nodes/pve9");
     session.replay_in_order(directory, "before delnode-offline-success after delnode-again");
     session.replay_in_order(directory, "http-DELETE-no-csrf http-DELETE-self http-DELETE-unknown");

@@ -1,4 +1,4 @@
-//! A standalone node: its commands, files and API (golden 01, 02, 70, 80 and 81).
+//! A standalone node: its commands, files and API (golden files in directories 01, 02, 70, 80 and 81).
 
 use crate::session::{NO_STATUS, Session};
 

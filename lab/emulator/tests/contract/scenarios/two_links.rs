@@ -1,5 +1,5 @@
-//! A cluster with two links: creation, joins with wrong links, the healthy state, and one link of one node disconnected
-//! (golden 30).
+//! A cluster with two links: creation, joins with wrong links, the healthy state, and a disconnected link on one node
+//! (golden files in 30-dual-link).
 
 use crate::session::Session;
 

@@ -1,4 +1,4 @@
-//! VMs: running, pausing, migrating, shutting down, and recovery by HA (golden 70-vm).
+//! VMs: running, pausing, migrating, shutting down, and recovery by HA (golden files in 70-vm).
 
 use super::high_availability::start_ha;
 use crate::session::{HA_STEPS, Session};
@@ -32,7 +32,7 @@ pub fn commands(session: &mut Session<'_>) {
     session.run_ok("pve1", "qm migrate 200 pve3 --online");
     session.replay("70-vm/migrate/paused-offline");
     session.run_ok("pve3", "qm resume 200; qm status 200 | grep -x 'status: running'");
-    // The VM has continued to shut down after the timeout.
+    // VM 206 keeps shutting down even though the shutdown command timed out.
     session.wait_until("pve3", "qm status 206 | grep -x 'status: stopped'");
 }
 
