@@ -151,14 +151,7 @@ fn parse_line(line: &str, area: Option<&str>, previous: Option<&LongTest>) -> Re
         _ => bail!("expected `NAME SECONDS VERSION YYYY-MM-DD` or `NAME SECONDS never`"),
     };
     let seconds = seconds.parse().with_context(|| format!("{seconds:?} is not a number of seconds"))?;
-    Ok(LongTest {
-        name: name.to_owned(),
-        area: area.to_owned(),
-        predecessor,
-        seconds,
-        last_pass,
-        problem,
-    })
+    Ok(LongTest { name: name.to_owned(), area: area.to_owned(), predecessor, seconds, last_pass, problem })
 }
 
 fn is_date(text: &str) -> bool {

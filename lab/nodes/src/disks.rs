@@ -120,7 +120,9 @@ impl Disks {
         );
         let name = device(node, number).file_name().unwrap_or_default().to_owned();
         let offset_file = Path::new("/sys/block").join(name).join("loop/offset");
-        Ok(fs::read_to_string(&offset_file).with_context(|| format!("can't read {}", offset_file.display()))?.trim()
+        Ok(fs::read_to_string(&offset_file)
+            .with_context(|| format!("can't read {}", offset_file.display()))?
+            .trim()
             != "0")
     }
 

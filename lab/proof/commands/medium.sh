@@ -25,4 +25,4 @@ grep -qF -- "${command//\"/\\\"}" /root/printed
 # The ISO must point to the service, and carry the token with which the scenario's hosts fetched their answer files.
 [ "$(cat answer-auth-token)" = "$(cat /var/lib/sddc-pve/provision/token)" ]
 output=$(curl -sSk --json '{"network_interfaces": [{"link": "eno1", "mac": "52:54:00:00:00:99"}]}' "$(cat url)")
-says '^no node is to be installed on a machine with 52:54:00:00:00:99'
+says '^no node is configured for a machine with 52:54:00:00:00:99'

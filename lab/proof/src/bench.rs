@@ -82,7 +82,8 @@ pub fn run(project: &Project, args: &[String]) -> Result<()> {
     }
     let table = table(&columns);
     let conditions = conditions(project, rounds)?;
-    let is_busy = idle_samples.iter().filter(|idle| **idle >= IDLE_THRESHOLD).count() * 2 < idle_samples.len();
+    let is_busy =
+        idle_samples.iter().filter(|idle| **idle >= IDLE_THRESHOLD).count() * 2 < idle_samples.len();
     let warning = if is_busy { BUSY_WARNING } else { "" };
     let verdict = verdict(&columns) + warning;
     print!("{table}\n{verdict}\n{conditions}");

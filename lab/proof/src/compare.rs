@@ -102,7 +102,8 @@ pub fn packages(project: &Project, commit: &str) -> Result<Packages> {
         "--directory",
     ]);
     build_wheel.arg(&output_dir).env("PATH", &stub_dir).dir(&root).read()?;
-    let build_tarball = venv::program(project, "ansible-galaxy").args(["collection", "build", "--output-path"]);
+    let build_tarball =
+        venv::program(project, "ansible-galaxy").args(["collection", "build", "--output-path"]);
     build_tarball.arg(&output_dir).arg(staged).read()?;
     let artifacts = tree::list(&output_dir)?;
     let find = |extension: &str| {

@@ -72,10 +72,7 @@ pub fn problems(views: &[(Node, View)], links: u8) -> Vec<String> {
         for link in 0..links {
             let peers = view.links.get(&link).copied().unwrap_or(0);
             if peers + 1 != views.len() {
-                problems.push(format!(
-                    "link {link} of {node} reaches {peers} of {} peers",
-                    views.len() - 1
-                ));
+                problems.push(format!("link {link} of {node} reaches {peers} of {} peers", views.len() - 1));
             }
         }
         if let Some((other, digest)) = first

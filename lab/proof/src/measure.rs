@@ -162,7 +162,8 @@ fn run_site(project: &Project, method: &str) -> Result<(Duration, Vec<Step>)> {
     // Pass the variables in a file, because every user can read a command line.
     let vars_file = project.lab().join("measure.json");
     let content = json!({"pve_join_method": method, "pve_join_password": PASSWORD});
-    fs::write(&vars_file, content.to_string()).with_context(|| format!("cannot write {}", vars_file.display()))?;
+    fs::write(&vars_file, content.to_string())
+        .with_context(|| format!("cannot write {}", vars_file.display()))?;
     let play = playbook(project, "site.yml", &["-e", &format!("@{}", vars_file.display())]);
     let start = Instant::now();
     let steps = steps::timed(project, play, Cmd::run)?;
@@ -205,7 +206,8 @@ fn module_rows(
 /// Returns the CPU time and the elapsed time of a module, run without Ansible or SSH.
 fn time_module(lab: &Lab<'_>, node: Node, module: &str, args: &Value) -> Result<(Duration, Duration)> {
     lab.write(node, "/root/pve.args", &json!({ "ANSIBLE_MODULE_ARGS": args }).to_string())?;
-    let output = lab.exec_checked(node, &["bash", "-c", TIMING_SCRIPT, "run_once", &RUNS.to_string(), module])?;
+    let output =
+        lab.exec_checked(node, &["bash", "-c", TIMING_SCRIPT, "run_once", &RUNS.to_string(), module])?;
     let (runs, total) = output.trim_end().rsplit_once('\n').context("no run was timed")?;
     let durations = runs.lines().map(|line| Ok(Duration::from_micros(line.trim().parse()?)));
     let elapsed = median(durations.collect::<Result<_>>()?).context("no run was timed")?;

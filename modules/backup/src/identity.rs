@@ -27,7 +27,8 @@ pub fn difference(archived: &[u8], current: &[u8]) -> Option<&'static str> {
 
 fn uuid(config: &str) -> Option<&str> {
     let mut current_section = config.lines().take_while(|line| !line.starts_with('['));
-    current_section.find_map(|line| line.strip_prefix("smbios1:"))?
+    current_section
+        .find_map(|line| line.strip_prefix("smbios1:"))?
         .trim()
         .split(',')
         .find_map(|property| property.strip_prefix("uuid="))

@@ -52,8 +52,11 @@ impl Leftovers {
     /// Queries Ceph for the entries that it has for the lost node.
     pub fn query(node: &Node, lost_node: &str) -> anyhow::Result<Self> {
         let monitor_map = ceph_json(node, &["mon", "dump"])?;
-        let names =
-            monitor_map["mons"].as_array().into_iter().flatten().filter_map(|monitor| monitor["name"].as_str());
+        let names = monitor_map["mons"]
+            .as_array()
+            .into_iter()
+            .flatten()
+            .filter_map(|monitor| monitor["name"].as_str());
         let tree = ceph_json(node, &["osd", "tree"])?;
         let buckets = tree["nodes"].as_array().into_iter().flatten();
         let daemons = ceph::daemons_on(node, lost_node)?;
@@ -177,10 +180,6 @@ fn remove_daemon(run: &Run<'_>, kind: &str, id: &str) -> anyhow::Result<()> {
     run.node.create_private_dir(&directory)?;
     let output = pveceph(run, &[kind, "destroy", id])?;
     let still_exists = Path::new(&run.node.path(&directory)).exists();
-    ensure!(
-        !still_exists && output.is_success(),
-        "pveceph {kind} destroy failed: {}",
-        last_lines(&output)
-    );
+    ensure!(!still_exists && output.is_success(), "pveceph {kind} destroy failed: {}", last_lines(&output));
     Ok(())
 }

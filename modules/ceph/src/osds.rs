@@ -261,7 +261,8 @@ fn parse_pools(pools: &Value, rules: &Value) -> Vec<Pool> {
     };
     let domain = |id: &Value| {
         let steps = steps(id);
-        let mut choose_steps = steps.filter(|step| step["op"].as_str().is_some_and(|op| op.starts_with("choose")));
+        let mut choose_steps =
+            steps.filter(|step| step["op"].as_str().is_some_and(|op| op.starts_with("choose")));
         choose_steps.next_back().and_then(|step| step["type"].as_str()).unwrap_or_default().to_owned()
     };
     let pool = |pool: &Value| Pool {

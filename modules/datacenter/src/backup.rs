@@ -36,7 +36,9 @@ pub struct Job {
 /// Proxmox VE stores them. The `keep-` prefix is optional in the input.
 pub fn normalise_retention(input: &str) -> anyhow::Result<String> {
     let error_message = || {
-        format!("{input:?} is not a valid backup retention policy: use the form {DEFAULT_RETENTION} or keep-all=1")
+        format!(
+            "{input:?} is not a valid backup retention policy: use the form {DEFAULT_RETENTION} or keep-all=1"
+        )
     };
     let mut counts = BTreeMap::new();
     for entry in input.split(',') {

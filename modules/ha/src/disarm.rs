@@ -164,7 +164,8 @@ fn unfenced_members(node: &Node, members_while_disarmed: &BTreeSet<String>) -> a
     let (resources, guests) = (Config::read(node)?.resources, observe::all_guests(node)?);
     let has_resource = |name: &String| {
         let mut guest_ids = guests.get(name).into_iter().flatten().map(|guest| guest.vmid.to_string());
-        guest_ids.any(|vmid| resources.iter().any(|resource| resource.id == vmid && resource.is_recoverable()))
+        guest_ids
+            .any(|vmid| resources.iter().any(|resource| resource.id == vmid && resource.is_recoverable()))
     };
     let is_unfenced =
         |name: &String| conf.node(name).is_some() && !online.contains(name) && has_resource(name);
@@ -179,7 +180,9 @@ fn wait_until_disarmed(node: &Node, deadline: Deadline) -> anyhow::Result<()> {
         let armed_nodes = nodes_with_watchdog(node, &manager)?;
         Ok(match (manager.is_fully_disarmed(), armed_nodes.is_empty()) {
             (true, true) => Progress::Done(()),
-            (false, true) => Progress::Pending("the HA manager has not yet confirmed that HA is disarmed".to_owned()),
+            (false, true) => {
+                Progress::Pending("the HA manager has not yet confirmed that HA is disarmed".to_owned())
+            }
             (_, false) => Progress::Pending(format!("still active on {}", armed_nodes.join(", "))),
         })
     })

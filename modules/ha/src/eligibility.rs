@@ -61,7 +61,8 @@ impl NodeCapabilities {
         // reported here.
         let used_storages =
             config.used_storages().into_iter().filter(|id| self.is_shared(id, guest.current_node).is_some());
-        let mut missing: Vec<String> = used_storages.filter_map(|id| self.missing_storage(id, node)).collect();
+        let mut missing: Vec<String> =
+            used_storages.filter_map(|id| self.missing_storage(id, node)).collect();
         let devices = config.devices.iter().filter(|device| {
             (self.mappings.for_device(device).is_some() || self.has_device(device, guest.current_node))
                 && !self.has_device(device, node)
@@ -89,7 +90,8 @@ impl NodeCapabilities {
     /// there (PVE/QemuServer.pm, `vm_start_nolock`).
     pub fn missing_snippets(&self, guest: HostedGuest<'_>, node: &str) -> Vec<String> {
         let has_cloud_init = guest.config.volumes.iter().any(|volume| volume.is_regenerated);
-        let snippets = guest.config.snippets.iter().filter(|file| has_cloud_init && !self.has_snippet(file, node));
+        let snippets =
+            guest.config.snippets.iter().filter(|file| has_cloud_init && !self.has_snippet(file, node));
         snippets.cloned().collect()
     }
 

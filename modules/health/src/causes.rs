@@ -192,8 +192,11 @@ fn advise_reinstating(problem: &mut Problem, observations: &[NodeObservation]) {
             facts().filter_map(|other| other.cluster.as_ref()).flat_map(|cluster| &cluster.nodes);
         cluster_nodes.any(|cluster_node| cluster_node.name == name && cluster_node.has_certificate)
     };
-    let (reinstalled, others): (Vec<&str>, Vec<&str>) =
-        problem.seen_by.iter().map(String::as_str).partition(|name| is_fresh_install(name) && was_member(name));
+    let (reinstalled, others): (Vec<&str>, Vec<&str>) = problem
+        .seen_by
+        .iter()
+        .map(String::as_str)
+        .partition(|name| is_fresh_install(name) && was_member(name));
     if reinstalled.is_empty() {
         return;
     }

@@ -226,8 +226,10 @@ impl Host {
     fn listener(&self, senders: &[String]) -> Result<Value> {
         let links =
             vec![Endpoint { number: 0, address: address(&self.name)?, port: 5405, is_fallback_port: false }];
-        let counts =
-            senders.iter().map(|node| ProbeCount { node: node.clone(), link: 0, count: PROBE_COUNT }).collect();
+        let counts = senders
+            .iter()
+            .map(|node| ProbeCount { node: node.clone(), link: 0, count: PROBE_COUNT })
+            .collect();
         Ok(Listener { node: self.name.clone(), links, probe_counts: counts }.to_json())
     }
 

@@ -41,11 +41,7 @@ impl RegisteredResult {
             Some(text) => serde_json::from_str(text),
             None => <(T,)>::deserialize(data).map(|(value,)| value),
         };
-        self.shared_data
-            .as_ref()
-            .map(parse)
-            .transpose()
-            .map_err(|error| parse_failure("shared_data", &error))
+        self.shared_data.as_ref().map(parse).transpose().map_err(|error| parse_failure("shared_data", &error))
     }
 
     /// Returns the reason for the failure, if the task failed.

@@ -356,8 +356,11 @@ impl Round<'_> {
             candidates.retain(|candidate, _| candidate == node);
         }
         let top_priority = *candidates.values().max()?;
-        let mut best: Vec<&String> =
-            candidates.iter().filter(|(_, priority)| **priority == top_priority).map(|(node, _)| node).collect();
+        let mut best: Vec<&String> = candidates
+            .iter()
+            .filter(|(_, priority)| **priority == top_priority)
+            .map(|(node, _)| node)
+            .collect();
         best.retain(|node| !must_leave || !service.failed_nodes.contains(node));
         if let Some(original_node) =
             service.maintenance_node.as_ref().filter(|original_node| best.contains(original_node))

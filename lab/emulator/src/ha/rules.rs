@@ -82,7 +82,8 @@ fn conflicts(rule: &Section, all_rules: &[Section], node_count: usize) -> Vec<St
     let mut problems = Vec::new();
     let rule_resources = rule.list("resources");
     let others = || {
-        let is_relevant = |candidate: &&Section| candidate.id != rule.id && candidate.value("disable").is_none();
+        let is_relevant =
+            |candidate: &&Section| candidate.id != rule.id && candidate.value("disable").is_none();
         all_rules
             .iter()
             .filter(is_relevant)

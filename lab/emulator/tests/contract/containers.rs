@@ -92,7 +92,10 @@ impl Backend for Containers {
         // The container network is reachable from this host. The client is this test binary under another name.
         let mut command = Command::new("bash");
         let program = std::env::current_exe().expect("the path of the test binary is known");
-        command.args(["-c", "exec -a https-request \"$0\" \"$@\""]).arg(program).arg(self.to_actual_addresses(address));
+        command
+            .args(["-c", "exec -a https-request \"$0\" \"$@\""])
+            .arg(program)
+            .arg(self.to_actual_addresses(address));
         command
     }
 

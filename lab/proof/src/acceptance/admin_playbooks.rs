@@ -55,8 +55,10 @@ fn tokens(ctx: &ScenarioContext<'_>, member: Node) -> Result<()> {
         );
     }
     let before = ctx.sh(member, LIST_TOKEN_KEYS)?;
-    let new_token_id =
-        issued_token_id(&succeed("rotate", &["pve_token=rotate", &format!("pve_token_id={first_token_id}")])?)?;
+    let new_token_id = issued_token_id(&succeed(
+        "rotate",
+        &["pve_token=rotate", &format!("pve_token_id={first_token_id}")],
+    )?)?;
     let after = ctx.sh(member, LIST_TOKEN_KEYS)?;
     ensure!(
         after.contains(&new_token_id) && !after.contains(&first_token_id),

@@ -241,9 +241,8 @@ impl NodeSet<'_> {
 
 /// Waits until corosync on the node reports `count` members.
 pub fn await_members(ctx: &ScenarioContext<'_>, node: Node, count: usize) -> Result<()> {
-    let condition = format!(
-        "out=$(corosync-quorumtool -s); echo \"$out\"; echo \"$out\" | grep -q '^Nodes: *{count}$'"
-    );
+    let condition =
+        format!("out=$(corosync-quorumtool -s); echo \"$out\"; echo \"$out\" | grep -q '^Nodes: *{count}$'");
     ctx.wait_until(node, &condition)?;
     // pmxcfs is notified a moment later. The file modes in /etc/pve then show whether there is quorum.
     let modes_match_quorum = "corosync-quorumtool -s | grep -q '^Quorate: *Yes' && mode=755 || mode=555; \

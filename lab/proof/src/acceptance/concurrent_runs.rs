@@ -91,8 +91,11 @@ pub fn run_concurrently(ctx: &ScenarioContext<'_>, specs: &[ConcurrentRun]) -> R
     let runs = runs.into_iter().collect::<Result<Vec<_>>>()?;
     for (spec, run) in specs.iter().zip(&runs) {
         let messages = run.messages();
-        let verdict =
-            if run.is_success { "succeeded".to_owned() } else { format!("failed: {}", first_line(&messages)) };
+        let verdict = if run.is_success {
+            "succeeded".to_owned()
+        } else {
+            format!("failed: {}", first_line(&messages))
+        };
         println!(
             "  {}: {:.1} s, {} changes, {verdict}",
             spec.label,

@@ -62,9 +62,8 @@ fn compare(ctx: &ScenarioContext<'_>, methods: &[Method]) -> Result<()> {
         );
         match &reference {
             None => reference = Some(results),
-            Some(reference) => {
-                assert_equal(reference, &results).with_context(|| format!("the results with {method} differ"))?
-            }
+            Some(reference) => assert_equal(reference, &results)
+                .with_context(|| format!("the results with {method} differ"))?,
         }
     }
     println!("  {} tasks, {} delivery methods", test_tasks().len(), methods.len());
@@ -240,7 +239,11 @@ fn assert_results(results: &Map<String, Value>, run: &Run) -> Result<()> {
         &"pve1",
         &results["once_elsewhere"]["info"]["node"].as_str().unwrap_or_default(),
     )?;
-    ensure!(results["check"]["changed"] == true, "check mode does not predict a change: {}", results["check"]);
+    ensure!(
+        results["check"]["changed"] == true,
+        "check mode does not predict a change: {}",
+        results["check"]
+    );
     ensure!(results["check"].get("diff").is_none(), "the result contains a diff that was not requested");
     ensure!(!results["diff"]["diff"].is_null(), "the result contains no diff: {}", results["diff"]);
     let user = |name: &str| results[name]["checks"][0]["finding"].as_str().unwrap_or_default().to_owned();

@@ -459,7 +459,8 @@ mod tests {
         let pages = pages(&root()).unwrap();
         let in_blocks = pages.iter().flat_map(|page| commands(page, "ansible-playbook "));
         let in_troubleshooting = TROUBLESHOOTING_ROWS.iter().map(|(_, command, _)| (*command).to_owned());
-        let in_troubleshooting = in_troubleshooting.filter(|command| command.starts_with("ansible-playbook "));
+        let in_troubleshooting =
+            in_troubleshooting.filter(|command| command.starts_with("ansible-playbook "));
         let documented: BTreeSet<String> = in_blocks.chain(in_troubleshooting).collect();
         let covered = [PROVISIONING, FORMING, DAILY, CHANGES]
             .into_iter()

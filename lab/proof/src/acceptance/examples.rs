@@ -63,8 +63,9 @@ pub fn run_all(ctx: &ScenarioContext<'_>) -> Result<()> {
         for (index, task) in tasks.iter().enumerate() {
             let Some(name) = action(task) else { continue };
             let title = task["name"].as_str().unwrap_or(name);
-            let result =
-                collection_results[module].get(index).with_context(|| format!("{module}: {title} has no result"))?;
+            let result = collection_results[module]
+                .get(index)
+                .with_context(|| format!("{module}: {title} has no result"))?;
             if let Some(reason) =
                 refusal_reason(title, result).with_context(|| format!("{module}: {title}"))?
             {

@@ -67,7 +67,10 @@ fn example(ctx: &ScenarioContext<'_>, home: &Path) -> Result<()> {
         Play::new(ctx.project, "docs/examples/site.yml", ctx.dir().join(format!("{label}.log")))
             .env("HOME", &home.display().to_string())
             .env("PYTHONPATH", &community_dir)
-            .env("ANSIBLE_COLLECTIONS_PATH", &format!("{}:{community_dir}", ctx.project.collections().display()))
+            .env(
+                "ANSIBLE_COLLECTIONS_PATH",
+                &format!("{}:{community_dir}", ctx.project.collections().display()),
+            )
             .succeed()
     };
     let first_run = play("example")?;

@@ -222,7 +222,10 @@ fn kill_removal(ctx: &ScenarioContext<'_>, member: Node) -> Result<()> {
         let run = play.join().map_err(|_| anyhow!("the playbook thread panicked"))??;
         ensure!(!run.is_success, "the removal succeeded although its process was killed");
         let locks = ctx.sh(member, "ls /etc/pve/priv/lock")?;
-        ensure!(locks.contains("sddc-pve-nodelist"), "the killed operation did not leave its lock behind: {locks}");
+        ensure!(
+            locks.contains("sddc-pve-nodelist"),
+            "the killed operation did not leave its lock behind: {locks}"
+        );
         Ok(())
     })
 }

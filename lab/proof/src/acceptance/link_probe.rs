@@ -366,7 +366,8 @@ fn role(ctx: &ScenarioContext<'_>, nodes: &[Node]) -> Result<()> {
 fn alongside_corosync(ctx: &ScenarioContext<'_>, nodes: &[Node]) -> Result<()> {
     let state_command = "ss --no-header -ulpn 'sport >= 5405 and sport <= 5412' | sort; corosync-cfgtool -s; corosync-quorumtool -s | \
                 grep -v ^Date; systemctl show --property=MainPID,ActiveEnterTimestampMonotonic corosync";
-    let corosync_states = || nodes.iter().map(|node| ctx.sh(*node, state_command)).collect::<Result<Vec<_>>>();
+    let corosync_states =
+        || nodes.iter().map(|node| ctx.sh(*node, state_command)).collect::<Result<Vec<_>>>();
     let before = corosync_states()?;
     ensure!(
         before.iter().all(|state| state.contains("corosync\"") && state.contains("connected")),

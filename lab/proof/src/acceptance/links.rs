@@ -52,7 +52,8 @@ pub fn change(ctx: &ScenarioContext<'_>) -> Result<()> {
     let site_preview = cluster.play("site.yml", "noted", &without_link1)?.args(["--check"]).succeed()?;
     ensure!(site_preview.output.contains("sddc.pve.links"), "site.yml does not refer to the links playbook");
     let before = ctx.baseline(&cluster.nodes)?;
-    let preview = cluster.play("links.yml", "preview", &without_link1)?.args(["--check", "--diff"]).succeed()?;
+    let preview =
+        cluster.play("links.yml", "preview", &without_link1)?.args(["--check", "--diff"]).succeed()?;
     ensure!(
         preview.output.contains("would be changed: remove link 1"),
         "the preview does not show the change"

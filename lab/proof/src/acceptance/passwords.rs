@@ -22,7 +22,8 @@ const HOLD_LOCK: &str = "systemd-run --quiet --collect --unit=hold python3 -c 'i
 /// dies, the timer or a reboot must remove the temporary password.
 pub fn auto(ctx: &ScenarioContext<'_>) -> Result<()> {
     let nodes = ctx.fresh(3)?;
-    let shadow_entries: Vec<String> = nodes.iter().map(|node| read_shadow(ctx, *node)).collect::<Result<_>>()?;
+    let shadow_entries: Vec<String> =
+        nodes.iter().map(|node| read_shadow(ctx, *node)).collect::<Result<_>>()?;
     let args = ["-e", "pve_join_method=auto"];
     let run = join_and_search(ctx, &nodes, "auto")?;
     ensure!(!run.output.contains("$6$"), "the output at -vvvv contains a password hash");
@@ -42,7 +43,11 @@ pub fn auto(ctx: &ScenarioContext<'_>) -> Result<()> {
     issue_password(ctx, nodes[0], 60)?;
     issue_password(ctx, nodes[2], 3600)?;
     for index in [0, 2] {
-        ensure!(read_shadow(ctx, nodes[index])? != shadow_entries[index], "{} has no temporary password", nodes[index]);
+        ensure!(
+            read_shadow(ctx, nodes[index])? != shadow_entries[index],
+            "{} has no temporary password",
+            nodes[index]
+        );
     }
     let second_attempt = ctx.sh(nodes[0], &issue_command(60))?;
     ensure!(
@@ -78,7 +83,8 @@ pub fn special_characters(ctx: &ScenarioContext<'_>) -> Result<()> {
     let create = json!({ "cluster_name": CLUSTER, "links": links(member) });
     let run = ctx.task("create", member, "pve_cluster_create", &create, &[])?;
     ensure!(run.is_success, "creating the cluster failed: {}", run.messages());
-    let print_fingerprint = "openssl x509 -in /etc/pve/local/pve-ssl.pem -noout -fingerprint -sha256 | cut -d= -f2";
+    let print_fingerprint =
+        "openssl x509 -in /etc/pve/local/pve-ssl.pem -noout -fingerprint -sha256 | cut -d= -f2";
     let pin = ctx.sh(member, print_fingerprint)?.trim().to_owned();
     let join = |password: &str, method: &str| {
         json!({ "cluster_name": CLUSTER, "method": method, "peer": member.address(LINKS[0]), "fingerprint": pin,

@@ -50,9 +50,10 @@ pub fn run_all(ctx: &ScenarioContext<'_>) -> Result<()> {
     let before = ctx.baseline(&nodes[..3])?;
     let unused_address = host.address(LINKS[0]).replace(".13", ".250");
     let member_address = pair[1].address(LINKS[0]);
-    for (label, address, id) in
-        [("unreachable", unused_address, "[qnetd-unreachable]"), ("member", member_address, "[host-is-member]")]
-    {
+    for (label, address, id) in [
+        ("unreachable", unused_address, "[qnetd-unreachable]"),
+        ("member", member_address, "[host-is-member]"),
+    ] {
         let run = play("qdevice.yml", label, &["-e", &format!("pve_qdevice_address={address}")])?;
         ensure_refused(&run, &[id])?;
     }

@@ -138,7 +138,10 @@ fn killed_operation(ctx: &ScenarioContext<'_>, nodes: &[Node]) -> Result<()> {
         admission.join().map_err(|_| anyhow::anyhow!("the admission thread panicked"))?
     })?;
     let locks = ctx.sh(member, "ls /etc/pve/priv/lock")?;
-    ensure!(locks.contains("sddc-pve-nodelist"), "the killed admission did not leave its lock behind: {locks}");
+    ensure!(
+        locks.contains("sddc-pve-nodelist"),
+        "the killed admission did not leave its lock behind: {locks}"
+    );
     ensure_reported(
         &diagnose(ctx, "killed", nodes)?,
         &["pve1 [unfinished-operation] operation admit for pve7"],

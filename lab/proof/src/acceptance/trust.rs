@@ -218,7 +218,8 @@ fn can_log_in(ctx: &ScenarioContext<'_>, from: Node, host: &str, name: &str, fil
         "-oConnectTimeout=5",
         "-oGlobalKnownHostsFile=/dev/null",
         "-oUpdateHostKeys=no",
-        &known_hosts_option, &alias,
+        &known_hosts_option,
+        &alias,
         &format!("root@{host}"),
         "true",
     ];

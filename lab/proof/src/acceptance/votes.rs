@@ -76,7 +76,9 @@ fn isolate_each_node(ctx: &ScenarioContext<'_>, nodes: &[Node]) -> Result<()> {
         let others: Vec<Node> = nodes.iter().copied().filter(|node| node != isolated).collect();
         start(&ctx.lab, &others, FAST_INTERVAL)?;
         let rule = |flag: &str| {
-            format!("for chain in INPUT OUTPUT; do iptables {flag} $chain -p udp --dport 5405:5412 -j DROP; done")
+            format!(
+                "for chain in INPUT OUTPUT; do iptables {flag} $chain -p udp --dport 5405:5412 -j DROP; done"
+            )
         };
         ctx.sh(*isolated, &rule("-I"))?;
         await_members(ctx, *isolated, 1)?;

@@ -19,12 +19,12 @@ for dir in /run/sddc-pve /usr/local/lib/sddc-pve /root/.ssh /root/.ansible /tmp 
            /var/lib/sddc-pve/snapshots /var/lib/sddc-pve/operations /var/lib/sddc-pve/resets /var/lib/sddc-pve/removed \
            /var/lib/pve-cluster/backup; do files $dir; done
 say "other files /var/lib/sddc-pve" "$(find /var/lib/sddc-pve ! -type d 2>/dev/null | grep -cvE '/(snapshots|operations|resets|removed)/')"
-say "directories of ours" "$(find /run/sddc-pve /var/lib/sddc-pve /usr/local/lib/sddc-pve /root/.ansible -type d 2>/dev/null | wc -l)"
+say "sddc-pve directories" "$(find /run/sddc-pve /var/lib/sddc-pve /usr/local/lib/sddc-pve /root/.ansible -type d 2>/dev/null | wc -l)"
 for file in /etc/pve/priv/authorized_keys /etc/pve/priv/known_hosts /root/.ssh/authorized_keys /root/.ssh/authorized_keys2 \
             /root/.ssh/known_hosts /root/.ssh/config /etc/ssh/ssh_known_hosts /etc/ssh/sshd_config /etc/hosts \
             /var/log/pve-cluster-audit.jsonl; do lines $file; done
 say "units that failed" "$(systemctl list-units --all --state=failed --no-legend --plain | wc -l)"
-say "units of ours" "$(systemctl list-units --all --no-legend --plain 'sddc-pve*' | wc -l)"
+say "sddc-pve units" "$(systemctl list-units --all --no-legend --plain 'sddc-pve*' | wc -l)"
 say "unit files" "$(systemctl list-unit-files --no-legend | wc -l)"
 say "timers" "$(systemctl list-timers --all --no-legend | wc -l)"
 say "mounts" "$(wc -l </proc/self/mounts)"

@@ -73,7 +73,8 @@ impl Machine {
                 .as_ref()
                 .map(|flags_of| format!("{:>10} ", flags_of(&node.name)))
                 .unwrap_or_default();
-            let _ = writeln!(text, "{:>10} {:>10} {device}{}{local_marker}", node.nodeid, node.votes, node.name);
+            let _ =
+                writeln!(text, "{:>10} {:>10} {device}{}{local_marker}", node.nodeid, node.votes, node.name);
         }
         if flags_of.is_some() {
             let device_votes = if self.is_device_voting() { parsed.conf.qdevice_votes() } else { 0 };

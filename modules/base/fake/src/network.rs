@@ -73,8 +73,10 @@ fn links(file: &Interfaces) -> Value {
     members.chain(NICS).for_each(|name| _ = interfaces_by_name.entry(name.to_owned()).or_default());
     let link = |(index, (name, interface)): (usize, (&String, &Interface))| {
         let kind_names = [(Kind::Bond, "bond"), (Kind::Bridge, "bridge"), (Kind::Vlan, "vlan")];
-        let kind =
-            kind_names.into_iter().find(|(kind, _)| *kind == interface.kind(name)).map(|(_, kind_name)| kind_name);
+        let kind = kind_names
+            .into_iter()
+            .find(|(kind, _)| *kind == interface.kind(name))
+            .map(|(_, kind_name)| kind_name);
         let addresses = interface.addresses.iter().flatten();
         let addresses =
             addresses.map(|address| json!({"local": address.addr(), "prefixlen": address.prefix_len()}));

@@ -398,8 +398,7 @@ fn is_cloud_init(path: &str) -> bool {
 /// Converts a size such as `32G`, `1.5T` or a number of bytes to MiB (PVE/JSONSchema.pm, `parse_size`).
 fn parse_size_mib(size: &str) -> Option<u64> {
     let unit = ['K', 'M', 'G', 'T'].into_iter().zip(1..).find(|(suffix, _)| size.ends_with(*suffix));
-    let (number, power) =
-        unit.map_or((size, 0), |(suffix, power)| (size.trim_end_matches(suffix), power));
+    let (number, power) = unit.map_or((size, 0), |(suffix, power)| (size.trim_end_matches(suffix), power));
     Some((number.parse::<f64>().ok()? * 1024_f64.powi(power - 2)).ceil() as u64)
 }
 

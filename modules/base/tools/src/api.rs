@@ -273,7 +273,9 @@ fn retry<T>(node: &Node, mut attempt: impl FnMut() -> T, is_transient: impl Fn(&
             result if is_transient(&result) => node.sleep(RETRY_INTERVAL),
             result => return result,
         }
-    } attempt() }
+    }
+    attempt()
+}
 
 fn is_server_error(reply: &Reply) -> bool {
     reply.status.as_ref().is_some_and(|(code, _)| *code >= 500)

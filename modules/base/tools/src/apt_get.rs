@@ -162,7 +162,8 @@ mod tests {
             "E: dpkg was interrupted, you must manually run 'dpkg --configure -a' to correct the problem.\n";
         let fake = busy_node(100, text, 1);
         assert!(run(&fake.node(), &["install", "--yes", "--", "ceph"], TIMEOUT).unwrap().is_success());
-        let is_configure_call: Vec<bool> = fake.calls().iter().map(|line| line.contains("--configure -a")).collect();
+        let is_configure_call: Vec<bool> =
+            fake.calls().iter().map(|line| line.contains("--configure -a")).collect();
         assert_eq!(is_configure_call, [false, true, false]);
     }
 }

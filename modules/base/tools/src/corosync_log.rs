@@ -97,9 +97,7 @@ mod tests {
         let text = golden::stdout("30-dual-link/05c-pve2-state");
         let lines = text.lines().filter(|line| line.starts_with("  [")).enumerate();
         lines
-            .map(|(index, line)| {
-                format!("{}.250000 pve2 corosync[614]: {line}\n", start_time + index as u64)
-            })
+            .map(|(index, line)| format!("{}.250000 pve2 corosync[614]: {line}\n", start_time + index as u64))
             .collect()
     }
 

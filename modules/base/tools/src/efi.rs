@@ -29,7 +29,9 @@ const TIMEOUT: Duration = Duration::from_secs(60);
 /// already outdated.
 pub fn unmaintained_loaders(node: &Node) -> anyhow::Result<Vec<String>> {
     let loaders = loaders(node)?.into_iter().filter(|loader| !loader.is_on_primary || !loader.is_current);
-    Ok(loaders.map(|loader| format!("package updates do not refresh the copy of GRUB in {}", loader.location)).collect())
+    Ok(loaders
+        .map(|loader| format!("package updates do not refresh the copy of GRUB in {}", loader.location))
+        .collect())
 }
 
 /// Returns the location of each copy of GRUB that differs from the installed one.

@@ -84,7 +84,10 @@ pub fn apply(
 ) -> anyhow::Result<()> {
     for change in plan()? {
         let description = &change.description;
-        ensure!(!deadline.is_expired(node), "timed out before the step to {description}: run this again to continue");
+        ensure!(
+            !deadline.is_expired(node),
+            "timed out before the step to {description}: run this again to continue"
+        );
         let output = change.run(node)?;
         let is_pending = plan()?.iter().any(|pending| pending.description == *description);
         ensure!(!is_pending, "Proxmox VE failed to {description}: {}", reason(&output));

@@ -449,15 +449,17 @@ fn hosts(
     }
     // No metadata server could ever serve a new CephFS whose pools are inactive.
     let filesystem_pools = undersized::new_filesystem_pools(desired);
-    let inactive = undersized_pools
-        .iter()
-        .filter(|(name, size)| filesystem_pools.contains(name) && undersized::is_inactive(**size, osd_host_count));
+    let inactive = undersized_pools.iter().filter(|(name, size)| {
+        filesystem_pools.contains(name) && undersized::is_inactive(**size, osd_host_count)
+    });
     sizes.extend(inactive.map(|(name, size)| (name.as_str(), *size)));
     // A pool that already has too few nodes is no worse off as long as it loses none of them.
     let current_host_count =
         all_facts.iter().find_map(|facts| facts.status.as_ref()).map_or(0, |status| status.osds.len());
-    let is_unaffected = |name: &str, size: usize| osd_host_count >= current_host_count && current_size(name) == Some(size);
-    let too_large = sizes.into_iter().filter(|(name, size)| *size > osd_host_count && !is_unaffected(name, *size));
+    let is_unaffected =
+        |name: &str, size: usize| osd_host_count >= current_host_count && current_size(name) == Some(size);
+    let too_large =
+        sizes.into_iter().filter(|(name, size)| *size > osd_host_count && !is_unaffected(name, *size));
     let problems: Vec<String> = too_large
         .map(|(name, size)| {
             format!("pool {name} needs {size} replicas on different nodes, but only {osd_host_count} would have OSDs")

@@ -196,8 +196,11 @@ pub fn plan(desired: &DesiredState) -> Plan {
     let host_count =
         hosts.iter().copied().chain(status.destroyed_by_host.keys()).collect::<BTreeSet<_>>().len();
     let new_osd_counts = plan.osds.values().flatten().map(|osd| osd.osds.unwrap_or(1) as usize);
-    let undersized_pools =
-        undersized::pools(desired, host_count, status.osds.values().map(Vec::len).chain(new_osd_counts).sum());
+    let undersized_pools = undersized::pools(
+        desired,
+        host_count,
+        status.osds.values().map(Vec::len).chain(new_osd_counts).sum(),
+    );
     plan.unsatisfiable_checks.extend((!undersized_pools.is_empty()).then_some("ceph-copies"));
     plan.unsatisfiable_checks.extend(
         undersized_pools

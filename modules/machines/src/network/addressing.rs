@@ -122,7 +122,8 @@ fn should_move(
             return Ok(false);
         }
     }
-    let [from_stack, to_stack] = [without_alias(from), to].map(|name| [file.all_lower(name), vec![name]].concat());
+    let [from_stack, to_stack] =
+        [without_alias(from), to].map(|name| [file.all_lower(name), vec![name]].concat());
     let shares_lower_interface = from_stack.iter().any(|iface| to_stack.contains(iface));
     let is_stacked = from_stack.contains(&to) || to_stack.contains(&without_alias(from));
     // The address has only just been taken over from a new port or slave.
@@ -130,7 +131,8 @@ fn should_move(
     let may_move = is_stacked || shares_lower_interface && (is_in_transit || source_request.is_some());
     // Duplicate addresses are normal when a hosting provider routes guest addresses, and on links that have no network
     // of their own.
-    let is_duplicate_allowed = is_portless_bridge(file, to) || address.prefix_len() == address.max_prefix_len();
+    let is_duplicate_allowed =
+        is_portless_bridge(file, to) || address.prefix_len() == address.max_prefix_len();
     ensure!(
         may_move || is_duplicate_allowed,
         "{from} already has the address {}, which is requested for {to}: list {from} too, either with that address \

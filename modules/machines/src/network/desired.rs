@@ -152,10 +152,12 @@ impl DesiredInterface {
             "{name} is not a bond, so the options \"mode\", \"primary\" and \"hash_policy\" do not apply: specify \
              its slaves"
         );
-        let agrees_with_name = self.vlan_id.is_none_or(|requested| vlan_id_in_name(name).is_none_or(|id| requested == id))
+        let agrees_with_name =
+            self.vlan_id.is_none_or(|requested| vlan_id_in_name(name).is_none_or(|id| requested == id))
                 && self.parent.as_deref().is_none_or(|requested| Some(requested) == iface.parent(name));
         ensure!(
-            agrees_with_name, "the name {name} contradicts the option \"parent\" or \"vlan_id\": omit those options"
+            agrees_with_name,
+            "the name {name} contradicts the option \"parent\" or \"vlan_id\": omit those options"
         );
         Ok(())
     }

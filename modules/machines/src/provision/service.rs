@@ -123,7 +123,10 @@ fn serve_answer(node: &Node, config: &ServiceConfig, request: &HttpRequest) -> a
         return Ok(Response::text(400, "the request has neither a MAC address nor a serial number"));
     }
     let has_valid_token = config.token.as_ref().is_none_or(|token| {
-        request.bearer.as_ref().is_some_and(|presented_token| token_matches(token, presented_token.expose_secret()))
+        request
+            .bearer
+            .as_ref()
+            .is_some_and(|presented_token| token_matches(token, presented_token.expose_secret()))
     });
     let _lock = job::lock(node)?;
     let now = job::now(node);
@@ -138,7 +141,7 @@ fn serve_answer(node: &Node, config: &ServiceConfig, request: &HttpRequest) -> a
         }
         return Ok(Response::text(
             404,
-            format!("no node is to be installed on a machine with {}", macs.join(", ")),
+            format!("no node is configured for a machine with {}", macs.join(", ")),
         ));
     };
     let installed = matching.iter().find(|job| job.reported_at.is_some()).cloned();

@@ -213,7 +213,8 @@ fn quorum_problems(membership: &MembershipState, decision: &Decision) -> Vec<Str
     for line in &membership.unparsable {
         problems.push(format!("corosync.conf, {line}"));
     }
-    let join_names = |names: &mut dyn Iterator<Item = &String>| names.map(String::as_str).collect::<Vec<_>>().join(", ");
+    let join_names =
+        |names: &mut dyn Iterator<Item = &String>| names.map(String::as_str).collect::<Vec<_>>().join(", ");
     if !membership.pending.is_empty() {
         problems.push(format!(
             "the join of {} is unfinished (admitted, but never online). If another node is admitted now, it may \

@@ -56,7 +56,10 @@ pub fn respond_to_admin_request(node: &Node, request: &str) -> Reply {
         names::ensure_root(node)?;
         let conf = observe::shared_conf(node)?.context("this node is not in a cluster")?;
         let (actual_name, requested_name) = (conf.cluster_name().unwrap_or_default(), &request.cluster_name);
-        ensure!(actual_name == requested_name, "this member is in cluster {actual_name:?}, not {requested_name:?}");
+        ensure!(
+            actual_name == requested_name,
+            "this member is in cluster {actual_name:?}, not {requested_name:?}"
+        );
         crate::credential::seal::parse_public_key(&request.public_key)?;
         match request.action {
             Action::Precheck => precheck(node, request),

@@ -198,7 +198,9 @@ fn send_to_member(
             )
         }
         Some(COMMAND_NOT_FOUND) => {
-            bail!("the pve binary is not installed on it: put a member that has the binary at the start of the list")
+            bail!(
+                "the pve binary is not installed on it: put a member that has the binary at the start of the list"
+            )
         }
         _ => bail!("{message}"),
     }

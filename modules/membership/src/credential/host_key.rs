@@ -45,8 +45,9 @@ fn scan(node: &Node, member: &Member) -> anyhow::Result<String> {
             has_mismatch = true;
         }
         reason = match (has_mismatch, output.stderr.trim()) {
-            (true, _) => "it presented a different host key from the pinned one, so nothing was sent to it"
-                .to_owned(),
+            (true, _) => {
+                "it presented a different host key from the pinned one, so nothing was sent to it".to_owned()
+            }
             (false, "") => format!("its sshd presented no host key on port {port}"),
             (false, message) => {
                 format!("its sshd presented no host key on port {port}: {}", message.replace('\n', " | "))

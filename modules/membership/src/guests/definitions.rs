@@ -153,7 +153,8 @@ fn difference(name: &str, own_definition: &Properties, cluster: &Properties, nod
     let is_node_list = |key: &str| key.trim_end_matches(APPLIED) == "nodes";
     let mut differences = properties::differences(own_definition, cluster);
     differences.retain(|difference| {
-        !is_node_list(difference.key) && (!difference.key.starts_with("map ") || difference.key == own_map_key)
+        !is_node_list(difference.key)
+            && (!difference.key.starts_with("map ") || difference.key == own_map_key)
     });
     if !differences.is_empty() {
         let describe = |difference: &Difference<'_>| {

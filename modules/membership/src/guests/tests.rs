@@ -185,7 +185,8 @@ fn retention_falls_back_to_node_defaults_and_tuning_only_causes_a_warning() {
         format!("{LOCAL}zfspool: tank\n\tpool tank\n").replace("backup\n", &format!("backup\n{line}"))
     };
     let assess = |cluster_storages: &str, own_storages: &str, defaults: &str| {
-        let own_files = [("storage.cfg", own_storages), ("vzdump.cron", "0 2 * * 6 root vzdump 200 --storage=local\n")];
+        let own_files =
+            [("storage.cfg", own_storages), ("vzdump.cron", "0 2 * * 6 root vzdump 200 --storage=local\n")];
         let fake = fake_node("pve2", &[(200, "scsi0: tank:a\n")], &own_files);
         fake.write("/etc/vzdump.conf", defaults);
         let cluster = fake_node("pve1", &[], &[("storage.cfg", cluster_storages)]);

@@ -19,7 +19,8 @@ const TOOL_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Writes a dump of the database and leaves the database in place. Returns a description of the backup.
 pub fn dump_database(node: &Node) -> anyhow::Result<String> {
-    let base_path = new_backup_path(node)?; let dump_path = format!("{base_path}.sql");
+    let base_path = new_backup_path(node)?;
+    let dump_path = format!("{base_path}.sql");
     let dump = node.run(&Cmd::new("sqlite3", [DATABASE[0], ".dump"], TOOL_TIMEOUT));
     let dump = dump.ok().filter(|output| output.is_success() && output.stdout.contains("COMMIT"));
     let Some(dump) = dump else {

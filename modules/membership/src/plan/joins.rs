@@ -101,7 +101,8 @@ impl Batch {
         }
         // Nodes that are already in the node list must be online before any other node is admitted.
         if is_in_node_list(&new_node.name) || self.nodes.iter().any(|node| is_in_node_list(&node.name)) {
-            return !(is_in_node_list(&new_node.name) && self.nodes.iter().all(|node| is_in_node_list(&node.name)));
+            return !(is_in_node_list(&new_node.name)
+                && self.nodes.iter().all(|node| is_in_node_list(&node.name)));
         }
         let votes: u32 = self.nodes.iter().chain([new_node]).map(|node| node.votes.unwrap_or(1)).sum();
         i64::from(votes) > self.before.admissible_votes()

@@ -171,9 +171,9 @@ fn is_port_open(text: &str, port: u16, sources: &[String]) -> bool {
         });
         let matches_sources = value("source").is_none_or(|list| {
             let networks = || list.split(',').map(parse_network);
-            sources
-                .iter()
-                .all(|address| networks().any(|parsed| parsed.is_none_or(|network| network.contains(address))))
+            sources.iter().all(|address| {
+                networks().any(|parsed| parsed.is_none_or(|network| network.contains(address)))
+            })
         });
         is_udp && matches_sources && ports.unwrap_or(true)
     })

@@ -75,7 +75,8 @@ fn every_token_is_listed_with_its_state() {
 fn token_registrations_are_read_without_loss() {
     let fixture = Fixture::read("credentials");
     let files: Vec<_> = fixture.below(TOKENS).filter(|file| file.path.ends_with("/token.json")).collect();
-    assert_eq!(files.len(), 4); files.iter().for_each(|file| assert_round_trip::<RegisteredToken>(&file.text));
+    assert_eq!(files.len(), 4);
+    files.iter().for_each(|file| assert_round_trip::<RegisteredToken>(&file.text));
 }
 
 #[test]

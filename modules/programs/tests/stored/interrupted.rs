@@ -156,7 +156,9 @@ fn late_join_is_rolled_back_only_for_a_reset() {
     let backups = node.list("/var/lib/pve-cluster/backup").unwrap();
     assert!(backups.len() > fixture.below("/var/lib/pve-cluster/backup/").count(), "{backups:?}");
     assert!(
-        fake.calls()[earlier_calls..].iter().any(|line| line.starts_with("systemctl") && line.contains("pveproxy"))
+        fake.calls()[earlier_calls..]
+            .iter()
+            .any(|line| line.starts_with("systemctl") && line.contains("pveproxy"))
     );
 }
 

@@ -40,7 +40,14 @@ pub(super) fn migrate(
         run.with_deadline_suspended(|run, timeout| {
             let started_at = run.node.monotonic();
             let output = migrate_with_retry(run.node, request, &guest, to, timeout)?;
-            verify_migration(run, request, &guest, to, &output, run.node.monotonic().saturating_sub(started_at))
+            verify_migration(
+                run,
+                request,
+                &guest,
+                to,
+                &output,
+                run.node.monotonic().saturating_sub(started_at),
+            )
         })?;
         Ok(((), format!("the guest is on {to}")))
     })
@@ -121,7 +128,9 @@ fn verify_migration(
             );
         }
     }
-    run.warn(format!("{guest_name} is on {to}, but its migration reported errors and may need manual cleanup: {message}"));
+    run.warn(format!(
+        "{guest_name} is on {to}, but its migration reported errors and may need manual cleanup: {message}"
+    ));
     Ok(())
 }
 

@@ -45,7 +45,7 @@ pub(crate) use power::SHUTDOWN_TIMEOUT;
 pub use record::{MovedGuest, Record, StoppedGuest, all as in_maintenance};
 pub use refusals::REFUSALS;
 pub use reinstatement::cannot_return_message;
-use reinstatement::{reinstate, return_to_service, migrate_guests_back};
+use reinstatement::{migrate_guests_back, reinstate, return_to_service};
 pub use return_plan::plan_return;
 
 /// Name of the journal mark that stores the request.
@@ -100,7 +100,8 @@ pub struct Request {
 pub enum Action {
     /// Moves all guests off this node.
     #[default]
-    #[serde(rename = "leave")] Evacuate,
+    #[serde(rename = "leave")]
+    Evacuate,
     /// Returns this node to service. Its guests either move back or stay where they are.
     Return {
         /// Whether the guests move back.

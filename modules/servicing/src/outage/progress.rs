@@ -141,7 +141,8 @@ impl OtherMembers {
             let order_of = |guest: &formats::facts::Guest| {
                 Ok(guests::config(node, &name, Kind::from_vmlist(&guest.kind), guest.vmid)?.startup.order())
             };
-            let lowest = node_guests.iter().map(order_of).collect::<anyhow::Result<BTreeSet<_>>>()?.pop_first();
+            let lowest =
+                node_guests.iter().map(order_of).collect::<anyhow::Result<BTreeSet<_>>>()?.pop_first();
             next_orders.extend(lowest.map(|order| (name, order)));
         }
         Ok(Self { started_at: node.monotonic(), next_orders })

@@ -278,7 +278,8 @@ impl<'n> Shutdown<'n> {
             return Ok("HA is not armed".to_owned());
         }
         let disarm_deadline = self.guest_deadline.within(node, self.guest_deadline.remaining(node) / 2);
-        disarm::disarm_and_ignore_resources(node, disarm_deadline).map(|()| "no node holds a watchdog".to_owned())
+        disarm::disarm_and_ignore_resources(node, disarm_deadline)
+            .map(|()| "no node holds a watchdog".to_owned())
     }
 
     fn stop_guests(&mut self) -> anyhow::Result<String> {
@@ -303,7 +304,9 @@ impl<'n> Shutdown<'n> {
             self.members.contains_key(name) && !failed.contains_key(name) && !self.unprepared.contains(name)
         };
         if node.exists(OUTAGE) {
-            Outage::update(node, |outage| outage.without_watchdog.retain(|name| !has_stopped_all_guests(name)))?;
+            Outage::update(node, |outage| {
+                outage.without_watchdog.retain(|name| !has_stopped_all_guests(name))
+            })?;
         }
         self.ensure_no_failures(&failed)
     }

@@ -128,7 +128,8 @@ impl Operation for Request {
                     .iter()
                     .map(|(guest, reason)| format!("{} is not running: {reason}", guest.display_name())),
             );
-            release_result.unwrap_or_else(|error| Some(format!("{error:#}")))
+            release_result
+                .unwrap_or_else(|error| Some(format!("{error:#}")))
                 .into_iter()
                 .for_each(|note| run.warn(note));
             bail!(

@@ -52,7 +52,8 @@ pub fn manual_steps_in_cluster(node: &Node, release: &Release) -> anyhow::Result
 /// release and none is in maintenance mode. Without HA resources, no manager is active (PVE/HA/Manager.pm,
 /// `try_persistent_group_migration`).
 pub fn wait_for_rules(node: &Node, release: &Release, deadline: Deadline) -> anyhow::Result<()> {
-    let description = "HA to convert its groups to rules (see the HA master's log for the cause of the delay)";
+    let description =
+        "HA to convert its groups to rules (see the HA master's log for the cause of the delay)";
     deadline.wait(node, description, POLL_INTERVAL, || {
         let config = ha::Config::read(node)?;
         Ok(match !release.converts_ha_groups || config.groups.is_empty() || config.resources.is_empty() {

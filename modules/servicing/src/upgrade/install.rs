@@ -164,7 +164,9 @@ fn install(run: &mut Run<'_>, release: &Release, record: &mut Record) -> anyhow:
     run.step("check that the node can boot", |run| {
         let advice = "do not reboot this node. Fix the following problem, then run sddc.pve.upgrade again";
         let detail = ensure_bootable(run.node, release).context(advice)?;
-        if let Some(checklist_error) = verify_boot_loaders(run.node, release, &record.accepted).context(advice)? {
+        if let Some(checklist_error) =
+            verify_boot_loaders(run.node, release, &record.accepted).context(advice)?
+        {
             run.warn(checklist_error);
         }
         // The upgrade restarts services, and the node must have rejoined the cluster before it is rebooted.
@@ -193,7 +195,11 @@ fn ensure_bootable(node: &Node, release: &Release) -> anyhow::Result<String> {
 
 /// Checks for problems that only appear with the new packages: an outdated boot loader, and boot-related failures in
 /// the checklist. If the checklist did not complete and that finding is accepted, returns the reason.
-fn verify_boot_loaders(node: &Node, release: &Release, accepted: &[String]) -> anyhow::Result<Option<String>> {
+fn verify_boot_loaders(
+    node: &Node,
+    release: &Release,
+    accepted: &[String],
+) -> anyhow::Result<Option<String>> {
     let program = release.checklist;
     let result = tools::upgrade_checklist::run(node, program, false, 5 * TOOL_TIMEOUT);
     let mut checklist_error =

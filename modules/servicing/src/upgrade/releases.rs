@@ -101,7 +101,10 @@ const RELEASES: &[Release] = &[Release {
             shipped_settings: &[],
             // From debian/postinst of pve-manager, which recognises its own lines by the comment in `delimiters`.
             added_prefixes: &["global_filter=[\"r|/dev/zd.*|\"", "scan_lvs=0"],
-            delimiters: ("devices {\n# added by pve-manager to avoid scanning ZFS zvols and Ceph rbds\n", "}\n"),
+            delimiters: (
+                "devices {\n# added by pve-manager to avoid scanning ZFS zvols and Ceph rbds\n",
+                "}\n",
+            ),
             validate_command: &["lvmconfig", "--validate"],
         },
         Conffile {

@@ -136,7 +136,8 @@ pub fn copy(
 ) -> Result<()> {
     let script = "set -e; from=$1 node=$2 to=$3; shift 3; docker exec \"$node\" mkdir -p \"$to\"; \
                   tar -C \"$from\" -c \"$@\" | docker exec -i \"$node\" tar -C \"$to\" --no-same-owner -x";
-    let cmd = Cmd::new("sh").args(["-c", script, "copy"]).arg(source_dir).arg(node.container()).arg(target_dir);
+    let cmd =
+        Cmd::new("sh").args(["-c", script, "copy"]).arg(source_dir).arg(node.container()).arg(target_dir);
     cmd.args(paths).dir(ctx.project.root()).read().map(drop)
 }
 

@@ -194,7 +194,8 @@ fn revoke(node: &Node, args: &Args, check_mode: bool, steps: &mut Steps) -> anyh
     let login_fingerprint = operation::audit::ssh_connection(node)
         .and_then(|connection| root_access::login_fingerprint(node, &connection));
     ensure!(
-        login_fingerprint.is_none() || old_keys.iter().all(|key| ssh_keys::fingerprint_of(key) != login_fingerprint),
+        login_fingerprint.is_none()
+            || old_keys.iter().all(|key| ssh_keys::fingerprint_of(key) != login_fingerprint),
         "Ansible logs in with a key from a previous installation, which is about to be revoked: log in with a \
          different key, then run this again"
     );

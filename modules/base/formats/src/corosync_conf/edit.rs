@@ -59,7 +59,8 @@ impl CorosyncConf {
         logging.set("to_syslog", "yes");
         conf.root.section_mut("quorum").set("provider", "corosync_votequorum");
         let totem = conf.root.section_mut("totem");
-        let presets = [("ip_version", "ipv4-6"), ("link_mode", "passive"), ("secauth", "on"), ("version", "2")];
+        let presets =
+            [("ip_version", "ipv4-6"), ("link_mode", "passive"), ("secauth", "on"), ("version", "2")];
         for (key, value) in presets {
             totem.set(key, value);
         }

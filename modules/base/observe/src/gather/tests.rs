@@ -164,7 +164,8 @@ fn leftovers_on_a_separated_node_are_reported() {
     }
     let facts = gather(&fake.node(), TIMEOUT);
     assert_eq!(facts.state, ClusterState::Leftovers);
-    let leftovers: Vec<_> = facts.leftovers.iter().map(|leftover| (leftover.id.as_str(), leftover.detail.as_str())).collect();
+    let leftovers: Vec<_> =
+        facts.leftovers.iter().map(|leftover| (leftover.id.as_str(), leftover.detail.as_str())).collect();
     assert_eq!(leftovers, [("foreign-nodes", "files of another node"); 4]);
     let paths: Vec<_> = facts.leftovers.iter().map(|leftover| leftover.path.as_str()).collect();
     assert_eq!(paths, ["pve1", "pve2", "pve8", "pve9"].map(|name| format!("/etc/pve/nodes/{name}")));
@@ -233,7 +234,8 @@ fn a_member_without_pmxcfs_is_a_member_without_quorum_not_a_standalone_node() {
 #[test]
 fn a_removed_node_reports_that_it_is_not_in_the_node_list() {
     let fake = Fake::member("pve3", "10.88.0.13", &two_nodes());
-    let ids: Vec<String> = gather(&fake.node(), TIMEOUT).leftovers.into_iter().map(|leftover| leftover.id).collect();
+    let ids: Vec<String> =
+        gather(&fake.node(), TIMEOUT).leftovers.into_iter().map(|leftover| leftover.id).collect();
     assert_eq!(ids, ["not-listed"]);
 }
 

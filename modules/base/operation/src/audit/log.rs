@@ -85,8 +85,11 @@ fn files(node: &Node) -> anyhow::Result<Vec<(String, bool)>> {
             Some(number) => (number, true),
             None => (rest, false),
         };
-        let number =
-            if number.is_empty() { Some(0) } else { number.strip_prefix('.').and_then(|digits| digits.parse().ok()) };
+        let number = if number.is_empty() {
+            Some(0)
+        } else {
+            number.strip_prefix('.').and_then(|digits| digits.parse().ok())
+        };
         log_files.extend(number.map(|number| (number, format!("{DIR}/{name}"), is_compressed)));
     }
     log_files.sort_by_key(|(number, ..)| std::cmp::Reverse(*number));

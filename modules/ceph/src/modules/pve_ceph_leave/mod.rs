@@ -163,7 +163,8 @@ fn remove_lost_node(
     }
     let names = leftovers.names().join(", ");
     if check_mode {
-        let outcome = session.outcome(true, format!("would remove the Ceph entries for {lost_node}: {names}"));
+        let outcome =
+            session.outcome(true, format!("would remove the Ceph entries for {lost_node}: {names}"));
         return Ok(outcome.with("is_done", false).with("did", json!([])));
     }
     let own_name = session.facts.node.clone();

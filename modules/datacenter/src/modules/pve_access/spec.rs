@@ -98,13 +98,9 @@ const TABLE: Spec = Spec {
     examples: EXAMPLES,
     returns: &[
         MSG,
-        Ret::new(
-            "did",
-            Kind::List,
-            &["The changes that were made or, in check mode, would be made."],
-        )
-        .elements(Kind::Str)
-        .sample(r#"["create role sddc-ansible", "create user ansible@pve"]"#),
+        Ret::new("did", Kind::List, &["The changes that were made or, in check mode, would be made."])
+            .elements(Kind::Str)
+            .sample(r#"["create role sddc-ansible", "create user ansible@pve"]"#),
         Ret::new(
             "names",
             Kind::List,

@@ -59,12 +59,16 @@ fn remove(
     steps: &mut Steps,
 ) -> anyhow::Result<Outcome> {
     names::ensure_root(node)?;
-    let (is_installed, new_firewall_file) = (address::is_installed(node), firewall::content_without_rules(node)?);
+    let (is_installed, new_firewall_file) =
+        (address::is_installed(node), firewall::content_without_rules(node)?);
     if !is_installed && new_firewall_file.is_none() {
         return Ok(Outcome::unchanged("no cluster address is configured on this node"));
     }
-    let mut outcome =
-        with_firewall_diff(node, Outcome::changed("the cluster address was removed from this node"), new_firewall_file)?;
+    let mut outcome = with_firewall_diff(
+        node,
+        Outcome::changed("the cluster address was removed from this node"),
+        new_firewall_file,
+    )?;
     if is_installed {
         let removed = address::paths().into_iter().map(|path| (path, String::new())).collect();
         outcome = with_file_diffs(node, outcome, removed, "removed")?;

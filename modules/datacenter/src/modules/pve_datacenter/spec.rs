@@ -91,13 +91,9 @@ const TABLE: Spec = Spec {
     examples: EXAMPLES,
     returns: &[
         MSG,
-        Ret::new(
-            "did",
-            Kind::List,
-            &["The changes that were made or, in check mode, would be made."],
-        )
-        .elements(Kind::Str)
-        .sample(r#"["migrate guests over 10.10.2.0/24", "back up all guests to nas at 02:00"]"#),
+        Ret::new("did", Kind::List, &["The changes that were made or, in check mode, would be made."])
+            .elements(Kind::Str)
+            .sample(r#"["migrate guests over 10.10.2.0/24", "back up all guests to nas at 02:00"]"#),
         CHECKS,
         STEPS,
         ELAPSED,

@@ -37,8 +37,7 @@ pub fn run(node: &Node, args: Args, _is_check: bool) -> Result<Outcome, Failure>
     } else {
         snapshot.lines.join("; ")
     };
-    let outcome =
-        Outcome::unchanged(msg).with("nodes", snapshot.nodes).with("lines", snapshot.lines);
+    let outcome = Outcome::unchanged(msg).with("nodes", snapshot.nodes).with("lines", snapshot.lines);
     steps.finish(node, Ok::<_, Failure>(outcome.with("is_over", snapshot.is_finished)))
 }
 

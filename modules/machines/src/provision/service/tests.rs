@@ -46,7 +46,8 @@ fn http_request(method: &str, path: &str, body: &str) -> HttpRequest {
 
 fn send(fake: &Fake, request: &HttpRequest) -> (u16, String) {
     let medium = Some("http://10.10.1.10/pve/auto.iso".to_owned());
-    let response = handle_request(&fake.node(), &ServiceConfig { medium, token: Some(TOKEN.into()) }, request);
+    let response =
+        handle_request(&fake.node(), &ServiceConfig { medium, token: Some(TOKEN.into()) }, request);
     (response.status, response.body.expose_secret().to_owned())
 }
 

@@ -238,7 +238,8 @@ fn remove_cluster_data(node: &Node, request: &Request) -> anyhow::Result<()> {
     if request.leaves_ceph {
         ceph_access::remove(node)?;
     }
-    let certificate_paths = ["pve-ssl.pem", "pve-ssl.key"].map(|file| format!("/etc/pve/nodes/{own_name}/{file}"));
+    let certificate_paths =
+        ["pve-ssl.pem", "pve-ssl.key"].map(|file| format!("/etc/pve/nodes/{own_name}/{file}"));
     for path in IDENTITY_FILES.into_iter().chain(certificate_paths.iter().map(String::as_str)) {
         node.remove(path)?;
     }

@@ -88,7 +88,8 @@ fn follow_up_notes(node: &Node, plan: &Plan, lost_names: &[String]) -> anyhow::R
     }
     if tools::ceph::is_used(node)? {
         notes.push(
-            "Ceph has its own quorum, which this module does not restore: check it with \"ceph -s\"".to_owned(),
+            "Ceph has its own quorum, which this module does not restore: check it with \"ceph -s\""
+                .to_owned(),
         );
     }
     Ok(notes)

@@ -534,7 +534,11 @@ fn a_node_without_pmxcfs_gets_a_specific_remedy_and_can_be_reset_afterwards() {
     let fake = member();
     fake.machine().stop("pve-cluster.service");
     let result_msg = || call(&fake, args())["msg"].to_string();
-    assert!(result_msg().contains("mv /var/lib/pve-cluster /var/lib/pve-cluster.damaged"), "{}", result_msg());
+    assert!(
+        result_msg().contains("mv /var/lib/pve-cluster /var/lib/pve-cluster.damaged"),
+        "{}",
+        result_msg()
+    );
     let hosts = fake.machine().read("/etc/hosts");
     fake.write("/etc/hosts", "127.0.1.1 pve1\n");
     assert!(result_msg().contains("/etc/hosts") && !result_msg().contains("mv "), "{}", result_msg());

@@ -42,7 +42,8 @@ fn check_and_repair(
     let mut plan = trust::plan(&facts)?;
     if plan.has_work() && !check_mode {
         audit.ensure_writable(node)?;
-        let repair_result = steps.attempt(node, "apply the repairs", || trust::apply(node, request, deadline));
+        let repair_result =
+            steps.attempt(node, "apply the repairs", || trust::apply(node, request, deadline));
         let entry = Entry {
             cluster: request.cluster_name.clone(),
             operation: "mend_trust".to_owned(),

@@ -313,10 +313,8 @@ fn issue_password(node: &Node, check_mode: bool, args: &Args, steps: &mut Steps)
         password::restore(node)?;
     }
     let expires = format_utc(issued.expires);
-    let msg = format!(
-        "set temporary root password {} for joining node {name:?}, valid until {expires}",
-        issued.id
-    );
+    let msg =
+        format!("set temporary root password {} for joining node {name:?}, valid until {expires}", issued.id);
     Ok(Outcome::new(true, msg).with("id", issued.id).with("expires", expires).with("credential", credential?))
 }
 

@@ -108,7 +108,8 @@ pub(super) fn plan(args: &Args) -> anyhow::Result<Plan> {
         "high availability is active, and the quorum device must be removed while nodes leave: run again with -e \
          pve_ha_disarm=true"
     );
-    let mut cleared_by_separation = if all_can_separate { CLEARED_BY_SEPARATION.to_vec() } else { Vec::new() };
+    let mut cleared_by_separation =
+        if all_can_separate { CLEARED_BY_SEPARATION.to_vec() } else { Vec::new() };
     cleared_by_separation.extend(device.map(|_| "qdevice"));
     let configured_names = cluster.nodes.iter().map(|node| node.name.clone());
     let staying = Vec::from_iter(configured_names.filter(|name| !leaving_names.contains(name)));

@@ -20,7 +20,8 @@ const CONTROLLER_MARKER: &str = "# sddc.pve.node_prepare: controller";
 
 /// Returns the file content with our rules replaced in place or, if there are none yet, appended after all other rules.
 pub(super) fn with_rules(text: &str, rules: &[Rule]) -> String {
-    let (controller_rules, group_rules): (Vec<&Rule>, Vec<&Rule>) = rules.iter().partition(|rule| rule.is_controller);
+    let (controller_rules, group_rules): (Vec<&Rule>, Vec<&Rule>) =
+        rules.iter().partition(|rule| rule.is_controller);
     let text = pve_firewall::with_rules_replaced(
         text,
         MARKER,

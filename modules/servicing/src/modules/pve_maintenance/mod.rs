@@ -136,7 +136,12 @@ fn plan(session: &mut Session<'_>, facts: &Facts, request: &Request) -> Result<P
         }),
         Action::Return { .. } => Ok(Plan::default()),
         Action::MigrateBack { to } => session.inspect("plan the migration back", |node| {
-            Ok(maintenance::plan_return(facts, request, to, &maintenance::guests_migrated_from(node, to, own_name)?))
+            Ok(maintenance::plan_return(
+                facts,
+                request,
+                to,
+                &maintenance::guests_migrated_from(node, to, own_name)?,
+            ))
         }),
     }
 }
@@ -190,11 +195,13 @@ fn wait_for_tasks(
     );
     match wait_result.map_err(anyhow::Error::downcast::<Expired>) {
         Ok(()) => Ok(None),
-        Err(Ok(Expired { last_state: pending_tasks, .. })) if interim_interval(args) < remaining => Ok(Some(interim(
-            session,
-            &format!("{own_name} is waiting for {pending_tasks}"),
-            Resume { until: Some(until), operation: None },
-        ))),
+        Err(Ok(Expired { last_state: pending_tasks, .. })) if interim_interval(args) < remaining => {
+            Ok(Some(interim(
+                session,
+                &format!("{own_name} is waiting for {pending_tasks}"),
+                Resume { until: Some(until), operation: None },
+            )))
+        }
         Err(Ok(Expired { last_state: pending_tasks, .. })) => {
             let message = format!(
                 "[{TASKS_RUNNING}] {pending_tasks} did not finish within {} s. Run again later, or increase \

@@ -55,7 +55,8 @@ fn member() -> Fake {
         fake.answer(&show_command, 0, "ActiveState=active\n");
     }
     fake.on(|machine, cmd| {
-        let args_to_skip = [("ceph", 4), ("systemctl", 0)].iter().find(|(program, _)| *program == cmd.program)?.1;
+        let args_to_skip =
+            [("ceph", 4), ("systemctl", 0)].iter().find(|(program, _)| *program == cmd.program)?.1;
         let args: Vec<&str> = cmd.args.iter().skip(args_to_skip).map(String::as_str).collect();
         let stdout = respond(machine, &args)?.to_string();
         Some(Ok(Output { code: Some(0), stdout, stderr: String::new() }))

@@ -152,7 +152,8 @@ fn plan_ceph_only(mut nodes: Nodes<'_>, to: u32) -> anyhow::Result<Plan> {
         plan.ceph.extend(hop_steps);
     }
     let mut findings = nodes.values().flat_map(|info| &info.checks);
-    let modules_finding = findings.find(|finding| finding.id == "ceph-modules" && !finding.finding.is_empty());
+    let modules_finding =
+        findings.find(|finding| finding.id == "ceph-modules" && !finding.finding.is_empty());
     plan.report.extend(modules_finding.map(|finding| format!("  {}", finding.finding)));
     if plan.ceph.is_empty() {
         plan.report.push(format!("Ceph is already at {}", display_name(to)));
@@ -239,7 +240,8 @@ fn ceph_steps(nodes: &Nodes<'_>, to: u32) -> Vec<CephStep> {
         names.map(move |(name, _)| CephStep { node: (*name).to_owned(), to, part })
     };
     let daemons = DAEMONS.into_iter().flat_map(|(part, kind)| steps_for(part, kind));
-    let nodes_with_packages = nodes.iter().filter(|(_, info)| info.has_daemon("") || info.ceph_release.is_some());
+    let nodes_with_packages =
+        nodes.iter().filter(|(_, info)| info.has_daemon("") || info.ceph_release.is_some());
     let packages =
         nodes_with_packages.map(|(name, _)| CephStep { node: (*name).to_owned(), to, part: Part::Packages });
     packages.chain(daemons).chain(steps_for(Part::Require, "").take(1)).collect()
@@ -258,8 +260,9 @@ impl NodeInfo {
             (true, _) => {
                 let shown_ids = ["new-packages", "removed-packages", "card-names", "guests"];
                 let passed = self.checks.iter().filter(|finding| finding.status == Status::Passed);
-                let details = passed
-                    .filter(|finding| shown_ids.contains(&finding.id.as_str()) && !finding.finding.is_empty());
+                let details = passed.filter(|finding| {
+                    shown_ids.contains(&finding.id.as_str()) && !finding.finding.is_empty()
+                });
                 let parts: Vec<String> = details.map(|finding| format!("; {}", finding.finding)).collect();
                 format!("will be upgraded to Proxmox VE {to}{}", parts.concat())
             }

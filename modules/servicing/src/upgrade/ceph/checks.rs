@@ -111,7 +111,8 @@ fn is_upgrade_supported(subject: &Subject<'_>) -> anyhow::Result<Finding> {
         let Some((_, minimum)) = release.proxmox.iter().find(|(major, _)| *major == pve_version.major) else {
             let finding = format!(
                 "Ceph {} is not available for Proxmox VE {}",
-                display_name(release.number), pve_version.major
+                display_name(release.number),
+                pve_version.major
             );
             return Finding::failed(
                 finding,

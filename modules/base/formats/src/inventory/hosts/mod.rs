@@ -136,7 +136,8 @@ fn resolve_address(host: &Host, links: &[DesiredLink], conf_node: Option<&Cluste
     let link_0 = links.iter().find(|link| link.number == 0).map(|link| link.address.clone());
     let local = || facts(host).and_then(|facts| facts.address.clone());
     let from_node_list = || conf_node.and_then(|conf_node| conf_node.links.values().next().cloned());
-    link_0.or_else(local)
+    link_0
+        .or_else(local)
         .or_else(from_node_list)
         .or_else(|| links.first().map(|link| link.address.clone()))
         .unwrap_or_else(|| connection_address.to_owned())

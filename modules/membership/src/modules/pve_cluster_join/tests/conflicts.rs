@@ -217,7 +217,8 @@ fn firewall_objects_are_compared_by_content() {
     {
         assert_refused(&[("firewall/cluster.fw", &cluster_fw.replace(old, new))], &own_files, &[object]);
     }
-    let equivalent = cluster_fw.replace("dc/office\n10.0.0.3", "10.0.0.3 # a\ndc/office").replace("0.2", "0.7");
+    let equivalent =
+        cluster_fw.replace("dc/office\n10.0.0.3", "10.0.0.3 # a\ndc/office").replace("0.2", "0.7");
     assert_joins(&[("firewall/cluster.fw", &equivalent)], &own_files);
 }
 

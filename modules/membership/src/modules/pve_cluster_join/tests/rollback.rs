@@ -44,7 +44,8 @@ fn collect_entries(fake: &Fake, dir: &Path, entries: &mut BTreeMap<String, Strin
 
 fn listing(fake: &Fake) -> BTreeMap<String, String> {
     let mut entries = BTreeMap::new();
-    collect_entries(fake, &fake.path("/"), &mut entries); entries
+    collect_entries(fake, &fake.path("/"), &mut entries);
+    entries
 }
 
 fn assert_same(fake: &Fake, before: &BTreeMap<String, String>, context: &str) {

@@ -32,7 +32,8 @@ fn connect(joiner: &Fake, member: &Arc<Fake>) {
             return None;
         }
         assert!(cmd.args.contains(&format!("IdentityFile={KEY}")));
-        let known_hosts_path = cmd.args.iter().find_map(|arg| arg.strip_prefix("UserKnownHostsFile=")).unwrap();
+        let known_hosts_path =
+            cmd.args.iter().find_map(|arg| arg.strip_prefix("UserKnownHostsFile=")).unwrap();
         assert_eq!(joiner.read(known_hosts_path), format!("10.88.0.11 {HOST_KEY}\n"));
         let expected = ["clusteradmin@10.88.0.11", "sudo -n /usr/local/lib/sddc-pve/admin/pve admit"];
         assert!(cmd.args.ends_with(&expected.map(str::to_owned)), "{:?}", cmd.args);

@@ -38,7 +38,8 @@ fn pve_firewall_allows_the_group_and_closes_previously_open_ports_to_outsiders()
 
     open_ports(&testbed);
     let group_ports = ["tcp/22", "udp/5405", "udp/5406", "tcp/8006"].map(str::to_owned).to_vec();
-    assert_eq!(reachable_ports(&testbed), (group_ports, vec![])); assert!(!testbed.run("iptables -S; ip6tables -S").contains("SDDC-PVE"));
+    assert_eq!(reachable_ports(&testbed), (group_ports, vec![]));
+    assert!(!testbed.run("iptables -S; ip6tables -S").contains("SDDC-PVE"));
 }
 
 #[test]
