@@ -62,16 +62,19 @@ impl Selection {
                 .iter()
                 .map(|guest| StoppedGuest { vmid: guest.vmid, kind: Kind::from_vmlist(&guest.kind) }),
         );
+        let managed = resources::managed_guests(node)?;
         let mut unstartable = self.compare_replicas(node, own_name, &local_guests)?;
         self.outdated.extend(local_guests.iter().filter(|guest| unstartable.contains(&guest.vmid)).cloned());
         for (guest, reason) in disks::guests_with_missing_disks(node, own_name, &local_guests)? {
-            self.notes.push(format!("{} on {own_name} stays stopped: {reason}", guest.display_name()));
+            self.notes.push(match managed.contains(&guest.vmid) {
+                true => format!("HA cannot start {} on {own_name} yet: {reason}", guest.display_name()),
+                false => format!("{} on {own_name} stays stopped: {reason}", guest.display_name()),
+            });
             unstartable.insert(guest.vmid);
         }
         // The HA request state overrides `onboot`. Resources that HA is already managing are left to HA, which may be
         // able to use another copy of their disks.
-        let (ha_guests, managed) =
-            (resources::guests_in_state(node, |state| state != "ignored")?, resources::managed_guests(node)?);
+        let ha_guests = resources::guests_in_state(node, |state| state != "ignored")?;
         let started = resources::guests_in_state(node, |state| state == "started")?;
         for guest in local_guests.into_iter().filter(|guest| !managed.contains(&guest.vmid)) {
             let should_start = match ha_guests.contains(&guest.vmid) {

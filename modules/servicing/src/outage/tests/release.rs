@@ -167,7 +167,9 @@ fn has_started_lrm(fake: &Fake) -> bool {
 #[test]
 fn lrm_of_a_reinstalled_node_starts_only_when_its_guests_have_their_storage() {
     let fake = reinstated();
-    let message = start(&fake, &[])["msg"].to_string();
+    let result = start(&fake, &[]);
+    assert!(result["warnings"].to_string().contains("HA cannot start VM 100 on pve1 yet"), "{result:?}");
+    let message = result["msg"].to_string();
     assert!(
         message.contains("storage nas is not active") && message.contains("pve_start_skip=100"),
         "{message}"
