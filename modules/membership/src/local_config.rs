@@ -212,7 +212,7 @@ pub fn storage_advice(name: &str, local_settings: &Settings, cluster: &Settings)
     });
     let new = (!new.is_empty()).then(|| {
         format!(
-            "{name} gets the cluster's storages {new}. If it lacks the disks for one of them, restrict that storage \
+            "{name} inherits the cluster's storages {new}. If it lacks the disks for one of them, restrict that storage \
              to the nodes that have the disks: \"pvesm set STORAGE --nodes NODES\"."
         )
     });
@@ -384,7 +384,7 @@ mod tests {
             advice[0].starts_with("The data on fast is preserved.")
                 && advice[0].ends_with("restricted to pve3.")
         );
-        assert!(advice[1].starts_with("pve3 gets the cluster's storages nas, tank."), "{advice:?}");
+        assert!(advice[1].starts_with("pve3 inherits the cluster's storages nas, tank."), "{advice:?}");
         assert!(
             storage_advice("pve3", &storage_settings(["local", "nas"]), &storage_settings(["local", "nas"]))
                 .is_empty()

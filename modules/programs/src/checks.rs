@@ -104,7 +104,7 @@ pub fn by_playbook() -> Vec<Table> {
             playbooks: &["remove", "rejoin", "reset", "recover"],
             title: "Removing a node",
             text:
-                "A remaining member checks these conditions before it removes a node. To ignore a refusal, \
+                "A remaining member checks these conditions before it removes a node. To ignore one of them, \
                    add its ID to `pve_leave_ignore`."
                     .into(),
             checks: removal::REFUSALS.to_vec(),
@@ -113,7 +113,7 @@ pub fn by_playbook() -> Vec<Table> {
             playbooks: &["reset", "remove", "rejoin"],
             title: "Resetting a node",
             text:
-                "A node checks these conditions before it leaves its cluster. To ignore a refusal, add its \
+                "A node checks these conditions before it leaves its cluster. To ignore one of them, add its \
                    ID to `pve_reset_ignore` if you reset the whole cluster, and to `pve_leave_ignore` \
                    otherwise."
                     .into(),
@@ -130,7 +130,7 @@ pub fn by_playbook() -> Vec<Table> {
         Table {
             playbooks: &["maintenance", "update", "upgrade"],
             title: "Taking a node out of service",
-            text: "To ignore a refusal, add its ID to `pve_maintenance_ignore`.".into(),
+            text: "To ignore one of them, add its ID to `pve_maintenance_ignore`.".into(),
             checks: maintenance::REFUSALS.to_vec(),
         },
         Table {

@@ -235,9 +235,9 @@ def answer(data):
         return len(out.recv(9000))
     except TimeoutError:
         return None
-spoilt = bytearray(ask)
-spoilt[20] ^= 1
-print("forged", answer(b"SPL1" + b"\1" * 200), answer(bytes(spoilt)), answer(b""))
+tampered = bytearray(ask)
+tampered[20] ^= 1
+print("forged", answer(b"SPL1" + b"\1" * 200), answer(bytes(tampered)), answer(b""))
 print("good", answer(ask), "of", len(ask))
 print("replayed", answer(ask), answer(ask))
 "#;

@@ -1,4 +1,4 @@
-//! Turns bare machines into nodes. A service sends each target machine its answer file exactly once,
+//! Turns bare-metal machines into nodes. A service sends each target machine its answer file exactly once,
 //! and receives the machine's report when the installation has finished.
 //!
 //! `draft` holds an incomplete answer file, which `desired` completes with the settings from the inventory. `disks`

@@ -348,7 +348,7 @@ pub struct StoppedEvidence {
 }
 
 /// Checks whether corosync is stopped on this node and has no configuration to start with.
-pub fn stopped_evidence(node: &Node, name: &str) -> anyhow::Result<StoppedEvidence> {
+pub fn teardown_status(node: &Node, name: &str) -> anyhow::Result<StoppedEvidence> {
     let status = tools::quorumtool::query(node, Duration::from_secs(10))?;
     let files = [LOCAL_CONF, formats::corosync_conf::AUTHKEY];
     Ok(StoppedEvidence {

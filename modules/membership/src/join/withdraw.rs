@@ -13,7 +13,7 @@ use secrecy::SecretString;
 use tools::api::Peer;
 
 use super::api::Options;
-use super::{JoinMethod, Request, SshJoin, TokenJoin, check, lock, stopped_evidence, token};
+use super::{JoinMethod, Request, SshJoin, TokenJoin, check, lock, teardown_status, token};
 use crate::credential::client::{self, SshAccess};
 use crate::credential::protocol::{Action, PeerRequest};
 use crate::credential::token::Token;
@@ -76,7 +76,7 @@ impl Withdrawal {
                     return self.withdraw_through_api(run, &peer, deadline).map(|()| ((), String::new()));
                 }
             };
-            let evidence = stopped_evidence(node, name)?;
+            let evidence = teardown_status(node, name)?;
             let is_stopped = evidence.is_corosync_stopped && evidence.is_configuration_gone;
             let peer_request = PeerRequest { action: Action::Withdraw, is_stopped, ..base_request };
             let reply = client::send(node, &access, &peer_request, deadline)?;

@@ -17,7 +17,7 @@ pub(super) const PROCESSOR_FORECAST: &str = "processor-forecast";
 /// ID of the check for a guest with settings or rules from a later Proxmox VE release.
 const UNKNOWN_SETTINGS: &str = "unknown-settings";
 /// ID of the check for a guest that would migrate to a node with a different major release.
-pub const RELEASE_FORECAST: &str = "release-forecast";
+pub const RELEASE_PRECHECK: &str = "release-forecast";
 
 /// States in which an HA resource does not occupy its node (PVE/HA/Usage.pm, `get_used_service_nodes`).
 const INACTIVE_STATES: [&str; 4] = ["stopped", "disabled", "ignored", "request_start"];
@@ -75,7 +75,7 @@ fn rejection_reason(
     let cross_release = release_of(own_name).zip(release_of(node)).filter(|(source, target)| source != target).map(|_| {
         format!(
             "it would migrate to {node}, which runs a different major release of Proxmox VE, and back: finish \
-             sddc.pve.upgrade first, or accept the risk with pve_maintenance_ignore={RELEASE_FORECAST}"
+             sddc.pve.upgrade first, or accept the risk with pve_maintenance_ignore={RELEASE_PRECHECK}"
         )
     });
     let copy_not_allowed = (!copy_sizes.is_empty() && !request.local_disks).then(|| {
@@ -104,7 +104,7 @@ fn rejection_reason(
         .or(copy_not_allowed)
         .or(unless_ignored(SPACE_FORECAST, space_shortfall))
         .or(unless_ignored(PROCESSOR_FORECAST, cpu_downgrade))
-        .or(unless_ignored(RELEASE_FORECAST, cross_release))
+        .or(unless_ignored(RELEASE_PRECHECK, cross_release))
 }
 
 fn unmanaged_targets<'a>(

@@ -35,7 +35,7 @@ use operation::{Operation, Run};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-pub use destination::RELEASE_FORECAST;
+pub use destination::RELEASE_PRECHECK;
 use evacuation::evacuate;
 pub use facts::{Facts, Guest};
 pub(crate) use inspect::running_guests;

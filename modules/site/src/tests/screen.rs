@@ -299,7 +299,7 @@ fn storages_lost_or_gained_in_a_join_are_shown_with_their_remedy() {
     let shown = run.run_once("compute_plan", json!({ "hosts": hosts }))["shown"].to_string();
     assert!(
         shown.contains("The data on fast is preserved.")
-            && shown.contains("pve2 gets the cluster's storages nas."),
+            && shown.contains("pve2 inherits the cluster's storages nas."),
         "{shown}"
     );
 }

@@ -1,4 +1,4 @@
-//! `pve_provision`: installs Proxmox VE on bare machines. It runs on a separate host, where it sets up the service that
+//! `pve_provision`: installs Proxmox VE on bare-metal machines. It runs on a separate host, where it sets up the service that
 //! gives each machine its answer file.
 
 mod address;

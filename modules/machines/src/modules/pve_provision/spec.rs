@@ -214,7 +214,7 @@ const TABLE: Spec = Spec {
     author: AUTHOR,
     ..Spec::new(
         "pve_provision",
-        "Install Proxmox VE on bare machines",
+        "Install Proxmox VE on bare-metal machines",
         &[
             "Runs a service on this host that serves each machine the answer file that the Proxmox VE automatic \
              installer requests.",

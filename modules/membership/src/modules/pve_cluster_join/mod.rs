@@ -17,7 +17,7 @@ use tools::names;
 
 use crate::credential::seal;
 use crate::guests::{GuestImport, Scope, staging};
-use crate::join::{self, JoinMethod, Request, is_complete, stopped_evidence};
+use crate::join::{self, JoinMethod, Request, is_complete, teardown_status};
 use crate::local_config::{self, BACKUP_DIR, References, Settings};
 use crate::side_effects;
 use plan::Plan;
@@ -199,7 +199,7 @@ fn with_corosync_state(node: &Node, name: &str, failure: Failure) -> Failure {
 /// the cluster's node list.
 fn corosync_state(node: &Node, name: &str) -> Vec<(&'static str, Value)> {
     let nodes_before_field = join::nodes_before(node, name).map(|count| ("nodes_before", json!(count)));
-    let evidence = stopped_evidence(node, name).ok();
+    let evidence = teardown_status(node, name).ok();
     let is_stopped = evidence
         .as_ref()
         .is_some_and(|evidence| evidence.is_corosync_stopped && evidence.is_configuration_gone);

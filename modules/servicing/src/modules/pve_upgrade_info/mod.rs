@@ -10,7 +10,7 @@ use module_support::steps::Steps;
 use module_support::{comma_list, settings};
 use tools::names;
 
-use crate::maintenance::{self, RELEASE_FORECAST};
+use crate::maintenance::{self, RELEASE_PRECHECK};
 use crate::upgrade::checks::{self, Parameters};
 use crate::upgrade::{self, Stage, ceph, releases};
 use spec::Args;
@@ -48,7 +48,7 @@ fn inspect(node: &Node, args: Args, steps: &mut Steps) -> anyhow::Result<Outcome
         accepted.extend(ceph::checks::PAUSE_IDS.map(str::to_owned));
     }
     // The release pre-check does not apply, because the guests return only after the node has the new release.
-    let ignore = [args.ignore, vec![RELEASE_FORECAST.to_owned()]].concat();
+    let ignore = [args.ignore, vec![RELEASE_PRECHECK.to_owned()]].concat();
     let maintenance_request = maintenance::Request {
         own: own_name.clone(),
         shut_down: args.shutdown,
