@@ -45,7 +45,7 @@ pub struct Selection {
 }
 
 impl Selection {
-    /// Parses the command line. `version` is the project version, which determines which passes are stale.
+    /// Parses the command line. `version` is the project version, which determines which test results are stale.
     pub fn from_args(args: &[String], all_long_tests: &[LongTest], version: &str) -> Result<Selection> {
         let mut selection = Selection::default();
         match Vec::from_iter(args.iter().map(String::as_str))[..] {
@@ -87,7 +87,7 @@ impl Selection {
                 self.jobs.push(job);
             }
         }
-        ensure!(!self.jobs.is_empty(), "no long test fits into that time: increase the minutes for --stale");
+        ensure!(!self.jobs.is_empty(), "no long test fits within the time limit: pass a larger value to --stale");
         let too_long = all_long_tests.iter().filter(|test| test.seconds > limit && !test.is_current(version));
         if let Some(longest) = too_long.clone().map(|test| test.seconds).max() {
             let (count, minutes) = (too_long.count(), longest.div_ceil(60));

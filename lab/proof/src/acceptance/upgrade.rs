@@ -40,7 +40,7 @@ pub const SCENARIOS: &[Scenario] = &[
     Scenario {
         name: "upgrade-methods",
         description: "nodes join a cluster formed by an earlier release with every credential that a member issues, and \
-             through its dedicated user",
+             as the dedicated join user",
         run: |ctx| RELEASES.iter().try_for_each(|release| existing_setup::methods(ctx, release)),
     },
 ];

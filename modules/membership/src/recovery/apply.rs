@@ -48,7 +48,7 @@ pub fn apply(
             observe::wait_until_writable(node, deadline.within(node, SERVICE_TIMEOUT))?;
             Ok("pve-cluster was restarted".to_owned())
         }
-        _ => Ok("this remedy is not applied by this module".to_owned()),
+        _ => Ok("this module cannot apply this remedy".to_owned()),
     }
 }
 

@@ -112,7 +112,7 @@ pub const DIAGNOSES: &[Check] = &[
     ),
     Check::mandatory(
         "old-address",
-        "The address that pmxcfs announces for a member is configured on it.",
+        "Each member has the address that pmxcfs announces for it.",
         "Correct `/etc/hosts` on the node if necessary, then run `recover` with `pve_recover=apply`, which \
          restarts `pve-cluster`.",
         (),

@@ -59,7 +59,7 @@ pub const REFUSALS: &[Check] = &[
     ),
     Check::error(
         "space-forecast",
-        "Copying a guest's local disks does not fill the target storage.",
+        "The target storage has enough free space for the guest's local disks.",
         "Free up space on that storage. Each disk counts with its full size, and 5% of the storage must stay \
          free.",
         (),

@@ -1,6 +1,6 @@
 //! Prevents HA from moving guests back to a reinstalled node before its storage and networks are ready. HA maintenance
 //! mode can only be enabled for a node that is already online, so `failback` is instead disabled on the affected
-//! resources until the node is released.
+//! resources until the node is ready to run guests.
 
 use std::collections::BTreeSet;
 

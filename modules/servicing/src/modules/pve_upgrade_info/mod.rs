@@ -47,7 +47,7 @@ fn inspect(node: &Node, args: Args, steps: &mut Steps) -> anyhow::Result<Outcome
     if args.ignore.iter().any(|id| id == "ceph-forecast") {
         accepted.extend(ceph::checks::PAUSE_IDS.map(str::to_owned));
     }
-    // The release pre-check does not apply, because the guests return only after the node has the new release.
+    // The release pre-check does not apply, because guests are migrated back only after the node has been upgraded.
     let ignore = [args.ignore, vec![RELEASE_PRECHECK.to_owned()]].concat();
     let maintenance_request = maintenance::Request {
         own: own_name.clone(),
