@@ -27,7 +27,7 @@ const ID_PATTERNS: [&str; 7] = [
     r#"[^.\w]refusal\(\s*("[^"]*"|[A-Z_]+),"#,
     r#"\brefuse_if\([^";]*,\s*("[^"]*"),"#,
     r#"\bdiagnosis\.add\(\s*[\w:]+,\s*([^,]+),"#,
-    r#"(?:["']|msg: )\[(?:ERROR |WARNING )?([a-z][a-z0-9-]*|\{[A-Z_]+\}|\{id\})\] "#,
+    r#"(?:["']|msg: )\[(?:ERROR |WARNING )?([a-z][a-z0-9-]*|\{[A-Z_]+\}|\{[a-z_]*id\})\] "#,
     r#"\s\[(?:ERROR |WARNING )?([a-z][a-z0-9]*-[a-z0-9-]+)\] [\w{]"#,
     r#"_ignore=(\{[A-Z_]+\})"#,
 ];

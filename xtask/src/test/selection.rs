@@ -87,7 +87,10 @@ impl Selection {
                 self.jobs.push(job);
             }
         }
-        ensure!(!self.jobs.is_empty(), "no long test fits within the time limit: pass a larger value to --stale");
+        ensure!(
+            !self.jobs.is_empty(),
+            "no long test fits within the time limit: pass a larger value to --stale"
+        );
         let too_long = all_long_tests.iter().filter(|test| test.seconds > limit && !test.is_current(version));
         if let Some(longest) = too_long.clone().map(|test| test.seconds).max() {
             let (count, minutes) = (too_long.count(), longest.div_ceil(60));

@@ -161,7 +161,7 @@ fn check_orphaned_guests(own_name: &str, dependents: &Dependents, args: &Args) -
     let name = dependents.orphans.keys().next()?;
     (!locations.is_empty()).then(|| {
         format!(
-            "guests of offline nodes would lose their configuration ({}): move it to the node that has their disks\n  mv \
+            "guests of offline nodes would lose their configuration ({}): move it to the node with their disks\n  mv \
              /etc/pve/nodes/{name}/qemu-server/ID.conf /etc/pve/nodes/{own_name}/qemu-server/ (or lxc)\n  or discard them \
              (a copy is kept) by listing them in the option \"guests\"",
             locations.join("; ")
