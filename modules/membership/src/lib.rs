@@ -2,6 +2,7 @@
 
 pub mod admission;
 pub mod answer;
+pub mod conf_guard;
 pub mod create;
 pub mod credential;
 pub mod dependents;

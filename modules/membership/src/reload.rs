@@ -85,7 +85,7 @@ pub fn wait_until_loaded_for(
             {
                 return Ok(Progress::Pending("there is no quorum".to_owned()));
             }
-            let versions = cmapctl::config_versions(node, TOOL_TIMEOUT)?;
+            let versions = cmapctl::loaded(node, TOOL_TIMEOUT)?.config_versions;
             let name_of = |id: &u32| {
                 let conf_node = conf.nodes().into_iter().find(|conf_node| conf_node.nodeid == *id);
                 conf_node.map_or_else(|| format!("node ID {id}"), |conf_node| conf_node.name)

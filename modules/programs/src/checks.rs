@@ -5,7 +5,7 @@ use formats::check::{Check, describe};
 use health::{causes, validate};
 use membership::leave::removal;
 use membership::modules::pve_cluster_reset;
-use membership::{preflight, qdevice, recovery};
+use membership::{conf_guard, preflight, qdevice, recovery};
 use preparation::link_probe::compare;
 use servicing::{maintenance, upgrade};
 
@@ -56,6 +56,13 @@ pub fn by_playbook() -> Vec<Table> {
                    `pve_probe_ignore`."
                 .into(),
             checks: compare::checks(),
+        },
+        Table {
+            playbooks: &["site", "links", "remove", "rejoin", "qdevice"],
+            title: "Changing the corosync configuration",
+            text: "These conditions must hold before a playbook changes the `corosync.conf` of a running cluster."
+                .into(),
+            checks: conf_guard::REFUSALS.to_vec(),
         },
         Table {
             playbooks: &["check", "report"],

@@ -11,7 +11,8 @@ use programs::checks::{by_module, by_playbook};
 use regex::Regex;
 
 /// The title of each table without check functions, and the paths under `modules/` of the code that reports its IDs.
-const REPORTERS: [(&str, &[&str]); 7] = [
+const REPORTERS: [(&str, &[&str]); 8] = [
+    ("Changing the corosync configuration", &["membership/src/conf_guard.rs"]),
     ("Diagnoses", &["membership/src/recovery"]),
     ("Removing a node", &["membership/src/leave/removal", "membership/src/modules/pve_cluster_member"]),
     ("Resetting a node", &["membership/src/modules/pve_cluster_reset"]),
@@ -33,13 +34,13 @@ const ID_PATTERNS: [&str; 7] = [
 ];
 
 /// The files that report an ID from a variable, with the IDs that [`ID_PATTERNS`] therefore cannot find.
-const FROM_VARIABLES: [(&str, &[&str]); 7] = [
+const FROM_VARIABLES: [(&str, &[&str]); 6] = [
     ("base/formats/src/check.rs", &[]),
     ("base/formats/src/finding.rs", &[]),
     ("ceph/src/leave.rs", &["ceph-hosts", "ceph-space"]),
     ("membership/src/leave/removal/refusals/mod.rs", &[]),
     ("membership/src/qdevice/refusals.rs", &[]),
-    ("membership/src/recovery/mod.rs", &[]),
+    
     // The introduction of the table "Upgrade checks" covers these IDs.
     ("servicing/src/upgrade/checklist.rs", &[]),
 ];

@@ -41,6 +41,7 @@ const PARSERS: &[Parser] = &[
     ("corosync-quorumtool -s", |text| _ = quorumtool::parse(text)),
     ("corosync-cfgtool -s", |text| _ = cfgtool::parse_status(text)),
     ("corosync-cmapctl runtime.members", |text| _ = cmapctl::parse_config_versions(text)),
+    ("corosync-cmapctl nodelist", |text| _ = cmapctl::parse_addresses(text)),
     ("corosync-cmapctl -m stats", |text| _ = cmapctl::parse_latencies(text)),
     (".members", |text| _ = pmxcfs::Members::parse(text)),
     (".vmlist", |text| _ = pmxcfs::guests_by_node(text)),

@@ -9,19 +9,17 @@
   changed_when: ansible_check_mode and __pve_links_disarming.changed | default(false)
   any_errors_fatal: true
 
-- name: Open the ports for the old and new addresses
-  ansible.builtin.include_role:
-    name: sddc.pve.node_prepare
-    tasks_from: ports
-  vars:
-    __pve_extra_sources: "{{ __pve_links_plan.addresses + pve_links | default({}) | dict2items | map(attribute='value') }}"
-  when: __pve_name in __pve_links_plan.new_links
+# Any other problem would make the validation fail after the change.
+- name: Check that the cluster is healthy apart from its links
+  sddc.pve.pve_cluster_validate:
+    cluster_name: "{{ cluster_name }}"
+    skip: [ceph, ha, links-connected, config-current, no-remnants]
+    timeout: "{{ pve_validate_timeout }}"
+  when: inventory_hostname in __pve_links_members
+  any_errors_fatal: true
 
-- name: Measure the new links
-  ansible.builtin.include_tasks: measure.yml
-  when:
-    - pve_probe | bool and not ansible_check_mode
-    - __pve_name in __pve_links_plan.new_links and __pve_links_plan.new_links | length > 1
+- name: Prepare the new links
+  ansible.builtin.import_tasks: prepare.yml
 
 - name: Change the links while HA is disarmed
   when: not ansible_check_mode

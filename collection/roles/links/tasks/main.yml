@@ -11,31 +11,23 @@
   vars:
     __pve_reason: All members must have the same links
 
-- name: Compare the links with the inventory
-  sddc.pve.pve_cluster_links:
-    cluster_name: "{{ cluster_name }}"
-    hosts: "{{ __pve_hosts }}"
-    link_networks: "{{ pve_links | default(omit) }}"
-  check_mode: true
-  diff: "{{ ansible_check_mode }}"
-  delegate_to: "{{ __pve_links_host }}"
-  run_once: true
-  register: __pve_links_plan
-  changed_when: ansible_check_mode and __pve_links_plan.changed | default(false)
-  any_errors_fatal: true
+- name: Plan the changes
+  ansible.builtin.import_tasks: plan.yml
+  vars:
+    __pve_links_may_reconnect: true
 
-- name: Show the plan
-  ansible.builtin.debug:
-    msg: "{{ __pve_links_plan.msg }}"
-  run_once: true
+- name: Reconnect the members
+  ansible.builtin.include_tasks: reconnect.yml
+  when: __pve_links_plan.reconnects
 
 - name: Change the links
   ansible.builtin.include_tasks: change.yml
-  when: __pve_links_plan.is_due
+  when: __pve_links_plan.is_due and not __pve_links_plan.reconnects
 
 - name: Validate the cluster and its links
   sddc.pve.pve_cluster_validate:
     cluster_name: "{{ cluster_name }}"
+    links: "{{ __pve_links_plan.expected_links }}"
     skip: [ceph, ha]
     timeout: "{{ pve_validate_timeout }}"
   when: not ansible_check_mode and inventory_hostname in __pve_links_members

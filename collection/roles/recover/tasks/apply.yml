@@ -8,14 +8,11 @@
       timeout: "{{ pve_recover_timeout }}"
     apply: true
   register: __pve_remedy
-  when: __pve_info.info.node | default(none) in __pve_diagnosis.apply_on
+  when: __pve_info.info.node | default(none) in __pve_first_diagnosis.apply_on
+  # corosync is restarted on one member at a time, so that a large cluster keeps its quorum.
+  throttle: "{{ 1 if 'restart_corosync' in __pve_first_diagnosis.diagnoses | map(attribute='action') else 0 }}"
   # Problems that a remedy did not fix are reported at the end.
   ignore_errors: true
-
-- name: Show the applied remedies
-  ansible.builtin.debug:
-    var: __pve_remedy.applied
-  when: __pve_remedy.applied | default([]) | length > 0
 
 - name: Gather node facts again
   sddc.pve.pve_cluster_info:
@@ -70,15 +67,17 @@
   ignore_unreachable: true
 
 - name: Diagnose the cluster after the repairs
-  sddc.pve.pve_cluster_recover: *diagnose
+  sddc.pve.pve_cluster_recover:
+    <<: *diagnose
+    show: "{{ not ansible_check_mode }}"
+    playbook_command: "{{ __pve_recover_command }}"
+    attempted: "{{ __pve_first_diagnosis.report }}"
   delegate_to: "{{ __pve_reachable | first }}"
   run_once: true
   register: __pve_diagnosis
 
-- name: Report problems that require manual repair
-  ansible.builtin.assert:
-    that: __pve_diagnosis.diagnoses | length == 0
-    success_msg: "{{ __pve_recover_report }}"
-    fail_msg: "{{ __pve_recover_unresolved }}"
+- name: Report problems that remain
+  ansible.builtin.fail:
+    msg: "{{ (['the cluster still has problems: see the next step above'] + __pve_recover_refused) | join('\n') }}"
   run_once: true
-  when: not ansible_check_mode
+  when: not ansible_check_mode and __pve_diagnosis.diagnoses | length > 0

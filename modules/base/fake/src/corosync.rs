@@ -83,8 +83,8 @@ impl Machine {
         Ok(text)
     }
 
-    /// Returns the output of `corosync-cmapctl runtime.members`.
-    pub(super) fn cmapctl_members(&self) -> Result<String, &'static str> {
+    /// Returns the output of `corosync-cmapctl runtime.members nodelist.node`.
+    pub(super) fn cmapctl(&self) -> Result<String, &'static str> {
         let Some((quorum, parsed)) = self.running_corosync() else {
             return Err("Failed to initialize the cmap API. Error CS_ERR_LIBRARY\n");
         };
@@ -95,6 +95,13 @@ impl Machine {
                 text,
                 "runtime.members.{id}.config_version (u64) = {version}\nruntime.members.{id}.status (str) = joined"
             );
+        }
+        for (position, node) in parsed.nodes.iter().enumerate() {
+            let _ = writeln!(text, "nodelist.node.{position}.name (str) = {}", node.name);
+            for (number, address) in &node.links {
+                let address = self.stale_addresses.get(address).unwrap_or(address);
+                let _ = writeln!(text, "nodelist.node.{position}.ring{number}_addr (str) = {address}");
+            }
         }
         Ok(text)
     }
@@ -134,8 +141,9 @@ impl Machine {
             .nodes
             .iter()
             .map(|node| {
-                let (online, ip) = (u8::from(present.contains(&node.nodeid)), node.links.values().next());
-                let ip = ip.cloned().unwrap_or_default();
+                let online =
+                    u8::from(present.contains(&node.nodeid) && !self.without_pmxcfs.contains(&node.name));
+                let ip = node.links.values().next().cloned().unwrap_or_default();
                 format!(
                     "  {:?}: {{ \"id\": {}, \"online\": {online}, \"ip\": {ip:?}}}",
                     node.name, node.nodeid

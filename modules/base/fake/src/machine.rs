@@ -33,6 +33,10 @@ pub struct Machine {
     pub down_links: BTreeSet<(u8, u32)>,
     /// The outdated config versions that members are running, by node ID. Reloading corosync.conf clears them.
     pub stale_config_versions: BTreeMap<u32, u64>,
+    /// The addresses that corosync still uses in place of those in corosync.conf. Stopping corosync clears them.
+    pub stale_addresses: BTreeMap<String, String>,
+    /// The other nodes that run corosync without pmxcfs.
+    pub without_pmxcfs: BTreeSet<String>,
     /// How long corosync takes to find the other nodes after it starts.
     pub discovery_delay: Duration,
     /// Whether chronyc and timedatectl report a synchronised clock. `None` means that neither is installed.
@@ -130,6 +134,8 @@ impl Machine {
             online: None,
             down_links: BTreeSet::new(),
             stale_config_versions: BTreeMap::new(),
+            stale_addresses: BTreeMap::new(),
+            without_pmxcfs: BTreeSet::new(),
             discovery_delay: Duration::ZERO,
             synchronised: Some(true),
             cluster_files: BTreeMap::new(),
@@ -298,6 +304,7 @@ impl Machine {
         }
         if unit == "corosync.service" {
             self.corosync_started = None;
+            self.stale_addresses.clear();
         }
         if let Some(state) = self.units.get_mut(unit) {
             "inactive".clone_into(&mut state.active);

@@ -196,6 +196,14 @@ pub struct ClusterNode {
     /// /etc/hosts.
     #[serde(default)]
     pub address: Option<String>,
+    /// Whether the node is in the corosync membership but not online in pmxcfs. Such a node votes, but does not receive
+    /// changes to /etc/pve.
+    #[serde(default)]
+    pub lacks_pmxcfs: bool,
+    /// The addresses that the local corosync still uses for the node, on the links where corosync.conf has different
+    /// ones. corosync rejects every reload until they match.
+    #[serde(default)]
+    pub stale_links: BTreeMap<u8, String>,
 }
 
 /// The quorum status reported by corosync.
@@ -319,8 +327,7 @@ impl Service {
 }
 
 /// The remedy for leftovers from an earlier cluster.
-pub const SEPARATE_NODE_REMEDY: &str = "to make the node standalone, stop corosync and remove the listed leftovers as described in pvecm(1), \"separate \
-     a node without reinstalling\"";
+pub const SEPARATE_NODE_REMEDY: &str = "run sddc.pve.recover, which shows how to remove the leftovers";
 
 /// The leftover ID reported when this node's guests are still stored under a former node name.
 pub const FORMER_NAME: &str = "former-name";
@@ -378,6 +385,23 @@ impl ClusterConfig {
         offline.map(|node| node.name.clone()).collect()
     }
 
+    /// Returns the entry of the node with this name.
+    pub fn node(&self, name: &str) -> Option<&ClusterNode> {
+        self.nodes.iter().find(|node| node.name == name)
+    }
+
+    /// Describes the first link for which the local corosync uses an address that corosync.conf no longer has.
+    pub fn stale_address(&self) -> Option<String> {
+        self.nodes.iter().find_map(|node| {
+            let (number, running) = node.stale_links.first_key_value()?;
+            Some(format!(
+                "corosync still uses {running} for link {number} of {}, but corosync.conf has {}",
+                node.name,
+                node.links.get(number)?
+            ))
+        })
+    }
+
     /// Returns the members on which corosync has not loaded the current file, each with the config version that it is
     /// using.
     pub fn outdated_nodes(&self) -> impl Iterator<Item = (&ClusterNode, u64)> {
@@ -388,6 +412,11 @@ impl ClusterConfig {
 }
 
 impl NodeFacts {
+    /// Returns whether this address is configured on the node.
+    pub fn has_address(&self, address: &str) -> bool {
+        self.addresses.iter().any(|local| addresses_equal(&local.address, address))
+    }
+
     /// Returns an error if any of the given facts is unknown.
     pub fn ensure_known(&self, facts: &[&str]) -> anyhow::Result<()> {
         let reason = facts.iter().find_map(|fact| self.unknown.get(*fact));
@@ -398,11 +427,9 @@ impl NodeFacts {
     /// and address, so a renamed node is still a member.
     pub fn entry_under_former_name(&self) -> Option<&ClusterNode> {
         let nodes = &self.cluster.as_ref()?.nodes;
-        let is_local_address =
-            |address: &String| self.addresses.iter().any(|local| addresses_equal(&local.address, address));
         match nodes.iter().any(|entry| entry.name == self.node) {
             true => None,
-            false => nodes.iter().find(|entry| entry.links.values().any(is_local_address)),
+            false => nodes.iter().find(|entry| entry.links.values().any(|address| self.has_address(address))),
         }
     }
 

@@ -1,11 +1,10 @@
-//! Findings: check results, reasons to refuse an operation, and diagnoses with their remedies. See [`super::check`] for
-//! how checks run.
+//! Findings: check results and reasons to refuse an operation. See [`super::check`] for how checks run.
 
 use std::fmt::Write;
 
 use serde::{Deserialize, Serialize};
 
-/// The result of a check or diagnosis. It is serialised as an entry in a module's `checks`.
+/// The result of a check. It is serialised as an entry in a module's `checks`.
 #[derive(Clone, Debug, Deserialize, Serialize, PartialEq, Eq, thiserror::Error)]
 #[error("[{id}] {finding}")]
 pub struct Finding {
@@ -23,12 +22,6 @@ pub struct Finding {
     #[serde(default)]
     #[serde(rename = "about")]
     pub caused_by: Vec<String>,
-    /// The node on which to apply the remedy, or empty for the cluster as a whole.
-    #[serde(skip)]
-    pub node: String,
-    /// The action that applies the remedy.
-    #[serde(skip)]
-    pub action: Action,
 }
 
 /// The severity of a finding, ordered from most to least serious.
@@ -57,33 +50,6 @@ pub enum Status {
     CouldNotCheck,
     /// The check does not apply.
     Skipped,
-}
-
-/// The action that applies a remedy.
-#[derive(Clone, Copy, Debug, Default, Serialize, PartialEq, Eq)]
-#[serde(rename_all = "snake_case")]
-pub enum Action {
-    /// There is no automatic remedy, so the administrator must decide.
-    #[default]
-    #[serde(rename = "person")]
-    Manual,
-    /// Resume or roll back the operation recorded in the node's journal.
-    #[serde(rename = "settle")]
-    RecoverOperation,
-    /// Copy the cluster's corosync.conf to the node and restart corosync.
-    #[serde(rename = "adopt")]
-    SyncConfig,
-    /// Reload corosync.conf on all nodes.
-    Reload,
-    /// Start services on the node.
-    Start,
-    /// Restart pmxcfs on the node, so that it resolves the node's address again.
-    Restart,
-    /// Repair the node's certificate and keys, as `pve_cluster_trust` does.
-    #[serde(rename = "mend")]
-    Repair,
-    /// Remove the node from the node list if it never came online, as `pve_cluster_member` does on a member.
-    Withdraw,
 }
 
 impl Finding {
@@ -143,8 +109,6 @@ impl Finding {
             finding: finding.into(),
             hint: String::new(),
             caused_by: Vec::new(),
-            node: String::new(),
-            action: Action::Manual,
         }
     }
 
@@ -216,7 +180,7 @@ mod tests {
 
     #[test]
     fn finding_serialises_exactly_the_documented_fields() {
-        let finding = Finding { node: "pve1".into(), action: Action::Start, ..Finding::error("a-b", "c") };
+        let finding = Finding::error("a-b", "c");
         assert_eq!(
             serde_json::to_string(&finding).unwrap(),
             r#"{"id":"a-b","severity":"error","status":"failed","finding":"c","hint":"","about":[]}"#

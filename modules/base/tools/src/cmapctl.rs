@@ -1,5 +1,5 @@
 //! `corosync-cmapctl`: the link latencies that knet, corosync's transport, measures continuously with its own pings,
-//! and the config version that each member is running.
+//! and the configuration that corosync is running with.
 
 use std::collections::BTreeMap;
 use std::sync::LazyLock;
@@ -43,14 +43,43 @@ pub fn parse_latencies(text: &str) -> Vec<Latency> {
     latencies.filter(|latency| latency.microseconds > 0).collect()
 }
 
-/// Returns the config version that corosync is running on each joined member, by node ID. The map is empty if corosync
-/// does not respond.
-pub fn config_versions(node: &Node, timeout: Duration) -> anyhow::Result<BTreeMap<u32, u64>> {
-    match node.run(&Cmd::new("corosync-cmapctl", ["runtime.members"], timeout)) {
-        Ok(output) => Ok(parse_config_versions(&output.stdout)),
-        Err(host::RunError::NotFound { .. }) => Ok(BTreeMap::new()),
+/// The configuration that corosync is running with, which can differ from corosync.conf.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Loaded {
+    /// The config version on each joined member, by node ID.
+    pub config_versions: BTreeMap<u32, u64>,
+    /// The link addresses in the local corosync's node list, by node name and link number.
+    pub addresses: BTreeMap<String, BTreeMap<u8, String>>,
+}
+
+/// Queries the running configuration. It is empty if corosync does not respond.
+pub fn loaded(node: &Node, timeout: Duration) -> anyhow::Result<Loaded> {
+    match node.run(&Cmd::new("corosync-cmapctl", ["runtime.members", "nodelist.node"], timeout)) {
+        Ok(output) => Ok(Loaded {
+            config_versions: parse_config_versions(&output.stdout),
+            addresses: parse_addresses(&output.stdout),
+        }),
+        Err(host::RunError::NotFound { .. }) => Ok(Loaded::default()),
         Err(error) => Err(error.into()),
     }
+}
+
+/// Parses lines such as `nodelist.node.0.ring0_addr (str) = 10.10.1.21`. An entry without a name is omitted.
+pub fn parse_addresses(text: &str) -> BTreeMap<String, BTreeMap<u8, String>> {
+    static ENTRY: LazyLock<Regex> = LazyLock::new(|| {
+        Regex::new(r"(?m)^nodelist\.node\.(\d+)\.(name|ring\d_addr) \(str\) = (.*?)\s*$")
+            .expect("the pattern is valid")
+    });
+    let mut entries = BTreeMap::<&str, (Option<&str>, BTreeMap<u8, String>)>::new();
+    for captures in ENTRY.captures_iter(text) {
+        let (_, [position, key, value]) = captures.extract();
+        let (name, links) = entries.entry(position).or_default();
+        match key.trim_matches(|character: char| !character.is_ascii_digit()).parse() {
+            Ok(number) => _ = links.insert(number, value.to_owned()),
+            Err(_) => *name = Some(value),
+        }
+    }
+    entries.into_values().filter_map(|(name, links)| Some((name?.to_owned(), links))).collect()
 }
 
 /// Parses lines such as `runtime.members.2.config_version (u64) = 3` (cmap_keys(8)). corosync keeps the last version of
@@ -85,6 +114,13 @@ mod tests {
         assert_eq!(parse_case("12-three-nodes/pve1/cmapctl-membership"), [(1, 3), (2, 3), (3, 3)].into());
         assert_eq!(parse_case("15-no-quorum/cmapctl-membership"), [(1, 10)].into());
         assert_eq!(parse_case("01-standalone/cmapctl"), BTreeMap::new());
+    }
+
+    #[test]
+    fn addresses_are_reported_by_node_name_and_link() {
+        let addresses = parse_addresses(&golden::stdout("12-three-nodes/pve1/cmapctl-nodelist"));
+        assert_eq!(Vec::from_iter(addresses.keys()), ["pve1", "pve2", "pve3"]);
+        assert_eq!(addresses["pve3"], [(0, "10.88.0.13".to_owned())].into());
     }
 
     #[test]

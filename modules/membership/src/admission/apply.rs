@@ -16,7 +16,7 @@ use super::{
 };
 use crate::credential::is_same_secret;
 use crate::credential::seal::{AuthKey, JoinData};
-use crate::reload;
+use crate::{conf_guard, reload};
 
 /// Lock that keeps the Proxmox VE tools on this node from making the same change concurrently
 /// (PVE/API2/ClusterConfig.pm, `local_cluster_lock`).
@@ -47,6 +47,9 @@ pub fn run(run: &mut Run<'_>, request: &Request) -> anyhow::Result<Value> {
     let membership = MembershipState::query(run.node, &conf)?;
     let decision =
         decide(&membership, &request.nodes).map_err(|problems| anyhow::anyhow!(problems.join("; ")))?;
+    if !decision.to_admit.is_empty() {
+        conf_guard::ensure_none(&conf_guard::query(run.node, &[])?)?;
+    }
     let nodes_before = membership.nodes.len();
     run.mark("nodes_before", &nodes_before.to_string())?;
     if let Some(key) = &request.requester_key {

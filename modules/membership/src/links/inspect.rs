@@ -51,7 +51,8 @@ pub fn inspect(node: &Node, cluster_name: &str) -> anyhow::Result<LinkStatus> {
         offline.join(", ")
     );
     ensure!(is_quorate, "the cluster has no quorum: run sddc.pve.recover");
-    let versions = Vec::from_iter(cmapctl::config_versions(node, TOOL_TIMEOUT)?.into_values());
+    super::ensure_deliverable(node)?;
+    let versions = Vec::from_iter(cmapctl::loaded(node, TOOL_TIMEOUT)?.config_versions.into_values());
     ensure!(
         versions.len() == nodes.len() && versions.iter().all(|version| *version == versions[0]),
         "the members are running different versions of corosync.conf: run sddc.pve.recover"
@@ -99,7 +100,7 @@ fn query_links(node: &Node, own_name: &str, name: &str) -> anyhow::Result<Vec<Li
     let output = member_ssh::run(node, name, &["corosync-cfgtool", "-s"], TOOL_TIMEOUT)?;
     let status = cfgtool::parse_status(&output.stdout);
     let message =
-        || format!("cannot query the links of {name} over SSH ({}): run sddc.pve.trust", output.tail());
+        || format!("cannot query the links of {name} over SSH ({}): run sddc.pve.check to find the cause", output.tail());
     Ok(status.with_context(message)?.links)
 }
 

@@ -6,6 +6,7 @@
 mod desired;
 mod inspect;
 mod order;
+pub mod reconnect;
 
 use std::time::Duration;
 
@@ -18,7 +19,7 @@ use operation::{Operation, Run};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use crate::{admission, reload};
+use crate::{admission, conf_guard, reload};
 pub use desired::desired_links;
 pub use inspect::{LinkStatus, inspect};
 pub use order::{ActiveLinks, Change};
@@ -59,6 +60,14 @@ pub fn ha_armed_members(node: &Node, conf: &CorosyncConf) -> anyhow::Result<Vec<
         armed.extend(observe::gather::is_ha_active(node, &conf_node.name)?.then_some(conf_node.name));
     }
     Ok(armed)
+}
+
+/// Fails if a member would not receive a new corosync.conf. A file that corosync has rejected is no obstacle, because
+/// the changes are based on the links in use.
+fn ensure_deliverable(node: &Node) -> anyhow::Result<()> {
+    let mut refusals = conf_guard::query(node, &[])?;
+    refusals.retain(|refusal| refusal.id != conf_guard::RELOAD_REJECTED);
+    conf_guard::ensure_none(&refusals)
 }
 
 operation::register!(Request);

@@ -13,7 +13,7 @@ use super::forecast::advice;
 use super::members::Cluster;
 use super::{Action, Decision, Decisions, DeviceOutcome, Forecast, Plan, Request, refusal};
 use crate::admission::{self, NewNode};
-use crate::qdevice;
+use crate::{conf_guard, qdevice};
 
 /// Plans the joins to an existing cluster.
 pub(super) fn plan_joins(
@@ -152,6 +152,10 @@ fn simulate(
     let nodes_with_guests =
         joiners.iter().filter(|node| node.facts().is_some_and(|facts| !facts.guests.is_empty()));
     let nodes_with_guests = Vec::from_iter(nodes_with_guests.map(|node| node.name.as_str())).join(",");
+    // A node with an unfinished join is finished or rolled back before any other node is admitted.
+    let unfinished = Vec::from_iter(unfinished.iter().map(|name| (*name).to_owned()));
+    let cluster = primary.facts().and_then(|facts| facts.cluster.as_ref());
+    let conf_refusals = cluster.map(|cluster| conf_guard::refusals(cluster, &unfinished)).unwrap_or_default();
     for node in joiners {
         let Some(facts) = node.facts() else { continue };
         let new_node = NewNode {
@@ -179,6 +183,9 @@ fn simulate(
                 false
             }
         };
+        if !is_in_node_list {
+            problems.extend(conf_refusals.iter().map(ToString::to_string));
+        }
         if batch.before.online.contains(&node.name) {
             problems.push(format!(
                 "a different host is already online in the cluster as {:?}: rename this node, or remove the other \

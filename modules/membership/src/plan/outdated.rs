@@ -1,8 +1,6 @@
 //! Handles members that were offline while corosync.conf changed. Corosync rejects a node with an outdated file, and
 //! Proxmox VE does not send it the current one.
 
-use formats::finding;
-
 use super::members::Cluster;
 use super::{Action, Decision, Decisions, Request, refusal};
 use crate::recovery;
@@ -16,7 +14,7 @@ pub(super) fn decide(request: &Request, cluster: &Cluster<'_>, decisions: &mut D
     }
     let diagnosis = recovery::diagnose(&request.cluster_name, &request.nodes);
     for problem in diagnosis.diagnoses.iter().filter(|problem| problem.id == "older-configuration") {
-        let is_safe = problem.action == finding::Action::SyncConfig;
+        let is_safe = problem.action == recovery::Action::SyncConfig;
         let decision = match is_safe {
             true => Decision {
                 action: Action::None,
@@ -25,7 +23,7 @@ pub(super) fn decide(request: &Request, cluster: &Cluster<'_>, decisions: &mut D
                     problem.finding
                 ),
             },
-            false => refusal(format!("{}: {}", problem.finding, problem.hint)),
+            false => refusal(format!("{}: {}", problem.finding, problem.remedy())),
         };
         if !decisions.contains_key(&problem.node) {
             outdated.extend(is_safe.then(|| problem.node.clone()));

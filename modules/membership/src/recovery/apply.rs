@@ -3,16 +3,15 @@
 
 use std::time::Duration;
 
-use anyhow::ensure;
+use anyhow::{Context, ensure};
 use formats::corosync_conf::{CorosyncConf, LOCAL_CONF, SHARED_CONF};
-use formats::finding::{Action, Finding};
 use host::{Deadline, FileMode, Node, Progress};
 use operation::PreviousOperation;
 use operation::cluster_lock::{COROSYNC_CONF_LOCK, ClusterLock};
 use tools::services::{self, MEMBER_UNITS};
-use tools::{names, quorumtool};
+use tools::{cmapctl, names, quorumtool};
 
-use super::DUPLICATE_NODEID;
+use super::{Action, DUPLICATE_NODEID, Problem};
 use crate::reload;
 
 const SERVICE_TIMEOUT: Duration = Duration::from_secs(120);
@@ -24,7 +23,7 @@ const COROSYNC_TIMEOUT: Duration = Duration::from_secs(20);
 /// Applies the remedy for a diagnosis of this node, and returns a description of the result.
 pub fn apply(
     node: &Node,
-    diagnosis: &Finding,
+    diagnosis: &Problem,
     newest_conf: Option<&str>,
     deadline: Deadline,
 ) -> anyhow::Result<String> {
@@ -42,10 +41,14 @@ pub fn apply(
             let version = reload::reload(node, deadline.within(node, COROSYNC_TIMEOUT))?;
             Ok(format!("corosync is running with config version {version} on every member"))
         }
+        (Action::ShareConfig, _) => share_local_conf(node, deadline),
+        (Action::RestartCorosync, _) => restart_corosync(node, deadline),
         (Action::Start, _) => start_services(node),
         (Action::Restart, _) => {
             services::systemctl(node, &["restart", "pve-cluster"], SERVICE_TIMEOUT)?;
-            observe::wait_until_writable(node, deadline.within(node, SERVICE_TIMEOUT))?;
+            if is_quorate(node)? {
+                observe::wait_until_writable(node, deadline.within(node, SERVICE_TIMEOUT))?;
+            }
             Ok("pve-cluster was restarted".to_owned())
         }
         _ => Ok("this module cannot apply this remedy".to_owned()),
@@ -63,10 +66,68 @@ fn recover_operation(node: &Node, deadline: Deadline) -> anyhow::Result<String> 
     })
 }
 
+/// Makes `conf` the configuration of this node, whether or not it has quorum. Returns whether the node has quorum
+/// afterwards, which may require other nodes to do the same. In that case the file is in /etc/pve too.
+pub(crate) fn install_conf(node: &Node, conf: &CorosyncConf, deadline: Deadline) -> anyhow::Result<bool> {
+    let text = conf.render();
+    // A faster node may restore this node's quorum at any moment.
+    if !is_loaded(node, conf)?
+        && let Err(error) = replace_local_conf(node, &text, deadline)
+        && !is_quorate(node)?
+    {
+        return Err(error);
+    }
+    if !is_quorate(node)? {
+        return Ok(false);
+    }
+    write_shared_conf(node, &text, deadline)?;
+    reload::wait_until_loaded(node, deadline).map(|_| true)
+}
+
+/// Returns whether corosync is running, and `conf` is its file.
+pub(crate) fn is_loaded(node: &Node, conf: &CorosyncConf) -> anyhow::Result<bool> {
+    let local_conf = node.read(LOCAL_CONF)?.and_then(|text| CorosyncConf::parse(&text).ok());
+    Ok(local_conf.is_some_and(|local_conf| local_conf.render() == conf.render())
+        && quorumtool::query(node, TOOL_TIMEOUT)?.is_some())
+}
+
+/// Writes the local corosync.conf to /etc/pve, provided that every online member is running with its version.
+fn share_local_conf(node: &Node, deadline: Deadline) -> anyhow::Result<String> {
+    let text = node.read(LOCAL_CONF)?.with_context(|| format!("{LOCAL_CONF} does not exist"))?;
+    let conf = CorosyncConf::parse(&text)?;
+    let version = conf.config_version().unwrap_or_default();
+    let running = cmapctl::loaded(node, TOOL_TIMEOUT)?.config_versions;
+    ensure!(
+        running.values().all(|loaded| *loaded == version),
+        "{LOCAL_CONF} was changed after corosync loaded it: correct it, and run this again"
+    );
+    ensure!(conf.problems().is_empty(), "{LOCAL_CONF} is invalid: {}", conf.problems().join("; "));
+    write_shared_conf(node, &text, deadline)?;
+    Ok(format!("corosync.conf in /etc/pve has config version {version}"))
+}
+
+fn restart_corosync(node: &Node, deadline: Deadline) -> anyhow::Result<String> {
+    ensure!(
+        !is_quorate(node)? || !observe::gather::is_ha_active(node, &names::own_name(node)?)?,
+        "HA has become active on this node in the meantime: run this again"
+    );
+    services::systemctl(node, &["restart", "corosync"], SERVICE_TIMEOUT)?;
+    Ok(format!("corosync was restarted, {}", await_quorum(node, deadline)))
+}
+
+/// Waits briefly for quorum after corosync has started, and describes the result. Quorum may depend on other remedies.
+fn await_quorum(node: &Node, deadline: Deadline) -> String {
+    match observe::wait_for_corosync_quorum(node, deadline.within(node, COROSYNC_TIMEOUT)) {
+        Ok(_) => wait_until_started(node, deadline.within(node, SERVICE_TIMEOUT))
+            .map_or_else(|error| format!("quorate; {error:#}"), |()| "quorate".to_owned()),
+        Err(_) => "not quorate yet".to_owned(),
+    }
+}
+
 /// Replaces the local corosync.conf with `newest_conf` and restarts corosync.
 ///
 /// corosync is stopped first, so an interruption at any point leaves it stopped, with either the old or the new file.
-pub(super) fn replace_local_conf(
+fn replace_local_conf(
     node: &Node,
     newest_conf: &str,
     deadline: Deadline,
@@ -89,20 +150,15 @@ pub(super) fn replace_local_conf(
     let _ = services::systemctl(node, &["reset-failed", "corosync"], TOOL_TIMEOUT);
     services::systemctl(node, &["start", "corosync"], SERVICE_TIMEOUT)?;
     let version = conf.config_version().unwrap_or_default();
-    let outcome = match observe::wait_for_corosync_quorum(node, deadline.within(node, COROSYNC_TIMEOUT)) {
-        Ok(_) => wait_until_started(node, deadline.within(node, SERVICE_TIMEOUT))
-            .map_or_else(|error| format!("quorate; {error:#}"), |()| "quorate".to_owned()),
-        Err(_) => "not quorate yet".to_owned(),
-    };
-    Ok(format!("corosync is running with config version {version}, {outcome}"))
+    Ok(format!("corosync is running with config version {version}, {}", await_quorum(node, deadline)))
 }
 
-pub(super) fn is_quorate(node: &Node) -> anyhow::Result<bool> {
+fn is_quorate(node: &Node) -> anyhow::Result<bool> {
     Ok(quorumtool::query(node, TOOL_TIMEOUT)?.is_some_and(|status| status.quorum.quorate))
 }
 
 /// Writes the configuration that corosync runs with to /etc/pve, unless another member has done so.
-pub(super) fn write_shared_conf(node: &Node, newest_conf: &str, deadline: Deadline) -> anyhow::Result<()> {
+fn write_shared_conf(node: &Node, newest_conf: &str, deadline: Deadline) -> anyhow::Result<()> {
     observe::wait_until_writable(node, deadline.within(node, SERVICE_TIMEOUT))?;
     let _lock = ClusterLock::acquire(node, COROSYNC_CONF_LOCK, deadline)?;
     let shared_version = observe::shared_conf(node)?.and_then(|conf| conf.config_version());

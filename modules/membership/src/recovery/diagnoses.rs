@@ -7,20 +7,20 @@ pub const DIAGNOSES: &[Check] = &[
     Check::mandatory(
         "no-quorum",
         "At least one reachable member has quorum.",
-        "Bring the missing nodes online, or repair the network. See [No quorum](trouble.md#no-quorum).",
+        "Bring the missing nodes online. If all of them are running, repair the network or add a link with `links`. \
+         See [No quorum](trouble.md#no-quorum).",
         (),
     ),
     Check::mandatory(
         "two-quorate-parts",
         "The cluster is not split into two partitions that both have quorum.",
-        "Repair the network between them. If they do not merge, choose the partition to keep, and run \
-         `rejoin` for the nodes of the other one.",
+        "Restart corosync on the node in the message, so that its partition gives up its quorum.",
         (),
     ),
     Check::mandatory(
         "cut-off",
         "A member whose corosync is running is connected to the quorate members.",
-        "Repair the links, and allow their UDP ports in both directions. Also check that \
+        "Repair the links and allow their UDP ports in both directions, or add a link with `links`. Also check that \
          `/etc/corosync/authkey` is the same as on the other members.",
         (),
     ),
@@ -39,7 +39,7 @@ pub const DIAGNOSES: &[Check] = &[
     ),
     Check::mandatory(
         "unknown-node",
-        "Every offline node in corosync.conf is in the inventory.",
+        "Every node in corosync.conf that is not a working member is in the inventory.",
         "Bring the node online and add it to the inventory. If it is permanently lost, run `remove` once the \
          cluster has quorum.",
         (),
@@ -59,7 +59,7 @@ pub const DIAGNOSES: &[Check] = &[
     Check::mandatory(
         "removed",
         "No node that was removed from the cluster still has the cluster's configuration.",
-        "Run `remove` to clean the node up, or `rejoin` to add it again.",
+        "Run `rejoin` to add the node again. If it has guests, run `remove` and then `site`, as the message shows.",
         (),
     ),
     Check::mandatory(
@@ -72,8 +72,8 @@ pub const DIAGNOSES: &[Check] = &[
     Check::mandatory(
         "address-not-local",
         "Each of a member's links uses an address that is configured on it.",
-        "Configure the address on the node, or run `rejoin`. In a single-node cluster, run `reset` and then \
-         `site`.",
+        "Configure the address on the node, or move the link with `links`. In a single-node cluster without guests, \
+         run `reset` and then `site`.",
         (),
     ),
     Check::mandatory(
@@ -111,6 +111,27 @@ pub const DIAGNOSES: &[Check] = &[
         (),
     ),
     Check::mandatory(
+        "newer-configuration",
+        "No member's corosync is running with a newer configuration than the one in C(/etc/pve).",
+        "If all members are running with it, run `recover` with `pve_recover=apply`, which copies it to `/etc/pve`. \
+         Otherwise replace the node's local file with the command in the message.",
+        (),
+    ),
+    Check::mandatory(
+        "stale-addresses",
+        "corosync is running with the link addresses in corosync.conf. It rejects a file in which an address was \
+         edited.",
+        "If all members are still connected, run `links`. Otherwise run `recover` with `pve_recover=apply`, which \
+         restarts corosync on one member at a time. HA must be disarmed for that.",
+        (),
+    ),
+    Check::mandatory(
+        "corosync-only",
+        "Every host that votes runs Proxmox VE. Any other host never receives a changed corosync.conf.",
+        "Stop corosync on the host, and remove it with `remove`. It can then serve as a quorum device with `qdevice`.",
+        (),
+    ),
+    Check::mandatory(
         "old-address",
         "Each member has the address that pmxcfs announces for it.",
         "Correct `/etc/hosts` on the node if necessary, then run `recover` with `pve_recover=apply`, which \
@@ -126,10 +147,10 @@ pub const DIAGNOSES: &[Check] = &[
     ),
     Check::mandatory(
         "half-member",
-        "Every node in corosync.conf is actually a member. This is not the case after an unfinished join or \
-         a reinstallation.",
+        "Every node in corosync.conf shares the cluster's C(/etc/pve). This is not the case after an unfinished join, \
+         a reinstallation or a manual separation.",
         "If the node never came online, run `recover` with `pve_recover=apply` to remove it. Otherwise run \
-         `reinstate` or `rejoin`, as the message advises.",
+         `reinstate`, `rejoin` or `remove`, as the message advises.",
         (),
     ),
     Check::mandatory(

@@ -7,15 +7,15 @@
 
 use std::time::Duration;
 
-use formats::corosync_conf::{CorosyncConf, LOCAL_CONF};
+use formats::corosync_conf::CorosyncConf;
 use formats::facts::NodeFacts;
 use formats::inventory::DesiredNode;
 use host::{Deadline, Node, Progress};
-use tools::{quorumtool, services};
+use tools::services;
 
-use super::apply::{is_quorate, replace_local_conf, write_shared_conf};
+use super::{install_conf, is_loaded};
 use crate::leave::removal;
-use crate::{qdevice, reload};
+use crate::qdevice;
 
 const TOOL_TIMEOUT: Duration = Duration::from_secs(30);
 /// Timeout for corosync to form a new ring. With 32 nodes, the token and consensus timeouts add up to 50 seconds
@@ -156,36 +156,18 @@ impl Plan {
     /// Returns whether this node has changes to apply.
     pub fn has_changes(&self, node: &Node) -> anyhow::Result<bool> {
         let shared_version = observe::shared_conf_if_mounted(node)?.and_then(|conf| conf.config_version());
-        Ok(shared_version < self.after.config_version() || !self.is_loaded(node)?)
-    }
-
-    fn is_loaded(&self, node: &Node) -> anyhow::Result<bool> {
-        let local_conf = node.read(LOCAL_CONF)?.and_then(|text| CorosyncConf::parse(&text).ok());
-        Ok(local_conf.and_then(|conf| conf.config_version()) == self.after.config_version()
-            && quorumtool::query(node, TOOL_TIMEOUT)?.is_some())
+        Ok(shared_version < self.after.config_version() || !is_loaded(node, &self.after)?)
     }
 
     /// Applies the plan on this node. Returns whether the node has quorum, which may require other survivors to apply
     /// it too.
     pub fn apply(&self, node: &Node, deadline: Deadline) -> anyhow::Result<bool> {
-        let text = self.after.render();
         let has_daemon = || {
             anyhow::Ok(services::query(node, &[qdevice::UNIT], TOOL_TIMEOUT)?[qdevice::UNIT].is_installed())
         };
         if self.before.has_qdevice() && !self.after.has_qdevice() && has_daemon()? {
             services::systemctl(node, &["disable", "--now", qdevice::UNIT], TOOL_TIMEOUT)?;
         }
-        // A faster survivor may restore this node's quorum at any moment.
-        if !self.is_loaded(node)?
-            && let Err(error) = replace_local_conf(node, &text, deadline)
-            && !is_quorate(node)?
-        {
-            return Err(error);
-        }
-        if !is_quorate(node)? {
-            return Ok(false);
-        }
-        write_shared_conf(node, &text, deadline)?;
-        reload::wait_until_loaded(node, deadline).map(|_| true)
+        install_conf(node, &self.after, deadline)
     }
 }

@@ -14,11 +14,12 @@ use std::net::IpAddr;
 use std::thread;
 use std::time::Duration;
 
-use formats::corosync_conf::{AUTHKEY, CorosyncConf, LOCAL_CONF, SHARED_CONF};
+use formats::corosync_conf::{AUTHKEY, ConfNode, CorosyncConf, LOCAL_CONF, SHARED_CONF};
 use formats::facts::{
     Certificate, ClusterConfig, ClusterNode, ClusterState, Link, LinkPeer, NodeFacts, Pmxcfs, Quorum,
     Service, UnfinishedOperation,
 };
+use formats::network::addresses_equal;
 use formats::pmxcfs::certificate_path as member_certificate;
 use formats::root_keys;
 use formats::{certificate, hosts_file, inventory};
@@ -39,7 +40,7 @@ struct ProgramResults {
     services: anyhow::Result<BTreeMap<String, Service>>,
     quorum: anyhow::Result<Option<quorumtool::QuorumStatus>>,
     links: anyhow::Result<Option<LinkStatus>>,
-    config_versions: anyhow::Result<BTreeMap<u32, u64>>,
+    loaded: anyhow::Result<cmapctl::Loaded>,
 }
 
 /// Gathers all facts of a node. `timeout` applies to each program, and a program that times out is reported as a
@@ -60,7 +61,7 @@ pub fn gather(node: &Node, timeout: Duration) -> NodeFacts {
     let qdevice_votes = status.as_ref().and_then(|status| status.qdevice_votes);
     let quorum = status.map(|status| status.quorum);
     let links = or_mark_unknown("links", results.links, &mut unknown, problems);
-    let versions = or_mark_unknown("config_versions", results.config_versions, &mut unknown, problems);
+    let loaded = or_mark_unknown("config_versions", results.loaded, &mut unknown, problems);
     facts.unknown = unknown;
 
     facts.machine_id =
@@ -80,7 +81,7 @@ pub fn gather(node: &Node, timeout: Duration) -> NodeFacts {
     facts.links = links.map(|links| complete_links(links, &facts.node, conf.as_ref())).unwrap_or_default();
     facts.cluster = conf.map(|conf| ClusterConfig {
         qdevice_votes,
-        ..cluster_config(node, &conf, quorum.as_ref(), &versions)
+        ..cluster_config(node, &conf, quorum.as_ref(), &loaded)
     });
     facts.quorum = quorum;
     facts.memory_available = or_record_problem(capacity::memory(node), problems);
@@ -104,6 +105,13 @@ pub fn gather(node: &Node, timeout: Duration) -> NodeFacts {
     facts.state = cluster_state(&facts);
     facts.problems = std::mem::take(problems);
     facts
+}
+
+/// Gathers only the cluster configuration and the state of its nodes. Returns `None` if this node is not in a cluster.
+pub fn cluster(node: &Node, timeout: Duration) -> anyhow::Result<Option<ClusterConfig>> {
+    let Some(conf) = crate::shared_conf(node)? else { return Ok(None) };
+    let quorum = quorumtool::query(node, timeout)?.map(|status| status.quorum);
+    Ok(Some(cluster_config(node, &conf, quorum.as_ref(), &cmapctl::loaded(node, timeout)?)))
 }
 
 /// Whether losing quorum would fence this node.
@@ -141,7 +149,7 @@ fn run_programs(node: &Node, name: &str, timeout: Duration) -> ProgramResults {
         let name_addresses = node.spawn(scope, || names::resolve(node, name, timeout));
         let quorum = node.spawn(scope, || quorumtool::query(node, timeout));
         let links = node.spawn(scope, || cfgtool::query(node, timeout));
-        let config_versions = node.spawn(scope, || cmapctl::config_versions(node, timeout));
+        let loaded = node.spawn(scope, || cmapctl::loaded(node, timeout));
         let services = services::query(node, &services::UNITS, timeout);
         ProgramResults {
             addresses: join_thread(addresses),
@@ -149,7 +157,7 @@ fn run_programs(node: &Node, name: &str, timeout: Duration) -> ProgramResults {
             services,
             quorum: join_thread(quorum),
             links: join_thread(links),
-            config_versions: join_thread(config_versions),
+            loaded: join_thread(loaded),
         }
     })
 }
@@ -260,7 +268,7 @@ fn cluster_config(
     node: &Node,
     conf: &CorosyncConf,
     quorum: Option<&Quorum>,
-    versions: &BTreeMap<u32, u64>,
+    loaded: &cmapctl::Loaded,
 ) -> ClusterConfig {
     let text = conf.render_or_original();
     // Errors from reading these files are already listed as problems, or are reported by a separate check.
@@ -271,9 +279,25 @@ fn cluster_config(
         let mut candidates = announced.into_iter().chain(hosts_file::addresses(&hosts, name));
         candidates.find(|address| address.parse::<IpAddr>().is_ok_and(|address| !address.is_loopback()))
     };
+    let is_online = |configured: &ConfNode| quorum.map(|quorum| quorum.members.contains(&configured.nodeid));
+    // Without quorum, pmxcfs does not keep its list of online nodes up to date.
+    let is_offline_in_pmxcfs = |name: &str| {
+        members.is_quorate() == Some(true) && members.nodelist.get(name).is_some_and(|member| member.online == 0)
+    };
+    let stale_links = |configured: &ConfNode| {
+        let mut links = loaded.addresses.get(&configured.name).cloned().unwrap_or_default();
+        links.retain(|number, running| {
+            configured.links.get(number).is_some_and(|address| !addresses_equal(address, running))
+        });
+        links
+    };
     let nodes = conf.nodes().into_iter().map(|configured| ClusterNode {
-        online: quorum.map(|quorum| quorum.members.contains(&configured.nodeid)),
-        config_version: versions.get(&configured.nodeid).copied(),
+        online: is_online(&configured),
+        lacks_pmxcfs: is_online(&configured) == Some(true)
+            && is_offline_in_pmxcfs(&configured.name)
+            && !conf.has_duplicate_id(&configured.name),
+        stale_links: stale_links(&configured),
+        config_version: loaded.config_versions.get(&configured.nodeid).copied(),
         has_certificate: node.exists(&member_certificate(&configured.name)),
         address: address(&configured.name),
         name: configured.name,

@@ -33,7 +33,7 @@ const TABLE: Spec = Spec {
         "The module uses neither C(pvesh) nor C(pvecm), which take a second or two each. Its sources are \
          C(/etc/pve/corosync.conf), C(/etc/pve/.members) and C(/etc/pve/.vmlist) (written by C(src/pmxcfs/status.c) \
          in pve-cluster), C(/etc/corosync), the certificates, C(corosync-quorumtool -s), C(corosync-cfgtool -s), \
-         C(corosync-cmapctl runtime.members), C(systemctl show), C(ip -json address), C(getent) and dpkg's status \
+         C(corosync-cmapctl), C(systemctl show), C(ip -json address), C(getent) and dpkg's status \
          file.",
         "The module never fails on a healthy node, whether or not the node is in a cluster.",
         "The module does not read any secrets.",
@@ -127,6 +127,10 @@ const INFO: Ret = Ret::new("info", Kind::Dict, &["All facts. Every key is always
                 Ret::new("has_certificate", Kind::Bool, &["Whether the cluster has a certificate for the node. If not, the node's join is unfinished."]),
                 Ret::new("address", Kind::Str, &["The address that the node's name resolves to, as announced by its pmxcfs or, failing that, as \
                      listed in C(/etc/hosts)."]),
+                Ret::new("lacks_pmxcfs", Kind::Bool, &["Whether the node is in the corosync membership but not online in pmxcfs. Such a node votes, \
+                     but does not receive changes to C(/etc/pve)."]),
+                Ret::new("stale_links", Kind::Dict, &["The addresses that the local corosync still uses for the node, on the links where \
+                     corosync.conf has different ones."]),
             ]),
             Ret::new("qdevice", Kind::Bool, &["Whether a quorum device is configured."]),
             Ret::new("qdevice_host", Kind::Str, &["The QNetd host of the quorum device, or C(null) if there is none."]),

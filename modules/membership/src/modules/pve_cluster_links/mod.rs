@@ -5,15 +5,18 @@ pub mod spec;
 use std::collections::{BTreeMap, BTreeSet};
 
 use ansible_module::{Diff, Failure, Module, Outcome};
-use formats::corosync_conf::{Links, SHARED_CONF};
+use anyhow::ensure;
+use formats::corosync_conf::{ClusterLink, Links, SHARED_CONF};
 use formats::inventory::{DesiredLink, DesiredNode, hosts};
 use host::Node;
+use module_support::audit::Entry;
 use module_support::session::Session;
 use operation::Operation;
 
 use super::pve_inventory_info;
+use crate::links::reconnect::{self, Reconnection};
 use crate::links::{self, Change, LinkStatus, Request};
-use crate::plan;
+use crate::{plan, recovery};
 use spec::Args;
 
 /// The module's specification and entry point.
@@ -37,6 +40,12 @@ pub fn run(node: &Node, args: Args, check_mode: bool) -> Result<Outcome, Failure
     session.audit = args.audit;
     session.describe_attempt(&cluster_name, None, nodes.iter().map(|node| node.name.clone()).collect());
     let context = format!("the links of {cluster_name:?} were not changed");
+    if args.reconnect
+        && let Some(plan) =
+            reconnect::plan(&cluster_name, &nodes, &networks).map_err(|problems| session.refusal(&context, &problems))?
+    {
+        return add_without_quorum(&mut session, &cluster_name, &plan, check_mode);
+    }
     let status =
         session.inspect("query the links of every member", |node| links::inspect(node, &cluster_name))?;
     let desired = links::desired_links(&status.conf, &status.running.links, &nodes, &networks)
@@ -70,13 +79,72 @@ pub fn run(node: &Node, args: Args, check_mode: bool) -> Result<Outcome, Failure
         }
     };
     let has_recovered = session.unfinished.is_some() || session.attached.is_some();
-    let outcome =
-        with_link_results(session.outcome(has_changes || has_recovered, msg), &status, &desired, &changes)
+    // A link that is already down and is not moved stays down, so it is not expected to work afterwards.
+    let is_down = |number: &u8| {
+        !status.running.working.contains(number)
+            && status.running.links.get(number).is_some_and(|link| link.addresses == desired[number].addresses)
+    };
+    let (down, expected): (Vec<u8>, Vec<u8>) = desired.keys().copied().partition(is_down);
+    for (number, failure) in status.failures.iter().filter(|(number, _)| down.contains(number)) {
+        session.warnings.push(format!("link {number} is down ({failure}): repair its network"));
+    }
+    let outcome = session.outcome(has_changes || has_recovered, msg);
+    let outcome = with_link_results(outcome, status.running.links.values().chain(desired.values()), &changes)
+        .with("expected_links", expected)
+        .with("reconnects", false)
             .with("is_due", check_mode && (has_changes || has_recovered));
     Ok(if has_changes { outcome.diff(diff(&status, &desired, changes.len().max(1))) } else { outcome })
 }
 
-fn with_link_results(outcome: Outcome, status: &LinkStatus, desired: &Links, changes: &[Change]) -> Outcome {
+/// Gives this member the corosync.conf that reconnects the cluster.
+fn add_without_quorum(
+    session: &mut Session<'_>,
+    cluster_name: &str,
+    plan: &Reconnection,
+    check_mode: bool,
+) -> Result<Outcome, Failure> {
+    let (node, before, after) = (session.node, plan.before.render(), plan.after.render());
+    let steps = Vec::from_iter(plan.changes.iter().map(Change::to_string)).join(", ");
+    let msg = if check_mode {
+        format!(
+            "the members of {cluster_name:?} are not connected, so each one would be given the new corosync.conf \
+             directly: {steps}. corosync would be restarted where it has no quorum"
+        )
+    } else {
+        let deadline = session.deadline();
+        session.inspect("check that corosync.conf is unchanged", |node| {
+            let shared = observe::shared_conf(node)?.map(|conf| conf.render()).unwrap_or_default();
+            ensure!(
+                shared == before || shared == after,
+                "corosync.conf was changed by another process in the meantime: run this again"
+            );
+            Ok(())
+        })?;
+        let (audit, started) = (session.audit, node.monotonic());
+        audit.ensure_writable(node)?;
+        let result = recovery::install_conf(node, &plan.after, deadline);
+        let entry = Entry {
+            operation: Request::KIND.to_owned(),
+            method: Some("reconnect".to_owned()),
+            duration: node.monotonic().saturating_sub(started).as_secs_f64(),
+            ..Entry::for_cluster(cluster_name, vec![session.facts.node.clone()])
+        };
+        let is_quorate =
+            audit.record_result(node, entry, result, &mut session.warnings).map_err(|error| session.failure(error))?;
+        let state = if is_quorate { "has quorum" } else { "does not have quorum yet" };
+        format!("the links of {cluster_name:?} were changed: {steps}. This node {state}")
+    };
+    Ok(with_link_results(session.outcome(true, msg), plan.after.cluster_links().values(), &plan.changes)
+        .with("reconnects", true)
+        .with("is_due", check_mode)
+        .diff(Diff::text(SHARED_CONF, before, after)))
+}
+
+fn with_link_results<'a>(
+    outcome: Outcome,
+    links: impl Iterator<Item = &'a ClusterLink>,
+    changes: &[Change],
+) -> Outcome {
     let mut new_links = BTreeMap::<&String, Vec<DesiredLink>>::new();
     for change in changes {
         let Change::Add(number, link) = change else { continue };
@@ -88,8 +156,7 @@ fn with_link_results(outcome: Outcome, status: &LinkStatus, desired: &Links, cha
             });
         }
     }
-    let addresses =
-        status.running.links.values().chain(desired.values()).flat_map(|link| link.addresses.values());
+    let addresses = links.flat_map(|link| link.addresses.values());
     outcome
         .with("changes", Vec::from_iter(changes.iter().map(Change::to_string)))
         .with("new_links", new_links)

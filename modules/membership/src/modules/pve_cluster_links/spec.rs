@@ -26,6 +26,11 @@ pub struct Args {
     /// The network of each link, keyed by link number, for example V({1: 10.10.2.0/24}). Each member uses its only
     /// address in that network, according to O(hosts[].info).
     pub link_networks: Option<Map<String, Value>>,
+    /// Whether to add the new links even if the members are not connected to each other, as when their only link has
+    /// failed. This requires O(hosts[].info) for every member. If RV(reconnects) is returned in check mode, run the
+    /// module on every member with the same arguments, and afterwards once more with new facts for any other changes.
+    #[option(default = false)]
+    pub reconnect: bool,
     #[option(like = AUDIT)]
     pub audit: AuditPolicy,
     /// Timeout for all changes, in seconds. When it expires, the changes are rolled back.
@@ -63,6 +68,11 @@ const TABLE: Spec = Spec {
         .sample(r#"{"node1": [{"number": 0, "address": "10.10.3.21"}]}"#),
         Ret::new("addresses", Kind::List, &["All addresses of the previous and the new links."])
             .elements(Kind::Str),
+        Ret::new("reconnects", Kind::Bool, &["Whether the members are not connected, so that O(reconnect) takes effect."]),
+        Ret::new("expected_links", Kind::List, &["The numbers of the links that work after the change. This excludes a link that is \
+             down and is not moved."])
+            .elements(Kind::Int)
+            .returned("unless RV(reconnects) is true"),
         ATTACHED,
         OPERATION,
         Ret::new("rolled_back", Kind::Bool, &["Whether the previous links were restored."])
@@ -73,7 +83,7 @@ const TABLE: Spec = Spec {
     notes: &[
         "Run this module on one member. It queries the other members over the SSH access that Proxmox VE sets up \
          between them.",
-        "The module refuses to change links while a member is offline or HA is armed. See M(sddc.pve.pve_ha_disarm).",
+        "Except with O(reconnect), the module refuses to change links while a member is offline or HA is armed. See M(sddc.pve.pve_ha_disarm).",
         "The operation runs in a transient systemd unit with a journal, so it is completed or rolled back even if \
          the connection is lost.",
         "The role P(sddc.pve.links#role) also opens the ports, measures the new links first and disarms HA.",

@@ -208,6 +208,13 @@ fn inspect_all(
         inspection.diffs.extend(leftover_diffs(&facts.leftovers));
         inspection.steps.push(Step::Remove(request));
     }
+    // An unfinished admission is always withdrawn, because the cluster may have no quorum until then.
+    if !inspection.removed.is_empty() && !args.only_pending {
+        let leaving = Vec::from_iter(args.nodes.iter().map(|requested| requested.name.clone()));
+        let refusals = crate::conf_guard::query(node, &leaving)?;
+        has_permanent_finding |= !refusals.is_empty();
+        inspection.findings.extend(refusals);
+    }
     if nodes_with_osds.len() > 1 {
         has_permanent_finding = true;
         inspection.findings.retain(|finding| finding.id != CEPH_CHECK_ID);

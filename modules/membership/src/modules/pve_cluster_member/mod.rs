@@ -50,6 +50,12 @@ fn admit(node: &Node, check_mode: bool, args: &Args) -> Result<Outcome, Failure>
             .outcome(false, format!("corosync.conf of {cluster:?} is already suitable for more nodes")));
     }
     let needs_admission = !decision.to_admit.is_empty();
+    // Otherwise the operation does this, once it has the lock.
+    if needs_admission && check_mode {
+        session.inspect("check that corosync.conf can be changed", |node| {
+            crate::conf_guard::ensure_none(&crate::conf_guard::query(node, &[])?)
+        })?;
+    }
     if check_mode {
         let msg = summary(&decision, cluster, ["would be admitted", "would be removed from"], for_pvecm);
         let outcome = session.outcome(needs_admission, msg);

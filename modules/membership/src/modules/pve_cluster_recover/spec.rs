@@ -23,6 +23,15 @@ pub struct Args {
     /// every node. If this is disabled, nothing is changed.
     #[option(default = false)]
     pub apply: bool,
+    /// Whether to display RV(report).
+    #[option(default = false)]
+    pub show: bool,
+    /// How a playbook is started in the commands of RV(report), for example V(ansible-playbook -i hosts.ini).
+    #[option(default = "ansible-playbook")]
+    pub playbook_command: String,
+    /// The RV(report) from before the safe remedies were applied. If one of its problems remains, the same remedy is
+    /// not advised again.
+    pub attempted: Option<Vec<String>>,
     #[option(like = AUDIT)]
     pub audit: AuditPolicy,
     /// Timeout for the remedies on this node, in seconds.
@@ -51,7 +60,8 @@ const TABLE: Spec = Spec {
                          V(broken-configuration), V(other-cluster), V(address-not-local), V(remnants), \
                          V(two-quorate-parts), V(no-quorum), V(duplicate-nodeid), V(renamed), V(removed), \
                          V(not-reloaded), V(half-member), V(authkey-differs), V(older-configuration), \
-                         V(service-down), V(cut-off), V(old-address) or V(incomplete-member)."],
+                         V(service-down), V(cut-off), V(old-address), V(incomplete-member), V(newer-configuration), \
+                         V(stale-addresses) or V(corosync-only)."],
                 ),
                 Ret::new("node", Kind::Str, &["The affected node. Empty if the problem concerns the whole cluster."]),
                 Ret::new("finding", Kind::Str, &["A description of the problem."]),
@@ -59,8 +69,8 @@ const TABLE: Spec = Spec {
                 Ret::new(
                     "action",
                     Kind::Str,
-                    &["How the remedy is applied. This module applies V(settle), V(adopt), V(reload), V(start) and \
-                         V(restart) on the affected node. M(sddc.pve.pve_cluster_trust) applies V(mend) on the \
+                    &["How the remedy is applied. This module applies V(settle), V(adopt), V(share_config), \
+                         V(reload), V(start), V(restart) and V(restart_corosync) on the affected node. M(sddc.pve.pve_cluster_trust) applies V(mend) on the \
                          affected node, and M(sddc.pve.pve_cluster_member) applies V(withdraw) on a member. V(person) \
                          requires a decision by the administrator."],
                 ),
@@ -68,6 +78,7 @@ const TABLE: Spec = Spec {
         Ret::new("report", Kind::List, &["The diagnosis as lines of text: a table of the members that each node is connected to, followed by each \
              problem and its remedy."])
             .elements(Kind::Str),
+        Ret::new("shown", Kind::Str, &["The text that is displayed on the screen, if O(show) is enabled."]),
         Ret::new("apply_on", Kind::List, &["The nodes on which O(apply) has remedies to apply."]).elements(Kind::Str),
         Ret::new("withdraw", Kind::List, &["The nodes that never came online and should be removed."]).elements(Kind::Str),
         Ret::new("mend", Kind::List, &["The members that have no certificate."]).elements(Kind::Str),
@@ -98,7 +109,7 @@ const TABLE: Spec = Spec {
             "Diagnoses a cluster from the facts of all nodes. It reports partitions, differing configurations, loss \
              of quorum, stuck or partial joins, interrupted operations and stopped services.",
             "With O(apply=true), the module resumes or rolls back interrupted operations, replaces an outdated \
-             corosync.conf with the cluster's, reloads corosync if it missed a change, and starts services. Any \
+             corosync.conf with the cluster's, reloads or restarts corosync if it missed a change, and starts services. Any \
              problem that cannot be distinguished from a network partition is left to the administrator, with the \
              commands to run.",
         ],

@@ -140,9 +140,8 @@ mod tests {
                 "node \"pve1\" is not ready: 2 of 56 checks failed",
                 "[ERROR bridge-up] bridge vmbr9 does not exist (correct /etc/network/interfaces, then run ifreload \
                  -a)",
-                "[ERROR no-remnants] /etc/corosync/authkey: the key of a cluster this node is not in (to make the \
-                 node standalone, stop corosync and remove the listed leftovers as described in pvecm(1), \"separate \
-                 a node without reinstalling\")",
+                "[ERROR no-remnants] /etc/corosync/authkey: the key of a cluster this node is not in (run sddc.pve.recover, \
+                 which shows how to remove the leftovers)",
             ]
         );
     }

@@ -13,6 +13,7 @@ use module_support::steps::Steps;
 use serde_json::{Map, Value};
 use tools::names;
 
+use crate::conf_guard;
 use crate::qdevice::{self, Facts, Request, qnetd};
 use spec::{Args, State};
 
@@ -132,7 +133,11 @@ impl Run<'_> {
             }
             return Ok(build_outcome("the quorum device is set up, and this member receives its vote", &[]));
         }
-        self.refuse(qdevice::setup_refusals(node, &facts, &request)?)?;
+        let mut refusals = qdevice::setup_refusals(node, &facts, &request)?;
+        if !facts.conf.has_qdevice() {
+            refusals.extend(conf_guard::query(node, &[])?);
+        }
+        self.refuse(refusals)?;
         if is_request && can_authenticate {
             return Ok(build_outcome("this member already has a certificate", &[]));
         }
@@ -165,7 +170,11 @@ impl Run<'_> {
         if facts.is_absent(node) {
             return Ok(build_outcome("there is no quorum device", &[]));
         }
-        self.refuse(qdevice::removal_refusals(&facts))?;
+        let mut refusals = qdevice::removal_refusals(&facts);
+        if facts.conf.has_qdevice() {
+            refusals.extend(conf_guard::query(node, &[])?);
+        }
+        self.refuse(refusals)?;
         let diff = diff(&facts, &request);
         if self.check_mode {
             return Ok(build_outcome("", &["the device would be removed".to_owned()]).diff(diff));
