@@ -207,4 +207,67 @@ mod tests {
             assert!(finding.is_unmet() && finding.line().contains(fragment), "{fragment}: {finding:?}");
         }
     }
+
+    /// Runs the check on pve3, whose ssh returns what `ssh` does for the command.
+    fn run_with(datacenter: &str, ssh: fn(&host::Cmd) -> Result<Output, host::RunError>) -> Finding {
+        let conf = golden::file_in("12-three-nodes/pve1-files/corosync-conf-pve");
+        let fake = Fake::member("pve3", "10.88.0.13", &conf);
+        fake.write("/etc/pve/datacenter.cfg", datacenter);
+        fake.on(move |_, cmd| (cmd.program == "ssh").then(|| ssh(cmd)));
+        run(&fake.node(), &gather(&fake.node(), LOGIN_TIMEOUT)).unwrap().unwrap()
+    }
+
+    fn output(code: i32, stdout: &str, stderr: &str) -> Output {
+        Output { code: Some(code), stdout: stdout.to_owned(), stderr: stderr.to_owned() }
+    }
+
+    #[test]
+    fn unreadable_sshd_configuration_does_not_pass() {
+        let error = "/etc/ssh/sshd_config: terminating, 1 bad configuration options";
+        let (finding, _) = run_with_ssh_output(255, "sddc-pve\n", error);
+        assert!(finding.is_unmet() && finding.finding.ends_with(error), "{finding:?}");
+        assert_eq!(finding.caused_by, ["pve1"]);
+    }
+
+    #[test]
+    fn target_is_not_blamed_for_the_ssh_configuration_of_the_source() {
+        let finding = run_with("", |cmd| match cmd.line().contains("-F /dev/null") {
+            true => Ok(output(0, "sddc-pve\n", "")),
+            false => Ok(output(255, "", "ssh: connect to host 10.88.0.11 port 2222: Connection refused")),
+        });
+        assert!(finding.is_unmet() && finding.caused_by.is_empty(), "{finding:?}");
+        assert!(finding.hint.contains("/root/.ssh/config") && finding.hint.contains("pve3"), "{finding:?}");
+    }
+
+    #[test]
+    fn unreachable_target_is_blamed_and_its_sshd_is_not() {
+        let no_route = run_with("", |_| {
+            Ok(output(255, "", "ssh: connect to host 10.88.0.11 port 22: No route to host"))
+        });
+        let silent = run_with("", |cmd| {
+            Err(host::RunError::TimedOut { line: cmd.line(), timeout: cmd.timeout, tail: String::new() })
+        });
+        for finding in [no_route, silent] {
+            assert_eq!(finding.caused_by, ["pve1"], "{finding:?}");
+            assert!(finding.is_unmet() && finding.hint.contains("pve_address"), "{finding:?}");
+        }
+    }
+
+    #[test]
+    fn target_needs_exactly_one_address_in_the_migration_network() {
+        let datacenter = "migration: secure,network=10.89.0.0/24\n";
+        let two_addresses = run_with(datacenter, |_| {
+            let addresses = r#"[{"ifname": "nic1", "addr_info": [{"local": "10.89.0.11", "prefixlen": 24},
+                {"local": "10.89.0.21", "prefixlen": 24}]}]"#;
+            Ok(output(0, &format!("{MARKER}\n{addresses}\n"), ""))
+        });
+        assert!(two_addresses.finding.contains("10.89.0.11, 10.89.0.21"), "{two_addresses:?}");
+        // In a routed mesh, the same address is on the loopback interface and may be on others too.
+        let mesh = run_with(datacenter, |_| {
+            let addresses = r#"[{}, {"ifname": "lo", "flags": ["LOOPBACK"], "addr_info": [
+                {"local": "10.89.0.11", "prefixlen": 32}, {"local": "10.89.0.11", "prefixlen": 24}]}]"#;
+            Ok(output(0, &format!("{MARKER}\n{addresses}\n"), ""))
+        });
+        assert!(!mesh.is_unmet(), "{mesh:?}");
+    }
 }
