@@ -18,6 +18,7 @@ typed 'chronyc tracking'; says 'System time'
 # With Debian's default configuration, chrony steps the clock at startup.
 typed 'systemctl restart chrony'; grep -q '^makestep ' /usr/share/chrony/chrony.conf
 typed 'ip -json address'; says addr_info
+typed 'ip -json address show up'; says addr_info
 typed 'ip -s -s link show {}' {}=vmbr0; says 'RX errors'
 typed 'du -xh --max-depth=2 {}' {}=/var; says /var/lib
 typed 'cat /proc/cmdline'; says =

@@ -69,7 +69,7 @@ const FAULTS: &[Fault] = &[
 
 /// Faults that make the last node unusable: the shell commands that break and repair it, the ID of the only expected
 /// finding, and a fragment of its message.
-const UNUSABLE_NODE_FAULTS: [(&str, &str, &str, &str); 10] = [
+const UNUSABLE_NODE_FAULTS: [(&str, &str, &str, &str); 12] = [
     (
         "echo \"migration: secure,network=$(ip route show dev nic1 | cut -d' ' -f1)\" >>/etc/pve/datacenter.cfg; \
          harden \"ListenAddress $(ip route show dev vmbr0 proto kernel | grep -o 'src [0-9.]*' | cut -c5-)\"",
@@ -79,6 +79,19 @@ const UNUSABLE_NODE_FAULTS: [(&str, &str, &str, &str); 10] = [
     ),
     ("harden 'HostKey /etc/ssh/ssh_host_ed25519_key'", "harden", "migration-login", "ssh_host_rsa_key"),
     ("harden 'AllowTcpForwarding no'", "harden", "migration-login", "AllowTcpForwarding no"),
+    // sshd is not reloaded, so it still accepts logins.
+    (
+        "echo 'NoSuchOption yes' >/etc/ssh/sshd_config.d/00-hardened.conf",
+        "harden",
+        "migration-login",
+        "correct sshd_config",
+    ),
+    (
+        "echo 'Port 2222' >/etc/ssh/ssh_config.d/00-port.conf",
+        "rm /etc/ssh/ssh_config.d/00-port.conf",
+        "migration-login",
+        "SSH client configuration",
+    ),
     ("sed -i '1i echo Welcome' /root/.bashrc", "sed -i 1d /root/.bashrc", "migration-login", ".bashrc"),
     ("systemctl stop pve-cluster", "systemctl start pve-cluster", "services-enabled", "sddc.pve.recover"),
     (

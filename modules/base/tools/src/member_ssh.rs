@@ -27,6 +27,29 @@ pub fn run_at(
     command: &[&str],
     timeout: Duration,
 ) -> anyhow::Result<Output> {
+    run_with_options(node, name, address, &[], command, timeout)
+}
+
+/// Like [`run_at`], but ignores this node's SSH client configuration. Proxmox VE does not, so this is only for finding
+/// out why a login fails.
+pub fn run_without_config(
+    node: &Node,
+    name: &str,
+    address: &str,
+    command: &[&str],
+    timeout: Duration,
+) -> anyhow::Result<Output> {
+    run_with_options(node, name, address, &["-F", "/dev/null"], command, timeout)
+}
+
+fn run_with_options(
+    node: &Node,
+    name: &str,
+    address: &str,
+    options: &[&str],
+    command: &[&str],
+    timeout: Duration,
+) -> anyhow::Result<Output> {
     let (login, alias) = (format!("root@{address}"), format!("HostKeyAlias={name}"));
     let known_hosts = format!("/etc/pve/nodes/{name}/ssh_known_hosts");
     let (has_known_hosts, known_hosts_option) =
@@ -35,6 +58,7 @@ pub fn run_at(
     if has_known_hosts {
         args.extend(["-o", &known_hosts_option, "-o", "GlobalKnownHostsFile=none"]);
     }
+    args.extend(options);
     args.push(&login);
     args.extend(command);
     Ok(node.run(&Cmd::new("ssh", args, timeout))?)

@@ -2,20 +2,25 @@
 //! settings that its tunnel needs (`PVE/Tunnel.pm`, `fork_ssh_tunnel`). Each member tests one other member, so every
 //! member is tested as both source and target.
 
+use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::time::Duration;
 
+use anyhow::Context;
 use datacenter::migration;
 use formats::check::Check;
-use formats::facts::{Address, NodeFacts};
+use formats::facts::NodeFacts;
 use formats::finding::Finding;
-use host::{Node, Output};
-use tools::{member_ssh, network, sshd};
+use formats::network::Network;
+use host::{Node, Output, RunError};
+use serde_json::Value;
+use tools::{member_ssh, sshd};
 
 pub(super) const CHECK: Check = Check::error(
     "migration-login",
     "Root can log in to the next member with the SSH options used for migration, the login prints nothing, and sshd on that \
-     member forwards the tunnel. Without O(report_only), a failure is only a warning.",
+     member forwards the tunnel. If there is a migration network, that member has exactly one address in it. \
+     Without O(report_only), a failure is only a warning.",
     "Configure sshd to accept root's key and local forwarding, and make sure that `/root/.bashrc` prints \
      nothing. Then run `trust`.",
     (),
@@ -26,6 +31,10 @@ const MARKER: &str = "sddc-pve";
 /// The exit code for a failure of `ssh` itself (ssh(1)).
 const SSH_FAILED: i32 = 255;
 const LOGIN_TIMEOUT: Duration = Duration::from_secs(30);
+/// Timeout for the login that shows whether this node's SSH configuration caused a failure.
+const COMPARISON_TIMEOUT: Duration = Duration::from_secs(5);
+/// The error with which `ssh` gives up on a host that does not respond.
+const TIMED_OUT: &str = "Connection timed out";
 
 /// Runs the check against the next online member. Returns `None` if no other member is online.
 pub(super) fn run(node: &Node, facts: &NodeFacts) -> Option<anyhow::Result<Finding>> {
@@ -36,95 +45,185 @@ pub(super) fn run(node: &Node, facts: &NodeFacts) -> Option<anyhow::Result<Findi
     Some(try_login(node, facts, next_member))
 }
 
+/// What prevents a migration.
+struct Obstacle {
+    problem: String,
+    hint: String,
+    /// Whether the cause is on this node rather than on the target.
+    is_local: bool,
+}
+
+impl Obstacle {
+    fn on_target(problem: String, hint: String) -> Self {
+        Self { problem, hint, is_local: false }
+    }
+}
+
 fn try_login(node: &Node, facts: &NodeFacts, name: &str) -> anyhow::Result<Finding> {
-    match find_problem(node, facts, name)? {
+    match find_obstacle(node, facts, name)? {
         None => Finding::passed(format!("root can log in to {name}, and its sshd forwards tunnels")),
-        Some((problem, hint)) => Finding::failed_due_to(
+        Some(Obstacle { problem, hint, is_local }) => Finding::failed_due_to(
             format!("running guests cannot migrate to {name}: {problem}"),
             hint,
-            vec![name.to_owned()],
+            if is_local { Vec::new() } else { vec![name.to_owned()] },
         ),
     }
 }
 
-/// Returns the problem that prevents migration, if any, and its remedy. If a migration network is configured, Proxmox
-/// VE uses the announced address only to query the target's address in that network.
-fn find_problem(node: &Node, facts: &NodeFacts, name: &str) -> anyhow::Result<Option<(String, String)>> {
+/// Returns what prevents migration, if anything. If a migration network is configured, Proxmox VE uses the announced
+/// address only to query the target's address in that network.
+fn find_obstacle(node: &Node, facts: &NodeFacts, name: &str) -> anyhow::Result<Option<Obstacle>> {
     let (source_address, target_address) =
         (facts.pmxcfs.address.as_deref().unwrap_or_default(), member_ssh::address(node, name)?);
     let Some(network) = migration::network(node)? else {
-        return Ok(diagnose(
-            &log_in(node, name, &target_address, &settings_command(source_address, &target_address)?)?,
-            name,
-        ));
+        return test_tunnel(node, &facts.node, source_address, name, &target_address);
     };
-    let output = log_in(node, name, &target_address, "ip -json address")?;
-    let Some(address_json) = output.stdout.strip_prefix(&format!("{MARKER}\n")) else {
-        return Ok(diagnose(&output, name));
+    let addresses = match log_in(node, &facts.node, name, &target_address, "ip -json address show up")? {
+        Ok(output) => addresses_in(&network, &output.stdout)?,
+        Err(obstacle) => return Ok(Some(obstacle)),
     };
-    let in_network = |addresses: &[Address]| {
-        addresses.iter().map(|entry| entry.address.clone()).find(|address| network.contains(address))
-    };
-    let Some(target_address) = in_network(&network::parse(address_json)?) else {
-        let hint = "assign it an address in that network, or correct pve_migration_network".to_owned();
-        return Ok(Some((format!("that node has no address in the migration network {network}"), hint)));
-    };
-    let source_address = in_network(&facts.addresses).unwrap_or_else(|| source_address.to_owned());
-    let diagnosis = diagnose(
-        &log_in(node, name, &target_address, &settings_command(&source_address, &target_address)?)?,
-        name,
-    );
-    Ok(diagnosis.map(|(problem, hint)| (format!("in the migration network, {problem}"), hint)))
-}
-
-/// Builds the command that makes sshd print its settings for this connection. The arguments are parsed so that only IP
-/// addresses can reach the shell.
-fn settings_command(from: &str, to: &str) -> anyhow::Result<String> {
-    let (from, to): (IpAddr, IpAddr) = (from.parse()?, to.parse()?);
-    Ok(format!("/usr/sbin/sshd -T -C {}", sshd::connection_spec(&from.to_string(), &to.to_string())))
-}
-
-fn log_in(node: &Node, name: &str, address: &str, command: &str) -> anyhow::Result<Output> {
-    let attempt =
-        || member_ssh::run_at(node, name, address, &[&format!("echo {MARKER}; {command}")], LOGIN_TIMEOUT);
-    // Retry once, because sshd drops connections at random under load and while it reloads.
-    match attempt()? {
-        first_attempt if first_attempt.code == Some(SSH_FAILED) => attempt(),
-        first_attempt => Ok(first_attempt),
-    }
-}
-
-fn diagnose(output: &Output, name: &str) -> Option<(String, String)> {
-    let Some((login_output, settings)) = output.stdout.split_once(&format!("{MARKER}\n")) else {
-        let hint = match output.tail() {
-            text if text.contains("Host key verification failed")
-                || text.contains("no matching host key") =>
-            {
-                format!(
-                    "Proxmox VE identifies {name} by its RSA host key: configure sshd on that node to offer \
-                     /etc/ssh/ssh_host_rsa_key (HostKey, HostKeyAlgorithms); if that key is new, run sddc.pve.trust"
-                )
-            }
-            _ => format!(
-                "allow root to log in with a key on port 22 of {name} (ListenAddress, PermitRootLogin, AllowUsers), \
-                 and run sddc.pve.trust"
+    let [target_address] = addresses.as_slice() else {
+        return Ok(Some(match addresses.is_empty() {
+            true => Obstacle::on_target(
+                format!("that node has no address in the migration network {network}"),
+                "assign it an address in that network, or correct pve_migration_network".to_owned(),
             ),
-        };
-        return Some((
-            format!("the root login failed: {}", output.tail().lines().last().unwrap_or_default()),
-            hint,
-        ));
+            false => Obstacle::on_target(
+                format!(
+                    "that node has several addresses in the migration network {network}: {}",
+                    addresses.join(", ")
+                ),
+                "remove all but one of these addresses, or correct pve_migration_network".to_owned(),
+            ),
+        }));
     };
-    if !login_output.is_empty() {
-        let first_line = login_output.trim().lines().next().unwrap_or_default();
-        let hint = format!("change /root/.bashrc on {name} so that it prints only in interactive shells");
-        return Some((format!("the root login prints {first_line:?}, which breaks the tunnel"), hint));
+    let mut own_addresses = facts.addresses.iter().map(|entry| entry.address.as_str());
+    let source_address = own_addresses.find(|address| network.contains(address)).unwrap_or(source_address);
+    let obstacle = test_tunnel(node, &facts.node, source_address, name, target_address)?;
+    Ok(obstacle.map(|obstacle| Obstacle {
+        problem: format!("in the migration network, {}", obstacle.problem),
+        ..obstacle
+    }))
+}
+
+/// Returns the distinct addresses in a network, given the JSON output of `ip address`. As in Proxmox VE, loopback and
+/// floating addresses count too (PVE/Network.pm, `get_local_ip_from_cidr`).
+fn addresses_in(network: &Network, text: &str) -> anyhow::Result<Vec<String>> {
+    let interfaces: Vec<Value> =
+        serde_json::from_str(text).context("cannot parse the addresses of the next member")?;
+    let entries = interfaces.iter().filter_map(|interface| interface["addr_info"].as_array()).flatten();
+    let addresses: BTreeSet<&str> = entries
+        .filter_map(|entry| entry["local"].as_str())
+        .filter(|address| network.contains(address))
+        .collect();
+    Ok(addresses.into_iter().map(str::to_owned).collect())
+}
+
+/// Makes the target's sshd print its settings for a connection between two addresses, and evaluates them.
+fn test_tunnel(
+    node: &Node,
+    own_name: &str,
+    from: &str,
+    name: &str,
+    to: &str,
+) -> anyhow::Result<Option<Obstacle>> {
+    // The addresses are parsed so that nothing else can reach the shell.
+    let (source, target): (IpAddr, IpAddr) = (from.parse()?, to.parse()?);
+    let command =
+        format!("/usr/sbin/sshd -T -C {}", sshd::connection_spec(&source.to_string(), &target.to_string()));
+    Ok(match log_in(node, own_name, name, to, &command)? {
+        Err(obstacle) => Some(obstacle),
+        Ok(output) if !output.is_success() => Some(Obstacle::on_target(
+            format!("its sshd does not report whether it forwards the tunnel: {}", last_line(&output)),
+            format!("correct sshd_config on {name}, because sshd cannot start again with it"),
+        )),
+        Ok(output) => sshd::parse(&output.stdout).forwarding_restriction.map(|setting| {
+            Obstacle::on_target(
+                format!("its sshd is configured with {setting}"),
+                format!("in sshd_config on {name}, allow local forwarding for root from the other members, and reload ssh"),
+            )
+        }),
+    })
+}
+
+/// Runs a command on the target. Returns the command's own output, or the reason why the login is not fit for a
+/// migration.
+fn log_in(
+    node: &Node,
+    own_name: &str,
+    name: &str,
+    address: &str,
+    command: &str,
+) -> anyhow::Result<Result<Output, Obstacle>> {
+    let (marker, command) = (format!("{MARKER}\n"), format!("echo {MARKER}; {command}"));
+    let attempt = || match member_ssh::run_at(node, name, address, &[command.as_str()], LOGIN_TIMEOUT) {
+        Err(error) if matches!(error.downcast_ref::<RunError>(), Some(RunError::TimedOut { .. })) => {
+            Ok(Output { stderr: TIMED_OUT.to_owned(), ..Output::default() })
+        }
+        result => result,
+    };
+    let mut output = attempt()?;
+    // Retry once, because sshd drops connections at random under load and while it reloads. A rejected key is not
+    // offered again, because sshd blocks a source after a few failures (sshd_config(5), `PerSourcePenalties`).
+    if output.code == Some(SSH_FAILED) && !output.stderr.contains("Permission denied") {
+        output = attempt()?;
     }
-    let setting = sshd::parse(settings).forwarding_restriction?;
-    let hint = format!(
-        "in sshd_config on {name}, allow local forwarding for root from the other members, and reload ssh"
-    );
-    Some((format!("its sshd is configured with {setting}"), hint))
+    let works_without_config = || {
+        member_ssh::run_without_config(node, name, address, &["echo", MARKER], COMPARISON_TIMEOUT)
+            .is_ok_and(|other| other.stdout.contains(&marker))
+    };
+    Ok(match output.stdout.split_once(&marker) {
+        Some(("", stdout)) => {
+            Ok(Output { code: output.code, stdout: stdout.to_owned(), stderr: output.stderr.clone() })
+        }
+        Some((login_output, _)) => {
+            let first_line = login_output.trim().lines().next().unwrap_or_default();
+            Err(Obstacle::on_target(
+                format!("the root login prints {first_line:?}, which breaks the tunnel"),
+                format!("change /root/.bashrc on {name} so that it prints only in interactive shells"),
+            ))
+        }
+        None if works_without_config() => Err(Obstacle {
+            problem: format!(
+                "the SSH client configuration of {own_name} breaks the root login: {}",
+                last_line(&output)
+            ),
+            hint: format!(
+                "on {own_name}, correct /root/.ssh/config or /etc/ssh/ssh_config, or exclude the members' addresses \
+                 from the setting"
+            ),
+            is_local: true,
+        }),
+        None => Err(Obstacle::on_target(
+            format!("the root login failed: {}", last_line(&output)),
+            login_remedy(&output.tail(), name),
+        )),
+    })
+}
+
+fn last_line(output: &Output) -> String {
+    output.tail().lines().last().unwrap_or_default().to_owned()
+}
+
+/// Returns the remedy for an error message of `ssh`.
+fn login_remedy(error: &str, name: &str) -> String {
+    let mentions = |texts: &[&str]| texts.iter().any(|text| error.contains(*text));
+    if mentions(&["Host key verification failed", "no matching host key"]) {
+        format!(
+            "Proxmox VE identifies {name} by its RSA host key: configure sshd on that node to offer \
+             /etc/ssh/ssh_host_rsa_key (HostKey, HostKeyAlgorithms); if that key is new, run sddc.pve.trust"
+        )
+    } else if mentions(&["No route to host", "Network is unreachable", TIMED_OUT]) {
+        format!(
+            "repair the network to {name}, and open its TCP port 22 to the members; if its address has changed, set \
+             its pve_address and run sddc.pve.site"
+        )
+    } else {
+        format!(
+            "allow root to log in with a key on port 22 of {name} (ListenAddress, PermitRootLogin, AllowUsers), \
+             and run sddc.pve.trust"
+        )
+    }
 }
 
 #[cfg(test)]
