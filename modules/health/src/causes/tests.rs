@@ -109,6 +109,20 @@ fn stopped_service_is_reported_as_one_problem() {
 }
 
 #[test]
+fn unreachable_api_is_a_consequence_of_a_certificate_error_on_that_node() {
+    for (severity, expected) in [
+        (Severity::Error, &["certificates"][..]),
+        (Severity::Warning, &["api-reachable", "certificates"][..]),
+    ] {
+        let mut observations = cluster();
+        add_failure(&mut observations[0], "api-reachable", "of pve3", &["pve3"]);
+        add_failure(&mut observations[2], "certificates", "here", &[]);
+        observations[2].checks[0].severity = severity;
+        assert_eq!(ids(&problems(&observations, &[])), expected);
+    }
+}
+
+#[test]
 fn missing_ha_manager_is_a_consequence_of_its_stopped_service() {
     for (finding, count) in [("no HA manager is active", 1), ("HA cannot run vm:100 (error)", 2)] {
         let mut observations = cluster();

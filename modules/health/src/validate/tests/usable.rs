@@ -1,0 +1,61 @@
+//! Tests of what migrations and proxied API requests need. A failure is an error in a report, and otherwise a warning.
+
+use fake::harness::{fields, invocation, run_module};
+use formats::certificate::fingerprint_of_pem;
+use formats::finding::{Severity, Status};
+use host::https::Reply;
+use serde_json::json;
+
+use super::*;
+use crate::modules::pve_cluster_validate;
+
+/// Runs the module and returns the finding of one check.
+fn run_check(fake: &Fake, is_report: bool, id: &str) -> Finding {
+    let call = invocation(&pve_cluster_validate::MODULE, json!({"report_only": is_report, "timeout": 10}));
+    let result = fields(run_module(pve_cluster_validate::run, &fake.node(), &call));
+    assert!(!result.contains_key("failed"), "{result:?}");
+    let checks: Vec<Finding> = serde_json::from_value(result["checks"].clone()).unwrap();
+    checks.into_iter().find(|check| check.id == id).expect(id)
+}
+
+/// Makes the API at `address` serve a certificate from /etc/pve/nodes, once `delay` seconds have passed.
+fn serve(fake: &Fake, address: &'static str, file: &'static str, delay: u64) {
+    let ready_at = fake.machine().clock + Duration::from_secs(delay);
+    fake.on_https(move |machine, exchange| {
+        (exchange.address.ip().to_string() == address && machine.clock >= ready_at).then(|| {
+            let pem = machine.read(&format!("/etc/pve/nodes/{file}"));
+            let certificate = fingerprint_of_pem(&pem).unwrap().parse().unwrap();
+            Ok(Reply { certificate, status: None, date: None, body: String::new() })
+        })
+    });
+}
+
+#[test]
+fn api_of_every_other_member_must_answer_with_its_certificate() {
+    let fake = healthy_member("pve1", "10.88.0.11");
+    serve(&fake, "10.88.0.12", "pve2/pve-ssl.pem", 0);
+    let closed = run_check(&fake, true, "api-reachable");
+    assert!(closed.is_fatal() && closed.finding.contains("10.88.0.13:8006"), "{closed:?}");
+    assert_eq!(closed.caused_by, ["pve3"]);
+    let outside_a_report = run_check(&fake, false, "api-reachable");
+    assert_eq!((outside_a_report.status, outside_a_report.severity), (Status::Failed, Severity::Warning));
+
+    // An API that is restarting is waited for.
+    serve(&fake, "10.88.0.13", "pve3/pve-ssl.pem", 4);
+    assert_eq!(run_check(&fake, true, "api-reachable").status, Status::Passed);
+
+    let custom = "-----BEGIN CERTIFICATE-----\nCCCC\n-----END CERTIFICATE-----\n";
+    fake.write("/etc/pve/nodes/pve3/pveproxy-ssl.pem", custom);
+    let outdated = run_check(&fake, true, "api-reachable");
+    assert!(outdated.is_fatal() && outdated.hint.contains("sddc.pve.trust"), "{outdated:?}");
+    serve(&fake, "10.88.0.13", "pve3/pveproxy-ssl.pem", 0);
+    assert_eq!(run_check(&fake, true, "api-reachable").status, Status::Passed);
+}
+
+#[test]
+fn api_of_an_offline_member_is_not_queried() {
+    let fake = healthy_member("pve1", "10.88.0.11");
+    fake.machine().online = Some(["pve2".to_owned()].into());
+    serve(&fake, "10.88.0.12", "pve2/pve-ssl.pem", 0);
+    assert_eq!(run_check(&fake, true, "api-reachable").status, Status::Passed);
+}
