@@ -79,7 +79,7 @@ pub const CHECKS: &[Check] = &[
 const NOT_IN_NODE_LIST: &str = "left out";
 
 /// Check IDs, ordered so that each cause precedes its possible consequences.
-const CAUSAL_ORDER: [&str; 16] = [
+const CAUSAL_ORDER: [&str; 17] = [
     NODE_OFF,
     NODE_UNREACHABLE,
     "in-cluster",
@@ -96,6 +96,7 @@ const CAUSAL_ORDER: [&str; 16] = [
     "ceph-osds",
     "ceph-data",
     "ceph-copies",
+    "certificates",
 ];
 
 /// Checks that cannot pass on a member without quorum, because they need other members or write to `/etc/pve`.
@@ -316,7 +317,7 @@ fn is_cause(cause: &Problem, effect: &Problem, observations: &[NodeObservation])
     match cause.id.as_str() {
         NODE_OFF => is_attributed(&is_unresponsive),
         NODE_UNREACHABLE => {
-            ["views-complete", "migration-login"].contains(&effect.id.as_str())
+            ["views-complete", "api-reachable", "migration-login"].contains(&effect.id.as_str())
                 && is_attributed(&is_unresponsive)
         }
         "services-enabled" if is_down("pve-cluster") => {
@@ -338,6 +339,9 @@ fn is_cause(cause: &Problem, effect: &Problem, observations: &[NodeObservation])
         }
         // A resource that the manager has given up on has a separate cause.
         "ha-services" => effect.id == "ha-manager" && effect.finding.contains("manager"),
+        "certificates" if cause.severity == Severity::Error => {
+            effect.id == "api-reachable" && is_attributed(&is_unresponsive_or_reporter)
+        }
         "time-synchronised" => effect.id == "clocks-agree",
         "qdevice-votes" => effect.id == "quorate" && is_seen_by_same_nodes,
         "quorate" => is_seen_by_same_nodes && REQUIRE_QUORUM.contains(&effect.id.as_str()),

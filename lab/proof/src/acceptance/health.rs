@@ -69,7 +69,7 @@ const FAULTS: &[Fault] = &[
 
 /// Faults that make the last node unusable: the shell commands that break and repair it, the ID of the only expected
 /// finding, and a fragment of its message.
-const UNUSABLE_NODE_FAULTS: [(&str, &str, &str, &str); 12] = [
+const UNUSABLE_NODE_FAULTS: [(&str, &str, &str, &str); 13] = [
     (
         "echo \"migration: secure,network=$(ip route show dev nic1 | cut -d' ' -f1)\" >>/etc/pve/datacenter.cfg; \
          harden \"ListenAddress $(ip route show dev vmbr0 proto kernel | grep -o 'src [0-9.]*' | cut -c5-)\"",
@@ -93,6 +93,12 @@ const UNUSABLE_NODE_FAULTS: [(&str, &str, &str, &str); 12] = [
         "SSH client configuration",
     ),
     ("sed -i '1i echo Welcome' /root/.bashrc", "sed -i 1d /root/.bashrc", "migration-login", ".bashrc"),
+    (
+        "iptables -w -I INPUT ! -i lo -p tcp --dport 8006 -j REJECT",
+        "iptables -w -D INPUT ! -i lo -p tcp --dport 8006 -j REJECT",
+        "api-reachable",
+        "open TCP port 8006",
+    ),
     ("systemctl stop pve-cluster", "systemctl start pve-cluster", "services-enabled", "sddc.pve.recover"),
     (
         "systemctl stop pve-cluster; touch /etc/pve/restored.cfg",

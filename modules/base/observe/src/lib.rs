@@ -173,9 +173,13 @@ fn is_eio(error: &anyhow::Error) -> bool {
 
 /// Returns the fingerprint of the certificate that this node's API should serve.
 pub fn own_certificate(node: &Node) -> anyhow::Result<Option<Fingerprint>> {
-    let own_name = names::own_name(node)?;
-    for name in ["pveproxy-ssl.pem", "pve-ssl.pem"] {
-        if let Some(pem) = node.read(&format!("/etc/pve/nodes/{own_name}/{name}"))? {
+    api_certificate(node, &names::own_name(node)?)
+}
+
+/// Returns the fingerprint of the certificate that a node's API should serve (PVE/Cluster.pm, `get_node_fingerprint`).
+pub fn api_certificate(node: &Node, name: &str) -> anyhow::Result<Option<Fingerprint>> {
+    for file in ["pveproxy-ssl.pem", "pve-ssl.pem"] {
+        if let Some(pem) = node.read(&format!("/etc/pve/nodes/{name}/{file}"))? {
             return Ok(Some(certificate::fingerprint_of_pem(&pem)?.parse()?));
         }
     }

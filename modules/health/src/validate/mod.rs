@@ -9,6 +9,7 @@ mod former_members;
 mod ha;
 mod members;
 mod migration;
+mod proxy;
 mod replication;
 mod system;
 mod table;
@@ -29,11 +30,17 @@ pub use view::View;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
+/// The checks that connect to other members in the same way as Proxmox VE.
+const PEER_CHECKS: &[Check] = &[proxy::CHECK, migration::CHECK];
+/// The checks of what migrations and proxied API requests need. The cluster can be formed, repaired and started without
+/// these, so a failure is an error only in a report.
+const USABILITY_CHECKS: &[&str] = &[proxy::CHECK.id, migration::CHECK.id];
+
 /// Returns all checks, including those that run only if Ceph, HA, backup jobs or replication are in use.
 pub fn checks() -> Vec<Check> {
     [
         describe(CHECKS),
-        vec![migration::CHECK],
+        PEER_CHECKS.to_vec(),
         describe(ceph::CHECKS),
         ha::checks(),
         vec![overdue::CHECK, replication::CHECK],
@@ -43,7 +50,7 @@ pub fn checks() -> Vec<Check> {
 
 /// Returns the IDs of the Ceph, HA, backup and replication checks.
 pub fn workload_checks() -> impl Iterator<Item = &'static str> {
-    checks().into_iter().skip(CHECKS.len() + 1).map(|check| check.id)
+    checks().into_iter().skip(CHECKS.len() + PEER_CHECKS.len()).map(|check| check.id)
 }
 
 /// Replaces the group names `ceph` and `ha` with the IDs of their checks, and keeps all other entries.
@@ -80,6 +87,8 @@ pub struct Expected {
     pub ignore: Vec<String>,
     /// Whether all writes are forbidden, including taking a lock.
     pub is_read_only: bool,
+    /// Whether the findings are only reported, so that an error does not stop a playbook.
+    pub is_report: bool,
 }
 
 impl Expected {
@@ -116,6 +125,16 @@ impl Inspection {
     /// Returns whether no check has failed with an error.
     pub fn is_healthy(&self) -> bool {
         !self.checks.iter().any(Finding::is_fatal)
+    }
+
+    /// Turns the errors of [`USABILITY_CHECKS`] into warnings, unless the findings are only reported.
+    fn tolerate_unusable(&mut self, expected: &Expected) {
+        let is_tolerated = |check: &&mut Finding| {
+            !expected.is_report && check.is_fatal() && USABILITY_CHECKS.contains(&check.id.as_str())
+        };
+        for check in self.checks.iter_mut().filter(is_tolerated) {
+            check.severity = Severity::Warning;
+        }
     }
 
     /// Returns whether retrying is pointless, because the node is in no cluster or because only views are missing. The
@@ -171,21 +190,24 @@ fn inspect_with_nonce(
     Inspection { facts, view: view.ok().flatten(), checks }
 }
 
-/// Adds the check that guests can migrate to the next member. The check is not part of every inspection, because
-/// retrying would not help. A cluster can be formed even if migration does not work, so a failure is an error only with
-/// `report_only`.
-pub fn add_migration(node: &Node, expected: &Expected, is_report: bool, inspection: &mut Inspection) {
-    let (selection, mut check) = (expected.selection(), migration::CHECK);
-    if !is_report {
-        check.severity = Severity::Warning;
-    }
+/// Adds the checks that API requests can be forwarded to the other members, and that guests can migrate to the next one.
+/// They are not part of every inspection, because they put load on other members.
+pub fn add_peers(node: &Node, expected: &Expected, inspection: &mut Inspection, deadline: Deadline) {
+    let selection = expected.selection();
     let is_quorate = inspection.view.is_some() && inspection.facts.pmxcfs.quorate == Some(true);
-    // A member that compares views already ran this check when it produced its own view.
-    if is_quorate && expected.views.is_none() && !selection.skips_all(&[check]) {
-        inspection
-            .checks
-            .extend(migration::run(node, &inspection.facts).map(|result| selection.evaluate(&check, result)));
+    // A member that compares views already ran these checks when it produced its own view.
+    if !is_quorate || expected.views.is_some() || inspection.facts.pmxcfs.online.len() < 2 {
+        return;
     }
+    if !selection.skips_all(&[proxy::CHECK]) {
+        let result = proxy::run(node, &inspection.facts.node, deadline);
+        inspection.checks.push(selection.evaluate(&proxy::CHECK, result));
+    }
+    if !selection.skips_all(&[migration::CHECK]) {
+        let result = migration::run(node, &inspection.facts);
+        inspection.checks.extend(result.map(|result| selection.evaluate(&migration::CHECK, result)));
+    }
+    inspection.tolerate_unusable(expected);
 }
 
 /// Adds the check that this node's guests have recent backups. The check is not part of every inspection, because

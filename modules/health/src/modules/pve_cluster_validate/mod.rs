@@ -77,7 +77,7 @@ pub fn run(node: &Node, mut args: Args, check_mode: bool) -> Result<Outcome, Fai
         steps.attempt(node, "wait for all checks to pass", || {
             validate::wait_until_healthy(node, &expected, stable_for, deadline)
         })?;
-    validate::add_migration(node, &expected, is_report_only, &mut inspection);
+    validate::add_peers(node, &expected, &mut inspection, deadline);
     if checks_backups {
         validate::add_backups(node, &expected, &mut inspection);
         validate::add_replication(node, &expected, &mut inspection);

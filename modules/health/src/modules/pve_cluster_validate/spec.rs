@@ -68,6 +68,7 @@ impl From<Args> for Expected {
             skip: expand_groups(args.skip),
             ignore: args.ignore,
             is_read_only: false,
+            is_report: args.report_only,
         }
     }
 }
