@@ -59,3 +59,20 @@ fn api_of_an_offline_member_is_not_queried() {
     serve(&fake, "10.88.0.12", "pve2/pve-ssl.pem", 0);
     assert_eq!(run_check(&fake, true, "api-reachable").status, Status::Passed);
 }
+
+#[test]
+fn missing_vnet_is_an_error_and_an_older_sdn_version_is_a_warning() {
+    let fake = healthy_member("pve1", "10.88.0.11");
+    let applied = r#"{"version": 2, "zones": {"ids": {"z1": {}, "z2": {"nodes": {"pve2": 1}}}},
+        "vnets": {"ids": {"vn1": {"zone": "z1"}, "vn2": {"zone": "z2"}}}}"#;
+    fake.write(tools::sdn::APPLIED, applied);
+    let outcome = |is_report: bool| {
+        let finding = run_check(&fake, is_report, "sdn-loaded");
+        (finding.is_unmet(), finding.is_fatal())
+    };
+    assert_eq!((outcome(true), outcome(false)), ((true, true), (true, false)));
+    fake.write("/sys/class/net/vn1/flags", "0x1003\n");
+    assert_eq!(outcome(true), (true, false));
+    fake.write(tools::sdn::GENERATED, "#version:2\n");
+    assert_eq!(outcome(true), (false, false));
+}
