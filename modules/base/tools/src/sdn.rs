@@ -48,13 +48,24 @@ pub fn is_outdated(node: &Node) -> anyhow::Result<bool> {
     }
     // The version alone is not enough. A reload writes the file first, and exits with 0 even if it fails afterwards,
     // for example because dnsmasq is missing.
+    Ok(!missing_vnets(node)?.is_empty())
+}
+
+/// Lists the applied VNets that this node should have, but for which it has no bridge.
+pub fn missing_vnets(node: &Node) -> anyhow::Result<Vec<String>> {
+    let Some(config) = applied(node)? else { return Ok(Vec::new()) };
     let own_name = names::own_name(node)?;
     let is_on_this_node = |vnet: &Value| {
         let nodes = &config["zones"]["ids"][vnet["zone"].as_str().unwrap_or_default()]["nodes"];
         nodes.is_null() || !nodes[&own_name].is_null()
     };
-    let mut vnets = config["vnets"]["ids"].as_object().into_iter().flatten();
-    Ok(vnets.any(|(name, vnet)| is_on_this_node(vnet) && !node.exists(&format!("/sys/class/net/{name}"))))
+    let mut missing = Vec::new();
+    for (name, vnet) in config["vnets"]["ids"].as_object().into_iter().flatten() {
+        if is_on_this_node(vnet) && !node.exists(&format!("/sys/class/net/{name}")) {
+            missing.push(name.clone());
+        }
+    }
+    Ok(missing)
 }
 
 /// Loads the applied configuration on this node only, so that no pending SDN change takes effect. Returns whether there

@@ -34,7 +34,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(500);
 const PEER_CHECKS: &[Check] = &[proxy::CHECK, migration::CHECK];
 /// The checks of what migrations and proxied API requests need. The cluster can be formed, repaired and started without
 /// these, so a failure is an error only in a report.
-const USABILITY_CHECKS: &[&str] = &[proxy::CHECK.id, migration::CHECK.id];
+const USABILITY_CHECKS: &[&str] = &["sdn-loaded", proxy::CHECK.id, migration::CHECK.id];
 
 /// Returns all checks, including those that run only if Ceph, HA, backup jobs or replication are in use.
 pub fn checks() -> Vec<Check> {
@@ -187,7 +187,9 @@ fn inspect_with_nonce(
         }
     };
     // An error in reading the view is reported by `views-agree`.
-    Inspection { facts, view: view.ok().flatten(), checks }
+    let mut inspection = Inspection { facts, view: view.ok().flatten(), checks };
+    inspection.tolerate_unusable(expected);
+    inspection
 }
 
 /// Adds the checks that API requests can be forwarded to the other members, and that guests can migrate to the next one.

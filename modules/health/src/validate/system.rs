@@ -128,15 +128,23 @@ pub(super) fn sdn_loaded(subject: &Subject<'_>) -> anyhow::Result<Finding> {
     if !subject.node.is_pmxcfs_mounted() {
         return Finding::skipped("/etc/pve is not mounted");
     }
-    match tools::sdn::is_outdated(subject.node)? {
-        true => Finding::failed(
-            "this node has not loaded the applied SDN configuration, so guests on VNets may not start here",
+    if !tools::sdn::is_outdated(subject.node)? {
+        return Finding::passed("this node is not missing any applied SDN configuration");
+    }
+    let hint = format!(
+        "run \"pvesh set /nodes/{own_name}/network\". This also applies the node's pending network changes, but not \
+         pending SDN changes"
+    );
+    match tools::sdn::missing_vnets(subject.node)?.join(", ").as_str() {
+        "" => {
+            Finding::warned(format!("{own_name} has not loaded the latest applied SDN configuration"), hint)
+        }
+        vnets => Finding::failed(
             format!(
-                "run \"pvesh set /nodes/{own_name}/network\". This also applies the node's pending network changes, but \
-                 not pending SDN changes"
+                "{own_name} lacks the VNets {vnets}, so guests that use them cannot start on it or migrate to it"
             ),
+            hint,
         ),
-        false => Finding::passed("this node is not missing any applied SDN configuration"),
     }
 }
 

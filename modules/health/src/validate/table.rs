@@ -106,9 +106,10 @@ pub(super) const CHECKS: &[Check<CheckFn>] = &[
         "Run `start`.",
         system::guests_released,
     ),
-    Check::warning(
+    Check::error(
         "sdn-loaded",
-        "The node has loaded the cluster's applied SDN configuration.",
+        "The node has loaded the cluster's applied SDN configuration. A failure is only a warning if the node has \
+         all its VNets, and without O(report_only).",
         "Reload the node's network with `pvesh set /nodes/NODE/network`.",
         system::sdn_loaded,
     ),
