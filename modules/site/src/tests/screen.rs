@@ -78,6 +78,21 @@ fn cluster_is_healthy_when_all_members_agree() {
 }
 
 #[test]
+fn cluster_in_which_guests_cannot_migrate_is_not_healthy() {
+    let run_steps = |run: &mut TestRun| {
+        run.validate();
+        run.results["pve2"]["view"]["unusable"] = json!(["migration-login"]);
+        run.run_on_all_hosts("compare_views", json!({}));
+    };
+    let text = summary(run_steps, |_| {});
+    assert_eq!(
+        headline(&text),
+        "The cluster oracle is not healthy: the checks for migrations and API requests failed on pve2."
+    );
+    assert!(text.contains("Run sddc.pve.check to find the causes"), "{text}");
+}
+
+#[test]
 fn root_login_is_not_suggested_when_it_is_disabled() {
     let text = summary(run_validation, |facts| facts["root_pam_problem"] = json!("root@pam is disabled"));
     assert!(!text.contains("as root") && text.contains("root@pam is disabled"), "{text}");
