@@ -81,8 +81,12 @@ fn cluster_status(
     facts: &NodeFacts,
 ) -> Result<(String, &'static str), Failure> {
     let (mut passed, mut failed, mut is_compared) = (Vec::new(), Vec::new(), true);
+    let mut unusable = Vec::new();
     for host_plan in &plan.host_plans {
         let verification = Verification::for_host(step, &host_plan.host)?;
+        if verification == Some(Verification::Unusable) {
+            unusable.push(host_plan.node.name.as_str());
+        }
         is_compared &= verification == Some(Verification::Compared)
             || !plan.expected_members.contains(&host_plan.node.name);
         match verification {
@@ -116,6 +120,12 @@ fn cluster_status(
         (format!("is not healthy: {} {verb} offline", offline.join(", ")), advice)
     } else if facts.state != ClusterState::Member {
         (format!("is not healthy: {} has no quorum", facts.node), DIAGNOSE_ADVICE)
+    } else if !unusable.is_empty() {
+        let names = unusable.join(", ");
+        (
+            format!("is not healthy: the checks for migrations and API requests failed on {names}"),
+            DIAGNOSE_ADVICE,
+        )
     } else if !unchecked.is_empty() || !is_compared {
         let advice = "Run sddc.pve.check on all nodes, without --limit.";
         (

@@ -21,6 +21,8 @@ const CHECKS_SKIPPED_IN_COMPARISON: [&str; 3] = ["certificates", "time-synchroni
 #[serde(rename_all = "snake_case")]
 pub(crate) enum Verification {
     Failed,
+    /// The validation passed, but found that migrations or proxied API requests fail.
+    Unusable,
     /// The member's own checks passed, but some member did not share its view.
     Validated,
     /// The member verified that all members have the same view.
@@ -47,11 +49,18 @@ pub(crate) fn try_fast_path(step: &mut Step<'_>) -> Result<Fields, Failure> {
     }
     let is_trusted =
         trust_args(step)?.is_none_or(|args| step.preview(args).is_ok_and(|outcome| !outcome.changed));
+    let warning_count = step.outcome.warnings.len();
     if is_trusted
-        && let Ok(validated) =
-            step.apply(pve_cluster_validate::spec::Args { timeout: 1, ..validate_args(step)? })
+        && let Ok(outcome) =
+            step.query(pve_cluster_validate::spec::Args { timeout: 1, ..validate_args(step)? })
     {
-        result.extend(validated.into_iter().filter(|(field, _)| field == "view"));
+        let unusable = outcome.data.get("view").and_then(|view| view["unusable"].as_array());
+        // The cause may be on another member that is being repaired right now, so the slow path checks again.
+        if unusable.is_some_and(|ids| !ids.is_empty()) {
+            step.outcome.warnings.truncate(warning_count);
+        } else {
+            result.extend(step.merge(outcome).into_iter().filter(|(field, _)| field == "view"));
+        }
     }
     Ok(result)
 }
@@ -71,9 +80,10 @@ pub(crate) fn compare(step: &mut Step<'_>) -> Result<Fields, Failure> {
         views.extend(view.map(Some));
     }
     let shared_view_count = views.len();
+    let is_unusable = step.view_of(&host_plan.host)?.is_some_and(|view| !view.unusable.is_empty());
     let result = |verification: Option<Verification>| {
         let mut result = fields(json!({ "has_all_views": shared_view_count == plan.validated_host_count }));
-        result.extend(share(verification));
+        result.extend(share(if is_unusable { Some(Verification::Unusable) } else { verification }));
         result
     };
     // With --limit, only some members have shared a view, and each of those has been validated.

@@ -127,13 +127,17 @@ impl Inspection {
         !self.checks.iter().any(Finding::is_fatal)
     }
 
-    /// Turns the errors of [`USABILITY_CHECKS`] into warnings, unless the findings are only reported.
+    /// Turns the errors of [`USABILITY_CHECKS`] into warnings and records them in the view, unless the findings are
+    /// only reported.
     fn tolerate_unusable(&mut self, expected: &Expected) {
         let is_tolerated = |check: &&mut Finding| {
             !expected.is_report && check.is_fatal() && USABILITY_CHECKS.contains(&check.id.as_str())
         };
         for check in self.checks.iter_mut().filter(is_tolerated) {
             check.severity = Severity::Warning;
+            if let Some(view) = &mut self.view {
+                view.unusable.push(check.id.clone());
+            }
         }
     }
 

@@ -59,6 +59,8 @@ pub struct View {
     /// The node's capacity for guests, if the cluster has HA resources. This differs between nodes.
     #[serde(rename = "room")]
     pub capacity: Option<NodeCapacity>,
+    /// The IDs of the failed checks that are errors in a report, but were tolerated. This differs between nodes.
+    pub unusable: Vec<String>,
 }
 
 impl View {
@@ -99,6 +101,7 @@ impl View {
             nonce: None,
             memory_available: facts.memory_available,
             capacity: (!facts.ha.resources.is_empty()).then(|| facts.into()),
+            unusable: Vec::new(),
         }))
     }
 

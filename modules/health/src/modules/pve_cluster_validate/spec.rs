@@ -168,6 +168,13 @@ const RETURNS: &[Ret] = &[
         Ret::new("nonce", Kind::Str, &["The value that the node wrote for the other members to read, or C(null) in check mode."]),
         Ret::new("room", Kind::Dict, &["The node's capacity for guests, or C(null) if the cluster has no HA resources."]),
         Ret::new("memory_available", Kind::Int, &["The memory that is still available for guests on the node, in MiB."]),
+        Ret::new(
+            "unusable",
+            Kind::List,
+            &["The IDs of the failed checks that prevent migrations or proxied API requests, and that are only \
+                 warnings because O(report_only) is not set."],
+        )
+        .elements(Kind::Str),
     ]),
     CHECKS,
     Ret::new("ok", Kind::Bool, &["Whether every check passed."]),

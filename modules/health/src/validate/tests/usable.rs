@@ -76,3 +76,12 @@ fn missing_vnet_is_an_error_and_an_older_sdn_version_is_a_warning() {
     fake.write(tools::sdn::GENERATED, "#version:2\n");
     assert_eq!(outcome(true), (false, false));
 }
+
+#[test]
+fn tolerated_errors_are_recorded_in_the_view() {
+    let fake = healthy_member("pve1", "10.88.0.11");
+    fake.write(tools::sdn::APPLIED, r#"{"version": 2, "vnets": {"ids": {"vn1": {}}}}"#);
+    let inspection = inspect(&fake.node(), &expected(&ALL_NODES), Duration::from_secs(1));
+    assert!(inspection.is_healthy());
+    assert_eq!(inspection.view.unwrap().unusable, ["sdn-loaded"]);
+}
