@@ -54,6 +54,27 @@ fn foreign_or_expired_certificate_is_detected() {
 }
 
 #[test]
+fn certificate_without_the_announced_address_is_a_warning_unless_a_custom_one_is_served() {
+    // This certificate was issued for 10.88.0.11.
+    let pem =
+        include_str!(concat!(env!("CARGO_MANIFEST_DIR"), "/../base/fake/samples/certificates/node.pem"));
+    let fake = healthy_member("pve1", "10.88.0.11");
+    let run_check =
+        || filtered_findings(&fake, &expected(&ALL_NODES), Finding::is_unmet).remove("certificates");
+    fake.write("/etc/pve/nodes/pve1/pve-ssl.pem", pem);
+    assert_eq!(run_check(), None);
+    let members = fake.machine().read("/etc/pve/.members").replace("10.88.0.11", "10.88.0.21");
+    fake.machine().members = Some(members);
+    assert_eq!(
+        run_check().as_deref(),
+        Some("the certificate was not issued for the node's address 10.88.0.21")
+    );
+    assert!(!fatal_findings(&fake, &expected(&ALL_NODES)).contains_key("certificates"));
+    fake.write("/etc/pve/nodes/pve1/pveproxy-ssl.pem", pem);
+    assert_eq!(run_check(), None);
+}
+
+#[test]
 fn clocks_of_members_are_compared() {
     assert_fails(
         |fake, _| fake.set_peer_date("10.88.0.12", "Sun, 22 Nov 2026 14:50:00 GMT"),

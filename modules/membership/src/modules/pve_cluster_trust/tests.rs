@@ -163,6 +163,24 @@ fn published_host_key_of_another_member_is_corrected() {
 }
 
 #[test]
+fn certificate_without_the_announced_address_is_renewed() {
+    let move_node = |fake: &Fake| {
+        // This certificate was issued for 10.88.0.11.
+        fake.write(
+            OWN_PEM,
+            include_str!(concat!(env!("CARGO_MANIFEST_DIR"), "/../base/fake/samples/certificates/node.pem")),
+        );
+        assert_eq!(call(fake, true)["changed"], false);
+        let members = fake.machine().read("/etc/pve/.members").replace("10.88.0.11", "10.88.0.21");
+        fake.write("/etc/pve/.members", &members);
+        fake.machine().members = Some(members);
+    };
+    let fake =
+        assert_repairs(move_node, &["the certificate was not issued for the node's address 10.88.0.21"]);
+    assert!(fake.calls().contains(&"pvecm updatecerts --force".to_owned()));
+}
+
+#[test]
 fn each_certificate_problem_renews_only_the_local_certificate() {
     let foreign_ca = "the certificate is not signed by this cluster's CA: error 20 at 0 depth lookup";
     for (label, expected) in [
