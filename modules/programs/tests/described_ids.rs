@@ -48,7 +48,8 @@ const FROM_VARIABLES: [(&str, &[&str]); 6] = [
 /// IDs of ordinary checks that are also reported outside the loop over their table.
 const CHECK_IDS: [&str; 2] = ["checklist", "not-proven"];
 /// IDs that only distinguish cases in the code. Users see these findings under `certificates` or `certificate-valid`.
-const INTERNAL: [&str; 3] = ["certificate-expiring", "certificate-invalid", "certificate-key"];
+const INTERNAL: [&str; 4] =
+    ["certificate-address", "certificate-expiring", "certificate-invalid", "certificate-key"];
 
 struct Source {
     /// Relative to `modules/` for Rust, and to the checkout otherwise.

@@ -1,7 +1,10 @@
 //! Reads fingerprints, expiry dates and keys from certificates. SHA-256 fingerprints are formatted as in Proxmox VE and
 //! `openssl x509 -fingerprint`.
 
+use std::net::IpAddr;
+
 use sha2::{Digest, Sha256};
+use x509_parser::extensions::GeneralName;
 use x509_parser::prelude::{FromDer, X509Certificate};
 
 use crate::base64;
@@ -39,6 +42,23 @@ pub fn lacks_key_usage(pem: &str) -> anyhow::Result<bool> {
     let der = first_der_in_pem(pem)?;
     let (_, certificate) = X509Certificate::from_der(&der)?;
     Ok(certificate.key_usage()?.is_none())
+}
+
+/// Returns whether a certificate's alternative names include an address, or `None` if the certificate cannot be read.
+pub fn has_address(pem: &str, address: IpAddr) -> Option<bool> {
+    let octets = match address {
+        IpAddr::V4(address) => address.octets().to_vec(),
+        IpAddr::V6(address) => address.octets().to_vec(),
+    };
+    let der = first_der_in_pem(pem).ok()?;
+    let (_, certificate) = X509Certificate::from_der(&der).ok()?;
+    let Some(names) = certificate.subject_alternative_name().ok()? else { return Some(false) };
+    let is_listed = names
+        .value
+        .general_names
+        .iter()
+        .any(|name| matches!(name, GeneralName::IPAddress(bytes) if *bytes == octets.as_slice()));
+    Some(is_listed)
 }
 
 /// Returns whether two PEM certificates have the same public key, as is the case before and after a renewal.

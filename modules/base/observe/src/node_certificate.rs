@@ -1,11 +1,13 @@
-//! Checks a node's certificate in /etc/pve: its name, key, CA and expiry date. If a quick built-in check cannot confirm
-//! that the certificate is valid, it is examined with openssl, the tool that Proxmox VE uses to create it.
+//! Checks a node's certificate in /etc/pve: its name, address, key, CA and expiry date. If a quick built-in check cannot
+//! confirm that the certificate is valid, it is examined with openssl, the tool that Proxmox VE uses to create it.
 
+use std::net::IpAddr;
 use std::time::{Duration, UNIX_EPOCH};
 
-use formats::certificate_validation;
 use formats::finding::Finding;
+use formats::{certificate, certificate_validation};
 use host::{Cmd, Node, Output, RunError, SecretString};
+use tools::pmxcfs;
 
 /// The path of the cluster CA certificate.
 pub const CA_CERTIFICATE: &str = "/etc/pve/pve-root-ca.pem";
@@ -18,6 +20,9 @@ pub const INVALID: &str = "certificate-invalid";
 pub const BAD_KEY: &str = "certificate-key";
 /// The finding ID for a certificate that expires soon.
 pub const EXPIRING: &str = "certificate-expiring";
+/// The finding ID for a certificate that lacks the node's address. The members still accept it, because they compare
+/// fingerprints, but clients that verify the address do not.
+pub const WRONG_ADDRESS: &str = "certificate-address";
 
 /// The result of inspecting the certificate.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -35,6 +40,9 @@ pub fn check(node: &Node, own_name: &str, timeout: Duration) -> anyhow::Result<F
     match state.problem {
         None => Finding::passed(format!("valid until {}", state.expires)),
         Some(problem) if problem.id == EXPIRING => Finding::warned(problem.finding, hint),
+        Some(problem) if problem.id == WRONG_ADDRESS => {
+            Finding::warned(problem.finding, "run sddc.pve.trust")
+        }
         Some(problem) => Finding::failed(problem.finding, hint),
     }
 }
@@ -49,11 +57,30 @@ pub fn inspect(
 ) -> anyhow::Result<CertificateState> {
     let path = format!("/etc/pve/nodes/{own_name}/pve-ssl.pem");
     if let Some(expires) = expiry_if_clearly_valid(node, own_name, &path, warning_days)? {
-        return Ok(CertificateState { expires, problem: None });
+        return Ok(CertificateState { expires, problem: address_problem(node, own_name, &path)? });
     }
     let mut expires = String::new();
-    let problem = find_problem(node, own_name, &path, &mut expires, warning_days, timeout)?;
+    let problem = match find_problem(node, own_name, &path, &mut expires, warning_days, timeout)? {
+        None => address_problem(node, own_name, &path)?,
+        problem => problem,
+    };
     Ok(CertificateState { expires, problem })
+}
+
+/// Returns a problem if the API serves this certificate, and it lacks the address that pmxcfs announces. That is the
+/// address for which Proxmox VE would issue a new one (PVE/Cluster/Setup.pm, `updatecerts_and_ssh`).
+fn address_problem(node: &Node, own_name: &str, path: &str) -> anyhow::Result<Option<Finding>> {
+    if node.exists(&format!("/etc/pve/nodes/{own_name}/pveproxy-ssl.pem")) {
+        return Ok(None);
+    }
+    // Other checks report a member list that cannot be read.
+    let announced = pmxcfs::members_if_mounted(node)
+        .ok()
+        .flatten()
+        .and_then(|mut members| members.nodelist.remove(own_name)?.ip?.parse::<IpAddr>().ok());
+    let (Some(address), Some(pem)) = (announced, node.read(path)?) else { return Ok(None) };
+    let text = format!("the certificate was not issued for the node's address {address}");
+    Ok((certificate::has_address(&pem, address) == Some(false)).then(|| Finding::error(WRONG_ADDRESS, text)))
 }
 
 /// Returns the expiry date if the built-in check confirms that the certificate is valid. This avoids running four

@@ -70,7 +70,8 @@ pub(super) const CHECKS: &[Check<CheckFn>] = &[
     Check::error(
         "certificates",
         "Every node has a certificate. This node's certificate matches its key, is signed by the cluster CA, \
-         has not expired, and is served by its API.",
+         has not expired, and is served by its API. It is a warning if the certificate lacks the address that pmxcfs \
+         announces, unless the node has a custom certificate.",
         "Run `trust`.",
         certificates::certificates,
     ),

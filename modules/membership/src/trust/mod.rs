@@ -13,7 +13,7 @@ use formats::finding::Finding;
 use formats::inventory::DesiredNode;
 use formats::known_hosts::{self, Conflict, Identity, Repaired};
 use formats::root_keys;
-use observe::node_certificate::{CertificateState, EXPIRING};
+use observe::node_certificate::{CertificateState, EXPIRING, WRONG_ADDRESS};
 use tools::sshd;
 
 use crate::credential::authorized_keys::ShadowingLine;
@@ -178,8 +178,8 @@ pub fn plan(facts: &Facts) -> anyhow::Result<Plan> {
     match (&facts.certificate.problem, &facts.ca_problem) {
         (problem, None) => plan.certificate_problem.clone_from(problem),
         (None, Some(_)) => {}
-        // The certificate is still valid, and a new one from this CA would not extend its validity.
-        (Some(problem), Some(ca_problem)) if problem.id == EXPIRING => {
+        // The certificate is still valid, and this CA cannot issue a better one.
+        (Some(problem), Some(ca_problem)) if [EXPIRING, WRONG_ADDRESS].contains(&problem.id.as_str()) => {
             plan.notes.push(format!("{}, and {ca_problem}: {CA_REMEDY}", problem.finding));
         }
         (Some(problem), Some(ca_problem)) => {

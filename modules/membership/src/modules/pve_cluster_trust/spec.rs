@@ -78,8 +78,9 @@ const TABLE: Spec = Spec {
          authorises the same key for root, because sshd uses the first line that matches a key. Other forced commands \
          for such a key are reported.",
         "B(Certificate:) The module runs C(pvecm updatecerts --force) if the node's certificate is missing, \
-         unreadable, expired or about to expire, or has the wrong key, name or CA. It then reloads pveproxy and \
-         verifies that the new certificate is served. An unreadable key is removed first. The certificates of other \
+         unreadable, expired or about to expire, or has the wrong key, name or CA. It does the same if the \
+         certificate lacks the address that pmxcfs announces, unless the node has a custom certificate. It then \
+         reloads pveproxy and verifies that the new certificate is served. An unreadable key is removed first. The certificates of other \
          nodes and C(pveproxy-ssl.pem) are never touched. If the cluster CA itself is missing or expires within two \
          weeks, the module fails and explains what to do.",
         "The module fails if the cluster has no quorum, because C(/etc/pve) is then read-only.",
