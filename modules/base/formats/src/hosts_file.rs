@@ -164,4 +164,24 @@ mod tests {
             format!("10.88.0.99 nas  pve1-old # pve2\n# 10.88.0.97 pve2\n\n  \n127.0.0.1 localhost\n{BLOCK}")
         );
     }
+
+    #[test]
+    fn full_name_moves_with_the_node() {
+        let former_block = BLOCK.replace("10.88.0.1", "10.88.0.2");
+        let lines = "10.88.0.21\tpve1.home pve1 # by the installer\n10.88.0.22 pve2.home pve2 nas\n";
+        let moved =
+            "10.88.0.11\tpve1.home pve1 # by the installer\n10.88.0.12 pve2.home pve2\n10.88.0.22 nas\n";
+        let repaired = with_nodes(&format!("{lines}{former_block}"), "prod", "pve1", &nodes());
+        assert_eq!(repaired, format!("{moved}{BLOCK}"));
+        assert_eq!(with_nodes(&repaired, "prod", "pve1", &nodes()), repaired);
+    }
+
+    #[test]
+    fn full_name_in_another_network_stays() {
+        let text = "10.88.0.11 pve1.home pve1\n10.89.0.11 pve1.ring pve1\n10.89.0.12 pve2.ring pve2\n";
+        assert_eq!(
+            with_nodes(text, "prod", "pve1", &nodes()),
+            format!("10.88.0.11 pve1.home pve1\n10.89.0.11 pve1.ring\n10.89.0.12 pve2.ring\n{BLOCK}")
+        );
+    }
 }
