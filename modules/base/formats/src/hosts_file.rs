@@ -35,8 +35,9 @@ pub fn addresses(text: &str, name: &str) -> Vec<String> {
 /// removed from wrong addresses, and a managed block lists all nodes.
 ///
 /// `local_node` is the node that the file belongs to. Its address replaces 127.0.1.1, so that its other names stay on
-/// the same line.
+/// the same line. If a node's address changes, its fully qualified names move with it.
 pub fn with_nodes(text: &str, cluster: &str, local_node: &str, nodes: &[NodeEntry]) -> String {
+    let moves = moves(text, local_node, nodes);
     let mut lines: Vec<String> = Vec::new();
     let mut block_position = None;
     let mut is_in_block = false;
@@ -46,7 +47,8 @@ pub fn with_nodes(text: &str, cluster: &str, local_node: &str, nodes: &[NodeEntr
         } else if is_in_block {
             is_in_block = !is_block_marker(line, "END");
         } else {
-            lines.extend(repair_line(line, local_node, nodes));
+            let parts = move_names(line, &moves).unwrap_or_else(|| vec![line.to_owned()]);
+            lines.extend(parts.iter().filter_map(|part| repair_line(part, local_node, nodes)));
         }
     }
     let mut block = vec![format!("# BEGIN cluster {cluster} (sddc.pve)")];
@@ -69,10 +71,49 @@ fn strip_comment(line: &str) -> &str {
     line.split('#').next().unwrap_or_default()
 }
 
+/// Returns the nodes whose address changes, each with its former address. For the local node, that is the first entry
+/// for its name. For other nodes, only the managed block counts: any other entry may be a name in a second network,
+/// which corosync or a storage relies on.
+fn moves<'a>(text: &str, local_node: &str, nodes: &'a [NodeEntry]) -> Vec<(&'a NodeEntry, String)> {
+    let from_block = text.lines().skip_while(|line| !is_block_marker(line, "BEGIN"));
+    let block = Vec::from_iter(from_block.take_while(|line| !is_block_marker(line, "END"))).join("\n");
+    let mut moves = Vec::new();
+    for node in nodes {
+        let listed = addresses(if node.name == local_node { text } else { &block }, &node.name);
+        let is_same_family = |address: &&String| address.contains(':') == node.address.contains(':');
+        let former = listed.iter().find(is_same_family).or(listed.first());
+        // The line of 127.0.1.1 moves as a whole.
+        if let Some(former) = former.filter(|former| *former != "127.0.1.1" && !may_resolve_to(node, former))
+        {
+            moves.push((node, former.clone()));
+        }
+    }
+    moves
+}
+
+/// Moves a node's short and fully qualified names from its former address to its new one. Returns the lines that
+/// replace this line, or `None` if it does not have both kinds of name at a former address.
+fn move_names(line: &str, moves: &[(&NodeEntry, String)]) -> Option<Vec<String>> {
+    let fields: Vec<&str> = strip_comment(line).split_whitespace().collect();
+    let (&address, names) = fields.split_first()?;
+    let (node, _) = moves.iter().find(|(node, former)| {
+        former == address && names.iter().any(|name| name.eq_ignore_ascii_case(&node.name))
+    })?;
+    let is_own =
+        |name: &str| name.split('.').next().is_some_and(|label| label.eq_ignore_ascii_case(&node.name));
+    let own_names: Vec<&str> = names.iter().copied().filter(|name| is_own(name)).collect();
+    if !own_names.iter().any(|name| name.contains('.')) {
+        return None;
+    }
+    Some(match without_names(line, is_own) {
+        None => vec![line.replacen(address, &node.address, 1)],
+        Some(rest) => vec![format!("{} {}", node.address, own_names.join(" ")), rest],
+    })
+}
+
 /// Removes from a line any node names that belong to another address. Returns `None` if no names remain.
 fn repair_line(line: &str, local_node: &str, nodes: &[NodeEntry]) -> Option<String> {
-    let (content, comment) = line.split_at(strip_comment(line).len());
-    let mut fields = content.split_whitespace();
+    let mut fields = strip_comment(line).split_whitespace();
     let Some(address) = fields.next() else { return Some(line.to_owned()) };
     let is_misplaced = |hostname: &str| {
         nodes.iter().any(|node| node.name.eq_ignore_ascii_case(hostname) && !may_resolve_to(node, address))
@@ -86,12 +127,18 @@ fn repair_line(line: &str, local_node: &str, nodes: &[NodeEntry]) -> Option<Stri
     {
         return Some(line.replacen(address, &local_entry.address, 1));
     }
+    without_names(line, is_misplaced)
+}
+
+/// Removes the matching names from a line. Returns `None` if no names remain.
+fn without_names(line: &str, is_removed: impl Fn(&str) -> bool) -> Option<String> {
+    let (content, comment) = line.split_at(strip_comment(line).len());
     let mut repaired = String::new();
     let mut rest = content;
     let mut field_count = 0;
     while let Some(start) = rest.find(|character: char| !character.is_whitespace()) {
         let end = rest[start..].find(char::is_whitespace).map_or(rest.len(), |length| start + length);
-        if repaired.is_empty() || !is_misplaced(&rest[start..end]) {
+        if repaired.is_empty() || !is_removed(&rest[start..end]) {
             repaired.push_str(&rest[..end]);
             field_count += 1;
         }
