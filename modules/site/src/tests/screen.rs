@@ -66,6 +66,24 @@ fn first_plan_shows_the_cluster_its_nodes_and_their_links() {
 }
 
 #[test]
+fn new_address_of_a_member_is_in_the_preview_or_is_refused() {
+    let plan = |is_ha_active: bool| {
+        let mut run = TestRun::with_existing_cluster(1);
+        run.host("pve1").0["pmxcfs"]["address"] = json!("10.88.0.99");
+        run.host("pve1").0["ha"]["active"] = json!(is_ha_active);
+        run.plan_after("inspect_node")
+    };
+    let preview = plan(false)["shown"].to_string();
+    assert!(
+        preview.contains("pve1 moves from 10.88.0.99 to 10.88.0.11: pve-cluster is restarted"),
+        "{preview}"
+    );
+    let refusal = plan(true);
+    assert_eq!(refusal["failed"], true);
+    assert!(refusal["msg"].as_str().unwrap().contains("pve_maintenance=pve1"), "{refusal}");
+}
+
+#[test]
 fn cluster_is_healthy_when_all_members_agree() {
     assert_eq!(
         summary(run_validation, |_| {}),

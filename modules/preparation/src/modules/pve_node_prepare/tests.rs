@@ -56,6 +56,63 @@ fn incorrect_inventory_changes_nothing() {
     );
 }
 
+/// Returns a member that announces 10.88.0.11 until pve-cluster is restarted, and the arguments that move it to
+/// 10.88.0.21.
+fn moving_member() -> (Fake, Value) {
+    let conf = fake::golden::file_in("05-single-node/files/corosync-conf-pve");
+    let fake = Fake::member("pve1", "10.88.0.11", &conf);
+    fake.write("/etc/hosts", "10.88.0.11 pve1.home pve1\n");
+    let mut second = fake.machine().addresses[0].clone();
+    "10.88.0.21".clone_into(&mut second.address);
+    fake.machine().addresses.push(second);
+    fake.on(|machine, cmd| {
+        if cmd.line() == RESTART && machine.read("/etc/hosts").contains("10.88.0.21 pve1") {
+            machine.members = Some(machine.read("/etc/pve/.members").replace("10.88.0.11", "10.88.0.21"));
+        }
+        None
+    });
+    let mut args = args(&fake);
+    args["nodes"][0]["address"] = "10.88.0.21".into();
+    (fake, args)
+}
+
+const RESTART: &str = "systemctl restart pve-cluster";
+
+#[test]
+fn member_announces_its_new_address() {
+    let (fake, args) = moving_member();
+    let restarts = || fake.calls().iter().filter(|line| *line == RESTART).count();
+    let predicted = call(&fake, args.clone(), true);
+    assert!(predicted["msg"].as_str().unwrap().contains("restart of pve-cluster"), "{predicted:?}");
+    assert_eq!(restarts(), 0);
+    // An interrupted run has already written the file.
+    fake.write("/etc/hosts", "10.88.0.21 pve1.home pve1\n");
+    assert_eq!(call(&fake, args.clone(), false)["changed"], true);
+    assert!(fake.machine().read("/etc/pve/.members").contains("10.88.0.21"));
+    assert_eq!((&call(&fake, args, false)["changed"], restarts()), (&json!(false), 1));
+}
+
+#[test]
+fn address_is_not_changed_while_pve_cluster_cannot_be_restarted_safely() {
+    let assert_refused = |obstruct: fn(&Fake), fragment: &str| {
+        let (fake, args) = moving_member();
+        obstruct(&fake);
+        let result = call(&fake, args, false);
+        assert!(
+            result.contains_key("failed") && result["msg"].as_str().unwrap().contains(fragment),
+            "{result:?}"
+        );
+        assert_eq!(fake.machine().read("/etc/hosts"), "10.88.0.11 pve1.home pve1\n");
+        assert!(!fake.calls().iter().any(|line| line == RESTART));
+    };
+    assert_refused(
+        |fake| fake.write("/etc/pve/nodes/pve1/lrm_status", r#"{"mode":"active","state":"active"}"#),
+        "sddc.pve.maintenance -e pve_maintenance=pve1",
+    );
+    assert_refused(|fake| _ = fake.machine().begin_task(7, "vzdump", "100"), "the backup of guest 100");
+    assert_refused(|fake| fake.machine().addresses.truncate(1), "does not have that address");
+}
+
 #[test]
 fn public_repository_is_configured_before_packages_are_installed() {
     let fake = Fake::standalone("pve1", "10.88.0.11");
