@@ -28,6 +28,7 @@ argument_specs:
         description:
           - Whether to list every node of the group in C(/etc/hosts), with the address at which the other nodes reach it.
           - The node's own name is removed from the 127.0.1.1 entry, because Proxmox VE cannot use that address.
+          - If a member's address changes, C(pve-cluster) is restarted on it, so that it announces the new address.
       pve_time_service:
         type: str
         choices: [auto, none]

@@ -147,7 +147,8 @@ fn without_names(line: &str, is_removed: impl Fn(&str) -> bool) -> Option<String
     (field_count > 1).then(|| format!("{repaired}{rest}{comment}"))
 }
 
-fn may_resolve_to(node: &NodeEntry, address: &str) -> bool {
+/// Returns whether a node's name may resolve to this address.
+pub fn may_resolve_to(node: &NodeEntry, address: &str) -> bool {
     let family = |text: &str| text.parse::<IpAddr>().ok().map(|ip| ip.is_ipv6());
     let is_other_family = family(address) != family(&node.address);
     addresses_equal(&node.address, address)

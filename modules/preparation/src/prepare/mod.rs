@@ -2,6 +2,7 @@
 //! synchronisation, open ports, SSH host keys and rotation of the audit log. A single read-only inspection determines
 //! all changes. Nothing is written unless the inventory matches the facts that the nodes report.
 
+mod address;
 mod files;
 pub mod firewall;
 pub mod packages;
@@ -15,6 +16,7 @@ use formats::inventory::{self, DesiredNode};
 use host::{Deadline, Node};
 use tools::names;
 
+pub use address::AddressChange;
 pub use repositories::Repository;
 
 /// A pending change to a file.
@@ -58,6 +60,8 @@ pub struct Plan {
     pub packages: Vec<String>,
     /// Changes to other files.
     pub files: Vec<Change>,
+    /// The change of the address that this member announces.
+    pub address: Option<AddressChange>,
     /// A description of the clock's state, if it is not synchronised.
     pub clock_problem: Option<String>,
 }
@@ -68,6 +72,7 @@ impl Plan {
         self.repositories.is_empty()
             && self.packages.is_empty()
             && self.files.is_empty()
+            && self.address.is_none()
             && self.clock_problem.is_none()
     }
 }
@@ -81,6 +86,10 @@ pub fn inspect(node: &Node, request: &Request, timeout: Duration) -> anyhow::Res
         repositories: repositories::pending_changes(node, request.repository)?,
         packages: tools::packages::missing(node, &request.packages)?,
         files: files::pending_changes(node, request, &own_name)?,
+        address: match request.nodes.iter().find(|desired| desired.name == own_name) {
+            Some(desired) if request.manage_hosts => AddressChange::inspect(node, desired, timeout)?,
+            _ => None,
+        },
         clock_problem: match request.time_wait {
             Some(_) => time::unsynchronised_state(node, timeout)?,
             None => None,
@@ -127,6 +136,9 @@ pub fn apply(node: &Node, request: &Request, plan: &Plan, deadline: Deadline) ->
     }
     packages::install(node, &plan.packages, deadline)?;
     write(node, &plan.files)?;
+    if let Some(change) = &plan.address {
+        change.apply(node, deadline)?;
+    }
     // This comes last, because the time service may be one of the packages that were just installed.
     if let Some(wait) = request.time_wait.filter(|_| plan.clock_problem.is_some()) {
         warnings.extend(time::synchronise(node, deadline.within(node, Duration::from_secs(wait)))?);

@@ -1,6 +1,7 @@
 //! Turns the inspection results of all nodes into a plan, or into the reasons for refusing the run. Does not access any
 //! node. `membership::plan` decides which node creates the cluster and which nodes join it.
 
+mod addresses;
 mod guests;
 mod host_plan;
 mod hosts;
@@ -34,9 +35,10 @@ pub(crate) fn plan(step: &mut Step<'_>) -> Result<Fields, Failure> {
     // The diffs for importing guests are shown with the first plan only.
     let (diffs, warnings) = guests::assess(cluster_name, &hosts, &cluster_plan)?;
     step.outcome.diff.extend(diffs.into_iter().filter(|_| previous.is_none()));
+    let moves = if previous.is_none() { addresses::assess(&hosts, &nodes)? } else { Vec::new() };
     let mut shown = Vec::new();
     if previous.is_none() && first.variables.cluster.is_some() {
-        shown = [preview::lines(cluster_name, &hosts, &cluster_plan), warnings].concat();
+        shown = [preview::lines(cluster_name, &hosts, &cluster_plan), moves, warnings].concat();
     }
     match previous.filter(|previous| previous.phase == Phase::FormCluster && cluster_plan.has_joins()) {
         Some(locked_plan) => {

@@ -84,6 +84,9 @@ fn describe(plan: &Plan, needs_open_ports: bool) -> Vec<String> {
         lines.push(format!("packages {}", plan.packages.join(", ")));
     }
     lines.extend(plan.files.iter().map(|file| file.path.clone()));
+    if let Some(change) = &plan.address {
+        lines.push(format!("the address {}, with a restart of pve-cluster", change.to));
+    }
     if plan.clock_problem.is_some() {
         lines.push("a time service".to_owned());
     }
@@ -109,6 +112,10 @@ fn diffs(plan: &Plan, firewall_plan: Option<&FirewallPlan>) -> Vec<Diff> {
         files.map(|file| Diff::text(&file.path, file.before.as_str(), file.after.as_str())).collect();
     if !plan.packages.is_empty() {
         diffs.push(Diff::text("packages", "", plan.packages.join("\n") + "\n"));
+    }
+    if let Some(change) = &plan.address {
+        let after = format!("is restarted, and announces {}\n", change.to);
+        diffs.push(Diff::text("pve-cluster", format!("announces {}\n", change.from), after));
     }
     if let Some(state) = &plan.clock_problem {
         diffs.push(Diff::text("clock", format!("{state}\n"), "managed by a time service\n"));

@@ -37,6 +37,10 @@ pub struct Args {
     pub packages: Vec<String>,
     /// Whether to list every node in C(/etc/hosts), with the address at which the other nodes reach it. A node's name
     /// is removed from other addresses, including 127.0.1.1. The rest of the file is preserved.
+    ///
+    /// If a member's address changes, its fully qualified name moves with it, and C(pve-cluster) is restarted to
+    /// announce the new address. The module refuses to do so while HA is active on the node, or while a task such as a
+    /// backup is running. Afterwards, M(sddc.pve.pve_cluster_trust) renews the certificate.
     #[option(default = true)]
     pub hosts: bool,
     /// If the clock is not synchronised, V(auto) starts chrony, or systemd-timesyncd if chrony is not available.
