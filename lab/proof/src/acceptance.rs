@@ -2,6 +2,7 @@
 //! a time, using tools other than our own modules. This file lists the scenarios and runs them.
 
 mod admin_playbooks;
+mod advice;
 mod api_address;
 mod audit_log;
 mod batches;
@@ -368,6 +369,7 @@ const LISTS: &[&[Scenario]] = &[
     concurrent_controllers::SCENARIOS,
     concurrent_joins::SCENARIOS,
     broken_states::SCENARIOS,
+        advice::SCENARIOS,
     inventories::SCENARIOS,
     simulated::SCENARIOS,
     upgrade::SCENARIOS,

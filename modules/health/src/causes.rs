@@ -79,7 +79,7 @@ pub const CHECKS: &[Check] = &[
 const NOT_IN_NODE_LIST: &str = "left out";
 
 /// Check IDs, ordered so that each cause precedes its possible consequences.
-const CAUSAL_ORDER: [&str; 17] = [
+const CAUSAL_ORDER: [&str; 18] = [
     NODE_OFF,
     NODE_UNREACHABLE,
     "in-cluster",
@@ -96,6 +96,7 @@ const CAUSAL_ORDER: [&str; 17] = [
     "ceph-osds",
     "ceph-data",
     "ceph-copies",
+    "address-told",
     "certificates",
 ];
 
@@ -326,6 +327,16 @@ fn is_cause(cause: &Problem, effect: &Problem, observations: &[NodeObservation])
         }
         "services-enabled" if effect.id == "certificates" => is_seen_by_same_nodes && is_down("pveproxy"),
         "in-cluster" => is_attributed(&is_unresponsive_or_reporter),
+        "config-current" if has_stale_addresses(observations) => {
+            depends_on_membership(&effect.id) || effect.id == "config-current"
+        }
+        "members-complete" => {
+            effect.id == "certificates" && is_attributed(&|name| cause.attributed_to.contains(name))
+        }
+        "address-told" => {
+            ["api-reachable", "migration-login"].contains(&effect.id.as_str())
+                && is_attributed(&is_unresponsive_or_reporter)
+        }
         "services-enabled" | "config-current"
             if cause.seen_by.iter().all(|name| lacks_quorum(observations, name)) =>
         {
@@ -354,6 +365,12 @@ fn is_cause(cause: &Problem, effect: &Problem, observations: &[NodeObservation])
 
 fn depends_on_membership(id: &str) -> bool {
     ["quorate", "links-connected", "qdevice-votes"].contains(&id) || REQUIRE_QUORUM.contains(&id)
+}
+
+/// Returns whether corosync on any member uses other addresses than corosync.conf, which looks like a failed link.
+fn has_stale_addresses(observations: &[NodeObservation]) -> bool {
+    let mut clusters = observations.iter().filter_map(|node| node.facts.as_ref()?.cluster.as_ref());
+    clusters.any(|cluster| cluster.stale_address().is_some())
 }
 
 /// Returns whether a node responds, but its corosync is either not running or has no quorum.

@@ -77,6 +77,3 @@ pub fn ensure_none(refusals: &[Finding]) -> anyhow::Result<()> {
     anyhow::ensure!(refusals.is_empty(), "{}", Vec::from_iter(refusals.iter().map(Finding::to_string)).join("; "));
     Ok(())
 }
-
-#[cfg(test)]
-mod tests;

@@ -125,6 +125,17 @@ fn documented_ignorable_refusals_match_the_code() {
     assert_eq!(ignorable(servicing::maintenance::REFUSALS), choices);
 }
 
+#[test]
+fn every_diagnosis_of_recover_is_staged_by_a_scenario() {
+    let read_scenario = |name: &str| {
+        std::fs::read_to_string(checkout().join(format!("lab/proof/src/acceptance/{name}.rs"))).expect(name)
+    };
+    let scenarios = ["advice", "recover", "stuck_states"].map(read_scenario).concat();
+    for id in ids(membership::recovery::DIAGNOSES) {
+        assert!(scenarios.contains(&format!("[{id}]")), "no scenario follows the advice for {id}");
+    }
+}
+
 fn ids(table: &[Check]) -> BTreeSet<&'static str> {
     table.iter().map(|check| check.id).collect()
 }

@@ -14,7 +14,7 @@
   sddc.pve.pve_cluster_validate:
     cluster_name: "{{ cluster_name }}"
     skip: [ceph, ha, links-connected, config-current, no-remnants]
-    timeout: "{{ pve_validate_timeout }}"
+    timeout: 15
   when: inventory_hostname in __pve_links_members
   any_errors_fatal: true
 

@@ -4,6 +4,7 @@
 use anyhow::{Result, ensure};
 use serde_json::json;
 
+use super::advice::take_step;
 use super::cluster_formation::await_members;
 use super::context::ScenarioContext;
 use super::credentials::links;
@@ -56,6 +57,7 @@ pub(super) fn apply(ctx: &ScenarioContext<'_>, label: &str, nodes: &[Node]) -> R
     let apply = |label: &str| ctx.play("recover.yml", label).args(["-e", "pve_recover=apply"]).run();
     let run = apply(&format!("apply-{label}"))?;
     ensure!(run.is_success, "{label}: {}", run.messages());
+    ensure_reported(&run, &[" sddc.pve.recover -e pve_recover=apply\n", "No problems were found"])?;
     ctx.await_healthy(nodes)?;
     let second_run = apply(&format!("again-{label}"))?;
     ensure!(
@@ -72,7 +74,7 @@ fn stopped_services(ctx: &ScenarioContext<'_>, nodes: &[Node]) -> Result<()> {
     await_members(ctx, nodes[0], 2)?;
     ensure_reported(
         &diagnose(ctx, "services", nodes)?,
-        &["pve2 [service-down]", "systemctl start corosync pveproxy"],
+        &["pve2 [service-down] services not running: corosync pveproxy"],
     )?;
     apply(ctx, "services", nodes)
 }
@@ -98,7 +100,7 @@ fn not_reloaded(ctx: &ScenarioContext<'_>, nodes: &[Node]) -> Result<()> {
     );
     ensure_reported(
         &diagnose(ctx, "behind", nodes)?,
-        &["pve2 [not-reloaded]", r#"safe to apply: run \"corosync-cfgtool -R\""#],
+        &["pve2 [not-reloaded]", "safe to apply"],
     )?;
     apply(ctx, "behind", nodes)?;
     ctx.sh(first, &has_loaded("2")).map(drop)
@@ -238,10 +240,6 @@ fn removed_while_off(ctx: &ScenarioContext<'_>, nodes: &[Node]) -> Result<()> {
     await_members(ctx, nodes[0], 2)?;
     ctx.sh(nodes[0], "pvecm delnode pve3")?;
     ctx.lab.start(last_node)?;
-    ensure_reported(
-        &diagnose(ctx, "removed", nodes)?,
-        &["pve3 [removed]", "sddc.pve.rejoin -e pve_rejoin=pve3"],
-    )?;
-    ctx.play("rejoin.yml", "rejoin").args(["-e", "pve_rejoin=pve3"]).succeed()?;
+    take_step(ctx, &diagnose(ctx, "removed", nodes)?, "pve3 [removed]", " sddc.pve.rejoin -e pve_rejoin=pve3")?;
     ctx.await_healthy(nodes)
 }

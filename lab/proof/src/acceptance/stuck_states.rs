@@ -12,7 +12,7 @@
 //! | 15 no quorum | all other members are permanently lost | `no-quorum`, `unreachable` | printed: `recover` with `pve_gone` |
 //! | 15, a partition | in `recover`: link traffic is dropped | `cut-off` | the administrator repairs the network |
 //! | 17 delnode of an online node | `pvecm delnode` | `removed` | printed: remove.yml |
-//! | 18 separated without reinstall | the documented commands | `half-member`, `remnants` | printed: rejoin.yml |
+//! | 18 separated without reinstall | the documented commands | `half-member` | printed: rejoin.yml |
 //! | 19 reinstalled with the same name | the node is recreated while still in the node list | `half-member` | printed: reinstate.yml |
 //! | 19, 21 an admitted node that never joined | `pvesh create …/nodes/X` on a single-node cluster | `no-quorum`, `half-member` | printed: `pvecm expected`, `pvecm delnode` |
 //! | as above, admitted by this collection | `pve_cluster_member` | as above | applied, because the journal records the admission |
@@ -23,10 +23,10 @@
 use anyhow::{Context, Result, ensure};
 use serde_json::json;
 
+use super::advice::take_step;
 use super::cluster_formation::await_members;
 use super::context::{PASSWORD, ScenarioContext};
 use super::credentials::links;
-use super::play::Run;
 use super::recover::{apply, diagnose, ensure_reported};
 use crate::independent_check;
 use crate::lab::{LINKS, Node};
@@ -61,25 +61,6 @@ pub fn members(ctx: &ScenarioContext<'_>) -> Result<()> {
     separated(ctx, &all_nodes)?;
     reinstalled(ctx, &all_nodes)?;
     last_member(ctx, &all_nodes)
-}
-
-/// Verifies that the run printed this playbook command, then runs it.
-fn run_printed_playbook(ctx: &ScenarioContext<'_>, diagnosis: &Run, command: &str) -> Result<()> {
-    ensure_reported(diagnosis, &[&format!("sddc.pve.{}", command.replacen(".yml", "", 1))])?;
-    let (playbook, args) = command.split_once(' ').context("the command has no arguments")?;
-    // Runs of the same playbook need different log names.
-    let label = format!("{}-{}", playbook.trim_end_matches(".yml"), diagnosis.output.len());
-    ctx.play(playbook, &label).args(args.split(' ')).succeed().map(drop)
-}
-
-/// Extracts the command that is printed between two texts, undoing Ansible's JSON escaping.
-fn printed_command(diagnosis: &Run, from: &str, to: &str) -> Result<String> {
-    let text = diagnosis.output.replace("\\\"", "\u{1}").replace("\\\\", "\\");
-    let start = text.find(from).with_context(|| format!("the output does not contain {from:?}: {text}"))?
-        + from.len();
-    let end =
-        text[start..].find(to).with_context(|| format!("the output has no {to:?} after {from:?}: {text}"))?;
-    Ok(text[start..start + end].replace('\u{1}', "\""))
 }
 
 fn link_options(node: Node) -> String {
@@ -137,7 +118,7 @@ fn unreachable_address(ctx: &ScenarioContext<'_>, nodes: &[Node]) -> Result<()> 
             "{label}: a repair is reported as safe: {}",
             diagnosis.output
         );
-        run_printed_playbook(ctx, &diagnosis, &format!("reset.yml -e pve_reset_confirm={CLUSTER}"))?;
+        take_step(ctx, &diagnosis, "pve1 [address-not-local]", &format!(" sddc.pve.reset -e pve_reset_confirm={CLUSTER}"))?;
         let leftovers = ctx.sh(first, independent_check::LIST_CLUSTER_FILES)?;
         ensure!(leftovers.is_empty(), "{label}: leftovers remain: {leftovers}");
         println!("  {label}: reset with the printed command");
@@ -192,7 +173,7 @@ fn duplicate_id_of_only_member(ctx: &ScenarioContext<'_>, nodes: &[Node]) -> Res
     regain_access(ctx, "both-broken-unreachable", second, nodes)?;
     let diagnosis = diagnose(ctx, "both-broken", nodes)?;
     ensure_reported(&diagnosis, &["[no-quorum]", "pve2 [duplicate-nodeid]"])?;
-    let command = "safe to apply: run sddc.pve.recover -e pve_recover=apply";
+    let command = " sddc.pve.recover -e pve_recover=apply\n";
     ensure_reported(&diagnosis, &[command])?;
     // The command must be printed intact whichever result format the user has configured.
     let yaml_run =
@@ -204,7 +185,7 @@ fn duplicate_id_of_only_member(ctx: &ScenarioContext<'_>, nodes: &[Node]) -> Res
     await_members(ctx, first, 1)?;
     ctx.sh(first, "! grep pve2 /etc/pve/corosync.conf /etc/corosync/corosync.conf")?;
     ctx.wait_until(first, IS_WRITABLE)?;
-    run_printed_playbook(ctx, &diagnosis, "rejoin.yml -e pve_rejoin=pve2")?;
+    take_step(ctx, &run, "pve2 [removed]", " sddc.pve.rejoin -e pve_rejoin=pve2")?;
     ctx.await_healthy(nodes)?;
     println!("  both nodes broken: repaired with the printed commands");
     Ok(())
@@ -218,7 +199,7 @@ fn duplicate_id(ctx: &ScenarioContext<'_>, nodes: &[Node], all_nodes: &[Node]) -
     regain_access(ctx, "taken-unreachable", last_node, all_nodes)?;
     let diagnosis = diagnose(ctx, "taken", all_nodes)?;
     ensure_reported(&diagnosis, &["pve4 [duplicate-nodeid]", "the same node ID as pve3"])?;
-    run_printed_playbook(ctx, &diagnosis, "rejoin.yml -e pve_rejoin=pve4")?;
+    take_step(ctx, &diagnosis, "pve4 [duplicate-nodeid]", " sddc.pve.rejoin -e pve_rejoin=pve4")?;
     ctx.await_healthy(all_nodes)?;
     println!("  duplicate node ID: rejoined with the printed command");
     Ok(())
@@ -250,11 +231,10 @@ fn invalid_configuration(ctx: &ScenarioContext<'_>, all_nodes: &[Node]) -> Resul
         "members are mistaken for former members: {}",
         diagnosis.output
     );
-    let command = printed_command(&diagnosis, "an intact local copy, run: ", "; if /etc/pve")?;
-    ctx.sh(all_nodes[0], &command).with_context(|| command.clone())?;
+    take_step(ctx, &diagnosis, "pve1 [broken-configuration]", "/etc/pve/corosync.conf.new")?;
     ctx.await_healthy(all_nodes)?;
     ensure!(ctx.config_version(all_nodes[3])? > version, "the config version is still {version}");
-    println!("  garbage: {command}");
+    println!("  garbage: restored with the printed command");
     Ok(())
 }
 
@@ -264,8 +244,8 @@ fn deleted_online(ctx: &ScenarioContext<'_>, nodes: &[Node], all_nodes: &[Node])
     ctx.sh(nodes[0], "pvecm delnode pve4")?;
     await_members(ctx, nodes[0], 3)?;
     let diagnosis = diagnose(ctx, "deleted-online", all_nodes)?;
-    ensure_reported(&diagnosis, &["pve4 [removed]"])?;
-    run_printed_playbook(ctx, &diagnosis, "remove.yml -e pve_remove=pve4")?;
+    ensure_reported(&diagnosis, &["pve4 [removed]", "sddc.pve.remove if it should stay standalone"])?;
+    ctx.play("remove.yml", "remove").args(["-e", "pve_remove=pve4"]).succeed()?;
     ctx.await_healthy(nodes)?;
     let leftovers = ctx.sh(all_nodes[3], independent_check::LIST_CLUSTER_FILES)?;
     ensure!(leftovers.is_empty(), "leftovers remain on pve4: {leftovers}");
@@ -319,10 +299,7 @@ fn separated(ctx: &ScenarioContext<'_>, all_nodes: &[Node]) -> Result<()> {
     ctx.sh(all_nodes[3], "systemctl start pve-cluster; rm -f /var/lib/corosync/*")?;
     await_members(ctx, all_nodes[0], 3)?;
     let diagnosis = diagnose(ctx, "separated", all_nodes)?;
-    ensure_reported(&diagnosis, &["pve4 [half-member]", "pve4 [remnants]"])?;
-    let run = ctx.play("recover.yml", "apply-separated").args(["-e", "pve_recover=apply"]).run()?;
-    ensure!(!run.is_success, "a former member was mistaken for a node that never came up");
-    run_printed_playbook(ctx, &run, "rejoin.yml -e pve_rejoin=pve4")?;
+    take_step(ctx, &diagnosis, "pve4 [half-member]", " sddc.pve.rejoin -e pve_rejoin=pve4")?;
     ctx.await_healthy(all_nodes)?;
     println!("  separated by hand: rejoined with the printed command");
     Ok(())
@@ -336,7 +313,7 @@ fn reinstalled(ctx: &ScenarioContext<'_>, all_nodes: &[Node]) -> Result<()> {
     ensure_reported(&diagnosis, &["pve4 [half-member]"])?;
     let run = ctx.play("recover.yml", "apply-again").args(["-e", "pve_recover=apply"]).run()?;
     ensure!(!run.is_success, "a former member was mistaken for a node that never came up");
-    run_printed_playbook(ctx, &run, "reinstate.yml -e pve_reinstate=pve4")?;
+    take_step(ctx, &run, "pve4 [half-member]", " sddc.pve.reinstate -e pve_reinstate=pve4")?;
     ctx.lab.reset(&all_nodes[3..])?;
     ctx.play("rejoin.yml", "rejoin-reinstalled").args(["-e", "pve_rejoin=pve4"]).succeed()?;
     ctx.await_healthy(all_nodes)?;
@@ -353,13 +330,14 @@ fn last_member(ctx: &ScenarioContext<'_>, all_nodes: &[Node]) -> Result<()> {
     await_members(ctx, first, 1)?;
     let diagnosis = ctx.play("recover.yml", "alone").run()?;
     ensure_reported(&diagnosis, &["[no-quorum]", "pve4 [unreachable]"])?;
-    let command = "recover.yml -e pve_recover=apply -e pve_gone=pve2,pve3,pve4";
-    run_printed_playbook(ctx, &diagnosis, command)?;
+    let command = " sddc.pve.recover -e pve_recover=apply -e pve_gone=pve2,pve3,pve4";
+    take_step(ctx, &diagnosis, "cluster [no-quorum]", command)?;
     ctx.wait_until(first, IS_WRITABLE)?;
     ctx.await_healthy(&all_nodes[..1])?;
     println!("  last remaining member: {command}");
     // Reset the lost nodes, because with their old configuration they would form a cluster of their own.
     ctx.lab.reset(&all_nodes[1..])?;
-    ctx.site("form-again", &[])?;
+    ctx.sh(all_nodes[1], "echo key >/etc/corosync/authkey")?;
+    take_step(ctx, &diagnose(ctx, "leftovers", all_nodes)?, "pve2 [remnants]", " sddc.pve.rejoin -e pve_rejoin=pve2")?;
     ctx.await_healthy(all_nodes)
 }

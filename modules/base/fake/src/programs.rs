@@ -25,7 +25,7 @@ pub(super) fn run(machine: &mut Machine, cmd: &Cmd) -> Result<Output, RunError> 
             machine.stale_config_versions.clear();
             Ok(success("Reloading corosync.conf...\nDone\n".to_owned()))
         }
-        ("corosync-cmapctl", ["runtime.members", "nodelist.node"]) => Ok(to_output(machine.cmapctl())),
+        ("corosync-cmapctl", ["runtime.members", ..]) => Ok(to_output(machine.cmapctl())),
         ("systemctl", args) => Ok(systemctl::run(machine, args)),
         ("getent", ["ahosts", names @ ..]) => Ok(getent(machine, names)),
         ("ip", ["-json", "address", ..]) => Ok(success(ip_json(machine))),

@@ -34,6 +34,10 @@ pub(super) fn merge(problems: &mut Vec<Problem>, observations: &[NodeObservation
         1 => format!("link {first_number}"),
         _ => format!("links {}", numbers.iter().map(u8::to_string).collect::<Vec<_>>().join(" and ")),
     };
+    let hint = match endpoints.iter().any(|name| super::lacks_quorum(observations, name)) {
+        true => format!("{HINT}. If the repair takes time, run sddc.pve.recover to reconnect the nodes in another way"),
+        false => HINT.to_owned(),
+    };
     let (finding, attributed_to) = match common_nodes.as_slice() {
         [node] => (format!("{link_label} on {node} down"), BTreeSet::from([(**node).clone()])),
         _ => {
@@ -50,7 +54,7 @@ pub(super) fn merge(problems: &mut Vec<Problem>, observations: &[NodeObservation
         id: ID.to_owned(),
         severity,
         finding,
-        hint: HINT.to_owned(),
+        hint,
         seen_by,
         consequences: Vec::new(),
         attributed_to,

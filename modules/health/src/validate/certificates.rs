@@ -21,7 +21,9 @@ pub(super) fn certificates(subject: &Subject<'_>) -> anyhow::Result<Finding> {
         return Finding::failed("/etc/pve/pve-root-ca.pem does not exist", hint);
     }
     if !missing.is_empty() {
-        return Finding::failed(format!("no certificate exists for {}", missing.join(", ")), hint);
+        let nodes = missing.iter().map(|name| (*name).to_owned()).collect();
+        let finding = format!("no certificate exists for {}", missing.join(", "));
+        return Finding::failed_due_to(finding, "run sddc.pve.recover -e pve_recover=apply", nodes);
     }
     let local_finding = node_certificate::check(subject.node, &subject.facts.node, subject.timeout)?;
     if local_finding.is_fatal() {

@@ -6,7 +6,7 @@ use formats::finding::Finding;
 use membership::qdevice;
 use tools::{quorumtool, services};
 
-use super::Subject;
+use super::{RECOVER, Subject};
 
 pub(super) fn quorate(subject: &Subject<'_>) -> anyhow::Result<Finding> {
     subject.facts.ensure_known(&["quorum"])?;
@@ -20,7 +20,7 @@ pub(super) fn quorate(subject: &Subject<'_>) -> anyhow::Result<Finding> {
     if !quorum.quorate {
         return Finding::failed_due_to(
             format!("no quorum: {text}"),
-            "bring the missing nodes online, or repair their links",
+            "bring the missing nodes online; if they are running, run sddc.pve.recover",
             subject.cluster.offline(),
         );
     }
@@ -67,6 +67,9 @@ pub(super) fn config_current(subject: &Subject<'_>) -> anyhow::Result<Finding> {
             "correct /etc/pve/corosync.conf and increase config_version",
         );
     }
+    if let Some(difference) = subject.cluster.stale_address() {
+        return Finding::failed(difference, RECOVER);
+    }
     let version = subject.cluster.config_version;
     let local_conf = subject.node.read(LOCAL_CONF)?.unwrap_or_default();
     let local_conf = CorosyncConf::parse(&local_conf)?;
@@ -82,19 +85,22 @@ pub(super) fn config_current(subject: &Subject<'_>) -> anyhow::Result<Finding> {
                 "{LOCAL_CONF} has version {local_version}, but /etc/pve/corosync.conf has version {version}"
             ),
         };
-        return Finding::failed(
-            finding,
-            "to update corosync's copy of the file, run systemctl restart pve-cluster",
-        );
+        // pmxcfs never overwrites a newer local file (pve-cluster `src/pmxcfs/dcdb.c`).
+        let remedy = match local_version > version {
+            true => RECOVER,
+            false => "to update corosync's copy of the file, run systemctl restart pve-cluster",
+        };
+        return Finding::failed(finding, remedy);
     }
-    let outdated = subject.cluster.outdated_nodes();
+    // A node without pmxcfs has not received the file, which `members-complete` reports.
+    let outdated = subject.cluster.outdated_nodes().filter(|(node, _)| !node.lacks_pmxcfs);
     let outdated: Vec<String> = outdated
         .map(|(node, running)| format!("corosync on {} is running with version {running}", node.name))
         .collect();
     if !outdated.is_empty() {
         return Finding::failed(
             format!("corosync.conf has version {version}, but {}", outdated.join(", ")),
-            "to make all members reload the file, run \"corosync-cfgtool -R\" on any member",
+            "run sddc.pve.recover -e pve_recover=apply",
         );
     }
     Finding::passed(format!("config version {version}"))

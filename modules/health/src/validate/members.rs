@@ -5,9 +5,8 @@ use std::net::IpAddr;
 
 use formats::facts::NodeFacts;
 use formats::finding::Finding;
-use formats::network::addresses_equal;
 
-use super::Subject;
+use super::{RECOVER, Subject};
 
 /// Explains why the node is not a member of the expected cluster.
 pub(super) fn not_in_cluster(facts: &NodeFacts, expected: &str) -> anyhow::Result<Finding> {
@@ -19,6 +18,17 @@ pub(super) fn not_in_cluster(facts: &NodeFacts, expected: &str) -> anyhow::Resul
         None if !facts.problems.is_empty() => Finding::failed(
             format!("cannot determine the node's cluster: {}", facts.problems.join("; ")),
             "repair the unreadable files; /etc/corosync holds the copy of corosync.conf that corosync last loaded",
+        ),
+        None if facts.quorum.is_some() => Finding::failed(
+            "the node runs corosync and votes, but has its own /etc/pve, which it does not share with the cluster",
+            RECOVER,
+        ),
+        None if !facts.leftovers.is_empty() => {
+            Finding::failed(format!("the node is not in {expected:?}, but has leftovers from a cluster"), RECOVER)
+        }
+        None if !facts.guests.is_empty() => Finding::failed(
+            format!("the node has guests and is not in a cluster, but should be in {expected:?}"),
+            format!("run sddc.pve.site -e pve_join_with_guests={}", facts.node),
         ),
         None => Finding::failed(
             format!("the node is not in a cluster, but should be in {expected:?}"),
@@ -41,30 +51,31 @@ pub(super) fn complete(subject: &Subject<'_>) -> anyhow::Result<Finding> {
         subject.cluster.nodes.iter().map(|node| node.name.as_str()).collect();
     let mut problems = Vec::new();
     let mut affected_nodes = Vec::new();
-    let mut report = |label: &str, names: Vec<&str>| {
+    // The remedy for the first problem is the next step.
+    let mut next_step = None;
+    let mut report = |label: &str, names: Vec<&str>, remedy: &'static str| {
         if !names.is_empty() {
+            next_step.get_or_insert(remedy);
             affected_nodes.extend(names.iter().map(|name| (*name).to_owned()));
             problems.push(format!("{label}: {}", names.join(", ")));
         }
     };
-    if let Some(names) = &subject.expected.nodes {
-        let expected: BTreeSet<&str> = names.iter().map(String::as_str).collect();
-        report("missing from the node list", expected.difference(&configured_names).copied().collect());
-        report(
-            "in the node list but not expected",
-            configured_names.difference(&expected).copied().collect(),
-        );
-    }
     let nodes = || subject.cluster.nodes.iter();
-    let offline = || nodes().filter(|node| node.online != Some(true)).map(|node| node.name.as_str());
-    report("offline", offline().filter(|name| !is_known_offline(subject, name)).collect());
     let is_online_in_pmxcfs = |name: &str| subject.facts.pmxcfs.online.iter().any(|online| online == name);
     let missing_in_pmxcfs =
         nodes().filter(|node| node.online == Some(true) && !is_online_in_pmxcfs(&node.name));
-    report(
-        "online in corosync but not in pmxcfs",
-        missing_in_pmxcfs.map(|node| node.name.as_str()).collect(),
-    );
+    let missing_in_pmxcfs = missing_in_pmxcfs.map(|node| node.name.as_str()).collect();
+    report("voting in corosync without sharing /etc/pve", missing_in_pmxcfs, RECOVER);
+    let offline = || nodes().filter(|node| node.online != Some(true)).map(|node| node.name.as_str());
+    let unexpectedly_offline = offline().filter(|name| !is_known_offline(subject, name)).collect();
+    report("offline", unexpectedly_offline, "power the nodes on; if they are running, run sddc.pve.recover");
+    if let Some(names) = &subject.expected.nodes {
+        let expected: BTreeSet<&str> = names.iter().map(String::as_str).collect();
+        let missing = expected.difference(&configured_names).copied().collect();
+        report("missing from the node list", missing, "join them with sddc.pve.site");
+        let unexpected = configured_names.difference(&expected).copied().collect();
+        report("in the node list but not expected", unexpected, "add them to the inventory");
+    }
     if let Some(count) = subject.expected.node_count.filter(|count| *count != configured_names.len()) {
         problems.push(format!(
             "the cluster has {} nodes instead of the expected {count}",
@@ -82,12 +93,12 @@ pub(super) fn complete(subject: &Subject<'_>) -> anyhow::Result<Finding> {
         }
         _ => {}
     }
-    let affected_nodes = if problems.len() == 1 { affected_nodes } else { Vec::new() };
-    Finding::failed_due_to(
-        problems.join("; "),
-        "bring the nodes online, join them, or remove them from the cluster",
-        affected_nodes,
-    )
+    affected_nodes.sort();
+    affected_nodes.dedup();
+    // Several problems have a single cause only if they all concern the same node.
+    let affected_nodes = if problems.len() == 1 || affected_nodes.len() == 1 { affected_nodes } else { Vec::new() };
+    let next_step = next_step.unwrap_or("join the missing nodes, or correct the expected number");
+    Finding::failed_due_to(problems.join("; "), next_step, affected_nodes)
 }
 
 /// Checks that each link uses a local address and is connected to every other node.
@@ -108,10 +119,11 @@ pub(super) fn links_connected(subject: &Subject<'_>) -> anyhow::Result<Finding> 
     let mut problems: Vec<String> =
         expected.difference(&configured).map(|number| format!("link {number} is not configured")).collect();
     let own_entry = subject.cluster.nodes.iter().find(|node| node.name == subject.facts.node);
+    let mut has_foreign_address = false;
     for (number, address) in own_entry.iter().flat_map(|node| &node.links) {
         // `pvecm create` accepts an address that the node does not have, and corosync still starts.
-        let is_local = subject.facts.addresses.iter().any(|local| addresses_equal(&local.address, address));
-        if !is_local && address.parse::<IpAddr>().is_ok() {
+        if !subject.facts.has_address(address) && address.parse::<IpAddr>().is_ok() {
+            has_foreign_address = true;
             problems.push(format!("link {number} uses {address}, which is not an address of this node"));
         }
     }
@@ -131,6 +143,9 @@ pub(super) fn links_connected(subject: &Subject<'_>) -> anyhow::Result<Finding> 
     if problems.is_empty() {
         return Finding::passed(format!("{} links to {} nodes", expected.len(), others.len()));
     }
+    if has_foreign_address {
+        return Finding::failed(problems.join("; "), RECOVER);
+    }
     Finding::failed_due_to(
         problems.join("; "),
         "bring the node or its link up, and open UDP port 5405 plus the link number on both sides; pve_link_probe \
@@ -147,7 +162,7 @@ pub(super) fn announced_address(subject: &Subject<'_>) -> anyhow::Result<Finding
     let Some(announced) = subject.facts.pmxcfs.address.as_ref().filter(is_address) else {
         return Finding::skipped("pmxcfs does not announce an address");
     };
-    if subject.facts.addresses.iter().any(|local| addresses_equal(&local.address, announced)) {
+    if subject.facts.has_address(announced) {
         return Finding::passed(announced.clone());
     }
     let local_addresses: Vec<&str> =
@@ -157,6 +172,6 @@ pub(super) fn announced_address(subject: &Subject<'_>) -> anyhow::Result<Finding
             "pmxcfs announces {announced} for this node, but that is not one of the node's addresses ({})",
             local_addresses.join(", ")
         ),
-        "run sddc.pve.recover, or correct /etc/hosts on this node and then run systemctl restart pve-cluster",
+        "run sddc.pve.recover -e pve_recover=apply",
     )
 }

@@ -30,11 +30,14 @@ pub use view::View;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
+/// The remedy for a problem whose cause is only apparent from the facts of all nodes.
+const RECOVER: &str = "run sddc.pve.recover, which shows the next step";
+
 /// The checks that connect to other members in the same way as Proxmox VE.
 const PEER_CHECKS: &[Check] = &[proxy::CHECK, migration::CHECK];
 /// The checks of what migrations and proxied API requests need. The cluster can be formed, repaired and started without
 /// these, so a failure is an error only in a report.
-const USABILITY_CHECKS: &[&str] = &["sdn-loaded", proxy::CHECK.id, migration::CHECK.id];
+const USABILITY_CHECKS: &[&str] = &["address-told", "sdn-loaded", proxy::CHECK.id, migration::CHECK.id];
 
 /// Returns all checks, including those that run only if Ceph, HA, backup jobs or replication are in use.
 pub fn checks() -> Vec<Check> {

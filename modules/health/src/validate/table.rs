@@ -54,11 +54,11 @@ pub(super) const CHECKS: &[Check<CheckFn>] = &[
         "Check the cables, switches and firewalls. `corosync-cfgtool -n` shows the state of each link.",
         members::links_connected,
     ),
-    Check::warning(
+    Check::error(
         "address-told",
         "The address that pmxcfs announces for this node is configured on it. Other nodes use that address \
-         for API requests and migrations.",
-        "Correct `/etc/hosts` on the node, and restart `pve-cluster`.",
+         for API requests and migrations. A failure is an error in a report, and a warning otherwise.",
+        "Correct `/etc/hosts` on the node, and run `recover` with `pve_recover=apply`.",
         members::announced_address,
     ),
     Check::error(

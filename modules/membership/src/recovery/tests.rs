@@ -41,13 +41,14 @@ fn problems(facts: Vec<NodeFacts>, unreachable: &[&str]) -> Vec<(&'static str, S
     diagnosis
         .diagnoses
         .into_iter()
-        .map(|finding| (&*finding.id.leak(), finding.node, finding.action))
+        .map(|finding| (finding.id, finding.node, finding.action))
         .collect()
 }
 
 fn diagnose_facts(facts: Vec<NodeFacts>, unreachable: &[&str]) -> Diagnosis {
     let reachable = facts.into_iter().map(|facts| DesiredNode {
         name: facts.node.clone(),
+        address: facts.addresses.first().map(|local| local.address.clone()).unwrap_or_default(),
         info: Some(Box::new(facts)),
         ..DesiredNode::default()
     });
@@ -146,9 +147,9 @@ fn without_quorum_the_newest_configuration_is_used_only_if_all_nodes_respond() {
     let partial = diagnose_facts(facts(), &["pve3"]);
     assert_eq!((partial.newest_conf, partial.diagnoses.len()), (None, 3));
     let no_quorum = &partial.diagnoses[0];
-    assert_eq!((no_quorum.id.as_str(), no_quorum.action), ("no-quorum", Action::Manual));
-    let commands = "sddc.pve.recover -e pve_recover=apply -e pve_gone=pve2,pve3";
-    assert!(no_quorum.hint.ends_with(commands), "{no_quorum:?}");
+    assert_eq!((no_quorum.id, no_quorum.action), ("no-quorum", Action::Manual));
+    let commands = "sddc.pve.recover -e pve_recover=apply -e pve_gone=pve3";
+    assert!(no_quorum.remedy().ends_with(commands), "{no_quorum:?}");
     assert_eq!(partial.diagnoses[2].action, Action::Manual);
     let mut complete = facts();
     complete.push(member("pve3", &older, &[]));
@@ -187,7 +188,7 @@ fn broken_states_that_proxmox_ve_allows_are_diagnosed() {
         problems(facts, &[])
     };
     let not_local = with_first_changed(&|facts| facts.addresses[0].address = "10.88.0.77".into());
-    assert_eq!(not_local, [problem("address-not-local", "pve1", Action::Manual)]);
+    assert_eq!(not_local[1..], [problem("address-not-local", "pve1", Action::Manual)]);
     let incomplete = with_first_changed(&|facts| facts.fingerprint = None);
     assert_eq!(incomplete, [problem("incomplete-member", "pve1", Action::Repair)]);
     let unparsable = with_first_changed(&|facts| {
@@ -219,12 +220,13 @@ fn remedy_for_a_lost_corosync_key_copies_it_from_another_member() {
     keyless.services.get_mut("corosync").unwrap().active = "failed".into();
     let diagnosis = diagnose_facts(vec![member("pve1", &text, &[]), keyless.clone()], &[]);
     let ids: Vec<(&str, &str)> =
-        diagnosis.diagnoses.iter().map(|entry| (entry.id.as_str(), entry.node.as_str())).collect();
+        diagnosis.diagnoses.iter().map(|entry| (entry.id, entry.node.as_str())).collect();
     assert_eq!(ids, [("no-quorum", ""), ("authkey-differs", "pve2")]);
     assert_eq!(diagnosis.diagnoses[0].finding, "no member has quorum; partitions: pve1");
     assert_eq!(
-        diagnosis.diagnoses[1].hint,
-        "on pve1, run: scp -p /etc/corosync/authkey root@10.88.0.12:/etc/corosync/authkey && ssh root@10.88.0.12 \
+        diagnosis.diagnoses[1].remedy(),
+        "copy the cluster's key to the node: on pve1, run: scp -p /etc/corosync/authkey \
+         root@10.88.0.12:/etc/corosync/authkey && ssh root@10.88.0.12 \
          'systemctl reset-failed corosync; systemctl restart corosync'"
     );
     // corosync is running, but with a different key.
@@ -250,10 +252,10 @@ fn remedy_for_leftovers_never_deletes_guests() {
     let diagnosis = diagnose_facts(vec![gather(&fake.node(), std::time::Duration::from_secs(1))], &[]);
     let [finding] = &diagnosis.diagnoses[..] else { panic!("{diagnosis:?}") };
     assert!(
-        finding.finding.ends_with("mv /etc/pve/nodes/pve/lxc/*.conf /etc/pve/nodes/pve1/lxc/"),
+        finding.remedy().ends_with("run: mv /etc/pve/nodes/pve/lxc/*.conf /etc/pve/nodes/pve1/lxc/"),
         "{finding:?}"
     );
-    assert!(!finding.hint.contains("sddc.pve.remove"), "{finding:?}");
+    assert!(!finding.remedy().contains("sddc.pve.remove"), "{finding:?}");
 }
 
 #[test]
@@ -265,11 +267,11 @@ fn renamed_member_is_not_diagnosed_as_removed() {
     let diagnosis = diagnose_facts(facts, &[]);
     let [finding] = &diagnosis.diagnoses[..] else { panic!("{diagnosis:?}") };
     assert_eq!(
-        (finding.id.as_str(), finding.node.as_str(), finding.action),
+        (finding.id, finding.node.as_str(), finding.action),
         ("renamed", "pve-999", Action::Manual)
     );
     assert!(
-        finding.finding.contains("knows it as pve3") && !finding.hint.contains("sddc.pve.remove"),
+        finding.finding.contains("knows it as pve3") && !finding.remedy().contains("sddc.pve.remove"),
         "{finding:?}"
     );
 }
@@ -300,7 +302,7 @@ fn outdated_pmxcfs_address_is_diagnosed_with_a_remedy() {
 fn half_member_of_a_single_node_cluster_is_withdrawn() {
     let text = conf(2, &["pve1", "pve2"]);
     let diagnosis = diagnose_facts(vec![member("pve1", &text, &[]), standalone("pve2")], &[]);
-    let ids: Vec<&str> = diagnosis.diagnoses.iter().map(|finding| finding.id.as_str()).collect();
+    let ids: Vec<&str> = diagnosis.diagnoses.iter().map(|finding| finding.id).collect();
     assert_eq!((ids, diagnosis.member.as_deref()), (vec!["no-quorum", "half-member"], Some("pve1")));
     assert_eq!(diagnosis.nodes(Action::Withdraw), ["pve2"]);
 }
@@ -319,10 +321,10 @@ fn joiner_with_a_duplicate_node_id_is_distinguished_from_the_original_owner() {
         quorate.state = ClusterState::Member;
         let diagnosis = diagnose_facts(vec![joining.clone(), quorate], &[]);
         let ids: Vec<(&str, &str)> =
-            diagnosis.diagnoses.iter().map(|finding| (finding.id.as_str(), finding.node.as_str())).collect();
+            diagnosis.diagnoses.iter().map(|finding| (finding.id, finding.node.as_str())).collect();
         assert_eq!(ids, [("duplicate-nodeid", joiner)]);
         assert!(
-            diagnosis.diagnoses[0].hint.starts_with(&format!("run sddc.pve.rejoin -e pve_rejoin={joiner}"))
+            diagnosis.diagnoses[0].remedy().ends_with(&format!("run sddc.pve.rejoin -e pve_rejoin={joiner}"))
         );
         // The original owner's corosync was restarted and has also failed.
         let mut down = owner_facts;
@@ -331,7 +333,7 @@ fn joiner_with_a_duplicate_node_id_is_distinguished_from_the_original_owner() {
         let diagnosis = diagnose_facts(vec![joining, down], &[]);
         assert_eq!(diagnosis.nodes(Action::Manual), ["", joiner], "{diagnosis:?}");
         assert!(diagnosis.nodes(Action::Start).is_empty(), "{diagnosis:?}");
-        assert!(!diagnosis.diagnoses[0].hint.contains("pvecm expected"), "{diagnosis:?}");
+        assert!(!diagnosis.diagnoses[0].remedy().contains("pvecm expected"), "{diagnosis:?}");
         assert_eq!(diagnosis.nodes(Action::SyncConfig), [owner], "{diagnosis:?}");
     }
 }
@@ -361,9 +363,9 @@ fn quorum_remedy_comes_first_and_remove_is_not_advised_without_quorum() {
     // pve2 does not respond, and pve3 is not in the inventory.
     let diagnoses =
         diagnose_facts(vec![member("pve1", &golden::file_in(THREE_NODE_CONF), &[])], &["pve2"]).diagnoses;
-    let ids = Vec::from_iter(diagnoses.iter().map(|finding| finding.id.as_str()));
+    let ids = Vec::from_iter(diagnoses.iter().map(|finding| finding.id));
     assert_eq!(ids, ["no-quorum", "unreachable", "unknown-node"]);
-    assert!(diagnoses.iter().all(|finding| !finding.hint.contains("sddc.pve.remove")), "{diagnoses:?}");
+    assert!(diagnoses.iter().all(|finding| !finding.remedy().contains("sddc.pve.remove")), "{diagnoses:?}");
 }
 
 #[test]

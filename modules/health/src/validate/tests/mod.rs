@@ -10,6 +10,7 @@ use super::*;
 mod details;
 mod each;
 mod states;
+mod true_causes;
 mod usable;
 
 const THREE_NODE_CONF: &str = "12-three-nodes/pve1-files/corosync-conf-pve";

@@ -1,0 +1,301 @@
+//! Runs the modules on clusters that were broken in ways that administrators have reported: `recover` must name the
+//! cause, and no module may start a change that cannot succeed.
+
+use std::time::Duration;
+
+use ansible_module::Module;
+use fake::fixtures::{assert_unchanged, state, with_check_mode};
+use fake::harness::{fields, invocation, run_module};
+use fake::{Fake, golden};
+use formats::corosync_conf::{CorosyncConf, LOCAL_CONF, SHARED_CONF};
+use formats::facts::Address;
+use membership::modules::{
+    pve_cluster_links, pve_cluster_member, pve_cluster_plan_info, pve_cluster_recover, pve_qdevice,
+};
+use observe::gather::gather;
+use serde_json::{Map, Value, json};
+
+const NAMES: [&str; 3] = ["pve1", "pve2", "pve3"];
+
+fn three_nodes() -> String {
+    golden::file_in("12-three-nodes/pve1-files/corosync-conf-pve")
+}
+
+fn two_nodes() -> String {
+    let mut conf = CorosyncConf::parse(&three_nodes()).unwrap();
+    conf.remove_node("pve3");
+    conf.render()
+}
+
+fn address(name: &str) -> String {
+    format!("10.88.0.1{}", &name[3..])
+}
+
+/// Returns a member that is connected to the `online` nodes.
+fn member(name: &str, conf: &str, online: &[&str]) -> Fake {
+    let fake = Fake::member(name, &address(name), conf);
+    fake.machine().online = Some(online.iter().map(|name| (*name).to_owned()).collect());
+    let pem = "-----BEGIN CERTIFICATE-----\nAAAA\n-----END CERTIFICATE-----\n";
+    fake.write("/etc/pve/pve-root-ca.pem", pem);
+    for node in CorosyncConf::parse(conf).unwrap().nodes() {
+        fake.write(&format!("/etc/pve/nodes/{}/pve-ssl.pem", node.name), pem);
+    }
+    fake
+}
+
+fn add_address(fake: &Fake, address: &str) {
+    let address = Address { interface: "vmbr1".into(), address: address.into(), prefix: 24, mtu: Some(1500) };
+    fake.machine().addresses.push(address);
+}
+
+fn entry(fake: &Fake) -> Value {
+    let facts = gather(&fake.node(), Duration::from_secs(1));
+    json!({"name": facts.node, "address": facts.addresses[0].address, "info": facts})
+}
+
+fn arguments(module: &'static Module, mut args: Value, check_mode: bool) -> ansible_module::Invocation {
+    args["cluster_name"] = json!("oracle");
+    with_check_mode(invocation(module, args), check_mode)
+}
+
+fn recover(on: &Fake, nodes: &[&Fake], apply: bool) -> Map<String, Value> {
+    let args = json!({"nodes": Vec::from_iter(nodes.iter().map(|fake| entry(fake))), "apply": apply});
+    fields(run_module(pve_cluster_recover::run, &on.node(), &arguments(&pve_cluster_recover::MODULE, args, false)))
+}
+
+/// Returns each diagnosis as `NODE [ID] REMEDY`, where the remedy is cut down to its command if it has one.
+fn advice(nodes: &[&Fake]) -> Vec<String> {
+    let result = recover(nodes[0], nodes, false);
+    let line = |problem: &Value| {
+        let [node, id, remedy] = ["node", "id", "remedy"].map(|key| problem[key].as_str().unwrap());
+        let start = remedy.rfind(": run ").max(remedy.rfind(": on ")).map_or(0, |index| index + 2);
+        format!("{node} [{id}] {}", &remedy[start..])
+    };
+    result["diagnoses"].as_array().unwrap().iter().map(line).collect()
+}
+
+/// Returns two members whose only link, on 10.89.0.0/24, is down.
+fn cut_pair() -> [Fake; 2] {
+    let conf = two_nodes().replace("10.88.0.", "10.89.0.");
+    ["pve1", "pve2"].map(|name| {
+        let fake = member(name, &conf, &[]);
+        add_address(&fake, &address(name).replace("88", "89"));
+        fake
+    })
+}
+
+fn reconnect(on: &Fake, nodes: &[Value], networks: Value, check_mode: bool) -> Map<String, Value> {
+    let hosts = Vec::from_iter(nodes.iter().map(|node| json!({"host": node["name"], "info": node["info"]})));
+    let args = json!({"hosts": hosts, "link_networks": networks, "reconnect": true});
+    fields(run_module(pve_cluster_links::run, &on.node(), &arguments(&pve_cluster_links::MODULE, args, check_mode)))
+}
+
+#[test]
+fn running_nodes_without_a_working_link_are_advised_a_new_link() {
+    let [first, second] = cut_pair();
+    assert_eq!(advice(&[&first, &second]), [" [no-quorum] run sddc.pve.links -e '{pve_links: {1: 10.88.0.0/24}}'"]);
+}
+
+#[test]
+fn only_nodes_that_do_not_respond_are_offered_as_lost() {
+    let conf = three_nodes();
+    let advice = advice(&[&member("pve1", &conf, &[]), &member("pve2", &conf, &[])]);
+    assert_eq!(advice[0], " [no-quorum] run sddc.pve.recover -e pve_recover=apply -e pve_gone=pve3");
+}
+
+#[test]
+fn link_is_added_without_quorum() {
+    let pair = cut_pair();
+    let (nodes, networks) = (pair.each_ref().map(entry), json!({"1": "10.88.0.0/24"}));
+    let before = state(&pair[0]);
+    let preview = reconnect(&pair[0], &nodes, networks.clone(), true);
+    assert_eq!(preview["changes"], json!(["add link 1"]), "{preview:?}");
+    assert_unchanged(&pair[0], &before);
+    // The first node stays alone. The second one finds it, and can then write to /etc/pve.
+    pair[1].on(|machine, cmd| {
+        if cmd.line() == "systemctl start corosync" {
+            machine.online = None;
+        }
+        None
+    });
+    for fake in &pair {
+        let result = reconnect(fake, &nodes, networks.clone(), false);
+        assert_eq!(result["changed"], true, "{result:?}");
+    }
+    let files = [(0, LOCAL_CONF), (1, LOCAL_CONF), (1, SHARED_CONF)].map(|(index, path)| pair[index].machine().read(path));
+    assert!(files[0].contains("ring1_addr: 10.88.0.12") && files[0].contains("ring0_addr: 10.89.0.12"));
+    assert!(files.iter().all(|file| *file == files[0]), "{files:?}");
+}
+
+#[test]
+fn interrupted_reconnection_gives_all_members_a_higher_version() {
+    let pair = cut_pair();
+    let networks = json!({"1": "10.88.0.0/24"});
+    reconnect(&pair[0], &pair.each_ref().map(entry), networks.clone(), false);
+    let nodes = pair.each_ref().map(entry);
+    for fake in &pair {
+        reconnect(fake, &nodes, networks.clone(), false);
+        let conf = CorosyncConf::parse(&fake.machine().read(LOCAL_CONF)).unwrap();
+        assert_eq!((conf.config_version(), conf.cluster_links().len()), (Some(5), 2));
+    }
+}
+
+#[test]
+fn link_is_not_added_without_quorum_unless_every_member_takes_part() {
+    let pair = cut_pair();
+    let [first, second] = pair.each_ref().map(entry);
+    let before = state(&pair[0]);
+    let silent = json!({"name": "pve2", "info": null});
+    let result = reconnect(&pair[0], &[first.clone(), silent], json!({"1": "10.88.0.0/24"}), false);
+    assert!(result["msg"].to_string().contains("pve2 does not respond as a member"), "{result:?}");
+    let result = reconnect(&pair[0], &[first, second], json!({}), false);
+    assert!(result["msg"].to_string().contains("the inventory has no new link"), "{result:?}");
+    assert_unchanged(&pair[0], &before);
+}
+
+/// Returns a cluster in which the address of pve3 was edited in corosync.conf, and only pve3 restarted corosync.
+fn edited_address() -> [Fake; 3] {
+    let conf = three_nodes().replace("10.88.0.13", "10.88.0.33");
+    let [first, second] = ["pve1", "pve2"].map(|name| {
+        let fake = member(name, &conf, &["pve1", "pve2"]);
+        fake.machine().stale_addresses.insert("10.88.0.33".into(), "10.88.0.13".into());
+        fake
+    });
+    let third = member("pve3", &conf, &[]);
+    third.machine().addresses[0].address = "10.88.0.33".into();
+    [first, second, third]
+}
+
+#[test]
+fn corosync_with_an_outdated_address_is_restarted_and_the_network_is_not_blamed() {
+    let [first, second, third] = &edited_address();
+    let apply = "[stale-addresses] run sddc.pve.recover -e pve_recover=apply";
+    assert_eq!(advice(&[first, second, third]), [format!("pve1 {apply}"), format!("pve2 {apply}")]);
+    assert_eq!(recover(first, &[first, second, third], true)["changed"], true);
+    assert_eq!(advice(&[first, second, third]), [format!("pve2 {apply}")]);
+}
+
+#[test]
+fn corosync_is_not_restarted_while_ha_is_active() {
+    let [first, second, third] = &edited_address();
+    second.write("/etc/pve/nodes/pve2/lrm_status", r#"{"mode":"active","state":"active"}"#);
+    let disarm = "pve1 [stale-addresses] on pve2, run: ha-manager crm-command disarm-ha freeze";
+    assert_eq!(advice(&[first, second, third])[0], disarm);
+    assert_eq!(recover(first, &[first, second, third], true)["changed"], false);
+}
+
+/// Returns the members pve1 and pve2, which count the vote of pve3 although pve3 does not run pmxcfs with them.
+fn members_with_stray_voter() -> [Fake; 2] {
+    ["pve1", "pve2"].map(|name| {
+        let fake = member(name, &three_nodes(), &NAMES);
+        fake.machine().without_pmxcfs.insert("pve3".into());
+        fake
+    })
+}
+
+#[test]
+fn voter_without_proxmox_ve_is_reported_and_then_removed() {
+    let [first, second] = &members_with_stray_voter();
+    for fake in [first, second] {
+        std::fs::remove_dir_all(fake.path("/etc/pve/nodes/pve3")).unwrap();
+    }
+    assert_eq!(advice(&[first, second]), ["pve3 [corosync-only] on pve3, run: systemctl disable --now corosync"]);
+    for fake in [first, second] {
+        fake.machine().online = Some(["pve1".to_owned(), "pve2".to_owned()].into());
+    }
+    assert_eq!(advice(&[first, second]), ["pve3 [unknown-node] run sddc.pve.remove -e pve_remove=pve3"]);
+}
+
+/// Returns a node that has removed corosync.conf from its /etc/pve, while corosync keeps running.
+fn half_separated(name: &str, conf: &str) -> Fake {
+    let fake = Fake::standalone(name, &address(name));
+    fake.write(LOCAL_CONF, conf);
+    fake.write("/etc/corosync/authkey", [7; 256]);
+    fake.machine().start("corosync.service");
+    fake.write(&format!("/etc/pve/nodes/{name}/lxc/103.conf"), "");
+    fake.write("/etc/pve/.vmlist", json!({"ids": {"103": {"node": name, "type": "lxc"}}}).to_string());
+    fake
+}
+
+#[test]
+fn half_separated_node_is_removed_with_its_guests() {
+    let [first, second] = &members_with_stray_voter();
+    let third = half_separated("pve3", &three_nodes());
+    let remove = "pve3 [half-member] run sddc.pve.remove -e pve_remove=pve3 -e pve_leave_guests=103";
+    assert_eq!(advice(&[first, second, &third]), [remove]);
+}
+
+#[test]
+fn half_separated_node_of_a_pair_is_not_sent_to_a_playbook_that_needs_quorum() {
+    let (first, second) = (member("pve1", &two_nodes(), &NAMES), half_separated("pve2", &two_nodes()));
+    assert_eq!(advice(&[&first, &second]), ["pve2 [half-member] on pve2, run: systemctl stop corosync"]);
+    second.machine().stop("corosync.service");
+    first.machine().online = Some([].into());
+    assert_eq!(
+        advice(&[&first, &second]),
+        [" [no-quorum] follow the remedies below", "pve2 [half-member] on pve1, run: pvecm expected 1"]
+    );
+}
+
+#[test]
+fn newer_configuration_that_all_members_use_is_copied_to_pmxcfs() {
+    let members = NAMES.map(|name| {
+        let fake = member(name, &three_nodes(), &NAMES);
+        fake.write(LOCAL_CONF, three_nodes().replace("config_version: 3", "config_version: 4"));
+        fake
+    });
+    let nodes = members.each_ref();
+    assert_eq!(advice(&nodes), ["pve3 [newer-configuration] run sddc.pve.recover -e pve_recover=apply"]);
+    recover(nodes[2], &nodes, true);
+    assert!(nodes[2].machine().read(SHARED_CONF).contains("config_version: 4"));
+}
+
+#[test]
+fn link_that_is_configured_by_name_is_no_problem() {
+    let conf = three_nodes().replace("ring0_addr: 10.88.0.1", "ring0_addr: corosync");
+    let members = NAMES.map(|name| member(name, &conf, &NAMES));
+    let advice = advice(&members.each_ref());
+    assert!(advice.iter().all(|line| !line.contains("address-not-local")), "{advice:?}");
+}
+
+#[test]
+fn no_module_changes_corosync_conf_unless_every_voter_can_load_it() {
+    type Break = fn(&Fake);
+    let cases: [(Break, &str); 2] = [
+        (|fake| _ = fake.machine().without_pmxcfs.insert("pve3".into()), "[votes-without-pmxcfs] pve3"),
+        (|fake| _ = fake.machine().stale_addresses.insert("10.88.0.13".into(), "10.88.0.3".into()), "[reload-rejected]"),
+    ];
+    let mut conf = CorosyncConf::parse(&three_nodes()).unwrap();
+    let mut fourth = conf.node("pve3").unwrap();
+    (fourth.name, fourth.nodeid, fourth.links) = ("pve4".into(), 4, [(0, address("pve4"))].into());
+    conf.upsert_node(&fourth);
+    for (break_cluster, refusal) in cases {
+        let fake = member("pve1", &conf.render(), &["pve2", "pve3", "pve4"]);
+        break_cluster(&fake);
+        let joiner = Fake::standalone("pve5", "10.88.0.15");
+        let key = membership::credential::seal::request(&joiner.node(), "pve5").unwrap().public_key;
+        let admit = json!({"nodes": [{"name": "pve5", "links": [{"number": 0, "address": "10.88.0.15"}], "public_key": key}]});
+        let remove = json!({"state": "absent", "nodes": [{"name": "pve4"}]});
+        let host = |id: u8| json!({"host": format!("pve{id}"), "links": [{"number": 1, "address": format!("10.89.0.1{id}")}]});
+        let node = fake.node();
+        for check_mode in [true, false] {
+            let call = |module, args: &Value| arguments(module, args.clone(), check_mode);
+            let plan = json!({"nodes": [entry(&fake), entry(&joiner)]});
+            let device = json!({"state": "requested", "host": "10.88.0.30"});
+            let mut results = vec![
+                fields(run_module(pve_cluster_plan_info::run, &node, &call(&pve_cluster_plan_info::MODULE, &plan))),
+                fields(run_module(pve_cluster_member::run, &node, &call(&pve_cluster_member::MODULE, &admit))),
+                fields(run_module(pve_cluster_member::run, &node, &call(&pve_cluster_member::MODULE, &remove))),
+                fields(run_module(pve_qdevice::run, &node, &call(&pve_qdevice::MODULE, &device))),
+            ];
+            if refusal.contains("pmxcfs") {
+                let links = json!({"hosts": [host(1), host(2), host(3), host(4)]});
+                results.push(fields(run_module(pve_cluster_links::run, &node, &call(&pve_cluster_links::MODULE, &links))));
+            }
+            for result in results {
+                assert!(result["msg"].to_string().contains(refusal), "{refusal}: {result:?}");
+            }
+            assert_eq!(fake.machine().read(SHARED_CONF), conf.render());
+        }
+    }
+}
