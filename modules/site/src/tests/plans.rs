@@ -379,3 +379,18 @@ fn view_inherits_the_common_fields_unless_it_overrides_them() {
     let views = &run.calls.last().unwrap().2["views"];
     assert_eq!((&views[0]["members"], &views[1]["members"]), (&json!(["pve1", "pve2"]), &json!([])));
 }
+
+#[test]
+fn node_without_a_vote_may_not_join_through_the_api() {
+    for method in ["brokered", "token", "ssh", "ticket", "auto", "api", "expect"] {
+        let mut run = TestRun::with_existing_cluster(2)
+            .with_variable("pve_join_method", json!(method))
+            .with_variable("pve_join_password", json!(true));
+        run.run_on_all_hosts("inspect_node", json!({}));
+        let hosts = json!([{ "host": "pve1" }, { "host": "pve2", "votes": "0" }]);
+        let result = run.run_once("compute_plan", json!({ "hosts": hosts }));
+        let is_refused = !["brokered", "token", "ssh"].contains(&method);
+        assert_eq!(result["failed"] == true, is_refused, "{method}: {result}");
+        assert_eq!(result["shown"].to_string().contains("pve2: pve_votes is 0"), is_refused, "{result}");
+    }
+}

@@ -428,3 +428,20 @@ fn state_settled_is_an_alias_of_recovered() {
     let with_alias = invocation(&MODULE, json!({"cluster_name": "oracle", "state": "settled"}));
     assert!(matches!(with_alias.args::<spec::Args>().unwrap().state, spec::State::Recovered));
 }
+
+#[test]
+fn node_without_a_vote_is_refused_by_the_methods_that_would_give_it_one() {
+    for method in ["api", "expect", "ticket"] {
+        let fake = api_joiner();
+        let before = state(&fake);
+        let mut args = api_args();
+        args["method"] = json!(method);
+        args["votes"] = json!(0);
+        if method == "ticket" {
+            args.as_object_mut().unwrap().remove("password");
+        }
+        let result = call(&fake, args);
+        assert!(result["msg"].to_string().contains("would give this node one vote"), "{method}: {result:?}");
+        assert_unchanged(&fake, &before);
+    }
+}
