@@ -66,4 +66,6 @@ argument_specs:
         description: The corosync node ID of this node. This is a host variable. Defaults to the lowest unused ID.
       pve_votes:
         type: str
-        description: Number of votes that this node has. This is a host variable. Defaults to 1.
+        description: >-
+          Number of votes that this node has. This is a host variable. Defaults to 1. A node with 0 votes can join only with the
+          methods V(brokered), V(token) and V(ssh).

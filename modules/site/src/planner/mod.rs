@@ -5,6 +5,7 @@ mod addresses;
 mod guests;
 mod host_plan;
 mod hosts;
+mod obstacles;
 mod preview;
 mod spelling;
 
@@ -32,6 +33,7 @@ pub(crate) fn plan(step: &mut Step<'_>) -> Result<Fields, Failure> {
     let cluster_name = &first.variables.inventory.cluster_name;
     let (request, cluster_plan) = decide(step, &hosts, &nodes)?;
     spelling::refuse_permanent_mistakes(&hosts, &cluster_plan)?;
+    obstacles::ensure_none(cluster_name, &hosts, &cluster_plan)?;
     // The diffs for importing guests are shown with the first plan only.
     let (diffs, warnings) = guests::assess(cluster_name, &hosts, &cluster_plan)?;
     step.outcome.diff.extend(diffs.into_iter().filter(|_| previous.is_none()));

@@ -38,6 +38,11 @@ pub(super) fn check(
     links: &mut Vec<LinkAddress>,
     summary: &str,
 ) -> Result<(Option<JoinMethod>, Preview), Failure> {
+    // Proxmox VE omits `quorum_votes` if it is 0, and corosync then assumes 1 (PVE/API2/ClusterConfig.pm, `addnode`).
+    if args.votes == Some(0) && matches!(args.method.value, Method::Api | Method::Expect | Method::Ticket) {
+        let problem = "the option \"votes\" is 0, but the API of Proxmox VE would give this node one vote: use method=brokered";
+        return Err(session.refusal(summary, &[problem.to_owned()]));
+    }
     match args.method.value {
         Method::Brokered => check_brokered(session, check_mode, args, links, summary),
         Method::Api => check_password(session, check_mode, args, links, summary, ApiSecret::Password),

@@ -95,7 +95,8 @@ pub struct Args {
     /// ID that is already in use is refused.
     #[option(range = NODE_IDS)]
     pub nodeid: Option<u32>,
-    /// The number of votes of this node, for every O(method) except V(brokered). The default is 1.
+    /// The number of votes of this node, for every O(method) except V(brokered). The default is 1. The methods V(api),
+    /// V(expect) and V(ticket) refuse 0, because Proxmox VE would give the node one vote.
     #[option(range = VOTES)]
     pub votes: Option<u32>,
     /// Whether to import the node's guests into the cluster while they keep running. This covers their configurations,

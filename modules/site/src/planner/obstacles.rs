@@ -1,0 +1,39 @@
+//! Refuses joins that are already known not to have the planned result, for reasons that depend on the run as a whole.
+//! The preflight checks cover the reasons that one node can detect by itself. This module performs no I/O.
+
+use ansible_module::Failure;
+use membership::plan::Plan as ClusterPlan;
+
+use super::hosts::Host;
+use crate::check;
+
+/// Fails with every reason why the planned joins cannot succeed.
+pub(super) fn ensure_none(
+    cluster_name: &str,
+    hosts: &[Host],
+    cluster_plan: &ClusterPlan,
+) -> Result<(), Failure> {
+    if !cluster_plan.has_joins() {
+        return Ok(());
+    }
+    let reasons = unwanted_votes(hosts, cluster_plan);
+    if reasons.is_empty() { Ok(()) } else { Err(check::refusal(cluster_name, &reasons)) }
+}
+
+/// Returns a reason for each node without a vote that would join through the API, which `pve_cluster_join` refuses.
+fn unwanted_votes(hosts: &[Host], cluster_plan: &ClusterPlan) -> Vec<String> {
+    let gets_unwanted_vote = |host: &&Host| {
+        cluster_plan.joins.contains(&host.name)
+            && host.inspection.facts.cluster.is_none()
+            && host.variables.cluster.as_ref().is_some_and(|cluster| cluster.pve_join_method.uses_api())
+            && cluster_plan.nodes.iter().any(|node| node.name == host.name && node.votes == Some(0))
+    };
+    let reason = |host: &Host| {
+        format!(
+            "{}: pve_votes is 0, but its join method uses the API of Proxmox VE, which would give the node one vote: \
+             unset pve_join_method",
+            host.name
+        )
+    };
+    hosts.iter().filter(gets_unwanted_vote).map(reason).collect()
+}
