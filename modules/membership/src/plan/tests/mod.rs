@@ -138,7 +138,7 @@ fn cluster_is_not_created_while_a_host_is_unchecked() {
     assert_eq!(
         reason(&plan, "pve1"),
         "no cluster is known, but pve2 could not be checked and may already belong to one: make every host reachable \
-         and run on the whole group (without --limit), or remove the unchecked hosts from the group"
+         and run on the whole group at once (without --limit or serial), or remove the unchecked hosts from the group"
     );
     assert_eq!((plan.joins, plan.conf_after), (vec![], String::new()));
 }
