@@ -297,7 +297,7 @@ fn pause_device(request: &Request, batch: &mut Batch, plan: &mut Plan) -> Vec<St
     if !missing.is_empty() {
         problems.push(format!(
             "the quorum device must be removed for a join, which requires every member to be online and included in \
-             this run: bring {missing} online, and run this without --limit"
+             this run: bring {missing} online, and run this without --limit or serial"
         ));
     }
     if batch.conf.qdevice_host().is_none() {

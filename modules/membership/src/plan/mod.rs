@@ -275,7 +275,8 @@ fn plan_creation(request: &Request, decisions: &mut Decisions, plan: &mut Plan) 
     if !unchecked.is_empty() {
         let reason = format!(
             "no cluster is known, but {} could not be checked and may already belong to one: make every host \
-             reachable and run on the whole group (without --limit), or remove the unchecked hosts from the group",
+             reachable and run on the whole group at once (without --limit or serial), or remove the unchecked hosts \
+             from the group",
             unchecked.join(", ")
         );
         refuse_all(request, decisions, &reason);
