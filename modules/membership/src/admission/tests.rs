@@ -194,3 +194,10 @@ fn only_writes_that_pmxcfs_refuses_are_retried_and_only_for_a_limited_time() {
         assert_eq!((result.is_ok(), elapsed_seconds()), (succeeds, expected_seconds), "{errno}");
     }
 }
+
+#[test]
+fn a_cluster_does_not_grow_beyond_the_limit() {
+    assert!(decide(&cluster(127, 127), &[new_node(128)]).is_ok());
+    let problems = decide(&cluster(128, 128), &[new_node(129)]).unwrap_err().concat();
+    assert!(problems.contains("129 nodes, but at most 128 are supported"), "{problems}");
+}
