@@ -11,6 +11,7 @@ use std::time::Duration;
 
 use formats::corosync_conf::ConfNode;
 use formats::network;
+use module_support::limits;
 use observe::membership_state::MembershipState;
 use operation::audit::Entry;
 use operation::{Operation, Run};
@@ -138,6 +139,14 @@ pub fn decide(membership: &MembershipState, new_nodes: &[NewNode]) -> Result<Dec
             ..ConfNode::default()
         });
         let resulting_nodes: Vec<ConfNode> = membership.nodes.iter().cloned().chain(added_nodes).collect();
+        if resulting_nodes.len() > limits::NODES.count {
+            problems.push(format!(
+                "the cluster would have {} nodes, but at most {} are supported: {}",
+                resulting_nodes.len(),
+                limits::NODES.count,
+                limits::NODES.remedy
+            ));
+        }
         decision.incompatible_options = membership.options.incompatible_options(&resulting_nodes);
         decision.offline_members = membership.offline_members();
         problems.extend(quorum_problems(membership, &decision));
