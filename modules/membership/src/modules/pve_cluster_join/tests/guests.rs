@@ -116,3 +116,24 @@ fn resumed_join_warns_about_new_conflicts_but_not_about_its_own_guests() {
         "{result:?}"
     );
 }
+
+#[test]
+fn resumed_join_warns_about_a_firewall_file_unless_it_wrote_that_file_itself() {
+    let (path, other_rules) = (FILES[1].0, "[RULES]\nIN DROP\n");
+    for (has_own_rules, is_overwritten) in [(true, false), (true, true), (false, true)] {
+        let (fake, args) = with_vm();
+        if !has_own_rules {
+            std::fs::remove_file(fake.path(path)).unwrap();
+        }
+        let directory = "/etc/pve/nodes/pve2/qemu-server";
+        fake.machine().cluster_files.insert(directory.to_owned(), Vec::new());
+        assert_eq!(call(&fake, args)["rolled_back"], false);
+        std::fs::remove_file(fake.path(directory)).unwrap();
+        if is_overwritten {
+            fake.write(path, other_rules);
+        }
+        let result = call(&fake, json!({"cluster_name": "oracle", "state": "recovered"}));
+        assert_eq!(json!(result.get("warnings")).to_string().contains(path), is_overwritten, "{result:?}");
+        assert_eq!(fake.machine().read(path), if has_own_rules { FILES[1].1 } else { other_rules });
+    }
+}
