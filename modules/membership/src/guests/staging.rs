@@ -79,9 +79,22 @@ impl Staged {
     fn merge(&mut self, run: &mut Run<'_>, before: &ClusterResources) -> anyhow::Result<ClusterResources> {
         let (mut after, name) = (before.clone(), self.import.node.clone());
         if self.has_started {
-            // These guests and firewall files may have been written by the previous attempt.
+            // The previous attempt may have written the guests and their own firewall files.
             after.guests.clear();
-            after.orphans.values_mut().for_each(|orphans| orphans.retain(|orphan| !orphan.ends_with(".fw")));
+            for (vmid, orphans) in &mut after.orphans {
+                let path = format!("/etc/pve/firewall/{vmid}.fw");
+                if !self.files.contains_key(&path) {
+                    continue;
+                }
+                orphans.retain(|orphan| !orphan.ends_with(&path));
+                let own_rules = self.content(&path)?;
+                if run.node.read_bytes(&path)?.is_some_and(|rules| rules != own_rules) {
+                    run.warn(format!(
+                        "the cluster has changed since {name} started to join: it has other rules in {path}, which are \
+                         replaced by those of this node's guest {vmid}"
+                    ));
+                }
+            }
         }
         let assessment = after.add(&self.import);
         if !self.has_started {
