@@ -214,6 +214,12 @@ fn node_that_kept_using_its_own_database_keeps_its_guests_and_stops_voting() {
     fake.machine().put_guest(100, "qemu", "pve2", "memory: 512\n");
     let result = call(&fake, args);
     assert!(result["msg"].to_string().contains("this node has guests (100)"), "{result:?}");
+    let warnings = result["warnings"].to_string();
+    assert!(
+        warnings.contains("its corosync was stopped") && !warnings.contains("remain in place"),
+        "{warnings}"
+    );
+    assert!(warnings.contains("sddc.pve.site -e pve_join_with_guests=pve2"), "{warnings}");
     assert!(!fake.machine().is_active("corosync.service") && !fake.path("/etc/corosync/authkey").exists());
     assert!(fake.path("/etc/pve/nodes/pve2/qemu-server/100.conf").exists());
 }
