@@ -18,6 +18,8 @@ pub const ROLLBACK_MARK: &str = "undo";
 pub const ROLLBACK_FAILED_ONCE: &str = "failed";
 /// The mark that describes what remains on other nodes if the operation is rolled back on this one.
 pub(super) const LEFTOVERS_MARK: &str = "left";
+/// The mark that describes the state of a node whose operation was neither finished nor left as it was.
+pub(super) const ABANDONED_MARK: &str = "abandoned";
 /// The mark of an operation that is complete except for publishing its final state.
 const CONCLUDED_MARK: &str = "concluded";
 /// The number of finished operations whose journals are kept.

@@ -145,6 +145,13 @@ impl<'a> Run<'a> {
         };
     }
 
+    /// Describes the node's state and the next step, for a rollback that reverts only part of the operation. The caller
+    /// receives the text as a warning, whether the operation failed or was interrupted.
+    pub fn abandon(&mut self, text: String) {
+        self.journal.marks.insert(journal::ABANDONED_MARK.to_owned(), text.clone());
+        self.warn(text);
+    }
+
     /// Whether a rollback would leave anything on other nodes.
     pub fn has_remote_leftovers(&self) -> bool {
         self.journal.remote_leftovers().is_some()

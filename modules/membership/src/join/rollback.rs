@@ -44,12 +44,16 @@ pub fn roll_back(run: &mut Run<'_>) -> anyhow::Result<bool> {
     let is_before_export = run.mark_value("with_guests").is_some() && run.mark_value("pmxcfs").is_none();
     if !guests.is_empty() && is_standalone && !has_own_database && !is_before_export {
         // corosync was started before the database was removed, and would keep contributing a vote to the cluster.
+        let mut corosync_note = "";
         if run.mark_value("pmxcfs").is_some() {
             services::systemctl(run.node, &["stop", "corosync"], SERVICE_TIMEOUT)?;
             snapshot.restore(&COROSYNC_FILES)?;
+            corosync_note = ", and its corosync was stopped so that it does not vote in the cluster";
         }
-        run.warn(format!(
-            "the join was not rolled back, because the node has guests that were created since it began ({})",
+        let name = names::own_name(run.node)?;
+        run.abandon(format!(
+            "the node has new guests ({}), so it stays standalone and keeps its current /etc/pve{corosync_note}: to \
+             join it with its guests, run sddc.pve.site -e pve_join_with_guests={name}",
             guests.iter().map(u32::to_string).collect::<Vec<_>>().join(", ")
         ));
         return Ok(false);
