@@ -452,3 +452,13 @@ fn the_last_survivor_admits_two_former_members_whose_certificates_it_still_has()
     let result = admit_nodes(&fake, json!([node_args("pve2", 12, &key), node_args("pve3", 13, &key)]));
     assert!(result.get("join_material").is_some_and(|encrypted| encrypted["pve3"].is_string()), "{result:?}");
 }
+
+#[test]
+fn no_node_is_admitted_to_a_cluster_without_its_ca_certificate() {
+    let fake = single_node_cluster();
+    std::fs::remove_file(fake.path("/etc/pve/pve-root-ca.pem")).unwrap();
+    let before = state(&fake);
+    let msg = admit_nodes(&fake, json!([node_args("pve2", 12, &sample_key())]))["msg"].to_string();
+    assert!(msg.contains("pve-root-ca.pem, is missing") && msg.contains("restore the CA"), "{msg}");
+    assert_unchanged(&fake, &before);
+}

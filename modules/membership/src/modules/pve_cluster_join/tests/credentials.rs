@@ -413,3 +413,18 @@ fn tokens_are_rotated_revoked_and_pruned() {
         assert!(msg.contains(reason), "{reason}: {msg}");
     }
 }
+
+#[test]
+fn token_is_not_spent_on_a_cluster_whose_ca_cannot_issue_a_certificate() {
+    for path in ["/etc/pve/pve-root-ca.pem", "/etc/pve/priv/pve-root-ca.key"] {
+        let (member, joiner) = (member(), joiner());
+        let issued = issue(&member, json!({}));
+        connect(&joiner, &member);
+        std::fs::remove_file(member.path(path)).unwrap();
+        let before = (state(&member), state(&joiner));
+        let msg = call(&joiner, with_token(&issued))["msg"].to_string();
+        assert!(msg.contains(&format!("{path}, is missing")) && msg.contains("restore the CA"), "{msg}");
+        assert_unchanged(&member, &before.0);
+        assert_unchanged(&joiner, &before.1);
+    }
+}

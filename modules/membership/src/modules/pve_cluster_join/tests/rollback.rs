@@ -236,6 +236,7 @@ fn no_certificates_are_created_while_only_joining_nodes_form_the_quorum() {
     });
     let result = call(&fake, args);
     assert!(result["msg"].to_string().contains("/etc/pve/pve-root-ca.pem is missing"), "{result:?}");
+    assert!(result["msg"].to_string().contains("restore the CA"), "{result:?}");
     assert!(!fake.calls().iter().any(|call| call.starts_with("pvecm")));
 }
 
