@@ -237,6 +237,7 @@ fn decide(node: &Node, new_node: &NewNode) -> anyhow::Result<(Decision, usize)> 
     {
         anyhow::bail!(problem);
     }
+    crate::trust::ensure_ca_usable(node)?;
     Ok((decision, membership.nodes.len()))
 }
 

@@ -14,6 +14,7 @@ use tools::{names, services};
 use super::{root_keys, watch};
 use crate::guests::staging;
 use crate::local_config;
+use crate::trust::CA_REMEDY;
 
 /// Maximum number of attempts to run `pvecm updatecerts`. The command can lose a race with other nodes on
 /// /etc/pve/priv/authorized_keys, and then leaves the member without a certificate.
@@ -88,8 +89,13 @@ fn wait_for_files(run: &Run<'_>, own_name: &str) -> anyhow::Result<Vec<String>> 
     let node = run.node;
     run.deadline.wait(node, "the cluster's files to appear in /etc/pve", Duration::from_millis(100), || {
         // Nodes that join together may briefly have quorum among themselves, with no file other than corosync.conf.
-        if let Some(missing) = [SHARED_CONF, ROOT_CA].into_iter().find(|path| !node.exists(path)) {
-            return Ok(Progress::Pending(format!("{missing} is missing")));
+        if !node.exists(SHARED_CONF) {
+            return Ok(Progress::Pending(format!("{SHARED_CONF} is missing")));
+        }
+        if !node.exists(ROOT_CA) {
+            return Ok(Progress::Pending(format!(
+                "{ROOT_CA} is missing; if the members lack it too, {CA_REMEDY}"
+            )));
         }
         let mut other_nodes = node.list("/etc/pve/nodes")?;
         other_nodes.retain(|name| name != own_name);

@@ -9,11 +9,14 @@
 mod apply;
 mod inspect;
 
+use std::time::Duration;
+
 use formats::finding::Finding;
 use formats::inventory::DesiredNode;
 use formats::known_hosts::{self, Conflict, Identity, Repaired};
 use formats::root_keys;
-use observe::node_certificate::{CertificateState, EXPIRING, WRONG_ADDRESS};
+use host::Node;
+use observe::node_certificate::{self, CertificateState, EXPIRING, WRONG_ADDRESS};
 use tools::sshd;
 
 use crate::credential::authorized_keys::ShadowingLine;
@@ -143,8 +146,20 @@ impl Plan {
 }
 
 /// The remedy for an unusable cluster CA. Replacing the CA affects every node, so it is never done automatically.
-const CA_REMEDY: &str = "a new CA invalidates every node's certificate, so it is not created automatically: restore the CA from a backup \
+pub(crate) const CA_REMEDY: &str = "a new CA invalidates every node's certificate, so it is not created automatically: restore the CA from a backup \
      of /etc/pve, or remove its certificate and key and run \"pvecm updatecerts --force\" on every node";
+
+/// Fails unless the cluster CA can issue a certificate for a joining node. If one of its files is missing, Proxmox VE
+/// on that node would create a new CA and so invalidate every member's certificate (PVE/Cluster/Setup.pm,
+/// `gen_pveca_cert`).
+pub(crate) fn ensure_ca_usable(node: &Node) -> anyhow::Result<()> {
+    // This fails if /etc/pve is not mounted, which must not be mistaken for a missing CA.
+    node.pmxcfs().exists(node_certificate::CA_CERTIFICATE)?;
+    match node_certificate::ca_problem(node, 0, Duration::from_secs(10))? {
+        Some(problem) => anyhow::bail!("{problem}: {CA_REMEDY}"),
+        None => Ok(()),
+    }
+}
 
 /// Plans the repairs. Fails if a problem cannot be repaired on this node without harming other nodes.
 pub fn plan(facts: &Facts) -> anyhow::Result<Plan> {

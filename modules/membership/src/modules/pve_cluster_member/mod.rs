@@ -56,6 +56,10 @@ fn admit(node: &Node, check_mode: bool, args: &Args) -> Result<Outcome, Failure>
             crate::conf_guard::ensure_none(&crate::conf_guard::query(node, &[])?)
         })?;
     }
+    if needs_admission || !decision.pending.is_empty() {
+        crate::trust::ensure_ca_usable(node)
+            .map_err(|error| session.refusal(&context, &[format!("{error:#}")]))?;
+    }
     if check_mode {
         let msg = summary(&decision, cluster, ["would be admitted", "would be removed from"], for_pvecm);
         let outcome = session.outcome(needs_admission, msg);
