@@ -171,3 +171,61 @@ fn disabled_root_gets_no_ticket_and_no_temporary_password() {
             .contains("root@pam is disabled")
     );
 }
+
+/// Returns the checks that stop the run on a member of a three-node cluster, with and without a node that is about to
+/// join.
+fn fatal_on_member(break_member: fn(&Fake)) -> [Vec<String>; 2] {
+    ["pve4", "pve3"].map(|third_node| {
+        let (fresh, mut requirements) = with_known_peers();
+        requirements.cluster_name = "oracle".into();
+        requirements.nodes[2].name = third_node.into();
+        let conf = golden::file_in("12-three-nodes/pve1-files/corosync-conf-pve");
+        let member = Fake::member("pve1", "10.88.0.11", &conf);
+        member.machine().ports.clone_from(&fresh.machine().ports);
+        let before = check_for(&member, &requirements, Purpose::Member);
+        break_member(&member);
+        let mut after = check_for(&member, &requirements, Purpose::Member);
+        after.retain(|id, finding| finding.is_fatal() && !before[id].is_fatal());
+        after.into_keys().collect()
+    })
+}
+
+#[test]
+fn member_that_would_fail_the_validation_after_a_join_is_refused_before_it() {
+    type Fault = fn(&Fake);
+    let cases: [(&str, Fault); 5] = [
+        ("ca-usable", |fake| std::fs::remove_file(fake.path("/etc/pve/priv/pve-root-ca.key")).unwrap()),
+        ("services-enabled", |fake| fake.machine().stop("pvestatd.service")),
+        ("services-enabled", |fake| {
+            fake.machine().units.get_mut("corosync.service").unwrap().enabled = "disabled".into();
+        }),
+        ("links-connected", |fake| fake.machine().down_links = [(0, 2)].into()),
+        ("no-remnants", |fake| {
+            let journal = operation::Journal {
+                id: "1-links-7".to_owned(),
+                kind: "links".to_owned(),
+                state: operation::State::Running,
+                ..Default::default()
+            };
+            journal.save(&fake.node()).unwrap();
+        }),
+    ];
+    for (id, fault) in cases {
+        let [with_joining_node, without] = fatal_on_member(fault);
+        assert_eq!(with_joining_node, [id]);
+        assert!(without.is_empty(), "{id}: {without:?}");
+    }
+}
+
+#[test]
+fn link_to_an_offline_member_does_not_prevent_a_join() {
+    let [fatal_ids, _] = fatal_on_member(|fake| fake.machine().online = Some(["pve2".to_owned()].into()));
+    assert!(fatal_ids.is_empty(), "{fatal_ids:?}");
+}
+
+#[test]
+fn joining_node_whose_corosync_would_not_start_at_boot_is_refused() {
+    let (fake, requirements) = with_known_peers();
+    fake.machine().units.get_mut("corosync.service").unwrap().enabled = "disabled".into();
+    assert_eq!(fatal(&check(&fake, &requirements)), ["services-enabled"]);
+}
