@@ -163,7 +163,7 @@ pub(super) fn no_guests(context: &Context<'_>) -> anyhow::Result<Finding> {
 
 pub(super) fn no_leftovers(context: &Context<'_>) -> anyhow::Result<Finding> {
     if context.purpose == Purpose::Member {
-        return Finding::skipped("the node is a member");
+        return super::outcome::no_unfinished_operation(context);
     }
     if context.facts.is_in_transition() {
         return Finding::skipped(IN_TRANSITION);

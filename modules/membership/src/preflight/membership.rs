@@ -81,7 +81,7 @@ pub(super) fn ha_inactive(context: &Context<'_>) -> anyhow::Result<Finding> {
 }
 
 /// Whether any of the requested nodes, given by name or by link address, is not yet in the node list of corosync.conf.
-fn has_joining_nodes(context: &Context<'_>) -> bool {
+pub(super) fn has_joining_nodes(context: &Context<'_>) -> bool {
     let is_member = |name: &str| {
         context.facts.cluster.iter().flat_map(|cluster| &cluster.nodes).any(|member| {
             node_name(name).eq_ignore_ascii_case(&member.name)

@@ -10,6 +10,7 @@ mod links;
 mod machine;
 mod membership;
 mod network;
+mod outcome;
 mod system;
 mod table;
 

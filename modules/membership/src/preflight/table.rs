@@ -3,7 +3,9 @@
 use formats::check::Check;
 use formats::finding::Finding;
 
-use super::{Context, access, clock, cluster, filter, identity, links, machine, membership, network, system};
+use super::{
+    Context, access, clock, cluster, filter, identity, links, machine, membership, network, outcome, system,
+};
 
 type CheckFn = fn(&Context<'_>) -> anyhow::Result<Finding>;
 
@@ -297,6 +299,27 @@ pub(super) const CHECKS: &[Check<CheckFn>] = &[
         membership::certificate_valid,
     ),
     Check::error(
+        "ca-usable",
+        "If a node is about to join, the cluster CA has its certificate and its key, and does not expire within \
+         two weeks.",
+        "Restore the CA from a backup of `/etc/pve`. Alternatively, remove its certificate and key, and run \
+         `pvecm updatecerts --force` on every node.",
+        outcome::ca_usable,
+    ),
+    Check::error(
+        "services-enabled",
+        "The cluster services start at boot, and those that a join does not start are running. A member is \
+         checked only if a node is about to join.",
+        "Start the service with `systemctl enable --now`. Its journal shows why it stopped.",
+        outcome::services_enabled,
+    ),
+    Check::error(
+        "links-connected",
+        "If a node is about to join, every link of a member is connected to every other online member.",
+        "Check the cables, switches and firewalls. `corosync-cfgtool -n` shows the state of each link.",
+        outcome::links_connected,
+    ),
+    Check::error(
         "authkey-fits",
         "On a member, the corosync key has a size that corosync accepts.",
         "Copy `/etc/corosync/authkey` from another member, with mode 0400.",
@@ -357,7 +380,8 @@ pub(super) const CHECKS: &[Check<CheckFn>] = &[
     ),
     Check::error(
         "no-remnants",
-        "The node has no leftovers from an earlier cluster or an unfinished join.",
+        "The node has no leftovers from an earlier cluster or an unfinished join. If a node is about to join, a \
+         member has no other unfinished operation.",
         "If a run was interrupted, repeat it. Otherwise run `recover`, which reports the leftovers and how \
          to remove them.",
         cluster::no_leftovers,

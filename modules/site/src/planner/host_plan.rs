@@ -13,7 +13,7 @@ use crate::plan::{Cluster, Method, Prepare};
 
 /// The checks that the user's script may be able to fix, by configuring its own node or by making it reachable from the
 /// other nodes.
-const SCRIPT_FIXABLE_CHECKS: [&str; 21] = [
+const SCRIPT_FIXABLE_CHECKS: [&str; 22] = [
     "disks-writable",
     "disk-space",
     "no-pending-upgrade",
@@ -35,6 +35,7 @@ const SCRIPT_FIXABLE_CHECKS: [&str; 21] = [
     "pve-firewall-open",
     "peer-ports-reachable",
     "certificate-valid",
+    "services-enabled",
 ];
 /// The validation timeout in seconds for a cluster that this run has not changed. Such a cluster is either healthy
 /// already, or will be as soon as its API has finished reloading and serves its certificate.

@@ -70,7 +70,7 @@ fn is_member(facts: &NodeFacts, cluster_name: &str) -> bool {
 fn advisory_checks(args: &Args) -> Vec<&'static str> {
     let defaulted = [(args.bridges.is_given, "bridge-up"), (args.purpose.is_given, "no-guests")];
     let defaulted = defaulted.into_iter().filter(|(is_given, _)| !is_given).map(|(_, id)| id);
-    defaulted.chain(["time-synchronised"]).collect()
+    defaulted.chain(["time-synchronised", "services-enabled", "links-connected"]).collect()
 }
 
 fn summary(facts: &NodeFacts, checks: &[Finding], fatal: &[String]) -> String {
@@ -137,7 +137,7 @@ mod tests {
         assert_eq!(
             lines,
             [
-                "node \"pve1\" is not ready: 2 of 56 checks failed",
+                "node \"pve1\" is not ready: 2 of 59 checks failed",
                 "[ERROR bridge-up] bridge vmbr9 does not exist (correct /etc/network/interfaces, then run ifreload \
                  -a)",
                 "[ERROR no-remnants] /etc/corosync/authkey: the key of a cluster this node is not in (run sddc.pve.recover, \

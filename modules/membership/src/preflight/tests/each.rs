@@ -191,6 +191,11 @@ const CASES: &[Case] = &[
     Case("certificate-valid", Fresh, no_setup, |fake, _| {
         std::fs::remove_file(fake.path("/etc/pve/nodes/pve1/pve-ssl.pem")).unwrap();
     }),
+    Case("ca-usable", Member, add_joining_node, |fake, _| {
+        std::fs::remove_file(fake.path("/etc/pve/pve-root-ca.pem")).unwrap();
+    }),
+    Case("services-enabled", Fresh, no_setup, |fake, _| fake.machine().stop("pvestatd.service")),
+    Case("links-connected", Member, add_joining_node, |fake, _| fake.machine().down_links = [(0, 2)].into()),
     Case("authkey-fits", Member, no_setup, |fake, _| fake.write("/etc/corosync/authkey", [7; 100])),
     Case("no-qdevice", Member, no_setup, |fake, _| {
         let device = "device {\n    model: net\n  }\n  provider: corosync_votequorum";
@@ -250,6 +255,10 @@ const CASES: &[Case] = &[
 ];
 
 fn no_setup(_: &Fake, _: &mut Requirements) {}
+
+fn add_joining_node(_: &Fake, requirements: &mut Requirements) {
+    requirements.nodes[2].name = "pve4".into();
+}
 
 fn three_node_conf() -> String {
     golden::file_in("12-three-nodes/pve1-files/corosync-conf-pve")
