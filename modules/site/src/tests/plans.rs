@@ -394,3 +394,31 @@ fn node_without_a_vote_may_not_join_through_the_api() {
         assert_eq!(result["shown"].to_string().contains("pve2: pve_votes is 0"), is_refused, "{result}");
     }
 }
+
+#[test]
+fn no_node_joins_a_cluster_whose_corosync_conf_is_invalid() {
+    let mut run = TestRun::with_existing_cluster(2);
+    let text = &mut run.host("pve1").0["cluster"]["text"];
+    *text = json!(text.as_str().unwrap().replace("  version: 2\n", ""));
+    let result = run.plan_after("inspect_node");
+    assert!(result["shown"].to_string().contains("totem.version is missing"), "{result}");
+}
+
+#[test]
+fn no_node_joins_while_a_member_outside_the_run_has_no_certificate() {
+    let mut run = TestRun::fresh(3);
+    run.host("pve1").0 = facts(&Fake::member("pve1", "10.88.0.11", &fake::fixtures::conf_with_second_node()));
+    run.host("pve2").0 = Value::Null;
+    let result = run.plan_after("inspect_node");
+    assert!(result["shown"].to_string().contains("pve2: this member has no certificate"), "{result}");
+}
+
+#[test]
+fn host_that_is_neither_a_member_nor_in_the_run_is_not_expected_in_the_cluster() {
+    let mut run = TestRun::with_existing_cluster(3);
+    run.host("pve3").0 = Value::Null;
+    assert_eq!(run.plan_after("inspect_node")["members"], json!(["pve1", "pve2"]));
+    run.results.clear();
+    let summary = run.run_once("summarise_run", json!({}));
+    assert!(summary["msg"].to_string().contains("is not complete: pve3 did not join"), "{summary}");
+}
