@@ -95,8 +95,8 @@ fn cluster_status(
             None => {}
         }
     }
-    let not_joined = plan.host_plans.iter().filter(|host_plan| host_plan.failure().is_some());
-    let not_joined: Vec<String> = not_joined.map(|host_plan| host_plan.node.name.clone()).collect();
+    let mut not_joined: Vec<String> = plan.nodes.iter().map(|entry| entry.node.name.clone()).collect();
+    not_joined.retain(|name| !plan.expected_members.contains(name));
     let unchecked: Vec<String> =
         plan.expected_members.iter().filter(|name| !passed.contains(name)).cloned().collect();
     let members = facts.cluster.iter().flat_map(|cluster| &cluster.nodes);

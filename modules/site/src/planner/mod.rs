@@ -85,11 +85,17 @@ pub(crate) fn plan(step: &mut Step<'_>) -> Result<Fields, Failure> {
             side_effects::ON_JOIN.concat(),
         ));
     }
+    // A host that is neither in this run nor in the node list does not join, so the validation must not expect it.
+    let takes_part = |name: &&String| {
+        let clusters = hosts.iter().filter_map(|host| host.inspection.facts.cluster.as_ref());
+        hosts.iter().any(|host| host.name == **name)
+            || clusters.flat_map(|cluster| &cluster.nodes).any(|entry| entry.name == **name)
+    };
     let mut expected = Vec::new();
     for name in cluster_plan
         .members
         .iter()
-        .chain(cluster_plan.decisions.iter().map(|(name, _)| name))
+        .chain(cluster_plan.decisions.iter().map(|(name, _)| name).filter(takes_part))
         .chain(&cluster_plan.offline_members)
     {
         expected.extend((!expected.contains(name)).then(|| name.clone()));

@@ -2,6 +2,7 @@
 //! The preflight checks cover the reasons that one node can detect by itself. This module performs no I/O.
 
 use ansible_module::Failure;
+use formats::corosync_conf::CorosyncConf;
 use membership::plan::Plan as ClusterPlan;
 
 use super::hosts::Host;
@@ -16,7 +17,12 @@ pub(super) fn ensure_none(
     if !cluster_plan.has_joins() {
         return Ok(());
     }
-    let reasons = unwanted_votes(hosts, cluster_plan);
+    let reasons = [
+        unwanted_votes(hosts, cluster_plan),
+        conf_problems(cluster_plan),
+        incomplete_members(hosts, cluster_plan),
+    ]
+    .concat();
     if reasons.is_empty() { Ok(()) } else { Err(check::refusal(cluster_name, &reasons)) }
 }
 
@@ -36,4 +42,36 @@ fn unwanted_votes(hosts: &[Host], cluster_plan: &ClusterPlan) -> Vec<String> {
         )
     };
     hosts.iter().filter(gets_unwanted_vote).map(reason).collect()
+}
+
+/// Returns a reason for each problem that corosync.conf would still have after the joins.
+fn conf_problems(cluster_plan: &ClusterPlan) -> Vec<String> {
+    let problems =
+        CorosyncConf::parse(&cluster_plan.conf_after).map(|conf| conf.problems()).unwrap_or_default();
+    let reason = |problem: &String| {
+        format!(
+            "corosync.conf is invalid: {problem}: correct /etc/pve/corosync.conf and increase config_version"
+        )
+    };
+    problems.iter().map(reason).collect()
+}
+
+/// Returns a reason for each online member that has no certificate and cannot get one, because it is not in the run.
+fn incomplete_members(hosts: &[Host], cluster_plan: &ClusterPlan) -> Vec<String> {
+    let primary = hosts.iter().find(|host| Some(&host.name) == cluster_plan.primary.as_ref());
+    let cluster = primary.and_then(|host| host.inspection.facts.cluster.as_ref());
+    let mut reasons = Vec::new();
+    for member in cluster.into_iter().flat_map(|cluster| &cluster.nodes) {
+        let name = &member.name;
+        if member.online == Some(true)
+            && !member.has_certificate
+            && hosts.iter().all(|host| host.name != *name)
+        {
+            reasons.push(format!(
+                "{name}: this member has no certificate, because its join is unfinished: include it in this run, \
+                 which then finishes its join"
+            ));
+        }
+    }
+    reasons
 }
