@@ -247,7 +247,7 @@ fn change_by_another_controller_repeats_all_checks_and_creates_no_second_cluster
         (&plan["hosts_by_step"]["create_cluster"], &plan["batches"]),
         (&json!([]), &json!([["pve2"]]))
     );
-    assert_eq!(run.calls_to("link_probe", Some("probed")), []);
+    assert_eq!(run.calls_to("link_probe", Some("probed")).len(), 2, "pve2 has yet to join over these links");
     assert_eq!(run.calls_to("preflight", None)[3].1["only"], Value::Null);
 }
 
@@ -421,4 +421,17 @@ fn host_that_is_neither_a_member_nor_in_the_run_is_not_expected_in_the_cluster()
     run.results.clear();
     let summary = run.run_once("summarise_run", json!({}));
     assert!(summary["msg"].to_string().contains("is not complete: pve3 did not join"), "{summary}");
+}
+
+#[test]
+fn node_that_has_begun_an_operation_since_the_plan_is_left_out_of_the_link_probe() {
+    let mut run = TestRun::fresh(3);
+    run.run_to_evaluation();
+    run.host("pve3").0["operation"] = json!({ "id": "1", "kind": "join", "target": "pve3" });
+    run.run_on_all_hosts("lock_node", json!({}));
+    run.run_on_all_hosts("measure_links", json!({}));
+    for state in ["listening", "probed"] {
+        let hosts = Vec::from_iter(run.calls_to("link_probe", Some(state)).into_iter().map(|(host, _)| host));
+        assert_eq!(hosts, ["pve1", "pve2"], "{state}");
+    }
 }

@@ -353,3 +353,20 @@ fn long_lists_of_nodes_and_problems_are_truncated() {
     }
     assert!(unmet_checks(&mesh).concat().contains("; and 22 more"), "{:?}", unmet_checks(&mesh));
 }
+
+#[test]
+fn nodes_that_no_link_connects_cannot_be_ignored() {
+    let is_fatal = |mesh: &Mesh| compare(mesh, &["links-pass".to_owned()]).unwrap().checks[0].is_fatal();
+    let mut mesh = healthy_mesh();
+    block(&mut mesh, "pve1", "pve2", Some(SilenceReason::Dropped));
+    assert!(is_fatal(&mesh));
+    mesh.rows[0].paths.push(Path { link: 1, ..path("pve2") });
+    assert!(!is_fatal(&mesh), "another link works");
+    mesh.rows[0].paths.pop();
+    path_mut(&mut mesh, "pve1", "pve2").is_fallback_port = true;
+    assert!(!is_fatal(&mesh), "the corosync port was not tested");
+    path_mut(&mut mesh, "pve1", "pve2").silence_reason = Some(SilenceReason::NoRoute);
+    assert!(is_fatal(&mesh), "a missing route affects every port");
+    mesh.listeners.clear();
+    assert!(!is_fatal(&mesh), "it is not known whether the probes arrived");
+}
