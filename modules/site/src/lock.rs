@@ -7,12 +7,11 @@ use membership::modules::pve_cluster_create::spec::{Args, State};
 
 use super::fields::Fields;
 use super::password::{self, PasswordTest};
-use super::plan::{HostPlan, ObservedState};
+use super::plan::HostPlan;
 use super::step::Step;
 use super::{probe, resume};
 
-/// Locks this node. Also starts the link probe's responder, unless another controller has changed the node in the
-/// meantime.
+/// Locks this node, and starts the link probe's responder.
 pub(crate) fn lock_node(node: &Node, step: &mut Step<'_>) -> Result<Fields, Failure> {
     let host_plan = step.host_plan()?;
     // The password is only tested here if the member's API was unreachable before the nodes were prepared.
@@ -21,8 +20,7 @@ pub(crate) fn lock_node(node: &Node, step: &mut Step<'_>) -> Result<Fields, Fail
     }
     acquire(step, host_plan)?;
     step.add_message("locked for this run");
-    let is_outdated = ObservedState::from_facts(&step.facts()) != host_plan.observed_state;
-    let probe_data = probe::listen(step, is_outdated)?;
+    let probe_data = probe::listen(step)?;
     Ok(step.share(probe_data))
 }
 

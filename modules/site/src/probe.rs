@@ -9,15 +9,15 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use super::fields::{Fields, read, share};
-use super::plan::Plan;
+use super::plan::{ObservedState, Plan};
 use super::step::Step;
 
 /// The probe data that a node has collected so far, in the fields that the probe modules return and accept.
 #[derive(Clone, Default, Deserialize, Serialize)]
 #[serde(default)]
 pub(crate) struct ProbeData {
-    /// Whether the cluster has changed since the plan was made. If so, another controller has been active and has
-    /// already measured the links.
+    /// Whether the cluster has changed since the plan was made. If so, another controller has been active, and all
+    /// checks must be repeated.
     pub is_outdated: bool,
     /// The addresses on which the node's responder listens and, once the responder has stopped, what it received.
     listener: Value,
@@ -25,10 +25,12 @@ pub(crate) struct ProbeData {
     row: Value,
 }
 
-/// Starts the responder.
-pub(crate) fn listen(step: &mut Step<'_>, is_outdated: bool) -> Result<ProbeData, Failure> {
-    let host_plan = step.host_plan()?;
-    if is_outdated || !step.plan()?.probes_links {
+/// Starts the responder, unless an operation has begun on the node since the plan was made. That operation may be about
+/// to start corosync, which needs the responder's ports.
+pub(crate) fn listen(step: &mut Step<'_>) -> Result<ProbeData, Failure> {
+    let (host_plan, facts) = (step.host_plan()?, step.facts());
+    let is_outdated = ObservedState::from_facts(&facts) != host_plan.observed_state;
+    if (is_outdated && facts.operation.is_some()) || !step.plan()?.probes_links {
         return Ok(ProbeData { is_outdated, ..ProbeData::default() });
     }
     let listening = step.query(pve_link_probe::spec::Args {
@@ -39,10 +41,10 @@ pub(crate) fn listen(step: &mut Step<'_>, is_outdated: bool) -> Result<ProbeData
         lifetime: host_plan.variables()?.pve_probe_lifetime,
         ..step.defaults()?
     })?;
-    read(&listening.data)
+    Ok(ProbeData { is_outdated, ..read(&listening.data)? })
 }
 
-/// Measures every link to every node.
+/// Measures every link to every node that has a responder, if this node has one too.
 pub(crate) fn measure(step: &mut Step<'_>) -> Result<Fields, Failure> {
     let (plan, host_plan) = (step.plan()?, step.host_plan()?);
     let mut probe_data: Vec<ProbeData> = Vec::new();
@@ -50,7 +52,10 @@ pub(crate) fn measure(step: &mut Step<'_>) -> Result<Fields, Failure> {
         probe_data.extend(step.shared(host)?);
     }
     let is_outdated = probe_data.iter().any(|host_data| host_data.is_outdated);
-    if is_outdated || !plan.probes_links {
+    let is_listening =
+        step.shared::<ProbeData>(&host_plan.host)?.is_some_and(|own_data| !own_data.listener.is_null());
+    probe_data.retain(|host_data| !host_data.listener.is_null());
+    if !is_listening || probe_data.len() < 2 {
         return Ok(share(ProbeData { is_outdated, ..ProbeData::default() }));
     }
     let variables = host_plan.variables()?;
@@ -63,7 +68,7 @@ pub(crate) fn measure(step: &mut Step<'_>) -> Result<Fields, Failure> {
         loss_limit: variables.pve_probe_loss_limit,
         ..step.defaults()?
     })?;
-    Ok(share(read::<ProbeData>(&measured)?))
+    Ok(share(ProbeData { is_outdated, ..read(&measured)? }))
 }
 
 /// Stops the responder and collects what it received, which complements the measurements of the sending nodes.

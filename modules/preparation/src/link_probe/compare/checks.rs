@@ -66,9 +66,8 @@ pub(super) fn links_pass(mesh: &Mesh) -> anyhow::Result<Finding> {
     let (mut failures, mut warnings) = (Groups::default(), Groups::default());
     for (row, path) in mesh.paths().filter(|(row, path)| !mesh.reaches(&row.node, &path.to, path.link)) {
         let (prefix, mut suffix) = describe_blocked(mesh, row, path);
-        // A firewall may allow the corosync port but not the fallback port, as the built-in rule of pve-firewall does.
-        let groups = if path.is_fallback_port { &mut warnings } else { &mut failures };
-        if path.is_fallback_port {
+        let groups = if is_conclusive(path) { &mut failures } else { &mut warnings };
+        if !is_conclusive(path) {
             suffix.push_str(": only the fallback port was tested, so the corosync port may still be open");
         }
         groups.add(format!("link {}: {prefix}", path.link), &row.node, suffix);
@@ -83,6 +82,26 @@ pub(super) fn links_pass(mesh: &Mesh) -> anyhow::Result<Finding> {
         "every node reaches every other node on every link",
         &hint,
     )
+}
+
+/// Whether a path that is blocked for the probe is also blocked for corosync. A firewall may allow the corosync port
+/// but not the fallback port, as the built-in rule of pve-firewall does.
+fn is_conclusive(path: &Path) -> bool {
+    !path.is_fallback_port
+        || matches!(path.silence_reason, Some(SilenceReason::NotLocal | SilenceReason::NoRoute))
+}
+
+/// Returns a sender and a receiver between which every link is known to be blocked, if there is such a pair.
+pub(super) fn disconnected_pair(mesh: &Mesh) -> Option<(&str, &str)> {
+    let is_blocked = |row: &Row, path: &Path| {
+        is_conclusive(path)
+            && path.answered == 0
+            && mesh.probes_received(&path.to, &row.node, path.link) == Some(0)
+    };
+    let (row, path) = mesh.paths().find(|(row, path)| {
+        row.paths.iter().filter(|other| other.to == path.to).all(|other| is_blocked(row, other))
+    })?;
+    Some((row.node.as_str(), path.to.as_str()))
 }
 
 /// Describes why a node's probes do not arrive. Returns the text before and after the node's name.

@@ -6,7 +6,7 @@ mod checks;
 mod table;
 
 use formats::check::{self, Check, Selection};
-use formats::finding::Finding;
+use formats::finding::{Finding, Status};
 
 use super::{Limits, Listener, Path, Row};
 
@@ -35,8 +35,10 @@ const CHECKS: &[Check<CheckFn>] = &[
     Check::error(
         "links-pass",
         "On every link, packets from each node reach the corosync port of every other node. If corosync is \
-         already using that port, a neighbouring port is tested, and a failure is only a warning.",
-        "Allow UDP ports 5405 to 5412 between the nodes, and check cables, VLANs and addresses.",
+         already using that port, a neighbouring port is tested, and a failure that may concern only that \
+         port is a warning. A failure cannot be ignored if it leaves two nodes without any link.",
+        "Allow UDP ports 5405 to 5412 between the nodes, and check cables, VLANs and addresses. If a firewall \
+         also requires these as source ports, the probe cannot pass it: set `pve_probe=false`.",
         checks::links_pass,
     ),
     Check::warning(
@@ -86,7 +88,18 @@ pub fn compare(mesh: &Mesh, ignore: &[String]) -> anyhow::Result<Comparison> {
         !mesh.rows.is_empty(),
         "there are no rows to compare: run state=probed on the nodes first"
     );
-    Ok(Comparison { checks: selection.run(CHECKS, mesh), report: table::lines(mesh) })
+    let mut findings = selection.run(CHECKS, mesh);
+    if let Some(finding) =
+        findings.iter_mut().find(|finding| finding.id == "links-pass" && finding.status == Status::Ignored)
+        && let Some((sender, receiver)) = checks::disconnected_pair(mesh)
+    {
+        finding.status = Status::Failed;
+        finding.hint = format!(
+            "{}; this check cannot be ignored, because no link carries packets from {sender} to {receiver}",
+            finding.hint
+        );
+    }
+    Ok(Comparison { checks: findings, report: table::lines(mesh) })
 }
 
 impl Mesh {
