@@ -171,3 +171,15 @@ fn old_key_is_recorded_and_is_not_revoked_while_ansible_logs_in_with_it() {
     revoke();
     assert_eq!(fake.machine().read(membership::revoked_keys::RECORD_PATH), format!("{fingerprint} pve2\n"));
 }
+
+#[test]
+fn recorded_key_of_a_former_installation_is_revoked_unless_another_member_uses_it() {
+    let fake = member();
+    let remaining_keys = "ssh-rsa AAAAtwin root@template\nssh-rsa AAAAcopy root@pve1\n";
+    fake.write("/etc/pve/priv/authorized_keys", format!("ssh-rsa AAAAgone root@debian\n{remaining_keys}"));
+    let record = [("AAAAgone", "pve2"), ("AAAAtwin", "pve2"), ("AAAAcopy", "pve2"), ("AAAAtwin", "pve3")]
+        .map(|(key, name)| format!("{} {name}\n", tools::ssh_keys::fingerprint_of(key).unwrap()));
+    fake.write("/etc/pve/priv/sddc-pve/member-keys", record.concat());
+    run_step(&fake, json!({"step": "revoke", "names": ["pve2"], "root_keys": ["AAAAnew"]}));
+    assert_eq!(fake.machine().read("/etc/pve/priv/authorized_keys"), remaining_keys);
+}

@@ -467,3 +467,20 @@ fn key_of_a_former_member_is_not_kept_as_an_administrator_key() {
     assert_eq!(fake.machine().read("/root/.ssh/authorized_keys2"), admin_key);
     assert!(preview.contains("root@desk") && preview.contains("former members pve4, pve5"), "{preview}");
 }
+
+#[test]
+fn root_key_whose_comment_does_not_identify_the_node_is_recorded_with_its_successors() {
+    let (fake, mut expected) = (member(), String::new());
+    for (key, comment) in [("AAAAolde", "root@template"), ("AAAAnext", "root@pve1")] {
+        let fingerprint = tools::ssh_keys::fingerprint_of(key).unwrap();
+        for path in ["/root/.ssh/id_rsa.pub", SHARED_KEYS] {
+            fake.write(path, format!("ssh-rsa {key} {comment}\n"));
+        }
+        assert_eq!(call(&fake, true)["changed"], true);
+        assert!(!fake.machine().read("/etc/pve/priv/sddc-pve/member-keys").contains(&fingerprint));
+        assert_eq!(call(&fake, false)["changed"], true);
+        expected = format!("{expected}{fingerprint} pve1\n");
+        assert_eq!(fake.machine().read("/etc/pve/priv/sddc-pve/member-keys"), expected);
+        assert_eq!(call(&fake, false)["changed"], false);
+    }
+}

@@ -456,3 +456,15 @@ fn a_node_that_rejoins_keeps_its_current_key_and_loses_older_ones() {
     assert_eq!(key_files(&fake), before);
     assert!(!outcome.warnings.concat().contains("key"), "{:?}", outcome.warnings);
 }
+
+#[test]
+fn a_recorded_key_is_revoked_whatever_its_comment_unless_a_remaining_member_uses_it() {
+    for (owners, is_revoked) in [(&["pve3"][..], true), (&["pve3", "pve2"][..], false)] {
+        let fake = member();
+        fake.write(KEYS, "ssh-rsa AAAAgone root@template\n");
+        let lines = Vec::from_iter(owners.iter().map(|name| format!("{} {name}\n", fingerprint("AAAAgone"))));
+        fake.write("/etc/pve/priv/sddc-pve/member-keys", lines.concat());
+        let result = call(&fake, args());
+        assert_eq!(fake.machine().read(KEYS).is_empty(), is_revoked, "{result:?}");
+    }
+}
