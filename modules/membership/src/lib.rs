@@ -12,6 +12,7 @@ pub mod join;
 pub mod leave;
 pub mod links;
 pub mod local_config;
+pub mod member_keys;
 pub mod modules;
 pub mod node_lock;
 pub mod plan;

@@ -12,6 +12,7 @@ use tools::{names, sshd};
 
 use super::{Edit, Plan, Request, inspect, plan};
 use crate::credential::authorized_keys;
+use crate::member_keys;
 
 const LOCK: &str = "sddc-pve-trust";
 /// Maximum number of attempts to run `pvecm updatecerts`. The command can lose a race with other nodes for the shared
@@ -42,6 +43,7 @@ pub fn apply(node: &Node, request: &Request, deadline: Deadline) -> anyhow::Resu
         }
         update_certificates(node, request, &repairs, &lock, deadline)?;
     }
+    member_keys::record_own_key(node, &facts.node_name)?;
     drop(lock);
     if repairs.certificate_problem.is_some() || repairs.api_problem.is_some() {
         reload_api(node, deadline)?;

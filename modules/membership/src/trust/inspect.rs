@@ -17,13 +17,13 @@ use tools::{api, names, packages, quorumtool, services, ssh_keys};
 
 use super::{ApiCertificate, Facts, KnownHosts, Request};
 use crate::credential::authorized_keys;
+use crate::member_keys::{self, ROOT_KEY};
 use crate::revoked_keys;
 
 const TOOL_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long to wait for the API to serve the right certificate. After a reload, old workers keep using the previous one
 /// for a few seconds.
 const API_TIMEOUT: Duration = Duration::from_secs(15);
-const ROOT_KEY: &str = "/root/.ssh/id_rsa.pub";
 
 /// Inspects this node. Fails unless it is a quorate member of the requested cluster, because otherwise nothing in
 /// /etc/pve could be repaired.
@@ -49,6 +49,7 @@ pub(super) fn inspect_files(node: &Node, request: &Request) -> anyhow::Result<Fa
     key_notes.extend(relink_notes);
     let certificate = node_certificate::inspect(node, &node_name, request.renew_days, TOOL_TIMEOUT)?;
     let files = known_hosts_files(node, &members)?;
+    let unrecorded_key = member_keys::unrecorded_key(node, &node_name)?;
     Ok(Facts {
         node_name,
         identities,
@@ -57,6 +58,7 @@ pub(super) fn inspect_files(node: &Node, request: &Request) -> anyhow::Result<Fa
         key_problems,
         key_notes,
         former_keys,
+        unrecorded_key,
         shadowing_entries: authorized_keys::shadowing_lines(node)?,
         certificate,
         ca_problem: None,

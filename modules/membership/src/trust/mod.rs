@@ -51,6 +51,8 @@ pub struct Facts {
     /// The base64 keys of former members in root's local `authorized_keys`. They must be dropped when that file becomes
     /// a symlink.
     pub former_keys: Vec<String>,
+    /// The fingerprint of root's key, if the cluster cannot tell yet that the key belongs to this node.
+    pub unrecorded_key: Option<String>,
     /// Lines in the shared keys that prevent one of this node's keys from granting root access.
     pub shadowing_entries: Vec<ShadowingLine>,
     /// The state of this node's certificate.
@@ -88,6 +90,8 @@ pub struct Plan {
     pub edits: Vec<Edit>,
     /// The reasons for running the Proxmox VE setup of root's keys again.
     pub key_problems: Vec<String>,
+    /// The fingerprint of root's key, if it must be recorded as this node's.
+    pub key_to_record: Option<String>,
     /// The cloud-init entries that block root login and must be removed from the shared keys.
     pub cloud_init_blocks: Vec<ShadowingLine>,
     /// The reason for regenerating this node's certificate.
@@ -115,6 +119,7 @@ impl Plan {
     pub fn has_work(&self) -> bool {
         !(self.edits.is_empty()
             && self.key_problems.is_empty()
+            && self.key_to_record.is_none()
             && self.cloud_init_blocks.is_empty()
             && self.certificate_problem.is_none()
             && self.api_problem.is_none())
@@ -132,6 +137,9 @@ impl Plan {
             }
         }
         lines.extend_from_slice(&self.key_problems);
+        lines.extend(self.key_to_record.as_ref().map(|fingerprint| {
+            format!("root's key {fingerprint} is not recorded as this node's, so it could not be revoked with the node")
+        }));
         lines.extend(self.cloud_init_blocks.iter().map(|block| {
             let path = root_keys::SHARED;
             format!(
@@ -163,8 +171,12 @@ pub(crate) fn ensure_ca_usable(node: &Node) -> anyhow::Result<()> {
 
 /// Plans the repairs. Fails if a problem cannot be repaired on this node without harming other nodes.
 pub fn plan(facts: &Facts) -> anyhow::Result<Plan> {
-    let mut plan =
-        Plan { key_problems: facts.key_problems.clone(), notes: facts.key_notes.clone(), ..Plan::default() };
+    let mut plan = Plan {
+        key_problems: facts.key_problems.clone(),
+        key_to_record: facts.unrecorded_key.clone(),
+        notes: facts.key_notes.clone(),
+        ..Plan::default()
+    };
     for entry in &facts.shadowing_entries {
         match entry.is_cloud_init_block {
             true => plan.cloud_init_blocks.push(entry.clone()),

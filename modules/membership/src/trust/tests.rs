@@ -18,6 +18,7 @@ fn facts() -> Facts {
         key_problems: Vec::new(),
         key_notes: Vec::new(),
         former_keys: Vec::new(),
+        unrecorded_key: None,
         shadowing_entries: Vec::new(),
         certificate: CertificateState { expires: "some day".into(), problem: None },
         ca_problem: None,

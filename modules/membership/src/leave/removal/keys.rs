@@ -8,6 +8,7 @@ use host::Node;
 use tools::root_access::{self, Entry};
 
 use super::{Edit, Request};
+use crate::member_keys;
 use crate::revoked_keys::{self, RECORD_PATH};
 
 /// A node's SSH keys that are authorised on this member, and the edits needed to revoke them.
@@ -51,13 +52,16 @@ pub(super) fn find(node: &Node, request: &Request, addresses: &[String]) -> anyh
             .filter(|(_, owner)| *owner == name)
             .map(|(key, _)| key.to_owned()),
     );
-    let fingerprints = [&request.root_keys[..], &recorded].concat();
+    let member_record = member_keys::Record::read(node)?;
+    let fingerprints = [request.root_keys.clone(), recorded.clone(), member_record.keys_of(name)].concat();
     let node_keys =
         keys_where(&|entry| entry.host() == Some(name) || has_fingerprint_in(entry, &fingerprints));
     let retained = keys_where(&|entry| request.rejoins && has_fingerprint_in(entry, &request.root_keys));
     // Nodes that were cloned from one image have the same key.
-    let fingerprints_in_use =
+    let mut fingerprints_in_use =
         [root_access::own_fingerprints(node, &request.own_name)?, request.member_keys.clone()].concat();
+    let other_members = conf.nodes().into_iter().filter(|member| member.name != name);
+    fingerprints_in_use.extend(other_members.filter_map(|member| member_record.current_key_of(&member.name)));
     let is_other_member = |host: &str| host != name && conf.node(host).is_some();
     // The other member may have been given a new key since an earlier run. In that case only the members' actual keys
     // count, not the key comments.

@@ -81,6 +81,13 @@ fn diffs(facts: &Facts, plan: &Plan) -> Vec<Diff> {
             "as set up by Proxmox VE\n",
         ));
     }
+    if let Some(fingerprint) = &plan.key_to_record {
+        diffs.push(Diff::text(
+            crate::member_keys::RECORD_PATH,
+            "",
+            format!("{fingerprint} {}\n", facts.node_name),
+        ));
+    }
     if !plan.cloud_init_blocks.is_empty() {
         let keys: String =
             plan.cloud_init_blocks.iter().map(|block| format!("{} blocked\n", block.key)).collect();

@@ -100,6 +100,8 @@ const TABLE: Spec = Spec {
              for example after a reinstallation, and repairs those that match a member's exact name or address.",
             "Sets up root's shared keys in the same way as Proxmox VE, and renews the node's certificate if it is \
              unusable.",
+            "If the comment of root's key is not C(root@NODE), records the key's fingerprint in the cluster, so that the \
+             key can be revoked when the node is lost or reinstalled.",
         ],
     )
 };
