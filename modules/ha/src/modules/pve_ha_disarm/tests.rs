@@ -270,3 +270,22 @@ fn resources_still_frozen_after_arming_are_reported_with_a_remedy() {
     set_quorate(&fake, true);
     assert_eq!(warnings(), "");
 }
+
+#[test]
+fn node_without_the_unit_warns_about_an_offline_member_before_it_names_the_command() {
+    let mut conf = formats::corosync_conf::CorosyncConf::parse(&conf_with_second_node()).unwrap();
+    let links = [(0, "10.88.0.13".to_owned())].into();
+    conf.upsert_node(&formats::corosync_conf::ConfNode { name: "pve3".into(), nodeid: 3, votes: 1, links });
+    let fake = member();
+    fake.write("/etc/pve/corosync.conf", conf.render());
+    fake.write("/etc/corosync/corosync.conf", conf.render());
+    fake.write("/etc/pve/.vmlist", r#"{"ids": {"100": {"node": "pve3", "type": "qemu"}}}"#);
+    refresh(&fake);
+    call(&fake, "present");
+    REARM_UNIT.clear(&fake.node()).unwrap();
+    fake.machine().online = Some(BTreeSet::from(["pve2".to_owned()]));
+    refresh(&fake);
+    let msg = call(&fake, "absent")["msg"].to_string();
+    let (before_command, _) = msg.split_once("arm-ha").expect(&msg);
+    assert!(before_command.contains("only if it is powered off") && msg.contains("run this again"), "{msg}");
+}

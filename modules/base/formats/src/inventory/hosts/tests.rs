@@ -63,7 +63,7 @@ fn members_and_new_nodes_use_the_private_network_of_the_cluster() {
     let private = [1, 2, 3].map(|id| format!(r#"pve{id} 10.89.0.1{id} {{0: "10.89.0.1{id}"}}"#));
     assert_eq!(describe(&resolve(hosts.clone())), private);
     hosts[0]["address"] = json!("10.88.0.11");
-    assert_eq!(resolve(hosts)[0].address, "10.88.0.11");
+    assert_eq!(describe(&resolve(hosts))[0], r#"pve1 10.88.0.11 {0: "10.89.0.11"}"#);
 }
 
 #[test]
