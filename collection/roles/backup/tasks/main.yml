@@ -57,10 +57,10 @@
       ansible.builtin.set_fact:
         __pve_backup_file: "{{ __pve_archive_dir }}/{{ cluster_name }}-{{ now(utc=true, fmt='%Y%m%dT%H%M%SZ') }}.tar.gz.age"
 
-    - name: Write the file
+    - name: Write the file under a temporary name
       ansible.builtin.copy:
         content: "{{ __pve_backup.content }}"
-        dest: "{{ __pve_backup_file }}"
+        dest: "{{ __pve_backup_file }}.unverified"
         mode: "0600"
         force: false
       delegate_to: localhost
@@ -68,15 +68,24 @@
       diff: false
       register: __pve_archive_written
 
+    # The temporary file keeps a concurrent run from taking the name after this task.
+    - name: Look for an archive with the same name
+      ansible.builtin.stat:
+        path: "{{ __pve_backup_file }}"
+        get_checksum: false
+      delegate_to: localhost
+      vars: *controller
+      register: __pve_archive_namesake
+
     - name: Check that the file did not already exist
       ansible.builtin.assert:
-        that: __pve_archive_written is changed
-        fail_msg: "no archive was written, because {{ __pve_backup_file }} already exists: check the controller's clock and run the playbook again"
+        that: __pve_archive_written is changed and not __pve_archive_namesake.stat.exists
+        fail_msg: "no archive was written, because the name {{ __pve_backup_file }} is taken: check the controller's clock and run the playbook again"
         quiet: true
 
     - name: Read the file back
       ansible.builtin.slurp:
-        src: "{{ __pve_backup_file }}"
+        src: "{{ __pve_backup_file }}.unverified"
       delegate_to: localhost
       vars: *controller
       register: __pve_archive_read
@@ -88,6 +97,21 @@
       delegate_to: "{{ __pve_best_member }}"
       register: __pve_archive_opened
 
+    - name: Give the verified file its final name
+      ansible.builtin.command:
+        argv: [mv, "{{ __pve_backup_file }}.unverified", "{{ __pve_backup_file }}"]
+      delegate_to: localhost
+      vars: *controller
+      changed_when: true
+
     - name: Show the contents of the archive
       ansible.builtin.debug:
         msg: "{{ __pve_backup_file }} contains {{ __pve_archive_opened.msg }}"
+  always:
+    - name: Delete the file if it was not verified
+      ansible.builtin.file:
+        path: "{{ __pve_backup_file }}.unverified"
+        state: absent
+      delegate_to: localhost
+      vars: *controller
+      when: __pve_archive_written.changed | default(false)
