@@ -94,6 +94,25 @@ pub struct Disk {
     /// The reason why the disk cannot be used, or `None` if it is empty.
     #[serde(rename = "fault")]
     pub problem: Option<String>,
+    /// The kind of that reason. Decisions depend on this field, never on the wording of `problem`.
+    #[serde(rename = "fault_kind")]
+    pub problem_kind: Option<DiskProblem>,
+}
+
+/// The kinds of reason why a disk cannot be used.
+#[derive(Clone, Copy, Debug, Deserialize, Serialize, PartialEq, Eq)]
+#[serde(rename_all = "snake_case")]
+pub enum DiskProblem {
+    /// The disk is mounted or held open, or it belongs to a storage or a guest.
+    InUse,
+    /// The disk cannot be read.
+    Unreadable,
+    /// The disk is an LVM physical volume that no mount or storage uses.
+    UnusedLvm,
+    /// The disk has partitions or another signature, but is not in use.
+    UnusedData,
+    /// The disk contains data without a known signature, and is not in use.
+    UnknownData,
 }
 
 /// The cluster status as reported by Ceph.

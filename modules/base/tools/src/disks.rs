@@ -12,7 +12,7 @@ use std::os::unix::fs::OpenOptionsExt;
 use std::time::Duration;
 
 use anyhow::{Context, ensure};
-use formats::ceph::Disk;
+use formats::ceph::{Disk, DiskProblem};
 use host::{Cmd, Node};
 use nix::libc;
 use serde_json::Value;
@@ -24,10 +24,12 @@ const HEAD_SIZE: u64 = 200 << 20;
 /// The number of bytes at the end of a disk that hold the backup partition table and RAID signatures.
 const TAIL_SIZE: u64 = 1 << 20;
 const BLOCK_SIZE: usize = 1 << 20;
-const UNKNOWN_DATA: &str = "there is data on it, without a known signature";
 const NAME_DIRS: [&str; 2] = ["/dev/disk/by-id", "/dev/disk/by-path"];
 /// Timeout for reading the signatures of a device. It must be long enough for a slow disk.
 const WIPEFS_TIMEOUT: Duration = Duration::from_secs(20);
+
+/// The reason why a disk cannot be used, as its kind and its description.
+type Problem = (DiskProblem, String);
 
 /// Lists all disks on which Proxmox VE has created an OSD or could create one.
 pub fn list(node: &Node, own_name: &str, timeout: Duration) -> anyhow::Result<Vec<Disk>> {
@@ -41,10 +43,11 @@ pub fn list(node: &Node, own_name: &str, timeout: Duration) -> anyhow::Result<Ve
         }
         disk.names = persistent_names(node, &disk.device)?;
         disk.path = disk.names.first().cloned().unwrap_or_else(|| disk.device.clone());
-        disk.problem = match reported_use(entry) {
-            Some(usage) => Some(active_use(node, &disk)?.unwrap_or(usage)),
+        let problem = match reported_use(entry) {
+            Some(usage) => Some(active_use(node, &disk)?.map_or(usage, |text| (DiskProblem::InUse, text))),
             None => find_problem(node, &disk, &referenced)?,
         };
+        (disk.problem_kind, disk.problem) = problem.unzip();
         disks.push(disk);
     }
     Ok(disks)
@@ -87,7 +90,6 @@ pub fn ensure_unique_osd_ids(disks: &[Disk]) -> anyhow::Result<()> {
 /// Returns advice for a disk that is not empty: the commands that wipe it, unless it is in use. `ceph-volume` is
 /// installed with the Ceph packages; on a node without it, no encrypted OSD can be open.
 pub fn remedy(disk: &Disk, name: &str, has_ceph_volume: bool) -> String {
-    let problem = disk.problem.as_deref().unwrap_or_default();
     if !has_unused_data(disk) && disk.osds.is_empty() {
         return "specify another disk".to_owned();
     }
@@ -102,7 +104,7 @@ pub fn remedy(disk: &Disk, name: &str, has_ceph_volume: bool) -> String {
     let wipe = match has_ceph_volume {
         true => format!("ceph-volume lvm zap --destroy {name}"),
         // A volume group that spans other disks is not removed, so this disk remains part of that group.
-        false if problem.contains("LVM") => format!(
+        false if disk.problem_kind == Some(DiskProblem::UnusedLvm) => format!(
             "vgremove --yes $(pvs --noheadings --options vg_name --select pv_count=1 {name}); wipefs --all {name}"
         ),
         false => format!("wipefs --all {name}"),
@@ -117,8 +119,10 @@ pub fn remedy(disk: &Disk, name: &str, has_ceph_volume: bool) -> String {
 
 /// Whether a disk contains data but is not currently in use.
 pub fn has_unused_data(disk: &Disk) -> bool {
-    let problem = disk.problem.as_deref().unwrap_or_default();
-    ["there is", "it has partitions", "it is used by"].iter().any(|prefix| problem.starts_with(prefix))
+    matches!(
+        disk.problem_kind,
+        Some(DiskProblem::UnusedLvm | DiskProblem::UnusedData | DiskProblem::UnknownData)
+    )
 }
 
 /// Whether two nodes see the same disk, for example on a SAN. Cheap disks of the same model may all report the same
@@ -136,7 +140,7 @@ pub fn is_shared(disk: &Disk, other: &Disk) -> bool {
 
 /// Whether a disk contains only leftover data without a known signature.
 pub fn has_leftover_data(disk: &Disk) -> bool {
-    disk.osds.is_empty() && disk.problem.as_ref().is_some_and(|problem| problem.starts_with(UNKNOWN_DATA))
+    disk.osds.is_empty() && disk.problem_kind == Some(DiskProblem::UnknownData)
 }
 
 /// Overwrites both ends of a disk with zeros, after its OSD has been removed. Fails if the disk is in use.
@@ -161,7 +165,7 @@ pub fn clear(node: &Node, disk: &Disk) -> anyhow::Result<()> {
 
 /// Checks an empty disk again. Returns the reason why it is no longer empty, or `None` if it still is.
 pub fn current_problem(node: &Node, own_name: &str, disk: &Disk) -> anyhow::Result<Option<String>> {
-    find_problem(node, disk, &guest_devices(node, own_name)?)
+    Ok(find_problem(node, disk, &guest_devices(node, own_name)?)?.map(|(_, text)| text))
 }
 
 fn parse(entry: &Value) -> Disk {
@@ -185,12 +189,13 @@ fn parse(entry: &Value) -> Disk {
 }
 
 /// Describes what the disk is used for, according to Proxmox VE.
-fn reported_use(entry: &Value) -> Option<String> {
+fn reported_use(entry: &Value) -> Option<Problem> {
     let used = entry["used"].as_str().filter(|used| !used.is_empty())?;
     Some(match used {
-        "mounted" => "it is mounted".to_owned(),
-        "partitions" => "it has partitions".to_owned(),
-        other => format!("it is used by {other}"),
+        "mounted" => (DiskProblem::InUse, "it is mounted".to_owned()),
+        "partitions" => (DiskProblem::UnusedData, "it has partitions".to_owned()),
+        "LVM" => (DiskProblem::UnusedLvm, "it is used by LVM".to_owned()),
+        other => (DiskProblem::UnusedData, format!("it is used by {other}")),
     })
 }
 
@@ -289,36 +294,52 @@ fn is_part_of(device: &str, disk: &str) -> bool {
     })
 }
 
-fn find_problem(node: &Node, disk: &Disk, referenced: &[(String, String)]) -> anyhow::Result<Option<String>> {
+fn find_problem(
+    node: &Node,
+    disk: &Disk,
+    referenced: &[(String, String)],
+) -> anyhow::Result<Option<Problem>> {
     let device = disk.device.as_str();
+    let unreadable =
+        |error: anyhow::Error| Some((DiskProblem::Unreadable, format!("it can't be read: {error:#}")));
     if let Some((_, guest)) = referenced.iter().find(|(path, _)| is_part_of(path, device)) {
-        return Ok(Some(format!("the configuration of {guest} refers to it")));
+        return Ok(Some((DiskProblem::InUse, format!("the configuration of {guest} refers to it"))));
     }
     let holders = format!("/sys/class/block/{}/holders", device.rsplit('/').next().unwrap_or_default());
     if let Some(holder) = node.list(&holders)?.pop() {
-        return Ok(Some(format!("it is held by {holder}")));
+        return Ok(Some((DiskProblem::InUse, format!("it is held by {holder}"))));
     }
     // An exclusive open fails while the device is mounted or is part of another device (open(2), `O_EXCL`).
     let opened = OpenOptions::new().read(true).custom_flags(libc::O_EXCL).open(node.path(device));
     let mut file = match opened {
         Ok(file) => file,
-        Err(error) if error.kind() == ErrorKind::ResourceBusy => return Ok(Some("it is in use".to_owned())),
-        Err(error) => return Ok(Some(format!("it can't be read: {error}"))),
+        Err(error) if error.kind() == ErrorKind::ResourceBusy => {
+            return Ok(Some((DiskProblem::InUse, "it is in use".to_owned())));
+        }
+        Err(error) => return Ok(unreadable(error.into())),
     };
     let args = ["--no-act", "--noheadings", "--output", "TYPE", device];
     let signatures = match node.run_ok(&Cmd::new("wipefs", args, WIPEFS_TIMEOUT)) {
         Ok(output) => output.stdout,
         // This is not an error, because the other disks may still be usable.
-        Err(error) => return Ok(Some(format!("it can't be read: {error:#}"))),
+        Err(error) => return Ok(unreadable(error)),
     };
     let signatures: Vec<&str> = signatures.split_whitespace().collect();
     if !signatures.is_empty() {
-        return Ok(Some(format!("there is a signature on it ({})", signatures.join(", "))));
+        let kind = if signatures.contains(&"LVM2_member") {
+            DiskProblem::UnusedLvm
+        } else {
+            DiskProblem::UnusedData
+        };
+        return Ok(Some((kind, format!("there is a signature on it ({})", signatures.join(", ")))));
     }
     Ok(match first_nonzero_byte(&mut file, disk.size) {
         Ok(None) => None,
-        Ok(Some(position)) => Some(format!("{UNKNOWN_DATA} (at byte {position})")),
-        Err(error) => Some(format!("it can't be read: {error}")),
+        Ok(Some(position)) => Some((
+            DiskProblem::UnknownData,
+            format!("there is data on it, without a known signature (at byte {position})"),
+        )),
+        Err(error) => unreadable(error.into()),
     })
 }
 

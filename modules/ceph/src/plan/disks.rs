@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use formats::ceph::{DesiredOsd, Disk, Status};
+use formats::ceph::{DesiredOsd, Disk, DiskProblem, Status};
 use tools::disks;
 
 use super::DesiredState;
@@ -79,8 +79,7 @@ fn missing_disk_advice(diskless: &[u32]) -> String {
 
 /// Returns whether a disk is missing or unreadable.
 fn is_missing_or_unreadable(all_disks: &[Disk], name: &str) -> bool {
-    let problem = disks::find(all_disks, name).map(|disk| disk.problem.clone().unwrap_or_default());
-    problem.map_or(true, |problem| problem.starts_with("it can't be read"))
+    disks::find(all_disks, name).ok().is_none_or(|disk| disk.problem_kind == Some(DiskProblem::Unreadable))
 }
 
 /// Returns whether a failed OSD on the node is being replaced or drained.

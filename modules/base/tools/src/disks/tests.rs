@@ -71,24 +71,44 @@ fn same_osd_id_on_two_disks_is_refused() {
 #[test]
 fn no_wipe_command_is_suggested_for_a_disk_in_use() {
     for (problem, is_suggested) in [
-        ("there is a signature on it (ext4)", true),
-        ("it is used by LVM", true),
-        ("it is mounted", false),
-        ("the configuration of guest 100 refers to it", false),
+        (DiskProblem::UnusedData, true),
+        (DiskProblem::UnusedLvm, true),
+        (DiskProblem::UnknownData, true),
+        (DiskProblem::InUse, false),
+        (DiskProblem::Unreadable, false),
     ] {
-        let disk = Disk { problem: Some(problem.to_owned()), ..Disk::default() };
+        let disk = Disk { problem_kind: Some(problem), ..Disk::default() };
         assert_eq!(
             remedy(&disk, BY_ID, true).contains(&format!("--destroy {BY_ID} ")),
             is_suggested,
-            "{problem}"
+            "{problem:?}"
         );
         // A freshly installed node does not have ceph-volume.
         let message = remedy(&disk, BY_ID, false);
-        assert_eq!(message.contains(&format!("wipefs --all {BY_ID} ")), is_suggested, "{problem}");
+        assert_eq!(message.contains(&format!("wipefs --all {BY_ID} ")), is_suggested, "{problem:?}");
         assert!(
-            !message.contains("ceph-volume") && message.contains("vgremove") == problem.contains("LVM"),
+            !message.contains("ceph-volume")
+                && message.contains("vgremove") == (problem == DiskProblem::UnusedLvm),
             "{message}"
         );
+    }
+}
+
+#[test]
+fn each_problem_is_classified() {
+    for (entry, (code, signatures), kind) in [
+        ("", (0, ""), Some(DiskProblem::UnknownData)),
+        ("", (1, ""), Some(DiskProblem::Unreadable)),
+        ("", (0, "ext4\n"), Some(DiskProblem::UnusedData)),
+        ("", (0, "LVM2_member\n"), Some(DiskProblem::UnusedLvm)),
+        (r#","used":"LVM""#, (0, ""), Some(DiskProblem::UnusedLvm)),
+        (r#","used":"partitions""#, (0, ""), Some(DiskProblem::UnusedData)),
+        (r#","used":"mounted""#, (0, ""), Some(DiskProblem::InUse)),
+    ] {
+        let fake = with_disk(entry);
+        fake.answer("wipefs --no-act --noheadings --output TYPE /dev/sdb", code, signatures);
+        write_byte(&fake, 0);
+        assert_eq!(only_disk(&fake).problem_kind, kind, "{entry} {signatures}");
     }
 }
 
