@@ -109,3 +109,17 @@ fn no_daemon_restarts_out_of_order_or_while_ceph_needs_it() {
     assert!(refusal("mon").contains("no quorum without it"));
     assert_eq!(fake.machine().read("/changes"), "");
 }
+
+#[test]
+fn no_daemon_restarts_while_a_restart_by_proxmox_ve_cannot_be_ruled_out() {
+    let fake = member();
+    fake.on(|_, cmd| {
+        cmd.line().contains("config-key dump").then(|| Ok(Output { code: Some(1), ..Output::default() }))
+    });
+    let result = call(&fake, "mon");
+    assert_eq!(fake.machine().read("/changes"), "");
+    assert!(
+        result["msg"].to_string().contains("whether Proxmox VE is restarting Ceph daemons"),
+        "{result:?}"
+    );
+}
