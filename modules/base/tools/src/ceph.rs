@@ -220,14 +220,19 @@ pub fn is_old_key_check(id: &str) -> bool {
 
 /// Reports whether Proxmox VE is currently restarting Ceph daemons, in which case no other daemon may be stopped. This
 /// is either a rolling restart or a key rotation. Each has an entry in Ceph's config-key store, which is left behind if
-/// the task is killed (PVE/Ceph/Services.pm, `acquire_cluster_bulk_restart_lock`).
+/// the task is killed (PVE/Ceph/Services.pm, `acquire_cluster_bulk_restart_lock`). Fails if Ceph does
+/// not respond, which may itself be the effect of such a restart.
 pub fn bulk_restarts(node: &Node) -> anyhow::Result<Vec<String>> {
     if !is_used(node)? {
         return Ok(Vec::new());
     }
-    // If Ceph does not respond, Proxmox VE cannot restart anything either. `risks` and `stop_blockers` report that
-    // failure.
-    let entries = ceph_json(node, &["config-key", "dump", BULK_RESTART_PREFIX]).unwrap_or_default();
+    let entries = match ceph_json(node, &["config-key", "dump", BULK_RESTART_PREFIX]) {
+        // Ceph is not installed on this member.
+        Err(error) if matches!(error.downcast_ref::<RunError>(), Some(RunError::NotFound { .. })) => {
+            return Ok(Vec::new());
+        }
+        entries => entries.context("cannot determine whether Proxmox VE is restarting Ceph daemons")?,
+    };
     let now = node.now().duration_since(UNIX_EPOCH)?.as_secs();
     let describe = |(key, text): (&String, &Value)| {
         let entry: Value = serde_json::from_str(text.as_str()?).ok()?;

@@ -28,7 +28,7 @@ pub fn busy_reasons(node: &Node) -> anyhow::Result<Vec<String>> {
     }
     reasons.extend(ceph::risks(node)?.into_iter().map(|risk| format!("Ceph: {risk}")));
     if reasons.is_empty() {
-        reasons = ceph::bulk_restarts(node)?;
+        reasons = ceph::bulk_restarts(node).unwrap_or_else(|error| vec![format!("{error:#}")]);
     }
     Ok(reasons)
 }

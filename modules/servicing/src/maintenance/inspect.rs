@@ -48,6 +48,18 @@ pub fn gather_facts(node: &Node, nodes: &[DesiredNode], action: &Action) -> anyh
         let stale = replicas::stale(node, &replicas::local(node, &own_name)?)?;
         capacities.entry(own_name.clone()).or_default().stale_replicas = stale;
     }
+    let (mut ceph_blockers, mut ceph_restarts) = (Vec::new(), Vec::new());
+    // This is only needed to take the node out of service. After a reboot, Ceph may have no manager for a while and
+    // cannot answer these queries.
+    if matches!(action, Action::Evacuate) && !ceph::local_daemons(node)?.is_empty() {
+        ceph_blockers = ceph::stop_blockers(node, &own_name)?;
+        match ceph::bulk_restarts(node) {
+            Ok(restarts) => ceph_restarts = restarts,
+            // An unresponsive Ceph is reported once, under the check that the user can ignore for this purpose.
+            Err(error) if ceph_blockers.is_empty() => ceph_blockers.push(format!("{error:#}")),
+            Err(_) => {}
+        }
+    }
     Ok(Facts {
         guests: local_guests,
         membership: MembershipState::query(node, &conf)?,
@@ -59,17 +71,8 @@ pub fn gather_facts(node: &Node, nodes: &[DesiredNode], action: &Action) -> anyh
         capabilities: NodeCapabilities::read(node, capacities)?,
         tasks: tasks::running(node)?,
         controller_addresses: controller_addresses(node)?,
-        // This is only needed to take the node out of service. After a reboot, Ceph may have no manager for a while and
-        // cannot answer this query.
-        ceph_blockers: if matches!(action, Action::Evacuate) {
-            ceph::stop_blockers(node, &own_name)?
-        } else {
-            Vec::new()
-        },
-        ceph_restarts: match action {
-            Action::Evacuate if !ceph::local_daemons(node)?.is_empty() => ceph::bulk_restarts(node)?,
-            _ => Vec::new(),
-        },
+        ceph_blockers,
+        ceph_restarts,
         own_name,
     })
 }

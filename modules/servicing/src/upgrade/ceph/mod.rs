@@ -341,7 +341,8 @@ fn restart(run: &mut Run<'_>, request: &Request, ids: &[String]) -> anyhow::Resu
                 || {
                     let mut reasons = ceph::risks(run.node)?;
                     if reasons.is_empty() {
-                        reasons = ceph::bulk_restarts(run.node)?;
+                        reasons =
+                            ceph::bulk_restarts(run.node).unwrap_or_else(|error| vec![format!("{error:#}")]);
                     }
                     if !request.may_pause && request.part != Part::Mgr {
                         let query: Vec<&str> =
