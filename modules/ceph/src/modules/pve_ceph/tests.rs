@@ -24,6 +24,7 @@ struct FakeCeph {
     osds: Vec<u32>,
     pools: Vec<Value>,
     refuses_pools: bool,
+    forbids_single_replica: bool,
     /// The manually set device class of osd.0.
     class: Option<&'static str>,
 }
@@ -48,6 +49,8 @@ impl FakeCeph {
             return respond(
                 json!({"mon": host(&self.mon), "mgr": host(&self.mgr), "mds": {}, "osd": osds()}),
             );
+        } else if line.contains(" config get mon mon_allow_pool_size_one") {
+            return respond(json!(!self.forbids_single_replica));
         } else if line.contains(" config-key ls ") {
             return respond(json!([]));
         } else if line.contains(" config-key set ") {
@@ -326,15 +329,44 @@ fn inactive_new_storage_causes_a_warning() {
 }
 
 #[test]
-fn pool_creation_fails_if_ceph_rejects_the_size() {
+fn single_replica_is_refused_before_the_pool_exists_and_set_once_ceph_allows_it() {
+    let (fake, ceph) = node();
+    let cluster = ceph.clone();
+    // `pveceph` never confirms a size of 1. It creates the pool, and stops before it adds the storage.
+    fake.on(move |machine, cmd| {
+        let line = cmd.line();
+        if line.starts_with("pveceph pool create ") {
+            cluster.lock().unwrap().pools = vec![json!({"pool_name": "vm", "size": 3, "min_size": 1})];
+        } else if line.ends_with(" osd pool set vm size 1 --yes-i-really-mean-it") {
+            cluster.lock().unwrap().pools[0]["size"] = json!(1);
+        } else if line.starts_with("pvesm add rbd vm ") {
+            machine.write("/etc/pve/storage.cfg", "rbd: vm\n\tpool vm\n");
+        } else if !line.starts_with("pveceph pool set ") {
+            return None;
+        }
+        Some(Ok(Output { code: Some(0), ..Output::default() }))
+    });
+    ceph.lock().unwrap().forbids_single_replica = true;
+    let msg = call(&fake, full_setup())["msg"].to_string();
+    assert!(msg.contains("ceph config set mon mon_allow_pool_size_one true"), "{msg}");
+    assert!(ceph.lock().unwrap().pools.is_empty());
+    ceph.lock().unwrap().forbids_single_replica = false;
+    let result = call(&fake, full_setup());
+    assert_eq!(result.get("did"), Some(&json!(["make pool vm"])), "{result:?}");
+    assert_eq!(call(&fake, full_setup())["changed"], false);
+}
+
+#[test]
+fn pool_creation_fails_if_ceph_rejects_a_setting() {
     let (fake, ceph) = node();
     fake.on(move |_, cmd| {
         cmd.line().starts_with("pveceph pool ").then(|| {
-            ceph.lock().unwrap().pools = vec![json!({"pool_name": "vm", "size": 3, "min_size": 1})];
-            let stderr = "configuring pool size as 1 is disabled by default.\n".to_owned();
-            Ok(Output { code: Some(0), stdout: String::new(), stderr })
+            ceph.lock().unwrap().pools = vec![json!({"pool_name": "vm", "size": 3, "min_size": 2})];
+            Ok(Output { code: Some(0), stdout: String::new(), stderr: "Could not set: size\n".to_owned() })
         })
     });
-    let msg = call(&fake, full_setup())["msg"].to_string();
-    assert!(msg.contains("disabled by default") && msg.contains("mon_allow_pool_size_one"), "{msg}");
+    let mut args = full_setup();
+    args["pools"] = json!([{"name": "vm", "size": 4}]);
+    let msg = call(&fake, args)["msg"].to_string();
+    assert!(msg.contains("Ceph rejected the pool settings: Could not set: size"), "{msg}");
 }
