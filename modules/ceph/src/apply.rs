@@ -117,6 +117,10 @@ fn apply_step(run: &mut Run<'_>, request: &Request, step: &Step) -> anyhow::Resu
         Step::Osd(osd, disk) => add_osd(run, request, osd, disk),
         Step::Pool(pool) => create_pool(run, request, pool),
         Step::Settings(name, changes) => {
+            // `pveceph` cannot give the confirmation that Ceph requires (PVE/Ceph/Tools.pm, `set_pool`).
+            if changes.contains(&("size", "1".to_owned())) {
+                run_ceph(run.node, &["osd", "pool", "set", name, "size", "1", reservation::CONFIRM_FLAG])?;
+            }
             let options: Vec<String> =
                 changes.iter().flat_map(|(key, value)| [format!("--{key}"), value.clone()]).collect();
             let args: Vec<&str> =
@@ -126,15 +130,7 @@ fn apply_step(run: &mut Run<'_>, request: &Request, step: &Step) -> anyhow::Resu
             let is_pending = pending_steps
                 .iter()
                 .any(|pending_step| matches!(pending_step, Step::Settings(pool, _) if pool == name));
-            let remedy = match changes.contains(&("size", "1".to_owned())) {
-                true => format!(
-                    ". With a single replica, one disk failure destroys the pool. To accept this risk, run \"ceph \
-                     config set mon mon_allow_pool_size_one true\" and \"ceph osd pool set {name} size 1 {}\"",
-                    reservation::CONFIRM_FLAG
-                ),
-                false => String::new(),
-            };
-            ensure!(!is_pending, "Ceph rejected the pool settings: {}{remedy}", last_lines(&output));
+            ensure!(!is_pending, "Ceph rejected the pool settings: {}", last_lines(&output));
             Ok(String::new())
         }
         Step::Storage(name) => {
@@ -362,14 +358,13 @@ fn create_pool(run: &mut Run<'_>, request: &Request, pool: &DesiredPool) -> anyh
         .iter()
         .any(|pending_step| matches!(pending_step, Step::Pool(other) if other.name == pool.name));
     ensure!(!is_pending, "the pool {} was not created: {}", pool.name, last_lines(&output));
-    // The command also exits with 0 when Ceph rejects one of the pool's settings.
-    match pending_steps
-        .iter()
-        .find(|pending_step| matches!(pending_step, Step::Settings(name, _) if *name == pool.name))
-    {
-        Some(step) => apply_step(run, request, step),
-        None => Ok(String::new()),
+    // The command also exits with 0 when Ceph rejects one of the pool's settings, and does not add the storage then.
+    for step in &pending_steps {
+        if matches!(step, Step::Settings(name, _) | Step::Storage(name) if *name == pool.name) {
+            apply_step(run, request, step)?;
+        }
     }
+    Ok(String::new())
 }
 
 pub(super) fn wait_for_status(

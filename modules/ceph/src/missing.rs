@@ -3,7 +3,8 @@
 
 use std::time::Duration;
 
-use formats::ceph::{DesiredOsd, DesiredPool, Disk, Status};
+use anyhow::ensure;
+use formats::ceph::{DesiredOsd, DesiredPool, Disk, Status, default_pool_size};
 use formats::network::Network;
 use formats::storages::LocalCeph;
 use host::Node;
@@ -11,7 +12,7 @@ use serde_json::{Value, json};
 use tools::{ceph, disks};
 
 use super::facts::{conf, installed, status};
-use super::{Request, Service, ceph_json, firewall, plan};
+use super::{Request, Service, ceph_json, ceph_output, firewall, plan};
 
 pub(super) const LIST_TIMEOUT: Duration = Duration::from_secs(60);
 /// The pool type of an erasure-coded pool (osd_types.h, `TYPE_ERASURE`).
@@ -179,9 +180,12 @@ pub(super) fn pools(node: &Node, request: &Request) -> anyhow::Result<Vec<Step>>
     let monitors = ceph::monitors(node)?;
     let local_ceph = LocalCeph { monitors: &monitors };
     for requested in &request.pools {
-        let Some(pool) =
-            pools.as_array().into_iter().flatten().find(|pool| pool["pool_name"] == requested.name.as_str())
-        else {
+        let existing =
+            pools.as_array().into_iter().flatten().find(|pool| pool["pool_name"] == requested.name.as_str());
+        if has_monitors && requested.size == Some(1) {
+            ensure_single_replica_allowed(node, &requested.name, existing)?;
+        }
+        let Some(pool) = existing else {
             steps.push(Step::Pool(requested.clone()));
             continue;
         };
@@ -206,6 +210,22 @@ pub(super) fn pools(node: &Node, request: &Request) -> anyhow::Result<Vec<Step>>
         }
     }
     Ok(steps)
+}
+
+/// Fails if Ceph would refuse to reduce a pool to one replica. A new pool starts with the default size.
+fn ensure_single_replica_allowed(node: &Node, name: &str, existing: Option<&Value>) -> anyhow::Result<()> {
+    let has_single_replica = match existing {
+        Some(pool) => pool["size"] == 1,
+        None => node.pmxcfs().read(ceph::CONF)?.and_then(|text| default_pool_size(&text)) == Some(1),
+    };
+    ensure!(
+        has_single_replica
+            || ceph_output(node, &["config", "get", "mon", "mon_allow_pool_size_one"])?.stdout.trim()
+                == "true",
+        "pool {name} would have a single replica, so one disk failure would destroy it: use a size of 2 or more. To \
+         accept this risk, run \"ceph config set mon mon_allow_pool_size_one true\" on a node, then run this again"
+    );
+    Ok(())
 }
 
 /// Returns the settings of a pool that differ from the requested ones. The number of placement groups is only an
