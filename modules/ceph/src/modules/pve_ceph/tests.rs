@@ -298,6 +298,51 @@ fn reinstalled_node_activates_its_osds_and_warns_about_missing_disks() {
     assert_eq!(call(&fake, args)["changed"], false);
 }
 
+const STAGED_KEY: &str = r#"{"staged": {"client.admin": {}}}"#;
+
+#[test]
+fn no_monitor_is_added_while_a_client_has_two_keys() {
+    let (fake, _) = node();
+    fake.write(crate::keys::JOURNAL, STAGED_KEY);
+    let msg = call(&fake, full_setup())["msg"].to_string();
+    assert!(
+        msg.contains("pve1 would get a monitor while client.admin has both an old and a new key"),
+        "{msg}"
+    );
+    assert!(!fake.calls().iter().any(|line| line.contains("pveceph")));
+    let mut args = full_setup();
+    args["ignore"] = json!(["ceph-staged-keys"]);
+    assert_eq!(call(&fake, args).get("failed"), None);
+    // The monitor exists now.
+    assert_eq!(call(&fake, full_setup())["changed"], false);
+}
+
+#[test]
+fn monitor_is_restored_during_a_key_migration_only_if_it_keeps_both_keys_valid() {
+    let (fake, _) = node();
+    let mut args = full_setup();
+    (args["osds"], args["pools"]) = (json!([]), json!([]));
+    call(&fake, args);
+    std::fs::remove_dir_all(fake.path("/var/lib/ceph/mon")).unwrap();
+    fake.write(crate::keys::JOURNAL, STAGED_KEY);
+    let query =
+        "ceph-conf --conf /etc/pve/ceph.conf --show-config-value mon_auth_client_pending_key_auto_promote";
+    for (code, steps) in [(1, json!([])), (0, json!(["bring mon.pve1 back"]))] {
+        fake.answer(query, code, "");
+        let preview = with_check_mode(
+            invocation(&MODULE, json!({"cluster_name": "oracle", "reinstalled": true})),
+            true,
+        );
+        let result = Value::from(fields(run_module(run, &fake.node(), &preview)));
+        assert_eq!(result["did"], steps, "{result}");
+        assert_eq!(
+            result["warnings"].to_string().contains("mon.pve1 was not restored"),
+            code == 1,
+            "{result}"
+        );
+    }
+}
+
 #[test]
 fn requested_release_is_installed_even_if_pveceph_marks_it_experimental() {
     let (fake, _) = node();
