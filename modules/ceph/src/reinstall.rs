@@ -16,7 +16,7 @@ use tools::{ceph, services};
 use super::apply::wait_for_status;
 use super::facts::{installed, status};
 use super::missing::has_daemon;
-use super::{CONF, Service, ceph_json, run_ceph};
+use super::{CONF, Service, ceph_json, keys, run_ceph};
 
 const TOOL_TIMEOUT: Duration = Duration::from_secs(180);
 const LOCAL_CONF: &str = "/etc/ceph/ceph.conf";
@@ -30,6 +30,29 @@ pub struct MissingDaemons {
     pub daemons: Vec<String>,
     /// The OSDs that are not on any disk of the node.
     pub without_disk: Vec<u32>,
+    /// The monitor, if it would revoke an old key during a key migration. It cannot simply be postponed like a new
+    /// monitor, because the migration cannot be finished while a monitor is down.
+    pub unsafe_monitor: Option<String>,
+}
+
+impl MissingDaemons {
+    /// Returns a warning for each daemon that cannot be restored.
+    pub fn warnings(&self, own_name: &str) -> Vec<String> {
+        let monitor = self.unsafe_monitor.iter().map(|daemon| {
+            format!(
+                "{daemon} was not restored, because its Ceph version would revoke old keys that clients may still \
+                 use: install the Ceph version of the other nodes on {own_name}, then run sddc.pve.reinstate -e \
+                 pve_reinstate={own_name}"
+            )
+        });
+        let osds = self.without_disk.iter().map(|id| {
+            format!(
+                "osd.{id} was not found on any disk of {own_name}: put its disk back, or run sddc.pve.ceph -e \
+                 pve_ceph_replace={id}"
+            )
+        });
+        monitor.chain(osds).collect()
+    }
 }
 
 /// The volume that holds the data of an OSD.
@@ -52,6 +75,12 @@ pub fn missing_daemons(node: &Node, own_name: &str) -> anyhow::Result<MissingDae
         match osd_id(&daemon) {
             Some(id) if !local.contains(&daemon) && find_volume(node, id)?.is_none() => {
                 missing.without_disk.push(id)
+            }
+            None if daemon.starts_with("mon.")
+                && !local.contains(&daemon)
+                && keys::monitor_would_revoke_keys(node)? =>
+            {
+                missing.unsafe_monitor = Some(daemon)
             }
             _ => missing.daemons.push(daemon),
         }

@@ -15,6 +15,7 @@
     network: "{{ __pve_ceph_plan.network }}"
     cluster_network: "{{ __pve_ceph_plan.cluster_network }}"
     services: "{{ __pve_ceph_services }}"
+    ignore: "{{ ['ceph-staged-keys'] if 'ceph-staged-keys' in pve_ceph_ignore else [] }}"
     audit: "{{ pve_audit }}"
     timeout: 600
   when: __pve_ceph_is_first

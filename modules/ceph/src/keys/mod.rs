@@ -28,7 +28,13 @@ const REQUIRED_PACKAGE: &str = "pve-manager>=9.2.19";
 /// Time allowed after SIGTERM for the tool to release its locks and clear its flags. If the tool is killed, the locks
 /// and flags remain for hours.
 const GRACE_PERIOD: Duration = Duration::from_secs(120);
+/// The option with which monitors keep a client's old key valid beside the new one. A monitor that does not know it
+/// revokes the old key as soon as the new one is used (PVE/Ceph/KeyMigration.pm, `GRACE_OPTION`).
+const BOTH_KEYS_OPTION: &str = "mon_auth_client_pending_key_auto_promote";
 
+/// The remedy for [`new_monitor_problem`].
+pub(crate) const FINISH_MIGRATION_HINT: &str =
+    "first refresh the clients, then run sddc.pve.ceph -e pve_ceph_keys=clients-refreshed";
 const REMOUNT_ACTION: &str = "mount CephFS with its new key where it was busy";
 const BUSY_MOUNT_MESSAGE: &str = "a CephFS is busy and still mounted with the old key: eject its ISOs from all VMs, then run again with \
      pve_ceph_keys=clients";
@@ -73,6 +79,23 @@ pub struct Plan {
 /// Returns the journal target of the operation.
 pub fn target(own_name: &str) -> String {
     format!("the keys of Ceph, from {own_name}")
+}
+
+/// Returns the reason why a node with these daemons must not get a monitor (Proxmox VE manual, "Migrate Cephx Keys").
+pub(crate) fn new_monitor_problem(name: &str, daemons: &[String], staged_keys: &[String]) -> Option<String> {
+    let has_monitor = daemons.iter().any(|daemon| daemon.starts_with("mon."));
+    (!has_monitor && !staged_keys.is_empty()).then(|| {
+        format!("{name} would get a monitor while {} has both an old and a new key", staged_keys.join(", "))
+    })
+}
+
+/// Returns whether a monitor with this node's Ceph version would revoke an old key that clients may still use.
+pub(crate) fn monitor_would_revoke_keys(node: &Node) -> anyhow::Result<bool> {
+    if staged(node)?.is_empty() {
+        return Ok(false);
+    }
+    let args = ["--conf", ceph::CONF, "--show-config-value", BOTH_KEYS_OPTION];
+    Ok(!node.run(&Cmd::new("ceph-conf", args, super::COMMAND_TIMEOUT))?.is_success())
 }
 
 /// Inspects the keys and checks whether the step can run. The migration tool's dry run is not used, because it

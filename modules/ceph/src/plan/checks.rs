@@ -9,6 +9,7 @@ use formats::network::Network;
 
 use super::disks::RefusedDisks;
 use super::{DesiredState, Host, Plan, SelectedDisks, Service, Successor, undersized};
+use crate::keys;
 
 type CheckFn = fn(&Subject<'_>) -> anyhow::Result<Finding>;
 
@@ -406,21 +407,11 @@ fn undersized_pool_check(
 fn staged_keys(&Subject { desired, plan, .. }: &Subject<'_>) -> anyhow::Result<Finding> {
     let mut problems = Vec::new();
     for (host, facts) in desired.hosts.iter().filter_map(|host| Some((host, host.facts.as_ref()?))) {
-        let has_monitor = facts.daemons.iter().any(|daemon| daemon.starts_with("mon."));
-        let gets_monitor =
-            plan.services.get(&host.name).is_some_and(|assigned| assigned.contains(&Service::Mon));
-        if gets_monitor && !has_monitor && !facts.staged_keys.is_empty() {
-            problems.push(format!(
-                "{} would get a monitor while {} has both an old and a new key",
-                host.name,
-                facts.staged_keys.join(", ")
-            ));
+        if plan.services.get(&host.name).is_some_and(|assigned| assigned.contains(&Service::Mon)) {
+            problems.extend(keys::new_monitor_problem(&host.name, &facts.daemons, &facts.staged_keys));
         }
     }
-    Finding::failed_if_any(
-        &problems,
-        "first refresh the clients, then run sddc.pve.ceph -e pve_ceph_keys=clients-refreshed",
-    )
+    Finding::failed_if_any(&problems, keys::FINISH_MIGRATION_HINT)
 }
 
 fn hosts(

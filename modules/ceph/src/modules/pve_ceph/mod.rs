@@ -6,10 +6,11 @@ use ansible_module::{Failure, Module, Outcome};
 use host::Node;
 use module_support::session::Session;
 use operation::Operation;
-use serde_json::json;
+use serde_json::{Value, json};
+use tools::ceph;
 
 use crate::modules::pve_ceph_plan_info::disks;
-use crate::{Change, Request, Step, reinstall};
+use crate::{Change, Request, Service, Step, keys, reinstall};
 use spec::Args;
 
 /// The specification and entry point of the module.
@@ -45,23 +46,26 @@ pub fn run(node: &Node, args: Args, check_mode: bool) -> Result<Outcome, Failure
     };
     let pending =
         session.inspect("determine the missing components", |node| crate::pending_steps(node, &request))?;
+    if pending.contains(&Step::Service(Service::Mon))
+        && !args.ignore.iter().any(|id| id == "ceph-staged-keys")
+    {
+        let problem = session.inspect("check for a key migration", |node| {
+            Ok(keys::new_monitor_problem(&own_name, &ceph::local_daemons(node)?, &keys::staged(node)?))
+        })?;
+        if let Some(problem) = problem {
+            return Err(session
+                .refusal("nothing was changed", &[format!("{problem}: {}", keys::FINISH_MIGRATION_HINT)]));
+        }
+    }
     let step_names: Vec<String> = pending.iter().map(Step::name).collect();
-    let missing_disk_warnings = || -> anyhow::Result<Vec<String>> {
-        let osds = if args.reinstalled {
-            reinstall::missing_daemons(node, &own_name)?.without_disk
-        } else {
-            Vec::new()
-        };
-        let warning = |id| {
-            format!(
-                "osd.{id} was not found on any disk of {own_name}: put its disk back, or run sddc.pve.ceph -e \
-                 pve_ceph_replace={id}"
-            )
-        };
-        Ok(osds.into_iter().map(warning).collect())
+    let restore_warnings = || -> anyhow::Result<Vec<String>> {
+        Ok(match args.reinstalled {
+            true => reinstall::missing_daemons(node, &own_name)?.warnings(&own_name),
+            false => Vec::new(),
+        })
     };
     if pending.is_empty() {
-        session.warnings.extend(missing_disk_warnings()?);
+        session.warnings.extend(restore_warnings()?);
         return Ok(session
             .outcome(
                 session.attached.is_some(),
@@ -75,9 +79,12 @@ pub fn run(node: &Node, args: Args, check_mode: bool) -> Result<Outcome, Failure
             .with("did", step_names));
     }
     let result = session.perform(Change::Create(request))?;
-    session.warnings.extend(missing_disk_warnings()?);
+    session.warnings.extend(restore_warnings()?);
+    // Which daemons can be restored is known only once the packages are installed.
+    let completed: Vec<&str> =
+        result["did"].as_array().into_iter().flatten().filter_map(Value::as_str).collect();
     Ok(session
-        .outcome(true, format!("completed on {own_name}: {}", step_names.join(", ")))
+        .outcome(true, format!("completed on {own_name}: {}", completed.join(", ")))
         .with("did", &result["did"]))
 }
 

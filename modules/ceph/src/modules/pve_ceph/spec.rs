@@ -31,7 +31,8 @@ pub struct Args {
     /// Network for traffic between OSDs. Defaults to O(network).
     pub cluster_network: Option<String>,
     /// Whether to restore the daemons that Ceph has on record for this node after a reinstallation. An OSD whose disk
-    /// is missing causes a warning.
+    /// is missing causes a warning. So does a monitor whose Ceph version would revoke old keys while the keys are being
+    /// replaced.
     #[option(default = false)]
     pub reinstalled: bool,
     /// Daemons that the node should run: a monitor, a manager or a metadata server.
@@ -49,6 +50,10 @@ pub struct Args {
     pub pools: Vec<DesiredPool>,
     /// Name of a CephFS that should exist in the cluster, together with its storage.
     pub filesystem: Option<String>,
+    /// IDs of the checks whose failure is ignored. V(ceph-staged-keys) refuses a new monitor while clients have both an
+    /// old and a new key.
+    #[option(choices = ["ceph-staged-keys"], default = [])]
+    pub ignore: Vec<String>,
     #[option(like = AUDIT)]
     pub audit: AuditPolicy,
     /// Timeout for the whole operation, in seconds.
