@@ -394,6 +394,39 @@ mod tests {
     }
 
     #[test]
+    fn only_the_specified_pools_may_lack_replicas() {
+        use crate::modules::pve_cluster_validate::{MODULE, spec::Args};
+        use serde_json::json;
+
+        let call = fake::harness::invocation(
+            &MODULE,
+            json!({"cluster_name": "oracle", "undersized_pools": [".mgr"]}),
+        );
+        let expected = crate::validate::Expected::from(call.args::<Args>().unwrap());
+        // In the recording, pool 1 is .mgr and pool 2 is ceph-vm.
+        for (manager_state, vm_state, unmet) in [
+            ("undersized+degraded+peered", "active+clean", ""),
+            ("active+undersized", "active+undersized+degraded", "ceph-copies"),
+            ("undersized+peered", "undersized+peered", "ceph-data"),
+            ("creating+peering", "active+clean", "ceph-data"),
+        ] {
+            let (fake, responses) = fake::ceph::member(18);
+            responses.lock().unwrap()["status"]["health"]["checks"] =
+                json!({"PG_DEGRADED": {}, "PG_AVAILABILITY": {}});
+            let groups = [("1.0", manager_state), ("2.1f", vm_state)]
+                .map(|(id, state)| json!({"pgid": id, "state": state}));
+            responses.lock().unwrap()["pg dump pgs_brief"] = json!({"pg_stats": groups});
+            let checks = crate::validate::inspect(&fake.node(), &expected, Duration::from_secs(15)).checks;
+            let failed = checks.iter().filter(|check| check.id.starts_with("ceph-") && check.is_unmet());
+            assert_eq!(
+                String::from_iter(failed.map(|check| check.id.as_str())),
+                unmet,
+                "{manager_state} {vm_state}"
+            );
+        }
+    }
+
+    #[test]
     fn each_ceph_check_can_pass_and_fail() {
         assert!(run_checks(HEALTHY, 0).iter().all(|check| check.status == Status::Passed));
         let health = |name: &str| {
