@@ -55,7 +55,8 @@
 - name: Wait until every node reports Ceph as healthy
   sddc.pve.pve_cluster_validate:
     cluster_name: "{{ cluster_name }}"
-    skip: "{{ ['ceph', 'ha'] if __pve_ceph_plan.waiting else ['ha'] + __pve_ceph_plan.out_of_reach }}"
+    skip: "{{ ['ceph', 'ha'] if __pve_ceph_plan.waiting else ['ha'] }}"
+    undersized_pools: "{{ __pve_ceph_plan.undersized_pools }}"
     timeout: 300
   register: __pve_ceph_validation
   failed_when: __pve_ceph_validation.failed | default(false) and not __pve_ceph_is_backfilling

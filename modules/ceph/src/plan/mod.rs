@@ -107,7 +107,9 @@ pub struct Plan {
     /// Whether there are no OSDs and none were requested.
     #[serde(rename = "is_without_disks")]
     pub has_no_disks: bool,
-    /// The validation checks that cannot pass with so few nodes. The caller should not wait for them.
+    /// The pools that have more replicas than there are nodes with OSDs. The caller should not wait for them.
+    pub undersized_pools: Vec<String>,
+    /// The validation checks that cannot pass with so few nodes, unless they are told about `undersized_pools`.
     #[serde(rename = "out_of_reach")]
     pub unsatisfiable_checks: Vec<&'static str>,
     /// A one-line description of each planned change.
@@ -201,6 +203,7 @@ pub fn plan(desired: &DesiredState) -> Plan {
         host_count,
         status.osds.values().map(Vec::len).chain(new_osd_counts).sum(),
     );
+    plan.undersized_pools = undersized_pools.keys().cloned().collect();
     plan.unsatisfiable_checks.extend((!undersized_pools.is_empty()).then_some("ceph-copies"));
     plan.unsatisfiable_checks.extend(
         undersized_pools

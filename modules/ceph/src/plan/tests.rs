@@ -637,6 +637,7 @@ fn pools_that_cannot_become_healthy_are_reported_and_not_waited_for() {
         "Ceph cannot become healthy: the replicas of .mgr require 3 nodes with OSDs, but there would be only 2"
     );
     assert_eq!((unsatisfiable, errors.as_str()), (vec!["ceph-copies"], ""));
+    assert_eq!(plan(&small_cluster(2, 2)).undersized_pools, [".mgr"]);
     assert_eq!(reported(&small_cluster(1, 3)).1, ["ceph-copies", "ceph-data"]);
     // The managers do not create their pool while there are fewer OSDs than replicas.
     assert!(reported(&small_cluster(2, 1)).1.is_empty() && reported(&small_cluster(3, 2)).1.is_empty());

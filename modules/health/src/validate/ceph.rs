@@ -1,14 +1,17 @@
 //! Checks for a cluster that uses Ceph. They share the output of a single `ceph status` call.
 
 use std::cell::OnceCell;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use formats::check::{Check, Selection};
+use anyhow::Context;
+use formats::check::Check;
 use formats::finding::Finding;
 use host::Node;
 use serde_json::Value;
 use tools::ceph;
+
+use super::Expected;
 
 type CheckFn = fn(&Subject<'_>) -> anyhow::Result<Finding>;
 
@@ -96,16 +99,31 @@ pub(super) struct Subject<'a> {
     status: anyhow::Result<Value>,
     /// The OSD tree, which is read only if there is a problem.
     tree: OnceCell<Value>,
+    /// The pools that are known to have more replicas than there are nodes with OSDs.
+    undersized_pools: &'a [String],
+    /// The number of placement groups in each state, or `None` if Ceph does not list them.
+    pg_states: OnceCell<Option<BTreeMap<String, u64>>>,
     timeout: Duration,
 }
 
 /// Queries Ceph once and runs all checks. Returns nothing if Ceph is not in use or all Ceph checks are skipped.
-pub(super) fn run(node: &Node, selection: Selection<'_>, timeout: Duration) -> Vec<Finding> {
+pub(super) fn run(node: &Node, expected: &Expected, timeout: Duration) -> Vec<Finding> {
+    let selection = expected.selection();
     if selection.skips_all(CHECKS) {
         return Vec::new();
     }
     let Some(status) = ceph::status(node, timeout).transpose() else { return Vec::new() };
-    selection.run(CHECKS, &Subject { node, status, tree: OnceCell::new(), timeout })
+    selection.run(
+        CHECKS,
+        &Subject {
+            node,
+            status,
+            tree: OnceCell::new(),
+            undersized_pools: &expected.undersized_pools,
+            pg_states: OnceCell::new(),
+            timeout,
+        },
+    )
 }
 
 fn monitors(ceph: &Subject<'_>) -> anyhow::Result<Finding> {
@@ -151,10 +169,10 @@ fn placement_groups(ceph: &Subject<'_>, id: &str) -> anyhow::Result<Finding> {
     // Ceph takes a minute to raise a health warning, so check the placement group states directly.
     let total = as_count(&status["pgmap"]["num_pgs"]);
     let mut messages = Vec::new();
-    for state in status["pgmap"]["pgs_by_state"].as_array().into_iter().flatten() {
-        let name = state["state_name"].as_str().unwrap_or_default();
+    let states = ceph.pg_states.get_or_init(|| ceph.count_pg_states(status));
+    for (name, count) in states.as_ref().context("Ceph does not list its placement groups")? {
         if check_id_for_state(name) == Some(id) {
-            messages.push(format!("{} of {total} placement groups are {name}", as_count(&state["count"])));
+            messages.push(format!("{count} of {total} placement groups are {name}"));
         }
     }
     if messages.is_empty() {
@@ -216,7 +234,10 @@ impl Subject<'_> {
     fn warnings(&self, status: &Value, id: &str, hint: &str) -> Option<anyhow::Result<Finding>> {
         let (mut messages, mut is_due_to_lost_host) = (Vec::new(), true);
         for (name, check) in status["health"]["checks"].as_object().into_iter().flatten() {
-            if check_id_for(name) == id && check["muted"] != true {
+            // These warnings do not distinguish between pools, so the placement group states are checked instead.
+            let is_expected = !self.undersized_pools.is_empty()
+                && ["PG_AVAILABILITY", "PG_DEGRADED"].contains(&name.as_str());
+            if check_id_for(name) == id && check["muted"] != true && !is_expected {
                 is_due_to_lost_host &= HOST_DOWN_CHECKS.iter().any(|prefix| name.starts_with(prefix));
                 messages
                     .push(format!("{name}: {}", check["summary"]["message"].as_str().unwrap_or_default()));
@@ -226,6 +247,38 @@ impl Subject<'_> {
             let lost_host_names = if is_due_to_lost_host { self.lost_hosts(status) } else { Vec::new() };
             Finding::failed_due_to(messages.join("; "), hint, lost_host_names)
         })
+    }
+
+    /// Counts the placement groups in each state, except those of undersized pools that are short of OSDs.
+    fn count_pg_states(&self, status: &Value) -> Option<BTreeMap<String, u64>> {
+        if self.undersized_pools.is_empty() {
+            let states = status["pgmap"]["pgs_by_state"].as_array().into_iter().flatten();
+            let entry = |state: &Value| {
+                (state["state_name"].as_str().unwrap_or_default().to_owned(), as_count(&state["count"]))
+            };
+            return Some(states.map(entry).collect());
+        }
+        let pools = ceph_json(self.node, &["osd", "pool", "ls", "detail", "--format", "json"], self.timeout);
+        let is_undersized =
+            |pool: &&Value| self.undersized_pools.iter().any(|name| pool["pool_name"] == name.as_str());
+        // The ID of a placement group starts with the ID of its pool, as in `1.0`.
+        let prefixes: Vec<String> = pools
+            .as_array()?
+            .iter()
+            .filter(is_undersized)
+            .map(|pool| format!("{}.", pool["pool_id"]))
+            .collect();
+        let groups = ceph_json(self.node, &["pg", "dump", "pgs_brief", "--format", "json"], self.timeout);
+        let mut counts: BTreeMap<String, u64> = BTreeMap::new();
+        for group in groups["pg_stats"].as_array()? {
+            let (id, state) = (group["pgid"].as_str()?, group["state"].as_str()?);
+            let lacks_osds =
+                state.split('+').any(|flag| ["undersized", "degraded", "incomplete"].contains(&flag));
+            if !(lacks_osds && prefixes.iter().any(|prefix| id.starts_with(prefix.as_str()))) {
+                *counts.entry(state.to_owned()).or_default() += 1;
+            }
+        }
+        Some(counts)
     }
 
     fn tree(&self) -> &[Value] {
@@ -342,14 +395,14 @@ mod tests {
         let fake = Fake::standalone("pve1", "10.88.0.11");
         fake.write("/etc/pve/ceph.conf", "[global]\n\tmon_host = 10.88.0.11\n");
         fake.answer(STATUS_COMMAND, code, status);
-        run(&fake.node(), Selection::default(), Duration::from_secs(9))
+        run(&fake.node(), &Expected::default(), Duration::from_secs(9))
     }
 
     #[test]
     fn no_command_runs_without_ceph() {
         let fake = Fake::standalone("pve1", "10.88.0.11");
         assert!(
-            run(&fake.node(), Selection::default(), Duration::from_secs(9)).is_empty()
+            run(&fake.node(), &Expected::default(), Duration::from_secs(9)).is_empty()
                 && fake.calls().is_empty()
         );
     }
@@ -366,7 +419,7 @@ mod tests {
                 r#"{{"nodes":[{{"id":-3,"type":"host","name":"pve2","children":[1]}},{{"id":1,"type":"osd","status":"{state}","reweight":0}}]}}"#
             );
             fake.answer(&STATUS_COMMAND.replace("status", "osd tree"), 0, &tree);
-            let checks = run(&fake.node(), Selection::default(), Duration::from_secs(15));
+            let checks = run(&fake.node(), &Expected::default(), Duration::from_secs(15));
             let osds = checks.iter().find(|check| check.id == "ceph-osds").unwrap();
             assert_eq!(osds.is_unmet(), is_unmet, "{osds:?}");
         }
@@ -375,7 +428,7 @@ mod tests {
     #[test]
     fn insecure_keys_are_one_finding_that_gives_the_next_step() {
         let unmet = |fake: &Fake| {
-            let findings = run(&fake.node(), Selection::default(), Duration::from_secs(15));
+            let findings = run(&fake.node(), &Expected::default(), Duration::from_secs(15));
             Vec::from_iter(findings.iter().filter(|check| check.is_unmet()).map(Finding::line))
         };
         assert_eq!(unmet(&fake::ceph::member(18).0), [""; 0]);
@@ -402,7 +455,7 @@ mod tests {
             &MODULE,
             json!({"cluster_name": "oracle", "undersized_pools": [".mgr"]}),
         );
-        let expected = crate::validate::Expected::from(call.args::<Args>().unwrap());
+        let expected = Expected::from(call.args::<Args>().unwrap());
         // In the recording, pool 1 is .mgr and pool 2 is ceph-vm.
         for (manager_state, vm_state, unmet) in [
             ("undersized+degraded+peered", "active+clean", ""),

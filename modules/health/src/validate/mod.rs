@@ -88,6 +88,8 @@ pub struct Expected {
     pub skip: Vec<String>,
     /// IDs of the checks whose failure is ignored.
     pub ignore: Vec<String>,
+    /// The Ceph pools that may lack replicas.
+    pub undersized_pools: Vec<String>,
     /// Whether all writes are forbidden, including taking a lock.
     pub is_read_only: bool,
     /// Whether the findings are only reported, so that an error does not stop a playbook.
@@ -187,7 +189,7 @@ fn inspect_with_nonce(
             let mut checks = selection.run(CHECKS, &subject);
             // An unmounted /etc/pve has already been reported by another check.
             if facts.pmxcfs.mounted && matches!(view, Ok(Some(_))) {
-                checks.extend(ceph::run(node, selection, timeout));
+                checks.extend(ceph::run(node, expected, timeout));
                 checks.extend(ha::run(node, &facts, cluster, expected, timeout));
             }
             checks

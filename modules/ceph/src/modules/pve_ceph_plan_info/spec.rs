@@ -187,6 +187,9 @@ const TABLE: Spec = Spec {
         Ret::new("out_of_reach", Kind::List, &["Checks of M(sddc.pve.pve_cluster_validate) that cannot pass with so few nodes."])
             .elements(Kind::Str)
             .sample("[]"),
+        Ret::new("undersized_pools", Kind::List, &["Pools that have more replicas than there are nodes with OSDs."])
+            .elements(Kind::Str)
+            .sample("[]"),
         Ret::new("is_without_disks", Kind::Bool, &["Whether there are no OSDs and no disks were specified."]),
         Ret::new("network", Kind::Str, &["Public network, used by monitors and clients."]).sample("\"10.10.3.0/24\""),
         Ret::new("cluster_network", Kind::Str, &["Network for traffic between OSDs."]).sample("\"10.10.4.0/24\""),

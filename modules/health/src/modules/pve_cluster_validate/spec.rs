@@ -38,6 +38,10 @@ pub struct Args {
     /// nor a warning.
     #[option(default = [])]
     pub ignore: Vec<String>,
+    /// Ceph pools that have more replicas than there are nodes with OSDs. Their missing replicas do not fail the checks
+    /// C(ceph-copies) and C(ceph-data), which still apply to all other pools.
+    #[option(default = [])]
+    pub undersized_pools: Vec<String>,
     /// Whether to report guests without a recent backup or replica. This runs once, after the other checks, and takes a
     /// few seconds.
     #[option(default = false)]
@@ -67,6 +71,7 @@ impl From<Args> for Expected {
             views: args.views.map(|views| views.into_iter().flatten().collect()),
             skip: expand_groups(args.skip),
             ignore: args.ignore,
+            undersized_pools: args.undersized_pools,
             is_read_only: false,
             is_report: args.report_only,
         }
