@@ -184,7 +184,13 @@ fn existing_daemons_are_kept_and_a_new_node_gets_only_its_osds() {
     let plan = plan(&desired);
     assert!(fatal_lines(&plan.checks).is_empty(), "{:?}", plan.checks);
     assert_eq!((plan.first_monitor_host, plan.osd_hosts), (None, vec!["pve4".to_owned()]));
-    assert_eq!(plan.steps, ["pve4: add the Ceph packages, an OSD on /dev/disk/by-id/a (8.6 GB)"]);
+    assert_eq!(
+        plan.steps,
+        [
+            "pve4: add the Ceph packages, an OSD on /dev/disk/by-id/a (8.6 GB)",
+            "if the creation of an OSD fails, wipe its disk again"
+        ]
+    );
 }
 
 /// Returns a running cluster of four nodes with one OSD each and monitors on three of them.
@@ -226,7 +232,11 @@ fn monitor_of_a_drained_node_is_moved_to_another_node() {
     assert!(fatal_lines(&plan.checks).is_empty(), "{:?}", plan.checks);
     assert_eq!(
         plan.steps,
-        ["pve2: remove osd.1, the manager, the monitor", "pve4: add a monitor, a manager"]
+        [
+            "pve2: remove osd.1, the manager, the monitor",
+            "pve2: wipe the data of osd.1 on /dev/disk/by-id/a",
+            "pve4: add a monitor, a manager"
+        ]
     );
     desired.drain = vec!["pve9".to_owned()];
     let errors = fatal_lines(&super::plan(&desired).checks).concat();
@@ -271,7 +281,10 @@ fn replaced_osd_waits_for_a_new_disk_or_is_replaced_immediately() {
         let (name, id) = if requested.starts_with('/') { ("pve1", 0) } else { ("pve3", 2) };
         assert_eq!(
             plan.steps,
-            [format!("{name}: remove osd.{id} (reserving the OSD ID for a replacement disk)")],
+            [
+                format!("{name}: remove osd.{id} (reserving the OSD ID for a replacement disk)"),
+                format!("{name}: wipe the data of osd.{id} on /dev/disk/by-id/a")
+            ],
             "{requested}"
         );
     }
@@ -360,7 +373,8 @@ fn disk_swapped_in_the_same_bay_replaces_the_failed_osd() {
         plan.steps,
         [
             "pve2: add an OSD on /dev/disk/by-id/a (8.6 GB)",
-            "pve2: remove osd.1 (reusing the OSD ID for the new disk)"
+            "pve2: remove osd.1 (reusing the OSD ID for the new disk)",
+            "if the creation of an OSD fails, wipe its disk again"
         ]
     );
     // An OSD is not replaced merely because its daemon is not running.
@@ -398,6 +412,7 @@ fn single_osd_or_reserved_id_can_be_removed_permanently() {
         status.destroyed = vec![2];
         status.destroyed_by_host = [("pve3".to_owned(), vec![2])].into();
     });
+    facts(&mut desired, 2).disks[0].osds.clear();
     assert_eq!(super::plan(&desired).steps, ["pve3: remove osd.2"]);
     statuses(&mut desired).for_each(|status| {
         (status.destroyed, status.destroyed_by_host) = Default::default();

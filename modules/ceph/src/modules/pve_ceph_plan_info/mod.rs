@@ -88,7 +88,11 @@ mod tests {
     fn plan_and_refusals_are_reported() {
         let pool = json!({"name": "vm", "size": 1, "min_size": 1});
         let planned = call(json!({"nodes": [node("/dev/disk/by-id/a")], "pools": [pool]}));
-        assert_eq!(planned["msg"], "pve1: add a monitor, a manager, an OSD on /dev/disk/by-id/a (8.0 GB)");
+        assert_eq!(
+            planned["msg"],
+            "pve1: add a monitor, a manager, an OSD on /dev/disk/by-id/a (8.0 GB); if the creation of an OSD \
+             fails, wipe its disk again"
+        );
         assert_eq!(planned["services"], json!({"pve1": ["mon", "mgr"]}));
         let refused = call(json!({"nodes": [node("/dev/disk/by-id/b")]}));
         let msg = refused["msg"].as_str().unwrap();
