@@ -280,6 +280,21 @@ fn shares_database(host: Option<&Host>, new_osds: &[DesiredOsd]) -> bool {
     devices.any(|name| disks::find(&facts.disks, name).is_ok_and(|disk| disk.databases > 0))
 }
 
+/// Describes the data that the removal of these OSDs wipes, or returns `None` if none of it is on the node's disks.
+pub(super) fn wipe_step(facts: &CephFacts, osds: &[u32]) -> Option<String> {
+    let mut wiped = Vec::new();
+    for disk in &facts.disks {
+        let ids: Vec<u32> = disk.osds.iter().copied().filter(|id| osds.contains(id)).collect();
+        wiped
+            .extend((!ids.is_empty()).then(|| format!("the data of {} on {}", format_osds(&ids), disk.path)));
+    }
+    // The facts do not show which OSD a database belongs to.
+    if !osds.is_empty() && facts.disks.iter().any(|disk| disk.databases > 0) {
+        wiped.push(format!("any separate database of {}", format_osds(osds)));
+    }
+    (!wiped.is_empty()).then(|| format!("wipe {}", wiped.join(" and ")))
+}
+
 pub(super) fn format_osds(osds: &[u32]) -> String {
     osds.iter().map(|id| format!("osd.{id}")).collect::<Vec<_>>().join(", ")
 }

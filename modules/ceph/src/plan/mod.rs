@@ -318,7 +318,13 @@ fn steps(desired: &DesiredState, plan: &Plan, osds: &SelectedDisks) -> Vec<Strin
                 Successor::Existing => " once the data has moved to the new disk",
             };
             steps.push(format!("{}: remove {}{suffix}", host.name, removals.join(", ")));
+            steps.extend(
+                leaving::wipe_step(facts, &leaving.osds).map(|step| format!("{}: {step}", host.name)),
+            );
         }
+    }
+    if !plan.osds.is_empty() {
+        steps.push("if the creation of an OSD fails, wipe its disk again".to_owned());
     }
     steps
 }
