@@ -136,6 +136,28 @@ fn each_requirement_of_a_release_is_checked_before_the_upgrade() {
     }
 }
 
+#[test]
+fn preview_lists_accompanying_packages_reloaded_services_and_changed_settings() {
+    let (fake, _) = member(18);
+    fake.write(
+        "/offered",
+        "Inst ceph-common [18.2.7] (20.2.4-pve3 P [amd64])\nInst libnew (1.0 P [amd64])\nInst smartmontools [7.4] (7.5 \
+         P [amd64])\nRemv libold [0.9]\n",
+    );
+    let args = json!({"to": 9, "ceph": "tentacle", "nodes": {"pve1": info(&fake, &[])}, "only": [], "controllers": []});
+    let plan = crate::modules::pve_upgrade_plan_info::run(serde_json::from_value(args).unwrap());
+    let report = Value::from(fields(plan))["report"].to_string();
+    for expected in [
+        "pve1: other packages that change with Ceph: libnew (new), libold (removed), smartmontools (upgraded)",
+        "pvedaemon, pveproxy and pvestatd are reloaded",
+        "noout is set",
+        "max_mds 1",
+        "OSDs of older releases",
+    ] {
+        assert!(report.contains(expected), "{expected}: {report}");
+    }
+}
+
 fn run_step(fake: &Fake, part: &str) -> Map<String, Value> {
     let args = json!({"cluster_name": "oracle", "to": 20, "part": part, "timeout": 60});
     fields(run_module(pve_upgrade_ceph::run, &fake.node(), &invocation(&pve_upgrade_ceph::MODULE, args)))
