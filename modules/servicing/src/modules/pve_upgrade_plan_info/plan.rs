@@ -54,6 +54,17 @@ const PARTS: [(Part, &str); 5] = [
     (Part::Mds, "metadata servers"),
 ];
 
+/// What the parts of the Ceph upgrade change, apart from installing packages and restarting daemons.
+const SIDE_EFFECTS: [(Part, &str); 4] = [
+    (Part::Packages, "pvedaemon, pveproxy and pvestatd are reloaded on each node that gets new packages"),
+    (Part::Osd, "noout is set for each node while its OSDs restart"),
+    (
+        Part::Mds,
+        "each CephFS runs with max_mds 1 and without standby-replay until all metadata servers have restarted",
+    ),
+    (Part::Require, "afterwards, Ceph rejects OSDs of older releases"),
+];
+
 type Nodes<'a> = BTreeMap<&'a str, NodeInfo>;
 
 pub(super) fn plan(args: &Args) -> anyhow::Result<Plan> {
@@ -96,6 +107,7 @@ pub(super) fn plan(args: &Args) -> anyhow::Result<Plan> {
                 "Ceph: from release {from} to {to} on all nodes, before the first node is upgraded"
             ));
         }
+        plan.report.extend(ceph_side_effects(&nodes, &plan.ceph));
     }
     let other_nodes = nodes.keys().filter(|name| !order.contains(name));
     for name in order.iter().chain(other_nodes) {
@@ -151,10 +163,7 @@ fn plan_ceph_only(mut nodes: Nodes<'_>, to: u32) -> anyhow::Result<Plan> {
         }
         plan.ceph.extend(hop_steps);
     }
-    let mut findings = nodes.values().flat_map(|info| &info.checks);
-    let modules_finding =
-        findings.find(|finding| finding.id == "ceph-modules" && !finding.finding.is_empty());
-    plan.report.extend(modules_finding.map(|finding| format!("  {}", finding.finding)));
+    plan.report.extend(ceph_side_effects(nodes, &plan.ceph));
     if plan.ceph.is_empty() {
         plan.report.push(format!("Ceph is already at {}", display_name(to)));
         // This step changes nothing, but it reports the manual steps, which an interrupted run may not have shown.
@@ -171,6 +180,21 @@ fn plan_ceph_only(mut nodes: Nodes<'_>, to: u32) -> anyhow::Result<Plan> {
     }
     plan.report.push("Proxmox VE will not be upgraded, because pve_upgrade_ceph is set".to_owned());
     Ok(plan)
+}
+
+/// Returns the lines of the report that describe everything else that these steps change.
+fn ceph_side_effects(nodes: &Nodes<'_>, steps: &[CephStep]) -> Vec<String> {
+    let mut lines = merge_lines(nodes, |findings| {
+        let is_shown = |finding: &&Finding| {
+            ["ceph-packages", "ceph-modules"].contains(&finding.id.as_str())
+                && [Status::Passed, Status::Ignored].contains(&finding.status)
+                && !finding.finding.is_empty()
+        };
+        findings.iter().filter(is_shown).map(|finding| finding.finding.clone()).collect()
+    });
+    let effects = SIDE_EFFECTS.iter().filter(|(part, _)| steps.iter().any(|step| step.part == *part));
+    lines.extend(effects.map(|(_, effect)| (*effect).to_owned()));
+    lines.iter().map(|line| format!("  {line}")).collect()
 }
 
 /// Returns the consecutive Ceph upgrades as pairs of the old and the new release. An upgrade that has already begun is
@@ -333,6 +357,9 @@ mod tests {
                 "  packages: a, client",
                 "  monitors (no rollback after the first one): a",
                 "  OSDs: a",
+                "  pvedaemon, pveproxy and pvestatd are reloaded on each node that gets new packages",
+                "  noout is set for each node while its OSDs restart",
+                "  afterwards, Ceph rejects OSDs of older releases",
                 "Proxmox VE will not be upgraded, because pve_upgrade_ceph is set",
             ]
         );

@@ -1,6 +1,7 @@
 //! The pre-checks for upgrading Ceph on this node, either on its own or ahead of a Proxmox VE upgrade. They change
 //! nothing.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use ::ceph::release;
@@ -9,6 +10,7 @@ use formats::check::Check;
 use formats::finding::Finding;
 use formats::inventory::DesiredNode;
 use host::Node;
+use tools::apt::Change;
 use tools::{ceph, names, packages};
 
 use super::releases::{self, Release, display_name};
@@ -154,21 +156,45 @@ fn has_packages(subject: &Subject<'_>) -> anyhow::Result<Finding> {
         "the node needs a package source whose URI ends with ceph-{name}, and the same URI must exist for the next \
          release"
     );
-    let mut problems = Vec::new();
+    let (mut problems, mut others) = (Vec::new(), BTreeMap::<String, &str>::new());
     for next_release in path {
         match sources::simulate_upgrade(
             node,
             &sources::for_ceph(&files, next_release.number),
             subject.timeout,
         ) {
-            Ok(changes) => problems.extend(package_problems(node, next_release.number, &changes)?),
+            Ok(changes) => {
+                problems.extend(package_problems(node, next_release.number, &changes)?);
+                others.extend(accompanying_changes(&changes));
+            }
             Err(error) => problems.push(format!(
                 "APT fails with the package source for {}: {error:#}",
                 display_name(next_release.number)
             )),
         }
     }
-    Finding::failed_if_any(&problems, &hint)
+    if !problems.is_empty() || others.is_empty() {
+        return Finding::failed_if_any(&problems, &hint);
+    }
+    let others: Vec<String> =
+        others.iter().map(|(package, effect)| format!("{package} ({effect})")).collect();
+    Finding::passed(format!("other packages that change with Ceph: {}", others.join(", ")))
+}
+
+/// Returns the name and the effect of each change, except the upgrades of Ceph's own packages, which share one version.
+fn accompanying_changes(changes: &[Change]) -> Vec<(String, &'static str)> {
+    let ceph_version =
+        changes.iter().find(|change| change.name == PACKAGE).and_then(|change| change.to.as_ref());
+    let describe = |change: &Change| {
+        let effect = match (&change.from, &change.to) {
+            (_, None) => "removed",
+            (None, Some(_)) => "new",
+            (Some(_), Some(version)) if Some(version) == ceph_version => return None,
+            (Some(_), Some(_)) => "upgraded",
+        };
+        Some((change.name.clone(), effect))
+    };
+    changes.iter().filter_map(describe).collect()
 }
 
 fn has_no_external_daemons(subject: &Subject<'_>) -> anyhow::Result<Finding> {
