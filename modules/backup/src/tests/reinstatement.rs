@@ -106,6 +106,17 @@ fn plan_reports_an_existing_member_and_a_restored_cluster() {
 }
 
 #[test]
+fn plan_reports_the_join_and_the_ceph_packages() {
+    let (fake, _) = fake::ceph::member(18);
+    fake.machine().online = Some(["pve1", "pve3"].into_iter().map(str::to_owned).collect());
+    fake.machine().start("pve-cluster.service");
+    let nodes = [inventory_entry(&fake), inventory_entry(&fresh_node(2))];
+    let plan = run_step(&fake, json!({"step": "plan", "names": ["pve2"], "nodes": nodes}));
+    assert_msg_contains(&plan, "joins with its previous node ID 2 (link 0: 10.88.0.12");
+    assert_msg_contains(&plan, "gets the packages of Ceph reef");
+}
+
+#[test]
 fn node_that_is_about_to_join_runs_neither_ha_guests_nor_jobs() {
     let fake = fresh_node(2);
     run_step(&fake, json!({"step": "hold"}));
