@@ -93,6 +93,20 @@ pub fn plan(
     if problems.is_empty() { Ok(joins) } else { Err(problems) }
 }
 
+/// Describes how a node is reinstated, given its entry in corosync.conf and the Ceph release of its daemons.
+pub fn describe_changes(conf_node: Option<&ConfNode>, ceph_release: Option<&str>) -> String {
+    let join = match conf_node {
+        Some(ConfNode { nodeid, links, .. }) => {
+            let addresses: Vec<String> =
+                links.iter().map(|(number, address)| format!("link {number}: {address}")).collect();
+            format!("with its previous node ID {nodeid} ({})", addresses.join(", "))
+        }
+        None => "as a new node".to_owned(),
+    };
+    let packages = ceph_release.map(|release| format!(", and gets the packages of Ceph {release}"));
+    format!("it is prepared as by sddc.pve.site, then joins {join}{}", packages.unwrap_or_default())
+}
+
 /// Returns the link addresses of a node in corosync.conf.
 pub fn links(conf_node: &ConfNode) -> Vec<LinkAddress> {
     conf_node

@@ -58,11 +58,11 @@ fn plan(node: &Node, args: &Args, steps: &mut Steps) -> anyhow::Result<Outcome> 
     let request = Request { nodes: &args.nodes, names: &args.names, forks: args.forks };
     let joins = reinstate::plan(&facts, &observe::known_node_names(node)?, &request)
         .map_err(|problems| anyhow::anyhow!("nothing was changed:\n- {}", problems.join("\n- ")))?;
-    let (mut lines, mut releases) = (Vec::new(), BTreeMap::new());
+    let (mut lines, mut releases) = (Vec::new(), BTreeMap::<&String, &str>::new());
     let is_in_run =
         |name: &String| args.nodes.iter().any(|node| node.name == *name && node.facts().is_some());
-    let members =
-        observe::shared_conf(node)?.unwrap_or_default().nodes().into_iter().map(|member| member.name);
+    let conf = observe::shared_conf(node)?.unwrap_or_default();
+    let members = conf.nodes().into_iter().map(|member| member.name);
     steps.warnings.extend(members.filter(|name| !is_in_run(name)).map(|name| {
         format!("{name} is not part of this run, so its local key files may still contain an old key: run this again \
              when the node can be included")
@@ -93,10 +93,12 @@ fn plan(node: &Node, args: &Args, steps: &mut Steps) -> anyhow::Result<Outcome> 
         }
         let workload_note =
             if workload.is_empty() { String::new() } else { format!(" with {}", workload.join(" and ")) };
-        lines.push(if is_member {
+        let is_joining = joins.iter().any(|join| join.name == *name);
+        lines.push(if is_member && !is_joining {
             format!("{name} is already a member{workload_note}")
         } else {
-            format!("{name} will be reinstated{workload_note}")
+            let changes = reinstate::describe_changes(conf.node(name).as_ref(), releases.get(name).copied());
+            format!("{name} will be reinstated{workload_note}: {changes}")
         });
     }
     Ok(Outcome::unchanged(lines.join("; "))
