@@ -138,6 +138,14 @@ fn refused_backups(ctx: &ScenarioContext<'_>) -> Result<()> {
     Ok(fs::remove_dir_all(dir)?)
 }
 
+/// Verifies that a run does not warn about the guests that it holds back itself, or say that no node joins.
+fn ensure_no_misleading_output(run: &Run) -> Result<()> {
+    for text in ["guests-released", "no nodes left to join"] {
+        ensure!(!run.output.contains(text), "the output contains {text:?}");
+    }
+    Ok(())
+}
+
 fn restore(ctx: &ScenarioContext<'_>) -> Result<()> {
     let ctx = &ctx.with_delays()?;
     let nodes = ctx.formed(3)?;
@@ -192,7 +200,7 @@ fn restore(ctx: &ScenarioContext<'_>) -> Result<()> {
     restore_from(&file, "preview").args(["--check", "--diff"]).succeed()?;
     ctx.ensure_unchanged(&baseline)?;
     kill_at_step(ctx, restore_from(&file, "killed"), nodes[0], "restore", "pvecm updatecerts")?;
-    restore_from(&file, "restore").args(QUICK_ARGS).succeed()?;
+    ensure_no_misleading_output(&restore_from(&file, "restore").args(QUICK_ARGS).succeed()?)?;
     ctx.await_healthy(&nodes)?;
     ensure_eq("restored files", &before, &ctx.sh(nodes[1], state_command)?)?;
     let verify_access = format!(
@@ -250,6 +258,7 @@ fn reinstate(ctx: &ScenarioContext<'_>) -> Result<()> {
     ctx.ensure_unchanged(&baseline)?;
     kill_at_step(ctx, reinstate_play("killed"), lost_node, "join", "start pve-cluster")?;
     let run = reinstate_play("reinstate").succeed()?;
+    ensure_no_misleading_output(&run)?;
     ensure!(
         run.output.contains("container 101 on pve2 stays stopped"),
         "the guest whose disk is missing is not reported"
