@@ -15,6 +15,8 @@
 
 - name: Verify the cluster
   ansible.builtin.import_playbook: site.yml
+  vars:
+    __pve_is_reinstating: true
   when: not ansible_check_mode
 
 - name: Return the members to service

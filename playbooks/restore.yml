@@ -14,6 +14,8 @@
 
 - name: Verify the cluster
   ansible.builtin.import_playbook: site.yml
+  vars:
+    __pve_is_reinstating: true
   when: __pve_restored.members is defined and not ansible_check_mode
 
 - name: Finish the restore

@@ -70,6 +70,9 @@ pub(crate) struct Args {
     /// For inspecting a node, whether the C(node_prepare) role has already run.
     #[option(default = false)]
     pub is_prepared: bool,
+    /// For planning, whether the run has just reinstated or restored members, and is holding back their guests.
+    #[option(default = false)]
+    pub is_reinstating: bool,
     /// The names of the nodes that join in the current batch.
     pub batch: Option<Vec<String>>,
     /// The RV(shared_data) of the V(admit_batch) step.

@@ -3,7 +3,6 @@
 
 use ansible_module::Failure;
 use health::modules::pve_cluster_validate;
-use health::validate::workload_checks;
 use membership::modules::pve_cluster_trust;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
@@ -119,7 +118,7 @@ fn validate_args(step: &Step<'_>) -> Result<pve_cluster_validate::spec::Args, Fa
         cluster_name: Some(plan.cluster_name.clone()),
         nodes: Some(plan.expected_members.clone()),
         absent: plan.absent.clone(),
-        skip: workload_checks().map(str::to_owned).collect(),
+        skip: plan.skipped_validation_checks().map(str::to_owned).collect(),
         stable_for: 0,
         ..step.defaults()?
     })

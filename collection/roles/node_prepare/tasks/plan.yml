@@ -20,6 +20,7 @@
     step: compute_plan
     hosts: "{{ __pve_hosts }}"
     results_from: __pve_info
+    is_reinstating: "{{ __pve_is_reinstating | default(false) }}"
     plan: "{{ __pve_plan.full_plan if __pve_is_replanning | default(false) else omit }}"
   run_once: true
   register: __pve_plan

@@ -41,6 +41,8 @@ pub(crate) struct Plan {
     /// The node that creates the cluster or admits the other nodes.
     pub primary: Option<String>,
     pub is_creating: bool,
+    /// Whether the run has just reinstated or restored members, and is holding back their guests.
+    pub is_reinstating: bool,
     /// Whether the links are measured. This requires a responder on every node.
     pub probes_links: bool,
     /// Whether corosync.conf has quorum options that must be removed before nodes join.
@@ -201,6 +203,12 @@ impl Plan {
             absent: self.absent.clone(),
             ..*self
         }
+    }
+
+    /// Returns the IDs of the checks that the validation skips. Ceph or HA may still be recovering, for example after a
+    /// boot, without anything being wrong with the cluster. The `check` playbook reports on them.
+    pub fn skipped_validation_checks(&self) -> impl Iterator<Item = &'static str> {
+        health::validate::workload_checks().chain(self.is_reinstating.then_some("guests-released"))
     }
 
     pub fn purpose_of(&self, host_plan: &HostPlan) -> Purpose {

@@ -4,7 +4,6 @@
 use std::collections::BTreeMap;
 
 use ansible_module::Failure;
-use health::validate::workload_checks;
 use membership::plan::DeviceOutcome;
 use membership::preflight::Purpose;
 use serde::Serialize;
@@ -104,9 +103,7 @@ impl Plan {
             create_args: self.primary().filter(|_| self.is_creating).map(create_args),
             members: &self.expected_members,
             absent: &self.absent,
-            // Ceph or HA may still be recovering, for example after a boot, without anything being wrong with the
-            // cluster. The `check` playbook reports on them.
-            skipped_validation_checks: workload_checks().collect(),
+            skipped_validation_checks: self.skipped_validation_checks().collect(),
             validation_timing: self
                 .host_plans
                 .iter()

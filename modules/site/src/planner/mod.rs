@@ -39,7 +39,12 @@ pub(crate) fn plan(step: &mut Step<'_>) -> Result<Fields, Failure> {
     step.outcome.diff.extend(diffs.into_iter().filter(|_| previous.is_none()));
     let moves = if previous.is_none() { addresses::assess(&hosts, &nodes)? } else { Vec::new() };
     let mut shown = Vec::new();
-    if previous.is_none() && first.variables.cluster.is_some() {
+    let is_reinstating = step.args.is_reinstating || previous.is_some_and(|previous| previous.is_reinstating);
+    // After a reinstatement, a preview without joins would contradict the joins that the same run has just made.
+    if previous.is_none()
+        && first.variables.cluster.is_some()
+        && (!is_reinstating || cluster_plan.has_joins())
+    {
         shown = [preview::lines(cluster_name, &hosts, &cluster_plan), moves, warnings].concat();
     }
     match previous.filter(|previous| previous.phase == Phase::FormCluster && cluster_plan.has_joins()) {
@@ -107,6 +112,7 @@ pub(crate) fn plan(step: &mut Step<'_>) -> Result<Fields, Failure> {
         phase: phase(&context, &host_plans),
         has_updated_stale_member: context.has_updated_stale_member,
         is_creating: cluster_plan.is_creating(),
+        is_reinstating,
         probes_links: cluster_plan.has_joins()
             && !step.check_mode
             && host_plans.len() > 1

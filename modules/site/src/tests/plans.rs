@@ -44,6 +44,19 @@ fn complete_cluster_is_validated_with_a_short_timeout_and_not_locked() {
 }
 
 #[test]
+fn reinstatement_neither_checks_for_held_guests_nor_previews_an_unchanged_cluster() {
+    for is_reinstating in [false, true] {
+        let mut run = TestRun::with_existing_cluster(1);
+        run.run_on_all_hosts("inspect_node", json!({}));
+        let host =
+            json!({ "host": "pve1", "reached_at": address("pve1"), "info": run.results["pve1"]["info"] });
+        let plan = run.run_once("compute_plan", json!({ "hosts": [host], "is_reinstating": is_reinstating }));
+        assert_eq!(plan["skipped_validation_checks"].to_string().contains("guests-released"), is_reinstating);
+        assert_eq!(plan["shown"].to_string().contains("no nodes left to join"), !is_reinstating, "{plan}");
+    }
+}
+
+#[test]
 fn only_a_healthy_member_takes_the_fast_path() {
     let run_maintain_step = |stubbed_module: &'static str, response: fn() -> Result<Outcome, Failure>| {
         let mut run = TestRun::with_existing_cluster(1);
