@@ -263,6 +263,21 @@ fn huge_input_neither_overflows_the_stack_nor_hangs_a_parser() {
     }
 }
 
+#[test]
+fn one_ha_rule_for_each_guest_is_planned_without_quadratic_time() {
+    let rule = |vmid: u32| formats::ha_config::DesiredRule {
+        name: format!("rule{vmid}"),
+        resources: vec![format!("vm:{vmid}")],
+        nodes: vec!["pve1".to_owned()],
+        ..Default::default()
+    };
+    let desired = ha::DesiredConfig { rules: (100_000..150_000).map(rule).collect(), ..Default::default() };
+    let before = cpu_ticks();
+    assert_eq!(ha::plan(&ha::Config::default(), &desired).steps.len(), 50_000);
+    let spent = cpu_ticks() - before;
+    assert!(spent < 1000, "planning took {} s", spent / 100);
+}
+
 /// This applies to every property test in the workspace, because `.cargo/config.toml` sets the variables that proptest
 /// reads.
 #[test]
