@@ -10,7 +10,7 @@ pub mod modules;
 mod plan;
 mod rules;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use anyhow::ensure;
@@ -82,17 +82,19 @@ pub struct DesiredConfig {
 impl DesiredConfig {
     /// Validates the resources and rules without consulting the cluster.
     pub fn validate(&self) -> anyhow::Result<()> {
-        let mut seen = BTreeSet::new();
+        let (mut seen, mut rule_of) = (BTreeSet::new(), BTreeMap::new());
         for rule in &self.rules {
             rule.validate()?;
             ensure!(seen.insert(rule.name.as_str()), "rule {} is specified more than once", rule.name);
+            for name in rule.resources.iter().filter(|_| !rule.is_absent()) {
+                rule_of.entry(name).or_insert(&rule.name);
+            }
         }
         for resource in &self.resources {
             let name = &resource.name;
             ensure!(seen.insert(name.as_str()), "resource {name} is specified more than once");
-            let mut rules = self.rules.iter().filter(|rule| !rule.is_absent() && resource.is_absent());
-            if let Some(rule) = rules.find(|rule| rule.resources.contains(name)) {
-                anyhow::bail!("{name} has state=absent, but rule {} refers to it", rule.name);
+            if let Some(rule) = rule_of.get(name).filter(|_| resource.is_absent()) {
+                anyhow::bail!("{name} has state=absent, but rule {rule} refers to it");
             }
         }
         Ok(())

@@ -39,7 +39,7 @@ impl Plan {
 /// refer to existing resources.
 pub fn plan(current: &Config, desired: &DesiredConfig) -> Plan {
     let mut plan = Plan { steps: Vec::new(), after: current.clone() };
-    desired.rules.iter().for_each(|rule| plan_rule_removal(&mut plan, rule));
+    plan_rule_removal(&mut plan, &desired.rules);
     if let Some(policy) = desired.shutdown_policy.as_ref().filter(|policy| {
         // The default policy is `conditional` (PVE/DataCenterConfig.pm).
         current.shutdown_policy.as_ref().map_or("conditional", String::as_str) != policy.as_str()
@@ -58,7 +58,11 @@ pub fn plan(current: &Config, desired: &DesiredConfig) -> Plan {
     for resource in desired.resources.iter().filter(|resource| !resource.is_absent()) {
         plan_resource(&mut plan, resource, indices.get(&resource.name).copied());
     }
-    desired.rules.iter().filter(|rule| !rule.is_absent()).for_each(|rule| plan_rule(&mut plan, rule));
+    let rule_indices: BTreeMap<String, usize> =
+        plan.after.rules.iter().enumerate().rev().map(|(index, rule)| (rule.id.clone(), index)).collect();
+    for rule in desired.rules.iter().filter(|rule| !rule.is_absent()) {
+        plan_rule(&mut plan, rule, rule_indices.get(&rule.name).copied());
+    }
     let removed = desired
         .resources
         .iter()
@@ -71,19 +75,23 @@ fn owned_args(args: &[&str]) -> Vec<String> {
     args.iter().map(|arg| (*arg).to_owned()).collect()
 }
 
-/// Plans the removal of a rule that should be absent or has the wrong type. A rule's type cannot be changed in place.
-fn plan_rule_removal(plan: &mut Plan, desired: &DesiredRule) {
-    let name = &desired.name;
-    let kind = desired.to_section().kind;
-    let is_removed = |rule: &Section| rule.id == *name && (desired.is_absent() || rule.kind != kind);
-    if plan.after.rules.iter().any(is_removed) {
-        plan.after.rules.retain(|rule| !is_removed(rule));
-        plan.steps.push(Step {
-            description: format!("remove rule {name}"),
-            command: owned_args(&["ha-manager", "rules", "remove", name]),
-            extends_ha: false,
-        });
-    }
+/// Plans the removal of rules that should be absent or have the wrong type. A rule's type cannot be changed in place.
+fn plan_rule_removal(plan: &mut Plan, desired: &[DesiredRule]) {
+    let by_name: BTreeMap<&str, &DesiredRule> =
+        desired.iter().map(|rule| (rule.name.as_str(), rule)).collect();
+    let is_removed = |current: &Section| {
+        by_name
+            .get(current.id.as_str())
+            .is_some_and(|rule| rule.is_absent() || rule.to_section().kind != current.kind)
+    };
+    let (removed, kept): (Vec<Section>, Vec<Section>) = plan.after.rules.drain(..).partition(is_removed);
+    plan.after.rules = kept;
+    let removed: BTreeSet<String> = removed.into_iter().map(|rule| rule.id).collect();
+    plan.steps.extend(desired.iter().filter(|rule| removed.contains(&rule.name)).map(|rule| Step {
+        description: format!("remove rule {}", rule.name),
+        command: owned_args(&["ha-manager", "rules", "remove", &rule.name]),
+        extends_ha: false,
+    }));
 }
 
 /// Returns the settings of a resource that differ, with their desired values. An empty value means that the setting is
@@ -121,15 +129,6 @@ fn options<'v>(values: impl IntoIterator<Item = (&'v str, &'v str)>) -> Vec<Stri
         options.extend(["--delete".to_owned(), removed.join(",")]);
     }
     options
-}
-
-/// Replaces the section with the same type and ID, or appends the section if there is none.
-fn replace_or_add(sections: &mut Vec<Section>, section: Section) {
-    let is_same = |current: &Section| current.kind == section.kind && current.id == section.id;
-    match sections.iter().position(is_same) {
-        Some(position) => sections[position] = section,
-        None => sections.push(section),
-    }
 }
 
 /// Plans the addition or update of a resource. `index` is its position in the list of resources, or `None` if it is
@@ -172,10 +171,11 @@ fn plan_resource(plan: &mut Plan, desired: &DesiredResource, index: Option<usize
     }
 }
 
-fn plan_rule(plan: &mut Plan, desired: &DesiredRule) {
+/// Plans the addition or update of a rule. `index` is its position in the list of rules, or `None` if it is new.
+fn plan_rule(plan: &mut Plan, desired: &DesiredRule, index: Option<usize>) {
     let name = &desired.name;
     let mut after = desired.to_section();
-    let current = plan.after.rules.iter().find(|rule| rule.id == *name).cloned();
+    let current = index.map(|position| plan.after.rules[position].clone());
     // If no comment is specified, the existing one is preserved.
     let comment = match &desired.comment {
         Some(text) => Some(text.trim()),
@@ -205,7 +205,10 @@ fn plan_rule(plan: &mut Plan, desired: &DesiredRule) {
         command,
         extends_ha: true,
     });
-    replace_or_add(&mut plan.after.rules, after);
+    match index {
+        Some(position) => plan.after.rules[position] = after,
+        None => plan.after.rules.push(after),
+    }
 }
 
 fn describe(rule: &Section) -> String {

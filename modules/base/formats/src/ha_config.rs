@@ -232,18 +232,22 @@ impl<'r> RuleIndex<'r> {
             .iter()
             .all(|rule| !rule.is_strict() || rule.priority(node).is_some())
     }
+
+    /// Returns the nodes on which the HA manager may place a resource: the online nodes with the highest priority
+    /// (PVE/HA/Rules/NodeAffinity.pm, `get_node_affinity`). If the rule is not strict, nodes that it does not list have
+    /// the lowest priority.
+    pub fn candidate_nodes<'n>(&self, sid: &str, online: &[&'n str]) -> Vec<&'n str> {
+        let rule = self.node_affinity_rules(&self.colocated(sid)).first().copied();
+        let priority = |name: &str| rule?.priority(name);
+        let allowed: Vec<&str> = online.iter().copied().filter(|name| self.may_run(sid, name)).collect();
+        let highest = allowed.iter().map(|name| priority(name)).max().flatten();
+        allowed.into_iter().filter(|name| priority(name) == highest).collect()
+    }
 }
 
-/// Returns the nodes on which the HA manager may place a resource: the online nodes with the highest priority
-/// (PVE/HA/Rules/NodeAffinity.pm, `get_node_affinity`). If the rule is not strict, nodes that it does not list have the
-/// lowest priority.
+/// Like [`RuleIndex::candidate_nodes`], for a single resource.
 pub fn candidate_nodes<'n>(rules: &[Section], sid: &str, online: &[&'n str]) -> Vec<&'n str> {
-    let rules = RuleIndex::new(rules);
-    let rule = rules.node_affinity_rules(&rules.colocated(sid)).first().copied();
-    let priority = |name: &str| rule?.priority(name);
-    let allowed: Vec<&str> = online.iter().copied().filter(|name| rules.may_run(sid, name)).collect();
-    let highest = allowed.iter().map(|name| priority(name)).max().flatten();
-    allowed.into_iter().filter(|name| priority(name) == highest).collect()
+    RuleIndex::new(rules).candidate_nodes(sid, online)
 }
 
 /// Converts HA groups to rules, as Proxmox VE does once all nodes run version 9 (PVE/HA/Groups.pm).

@@ -2,10 +2,10 @@
 //! mode can only be enabled for a node that is already online, so `failback` is instead disabled on the affected
 //! resources until the node is ready to run guests.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::ensure;
-use formats::ha_config::{self, Section};
+use formats::ha_config::{RuleIndex, Section};
 use host::{Deadline, FileMode, Node};
 use operation::cluster_lock::ClusterLock;
 use tools::guests::{self, Kind};
@@ -39,14 +39,14 @@ pub fn resources_failing_back(node: &Node, name: &str) -> anyhow::Result<Failbac
     let (rules, online, held) = (config.placement(), online(node)?, held_for_other_nodes(node, "")?);
     let manager = ManagerStatus::read(node)?;
     let available_nodes = Vec::from_iter(online.iter().map(String::as_str).chain([name]));
+    let (rules, mut node_of) = (RuleIndex::new(&rules), BTreeMap::<String, &str>::new());
+    for (host, node_guests) in &guests {
+        node_of.extend(node_guests.iter().map(|guest| (guest.vmid.to_string(), host.as_str())));
+    }
     for resource in config.resources.iter().filter(|resource| resource.state() == "started") {
         let sid = resource.sid();
-        let runs_on = |host: &&str| {
-            guests.get(*host).is_some_and(|node_guests| {
-                node_guests.iter().any(|guest| guest.vmid.to_string() == resource.id)
-            })
-        };
-        let preferred = ha_config::candidate_nodes(&rules, &sid, &available_nodes);
+        let runs_on = |host: &&str| node_of.get(&resource.id).is_some_and(|current| current == host);
+        let preferred = rules.candidate_nodes(&sid, &available_nodes);
         // A resource in the error state does not move and cannot be modified.
         let can_move =
             online.iter().any(|host| runs_on(&host.as_str())) && manager.state_of(&sid) != Some("error");
