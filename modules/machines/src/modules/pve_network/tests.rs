@@ -144,6 +144,27 @@ fn unconfirmed_change_is_rolled_back_and_not_retried_by_the_same_attempt() {
 }
 
 #[test]
+fn boot_restores_an_unconfirmed_file_before_the_network_starts() {
+    let fake = node();
+    call(&fake, &risky_change(), "a");
+    let unit = fake.machine().read(UNIT);
+    let dependencies = |key: &str| {
+        let values = unit.lines().filter_map(|line| line.strip_prefix(key));
+        Vec::from_iter(values.flat_map(str::split_whitespace))
+    };
+    assert_eq!(dependencies("DefaultDependencies="), ["no"], "{unit}");
+    assert_eq!(dependencies("After="), ["local-fs.target"], "{unit}");
+    assert!(dependencies("Before=").contains(&"networking.service"), "{unit}");
+
+    let queued = "ActiveState=inactive\nJob=97\n";
+    fake.answer("systemctl show --property=ActiveState,Job networking.service", 0, queued);
+    let message = trial::run_rollback_unit(&fake.node()).unwrap();
+    assert!(message.starts_with("the previous network configuration was restored"), "{message}");
+    assert_eq!(fake.machine().read(FILE), INSTALLED);
+    assert!(!fake.calls().contains(&"ifreload -a".to_owned()) && !fake.path(UNIT).exists());
+}
+
+#[test]
 fn address_in_the_controller_network_is_put_on_trial() {
     let result = call(&node(), &json!({"name": "eno2", "address": "203.0.113.1/24"}), "");
     assert!(result["warnings"].to_string().contains("will roll back this change within 45 s"), "{result:?}");
