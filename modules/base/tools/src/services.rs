@@ -63,6 +63,13 @@ pub fn last_start_if_stopped(node: &Node, unit: &str, timeout: Duration) -> anyh
     Ok(matches!(value(&properties, "ActiveState").as_str(), "inactive" | "failed").then(started))
 }
 
+/// Returns whether a stopped unit has a job that is waiting for other units, as it does early in a boot.
+pub fn is_start_queued(node: &Node, unit: &str, timeout: Duration) -> anyhow::Result<bool> {
+    let args = ["show", "--property=ActiveState,Job", unit];
+    let properties = node.run_ok(&Cmd::new("systemctl", args, timeout))?.stdout;
+    Ok(value(&properties, "ActiveState") == "inactive" && !value(&properties, "Job").is_empty())
+}
+
 fn value(block: &str, key: &str) -> String {
     let line = block.lines().find_map(|line| line.strip_prefix(key)?.strip_prefix('='));
     line.unwrap_or_default().to_owned()

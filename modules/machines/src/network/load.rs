@@ -7,12 +7,13 @@ use anyhow::Context;
 use formats::interfaces::{FILE, Interface, Interfaces, Kind, STAGED, without_alias};
 use host::{Cmd, Deadline, Node, Progress};
 use tools::links::{self, Link, Route};
-use tools::pvesh;
+use tools::{pvesh, services};
 
 use super::{Change, unmanaged};
 
 const RELOAD_TIMEOUT: Duration = Duration::from_secs(120);
 const SETTLE_TIMEOUT: Duration = Duration::from_secs(5);
+const SYSTEMD_TIMEOUT: Duration = Duration::from_secs(30);
 const DOWN: &str = "did not come up";
 
 /// Applies the staged file through the API. Then waits until the changed interfaces match the file and the other
@@ -67,6 +68,11 @@ pub(super) fn restore(
         return Ok(Vec::new());
     }
     node.rewrite(FILE, text.as_bytes())?;
+    // During a boot, the NICs may not exist yet, and the service is about to load the file anyway. If systemd does not
+    // respond, the file is loaded here.
+    if services::is_start_queued(node, "networking.service", SYSTEMD_TIMEOUT).unwrap_or(false) {
+        return Ok(Vec::new());
+    }
     let (file, new_file) = (Interfaces::parse(text)?, Interfaces::parse(new_text)?);
     let mut remaining = Vec::new();
     // Several attempts are needed because a NIC that leaves a bond goes down after ifreload has configured it, and

@@ -23,7 +23,9 @@ const ROLLBACK: Deferred = Deferred {
     command: COMMAND,
     service_description: "Load the former network configuration again",
     timer_description: "End of the trial of a new network configuration",
-    unit_lines: "After=networking.service\n",
+    // At boot the previous file is restored before the network starts, because the new one may make that service hang.
+    unit_lines: "DefaultDependencies=no\nAfter=local-fs.target\nConflicts=shutdown.target\n\
+                 Before=networking.service shutdown.target\n",
     service_lines: "Type=oneshot\nRestartSec=15\n",
 };
 /// How long to wait for the corosync links. knet takes several seconds to mark a link as up again.
