@@ -114,6 +114,50 @@ fn gateway_does_not_replace_a_default_route_from_a_custom_line() {
     }
 }
 
+/// Returns the message of a run in check mode on a node that has this file and one additional default route.
+fn preview_with_route(text: &str, (family, route): (&str, Value), interfaces: Value) -> String {
+    let fake = node().with_network(text);
+    fake.write(FILE, text);
+    fake.answer(&format!("ip -json {family} route"), 0, &json!([route]).to_string());
+    let call = invocation(&MODULE, json!({"cluster_name": "oracle", "interfaces": interfaces}));
+    fields(run_module(run, &fake.node(), &with_check_mode(call, true)))["msg"].to_string()
+}
+
+#[test]
+fn gateway_does_not_replace_a_default_route_from_dhcp() {
+    let text = INSTALLED.replace("\tgateway 10.88.0.1\n", "") + "\nauto eno2\niface eno2 inet dhcp\n";
+    let gateway = json!({"name": "vmbr0", "gateway": "10.88.0.1"});
+    let leased = json!({"dst": "default", "gateway": "10.89.0.1", "dev": "eno2"});
+    let bridge = json!({"name": "vmbr1", "ports": ["eno2"]});
+    let without_dhcp = json!({"name": "eno2", "addresses": []});
+    for (route, interfaces, expected) in [
+        (&leased, json!([gateway, bridge]), "would replace the default route on eno2"),
+        (&Value::Null, json!([gateway]), "eno2 has no DHCP lease"),
+        (&leased, json!([gateway, without_dhcp]), "would configure"),
+    ] {
+        let message = preview_with_route(&text, ("-4", route.clone()), interfaces);
+        assert!(message.contains(expected), "{expected}: {message}");
+    }
+}
+
+#[test]
+fn gateway_does_not_replace_an_ipv6_default_route() {
+    let gateway = json!({"name": "eno3", "address": "fd00:3::11/64", "gateway6": "fd00:3::1"});
+    let route = |protocol: &str| json!({"dst": "default", "gateway": "fd00:2::1", "dev": "eno2", "metric": 1024, "protocol": protocol});
+    // The metric applies only to the stanza that contains it.
+    let ipv4_metric = "auto eno2\niface eno2 inet static\n address 10.89.0.11/24\n gateway 10.89.0.1\n metric 100\n\n\
+                       iface eno2 inet6 static\n address fd00:2::11/64\n gateway fd00:2::1\n";
+    let advertised = "auto eno2\niface eno2 inet manual\n";
+    for (stanzas, protocol, interfaces) in [
+        (ipv4_metric, "kernel", json!([gateway])),
+        (advertised, "ra", json!([gateway, {"name": "eno2", "mtu": 9000}])),
+    ] {
+        let message =
+            preview_with_route(&format!("{INSTALLED}{stanzas}"), ("-6", route(protocol)), interfaces);
+        assert!(message.contains("would replace the default route on eno2"), "{protocol}: {message}");
+    }
+}
+
 #[test]
 fn change_that_affects_the_connection_is_confirmed_by_a_new_connection() {
     let fake = node();
