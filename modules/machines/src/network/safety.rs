@@ -14,7 +14,7 @@ use tools::links::{self, Link};
 use tools::{cfgtool, guests, names, packages};
 
 use super::addressing::is_portless_bridge;
-use super::{Change, dependencies, files, load, plan};
+use super::{Change, files, load, plan};
 
 const TIMEOUT: Duration = Duration::from_secs(10);
 
@@ -65,49 +65,93 @@ pub(super) fn ensure_safe(node: &Node, change: &Change, links: &[Link]) -> anyho
         }
     }
     ensure_addresses_kept(node, &node_name, change)?;
-    ensure_default_routes_kept(node, change)?;
+    ensure_default_routes_kept(node, change, links)?;
     ensure_networks_kept(node, change)
 }
 
-/// Refuses a new gateway that would displace an existing default route. ifupdown2 replaces a default route with the
-/// same metric, even one that comes from DHCP or a user-defined line.
-fn ensure_default_routes_kept(node: &Node, change: &Change) -> anyhow::Result<()> {
+/// Refuses a new gateway that would displace another default route. ifupdown2 replaces a default route with the same
+/// metric, even one that comes from DHCP, a router advertisement or a user-defined line.
+fn ensure_default_routes_kept(node: &Node, change: &Change, links: &[Link]) -> anyhow::Result<()> {
     let Change { before, after, changed_names, .. } = change;
-    // Each address family is paired with the kernel's default metric for it.
-    for (family, default_metric) in [(0, 0), (1, 1024)] {
-        let has_gateway = |file: &Interfaces, name: &str| {
-            file.by_name.get(name).is_some_and(|iface| iface.gateways[family].is_some())
-        };
-        let count = |file: &Interfaces| file.by_name.keys().filter(|name| has_gateway(file, name)).count();
-        let keeps_route = |link: &String| {
-            !changed_names.contains(link)
-                || after.by_name.get(link).is_some_and(|iface| {
-                    iface.methods[family].is_some() || !iface.addresses[family].is_empty()
-                })
-        };
-        for name in
-            changed_names.iter().filter(|name| has_gateway(after, name) && count(after) > count(before))
-        {
-            let (new, metric) = (&after.by_name[name], u64::from(dependencies::metric(&after.by_name[name])));
+    for family in 0..2 {
+        for (name, new) in changed_names.iter().filter_map(|name| after.by_name.get_key_value(name)) {
+            let Some(metric) = gateway_metric(new, family) else { continue };
+            let count = |file: &Interfaces| {
+                file.by_name.values().filter(|iface| gateway_metric(iface, family) == Some(metric)).count()
+            };
+            if count(after) <= count(before) {
+                continue;
+            }
             let is_replaced = |route: &links::Route| {
                 route.destination.prefix_len() == 0
                     && interfaces::family(route.destination.addr()) == family
-                    && route.metric == if metric == 0 { default_metric } else { metric }
-                    && route.link != *name
-                    && !has_gateway(before, &route.link)
-                    && keeps_route(&route.link)
+                    && route.metric == metric
+                    && future_holder(change, route).is_some_and(|holder| holder != *name)
             };
-            if let Some(route) =
-                links::routes(node)?.into_iter().find(is_replaced).filter(|_| new.option("vrf").is_none())
-            {
+            if let Some(route) = links::routes(node)?.into_iter().find(is_replaced) {
                 bail!(
                     "the gateway of {name} would replace the default route on {}: configure routes on {name} instead",
                     route.link
                 );
             }
+            // A lease without a default route is harmless, but without a lease it is unknown what the server offers.
+            let may_get_route = |(other, iface): &(&String, &Interface)| {
+                family == 0
+                    && *other != name
+                    && iface.is_auto
+                    && iface.methods[0].as_deref() == Some("dhcp")
+                    && route_metric(iface, 0) == Some(metric)
+                    && !has_ipv4_address(after, other, links)
+            };
+            if let Some((other, _)) = after.by_name.iter().find(may_get_route) {
+                bail!(
+                    "{other} has no DHCP lease, and its next lease may bring a default route that conflicts with the \
+                     gateway of {name}: list {other} with \"addresses: []\" to turn DHCP off"
+                );
+            }
         }
     }
     Ok(())
+}
+
+/// Returns the metric that a default route of this address family gets on an interface, or `None` if the route would
+/// not be in the main table. A `metric` line applies only to its own stanza (`addons/address.py`).
+fn route_metric(iface: &Interface, family: usize) -> Option<u64> {
+    /// The kernel's default metrics for IPv4 and IPv6.
+    const DEFAULTS: [u64; 2] = [0, 1024];
+    let configured = iface.custom_lines[family]
+        .iter()
+        .find_map(|line| line.strip_prefix("metric")?.split_whitespace().next()?.parse::<u64>().ok());
+    let metric = configured.filter(|metric| *metric > 0).unwrap_or(DEFAULTS[family]);
+    iface.option("vrf").is_none().then_some(metric)
+}
+
+/// Like [`route_metric`], but also returns `None` if the interface has no gateway of this address family.
+fn gateway_metric(iface: &Interface, family: usize) -> Option<u64> {
+    iface.gateways[family].and(route_metric(iface, family))
+}
+
+/// Returns the interface that will have a current default route after the change, or `None` if the change removes the
+/// route. A route moves to the bond or bridge that takes over its link.
+fn future_holder(change: &Change, route: &links::Route) -> Option<String> {
+    let Change { before, after, .. } = change;
+    let family = interfaces::family(route.destination.addr());
+    let stack = std::iter::successors(Some(route.link.as_str()), |lower| after.master(lower));
+    let holder = stack.take(after.by_name.len() + 1).last()?;
+    let is_unchanged = before.by_name.get(holder) == after.by_name.get(holder);
+    let is_gateway = before.by_name.get(&route.link).is_some_and(|old| old.gateways[family].is_some());
+    let keeps_route = |new: &Interface| match is_gateway {
+        true => new.gateways[family].is_some(),
+        false => route.is_advertised || new.methods[family].is_some() || !new.addresses[family].is_empty(),
+    };
+    (is_unchanged || after.by_name.get(holder).is_some_and(keeps_route)).then(|| holder.to_owned())
+}
+
+/// Returns whether an interface, or one that it is built on in `file`, currently has an IPv4 address.
+fn has_ipv4_address(file: &Interfaces, name: &str, links: &[Link]) -> bool {
+    let stack = [file.all_lower(name), vec![name]].concat();
+    let stack_links = links.iter().filter(|link| stack.iter().any(|member| link.is_named(member)));
+    stack_links.flat_map(|link| &link.addresses).any(|address| address.addr().is_ipv4())
 }
 
 /// Returns a guest on this node that uses the bridge, whether or not it is running.
