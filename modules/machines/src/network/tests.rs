@@ -143,6 +143,26 @@ fn stacked_interfaces_can_be_removed_in_any_order() {
 }
 
 #[test]
+fn thousands_of_interfaces_are_removed_and_the_others_keep_their_text() {
+    let file_with = |ids: &[u32]| {
+        let names = String::from_iter(ids.iter().map(|id| format!(" eno2.{id} vmbr{id}")));
+        let stanzas = ids.iter().map(|id| {
+            format!(
+                "\niface eno2.{id} inet manual\n\niface vmbr{id} inet manual\n bridge-ports eno2.{id}\n up ip link set \
+                 vmbr{id} promisc on\n"
+            )
+        });
+        format!("{INSTALLED}auto lo{names}\n{}", String::from_iter(stanzas))
+    };
+    let all = Vec::from_iter(1..=2040_u32);
+    let (kept, removed) = all.split_at(20);
+    let names = removed.iter().flat_map(|id| [format!("eno2.{id}"), format!("vmbr{id}")]);
+    let desired = Value::from_iter(names.map(|name| json!({"name": name, "state": "absent"})));
+    let edited = planned_with_links(&links_of(INSTALLED), &file_with(&all), desired, None).unwrap();
+    assert_eq!(edited, file_with(kept));
+}
+
+#[test]
 fn routed_bridge_may_duplicate_the_nic_address() {
     let desired = json!([{"name": "vmbr1", "ports": [], "address": "10.88.0.11/32"}]);
     let edited = planned(ROUTED, desired, None).unwrap();

@@ -78,6 +78,42 @@ fn unmarked_route_is_user_defined_unless_the_first_release_wrote_it() {
 }
 
 #[test]
+fn number_of_commands_does_not_grow_with_the_number_of_cleared_interfaces() {
+    let command_count = |count: u8| {
+        let stanza = |id: u8| {
+            format!(
+                "auto vmbr{id}\niface vmbr{id}\n bridge-ports none\n post-up ip route replace 10.{id}.0.0/16 dev \
+                 vmbr{id} # sddc.pve\n"
+            )
+        };
+        let text = INSTALLED.to_owned() + &String::from_iter((1..=count).map(stanza));
+        let fake = node().with_network(&text);
+        fake.write(FILE, &text);
+        let interfaces =
+            Value::from_iter((1..=count).map(|id| json!({"name": format!("vmbr{id}"), "routes": []})));
+        let call = invocation(&MODULE, json!({"cluster_name": "oracle", "interfaces": interfaces}));
+        let result = fields(run_module(run, &fake.node(), &call));
+        assert_eq!(result.get("changed"), Some(&json!(true)), "{result:?}");
+        fake.calls().len()
+    };
+    assert_eq!(command_count(2), command_count(40));
+}
+
+#[test]
+fn obsolete_route_that_the_kernel_still_has_is_deleted() {
+    let text =
+        INSTALLED.replace("eno1\n", "eno1\n\tpost-up ip route replace 10.9.0.0/16 dev vmbr0 # sddc.pve\n");
+    let fake = node().with_network(&text);
+    fake.write(FILE, &text);
+    let routes = json!([{"dst": "default", "gateway": "10.88.0.1", "dev": "vmbr0"}, {"dst": "10.9.0.0/16", "dev": "vmbr0"}]);
+    fake.answer("ip -json -4 route", 0, &routes.to_string());
+    let delete = "ip route delete 10.9.0.0/16 dev vmbr0";
+    fake.answer(delete, 0, "");
+    assert_eq!(call(&fake, &json!({"name": "vmbr0", "routes": []}), "a")["on_trial"], 45);
+    assert_eq!(fake.calls().iter().filter(|line| *line == delete).count(), 1);
+}
+
+#[test]
 fn unapplied_edits_in_the_file_put_any_change_on_trial() {
     let fake = node();
     fake.write(FILE, INSTALLED.replace("10.88.0.1\n", "10.88.0.2\n"));
