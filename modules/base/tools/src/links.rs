@@ -1,6 +1,7 @@
 //! The kernel's current network state (`ip -json`): links with their members and addresses, and routes. Also renders
 //! the link files that pin NIC names.
 
+use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::time::Duration;
 
@@ -94,6 +95,15 @@ impl Link {
 /// Lists all links except loopback.
 pub fn links(node: &Node) -> anyhow::Result<Vec<Link>> {
     Ok(ip(node, &["-details", "address"])?.iter().filter_map(parse_link).collect())
+}
+
+/// Maps each name and alternative name to its link, for callers that need many lookups.
+pub fn by_name(links: &[Link]) -> BTreeMap<&str, &Link> {
+    let mut map = BTreeMap::new();
+    for link in links {
+        map.extend(link.altnames.iter().chain([&link.name]).map(|name| (name.as_str(), link)));
+    }
+    map
 }
 
 /// Lists the IPv4 and IPv6 routes, with the preferred ones first.

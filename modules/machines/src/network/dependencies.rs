@@ -1,5 +1,7 @@
 //! Checks that a change does not break what the remaining interfaces depend on. Performs no I/O.
 
+use std::collections::BTreeMap;
+
 use anyhow::{bail, ensure};
 use formats::interfaces::{Interface, Interfaces, Kind, Masters, vlan_parent_from_name};
 
@@ -16,10 +18,14 @@ const ROUTING_FRAGMENTS: [&str; 9] = [
     "rp_filter",
 ];
 
+/// The user-defined lines that contain each word, together with the name of the interface that has the line.
+type LinesByWord<'a> = BTreeMap<&'a str, Vec<(&'a str, &'a str)>>;
+
 /// Refuses a change that would break a user-defined line, add a conflicting gateway, or leave a VLAN on a bond slave.
 pub(super) fn ensure_met(before: &Interfaces, after: &Interfaces) -> anyhow::Result<()> {
+    let lines = lines_by_word(after);
     for name in before.differing(after) {
-        check_custom_lines(before, after, &name)?;
+        check_custom_lines(before, after, &lines, &name)?;
         check_gateways(before, after, &name)?;
     }
     // A bond receives all packets of its slaves, so a VLAN on a slave receives none.
@@ -50,8 +56,30 @@ pub(super) fn metric(iface: &Interface) -> u32 {
     iface.option("metric").and_then(|metric| metric.parse().ok()).unwrap_or(0)
 }
 
+fn lines_by_word(file: &Interfaces) -> LinesByWord<'_> {
+    let mut lines: LinesByWord<'_> = BTreeMap::new();
+    for (name, iface) in &file.by_name {
+        for line in iface.custom_lines.iter().flatten() {
+            for word in line.split(is_separator) {
+                lines.entry(word).or_default().push((name.as_str(), line.as_str()));
+            }
+        }
+    }
+    lines
+}
+
+/// Returns whether a character ends a word. A name such as `eno1.20` consists of several words.
+fn is_separator(character: char) -> bool {
+    !character.is_ascii_alphanumeric() && !"_-".contains(character)
+}
+
 /// Refuses to remove an interface, or all of its addresses, if a user-defined line depends on it.
-fn check_custom_lines(before: &Interfaces, after: &Interfaces, name: &str) -> anyhow::Result<()> {
+fn check_custom_lines(
+    before: &Interfaces,
+    after: &Interfaces,
+    lines: &LinesByWord<'_>,
+    name: &str,
+) -> anyhow::Result<()> {
     let has_addressing =
         |iface: &Interface| iface.methods != [None, None] || !iface.addresses.concat().is_empty();
     let (effect, is_removed) = match (before.by_name.get(name), after.by_name.get(name)) {
@@ -59,18 +87,19 @@ fn check_custom_lines(before: &Interfaces, after: &Interfaces, name: &str) -> an
         (Some(old), Some(new)) if has_addressing(old) && !has_addressing(new) => ("have no address", false),
         _ => return Ok(()),
     };
-    for (dependent, iface) in &after.by_name {
-        let refers_to_interface =
-            |line: &&String| mentions(line, name) || dependent == name && mentions(line, "IFACE");
-        let would_break =
-            |line: &&String| is_removed || ROUTING_FRAGMENTS.iter().any(|fragment| line.contains(fragment));
-        if let Some(line) = iface.custom_lines.iter().flatten().filter(refers_to_interface).find(would_break)
-        {
-            bail!(
-                "{name} would {effect}, but the line {line:?} of {dependent} depends on it: change or remove that line \
-                 first"
-            );
-        }
+    let would_break =
+        |line: &str| is_removed || ROUTING_FRAGMENTS.iter().any(|fragment| line.contains(fragment));
+    let own_lines = after.by_name.get(name).into_iter().flat_map(|iface| iface.custom_lines.iter().flatten());
+    let own_lines = own_lines.filter(|line| mentions(line, "IFACE")).map(|line| (name, line.as_str()));
+    // A line that mentions the interface contains every word of its name.
+    let last_word = name.rsplit(is_separator).next().unwrap_or(name);
+    let mentioning =
+        lines.get(last_word).into_iter().flatten().copied().filter(|(_, line)| mentions(line, name));
+    if let Some((dependent, line)) = mentioning.chain(own_lines).find(|(_, line)| would_break(line)) {
+        bail!(
+            "{name} would {effect}, but the line {line:?} of {dependent} depends on it: change or remove that line \
+             first"
+        );
     }
     Ok(())
 }
@@ -78,7 +107,7 @@ fn check_custom_lines(before: &Interfaces, after: &Interfaces, name: &str) -> an
 /// Returns whether `line` refers to the interface, as a word or as part of a path or sysctl name. `eno1.20` does not
 /// count as a reference to `eno1`.
 fn mentions(line: &str, name: &str) -> bool {
-    let is_name_char = |character: char| character.is_ascii_alphanumeric() || "_-".contains(character);
+    let is_name_char = |character: char| !is_separator(character);
     line.match_indices(name).any(|(index, _)| {
         let rest = &line[index + name.len()..];
         let has_numeric_suffix = rest

@@ -1,6 +1,7 @@
 //! Applies an interfaces file and compares the resulting kernel state with it. The exit codes of ifreload and the API
 //! do not show whether the file was applied.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use anyhow::Context;
@@ -95,25 +96,31 @@ pub(super) fn restore(
 /// Removes addresses and routes that are no longer configured. ifupdown2 does not track what `post-up` lines have
 /// added.
 fn remove_obsolete(node: &Node, old: &Interfaces, new: &Interfaces) -> anyhow::Result<()> {
-    let (links, empty) = (links::links(node)?, Interface::default());
+    let (links, routes, empty) = (links::links(node)?, links::routes(node)?, Interface::default());
+    let (link_of, mut routes_of) = (links::by_name(&links), routes_by_link(&routes));
+    let delete = |kind: &str, object: String, link: &Link| {
+        node.run_ok(&Cmd::new("ip", [kind, "delete", &object, "dev", &link.name], SETTLE_TIMEOUT)).map(drop)
+    };
+    let mut existing = Vec::new();
     for (name, old_iface) in &old.by_name {
-        let new_iface = new.by_name.get(name).unwrap_or(&empty);
-        let Some(link) = links.iter().find(|link| link.is_named(name)) else { continue };
-        let delete = |kind: &str, object: String| {
-            node.run_ok(&Cmd::new("ip", [kind, "delete", &object, "dev", &link.name], SETTLE_TIMEOUT))
-                .map(drop)
-        };
-        let routes = |iface: &Interface| [iface.routes.concat(), iface.custom_routes(name)].concat();
-        for route in routes(old_iface).into_iter().filter(|route| route.destination.prefix_len() > 0) {
-            let is_desired = routes(new_iface).iter().any(|other| other.destination == route.destination);
-            if !is_desired
-                && links::routes(node)?
-                    .iter()
-                    .any(|live| live.destination == route.destination && live.link == link.name)
-            {
-                delete("route", route.destination.to_string())?;
+        let Some(&link) = link_of.get(name.as_str()) else { continue };
+        existing.push((name, old_iface, new.by_name.get(name).unwrap_or(&empty), link));
+    }
+    // All routes are deleted first, because the kernel drops routes together with an address.
+    for &(name, old_iface, new_iface, link) in &existing {
+        let Some(live) = routes_of.get_mut(link.name.as_str()) else { continue };
+        let [old_routes, new_routes] =
+            [old_iface, new_iface].map(|iface| [iface.routes.concat(), iface.custom_routes(name)].concat());
+        for destination in old_routes.iter().map(|route| route.destination) {
+            let is_kept = destination.prefix_len() == 0
+                || new_routes.iter().any(|route| route.destination == destination);
+            if !is_kept && let Some(index) = live.iter().position(|route| route.destination == destination) {
+                live.remove(index);
+                delete("route", destination.to_string(), link)?;
             }
         }
+    }
+    for (name, old_iface, new_iface, link) in existing {
         // Addresses are removed in reverse order, because removing the first address of a network also removes the
         // others.
         for address in link.addresses.iter().rev() {
@@ -122,11 +129,19 @@ fn remove_obsolete(node: &Node, old: &Interfaces, new: &Interfaces) -> anyhow::R
             let is_kept =
                 has_address(new_iface) || new.extra_addresses(without_alias(name)).contains(address);
             if (has_address(old_iface) || old.extra_addresses(name).contains(address)) && !is_kept {
-                delete("address", address.to_string())?;
+                delete("address", address.to_string(), link)?;
             }
         }
     }
     Ok(())
+}
+
+fn routes_by_link(routes: &[Route]) -> BTreeMap<&str, Vec<&Route>> {
+    let mut map: BTreeMap<&str, Vec<&Route>> = BTreeMap::new();
+    for route in routes {
+        map.entry(route.link.as_str()).or_default().push(route);
+    }
+    map
 }
 
 /// A difference between the kernel state and the interfaces file.
@@ -138,18 +153,24 @@ pub(super) struct Mismatch {
 /// Compares the kernel state with `file` and returns all mismatches.
 pub(super) fn mismatches(node: &Node, file: &Interfaces) -> anyhow::Result<Vec<Mismatch>> {
     let (links, routes) = (links::links(node)?, links::routes(node)?);
+    let (link_of, routes_of) = (links::by_name(&links), routes_by_link(&routes));
     let auto_interfaces =
         file.by_name.iter().filter(|(name, iface)| iface.is_auto && iface.kind(name) != Kind::Loopback);
     let mismatches_of = |(name, iface): (&String, &Interface)| {
         let name = name.clone();
-        let texts = differences(without_alias(&name), iface, &links, &routes);
+        let texts = differences(without_alias(&name), iface, &link_of, &routes_of);
         texts.into_iter().map(move |text| Mismatch { name: name.clone(), text: format!("{name} {text}") })
     };
     Ok(auto_interfaces.flat_map(mismatches_of).collect())
 }
 
-fn differences(name: &str, iface: &Interface, links: &[Link], routes: &[Route]) -> Vec<String> {
-    let find = |name: &str| links.iter().find(|link| link.is_named(name));
+fn differences(
+    name: &str,
+    iface: &Interface,
+    link_of: &BTreeMap<&str, &Link>,
+    routes_of: &BTreeMap<&str, Vec<&Route>>,
+) -> Vec<String> {
+    let find = |name: &str| link_of.get(name).copied();
     let Some(link) = find(name).filter(|link| link.is_up) else { return vec![DOWN.to_owned()] };
     let mut found = Vec::new();
     let is_attached = |member: &&str| {
@@ -170,7 +191,7 @@ fn differences(name: &str, iface: &Interface, links: &[Link], routes: &[Route]) 
     found.extend(iface.mtu().filter(|mtu| *mtu != link.mtu).map(|mtu| format!("did not get the MTU {mtu}")));
     let mode = iface.settings.get("bond-mode").filter(|mode| link.details["mode"] != mode.as_str());
     found.extend(mode.map(|mode| format!("did not get the mode {mode}")));
-    let link_routes = || routes.iter().filter(|route| route.link == link.name);
+    let link_routes = || routes_of.get(link.name.as_str()).into_iter().flatten();
     for gateway in iface.gateways.iter().flatten() {
         if !link_routes().any(|route| route.destination.prefix_len() == 0 && route.via == Some(*gateway)) {
             found.push(format!("did not get the gateway {gateway}"));

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use anyhow::{bail, ensure};
 use formats::interfaces::{Interface, Interfaces, Kind, Masters, vlan_parent_from_name, without_alias};
-use tools::links::Link;
+use tools::links::{self, Link};
 
 use super::desired::{DesiredInterface, State};
 use super::{addressing, dependencies, mtus, unmanaged};
@@ -64,9 +64,7 @@ pub(super) fn plan(
         addressing::take_over_member_addresses(&mut after, before, &masters, &iface.name, &desired, links)?;
     }
     addressing::assign_addresses(&mut after, before, &masters, &desired)?;
-    for iface in &absent {
-        remove(&mut after, before, &iface.name, &absent, links)?;
-    }
+    remove(&mut after, before, &absent, links)?;
     mtus::adjust(&mut after, before, &present, links)?;
     for iface in &present {
         enable_at_boot(&mut after, before, &iface.name, links)?;
@@ -112,25 +110,30 @@ fn attach_members(
     Ok(())
 }
 
-/// Removes an interface and its aliases. A NIC keeps an empty stanza.
+/// Removes the absent interfaces and their aliases. A NIC keeps an empty stanza.
 fn remove(
     file: &mut Interfaces,
     before: &Interfaces,
-    name: &str,
     absent: &[&DesiredInterface],
     links: &[Link],
 ) -> anyhow::Result<()> {
-    let Some(old_iface) = before.by_name.get(name) else { return Ok(()) };
-    let is_kept = |upper: &&String| !absent.iter().any(|removed| removed.name == **upper);
-    if let Some(upper) =
-        file.by_name.keys().filter(|upper| file.all_lower(upper).contains(&name)).find(is_kept)
-    {
-        bail!("{upper} is built on {name}: change or remove that interface too");
+    let names: BTreeSet<&str> = absent
+        .iter()
+        .map(|iface| iface.name.as_str())
+        .filter(|name| before.by_name.contains_key(*name))
+        .collect();
+    for upper in file.by_name.keys().filter(|upper| !names.contains(upper.as_str())) {
+        if let Some(name) = file.all_lower(upper).into_iter().find(|lower| names.contains(*lower)) {
+            bail!("{upper} is built on {name}: change or remove that interface too");
+        }
     }
-    file.by_name.retain(|key, _| key != name && without_alias(key) != name);
-    let is_virtual = links.iter().any(|link| link.is_named(name) && !link.is_nic() && !link.kind.is_empty());
-    if old_iface.kind(name) == Kind::Nic && !is_virtual && without_alias(name) == name {
-        file.entry(name);
+    file.by_name.retain(|key, _| !names.contains(key.as_str()) && !names.contains(without_alias(key)));
+    let link_of = links::by_name(links);
+    for name in names {
+        let is_virtual = link_of.get(name).is_some_and(|link| !link.is_nic() && !link.kind.is_empty());
+        if before.by_name[name].kind(name) == Kind::Nic && !is_virtual && without_alias(name) == name {
+            file.entry(name);
+        }
     }
     Ok(())
 }

@@ -1,6 +1,7 @@
 //! Safety checks for a network change: whether it removes something that the node depends on, and whether it may break
 //! the connection to the node.
 
+use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::time::Duration;
 
@@ -39,17 +40,7 @@ pub(super) fn ensure_safe(node: &Node, change: &Change, links: &[Link]) -> anyho
         }
     }
     let node_name = names::own_name(node)?;
-    for name in change.changed_names.iter().filter(|name| !change.after.by_name.contains_key(*name)) {
-        let is_guest_port = |link: &&Link| {
-            link.master.as_ref() == Some(name) && !change.before.all_lower(name).contains(&&*link.name)
-        };
-        if let Some(port) = links.iter().find(is_guest_port) {
-            bail!("{name} is in use by guest port {}: move that guest to another bridge first", port.name);
-        }
-        if let Some(guest) = guest_using_bridge(node, &node_name, name)? {
-            bail!("{guest} has a NIC on {name} and would no longer start: move it to another bridge first");
-        }
-    }
+    ensure_guests_unaffected(node, &node_name, change, links)?;
     for name in &change.changed_names {
         for member in plan::new_members(&change.after, &change.before, name) {
             let master =
@@ -154,17 +145,43 @@ fn has_ipv4_address(file: &Interfaces, name: &str, links: &[Link]) -> bool {
     stack_links.flat_map(|link| &link.addresses).any(|address| address.addr().is_ipv4())
 }
 
-/// Returns a guest on this node that uses the bridge, whether or not it is running.
-fn guest_using_bridge(node: &Node, node_name: &str, bridge: &str) -> anyhow::Result<Option<String>> {
+/// Refuses to remove a bridge that a guest on this node uses, whether or not the guest is running.
+fn ensure_guests_unaffected(
+    node: &Node,
+    node_name: &str,
+    change: &Change,
+    links: &[Link],
+) -> anyhow::Result<()> {
+    let removed: BTreeSet<&str> = change
+        .changed_names
+        .iter()
+        .map(String::as_str)
+        .filter(|name| !change.after.by_name.contains_key(*name))
+        .collect();
+    if removed.is_empty() {
+        return Ok(());
+    }
+    for port in links {
+        let Some(name) = port.master.as_deref().filter(|master| removed.contains(*master)) else { continue };
+        ensure!(
+            change.before.all_lower(name).contains(&port.name.as_str()),
+            "{name} is in use by guest port {}: move that guest to another bridge first",
+            port.name
+        );
+    }
     for kind in [guests::Kind::Qemu, guests::Kind::Lxc] {
         let files = node.pmxcfs().list(&format!("/etc/pve/nodes/{node_name}/{}", kind.directory()))?;
         for vmid in files.iter().filter_map(|file| file.strip_suffix(".conf")?.parse().ok()) {
-            if guests::config(node, node_name, kind, vmid)?.bridges.iter().any(|used| used == bridge) {
-                return Ok(Some(format!("{} {vmid}", kind.label())));
+            let config = guests::config(node, node_name, kind, vmid)?;
+            if let Some(name) = config.bridges.iter().find(|used| removed.contains(used.as_str())) {
+                bail!(
+                    "{} {vmid} has a NIC on {name} and would no longer start: move it to another bridge first",
+                    kind.label()
+                );
             }
         }
     }
-    Ok(None)
+    Ok(())
 }
 
 /// Refuses a change that would take the node off a network that it needs for migration, replication, Ceph OSDs or a

@@ -26,6 +26,9 @@ pub(super) fn without_unmanaged(
             bail!("{name} is called {configured_name} in this node's interfaces file: use that name instead");
         }
     }
+    if desired.state == State::Absent {
+        return Ok(desired.clone());
+    }
     let (name, mut desired) = (&desired.name, desired.clone());
     let (empty, link) = (Interface::default(), find(name));
     let iface = file.by_name.get(name).unwrap_or(&empty);
@@ -33,7 +36,6 @@ pub(super) fn without_unmanaged(
     let is_created_by_commands =
         file.by_name.contains_key(name) && iface.kind(name) == Kind::Nic && *iface != empty;
     let reason = match kind {
-        _ if desired.state == State::Absent => return Ok(desired),
         _ if iface.is_ovs() => "is managed by Open vSwitch",
         _ if has_pattern(iface) => "specifies its ports with a pattern",
         "bridge" | "bond" if is_created_by_commands => "is created by custom lines in the interfaces file",

@@ -1,6 +1,8 @@
 //! Edits selected interfaces in the text of an interfaces file. Lines that do not need to change keep their content and
 //! position.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use anyhow::{bail, ensure};
 
 use super::lines::{self, Line, LineKind};
@@ -21,13 +23,14 @@ pub fn edit(text: &str, after: &Interfaces, names: &[String]) -> anyhow::Result<
         );
     }
     let (before, empty) = (Interfaces::from_lines(&lines), Interface::default());
-    let texts = lines.iter().map(|line| line.raw.to_owned()).collect();
-    let mut draft = Draft { lines: &lines, texts, insertions: vec![String::new(); lines.len()] };
-    names.iter().filter(|name| !after.by_name.contains_key(*name)).for_each(|name| draft.remove(name));
+    let selected: BTreeSet<&str> = names.iter().map(String::as_str).collect();
+    let mut draft = Draft::new(&lines);
+    draft.remove_from_auto(|name| {
+        selected.contains(name) && !after.by_name.get(name).is_some_and(|interface| interface.is_auto)
+    });
+    draft.remove_stanzas(|name| selected.contains(name) && !after.by_name.contains_key(name));
     let mut added = String::new();
-    for name in
-        after.sorted_names().into_iter().filter(|name| names.iter().any(|candidate| candidate == name))
-    {
+    for name in after.sorted_names().into_iter().filter(|name| selected.contains(*name)) {
         let (old, new) = (before.by_name.get(name).unwrap_or(&empty), &after.by_name[name]);
         if draft.find(name, |kind| *kind == LineKind::Header).is_empty() {
             let mut stanzas = String::new();
@@ -48,7 +51,7 @@ pub fn edit(text: &str, after: &Interfaces, names: &[String]) -> anyhow::Result<
     };
     let reparsed = Interfaces::parse(&edited)?;
     for name in before.by_name.keys().chain(reparsed.by_name.keys()).chain(names) {
-        let expected = if names.contains(name) { after } else { &before };
+        let expected = if selected.contains(name.as_str()) { after } else { &before };
         let [expected, actual] = [expected, &reparsed].map(|file| file.by_name.get(name).map(sorted));
         ensure!(
             expected == actual,
@@ -71,13 +74,26 @@ fn sorted(interface: &Interface) -> Interface {
 
 struct Draft<'a> {
     lines: &'a [Line<'a>],
+    /// The indices of the lines in each interface's stanzas.
+    indices: BTreeMap<&'a str, Vec<usize>>,
     /// The new text of each line, which is empty if the line is removed.
     texts: Vec<String>,
     /// The text to insert after each line.
     insertions: Vec<String>,
 }
 
-impl Draft<'_> {
+impl<'a> Draft<'a> {
+    fn new(lines: &'a [Line<'a>]) -> Self {
+        let mut indices: BTreeMap<&str, Vec<usize>> = BTreeMap::new();
+        for (index, line) in lines.iter().enumerate() {
+            if let Some(stanza) = &line.stanza {
+                indices.entry(stanza.name.as_str()).or_default().push(index);
+            }
+        }
+        let texts = lines.iter().map(|line| line.raw.to_owned()).collect();
+        Self { lines, indices, texts, insertions: vec![String::new(); lines.len()] }
+    }
+
     fn text(&self) -> String {
         let mut text = String::new();
         for piece in self.texts.iter().zip(&self.insertions).flat_map(|(line, insertion)| [line, insertion]) {
@@ -89,11 +105,15 @@ impl Draft<'_> {
         text
     }
 
-    fn remove(&mut self, name: &str) {
-        self.remove_from_auto(name);
-        self.find(name, |kind| *kind == LineKind::Header)
-            .into_iter()
-            .for_each(|header| self.remove_stanza(header));
+    /// Removes the stanzas of the interfaces that `is_removed` selects.
+    fn remove_stanzas(&mut self, is_removed: impl Fn(&str) -> bool) {
+        let lines = self.lines;
+        // Going backwards, the search for the line above a stanza never passes the stanzas that are already removed.
+        for (index, line) in lines.iter().enumerate().rev() {
+            if line.stanza.as_ref().is_some_and(|stanza| stanza.header == index && is_removed(&stanza.name)) {
+                self.remove_stanza(index);
+            }
+        }
     }
 
     /// Removes a stanza together with the empty line above it.
@@ -103,13 +123,14 @@ impl Draft<'_> {
         above.into_iter().filter(|text| text.trim().is_empty()).for_each(String::clear);
     }
 
-    /// Removes an interface name from the `auto` lines.
-    fn remove_from_auto(&mut self, name: &str) {
+    /// Removes the names that `is_removed` selects from the `auto` lines.
+    fn remove_from_auto(&mut self, is_removed: impl Fn(&str) -> bool) {
         let auto_lines =
             self.texts.iter_mut().zip(self.lines).filter(|(_, line)| line.kind == LineKind::Auto);
-        for (text, _) in auto_lines.filter(|(_, line)| line.tokens()[1..].contains(&name)) {
+        for (text, _) in auto_lines.filter(|(_, line)| line.tokens()[1..].iter().any(|name| is_removed(name)))
+        {
             let remaining: Vec<&str> =
-                text.split_whitespace().filter(|token| ![name, "\\"].contains(token)).collect();
+                text.split_whitespace().filter(|token| *token != "\\" && !is_removed(token)).collect();
             let has_more = remaining.get(1).is_some_and(|token| !token.starts_with('#'));
             *text = if has_more { remaining.join(" ") + "\n" } else { String::new() };
         }
@@ -172,10 +193,8 @@ impl Draft<'_> {
             }
         }
         self.insertions[last].push_str(&new_stanzas);
-        match (old.is_auto, new.is_auto) {
-            (false, true) => self.texts[headers[0]].insert_str(0, &format!("auto {name}\n")),
-            (true, false) => self.remove_from_auto(name),
-            _ => {}
+        if new.is_auto && !old.is_auto {
+            self.texts[headers[0]].insert_str(0, &format!("auto {name}\n"));
         }
         Ok(())
     }
@@ -263,11 +282,8 @@ impl Draft<'_> {
 
     /// Returns the indices of the interface's lines whose kind satisfies `predicate`.
     fn find(&self, name: &str, predicate: impl Fn(&LineKind) -> bool) -> Vec<usize> {
-        let belongs_to_interface =
-            |line: &Line<'_>| line.stanza.as_ref().is_some_and(|stanza| stanza.name == name);
-        (0..self.lines.len())
-            .filter(|index| belongs_to_interface(&self.lines[*index]) && predicate(&self.lines[*index].kind))
-            .collect()
+        let indices = self.indices.get(name).into_iter().flatten().copied();
+        indices.filter(|index| predicate(&self.lines[*index].kind)).collect()
     }
 
     /// Returns the header line of the stanza that holds, or would hold, the addresses of a family.
