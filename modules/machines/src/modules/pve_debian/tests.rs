@@ -2,7 +2,7 @@
 
 use ansible_module::Invocation;
 use fake::fixtures::{assert_unchanged, state, with_check_mode};
-use fake::harness::{fields, invocation, run_module};
+use fake::harness::{fields, invocation, read_tree, run_module};
 use fake::{Fake, Machine};
 use host::Output;
 use serde_json::{Map, Value, json};
@@ -25,7 +25,7 @@ fn add_kernel(machine: &Machine, version: &str) {
     let menu = std::fs::read_to_string(machine.path("/boot/grub/grub.cfg")).unwrap_or_default();
     machine.write(
         "/boot/grub/grub.cfg",
-        format!("{menu}menuentry 'L' $menuentry_id_option 'gnulinux-{version}-advanced-U' {{\n}}\n"),
+        format!("{menu}menuentry 'L' $menuentry_id_option 'gnulinux-{version}-advanced-U' {{\n\tlinux /boot/vmlinuz-{version}\n}}\n"),
     );
     machine.write(&format!("/boot/vmlinuz-{version}"), "");
 }
@@ -156,6 +156,30 @@ fn kernel_that_fails_to_boot_or_leaves_the_host_unreachable_is_reported_and_retr
         assert!(call(&fake)["msg"].to_string().contains(reason));
         assert_requests_reboot(&fake);
     }
+}
+
+#[test]
+fn grub_falls_back_to_the_debian_kernel_despite_custom_menu_entries() {
+    let fake = debian_host();
+    let custom = "if [ -e /rescue ]; then\n  menuentry 'Rescue' {\n    linux /rescue\n  }\nfi\n";
+    let menu = fake.machine().read("/boot/grub/grub.cfg");
+    fake.write("/boot/grub/grub.cfg", format!("{custom}{menu}"));
+    assert_requests_reboot(&fake);
+    let calls = fake.calls();
+    let fallback: usize =
+        calls.iter().find_map(|line| line.split_once(" fallback=")?.1.parse().ok()).unwrap();
+    // update-grub would put the output of these scripts in front of the existing entries.
+    let scripts = || read_tree(&fake.path("/etc/grub.d"));
+    let mut menu = String::from_iter(scripts().into_values().map(|text| String::from_utf8(text).unwrap()));
+    menu.push_str(&fake.machine().read("/boot/grub/grub.cfg"));
+    let entry = menu.split("menuentry '").nth(fallback + 1).unwrap();
+    assert!(entry.contains(&format!("linux /boot/vmlinuz-{DEBIAN}\n")), "{entry}");
+
+    for _ in 0..2 {
+        boot(&fake, PROXMOX);
+        call(&fake);
+    }
+    assert!(scripts().is_empty());
 }
 
 fn call_confirm(fake: &Fake) -> Map<String, Value> {
