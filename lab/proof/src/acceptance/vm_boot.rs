@@ -135,6 +135,7 @@ impl<'a> RentedServer<'a> {
             &format!("test -e /sys/class/net/vmbr0/brif/{port}"),
             &format!("test $(hostname) = {} && hostname -i | grep -qv ^127", Server::node()),
             &format!("grep -qx 'nameserver {}' /etc/resolv.conf", LINKS[0].gateway()),
+            "test ! -e /etc/grub.d/000_sddc_pve",
             "! ls /boot/*amd64 && ! grep 'panic=\\|amd64' /boot/grub/grub.cfg && ! grub-editenv list | grep '=.'",
             "! pgrep 'dhcpcd|systemd-network|NetworkManager' && ! ls /etc/systemd/system/sddc-pve-undo*",
             "dpkg-query --show grub-common | grep -q pmx1",
@@ -205,6 +206,13 @@ fn uefi(ctx: &ScenarioContext<'_>) -> Result<()> {
 fn bios(ctx: &ScenarioContext<'_>) -> Result<()> {
     let server = RentedServer::boot(ctx, ServerKind::NetworkManager)?;
     let (image, initramfs) = (format!("/boot/vmlinuz-{KERNEL}"), format!("/boot/initrd.img-{KERNEL}"));
+    // These entries precede the kernels, and only GRUB itself can count them.
+    server.run_commands(&[
+        "printf 'menuentry %s {\\nhalt\\n}\\n' one two three >/boot/grub/own.cfg",
+        "printf '#!/bin/sh\\necho source /boot/grub/own.cfg\\n' >/etc/grub.d/09_own && chmod +x /etc/grub.d/09_own",
+        // Without this, the first of them would be the default once the installation is complete.
+        "echo 'GRUB_DEFAULT=3' >/etc/default/grub.d/own.cfg",
+    ])?;
     server.break_kernel_with(&format!("cp {image} {initramfs} /root; truncate --size=0 {image}"))?;
     server.assert_rolls_back("no-kernel", "failed to boot", false)?;
     server.assert_console_shows("premature end of file")?;

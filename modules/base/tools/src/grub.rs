@@ -12,11 +12,16 @@ use super::packages;
 /// The remedy for an [`install_device_problem`].
 pub const INSTALL_DEVICE_REMEDY: &str = "select the disks with dpkg-reconfigure grub-pc";
 
-const MENU: &str = "/boot/grub/grub.cfg";
+/// The boot menu, which update-grub generates.
+pub const MENU: &str = "/boot/grub/grub.cfg";
 /// GRUB's environment block, which it loads before it shows the menu.
 const ENV_BLOCK: &str = "/boot/grub/grubenv";
 /// Our drop-in, which is read after /etc/default/grub and after all other drop-ins.
-const DROP_IN: &str = "/etc/default/grub.d/zz-sddc-pve.cfg";
+pub const DROP_IN: &str = "/etc/default/grub.d/zz-sddc-pve.cfg";
+/// Our script for update-grub, which runs before all others and therefore provides the first entry of the menu.
+pub const FALLBACK_SCRIPT: &str = "/etc/grub.d/000_sddc_pve";
+/// The start of the entry that [`FALLBACK_SCRIPT`] provides.
+const FALLBACK_ENTRY: &str = "menuentry 'Fallback: ";
 /// Timeout for GRUB's tools. It is long because update-grub scans every disk.
 const TIMEOUT: Duration = Duration::from_secs(600);
 
@@ -48,13 +53,15 @@ fn required_entry(node: &Node, version: &str) -> anyhow::Result<String> {
     entry(node, version)?.with_context(|| format!("{MENU} has no entry for kernel {version}"))
 }
 
-/// Makes this kernel the default, whichever others are installed, and makes every kernel reboot after a panic. `None`
-/// restores GRUB's own choice.
+/// Makes this kernel the default and the first entry of the menu, whichever others are installed, and makes every
+/// kernel reboot after a panic. `None` restores GRUB's own choice.
 pub fn set_default_kernel(node: &Node, version: Option<&str>) -> anyhow::Result<()> {
     match version {
         Some(version) => {
             let entry = required_entry(node, version)?;
-            // The submenu is disabled because GRUB cannot fall back to an entry inside one.
+            let script = fallback_script(&node.read(MENU)?.unwrap_or_default(), version)
+                .with_context(|| format!("cannot parse the entry for kernel {version} in {MENU}"))?;
+            // The submenu is disabled so that the ID alone selects an entry.
             let text = format!(
                 "# Written by sddc.pve, until Proxmox VE is installed.\nGRUB_DEFAULT='{}'\nGRUB_DISABLE_SUBMENU=y\n\
                  GRUB_CMDLINE_LINUX=\"$GRUB_CMDLINE_LINUX panic=30\"\n",
@@ -62,8 +69,13 @@ pub fn set_default_kernel(node: &Node, version: Option<&str>) -> anyhow::Result<
             );
             node.create_public_dir("/etc/default/grub.d")?;
             node.write(DROP_IN, text.as_bytes(), FileMode::Public)?;
+            node.create_public_dir("/etc/grub.d")?;
+            node.write(FALLBACK_SCRIPT, script.as_bytes(), FileMode::Executable)?;
         }
-        None => drop(node.remove(DROP_IN)?),
+        None => {
+            node.remove(FALLBACK_SCRIPT)?;
+            node.remove(DROP_IN)?;
+        }
     }
     node.run_ok(&Cmd::new("update-grub", [""; 0], TIMEOUT)).map(drop)
 }
@@ -71,20 +83,29 @@ pub fn set_default_kernel(node: &Node, version: Option<&str>) -> anyhow::Result<
 /// Selects this kernel for the next boot only. If it cannot be loaded, GRUB boots the `known_good` kernel. Without a
 /// fallback, GRUB would wait forever for a key press.
 pub fn boot_once(node: &Node, version: &str, known_good: &str) -> anyhow::Result<()> {
-    let mut variables = vec![format!("next_entry={}", required_entry(node, version)?)];
-    variables.extend(
-        entry_position(&node.read(MENU)?.unwrap_or_default(), known_good)
-            .map(|number| format!("fallback={number}")),
-    );
-    edit_env(node, "set", variables)
+    // Release 1.1.0 did not add the entry, and may have begun the installation.
+    if !node.read(MENU)?.unwrap_or_default().contains(FALLBACK_ENTRY) {
+        set_default_kernel(node, Some(known_good))?;
+    }
+    let next_entry = format!("next_entry={}", required_entry(node, version)?);
+    edit_env(node, "set", vec![next_entry, "fallback=0".to_owned()])
 }
 
-/// Returns the position of a kernel's entry in the top-level menu. `fallback` does not accept an ID
-/// (`grub-core/normal/menu.c`).
-fn entry_position(menu: &str, version: &str) -> Option<usize> {
-    let mut top_level_entries =
-        menu.lines().filter(|line| line.starts_with("menuentry ") || line.starts_with("submenu "));
-    top_level_entries.position(|line| line.contains(&format!("'gnulinux-{version}-advanced-")))
+/// Returns a script that prints a copy of a kernel's entry. `fallback` accepts only a position in the menu
+/// (`grub-core/normal/menu.c`). The position of the original is not known until the boot, because custom entries may be
+/// conditional or come from other files.
+fn fallback_script(menu: &str, version: &str) -> Option<String> {
+    let id = format!("$menuentry_id_option 'gnulinux-{version}-advanced-");
+    let mut lines = menu.lines().skip_while(|line| !line.contains(&id));
+    let (heading, _) = lines.next()?.split_once(&id)?;
+    let title_and_options = heading.trim_start().strip_prefix("menuentry '")?;
+    let body: String = lines.take_while(|line| line.trim() != "}").flat_map(|line| [line, "\n"]).collect();
+    // Without the drop-in, the first entry would be the default. The copy must not outlive its kernel either.
+    Some(format!(
+        "#!/bin/sh\n# Written by sddc.pve, until Proxmox VE is installed.\n\
+         [ -e {DROP_IN} ] && [ -e /boot/vmlinuz-{version} ] || exit 0\n\
+         cat <<'END'\n{FALLBACK_ENTRY}{title_and_options}{{\n{body}}}\nEND\n"
+    ))
 }
 
 /// Reverts [`boot_once`]. GRUB clears the selection automatically, except on storage that it cannot write to: RAID,
@@ -166,9 +187,8 @@ mod tests {
         );
         assert_eq!(find_entry(&menu, "6.1.0-40-amd64").unwrap(), "gnulinux-6.1.0-40-amd64-advanced-U");
         assert_eq!(find_entry(&menu, "6.17.2"), None);
-        assert_eq!(
-            [entry_position(&menu, "6.1.0-40-amd64"), entry_position(&menu, "6.17.2-1-pve")],
-            [Some(2), None]
-        );
+        let script = fallback_script(&menu, "6.17.2-1-pve").unwrap();
+        let copy = "\nmenuentry 'Fallback: Debian, with Linux 6.17.2-1-pve' --class os {\n}\nEND\n";
+        assert!(script.ends_with(copy), "{script}");
     }
 }
