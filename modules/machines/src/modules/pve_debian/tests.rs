@@ -288,6 +288,17 @@ fn pinning_a_nic_name_does_not_override_a_custom_link_file() {
 }
 
 #[test]
+fn kernel_names_of_several_nics_are_pinned_with_a_warning() {
+    let fake = debian_host().with_network(&format!("{NETWORK}iface eth0\niface eth1\n"));
+    let warnings = call(&fake)["warnings"].to_string();
+    assert!(warnings.contains("eth0 is named by the kernel"), "{warnings}");
+    for name in ["eth0", "eth1"] {
+        let pin = fake.node().read(&format!("/etc/systemd/network/50-sddc-pve-{name}.link")).unwrap();
+        assert!(pin.is_some_and(|text| text.ends_with(&format!("Name={name}\n"))), "{name} is not pinned");
+    }
+}
+
+#[test]
 fn later_kernels_do_not_pull_in_a_second_boot_loader() {
     for (loader, is_pinned) in [("grub-cloud-amd64", true), ("grub-efi-amd64", false)] {
         let fake = debian_host();
