@@ -22,8 +22,18 @@ const LINK_DIRS: [&str; 4] = [
 pub struct UnpinnedNics {
     /// The NICs that can be pinned.
     pub pinnable: Vec<Link>,
-    /// One message for each NIC that cannot be pinned, with the reason.
+    /// The NICs with a name such as `eth0` on a host with several NICs. Pinning such a name has no effect if the kernel
+    /// has already given it to another NIC (systemd.link(5)).
+    pub kernel_named: Vec<Link>,
+    /// One message for each NIC that may not keep its name, with the reason.
     pub problems: Vec<String>,
+}
+
+impl UnpinnedNics {
+    /// Returns every NIC that a link file can identify, even if its name is not certain to be free.
+    pub fn identifiable(self) -> Vec<Link> {
+        [self.pinnable, self.kernel_named].concat()
+    }
 }
 
 /// Inspects each NIC and the link file that udev applied to it.
@@ -45,17 +55,16 @@ pub fn inspect(node: &Node) -> anyhow::Result<UnpinnedNics> {
         // The value 1 means that the address is generated randomly at each boot (sysfs-class-net).
         let is_random = attribute(node, name, "addr_assign_type")? == "1";
         let reason = match () {
-            // Such a name cannot be pinned, because the kernel may already have given it to another NIC
-            // (systemd.link(5)).
-            () if has_kernel_name && all_nics.len() > 1 => {
-                "is named by the kernel, in the order in which it detects the NICs"
-            }
             () if is_random => "gets a different MAC address at each boot",
             () if all_nics
                 .iter()
                 .any(|other| other.name != *name && other.permanent_mac == nic.permanent_mac) =>
             {
                 "shares its MAC address with another NIC"
+            }
+            () if has_kernel_name && all_nics.len() > 1 => {
+                nics.kernel_named.push(nic.clone());
+                "is named by the kernel, in the order in which it detects the NICs"
             }
             () => {
                 nics.pinnable.push(nic.clone());
@@ -69,17 +78,22 @@ pub fn inspect(node: &Node) -> anyhow::Result<UnpinnedNics> {
     Ok(nics)
 }
 
-/// Pins every NIC that can be pinned, and returns their names. The link files are copied into the initramfs of a new
-/// kernel.
+/// Pins every NIC that can be pinned, and returns their names.
 pub fn pin(node: &Node) -> anyhow::Result<Vec<String>> {
     let nics = inspect(node)?.pinnable;
+    write_link_files(node, &nics)?;
+    Ok(nics.into_iter().map(|nic| nic.name).collect())
+}
+
+/// Writes a link file for each of these NICs. The files are copied into the initramfs of a new kernel.
+pub fn write_link_files(node: &Node, nics: &[Link]) -> anyhow::Result<()> {
     node.create_public_dir("/etc/systemd/network")?;
-    for nic in &nics {
+    for nic in nics {
         let (path, text) = nic.pin_file();
         node.remove_temp_files(&path)?;
         node.write(&path, text.as_bytes(), FileMode::Public)?;
     }
-    Ok(nics.into_iter().map(|nic| nic.name).collect())
+    Ok(())
 }
 
 fn attribute(node: &Node, name: &str, file_name: &str) -> anyhow::Result<String> {

@@ -91,7 +91,7 @@ pub const CHECKS: &[Check<CheckFn>] = &[
     ),
     Check::warning(
         "debian-cards",
-        "The name of each NIC in use can be pinned.",
+        "Each NIC in use is certain to keep its name.",
         "Pin the NIC's name with a `.link` file, or check its network after the installation.",
         check_nic_names,
     ),

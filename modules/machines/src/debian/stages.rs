@@ -117,7 +117,8 @@ impl Request {
         record.save(run.node)?;
         step(run, "name the node", |node, _| HostName::find(node, self)?.apply(node, &self.cluster_name))?;
         step(run, "keep the cards' names and Debian's kernel for every boot", |node, _| {
-            nic_names::pin(node)?;
+            // A name such as `eth0` may have come from cloud-init or netplan, which no longer manage the network.
+            nic_names::write_link_files(node, &nic_names::inspect(node)?.identifiable())?;
             grub::set_default_kernel(node, Some(&super::running_kernel(node)?))
         })?;
         step(run, "set up the way back", |node, _| boot::start_rollback_unit(node, record))
