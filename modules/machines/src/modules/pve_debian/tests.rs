@@ -322,6 +322,24 @@ fn check_mode_shows_the_bridge_and_changes_nothing() {
 }
 
 #[test]
+fn preview_mentions_every_file_that_the_first_stage_writes() {
+    let fake = debian_host();
+    let predicted = run_module(run, &fake.node(), &with_check_mode(arguments(), true)).unwrap();
+    let (preview, before) = (format!("{:?}", predicted.diff), state(&fake));
+    assert_requests_reboot(&fake);
+    let root = fake.path("/");
+    let after = state(&fake);
+    let changed = after.iter().filter(|(path, text)| before.get(*path) != Some(*text));
+    let mut paths =
+        Vec::from_iter(changed.map(|(path, _)| format!("/{}", path.strip_prefix(&root).unwrap().display())));
+    paths.retain(|path| path.starts_with("/etc/") && !path.starts_with("/etc/systemd/system/"));
+    assert!(paths.contains(&GRUB_DEFAULTS.to_owned()), "{paths:?}");
+    paths.retain(|path| !preview.contains(path.as_str()) && path != "/etc/logrotate.d/sddc-pve");
+    assert_eq!(paths, [""; 0], "{preview}");
+    assert!(preview.contains("/boot/grub/grub.cfg") && preview.contains("Name=eno1"), "{preview}");
+}
+
+#[test]
 fn installation_that_cannot_succeed_is_refused_before_any_change() {
     type SetUp = fn(&Fake);
     let cases: [(SetUp, &str); 21] = [
