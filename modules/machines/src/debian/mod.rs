@@ -6,6 +6,7 @@ pub mod boot;
 pub mod checks;
 mod conversion;
 mod name;
+pub mod preview;
 mod record;
 mod sources;
 mod stages;

@@ -13,6 +13,9 @@ use tools::{cloud_init, links, names};
 use super::Request;
 
 const HOSTS: &str = "/etc/hosts";
+const HOSTNAME: &str = "/etc/hostname";
+/// The marker file that disables cloud-init.
+pub(super) const CLOUD_INIT_DISABLED: &str = "/etc/cloud/cloud-init.disabled";
 
 /// The node's host name and the address that it resolves to.
 #[derive(Debug)]
@@ -49,11 +52,18 @@ impl HostName {
         // cloud-init would rewrite both files at the next boot, regardless of the settings in /etc/cloud. Disabling it
         // keeps what it has already configured.
         if cloud_init::read(node)?.is_some() {
-            node.write("/etc/cloud/cloud-init.disabled", b"", FileMode::Public)?;
+            node.write(CLOUD_INIT_DISABLED, b"", FileMode::Public)?;
         }
-        node.rewrite(HOSTS, self.hosts(&node.read(HOSTS)?.unwrap_or_default(), cluster).as_bytes())?;
-        node.write("/etc/hostname", format!("{}\n", self.short).as_bytes(), FileMode::Public)?;
+        let [(_, hosts), (_, hostname)] = self.files(node, cluster)?;
+        node.rewrite(HOSTS, hosts.as_bytes())?;
+        node.write(HOSTNAME, hostname.as_bytes(), FileMode::Public)?;
         node.run_ok(&Cmd::new("hostname", [&self.short], Duration::from_secs(10))).map(drop)
+    }
+
+    /// Returns the path and the new content of /etc/hosts and of /etc/hostname.
+    pub(super) fn files(&self, node: &Node, cluster: &str) -> anyhow::Result<[(String, String); 2]> {
+        let hosts = self.hosts(&node.read(HOSTS)?.unwrap_or_default(), cluster);
+        Ok([(HOSTS.to_owned(), hosts), (HOSTNAME.to_owned(), format!("{}\n", self.short))])
     }
 
     fn hosts(&self, text: &str, cluster: &str) -> String {

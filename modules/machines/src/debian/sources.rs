@@ -102,6 +102,18 @@ pub(super) fn keep_boot_loader(node: &Node) -> anyhow::Result<()> {
     node.write(PIN, text.as_bytes(), FileMode::Public).map(drop)
 }
 
+/// Describes the files that are added for APT, with one line for each.
+pub(super) fn side_effects(node: &Node, request: &Request) -> anyhow::Result<Vec<String>> {
+    let mut lines = Vec::new();
+    if let Some(Repository { uri, key_path, .. }) = Repository::if_missing(node, request)? {
+        lines.push(format!("{FILE}, {key_path}: the package source {uri} and its signing key"));
+    }
+    if packages::versions(node, &LOADERS)?.is_empty() {
+        lines.push(format!("{PIN}: prevents a second boot loader from being installed"));
+    }
+    Ok(lines)
+}
+
 /// The Proxmox package repository to add to a host.
 pub(super) struct Repository {
     release: &'static Release,

@@ -9,12 +9,13 @@ use formats::interfaces::FILE;
 use host::Node;
 use module_support::comma_list;
 use module_support::session::Session;
+use module_support::shared_spec::SIDE_EFFECTS;
 use operation::Operation;
 use preparation::prepare;
 use tools::names;
 
 use crate::debian::checks::{CHECKS, Subject};
-use crate::debian::{self, Request, Stage, Usage, boot};
+use crate::debian::{self, Request, Stage, Usage, boot, preview};
 use spec::Args;
 
 /// The specification and entry point of `pve_debian`.
@@ -73,6 +74,8 @@ fn install(node: &Node, check_mode: bool, args: Args) -> Result<Outcome, Failure
         report = run_checks(&mut session, &args, check_mode)?;
     }
     let msg = if check_mode {
+        let side_effects = preview::side_effects(node, &request, stage.unwrap_or(Stage::Done))?;
+        report = report.diff(Diff::text(SIDE_EFFECTS, "", side_effects));
         "Proxmox VE would be installed, with at most two reboots"
     } else {
         if stage == Some(Stage::Cleanup) {
@@ -109,15 +112,22 @@ fn run_checks(session: &mut Session<'_>, args: &Args, check_mode: bool) -> Resul
             .refusal("cannot install Proxmox VE on this host", &problems)
             .with("checks", checks));
     }
-    let report = Outcome::changed("")
+    let mut report = Outcome::changed("")
         .with("checks", checks)
         .with("services", usage.services())
         .with("data", &usage.data);
     if !check_mode {
         return Ok(report);
     }
-    let before = session.node.read(FILE)?.unwrap_or_default();
-    Ok(report.diff(Diff::text(FILE, before, subject.network()?)))
+    let mut files = preview::files(session.node, &request)?;
+    files.push((FILE.to_owned(), subject.network()?));
+    for (path, after) in files {
+        let before = session.node.read(&path)?.unwrap_or_default();
+        if before != after {
+            report = report.diff(Diff::text(&path, before, after));
+        }
+    }
+    Ok(report)
 }
 
 #[cfg(test)]

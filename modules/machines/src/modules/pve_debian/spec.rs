@@ -78,7 +78,10 @@ const UNTIL_INSTALLED: &str = "until Proxmox VE is installed";
 const TABLE: Spec = Spec {
     options: Args::OPTIONS,
     supports_check_mode: true,
-    check_mode_details: &["Runs all checks and shows the final content of C(/etc/network/interfaces)."],
+    check_mode_details: &[
+        "Runs all checks. Shows the final content of C(/etc/network/interfaces), the host name and the pinned NIC \
+         names, and lists the changes to APT's sources and to GRUB's menu.",
+    ],
     supports_diff: true,
     examples: EXAMPLES,
     returns: &[
