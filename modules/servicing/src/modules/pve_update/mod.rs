@@ -159,6 +159,44 @@ mod tests {
     }
 
     #[test]
+    fn copy_of_grub_that_the_update_leaves_behind_is_reported_until_it_is_replaced_or_has_booted() {
+        const TWIN: &str = "/boot/efi2/EFI/debian/grubx64.efi";
+        const MAINTAINED: [&str; 2] = ["/boot/grub/x86_64-efi/core.efi", "/boot/efi/EFI/debian/grubx64.efi"];
+        let fake = member();
+        fake.write("/sys/firmware/efi/fw_platform_size", "64");
+        MAINTAINED.into_iter().chain([TWIN]).for_each(|path| fake.write(path, "grub_mod_init 1"));
+        fake.on(|machine, cmd| {
+            let line = cmd.line();
+            if line.contains("--yes") && line.ends_with("dist-upgrade") {
+                MAINTAINED.into_iter().for_each(|path| machine.write(path, "grub_mod_init 2"));
+            }
+            let stdout = match cmd.program.as_str() {
+                "lsblk" => r#"{"blockdevices": [{"path": "/dev/sdb1", "parttype": "0xef", "fstype": "vfat", "mountpoints": ["/boot/efi2"]}]}"#,
+                "env" if line.contains("--simulate") && !machine.path("/updated").exists() => {
+                    "Inst grub-efi-amd64 [2.12-8] (2.12-9 P [amd64])\n"
+                }
+                _ => return None,
+            };
+            Some(Ok(Output { code: Some(0), stdout: stdout.to_owned(), stderr: String::new() }))
+        });
+        let preview = call(&fake, "looked");
+        assert!(
+            preview.get("warnings").is_some_and(|warnings| warnings.to_string().contains(TWIN)),
+            "{preview:?}"
+        );
+        let problems = || call(&fake, "present")["boot_problems"].to_string();
+        // The first call installs the update, and the second finds nothing to install.
+        assert!(problems().contains(TWIN));
+        assert!(problems().contains(TWIN));
+        // The boot time is in the year 2100.
+        fake.write("/proc/stat", "btime 4102444800\n");
+        assert_eq!(problems(), "[]");
+        fake.write("/proc/stat", "btime 1\n");
+        fake.write(TWIN, "grub_mod_init 2");
+        assert_eq!(problems(), "[]");
+    }
+
+    #[test]
     fn former_state_settled_is_an_alias_of_idle() {
         assert_eq!(call(&member(), "settled")["msg"], "HA and Ceph are idle");
     }
