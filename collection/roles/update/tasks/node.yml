@@ -23,13 +23,26 @@
   when: __pve_name == __pve_updating
   any_errors_fatal: true
 
-- name: Reboot the node
-  ansible.builtin.include_tasks: reboot.yml
-  vars:
-    __pve_reboot_ignored: "{{ __pve_update_plan.ignore[__pve_name].reboot }}"
+- name: Reboot the node if it needs a reboot and can boot
   when:
     - __pve_reboot_reasons | length > 0
     - __pve_updating in __pve_update_plan.may_reboot
+  block:
+    - name: Check that no EFI partition has an outdated copy of GRUB
+      ansible.builtin.assert:
+        that: __pve_updated.boot_problems | length == 0
+        fail_msg: >-
+          {{ __pve_updating }} was updated but not rebooted, because {{ __pve_updated.boot_problems | join(', and ') }}. Replace each old
+          copy with the new one from /boot/efi/EFI or, if the firmware never starts it, reboot the node yourself. Then run
+          sddc.pve.update again
+        quiet: true
+      when: __pve_name == __pve_updating
+      any_errors_fatal: true
+
+    - name: Reboot the node
+      ansible.builtin.include_tasks: reboot.yml
+      vars:
+        __pve_reboot_ignored: "{{ __pve_update_plan.ignore[__pve_name].reboot }}"
 
 - name: Return the node to service
   ansible.builtin.include_role:

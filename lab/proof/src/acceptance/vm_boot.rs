@@ -40,6 +40,8 @@ pub(super) const SCENARIOS: &[Scenario] = &[
 const KERNEL: &str = "6.17.2-1-pve";
 /// How the firmware check refers to the copy of GRUB on the first disk.
 const SECOND_LOADER: &str = "EFI/BOOT/BOOTX64.EFI on /dev/vda2";
+const REPLACE_SECOND_LOADER: &str =
+    "mount /dev/vda2 /mnt && cp /boot/efi/EFI/debian/grubx64.efi /mnt/EFI/BOOT/BOOTX64.EFI && umount /mnt";
 const BOOTED_BY_SECOND_LOADER: &str =
     "efibootmgr | grep \"^Boot$(efibootmgr | sed -n 's/^BootCurrent: //p')\" | grep -v debian";
 
@@ -240,7 +242,7 @@ fn upgrade(ctx: &ScenarioContext<'_>) -> Result<()> {
         &["old-efi-loader", "do not reboot", SECOND_LOADER],
     )?;
     ensure_eq("running kernel", &previous, &server.kernel()?)?;
-    server.run_commands(&["mount /dev/vda2 /mnt && cp /boot/efi/EFI/debian/grubx64.efi /mnt/EFI/BOOT/BOOTX64.EFI && umount /mnt"])?;
+    server.run_commands(&[REPLACE_SECOND_LOADER])?;
 
     ensure_outcome(&server.play("upgrade.yml", "upgrade", &[accept])?, true, &[])?;
     server.server.wait_until_booted()?;
@@ -252,5 +254,15 @@ fn upgrade(ctx: &ScenarioContext<'_>) -> Result<()> {
         "test -z \"$(dpkg --audit)\" && apt-get check && ! apt-get --simulate dist-upgrade | grep ^Inst",
         "udevadm info /sys/class/net/ens3 | grep -q LINK_FILE=.*50-sddc-pve-ens3",
         "corosync-quorumtool -s | grep -q 'Quorate: *Yes'",
-    ])
+    ])?;
+
+    // This is the state after an update of GRUB that also requires a reboot.
+    server.run_commands(&[
+        "mount /dev/vda2 /mnt && echo old >>/mnt/EFI/BOOT/BOOTX64.EFI && umount /mnt",
+        "touch /boot/grub/x86_64-efi/core.efi /run/reboot-required",
+    ])?;
+    ensure_failed(&server.play("update.yml", "old-copy", &[])?, &["but not rebooted", SECOND_LOADER])?;
+    server.run_commands(&["test -e /run/reboot-required", REPLACE_SECOND_LOADER])?;
+    ensure_outcome(&server.play("update.yml", "new-copy", &[])?, true, &[])?;
+    server.run_commands(&["test ! -e /run/reboot-required"])
 }

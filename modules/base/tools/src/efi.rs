@@ -14,7 +14,7 @@ pub const REMEDY: &str = "mirror the EFI partitions, or remove the boot loaders 
 
 const PRIMARY_MOUNT: &str = "/boot/efi";
 /// The image that grub-install copies, unless it uses a signed one.
-const IMAGE: &str = "/boot/grub/x86_64-efi/core.efi";
+pub const IMAGE: &str = "/boot/grub/x86_64-efi/core.efi";
 const SIGNED_IMAGES_DIR: &str = "/usr/lib/grub/x86_64-efi-signed";
 /// The partition type of an EFI system partition, in a GPT and in an MBR.
 const PARTITION_TYPES: [&str; 2] = ["c12a7328-f81f-11d2-ba4b-00a0c93ec93b", "0xef"];

@@ -38,13 +38,12 @@ pub struct Reasons {
     pub unresolved: Vec<String>,
 }
 
-/// Returns whether dpkg has changed anything since the node booted. If so, a reason with the same text may have a new
-/// cause.
-fn have_packages_changed_since_boot(node: &Node) -> anyhow::Result<bool> {
+/// Returns whether a file has been written since the node booted.
+pub(super) fn is_modified_since_boot(node: &Node, path: &str) -> anyhow::Result<bool> {
     let stat = node.read("/proc/stat")?.unwrap_or_default();
     let boot_time =
         stat.lines().find_map(|line| line.strip_prefix("btime ")?.trim().parse().ok()).unwrap_or(0);
-    let modified = std::fs::metadata(node.path(DPKG_STATUS)).and_then(|file| file.modified());
+    let modified = std::fs::metadata(node.path(path)).and_then(|file| file.modified());
     Ok(modified.is_ok_and(|modified| modified > UNIX_EPOCH + Duration::from_secs(boot_time)))
 }
 
@@ -52,7 +51,8 @@ fn have_packages_changed_since_boot(node: &Node) -> anyhow::Result<bool> {
 pub fn current_reasons(node: &Node) -> anyhow::Result<Reasons> {
     let text = node.read(&path())?.unwrap_or_default();
     let attempt: RebootAttempt = serde_json::from_str(&text).unwrap_or_default();
-    let was_rebooted = attempt.boot != boot_id(node)? && !have_packages_changed_since_boot(node)?;
+    // If dpkg has changed anything since the boot, a reason with the same text may have a new cause.
+    let was_rebooted = attempt.boot != boot_id(node)? && !is_modified_since_boot(node, DPKG_STATUS)?;
     let (unresolved, pending) = reboot_required::reasons(node)?
         .into_iter()
         .partition(|reason| was_rebooted && attempt.reasons.contains(reason));

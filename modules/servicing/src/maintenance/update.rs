@@ -10,7 +10,7 @@ use operation::{Operation, Run};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use tools::apt::{self, Change};
-use tools::{grub, packages};
+use tools::{efi, grub, packages};
 
 use super::reboots::{self, Reasons};
 
@@ -29,6 +29,9 @@ const ESSENTIAL_PACKAGES: [&str; 9] = [
     "proxmox-default-kernel",
     "openssh-server",
 ];
+
+/// Packages that install GRUB on the EFI partition at /boot/efi.
+const EFI_PACKAGES: [&str; 2] = ["grub-efi-amd64", "grub-cloud-amd64"];
 
 /// Packages whose major version identifies a release, each with the product name and a hint on how to upgrade to the
 /// next release.
@@ -122,6 +125,31 @@ pub fn find_updates(node: &Node, timeout: Duration) -> anyhow::Result<PendingUpd
         unfinished,
         kept_back,
     })
+}
+
+/// Returns a message for each copy of GRUB that these changes would leave behind.
+pub fn loaders_left_behind(node: &Node, changes: &[Change]) -> Vec<String> {
+    if !changes.iter().any(|change| change.to.is_some() && EFI_PACKAGES.contains(&change.name.as_str())) {
+        return Vec::new();
+    }
+    efi::unmaintained_loaders(node).unwrap_or_else(unchecked_partitions)
+}
+
+/// Returns a message for each outdated copy of GRUB that may keep the node from booting. A copy is harmless if the node
+/// has booted since GRUB was last installed.
+pub fn boot_problems(node: &Node) -> Vec<String> {
+    let outdated = reboots::is_modified_since_boot(node, efi::IMAGE)
+        .and_then(|is_new| if is_new { efi::outdated_loaders(node) } else { Ok(Vec::new()) });
+    match outdated {
+        Ok(loaders) => {
+            loaders.iter().map(|loader| format!("{loader} is not the new version of GRUB")).collect()
+        }
+        Err(error) => unchecked_partitions(error),
+    }
+}
+
+fn unchecked_partitions(error: anyhow::Error) -> Vec<String> {
+    vec![format!("could not check the EFI partitions: {error:#}")]
 }
 
 /// Returns the essential Proxmox VE packages that these changes would remove.

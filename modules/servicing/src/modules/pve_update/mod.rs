@@ -9,7 +9,7 @@ use host::Node;
 use module_support::session::Session;
 use operation::Operation;
 use serde_json::json;
-use tools::ceph;
+use tools::{ceph, efi};
 
 use crate::maintenance::update::{self, PendingUpdates, Request};
 use crate::maintenance::{self, idle, reboots};
@@ -57,12 +57,33 @@ pub fn run(node: &Node, args: Args, check_mode: bool) -> Result<Outcome, Failure
             updates.kept_back[0]
         ));
     }
+    // After a real update, the result reports the copies that are in fact outdated.
+    let left_behind =
+        if is_read_only { update::loaders_left_behind(node, &updates.packages) } else { Vec::new() };
+    if !left_behind.is_empty() {
+        session.warnings.push(format!(
+            "{own_name} gets a new GRUB and may not boot with an old copy, so sddc.pve.update will stop before the \
+             reboot ({}): {}",
+            left_behind.join("; "),
+            efi::REMEDY
+        ));
+    }
     let unfinished_operation = session.unfinished.take();
     let needs_update =
         !updates.packages.is_empty() || !updates.unfinished.is_empty() || unfinished_operation.is_some();
     let is_due = needs_update || !updates.reboot.pending.is_empty() || is_in_maintenance;
     let with_fields = |outcome: Outcome, updates: &PendingUpdates, reboot: &serde_json::Value| {
+        // This is evaluated last, because the update may have installed GRUB.
+        let boot_problems = update::boot_problems(node);
+        let outcome = match boot_problems.is_empty() {
+            true => outcome,
+            false => outcome.warn(format!(
+                "{own_name} may not boot ({}): replace each old copy with the new one from /boot/efi/EFI, or remove it",
+                boot_problems.join("; ")
+            )),
+        };
         outcome
+            .with("boot_problems", boot_problems)
             .with("packages", json!(updates.packages))
             .with("reboot", reboot)
             .with("reboot_after", &updates.reboot_after)

@@ -90,6 +90,13 @@ pub(crate) const RETURNS: &[Ret] = &[
         &["Reasons why the node will need a reboot after the update, as far as they are known in advance."],
     )
     .elements(Kind::Str),
+    Ret::new(
+        "boot_problems",
+        Kind::List,
+        &["Reasons why the node may not boot: GRUB was installed since the last boot, but an EFI partition still \
+             has another version."],
+    )
+    .elements(Kind::Str),
     Ret::new("unfinished", Kind::List, &["Packages that an earlier update left half-configured."])
         .elements(Kind::Str),
     Ret::new(
