@@ -230,6 +230,34 @@ mod tests {
     }
 
     #[test]
+    fn preview_shows_every_change_to_ceph_including_the_performance_counters() {
+        const COUNTERS: &str = "mgr/prometheus/exclude_perf_counters";
+        let fake_ceph = Arc::new(Mutex::new(FakeCeph::default()));
+        let fake = with_manager(&fake_ceph);
+        fake.on(|_, cmd| {
+            let output = host::Output { code: Some(0), stdout: "true\n".to_owned(), stderr: String::new() };
+            cmd.line().ends_with(&format!("config get mgr {COUNTERS}")).then_some(Ok(output))
+        });
+        for (requested, counters) in [("present", "config set mgr"), ("absent", "config rm mgr")] {
+            let args = json!({"state": requested});
+            let call = with_check_mode(invocation(&MODULE, args.clone()), true);
+            let preview = format!("{:?}", run_module(run, &fake.node(), &call).unwrap().diff);
+            for expected in
+                [format!("{counters} {COUNTERS}"), SOCKET.to_owned(), monitor::METRICS_FILE.to_owned()]
+            {
+                assert!(preview.contains(expected.as_str()), "{expected}: {preview}");
+            }
+            let earlier_calls = fake.calls().len();
+            assert!(run_reports_change(&fake, args));
+            for line in fake.calls().split_off(earlier_calls) {
+                let Some((_, command)) = line.split_once("--connect-timeout 55 ") else { continue };
+                let is_change = [" set ", " rm ", "able "].into_iter().any(|verb| command.contains(verb));
+                assert!(!is_change || preview.contains(command), "{command}: {preview}");
+            }
+        }
+    }
+
+    #[test]
     fn ceph_exporter_that_was_already_enabled_is_left_unchanged() {
         let fake_ceph = Arc::new(Mutex::new(FakeCeph { is_enabled: true, ..FakeCeph::default() }));
         let fake = with_manager(&fake_ceph);
