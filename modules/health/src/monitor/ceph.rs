@@ -49,25 +49,35 @@ pub fn is_set_up(node: &Node, clients: &[IpNet]) -> anyhow::Result<bool> {
         && proxy_for(node, clients)?.is_set_up(node)?)
 }
 
-/// Enables the exporter on all managers and starts the proxy on this node.
-pub fn set_up(node: &Node, clients: &[IpNet]) -> anyhow::Result<()> {
+/// Returns the Ceph commands that enable the exporter on all managers, without the name of the program.
+pub fn set_up_commands(node: &Node) -> anyhow::Result<Vec<Vec<String>>> {
+    if !has_manager(node)? {
+        return Ok(Vec::new());
+    }
+    let (settings, is_enabled) = (settings(node)?, is_enabled(node)?);
+    let mut commands = Vec::new();
+    if !is_enabled || !settings.is_loopback_only() {
+        commands.push(command(&["config-key", "set", OWNERSHIP_KEY, MODULE]));
+        commands.push(command(&["config", "set", "mgr", ADDRESS_SETTING, LOOPBACK]));
+        commands.extend(settings.override_removals());
+        if is_enabled {
+            // The module reads its listen address only when it starts.
+            commands.push(command(&["mgr", "module", "disable", MODULE]));
+        }
+        commands.push(command(&["mgr", "module", "enable", MODULE]));
+    }
+    if settings.lacks_counters(node)? {
+        commands.push(command(&["config", "set", "mgr", EXCLUDE_COUNTERS, "false"]));
+    }
+    Ok(commands)
+}
+
+/// Runs the [`set_up_commands`] and starts the proxy on this node.
+pub fn set_up(node: &Node, commands: &[Vec<String>], clients: &[IpNet]) -> anyhow::Result<()> {
     if !has_manager(node)? {
         return proxy::remove(node);
     }
-    let settings = settings(node)?;
-    if !is_enabled(node)? || !settings.is_loopback_only() {
-        run_ceph(node, &["config-key", "set", OWNERSHIP_KEY, MODULE])?;
-        run_ceph(node, &["config", "set", "mgr", ADDRESS_SETTING, LOOPBACK])?;
-        settings.remove_overrides(node)?;
-        if is_enabled(node)? {
-            // The module reads its listen address only when it starts.
-            run_ceph(node, &["mgr", "module", "disable", MODULE])?;
-        }
-        run_ceph(node, &["mgr", "module", "enable", MODULE])?;
-    }
-    if settings.lacks_counters(node)? {
-        run_ceph(node, &["config", "set", "mgr", EXCLUDE_COUNTERS, "false"])?;
-    }
+    run_all(node, commands)?;
     proxy_for(node, clients)?.set_up(node)
 }
 
@@ -76,22 +86,33 @@ pub fn is_removed(node: &Node) -> anyhow::Result<bool> {
     Ok(!(proxy::is_present(node) || has_manager(node)? && is_managed(node)?))
 }
 
-/// Removes the proxy and disables the exporter, unless the exporter was enabled outside this collection.
-pub fn remove(node: &Node) -> anyhow::Result<()> {
+/// Returns the Ceph commands that disable the exporter, unless it was enabled outside this collection.
+pub fn removal_commands(node: &Node) -> anyhow::Result<Vec<Vec<String>>> {
+    if !has_manager(node)? || !is_managed(node)? {
+        return Ok(Vec::new());
+    }
+    let settings = settings(node)?;
+    let mut commands = vec![command(&["mgr", "module", "disable", MODULE])];
+    commands.extend(settings.override_removals());
+    if settings.exclude_counters.as_deref() == Some("false") {
+        commands.push(command(&["config", "rm", "mgr", EXCLUDE_COUNTERS]));
+    }
+    commands.push(command(&["config", "rm", "mgr", ADDRESS_SETTING]));
+    commands.push(command(&["config-key", "rm", OWNERSHIP_KEY]));
+    Ok(commands)
+}
+
+/// Removes the proxy and runs the [`removal_commands`].
+pub fn remove(node: &Node, commands: &[Vec<String>]) -> anyhow::Result<()> {
     if proxy::is_present(node) {
         proxy::remove(node)?;
     }
-    if !has_manager(node)? || !is_managed(node)? {
-        return Ok(());
-    }
-    run_ceph(node, &["mgr", "module", "disable", MODULE])?;
-    let settings = settings(node)?;
-    settings.remove_overrides(node)?;
-    if settings.exclude_counters.as_deref() == Some("false") {
-        run_ceph(node, &["config", "rm", "mgr", EXCLUDE_COUNTERS])?;
-    }
-    run_ceph(node, &["config", "rm", "mgr", ADDRESS_SETTING])?;
-    run_ceph(node, &["config-key", "rm", OWNERSHIP_KEY])
+    run_all(node, commands)
+}
+
+/// Returns the paths of the proxy's unit files.
+pub fn files() -> Vec<String> {
+    proxy::files()
 }
 
 fn proxy_for<'a>(node: &Node, clients: &'a [IpNet]) -> anyhow::Result<Proxy<'a>> {
@@ -120,8 +141,8 @@ impl Settings {
         Ok(self.exclude_counters.is_none() && node.run(&query)?.stdout.trim() == "true")
     }
 
-    fn remove_overrides(&self, node: &Node) -> anyhow::Result<()> {
-        self.manager_overrides.iter().try_for_each(|name| run_ceph(node, &["config", "rm", "mgr", name]))
+    fn override_removals(&self) -> Vec<Vec<String>> {
+        self.manager_overrides.iter().map(|name| command(&["config", "rm", "mgr", name.as_str()])).collect()
     }
 }
 
@@ -155,8 +176,15 @@ fn is_managed(node: &Node) -> anyhow::Result<bool> {
     Ok(node.run(&ceph::command(&["config-key", "exists", OWNERSHIP_KEY], COMMAND_TIMEOUT))?.is_success())
 }
 
-fn run_ceph(node: &Node, args: &[&str]) -> anyhow::Result<()> {
-    ceph_output(node, args).map(drop)
+fn command(args: &[&str]) -> Vec<String> {
+    args.iter().map(|arg| (*arg).to_owned()).collect()
+}
+
+fn run_all(node: &Node, commands: &[Vec<String>]) -> anyhow::Result<()> {
+    for args in commands {
+        ceph_output(node, &Vec::from_iter(args.iter().map(String::as_str)))?;
+    }
+    Ok(())
 }
 
 fn ceph_output(node: &Node, args: &[&str]) -> anyhow::Result<Output> {

@@ -90,9 +90,14 @@ pub fn is_set_up(node: &Node, interval: u64) -> anyhow::Result<bool> {
     Ok(timer.values().all(|timer| timer.is_active() && timer.is_enabled()) && node.exists(METRICS_FILE))
 }
 
+/// Returns the paths of the unit files and the metrics file.
+pub fn files() -> Vec<String> {
+    vec![unit_path("service"), unit_path("timer"), METRICS_FILE.to_owned()]
+}
+
 /// Returns whether any of the unit files or the metrics file exists.
 pub fn is_present(node: &Node) -> bool {
-    ["service", "timer"].iter().any(|kind| node.exists(&unit_path(kind))) || node.exists(METRICS_FILE)
+    files().iter().any(|path| node.exists(path))
 }
 
 /// Installs and starts the timer, and writes the metrics once.

@@ -82,6 +82,11 @@ fn unit_path(kind: &str) -> String {
     format!("/etc/systemd/system/{UNIT}.{kind}")
 }
 
+/// Returns the paths of the proxy's unit files.
+pub fn files() -> Vec<String> {
+    UNIT_TYPES.into_iter().map(unit_path).collect()
+}
+
 /// Returns whether any of the proxy's unit files exists.
 pub fn is_present(node: &Node) -> bool {
     UNIT_TYPES.iter().any(|kind| node.exists(&unit_path(kind)))

@@ -4,9 +4,10 @@ pub mod spec;
 
 use std::net::IpAddr;
 
-use ansible_module::{Failure, Module, Outcome};
+use ansible_module::{Diff, Failure, Module, Outcome};
 use host::Node;
 use ipnet::IpNet;
+use module_support::shared_spec::SIDE_EFFECTS;
 use module_support::steps::Steps;
 
 use crate::monitor;
@@ -35,6 +36,11 @@ pub fn run(node: &Node, args: Args, check_mode: bool) -> Result<Outcome, Failure
         State::Present => monitor::ceph::is_set_up(node, &clients),
         State::Absent => monitor::ceph::is_removed(node),
     })?;
+    let commands = steps.attempt(node, "plan the changes to Ceph", || match args.state {
+        _ if is_ceph_current => Ok(Vec::new()),
+        State::Present => monitor::ceph::set_up_commands(node),
+        State::Absent => monitor::ceph::removal_commands(node),
+    })?;
     let has_manager = monitor::ceph::has_manager(node).map_err(|error| Failure::new(format!("{error:#}")))?;
     let is_current = is_timer_current && is_ceph_current;
     let msg = match (args.state, is_current, check_mode) {
@@ -53,17 +59,30 @@ pub fn run(node: &Node, args: Args, check_mode: bool) -> Result<Outcome, Failure
     }
     if !is_ceph_current && !check_mode {
         steps.attempt(node, "configure Ceph's exporter", || match args.state {
-            State::Present => monitor::ceph::set_up(node, &clients),
-            State::Absent => monitor::ceph::remove(node),
+            State::Present => monitor::ceph::set_up(node, &commands, &clients),
+            State::Absent => monitor::ceph::remove(node, &commands),
         })?;
     }
     let ceph_port = (is_requested && has_manager).then_some(monitor::ceph::PORT);
-    steps.finish(
-        node,
-        Ok::<_, Failure>(
-            Outcome::new(!is_current, msg).with("file", monitor::METRICS_FILE).with("ceph_port", ceph_port),
-        ),
-    )
+    let mut outcome =
+        Outcome::new(!is_current, msg).with("file", monitor::METRICS_FILE).with("ceph_port", ceph_port);
+    let describe = |paths: Vec<String>, is_written: bool| {
+        format!("{}: {}\n", paths.join(", "), if is_written { "written" } else { "removed" })
+    };
+    let mut files = String::new();
+    if !is_timer_current {
+        files.push_str(&describe(monitor::files(), is_requested));
+    }
+    if !is_ceph_current {
+        files.push_str(&describe(monitor::ceph::files(), ceph_port.is_some()));
+    }
+    let commands = String::from_iter(commands.iter().map(|args| args.join(" ") + "\n"));
+    for (header, text) in [(SIDE_EFFECTS, files), ("commands for Ceph", commands)] {
+        if !text.is_empty() {
+            outcome = outcome.diff(Diff::text(header, "", text));
+        }
+    }
+    steps.finish(node, Ok::<_, Failure>(outcome))
 }
 
 fn parse_client(text: &str) -> Result<IpNet, Failure> {

@@ -33,8 +33,8 @@ pub static SPEC: Spec = TABLE.strip_docs();
 const TABLE: Spec = Spec {
     options: Args::OPTIONS,
     supports_check_mode: true,
-    check_mode_details: &["Reports whether anything would change."],
-    supports_diff: false,
+    check_mode_details: &["Reports the files that would change, and the commands that would configure Ceph."],
+    supports_diff: true,
     examples: EXAMPLES,
     returns: &[
         MSG,
