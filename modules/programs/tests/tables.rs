@@ -74,3 +74,18 @@ fn list_options_enforce_the_documented_limits() {
         }
     }
 }
+
+#[test]
+fn inventory_and_provisioning_accept_more_hosts_than_a_cluster_has_members() {
+    let modules = all_modules();
+    for (name, option) in
+        [("pve_inventory_info", "hosts"), ("pve_provision", "nodes"), ("pve_provision_info", "nodes")]
+    {
+        let spec =
+            modules.iter().find(|module| module.spec.name == name).expect("the module should exist").spec;
+        let args =
+            Map::from_iter([(option.to_owned(), Value::Array(vec![Value::Null; 2 * limits::NODES.count]))]);
+        let problems = validate(spec.options, &spec.relations, args).problems;
+        assert!(!problems.iter().any(|problem| problem.class == Class::Length), "{name}: {option}");
+    }
+}
