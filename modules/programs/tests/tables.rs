@@ -46,7 +46,8 @@ fn every_timeout_has_a_range() {
 #[test]
 fn list_options_enforce_the_documented_limits() {
     let page = include_str!("../../../docs/limits.md").replace(",0", "0");
-    for ListLimit { count, remedy } in [limits::NODES, limits::GUESTS, limits::INTERFACES, ListLimit::DEFAULT]
+    for ListLimit { count, remedy } in
+        [limits::NODES, limits::HOSTS, limits::GUESTS, limits::INTERFACES, ListLimit::DEFAULT]
     {
         assert!(page.contains(&format!("| {count} | {remedy} |")), "{count}: {remedy}");
     }
@@ -55,7 +56,10 @@ fn list_options_enforce_the_documented_limits() {
     }
     for module in [&programs::modules(), machines::modules::ON_INSTALLERS].concat() {
         for option in module.spec.options.iter().filter(|option| option.kind == Kind::List) {
+            let is_about_hosts =
+                ["pve_inventory_info", "pve_provision", "pve_provision_info"].contains(&module.spec.name);
             let limit = match option.name {
+                "nodes" | "hosts" if is_about_hosts => limits::HOSTS.count,
                 "nodes" | "hosts" | "views" => limits::NODES.count,
                 "guests" | "resources" => limits::GUESTS.count,
                 "interfaces" => limits::INTERFACES.count,

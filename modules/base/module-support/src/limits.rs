@@ -6,6 +6,9 @@ use ansible_module::ListLimit;
 /// grows quadratically.
 pub const NODES: ListLimit =
     ListLimit { count: 128, remedy: "form several clusters, each from its own inventory group" };
+/// Maximum number of hosts in a list whose hosts need not form one cluster, such as the hosts to install.
+pub const HOSTS: ListLimit =
+    ListLimit { count: 10_000, remedy: "divide the hosts among several inventory groups" };
 /// Maximum number of guests in one list.
 pub const GUESTS: ListLimit = ListLimit { count: 10_000, remedy: "specify fewer guests per run" };
 /// Maximum number of network interfaces on one node.

@@ -20,7 +20,7 @@ pub struct Args {
     #[option(default = "present")]
     pub state: State,
     /// All nodes in the inventory. Installation settings are only required for the nodes in O(reinstall).
-    #[option(kind = Dict, options = NODE, default = [], max_items = limits::NODES)]
+    #[option(kind = Dict, options = NODE, default = [], max_items = limits::HOSTS)]
     pub nodes: Vec<DesiredNode>,
     /// Nodes to reinstall, by node name or inventory host name. Their disks are wiped.
     #[option(default = [])]

@@ -9,7 +9,7 @@ use serde::Deserialize;
 #[derive(Clone, Deserialize, Options)]
 pub struct Args {
     /// Names of the nodes to report on. If empty, all nodes are reported.
-    #[option(default = [], max_items = limits::NODES)]
+    #[option(default = [], max_items = limits::HOSTS)]
     pub nodes: Vec<String>,
     /// The RV(lines) of the previous call. The module waits until they change, or until all nodes are V(ready) or
     /// V(failed).

@@ -16,7 +16,7 @@ pub struct Args {
     #[option(like = CLUSTER_NAME)]
     pub cluster_name: String,
     /// The hosts of the inventory group, in inventory order.
-    #[option(max_items = limits::NODES)]
+    #[option(max_items = limits::HOSTS)]
     pub hosts: Vec<HostEntry>,
     /// The nodes to look up, each given as a node name, fully qualified host name, inventory name or address. Case is
     /// ignored. If an entry matches no node, the task fails with a message that lists the nodes.
