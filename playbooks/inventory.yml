@@ -7,6 +7,8 @@
   strategy: ansible.builtin.linear
   gather_facts: false
   vars:
+    # The become keyword would not be enough, because inventory variables take precedence over it.
+    ansible_become: false
     __pve_file: "{{ [lookup('ansible.builtin.env', 'PWD', default='.' | realpath), 'hosts.ini'] | ansible.builtin.path_join }}"
     # pve_from has the same format as an SSH destination: ADDRESS or USER@ADDRESS.
     __pve_login: "{{ (['root'] + pve_from.split('@'))[-2:] }}"
@@ -20,7 +22,6 @@
         name: member
         ansible_host: "{{ __pve_login[1] }}"
         ansible_user: "{{ __pve_login[0] }}"
-        ansible_become: "{{ __pve_login[0] != 'root' }}"
       changed_when: false
       when: pve_from is defined
 
@@ -28,6 +29,8 @@
       sddc.pve.pve_cluster_inventory_info:
         user: "{{ __pve_login[0] }}"
       delegate_to: member
+      vars:
+        ansible_become: "{{ __pve_login[0] != 'root' }}"
       register: __pve_cluster
       when: pve_from is defined
 
@@ -39,7 +42,6 @@
         mode: "0644"
         force: false
       connection: local
-      become: false
       register: __pve_written
 
     - name: Show the next step

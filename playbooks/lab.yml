@@ -6,8 +6,9 @@
   strategy: ansible.builtin.linear
   connection: local
   gather_facts: false
-  become: false
   vars:
+    # The become keyword would not be enough, because inventory variables take precedence over it.
+    ansible_become: false
     __pve_working_directory: "{{ lookup('ansible.builtin.env', 'PWD', default='.' | realpath) }}"
   tasks:
     - name: Check for misspelt variables

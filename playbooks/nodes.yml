@@ -15,3 +15,5 @@
       # The first host may be unrelated to the cluster, and may use a connection plugin that cannot be loaded here.
       delegate_to: localhost
       run_once: true
+      vars:
+        ansible_become: false

@@ -6,8 +6,9 @@
   strategy: ansible.builtin.linear
   connection: local
   gather_facts: false
-  become: false
   vars:
+    # The become keyword would not be enough, because inventory variables take precedence over it.
+    ansible_become: false
     __pve_name: "{{ pve_scenario | default('default') }}"
     __pve_scenario_directory: "{{ [lookup('ansible.builtin.env', 'PWD', default='.' | realpath), 'molecule', __pve_name] | ansible.builtin.path_join }}"
   tasks:

@@ -17,6 +17,7 @@
   hosts: localhost
   gather_facts: false
   vars:
+    ansible_become: false
     first: "{{ hostvars[groups.proxmox_nodes | first] }}"
     files: "~/.config/sddc-pve/{{ first.cluster_name | default('sddc-cluster') }}"
   module_defaults:

@@ -3,6 +3,8 @@
   hosts: localhost
   connection: local
   gather_facts: false
+  vars:
+    ansible_become: false
   tasks:
     # More options: ansible-doc sddc.pve.pve_lab
     - name: Start the nodes (takes a few minutes if the image must be built)

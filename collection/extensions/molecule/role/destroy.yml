@@ -3,6 +3,8 @@
   hosts: localhost
   connection: local
   gather_facts: false
+  vars:
+    ansible_become: false
   tasks:
     - name: Remove the nodes
       sddc.pve.pve_lab:
