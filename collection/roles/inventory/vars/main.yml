@@ -31,7 +31,8 @@ __pve_reachable: >-
 # Available after read.yml: all nodes in the form that the modules expect, the inventory host for each node name, the node name for each
 # host, and this node's name.
 __pve_nodes: "{{ __pve_inventory.nodes }}"
-__pve_host_of: "{{ __pve_inventory.host_of }}"
+# Tasks are delegated to these hosts, and the mapping comes from a node, so hosts outside the group are dropped.
+__pve_host_of: "{{ __pve_inventory.host_of | dict2items | selectattr('value', 'in', groups[pve_group]) | items2dict }}"
 __pve_name_of: "{{ (__pve_inventory | default({})).name_of | default({}) }}"
 __pve_name: "{{ __pve_name_of[inventory_hostname] | default(pve_node_name | default(inventory_hostname.split('.') | first)) }}"
 __pve_found: "{{ (__pve_inventory | default({})).found | default({}) }}"

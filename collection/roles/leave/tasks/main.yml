@@ -153,7 +153,7 @@
   check_mode: true
   changed_when: false
   delegate_to: "{{ item }}"
-  loop: "{{ __pve_leave_plan.members }}"
+  loop: "{{ __pve_leave_members }}"
   register: __pve_leave_keys
   when: not ansible_check_mode
   run_once: true

@@ -1,7 +1,9 @@
 ---
+# The hosts of the remaining members. Tasks are delegated to them, and the plan comes from a node, so hosts outside the group are dropped.
+__pve_leave_members: "{{ __pve_leave_plan.members | select('in', groups[pve_group]) | list }}"
 # The member that removes the nodes, and the members that the play does not target, for example because of --limit.
-__pve_leave_member_host: "{{ __pve_leave_plan.members | first }}"
-__pve_leave_outside: "{{ __pve_leave_plan.members | reject('in', ansible_play_hosts_all) | list }}"
+__pve_leave_member_host: "{{ __pve_leave_members | first }}"
+__pve_leave_outside: "{{ __pve_leave_members | reject('in', ansible_play_hosts_all) | list }}"
 
 # Messages about names for which there is nothing to remove, and which may therefore be misspelt.
 __pve_leave_unknown: >-

@@ -18,12 +18,10 @@
 
 - name: Pass the facts to the leave role
   ansible.builtin.set_fact:
-    __pve_info: "{{ item }}"
-  delegate_to: "{{ item.item }}"
+    __pve_info: "{{ __pve_reset_found.results | selectattr('item', 'equalto', item) | first }}"
+  delegate_to: "{{ item }}"
   delegate_facts: true
-  loop: "{{ __pve_reset_found.results }}"
-  loop_control:
-    label: "{{ item.item }}"
+  loop: "{{ __pve_reset_staying }}"
   when: inventory_hostname == ansible_play_hosts | first
 
 # Otherwise the cluster would still expect the votes of these nodes, and would accept the nodes again when they start.
