@@ -56,6 +56,14 @@ fn jinja_expression_from_a_node_is_not_written_to_the_inventory() {
 }
 
 #[test]
+fn ssh_port_is_written_for_the_nodes() {
+    let fake = Fake::member("pve1", "10.88.0.11", &conf_with_second_node());
+    let result = fields(run_module(run, &fake.node(), &invocation(&MODULE, json!({"port": 2222}))));
+    let text = result["inventory"].as_str().unwrap();
+    assert!(text.contains("ansible_user=\"root\"\nansible_port=2222\n"), "{text}");
+}
+
+#[test]
 fn standalone_node_is_refused() {
     let result = call(&Fake::standalone("pve1", "10.88.0.11"));
     assert!(result["msg"].to_string().contains("cannot generate an inventory from pve1"), "{result:?}");
