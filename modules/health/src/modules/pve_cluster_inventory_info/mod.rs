@@ -45,6 +45,7 @@ pub fn run(node: &Node, args: Args, _check_mode: bool) -> Result<Outcome, Failur
     writer.group("proxmox_nodes:vars");
     writer.variable("cluster_name", json!(cluster.name));
     writer.variable("ansible_user", json!(args.user));
+    writer.variable("ansible_port", json!(args.port));
     if args.user != "root" {
         writer.variable("ansible_become", json!(true));
     }

@@ -1,7 +1,7 @@
 //! The options, return values and documentation of `pve_cluster_inventory_info`.
 
 use ansible_module::{Kind, Options, Ret, SeeAlso, Spec};
-use module_support::shared_spec::{AUTHOR, MSG, REQUIRES_ROOT, TIMEOUT_RANGE};
+use module_support::shared_spec::{AUTHOR, MSG, PORTS, REQUIRES_ROOT, TIMEOUT_RANGE};
 use serde::Deserialize;
 
 /// The validated module arguments.
@@ -10,6 +10,9 @@ pub struct Args {
     /// The account that Ansible logs in with. For any account other than root, C(ansible_become) is set.
     #[option(default = "root")]
     pub user: String,
+    /// The SSH port of the nodes, which is written as C(ansible_port).
+    #[option(range = PORTS)]
+    pub port: Option<u16>,
     /// Timeout for each command, in seconds.
     #[option(default = 60, range = TIMEOUT_RANGE)]
     pub timeout: u64,
