@@ -15,7 +15,8 @@ SSH = """#!{python}
 import json, sys
 with open(sys.argv[0] + ".calls", "a") as calls:
     print(json.dumps({{"ssh": sys.argv[1:-1], **json.load(sys.stdin)}}), file=calls)
-print(json.dumps({{"changed": False, "msg": "done", "inventory": "[proxmox_nodes]"}}))
+info = {{"node": "pve1", "state": "member"}}
+print(json.dumps({{"changed": False, "msg": "done", "inventory": "[proxmox_nodes]", "info": info}}))
 """
 
 
@@ -26,6 +27,7 @@ def playbook(tmp_path):
     ssh.write_text(SSH.format(python=sys.executable))
     ssh.chmod(0o755)
     calls.touch()
+    (tmp_path / "nodes.ini").write_text("[proxmox_nodes]\n192.0.2.1\n192.0.2.2\n")
 
     def run(name, *arguments):
         settings = {"COLLECTIONS_PATH": COLLECTIONS, "SSH_EXECUTABLE": ssh}
@@ -74,3 +76,28 @@ def test_invalid_destination_is_refused_before_connecting(playbook, destination)
     run = playbook("inventory", "-e", f"pve_from={destination}")
     assert "[USER@]ADDRESS[:PORT]" in run.output
     assert (run.has_failed, run.calls) == (True, [])
+
+
+def calls_to(run, module):
+    return [call for call in run.calls if call["_ansible_module_name"] == f"sddc.pve.{module}"]
+
+
+@pytest.mark.parametrize(
+    ("name", "arguments", "is_required"),
+    [
+        ("shutdown", [], True),
+        ("shutdown", ["-e", "pve_shutdown_force=true"], False),
+        ("update", [], True),
+        ("upgrade", [], True),
+        ("ceph", ["-e", "pve_ceph_keys=daemons"], True),
+    ],
+)
+def test_every_member_must_be_in_the_inventory(playbook, name, arguments, is_required):
+    run = playbook(name, "-i", "nodes.ini", "--limit", "192.0.2.1", *arguments)
+    assert calls_to(run, "pve_inventory_info")[0].get("must_be_complete") is is_required
+
+
+def test_shutdown_refuses_a_limit_because_it_powers_off_all_members(playbook):
+    run = playbook("shutdown", "-i", "nodes.ini", "--limit", "192.0.2.1")
+    assert "excluded by --limit (192.0.2.2)" in run.output
+    assert (run.has_failed, calls_to(run, "pve_shutdown")) == (True, [])

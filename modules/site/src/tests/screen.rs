@@ -48,6 +48,17 @@ fn headline(summary: &str) -> &str {
 }
 
 #[test]
+fn plan_warns_about_members_that_are_not_in_the_inventory() {
+    let mut run = TestRun::with_existing_cluster(1);
+    run.host("pve1").0 = member(&[1, 1, 1], "");
+    let warnings = run.plan_after("inspect_node")["warnings"].to_string();
+    assert!(
+        warnings.contains("lacks members of oracle (pve2, pve3): add them to the inventory"),
+        "{warnings}"
+    );
+}
+
+#[test]
 fn first_plan_shows_the_cluster_its_nodes_and_their_links() {
     let mut run = TestRun::fresh(2);
     run.hosts

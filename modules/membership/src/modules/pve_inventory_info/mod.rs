@@ -175,6 +175,29 @@ mod tests {
         }
     }
 
+    /// Returns pve1, which is in the cluster "oracle" with pve2, followed by other hosts.
+    fn member_and(other_hosts: &[Value]) -> Value {
+        let fake = Fake::member("pve1", "10.88.0.11", &fake::fixtures::conf_with_second_node());
+        let member = json!({"host": "pve1", "info": gather(&fake.node(), Duration::from_secs(1))});
+        [member].iter().chain(other_hosts).cloned().collect()
+    }
+
+    #[test]
+    fn member_that_is_not_in_the_inventory_causes_a_warning() {
+        let warnings = |other_hosts: &[Value], find: &[&str]| {
+            let args = json!({"cluster_name": "oracle", "hosts": member_and(other_hosts), "find": find});
+            call(args).remove("warnings")
+        };
+        let expected = json!(["the node group lacks members of oracle (pve2): add them to the inventory"]);
+        assert_eq!(warnings(&[], &[]), Some(expected.clone()));
+        assert_eq!(warnings(&[json!({"host": "pve3"})], &[]), Some(expected));
+        assert_eq!(warnings(&[json!({"host": "PVE2.home.example"})], &[]), None);
+        // An unreachable host that is known only by an address may be the member.
+        assert_eq!(warnings(&[json!({"host": "192.0.2.12"})], &[]), None);
+        // A node that is being removed does not have to be in the inventory.
+        assert_eq!(warnings(&[], &["pve2"]), None);
+    }
+
     #[test]
     fn unknown_name_fails_and_lists_the_known_nodes() {
         let result = call(json!({"cluster_name": "prod", "hosts": hosts(), "find": ["pve2", "pve3"]}));
