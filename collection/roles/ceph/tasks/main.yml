@@ -7,6 +7,7 @@
     __pve_requested_names: "{{ __pve_ceph_requested_names }}"
     # Ceph may still list a node that is no longer in the cluster.
     __pve_requested_may_be_gone: true
+    __pve_must_be_complete: "{{ pve_ceph_destroy | length > 0 or pve_ceph_keys is defined }}"
 
 - name: Finish any operation left by an earlier run
   sddc.pve.pve_ceph:

@@ -8,6 +8,7 @@
     find: "{{ __pve_requested_names }}"
     may_be_gone: "{{ __pve_requested_may_be_gone }}"
     must_be_members: "{{ __pve_requested_must_be_members }}"
+    must_be_complete: "{{ __pve_must_be_complete }}"
   delegate_to: "{{ __pve_reachable | first | default(__pve_fallback_host or inventory_hostname) }}"
   run_once: true
   register: __pve_inventory

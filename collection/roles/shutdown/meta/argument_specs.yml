@@ -15,7 +15,8 @@ argument_specs:
       pve_shutdown_force:
         type: bool
         default: false
-        description: Whether to continue even if a member is offline, Ceph is unhealthy, or a backup or migration is running.
+        description: >-
+          Whether to continue even if a member is offline or not in the play, Ceph is unhealthy, or a backup or migration is running.
       pve_shutdown_prepare:
         type: bool
         default: false

@@ -5,12 +5,22 @@
     tasks_from: gather
   vars:
     __pve_may_be_offline: true
+    __pve_must_be_complete: "{{ __pve_shutdown_is_checked }}"
+
+- name: Check that all nodes are in the play
+  ansible.builtin.include_role:
+    name: sddc.pve.inventory
+    tasks_from: require_all
+  vars:
+    __pve_may_be_offline: true
+    __pve_reason: All members would be powered off regardless, so run the playbook without --limit
+  when: __pve_shutdown_is_checked
 
 - name: Prepare every member for the shutdown
   sddc.pve.pve_shutdown:
     cluster_name: "{{ cluster_name }}"
     state: ready
-    force: "{{ pve_shutdown_force | bool or pve_shutdown_prepare | bool }}"
+    force: "{{ not __pve_shutdown_is_checked }}"
   when: __pve_info.info.cluster | default(none) is mapping
   register: __pve_ready
   any_errors_fatal: true

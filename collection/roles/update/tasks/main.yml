@@ -3,6 +3,8 @@
   ansible.builtin.include_role:
     name: sddc.pve.inventory
     tasks_from: gather
+  vars:
+    __pve_must_be_complete: true
 
 - name: Check that all nodes are in the play
   ansible.builtin.include_role:

@@ -5,6 +5,7 @@
     tasks_from: gather
   vars:
     __pve_requested_names: "{{ __pve_upgrade_requested }}"
+    __pve_must_be_complete: true
 
 - name: Check that all nodes are in the play
   ansible.builtin.include_role:

@@ -11,7 +11,7 @@ mod spelling;
 
 use ansible_module::{Diff, Failure, Options, Outcome};
 use formats::inventory::{DesiredNode, NodeWithFacts};
-use membership::modules::pve_cluster_plan_info;
+use membership::modules::{pve_cluster_plan_info, pve_inventory_info};
 use membership::plan::{Plan as ClusterPlan, Request};
 use membership::side_effects;
 
@@ -31,6 +31,9 @@ pub(crate) fn plan(step: &mut Step<'_>) -> Result<Fields, Failure> {
         .first()
         .ok_or_else(|| Failure::new("no host has responded: run the step \"inspect_node\" first"))?;
     let cluster_name = &first.variables.inventory.cluster_name;
+    if previous.is_none() {
+        step.outcome.warnings.extend(pve_inventory_info::missing_members_problem(&nodes, cluster_name, &[]));
+    }
     let (request, cluster_plan) = decide(step, &hosts, &nodes)?;
     spelling::refuse_permanent_mistakes(&hosts, &cluster_plan)?;
     obstacles::ensure_none(cluster_name, &hosts, &cluster_plan)?;

@@ -44,7 +44,15 @@ pub fn run(node: &Node, args: Args, _check_mode: bool) -> Result<Outcome, Failur
     if !errors.is_empty() {
         return Err(Failure::new(errors.join("; ")));
     }
-    Ok(Outcome::unchanged(format!("{} nodes", nodes.len()))
+    // A node that is being removed, for example, does not have to be in the inventory.
+    let named = Vec::from_iter(found.values().filter_map(Value::as_str).filter(|_| !args.must_be_complete));
+    let missing = missing_members_problem(&nodes, &args.cluster_name, &named);
+    if let Some(problem) = missing.as_ref().filter(|_| args.must_be_complete) {
+        return Err(Failure::new(format!("nothing was changed, because {problem}")));
+    }
+    Ok(missing
+        .into_iter()
+        .fold(Outcome::unchanged(format!("{} nodes", nodes.len())), Outcome::warn)
         .with_fields(result_fields(&hosts, &nodes))
         .with("found", found)
         .with("unknown", unknown)
@@ -72,6 +80,33 @@ pub fn result_fields(hosts: &[Host], nodes: &[DesiredNode]) -> Value {
     let host_of: Map<String, Value> =
         pairs().rev().map(|(host, node)| (node.name.clone(), host.host.clone().into())).collect();
     json!({ "nodes": without_host, "node_of": node_of, "name_of": name_of, "host_of": host_of })
+}
+
+/// Returns a message that lists the members that are not among `nodes`, if there are any. The members in `excepted` are
+/// not listed.
+pub fn missing_members_problem(
+    nodes: &[DesiredNode],
+    cluster_name: &str,
+    excepted: &[&str],
+) -> Option<String> {
+    let clusters = nodes.iter().filter_map(|node| node.facts()?.cluster.as_ref());
+    // A node that was offline or has been removed may have an outdated node list.
+    let cluster = clusters
+        .filter(|cluster| cluster.name == cluster_name)
+        .max_by_key(|cluster| cluster.config_version)?;
+    let is_listed = |name: &str| {
+        nodes.iter().any(|node| node.name == name || node.facts().is_some_and(|facts| facts.node == name))
+    };
+    let members = cluster.nodes.iter().map(|member| member.name.as_str());
+    let missing = Vec::from_iter(members.filter(|name| !is_listed(name) && !excepted.contains(name)));
+    // A host that is known only by its address has not responded, and could be any member.
+    let unidentified = nodes.iter().filter(|node| !is_name(&node.name)).count();
+    (missing.len() > unidentified).then(|| {
+        format!(
+            "the node group lacks members of {cluster_name} ({}): add them to the inventory",
+            missing.join(", ")
+        )
+    })
 }
 
 /// Returns the reason why a node cannot currently act as a member, if there is one.
@@ -196,6 +231,20 @@ mod tests {
         assert_eq!(warnings(&[json!({"host": "192.0.2.12"})], &[]), None);
         // A node that is being removed does not have to be in the inventory.
         assert_eq!(warnings(&[], &["pve2"]), None);
+    }
+
+    #[test]
+    fn must_be_complete_requires_every_member() {
+        let message = |other_hosts: &[Value]| {
+            let args =
+                json!({"cluster_name": "oracle", "hosts": member_and(other_hosts), "must_be_complete": true});
+            call(args)["msg"].clone()
+        };
+        assert_eq!(
+            message(&[]),
+            "nothing was changed, because the node group lacks members of oracle (pve2): add them to the inventory"
+        );
+        assert_eq!(message(&[json!({"host": "pve2"})]), "2 nodes");
     }
 
     #[test]

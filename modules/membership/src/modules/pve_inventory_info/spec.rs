@@ -28,6 +28,10 @@ pub struct Args {
     /// Fail unless every node in O(find) is reachable and is a quorate member.
     #[option(default = false)]
     pub must_be_members: bool,
+    /// Fail if the cluster has a member that is not in O(hosts). By default, such a member causes a warning, unless it
+    /// is in O(find).
+    #[option(default = false)]
+    pub must_be_complete: bool,
 }
 
 /// A host as specified in the inventory. Its node ID and votes have not been validated yet.
