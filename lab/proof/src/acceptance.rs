@@ -48,6 +48,7 @@ mod man_in_the_middle;
 mod monitoring;
 mod packages;
 mod passwords;
+mod plain_plays;
 pub mod play;
 mod playbooks;
 mod power_loss;
@@ -339,6 +340,11 @@ const SCENARIOS: &[Scenario] = &[
         name: "examples",
         description: "every example behaves the same from the collection and from a role's library/",
         run: examples::run_all,
+    },
+    Scenario {
+        name: "plain-plays",
+        description: "plays without the roles join a node with its guest, add a link, back up, restore, shut down and start",
+        run: plain_plays::run_all,
     },
     Scenario {
         name: "packages",

@@ -4,12 +4,12 @@
 use anyhow::{Result, anyhow, ensure};
 use serde_json::{Value, json};
 
-use super::Scenario;
 use super::cluster_formation::await_members;
-use super::context::{ScenarioContext, ensure_eq};
+use super::context::{ScenarioContext, ensure_eq, ensure_refused};
 use super::health::assert_single_cause;
 use super::play::Run;
 use super::recommended_commands::typed;
+use super::{Scenario, plain_plays};
 use crate::lab::Node;
 use crate::stop_at_step::{self, Step};
 
@@ -123,6 +123,11 @@ pub(super) fn form_with_disk_count<'a>(
 fn healthy_pool(ctx: &ScenarioContext<'_>) -> Result<()> {
     let (ctx, nodes) = form_with_disks(ctx, 3)?;
     set_up(&ctx, &nodes)?;
+    // Debian's stable Ceph has only the old key type. The scenario `ceph-next` runs this play to completion.
+    ensure_refused(
+        &plain_plays::play(&ctx, "ceph_keys", "keys").run()?,
+        &["the Ceph keys cannot be replaced"],
+    )?;
     used_disks_are_refused(&ctx, nodes[1])?;
     typed(&ctx, nodes[0], &["ceph"])?;
     ctx.lab.down(false)

@@ -6,7 +6,6 @@ use std::collections::BTreeSet;
 use anyhow::{Result, ensure};
 use serde_json::{Value, json};
 
-use super::Scenario;
 use super::ceph::{await_ceph_healthy, disk, form_with_disk_count, hash_objects, osd_variables};
 use super::context::{QUICK_ARGS, ScenarioContext, ensure_eq};
 use super::major_upgrade::{ensure_outcome, kill_at_ceph_step};
@@ -15,6 +14,7 @@ use super::play::Run;
 use super::qdevice::inventory;
 use super::recommended_commands::NODE_PACKAGES;
 use super::update::publish;
+use super::{Scenario, plain_plays};
 use crate::lab::Node;
 
 pub(super) const SCENARIOS: &[Scenario] = &[
@@ -202,12 +202,15 @@ fn replace_old_keys(ctx: &ScenarioContext<'_>, nodes: &[Node]) -> Result<()> {
         true,
         &["would replace the keys of Ceph's daemons"],
     )?;
-    ensure_outcome(&replace_keys("daemons", &[])?, true, &["Next: pve_ceph_keys=clients,"])?;
+    let plain_run = plain_plays::play(ctx, "ceph_keys", "keys-plain").succeed()?;
+    ensure!(!plain_run.changed.is_empty(), "the plain play did not replace the keys");
     ctx.wait_until(
         first,
         "ceph health detail >/tmp/health && ! grep -E 'HEALTH_ERR|OSD_|PG_|FS_|MDS_' /tmp/health",
     )?;
-    ensure_eq("changes in the second run", &Vec::<String>::new(), &replace_keys("daemons", &[])?.changed)?;
+    let second_run = replace_keys("daemons", &[])?;
+    ensure_outcome(&second_run, true, &["Next: pve_ceph_keys=clients,"])?;
+    ensure_eq("changes in the second run", &Vec::<String>::new(), &second_run.changed)?;
     ensure_outcome(&replace_keys("clients-refreshed", &[])?, false, &["no new key for client.admin yet"])?;
     ensure_outcome(
         &replace_keys("clients", &[])?,

@@ -54,7 +54,7 @@ const LIST_RUNNING_GUESTS: &str = "{ qm list; pct list; } | awk '/running/ { pri
 const UPS_SHUTDOWN_COMMAND: &str = "/usr/local/lib/sddc-pve/0.1.0/pve shutdown 300";
 
 /// Creates and starts a container that starts on boot and has its disk on the given storage.
-fn start_guest(ctx: &ScenarioContext<'_>, node: Node, vmid: u32, storage: &str) -> Result<()> {
+pub(super) fn start_guest(ctx: &ScenarioContext<'_>, node: Node, vmid: u32, storage: &str) -> Result<()> {
     let script = format!(
         "mkdir -p /var/lib/vz/images/{vmid} && touch /var/lib/vz/images/{vmid}/a.raw && \
          printf 'onboot: 1\\nmemory: 64\\nrootfs: {storage}:{vmid}/a.raw\\n' >/etc/pve/local/lxc/{vmid}.conf && pct start {vmid}"
@@ -62,7 +62,7 @@ fn start_guest(ctx: &ScenarioContext<'_>, node: Node, vmid: u32, storage: &str) 
     ctx.sh(node, &script).map(drop)
 }
 
-fn running_guests(ctx: &ScenarioContext<'_>, nodes: &[Node]) -> Result<Vec<String>> {
+pub(super) fn running_guests(ctx: &ScenarioContext<'_>, nodes: &[Node]) -> Result<Vec<String>> {
     nodes.iter().map(|node| Ok(ctx.sh(*node, LIST_RUNNING_GUESTS)?.trim().to_owned())).collect()
 }
 

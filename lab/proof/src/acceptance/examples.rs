@@ -215,6 +215,9 @@ fn play(
         "my_nodes": my_nodes,
         "vault_probe_key": "0123456789abcdef0123456789abcdef",
         "pve_join_password": PASSWORD,
+        "pve_archive_password": "correct-horse-battery",
+        // This file is not an archive, so the modules that open it refuse it.
+        "pve_archive": ctx.project.path("inventory.example"),
         "pve_install_password_hash": format!("$6$salt${}", "a".repeat(86)),
         "ticket": { "credential": "c2VhbGVk" },
         "key": { "credential": "c2VhbGVk" },

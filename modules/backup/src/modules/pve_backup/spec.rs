@@ -75,7 +75,18 @@ const TABLE: Spec = Spec {
 const EXAMPLES: &str = r#"- name: Create an archive
   sddc.pve.pve_backup:
     cluster_name: sddc-cluster
-    password: a long sentence from your vault
+    password: "{{ pve_archive_password }}"
   run_once: true
   register: archive
+
+- name: Store the archive on the controller
+  ansible.builtin.copy:
+    content: "{{ archive.content }}"
+    dest: /srv/archives/{{ archive.name }}
+    mode: "0600"
+  delegate_to: localhost
+  vars:
+    ansible_become: false
+  run_once: true
+  when: not ansible_check_mode
 "#;

@@ -54,8 +54,18 @@ const TABLE: Spec = Spec {
     )
 };
 
-const EXAMPLES: &str = r#"- name: Check an archive that was read with slurp
+const EXAMPLES: &str = r#"- name: Read an archive on the controller
+  ansible.builtin.slurp:
+    src: "{{ pve_archive }}"
+  delegate_to: localhost
+  vars:
+    ansible_become: false
+  run_once: true
+  register: file
+
+- name: Check the archive
   sddc.pve.pve_backup_info:
-    content: "{{ file.content | default('') }}"
-    password: a long sentence from your vault
+    content: "{{ file.content }}"
+    password: "{{ pve_archive_password }}"
+  run_once: true
 "#;

@@ -96,11 +96,20 @@ const TABLE: Spec = Spec {
     )
 };
 
-const EXAMPLES: &str = r#"- name: Restore the configuration of a guest from an archive that was read with slurp
+const EXAMPLES: &str = r#"- name: Read an archive on the controller
+  ansible.builtin.slurp:
+    src: "{{ pve_archive }}"
+  delegate_to: localhost
+  vars:
+    ansible_become: false
+  run_once: true
+  register: file
+
+- name: Restore the configuration of a guest
   sddc.pve.pve_restore:
     cluster_name: sddc-cluster
-    content: "{{ file.content | default('') }}"
-    password: a long sentence from your vault
+    content: "{{ file.content }}"
+    password: "{{ pve_archive_password }}"
     only: ["101"]
   run_once: true
 "#;

@@ -293,6 +293,19 @@ const EXAMPLES: &str = r#"- name: Join all new nodes with root's password, one a
         address: 10.10.1.22
     material: "{{ admission.join_material.node2 }}"
 
+- name: Admit the node on a member
+  sddc.pve.pve_cluster_member:
+    cluster_name: sddc-cluster
+    nodes: ["{{ request.join_request }}"]
+  delegate_to: node1
+  register: admitted
+
+- name: Join with the node's guests
+  sddc.pve.pve_cluster_join:
+    cluster_name: sddc-cluster
+    material: "{{ admitted.join_material[request.join_request.name] | default(omit) }}"
+    with_guests: true
+
 - name: Issue a ticket for the joining node on a member
   sddc.pve.pve_join_credential:
     cluster_name: sddc-cluster

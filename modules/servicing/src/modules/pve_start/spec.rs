@@ -73,7 +73,15 @@ const TABLE: Spec = Spec {
     )
 };
 
-const EXAMPLES: &str = r"- name: Start the guests
+const EXAMPLES: &str = r"- name: Wait until the nodes have booted
+  ansible.builtin.wait_for_connection:
+
+- name: Start the guests on every member, however few forks Ansible has
+  sddc.pve.pve_start:
+    cluster_name: sddc-cluster
+    wait: false
+
+- name: Wait until the guests are running
   sddc.pve.pve_start:
     cluster_name: sddc-cluster
 ";
