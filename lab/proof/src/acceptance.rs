@@ -375,7 +375,7 @@ const LISTS: &[&[Scenario]] = &[
     concurrent_controllers::SCENARIOS,
     concurrent_joins::SCENARIOS,
     broken_states::SCENARIOS,
-        advice::SCENARIOS,
+    advice::SCENARIOS,
     inventories::SCENARIOS,
     simulated::SCENARIOS,
     upgrade::SCENARIOS,

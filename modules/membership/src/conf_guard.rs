@@ -74,6 +74,10 @@ pub fn query(node: &Node, exempt: &[String]) -> anyhow::Result<Vec<Finding>> {
 
 /// Returns an error that lists the refusals, if there are any.
 pub fn ensure_none(refusals: &[Finding]) -> anyhow::Result<()> {
-    anyhow::ensure!(refusals.is_empty(), "{}", Vec::from_iter(refusals.iter().map(Finding::to_string)).join("; "));
+    anyhow::ensure!(
+        refusals.is_empty(),
+        "{}",
+        Vec::from_iter(refusals.iter().map(Finding::to_string)).join("; ")
+    );
     Ok(())
 }

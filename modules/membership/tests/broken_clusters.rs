@@ -60,7 +60,11 @@ fn arguments(module: &'static Module, mut args: Value, check_mode: bool) -> ansi
 
 fn recover(on: &Fake, nodes: &[&Fake], apply: bool) -> Map<String, Value> {
     let args = json!({"nodes": Vec::from_iter(nodes.iter().map(|fake| entry(fake))), "apply": apply});
-    fields(run_module(pve_cluster_recover::run, &on.node(), &arguments(&pve_cluster_recover::MODULE, args, false)))
+    fields(run_module(
+        pve_cluster_recover::run,
+        &on.node(),
+        &arguments(&pve_cluster_recover::MODULE, args, false),
+    ))
 }
 
 /// Returns each diagnosis as `NODE [ID] REMEDY`, where the remedy is cut down to its command if it has one.
@@ -87,13 +91,20 @@ fn cut_pair() -> [Fake; 2] {
 fn reconnect(on: &Fake, nodes: &[Value], networks: Value, check_mode: bool) -> Map<String, Value> {
     let hosts = Vec::from_iter(nodes.iter().map(|node| json!({"host": node["name"], "info": node["info"]})));
     let args = json!({"hosts": hosts, "link_networks": networks, "reconnect": true});
-    fields(run_module(pve_cluster_links::run, &on.node(), &arguments(&pve_cluster_links::MODULE, args, check_mode)))
+    fields(run_module(
+        pve_cluster_links::run,
+        &on.node(),
+        &arguments(&pve_cluster_links::MODULE, args, check_mode),
+    ))
 }
 
 #[test]
 fn running_nodes_without_a_working_link_are_advised_a_new_link() {
     let [first, second] = cut_pair();
-    assert_eq!(advice(&[&first, &second]), [" [no-quorum] run sddc.pve.links -e '{pve_links: {1: 10.88.0.0/24}}'"]);
+    assert_eq!(
+        advice(&[&first, &second]),
+        [" [no-quorum] run sddc.pve.links -e '{pve_links: {1: 10.88.0.0/24}}'"]
+    );
 }
 
 #[test]
@@ -122,7 +133,8 @@ fn link_is_added_without_quorum() {
         let result = reconnect(fake, &nodes, networks.clone(), false);
         assert_eq!(result["changed"], true, "{result:?}");
     }
-    let files = [(0, LOCAL_CONF), (1, LOCAL_CONF), (1, SHARED_CONF)].map(|(index, path)| pair[index].machine().read(path));
+    let files = [(0, LOCAL_CONF), (1, LOCAL_CONF), (1, SHARED_CONF)]
+        .map(|(index, path)| pair[index].machine().read(path));
     assert!(files[0].contains("ring1_addr: 10.88.0.12") && files[0].contains("ring0_addr: 10.89.0.12"));
     assert!(files.iter().all(|file| *file == files[0]), "{files:?}");
 }
@@ -199,7 +211,10 @@ fn voter_without_proxmox_ve_is_reported_and_then_removed() {
     for fake in [first, second] {
         std::fs::remove_dir_all(fake.path("/etc/pve/nodes/pve3")).unwrap();
     }
-    assert_eq!(advice(&[first, second]), ["pve3 [corosync-only] on pve3, run: systemctl disable --now corosync"]);
+    assert_eq!(
+        advice(&[first, second]),
+        ["pve3 [corosync-only] on pve3, run: systemctl disable --now corosync"]
+    );
     for fake in [first, second] {
         fake.machine().online = Some(["pve1".to_owned(), "pve2".to_owned()].into());
     }
@@ -263,7 +278,10 @@ fn no_module_changes_corosync_conf_unless_every_voter_can_load_it() {
     type Break = fn(&Fake);
     let cases: [(Break, &str); 2] = [
         (|fake| _ = fake.machine().without_pmxcfs.insert("pve3".into()), "[votes-without-pmxcfs] pve3"),
-        (|fake| _ = fake.machine().stale_addresses.insert("10.88.0.13".into(), "10.88.0.3".into()), "[reload-rejected]"),
+        (
+            |fake| _ = fake.machine().stale_addresses.insert("10.88.0.13".into(), "10.88.0.3".into()),
+            "[reload-rejected]",
+        ),
     ];
     let mut conf = CorosyncConf::parse(&three_nodes()).unwrap();
     let mut fourth = conf.node("pve3").unwrap();
@@ -283,14 +301,30 @@ fn no_module_changes_corosync_conf_unless_every_voter_can_load_it() {
             let plan = json!({"nodes": [entry(&fake), entry(&joiner)]});
             let device = json!({"state": "requested", "host": "10.88.0.30"});
             let mut results = vec![
-                fields(run_module(pve_cluster_plan_info::run, &node, &call(&pve_cluster_plan_info::MODULE, &plan))),
-                fields(run_module(pve_cluster_member::run, &node, &call(&pve_cluster_member::MODULE, &admit))),
-                fields(run_module(pve_cluster_member::run, &node, &call(&pve_cluster_member::MODULE, &remove))),
+                fields(run_module(
+                    pve_cluster_plan_info::run,
+                    &node,
+                    &call(&pve_cluster_plan_info::MODULE, &plan),
+                )),
+                fields(run_module(
+                    pve_cluster_member::run,
+                    &node,
+                    &call(&pve_cluster_member::MODULE, &admit),
+                )),
+                fields(run_module(
+                    pve_cluster_member::run,
+                    &node,
+                    &call(&pve_cluster_member::MODULE, &remove),
+                )),
                 fields(run_module(pve_qdevice::run, &node, &call(&pve_qdevice::MODULE, &device))),
             ];
             if refusal.contains("pmxcfs") {
                 let links = json!({"hosts": [host(1), host(2), host(3), host(4)]});
-                results.push(fields(run_module(pve_cluster_links::run, &node, &call(&pve_cluster_links::MODULE, &links))));
+                results.push(fields(run_module(
+                    pve_cluster_links::run,
+                    &node,
+                    &call(&pve_cluster_links::MODULE, &links),
+                )));
             }
             for result in results {
                 assert!(result["msg"].to_string().contains(refusal), "{refusal}: {result:?}");

@@ -40,7 +40,6 @@ const FROM_VARIABLES: [(&str, &[&str]); 6] = [
     ("ceph/src/leave.rs", &["ceph-hosts", "ceph-space"]),
     ("membership/src/leave/removal/refusals/mod.rs", &[]),
     ("membership/src/qdevice/refusals.rs", &[]),
-    
     // The introduction of the table "Upgrade checks" covers these IDs.
     ("servicing/src/upgrade/checklist.rs", &[]),
 ];

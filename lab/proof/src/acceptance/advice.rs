@@ -49,13 +49,22 @@ fn members(ctx: &ScenarioContext<'_>) -> Result<()> {
     take_step(ctx, &run, "pve3 [not-known]", "sddc.pve.recover")?;
 
     let run = ctx.play("recover.yml", "other").args(["-e", "cluster_name=other"]).succeed()?;
-    ensure!(run.output.contains("pve1 [other-cluster]") && run.output.contains("correct cluster_name"), "{}", run.output);
+    ensure!(
+        run.output.contains("pve1 [other-cluster]") && run.output.contains("correct cluster_name"),
+        "{}",
+        run.output
+    );
 
     ctx.sh(last, "systemctl stop corosync; rm /etc/corosync/authkey")?;
     cluster.follow("key", &[("pve3 [authkey-differs]", "scp -p /etc/corosync/authkey")], &nodes, 2)?;
 
     ctx.sh(last, "systemctl mask --now pvestatd")?;
-    cluster.follow("masked", &[("pve3 [service-down]", "systemctl unmask"), ("pve3 [service-down]", APPLY)], &nodes, 2)?;
+    cluster.follow(
+        "masked",
+        &[("pve3 [service-down]", "systemctl unmask"), ("pve3 [service-down]", APPLY)],
+        &nodes,
+        2,
+    )?;
 
     let edit_local_file = "perl -pi -e 's/(?<=config_version: )[0-9]+/$&+1/e' /etc/corosync/corosync.conf";
     let reload = "corosync-cfgtool -R";
@@ -81,9 +90,15 @@ fn members(ctx: &ScenarioContext<'_>) -> Result<()> {
     take_step(ctx, &renamed.diagnose("renamed")?, "other [renamed]", "hostname pve3")?;
     cluster.follow("named", &[], &nodes, 2)?;
 
-    ctx.sh(last, &format!("printf 'memory: 64\\n' >/etc/pve/nodes/pve3/qemu-server/109.conf; {SEPARATE_HALF}"))?;
+    ctx.sh(
+        last,
+        &format!("printf 'memory: 64\\n' >/etc/pve/nodes/pve3/qemu-server/109.conf; {SEPARATE_HALF}"),
+    )?;
     let remove = "sddc.pve.remove -e pve_remove=pve3 -e pve_leave_guests=109";
-    let steps = [("pve3 [half-member]", remove), ("not in the cluster: pve3", "sddc.pve.site -e pve_join_with_guests=pve3")];
+    let steps = [
+        ("pve3 [half-member]", remove),
+        ("not in the cluster: pve3", "sddc.pve.site -e pve_join_with_guests=pve3"),
+    ];
     cluster.follow("half", &steps, &nodes, 2)?;
     ctx.sh(first, "test -e /etc/pve/nodes/pve3/qemu-server/109.conf")?;
 
@@ -97,14 +112,19 @@ fn corosync_only(cluster: &Advised<'_, '_>, nodes: &[Node]) -> Result<()> {
     ctx.sh(nodes[2], "systemctl mask --now pve-cluster")?;
     ctx.sh(nodes[0], "rm -r /etc/pve/nodes/pve3")?;
     ctx.lab.up(4)?;
-    let cluster = cluster.edited("without-voter", |line| if line.starts_with("pve3 ") { String::new() } else { line.to_owned() })?;
+    let cluster = cluster.edited("without-voter", |line| {
+        if line.starts_with("pve3 ") { String::new() } else { line.to_owned() }
+    })?;
     let version = ctx.config_version(nodes[0])?;
     let run = ctx.play("site.yml", "join").inventory(cluster.inventory.clone()).run()?;
     ensure_refused(&run, &["[votes-without-pmxcfs] pve3"])?;
     ensure_eq("config_version", &version, &ctx.config_version(nodes[0])?)?;
     take_step(ctx, &cluster.diagnose("voter")?, "pve3 [corosync-only]", "systemctl disable --now corosync")?;
     await_members(ctx, nodes[0], 2)?;
-    let steps = [("pve3 [unknown-node]", "sddc.pve.remove -e pve_remove=pve3"), ("not in the cluster: pve4", "sddc.pve.site")];
+    let steps = [
+        ("pve3 [unknown-node]", "sddc.pve.remove -e pve_remove=pve3"),
+        ("not in the cluster: pve4", "sddc.pve.site"),
+    ];
     cluster.follow("voter", &steps, &[nodes[0], nodes[1], Node::first(4)[3]], 2)
 }
 
@@ -113,21 +133,35 @@ fn links(ctx: &ScenarioContext<'_>) -> Result<()> {
     let (first, second) = (nodes[0], nodes[1]);
     let cluster = Advised { ctx, inventory: super::link_networks::without_links(ctx)? };
     let private_link = format!("{{pve_links: {{0: {}}}}}", LINKS[1].subnet());
-    ctx.play("site.yml", "form").inventory(cluster.inventory.clone()).args(["-e", &private_link]).args(QUICK_ARGS).succeed()?;
+    ctx.play("site.yml", "form")
+        .inventory(cluster.inventory.clone())
+        .args(["-e", &private_link])
+        .args(QUICK_ARGS)
+        .succeed()?;
 
     let (old, new) = (second.address(LINKS[1]), LINKS[1].address(32));
     let (device, edit) = (LINKS[1].bridge(), format!("sed 's/{old}/{new}/' /etc/pve/corosync.conf"));
     let raise = "perl -pe 's/(?<=config_version: )[0-9]+/$&+1/e' >/etc/pve/corosync.conf.new";
     ctx.sh(second, &format!("{edit} | {raise} && mv /etc/pve/corosync.conf.new /etc/pve/corosync.conf"))?;
-    nodes.iter().try_for_each(|node| ctx.wait_until(*node, &format!("grep -q {new} /etc/corosync/corosync.conf")))?;
+    nodes
+        .iter()
+        .try_for_each(|node| ctx.wait_until(*node, &format!("grep -q {new} /etc/corosync/corosync.conf")))?;
     ctx.sh(second, &format!("ip address del {old}/24 dev {device}; ip address add {new}/24 dev {device}; systemctl restart corosync"))?;
     await_members(ctx, first, 1)?;
     cluster.follow("edited", &[("pve1 [stale-addresses]", APPLY)], &nodes, 1)?;
 
     let (old, device) = (second.address(LINKS[0]), LINKS[0].bridge());
-    let resolve_to = |from: &str, to: &str| format!("sed 's/^{from}\\b/{to}/' /etc/hosts >/root/hosts && cat /root/hosts >/etc/hosts");
+    let resolve_to = |from: &str, to: &str| {
+        format!("sed 's/^{from}\\b/{to}/' /etc/hosts >/root/hosts && cat /root/hosts >/etc/hosts")
+    };
     let temporary = LINKS[0].address(42);
-    ctx.sh(second, &format!("ip address add {temporary}/24 dev {device}; {}; systemctl restart pve-cluster", resolve_to(&old, &temporary)))?;
+    ctx.sh(
+        second,
+        &format!(
+            "ip address add {temporary}/24 dev {device}; {}; systemctl restart pve-cluster",
+            resolve_to(&old, &temporary)
+        ),
+    )?;
     ctx.wait_until(first, &format!("grep -q {temporary} /etc/pve/.members"))?;
     ctx.sh(second, &format!("ip address del {temporary}/24 dev {device}; {}", resolve_to(&temporary, &old)))?;
     cluster.follow("announced", &[("pve2 [old-address]", APPLY)], &nodes, 1)?;
@@ -146,7 +180,8 @@ fn links(ctx: &ScenarioContext<'_>) -> Result<()> {
 impl<'s, 'a> Advised<'s, 'a> {
     /// Returns the same cluster with an edited copy of the inventory.
     fn edited(&self, name: &str, edit: impl Fn(&str) -> String) -> Result<Advised<'s, 'a>> {
-        let (text, inventory) = (fs::read_to_string(&self.inventory)?, self.ctx.dir().join(format!("{name}.ini")));
+        let (text, inventory) =
+            (fs::read_to_string(&self.inventory)?, self.ctx.dir().join(format!("{name}.ini")));
         fs::write(&inventory, text.lines().map(|line| edit(line) + "\n").collect::<String>())?;
         Ok(Advised { ctx: self.ctx, inventory })
     }
@@ -177,11 +212,18 @@ pub(super) fn take_step(ctx: &ScenarioContext<'_>, run: &Run, problem: &str, exp
     let index = index.with_context(|| format!("the report has no command: {report}"))?;
     let heading = lines[..index].iter().rfind(|line| !line.starts_with(' ')).copied().unwrap_or_default();
     let (place, command) = (&lines[index][7..lines[index].len() - 6], lines[index + 1].trim());
-    ensure!(heading.contains(problem) && command.contains(expected), "expected {problem} and {expected}: {report}");
+    ensure!(
+        heading.contains(problem) && command.contains(expected),
+        "expected {problem} and {expected}: {report}"
+    );
     if place != "the controller" {
         // A renamed node is known to the lab by its original name, which is that of the last node.
         let running = crate::lab::Lab::running()?;
-        let node = running.iter().find(|node| node.name() == place).or(running.last()).context("no node is running")?;
+        let node = running
+            .iter()
+            .find(|node| node.name() == place)
+            .or(running.last())
+            .context("no node is running")?;
         return ctx.sh(*node, command).map(drop);
     }
     // Single quotes are the only shell syntax in these commands.
@@ -190,8 +232,11 @@ pub(super) fn take_step(ctx: &ScenarioContext<'_>, run: &Run, problem: &str, exp
         _ => vec![part],
     });
     let words = Vec::from_iter(words);
-    let ["ansible-playbook", "-i", inventory, playbook, args @ ..] = &words[..] else { bail!("cannot run {command}") };
+    let ["ansible-playbook", "-i", inventory, playbook, args @ ..] = &words[..] else {
+        bail!("cannot run {command}")
+    };
     let playbook = playbook.trim_start_matches("sddc.pve.");
-    let play = ctx.play(&format!("{playbook}.yml"), &format!("advised-{playbook}-{}", run.elapsed.as_millis()));
+    let play =
+        ctx.play(&format!("{playbook}.yml"), &format!("advised-{playbook}-{}", run.elapsed.as_millis()));
     play.inventory(Path::new(inventory).to_owned()).args(args.iter().copied()).succeed().map(drop)
 }

@@ -98,10 +98,7 @@ fn not_reloaded(ctx: &ScenarioContext<'_>, nodes: &[Node]) -> Result<()> {
         ctx.sh(first, &has_loaded("2")).is_err(),
         "corosync on {lagging_node} has already loaded the new file"
     );
-    ensure_reported(
-        &diagnose(ctx, "behind", nodes)?,
-        &["pve2 [not-reloaded]", "safe to apply"],
-    )?;
+    ensure_reported(&diagnose(ctx, "behind", nodes)?, &["pve2 [not-reloaded]", "safe to apply"])?;
     apply(ctx, "behind", nodes)?;
     ctx.sh(first, &has_loaded("2")).map(drop)
 }
@@ -240,6 +237,11 @@ fn removed_while_off(ctx: &ScenarioContext<'_>, nodes: &[Node]) -> Result<()> {
     await_members(ctx, nodes[0], 2)?;
     ctx.sh(nodes[0], "pvecm delnode pve3")?;
     ctx.lab.start(last_node)?;
-    take_step(ctx, &diagnose(ctx, "removed", nodes)?, "pve3 [removed]", " sddc.pve.rejoin -e pve_rejoin=pve3")?;
+    take_step(
+        ctx,
+        &diagnose(ctx, "removed", nodes)?,
+        "pve3 [removed]",
+        " sddc.pve.rejoin -e pve_rejoin=pve3",
+    )?;
     ctx.await_healthy(nodes)
 }

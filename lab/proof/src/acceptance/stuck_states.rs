@@ -118,7 +118,12 @@ fn unreachable_address(ctx: &ScenarioContext<'_>, nodes: &[Node]) -> Result<()> 
             "{label}: a repair is reported as safe: {}",
             diagnosis.output
         );
-        take_step(ctx, &diagnosis, "pve1 [address-not-local]", &format!(" sddc.pve.reset -e pve_reset_confirm={CLUSTER}"))?;
+        take_step(
+            ctx,
+            &diagnosis,
+            "pve1 [address-not-local]",
+            &format!(" sddc.pve.reset -e pve_reset_confirm={CLUSTER}"),
+        )?;
         let leftovers = ctx.sh(first, independent_check::LIST_CLUSTER_FILES)?;
         ensure!(leftovers.is_empty(), "{label}: leftovers remain: {leftovers}");
         println!("  {label}: reset with the printed command");
@@ -338,6 +343,11 @@ fn last_member(ctx: &ScenarioContext<'_>, all_nodes: &[Node]) -> Result<()> {
     // Reset the lost nodes, because with their old configuration they would form a cluster of their own.
     ctx.lab.reset(&all_nodes[1..])?;
     ctx.sh(all_nodes[1], "echo key >/etc/corosync/authkey")?;
-    take_step(ctx, &diagnose(ctx, "leftovers", all_nodes)?, "pve2 [remnants]", " sddc.pve.rejoin -e pve_rejoin=pve2")?;
+    take_step(
+        ctx,
+        &diagnose(ctx, "leftovers", all_nodes)?,
+        "pve2 [remnants]",
+        " sddc.pve.rejoin -e pve_rejoin=pve2",
+    )?;
     ctx.await_healthy(all_nodes)
 }

@@ -35,7 +35,9 @@ pub(super) fn merge(problems: &mut Vec<Problem>, observations: &[NodeObservation
         _ => format!("links {}", numbers.iter().map(u8::to_string).collect::<Vec<_>>().join(" and ")),
     };
     let hint = match endpoints.iter().any(|name| super::lacks_quorum(observations, name)) {
-        true => format!("{HINT}. If the repair takes time, run sddc.pve.recover to reconnect the nodes in another way"),
+        true => format!(
+            "{HINT}. If the repair takes time, run sddc.pve.recover to reconnect the nodes in another way"
+        ),
         false => HINT.to_owned(),
     };
     let (finding, attributed_to) = match common_nodes.as_slice() {

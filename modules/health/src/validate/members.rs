@@ -23,9 +23,10 @@ pub(super) fn not_in_cluster(facts: &NodeFacts, expected: &str) -> anyhow::Resul
             "the node runs corosync and votes, but has its own /etc/pve, which it does not share with the cluster",
             RECOVER,
         ),
-        None if !facts.leftovers.is_empty() => {
-            Finding::failed(format!("the node is not in {expected:?}, but has leftovers from a cluster"), RECOVER)
-        }
+        None if !facts.leftovers.is_empty() => Finding::failed(
+            format!("the node is not in {expected:?}, but has leftovers from a cluster"),
+            RECOVER,
+        ),
         None if !facts.guests.is_empty() => Finding::failed(
             format!("the node has guests and is not in a cluster, but should be in {expected:?}"),
             format!("run sddc.pve.site -e pve_join_with_guests={}", facts.node),
@@ -96,7 +97,8 @@ pub(super) fn complete(subject: &Subject<'_>) -> anyhow::Result<Finding> {
     affected_nodes.sort();
     affected_nodes.dedup();
     // Several problems have a single cause only if they all concern the same node.
-    let affected_nodes = if problems.len() == 1 || affected_nodes.len() == 1 { affected_nodes } else { Vec::new() };
+    let affected_nodes =
+        if problems.len() == 1 || affected_nodes.len() == 1 { affected_nodes } else { Vec::new() };
     let next_step = next_step.unwrap_or("join the missing nodes, or correct the expected number");
     Finding::failed_due_to(problems.join("; "), next_step, affected_nodes)
 }

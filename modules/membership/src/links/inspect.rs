@@ -99,8 +99,12 @@ fn query_links(node: &Node, own_name: &str, name: &str) -> anyhow::Result<Vec<Li
     }
     let output = member_ssh::run(node, name, &["corosync-cfgtool", "-s"], TOOL_TIMEOUT)?;
     let status = cfgtool::parse_status(&output.stdout);
-    let message =
-        || format!("cannot query the links of {name} over SSH ({}): run sddc.pve.check to find the cause", output.tail());
+    let message = || {
+        format!(
+            "cannot query the links of {name} over SSH ({}): run sddc.pve.check to find the cause",
+            output.tail()
+        )
+    };
     Ok(status.with_context(message)?.links)
 }
 

@@ -28,10 +28,16 @@ pub fn plan(
     nodes: &[DesiredNode],
     networks: &[(u8, Network)],
 ) -> Result<Option<Reconnection>, Vec<String>> {
-    let members = nodes.iter().filter_map(DesiredNode::facts).filter_map(|facts| Some((facts, facts.cluster.as_ref()?)));
+    let members = nodes
+        .iter()
+        .filter_map(DesiredNode::facts)
+        .filter_map(|facts| Some((facts, facts.cluster.as_ref()?)));
     let members = Vec::from_iter(members.filter(|(_, cluster)| cluster.name == cluster_name));
-    let sees_all = |cluster: &ClusterConfig| cluster.nodes.iter().all(|conf_node| conf_node.online == Some(true));
-    let Some((_, newest)) = members.iter().max_by_key(|(_, cluster)| cluster.config_version) else { return Ok(None) };
+    let sees_all =
+        |cluster: &ClusterConfig| cluster.nodes.iter().all(|conf_node| conf_node.online == Some(true));
+    let Some((_, newest)) = members.iter().max_by_key(|(_, cluster)| cluster.config_version) else {
+        return Ok(None);
+    };
     if members.iter().any(|(_, cluster)| sees_all(cluster)) {
         return Ok(None);
     }
@@ -47,7 +53,8 @@ pub fn plan(
     if !problems.is_empty() {
         return Err(problems);
     }
-    let before = CorosyncConf::parse(&newest.text).map_err(|error| vec![format!("cannot parse corosync.conf: {error}")])?;
+    let before = CorosyncConf::parse(&newest.text)
+        .map_err(|error| vec![format!("cannot parse corosync.conf: {error}")])?;
     let mut running = ActiveLinks { links: running_links(&before, &members), working: BTreeSet::new() };
     let desired = desired_links(&before, &running.links, nodes, networks)?;
     let mut changes = Vec::new();
@@ -65,7 +72,10 @@ pub fn plan(
     let mut after = before.clone();
     after.set_links(&running.links);
     // An earlier attempt may have started corosync with a version that never reached /etc/pve.
-    let loaded = members.iter().flat_map(|(_, cluster)| &cluster.nodes).filter_map(|conf_node| conf_node.config_version);
+    let loaded = members
+        .iter()
+        .flat_map(|(_, cluster)| &cluster.nodes)
+        .filter_map(|conf_node| conf_node.config_version);
     let version = loaded.chain([newest.config_version]).max();
     while after.config_version() <= version {
         after.increment_version();

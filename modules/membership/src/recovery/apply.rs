@@ -127,11 +127,7 @@ fn await_quorum(node: &Node, deadline: Deadline) -> String {
 /// Replaces the local corosync.conf with `newest_conf` and restarts corosync.
 ///
 /// corosync is stopped first, so an interruption at any point leaves it stopped, with either the old or the new file.
-fn replace_local_conf(
-    node: &Node,
-    newest_conf: &str,
-    deadline: Deadline,
-) -> anyhow::Result<String> {
+fn replace_local_conf(node: &Node, newest_conf: &str, deadline: Deadline) -> anyhow::Result<String> {
     let own_name = names::own_name(node)?;
     let conf = CorosyncConf::parse(newest_conf)?;
     let is_in_nodelist = conf.node(&own_name).is_some();

@@ -21,7 +21,11 @@ pub(super) struct Cluster<'a> {
 
 impl<'a> Cluster<'a> {
     /// Returns `None` if no node has a configuration of the cluster `name`.
-    pub(super) fn find(name: &str, inventory: &'a [DesiredNode], all_facts: &'a [&'a NodeFacts]) -> Option<Self> {
+    pub(super) fn find(
+        name: &str,
+        inventory: &'a [DesiredNode],
+        all_facts: &'a [&'a NodeFacts],
+    ) -> Option<Self> {
         let members = all_facts.iter().filter_map(|facts| Some((*facts, facts.cluster.as_ref()?)));
         let members = Vec::from_iter(members.filter(|(_, conf)| conf.name == name));
         // Prefer a quorate member, then the newest configuration, then a member that has completed its join, and
@@ -52,14 +56,17 @@ impl<'a> Cluster<'a> {
 
     /// Returns whether a node is in the corosync membership of any member.
     pub(super) fn is_online_anywhere(&self, name: &str) -> bool {
-        self.members.iter().any(|(_, conf)| conf.node(name).is_some_and(|conf_node| conf_node.online == Some(true)))
+        self.members
+            .iter()
+            .any(|(_, conf)| conf.node(name).is_some_and(|conf_node| conf_node.online == Some(true)))
     }
 
     /// Returns whether the cluster has quorum and keeps it without this node's vote.
     pub(super) fn is_quorate_without(&self, name: &str) -> bool {
         self.has_quorum()
-            && CorosyncConf::parse(&self.conf.text)
-                .is_ok_and(|conf| MembershipState::from_facts(&conf, self.conf, true).is_quorate_without(name))
+            && CorosyncConf::parse(&self.conf.text).is_ok_and(|conf| {
+                MembershipState::from_facts(&conf, self.conf, true).is_quorate_without(name)
+            })
     }
 
     /// Returns a quorate member that would be fenced if it lost quorum.

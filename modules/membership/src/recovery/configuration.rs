@@ -34,7 +34,8 @@ pub(super) fn check_loaded(diagnosis: &mut Diagnosis, cluster: &Cluster<'_>) {
 /// Reports the members whose corosync uses link addresses that have since been edited. Returns whether there are any.
 fn check_addresses(diagnosis: &mut Diagnosis, cluster: &Cluster<'_>) -> bool {
     let current = cluster.members.iter().filter(|(_, conf)| conf.digest == cluster.conf.digest);
-    let stale = Vec::from_iter(current.filter_map(|(facts, conf)| Some((*facts, *conf, conf.stale_address()?))));
+    let stale =
+        Vec::from_iter(current.filter_map(|(facts, conf)| Some((*facts, *conf, conf.stale_address()?))));
     let Some((_, _, difference)) = stale.first() else { return false };
     if cluster.has_quorum() && cluster.conf.offline().is_empty() {
         let hint = "specify the addresses that the links should have in the inventory. They can be applied without \
@@ -45,12 +46,18 @@ fn check_addresses(diagnosis: &mut Diagnosis, cluster: &Cluster<'_>) -> bool {
     for (facts, conf, difference) in &stale {
         // If a node does not have its new address, or does not respond, that is reported for the node itself.
         let are_usable = conf.nodes.iter().all(|conf_node| {
-            let mut new_addresses = conf_node.stale_links.keys().filter_map(|number| conf_node.links.get(number));
-            new_addresses.all(|address| cluster.facts(&conf_node.name).is_some_and(|owner| owner.has_address(address)))
+            let mut new_addresses =
+                conf_node.stale_links.keys().filter_map(|number| conf_node.links.get(number));
+            new_addresses
+                .all(|address| cluster.facts(&conf_node.name).is_some_and(|owner| owner.has_address(address)))
         });
         if are_usable {
-            let hint = "restart corosync, which only accepts a new link address when it starts. Guests keep running";
-            disarm_first(diagnosis.add(Action::RestartCorosync, STALE_ADDRESSES, &facts.node, difference, hint), cluster);
+            let hint =
+                "restart corosync, which only accepts a new link address when it starts. Guests keep running";
+            disarm_first(
+                diagnosis.add(Action::RestartCorosync, STALE_ADDRESSES, &facts.node, difference, hint),
+                cluster,
+            );
         }
     }
     true
@@ -62,10 +69,18 @@ fn check_versions(diagnosis: &mut Diagnosis, cluster: &Cluster<'_>) {
         format!("corosync is running with config version {loaded}, but corosync.conf has version {version}")
     };
     let mut running = conf.nodes.iter().filter_map(|conf_node| conf_node.config_version);
-    if let Some(loaded) = running.next().filter(|first| *first > version && running.all(|other| other == *first)) {
+    if let Some(loaded) =
+        running.next().filter(|first| *first > version && running.all(|other| other == *first))
+    {
         if cluster.has_quorum() {
             let hint = "copy the file that all online members are running with to /etc/pve";
-            diagnosis.add(Action::ShareConfig, "newer-configuration", &cluster.reference.node, finding(loaded), hint);
+            diagnosis.add(
+                Action::ShareConfig,
+                "newer-configuration",
+                &cluster.reference.node,
+                finding(loaded),
+                hint,
+            );
         }
         return;
     }
@@ -73,11 +88,18 @@ fn check_versions(diagnosis: &mut Diagnosis, cluster: &Cluster<'_>) {
     for (conf_node, loaded) in conf.outdated_nodes().filter(|(conf_node, _)| !conf_node.lacks_pmxcfs) {
         let name = conf_node.name.as_str();
         if loaded < version {
-            diagnosis.add(Action::Reload, "not-reloaded", name, finding(loaded), "make all members reload the file");
+            diagnosis.add(
+                Action::Reload,
+                "not-reloaded",
+                name,
+                finding(loaded),
+                "make all members reload the file",
+            );
         } else if cluster.has_quorum() {
             let hint = "the node's local file was edited. Save a copy if you need it, then replace it with the cluster's";
             let problem = diagnosis.add(Action::Manual, "newer-configuration", name, finding(loaded), hint);
-            problem.run_on(name, "cp /etc/pve/corosync.conf /etc/corosync/corosync.conf && corosync-cfgtool -R");
+            problem
+                .run_on(name, "cp /etc/pve/corosync.conf /etc/corosync/corosync.conf && corosync-cfgtool -R");
         }
     }
 }

@@ -12,7 +12,12 @@ use crate::pmxcfs_down;
 
 /// Reports the problems of a member. Each of the first three prevents the node from connecting, so that starting its
 /// services would not help.
-pub(super) fn check(diagnosis: &mut Diagnosis, cluster: &Cluster<'_>, facts: &NodeFacts, own_conf: &ClusterConfig) {
+pub(super) fn check(
+    diagnosis: &mut Diagnosis,
+    cluster: &Cluster<'_>,
+    facts: &NodeFacts,
+    own_conf: &ClusterConfig,
+) {
     let name = facts.node.as_str();
     if check_authkey(diagnosis, cluster, facts) || check_version(diagnosis, cluster, facts, own_conf) {
         return;
@@ -31,8 +36,15 @@ pub(super) fn check(diagnosis: &mut Diagnosis, cluster: &Cluster<'_>, facts: &No
         && cluster.is_online(name)
         && facts.fingerprint.is_none()
     {
-        let finding = "the node is a member but has no certificate, which happens when a join fails at a late stage";
-        diagnosis.add(Action::Repair, "incomplete-member", name, finding, "create its certificate and share its keys");
+        let finding =
+            "the node is a member but has no certificate, which happens when a join fails at a late stage";
+        diagnosis.add(
+            Action::Repair,
+            "incomplete-member",
+            name,
+            finding,
+            "create its certificate and share its keys",
+        );
     }
 }
 
@@ -42,12 +54,19 @@ fn is_local(facts: &NodeFacts, number: u8, address: &str) -> bool {
     if address.parse::<IpAddr>().is_ok() {
         return facts.addresses.is_empty() || facts.has_address(address);
     }
-    let resolved = facts.links.iter().find(|link| link.number == number && link.address.parse::<IpAddr>().is_ok());
+    let resolved =
+        facts.links.iter().find(|link| link.number == number && link.address.parse::<IpAddr>().is_ok());
     let has_failed = facts.services.get("corosync").is_some_and(|service| service.active == "failed");
     resolved.map_or(!has_failed, |link| facts.has_address(&link.address))
 }
 
-fn report_foreign_address(diagnosis: &mut Diagnosis, conf: &ClusterConfig, facts: &NodeFacts, number: u8, address: &str) {
+fn report_foreign_address(
+    diagnosis: &mut Diagnosis,
+    conf: &ClusterConfig,
+    facts: &NodeFacts,
+    number: u8,
+    address: &str,
+) {
     let finding = format!("link {number} uses the address {address}, which is not configured on the node");
     let hint = format!(
         "configure that address on the node again. To use another address instead, set it as the node's \
@@ -55,7 +74,8 @@ fn report_foreign_address(diagnosis: &mut Diagnosis, conf: &ClusterConfig, facts
     );
     let problem = diagnosis.add(Action::Manual, "address-not-local", &facts.node, finding, hint);
     if conf.nodes.len() == 1 && facts.guests.is_empty() {
-        problem.hint = "dissolve the cluster, so that it can be created again with the right address".to_owned();
+        problem.hint =
+            "dissolve the cluster, so that it can be created again with the right address".to_owned();
         problem.run_playbook(format!("sddc.pve.reset -e pve_reset_confirm={}", conf.name));
     } else {
         problem.run_playbook("sddc.pve.links");
@@ -76,9 +96,11 @@ fn advise_copying(problem: &mut Problem, cluster: &Cluster<'_>, source: &str, pa
 /// Reports a corosync key that is missing or differs in size from that of a running member, and returns whether it did.
 fn check_authkey(diagnosis: &mut Diagnosis, cluster: &Cluster<'_>, facts: &NodeFacts) -> bool {
     // A member that is running corosync with a key is taken to have the cluster's key.
-    let mut candidates = std::iter::once(cluster.reference).chain(cluster.members.iter().map(|(facts, _)| *facts));
+    let mut candidates =
+        std::iter::once(cluster.reference).chain(cluster.members.iter().map(|(facts, _)| *facts));
     let source = candidates.find(|member| member.quorum.is_some() && member.authkey_bytes.is_some());
-    let Some(source) = source.filter(|source| source.authkey_bytes != facts.authkey_bytes && facts.operation.is_none())
+    let Some(source) =
+        source.filter(|source| source.authkey_bytes != facts.authkey_bytes && facts.operation.is_none())
     else {
         return false;
     };
@@ -91,16 +113,29 @@ fn check_authkey(diagnosis: &mut Diagnosis, cluster: &Cluster<'_>, facts: &NodeF
             source.authkey_bytes.unwrap_or_default()
         ),
     };
-    let problem = diagnosis.add(Action::Manual, "authkey-differs", &facts.node, finding, "copy the cluster's key to the node");
+    let problem = diagnosis.add(
+        Action::Manual,
+        "authkey-differs",
+        &facts.node,
+        finding,
+        "copy the cluster's key to the node",
+    );
     advise_copying(problem, cluster, &source.node, AUTHKEY);
     true
 }
 
 /// Reports a node that is offline with an outdated corosync.conf, and returns whether it did.
-fn check_version(diagnosis: &mut Diagnosis, cluster: &Cluster<'_>, facts: &NodeFacts, own_conf: &ClusterConfig) -> bool {
-    let (name, version, newest_version) = (facts.node.as_str(), own_conf.config_version, cluster.conf.config_version);
+fn check_version(
+    diagnosis: &mut Diagnosis,
+    cluster: &Cluster<'_>,
+    facts: &NodeFacts,
+    own_conf: &ClusterConfig,
+) -> bool {
+    let (name, version, newest_version) =
+        (facts.node.as_str(), own_conf.config_version, cluster.conf.config_version);
     // The node's /etc/pve stays outdated until it is connected again, even if corosync already has the current file.
-    let is_loaded = own_conf.node(name).and_then(|conf_node| conf_node.config_version) >= Some(newest_version);
+    let is_loaded =
+        own_conf.node(name).and_then(|conf_node| conf_node.config_version) >= Some(newest_version);
     if cluster.is_online(name) || version >= newest_version || is_loaded {
         return false;
     }
@@ -108,10 +143,13 @@ fn check_version(diagnosis: &mut Diagnosis, cluster: &Cluster<'_>, facts: &NodeF
         "the node's corosync.conf is outdated (version {version}, but the cluster has {newest_version}), so corosync does \
          not accept it as a member"
     );
-    let hint = format!("copy corosync.conf with config version {newest_version} to the node, and restart corosync");
+    let hint =
+        format!("copy corosync.conf with config version {newest_version} to the node, and restart corosync");
     let (action, hint) = match (cluster.is_certain(), facts.ha.active) {
         (false, _) => (Action::Manual, "restore quorum first, or make every node reachable".to_owned()),
-        (true, true) => (Action::Manual, format!("{hint}. This is not done automatically, because HA is active on it")),
+        (true, true) => {
+            (Action::Manual, format!("{hint}. This is not done automatically, because HA is active on it"))
+        }
         (true, false) => (Action::SyncConfig, hint),
     };
     let problem = diagnosis.add(action, "older-configuration", name, finding, hint);
@@ -133,10 +171,24 @@ fn check_services(diagnosis: &mut Diagnosis, facts: &NodeFacts) -> bool {
     }
     let finding = format!("services not running: {}", stopped.join(" "));
     let masked = Vec::from_iter(stopped.iter().copied().filter(|unit| is_masked(facts, unit))).join(" ");
-    if let Some((cause, remedy)) = pmxcfs_down::start_problem(facts).filter(|_| stopped.contains(&"pve-cluster")) {
-        diagnosis.add(Action::Manual, "service-down", name, format!("pve-cluster is not running, and {cause}"), remedy);
+    if let Some((cause, remedy)) =
+        pmxcfs_down::start_problem(facts).filter(|_| stopped.contains(&"pve-cluster"))
+    {
+        diagnosis.add(
+            Action::Manual,
+            "service-down",
+            name,
+            format!("pve-cluster is not running, and {cause}"),
+            remedy,
+        );
     } else if !masked.is_empty() {
-        let problem = diagnosis.add(Action::Manual, "service-down", name, finding, "a masked service cannot start, so unmask it");
+        let problem = diagnosis.add(
+            Action::Manual,
+            "service-down",
+            name,
+            finding,
+            "a masked service cannot start, so unmask it",
+        );
         problem.run_on(name, format!("systemctl unmask {masked}"));
     } else if facts.services.get("pve-cluster").is_some_and(|service| service.active == "failed") {
         let hint = format!("{}. Otherwise just start them", pmxcfs_down::DATABASE_REMEDY);
@@ -149,10 +201,12 @@ fn check_services(diagnosis: &mut Diagnosis, facts: &NodeFacts) -> bool {
 
 /// Reports a node for which pmxcfs announces an address that the node no longer has.
 fn check_announced_address(diagnosis: &mut Diagnosis, facts: &NodeFacts) {
-    let Some(announced) = facts.pmxcfs.address.as_ref().filter(|announced| !facts.has_address(announced)) else {
+    let Some(announced) = facts.pmxcfs.address.as_ref().filter(|announced| !facts.has_address(announced))
+    else {
         return;
     };
-    let (action, hint) = match facts.name_addresses.first().is_some_and(|address| facts.has_address(address)) {
+    let (action, hint) = match facts.name_addresses.first().is_some_and(|address| facts.has_address(address))
+    {
         true => (Action::Restart, "restart pve-cluster, which resolves the node's name again"),
         false => (Action::Manual, "map the node's name to its current address in its /etc/hosts"),
     };

@@ -127,8 +127,11 @@ fn find_problems(cluster_name: &str, nodes: &[DesiredNode]) -> Diagnosis {
     }
     for facts in &incomplete {
         let reasons = Vec::from_iter(facts.unknown.values().map(String::as_str)).join("; ");
-        let (finding, hint) = (format!("some facts are missing: {reasons}"), "try again when the node is less busy");
-        diagnosis.add(Action::Manual, "not-known", &facts.node, finding, hint).run_playbook("sddc.pve.recover");
+        let (finding, hint) =
+            (format!("some facts are missing: {reasons}"), "try again when the node is less busy");
+        diagnosis
+            .add(Action::Manual, "not-known", &facts.node, finding, hint)
+            .run_playbook("sddc.pve.recover");
     }
     for facts in &all_facts {
         check_operation(&mut diagnosis, facts, &all_facts);
@@ -147,7 +150,9 @@ fn find_problems(cluster_name: &str, nodes: &[DesiredNode]) -> Diagnosis {
             (_, Some(own_conf)) if own_conf.name != cluster_name => {}
             (Some(_), _) if non_members::check_corosync_only(&mut diagnosis, &cluster, facts) => {}
             (Some(_), Some(own_conf)) => members::check(&mut diagnosis, &cluster, facts, own_conf),
-            (Some(conf_node), None) => non_members::report_half_member(&mut diagnosis, &cluster, facts, conf_node),
+            (Some(conf_node), None) => {
+                non_members::report_half_member(&mut diagnosis, &cluster, facts, conf_node)
+            }
             (None, Some(_)) => non_members::report_unlisted(&mut diagnosis, &cluster, facts),
             (None, None) => {}
         }
@@ -173,13 +178,16 @@ fn rollback_would_fence_member(all_facts: &[&NodeFacts], facts: &NodeFacts) -> b
 
 fn check_operation(diagnosis: &mut Diagnosis, facts: &NodeFacts, all_facts: &[&NodeFacts]) {
     let Some(operation) = &facts.operation else { return };
-    let finding = format!("operation {} for {} is unfinished ({})", operation.kind, operation.target, operation.id);
+    let finding =
+        format!("operation {} for {} is unfinished ({})", operation.kind, operation.target, operation.id);
     if rollback_would_fence_member(all_facts, facts) {
-        let hint = "rolling the operation back would cost a member its quorum, so HA must be disarmed meanwhile";
+        let hint =
+            "rolling the operation back would cost a member its quorum, so HA must be disarmed meanwhile";
         let problem = diagnosis.add(Action::Manual, "unfinished-operation", &facts.node, finding, hint);
         problem.run_playbook("sddc.pve.site -e pve_ha_disarm=true");
     } else {
-        let hint = "if the operation's process is no longer running, resume it or roll it back from its journal";
+        let hint =
+            "if the operation's process is no longer running, resume it or roll it back from its journal";
         diagnosis.add(Action::RecoverOperation, "unfinished-operation", &facts.node, finding, hint);
     }
 }
@@ -188,9 +196,10 @@ fn check_operation(diagnosis: &mut Diagnosis, facts: &NodeFacts, all_facts: &[&N
 fn disarm_first(problem: &mut Problem, cluster: &Cluster<'_>) {
     if let Some(member) = cluster.member_with_active_ha() {
         problem.action = Action::Manual;
-        problem.hint = "the repair interrupts quorum, which would fence the members while HA is armed. Disarm HA until \
+        problem.hint =
+            "the repair interrupts quorum, which would fence the members while HA is armed. Disarm HA until \
              the cluster is repaired, and then arm it with \"ha-manager crm-command arm-ha\""
-            .to_owned();
+                .to_owned();
         problem.run_on(&member.node, "ha-manager crm-command disarm-ha freeze");
     }
 }

@@ -18,7 +18,9 @@ pub(super) fn report_unreachable(diagnosis: &mut Diagnosis, cluster: Option<&Clu
         diagnosis.add(Action::Manual, "unreachable", name, finding, hint);
         return;
     }
-    let hint = format!("power the node on; if it is running and only SSH access is lost, as after a stuck join, {RESTORE_SSH}");
+    let hint = format!(
+        "power the node on; if it is running and only SSH access is lost, as after a stuck join, {RESTORE_SSH}"
+    );
     let finding = "the node is unreachable, so its state is unknown";
     advise_if_lost(diagnosis.add(Action::Manual, "unreachable", name, finding, hint), cluster);
 }
@@ -42,7 +44,10 @@ fn advise_if_lost(problem: &mut Problem, cluster: Option<&Cluster<'_>>) {
 pub(super) fn check_outside_inventory(diagnosis: &mut Diagnosis, cluster: &Cluster<'_>) {
     // A renamed member is in the inventory under its new name.
     let is_renamed = |name: &str| {
-        cluster.all_facts.iter().any(|facts| facts.entry_under_former_name().is_some_and(|entry| entry.name == name))
+        cluster
+            .all_facts
+            .iter()
+            .any(|facts| facts.entry_under_former_name().is_some_and(|entry| entry.name == name))
     };
     for conf_node in &cluster.conf.nodes {
         let name = conf_node.name.as_str();
@@ -53,12 +58,20 @@ pub(super) fn check_outside_inventory(diagnosis: &mut Diagnosis, cluster: &Clust
             report_corosync_only(diagnosis, cluster, name);
         } else if conf_node.lacks_pmxcfs {
             let finding = "the node votes but does not share /etc/pve, and is not in the inventory";
-            diagnosis.add(Action::Manual, "unknown-node", name, finding, "add it to the inventory, so that it can be diagnosed");
+            diagnosis.add(
+                Action::Manual,
+                "unknown-node",
+                name,
+                finding,
+                "add it to the inventory, so that it can be diagnosed",
+            );
         } else if cluster.is_online_anywhere(name) {
             // The inventory need not list a working member.
         } else if !conf_node.has_certificate && cluster.has_quorum() {
-            let finding = "the node is in corosync.conf, but is offline and has never been a Proxmox VE member";
-            let problem = diagnosis.add(Action::Manual, "unknown-node", name, finding, "remove it from the cluster");
+            let finding =
+                "the node is in corosync.conf, but is offline and has never been a Proxmox VE member";
+            let problem =
+                diagnosis.add(Action::Manual, "unknown-node", name, finding, "remove it from the cluster");
             problem.run_playbook(format!("sddc.pve.remove -e pve_remove={name}"));
         } else {
             let finding = "the node is in corosync.conf, but is offline and not in the inventory";
@@ -69,7 +82,11 @@ pub(super) fn check_outside_inventory(diagnosis: &mut Diagnosis, cluster: &Clust
 }
 
 /// Reports a host in corosync.conf that is not meant to run pmxcfs. Returns whether it is such a host.
-pub(super) fn check_corosync_only(diagnosis: &mut Diagnosis, cluster: &Cluster<'_>, facts: &NodeFacts) -> bool {
+pub(super) fn check_corosync_only(
+    diagnosis: &mut Diagnosis,
+    cluster: &Cluster<'_>,
+    facts: &NodeFacts,
+) -> bool {
     let name = facts.node.as_str();
     let was_member = cluster.conf.node(name).is_some_and(|conf_node| conf_node.has_certificate);
     let lacks_proxmox = facts.state == ClusterState::NotInstalled || is_masked(facts, "pve-cluster");
@@ -117,8 +134,12 @@ pub(super) fn check_outsider(
     let Some(leftover) = facts.leftovers.first().filter(|_| facts.operation.is_none()) else { return };
     // Guests are dealt with first, so that they are not deleted along with the leftovers.
     if let Some(former) = facts.leftovers.iter().find(|leftover| leftover.id == FORMER_NAME) {
-        let finding = format!("the configuration of the node's guests is stored under a former name, in {}", former.path);
-        let problem = diagnosis.add(Action::Manual, "remnants", name, finding, "move it to the node's current name");
+        let finding = format!(
+            "the configuration of the node's guests is stored under a former name, in {}",
+            former.path
+        );
+        let problem =
+            diagnosis.add(Action::Manual, "remnants", name, finding, "move it to the node's current name");
         let moves = former.detail.find(&format!("mv {}/", former.path)).unwrap_or_default();
         problem.run_on(name, &former.detail[moves..]);
         return;
@@ -126,9 +147,12 @@ pub(super) fn check_outsider(
     let finding = format!("the node is not in a cluster, but has leftovers from one: {}", leftover.path);
     match cluster {
         Some(cluster) if cluster.conf.node(name).is_some() => {}
-        Some(cluster) => advise_leaving(diagnosis.add(Action::Manual, "remnants", name, finding, ""), cluster, facts),
+        Some(cluster) => {
+            advise_leaving(diagnosis.add(Action::Manual, "remnants", name, finding, ""), cluster, facts)
+        }
         None => {
-            let guests = guest_list(facts).map(|guests| format!(" -e pve_reset_guests={guests}")).unwrap_or_default();
+            let guests =
+                guest_list(facts).map(|guests| format!(" -e pve_reset_guests={guests}")).unwrap_or_default();
             let hint = "no member is left, so remove the leftovers. The node keeps its guests";
             let problem = diagnosis.add(Action::Manual, "remnants", name, finding, hint);
             problem.run_playbook(format!("sddc.pve.reset -e pve_reset_confirm={cluster_name}{guests}"));
@@ -148,7 +172,8 @@ pub(super) fn report_half_member(
         return;
     }
     let name = facts.node.as_str();
-    let is_configured = facts.leftovers.iter().any(|leftover| ["corosync-conf", "authkey"].contains(&&*leftover.id));
+    let is_configured =
+        facts.leftovers.iter().any(|leftover| ["corosync-conf", "authkey"].contains(&&*leftover.id));
     if is_active(facts, "corosync") {
         let finding = "the node runs corosync and votes, but has its own /etc/pve, which it does not share with the cluster";
         let hint = "stop its corosync, so that it can be removed from the cluster. Its guests keep running";
@@ -167,7 +192,8 @@ pub(super) fn report_half_member(
         let problem = diagnosis.add(Action::Manual, "half-member", name, finding, "return it to the cluster");
         problem.run_playbook(format!("sddc.pve.reinstate -e pve_reinstate={name}"));
     } else {
-        let finding = "the node is in the cluster's corosync.conf, but was separated by hand or did not finish joining";
+        let finding =
+            "the node is in the cluster's corosync.conf, but was separated by hand or did not finish joining";
         let problem = diagnosis.add(Action::Manual, "half-member", name, finding, "");
         advise_leaving(problem, cluster, facts);
         advise_lowering_votes(problem, cluster, facts);
@@ -180,7 +206,9 @@ fn advise_lowering_votes(problem: &mut Problem, cluster: &Cluster<'_>, facts: &N
     let (online, missing): (Vec<&ClusterNode>, Vec<&ClusterNode>) =
         cluster.conf.nodes.iter().partition(|conf_node| cluster.is_online(&conf_node.name));
     let has_left = |conf_node: &&ClusterNode| {
-        cluster.facts(&conf_node.name).is_some_and(|facts| facts.cluster.is_none() && !is_active(facts, "corosync"))
+        cluster
+            .facts(&conf_node.name)
+            .is_some_and(|facts| facts.cluster.is_none() && !is_active(facts, "corosync"))
     };
     if cluster.has_quorum() || online.is_empty() || !missing.iter().all(has_left) {
         return;
@@ -198,7 +226,9 @@ fn advise_lowering_votes(problem: &mut Problem, cluster: &Cluster<'_>, facts: &N
 pub(super) fn report_unlisted(diagnosis: &mut Diagnosis, cluster: &Cluster<'_>, facts: &NodeFacts) {
     let name = facts.node.as_str();
     if let Some(former) = facts.entry_under_former_name().map(|conf_node| &conf_node.name) {
-        let finding = format!("the node was renamed, but the cluster knows it as {former} and stores its guests under that name");
+        let finding = format!(
+            "the node was renamed, but the cluster knows it as {former} and stores its guests under that name"
+        );
         let hint = format!("restore the name {former}, and use it in the inventory");
         diagnosis.add(Action::Manual, "renamed", name, finding, hint).run_on(
             name,
@@ -224,14 +254,17 @@ fn advise_leaving(problem: &mut Problem, cluster: &Cluster<'_>, facts: &NodeFact
     match guest_list(facts) {
         _ if !cluster.has_quorum() => QUORUM_FIRST.clone_into(&mut problem.hint),
         None => {
-            problem.hint = "let it leave and join again, or use sddc.pve.remove if it should stay standalone".to_owned();
+            problem.hint =
+                "let it leave and join again, or use sddc.pve.remove if it should stay standalone".to_owned();
             problem.run_playbook(format!("sddc.pve.rejoin -e pve_rejoin={name}"));
         }
         Some(guests) => {
-            problem.hint = "remove it from the cluster. It keeps its guests, which continue to run, and can then join \
+            problem.hint =
+                "remove it from the cluster. It keeps its guests, which continue to run, and can then join \
                  again with them"
-                .to_owned();
-            problem.run_playbook(format!("sddc.pve.remove -e pve_remove={name} -e pve_leave_guests={guests}"));
+                    .to_owned();
+            problem
+                .run_playbook(format!("sddc.pve.remove -e pve_remove={name} -e pve_leave_guests={guests}"));
         }
     }
 }

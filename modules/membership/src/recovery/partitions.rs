@@ -31,7 +31,10 @@ pub(super) fn check(diagnosis: &mut Diagnosis, cluster: &Cluster<'_>) {
             return report_second_quorum(diagnosis, cluster, facts);
         }
         if !is_explained(diagnosis, cluster, name) {
-            let finding = format!("corosync is running, but is not connected to the quorate members on {}", links(cluster));
+            let finding = format!(
+                "corosync is running, but is not connected to the quorate members on {}",
+                links(cluster)
+            );
             advise_reconnecting(diagnosis.add(Action::Manual, "cut-off", name, finding, ""), cluster);
         }
     }
@@ -42,7 +45,8 @@ fn is_explained(diagnosis: &Diagnosis, cluster: &Cluster<'_>, name: &str) -> boo
     let explains = |problem: &Problem| {
         problem.id == STALE_ADDRESSES || problem.node == name && !UNRELATED_TO_COROSYNC.contains(&problem.id)
     };
-    diagnosis.diagnoses.iter().any(explains) || cluster.facts(name).is_some_and(|facts| !is_active(facts, "corosync"))
+    diagnosis.diagnoses.iter().any(explains)
+        || cluster.facts(name).is_some_and(|facts| !is_active(facts, "corosync"))
 }
 
 /// Reports two partitions with quorum, which is the result of `pvecm expected` or of `two_node`. A restart makes
@@ -59,7 +63,9 @@ fn report_second_quorum(diagnosis: &mut Diagnosis, cluster: &Cluster<'_>, other:
         "when they reconnect, the changes to /etc/pve on one side are lost. Copy what you need from {name}, then make it \
          give up its quorum. If HA is active on it, it will be fenced"
     );
-    diagnosis.add(Action::Manual, "two-quorate-parts", "", finding, hint).run_on(name, "systemctl restart corosync");
+    diagnosis
+        .add(Action::Manual, "two-quorate-parts", "", finding, hint)
+        .run_on(name, "systemctl restart corosync");
 }
 
 fn report_no_quorum(diagnosis: &mut Diagnosis, cluster: &Cluster<'_>) {
@@ -69,9 +75,13 @@ fn report_no_quorum(diagnosis: &mut Diagnosis, cluster: &Cluster<'_>) {
         true => "corosync is not running on any reachable member".to_owned(),
         false => format!("no member has quorum; partitions: {}", Vec::from_iter(partitions).join(" | ")),
     };
-    let has_responded = |name: &str| cluster.inventory.iter().any(|node| node.name == name && node.facts().is_some());
-    let is_alive = |conf_node: &&ClusterNode| has_responded(&conf_node.name) || cluster.is_online_anywhere(&conf_node.name);
-    let (alive, silent): (Vec<&ClusterNode>, Vec<&ClusterNode>) = cluster.conf.nodes.iter().partition(is_alive);
+    let has_responded =
+        |name: &str| cluster.inventory.iter().any(|node| node.name == name && node.facts().is_some());
+    let is_alive = |conf_node: &&ClusterNode| {
+        has_responded(&conf_node.name) || cluster.is_online_anywhere(&conf_node.name)
+    };
+    let (alive, silent): (Vec<&ClusterNode>, Vec<&ClusterNode>) =
+        cluster.conf.nodes.iter().partition(is_alive);
     let votes = |nodes: &[&ClusterNode]| nodes.iter().map(|conf_node| conf_node.votes).sum::<u32>();
     let names = |nodes: &[&ClusterNode], separator: &str| {
         Vec::from_iter(nodes.iter().map(|conf_node| conf_node.name.as_str())).join(separator)
@@ -96,9 +106,14 @@ fn report_no_quorum(diagnosis: &mut Diagnosis, cluster: &Cluster<'_>) {
              careful. Only if you are certain that the loss is permanent, continue with the remaining members",
             names(&silent, ", ")
         );
-        problem.run_playbook(format!("sddc.pve.recover -e pve_recover=apply -e pve_gone={}", names(&silent, ",")));
+        problem.run_playbook(format!(
+            "sddc.pve.recover -e pve_recover=apply -e pve_gone={}",
+            names(&silent, ",")
+        ));
     } else if explained.is_empty() {
-        problem.finding.push_str(&format!(". All nodes are running, but cannot reach each other on {}", links(cluster)));
+        problem
+            .finding
+            .push_str(&format!(". All nodes are running, but cannot reach each other on {}", links(cluster)));
         advise_reconnecting(problem, cluster);
     }
 }
@@ -111,22 +126,27 @@ fn links(cluster: &Cluster<'_>) -> String {
 
 /// Advises a new link if another network connects all members, and otherwise a repair of the existing links.
 fn advise_reconnecting(problem: &mut Problem, cluster: &Cluster<'_>) {
-    problem.hint = "repair the network, and allow UDP port 5405 + link number in both directions; different keys cause \
+    problem.hint =
+        "repair the network, and allow UDP port 5405 + link number in both directions; different keys cause \
          the same symptom, so also compare the output of \"sha256sum /etc/corosync/authkey\" on the nodes"
-        .to_owned();
+            .to_owned();
     let members = cluster.conf.nodes.iter().map(|conf_node| {
         let node = cluster.inventory.iter().find(|node| node.name == conf_node.name)?;
         Some((conf_node, node, cluster.facts(&conf_node.name).filter(|facts| facts.cluster.is_some())?))
     });
     let Some(members) = members.collect::<Option<Vec<_>>>() else { return };
     if members.iter().any(|(conf_node, node, _)| has_new_link(conf_node, node)) {
-        problem.hint = "the inventory has a link that the cluster does not use yet, so add it. Guests keep running".to_owned();
+        problem.hint =
+            "the inventory has a link that the cluster does not use yet, so add it. Guests keep running"
+                .to_owned();
         problem.run_playbook("sddc.pve.links");
     } else if let Some(networks) = networks_with_management_link(&members) {
-        problem.hint = "repair that network. If that takes time, add a link over the management network, and keep this \
+        problem.hint =
+            "repair that network. If that takes time, add a link over the management network, and keep this \
              setting in the inventory afterwards. Guests keep running"
-            .to_owned();
-        let networks = Vec::from_iter(networks.iter().map(|(number, network)| format!("{number}: {network}")));
+                .to_owned();
+        let networks =
+            Vec::from_iter(networks.iter().map(|(number, network)| format!("{number}: {network}")));
         problem.run_playbook(format!("sddc.pve.links -e '{{pve_links: {{{}}}}}'", networks.join(", ")));
     }
 }
@@ -142,7 +162,9 @@ fn has_new_link(conf_node: &ClusterNode, node: &DesiredNode) -> bool {
 
 /// Returns the networks of the existing links above 0 and of a new link over the management network, provided that no
 /// link uses that network yet and each member has exactly one address in it.
-fn networks_with_management_link(members: &[(&ClusterNode, &DesiredNode, &NodeFacts)]) -> Option<BTreeMap<u8, Network>> {
+fn networks_with_management_link(
+    members: &[(&ClusterNode, &DesiredNode, &NodeFacts)],
+) -> Option<BTreeMap<u8, Network>> {
     let (conf_node, node, facts) = members.first()?;
     let network_of = |address: &str| {
         let local = facts.addresses.iter().find(|local| addresses_equal(&local.address, address))?;
@@ -150,7 +172,10 @@ fn networks_with_management_link(members: &[(&ClusterNode, &DesiredNode, &NodeFa
     };
     let management = network_of(&node.address)?;
     let is_usable = members.iter().all(|(conf_node, _, facts)| {
-        conf_node.links.values().all(|address| address.parse::<IpAddr>().is_ok() && !management.contains(address))
+        conf_node
+            .links
+            .values()
+            .all(|address| address.parse::<IpAddr>().is_ok() && !management.contains(address))
             && facts.addresses.iter().filter(|local| management.contains(&local.address)).count() == 1
     });
     let free_number = (1..=MAX_LINK).find(|number| is_usable && !conf_node.links.contains_key(number))?;

@@ -38,11 +38,7 @@ fn standalone(name: &str) -> NodeFacts {
 
 fn problems(facts: Vec<NodeFacts>, unreachable: &[&str]) -> Vec<(&'static str, String, Action)> {
     let diagnosis = diagnose_facts(facts, unreachable);
-    diagnosis
-        .diagnoses
-        .into_iter()
-        .map(|finding| (finding.id, finding.node, finding.action))
-        .collect()
+    diagnosis.diagnoses.into_iter().map(|finding| (finding.id, finding.node, finding.action)).collect()
 }
 
 fn diagnose_facts(facts: Vec<NodeFacts>, unreachable: &[&str]) -> Diagnosis {
@@ -266,10 +262,7 @@ fn renamed_member_is_not_diagnosed_as_removed() {
     facts[2].node = "pve-999".to_owned();
     let diagnosis = diagnose_facts(facts, &[]);
     let [finding] = &diagnosis.diagnoses[..] else { panic!("{diagnosis:?}") };
-    assert_eq!(
-        (finding.id, finding.node.as_str(), finding.action),
-        ("renamed", "pve-999", Action::Manual)
-    );
+    assert_eq!((finding.id, finding.node.as_str(), finding.action), ("renamed", "pve-999", Action::Manual));
     assert!(
         finding.finding.contains("knows it as pve3") && !finding.remedy().contains("sddc.pve.remove"),
         "{finding:?}"

@@ -79,10 +79,8 @@ pub fn gather(node: &Node, timeout: Duration) -> NodeFacts {
     facts.cluster_problem = conf.as_ref().err().map(|error| format!("{error:#}"));
     let conf = or_record_problem(conf, problems);
     facts.links = links.map(|links| complete_links(links, &facts.node, conf.as_ref())).unwrap_or_default();
-    facts.cluster = conf.map(|conf| ClusterConfig {
-        qdevice_votes,
-        ..cluster_config(node, &conf, quorum.as_ref(), &loaded)
-    });
+    facts.cluster = conf
+        .map(|conf| ClusterConfig { qdevice_votes, ..cluster_config(node, &conf, quorum.as_ref(), &loaded) });
     facts.quorum = quorum;
     facts.memory_available = or_record_problem(capacity::memory(node), problems);
     facts.huge_pages = or_record_problem(capacity::huge_pages(node), problems);
@@ -282,7 +280,8 @@ fn cluster_config(
     let is_online = |configured: &ConfNode| quorum.map(|quorum| quorum.members.contains(&configured.nodeid));
     // Without quorum, pmxcfs does not keep its list of online nodes up to date.
     let is_offline_in_pmxcfs = |name: &str| {
-        members.is_quorate() == Some(true) && members.nodelist.get(name).is_some_and(|member| member.online == 0)
+        members.is_quorate() == Some(true)
+            && members.nodelist.get(name).is_some_and(|member| member.online == 0)
     };
     let stale_links = |configured: &ConfNode| {
         let mut links = loaded.addresses.get(&configured.name).cloned().unwrap_or_default();

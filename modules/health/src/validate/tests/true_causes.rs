@@ -45,14 +45,20 @@ fn half_separated_node_is_said_to_vote() {
     third.write("/etc/corosync/corosync.conf", golden::file_in(THREE_NODE_CONF));
     third.machine().start("corosync.service");
     let errors = errors(&[&first, &third]);
-    assert!(errors.len() == 1 && errors[0].starts_with("[in-cluster] the node runs corosync and votes"), "{errors:?}");
+    assert!(
+        errors.len() == 1 && errors[0].starts_with("[in-cluster] the node runs corosync and votes"),
+        "{errors:?}"
+    );
     assert!(errors[0].ends_with(RUN_RECOVER), "{errors:?}");
 }
 
 #[test]
 fn member_that_the_inventory_lacks_is_to_be_added_to_it() {
-    let inspection =
-        inspect(&healthy_member("pve1", "10.88.0.11").node(), &expected(&["pve1", "pve3"]), Duration::from_secs(1));
+    let inspection = inspect(
+        &healthy_member("pve1", "10.88.0.11").node(),
+        &expected(&["pve1", "pve3"]),
+        Duration::from_secs(1),
+    );
     let check = inspection.checks.iter().find(|check| check.id == "members-complete").unwrap();
     assert_eq!(check.hint, "add them to the inventory");
 }

@@ -41,8 +41,8 @@ pub fn run(node: &Node, args: Args, check_mode: bool) -> Result<Outcome, Failure
     session.describe_attempt(&cluster_name, None, nodes.iter().map(|node| node.name.clone()).collect());
     let context = format!("the links of {cluster_name:?} were not changed");
     if args.reconnect
-        && let Some(plan) =
-            reconnect::plan(&cluster_name, &nodes, &networks).map_err(|problems| session.refusal(&context, &problems))?
+        && let Some(plan) = reconnect::plan(&cluster_name, &nodes, &networks)
+            .map_err(|problems| session.refusal(&context, &problems))?
     {
         return add_without_quorum(&mut session, &cluster_name, &plan, check_mode);
     }
@@ -82,7 +82,11 @@ pub fn run(node: &Node, args: Args, check_mode: bool) -> Result<Outcome, Failure
     // A link that is already down and is not moved stays down, so it is not expected to work afterwards.
     let is_down = |number: &u8| {
         !status.running.working.contains(number)
-            && status.running.links.get(number).is_some_and(|link| link.addresses == desired[number].addresses)
+            && status
+                .running
+                .links
+                .get(number)
+                .is_some_and(|link| link.addresses == desired[number].addresses)
     };
     let (down, expected): (Vec<u8>, Vec<u8>) = desired.keys().copied().partition(is_down);
     for (number, failure) in status.failures.iter().filter(|(number, _)| down.contains(number)) {
@@ -92,7 +96,7 @@ pub fn run(node: &Node, args: Args, check_mode: bool) -> Result<Outcome, Failure
     let outcome = with_link_results(outcome, status.running.links.values().chain(desired.values()), &changes)
         .with("expected_links", expected)
         .with("reconnects", false)
-            .with("is_due", check_mode && (has_changes || has_recovered));
+        .with("is_due", check_mode && (has_changes || has_recovered));
     Ok(if has_changes { outcome.diff(diff(&status, &desired, changes.len().max(1))) } else { outcome })
 }
 
@@ -129,8 +133,9 @@ fn add_without_quorum(
             duration: node.monotonic().saturating_sub(started).as_secs_f64(),
             ..Entry::for_cluster(cluster_name, vec![session.facts.node.clone()])
         };
-        let is_quorate =
-            audit.record_result(node, entry, result, &mut session.warnings).map_err(|error| session.failure(error))?;
+        let is_quorate = audit
+            .record_result(node, entry, result, &mut session.warnings)
+            .map_err(|error| session.failure(error))?;
         let state = if is_quorate { "has quorum" } else { "does not have quorum yet" };
         format!("the links of {cluster_name:?} were changed: {steps}. This node {state}")
     };

@@ -68,11 +68,19 @@ const TABLE: Spec = Spec {
         .sample(r#"{"node1": [{"number": 0, "address": "10.10.3.21"}]}"#),
         Ret::new("addresses", Kind::List, &["All addresses of the previous and the new links."])
             .elements(Kind::Str),
-        Ret::new("reconnects", Kind::Bool, &["Whether the members are not connected, so that O(reconnect) takes effect."]),
-        Ret::new("expected_links", Kind::List, &["The numbers of the links that work after the change. This excludes a link that is \
-             down and is not moved."])
-            .elements(Kind::Int)
-            .returned("unless RV(reconnects) is true"),
+        Ret::new(
+            "reconnects",
+            Kind::Bool,
+            &["Whether the members are not connected, so that O(reconnect) takes effect."],
+        ),
+        Ret::new(
+            "expected_links",
+            Kind::List,
+            &["The numbers of the links that work after the change. This excludes a link that is \
+             down and is not moved."],
+        )
+        .elements(Kind::Int)
+        .returned("unless RV(reconnects) is true"),
         ATTACHED,
         OPERATION,
         Ret::new("rolled_back", Kind::Bool, &["Whether the previous links were restored."])

@@ -10,14 +10,17 @@ pub(super) fn lines(args: &Args, diagnosis: &Diagnosis) -> Vec<String> {
     let mut lines = vec![format!("{:16} {:12} {:7} {:9} {}", "NODE", "STATE", "CONFIG", "VOTES", "SEES")];
     lines.extend(args.nodes.iter().map(row));
     let command_lines = |command: &Command| match command {
-        Command::Playbook(playbook) => {
-            ["    on the controller, run:".to_owned(), format!("        {} {playbook}", args.playbook_command)]
-        }
+        Command::Playbook(playbook) => [
+            "    on the controller, run:".to_owned(),
+            format!("        {} {playbook}", args.playbook_command),
+        ],
         Command::Shell { node, line } => [format!("    on {node}, run:"), format!("        {line}")],
     };
     for problem in &diagnosis.diagnoses {
         lines.push(problem.to_string());
-        if problem.action != Action::Manual && args.attempted.iter().flatten().any(|line| *line == problem.to_string()) {
+        if problem.action != Action::Manual
+            && args.attempted.iter().flatten().any(|line| *line == problem.to_string())
+        {
             lines.push(
                 "    not repaired: the remedy had no effect. See the error below, or \"journalctl -b -p err\" on the node"
                     .to_owned(),
@@ -36,7 +39,8 @@ pub(super) fn lines(args: &Args, diagnosis: &Diagnosis) -> Vec<String> {
         Some(_) => format!("No problems were found in the membership of {}.", args.cluster_name),
         None => "No node is in a cluster.".to_owned(),
     });
-    if let Some((names, command)) = recovery::join_command(&args.nodes).filter(|_| diagnosis.member.is_some()) {
+    if let Some((names, command)) = recovery::join_command(&args.nodes).filter(|_| diagnosis.member.is_some())
+    {
         lines.push(format!("In the inventory but not in the cluster: {names}. To join,"));
         lines.extend(command_lines(&command));
     }
@@ -46,7 +50,8 @@ pub(super) fn lines(args: &Args, diagnosis: &Diagnosis) -> Vec<String> {
 fn row(node: &DesiredNode) -> String {
     let Some(facts) = node.facts() else { return format!("{:16} unreachable", node.name) };
     let conf = facts.cluster.as_ref();
-    let online = conf.into_iter().flat_map(|conf| &conf.nodes).filter(|conf_node| conf_node.online == Some(true));
+    let online =
+        conf.into_iter().flat_map(|conf| &conf.nodes).filter(|conf_node| conf_node.online == Some(true));
     let online = Vec::from_iter(online.map(|conf_node| conf_node.name.as_str()));
     let state = serde_json::json!(facts.state);
     format!(
