@@ -236,8 +236,20 @@ fn half_separated(name: &str, conf: &str) -> Fake {
 fn half_separated_node_is_removed_with_its_guests() {
     let [first, second] = &members_with_stray_voter();
     let third = half_separated("pve3", &three_nodes());
+    assert_eq!(
+        advice(&[first, second, &third]),
+        ["pve3 [half-member] on pve3, run: systemctl stop corosync"]
+    );
+    third.machine().stop("corosync.service");
+    for fake in [first, second] {
+        fake.machine().online = Some(["pve1".to_owned(), "pve2".to_owned()].into());
+    }
     let remove = "pve3 [half-member] run sddc.pve.remove -e pve_remove=pve3 -e pve_leave_guests=103";
     assert_eq!(advice(&[first, second, &third]), [remove]);
+    // HA has recovered the guest on another member.
+    second.write("/etc/pve/.vmlist", json!({"ids": {"103": {"node": "pve2", "type": "lxc"}}}).to_string());
+    let advice = advice(&[first, second, &third]);
+    assert!(advice[0].contains("(103) now belong to other members, and must not run twice"), "{advice:?}");
 }
 
 #[test]
@@ -263,6 +275,35 @@ fn newer_configuration_that_all_members_use_is_copied_to_pmxcfs() {
     assert_eq!(advice(&nodes), ["pve3 [newer-configuration] run sddc.pve.recover -e pve_recover=apply"]);
     recover(nodes[2], &nodes, true);
     assert!(nodes[2].machine().read(SHARED_CONF).contains("config_version: 4"));
+}
+
+#[test]
+fn node_list_that_a_minority_has_edited_is_not_copied_to_pmxcfs() {
+    let mut edited = CorosyncConf::parse(&three_nodes()).unwrap();
+    assert!(edited.remove_node("pve1") && edited.remove_node("pve2") && edited.increment_version() == 4);
+    let third = member("pve3", &three_nodes(), &[]);
+    third.write(LOCAL_CONF, edited.render());
+    assert_eq!(recover(&third, &[&third], true)["changed"], false);
+    assert_eq!(third.machine().read(SHARED_CONF), three_nodes());
+}
+
+#[test]
+fn mistyped_address_is_reverted() {
+    let [first, second, third] = &edited_address();
+    third.machine().addresses[0].address = "10.88.0.13".into();
+    let revert = r"pve1 [stale-addresses] on pve1, run: perl -pe 's/: \Q10.88.0.33\E$/: 10.88.0.13/;";
+    assert!(advice(&[first, second, third])[0].starts_with(revert));
+}
+
+#[test]
+fn link_that_was_added_in_vain_is_not_advised_again() {
+    let pair = cut_pair();
+    let nodes = pair.each_ref().map(entry);
+    for fake in &pair {
+        reconnect(fake, &nodes, json!({"1": "10.88.0.0/24"}), false);
+    }
+    let advice = advice(&pair.each_ref());
+    assert!(advice.len() == 1 && advice[0].starts_with(" [no-quorum] repair the network"), "{advice:?}");
 }
 
 #[test]

@@ -94,6 +94,8 @@ fn members(ctx: &ScenarioContext<'_>) -> Result<()> {
         last,
         &format!("printf 'memory: 64\\n' >/etc/pve/nodes/pve3/qemu-server/109.conf; {SEPARATE_HALF}"),
     )?;
+    take_step(ctx, &cluster.diagnose("voting")?, "pve3 [half-member]", "systemctl stop corosync")?;
+    await_members(ctx, first, 2)?;
     let remove = "sddc.pve.remove -e pve_remove=pve3 -e pve_leave_guests=109";
     let steps = [
         ("pve3 [half-member]", remove),

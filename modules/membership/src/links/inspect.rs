@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use anyhow::{Context, ensure};
+use anyhow::{Context, bail, ensure};
 use formats::corosync_conf::{ConfNode, CorosyncConf, Links};
 use formats::facts::Link;
 use formats::network::addresses_equal;
@@ -36,11 +36,9 @@ pub fn inspect(node: &Node, cluster_name: &str) -> anyhow::Result<LinkStatus> {
         name == cluster_name,
         "this node is in cluster {name:?}, not {cluster_name:?}: correct the option \"cluster_name\""
     );
-    let transport = conf.totem().and_then(|totem| totem.value("transport")).unwrap_or("knet");
-    ensure!(
-        transport == "knet",
-        "corosync uses the transport {transport}, but links can only be changed at runtime with knet"
-    );
+    if let Some(problem) = super::transport_problem(&conf) {
+        bail!(problem);
+    }
     let MembershipState { nodes, online, is_quorate, .. } = MembershipState::query(node, &conf)?;
     let offline = Vec::from_iter(
         nodes.iter().map(|conf_node| conf_node.name.as_str()).filter(|name| !online.contains(*name)),

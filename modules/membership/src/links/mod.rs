@@ -62,6 +62,14 @@ pub fn ha_armed_members(node: &Node, conf: &CorosyncConf) -> anyhow::Result<Vec<
     Ok(armed)
 }
 
+/// Returns why the links of this cluster cannot be changed, if it does not use knet.
+pub(crate) fn transport_problem(conf: &CorosyncConf) -> Option<String> {
+    let transport = conf.totem()?.value("transport").filter(|transport| *transport != "knet")?;
+    Some(format!(
+        "corosync uses the transport {transport}, but links can only be changed at runtime with knet"
+    ))
+}
+
 /// Fails if a member would not receive a new corosync.conf. A file that corosync has rejected is no obstacle, because
 /// the changes are based on the links in use.
 fn ensure_deliverable(node: &Node) -> anyhow::Result<()> {

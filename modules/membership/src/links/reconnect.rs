@@ -50,11 +50,22 @@ pub fn plan(
         };
         problems.extend(problem.map(|problem| format!("{} {problem}: run sddc.pve.recover", conf_node.name)));
     }
+    let partitions =
+        members.iter().filter_map(|(facts, _)| facts.quorum.as_ref()).filter(|quorum| quorum.quorate);
+    if BTreeSet::from_iter(partitions.map(|quorum| &quorum.members)).len() > 1 {
+        problems.push(
+            "two partitions have quorum, and one would lose its changes to /etc/pve: run sddc.pve.recover"
+                .to_owned(),
+        );
+    }
     if !problems.is_empty() {
         return Err(problems);
     }
     let before = CorosyncConf::parse(&newest.text)
         .map_err(|error| vec![format!("cannot parse corosync.conf: {error}")])?;
+    if let Some(problem) = super::transport_problem(&before) {
+        return Err(vec![problem]);
+    }
     let mut running = ActiveLinks { links: running_links(&before, &members), working: BTreeSet::new() };
     let desired = desired_links(&before, &running.links, nodes, networks)?;
     let mut changes = Vec::new();

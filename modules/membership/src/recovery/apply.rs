@@ -107,10 +107,13 @@ fn share_local_conf(node: &Node, deadline: Deadline) -> anyhow::Result<String> {
 }
 
 fn restart_corosync(node: &Node, deadline: Deadline) -> anyhow::Result<String> {
-    ensure!(
-        !is_quorate(node)? || !observe::gather::is_ha_active(node, &names::own_name(node)?)?,
-        "HA has become active on this node in the meantime: run this again"
-    );
+    if is_quorate(node)? {
+        let members = observe::gather::cluster(node, TOOL_TIMEOUT)?.unwrap_or_default().nodes;
+        for member in members.iter().filter(|member| member.online == Some(true)) {
+            let is_armed = observe::gather::is_ha_active(node, &member.name)?;
+            ensure!(!is_armed, "HA has become active on {} in the meantime: run this again", member.name);
+        }
+    }
     services::systemctl(node, &["restart", "corosync"], SERVICE_TIMEOUT)?;
     Ok(format!("corosync was restarted, {}", await_quorum(node, deadline)))
 }

@@ -69,6 +69,12 @@ impl<'a> Cluster<'a> {
             })
     }
 
+    /// Returns an online member whose state is not known, because it did not respond or is not in the inventory.
+    pub(super) fn uninspected_member(&self) -> Option<&'a str> {
+        let mut names = self.conf.nodes.iter().map(|conf_node| conf_node.name.as_str());
+        names.find(|name| self.is_online(name) && self.facts(name).is_none())
+    }
+
     /// Returns a quorate member that would be fenced if it lost quorum.
     pub(super) fn member_with_active_ha(&self) -> Option<&'a NodeFacts> {
         self.members.iter().map(|(facts, _)| *facts).find(|facts| facts.ha.active && is_quorate(facts))

@@ -2,7 +2,7 @@
 
 use formats::facts::NodeFacts;
 
-use super::cluster::Cluster;
+use super::cluster::{Cluster, is_quorate};
 use super::{Action, Diagnosis, disarm_first};
 
 /// The ID of the diagnosis for a corosync that uses other link addresses than corosync.conf.
@@ -33,7 +33,11 @@ pub(super) fn check_loaded(diagnosis: &mut Diagnosis, cluster: &Cluster<'_>) {
 
 /// Reports the members whose corosync uses link addresses that have since been edited. Returns whether there are any.
 fn check_addresses(diagnosis: &mut Diagnosis, cluster: &Cluster<'_>) -> bool {
-    let current = cluster.members.iter().filter(|(_, conf)| conf.digest == cluster.conf.digest);
+    let current = cluster.members.iter().filter(|(facts, conf)| {
+        // If corosync has loaded a newer local file, its addresses are the current ones.
+        let loaded = conf.node(&facts.node).and_then(|conf_node| conf_node.config_version);
+        conf.digest == cluster.conf.digest && loaded <= Some(conf.config_version)
+    });
     let stale =
         Vec::from_iter(current.filter_map(|(facts, conf)| Some((*facts, *conf, conf.stale_address()?))));
     let Some((_, _, difference)) = stale.first() else { return false };
@@ -44,20 +48,31 @@ fn check_addresses(diagnosis: &mut Diagnosis, cluster: &Cluster<'_>) -> bool {
         return true;
     }
     for (facts, conf, difference) in &stale {
-        // If a node does not have its new address, or does not respond, that is reported for the node itself.
-        let are_usable = conf.nodes.iter().all(|conf_node| {
-            let mut new_addresses =
-                conf_node.stale_links.keys().filter_map(|number| conf_node.links.get(number));
-            new_addresses
-                .all(|address| cluster.facts(&conf_node.name).is_some_and(|owner| owner.has_address(address)))
+        let edits = conf.nodes.iter().flat_map(|conf_node| {
+            let owner = cluster.facts(&conf_node.name);
+            let links = conf_node.stale_links.iter();
+            links.filter_map(move |(number, old)| Some((owner, old, conf_node.links.get(number)?)))
         });
-        if are_usable {
-            let hint =
-                "restart corosync, which only accepts a new link address when it starts. Guests keep running";
-            disarm_first(
-                diagnosis.add(Action::RestartCorosync, STALE_ADDRESSES, &facts.node, difference, hint),
-                cluster,
-            );
+        // If a node does not respond, that is reported for the node itself.
+        match edits.into_iter().find(|(owner, _, new)| !owner.is_some_and(|owner| owner.has_address(new))) {
+            None => {
+                let hint = "restart corosync, which only accepts a new link address when it starts. Guests keep running";
+                let problem =
+                    diagnosis.add(Action::RestartCorosync, STALE_ADDRESSES, &facts.node, difference, hint);
+                disarm_first(problem, cluster);
+            }
+            Some((Some(owner), old, new)) if is_quorate(facts) => {
+                let hint = format!("{} does not have the new address, so revert the edit", owner.node);
+                diagnosis.add(Action::Manual, STALE_ADDRESSES, &facts.node, difference, hint).run_on(
+                    &facts.node,
+                    format!(
+                        "perl -pe 's/: \\Q{new}\\E$/: {old}/; s/(?<=config_version: )[0-9]+/$&+1/e' /etc/pve/corosync.conf \
+                         >/etc/pve/corosync.conf.new && mv /etc/pve/corosync.conf.new /etc/pve/corosync.conf"
+                    ),
+                );
+                break;
+            }
+            Some(_) => {}
         }
     }
     true
@@ -68,10 +83,15 @@ fn check_versions(diagnosis: &mut Diagnosis, cluster: &Cluster<'_>) {
     let finding = |loaded: u64| {
         format!("corosync is running with config version {loaded}, but corosync.conf has version {version}")
     };
-    let mut running = conf.nodes.iter().filter_map(|conf_node| conf_node.config_version);
-    if let Some(loaded) =
-        running.next().filter(|first| *first > version && running.all(|other| other == *first))
-    {
+    // A minority may have edited its node list in order to get quorum.
+    let (online, offline): (Vec<_>, Vec<_>) =
+        conf.nodes.iter().partition(|conf_node| conf_node.online == Some(true));
+    let is_majority = online.iter().map(|conf_node| conf_node.votes).sum::<u32>()
+        > offline.iter().map(|conf_node| conf_node.votes).sum();
+    let mut running = online.iter().filter_map(|conf_node| conf_node.config_version);
+    let shared_by_all =
+        running.next().filter(|first| *first > version && running.all(|other| other == *first));
+    if let Some(loaded) = shared_by_all.filter(|_| is_majority) {
         if cluster.has_quorum() {
             let hint = "copy the file that all online members are running with to /etc/pve";
             diagnosis.add(

@@ -23,7 +23,7 @@ pub(super) fn check(
         return;
     }
     let foreign_address = own_conf.node(name).and_then(|conf_node| {
-        conf_node.links.iter().find(|(number, address)| !is_local(facts, **number, address))
+        conf_node.links.iter().find(|(number, address)| !is_local(facts, own_conf, **number, address))
     });
     // pmxcfs is only restarted with quorum. `links` needs the announced address to query the node.
     if foreign_address.is_none() || is_quorate(facts) {
@@ -31,11 +31,17 @@ pub(super) fn check(
     }
     if let Some((number, address)) = foreign_address {
         report_foreign_address(diagnosis, own_conf, facts, *number, address);
-    } else if !diagnosis.has(DUPLICATE_NODEID, name)
-        && !check_services(diagnosis, facts)
-        && cluster.is_online(name)
-        && facts.fingerprint.is_none()
-    {
+        return;
+    }
+    if diagnosis.has(DUPLICATE_NODEID, name) || check_services(diagnosis, facts) || !cluster.is_online(name) {
+        return;
+    }
+    if cluster.conf.node(name).is_some_and(|conf_node| conf_node.lacks_pmxcfs) && facts.operation.is_none() {
+        let finding = "pve-cluster is running, but is not connected to the other members";
+        let problem =
+            diagnosis.add(Action::Manual, "service-down", name, finding, "if this persists, restart it");
+        problem.run_on(name, "systemctl restart pve-cluster");
+    } else if facts.fingerprint.is_none() {
         let finding =
             "the node is a member but has no certificate, which happens when a join fails at a late stage";
         diagnosis.add(
@@ -50,14 +56,15 @@ pub(super) fn check(
 
 /// Returns whether a link's address may be local. For a link that is configured by name, only corosync can tell: it
 /// reports the resolved address, or fails to start.
-fn is_local(facts: &NodeFacts, number: u8, address: &str) -> bool {
+fn is_local(facts: &NodeFacts, conf: &ClusterConfig, number: u8, address: &str) -> bool {
     if address.parse::<IpAddr>().is_ok() {
         return facts.addresses.is_empty() || facts.has_address(address);
     }
     let resolved =
         facts.links.iter().find(|link| link.number == number && link.address.parse::<IpAddr>().is_ok());
     let has_failed = facts.services.get("corosync").is_some_and(|service| service.active == "failed");
-    resolved.map_or(!has_failed, |link| facts.has_address(&link.address))
+    // A name that has worked between several nodes is not the likely cause of a failure.
+    resolved.map_or(!has_failed || conf.nodes.len() > 1, |link| facts.has_address(&link.address))
 }
 
 fn report_foreign_address(

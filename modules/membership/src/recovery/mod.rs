@@ -136,7 +136,7 @@ fn find_problems(cluster_name: &str, nodes: &[DesiredNode]) -> Diagnosis {
     for facts in &all_facts {
         check_operation(&mut diagnosis, facts, &all_facts);
         if !configuration::check_readable(&mut diagnosis, facts) {
-            non_members::check_outsider(&mut diagnosis, cluster_name, cluster.as_ref(), facts);
+            non_members::check_outsider(&mut diagnosis, cluster_name, cluster.as_ref(), nodes, facts);
         }
     }
     let Some(cluster) = cluster else { return diagnosis };
@@ -194,7 +194,13 @@ fn check_operation(diagnosis: &mut Diagnosis, facts: &NodeFacts, all_facts: &[&N
 
 /// Makes disarming HA the next step for a problem whose remedy interrupts quorum, if a member would be fenced.
 fn disarm_first(problem: &mut Problem, cluster: &Cluster<'_>) {
-    if let Some(member) = cluster.member_with_active_ha() {
+    if let Some(name) = cluster.uninspected_member().filter(|_| !cluster.reference.ha.resources.is_empty()) {
+        (problem.action, problem.command) = (Action::Manual, None);
+        problem.hint = format!(
+            "the repair interrupts quorum, and HA may be armed on {name}: make sure that it is in the inventory and \
+             responds"
+        );
+    } else if let Some(member) = cluster.member_with_active_ha() {
         problem.action = Action::Manual;
         problem.hint =
             "the repair interrupts quorum, which would fence the members while HA is armed. Disarm HA until \

@@ -2,6 +2,7 @@
 //! belonged to it.
 
 use formats::facts::{ClusterNode, ClusterState, FORMER_NAME, NodeFacts};
+use formats::inventory::DesiredNode;
 
 use super::cluster::{Cluster, is_active, is_masked, online_ids};
 use super::{Action, Diagnosis, Problem, disarm_first};
@@ -120,6 +121,7 @@ pub(super) fn check_outsider(
     diagnosis: &mut Diagnosis,
     cluster_name: &str,
     cluster: Option<&Cluster<'_>>,
+    inventory: &[DesiredNode],
     facts: &NodeFacts,
 ) {
     let name = facts.node.as_str();
@@ -150,14 +152,29 @@ pub(super) fn check_outsider(
         Some(cluster) => {
             advise_leaving(diagnosis.add(Action::Manual, "remnants", name, finding, ""), cluster, facts)
         }
-        None => {
-            let guests =
-                guest_list(facts).map(|guests| format!(" -e pve_reset_guests={guests}")).unwrap_or_default();
-            let hint = "no member is left, so remove the leftovers. The node keeps its guests";
-            let problem = diagnosis.add(Action::Manual, "remnants", name, finding, hint);
-            problem.run_playbook(format!("sddc.pve.reset -e pve_reset_confirm={cluster_name}{guests}"));
-        }
+        None => advise_reset(
+            diagnosis.add(Action::Manual, "remnants", name, finding, ""),
+            cluster_name,
+            inventory,
+        ),
     }
+}
+
+/// Advises a reset, if it is certain that no node is a member.
+fn advise_reset(problem: &mut Problem, cluster_name: &str, inventory: &[DesiredNode]) {
+    let is_complete = |facts: &&NodeFacts| facts.unknown.is_empty() && facts.cluster_problem.is_none();
+    let all_facts = inventory.iter().map(|node| node.facts().filter(is_complete));
+    let Some(all_facts) = all_facts.collect::<Option<Vec<_>>>() else {
+        "repair the other nodes first, because they may be members".clone_into(&mut problem.hint);
+        return;
+    };
+    let guests = all_facts.into_iter().filter(|facts| !facts.leftovers.is_empty()).filter_map(guest_list);
+    let option = match Vec::from_iter(guests).join(",") {
+        guests if guests.is_empty() => String::new(),
+        guests => format!(" -e pve_reset_guests={guests}"),
+    };
+    "no member is left, so remove the leftovers. Each node keeps its guests".clone_into(&mut problem.hint);
+    problem.run_playbook(format!("sddc.pve.reset -e pve_reset_confirm={cluster_name}{option}"));
 }
 
 /// Reports a node that is in the cluster's corosync.conf, but whose own /etc/pve does not belong to a cluster.
@@ -178,16 +195,20 @@ pub(super) fn report_half_member(
         let finding = "the node runs corosync and votes, but has its own /etc/pve, which it does not share with the cluster";
         let hint = "stop its corosync, so that it can be removed from the cluster. Its guests keep running";
         let problem = diagnosis.add(Action::Manual, "half-member", name, finding, hint);
+        let offline = cluster.conf.offline();
         if cluster.is_quorate_without(name) {
-            advise_leaving(problem, cluster, facts);
-        } else {
+            problem.run_on(name, STOP_COROSYNC);
+        } else if offline.is_empty() {
             problem.run_on(name, STOP_COROSYNC);
             disarm_first(problem, cluster);
+        } else {
+            problem.hint =
+                format!("bring {} online first, because quorum depends on its vote", offline.join(", "));
         }
     } else if !conf_node.has_certificate && !is_configured {
         let finding = "the node is in the cluster's corosync.conf, but has never finished joining";
         diagnosis.add(Action::Withdraw, "half-member", name, finding, "remove it from the cluster");
-    } else if facts.leftovers.is_empty() {
+    } else if facts.leftovers.is_empty() && facts.guests.is_empty() {
         let finding = "the node is in the cluster's corosync.conf, but has been reinstalled";
         let problem = diagnosis.add(Action::Manual, "half-member", name, finding, "return it to the cluster");
         problem.run_playbook(format!("sddc.pve.reinstate -e pve_reinstate={name}"));
@@ -251,8 +272,31 @@ pub(super) fn report_unlisted(diagnosis: &mut Diagnosis, cluster: &Cluster<'_>, 
 /// Advises how a node leaves the cluster completely, so that it can join again.
 fn advise_leaving(problem: &mut Problem, cluster: &Cluster<'_>, facts: &NodeFacts) {
     let name = &facts.node;
+    let stray_voter =
+        cluster.conf.nodes.iter().find(|conf_node| conf_node.lacks_pmxcfs && conf_node.name != *name);
+    if let Some(other) = stray_voter {
+        problem.hint = format!("follow the remedy for {} first", other.name);
+        return;
+    }
+    let members =
+        cluster.members.iter().filter(|(member, _)| cluster.is_online(&member.node) && member.node != *name);
+    let taken_over = members.flat_map(|(member, _)| &member.guests).map(|guest| guest.vmid);
+    let taken_over = taken_over.filter(|vmid| facts.guests.iter().any(|guest| guest.vmid == *vmid));
+    let taken_over = Vec::from_iter(taken_over.map(|vmid| vmid.to_string())).join(", ");
     match guest_list(facts) {
         _ if !cluster.has_quorum() => QUORUM_FIRST.clone_into(&mut problem.hint),
+        Some(_) if !taken_over.is_empty() => {
+            problem.hint = format!(
+                "some of its guests ({taken_over}) now belong to other members, and must not run twice. Power the \
+                 node off, and install Proxmox VE again"
+            );
+        }
+        Some(_) if cluster.uninspected_member().is_some() => {
+            problem.hint =
+                "its guests may now belong to other members: make sure that every member is in the \
+                 inventory and responds"
+                    .to_owned();
+        }
         None => {
             problem.hint =
                 "let it leave and join again, or use sddc.pve.remove if it should stay standalone".to_owned();

@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
-use formats::corosync_conf::MAX_LINK;
+use formats::corosync_conf::{CorosyncConf, MAX_LINK};
 use formats::facts::{ClusterNode, NodeFacts};
 use formats::inventory::DesiredNode;
 use formats::network::{Network, addresses_equal};
@@ -12,6 +12,7 @@ use formats::network::{Network, addresses_equal};
 use super::cluster::{Cluster, is_active, is_quorate, online_ids};
 use super::configuration::STALE_ADDRESSES;
 use super::{Action, Diagnosis, Problem};
+use crate::links;
 
 /// The diagnoses that do not explain why a node is missing from the corosync membership.
 const UNRELATED_TO_COROSYNC: [&str; 4] = ["old-address", "incomplete-member", "not-reloaded", "service-down"];
@@ -22,7 +23,7 @@ pub(super) fn check(diagnosis: &mut Diagnosis, cluster: &Cluster<'_>) {
     }
     for (facts, _) in &cluster.members {
         let name = facts.node.as_str();
-        if cluster.is_online(name) || cluster.conf.node(name).is_none() {
+        if cluster.is_online(name) {
             continue;
         }
         // Facts gathered at different moments may disagree about a member, but two partitions have no member in common.
@@ -30,10 +31,10 @@ pub(super) fn check(diagnosis: &mut Diagnosis, cluster: &Cluster<'_>) {
         if is_quorate(facts) && is_disjoint {
             return report_second_quorum(diagnosis, cluster, facts);
         }
-        if !is_explained(diagnosis, cluster, name) {
+        if cluster.conf.node(name).is_some() && !is_explained(diagnosis, cluster, name) {
             let finding = format!(
                 "corosync is running, but is not connected to the quorate members on {}",
-                links(cluster)
+                link_names(cluster)
             );
             advise_reconnecting(diagnosis.add(Action::Manual, "cut-off", name, finding, ""), cluster);
         }
@@ -49,23 +50,25 @@ fn is_explained(diagnosis: &Diagnosis, cluster: &Cluster<'_>, name: &str) -> boo
         || cluster.facts(name).is_some_and(|facts| !is_active(facts, "corosync"))
 }
 
-/// Reports two partitions with quorum, which is the result of `pvecm expected` or of `two_node`. A restart makes
-/// corosync count all configured votes again.
+/// Reports two partitions with quorum. That is the result of `pvecm expected` or of `two_node`, which a restart of
+/// corosync ends, or of removed nodes that have come back together.
 fn report_second_quorum(diagnosis: &mut Diagnosis, cluster: &Cluster<'_>, other: &NodeFacts) {
     let expected_votes = |facts: &NodeFacts| facts.quorum.as_ref().map(|quorum| quorum.expected_votes);
-    let (kept, given_up) = match expected_votes(cluster.reference) < expected_votes(other) {
+    let is_removed = cluster.conf.node(&other.node).is_none();
+    let (kept, given_up) = match !is_removed && expected_votes(cluster.reference) < expected_votes(other) {
         true => (other, cluster.reference),
         false => (cluster.reference, other),
     };
     let (kept, name) = (&kept.node, &given_up.node);
-    let finding = format!("{kept} and {name} both have quorum but are not connected to each other");
-    let hint = format!(
-        "when they reconnect, the changes to /etc/pve on one side are lost. Copy what you need from {name}, then make it \
-         give up its quorum. If HA is active on it, it will be fenced"
+    let finding = format!(
+        "{kept} and {name} both have quorum but are not connected, so a guest may be running on both sides"
     );
-    diagnosis
-        .add(Action::Manual, "two-quorate-parts", "", finding, hint)
-        .run_on(name, "systemctl restart corosync");
+    let hint = format!(
+        "copy /etc/pve on both sides, because pmxcfs keeps only one version when they reconnect. Then make {name} give \
+         up its quorum. If HA is active on it, it will be fenced"
+    );
+    let command = if is_removed { "systemctl stop corosync" } else { "systemctl restart corosync" };
+    diagnosis.add(Action::Manual, "two-quorate-parts", "", finding, hint).run_on(name, command);
 }
 
 fn report_no_quorum(diagnosis: &mut Diagnosis, cluster: &Cluster<'_>) {
@@ -111,15 +114,16 @@ fn report_no_quorum(diagnosis: &mut Diagnosis, cluster: &Cluster<'_>) {
             names(&silent, ",")
         ));
     } else if explained.is_empty() {
-        problem
-            .finding
-            .push_str(&format!(". All nodes are running, but cannot reach each other on {}", links(cluster)));
+        problem.finding.push_str(&format!(
+            ". All nodes are running, but cannot reach each other on {}",
+            link_names(cluster)
+        ));
         advise_reconnecting(problem, cluster);
     }
 }
 
 /// Names all links of the cluster. A node is only cut off if none of them works.
-fn links(cluster: &Cluster<'_>) -> String {
+fn link_names(cluster: &Cluster<'_>) -> String {
     let numbers = BTreeSet::from_iter(cluster.conf.nodes.iter().flat_map(|conf_node| conf_node.links.keys()));
     Vec::from_iter(numbers.iter().map(|number| format!("link {number}"))).join(" or ")
 }
@@ -151,12 +155,15 @@ fn advise_reconnecting(problem: &mut Problem, cluster: &Cluster<'_>) {
     }
 }
 
-/// Returns whether the inventory gives a node a link address that is not in corosync.conf. A link that is configured by
-/// name cannot be compared.
-fn has_new_link(conf_node: &ClusterNode, node: &DesiredNode) -> bool {
-    node.addresses().iter().any(|(number, desired)| match conf_node.links.get(number) {
-        Some(address) => address.parse::<IpAddr>().is_ok() && !addresses_equal(address, desired),
-        None => *number != 0,
+/// Returns whether the inventory gives a node a link address that corosync does not use yet. A link that is configured
+/// by name cannot be compared.
+fn has_new_link(conf_node: &ClusterNode, node: &DesiredNode, facts: &NodeFacts) -> bool {
+    node.links.iter().flatten().any(|desired| {
+        let is_comparable = conf_node
+            .links
+            .get(&desired.number)
+            .map_or(desired.number != 0, |address| address.parse::<IpAddr>().is_ok());
+        is_comparable && !facts.links.iter().any(|link| addresses_equal(&link.address, &desired.address))
     })
 }
 
@@ -171,11 +178,8 @@ fn networks_with_management_link(
         Network::containing(address, local.prefix)
     };
     let management = network_of(&node.address)?;
-    let is_usable = members.iter().all(|(conf_node, _, facts)| {
-        conf_node
-            .links
-            .values()
-            .all(|address| address.parse::<IpAddr>().is_ok() && !management.contains(address))
+    let is_usable = members.iter().all(|(_, _, facts)| {
+        facts.links.iter().all(|link| !management.contains(&link.address))
             && facts.addresses.iter().filter(|local| management.contains(&local.address)).count() == 1
     });
     let free_number = (1..=MAX_LINK).find(|number| is_usable && !conf_node.links.contains_key(number))?;

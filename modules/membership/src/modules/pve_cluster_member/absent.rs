@@ -210,7 +210,8 @@ fn inspect_all(
     }
     // An unfinished admission is always withdrawn, because the cluster may have no quorum until then.
     if !inspection.removed.is_empty() && !args.only_pending {
-        let leaving = Vec::from_iter(args.nodes.iter().map(|requested| requested.name.clone()));
+        // The nodes leave one at a time, so only the first one never needs a new corosync.conf.
+        let leaving = Vec::from_iter(args.nodes.first().map(|requested| requested.name.clone()));
         let refusals = crate::conf_guard::query(node, &leaving)?;
         has_permanent_finding |= !refusals.is_empty();
         inspection.findings.extend(refusals);
