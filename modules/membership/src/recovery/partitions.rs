@@ -139,7 +139,10 @@ fn advise_reconnecting(problem: &mut Problem, cluster: &Cluster<'_>) {
         Some((conf_node, node, cluster.facts(&conf_node.name).filter(|facts| facts.cluster.is_some())?))
     });
     let Some(members) = members.collect::<Option<Vec<_>>>() else { return };
-    if members.iter().any(|(conf_node, node, _)| has_new_link(conf_node, node)) {
+    if !CorosyncConf::parse(&cluster.conf.text).is_ok_and(|conf| links::transport_problem(&conf).is_none()) {
+        return;
+    }
+    if members.iter().any(|(conf_node, node, facts)| has_new_link(conf_node, node, facts)) {
         problem.hint =
             "the inventory has a link that the cluster does not use yet, so add it. Guests keep running"
                 .to_owned();
