@@ -200,6 +200,19 @@ mod tests {
     }
 
     #[test]
+    fn resource_in_the_error_state_is_not_attributed_to_an_offline_node() {
+        for (state, caused_by) in [("recovery", vec!["pve3"]), ("error", Vec::new())] {
+            let fake = member();
+            fake.machine().online = Some(["pve2".to_owned()].into());
+            let services = format!(r#""service_status":{{"ct:100":{{"node":"pve1","state":"{state}"}}}}"#);
+            let status = format!(r#"{{"master_node":"pve2","timestamp":{NOW},{services}}}"#);
+            let check = run_checks_on(&fake, "ct: 100\n\n", &status, &Expected::default()).remove(0);
+            assert!(check.is_fatal(), "{check:?}");
+            assert_eq!(check.caused_by, caused_by, "{state}");
+        }
+    }
+
+    #[test]
     fn frozen_resources_of_an_offline_node_are_a_separate_finding() {
         let check = |node_name: &str, disarm: &str| {
             let fake = member();
