@@ -112,11 +112,14 @@ fn manager(&Subject { node, cluster, config, .. }: &Subject<'_>) -> anyhow::Resu
         }
     }
     if !failed.is_empty() {
+        // A resource stays in the error state when the offline nodes return, so accepting their absence must not hide it.
+        let has_error =
+            config.resources.iter().any(|resource| manager.state_of(&resource.sid()) == Some("error"));
         return Finding::failed_due_to(
             format!("HA cannot run {}", failed.join(", ")),
             "read \"journalctl -u pve-ha-lrm\" on the resource's node; after fixing the cause, set the resource's \
              state to disabled and then to started",
-            cluster.offline(),
+            if has_error { Vec::new() } else { cluster.offline() },
         );
     }
     if !unmanaged.is_empty() {
