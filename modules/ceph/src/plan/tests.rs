@@ -159,6 +159,19 @@ fn each_check_fails_with_the_expected_finding() {
 }
 
 #[test]
+fn check_can_be_ignored_for_one_node() {
+    let is_refused = |desired: &DesiredState| {
+        plan(desired).checks.iter().any(|check| check.id == "ceph-clocks" && check.is_fatal())
+    };
+    let mut desired = fresh_cluster(3);
+    desired.ignore = vec!["ceph-clocks:pve3".to_owned()];
+    facts(&mut desired, 2).clock_offset = None;
+    assert!(!is_refused(&desired));
+    facts(&mut desired, 0).clock_offset = None;
+    assert!(is_refused(&desired));
+}
+
+#[test]
 fn existing_daemons_are_kept_and_a_new_node_gets_only_its_osds() {
     let mut desired = fresh_cluster(4);
     let names = |count: u8| -> Vec<String> { (1..=count).map(|number| format!("pve{number}")).collect() };

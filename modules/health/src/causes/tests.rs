@@ -13,6 +13,7 @@ fn cluster() -> Vec<NodeObservation> {
     let cluster_nodes = nodes().map(|(name, nodeid)| ClusterNode {
         name: (*name).to_owned(),
         nodeid,
+        votes: 1,
         online: Some(true),
         ..ClusterNode::default()
     });
@@ -317,4 +318,93 @@ fn reinstate_is_suggested_for_a_reinstalled_member_but_not_for_a_new_node() {
         let hint = problems(&observations, &[]).remove(0).hint;
         assert_eq!(hint.contains("sddc.pve.reinstate -e pve_reinstate=pve3"), was_member, "{hint}");
     }
+}
+
+fn entries(entries: &[&str]) -> Vec<String> {
+    entries.iter().map(|entry| (*entry).to_owned()).collect()
+}
+
+/// Returns a cluster in which the nodes in `off` are powered off and the others keep quorum, with the findings that
+/// every absence causes.
+fn cluster_without(off: &[&str], voteless: &[&str]) -> Vec<NodeObservation> {
+    let mut observations = cluster();
+    for node in &mut observations {
+        if off.contains(&node.node.as_str()) {
+            (node.facts, node.connection_error) = (None, "ssh: No route to host".into());
+            continue;
+        }
+        for member in &mut node.facts.as_mut().unwrap().cluster.as_mut().unwrap().nodes {
+            member.online = Some(!off.contains(&member.name.as_str()));
+            member.votes = u32::from(!voteless.contains(&member.name.as_str()));
+        }
+        add_failure(node, "members-complete", "offline", off);
+        add_failure(node, "links-connected", "disconnected", off);
+    }
+    observations
+}
+
+#[test]
+fn absence_of_one_node_can_be_accepted_without_hiding_another() {
+    let ignore = entries(&["node-off:pve3"]);
+    assert_eq!(problems(&cluster_with_last_node_off(), &ignore), []);
+    assert_eq!(ids(&problems(&cluster_without(&["pve2"], &[]), &ignore)), ["node-off"]);
+    for (accepted, reported) in
+        [("node-off:pve3", "pve2 is powered off"), ("node-off:pve2", "pve3 is powered off")]
+    {
+        let causes = problems(&cluster_without(&["pve2", "pve3"], &[]), &entries(&[accepted]));
+        assert_eq!(ids(&causes), ["node-off"]);
+        assert!(
+            causes[0].finding.starts_with(reported) && causes[0].severity == Severity::Error,
+            "{causes:?}"
+        );
+        assert_eq!(ids(&causes[0].consequences), ["links-connected", "members-complete"]);
+    }
+}
+
+#[test]
+fn lost_quorum_is_reported_even_if_every_absence_is_accepted() {
+    let mut observations = cluster_without(&["pve2", "pve3"], &["pve3"]);
+    add_failure(&mut observations[0], "quorate", "no quorum", &["pve2", "pve3"]);
+    let causes = problems(&observations, &entries(&["node-off:pve2", "node-off:pve3"]));
+    assert_eq!(ids(&causes), ["quorate"]);
+    // The node without a vote is not to blame.
+    assert_eq!(ids(&problems(&observations, &entries(&["node-off:pve2"]))), ["quorate", "node-off"]);
+}
+
+#[test]
+fn absent_node_without_a_vote_is_a_warning_unless_its_services_are_missed() {
+    let severities = |observations: &[NodeObservation], ignore: &[&str]| -> Vec<Severity> {
+        problems(observations, &entries(ignore)).iter().map(|problem| problem.severity).collect()
+    };
+    let mut observations = cluster_without(&["pve3"], &["pve3"]);
+    assert_eq!(severities(&observations, &[]), [Severity::Warning]);
+    assert!(problems(&observations, &[])[0].hint.contains("node-off:pve3"));
+    add_failure(&mut observations[0], "ceph-osds", "OSD_DOWN: 1 osds down", &["pve3"]);
+    assert_eq!(severities(&observations, &[]), [Severity::Error]);
+
+    let mut observations = cluster_without(&["pve2", "pve3"], &["pve3"]);
+    assert_eq!(severities(&observations, &[]), [Severity::Error, Severity::Warning]);
+    add_failure(&mut observations[0], "ceph-osds", "OSD_DOWN: 1 osds down", &["pve2"]);
+    assert_eq!(severities(&observations, &["node-off:pve2"]), [Severity::Warning]);
+}
+
+#[test]
+fn entry_for_one_node_accepts_only_what_is_attributed_to_that_node() {
+    let mut observations = cluster();
+    for node in &mut observations[1..] {
+        add_failure(node, "time-synchronised", "the clock is not synchronised", &[]);
+    }
+    let causes = problems(&observations, &entries(&["time-synchronised:pve3"]));
+    assert_eq!(causes[0].seen_by, ["pve2"]);
+    assert_eq!(problems(&observations, &entries(&["time-synchronised:pve2", "time-synchronised:pve3"])), []);
+
+    let mut observations = cluster();
+    add_failure(&mut observations[0], "migration-login", "cannot migrate to pve2", &["pve2"]);
+    assert_eq!(ids(&problems(&observations, &entries(&["migration-login:pve1"]))), ["migration-login"]);
+    assert_eq!(problems(&observations, &entries(&["migration-login:pve2"])), []);
+
+    // One member evaluates this check for the whole cluster.
+    let mut observations = cluster();
+    add_failure(&mut observations[0], "ha-guests", "vm:100 can run only on pve2", &[]);
+    assert_eq!(ids(&problems(&observations, &entries(&["ha-guests:pve1"]))), ["ha-guests"]);
 }

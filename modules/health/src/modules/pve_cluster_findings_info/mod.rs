@@ -200,4 +200,13 @@ mod tests {
         assert_eq!(report["passed"], json!([]));
         assert_eq!(run_findings(unreachable_host, json!({"ignore": ["node-off"]}))["ok"], true);
     }
+
+    #[test]
+    fn summary_names_a_node_whose_absence_is_accepted() {
+        for entry in ["node-off", "node-off:pve2"] {
+            let off = json!({"pve2": {"msg": "ssh: connect to host pve2 port 22: No route to host"}});
+            let result = run_findings(off, json!({"ignore": [entry]}));
+            assert_eq!(result["shown"], "oracle is healthy, but pve2 is off: 2 nodes, 1 of 1 votes");
+        }
+    }
 }

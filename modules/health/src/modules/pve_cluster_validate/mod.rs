@@ -277,6 +277,20 @@ mod tests {
     }
 
     #[test]
+    fn ignored_check_may_name_a_node_but_must_exist() {
+        let run = |entry: &str| {
+            let fake = member();
+            fake.machine().synchronised = Some(false);
+            let args = json!({"cluster_name": "oracle", "ignore": [entry], "timeout": 1});
+            fields(run_module(run, &fake.node(), &invocation(&MODULE, args)))
+        };
+        for entry in ["time-synchronised:pve1.example.org", "time-synchronised:10.88.0.11"] {
+            assert_eq!(run(entry).get("ok"), Some(&json!(true)), "{entry}");
+        }
+        assert!(run("time-synced:pve1")["msg"].as_str().unwrap().starts_with("there is no check"));
+    }
+
+    #[test]
     fn cluster_name_is_detected_and_nodes_may_be_given_by_fqdn_or_address() {
         for args in [json!({}), json!({"nodes": ["pve1.example.org"]}), json!({"nodes": ["10.88.0.11"]})] {
             let result = fields(run_module(run, &member().node(), &invocation(&MODULE, args)));

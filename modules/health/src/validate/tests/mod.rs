@@ -141,6 +141,30 @@ fn api_that_still_serves_an_old_certificate_is_detected() {
 }
 
 #[test]
+fn member_accepts_the_absence_of_the_named_node_only() {
+    let failures = |online: &[&str], ignore: &[&str]| -> Vec<String> {
+        let fake = healthy_member("pve1", "10.88.0.11");
+        fake.machine().online = Some(online.iter().map(|name| (*name).to_owned()).collect());
+        let ignore = ignore.iter().map(|entry| (*entry).to_owned()).collect();
+        fatal_findings(&fake, &Expected { ignore, ..expected(&ALL_NODES) }).into_keys().collect()
+    };
+    assert_eq!(failures(&["pve2"], &["node-off:pve3"]), Vec::<String>::new());
+    assert_eq!(failures(&["pve3"], &["node-off:pve3"]), ["links-connected", "members-complete"]);
+    assert!(failures(&[], &["node-off:pve3"]).contains(&"members-complete".to_owned()));
+    assert!(failures(&[], &["node-off:pve2", "node-off:pve3"]).contains(&"quorate".to_owned()));
+}
+
+#[test]
+fn entry_for_one_node_accepts_a_local_finding_only_on_that_node() {
+    let fake = healthy_member("pve1", "10.88.0.11");
+    fake.machine().synchronised = Some(false);
+    for (entry, count) in [("time-synchronised:pve1", 0), ("time-synchronised:pve2", 1)] {
+        let expected = Expected { ignore: vec![entry.to_owned()], ..expected(&ALL_NODES) };
+        assert_eq!(fatal_findings(&fake, &expected).len(), count, "{entry}");
+    }
+}
+
+#[test]
 fn lost_quorum_is_reported_with_the_missing_nodes_and_links() {
     let fake = healthy_member("pve1", "10.88.0.11");
     fake.machine().online = Some(Default::default());
