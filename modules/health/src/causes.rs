@@ -6,11 +6,12 @@ mod text;
 
 use std::collections::BTreeSet;
 
-use formats::check::Check;
+use formats::check::{self, Check};
 use formats::facts::NodeFacts;
 use formats::finding::{Finding, Severity, Status};
 use serde::Serialize;
 
+use crate::ignoring::{CLUSTER_WIDE_CHECKS, CRITICAL, NODE_OFF, PRESENCE_CHECKS};
 pub use text::lines;
 
 /// The result of inspecting one node.
@@ -47,8 +48,20 @@ pub struct Problem {
     attributed_to: BTreeSet<String>,
 }
 
-/// Check ID for a node that does not respond and that no member sees online.
-const NODE_OFF: &str = "node-off";
+impl Problem {
+    /// Returns whether the problem lies with the nodes that reported it.
+    fn is_local(&self) -> bool {
+        self.attributed_to.is_empty() && !CLUSTER_WIDE_CHECKS.contains(&self.id.as_str())
+    }
+
+    fn is_ignored(&self, ignore: &[String]) -> bool {
+        match self.is_local() {
+            true => check::is_ignored(ignore, &self.id, &self.seen_by),
+            false => check::is_ignored(ignore, &self.id, &self.attributed_to),
+        }
+    }
+}
+
 /// Check ID for a node that does not respond but is in the corosync membership.
 const NODE_UNREACHABLE: &str = "node-unreachable";
 /// Check ID for a node that responds, but whose checks did not finish or did not keep passing for long enough.
@@ -57,8 +70,10 @@ pub const NOT_VERIFIED: &str = "not-proven";
 pub const CHECKS: &[Check] = &[
     Check::error(
         NODE_OFF,
-        "No node is down. A node counts as down if it does not respond and no member sees it online.",
-        "Power the node on. If it is already on, read `journalctl -b -p err` on its console.",
+        "No node is down. A node counts as down if it does not respond and no member sees it online. A node without a \
+         vote causes only a warning, unless Ceph or HA depends on it.",
+        "Power the node on. If it is already on, read `journalctl -b -p err` on its console. If it is meant to be off, \
+         add `node-off:NODE` to `pve_ignore_checks`.",
         (),
     ),
     Check::error(
@@ -115,14 +130,10 @@ const REQUIRE_QUORUM: [&str; 7] = [
 const INDEPENDENT_OF_PMXCFS: [&str; 4] =
     ["time-synchronised", "clocks-agree", "no-remnants", "guests-released"];
 
-/// Checks whose failure means an outage for guests. They are reported even if their cause is ignored, because the
-/// situation may have worsened since the administrator chose to ignore it.
-const CRITICAL: [&str; 2] = ["quorate", "ceph-data"];
-
-/// Returns the root causes, errors first. Checks whose IDs are in `ignore` are omitted, and so are their consequences
+/// Returns the root causes, errors first. Problems that `ignore` accepts are omitted, and so are their consequences
 /// unless those are critical.
 pub fn problems(observations: &[NodeObservation], ignore: &[String]) -> Vec<Problem> {
-    let mut all_problems = unresponsive_nodes(observations);
+    let mut all_problems = unresponsive_nodes(observations, ignore);
     for node in observations {
         // An ignored finding can still be the cause of other findings.
         let is_failing = |check: &&Finding| check.is_unmet() || check.status == Status::Ignored;
@@ -134,29 +145,57 @@ pub fn problems(observations: &[NodeObservation], ignore: &[String]) -> Vec<Prob
     for problem in all_problems.iter_mut().filter(|problem| problem.id == "in-cluster") {
         advise_reinstating(problem, observations);
     }
+    let is_ignored = |problem: &Problem| problem.is_ignored(ignore);
+    // An effect is reported with the first cause that explains it, so accepted causes come last among their kind.
     all_problems.sort_by_key(|problem| {
-        CAUSAL_ORDER.iter().position(|id| *id == problem.id).unwrap_or(CAUSAL_ORDER.len())
+        let position = CAUSAL_ORDER.iter().position(|id| *id == problem.id);
+        (position.unwrap_or(CAUSAL_ORDER.len()), is_ignored(problem), problem.severity)
     });
     let mut causes: Vec<Problem> = Vec::new();
     for problem in all_problems {
         let explains = |cause: &&mut Problem| {
             let cause_and_effects = std::iter::once(&**cause).chain(&cause.consequences);
-            cause_and_effects.into_iter().any(|cause| is_cause(cause, &problem, observations))
+            !is_unrelated_absence(cause, &problem, observations)
+                && cause_and_effects.into_iter().any(|cause| is_cause(cause, &problem, observations))
         };
         match causes.iter_mut().find(explains) {
             Some(cause) => cause.consequences.push(problem),
             None => causes.push(problem),
         }
     }
-    let is_ignored = |problem: &Problem| ignore.contains(&problem.id);
+    let is_loss = |effect: &Problem| {
+        effect.severity == Severity::Error && !PRESENCE_CHECKS.contains(&effect.id.as_str())
+    };
     for cause in &mut causes {
         cause.consequences.retain(|effect| !is_ignored(effect));
+        // A node without a vote may still hold data or guests.
+        if cause.id == NODE_OFF && cause.consequences.iter().any(is_loss) {
+            cause.severity = Severity::Error;
+        }
     }
     let (ignored, mut causes): (Vec<_>, Vec<_>) = causes.into_iter().partition(is_ignored);
     let consequences = ignored.into_iter().flat_map(|cause| cause.consequences);
     causes.extend(consequences.filter(|effect| CRITICAL.contains(&effect.id.as_str())));
+    for cause in causes.iter_mut().filter(|cause| cause.is_local()) {
+        cause.seen_by.retain(|name| !check::names_node(ignore, &cause.id, name));
+    }
     causes.sort_by_key(|cause| cause.severity != Severity::Error);
     causes
+}
+
+/// Describes the nodes that did not respond, for example as `pve4 is off`. Returns `None` if all nodes responded.
+pub fn describe_unresponsive(observations: &[NodeObservation]) -> Option<String> {
+    let unresponsive = observations.iter().filter(|node| node.facts.is_none()).map(|node| node.node.as_str());
+    let (off, unreachable): (Vec<&str>, Vec<&str>) =
+        unresponsive.partition(|name| members_reporting(observations, name, true).is_empty());
+    let describe = |names: Vec<&str>, state: &str| match names.len() {
+        0 => None,
+        1 => Some(format!("{} is {state}", names[0])),
+        _ => Some(format!("{} are {state}", names.join(", "))),
+    };
+    let parts: Vec<String> =
+        describe(off, "off").into_iter().chain(describe(unreachable, "unreachable")).collect();
+    (!parts.is_empty()).then(|| parts.join(" and "))
 }
 
 /// Records a finding. Identical findings from several nodes are merged into one problem.
@@ -212,8 +251,9 @@ fn advise_reinstating(problem: &mut Problem, observations: &[NodeObservation]) {
     }
 }
 
-/// Returns the problems for nodes that did not respond. Nodes that failed in the same way share one problem.
-fn unresponsive_nodes(observations: &[NodeObservation]) -> Vec<Problem> {
+/// Returns the problems for nodes that did not respond. Nodes that failed in the same way share one problem, unless
+/// only some of them have a vote or are accepted.
+fn unresponsive_nodes(observations: &[NodeObservation], ignore: &[String]) -> Vec<Problem> {
     let mut problems: Vec<Problem> = Vec::new();
     for node in observations.iter().filter(|node| node.facts.is_none()) {
         let seen_online_by = members_reporting(observations, &node.node, true);
@@ -225,17 +265,21 @@ fn unresponsive_nodes(observations: &[NodeObservation]) -> Vec<Problem> {
         let reason = node.connection_error.trim().lines().last().unwrap_or_default();
         let reason = reason.rsplit(": ").next().unwrap_or_default().trim();
         let state = if is_missing_from_node_list(observations, &node.node) { NOT_IN_NODE_LIST } else { "" };
-        match problems
-            .iter_mut()
-            .find(|existing| (&*existing.id, &*existing.hint, &*existing.finding) == (id, reason, state))
-        {
+        let is_spare = id == NODE_OFF && is_voteless(observations, &node.node);
+        let severity = if is_spare { Severity::Warning } else { Severity::Error };
+        let is_ignored = check::is_ignored(ignore, id, [&node.node]);
+        let is_alike = |existing: &&mut Problem| {
+            (&*existing.id, &*existing.hint, &*existing.finding) == (id, reason, state)
+                && (existing.severity, existing.is_ignored(ignore)) == (severity, is_ignored)
+        };
+        match problems.iter_mut().find(is_alike) {
             Some(existing) => {
                 existing.attributed_to.insert(node.node.clone());
                 existing.seen_by.extend(seen_by);
             }
             None => problems.push(Problem {
                 id: id.to_owned(),
-                severity: Severity::Error,
+                severity,
                 finding: state.to_owned(),
                 hint: reason.to_owned(),
                 seen_by,
@@ -257,6 +301,14 @@ fn unresponsive_nodes(observations: &[NodeObservation]) -> Vec<Problem> {
                     "{names} {verb} in the inventory but not in the cluster, and cannot be reached{reason}"
                 ),
                 "remove former nodes from the inventory; power on new nodes and run sddc.pve.site".to_owned(),
+            ),
+            NODE_OFF if problem.severity == Severity::Warning => (
+                format!("{names} {verb} powered off or disconnected from the network{reason}"),
+                format!(
+                    "a node without a vote does not count towards quorum: power it on, or add {} to pve_ignore_checks",
+                    Vec::from_iter(problem.attributed_to.iter().map(|name| format!("{NODE_OFF}:{name}")))
+                        .join(",")
+                ),
             ),
             NODE_OFF => (
                 format!("{names} {verb} powered off or disconnected from the network{reason}"),
@@ -282,6 +334,14 @@ fn is_missing_from_node_list(observations: &[NodeObservation], name: &str) -> bo
         && !clusters().any(|cluster| cluster.nodes.iter().any(|cluster_node| cluster_node.name == name))
 }
 
+/// Returns whether the node is in a member's node list, and has no vote in any of them.
+fn is_voteless(observations: &[NodeObservation], name: &str) -> bool {
+    let clusters = observations.iter().filter_map(|other| other.facts.as_ref()?.cluster.as_ref());
+    let entries =
+        clusters.flat_map(|cluster| &cluster.nodes).filter(|cluster_node| cluster_node.name == name);
+    entries.map(|cluster_node| cluster_node.votes).max() == Some(0)
+}
+
 /// Returns the members that see the node `name` as online, or as offline if `is_online` is false.
 fn members_reporting(observations: &[NodeObservation], name: &str, is_online: bool) -> Vec<String> {
     let reports_state = |other: &&NodeObservation| {
@@ -290,6 +350,19 @@ fn members_reporting(observations: &[NodeObservation], name: &str, is_online: bo
         cluster_nodes.any(|cluster_node| cluster_node.name == name && cluster_node.online == Some(is_online))
     };
     observations.iter().filter(reports_state).map(|other| other.node.clone()).collect()
+}
+
+/// Returns whether `cause` is an absence that cannot explain `effect`, although its consequences, which it may share
+/// with other absent nodes, could.
+fn is_unrelated_absence(cause: &Problem, effect: &Problem, observations: &[NodeObservation]) -> bool {
+    let is_another_absent_node = |name: &String| {
+        !cause.attributed_to.contains(name)
+            && observations.iter().any(|node| node.node == *name && node.facts.is_none())
+    };
+    let is_due_to_others =
+        !effect.attributed_to.is_empty() && effect.attributed_to.iter().all(is_another_absent_node);
+    let lacks_vote = cause.severity == Severity::Warning;
+    cause.id == NODE_OFF && (is_due_to_others || lacks_vote && effect.id == "quorate")
 }
 
 /// Returns whether `effect` is a consequence of `cause`.

@@ -77,7 +77,7 @@ pub struct Selection<'a> {
     pub only: Option<&'a [String]>,
     /// The checks that do not run and are reported as skipped.
     pub skip: &'a [String],
-    /// The checks that are allowed to fail.
+    /// The checks that are allowed to fail, in the form that [`is_ignored`] takes.
     pub ignore: &'a [String],
 }
 
@@ -144,7 +144,7 @@ impl<'a> Selection<'a> {
     /// if the user requested that and the check is not mandatory.
     pub fn evaluate<CheckFn>(&self, check: &Check<CheckFn>, result: anyhow::Result<Finding>) -> Finding {
         let mut finding = Finding::from_check(check.id, check.severity, result);
-        if finding.is_unmet() && contains_id(self.ignore, check.id) {
+        if finding.is_unmet() && is_ignored(self.ignore, check.id, &finding.caused_by) {
             if check.is_mandatory {
                 finding.hint.push_str("; this check cannot be ignored");
             } else {
@@ -173,6 +173,33 @@ impl<'a> Selection<'a> {
     fn skips<CheckFn>(&self, check: &Check<CheckFn>) -> bool {
         !check.is_mandatory && contains_id(self.skip, check.id)
     }
+}
+
+/// Returns whether `ignore` accepts a finding of the check `id` that is attributed to `nodes`. The entry `ID` accepts
+/// any finding. Entries of the form `ID:NODE` accept it only if there is at least one node, and they name all of them.
+pub fn is_ignored<'n>(ignore: &[String], id: &str, nodes: impl IntoIterator<Item = &'n String>) -> bool {
+    let mut nodes = nodes.into_iter().peekable();
+    contains_id(ignore, id) || nodes.peek().is_some() && nodes.all(|node| names_node(ignore, id, node))
+}
+
+/// Returns whether `ignore` has the entry `ID:NODE` for this check and node.
+pub fn names_node(ignore: &[String], id: &str, node: &str) -> bool {
+    let mut entries = ignore.iter().filter_map(|entry| entry.split_once(':'));
+    entries.any(|(entry_id, entry_node)| entry_id == id && entry_node.eq_ignore_ascii_case(node))
+}
+
+/// Returns the check ID of each entry in `ignore`.
+pub fn ignored_ids(ignore: &[String]) -> Vec<String> {
+    ignore.iter().map(|entry| entry.split_once(':').map_or(entry.as_str(), |(id, _)| id).to_owned()).collect()
+}
+
+/// Returns the entries in `ignore`, with each node replaced by the name that `resolve` returns for it.
+pub fn resolve_nodes(ignore: &[String], resolve: impl Fn(&str) -> String) -> Vec<String> {
+    let resolve_entry = |entry: &String| match entry.split_once(':') {
+        Some((id, node)) => format!("{id}:{}", resolve(node)),
+        None => entry.clone(),
+    };
+    ignore.iter().map(resolve_entry).collect()
 }
 
 fn contains_id(ids: &[String], id: &str) -> bool {
@@ -210,6 +237,19 @@ mod tests {
             [CouldNotCheck]
         );
         assert!(skip.skips_all(&TABLE[..1]) && !skip.skips_all(TABLE));
+    }
+
+    #[test]
+    fn entries_for_nodes_must_name_every_node_that_a_finding_is_attributed_to() {
+        let ignore = ["plain:pve1", "plain:PVE2", "guard:pve1"].map(str::to_owned);
+        let status = |check: &Check<CheckFn>, nodes: &[&str]| {
+            let nodes = nodes.iter().map(|node| (*node).to_owned()).collect();
+            Selection::ignoring(&ignore).evaluate(check, Finding::failed_due_to("a", "b", nodes)).status
+        };
+        assert_eq!(status(&TABLE[0], &["pve1", "pve2"]), Status::Ignored);
+        assert_eq!(status(&TABLE[0], &["pve1", "pve3"]), Status::Failed);
+        assert_eq!(status(&TABLE[0], &[]), Status::Failed);
+        assert_eq!(status(&TABLE[1], &["pve1"]), Status::Failed);
     }
 
     #[test]

@@ -77,6 +77,13 @@ impl Finding {
         if problems.is_empty() { Self::passed("") } else { Self::failed(problems.join("; "), hint) }
     }
 
+    /// Like [`Self::failed_if_any`], for pairs of a node and its problem. The finding is attributed to those nodes.
+    pub fn failed_on_nodes(problems: Vec<(String, String)>, hint: &str) -> anyhow::Result<Self> {
+        let (mut caused_by, texts): (Vec<String>, Vec<String>) = problems.into_iter().unzip();
+        caused_by.dedup();
+        Ok(Self { caused_by, ..Self::failed_if_any(&texts, hint)? })
+    }
+
     /// Returns a failed finding with a remedy. The finding is at most a warning, even if the check has a higher
     /// severity.
     pub fn warned(finding: impl Into<String>, hint: impl Into<String>) -> anyhow::Result<Self> {

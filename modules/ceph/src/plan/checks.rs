@@ -136,7 +136,7 @@ fn reinstalled(&Subject { desired, plan, .. }: &Subject<'_>) -> anyhow::Result<F
         let Some(status) = &facts.status else { continue };
         let is_down = status.monitors.contains(&host.name) && !status.quorum.contains(&host.name);
         if is_down && !facts.daemons.iter().any(|daemon| daemon.starts_with("mon.")) {
-            problems.push(format!("{} has lost its monitor", host.name));
+            problems.push((host.name.clone(), format!("{} has lost its monitor", host.name)));
         }
         let is_removed =
             |id: &u32| plan.leaving.get(&host.name).is_some_and(|leaving| leaving.osds.contains(id));
@@ -149,13 +149,14 @@ fn reinstalled(&Subject { desired, plan, .. }: &Subject<'_>) -> anyhow::Result<F
         {
             let has_disk = facts.disks.iter().any(|disk| disk.osds.contains(id));
             if has_disk && !facts.daemons.contains(&format!("osd.{id}")) {
-                problems
-                    .push(format!("{} has the disk of osd.{id}, but the OSD is not set up on it", host.name));
+                let problem =
+                    format!("{} has the disk of osd.{id}, but the OSD is not set up on it", host.name);
+                problems.push((host.name.clone(), problem));
             }
         }
     }
-    Finding::failed_if_any(
-        &problems,
+    Finding::failed_on_nodes(
+        problems,
         "if the node was reinstalled, run sddc.pve.reinstate -e pve_reinstate=NODE",
     )
 }
@@ -324,15 +325,16 @@ fn clocks(&Subject { desired, plan, .. }: &Subject<'_>) -> anyhow::Result<Findin
     let has_monitor =
         |host: &&Host| plan.services.get(&host.name).is_some_and(|assigned| assigned.contains(&Service::Mon));
     for host in desired.hosts.iter().filter(has_monitor) {
-        match host.facts.as_ref().map(|facts| facts.clock_offset) {
-            Some(None) => problems.push(format!("the clock of {} is not synchronised", host.name)),
+        let problem = match host.facts.as_ref().map(|facts| facts.clock_offset) {
+            Some(None) => format!("the clock of {} is not synchronised", host.name),
             Some(Some(offset)) if offset.abs() >= MAX_CLOCK_OFFSET => {
-                problems.push(format!("the clock of {} is off by {:.0} ms", host.name, offset.abs() * 1e3));
+                format!("the clock of {} is off by {:.0} ms", host.name, offset.abs() * 1e3)
             }
-            _ => {}
-        }
+            _ => continue,
+        };
+        problems.push((host.name.clone(), problem));
     }
-    Finding::failed_if_any(&problems, "check \"chronyc sources\" on the node")
+    Finding::failed_on_nodes(problems, "check \"chronyc sources\" on the node")
 }
 
 fn memory(&Subject { desired, osds, .. }: &Subject<'_>) -> anyhow::Result<Finding> {
@@ -344,14 +346,12 @@ fn memory(&Subject { desired, osds, .. }: &Subject<'_>) -> anyhow::Result<Findin
             osds.get(&host.name).into_iter().flatten().map(|(osd, _)| osd.osds.unwrap_or(1)).sum();
         let count = existing_count as u64 + u64::from(new_count);
         if count > 0 && facts.memory < count * OSD_MEMORY_MIB {
-            problems.push(format!(
-                "{} has only {} GiB of memory for {count} OSDs",
-                host.name,
-                facts.memory >> 10
-            ));
+            let problem =
+                format!("{} has only {} GiB of memory for {count} OSDs", host.name, facts.memory >> 10);
+            problems.push((host.name.clone(), problem));
         }
     }
-    Finding::failed_if_any(&problems, "add memory, or lower osd_memory_target")
+    Finding::failed_on_nodes(problems, "add memory, or lower osd_memory_target")
 }
 
 /// Requires new OSDs to be encrypted if all existing ones are, so that replacing a disk does not silently drop its
@@ -366,15 +366,19 @@ fn encryption(&Subject { desired, osds, .. }: &Subject<'_>) -> anyhow::Result<Fi
         return Finding::passed("");
     }
     let new_osds = osds.iter().flat_map(|(name, disks)| disks.iter().map(move |(osd, _)| (name, osd)));
-    let problems: Vec<String> = new_osds
+    let problems: Vec<(String, String)> = new_osds
         .filter(|(_, osd)| !osd.encrypted)
         .map(|(name, osd)| {
-            format!("{name}: all existing OSDs are encrypted, but the new OSD on {} would not be", osd.device)
+            let problem = format!(
+                "{name}: all existing OSDs are encrypted, but the new OSD on {} would not be",
+                osd.device
+            );
+            (name.clone(), problem)
         })
         .collect();
     let hint =
         "specify each of these disks in pve_ceph_osds as a mapping with its device and \"encrypted: true\"";
-    Finding::failed_if_any(&problems, hint)
+    Finding::failed_on_nodes(problems, hint)
 }
 
 fn undersized_pool_check(

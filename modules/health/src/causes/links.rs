@@ -21,7 +21,7 @@ pub(super) fn merge(problems: &mut Vec<Problem>, observations: &[NodeObservation
     let Some((first_number, ..)) = failed.first() else { return };
     let (seen_by, severity) = (
         reporters.into_iter().cloned().collect(),
-        problems.iter().find(|problem| concerns_peers(problem)).map(|problem| problem.severity),
+        problems.iter().filter(|problem| concerns_peers(problem)).map(|problem| problem.severity).min(),
     );
     let numbers: BTreeSet<u8> = failed.iter().map(|(number, ..)| *number).collect();
     let endpoints: BTreeSet<&String> =

@@ -25,6 +25,7 @@ use host::{Deadline, Node, Progress};
 use observe::gather::{add_storages, gather};
 use tools::corosync_log;
 
+use crate::ignoring;
 use table::{CHECKS, IN_CLUSTER};
 pub use view::View;
 
@@ -86,13 +87,14 @@ pub struct Expected {
     pub views: Option<Vec<View>>,
     /// IDs of the checks to skip.
     pub skip: Vec<String>,
-    /// IDs of the checks whose failure is ignored.
+    /// The checks whose failure is ignored, each as `ID` or `ID:NODE`.
     pub ignore: Vec<String>,
     /// The Ceph pools that may lack replicas.
     pub undersized_pools: Vec<String>,
     /// Whether all writes are forbidden, including taking a lock.
     pub is_read_only: bool,
-    /// Whether the findings are only reported, so that an error does not stop a playbook.
+    /// Whether the findings are only reported, so that an error does not stop a playbook. A node without a vote may
+    /// then be offline.
     pub is_report: bool,
 }
 
@@ -127,6 +129,11 @@ pub struct Inspection {
 }
 
 impl Inspection {
+    /// Applies the entries in `expected.ignore` that name a node. Call it again after adding checks.
+    pub fn accept_findings(&mut self, expected: &Expected) {
+        ignoring::apply(&mut self.checks, &self.facts, &expected.ignore, expected.is_report);
+    }
+
     /// Returns whether no check has failed with an error.
     pub fn is_healthy(&self) -> bool {
         !self.checks.iter().any(Finding::is_fatal)
@@ -197,6 +204,7 @@ fn inspect_with_nonce(
     };
     // An error in reading the view is reported by `views-agree`.
     let mut inspection = Inspection { facts, view: view.ok().flatten(), checks };
+    inspection.accept_findings(expected);
     inspection.tolerate_unusable(expected);
     inspection
 }

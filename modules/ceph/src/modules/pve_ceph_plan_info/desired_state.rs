@@ -64,7 +64,7 @@ impl TryFrom<spec::Args> for DesiredState {
             release: args.version,
             drain: resolve(args.drain),
             replace: comma_list::split(&args.replace),
-            ignore: args.ignore,
+            ignore: [args.ignore, args.ignore_on_nodes].concat(),
         })
     }
 }

@@ -62,6 +62,9 @@ pub struct Args {
     ])]
     #[option(default = [])]
     pub ignore: Vec<String>,
+    /// The checks whose failure is ignored on certain nodes only, each as C(ID:NODE).
+    #[option(default = [])]
+    pub ignore_on_nodes: Vec<String>,
     /// Whether the module fails if a check fails. With V(false), failed checks are only reported in RV(refusals).
     #[option(default = true)]
     pub fail_on_refuse: bool,

@@ -6,6 +6,7 @@ pub mod spec;
 use std::time::Duration;
 
 use ansible_module::{Failure, Module, Outcome};
+use formats::check;
 use formats::facts::NodeFacts;
 use formats::finding::{Finding, Severity};
 use formats::inventory::DesiredNode;
@@ -16,16 +17,13 @@ use serde_json::{Map, Value, json};
 use tools::names;
 
 use crate::causes::{self, NodeObservation};
+use crate::ignoring::CLUSTER_WIDE_CHECKS;
 use crate::validate::{self, Expected, View};
 use spec::{Args, HostReport};
 
 /// The module's specification and entry point.
 pub static MODULE: Module =
     Module { spec: &spec::SPEC, run: |call| run(&Node::real(), call.args()?, call.check_mode) };
-
-/// The checks that need the inventory and the views of all members.
-const CLUSTER_WIDE_CHECKS: [&str; 5] =
-    ["members-complete", "replicated", "views-complete", "views-agree", "ha-guests"];
 
 /// Runs the module with validated arguments.
 pub fn run(node: &Node, args: Args, check_mode: bool) -> Result<Outcome, Failure> {
@@ -41,6 +39,10 @@ pub fn run(node: &Node, args: Args, check_mode: bool) -> Result<Outcome, Failure
         .zip(&nodes)
         .map(|(host, node)| observation_of(host, node, args.seen.get(&host.host)))
         .collect();
+    let ignore = check::resolve_nodes(&args.ignore, |name| {
+        let named = hosts.iter().zip(&nodes).find(|(host, _)| host.host == name);
+        named.map_or_else(|| name.to_owned(), |(_, node)| node.name.clone())
+    });
     let expected = Expected {
         cluster_name: args.cluster_name.clone(),
         nodes: Some(nodes.iter().map(|node| node.name.clone()).collect()),
@@ -50,13 +52,14 @@ pub fn run(node: &Node, args: Args, check_mode: bool) -> Result<Outcome, Failure
             .map(|check| check.id.to_owned())
             .filter(|id| !CLUSTER_WIDE_CHECKS.contains(&id.as_str()))
             .collect(),
-        ignore: args.ignore.clone(),
+        ignore,
+        is_report: true,
         is_read_only: check_mode,
         ..Expected::default()
     };
     compare_views(node, &mut observations, &expected, Duration::from_secs(args.timeout))?;
 
-    let problems = causes::problems(&observations, &args.ignore);
+    let problems = causes::problems(&observations, &expected.ignore);
     let errors = problems.iter().filter(|problem| problem.severity == Severity::Error).count();
     let mut display_lines =
         causes::lines(&problems, observations.iter().filter(|node| node.facts.is_some()).count());
@@ -66,8 +69,10 @@ pub fn run(node: &Node, args: Args, check_mode: bool) -> Result<Outcome, Failure
         let msg = format!("{cluster} is not healthy: {count}, see above");
         return Err(Failure::new(msg).with("shown", display_lines.join("\n")));
     }
-    let msg = match errors {
-        0 => format!("{cluster} is healthy: {}", describe_size(&observations)),
+    let size = describe_size(&observations);
+    let msg = match (errors, causes::describe_unresponsive(&observations)) {
+        (0, None) => format!("{cluster} is healthy: {size}"),
+        (0, Some(unresponsive)) => format!("{cluster} is healthy, but {unresponsive}: {size}"),
         _ => format!("{cluster} is not healthy"),
     };
     display_lines.push(msg.clone());

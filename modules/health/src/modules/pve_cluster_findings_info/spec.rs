@@ -25,8 +25,8 @@ pub struct Args {
     /// host, keyed by inventory name: C(checks), C(view), C(ok) and C(msg). For a host that did not respond, C(msg)
     /// gives the reason. A host that is missing here is assumed to be excluded by C(--limit).
     pub seen: BTreeMap<String, HostReport>,
-    /// IDs of findings to ignore. Neither they nor their consequences are reported, unless the consequence is lost
-    /// quorum or unavailable Ceph data.
+    /// Findings to ignore, each as C(ID) or C(ID:NODE). Neither they nor their consequences are reported, unless the
+    /// consequence is lost quorum or unavailable Ceph data.
     #[option(default = [])]
     pub ignore: Vec<String>,
     /// Return the problems instead of failing.

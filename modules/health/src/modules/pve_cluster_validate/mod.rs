@@ -7,6 +7,7 @@ pub mod spec;
 use std::time::Duration;
 
 use ansible_module::{Failure, Module, Outcome};
+use formats::check::{self, Selection};
 use formats::corosync_conf::{CorosyncConf, LOCAL_CONF, SHARED_CONF};
 use formats::finding::{Status, fatal_lines, warning_lines};
 use host::{Deadline, Node};
@@ -50,6 +51,8 @@ pub fn run(node: &Node, mut args: Args, check_mode: bool) -> Result<Outcome, Fai
     for name in args.nodes.iter_mut().flatten().chain(&mut args.absent) {
         *name = names::resolve(name, &conf_nodes, members.as_ref());
     }
+    args.ignore =
+        check::resolve_nodes(&args.ignore, |name| names::resolve(name, &conf_nodes, members.as_ref()));
     let mut unjoined = Vec::new();
     if check_mode && !args.report_only {
         if members.is_some() && !node.exists(SHARED_CONF) && !node.exists(LOCAL_CONF) {
@@ -72,7 +75,9 @@ pub fn run(node: &Node, mut args: Args, check_mode: bool) -> Result<Outcome, Fai
     let stable_for = Duration::from_secs(args.stable_for);
     let timeout = args.timeout;
     let expected = Expected { is_read_only: check_mode, ..args.into() };
-    expected.selection().ensure_known(&[&validate::checks(), causes::CHECKS].concat())?;
+    let ignored_ids = check::ignored_ids(&expected.ignore);
+    let selection = Selection { ignore: &ignored_ids, ..expected.selection() };
+    selection.ensure_known(&[&validate::checks(), causes::CHECKS].concat())?;
     let WaitResult { mut inspection, attempts, is_unverified } =
         steps.attempt(node, "wait for all checks to pass", || {
             validate::wait_until_healthy(node, &expected, stable_for, deadline)
@@ -83,6 +88,7 @@ pub fn run(node: &Node, mut args: Args, check_mode: bool) -> Result<Outcome, Fai
         validate::add_replication(node, &expected, &mut inspection);
         validate::add_capacity(node, &mut inspection, QUERY_TIMEOUT);
     }
+    inspection.accept_findings(&expected);
 
     let fatal = fatal_lines(&inspection.checks);
     if is_report_only {

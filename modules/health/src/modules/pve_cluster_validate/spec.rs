@@ -36,6 +36,9 @@ pub struct Args {
     pub skip: Vec<String>,
     /// IDs of checks whose failure is known and accepted. They still run and are returned, but cause neither a failure
     /// nor a warning.
+    ///
+    /// An entry of the form C(ID:NODE) accepts only the findings that are attributed to that node. V(node-off:NODE)
+    /// accepts the consequences of that node being offline, except lost quorum and unavailable Ceph data.
     #[option(default = [])]
     pub ignore: Vec<String>,
     /// Ceph pools that have more replicas than there are nodes with OSDs. Their missing replicas do not fail the checks
