@@ -1,6 +1,6 @@
 ---
 # The other playbooks import this one first. Without it, a run with a misspelt group or inventory would succeed without doing anything. It
-# also warns about misspelt variables, and rejects a value that -e has truncated at a space.
+# also warns about misspelt variables, and rejects a value that -e has truncated at a space or a typo in pve_ignore_checks.
 - name: Find the nodes in the inventory
   # localhost makes the play run even if the inventory has no hosts.
   hosts: all,localhost

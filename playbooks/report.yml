@@ -46,7 +46,7 @@
         node: "{{ __pve_name }}"
         bridges: "{{ pve_bridges | default(omit) }}"
         ports: "{{ pve_ports | default(omit) }}"
-        ignore: "{{ pve_preflight_ignore | default(omit) }}"
+        ignore: "{{ query('sddc.pve.ignored', 'preflight', pve_preflight_ignore | default([])) }}"
         skip: "{{ pve_preflight_skip | default(omit) }}"
         report_only: true
       register: __pve_preflight

@@ -1,6 +1,6 @@
 ---
-# The IDs of accepted findings, given as a list or a comma-separated string.
-__pve_accepted: "{{ [pve_validate_ignore | default([])] | flatten | join(',') | split(',') | map('trim') | select | list }}"
+# The accepted findings, each as ID or ID:NODE.
+__pve_accepted: "{{ query('sddc.pve.ignored', 'health', pve_validate_ignore | default([])) }}"
 
 # Each host's result from tasks/validate.yml, in the format that pve_cluster_findings_info expects alongside __pve_hosts.
 __pve_validations: "{{ groups[pve_group] | sddc.pve.collect(hostvars, '__pve_info', only=['checks', 'view', 'ok', 'msg']) }}"

@@ -15,7 +15,7 @@ from typing import Any
 from ansible import context
 from ansible.errors import AnsibleConnectionFailure, AnsibleError
 from ansible.module_utils.common.arg_spec import ArgumentSpecValidator
-from ansible_collections.sddc.pve.plugins.plugin_utils import _inventory
+from ansible_collections.sddc.pve.plugins.plugin_utils import _ignore, _inventory
 from ansible_collections.sddc.pve.plugins.plugin_utils._binary import BinaryAction, display
 from ansible_collections.sddc.pve.plugins.plugin_utils._screen import deduplicate_diffs
 
@@ -25,6 +25,7 @@ INVOCATION_VERBOSITY = 3
 RUN = {"run_id": secrets.token_hex(10), "key": secrets.token_urlsafe(32)}
 # Fill the cache before the fork, so that the variable names are read only once.
 _inventory.our_variables()
+_ignore.tables()
 IGNORE_VARIABLE = "pve_spelling_ignore"
 # Default names of the groups, other than the nodes, that the collection's roles run on.
 OTHER_GROUPS = ("qnetd", "monitoring", "provisioner")
@@ -115,7 +116,7 @@ class ActionModule(BinaryAction):
         return latest if latest.get("failed") else deduplicate_diffs(first, self._task, args["host"])
 
     def _check_inventory(self, node_groups: list[str] | None, task_vars: dict[str, Any]) -> dict[str, Any]:
-        """Warn about misspelt variables. Fail if a -e value is truncated or the groups contain no node."""
+        """Warn about misspelt variables. Fail on a truncated -e value, no nodes or an unknown check."""
         groups = task_vars["groups"]
         hosts = (
             [host for group in (*node_groups, *OTHER_GROUPS) for host in groups.get(group, [])]
@@ -133,6 +134,11 @@ class ActionModule(BinaryAction):
             ignored = variables.get(IGNORE_VARIABLE) or self._templar.template(play_vars.get(IGNORE_VARIABLE))
             misses_by_host[host] = _inventory.near_misses(names, names, ignored)
         refusal = _inventory.truncated_value_error(context.CLIARGS.get("extra_vars") or ()) or no_nodes
+        if node_groups and not refusal:
+            try:
+                _ignore.IgnoredChecks(task_vars, self._templar, node_groups[0])
+            except AnsibleError as error:
+                refusal = error.message
         result = {"failed": True, "msg": refusal} if refusal else {"changed": False}
         return {**result, "warnings": _inventory.warnings(misses_by_host)}
 
@@ -173,9 +179,21 @@ class ActionModule(BinaryAction):
                 name: values.get(name) is not None if option.get("no_log") else values.get(name)
                 for name, option in options.items()
             }
+        if "cluster" in found and not invalid:
+            try:
+                self._add_ignored_checks(found["cluster"], task_vars)
+            except AnsibleError as error:
+                invalid.append(error.message)
         if invalid:
             return {"invalid": sorted(invalid)}
         return {**found, "misspelt": self._misspelt(found.get("inventory", {}), task_vars)}
+
+    def _add_ignored_checks(self, values: dict[str, Any], task_vars: dict[str, Any]) -> None:
+        """Add the entries of pve_ignore_checks to the variables of the role `cluster`."""
+        ignored = _ignore.IgnoredChecks(task_vars, self._templar)
+        for name, step in (("pve_preflight_ignore", "preflight"), ("pve_probe_ignore", "links")):
+            values[name] = [*(values[name] or []), *ignored.select(step)]
+        values["ignored_in_validation"] = ignored.select("validation")
 
     @staticmethod
     def _misspelt(values: dict[str, Any], task_vars: dict[str, Any]) -> dict[str, str]:

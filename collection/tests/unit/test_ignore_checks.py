@@ -3,12 +3,14 @@
 
 import json
 import os
+import re
 import subprocess
 import sys
 from pathlib import Path
 
 import pytest
 import yaml
+from ansible_collections.sddc.pve.plugins.plugin_utils import _ignore
 
 COLLECTION = Path(__file__).resolve().parents[2]
 NODES = ("pve1", "pve2", "pve3")
@@ -150,3 +152,34 @@ def test_role_without_the_playbooks_refuses_a_typo_too(tmp_path):
     code, output = run(tmp_path, {"tasks": [task], "vars": {"pve_ignore_checks": "ha-vote"}})
     assert code != 0
     assert "did you mean ha-votes?" in output
+
+
+def test_id_that_can_be_ignored_in_several_tables_means_the_same_in_each():
+    """One entry switches off all checks with its ID, so give a new check its own ID unless it is the same."""
+    titles = {}
+    for title, table in _ignore.tables().items():
+        for check in filter(table.get, table):
+            titles.setdefault(check, []).append(title)
+    assert {check: found for check, found in titles.items() if len(found) > 1} == {
+        "time-synchronised": ["Preflight checks", "Cluster health"],
+        # Both report the node's leftovers. The join refuses those of another cluster regardless.
+        "no-remnants": ["Preflight checks", "Cluster health"],
+        "ceph-services": ["Removing a node", "Resetting a node"],
+    }
+
+
+def test_every_table_that_can_be_ignored_belongs_to_a_step():
+    assigned = {title for titles in _ignore.TABLES_BY_STEP.values() for title in titles}
+    assert assigned == {title for title, table in _ignore.tables().items() if any(table.values())}
+
+
+def test_roles_pass_the_variable_to_every_validation_and_use_existing_steps():
+    paths = [*COLLECTION.glob("roles/*/*/*.yml"), *COLLECTION.glob("playbooks/**/*.yml")]
+    steps = set()
+    for path in paths:
+        text = path.read_text()
+        found = re.findall(r"'sddc\.pve\.ignored', '(\w+)'", text)
+        steps.update(found)
+        if "roles" in path.parts:
+            assert text.count("sddc.pve.pve_cluster_validate:") <= found.count("validation"), path
+    assert steps <= _ignore.TABLES_BY_STEP.keys()

@@ -21,11 +21,19 @@ fn main() {
         renamed.extend(module.spec.former_name.map(|former| (former, module.spec.name)));
     }
     let tables: Vec<Value> = checks::by_playbook().iter().map(as_json).collect();
-    println!("{}", json!({"modules": files, "checks": tables, "renamed": renamed}));
+    println!(
+        "{}",
+        json!({"modules": files, "checks": tables, "checklist_ids": checks::checklist_ids(), "renamed": renamed})
+    );
 }
 
 fn as_json(table: &Table) -> Value {
-    let row = |check: &Check| json!({"id": check.id, "severity": severity(check), "doc": check.doc, "remedy": check.remedy});
+    let row = |check: &Check| {
+        json!({
+            "id": check.id, "severity": severity(check), "is_mandatory": check.is_mandatory,
+            "doc": check.doc, "remedy": check.remedy,
+        })
+    };
     let rows: Vec<Value> = table.checks.iter().map(row).collect();
     json!({"playbooks": table.playbooks, "title": table.title, "text": table.text, "rows": rows})
 }

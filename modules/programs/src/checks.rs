@@ -44,7 +44,7 @@ pub fn by_playbook() -> Vec<Table> {
             playbooks: &["site", "report"],
             title: "Preflight checks",
             text: "These checks run on each node before it creates or joins a cluster, and on the members. \
-                   To ignore one, add its ID to `pve_preflight_ignore`. To skip it, use \
+                   To ignore one, add its ID to `pve_ignore_checks`. To skip it, use \
                    `pve_preflight_skip`."
                 .into(),
             checks: preflight::checks(),
@@ -53,7 +53,7 @@ pub fn by_playbook() -> Vec<Table> {
             playbooks: &["site", "links", "report"],
             title: "Link measurements",
             text: "These checks evaluate the measured corosync links. To ignore one, add its ID to \
-                   `pve_probe_ignore`."
+                   `pve_ignore_checks`."
                 .into(),
             checks: compare::checks(),
         },
@@ -68,7 +68,7 @@ pub fn by_playbook() -> Vec<Table> {
             playbooks: &["check", "report"],
             title: "Node availability",
             text:
-                "To ignore one of these findings and its consequences, add its ID to `pve_validate_ignore`."
+                "To ignore one of these findings and its consequences, add its ID to `pve_ignore_checks`."
                     .into(),
             checks: causes::CHECKS.to_vec(),
         },
@@ -91,8 +91,10 @@ pub fn by_playbook() -> Vec<Table> {
             ],
             title: "Cluster health",
             text: [
-                "`check`, `report` and `monitoring` ignore the IDs in `pve_validate_ignore`. If HA is in \
-                 use, they also run the [HA requirements](#ha-requirements).",
+                "To ignore a check, add its ID to `pve_ignore_checks`. A playbook that changes the cluster \
+                 never ignores `in-cluster`, `quorate` or `pmxcfs-writable`.",
+                "If HA is in use, `check`, `report` and `monitoring` also run the \
+                 [HA requirements](#ha-requirements).",
                 "The other playbooks skip the Ceph, HA, backup and replication checks, except that `ceph` \
                  waits for the Ceph checks to pass and `ha` for the HA checks.",
             ]
@@ -112,7 +114,7 @@ pub fn by_playbook() -> Vec<Table> {
             title: "Removing a node",
             text:
                 "A remaining member checks these conditions before it removes a node. To ignore one of them, \
-                   add its ID to `pve_leave_ignore`."
+                   add its ID to `pve_ignore_checks`."
                     .into(),
             checks: removal::REFUSALS.to_vec(),
         },
@@ -121,8 +123,7 @@ pub fn by_playbook() -> Vec<Table> {
             title: "Resetting a node",
             text:
                 "A node checks these conditions before it leaves its cluster. To ignore one of them, add its \
-                   ID to `pve_reset_ignore` if you reset the whole cluster, and to `pve_leave_ignore` \
-                   otherwise."
+                   ID to `pve_ignore_checks`."
                     .into(),
             checks: pve_cluster_reset::REFUSALS.to_vec(),
         },
@@ -137,7 +138,7 @@ pub fn by_playbook() -> Vec<Table> {
         Table {
             playbooks: &["maintenance", "update", "upgrade"],
             title: "Taking a node out of service",
-            text: "To ignore one of them, add its ID to `pve_maintenance_ignore`.".into(),
+            text: "To ignore one of them, add its ID to `pve_ignore_checks`.".into(),
             checks: maintenance::REFUSALS.to_vec(),
         },
         Table {
@@ -150,21 +151,21 @@ pub fn by_playbook() -> Vec<Table> {
             playbooks: &["upgrade"],
             title: "Before the reboot",
             text: "The checklist runs again after the packages are installed, and any boot-related failure also stops \
-                 the upgrade. To accept a finding, add its ID to `pve_upgrade_accept`."
+                 the upgrade. To accept a finding, add its ID to `pve_ignore_checks`."
                 .into(),
             checks: upgrade::install::REFUSALS.to_vec(),
         },
         Table {
             playbooks: &["ceph"],
             title: "Ceph requirements",
-            text: "To ignore a check, add its ID to `pve_ceph_ignore`.".into(),
+            text: "To ignore a check, add its ID to `pve_ignore_checks`.".into(),
             checks: ceph::plan::checks(),
         },
         Table {
             playbooks: &["ceph", "remove"],
             title: "Removing OSDs or Ceph",
             text:
-                "These refusals apply when OSDs, a lost node or all of Ceph are removed. `pve_ceph_ignore` \
+                "These refusals apply when OSDs, a lost node or all of Ceph are removed. `pve_ignore_checks` \
                    has no effect on them."
                     .into(),
             checks: ceph::refusals::REFUSALS.to_vec(),
@@ -172,8 +173,7 @@ pub fn by_playbook() -> Vec<Table> {
         Table {
             playbooks: &["ha", "check", "report", "monitoring"],
             title: "HA requirements",
-            text: "To ignore a check, add its ID to `pve_ha_ignore` for `ha`, or to `pve_validate_ignore` \
-                   for the other playbooks. Only `ha` runs `ha-nodes`."
+            text: "To ignore a check, add its ID to `pve_ignore_checks`. Only `ha` runs `ha-nodes`."
                 .into(),
             checks: ha_checks(),
         },
@@ -181,7 +181,7 @@ pub fn by_playbook() -> Vec<Table> {
             playbooks: &["datacenter"],
             title: "Datacenter settings",
             text: "The checks whose IDs start with `address-` apply to the shared API address. To ignore a \
-                   check, add its ID to `pve_datacenter_ignore`."
+                   check, add its ID to `pve_ignore_checks`."
                 .into(),
             checks: [describe(datacenter::checks::CHECKS), describe(datacenter::address::checks::CHECKS)]
                 .concat(),
@@ -190,11 +190,17 @@ pub fn by_playbook() -> Vec<Table> {
             playbooks: &["provision"],
             title: "Debian hosts",
             text: "These checks run before Proxmox VE is installed on a Debian host. To ignore one, add its \
-                   ID to `pve_debian_ignore`."
+                   ID to `pve_ignore_checks`."
                 .into(),
             checks: describe(machines::debian::checks::CHECKS),
         },
     ]
+}
+
+/// Returns the IDs of the messages from the upgrade checklists, which have no table. `*` stands for any text.
+pub fn checklist_ids() -> Vec<String> {
+    let patterns = upgrade::releases::checklist_names().map(|name| format!("{name}-*"));
+    upgrade::releases::topic_ids().map(str::to_owned).chain(patterns).collect()
 }
 
 fn ha_checks() -> Vec<Check> {
@@ -213,7 +219,7 @@ fn cluster_health() -> Vec<Check> {
 fn upgrade_text() -> String {
     let known_ids: Vec<String> = upgrade::releases::topic_ids().map(|id| format!("`{id}`")).collect();
     format!(
-        "To accept a finding, add its ID to `pve_upgrade_accept`. Known messages from the checklists `pve8to9` \
+        "To accept a finding, add its ID to `pve_ignore_checks`. Known messages from the checklists `pve8to9` \
          and `pbs3to4` have these IDs: {}. Any other message gets an ID made of the checklist's name and its \
          first words, such as `pve8to9-storage-enabled-but-not-active`.",
         known_ids.join(", ")

@@ -30,7 +30,7 @@ const ID_PATTERNS: [&str; 7] = [
     r#"\bdiagnosis\.add\(\s*[\w:]+,\s*([^,]+),"#,
     r#"(?:["']|msg: )\[(?:ERROR |WARNING )?([a-z][a-z0-9-]*|\{[A-Z_]+\}|\{[a-z_]*id\})\] "#,
     r#"\s\[(?:ERROR |WARNING )?([a-z][a-z0-9]*-[a-z0-9-]+)\] [\w{]"#,
-    r#"_ignore=(\{[A-Z_]+\})"#,
+    r#"pve_ignore_checks=(\{[A-Z_]+\})"#,
 ];
 
 /// The files that report an ID from a variable, with the IDs that [`ID_PATTERNS`] therefore cannot find.

@@ -114,12 +114,14 @@ fn trust_args(step: &Step<'_>) -> Result<Option<pve_cluster_trust::spec::Args>, 
 
 fn validate_args(step: &Step<'_>) -> Result<pve_cluster_validate::spec::Args, Failure> {
     let plan = step.plan()?;
-    Ok(pve_cluster_validate::spec::Args {
+    let mut args = pve_cluster_validate::spec::Args {
         cluster_name: Some(plan.cluster_name.clone()),
         nodes: Some(plan.expected_members.clone()),
         absent: plan.absent.clone(),
         skip: plan.skipped_validation_checks().map(str::to_owned).collect(),
         stable_for: 0,
         ..step.defaults()?
-    })
+    };
+    args.ignore.extend_from_slice(&step.host_plan()?.variables()?.ignored_in_validation);
+    Ok(args)
 }

@@ -55,7 +55,10 @@ pub fn lint(project: &Project) -> Result<()> {
     };
     mypy().arg("hatch_build.py").run()?;
     mypy()
-        .args(["plugin_utils", "action", "callback", "filter"].map(|name| format!("{plugins}/{name}")))
+        .args(
+            ["plugin_utils", "action", "callback", "filter", "lookup"]
+                .map(|name| format!("{plugins}/{name}")),
+        )
         .env("MYPYPATH", project.collections())
         .dir(project.collections())
         .run()?;

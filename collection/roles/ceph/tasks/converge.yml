@@ -57,6 +57,7 @@
     cluster_name: "{{ cluster_name }}"
     skip: "{{ ['ceph', 'ha'] if __pve_ceph_plan.waiting else ['ha'] }}"
     undersized_pools: "{{ __pve_ceph_plan.undersized_pools }}"
+    ignore: "{{ query('sddc.pve.ignored', 'validation') }}"
     timeout: 300
   register: __pve_ceph_validation
   failed_when: __pve_ceph_validation.failed | default(false) and not __pve_ceph_is_backfilling

@@ -24,6 +24,7 @@
 - name: Check that the cluster is healthy
   sddc.pve.pve_cluster_validate:
     cluster_name: "{{ cluster_name }}"
+    ignore: "{{ query('sddc.pve.ignored', 'validation') }}"
     skip: "{{ ['ceph', 'ha'] + (['no-remnants'] if ansible_check_mode else []) }}"
     timeout: 20
   any_errors_fatal: true

@@ -15,7 +15,8 @@
     version: "{{ pve_ceph_version | default(omit) }}"
     drain: "{{ [pve_ceph_drain] | flatten }}"
     replace: "{{ [pve_ceph_replace] | flatten }}"
-    ignore: "{{ pve_ceph_ignore }}"
+    ignore: "{{ __pve_ceph_ignored | reject('search', ':') | list }}"
+    ignore_on_nodes: "{{ __pve_ceph_ignored | select('search', ':') | list }}"
     # A later task fails instead, after the available disks have been shown.
     fail_on_refuse: false
   run_once: true

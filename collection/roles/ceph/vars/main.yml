@@ -24,6 +24,7 @@ __pve_ceph_unmet: >-
   {{ __pve_ceph_validation.checks | default([]) | selectattr('severity', 'equalto', 'error')
   | selectattr('status', 'in', ['failed', 'could_not_check']) | map(attribute='id') | sort }}
 __pve_ceph_is_backfilling: "{{ __pve_ceph_unmet == ['ceph-copies'] }}"
+__pve_ceph_ignored: "{{ query('sddc.pve.ignored', 'ceph', pve_ceph_ignore) }}"
 
 # The pools in the form that the modules expect, with each plain name converted to a mapping.
 __pve_ceph_pools: >-

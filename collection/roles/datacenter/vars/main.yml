@@ -7,7 +7,7 @@ __pve_mail: >-
   'sender': pve_monitoring_sender | default(__pve_monitor.pve_monitoring_sender) | default(''),
   'login': pve_monitoring_login | default(__pve_monitor.pve_monitoring_login) | default(''),
   'password': pve_monitoring_password | default(__pve_monitor.pve_monitoring_password) | default('')} | sddc.pve.mail_route }}
-# A list that is passed with -e arrives as a comma-separated string. Each module accepts only the IDs of its own checks.
-__pve_datacenter_ignored: "{{ [pve_datacenter_ignore] | flatten | join(',') | split(',') | map('trim') | select | list }}"
+# Each module accepts only the IDs of its own checks.
+__pve_datacenter_ignored: "{{ query('sddc.pve.ignored', 'datacenter', pve_datacenter_ignore) }}"
 __pve_settings_ignored: "{{ __pve_datacenter_ignored | reject('match', 'address-') | list }}"
 __pve_address_holders: "{{ (ansible_play_hosts | sddc.pve.collect(hostvars, '__pve_address.holder')).values() | unique | list }}"

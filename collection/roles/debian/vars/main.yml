@@ -9,7 +9,7 @@ __pve_debian_arguments:
   key_checksum: "{{ pve_mirror_key_checksum | default(omit) }}"
   interfaces: "{{ pve_networks }}"
   first_bridge: "{{ __pve_bridge or omit }}"
-  ignore: "{{ [pve_debian_ignore, ['debian-unused'] if inventory_hostname in __pve_convert else []] | flatten }}"
+  ignore: "{{ query('sddc.pve.ignored', 'debian', pve_debian_ignore, ['debian-unused'] if inventory_hostname in __pve_convert else []) }}"
   undo_after: "{{ pve_debian_undo_after }}"
   timeout: "{{ pve_debian_timeout }}"
   audit: "{{ pve_audit }}"

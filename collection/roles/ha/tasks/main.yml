@@ -7,6 +7,7 @@
 - name: Check that the cluster is healthy
   sddc.pve.pve_cluster_validate:
     cluster_name: "{{ cluster_name }}"
+    ignore: "{{ query('sddc.pve.ignored', 'validation') }}"
     # The links are covered by the ha-links check, which the user can ignore.
     skip: [ceph, ha, links-connected]
     timeout: 20
@@ -24,7 +25,7 @@
     rules: "{{ pve_ha_rules }}"
     shutdown_policy: "{{ pve_ha_shutdown_policy | default(omit) }}"
     nodes: "{{ __pve_nodes_with_capacity }}"
-    ignore: "{{ pve_ha_ignore }}"
+    ignore: "{{ __pve_ha_ignored }}"
     audit: "{{ pve_audit }}"
     timeout: "{{ pve_ha_timeout }}"
   check_mode: true
@@ -50,6 +51,7 @@
 - name: Wait until every node reports HA as active
   sddc.pve.pve_cluster_validate:
     cluster_name: "{{ cluster_name }}"
+    ignore: "{{ query('sddc.pve.ignored', 'validation') }}"
     skip: "{{ ['ceph', 'links-connected'] + __pve_ha_ignored | difference(['ha-nodes']) }}"
     # The HA manager starts about 20 seconds after the first resource is added.
     timeout: 120

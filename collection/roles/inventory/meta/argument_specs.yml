@@ -17,6 +17,13 @@ argument_specs:
         description: >-
           The inventory group that contains every node of the cluster, regardless of C(--limit). The playbooks read this variable from the
           inventory or from C(-e).
+      pve_ignore_checks:
+        type: list
+        elements: str
+        description:
+          - The findings to accept, in every playbook and role. An entry is a check ID such as V(bridge-up), or an ID and a node such as
+            V(node-off:node4). An ID in the variables of only some nodes applies only to those nodes.
+          - Mandatory checks cannot be ignored. An unknown ID or node is refused before anything is changed.
       pve_spelling_ignore:
         type: list
         elements: str

@@ -28,7 +28,7 @@
     unknown: "{{ __pve_inventory.unknown | list }}"
     reachable: "{{ pve_leave_reachable }}"
     returns: "{{ __pve_leave_returns | default(false) }}"
-    ignore: "{{ [pve_leave_ignore] | flatten }}"
+    ignore: "{{ query('sddc.pve.ignored', 'removal', pve_leave_ignore, about=pve_leave_nodes | map('extract', __pve_found) | list) }}"
     disarm: "{{ pve_ha_disarm }}"
     timeout: "{{ pve_leave_timeout }}"
   delegate_to: "{{ __pve_reachable | first }}"
@@ -172,6 +172,7 @@
 - name: Validate the remaining cluster
   sddc.pve.pve_cluster_validate:
     cluster_name: "{{ cluster_name }}"
+    ignore: "{{ query('sddc.pve.ignored', 'validation') }}"
     skip: [ceph, ha]
     nodes: "{{ __pve_leave_plan.staying }}"
     timeout: "{{ pve_validate_timeout }}"
@@ -182,6 +183,7 @@
 - name: Validate the remaining cluster from members excluded by --limit
   sddc.pve.pve_cluster_validate:
     cluster_name: "{{ cluster_name }}"
+    ignore: "{{ query('sddc.pve.ignored', 'validation') }}"
     skip: [ceph, ha]
     nodes: "{{ __pve_leave_plan.staying }}"
     timeout: "{{ pve_validate_timeout }}"

@@ -13,6 +13,7 @@
 - name: Check that the cluster is healthy apart from its links
   sddc.pve.pve_cluster_validate:
     cluster_name: "{{ cluster_name }}"
+    ignore: "{{ query('sddc.pve.ignored', 'validation') }}"
     skip: [ceph, ha, links-connected, config-current, no-remnants]
     timeout: 15
   when: inventory_hostname in __pve_links_members

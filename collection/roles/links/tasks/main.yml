@@ -28,6 +28,7 @@
   sddc.pve.pve_cluster_validate:
     cluster_name: "{{ cluster_name }}"
     links: "{{ __pve_links_plan.expected_links }}"
+    ignore: "{{ query('sddc.pve.ignored', 'validation') }}"
     skip: [ceph, ha]
     timeout: "{{ pve_validate_timeout }}"
   when: not ansible_check_mode and inventory_hostname in __pve_links_members

@@ -40,6 +40,6 @@
     listeners: "{{ (ansible_play_hosts | sddc.pve.collect(hostvars, '__pve_probe_stopped.listener')).values() | list }}"
     latency_limit: "{{ pve_probe_latency_limit }}"
     loss_limit: "{{ pve_probe_loss_limit }}"
-    ignore: "{{ pve_probe_ignore }}"
+    ignore: "{{ query('sddc.pve.ignored', 'links', pve_probe_ignore) }}"
   run_once: true
   any_errors_fatal: true

@@ -21,6 +21,7 @@
     - name: Wait until all members are online
       sddc.pve.pve_cluster_validate:
         cluster_name: "{{ cluster_name }}"
+        ignore: "{{ query('sddc.pve.ignored', 'validation') }}"
         skip: [ceph, ha, links-connected]
         timeout: "{{ pve_validate_timeout }}"
       when: inventory_hostname in __pve_links_members

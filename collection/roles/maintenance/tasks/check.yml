@@ -13,7 +13,7 @@
     shutdown: "{{ pve_maintenance_shutdown }}"
     local_disks: "{{ pve_maintenance_local_disks }}"
     migrate_back: "{{ pve_maintenance_return }}"
-    ignore: "{{ __pve_maintenance_ignored | default(pve_maintenance_ignore) }}"
+    ignore: "{{ __pve_maintenance_ignored | default(query('sddc.pve.ignored', 'maintenance', pve_maintenance_ignore)) }}"
   check_mode: true
   changed_when: false
   when: __pve_name in __pve_due_nodes

@@ -13,7 +13,7 @@
     stays_on: "{{ __pve_stays_on | default(false) }}"
     local_disks: "{{ pve_maintenance_local_disks }}"
     migrate_back: "{{ pve_maintenance_return }}"
-    ignore: "{{ __pve_maintenance_ignored | default(pve_maintenance_ignore) }}"
+    ignore: "{{ __pve_maintenance_ignored | default(__pve_serviced_ignored) }}"
     audit: "{{ pve_audit }}"
     timeout: "{{ pve_maintenance_timeout }}"
   register: __pve_left

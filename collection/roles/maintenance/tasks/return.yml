@@ -6,7 +6,7 @@
     state: absent
     migrate_back: "{{ pve_maintenance_return }}"
     local_disks: "{{ pve_maintenance_local_disks }}"
-    ignore: "{{ pve_maintenance_ignore }}"
+    ignore: "{{ __pve_serviced_ignored }}"
     audit: "{{ pve_audit }}"
     timeout: "{{ pve_maintenance_timeout }}"
   when: __pve_name == __pve_serviced

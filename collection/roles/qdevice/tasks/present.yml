@@ -25,6 +25,7 @@
 - name: Validate the cluster and the device's vote
   sddc.pve.pve_cluster_validate:
     cluster_name: "{{ cluster_name }}"
+    ignore: "{{ query('sddc.pve.ignored', 'validation') }}"
     skip: [ceph, ha]
     nodes: "{{ __pve_qdevice_listed }}"
     timeout: "{{ pve_validate_timeout }}"

@@ -30,6 +30,7 @@
     - name: Validate the remaining cluster
       sddc.pve.pve_cluster_validate:
         cluster_name: "{{ cluster_name }}"
+        ignore: "{{ query('sddc.pve.ignored', 'validation') }}"
         nodes: "{{ __pve_quorum.survivors }}"
         skip: [ceph, ha]
         timeout: "{{ pve_recover_timeout }}"

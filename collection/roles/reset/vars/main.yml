@@ -1,8 +1,5 @@
 ---
 # The hosts in the group that the play does not target.
 __pve_reset_staying: "{{ groups[pve_group] | difference(ansible_play_hosts_all) }}"
-# The refusals to ignore. If HA may be disarmed, they include ha-active, because HA is disarmed before a node is separated. A list that is
-# passed with -e arrives as a comma-separated string.
-__pve_reset_ignore: >-
-  {{ [pve_reset_ignore] | flatten | join(',') | split(',') | map('trim') | select | list
-  | union(['ha-active'] if pve_ha_disarm | bool else []) }}
+# The refusals to ignore. If HA may be disarmed, they include ha-active, because HA is disarmed before a node is separated.
+__pve_reset_ignore: "{{ query('sddc.pve.ignored', 'reset', pve_reset_ignore, ['ha-active'] if pve_ha_disarm | bool else []) }}"

@@ -49,6 +49,7 @@
 - name: Validate the cluster
   sddc.pve.pve_cluster_validate:
     cluster_name: "{{ cluster_name }}"
+    ignore: "{{ query('sddc.pve.ignored', 'validation') }}"
     skip: [ceph, ha]
     timeout: "{{ pve_validate_timeout }}"
   when: __pve_info.info is defined and not ansible_check_mode

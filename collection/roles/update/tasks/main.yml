@@ -44,7 +44,7 @@
       name: "{{ __pve_name }}"
       reboot: "{{ pve_update_reboot == 'auto' }}"
       is_controller: "{{ ansible_connection | default('ssh') == 'local' }}"
-      ignore: "{{ pve_maintenance_ignore }}"
+      ignore: "{{ query('sddc.pve.ignored', 'maintenance', pve_maintenance_ignore) }}"
 
 - name: Plan the order in which the nodes are updated
   sddc.pve.pve_update_plan_info:

@@ -49,6 +49,7 @@
 - name: Wait until the node is back in the cluster
   sddc.pve.pve_cluster_validate:
     cluster_name: "{{ cluster_name }}"
+    ignore: "{{ query('sddc.pve.ignored', 'validation') }}"
     skip: [ceph, ha]
     nodes: "{{ __pve_members }}"
     timeout: "{{ pve_update_boot_timeout }}"

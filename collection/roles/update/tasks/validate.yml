@@ -2,6 +2,7 @@
 - name: Validate the cluster from each node
   sddc.pve.pve_cluster_validate:
     cluster_name: "{{ cluster_name }}"
+    ignore: "{{ query('sddc.pve.ignored', 'validation') }}"
     skip: [ceph, ha]
     nodes: "{{ __pve_members }}"
     # After a reload, the API server can take up to 20 seconds to present its certificate.
@@ -13,6 +14,7 @@
 - name: Compare the nodes' views of the cluster
   sddc.pve.pve_cluster_validate:
     cluster_name: "{{ cluster_name }}"
+    ignore: "{{ query('sddc.pve.ignored', 'validation') }}"
     skip: [ceph, ha]
     nodes: "{{ __pve_members }}"
     views: "{{ ansible_play_hosts | map('extract', hostvars, ['__pve_update_validation', 'view']) | list }}"

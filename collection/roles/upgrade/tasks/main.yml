@@ -20,7 +20,7 @@
     cluster_name: "{{ cluster_name }}"
     to: "{{ pve_upgrade_to }}"
     state: resumed
-    accept: "{{ pve_upgrade_accept }}"
+    accept: "{{ __pve_upgrade_accepted }}"
     audit: "{{ pve_audit }}"
     timeout: "{{ pve_upgrade_timeout }}"
   register: __pve_resumed
@@ -58,7 +58,7 @@
     cluster_name: "{{ cluster_name }}"
     to: "{{ pve_upgrade_to }}"
     ceph: "{{ __pve_upgrade_only_ceph or omit }}"
-    accept: "{{ pve_upgrade_accept }}"
+    accept: "{{ __pve_upgrade_accepted }}"
     nodes: "{{ __pve_nodes_with_capacity }}"
     shutdown: "{{ pve_maintenance_shutdown }}"
     local_disks: "{{ pve_maintenance_local_disks }}"

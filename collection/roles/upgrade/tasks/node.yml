@@ -33,7 +33,7 @@
   sddc.pve.pve_upgrade:
     cluster_name: "{{ cluster_name }}"
     to: "{{ pve_upgrade_to }}"
-    accept: "{{ pve_upgrade_accept }}"
+    accept: "{{ __pve_upgrade_accepted }}"
     audit: "{{ pve_audit }}"
     timeout: "{{ pve_upgrade_timeout }}"
   when: __pve_name == __pve_updating

@@ -1,8 +1,8 @@
 ---
 # A list that is passed with -e arrives as a comma-separated string.
 __pve_upgrade_requested: "{{ [pve_upgrade_nodes] | flatten | join(',') | split(',') | map('trim') | select | list }}"
-__pve_upgrade_user_ignored: "{{ [pve_maintenance_ignore] | flatten | join(',') | split(',') | map('trim') | select | list }}"
-__pve_upgrade_accepted: "{{ [pve_upgrade_accept] | flatten | join(',') | split(',') | map('trim') | select | list }}"
+__pve_upgrade_user_ignored: "{{ query('sddc.pve.ignored', 'maintenance', pve_maintenance_ignore) }}"
+__pve_upgrade_accepted: "{{ query('sddc.pve.ignored', 'upgrade', pve_upgrade_accept) }}"
 # Guests may migrate to a node that runs the new release, because their own node will also run it by the time they return.
 __pve_upgrade_ignored: "{{ __pve_upgrade_user_ignored + ['release-forecast'] }}"
 # The stage reached by each node whose upgrade was started by an earlier run.

@@ -188,7 +188,7 @@ const RUN_BY_OTHER_SCENARIOS: &[(&str, &str)] = &[
     ("ansible-playbook -i hosts.ini sddc.pve.access -e pve_access_revoke=ansible", "day-after"),
     ("ansible-playbook -i hosts.ini sddc.pve.datacenter", "day-after"),
     (
-        r#"ansible-playbook -i hosts.ini sddc.pve.remove -e pve_remove=node4 -e '{"pve_leave_ignore": ["ceph-services"]}'"#,
+        "ansible-playbook -i hosts.ini sddc.pve.remove -e pve_remove=node4 -e pve_ignore_checks=ceph-services",
         "ceph-leaves",
     ),
     ("ansible-playbook -i hosts.ini sddc.pve.provision -e pve_reinstall=node1", "provision"),

@@ -176,5 +176,34 @@ pub fn faults_are_reported(ctx: &ScenarioContext<'_>) -> Result<()> {
         assert_single_cause(&run?, id, &[&target.name(), fragment]).with_context(|| inject)?;
         ctx.await_healthy(&nodes)?;
     }
-    await_healthy("usable")
+    await_healthy("usable")?;
+    only_the_accepted_node_may_be_off(ctx, &nodes)?;
+    await_healthy("all-on")
+}
+
+/// Accepting the absence of the last node lets check.yml succeed without it, but not without a second node.
+fn only_the_accepted_node_may_be_off(ctx: &ScenarioContext<'_>, nodes: &[Node]) -> Result<()> {
+    let (first, second, spare) = (nodes[0], nodes[1], nodes[2]);
+    let ignore = format!("pve_ignore_checks=node-off:{spare}");
+    let check = |label: &str| ctx.play("check.yml", label).args(["-e", &ignore]).run();
+    ctx.lab.kill(spare)?;
+    await_members(ctx, first, 2)?;
+    let one_off = check("accepted-off");
+    ctx.lab.kill(second)?;
+    await_members(ctx, first, 1)?;
+    let two_off = check("two-off");
+    ctx.lab.start(second)?;
+    ctx.lab.start(spare)?;
+
+    let (one_off, summary) = (one_off?, format!("is healthy, but {spare} is off: 3 nodes, 2 of 3 votes"));
+    ensure!(
+        one_off.is_success && one_off.output.contains(&summary),
+        "expected {summary:?}:\n{}",
+        one_off.output
+    );
+    let two_off = two_off?;
+    let is_reported =
+        !two_off.is_success && two_off.output.contains(&format!("ERROR {second} is powered off"));
+    ensure!(is_reported, "{second} is off too, but was not reported:\n{}", two_off.output);
+    Ok(())
 }

@@ -50,7 +50,7 @@ fn old_cluster<'a>(ctx: &ScenarioContext<'a>) -> Result<(ScenarioContext<'a>, Ve
 
 fn upgrade(ctx: &ScenarioContext<'_>, label: &str, args: &[&str]) -> Result<Run> {
     ctx.play("upgrade.yml", label)
-        .args(["-e", "pve_upgrade_accept=sysctl-conf"])
+        .args(["-e", "pve_ignore_checks=sysctl-conf"])
         .args(args.iter().copied())
         .run()
 }
@@ -123,7 +123,7 @@ fn all_findings_in_one_run(ctx: &ScenarioContext<'_>, nodes: &[Node]) -> Result<
         "pve2: [ERROR network-at-boot]",
         "pve2: [ERROR sysctl-conf]",
         "pve3: [ERROR guests] [guest-stays] VM 102",
-        "pve_upgrade_accept=held-packages,network-at-boot,sysctl-conf,third-party-sources",
+        "pve_ignore_checks=held-packages,network-at-boot,sysctl-conf,third-party-sources",
     ];
     ensure_outcome(&ctx.play("upgrade.yml", "findings").run()?, false, &expected_findings)?;
     ctx.ensure_unchanged_except(&before, &["/etc/pve"])?;

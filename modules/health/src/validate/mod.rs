@@ -226,6 +226,7 @@ pub fn add_peers(node: &Node, expected: &Expected, inspection: &mut Inspection, 
         let result = migration::run(node, &inspection.facts);
         inspection.checks.extend(result.map(|result| selection.evaluate(&migration::CHECK, result)));
     }
+    inspection.accept_findings(expected);
     inspection.tolerate_unusable(expected);
 }
 

@@ -54,7 +54,7 @@ fn unknown_settings(candidate: &Candidate<'_>) -> Option<String> {
     };
     Some(format!(
         "{problem}, which this version of the collection does not recognise: if the guest can be migrated regardless, \
-         set pve_maintenance_ignore={UNKNOWN_SETTINGS}"
+         set pve_ignore_checks={UNKNOWN_SETTINGS}"
     ))
 }
 
@@ -75,7 +75,7 @@ fn rejection_reason(
     let cross_release = release_of(own_name).zip(release_of(node)).filter(|(source, target)| source != target).map(|_| {
         format!(
             "it would migrate to {node}, which runs a different major release of Proxmox VE, and back: finish \
-             sddc.pve.upgrade first, or accept the risk with pve_maintenance_ignore={RELEASE_PRECHECK}"
+             sddc.pve.upgrade first, or accept the risk with pve_ignore_checks={RELEASE_PRECHECK}"
         )
     });
     let copy_not_allowed = (!copy_sizes.is_empty() && !request.local_disks).then(|| {
@@ -87,12 +87,12 @@ fn rejection_reason(
         format!("its disks are on local storage {ids}{remedy}")
     });
     let space_shortfall = budget.space_shortfall(node, &copy_sizes).map(|text| {
-        format!("{text}: free up space, or accept the risk with pve_maintenance_ignore={SPACE_FORECAST}")
+        format!("{text}: free up space, or accept the risk with pve_ignore_checks={SPACE_FORECAST}")
     });
     let cpu_downgrade = capabilities.missing_cpu_features(candidate.hosted_guest(), node, own_name).filter(|_| migrates_back).map(|missing_features| {
         format!(
             "it may crash when it migrates back from {node}, because {own_name} lacks {missing_features}: change its CPU type, or \
-             accept the risk with pve_maintenance_ignore={PROCESSOR_FORECAST}"
+             accept the risk with pve_ignore_checks={PROCESSOR_FORECAST}"
         )
     });
     // A migration runs the replication job first, and fails if the job fails (PVE/QemuMigrate.pm,

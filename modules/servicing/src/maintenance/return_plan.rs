@@ -45,10 +45,10 @@ pub fn plan_return(facts: &Facts, request: &Request, original_node: &str, guests
         let space_shortfall = budget
             .space_shortfall(original_node, &copy_sizes)
             .filter(|_| !request.is_ignored(SPACE_FORECAST));
-        reasons
-            .extend(space_shortfall.map(|text| {
-                format!("{text} (accept the risk with pve_maintenance_ignore={SPACE_FORECAST})")
-            }));
+        reasons.extend(
+            space_shortfall
+                .map(|text| format!("{text} (accept the risk with pve_ignore_checks={SPACE_FORECAST})")),
+        );
         if reasons.is_empty() {
             budget.reserve_space(original_node, &copy_sizes);
             plan.report.push(format!("{} migrates back to {original_node}", guest.display_name()));

@@ -226,7 +226,7 @@ fn verify_boot_loaders(
     let fatal = fatal_lines(&findings);
     ensure!(
         fatal.is_empty(),
-        "{}. If the node can boot despite a finding, add its ID to pve_upgrade_accept",
+        "{}. If the node can boot despite a finding, add its ID to pve_ignore_checks",
         fatal.join("; ")
     );
     Ok(checklist_error)

@@ -150,6 +150,11 @@ pub fn topic_ids() -> impl Iterator<Item = &'static str> {
     RELEASES.iter().flat_map(|release| release.topics).filter_map(|topic| topic.id)
 }
 
+/// Returns the names of the checklists of all releases. Each is the prefix of the IDs of its unrecognised messages.
+pub fn checklist_names() -> impl Iterator<Item = &'static str> {
+    RELEASES.iter().flat_map(|release| [release.checklist, release.backup_checklist])
+}
+
 /// Returns the release with this major version.
 pub fn find(major: u32) -> anyhow::Result<&'static Release> {
     RELEASES.iter().find(|release| release.major == major).with_context(|| {

@@ -111,6 +111,10 @@ pub(crate) struct Cluster {
     pub pve_trust_timeout: u64,
     pub pve_validate_timeout: u64,
     pub pve_validate_stable_for: u64,
+    /// The entries of `pve_ignore_checks` that apply to the validation. The controller has added those for the preflight
+    /// checks and the link probe to the variables above.
+    #[serde(default)]
+    pub ignored_in_validation: Vec<String>,
 }
 
 impl Cluster {

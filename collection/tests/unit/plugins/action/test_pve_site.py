@@ -35,7 +35,7 @@ def step(monkeypatch):
         monkeypatch.setattr(BinaryAction, "_run_module", run_module)
         action = object.__new__(pve_site.ActionModule)
         action._task = SimpleNamespace(args=args, no_log=False, _uuid="task")
-        action._templar = SimpleNamespace(template=template)
+        action._templar = SimpleNamespace(template=template, copy_with_new_env=lambda **_: action._templar)
         action._connection = SimpleNamespace(reset=lambda: events.append("reset"))
         return action._run_module({"inventory_hostname": "a", "hostvars": {"a": {}}, **task_vars}), events
 
@@ -61,6 +61,21 @@ def test_node_cannot_select_an_arbitrary_file_or_host(step, invalid):
     result, _events = step({}, [plan | invalid], ansible_play_hosts_all=["a"])
     assert result.keys() == {"failed", "msg"}
     assert repr(*invalid.values()) in result["msg"]
+
+
+def test_ignored_checks_are_added_to_the_variables_of_their_step(step):
+    task_vars = {
+        "groups": {"proxmox_nodes": ["a", "b"]},
+        "hostvars": {"a": {}, "b": {}},
+        "pve_preflight_ignore": "subscription",
+        "pve_ignore_checks": "bridge-up:a,disk-space:b,path-mtu,sdn-loaded:b",
+    }
+    variables = step({"roles": ["cluster"]}, **task_vars)[1][0]["variables"]["cluster"]
+    assert variables["pve_preflight_ignore"] == ["subscription", "bridge-up"]
+    assert variables["pve_probe_ignore"] == ["path-mtu"]
+    assert variables["ignored_in_validation"] == ["sdn-loaded:b"]
+    _result, [sent] = step({"roles": ["cluster"]}, pve_ignore_checks="bridge-upp")
+    assert sent["variables"]["invalid"][0].endswith("did you mean bridge-up?")
 
 
 def test_every_invalid_variable_is_reported(step):

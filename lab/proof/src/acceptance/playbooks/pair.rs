@@ -23,7 +23,8 @@ pub(super) fn deploy(context: &StageContext<'_>) -> Result<()> {
 /// Tests only the plan, because Ceph needs disks and a separate image.
 pub(super) fn ceph(context: &StageContext<'_>) -> Result<()> {
     let before = context.ctx.baseline(&context.nodes[..2])?;
-    let plan = play(context, "others")?.args(["--check"]).succeed()?.output;
+    let ignore = "pve_ignore_checks=ceph-memory:pve2,node-off:pve2,bridge-up";
+    let plan = play(context, "others")?.args(["--check", "-e", ignore]).succeed()?.output;
     ensure_contains(&plan, "pve1: add the Ceph packages, a monitor, a manager")?;
     ensure_contains(&plan, "pve2: add the Ceph packages")?;
     context.ctx.ensure_unchanged(&before)

@@ -111,7 +111,9 @@ pub(super) fn rejoin(context: &StageContext<'_>) -> Result<()> {
 pub(super) fn maintenance(context: &StageContext<'_>) -> Result<()> {
     let [first, second, third] = context.nodes;
     context.start_container(third)?;
-    context.play().args(["-e", &format!("pve_maintenance={third}")]).succeed()?;
+    // The second ID belongs to another playbook, and the module would refuse it.
+    let ignore = format!("pve_ignore_checks=tasks-running:{third},bridge-up");
+    context.play().args(["-e", &format!("pve_maintenance={third}"), "-e", &ignore]).succeed()?;
     let status = |node| context.ctx.sh(node, "pct status 101 2>&1; true");
     ensure_contains(&(status(first)? + &status(second)?), "status: running")
 }

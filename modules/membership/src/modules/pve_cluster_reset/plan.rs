@@ -171,14 +171,14 @@ fn check_orphaned_guests(own_name: &str, dependents: &Dependents, args: &Args) -
 
 fn check_ceph_daemons(facts: &NodeFacts, dependents: &Dependents, args: &Args) -> Option<String> {
     let is_ignored = args.ignore.iter().any(|ignored| ignored == "ceph-services");
-    let (variable, condition) = match args.scope {
-        Scope::Cluster => ("pve_reset_ignore", "Ceph should keep running unmanaged"),
-        Scope::Node | Scope::Leaving => ("pve_leave_ignore", "the node rejoins immediately"),
+    let condition = match args.scope {
+        Scope::Cluster => "Ceph should keep running unmanaged",
+        Scope::Node | Scope::Leaving => "the node rejoins immediately",
     };
     (!dependents.ceph_daemons.is_empty() && !is_ignored).then(|| {
         format!(
-            "[ceph-services] Ceph has {} on it, which the cluster could no longer manage: {}; or ignore this check \
-             ({variable} in the playbooks) if {condition}",
+            "[ceph-services] Ceph has {} on it, which the cluster could no longer manage: {}; or set \
+             pve_ignore_checks=ceph-services if {condition}",
             dependents.ceph_daemons.join(", "),
             ceph::removal_hint(&facts.node)
         )
@@ -196,7 +196,7 @@ fn check_shared_storages(facts: &NodeFacts, dependents: &Dependents, args: &Args
         format!(
             "[shared-storages] these guests would lose their disks on shared storages: {}. Migrate them\n  or move \
              the disks to storage on {}: \"qm disk move ID DISK TO\", \"pct move-volume ID DISK TO\"\n  or keep \
-             the storages, without shared locks: -e '{{\"pve_leave_ignore\": [\"shared-storages\"]}}'",
+             the storages, without shared locks: set pve_ignore_checks=shared-storages",
             affected.join("; "),
             facts.node
         )

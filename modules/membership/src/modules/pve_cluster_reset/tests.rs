@@ -374,7 +374,7 @@ fn dependents_of_a_node_are_reported_before_it_leaves() {
     // storages.
     let refused = call(&with_dependents(), args());
     let text = refused["msg"].as_str().unwrap();
-    assert!(text.contains("pve_reset_ignore"), "{text}");
+    assert!(text.contains("pve_ignore_checks=ceph-services"), "{text}");
     assert!(text.contains("[ceph-services]") && !text.contains("[shared-storages]"), "{text}");
     let result = call(
         &with_dependents(),

@@ -205,7 +205,7 @@ fn wait_for_tasks(
         Err(Ok(Expired { last_state: pending_tasks, .. })) => {
             let message = format!(
                 "[{TASKS_RUNNING}] {pending_tasks} did not finish within {} s. Run again later, or increase \
-                 pve_maintenance_timeout. To continue anyway, set pve_maintenance_ignore={TASKS_RUNNING}",
+                 pve_maintenance_timeout. To continue anyway, set pve_ignore_checks={TASKS_RUNNING}",
                 args.timeout
             );
             Err(refusal(session, &format!("{own_name} is busy"), vec![message]))

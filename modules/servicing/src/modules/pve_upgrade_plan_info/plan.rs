@@ -239,7 +239,7 @@ fn acceptance_hint(nodes: &Nodes<'_>) -> Option<String> {
     let ids: BTreeSet<&str> = acceptable.iter().map(|finding| finding.id.as_str()).collect();
     acceptable.iter().any(|finding| finding.is_fatal()).then(|| {
         let ids = Vec::from_iter(ids).join(",");
-        format!("Resolve each finding, or accept those that you have reviewed: pve_upgrade_accept={ids}")
+        format!("Resolve each finding, or accept those that you have reviewed: pve_ignore_checks={ids}")
     })
 }
 
@@ -417,7 +417,7 @@ mod tests {
                 "b: [ERROR guests] bad",
                 "a: the playbook is running on a, which must be rebooted. Run it from another host",
                 "c: the node is out of service. Return it to service with sddc.pve.maintenance first",
-                "Resolve each finding, or accept those that you have reviewed: pve_upgrade_accept=microcode,space",
+                "Resolve each finding, or accept those that you have reviewed: pve_ignore_checks=microcode,space",
             ]
         );
         assert_eq!(plan.warnings, ["a: ignored: [ERROR microcode] bad"]);

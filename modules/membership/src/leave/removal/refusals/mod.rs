@@ -308,7 +308,7 @@ fn check_ceph_daemons(facts: &Facts, request: &Request) -> Option<Finding> {
         "ceph-services",
         format!(
             "Ceph has {services} on node \"{name}\": {removal_hint}\n  if the node rejoins immediately, or was lost with \
-             its daemons, ignore this check (pve_leave_ignore in the playbooks)",
+             its daemons, set pve_ignore_checks=ceph-services",
             name = request.name,
             services = facts.ceph_daemons.join(", "),
             removal_hint = ceph::removal_hint(&request.name)
@@ -341,7 +341,7 @@ fn check_login_key(facts: &Facts, request: &Request) -> Option<Finding> {
         "login-key",
         format!(
             "this run logs in with an SSH key of node \"{name}\", which will be revoked on every member: log in with \
-             another key, or ignore this check (pve_leave_ignore in the playbooks)",
+             another key, or set pve_ignore_checks=login-key",
             name = request.name
         ),
     )
