@@ -266,6 +266,17 @@ def test_related_failures_send_one_message_and_ignored_warnings_send_none(tmp_pa
     assert mail["Subject"] == "homelab: PveNoQuorum is wrong (1 of 3)"
 
 
+def test_warning_that_is_accepted_for_one_node_is_sent_for_the_others(tmp_path, binary):
+    alerts = [
+        alert("PveCheckFailed", "warning", check="certificates", node="pve1"),
+        alert("PveCheckFailed", "warning", check="certificates", node="pve2"),
+    ]
+    for one in alerts:
+        one["annotations"]["summary"] = one["labels"]["node"]
+    mail = deliver(tmp_path, binary, {**MAIL, "accepted": ["certificates:pve1"]}, alerts)
+    assert mail["Subject"] == "homelab: pve2"
+
+
 def test_same_problem_on_several_nodes_is_reported_once(tmp_path: Path, binary: dict[str, str]) -> None:
     alerts = [alert("PveNoQuorum", "critical", node=node) for node in ("pve1", "pve2", "pve3")]
     mail = deliver(tmp_path, binary, MAIL, alerts)

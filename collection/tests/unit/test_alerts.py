@@ -248,7 +248,19 @@ QUIET = {
         health("PG_DAMAGED", "OSD_SCRUB_ERRORS", severity="HEALTH_ERR"), "CephPGsDamaged", 11
     ),
 }
-CASES = FORMER | QUIET
+# The absence of pve2 is accepted with node-off:pve2.
+SPARE_OFF = PEER_OFFLINE | {on("pve2", "up"): 0, on("pve1", "sddc_pve_absence_accepted", peer="pve2"): 1}
+ACCEPTED = {
+    "an accepted node is off": Case(SPARE_OFF, "", 16),
+    "a second node is off": Case(
+        SPARE_OFF | {on("pve1", "sddc_pve_peer_online", peer="pve3"): 0}, "PveNodeMissing@pve3"
+    ),
+    "HA fails while an accepted node is off": Case(
+        SPARE_OFF | check("pve1", "ha-manager"), "PveCheckFailed@pve1"
+    ),
+    "Ceph warns while an accepted node is off": Case(SPARE_OFF | health("RECENT_CRASH"), "CephDaemonCrash"),
+}
+CASES = FORMER | QUIET | ACCEPTED
 
 
 def as_test(name: str, case: Case) -> dict[str, Any]:
