@@ -31,7 +31,8 @@ options:
     required: true
     description: >-
       The role's variables without the prefix C(pve_monitoring_), the Alertmanager C(version), and the fully
-      qualified name of the C(host) that Alertmanager runs on.
+      qualified name of the C(host) that Alertmanager runs on. C(accepted) holds the entries of
+      C(pve_ignore_checks).
 """
 EXAMPLES = """
 - name: Show the errors in the settings
@@ -339,14 +340,20 @@ def chat(options: dict[str, Any], version: tuple[int, int]) -> tuple[str, dict[s
 
 
 def route(ignored: list[str]) -> dict[str, Any]:
-    """Return the routing tree. Urgent alerts are sent promptly, and the rest are batched."""
+    """Return the routing tree. Urgent alerts are sent promptly, and the rest are batched.
+
+    `ignored` holds the warnings that are not sent, each as ID or ID:NODE.
+    """
     routes: list[dict[str, Any]] = [
         {"receiver": "test", "matchers": ['alertname="PveTest"'], "group_by": ["run"], "group_wait": "0s"},
     ]
-    if ignored:
-        ignored_pattern = "|".join(ignored)
+    names_by_node: dict[str, list[str]] = {}
+    for name, _, node in (entry.partition(":") for entry in ignored):
+        names_by_node.setdefault(node, []).append(name)
+    for node, names in names_by_node.items():
+        pattern, on_node = "|".join(names), [f'node="{node}"'] if node else []
         routes += [
-            {"receiver": "nobody", "matchers": ['severity="warning"', f'{label}=~"{ignored_pattern}"']}
+            {"receiver": "nobody", "matchers": ['severity="warning"', f'{label}=~"{pattern}"', *on_node]}
             for label in ("alertname", "check", "name")
         ]
     urgent = {"group_interval": "30s", "repeat_interval": "12h"}
@@ -403,7 +410,7 @@ def alertmanager(options: dict[str, Any]) -> dict[str, Any]:
         }
 
     config = {
-        "route": route(ignored),
+        "route": route([*ignored, *options.get("accepted", [])]),
         "receivers": [
             {"name": "told", **integrations(send_resolved=True)},
             {"name": "test", **integrations(send_resolved=False)},

@@ -29,8 +29,8 @@ fn main() -> ExitCode {
         [_, command] if command == link_probe::unit::COMMAND => {
             exit_code(link_probe::unit::run(&Node::real()).context("link probe"))
         }
-        [_, command] if command == monitor::COMMAND => {
-            exit_code(monitor::write(&Node::real()).context("metrics"))
+        [_, command, ignore @ ..] if command == monitor::COMMAND => {
+            exit_code(monitor::write(&Node::real(), &ignore.join(",")).context("metrics"))
         }
         // A unit installed by an earlier release still calls this command.
         [_, command] if command == "__provision" => {

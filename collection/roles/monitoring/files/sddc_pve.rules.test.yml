@@ -163,7 +163,7 @@ tests:
               summary: "pve1, pve2: corosync is disabled"
               description: >-
                 Remedy: systemctl enable. Run "ansible-playbook -i hosts.ini sddc.pve.check" for details.
-                To accept this finding, add services-enabled to pve_validate_ignore.
+                To accept this finding, add services-enabled to pve_ignore_checks.
           - exp_labels: {severity: warning, check: services-enabled, node: pve2, cluster: c}
             exp_annotations: *disabled
 
@@ -239,7 +239,7 @@ tests:
               summary: "pve2: the certificates check is failing"
               description: >-
                 Run "ansible-playbook -i hosts.ini sddc.pve.check" for details.
-                To accept this finding, add certificates to pve_validate_ignore.
+                To accept this finding, add certificates to pve_ignore_checks.
 
   - name: when two nodes with a quorum device lose contact, only the node without quorum is reported, whichever notices first
     interval: 10s

@@ -39,8 +39,16 @@ groups:
       - record: sddc_pve:node_away
         expr: max_over_time(sddc_pve:node_missing[10m]) * 0 + 1 or max_over_time(sddc_pve:node_in_maintenance[10m])
 
+      # Nodes that are allowed to be off, because pve_ignore_checks contains node-off:NODE.
+      - record: sddc_pve:node_optional
+        expr: label_replace(max by (cluster, peer) (sddc_pve_absence_accepted) == 1, "node", "$1", "peer", "(.*)")
+
+      # Nodes that are away and are expected back. Only these suppress alerts about the whole cluster, because an optional node may stay off.
+      - record: sddc_pve:node_awaited
+        expr: sddc_pve:node_away unless on (cluster, node) sddc_pve:node_optional or max_over_time(sddc_pve:node_in_maintenance[10m])
+
       - alert: PveNodeMissing
-        expr: sddc_pve:node_missing
+        expr: sddc_pve:node_missing unless on (cluster, node) sddc_pve:node_optional
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.peer }} is offline or disconnected from the other nodes"
@@ -178,7 +186,7 @@ groups:
           and on (cluster, node) sddc_pve_certificate_end_timestamp_seconds{file="pve-ssl.pem"} - time() < 31 * 86400)))
           unless on (cluster, node) sddc_pve_votes_present < sddc_pve_votes_needed
           unless on (cluster, node) sddc_pve:node_away)
-          unless on (cluster, check) (sddc_pve_check_failed{check=~"ha-.*|config-current|replication-fresh"} and on (cluster) sddc_pve:node_away)
+          unless on (cluster, check) (sddc_pve_check_failed{check=~"ha-.*|config-current|replication-fresh"} and on (cluster) sddc_pve:node_awaited)
 
       # The time at which the first node reported the failure.
       - record: sddc_pve:check_failing_since
@@ -203,7 +211,7 @@ groups:
             {{ with query (printf "sddc_pve_finding{cluster=%q,check=%q,hint!=\"\"}" $labels.cluster $labels.check) | sortByLabel "node" -}}
             Remedy: {{ (first .).Labels.hint }}. {{ end -}}
             Run "ansible-playbook -i hosts.ini sddc.pve.check" for details.
-            To accept this finding, add {{ $labels.check }} to pve_validate_ignore.
+            To accept this finding, add {{ $labels.check }} to pve_ignore_checks.
 
       - alert: PveRootFull
         expr: >-

@@ -3,7 +3,7 @@
 # of the two sets. Prometheus must scrape the managers as job `ceph`, and the nodes as described in sddc_pve.rules.yml.
 # Ceph's own rules also fire for standby managers, disks of different sizes and rebooting nodes. These rules report each root cause once,
 # and CephHealthWarning and CephHealthError cover the health checks that have no rule of their own.
-# The label `check` is for pve_validate_ignore: accepting a finding from check.yml also silences its alert.
+# The label `check` is for pve_ignore_checks: accepting a finding from check.yml also silences its alert.
 groups:
   - name: sddc_pve_ceph
     rules:
@@ -41,7 +41,7 @@ groups:
           sddc_pve:ceph_health and on (name) (ALERTS{alertname=~"Ceph.+", alertstate="firing"}
           or on (name) sddc_pve:ceph_health{name=~".*FULL|MON_DISK_.*|PG_AVAILABILITY|PG_DAMAGED|MDS_DAMAGE|DEVICE_HEALTH.*|.*_(READ|SCRUB)_ERRORS"}
           or on (name) (sddc_pve:ceph_health{name="MON_DOWN"} and on () sddc_pve:ceph_mon_lost)
-          or on (name) (sddc_pve:ceph_health unless on () sddc_pve:node_away))
+          or on (name) (sddc_pve:ceph_health unless on () sddc_pve:node_awaited))
           unless on (name) (sddc_pve:ceph_health{name=~"(OSD|PG|OBJECT|SLOW)_.*",
           name!~".*FULL|PG_AVAILABILITY|PG_DAMAGED|OBJECT_UNFOUND|.*REPAIRS|.*SCRUB.*"}
           and on () sddc_pve:ceph_osd_down)
@@ -49,7 +49,7 @@ groups:
 
       # A node is away or an OSD is down, so Ceph is expected to move data and be slow.
       - record: sddc_pve:ceph_disturbed
-        expr: group(sddc_pve:node_away or sddc_pve:ceph_osd_down)
+        expr: group(sddc_pve:node_awaited or sddc_pve:ceph_osd_down)
 
       # All active Ceph health checks, including muted ones. An alert based on a counter is suppressed if a health check reports the same
       # problem.
@@ -425,7 +425,7 @@ groups:
           summary: "Ceph reports a warning{{ with $labels.name }}: {{ . }}{{ end }}"
           description: >-
             Run "ceph health detail" on a node for details.{{ with $labels.name }} To accept this warning, run "ceph health mute {{ . }}" or add
-            its ID to pve_validate_ignore.{{ end }}
+            its ID to pve_ignore_checks.{{ end }}
 
       - alert: CephHealthWarning
         # The delay is longer because Ceph restores missing replicas automatically.
@@ -483,7 +483,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.device }} has MTU {{ $value }} on {{ $labels.node }} but a different MTU on other nodes"
-          description: Set the same MTU on all nodes. If the difference is intended, add CephNodeInconsistentMTU to pve_validate_ignore.
+          description: Set the same MTU on all nodes. If the difference is intended, add CephNodeInconsistentMTU to pve_ignore_checks.
 
   # Forecasts five days ahead from the last two days. These rules read many samples, so they are evaluated less often. They fire after a
   # delay, because a single upload is not a trend.

@@ -65,5 +65,6 @@
   sddc.pve.pve_metrics:
     interval: "{{ pve_monitoring_interval }}"
     clients: "{{ __pve_scrapers }}"
+    ignore: "{{ query('sddc.pve.ignored', 'validation') }}"
   register: __pve_metrics
   any_errors_fatal: true

@@ -45,6 +45,7 @@ __pve_scrape_errors: >-
 __pve_alerting: >-
   {{ {'mail': pve_monitoring_mail, 'smarthost': pve_monitoring_smarthost, 'sender': pve_monitoring_sender, 'login': pve_monitoring_login,
   'password': pve_monitoring_password, 'webhook': pve_monitoring_webhook, 'ignore': pve_validate_ignore,
+  'accepted': query('sddc.pve.ignored', 'alerts'),
   'version': __pve_monitoring_host.stdout | default('') | regex_search('(?m)(?<=^version ).*') | default('', true),
   'host': __pve_monitoring_host.stdout | default('') | regex_search('(?m)(?<=^host ).*') | default('', true)} | sddc.pve.alertmanager }}
 __pve_marker: "# Written by sddc.pve"

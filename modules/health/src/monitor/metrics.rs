@@ -5,10 +5,12 @@ use std::collections::BTreeSet;
 use std::fmt::Write;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
+use formats::check::names_node;
 use formats::dates;
 use formats::facts::{ClusterState, NodeFacts};
 use formats::finding::{Severity, Status};
 
+use crate::ignoring::NODE_OFF;
 use crate::validate::Inspection;
 
 /// The text of the metrics file while it is being built.
@@ -123,6 +125,16 @@ pub(super) fn render(
     metrics.0
 }
 
+/// Renders the members that `ignore` allows to be off.
+pub(super) fn render_accepted_absences(facts: &NodeFacts, ignore: &[String]) -> String {
+    let members = facts.cluster.iter().flat_map(|cluster| &cluster.nodes);
+    let accepted = members.filter(|node| names_node(ignore, NODE_OFF, &node.name));
+    let values = accepted.map(|node| (vec![("peer", node.name.clone())], 1.0));
+    let mut metrics = MetricsText::default();
+    metrics.add("absence_accepted", "Whether a cluster node is allowed to be off.", values);
+    metrics.0
+}
+
 fn add_member_metrics(metrics: &mut MetricsText, facts: &NodeFacts, out_of_service: &BTreeSet<String>) {
     let Some(cluster) = &facts.cluster else { return };
     let in_maintenance = cluster.nodes.iter().map(|node| {
@@ -211,6 +223,15 @@ mod tests {
                 Finding::from_check("no-former-members", Severity::Warning, Ok(failed)),
             ],
         }
+    }
+
+    #[test]
+    fn only_the_named_node_is_allowed_to_be_off() {
+        let facts = sample_inspection().facts;
+        let text = render_accepted_absences(&facts, &["node-off:pve3".to_owned()]);
+        let values: Vec<&str> = text.lines().filter(|line| !line.starts_with('#')).collect();
+        assert_eq!(values, ["sddc_pve_absence_accepted{peer=\"pve3\"} 1"]);
+        assert_eq!(render_accepted_absences(&facts, &["node-off".to_owned()]), "");
     }
 
     #[test]

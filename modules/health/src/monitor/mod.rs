@@ -28,8 +28,8 @@ const COMMAND_TIMEOUT: Duration = Duration::from_secs(10);
 /// Checks that are skipped because they query every other node or need the other members' views.
 const CROSS_NODE_CHECKS: [&str; 4] = ["clocks-agree", "replicated", "views-complete", "views-agree"];
 
-/// Inspects the node and writes the metrics file.
-pub fn write(node: &Node) -> anyhow::Result<()> {
+/// Inspects the node and writes the metrics file. `ignore` lists the accepted findings, separated by commas.
+pub fn write(node: &Node, ignore: &str) -> anyhow::Result<()> {
     let started = node.monotonic();
     let conf = observe::shared_conf_if_mounted(node)?;
     let expected = Expected {
@@ -42,10 +42,12 @@ pub fn write(node: &Node) -> anyhow::Result<()> {
             .collect(),
         // Passing an empty list of views prevents a nonce from being written to /etc/pve every minute.
         views: Some(Vec::new()),
+        ignore: ignore.split_terminator(',').map(str::to_owned).collect(),
         ..Expected::default()
     };
     let mut inspection = validate::inspect(node, &expected, COMMAND_TIMEOUT);
     validate::add_replication(node, &expected, &mut inspection);
+    inspection.accept_findings(&expected);
     add_latencies(node, &mut inspection.facts, COMMAND_TIMEOUT);
     let offset = time_sync::query(node, COMMAND_TIMEOUT).ok().flatten().and_then(|sync| sync.offset);
     // If the maintenance state is unavailable, all nodes count as in service. An unnecessary alert is better than a
@@ -57,7 +59,8 @@ pub fn write(node: &Node) -> anyhow::Result<()> {
         BTreeSet::new()
     });
     let duration = node.monotonic().saturating_sub(started);
-    let metrics = metrics::render(&inspection, &out_of_service, offset, duration, node.now());
+    let metrics = metrics::render(&inspection, &out_of_service, offset, duration, node.now())
+        + &metrics::render_accepted_absences(&inspection.facts, &expected.ignore);
     node.write(METRICS_FILE, metrics.as_bytes(), FileMode::Public).map(drop)
 }
 
@@ -66,10 +69,11 @@ fn unit_path(kind: &str) -> String {
 }
 
 /// Returns the type and desired content of each unit file.
-fn units(program: &str, interval: u64) -> [(&'static str, String); 2] {
+fn units(program: &str, interval: u64, ignore: &[String]) -> [(&'static str, String); 2] {
+    let argument = if ignore.is_empty() { String::new() } else { format!(" {}", ignore.join(",")) };
     let service = format!(
         "[Unit]\nDescription=Write the cluster's metrics (sddc.pve)\n\n[Service]\nType=oneshot\nExecStart={program} \
-         {COMMAND}\n\
+         {COMMAND}{argument}\n\
          Nice=10\nTimeoutStartSec=50\n"
     );
     let timer = format!(
@@ -79,9 +83,9 @@ fn units(program: &str, interval: u64) -> [(&'static str, String); 2] {
     [("service", service), ("timer", timer)]
 }
 
-/// Returns whether the timer is active and runs this version of the `pve` binary at the given interval.
-pub fn is_set_up(node: &Node, interval: u64) -> anyhow::Result<bool> {
-    for (kind, text) in units(&operation::program_path(), interval) {
+/// Returns whether the timer is active and runs this version of the `pve` binary with the given settings.
+pub fn is_set_up(node: &Node, interval: u64, ignore: &[String]) -> anyhow::Result<bool> {
+    for (kind, text) in units(&operation::program_path(), interval, ignore) {
         if node.read(&unit_path(kind))?.as_deref() != Some(text.as_str()) {
             return Ok(false);
         }
@@ -101,13 +105,13 @@ pub fn is_present(node: &Node) -> bool {
 }
 
 /// Installs and starts the timer, and writes the metrics once.
-pub fn set_up(node: &Node, interval: u64) -> anyhow::Result<()> {
+pub fn set_up(node: &Node, interval: u64, ignore: &[String]) -> anyhow::Result<()> {
     ensure!(
         node.exists(TEXTFILE_DIR),
         "{TEXTFILE_DIR}, from which prometheus-node-exporter reads metrics, does not exist: install that Debian package"
     );
     let program = operation::install(node)?;
-    for (kind, text) in units(&program, interval) {
+    for (kind, text) in units(&program, interval, ignore) {
         node.write(&unit_path(kind), text.as_bytes(), FileMode::Public)?;
     }
     services::systemctl(node, &["daemon-reload"], COMMAND_TIMEOUT)?;

@@ -26,10 +26,17 @@ pub fn run(node: &Node, args: Args, check_mode: bool) -> Result<Outcome, Failure
         .flatten()
         .map(|text| parse_client(text))
         .collect::<Result<Vec<IpNet>, Failure>>()?;
+    // The entries become part of a unit file.
+    let is_plain = |entry: &str| entry.chars().all(|c| c.is_ascii_alphanumeric() || "-_.:".contains(c));
+    if let Some(entry) = args.ignore.iter().find(|entry| !is_plain(entry)) {
+        return Err(Failure::new(format!(
+            "option \"ignore\" contains {entry:?}: write each entry as ID or ID:NODE"
+        )));
+    }
     let mut steps = Steps::start(node);
     let is_requested = args.state == State::Present;
     let is_timer_current = steps.attempt(node, "inspect the timer", || match args.state {
-        State::Present => monitor::is_set_up(node, interval),
+        State::Present => monitor::is_set_up(node, interval, &args.ignore),
         State::Absent => Ok(!monitor::is_present(node)),
     })?;
     let is_ceph_current = steps.attempt(node, "inspect Ceph's exporter", || match args.state {
@@ -53,7 +60,7 @@ pub fn run(node: &Node, args: Args, check_mode: bool) -> Result<Outcome, Failure
     };
     if !is_timer_current && !check_mode {
         steps.attempt(node, "configure the timer", || match args.state {
-            State::Present => monitor::set_up(node, interval),
+            State::Present => monitor::set_up(node, interval, &args.ignore),
             State::Absent => monitor::remove(node),
         })?;
     }
@@ -285,6 +292,19 @@ mod tests {
         assert!(run_reports_change(&fake, json!({"state": "absent"})));
         let fake_ceph = fake_ceph.lock().unwrap();
         assert!(fake_ceph.is_enabled && fake_ceph.settings.is_empty() && !fake.node().exists(SOCKET));
+    }
+
+    #[test]
+    fn ignored_checks_are_passed_to_the_timer_unless_they_would_corrupt_its_unit() {
+        let fake = with_exporter();
+        let args = json!({"ignore": ["ha-memory", "node-off:pve4"]});
+        assert!(run_reports_change(&fake, args.clone()));
+        assert!(!run_reports_change(&fake, args));
+        let unit = fake.machine().read("/etc/systemd/system/sddc-pve-metrics.service");
+        assert!(unit.contains(" __metrics ha-memory,node-off:pve4\n"), "{unit}");
+        let refused =
+            fields(run_module(run, &fake.node(), &invocation(&MODULE, json!({"ignore": ["a\nb"]}))));
+        assert!(refused["msg"].as_str().unwrap().contains("ID or ID:NODE"), "{refused:?}");
     }
 
     #[test]

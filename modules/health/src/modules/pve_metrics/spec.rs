@@ -18,6 +18,9 @@ pub struct Args {
     /// The addresses or networks that may scrape Ceph's exporter, which listens on TCP port 9283 of each node with a
     /// Ceph manager. If none are given, access is unrestricted.
     pub clients: Option<Vec<String>>,
+    /// The checks that are not reported as failed, in the format of O(sddc.pve.pve_cluster_validate#module:ignore).
+    #[option(default = [])]
+    pub ignore: Vec<String>,
 }
 
 #[derive(Clone, Copy, Deserialize, Choices, PartialEq, Eq)]
