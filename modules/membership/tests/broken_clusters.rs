@@ -1,6 +1,8 @@
 //! Runs the modules on clusters that were broken in ways that administrators have reported: `recover` must name the
 //! cause, and no module may start a change that cannot succeed.
 
+#![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
+
 use std::time::Duration;
 
 use ansible_module::Module;

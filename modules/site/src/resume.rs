@@ -41,6 +41,9 @@ pub(crate) fn recover_join(step: &mut Step<'_>, host_plan: &HostPlan) -> Result<
 pub(crate) fn update_stale_member(step: &mut Step<'_>) -> Result<Fields, Failure> {
     let (plan, variables) = (step.plan()?, step.host_plan()?.variables()?);
     step.apply(pve_cluster_recover::spec::Args {
+        attempted: None,
+        playbook_command: String::new(),
+        show: false,
         cluster_name: plan.cluster_name.clone(),
         nodes: plan.facts.iter().map(Into::into).collect(),
         apply: true,
