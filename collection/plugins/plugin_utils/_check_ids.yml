@@ -47,6 +47,9 @@ Preflight checks:
   versions-match: true
   package-versions-match: true
   certificate-valid: true
+  ca-usable: true
+  services-enabled: true
+  links-connected: true
   authkey-fits: true
   no-qdevice: true
   ha-quiet: true
@@ -65,6 +68,9 @@ Link measurements:
   link-jitter: true
   link-loss: true
   path-mtu: true
+Changing the corosync configuration:
+  votes-without-pmxcfs: false
+  reload-rejected: false
 Node availability:
   node-off: true
   node-unreachable: true
@@ -90,6 +96,7 @@ Cluster health:
   replicated: true
   views-complete: true
   views-agree: true
+  api-reachable: true
   migration-login: true
   ceph-monitors: true
   ceph-osds: true
@@ -118,6 +125,9 @@ Diagnoses:
   service-down: false
   older-configuration: false
   not-reloaded: false
+  newer-configuration: false
+  stale-addresses: false
+  corosync-only: false
   old-address: false
   unfinished-operation: false
   half-member: false
