@@ -4,7 +4,7 @@
 use std::net::IpAddr;
 use std::time::Duration;
 
-use anyhow::{bail, ensure};
+use anyhow::{anyhow, ensure};
 use formats::facts::NodeFacts;
 use formats::hosts_file::{self, NodeEntry};
 use formats::inventory::DesiredNode;
@@ -24,11 +24,14 @@ pub struct AddressChange {
     pub from: String,
     /// The address in the inventory.
     pub to: String,
+    /// Why the restart is left for a later run, if it is.
+    pub obstacle: Option<String>,
 }
 
 impl AddressChange {
-    /// Returns the change that a node needs, if any. Fails if the facts show that it is unsafe. A member without quorum
-    /// is left for a later run, because restarting pve-cluster could also start its corosync.
+    /// Returns the change that a node needs, if any. Fails if the facts show that it is unsafe, unless the node's name
+    /// has already moved. A member without quorum is left for a later run, because restarting pve-cluster could also
+    /// start its corosync.
     pub fn plan(desired: &DesiredNode, facts: &NodeFacts) -> anyhow::Result<Option<Self>> {
         let (name, to) = (&desired.name, &desired.address);
         let announced = facts.pmxcfs.address.as_ref().filter(|address| address.parse::<IpAddr>().is_ok());
@@ -39,9 +42,18 @@ impl AddressChange {
         if hosts_file::may_resolve_to(&entry, from) || to.parse::<IpAddr>().is_err() {
             return Ok(None);
         }
+        let change = Self { from: from.clone(), to: to.clone(), obstacle: None };
+        match change.ensure_safe(name, facts) {
+            Ok(()) => Ok(Some(change)),
+            Err(error) => change.postpone_or_refuse(error, facts).map(Some),
+        }
+    }
+
+    fn ensure_safe(&self, name: &str, facts: &NodeFacts) -> anyhow::Result<()> {
+        let (from, to) = (&self.from, &self.to);
         facts.ensure_known(&["addresses", "ha"])?;
         ensure!(
-            entry.other_addresses.iter().any(|local| addresses_equal(local, to)),
+            facts.addresses.iter().any(|local| addresses_equal(&local.address, to)),
             "{name} cannot move from {from} to {to}, because it does not have that address: correct its pve_address, or \
              configure the address on the node"
         );
@@ -50,10 +62,26 @@ impl AddressChange {
             "{name} must restart pve-cluster to move from {from} to {to}, and HA would fence it if that failed: run \
              sddc.pve.maintenance -e pve_maintenance={name}, then run this again"
         );
-        Ok(Some(Self { from: from.clone(), to: to.clone() }))
+        Ok(())
     }
 
-    /// Like [`Self::plan`], but inspects this node, and also fails while something needs /etc/pve.
+    /// Whether the node's name already resolves to the new address, so that only the restart remains.
+    fn has_name_moved(&self, facts: &NodeFacts) -> bool {
+        let resolves_to =
+            |address: &str| facts.name_addresses.iter().any(|resolved| addresses_equal(resolved, address));
+        resolves_to(&self.to) && !resolves_to(&self.from)
+    }
+
+    /// Fails with `error` if this run would move the node's name. Otherwise a refusal would prevent nothing, so only
+    /// the restart is postponed.
+    fn postpone_or_refuse(self, error: anyhow::Error, facts: &NodeFacts) -> anyhow::Result<Self> {
+        match self.has_name_moved(facts) {
+            true => Ok(Self { obstacle: Some(format!("{error:#}")), ..self }),
+            false => Err(error),
+        }
+    }
+
+    /// Like [`Self::plan`], but inspects this node, and also considers whether something needs /etc/pve.
     pub(super) fn inspect(
         node: &Node,
         desired: &DesiredNode,
@@ -62,16 +90,18 @@ impl AddressChange {
         if announced(node, &desired.name).is_none_or(|address| addresses_equal(&address, &desired.address)) {
             return Ok(None);
         }
-        let Some(change) = Self::plan(desired, &gather(node, timeout))? else { return Ok(None) };
+        let facts = gather(node, timeout);
+        let Some(change) = Self::plan(desired, &facts)? else { return Ok(None) };
         let operation = operation::unfinished(node)?.map(|journal| format!("the operation {}", journal.id));
         let task = tasks::running(node)?.first().map(ToString::to_string);
         if let Some(activity) = operation.or(task) {
-            bail!(
+            let error = anyhow!(
                 "{} must restart pve-cluster to move to {}, which would disturb {activity}: run this again when that has \
                  finished",
                 desired.name,
                 change.to
             );
+            return change.postpone_or_refuse(error, &facts).map(Some);
         }
         Ok(Some(change))
     }

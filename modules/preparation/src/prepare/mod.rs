@@ -62,6 +62,8 @@ pub struct Plan {
     pub files: Vec<Change>,
     /// The change of the address that this member announces.
     pub address: Option<AddressChange>,
+    /// Why this member cannot announce its new address yet.
+    pub address_obstacle: Option<String>,
     /// A description of the clock's state, if it is not synchronised.
     pub clock_problem: Option<String>,
 }
@@ -82,14 +84,16 @@ impl Plan {
 pub fn inspect(node: &Node, request: &Request, timeout: Duration) -> anyhow::Result<Plan> {
     let own_name = names::own_name(node)?;
     verify_inventory(request, &own_name)?;
+    let address = match request.nodes.iter().find(|desired| desired.name == own_name) {
+        Some(desired) if request.manage_hosts => AddressChange::inspect(node, desired, timeout)?,
+        _ => None,
+    };
     Ok(Plan {
         repositories: repositories::pending_changes(node, request.repository)?,
         packages: tools::packages::missing(node, &request.packages)?,
         files: files::pending_changes(node, request, &own_name)?,
-        address: match request.nodes.iter().find(|desired| desired.name == own_name) {
-            Some(desired) if request.manage_hosts => AddressChange::inspect(node, desired, timeout)?,
-            _ => None,
-        },
+        address_obstacle: address.as_ref().and_then(|change| change.obstacle.clone()),
+        address: address.filter(|change| change.obstacle.is_none()),
         clock_problem: match request.time_wait {
             Some(_) => time::unsynchronised_state(node, timeout)?,
             None => None,

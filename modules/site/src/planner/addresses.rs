@@ -15,7 +15,8 @@ pub(super) fn assess(hosts: &[Host], nodes: &[DesiredNode]) -> Result<Vec<String
         let Some(node) = nodes.iter().find(|node| manages_hosts && node.name == host.name) else { continue };
         let change = AddressChange::plan(node, &host.inspection.facts)
             .map_err(|error| Failure::new(format!("nothing was changed: {error:#}")))?;
-        let Some(AddressChange { from, to }) = change else { continue };
+        // A restart that is postponed is reported when the node is prepared.
+        let Some(AddressChange { from, to, obstacle: None }) = change else { continue };
         let certificate = match host.variables.cluster.as_ref().is_some_and(|role_vars| role_vars.pve_trust) {
             true => "Its certificate is renewed, unless it has a custom one.",
             false => "Afterwards, run sddc.pve.trust to renew its certificate.",

@@ -81,6 +81,7 @@ fn new_address_of_a_member_is_in_the_preview_or_is_refused() {
     let plan = |is_ha_active: bool| {
         let mut run = TestRun::with_existing_cluster(1);
         run.host("pve1").0["pmxcfs"]["address"] = json!("10.88.0.99");
+        run.host("pve1").0["name_addresses"] = json!(["10.88.0.99"]);
         run.host("pve1").0["ha"]["active"] = json!(is_ha_active);
         run.plan_after("inspect_node")
     };

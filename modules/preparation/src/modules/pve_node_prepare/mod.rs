@@ -43,6 +43,7 @@ fn inspect_and_apply(
     let request = Request::from(args);
     let plan =
         steps.attempt(node, "inspect the node", || prepare::inspect(node, &request, COMMAND_TIMEOUT))?;
+    steps.warnings.extend(plan.address_obstacle.clone());
     let inspect_firewall = || match &ports {
         Some(ports) => firewall::inspect(node, ports, &sources, COMMAND_TIMEOUT).map(Some),
         None => Ok(None),

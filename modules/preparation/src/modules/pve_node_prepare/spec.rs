@@ -40,7 +40,8 @@ pub struct Args {
     ///
     /// If a member's address changes, its fully qualified name moves with it, and C(pve-cluster) is restarted to
     /// announce the new address. The module refuses to do so while HA is active on the node, or while a task such as a
-    /// backup is running. Afterwards, M(sddc.pve.pve_cluster_trust) renews the certificate.
+    /// backup is running. If the name already resolves to the new address, it only warns in these cases. Afterwards,
+    /// M(sddc.pve.pve_cluster_trust) renews the certificate.
     #[option(default = true)]
     pub hosts: bool,
     /// If the clock is not synchronised, V(auto) starts chrony, or systemd-timesyncd if chrony is not available.

@@ -93,6 +93,26 @@ fn member_announces_its_new_address() {
 }
 
 #[test]
+fn unsafe_restart_is_only_postponed_if_the_name_has_already_moved() {
+    let assert_postponed = |obstruct: fn(&Fake), fragment: &str| {
+        let (fake, args) = moving_member();
+        fake.write("/etc/hosts", "10.88.0.21 pve1.home pve1\n");
+        obstruct(&fake);
+        let result = call(&fake, args, false);
+        assert!(
+            !result.contains_key("failed") && result["warnings"].to_string().contains(fragment),
+            "{result:?}"
+        );
+        assert!(!fake.calls().iter().any(|line| line == RESTART));
+    };
+    assert_postponed(
+        |fake| fake.write("/etc/pve/nodes/pve1/lrm_status", r#"{"mode":"active","state":"active"}"#),
+        "sddc.pve.maintenance -e pve_maintenance=pve1",
+    );
+    assert_postponed(|fake| _ = fake.machine().begin_task(7, "vzdump", "100"), "the backup of guest 100");
+}
+
+#[test]
 fn address_is_not_changed_while_pve_cluster_cannot_be_restarted_safely() {
     let assert_refused = |obstruct: fn(&Fake), fragment: &str| {
         let (fake, args) = moving_member();
