@@ -4,7 +4,7 @@
 use std::net::IpAddr;
 use std::time::Duration;
 
-use anyhow::{anyhow, ensure};
+use anyhow::{anyhow, bail, ensure};
 use formats::facts::NodeFacts;
 use formats::hosts_file::{self, NodeEntry};
 use formats::inventory::DesiredNode;
@@ -57,12 +57,30 @@ impl AddressChange {
             "{name} cannot move from {from} to {to}, because it does not have that address: correct its pve_address, or \
              configure the address on the node"
         );
+        if let Some(number) = self.link_by_name(name, facts).filter(|_| !self.has_name_moved(facts)) {
+            bail!(
+                "{name} cannot move from {from} to {to}, because corosync.conf has its name as the address of link \
+                 {number}, which would move too: set its pve_link{number} to {to}, and run sddc.pve.links first"
+            );
+        }
         ensure!(
             !facts.ha.active,
             "{name} must restart pve-cluster to move from {from} to {to}, and HA would fence it if that failed: run \
              sddc.pve.maintenance -e pve_maintenance={name}, then run this again"
         );
         Ok(())
+    }
+
+    /// Returns a link that uses the old address by way of the node's short or fully qualified name.
+    fn link_by_name(&self, name: &str, facts: &NodeFacts) -> Option<u8> {
+        let own_entry = facts.cluster.as_ref()?.nodes.iter().find(|member| member.name == name)?;
+        let is_own_name =
+            |text: &String| text.split('.').next().is_some_and(|label| label.eq_ignore_ascii_case(name));
+        let link = facts.links.iter().find(|link| {
+            addresses_equal(&link.address, &self.from)
+                && own_entry.links.get(&link.number).is_some_and(is_own_name)
+        })?;
+        Some(link.number)
     }
 
     /// Whether the node's name already resolves to the new address, so that only the restart remains.

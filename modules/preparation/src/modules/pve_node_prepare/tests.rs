@@ -113,6 +113,22 @@ fn unsafe_restart_is_only_postponed_if_the_name_has_already_moved() {
 }
 
 #[test]
+fn name_that_a_corosync_link_uses_is_not_moved() {
+    let (fake, _) = moving_member();
+    let mut facts = gather(&fake.node(), Duration::from_secs(1));
+    facts.links = vec![formats::facts::Link { number: 0, address: "10.88.0.11".into(), peers: Vec::new() }];
+    let desired = formats::inventory::DesiredNode {
+        name: "pve1".into(),
+        address: "10.88.0.21".into(),
+        ..Default::default()
+    };
+    assert!(prepare::AddressChange::plan(&desired, &facts).unwrap().is_some());
+    facts.cluster.as_mut().unwrap().nodes[0].links.insert(0, "pve1.home".into());
+    let error = prepare::AddressChange::plan(&desired, &facts).unwrap_err().to_string();
+    assert!(error.contains("set its pve_link0 to 10.88.0.21"), "{error}");
+}
+
+#[test]
 fn address_is_not_changed_while_pve_cluster_cannot_be_restarted_safely() {
     let assert_refused = |obstruct: fn(&Fake), fragment: &str| {
         let (fake, args) = moving_member();
