@@ -41,15 +41,16 @@ pub(crate) fn plan(step: &mut Step<'_>) -> Result<Fields, Failure> {
     let (diffs, warnings) = guests::assess(cluster_name, &hosts, &cluster_plan)?;
     step.outcome.diff.extend(diffs.into_iter().filter(|_| previous.is_none()));
     let moves = if previous.is_none() { addresses::assess(&hosts, &nodes)? } else { Vec::new() };
-    let mut shown = Vec::new();
     let is_reinstating = step.args.is_reinstating || previous.is_some_and(|previous| previous.is_reinstating);
     // After a reinstatement, a preview without joins would contradict the joins that the same run has just made.
-    if previous.is_none()
+    let mut shown = if previous.is_none()
         && first.variables.cluster.is_some()
         && (!is_reinstating || cluster_plan.has_joins())
     {
-        shown = [preview::lines(cluster_name, &hosts, &cluster_plan), moves, warnings].concat();
-    }
+        [preview::lines(cluster_name, &hosts, &cluster_plan), moves, warnings].concat()
+    } else {
+        moves
+    };
     match previous.filter(|previous| previous.phase == Phase::FormCluster && cluster_plan.has_joins()) {
         Some(locked_plan) => {
             shown = [membership::plan::lines(&cluster_plan), evaluate(step, locked_plan, &hosts)?].concat()
