@@ -18,9 +18,9 @@ mod view;
 use std::time::Duration;
 
 use datacenter::overdue;
-use formats::check::{Check, Selection, describe};
+use formats::check::{Check, Selection, describe, is_ignored};
 use formats::facts::{ClusterConfig, NodeFacts};
-use formats::finding::{Finding, Severity};
+use formats::finding::{Finding, Severity, Status};
 use host::{Deadline, Node, Progress};
 use observe::gather::{add_storages, gather};
 use tools::corosync_log;
@@ -140,12 +140,16 @@ impl Inspection {
     }
 
     /// Turns the errors of [`USABILITY_CHECKS`] into warnings and records them in the view, unless the findings are
-    /// only reported.
+    /// only reported. As in a report, a finding is ignored if it is accepted for all the nodes that cause it.
     fn tolerate_unusable(&mut self, expected: &Expected) {
         let is_tolerated = |check: &&mut Finding| {
             !expected.is_report && check.is_fatal() && USABILITY_CHECKS.contains(&check.id.as_str())
         };
         for check in self.checks.iter_mut().filter(is_tolerated) {
+            if is_ignored(&expected.ignore, &check.id, &check.caused_by) {
+                check.status = Status::Ignored;
+                continue;
+            }
             check.severity = Severity::Warning;
             if let Some(view) = &mut self.view {
                 view.unusable.push(check.id.clone());

@@ -85,3 +85,16 @@ fn tolerated_errors_are_recorded_in_the_view() {
     assert!(inspection.is_healthy());
     assert_eq!(inspection.view.unwrap().unusable, ["sdn-loaded"]);
 }
+
+#[test]
+fn error_that_is_accepted_for_the_node_that_causes_it_is_not_recorded() {
+    let fake = healthy_member("pve1", "10.88.0.11");
+    serve(&fake, "10.88.0.12", "pve2/pve-ssl.pem", 0);
+    let is_recorded = |entry: &str| {
+        let call = invocation(&pve_cluster_validate::MODULE, json!({"ignore": [entry], "timeout": 10}));
+        let result = fields(run_module(pve_cluster_validate::run, &fake.node(), &call));
+        result["view"]["unusable"].as_array().unwrap().contains(&json!("api-reachable"))
+    };
+    assert!(is_recorded("api-reachable:pve2"));
+    assert!(!is_recorded("api-reachable:pve3"));
+}
