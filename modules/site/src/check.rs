@@ -15,7 +15,7 @@ use super::{lock, prepare};
 
 /// The checks that fail if a node's own ports are closed. In that case the other nodes cannot reach it either.
 const CLOSED_PORT_CHECKS: [&str; 2] = ["packet-filter-open", "pve-firewall-open"];
-const REACHABILITY_CHECK: &str = "peer-ports-reachable";
+const REACHABILITY_CHECKS: [&str; 2] = ["peer-ports-reachable", "links-connected"];
 
 /// Runs the tests that `pve_preflight` does not cover: the package sources and the join password. A problem with the
 /// sources fails this node. The result of the password test is evaluated together with the checks.
@@ -122,7 +122,9 @@ pub(crate) fn ensure_passed(
     });
     let mut table: Vec<(Vec<&str>, &Finding)> = Vec::new();
     for (host_plan, row) in rows().filter(|(_, row)| row.severity == Severity::Error) {
-        if is_postponed(host_plan, &row.id) || has_closed_ports && row.id == REACHABILITY_CHECK {
+        if is_postponed(host_plan, &row.id)
+            || has_closed_ports && REACHABILITY_CHECKS.contains(&row.id.as_str())
+        {
             continue;
         }
         match table.iter_mut().find(|(_, other)| other.id == row.id && other.finding == row.finding) {

@@ -13,7 +13,7 @@ use crate::plan::{Cluster, Method, Prepare};
 
 /// The checks that the user's script may be able to fix, by configuring its own node or by making it reachable from the
 /// other nodes.
-const SCRIPT_FIXABLE_CHECKS: [&str; 22] = [
+const SCRIPT_FIXABLE_CHECKS: [&str; 23] = [
     "disks-writable",
     "disk-space",
     "no-pending-upgrade",
@@ -36,6 +36,7 @@ const SCRIPT_FIXABLE_CHECKS: [&str; 22] = [
     "peer-ports-reachable",
     "certificate-valid",
     "services-enabled",
+    "links-connected",
 ];
 /// The validation timeout in seconds for a cluster that this run has not changed. Such a cluster is either healthy
 /// already, or will be as soon as its API has finished reloading and serves its certificate.

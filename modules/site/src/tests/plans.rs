@@ -198,6 +198,21 @@ fn fixable_check_may_fail_before_preparation_but_not_after() {
 }
 
 #[test]
+fn link_that_is_down_is_postponed_only_if_preparation_opens_ports() {
+    let is_refused = |has_closed_ports: bool| {
+        let mut run = TestRun::fresh(2);
+        run.stub = Box::new(move |host, module, _| match (host, module) {
+            ("pve1", "preflight") if has_closed_ports => failing("pve-firewall-open"),
+            ("pve2", "preflight") => failing("links-connected"),
+            _ => None,
+        });
+        run.run_to_evaluation()["failed"] == true
+    };
+    assert!(is_refused(false));
+    assert!(!is_refused(true));
+}
+
+#[test]
 fn check_is_not_postponed_when_preparation_will_not_fix_it() {
     let mut run = TestRun::fresh(1);
     run.host("pve1").1["node_prepare"]["pve_firewall_manage"] = json!(false);
