@@ -49,8 +49,8 @@ pub(super) const IGNORE: Opt = Opt::new(
     "ignore",
     Kind::List,
     &["Checks whose failure is still reported, but only as a warning: V(links-pass), V(link-answers), \
-         V(link-latency), V(link-jitter), V(link-loss), V(path-mtu). V(links-pass) fails regardless if no link \
-         carries packets from one node to another."],
+         V(link-latency), V(link-jitter), V(link-loss), V(path-mtu). V(links-pass) fails regardless if no measured \
+         link carries packets from one node to another."],
 )
 .elements(Kind::Str)
 .default("[]");

@@ -36,7 +36,7 @@ const CHECKS: &[Check<CheckFn>] = &[
         "links-pass",
         "On every link, packets from each node reach the corosync port of every other node. If corosync is \
          already using that port, a neighbouring port is tested, and a failure that may concern only that \
-         port is a warning. A failure cannot be ignored if it leaves two nodes without any link.",
+         port is a warning. A failure cannot be ignored if it affects every measured link between two nodes.",
         "Allow UDP ports 5405 to 5412 between the nodes, and check cables, VLANs and addresses. If a firewall \
          also requires these as source ports, the probe cannot pass it: set `pve_probe=false`.",
         checks::links_pass,
@@ -95,7 +95,8 @@ pub fn compare(mesh: &Mesh, ignore: &[String]) -> anyhow::Result<Comparison> {
     {
         finding.status = Status::Failed;
         finding.hint = format!(
-            "{}; this check cannot be ignored, because no link carries packets from {sender} to {receiver}",
+            "{}; this cannot be ignored, because no measured link leads from {sender} to {receiver}. If only the probe \
+             is blocked, set pve_probe=false",
             finding.hint
         );
     }
