@@ -235,6 +235,9 @@ fn boot_restores_an_unconfirmed_file_before_the_network_starts() {
     assert_eq!(dependencies("DefaultDependencies="), ["no"], "{unit}");
     assert_eq!(dependencies("After="), ["local-fs.target"], "{unit}");
     assert!(dependencies("Before=").contains(&"networking.service"), "{unit}");
+    // The service is ordered after its timer, which must therefore not wait for a time server.
+    let timer = fake.machine().read(&UNIT.replace(".service", ".timer"));
+    assert!(timer.contains("\nDefaultDependencies=no\n"), "{timer}");
 
     let queued = "ActiveState=inactive\nJob=97\n";
     fake.answer("systemctl show --property=ActiveState,Job networking.service", 0, queued);
