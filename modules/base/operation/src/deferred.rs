@@ -23,7 +23,7 @@ pub struct Deferred {
     pub service_description: &'static str,
     /// The description of the timer: what expires when it fires.
     pub timer_description: &'static str,
-    /// Additional lines for the `[Unit]` section.
+    /// Additional lines for the `[Unit]` section. With `DefaultDependencies=no`, they apply to the timer too.
     pub unit_lines: &'static str,
     /// Additional lines for the `[Service]` section.
     pub service_lines: &'static str,
@@ -45,10 +45,14 @@ impl Deferred {
     pub fn schedule(&self, node: &Node, expires: u64, seconds: u64) -> anyhow::Result<()> {
         self.write_service(node)?;
         let time = format_utc(expires).replace('T', " ").replace('Z', " UTC");
+        // A service is ordered after its timer, and a calendar timer after time-sync.target (systemd.timer(5)),
+        // which may wait for the network. For an early service, that would be a delay or an ordering cycle.
+        let dependencies =
+            if self.unit_lines.contains("DefaultDependencies=no") { self.unit_lines } else { "" };
         // The timer fires at whichever time comes first, so setting the clock back does not delay it.
         let timer = format!(
-            "[Unit]\nDescription={} (sddc.pve)\n\n[Timer]\nOnCalendar={time}\nOnActiveSec={seconds}\nPersistent=true\n\
-             AccuracySec=1s\n\n[Install]\nWantedBy=timers.target\n",
+            "[Unit]\nDescription={} (sddc.pve)\n{dependencies}\n[Timer]\nOnCalendar={time}\nOnActiveSec={seconds}\n\
+             Persistent=true\nAccuracySec=1s\n\n[Install]\nWantedBy=timers.target\n",
             self.timer_description
         );
         node.write(&self.path("timer"), timer.as_bytes(), FileMode::Public)?;
