@@ -15,7 +15,8 @@
     network: "{{ __pve_ceph_plan.network }}"
     cluster_network: "{{ __pve_ceph_plan.cluster_network }}"
     services: "{{ __pve_ceph_services }}"
-    ignore: "{{ ['ceph-staged-keys'] if 'ceph-staged-keys' in pve_ceph_ignore else [] }}"
+    # The plan has already refused a monitor on any node for which the check is not ignored.
+    ignore: "{{ __pve_ceph_ignored | map('split', ':') | map('first') | intersect(['ceph-staged-keys']) }}"
     audit: "{{ pve_audit }}"
     timeout: 600
   when: __pve_ceph_is_first
