@@ -687,6 +687,16 @@ fn pools_that_cannot_become_healthy_are_reported_and_not_waited_for() {
 }
 
 #[test]
+fn pool_with_an_accepted_lack_of_nodes_is_not_waited_for() {
+    for size in [Some(3), None] {
+        let mut desired = small_cluster(2, 2);
+        desired.pools[0].size = size;
+        desired.ignore = vec!["ceph-hosts".to_owned()];
+        assert_eq!(plan(&desired).undersized_pools, [".mgr", desired.pools[0].name.as_str()], "{size:?}");
+    }
+}
+
+#[test]
 fn no_monitor_is_added_while_a_client_has_two_keys() {
     let mut desired = fresh_cluster(3);
     for index in 0..3 {
