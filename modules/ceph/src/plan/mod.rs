@@ -204,6 +204,7 @@ pub fn plan(desired: &DesiredState) -> Plan {
         status.osds.values().map(Vec::len).chain(new_osd_counts).sum(),
     );
     plan.undersized_pools = undersized_pools.keys().cloned().collect();
+    plan.undersized_pools.extend(undersized::requested_pools(desired, host_count));
     plan.unsatisfiable_checks.extend((!undersized_pools.is_empty()).then_some("ceph-copies"));
     plan.unsatisfiable_checks.extend(
         undersized_pools

@@ -28,6 +28,17 @@ pub(super) fn pools(desired: &DesiredState, host_count: usize, osd_count: usize)
     pools
 }
 
+/// Returns the undersized pools whose size comes from the request. The `ceph-hosts` check lets such a pool pass if it
+/// already has that size, or if the check is ignored.
+pub(super) fn requested_pools(desired: &DesiredState, host_count: usize) -> Vec<String> {
+    let exists = |name: &String| {
+        desired.hosts.iter().filter_map(|host| host.facts.as_ref()).any(|facts| facts.pools.contains(name))
+    };
+    let sized = desired.pools.iter().filter(|pool| pool.size.is_some() || !exists(&pool.name));
+    let undersized = sized.filter(|pool| host_count > 0 && pool.initial_size() as usize > host_count);
+    undersized.map(|pool| pool.name.clone()).collect()
+}
+
 /// Returns the names of the pools that `pveceph fs create` is going to create.
 pub(super) fn new_filesystem_pools(desired: &DesiredState) -> Vec<String> {
     let mut all_facts = desired.hosts.iter().filter_map(|host| host.facts.as_ref());
