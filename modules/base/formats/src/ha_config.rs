@@ -245,11 +245,6 @@ impl<'r> RuleIndex<'r> {
     }
 }
 
-/// Like [`RuleIndex::candidate_nodes`], for a single resource.
-pub fn candidate_nodes<'n>(rules: &[Section], sid: &str, online: &[&'n str]) -> Vec<&'n str> {
-    RuleIndex::new(rules).candidate_nodes(sid, online)
-}
-
 /// Converts HA groups to rules, as Proxmox VE does once all nodes run version 9 (PVE/HA/Groups.pm).
 pub fn groups_to_rules(groups: &[Section], resources: &[Section]) -> Vec<Section> {
     let rule = |group: &Section| {
@@ -448,6 +443,10 @@ mod tests {
     use serde_json::json;
 
     use super::*;
+
+    fn candidate_nodes<'n>(rules: &[Section], sid: &str, online: &[&'n str]) -> Vec<&'n str> {
+        RuleIndex::new(rules).candidate_nodes(sid, online)
+    }
 
     #[test]
     fn candidates_are_the_online_nodes_with_the_highest_priority() {

@@ -1,7 +1,7 @@
 //! Chooses the target node for one guest: the suitable node with the most available memory, or any node that HA may
 //! select. Performs no I/O.
 
-use formats::ha_config::{candidate_nodes, separated_from};
+use formats::ha_config::{RuleIndex, separated_from};
 
 use super::Request;
 use super::budget::Budget;
@@ -26,6 +26,7 @@ const INACTIVE_STATES: [&str; 4] = ["stopped", "disabled", "ignored", "request_s
 /// select any of them.
 pub(super) fn target_nodes<'a>(
     candidate: &Candidate<'_>,
+    rules: &RuleIndex<'_>,
     request: &Request,
     other_nodes: &[&'a str],
     budget: &Budget,
@@ -33,7 +34,7 @@ pub(super) fn target_nodes<'a>(
     let mut reasons = candidate.obstacles();
     reasons.extend(unknown_settings(candidate).filter(|_| !request.is_ignored(UNKNOWN_SETTINGS)));
     let targets = match candidate.facts.is_managed(candidate.guest) {
-        true => ha_targets(candidate, request, other_nodes, budget),
+        true => ha_targets(candidate, rules, request, other_nodes, budget),
         false => unmanaged_targets(candidate, request, other_nodes, budget),
     };
     match targets {
@@ -157,12 +158,13 @@ fn unmanaged_targets<'a>(
 /// (PVE/HA/Manager.pm, `select_service_node`).
 fn ha_targets<'a>(
     candidate: &Candidate<'_>,
+    rules: &RuleIndex<'_>,
     request: &Request,
     other_nodes: &[&'a str],
     budget: &Budget,
 ) -> Result<Vec<&'a str>, Vec<String>> {
     let (facts, sid) = (candidate.facts, candidate.guest.sid());
-    let (mut nodes, mut reasons) = (ha_candidates(facts, &sid, other_nodes), Vec::new());
+    let (mut nodes, mut reasons) = (ha_candidates(facts, rules, &sid, other_nodes), Vec::new());
     budget.sort(&mut nodes, &candidate.guest.config);
     if facts.ha.as_ref().and_then(|ha| ha.services.get(&sid)).is_some_and(|(_, state)| state == "error") {
         reasons.push(format!(
@@ -200,7 +202,12 @@ fn ha_targets<'a>(
 }
 
 /// Returns the nodes from which HA selects a target while this node is out of service.
-fn ha_candidates<'a>(facts: &Facts, sid: &str, other_nodes: &[&'a str]) -> Vec<&'a str> {
+fn ha_candidates<'a>(
+    facts: &Facts,
+    rules: &RuleIndex<'_>,
+    sid: &str,
+    other_nodes: &[&'a str],
+) -> Vec<&'a str> {
     let separated = separated_from(&facts.rules, sid);
     // HA avoids nodes that run a resource from which this one must be kept apart.
     let is_occupied = |name: &str| {
@@ -209,7 +216,7 @@ fn ha_candidates<'a>(facts: &Facts, sid: &str, other_nodes: &[&'a str]) -> Vec<&
             services.filter(|(_, (host, state))| host == name && !INACTIVE_STATES.contains(&state.as_str()));
         active_services.any(|(other, _)| separated.contains(other.as_str()))
     };
-    let mut nodes = candidate_nodes(&facts.rules, sid, other_nodes);
+    let mut nodes = rules.candidate_nodes(sid, other_nodes);
     nodes.retain(|name| !is_occupied(name));
     nodes
 }

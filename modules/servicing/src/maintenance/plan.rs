@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 
 use formats::finding::Finding;
+use formats::ha_config::RuleIndex;
 use tools::guests::Kind;
 
 use super::budget::Budget;
@@ -55,9 +56,10 @@ pub fn plan(facts: &Facts, request: &Request) -> Result<Plan, Vec<Finding>> {
     let mut guests: Vec<&Guest> = facts.guests.iter().collect();
     // Place the largest guests first, because they fit on the fewest nodes.
     guests.sort_by_key(|guest| (std::cmp::Reverse(guest.config.memory), guest.vmid));
+    let rules = RuleIndex::new(&facts.rules);
     for guest in guests {
         let candidate = Candidate::new(facts, guest);
-        let finding = match target_nodes(&candidate, request, &other_nodes, &budget) {
+        let finding = match target_nodes(&candidate, &rules, request, &other_nodes, &budget) {
             Ok(nodes) => plan
                 .add_move(&candidate, &nodes, &mut budget)
                 .filter(|_| !request.is_ignored(MEMORY_FORECAST)),
