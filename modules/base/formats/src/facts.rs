@@ -29,6 +29,8 @@ pub struct NodeFacts {
     pub state: ClusterState,
     /// The addresses of all interfaces except loopback.
     pub addresses: Vec<Address>,
+    /// The routable addresses on the loopback interface.
+    pub loopback_addresses: Vec<String>,
     /// The addresses that the node's own name resolves to.
     pub name_addresses: Vec<String>,
     /// The address at which other nodes reach this node, as far as can be determined locally.
@@ -414,7 +416,8 @@ impl ClusterConfig {
 impl NodeFacts {
     /// Returns whether this address is configured on the node.
     pub fn has_address(&self, address: &str) -> bool {
-        self.addresses.iter().any(|local| addresses_equal(&local.address, address))
+        let mut own = self.addresses.iter().map(|local| &local.address).chain(&self.loopback_addresses);
+        own.any(|local| addresses_equal(local, address))
     }
 
     /// Returns an error if any of the given facts is unknown.

@@ -1,5 +1,6 @@
 //! Reads the node's own addresses (`ip -json address`) and the state of its interfaces (/sys/class/net).
 
+use std::net::IpAddr;
 use std::time::Duration;
 
 use formats::facts::Address;
@@ -30,6 +31,12 @@ pub fn addresses(node: &Node, timeout: Duration) -> anyhow::Result<Vec<Address>>
     parse(&node.run_ok(&Cmd::new("ip", ["-json", "address"], timeout))?.stdout)
 }
 
+/// Returns the result of [`addresses`], and the routable addresses on the loopback interface.
+pub fn addresses_and_loopback(node: &Node, timeout: Duration) -> anyhow::Result<(Vec<Address>, Vec<String>)> {
+    let text = node.run_ok(&Cmd::new("ip", ["-json", "address"], timeout))?.stdout;
+    Ok((parse(&text)?, parse_loopback(&text)?))
+}
+
 /// Like [`addresses`], but includes the floating API address, which the node may take over at any time. This matters
 /// when Proxmox VE requires a node to have exactly one address in a network.
 pub fn possible_addresses(node: &Node, timeout: Duration) -> anyhow::Result<Vec<Address>> {
@@ -47,11 +54,24 @@ pub fn possible_addresses(node: &Node, timeout: Duration) -> anyhow::Result<Vec<
 /// Parses the JSON output of `ip address`. Some versions print an empty object for each interface that was filtered
 /// out.
 pub fn parse(text: &str) -> anyhow::Result<Vec<Address>> {
+    parse_interfaces(text, false)
+}
+
+/// Returns the addresses that were added to the loopback interface, as is usual in a routed mesh network.
+fn parse_loopback(text: &str) -> anyhow::Result<Vec<String>> {
+    let addresses = parse_interfaces(text, true)?.into_iter().map(|local| local.address);
+    Ok(addresses
+        .filter(|address| address.parse::<IpAddr>().is_ok_and(|address| !address.is_loopback()))
+        .collect())
+}
+
+fn parse_interfaces(text: &str, is_loopback: bool) -> anyhow::Result<Vec<Address>> {
     let entries: Vec<serde_json::Value> = serde_json::from_str(text)
         .map_err(|error| anyhow::anyhow!("cannot parse the output of \"ip -json address\": {error}"))?;
     let interfaces = entries.into_iter().filter_map(|value| serde_json::from_value::<Interface>(value).ok());
-    let non_loopback = interfaces.filter(|interface| !interface.flags.iter().any(|flag| flag == "LOOPBACK"));
-    Ok(non_loopback
+    let selected =
+        interfaces.filter(|interface| interface.flags.iter().any(|flag| flag == "LOOPBACK") == is_loopback);
+    Ok(selected
         .flat_map(|interface| {
             let (name, mtu) = (interface.ifname, interface.mtu);
             interface
@@ -101,6 +121,14 @@ pub fn interface_state(node: &Node, name: &str) -> anyhow::Result<InterfaceState
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn routable_address_on_the_loopback_interface_is_listed_separately() {
+        let text = r#"[{"ifname": "lo", "flags": ["LOOPBACK"], "addr_info": [{"local": "127.0.0.1", "prefixlen": 8},
+            {"local": "10.15.15.1", "prefixlen": 32}, {"local": "::1", "prefixlen": 128}]}]"#;
+        assert_eq!(parse(text).unwrap(), []);
+        assert_eq!(parse_loopback(text).unwrap(), ["10.15.15.1"]);
+    }
 
     #[test]
     fn floating_api_address_is_listed_only_as_a_possible_address() {

@@ -82,9 +82,7 @@ fn desired_link(
         }
         if address.parse::<IpAddr>().is_err() {
             problems.push(format!("link {number} of {name} is set to {address:?}: use an IP address"));
-        } else if node.facts().is_some_and(|facts| {
-            !facts.addresses.iter().any(|local| addresses_equal(&local.address, address))
-        }) {
+        } else if node.facts().is_some_and(|facts| !facts.has_address(address)) {
             problems.push(format!(
                 "{name} does not have {address}, its address for link {number}: first configure it in addition to \
                  the old address (see sddc.pve.network)"

@@ -53,7 +53,7 @@ impl AddressChange {
         let (from, to) = (&self.from, &self.to);
         facts.ensure_known(&["addresses", "ha"])?;
         ensure!(
-            facts.addresses.iter().any(|local| addresses_equal(&local.address, to)),
+            facts.has_address(to),
             "{name} cannot move from {from} to {to}, because it does not have that address: correct its pve_address, or \
              configure the address on the node"
         );

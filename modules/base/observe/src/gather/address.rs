@@ -3,7 +3,6 @@
 use std::net::IpAddr;
 
 use formats::facts::NodeFacts;
-use formats::network::addresses_equal;
 use host::Node;
 use operation::audit;
 
@@ -15,9 +14,7 @@ use operation::audit;
 /// 3. An address of the interface with the default route.
 /// 4. The first address.
 pub(super) fn primary(node: &Node, facts: &NodeFacts) -> anyhow::Result<Option<String>> {
-    let is_usable_local_address = |address: &&str| {
-        is_usable(address) && facts.addresses.iter().any(|entry| addresses_equal(&entry.address, address))
-    };
+    let is_usable_local_address = |address: &&str| is_usable(address) && facts.has_address(address);
     if let Some(resolved) = facts.name_addresses.iter().map(String::as_str).find(is_usable_local_address) {
         return Ok(Some(resolved.to_owned()));
     }

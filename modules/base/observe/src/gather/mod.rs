@@ -35,7 +35,7 @@ const STORAGE_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The results of the programs that [`run_programs`] runs concurrently.
 struct ProgramResults {
-    addresses: anyhow::Result<Vec<formats::facts::Address>>,
+    addresses: anyhow::Result<(Vec<formats::facts::Address>, Vec<String>)>,
     name_addresses: anyhow::Result<Vec<String>>,
     services: anyhow::Result<BTreeMap<String, Service>>,
     quorum: anyhow::Result<Option<quorumtool::QuorumStatus>>,
@@ -53,7 +53,8 @@ pub fn gather(node: &Node, timeout: Duration) -> NodeFacts {
 
     let results = run_programs(node, &facts.node, timeout);
     let mut unknown = BTreeMap::new();
-    facts.addresses = or_mark_unknown("addresses", results.addresses, &mut unknown, problems);
+    (facts.addresses, facts.loopback_addresses) =
+        or_mark_unknown("addresses", results.addresses, &mut unknown, problems);
     facts.name_addresses = or_mark_unknown("name_addresses", results.name_addresses, &mut unknown, problems);
     facts.address = or_record_problem(address::primary(node, &facts), problems);
     facts.services = or_mark_unknown("services", results.services, &mut unknown, problems);
@@ -143,7 +144,7 @@ pub fn add_storages(node: &Node, facts: &mut NodeFacts, timeout: Duration) {
 /// Runs the programs concurrently, so that the total time is that of the slowest one.
 fn run_programs(node: &Node, name: &str, timeout: Duration) -> ProgramResults {
     thread::scope(|scope| {
-        let addresses = node.spawn(scope, || network::addresses(node, timeout));
+        let addresses = node.spawn(scope, || network::addresses_and_loopback(node, timeout));
         let name_addresses = node.spawn(scope, || names::resolve(node, name, timeout));
         let quorum = node.spawn(scope, || quorumtool::query(node, timeout));
         let links = node.spawn(scope, || cfgtool::query(node, timeout));

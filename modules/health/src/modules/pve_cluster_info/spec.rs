@@ -105,6 +105,7 @@ const INFO: Ret = Ret::new("info", Kind::Dict, &["All facts. Every key is always
         Ret::new("addresses", Kind::List, &["The addresses of all interfaces except loopback."])
             .elements(Kind::Dict)
             .sample(r#"[{"interface": "vmbr0", "address": "10.10.1.21", "prefix": 24}]"#),
+        Ret::new("loopback_addresses", Kind::List, &["The routable addresses on the loopback interface."]).elements(Kind::Str),
         Ret::new("name_addresses", Kind::List, &["The addresses that the node resolves its own name to."])
             .elements(Kind::Str)
             .sample(r#"["10.10.1.21"]"#),

@@ -3,7 +3,6 @@
 
 use formats::facts::NodeFacts;
 use formats::inventory::{DesiredLink, DesiredNode, node_name};
-use formats::network::addresses_equal;
 
 /// The requested nodes, grouped by how much is known about them.
 #[derive(Debug, Default)]
@@ -19,8 +18,7 @@ pub(super) struct Nodes {
 /// Groups the requested nodes and fills in the details of this node. `own_name` is this node's name in the list.
 pub(super) fn complete(requested: Vec<DesiredNode>, own_name: &str, facts: &NodeFacts) -> Nodes {
     let mut nodes = Nodes::default();
-    let is_local =
-        |address: &str| facts.addresses.iter().any(|local| addresses_equal(&local.address, address));
+    let is_local = |address: &str| facts.has_address(address);
     let mut own_address = None;
     for mut node in requested {
         if node.address.is_empty() {

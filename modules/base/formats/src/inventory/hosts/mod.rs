@@ -145,10 +145,7 @@ fn resolve_address(host: &Host, links: &[DesiredLink], conf_node: Option<&Cluste
 
 /// Returns true unless the host's facts show that it does not have `address`.
 fn may_have_address(host: &Host, address: &str) -> bool {
-    facts(host).is_none_or(|facts| {
-        facts.addresses.is_empty()
-            || facts.addresses.iter().any(|local| addresses_equal(&local.address, address))
-    })
+    facts(host).is_none_or(|facts| facts.addresses.is_empty() || facts.has_address(address))
 }
 
 /// Returns the address that a member's name resolves to. Migrations and API requests from other members use that
@@ -160,9 +157,7 @@ fn member_address(host: &Host, conf_node: &ClusterNode) -> Option<String> {
     let (announced, resolved) = (facts.pmxcfs.address.iter(), &facts.name_addresses);
     let mut candidates =
         announced.clone().filter(|address| resolved.contains(address)).chain(resolved).chain(announced);
-    candidates
-        .find(|address| facts.addresses.iter().any(|local| addresses_equal(&local.address, address)))
-        .cloned()
+    candidates.find(|address| facts.has_address(address)).cloned()
 }
 
 /// Returns the new node's address in the network that the members use. Returns `default_address` if it is already in
