@@ -16,6 +16,8 @@ typed 'systemctl reload-or-restart pveproxy pvedaemon'
 typed 'systemctl restart pveproxy'
 typed 'systemctl restart {}' {}=pvestatd
 systemctl disable --quiet --now pvestatd
+systemctl mask --quiet pvestatd
+typed 'systemctl unmask {}' {}=pvestatd
 typed 'systemctl enable --now {}' {}=pvestatd; systemctl is-active --quiet pvestatd
 
 for number in 1 2 3 4; do
@@ -32,7 +34,8 @@ typed 'rm /etc/pve/nodes/{}/lrm_status' {}=old1
 next_version=$(($(config_version) + 1))
 typed "perl -pe 's/(?<=config_version: )[0-9]+/$&+1/e' /etc/corosync/corosync.conf >/etc/pve/corosync.conf.new && mv /etc/pve/corosync.conf.new /etc/pve/corosync.conf"
 await "corosync-cmapctl -g totem.config_version | grep -q ' $next_version\$'"
-typed "scp -p /etc/corosync/authkey root@{}:/etc/corosync/authkey && ssh root@{} 'systemctl reset-failed corosync; systemctl restart corosync'" {}="$pve2_address" {}="$pve2_address"
+key=/etc/corosync/authkey
+typed "scp -p {} root@{}:{} && ssh root@{} 'systemctl reset-failed corosync; systemctl restart corosync'" {}=$key {}="$pve2_address" {}=$key {}="$pve2_address"
 
 typed 'systemctl restart corosync'
 typed 'systemctl restart pve-cluster'

@@ -37,6 +37,8 @@ const NOT_USER_COMMANDS: &[&str] = &[
     "sanboot --no-describe --drive 0x80 || exit",
     "sudo -n {} {}",
 ];
+/// The beginnings of commands that are too long to repeat in a script. The `advice` scenario runs them as printed.
+const RUN_AS_PRINTED: [&str; 2] = ["perl -pe 's/: ", "perl -pi -e 's/(?<!"];
 
 /// Checks that every node command appears in a lab script, and that a scenario runs every mentioned playbook with the
 /// mentioned variables.
@@ -124,7 +126,9 @@ fn node_commands(text: &str) -> Vec<String> {
         }
     }
     commands.retain(|command| {
-        !NOT_USER_COMMANDS.contains(&command.as_str()) && !command.starts_with("ansible-playbook")
+        !NOT_USER_COMMANDS.contains(&command.as_str())
+            && !command.starts_with("ansible-playbook")
+            && !RUN_AS_PRINTED.iter().any(|start| command.starts_with(start))
     });
     commands
 }

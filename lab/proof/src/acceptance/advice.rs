@@ -74,6 +74,14 @@ fn members(ctx: &ScenarioContext<'_>) -> Result<()> {
     ctx.sh(first, reload)?;
     cluster.follow("all-newer", &[("[newer-configuration]", APPLY)], &nodes, 2)?;
 
+    edit_conf(ctx, &nodes, &format!("s/{}$/{}/", last.address(LINKS[1]), LINKS[1].address(33)))?;
+    cluster.follow("rejected", &[("cluster [stale-addresses]", "sddc.pve.links")], &nodes, 2)?;
+    edit_conf(ctx, &nodes, r"s/(ring._addr: .*)\.13$/$1.33/")?;
+    ctx.sh(last, "systemctl restart corosync")?;
+    await_members(ctx, first, 2)?;
+    let revert = ("pve1 [stale-addresses]", "/etc/pve/corosync.conf.new");
+    cluster.follow("mistyped", &[revert, revert, ("pve3 [older-configuration]", APPLY)], &nodes, 2)?;
+
     let block = |flag: &str| format!("iptables -t mangle {flag} PREROUTING -p udp --dport 5405:5406 -j DROP");
     ctx.sh(last, &block("-A"))?;
     await_members(ctx, first, 2)?;
@@ -96,7 +104,7 @@ fn members(ctx: &ScenarioContext<'_>) -> Result<()> {
     )?;
     take_step(ctx, &cluster.diagnose("voting")?, "pve3 [half-member]", "systemctl stop corosync")?;
     await_members(ctx, first, 2)?;
-    let remove = "sddc.pve.remove -e pve_remove=pve3 -e pve_leave_guests=109";
+    let remove = " sddc.pve.remove -e pve_remove=pve3 -e pve_leave_guests=109";
     let steps = [
         ("pve3 [half-member]", remove),
         ("not in the cluster: pve3", "sddc.pve.site -e pve_join_with_guests=pve3"),
@@ -134,6 +142,12 @@ fn links(ctx: &ScenarioContext<'_>) -> Result<()> {
     let nodes = ctx.fresh(2)?;
     let (first, second) = (nodes[0], nodes[1]);
     let cluster = Advised { ctx, inventory: super::link_networks::without_links(ctx)? };
+    let guest = "/etc/pve/nodes/pve1/qemu-server/109.conf";
+    ctx.sh(first, &format!("echo key >/etc/corosync/authkey; echo 'memory: 64' >{guest}"))?;
+    let reset = " sddc.pve.reset -e pve_reset_confirm=sddc-cluster -e pve_reset_guests=109";
+    take_step(ctx, &cluster.diagnose("leftovers")?, "pve1 [remnants]", reset)?;
+    ctx.sh(first, &format!("test -e {guest} -a ! -e /etc/corosync/authkey"))?;
+
     let private_link = format!("{{pve_links: {{0: {}}}}}", LINKS[1].subnet());
     ctx.play("site.yml", "form")
         .inventory(cluster.inventory.clone())
@@ -142,12 +156,8 @@ fn links(ctx: &ScenarioContext<'_>) -> Result<()> {
         .succeed()?;
 
     let (old, new) = (second.address(LINKS[1]), LINKS[1].address(32));
-    let (device, edit) = (LINKS[1].bridge(), format!("sed 's/{old}/{new}/' /etc/pve/corosync.conf"));
-    let raise = "perl -pe 's/(?<=config_version: )[0-9]+/$&+1/e' >/etc/pve/corosync.conf.new";
-    ctx.sh(second, &format!("{edit} | {raise} && mv /etc/pve/corosync.conf.new /etc/pve/corosync.conf"))?;
-    nodes
-        .iter()
-        .try_for_each(|node| ctx.wait_until(*node, &format!("grep -q {new} /etc/corosync/corosync.conf")))?;
+    let device = LINKS[1].bridge();
+    edit_conf(ctx, &nodes, &format!("s/{old}$/{new}/"))?;
     ctx.sh(second, &format!("ip address del {old}/24 dev {device}; ip address add {new}/24 dev {device}; systemctl restart corosync"))?;
     await_members(ctx, first, 1)?;
     cluster.follow("edited", &[("pve1 [stale-addresses]", APPLY)], &nodes, 1)?;
@@ -177,6 +187,15 @@ fn links(ctx: &ScenarioContext<'_>) -> Result<()> {
     ctx.lab.plug_in(second, Some(LINKS[1]))?;
     cluster.follow("reconnected", &[], &nodes, 2)?;
     ctx.lab.down(false)
+}
+
+/// Edits the cluster's corosync.conf with a Perl expression, and waits until every node has received the new file.
+fn edit_conf(ctx: &ScenarioContext<'_>, nodes: &[Node], edit: &str) -> Result<()> {
+    let (version, file) = (ctx.config_version(nodes[0])? + 1, "/etc/pve/corosync.conf");
+    let script = format!("{edit}; s/(?<=config_version: )[0-9]+/{version}/");
+    ctx.sh(nodes[0], &format!("perl -pe '{script}' {file} >{file}.new && mv {file}.new {file}"))?;
+    let has_arrived = format!("grep -q 'config_version: {version}$' /etc/corosync/corosync.conf");
+    nodes.iter().try_for_each(|node| ctx.wait_until(*node, &has_arrived))
 }
 
 impl<'s, 'a> Advised<'s, 'a> {

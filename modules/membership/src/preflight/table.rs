@@ -298,7 +298,7 @@ pub(super) const CHECKS: &[Check<CheckFn>] = &[
         "Run `pvecm updatecerts --force` and restart `pveproxy`. In a cluster, run `trust`.",
         membership::certificate_valid,
     ),
-    Check::error(
+    Check::mandatory(
         "ca-usable",
         "If a node is about to join, the cluster CA has its certificate and its key, and does not expire within \
          two weeks.",

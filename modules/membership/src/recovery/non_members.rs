@@ -142,7 +142,7 @@ pub(super) fn check_outsider(
         );
         let problem =
             diagnosis.add(Action::Manual, "remnants", name, finding, "move it to the node's current name");
-        let moves = former.detail.find(&format!("mv {}/", former.path)).unwrap_or_default();
+        let moves = former.detail.find(": mv ").map(|index| index + 2).unwrap_or_default();
         problem.run_on(name, &former.detail[moves..]);
         return;
     }
@@ -169,12 +169,12 @@ fn advise_reset(problem: &mut Problem, cluster_name: &str, inventory: &[DesiredN
         return;
     };
     let guests = all_facts.into_iter().filter(|facts| !facts.leftovers.is_empty()).filter_map(guest_list);
-    let option = match Vec::from_iter(guests).join(",") {
-        guests if guests.is_empty() => String::new(),
-        guests => format!(" -e pve_reset_guests={guests}"),
-    };
+    let guests = Vec::from_iter(guests).join(",");
     "no member is left, so remove the leftovers. Each node keeps its guests".clone_into(&mut problem.hint);
-    problem.run_playbook(format!("sddc.pve.reset -e pve_reset_confirm={cluster_name}{option}"));
+    problem.run_playbook(match guests.is_empty() {
+        true => format!("sddc.pve.reset -e pve_reset_confirm={cluster_name}"),
+        false => format!("sddc.pve.reset -e pve_reset_confirm={cluster_name} -e pve_reset_guests={guests}"),
+    });
 }
 
 /// Reports a node that is in the cluster's corosync.conf, but whose own /etc/pve does not belong to a cluster.
