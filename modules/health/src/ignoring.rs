@@ -71,6 +71,19 @@ mod tests {
         assert!(is_fatal("ceph-osds", 0, true));
     }
 
+    #[test]
+    fn entry_for_a_node_accepts_a_finding_that_only_this_node_causes() {
+        let is_fatal = |id: &str, causes: &[&str]| {
+            let caused_by = causes.iter().map(|name| (*name).to_owned()).collect();
+            let mut checks = [Finding { caused_by, ..Finding::error(id, "disconnected") }];
+            apply(&mut checks, &NodeFacts::default(), &[format!("{id}:pve4")], false);
+            checks[0].is_fatal()
+        };
+        assert!(!is_fatal("links-connected", &["pve4"]));
+        assert!(is_fatal("links-connected", &["pve3", "pve4"]));
+        assert!(is_fatal("quorate", &["pve4"]));
+    }
+
     /// Neither [`apply`] nor the root cause analysis exempts mandatory checks.
     #[test]
     fn no_health_check_is_mandatory() {

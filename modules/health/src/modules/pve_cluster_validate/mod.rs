@@ -233,6 +233,17 @@ mod tests {
     }
 
     #[test]
+    fn headline_precedes_only_a_failure() {
+        let message = |nodes: serde_json::Value| {
+            let args = json!({"cluster_name": "oracle", "nodes": nodes, "headline": "done", "timeout": 1});
+            let result = fields(run_module(run, &member().node(), &invocation(&MODULE, args)));
+            result["msg"].as_str().unwrap().to_owned()
+        };
+        assert!(message(json!(["pve1", "pve2"])).starts_with("done\ncluster \"oracle\" is not healthy"));
+        assert!(message(json!(["pve1"])).starts_with("cluster \"oracle\" has 1 members"));
+    }
+
+    #[test]
     fn skipped_checks_are_listed_but_run_no_commands() {
         let fake = member();
         let run = |skip: &str| {

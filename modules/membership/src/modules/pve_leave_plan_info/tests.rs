@@ -139,3 +139,20 @@ fn the_keys_of_leaving_and_remaining_nodes_are_passed_on() {
     let rejoin = call(&nodes, json!({"leave": ["pve3"], "returns": true}));
     assert_eq!(rejoin["turns"][0]["node"]["rejoins"], true);
 }
+
+#[test]
+fn a_removal_is_optional_only_if_every_leaving_node_is_a_working_member() {
+    let is_optional = |change: &dyn Fn(&mut Value), leave: &[&str]| {
+        let mut nodes = nodes();
+        (0..3).for_each(|index| nodes[0]["info"]["cluster"]["nodes"][index]["online"] = json!(true));
+        change(&mut nodes);
+        call(&nodes, json!({ "leave": leave })).get("is_optional").and_then(Value::as_bool).unwrap()
+    };
+    assert!(is_optional(&|_| {}, &["pve3"]));
+    assert!(!is_optional(&|_| {}, &["pve3", "pve4"]));
+    assert!(!is_optional(&|nodes| nodes[2]["info"]["state"] = json!("no_quorum"), &["pve3"]));
+    for (field, value) in [("online", json!(false)), ("lacks_pmxcfs", json!(true)), ("nodeid", json!(2))] {
+        let change = |nodes: &mut Value| nodes[0]["info"]["cluster"]["nodes"][2][field] = value.clone();
+        assert!(!is_optional(&change, &["pve3"]), "{field}");
+    }
+}
