@@ -12,11 +12,18 @@
   vars_files: vars/group.yml
   roles:
     - role: sddc.pve.reinstate
+  tasks:
+    - name: Restore the workload now if the cluster has other problems
+      ansible.builtin.include_role:
+        name: sddc.pve.reinstate
+        tasks_from: early_workload
+      when: not ansible_check_mode
 
 - name: Verify the cluster
   ansible.builtin.import_playbook: site.yml
   vars:
     __pve_is_reinstating: true
+    __pve_validation_headline: the reinstalled nodes are members again, but the cluster has other problems
   when: not ansible_check_mode
 
 - name: Return the members to service

@@ -16,6 +16,7 @@
   ansible.builtin.import_playbook: site.yml
   vars:
     __pve_is_reinstating: true
+    __pve_validation_headline: the cluster was restored, but the following problems remain
   when: __pve_restored.members is defined and not ansible_check_mode
 
 - name: Finish the restore

@@ -21,9 +21,9 @@ pub(crate) const CRITICAL: [&str; 2] = ["quorate", "ceph-data"];
 pub(crate) const PRESENCE_CHECKS: [&str; 4] =
     ["members-complete", "links-connected", "views-complete", "ha-links"];
 
-/// Marks the findings as ignored that `ignore` accepts for this node, or that follow from the accepted absence of other
-/// nodes. In a report, the mere absence of a node without a vote becomes a warning. Other callers may be waiting for
-/// that node.
+/// Marks the findings as ignored that `ignore` accepts for this node or for the nodes that cause them, or that follow
+/// from the accepted absence of other nodes. In a report, the mere absence of a node without a vote becomes a warning.
+/// Other callers may be waiting for that node.
 pub(crate) fn apply(checks: &mut [Finding], facts: &NodeFacts, ignore: &[String], is_report: bool) {
     let members = facts.cluster.iter().flat_map(|cluster| &cluster.nodes);
     let offline: Vec<&ClusterNode> = members.filter(|member| member.online == Some(false)).collect();
@@ -33,11 +33,14 @@ pub(crate) fn apply(checks: &mut [Finding], facts: &NodeFacts, ignore: &[String]
     let is_voteless = |name: &String| offline.iter().any(|member| member.name == *name && member.votes == 0);
     for check in checks.iter_mut().filter(|check| check.is_unmet()) {
         let id = check.id.as_str();
+        // For a report, the root cause analysis applies these entries.
+        let is_accepted_cause =
+            |name: &String| is_accepted(name) || !is_report && names_node(ignore, id, name);
         if check.caused_by.is_empty() {
             if !CLUSTER_WIDE_CHECKS.contains(&id) && names_node(ignore, id, &facts.node) {
                 check.status = Status::Ignored;
             }
-        } else if !CRITICAL.contains(&id) && check.caused_by.iter().all(is_accepted) {
+        } else if !CRITICAL.contains(&id) && check.caused_by.iter().all(is_accepted_cause) {
             check.status = Status::Ignored;
         } else if is_report
             && PRESENCE_CHECKS.contains(&id)

@@ -13,6 +13,20 @@
   when: __pve_name in __pve_ceph_plan.leaving
   any_errors_fatal: true
 
+# A run that only adds to Ceph cannot bring a monitor or an OSD back. More disks or a different pool size may resolve the other findings.
+- name: Check that the existing monitors and OSDs are running
+  sddc.pve.pve_cluster_validate:
+    cluster_name: "{{ cluster_name }}"
+    headline: "the change was not started: fix the following problems, or add their IDs to pve_ignore_checks"
+    ignore: "{{ query('sddc.pve.ignored', 'validation') }}"
+    skip: [ha, api-reachable, migration-login, no-remnants, ceph-data, ceph-copies, ceph-space, ceph-keys, ceph-health]
+    timeout: 60
+  check_mode: true
+  when:
+    - inventory_hostname == __pve_ceph_key_host and __pve_ceph.ceph.status is mapping
+    - not (__pve_ceph_plan.leaving or __pve_ceph_plan.lost or __pve_ceph_plan.waiting)
+  any_errors_fatal: true
+
 - name: Remove lost nodes from Ceph
   sddc.pve.pve_ceph_leave:
     cluster_name: "{{ cluster_name }}"
@@ -55,6 +69,7 @@
 - name: Wait until every node reports Ceph as healthy
   sddc.pve.pve_cluster_validate:
     cluster_name: "{{ cluster_name }}"
+    headline: Ceph is configured as requested, but the following problems remain
     skip: "{{ ['ceph', 'ha'] if __pve_ceph_plan.waiting else ['ha'] }}"
     undersized_pools: "{{ __pve_ceph_plan.undersized_pools }}"
     ignore: "{{ query('sddc.pve.ignored', 'validation') }}"

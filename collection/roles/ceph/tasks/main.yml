@@ -24,6 +24,7 @@
 - name: Check that the cluster is healthy
   sddc.pve.pve_cluster_validate:
     cluster_name: "{{ cluster_name }}"
+    headline: "the change was not started: fix the following problems, or add their IDs to pve_ignore_checks"
     ignore: "{{ query('sddc.pve.ignored', 'validation') }}"
     skip: "{{ ['ceph', 'ha'] + (['no-remnants'] if ansible_check_mode else []) }}"
     timeout: 20

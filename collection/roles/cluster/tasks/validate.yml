@@ -11,6 +11,7 @@
 - name: Validate the cluster from each member
   sddc.pve.pve_cluster_validate:
     cluster_name: "{{ cluster_name }}"
+    headline: "{{ __pve_validation_headline | default(omit) }}"
     ignore: "{{ query('sddc.pve.ignored', 'validation') }}"
     nodes: "{{ __pve_plan.members }}"
     absent: "{{ __pve_plan.absent }}"

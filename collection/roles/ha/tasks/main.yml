@@ -7,6 +7,7 @@
 - name: Check that the cluster is healthy
   sddc.pve.pve_cluster_validate:
     cluster_name: "{{ cluster_name }}"
+    headline: "the change was not started: fix the following problems, or add their IDs to pve_ignore_checks"
     ignore: "{{ query('sddc.pve.ignored', 'validation') }}"
     # The links are covered by the ha-links check, which the user can ignore.
     skip: [ceph, ha, links-connected]
@@ -34,6 +35,22 @@
   changed_when: false
   any_errors_fatal: true
 
+# This adds the check ha-manager. It must not prevent a change that scales HA back, which may be its remedy.
+- name: Check that HA works for the existing resources
+  sddc.pve.pve_cluster_validate:
+    cluster_name: "{{ cluster_name }}"
+    headline: "the change was not started: fix the following problems, or add their IDs to pve_ignore_checks"
+    ignore: "{{ query('sddc.pve.ignored', 'validation') }}"
+    # The previous task has checked the rules and the guests as they will be after the change.
+    skip: >-
+      {{ ['ceph', 'links-connected', 'api-reachable', 'migration-login', 'ha-rules', 'ha-guests', 'ha-memory']
+      + __pve_ha_ignored | difference(['ha-nodes']) }}
+    timeout: 30
+  check_mode: true
+  run_once: true
+  when: __pve_ha_check.extends and __pve_info.info.ha.resources | length > 0
+  any_errors_fatal: true
+
 - name: Report that no guests are specified
   ansible.builtin.debug:
     # This string is double-quoted, because "\n" would not become a line break in a folded scalar.
@@ -51,6 +68,7 @@
 - name: Wait until every node reports HA as active
   sddc.pve.pve_cluster_validate:
     cluster_name: "{{ cluster_name }}"
+    headline: HA is configured as requested, but the following problems remain
     ignore: "{{ query('sddc.pve.ignored', 'validation') }}"
     skip: "{{ ['ceph', 'links-connected'] + __pve_ha_ignored | difference(['ha-nodes']) }}"
     # The HA manager starts about 20 seconds after the first resource is added.

@@ -92,6 +92,23 @@
     tasks_from: host
   when: __pve_leave_plan.device == 'returns'
 
+# The validation would reject these problems after the removal.
+- name: Check that the remaining members are healthy
+  sddc.pve.pve_cluster_validate:
+    cluster_name: "{{ cluster_name }}"
+    headline: "the change was not started: fix the following problems, or add their IDs to pve_ignore_checks"
+    ignore: "{{ query('sddc.pve.ignored', 'validation', __pve_leave_resolved_findings) }}"
+    # The run finishes an interrupted operation, and clocks-agree does not tell whether the wrong clock is that of a leaving node.
+    skip: >-
+      {{ ['ceph', 'ha', 'api-reachable', 'migration-login', 'no-remnants', 'clocks-agree']
+      + (['qdevice-votes'] if __pve_leave_plan.device is string else []) }}
+    timeout: 20
+  check_mode: true
+  delegate_to: "{{ item }}"
+  loop: "{{ __pve_leave_members | select('in', __pve_leave_represented) | list }}"
+  when: __pve_leave_plan.is_optional
+  any_errors_fatal: true
+
 - name: Remove the nodes while HA is disarmed
   block:
     - name: Disarm HA
@@ -169,9 +186,12 @@
   when: not ansible_check_mode
   run_once: true
 
+# If the nodes rejoin, a failure would leave them outside the cluster. The cluster role reports any problems instead.
 - name: Validate the remaining cluster
   sddc.pve.pve_cluster_validate:
     cluster_name: "{{ cluster_name }}"
+    headline: the removal of {{ __pve_leave_names | join(', ') }} has finished, but the cluster has other problems
+    report_only: "{{ __pve_leave_returns | default(false) }}"
     ignore: "{{ query('sddc.pve.ignored', 'validation') }}"
     skip: [ceph, ha]
     nodes: "{{ __pve_leave_plan.staying }}"
@@ -183,6 +203,8 @@
 - name: Validate the remaining cluster from members excluded by --limit
   sddc.pve.pve_cluster_validate:
     cluster_name: "{{ cluster_name }}"
+    headline: the removal of {{ __pve_leave_names | join(', ') }} has finished, but the cluster has other problems
+    report_only: "{{ __pve_leave_returns | default(false) }}"
     ignore: "{{ query('sddc.pve.ignored', 'validation') }}"
     skip: [ceph, ha]
     nodes: "{{ __pve_leave_plan.staying }}"

@@ -4,6 +4,14 @@ __pve_leave_members: "{{ __pve_leave_plan.members | select('in', groups[pve_grou
 # The member that removes the nodes, and the members that the play does not target, for example because of --limit.
 __pve_leave_member_host: "{{ __pve_leave_members | first }}"
 __pve_leave_outside: "{{ __pve_leave_members | reject('in', ansible_play_hosts_all) | list }}"
+# The hosts that this host validates before the removal. The first host also validates the members outside the play.
+__pve_leave_represented: "{{ [inventory_hostname] + (__pve_leave_outside if inventory_hostname == ansible_play_hosts | first else []) }}"
+
+# The leaving nodes, and the findings that disappear with them. A node that rejoins still needs its links.
+__pve_leave_names: "{{ __pve_leave_plan.turns | map(attribute='name') | list }}"
+__pve_leave_resolved_findings: >-
+  {{ (['certificates'] + ([] if __pve_leave_returns | default(false) else ['links-connected']))
+  | product(__pve_leave_names) | map('join', ':') | list }}
 
 # Messages about names for which there is nothing to remove, and which may therefore be misspelt.
 __pve_leave_unknown: >-

@@ -7,6 +7,8 @@
 
 - name: Restore the quorum device or remove it permanently
   ansible.builtin.include_tasks: "{{ 'present' if __pve_qdevice_is_needed else 'absent' }}.yml"
+  vars:
+    __pve_qdevice_is_step: true
   when:
     - not ansible_check_mode
     - __pve_qdevice_paused | length > 0

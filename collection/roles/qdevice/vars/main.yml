@@ -1,4 +1,7 @@
 ---
+# Whether the device is set up in the middle of another change. The caller then validates the cluster when it has finished.
+__pve_qdevice_is_step: false
+
 # The inventory name of the QNetd host, and the address at which the members reach it.
 __pve_qnetd: "{{ pve_qdevice_host | default((groups[pve_qdevice_group] | default([]) + ['']) | first) }}"
 __pve_qnetd_vars: "{{ hostvars[__pve_qnetd] | default({}) }}"

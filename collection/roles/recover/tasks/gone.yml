@@ -30,6 +30,7 @@
     - name: Validate the remaining cluster
       sddc.pve.pve_cluster_validate:
         cluster_name: "{{ cluster_name }}"
+        headline: corosync now runs without {{ __pve_gone | join(', ') }}, but the following problems remain
         ignore: "{{ query('sddc.pve.ignored', 'validation') }}"
         nodes: "{{ __pve_quorum.survivors }}"
         skip: [ceph, ha]

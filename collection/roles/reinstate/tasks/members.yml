@@ -71,4 +71,6 @@
 - name: Set up the quorum device on the nodes
   ansible.builtin.include_role:
     name: sddc.pve.qdevice
+  vars:
+    __pve_qdevice_is_step: true
   when: __pve_reinstate_plan.has_device and not ansible_check_mode

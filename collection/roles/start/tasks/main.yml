@@ -49,6 +49,7 @@
 - name: Validate the cluster
   sddc.pve.pve_cluster_validate:
     cluster_name: "{{ cluster_name }}"
+    headline: the start has finished on this node, but the cluster has other problems
     ignore: "{{ query('sddc.pve.ignored', 'validation') }}"
     skip: [ceph, ha]
     timeout: "{{ pve_validate_timeout }}"

@@ -95,7 +95,8 @@ fn check_and_apply(
     };
     let outcome = Outcome::new(!changes.is_empty(), msg);
     let outcome = diffs(&current, &plan.after).into_iter().fold(outcome, Outcome::diff);
-    Ok(outcome.with("did", &changes).with("checks", checks).with("refusals", refusals))
+    let outcome = outcome.with("did", &changes).with("extends", plan.extends_ha());
+    Ok(outcome.with("checks", checks).with("refusals", refusals))
 }
 
 /// Fails unless all nodes support negative node affinity. An older manager would treat the nodes to avoid as the

@@ -88,6 +88,11 @@ const TABLE: Spec = Spec {
         )
         .elements(Kind::Str)
         .sample(r#"["add vm:100 with max_restart 2", "add rule near: vm:100 preferably on node1:2, node2"]"#),
+        Ret::new(
+            "extends",
+            Kind::Bool,
+            &["Whether a change gives HA another guest to recover, or adds or alters a rule."],
+        ),
         CHECKS,
         Ret::new(
             "refusals",

@@ -74,6 +74,7 @@ pub fn run(node: &Node, mut args: Args, check_mode: bool) -> Result<Outcome, Fai
     let deadline = Deadline::after(node, Duration::from_secs(args.timeout));
     let stable_for = Duration::from_secs(args.stable_for);
     let timeout = args.timeout;
+    let headline = args.headline.take().map(|line| format!("{line}\n")).unwrap_or_default();
     let expected = Expected { is_read_only: check_mode, ..args.into() };
     let ignored_ids = check::ignored_ids(&expected.ignore);
     let selection = Selection { ignore: &ignored_ids, ..expected.selection() };
@@ -128,8 +129,8 @@ pub fn run(node: &Node, mut args: Args, check_mode: bool) -> Result<Outcome, Fai
             let msg = if is_unverified { unverified_msg } else { failed_msg };
             Ok(Outcome::unchanged(msg).with_fields(fields))
         }
-        (false, true) => Err(Failure::new(unverified_msg).with_fields(fields)),
-        (false, false) => Err(Failure::new(failed_msg).with_fields(fields)),
+        (false, true) => Err(Failure::new(format!("{headline}{unverified_msg}")).with_fields(fields)),
+        (false, false) => Err(Failure::new(format!("{headline}{failed_msg}")).with_fields(fields)),
     };
     steps.finish(node, result)
 }

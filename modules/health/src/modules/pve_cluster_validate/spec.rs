@@ -53,6 +53,9 @@ pub struct Args {
     /// M(sddc.pve.pve_cluster_findings_info).
     #[option(default = false)]
     pub report_only: bool,
+    /// A line that precedes the findings if the cluster is not healthy. Use it to say whether the play has already made
+    /// its change.
+    pub headline: Option<String>,
     /// How long the members and links must have been unchanged once all checks pass, in seconds. This period must
     /// elapse within O(timeout). Time before the module started counts if corosync's log covers it. Otherwise, all
     /// checks must keep passing for this long. The module fails if the cluster does not become stable.

@@ -36,6 +36,8 @@ pub(super) struct Plan {
     #[serde(skip)]
     pub(super) unreachable_members: Vec<String>,
     lost: Vec<String>,
+    /// Whether only working members leave. Any other removal is a repair, which an unhealthy cluster must not prevent.
+    is_optional: bool,
     #[serde(rename = "foreseen")]
     cleared_by_separation: Vec<&'static str>,
     removal_ignores: Vec<String>,
@@ -123,6 +125,7 @@ pub(super) fn plan(args: &Args) -> anyhow::Result<Plan> {
         members: members.iter().map(|(node, _)| inventory_host(node)).collect(),
         staying,
         lost,
+        is_optional: leaving_names.iter().all(|name| is_working_member(name, args, cluster)),
         cleared_by_separation,
         device,
         removal_ignores,
@@ -183,6 +186,17 @@ pub(crate) fn disarm_duration(work_seconds: u64) -> u64 {
 fn quorate_cluster_config<'n>(node: &'n DesiredNode, name: &str) -> Option<&'n ClusterConfig> {
     let facts = node.facts().filter(|facts| facts.state == ClusterState::Member)?;
     facts.cluster.as_ref().filter(|cluster| cluster.name == name)
+}
+
+/// Whether the node has quorum by its own account, and is online under its own node ID according to `cluster`.
+fn is_working_member(name: &str, args: &Args, cluster: &ClusterConfig) -> bool {
+    let Some(entry) = cluster.nodes.iter().find(|entry| entry.name == name) else { return false };
+    let has_quorum =
+        |node: &DesiredNode| node.name == name && quorate_cluster_config(node, &args.cluster_name).is_some();
+    args.nodes.iter().any(has_quorum)
+        && entry.online == Some(true)
+        && !entry.lacks_pmxcfs
+        && cluster.nodes.iter().all(|other| other.name == name || other.nodeid != entry.nodeid)
 }
 
 fn departure(name: &str, args: &Args) -> Departure {

@@ -67,6 +67,11 @@ const TABLE: Spec = Spec {
         string_list("staying", &["Nodes that remain in the cluster, including those that did not respond."]),
         string_list("member_keys", &["Fingerprints of root's SSH keys on the remaining nodes."]),
         string_list("lost", &["Nodes that M(sddc.pve.pve_ceph_leave) removes from Ceph."]),
+        Ret::new(
+            "is_optional",
+            Kind::Bool,
+            &["Whether only working members leave. Otherwise the removal is a repair."],
+        ),
         string_list("foreseen", &["Removal checks that no longer apply after the separation."]),
         string_list("removal_ignores", &["Checks that M(sddc.pve.pve_cluster_member) ignores."]),
         string_list("separation_ignores", &["Checks that M(sddc.pve.pve_cluster_reset) ignores."]),
