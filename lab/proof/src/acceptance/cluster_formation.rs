@@ -110,7 +110,7 @@ pub fn reset(ctx: &ScenarioContext<'_>) -> Result<()> {
     let guest_config = "/etc/pve/nodes/pve2/qemu-server/107.conf";
     let refusals: [(&str, &[&str], &str); 3] = [
         ("no-confirm", &[], "pve_reset_confirm"),
-        ("other-name", &["-e", "pve_reset_confirm=prod"], r#"the option \"confirm\" is"#),
+        ("other-name", &["-e", "pve_reset_confirm=prod"], "set pve_reset_confirm"),
         (
             "limit-other-name",
             &["-e", "pve_reset_confirm=prod", "--limit", "pve3"],

@@ -250,9 +250,13 @@ fn a_reset_that_risks_data_or_quorum_is_refused_before_anything_changes() {
     assert_refused(
         &no_change,
         json!({"confirm": "prod", "scope": "cluster"}),
-        "it is in cluster \"oracle\", but the option \"confirm\" is",
+        "it is in cluster \"oracle\", not in \"prod\": set pve_reset_confirm",
     );
-    assert_refused(&no_change, json!({"confirm": "oracle"}), "pve2, pve3 would still count its vote");
+    assert_refused(
+        &no_change,
+        json!({"confirm": "oracle"}),
+        "pve2, pve3 would still count its vote: run sddc.pve.remove -e pve_remove=pve1",
+    );
     let take_pve3_offline = |fake: &Fake| fake.machine().online = Some(["pve2".to_owned()].into());
     assert_refused(
         &take_pve3_offline,
@@ -266,6 +270,9 @@ fn a_reset_that_risks_data_or_quorum_is_refused_before_anything_changes() {
         fake.write("/etc/pve/.vmlist", vmlist);
     };
     assert_refused(&add_guest, args(), "it has guests (100)");
+    for (scope, variable) in [("cluster", "pve_reset_guests"), ("leaving", "pve_leave_guests")] {
+        assert_refused(&add_guest, json!({"confirm": "oracle", "scope": scope}), variable);
+    }
 }
 
 #[test]

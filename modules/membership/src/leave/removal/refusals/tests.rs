@@ -137,3 +137,38 @@ fn the_guests_finding_mentions_the_variable_for_discarding_them() {
     let refusal = refusals(&Facts { guests: vec![100], ..facts() }, &request()).remove(0).to_string();
     assert!(refusal.contains("has guests (100)") && refusal.contains("pve_leave_guests"), "{refusal}");
 }
+
+#[test]
+fn the_guests_of_a_running_node_are_not_given_a_second_owner() {
+    type Change = fn(&mut Facts, &mut Request);
+    let signs_of_life: [Change; 5] = [
+        |facts, _| facts.membership.online.extend(["pve4".to_owned()]),
+        |facts, _| facts.connected_links = vec![0],
+        |facts, _| facts.responding_addresses = vec!["10.88.0.14 port 22".into()],
+        |_, request| request.is_verified_stopped = true,
+        |_, request| request.root_keys = vec!["SHA256:four".into()],
+    ];
+    for change in signs_of_life {
+        let mut facts = Facts { guests: vec![103, 109], ..facts() };
+        let mut request = Request { guests: vec![103, 120], ..request() };
+        change(&mut facts, &mut request);
+        let text = check_guests(&facts, &request).unwrap().finding;
+        assert!(
+            text.contains("sddc.pve.remove -e pve_remove=pve4 -e pve_leave_guests=103,109,120"),
+            "{text}"
+        );
+        assert!(text.contains("keeps its own copy") && !text.contains("/etc/pve/nodes"), "{text}");
+    }
+    let text = check_guests(&Facts { guests: vec![103], ..facts() }, &request()).unwrap().finding;
+    assert!(text.contains("only if it is powered off, move their configuration"), "{text}");
+}
+
+#[test]
+fn the_findings_for_a_running_node_advise_the_playbook() {
+    let responding_addresses = vec!["10.88.0.14 port 22".to_owned()];
+    let facts = Facts { connected_links: vec![0], responding_addresses, ..facts() };
+    for check in [check_offline, check_unreachable] {
+        let text = check(&facts, &request()).unwrap().finding;
+        assert!(text.contains("run sddc.pve.remove -e pve_remove=pve4"), "{text}");
+    }
+}
