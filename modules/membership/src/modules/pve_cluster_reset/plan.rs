@@ -94,8 +94,10 @@ fn check_facts_complete(facts: &NodeFacts) -> Option<String> {
 
 fn check_cluster_name(facts: &NodeFacts, args: &Args) -> Option<String> {
     let cluster = facts.cluster.as_ref().filter(|cluster| cluster.name != args.confirm)?;
+    let variable = if args.scope == Scope::Leaving { "cluster_name" } else { "pve_reset_confirm" };
     Some(format!(
-        "it is in cluster {:?}, but the option \"confirm\" is {:?}: specify the cluster that the node should leave",
+        "it is in cluster {:?}, not in {:?}: set {variable} (module option \"confirm\") to the cluster that the node \
+         should leave",
         cluster.name, args.confirm
     ))
 }
@@ -116,10 +118,17 @@ fn check_guests(facts: &NodeFacts, args: &Args) -> Option<String> {
     (!blocking_guests.is_empty()).then(|| {
         let details: String =
             former_names(facts).map(|leftover| format!("; {} holds {}", leftover.path, leftover.detail)).collect();
+        let guests = blocking_guests.join(", ");
+        if args.scope == Scope::Leaving && facts.cluster.is_none() {
+            return format!(
+                "it has guests ({guests}) in its own /etc/pve, and a member may have taken them over: run \
+                 sddc.pve.recover, which shows the next step{details}"
+            );
+        }
+        let variable = if args.scope == Scope::Leaving { "pve_leave_guests" } else { "pve_reset_guests" };
         format!(
-            "it has guests ({}), which no other node would know about afterwards: migrate them, or list them in the \
-             option \"guests\"{details}",
-            blocking_guests.join(", ")
+            "it has guests ({guests}), which no other node would know about afterwards: migrate them, or add them to \
+             {variable} (module option \"guests\") to keep them running on this node{details}"
         )
     })
 }
@@ -163,7 +172,7 @@ fn check_orphaned_guests(own_name: &str, dependents: &Dependents, args: &Args) -
         format!(
             "guests of offline nodes would lose their configuration ({}): move it to the node with their disks\n  mv \
              /etc/pve/nodes/{name}/qemu-server/ID.conf /etc/pve/nodes/{own_name}/qemu-server/ (or lxc)\n  or discard them \
-             (a copy is kept) by listing them in the option \"guests\"",
+             (a copy is kept) by adding them to pve_reset_guests (module option \"guests\")",
             locations.join("; ")
         )
     })
@@ -251,8 +260,8 @@ fn check_other_members(facts: &NodeFacts, args: &Args) -> Option<String> {
         Scope::Cluster => None,
         _ if online.is_empty() => None,
         Scope::Node => Some(format!(
-            "{} would still count its vote: remove {} from the cluster immediately afterwards (sddc.pve.remove, \
-             scope=leaving), or dissolve the whole cluster with scope=cluster on every node",
+            "{} would still count its vote: run sddc.pve.remove -e pve_remove={}, or dissolve the whole cluster with \
+             sddc.pve.reset (module options scope=leaving and scope=cluster respectively)",
             names.join(", "),
             facts.node
         )),

@@ -4,6 +4,7 @@
 //! the cluster loses their configuration and only the backup copy remains. Instead, the caller must list each guest
 //! that may be discarded.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use formats::check::Check;
@@ -28,11 +29,10 @@ pub const REFUSALS: &[Check] = &[
     ),
     Check::mandatory(
         "guests",
-        "The node has no guests, apart from those that you have chosen to discard.",
-        "Migrate the guests, or [move their \
-         configurations](../collection/roles/leave/README.md#remove-a-lost-node-that-had-guests) if the node is \
-         lost. To discard them, list them in `pve_leave_guests` (`pve_reset_guests` for `reset`). A copy of \
-         their configurations is kept.",
+        "The node has no guests, apart from those that you have chosen to remove from the cluster with it.",
+        "Migrate the guests, or list them in `pve_leave_guests` (`pve_reset_guests` for `reset`). A reachable node \
+         keeps these guests, and they continue to run. Only if the node is powered off, you can [move their \
+         configurations](../collection/roles/leave/README.md#remove-a-lost-node-that-had-guests) instead.",
         (),
     ),
     Check::mandatory(
@@ -177,16 +177,33 @@ fn check_guests(facts: &Facts, request: &Request) -> Option<Finding> {
     let blocking_guests = facts.guests.iter().filter(|vmid| !request.guests.contains(vmid));
     let blocking_guests: Vec<String> = blocking_guests.map(u32::to_string).collect();
     (!blocking_guests.is_empty()).then_some(())?;
-    refusal(
-        "guests",
-        format!(
-            "node \"{name}\" has guests ({blocking_guests}): migrate them\n  if the node is lost, move their configuration \
-             from /etc/pve/nodes/{name} to another node\n  or discard them (a copy is kept) with the \
-             option \"guests\" (pve_leave_guests in the playbooks)",
-            name = request.name,
-            blocking_guests = blocking_guests.join(", ")
+    let (name, blocking_guests) = (&request.name, blocking_guests.join(", "));
+    // The guests that are already listed may exist only in the /etc/pve of a node that was separated by hand.
+    let all_guests: BTreeSet<&u32> = facts.guests.iter().chain(&request.guests).collect();
+    let all_guests = Vec::from_iter(all_guests.into_iter().map(u32::to_string)).join(",");
+    let text = match may_be_running(facts, request) {
+        true => format!(
+            "node \"{name}\" has guests ({blocking_guests}): migrate them if it is a working member\n  or run \
+             sddc.pve.remove -e pve_remove={name} -e pve_leave_guests={all_guests} (module option \"guests\"): a \
+             reachable node keeps its own copy of its guests, which continue to run outside the cluster"
         ),
-    )
+        false => format!(
+            "node \"{name}\" has guests ({blocking_guests}): bring it online and migrate them\n  only if it is powered \
+             off, move their configuration from /etc/pve/nodes/{name} to another node\n  or discard them (a copy is \
+             kept): set pve_leave_guests={all_guests} (module option \"guests\")"
+        ),
+    };
+    refusal("guests", text)
+}
+
+/// Whether this member or the caller has seen a sign that the node is powered on, and may therefore be running its guests.
+fn may_be_running(facts: &Facts, request: &Request) -> bool {
+    facts.membership.online.contains(&request.name)
+        || !facts.connected_links.is_empty()
+        || !facts.responding_addresses.is_empty()
+        // The caller can only have learnt these over a connection to the node.
+        || request.is_verified_stopped
+        || !request.root_keys.is_empty()
 }
 
 fn check_quorum(facts: &Facts, request: &Request) -> Option<Finding> {
@@ -245,8 +262,9 @@ fn check_offline(facts: &Facts, request: &Request) -> Option<Finding> {
     refusal(
         "node-online",
         format!(
-            "node \"{name}\" {state}, so it would come back after its removal: separate it with pve_cluster_reset \
-             (scope=leaving), or power it off",
+            "node \"{name}\" {state}, so it would come back after its removal: make it reachable from the \
+             controller and run sddc.pve.remove -e pve_remove={name}, which separates it first (module \
+             pve_cluster_reset), or power it off",
             name = request.name
         ),
     )
@@ -258,8 +276,9 @@ fn check_unreachable(facts: &Facts, request: &Request) -> Option<Finding> {
     refusal(
         "node-answers",
         format!(
-            "a host responds at {addresses}, so node \"{name}\" appears to be running: power it off, or verify over \
-             a direct connection that it is not in a cluster and set proven_stopped=true",
+            "a host responds at {addresses}, so node \"{name}\" appears to be running: make it reachable from the \
+             controller and run sddc.pve.remove -e pve_remove={name}, or power it off\n  if that is a different host, \
+             set pve_ignore_checks=node-answers",
             name = request.name,
             addresses = facts.responding_addresses.join(", ")
         ),
@@ -293,8 +312,8 @@ fn check_ha_inactive(facts: &Facts, request: &Request) -> Option<Finding> {
     refusal(
         "ha-active",
         format!(
-            "HA may still be running guests on node \"{name}\", or is fencing it: wait two minutes, or separate the \
-             node over a direct connection\n  if it is powered off and its clock was ahead, run \"rm \
+            "HA may still be running guests on node \"{name}\", or is fencing it: wait two minutes, or make the \
+             node reachable from the controller\n  if it is powered off and its clock was ahead, run \"rm \
              /etc/pve/nodes/{name}/lrm_status\"",
             name = request.name
         ),
