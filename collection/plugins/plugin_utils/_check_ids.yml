@@ -47,7 +47,7 @@ Preflight checks:
   versions-match: true
   package-versions-match: true
   certificate-valid: true
-  ca-usable: true
+  ca-usable: false
   services-enabled: true
   links-connected: true
   authkey-fits: true
