@@ -45,6 +45,15 @@ fn assert_restored(fake: &Fake, original: &Fake) {
 }
 
 #[test]
+fn cluster_is_restored_under_its_archived_name_if_no_name_is_given() {
+    let fake = fresh_node(1);
+    let mut args = arguments(&archive_text(&member()), &inventory(&fake));
+    args.as_object_mut().unwrap().remove("cluster_name");
+    let result = fields(run_module(run, &fake.node(), &invocation(&MODULE, args)));
+    assert_msg_contains(&result, "pve1 has restored cluster \"oracle\"");
+}
+
+#[test]
 fn restore_on_a_fresh_node_is_idempotent_and_holds_the_guests() {
     let (original, fake) = (member(), fresh_node(1));
     let (text, nodes, before) = (archive_text(&original), inventory(&fake), state(&fake));

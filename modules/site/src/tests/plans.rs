@@ -463,3 +463,44 @@ fn node_that_has_begun_an_operation_since_the_plan_is_left_out_of_the_link_probe
         assert_eq!(hosts, ["pve1", "pve2"], "{state}");
     }
 }
+
+/// Returns the plan for an inventory that does not set `cluster_name`.
+fn plan_without_name(mut run: TestRun) -> Value {
+    for (_, variables) in run.hosts.values_mut() {
+        variables["inventory"]["cluster_name"] = json!("sddc-cluster");
+        variables["is_name_unset"] = json!(true);
+    }
+    run.plan_after("inspect_node")
+}
+
+#[test]
+fn unset_name_is_that_of_the_existing_cluster_or_the_default_for_a_new_one() {
+    for (run, name, phase) in [
+        (TestRun::with_existing_cluster(1), "oracle", "maintain_cluster"),
+        (TestRun::with_existing_cluster(2), "oracle", "form_cluster"),
+        (TestRun::fresh(2), "sddc-cluster", "form_cluster"),
+    ] {
+        let plan = plan_without_name(run);
+        assert_eq!((&plan["cluster_name"], &plan["phase"]), (&json!(name), &json!(phase)), "{plan}");
+    }
+}
+
+#[test]
+fn nodes_do_not_join_a_cluster_that_the_user_may_not_have_meant() {
+    let mut misspelt = TestRun::with_existing_cluster(2);
+    misspelt.host("pve2").1["misspelt"] = json!({ "clustername": "cluster_name" });
+    let mut partly_listed = TestRun::with_existing_cluster(2);
+    let members = partly_listed.host("pve1").0["cluster"]["nodes"].as_array_mut().unwrap();
+    let mut unlisted = members[0].clone();
+    unlisted["name"] = json!("pve9");
+    members.push(unlisted);
+    let mut divided = TestRun::with_existing_cluster(2);
+    let mut other_cluster = divided.host("pve1").0["cluster"].clone();
+    other_cluster["name"] = json!("other");
+    divided.host("pve2").0["cluster"] = other_cluster;
+    for run in [misspelt, partly_listed, divided] {
+        let plan = plan_without_name(run);
+        assert_eq!(plan["failed"], true, "{plan}");
+        assert!(plan.to_string().contains("belongs to cluster"), "{plan}");
+    }
+}

@@ -143,6 +143,18 @@ def test_plan_receives_misspellings_of_unset_variables(step, host_vars, play_var
     assert sent["variables"]["misspelt"] == misspelt
 
 
+def test_plan_is_told_whether_the_name_is_unset(step):
+    for task_vars, is_unset in [({}, True), ({"cluster_name": "sddc-cluster"}, False)]:
+        _result, [sent] = step({"roles": ["inventory"]}, **task_vars)
+        assert sent["variables"]["inventory"]["cluster_name"] == "sddc-cluster"
+        assert sent["variables"]["is_name_unset"] is is_unset
+
+
+@pytest.mark.parametrize(("name", "kept"), [("prod", {"cluster_name": "prod"}), ("../prod", {})])
+def test_node_cannot_supply_a_cluster_name_that_is_a_path(step, name, kept):
+    assert step({}, [{"cluster_name": name}])[0] == kept
+
+
 def test_password_reaches_the_module_without_becoming_a_task_argument(monkeypatch):
     monkeypatch.setattr(ActionBase, "_update_module_args", lambda *_: None)
     action = object.__new__(pve_site.ActionModule)

@@ -190,6 +190,25 @@ mod tests {
     }
 
     #[test]
+    fn node_that_validated_a_different_cluster_is_reported() {
+        let conf = golden::file_in("05-single-node/files/corosync-conf-pve");
+        let member = Fake::member("pve1", "10.88.0.11", &conf);
+        crate::validate::tests::link_root_keys(&member);
+        let _ = observe::gather::gather(&member.node(), Duration::from_secs(1));
+        let call = invocation(&crate::modules::pve_cluster_validate::MODULE, json!({"report_only": true}));
+        let validation = fields(run_module(crate::modules::pve_cluster_validate::run, &member.node(), &call));
+        let args = json!({
+            "cluster_name": "prod",
+            "hosts": [{"host": "pve1", "reached_at": "10.88.0.11", "info": validation["info"]}],
+            "seen": {"pve1": {"checks": validation["checks"], "view": validation["view"], "ok": true}},
+            "report_only": true,
+        });
+        let result = fields(run_module(run, &member.node(), &invocation(&MODULE, args)));
+        assert_eq!(result["ok"], false, "{result:?}");
+        assert_eq!(result["findings"][0]["finding"], "the node is in cluster \"oracle\", not in \"prod\"");
+    }
+
+    #[test]
     fn unresponsive_node_fails_the_task_with_one_problem_and_no_extra_fields() {
         let unreachable_host =
             json!({"pve2": {"msg": "ssh: connect to host pve2 port 22: No route to host"}});

@@ -324,6 +324,16 @@ mod tests {
     }
 
     #[test]
+    fn report_without_a_cluster_name_describes_a_standalone_node() {
+        let standalone = Fake::standalone("pve1", "10.88.0.11");
+        let call = invocation(&MODULE, json!({"report_only": true}));
+        let result = fields(run_module(run, &standalone.node(), &call));
+        assert_eq!(result.get("failed"), None, "{result:?}");
+        assert_eq!((&result["ok"], &result["info"]["node"]), (&json!(false), &json!("pve1")));
+        assert_eq!(result["checks"][0]["finding"], "the node is not in a cluster");
+    }
+
+    #[test]
     fn unjoined_nodes_in_check_mode_cause_a_warning_and_are_never_healthy() {
         let call = |option: &str| {
             let mut args = json!({"cluster_name": "oracle", "nodes": ["pve1", "pve2"], "timeout": 1});

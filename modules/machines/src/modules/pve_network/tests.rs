@@ -57,6 +57,12 @@ fn bridge_that_does_not_affect_the_connection_needs_no_confirmation() {
 }
 
 #[test]
+fn cluster_name_is_optional() {
+    let (fake, call) = (node(), invocation(&MODULE, json!({"interfaces": [safe_change()]})));
+    assert_eq!(fields(run_module(run, &fake.node(), &call))["msg"], "configured vmbr1");
+}
+
+#[test]
 fn unmarked_route_is_user_defined_unless_the_first_release_wrote_it() {
     let text =
         INSTALLED.replace("eno1\n", "eno1\n\tpost-up ip route replace 10.9.0.0/16 via 10.88.0.2 dev vmbr0\n");

@@ -25,6 +25,14 @@ pub(super) fn issue(member: &Fake, extra_args: Value) -> Map<String, Value> {
     fields(run_module(pve_join_credential::run, &member.node(), &invocation(module, args)))
 }
 
+#[test]
+fn token_is_issued_for_the_cluster_of_the_member_if_no_name_is_given() {
+    let (member, call) = (member(), invocation(&pve_join_credential::MODULE, json!({"type": "token"})));
+    let result = fields(run_module(pve_join_credential::run, &member.node(), &call));
+    assert_eq!(result.get("failed"), None, "{result:?}");
+    assert_eq!(result["changed"], true);
+}
+
 /// Routes the joining node's `ssh` to the member. Like sshd, the member runs the key's forced command as long as the
 /// key is authorised.
 pub(super) fn connect(joiner: &Fake, member: &Arc<Fake>) {
