@@ -33,5 +33,5 @@
       # Ansible evaluates delegate_to even if a condition in deploy.yml skips the whole play.
       delegate_to: >-
         {{ inventory_hostname if __pve_info.false_condition is defined else
-        __pve_evaluating_host or undef(hint='no node of ' ~ cluster_name ~ ' responds: ' ~ __pve_info.msg | default('')) }}
+        __pve_evaluating_host or undef(hint='no node in the group ' ~ pve_group ~ ' responds: ' ~ __pve_info.msg | default('')) }}
       run_once: true

@@ -7,6 +7,18 @@
 - name: Find the nodes in the inventory
   ansible.builtin.import_playbook: nodes.yml
 
+# The checks of the monitoring hosts need the name of the cluster.
+- name: Inspect the nodes
+  hosts: "{{ __pve_group }}"
+  strategy: ansible.builtin.linear
+  gather_facts: false
+  vars_files: vars/group.yml
+  tasks:
+    - name: Gather node facts
+      ansible.builtin.import_role:
+        name: sddc.pve.inventory
+        tasks_from: gather
+
 - name: Check the monitoring hosts
   hosts: "{{ groups.monitoring | default([]) }}"
   strategy: ansible.builtin.linear
@@ -27,6 +39,8 @@
   strategy: ansible.builtin.linear
   gather_facts: false
   vars_files: vars/group.yml
+  vars:
+    __pve_is_gathered: true
   roles:
     - role: sddc.pve.monitoring
 

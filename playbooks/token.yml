@@ -19,6 +19,8 @@
     - role: sddc.pve.inventory
   vars:
     __pve_action: "{{ pve_token | default('list') }}"
+    # Unless cluster_name is set, the member uses the name of its own cluster.
+    __pve_new_cluster_name: "{{ omit }}"
   tasks:
     - name: Check the requested action
       ansible.builtin.assert:

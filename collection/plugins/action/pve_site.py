@@ -9,6 +9,7 @@ The logic of the steps that run on nodes is implemented in the module, not in th
 from __future__ import annotations
 
 import json
+import re
 import secrets
 from typing import Any
 
@@ -29,6 +30,8 @@ _ignore.tables()
 IGNORE_VARIABLE = "pve_spelling_ignore"
 # Default names of the groups, other than the nodes, that the collection's roles run on.
 OTHER_GROUPS = ("qnetd", "monitoring", "provisioner")
+# A cluster name that is safe as part of a file name on the controller.
+PLAIN_NAME = re.compile(r"[A-Za-z0-9][A-Za-z0-9_.-]*")
 # The result fields that steps read.
 RESULT_FIELDS = ("shared_data", "failed", "msg", "cause", "checks", "view", "looks")
 # The task files of the role `cluster` that a plan may select.
@@ -104,6 +107,8 @@ class ActionModule(BinaryAction):
         first = latest = super()._run_module(task_vars)
         if reference := forbidden_reference(first, task_vars):
             return {"failed": True, "msg": f"a node's result refers to {reference}: do not trust that node"}
+        if not PLAIN_NAME.fullmatch(str(first.get("cluster_name", ""))):
+            first.pop("cluster_name", None)
         while failure := latest.pop("reconnect_failure_msg", None):
             args["reconnect_count"] = args.get("reconnect_count", 0) + 1
             self._connection.reset()
@@ -163,7 +168,7 @@ class ActionModule(BinaryAction):
 
         A secret is replaced by a boolean that indicates whether it is set.
         """
-        found, invalid = {}, []
+        found, invalid, is_name_unset = {}, [], False
         for role in roles:
             options, given = _inventory.options_of(role), {}
             for name in options.keys() & task_vars.keys():
@@ -172,6 +177,7 @@ class ActionModule(BinaryAction):
                     given.update(self._templar.template({name: task_vars[name]}))
                 except AnsibleError as error:
                     invalid.append(f"{name}: {error.message}")
+            is_name_unset |= "cluster_name" in options and "cluster_name" not in given
             checked = ArgumentSpecValidator(options).validate(given, validate_role_argument_spec=True)
             invalid.extend(checked.error_messages)
             values = checked.validated_parameters
@@ -186,7 +192,8 @@ class ActionModule(BinaryAction):
                 invalid.append(error.message)
         if invalid:
             return {"invalid": sorted(invalid)}
-        return {**found, "misspelt": self._misspelt(found.get("inventory", {}), task_vars)}
+        misspelt = self._misspelt(found.get("inventory", {}), task_vars)
+        return {**found, "misspelt": misspelt, "is_name_unset": is_name_unset}
 
     def _add_ignored_checks(self, values: dict[str, Any], task_vars: dict[str, Any]) -> None:
         """Add the entries of pve_ignore_checks to the variables of the role `cluster`."""

@@ -173,6 +173,7 @@ const RETURNS: &[Ret] = &[
            V(form_cluster), V(test_sources) or V(maintain_cluster)."],
     )
     .returned("with a plan"),
+    Ret::new("cluster_name", Kind::Str, &["The name of the cluster."]).returned("with a plan"),
     Ret::new("hosts_by_step", Kind::Dict, &["The hosts on which each step runs."]).returned("with a plan"),
     Ret::new("batches", Kind::List, &["The same as RV(sddc.pve.pve_cluster_plan_info#module:waves)."])
         .elements(Kind::List)

@@ -10,7 +10,10 @@ argument_specs:
       cluster_name:
         type: str
         default: sddc-cluster
-        description: Name of the cluster, consisting of 1 to 15 letters, digits and hyphens. It cannot be changed later.
+        description:
+          - Name of the cluster, consisting of 1 to 15 letters, digits and hyphens. It cannot be changed later.
+          - The default applies only to a new cluster. For an existing cluster, the playbooks use the name that its nodes report. If you set
+            this variable, they refuse nodes that are in a cluster with a different name.
       pve_group:
         type: str
         default: proxmox_nodes

@@ -1,6 +1,10 @@
 ---
 # Requires the result of pve_cluster_info to be registered as __pve_info on each host. Afterwards __pve_nodes lists every node with its
 # actual name and address, and __pve_found maps each name in __pve_requested_names to its node name.
+- name: Determine the name of the cluster
+  ansible.builtin.import_tasks: name.yml
+  when: __pve_finds_cluster_name
+
 - name: Complete the inventory with the node facts
   sddc.pve.pve_inventory_info:
     cluster_name: "{{ cluster_name }}"

@@ -43,16 +43,16 @@
       - -c
       # An unmodified file from the Debian package may be replaced.
       - |
-        marker=$1 cluster_marker=$2; shift 2
+        marker=$1 own_markers=$2; shift 2
         for file; do
             [ -s "$file" ] || continue
-            head -n 1 "$file" | grep -qxF -e "$marker" -e "$cluster_marker" && continue
+            head -n 1 "$file" | grep -qxF -e "$marker" -e "$own_markers" && continue
             sum=$(md5sum <"$file" | cut -c 1-32)
             dpkg-query --showformat '${Conffiles}' --show prometheus prometheus-alertmanager 2>/dev/null | grep -q "$sum" || echo "$file"
         done
       - sh
       - "{{ __pve_marker }}"
-      - "{{ __pve_cluster_marker }}"
+      - "{{ __pve_own_markers }}"
       - /etc/prometheus/prometheus.yml
       - /etc/prometheus/alertmanager.yml
   register: __pve_foreign

@@ -3,6 +3,7 @@
   ansible.builtin.include_role:
     name: sddc.pve.inventory
     tasks_from: gather
+  when: not __pve_is_gathered | default(false)
 
 - name: Export the node's metrics
   ansible.builtin.include_tasks: exporter.yml

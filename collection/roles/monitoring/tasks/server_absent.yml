@@ -1,7 +1,7 @@
 ---
 - name: Check whether this role wrote the configuration
   ansible.builtin.command:
-    argv: [grep, -qsxF, -e, "{{ __pve_marker }}", -e, "{{ __pve_cluster_marker }}", /etc/prometheus/prometheus.yml]
+    argv: [grep, -qsxF, -e, "{{ __pve_marker }}", -e, "{{ __pve_own_markers }}", /etc/prometheus/prometheus.yml]
   register: __pve_marker_search
   changed_when: false
   check_mode: false

@@ -51,6 +51,8 @@ __pve_alerting: >-
 __pve_marker: "# Written by sddc.pve"
 # The marker that also records which cluster the host monitors. Earlier releases wrote the marker without a cluster name.
 __pve_cluster_marker: "{{ __pve_marker }} for {{ cluster_name }}"
+# The markers of a configuration that may be replaced, one per line. If cluster_name is not set, release 1.1.0 recorded the default name.
+__pve_own_markers: "{{ __pve_cluster_marker }}\n{{ __pve_marker }}{{ ' for sddc-cluster' if cluster_name == __pve_cluster_name | default(none) else '' }}"
 # An IPv6 address is accepted with or without brackets.
 __pve_listen: "{{ '[' ~ pve_monitoring_listen ~ ']' if ':' in pve_monitoring_listen and '[' not in pve_monitoring_listen else pve_monitoring_listen }}"
 # The address at which Prometheus and Alertmanager are reachable from their own host.

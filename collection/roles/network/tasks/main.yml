@@ -7,6 +7,8 @@
       first_bridge: "{{ __pve_first_bridge or omit }}"
       undo_after: "{{ pve_network_undo_after }}"
       audit: "{{ pve_audit }}"
+  vars:
+    __pve_new_cluster_name: "{{ omit }}"
   any_errors_fatal: true
   block:
     - name: Check the network configuration of all nodes

@@ -13,6 +13,9 @@
     script_marker: "{{ __pve_post_install_marker if 'node_prepare' in __pve_roles and pve_post_install_script is defined else omit }}"
     is_local: "{{ ansible_connection | default('ssh') == 'local' }}"
     is_prepared: "{{ 'cluster' in __pve_roles and not __pve_is_preparing }}"
+  vars:
+    # The plan determines the name unless the user has set it.
+    __pve_new_cluster_name: "{{ omit }}"
   register: __pve_info
 
 - name: Compute the plan

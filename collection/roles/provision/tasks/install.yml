@@ -7,6 +7,8 @@
   vars:
     __pve_may_be_offline: true
     __pve_fallback_host: "{{ __pve_provisioner }}"
+    # The cluster role decides which cluster the new nodes join.
+    __pve_finds_cluster_name: false
 
 - name: Check whether the nodes to install have Ceph
   sddc.pve.pve_ceph_info:

@@ -5,6 +5,11 @@
   # The loss of a node may be the reason for removing the device.
   ignore_unreachable: "{{ pve_qdevice_state == 'absent' }}"
 
+- name: Determine the name of the cluster
+  ansible.builtin.import_role:
+    name: sddc.pve.inventory
+    tasks_from: name
+
 - name: Set up the quorum device
   ansible.builtin.include_tasks: present.yml
   when: pve_qdevice_state == 'present'

@@ -1,12 +1,4 @@
 ---
-- name: Check that the confirmation matches the cluster name
-  ansible.builtin.assert:
-    that: pve_reset_confirm == cluster_name
-    fail_msg: pve_reset_confirm is {{ pve_reset_confirm }}, but these nodes belong to {{ cluster_name }}
-    quiet: true
-  run_once: true
-  any_errors_fatal: true
-
 - name: Gather facts from the remaining nodes
   sddc.pve.pve_cluster_info:
   delegate_to: "{{ item }}"
@@ -23,6 +15,22 @@
   delegate_facts: true
   loop: "{{ __pve_reset_staying }}"
   when: inventory_hostname == ansible_play_hosts | first
+
+- name: Determine the name of the cluster
+  ansible.builtin.import_role:
+    name: sddc.pve.inventory
+    tasks_from: name
+
+- name: Check that the confirmation matches the cluster name
+  ansible.builtin.assert:
+    that: pve_reset_confirm == cluster_name
+    fail_msg: pve_reset_confirm is {{ pve_reset_confirm }}, but these nodes belong to {{ cluster_name }}
+    quiet: true
+  vars:
+    # If the name is still unknown, no remaining member has responded, and the leave role refuses to continue.
+    __pve_new_cluster_name: "{{ pve_reset_confirm }}"
+  run_once: true
+  any_errors_fatal: true
 
 # Otherwise the cluster would still expect the votes of these nodes, and would accept the nodes again when they start.
 - name: Remove the nodes from the cluster

@@ -58,6 +58,9 @@
     forks: "{{ ansible_forks }}"
     audit: "{{ pve_audit }}"
   delegate_to: "{{ __pve_best_member if __pve_restore_only else __pve_reachable | first }}"
+  vars:
+    # Freshly installed nodes get the name that is in the archive.
+    __pve_new_cluster_name: "{{ omit }}"
   register: __pve_restored
   run_once: true
   any_errors_fatal: true

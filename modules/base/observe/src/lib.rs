@@ -57,6 +57,14 @@ pub fn shared_conf_if_mounted(node: &Node) -> anyhow::Result<Option<CorosyncConf
     parse_conf(node.read(SHARED_CONF)?)
 }
 
+/// Returns the name of this node's cluster. Falls back to corosync's copy of corosync.conf, which exists even if pmxcfs
+/// is not running.
+pub fn own_cluster_name(node: &Node) -> Option<String> {
+    let read_name =
+        |path: &str| Some(CorosyncConf::parse(&node.read(path).ok()??).ok()?.cluster_name()?.to_owned());
+    read_name(SHARED_CONF).or_else(|| read_name(LOCAL_CONF))
+}
+
 fn parse_conf(text: Option<String>) -> anyhow::Result<Option<CorosyncConf>> {
     text.map(|text| CorosyncConf::parse(&text).with_context(|| format!("cannot read {SHARED_CONF:?}")))
         .transpose()

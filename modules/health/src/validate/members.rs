@@ -23,6 +23,9 @@ pub(super) fn not_in_cluster(facts: &NodeFacts, expected: &str) -> anyhow::Resul
             "the node runs corosync and votes, but has its own /etc/pve, which it does not share with the cluster",
             RECOVER,
         ),
+        None if expected.is_empty() => {
+            Finding::failed("the node is not in a cluster", "form a cluster with sddc.pve.site")
+        }
         None if !facts.leftovers.is_empty() => Finding::failed(
             format!("the node is not in {expected:?}, but has leftovers from a cluster"),
             RECOVER,

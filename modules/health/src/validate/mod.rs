@@ -192,9 +192,7 @@ fn inspect_with_nonce(
         .map(|view| view.map(|view| View { nonce, ..view }));
     let selection = expected.selection();
     let checks = match facts.cluster.as_ref().filter(|cluster| cluster.name == expected.cluster_name) {
-        None => {
-            vec![selection.evaluate(&IN_CLUSTER, members::not_in_cluster(&facts, &expected.cluster_name))]
-        }
+        None => vec![not_a_member(&facts, expected)],
         Some(cluster) => {
             let subject = Subject { node, facts: &facts, cluster, view: &view, expected, timeout };
             let mut checks = selection.run(CHECKS, &subject);
@@ -211,6 +209,11 @@ fn inspect_with_nonce(
     inspection.accept_findings(expected);
     inspection.tolerate_unusable(expected);
     inspection
+}
+
+/// Returns the only finding for a node that is not in the expected cluster.
+pub fn not_a_member(facts: &NodeFacts, expected: &Expected) -> Finding {
+    expected.selection().evaluate(&IN_CLUSTER, members::not_in_cluster(facts, &expected.cluster_name))
 }
 
 /// Adds the checks that API requests can be forwarded to the other members, and that guests can migrate to the next one.

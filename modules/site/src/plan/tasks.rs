@@ -14,6 +14,7 @@ use crate::fields::{Fields, fields};
 
 #[derive(Serialize)]
 struct Tasks<'a> {
+    cluster_name: &'a str,
     phase: Phase,
     first_host: Option<&'a str>,
     primary_host: Option<&'a str>,
@@ -75,6 +76,7 @@ impl Plan {
             )
         };
         Ok(fields(Tasks {
+            cluster_name: &self.cluster_name,
             phase: self.phase,
             first_host: self.first().map(|host_plan| host_plan.host.as_str()),
             primary_host: self.primary().map(|host_plan| host_plan.host.as_str()),

@@ -24,6 +24,9 @@ pub(crate) struct Variables {
     /// does not define.
     #[serde(default)]
     pub misspelt: BTreeMap<String, String>,
+    /// Whether `cluster_name` is only the default, because the user has not set it.
+    #[serde(default)]
+    pub is_name_unset: bool,
 }
 
 impl Variables {

@@ -1,6 +1,7 @@
 //! Combines the inventory hosts with the facts and variables that each has shared. This module performs no I/O.
 
 use ansible_module::Failure;
+use formats::facts::ClusterConfig;
 use formats::inventory::{DesiredNode, hosts};
 use membership::modules::pve_inventory_info;
 
@@ -36,6 +37,11 @@ pub(super) fn read(step: &Step<'_>) -> Result<(Vec<Host>, Vec<DesiredNode>), Fai
             group_by_reason(errors).join("\n")
         )));
     }
+    if let Some(name) = existing_cluster(&inventory_hosts, &responses) {
+        for (variables, _) in responses.iter_mut().flatten() {
+            variables.inventory.cluster_name.clone_from(&name);
+        }
+    }
     let Some((first, _)) = responses.iter().flatten().next() else { return Ok((Vec::new(), Vec::new())) };
     let mut nodes = hosts::nodes(&inventory_hosts, &first.inventory.cluster_name);
     let mut responding_hosts = Vec::new();
@@ -51,6 +57,26 @@ pub(super) fn read(step: &Step<'_>) -> Result<(Vec<Host>, Vec<DesiredNode>), Fai
         }));
     }
     Ok((responding_hosts, nodes))
+}
+
+/// Returns the name of the cluster that the nodes are in, if it takes the place of an unset `cluster_name`. A join is
+/// hard to reverse, so it does not if the user may have meant another cluster. The plan then refuses the members.
+fn existing_cluster(
+    inventory_hosts: &[hosts::Host],
+    responses: &[Option<(Variables, Inspection)>],
+) -> Option<String> {
+    let is_unset = responses.iter().flatten().all(|(variables, _)| {
+        variables.is_name_unset && variables.misspelt.values().all(|intended| intended != "cluster_name")
+    });
+    let clusters: Vec<Option<&ClusterConfig>> =
+        responses.iter().flatten().map(|(_, inspection)| inspection.facts.cluster.as_ref()).collect();
+    let cluster = clusters.iter().find_map(|cluster| *cluster).filter(|_| is_unset)?;
+    let is_unique = clusters.iter().flatten().all(|other| other.name == cluster.name);
+    let has_only_members = clusters.iter().all(Option::is_some);
+    let nodes = hosts::nodes(inventory_hosts, &cluster.name);
+    let lists_all_members =
+        cluster.nodes.iter().all(|member| nodes.iter().any(|node| node.name == member.name));
+    (is_unique && (has_only_members || lists_all_members)).then(|| cluster.name.clone())
 }
 
 /// Returns one line for each distinct reason, prefixed with all the names to which it applies.

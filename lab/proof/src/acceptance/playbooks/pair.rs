@@ -1,5 +1,7 @@
 //! The stages that form a two-node cluster, operate on it with the third node as an external host, and dissolve it.
 
+use std::fs;
+
 use anyhow::Result;
 use serde_json::json;
 
@@ -7,14 +9,17 @@ use super::super::context::ensure_eq;
 use super::super::play::Play;
 use super::super::{disaster_recovery, ha, qdevice, update};
 use super::{QUICK_ARGS, StageContext, ensure_contains};
-use crate::lab::{CLUSTER, LINKS};
+use crate::lab::LINKS;
+
+/// The name of the cluster. Only `deploy` is given it, so the other playbooks must take it from the nodes.
+const CLUSTER: &str = "pair";
 
 /// Verifies that the playbook forms the cluster and then applies the one optional part that the inventory requests.
 pub(super) fn deploy(context: &StageContext<'_>) -> Result<()> {
     let network = LINKS[0].subnet();
     play(context, "others")?
         .args(QUICK_ARGS)
-        .args(["-e", &format!("pve_migration_network={network}")])
+        .args(["-e", &format!("cluster_name={CLUSTER}"), "-e", &format!("pve_migration_network={network}")])
         .succeed()?;
     context.ctx.await_healthy(&context.nodes[..2])?;
     context.ensure_prints(context.nodes[1], "cat /etc/pve/datacenter.cfg", &format!("network={network}"))
@@ -131,9 +136,13 @@ pub(super) fn reset(context: &StageContext<'_>) -> Result<()> {
     context.nodes[..2].iter().try_for_each(|node| context.ensure_standalone(*node))
 }
 
-/// Prepares a run of the playbook against the two members, with the third node in the given group.
+/// Prepares a run of the playbook against the two members, with the third node in the given group. The inventory does
+/// not name the cluster.
 fn play<'a>(context: &StageContext<'a>, group: &str) -> Result<Play<'a>> {
     let inventory =
         qdevice::inventory(context.ctx, context.playbook, group, &context.nodes[..2], context.nodes[2])?;
+    let text = fs::read_to_string(&inventory)?;
+    let lines: Vec<&str> = text.lines().filter(|line| !line.starts_with("cluster_name=")).collect();
+    fs::write(&inventory, lines.join("\n") + "\n")?;
     Ok(context.play().inventory(inventory))
 }

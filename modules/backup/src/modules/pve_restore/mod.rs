@@ -27,11 +27,15 @@ pub static MODULE: Module =
     Module { spec: &spec::SPEC, run: |call| module_support::requirements::on_proxmox(call, run) };
 
 /// Runs the module with validated arguments.
-pub fn run(node: &Node, args: Args, check_mode: bool) -> Result<Outcome, Failure> {
+pub fn run(node: &Node, mut args: Args, check_mode: bool) -> Result<Outcome, Failure> {
     names::ensure_root(node)?;
-    let opened = Archive::open_encoded(&args.content, &args.password)
-        .and_then(|opened| opened.0.ensure_belongs_to(&args.cluster_name).map(|()| opened));
-    let (archive, password_warning) = opened.map_err(|error| error.context("nothing was changed"))?;
+    let refusal = |error: anyhow::Error| error.context("nothing was changed");
+    let (archive, password_warning) =
+        Archive::open_encoded(&args.content, &args.password).map_err(refusal)?;
+    if args.cluster_name.is_empty() {
+        args.cluster_name.clone_from(&archive.manifest.cluster);
+    }
+    archive.ensure_belongs_to(&args.cluster_name).map_err(refusal)?;
     let items = comma_list::split(&args.only);
     let result = if items.is_empty() {
         restore_cluster(node, &args, &archive, check_mode)

@@ -8,7 +8,7 @@ use host::SecretString;
 use module_support::audit::AuditPolicy;
 use module_support::limits;
 use module_support::shared_spec::{
-    ATTACHED, AUDIT, AUTHOR, CLUSTER_NAME, ELAPSED, MSG, NODE, OPERATION, REQUIRES_ROOT, STEPS, TIMEOUT_RANGE,
+    ATTACHED, AUDIT, AUTHOR, ELAPSED, MSG, NODE, OPERATION, REQUIRES_ROOT, STEPS, TIMEOUT_RANGE,
 };
 use serde::Deserialize;
 
@@ -17,7 +17,8 @@ use crate::modules::{CONTENT, FORKS};
 /// The validated module arguments.
 #[derive(Clone, Deserialize, Options)]
 pub struct Args {
-    #[option(like = CLUSTER_NAME)]
+    /// The name of the cluster that the archive must belong to. If it is empty, the name in the archive is used.
+    #[option(default = "")]
     pub cluster_name: String,
     #[option(like = CONTENT)]
     pub content: String,

@@ -43,10 +43,11 @@ pub fn run(node: &Node, args: Args, check_mode: bool) -> Result<Outcome, Failure
         let named = hosts.iter().zip(&nodes).find(|(host, _)| host.host == name);
         named.map_or_else(|| name.to_owned(), |(_, node)| node.name.clone())
     });
+    let views = args.seen.values().filter_map(|report| report.view.clone());
     let expected = Expected {
         cluster_name: args.cluster_name.clone(),
         nodes: Some(nodes.iter().map(|node| node.name.clone()).collect()),
-        views: Some(args.seen.values().filter_map(|report| report.view.clone()).collect::<Vec<View>>()),
+        views: Some(views.filter(|view| view.cluster == args.cluster_name).collect::<Vec<View>>()),
         skip: validate::checks()
             .iter()
             .map(|check| check.id.to_owned())
@@ -57,6 +58,12 @@ pub fn run(node: &Node, args: Args, check_mode: bool) -> Result<Outcome, Failure
         is_read_only: check_mode,
         ..Expected::default()
     };
+    // A node that was given no cluster name has validated whichever cluster it is in.
+    for observation in &mut observations {
+        if let Some(facts) = observation.facts.as_ref().filter(|facts| !is_member(facts, &expected)) {
+            observation.checks = vec![validate::not_a_member(facts, &expected)];
+        }
+    }
     compare_views(node, &mut observations, &expected, Duration::from_secs(args.timeout))?;
 
     let problems = causes::problems(&observations, &expected.ignore);
@@ -97,6 +104,10 @@ fn observation_of(host: &Host, node: &DesiredNode, report: Option<&HostReport>) 
     NodeObservation { node: node.name.clone(), facts, checks, connection_error: msg }
 }
 
+fn is_member(facts: &NodeFacts, expected: &Expected) -> bool {
+    facts.cluster.as_ref().is_some_and(|cluster| cluster.name == expected.cluster_name)
+}
+
 /// Compares the views of all members, and adds the results to this member's checks.
 fn compare_views(
     node: &Node,
@@ -104,12 +115,9 @@ fn compare_views(
     expected: &Expected,
     timeout: Duration,
 ) -> anyhow::Result<()> {
-    let is_member = |facts: &NodeFacts| {
-        facts.cluster.as_ref().is_some_and(|cluster| cluster.name == expected.cluster_name)
-    };
     let own_name = names::own_name(node)?;
     let is_own = |observation: &&mut NodeObservation| {
-        observation.facts.as_ref().is_some_and(|facts| facts.node == own_name && is_member(facts))
+        observation.facts.as_ref().is_some_and(|facts| facts.node == own_name && is_member(facts, expected))
     };
     let all_responded = observations.iter().all(|node| node.facts.is_some());
     let Some(own_observation) = observations.iter_mut().find(is_own) else { return Ok(()) };

@@ -63,8 +63,8 @@ pub fn run(node: &Node, mut args: Args, check_mode: bool) -> Result<Outcome, Fai
                 nodes.drain(..).partition(|name| conf_nodes.iter().any(|node| node.name == *name));
         }
     }
-    args.cluster_name = args.cluster_name.or_else(|| own_cluster_name(node));
-    if args.cluster_name.is_none() {
+    args.cluster_name = args.cluster_name.or_else(|| observe::own_cluster_name(node));
+    if args.cluster_name.is_none() && !args.report_only {
         return Err(Failure::new(
             "this node is not in a cluster: create one with pve_cluster_create, or join an existing one",
         ));
@@ -125,6 +125,10 @@ pub fn run(node: &Node, mut args: Args, check_mode: bool) -> Result<Outcome, Fai
     );
     let result = match (ok, is_unverified) {
         (true, _) => Ok(Outcome::unchanged(summary(&inspection)).with_fields(fields)),
+        // The node is in no cluster, and none was specified.
+        (false, _) if is_report_only && cluster.is_empty() => {
+            Ok(Outcome::unchanged(fatal.join("\n")).with_fields(fields))
+        }
         (false, _) if is_report_only => {
             let msg = if is_unverified { unverified_msg } else { failed_msg };
             Ok(Outcome::unchanged(msg).with_fields(fields))
@@ -146,14 +150,6 @@ fn validate_views(views: &Value) -> Result<(), Failure> {
             index + 1
         ))),
     }
-}
-
-/// Returns the name of this node's cluster. Falls back to corosync's copy of corosync.conf, which exists even if pmxcfs
-/// is not running.
-fn own_cluster_name(node: &Node) -> Option<String> {
-    let read_name =
-        |path: &str| Some(CorosyncConf::parse(&node.read(path).ok()??).ok()?.cluster_name()?.to_owned());
-    read_name(SHARED_CONF).or_else(|| read_name(LOCAL_CONF))
 }
 
 fn not_validated() -> Outcome {

@@ -20,7 +20,10 @@ pub static MODULE: Module =
     Module { spec: &spec::SPEC, run: |call| module_support::requirements::on_proxmox(call, run) };
 
 /// Runs the module with validated arguments.
-pub fn run(node: &Node, args: Args, check_mode: bool) -> Result<Outcome, Failure> {
+pub fn run(node: &Node, mut args: Args, check_mode: bool) -> Result<Outcome, Failure> {
+    if args.cluster_name.is_empty() {
+        args.cluster_name = observe::own_cluster_name(node).unwrap_or_default();
+    }
     let mut steps = Steps::start(node);
     let result = configure(node, check_mode, &args, &mut steps);
     steps.finish(node, result)

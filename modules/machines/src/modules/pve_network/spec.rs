@@ -5,7 +5,7 @@
 use ansible_module::{Kind, Opt, Options, Ret, SeeAlso, Spec};
 use module_support::audit::AuditPolicy;
 use module_support::limits;
-use module_support::shared_spec::{AUDIT, AUTHOR, CLUSTER_NAME, ELAPSED, MSG, REQUIRES_ROOT, STEPS};
+use module_support::shared_spec::{AUDIT, AUTHOR, ELAPSED, MSG, REQUIRES_ROOT, STEPS};
 use serde::Deserialize;
 
 use crate::network::DesiredInterface;
@@ -13,7 +13,8 @@ use crate::network::DesiredInterface;
 /// The validated arguments of the module.
 #[derive(Clone, Deserialize, Options)]
 pub struct Args {
-    #[option(like = CLUSTER_NAME)]
+    /// The name of the cluster, for the audit log. If it is empty, the node's own cluster is recorded, if there is one.
+    #[option(default = "")]
     pub cluster_name: String,
     /// The interfaces to configure. Interfaces and settings that you omit are left unchanged.
     #[option(options = INTERFACE, max_items = limits::INTERFACES)]

@@ -29,8 +29,12 @@ const PASSWORD_TTL_RANGE: std::ops::RangeInclusive<u64> = 60..=3600;
 const DEFAULT_PASSWORD_TTL: u64 = 900;
 
 /// Runs the module. The arguments have already been checked against the specification.
-pub fn run(node: &Node, args: Args, check_mode: bool) -> Result<Outcome, Failure> {
+pub fn run(node: &Node, mut args: Args, check_mode: bool) -> Result<Outcome, Failure> {
     validate_args(&args)?;
+    if args.cluster_name.is_empty() {
+        args.cluster_name = observe::own_cluster_name(node)
+            .ok_or_else(|| Failure::new("this node is not in a cluster: run this on a member"))?;
+    }
     let mut steps = Steps::start(node);
     // In a real run, an earlier task would have created the cluster.
     if check_mode

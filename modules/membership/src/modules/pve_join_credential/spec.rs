@@ -4,7 +4,7 @@
 
 use ansible_module::{Choices, Kind, Options, Relations, Ret, SeeAlso, Spec};
 use module_support::audit::AuditPolicy;
-use module_support::shared_spec::{AUDIT, AUTHOR, CLUSTER_NAME, ELAPSED, MSG, REQUIRES_ROOT, STEPS};
+use module_support::shared_spec::{AUDIT, AUTHOR, ELAPSED, MSG, REQUIRES_ROOT, STEPS};
 use serde::Deserialize;
 
 use crate::credential;
@@ -12,7 +12,8 @@ use crate::credential;
 /// The module's validated arguments.
 #[derive(Clone, Deserialize, Options)]
 pub struct Args {
-    #[option(like = CLUSTER_NAME)]
+    /// The name of the cluster that this node must be a member of. If it is empty, the node's own cluster is used.
+    #[option(default = "")]
     pub cluster_name: String,
     /// V(token) is an SSH key that can only request the admission of one node, once. sshd on every member enforces its
     /// expiry time and its forced command.
