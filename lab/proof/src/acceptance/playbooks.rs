@@ -13,7 +13,7 @@ use std::time::Instant;
 use anyhow::{Context, Result, ensure};
 
 use super::context::{QUICK_ARGS, ScenarioContext, ensure_eq};
-use super::play::Play;
+use super::play::{Play, Run};
 use super::{Scenario, ha};
 use crate::lab::Node;
 
@@ -103,6 +103,18 @@ impl<'a> StageContext<'a> {
     fn ensure_prints(&self, node: Node, command: &str, expected: &str) -> Result<()> {
         ensure_contains(&self.ctx.sh(node, command)?, expected)
             .with_context(|| format!("{command:?} on {node}"))
+    }
+
+    /// Verifies that the run's last task printed the playbook's summary, with this outcome and this text.
+    fn ensure_summary(&self, run: &Run, outcome: &str, expected: &str) -> Result<()> {
+        let last_task = run.output.rsplit("\nTASK [").next().unwrap_or_default();
+        ensure_contains(last_task, &format!("\nSummary of sddc.pve.{}: {outcome}", self.playbook))?;
+        ensure_contains(last_task, expected)
+    }
+
+    /// Verifies that the run ended with a summary that reports changes and contains `expected`.
+    fn ensure_summary_of_changes(&self, run: &Run, expected: &str) -> Result<()> {
+        self.ensure_summary(run, "changes were made.", expected)
     }
 
     /// Creates container 101 on shared storage and starts it on the node.

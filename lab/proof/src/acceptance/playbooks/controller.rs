@@ -25,7 +25,8 @@ pub(super) fn scenario(context: &StageContext<'_>) -> Result<()> {
 
 /// Verifies that the exported module runs on a standalone node as Ansible would start it, without the collection.
 pub(super) fn library(context: &StageContext<'_>) -> Result<()> {
-    play(context)?.args(["-e", "pve_modules=pve_cluster_info"]).succeed()?;
+    let run = play(context)?.args(["-e", "pve_modules=pve_cluster_info"]).succeed()?;
+    context.ensure_summary_of_changes(&run, "pve_cluster_info")?;
     let node = context.nodes[2];
     let module = context.home().join("library/pve_cluster_info");
     lab_nodes::engine::client(["cp"]).arg(module).arg(format!("{}:/root/", node.container())).read()?;

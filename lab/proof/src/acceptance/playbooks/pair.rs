@@ -13,14 +13,17 @@ use crate::lab::LINKS;
 
 /// The name of the cluster. Only `deploy` is given it, so the other playbooks must take it from the nodes.
 const CLUSTER: &str = "pair";
+/// The outcome in the summary of a preview that found something to change.
+const PREDICTED: &str = "nothing was changed, but a real run would make changes.";
 
 /// Verifies that the playbook forms the cluster and then applies the one optional part that the inventory requests.
 pub(super) fn deploy(context: &StageContext<'_>) -> Result<()> {
     let network = LINKS[0].subnet();
-    play(context, "others")?
+    let run = play(context, "others")?
         .args(QUICK_ARGS)
         .args(["-e", &format!("cluster_name={CLUSTER}"), "-e", &format!("pve_migration_network={network}")])
         .succeed()?;
+    context.ensure_summary_of_changes(&run, "sddc.pve.site, sddc.pve.datacenter")?;
     context.ctx.await_healthy(&context.nodes[..2])?;
     context.ensure_prints(context.nodes[1], "cat /etc/pve/datacenter.cfg", &format!("network={network}"))
 }
@@ -29,7 +32,9 @@ pub(super) fn deploy(context: &StageContext<'_>) -> Result<()> {
 pub(super) fn ceph(context: &StageContext<'_>) -> Result<()> {
     let before = context.ctx.baseline(&context.nodes[..2])?;
     let ignore = "pve_ignore_checks=ceph-memory:pve2,node-off:pve2,bridge-up";
-    let plan = play(context, "others")?.args(["--check", "-e", ignore]).succeed()?.output;
+    let run = play(context, "others")?.args(["--check", "-e", ignore]).succeed()?;
+    context.ensure_summary(&run, PREDICTED, "pve_ceph_osds")?;
+    let plan = run.output;
     ensure_contains(&plan, "pve1: add the Ceph packages, a monitor, a manager")?;
     ensure_contains(&plan, "pve2: add the Ceph packages")?;
     context.ctx.ensure_unchanged(&before)
@@ -40,7 +45,8 @@ pub(super) fn update(context: &StageContext<'_>) -> Result<()> {
     let node = context.nodes[1];
     update::publish(context.ctx, &context.nodes[..2], "1")?;
     update::publish(context.ctx, &[node], "2")?;
-    play(context, "others")?.args(QUICK_ARGS).args(["-e", "pve_update_reboot=never"]).succeed()?;
+    let run = play(context, "others")?.args(QUICK_ARGS).args(["-e", "pve_update_reboot=never"]).succeed()?;
+    context.ensure_summary_of_changes(&run, "updated in this order: ")?;
     context.ensure_prints(node, "dpkg-query --show lab-sample", "lab-sample\t2")
 }
 
@@ -50,8 +56,9 @@ pub(super) fn monitoring(context: &StageContext<'_>) -> Result<()> {
     let before = context.ctx.baseline(&context.nodes[..2])?;
     let prometheus = context.nodes[2].address(LINKS[0]);
     let variables = json!({"pve_monitoring_from": [prometheus]}).to_string();
-    let plan = play(context, "others")?.args(["--check", "--diff", "-e", &variables]).succeed()?.output;
-    ensure_contains(&plan, &format!("+IPAddressAllow=localhost {prometheus}"))?;
+    let run = play(context, "others")?.args(["--check", "--diff", "-e", &variables]).succeed()?;
+    context.ensure_summary(&run, PREDICTED, "the metrics export would be set up")?;
+    ensure_contains(&run.output, &format!("+IPAddressAllow=localhost {prometheus}"))?;
     context.ctx.ensure_unchanged(&before)
 }
 
@@ -68,13 +75,15 @@ pub(super) fn provision(context: &StageContext<'_>) -> Result<()> {
         "pve_known_hosts": context.home().join("known_hosts"),
     });
     let run = play(context, "provisioner")?.args(["-e", &variables.to_string()]).succeed()?;
+    context.ensure_summary_of_changes(&run, "the answer service")?;
     ensure_contains(&run.output, "proxmox-auto-install-assistant prepare-iso")?;
     let status_command = format!("curl --silent --fail http://{}:8080/api/status", host.address(LINKS[0]));
     context.ensure_prints(context.nodes[0], &status_command, r#"{"nodes":[]}"#)
 }
 
 pub(super) fn cluster_admin(context: &StageContext<'_>) -> Result<()> {
-    play(context, "others")?.succeed()?;
+    let run = play(context, "others")?.succeed()?;
+    context.ensure_summary_of_changes(&run, "the user clusteradmin exists")?;
     context.ensure_prints(
         context.nodes[1],
         "sudo --list --other-user clusteradmin",
@@ -84,7 +93,8 @@ pub(super) fn cluster_admin(context: &StageContext<'_>) -> Result<()> {
 
 pub(super) fn shutdown(context: &StageContext<'_>) -> Result<()> {
     context.start_container(context.nodes[0])?;
-    play(context, "others")?.succeed()?;
+    let run = play(context, "others")?.succeed()?;
+    context.ensure_summary_of_changes(&run, "are powering off")?;
     disaster_recovery::await_off(&context.nodes[..2])
 }
 
@@ -92,7 +102,8 @@ pub(super) fn shutdown(context: &StageContext<'_>) -> Result<()> {
 pub(super) fn start(context: &StageContext<'_>) -> Result<()> {
     let members = &context.nodes[..2];
     members.iter().try_for_each(|node| context.ctx.lab.start(*node))?;
-    play(context, "others")?.succeed()?;
+    // The nodes may already have started the guest by themselves.
+    context.ensure_summary(&play(context, "others")?.succeed()?, "", "members, all online")?;
     let status = |node| context.ctx.sh(node, "pct status 101 2>&1; true");
     ensure_contains(&(status(members[0])? + &status(members[1])?), "status: running")
 }
@@ -104,12 +115,15 @@ pub(super) fn network(context: &StageContext<'_>) -> Result<()> {
         context.ctx.sh(*node, "sh /usr/lib/pve-lab/own-network; mkdir -p /run/network; ifup -a")?;
     }
     let bridge = json!({"name": "vmbr2", "ports": [], "address": "192.0.2.{{ inventory_hostname[3:] }}/24"});
-    play(context, "others")?.args(["-e", &json!({"pve_networks": [bridge]}).to_string()]).succeed()?;
+    let run =
+        play(context, "others")?.args(["-e", &json!({"pve_networks": [bridge]}).to_string()]).succeed()?;
+    context.ensure_summary_of_changes(&run, "configured vmbr2")?;
     context.ensure_prints(members[1], "ip -brief address show vmbr2", "192.0.2.2/24")
 }
 
 pub(super) fn qdevice(context: &StageContext<'_>) -> Result<()> {
-    play(context, "qnetd")?.succeed()?;
+    let run = play(context, "qnetd")?.succeed()?;
+    context.ensure_summary_of_changes(&run, "members, all online")?;
     qdevice::await_voting(context.ctx, &context.nodes[..2])
 }
 
@@ -119,6 +133,7 @@ pub(super) fn upgrade(context: &StageContext<'_>) -> Result<()> {
     for node in &context.nodes[..2] {
         ensure_contains(&run.output, &format!("{node}: already runs Proxmox VE 9"))?;
     }
+    context.ensure_summary(&run, "nothing was changed.", "members, all online")?;
     ensure_eq("changes", &Vec::new(), &run.changed)
 }
 
@@ -126,13 +141,15 @@ pub(super) fn upgrade(context: &StageContext<'_>) -> Result<()> {
 pub(super) fn ha(context: &StageContext<'_>) -> Result<()> {
     let members = &context.nodes[..2];
     members.iter().try_for_each(|node| context.ctx.sh(*node, ha::INSTALL_SENDMAIL_STUB).map(drop))?;
-    play(context, "qnetd")?.args(["-e", r#"{"pve_ha_resources": ["ct:101"]}"#]).succeed()?;
+    let run = play(context, "qnetd")?.args(["-e", r#"{"pve_ha_resources": ["ct:101"]}"#]).succeed()?;
+    context.ensure_summary_of_changes(&run, "ct:101")?;
     context.ensure_prints(members[1], "ha-manager status", "service ct:101")
 }
 
 pub(super) fn reset(context: &StageContext<'_>) -> Result<()> {
     let variables = json!({"pve_reset_confirm": CLUSTER, "pve_reset_guests": [101], "pve_ha_disarm": true});
-    play(context, "qnetd")?.args(["-e", &variables.to_string()]).succeed()?;
+    let run = play(context, "qnetd")?.args(["-e", &variables.to_string()]).succeed()?;
+    context.ensure_summary_of_changes(&run, "left cluster")?;
     context.nodes[..2].iter().try_for_each(|node| context.ensure_standalone(*node))
 }
 

@@ -33,7 +33,9 @@ pub(super) fn report(context: &StageContext<'_>) -> Result<()> {
 }
 
 pub(super) fn token(context: &StageContext<'_>) -> Result<()> {
-    let id = admin_playbooks::issued_token_id(&context.play().args(["-e", "pve_token=issue"]).succeed()?)?;
+    let run = context.play().args(["-e", "pve_token=issue"]).succeed()?;
+    let id = admin_playbooks::issued_token_id(&run)?;
+    context.ensure_summary_of_changes(&run, &format!("issued token {id}"))?;
     context.ensure_prints(
         context.nodes[1],
         "cat /etc/pve/priv/authorized_keys",
@@ -54,7 +56,8 @@ pub(super) fn audit(context: &StageContext<'_>) -> Result<()> {
 /// Verifies that the API can be called with the token secret and the CA certificate that were saved on the controller.
 pub(super) fn access(context: &StageContext<'_>) -> Result<()> {
     let home = context.home();
-    context.play().env("HOME", &home.display().to_string()).succeed()?;
+    let run = context.play().env("HOME", &home.display().to_string()).succeed()?;
+    context.ensure_summary_of_changes(&run, "the secrets are in")?;
     let config_dir = home.join(".config/sddc-pve").join(CLUSTER);
     let secret =
         fs::read_to_string(config_dir.join("ansible.token")).context("no token secret was written")?;
@@ -68,14 +71,16 @@ pub(super) fn access(context: &StageContext<'_>) -> Result<()> {
 
 pub(super) fn datacenter(context: &StageContext<'_>) -> Result<()> {
     let network = LINKS[1].subnet();
-    context.play().args(["-e", &format!("pve_migration_network={network}")]).succeed()?;
+    let run = context.play().args(["-e", &format!("pve_migration_network={network}")]).succeed()?;
+    context.ensure_summary_of_changes(&run, "Changes: done: ")?;
     context.ensure_prints(context.nodes[1], "cat /etc/pve/datacenter.cfg", &format!("network={network}"))
 }
 
 pub(super) fn trust(context: &StageContext<'_>) -> Result<()> {
     let certificate = "/etc/pve/nodes/pve2/pve-ssl.pem";
     context.ctx.sh(context.nodes[1], &format!("rm {certificate}"))?;
-    context.play().succeed()?;
+    let run = context.play().succeed()?;
+    context.ensure_summary_of_changes(&run, "repaired: ")?;
     context.ensure_prints(
         context.nodes[1],
         &format!("openssl verify -CAfile /etc/pve/pve-root-ca.pem {certificate}"),
@@ -85,7 +90,8 @@ pub(super) fn trust(context: &StageContext<'_>) -> Result<()> {
 
 pub(super) fn recover(context: &StageContext<'_>) -> Result<()> {
     context.ctx.sh(context.nodes[1], "systemctl stop pveproxy")?;
-    context.play().args(["-e", "pve_recover=apply"]).succeed()?;
+    let run = context.play().args(["-e", "pve_recover=apply"]).succeed()?;
+    context.ensure_summary_of_changes(&run, "Changes: ")?;
     context.ctx.sh(context.nodes[1], "systemctl is-active pveproxy").map(drop)
 }
 
@@ -94,7 +100,8 @@ pub(super) fn links(context: &StageContext<'_>) -> Result<()> {
         "pve_link0={},priority=9",
         LINKS[0].subnet().replace(".0/24", ".1{{ inventory_hostname[3:] }}")
     );
-    context.play().args(["-e", &link_with_priority]).succeed()?;
+    let run = context.play().args(["-e", &link_with_priority]).succeed()?;
+    context.ensure_summary_of_changes(&run, "members, all online")?;
     context.ensure_prints(context.nodes[2], "corosync-cmapctl totem.interface.0.knet_link_priority", "= 9")
 }
 
@@ -102,7 +109,8 @@ pub(super) fn links(context: &StageContext<'_>) -> Result<()> {
 pub(super) fn rejoin(context: &StageContext<'_>) -> Result<()> {
     let (ctx, node) = (context.ctx, context.nodes[2]);
     let version = ctx.config_version(node)?;
-    context.play().args(QUICK_ARGS).args(["-e", &format!("pve_rejoin={node}")]).succeed()?;
+    let run = context.play().args(QUICK_ARGS).args(["-e", &format!("pve_rejoin={node}")]).succeed()?;
+    context.ensure_summary_of_changes(&run, "pve3 was removed from cluster")?;
     ctx.await_healthy(&context.nodes)?;
     ensure_eq("config_version", &(version + 2), &ctx.config_version(node)?)
 }
@@ -113,26 +121,30 @@ pub(super) fn maintenance(context: &StageContext<'_>) -> Result<()> {
     context.start_container(third)?;
     // The second ID belongs to another playbook, and the module would refuse it.
     let ignore = format!("pve_ignore_checks=tasks-running:{third},bridge-up");
-    context.play().args(["-e", &format!("pve_maintenance={third}"), "-e", &ignore]).succeed()?;
+    let run = context.play().args(["-e", &format!("pve_maintenance={third}"), "-e", &ignore]).succeed()?;
+    context.ensure_summary_of_changes(&run, "pve3 is out of service")?;
     let status = |node| context.ctx.sh(node, "pct status 101 2>&1; true");
     ensure_contains(&(status(first)? + &status(second)?), "status: running")
 }
 
 pub(super) fn backup(context: &StageContext<'_>) -> Result<()> {
-    ensure_contains(
-        &fs::read_to_string(disaster_recovery::back_up(context.ctx, context.play())?)?,
-        "BEGIN AGE ENCRYPTED FILE",
-    )
+    let directory = serde_json::json!({"pve_archive_dir": context.ctx.dir()}).to_string();
+    let run =
+        context.play().args(["-e", disaster_recovery::ARCHIVE_PASSWORD_ARG, "-e", &directory]).succeed()?;
+    context.ensure_summary_of_changes(&run, ".tar.gz.age")?;
+    let archive = fs::read_to_string(disaster_recovery::latest_archive(context.ctx)?)?;
+    ensure_contains(&archive, "BEGIN AGE ENCRYPTED FILE")
 }
 
 /// Restores a single file into the running cluster.
 pub(super) fn restore(context: &StageContext<'_>) -> Result<()> {
     context.ctx.sh(context.nodes[0], "rm /etc/pve/datacenter.cfg")?;
     let variables = serde_json::json!({"pve_archive": disaster_recovery::latest_archive(context.ctx)?, "pve_restore_only": "datacenter.cfg"});
-    context
+    let run = context
         .play()
         .args(["-e", disaster_recovery::ARCHIVE_PASSWORD_ARG, "-e", &variables.to_string()])
         .succeed()?;
+    context.ensure_summary_of_changes(&run, "datacenter.cfg: restored from the archive")?;
     context.ensure_prints(
         context.nodes[1],
         "cat /etc/pve/datacenter.cfg",
@@ -146,7 +158,8 @@ pub(super) fn reinstate(context: &StageContext<'_>) -> Result<()> {
     let old_key =
         "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIPnwWTvpRCDIDyFcOq9XbuaFbX3Pt4PTWdDVYKbBk7uQ root@pve3";
     context.ctx.sh(context.nodes[0], &format!("echo {old_key} >>{keys}"))?;
-    context.play().args(QUICK_ARGS).args(["-e", "pve_reinstate=pve3"]).succeed()?;
+    let run = context.play().args(QUICK_ARGS).args(["-e", "pve_reinstate=pve3"]).succeed()?;
+    context.ensure_summary_of_changes(&run, "Changes: ")?;
     ensure_eq(
         "keys of pve3",
         &"1\n",
@@ -156,7 +169,8 @@ pub(super) fn reinstate(context: &StageContext<'_>) -> Result<()> {
 
 pub(super) fn remove(context: &StageContext<'_>) -> Result<()> {
     let third = context.nodes[2];
-    context.play().args(["-e", &format!("pve_remove={third}")]).succeed()?;
+    let run = context.play().args(["-e", &format!("pve_remove={third}")]).succeed()?;
+    context.ensure_summary_of_changes(&run, "Remove pve3 from the inventory")?;
     context.ctx.await_healthy(&context.nodes[..2])?;
     context.ensure_standalone(third)
 }
