@@ -14,3 +14,13 @@
   vars_files: vars/group.yml
   roles:
     - role: sddc.pve.access
+  tasks:
+    - name: Summarise the run
+      sddc.pve.pve_site:
+        step: show_summary
+        summary:
+          modules: [sddc.pve.pve_access]
+          results_from: [__pve_access_*]
+          results_are: files on the controller
+          state: "{{ 'the secrets are in ' ~ __pve_access_path if __pve_access.names | default([]) and not ansible_check_mode else '' }}"
+      run_once: true

@@ -11,3 +11,12 @@
   vars_files: vars/group.yml
   roles:
     - role: sddc.pve.backup
+  tasks:
+    - name: Summarise the run
+      sddc.pve.pve_site:
+        step: show_summary
+        summary:
+          changes: ["{{ __pve_backup.msg if ansible_check_mode else 'wrote ' ~ __pve_backup_file }}"]
+          state: "{{ '' if ansible_check_mode else 'the archive contains ' ~ __pve_archive_opened.msg }}"
+          next: Keep a copy of the archive and its password outside the cluster.
+      run_once: true

@@ -12,3 +12,12 @@
   vars_files: vars/group.yml
   roles:
     - role: sddc.pve.ceph
+  tasks:
+    - name: Summarise the run
+      sddc.pve.pve_site:
+        step: show_summary
+        summary:
+          modules: [sddc.pve.pve_ceph_plan_info, sddc.pve.pve_ceph, sddc.pve.pve_ceph_leave, sddc.pve.pve_ceph_keys]
+          next_after_check: >-
+            {{ 'List the disks in pve_ceph_osds, then run sddc.pve.ceph.' if __pve_ceph_plan.is_without_disks | default(false) else '' }}
+      run_once: true

@@ -14,3 +14,16 @@
   vars_files: vars/group.yml
   roles:
     - role: sddc.pve.cluster_admin
+  tasks:
+    - name: Summarise the run
+      sddc.pve.pve_site:
+        step: show_summary
+        summary:
+          results_from: [__pve_admin_*, __pve_packages_*]
+          state: >-
+            {{ '' if ansible_check_mode else
+            'the user ' ~ pve_admin_user ~ (' exists on every node' if pve_admin_state == 'present' else ' exists on no node') }}
+          next: >-
+            {{ 'To join nodes as this user, run sddc.pve.site -e pve_join_method=ssh -e pve_join_ssh_user=' ~ pve_admin_user
+            if pve_admin_state == 'present' else '' }}
+      run_once: true

@@ -12,3 +12,10 @@
   vars_files: vars/group.yml
   roles:
     - role: sddc.pve.datacenter
+  tasks:
+    - name: Summarise the run
+      sddc.pve.pve_site:
+        step: show_summary
+        summary:
+          modules: [sddc.pve.pve_datacenter, sddc.pve.pve_api_address]
+      run_once: true

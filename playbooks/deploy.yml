@@ -56,7 +56,15 @@
         cluster-wide settings: {{ 'as specified in the inventory' if __pve_datacenter_wanted else
         'not requested (pve_migration_network, pve_notification_mail, pve_backup_storage, pve_api_address)' }}
   tasks:
-    - name: Show the summary
+    - name: Show the parts of the deployment
       ansible.builtin.debug:
         msg: "{{ __pve_parts }}"
+      run_once: true
+
+    - name: Summarise the run
+      sddc.pve.pve_site:
+        step: show_summary
+        summary:
+          imports: [provision, site, ceph, ha, monitoring, datacenter, access, check]
+          results_from: [__pve_script_recorded]
       run_once: true

@@ -12,3 +12,10 @@
   vars_files: vars/group.yml
   roles:
     - role: sddc.pve.ha
+  tasks:
+    - name: Summarise the run
+      sddc.pve.pve_site:
+        step: show_summary
+        summary:
+          modules: [sddc.pve.pve_ha]
+      run_once: true

@@ -62,6 +62,7 @@
     - name: Show the next step
       ansible.builtin.debug:
         msg: >-
-          {{ __pve_file }} {{ 'was written' if __pve_written is changed else 'already exists and was not changed' }}:
+          {{ __pve_file }} {{ ('would be written' if ansible_check_mode else 'was written') if __pve_written is changed
+          else 'already exists and was not changed' }}:
           {{ 'add your nodes to it' if pve_from is not defined else 'review it' if __pve_written is changed
           else 'rename it and rerun this playbook' }}, then run ansible-playbook -i hosts.ini sddc.pve.site --check --diff

@@ -36,6 +36,7 @@
         path: "{{ __pve_directory }}"
         state: directory
         mode: u+rwx
+      register: __pve_created
 
     - name: Create a temporary directory
       ansible.builtin.tempfile:
@@ -78,9 +79,23 @@
             dest: "{{ __pve_directory }}/{{ item }}"
             mode: "0755"
           loop: "{{ __pve_modules }}"
+          register: __pve_assembled
       always:
         - name: Remove the temporary directory
           ansible.builtin.file:
             path: "{{ __pve_parts.path }}"
             state: absent
           changed_when: false
+
+    - name: Summarise the run
+      sddc.pve.pve_site:
+        step: show_summary
+        summary:
+          changes:
+            - "{{ 'the directory ' ~ __pve_directory if __pve_created is changed else '' }}"
+            - "{{ ('would write ' if ansible_check_mode else 'wrote ') ~ __pve_written | join(', ') if __pve_written else '' }}"
+          state: "{{ '' if ansible_check_mode else __pve_directory ~ ' contains ' ~ __pve_modules | join(', ') }}"
+      vars:
+        # Check mode does not compare the files.
+        __pve_written: "{{ __pve_modules if ansible_check_mode else __pve_assembled.results | select('changed') | map(attribute='item') | list }}"
+      run_once: true

@@ -15,3 +15,13 @@
   vars_files: vars/group.yml
   roles:
     - role: sddc.pve.maintenance
+  tasks:
+    - name: Summarise the run
+      sddc.pve.pve_site:
+        step: show_summary
+        summary:
+          modules: [sddc.pve.pve_maintenance]
+          next: >-
+            {{ 'To return the node to service, run sddc.pve.maintenance -e pve_maintenance=' ~ pve_maintenance ~ ' -e pve_maintenance_state=absent'
+            if pve_maintenance_state == 'present' else '' }}
+      run_once: true

@@ -56,3 +56,22 @@
       ansible.builtin.include_role:
         name: sddc.pve.monitoring
         tasks_from: server
+
+- name: Summarise the monitoring setup
+  hosts: "{{ [__pve_group] + groups.monitoring | default([]) }}"
+  strategy: ansible.builtin.linear
+  gather_facts: false
+  vars_files: vars/group.yml
+  tasks:
+    - name: Summarise the run
+      sddc.pve.pve_site:
+        step: show_summary
+        summary:
+          modules: [sddc.pve.pve_metrics]
+          results_from: [__pve_monitoring_*, __pve_packages_*, __pve_restriction_written, __pve_directory_removal, __pve_rules, __pve_written]
+          state: >-
+            {{ 'Prometheus on ' ~ __pve_verified | join(', ') ~ ' has metrics from every node, and a test alert was delivered' if __pve_verified
+            else 'check mode does not compare the Prometheus configuration' if ansible_check_mode and groups.monitoring | default([]) else '' }}
+      vars:
+        __pve_verified: "{{ ansible_play_hosts | sddc.pve.collect(hostvars, '__pve_sent.status') | list }}"
+      run_once: true

@@ -26,3 +26,19 @@
         # A bare-metal host does not respond yet, and site.yml reports missing nodes itself.
         __pve_may_be_offline: "{{ __pve_installer_wanted or __pve_is_deploying | default(false) }}"
       when: pve_provision_state | default('present') == 'present'
+
+    - name: Summarise the run
+      sddc.pve.pve_site:
+        step: show_summary
+        summary:
+          modules: [sddc.pve.pve_network]
+          results_from: [__pve_provision_*, __pve_started, __pve_script_recorded]
+          changes:
+            - "{{ 'the answer service' if __pve_provision.changed | default(false) else '' }}"
+            - "{{ 'installation of Proxmox VE on ' ~ __pve_new_nodes | join(', ') if __pve_new_nodes else '' }}"
+          next: "{{ 'To form the cluster, run sddc.pve.site.' if __pve_new_nodes and not __pve_is_deploying | default(false) else '' }}"
+      vars:
+        __pve_new_nodes: >-
+          {{ __pve_provision.armed | default([]) + __pve_provision.running | default([])
+          + ansible_play_hosts | sddc.pve.collect(hostvars, '__pve_debian.is_installed') | dict2items | rejectattr('value') | map(attribute='key') }}
+      run_once: true

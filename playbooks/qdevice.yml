@@ -13,3 +13,10 @@
   vars_files: vars/group.yml
   roles:
     - role: sddc.pve.qdevice
+  tasks:
+    - name: Summarise the run
+      sddc.pve.pve_site:
+        step: show_summary
+        summary:
+          modules: [sddc.pve.pve_qdevice]
+      run_once: true

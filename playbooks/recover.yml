@@ -16,3 +16,11 @@
   vars_files: vars/group.yml
   roles:
     - role: sddc.pve.recover
+  tasks:
+    - name: Summarise the run
+      sddc.pve.pve_site:
+        step: show_summary
+        summary:
+          modules: [sddc.pve.pve_cluster_recover, sddc.pve.pve_cluster_quorum, sddc.pve.pve_cluster_member, sddc.pve.pve_cluster_trust]
+      run_once: true
+      when: pve_recover | default('') == 'apply'

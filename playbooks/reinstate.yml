@@ -37,3 +37,12 @@
         name: sddc.pve.reinstate
         tasks_from: workload
       when: not ansible_check_mode
+
+    - name: Summarise the run
+      sddc.pve.pve_site:
+        step: show_summary
+        summary:
+          imports: [site]
+          modules: [sddc.pve.pve_cluster_join, sddc.pve.pve_ceph, sddc.pve.pve_start]
+          changes: ["{{ __pve_reinstate_plan.msg if ansible_check_mode and __pve_reinstate_plan.joins else '' }}"]
+      run_once: true

@@ -20,3 +20,17 @@
 
 - name: Join the nodes again
   ansible.builtin.import_playbook: site.yml
+
+- name: Summarise the rejoin
+  hosts: "{{ __pve_group }}"
+  strategy: ansible.builtin.linear
+  gather_facts: false
+  vars_files: vars/group.yml
+  tasks:
+    - name: Summarise the run
+      sddc.pve.pve_site:
+        step: show_summary
+        summary:
+          imports: [site]
+          modules: [sddc.pve.pve_cluster_member, sddc.pve.pve_cluster_join]
+      run_once: true

@@ -15,3 +15,13 @@
     pve_leave_nodes: "{{ pve_remove | default([]) | split(',') if pve_remove | default([]) is string else pve_remove | default([]) }}"
   roles:
     - role: sddc.pve.leave
+  tasks:
+    - name: Summarise the run
+      sddc.pve.pve_site:
+        step: show_summary
+        summary:
+          modules: [sddc.pve.pve_cluster_member]
+          next: "{{ 'Remove ' ~ __pve_still_listed | join(', ') ~ ' from the inventory.' if __pve_still_listed else '' }}"
+      vars:
+        __pve_still_listed: "{{ __pve_leave_plan.turns | map(attribute='name') | select('in', __pve_inventory.host_of) | list }}"
+      run_once: true

@@ -12,3 +12,11 @@
   vars_files: vars/group.yml
   roles:
     - role: sddc.pve.reset
+  tasks:
+    - name: Summarise the run
+      sddc.pve.pve_site:
+        step: show_summary
+        summary:
+          modules: [sddc.pve.pve_cluster_reset, sddc.pve.pve_cluster_member]
+          next: "{{ 'To form a new cluster, run sddc.pve.site.' if __pve_reset_plan is defined else '' }}"
+      run_once: true

@@ -25,8 +25,13 @@
   gather_facts: false
   vars_files: vars/group.yml
   tasks:
-    - name: Show the next step
-      ansible.builtin.debug:
-        msg: No guests or scheduled jobs are running. Once the guest disks are restored, run sddc.pve.start to start them
+    - name: Summarise the run
+      sddc.pve.pve_site:
+        step: show_summary
+        summary:
+          imports: [site]
+          modules: [sddc.pve.pve_restore]
+          next: >-
+            {{ 'No guests or scheduled jobs are running. Once the guest disks are restored, run sddc.pve.start to start them.'
+            if __pve_restored.members is defined else '' }}
       run_once: true
-      when: __pve_restored.members is defined and not ansible_check_mode

@@ -28,5 +28,6 @@
     - name: Show the next step
       ansible.builtin.debug:
         msg: >-
-          {{ __pve_scenario_directory }} {{ 'was written: run molecule test -s ' ~ __pve_name if __pve_written is changed
+          {{ __pve_scenario_directory }} {{ 'would be written' if __pve_written is changed and ansible_check_mode
+          else 'was written: run molecule test -s ' ~ __pve_name if __pve_written is changed
           else 'already contains a scenario and was not changed: choose another name with -e pve_scenario=NAME' }}

@@ -11,3 +11,11 @@
   vars_files: vars/group.yml
   roles:
     - role: sddc.pve.shutdown
+  tasks:
+    - name: Summarise the run
+      sddc.pve.pve_site:
+        step: show_summary
+        summary:
+          modules: [sddc.pve.pve_shutdown]
+          next: "{{ 'After you have powered the nodes on again, run sddc.pve.start.' if __pve_shutdown.changed | default(false) else '' }}"
+      run_once: true

@@ -11,3 +11,10 @@
   vars_files: vars/group.yml
   roles:
     - role: sddc.pve.start
+  tasks:
+    - name: Summarise the run
+      sddc.pve.pve_site:
+        step: show_summary
+        summary:
+          modules: [sddc.pve.pve_start]
+      run_once: true

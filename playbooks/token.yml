@@ -70,3 +70,13 @@
           - "{{ __pve_token.msg }}"
           - "{{ __pve_token.join_string }}"
       when: __pve_token.join_string is defined
+
+    - name: Summarise the run
+      sddc.pve.pve_site:
+        step: show_summary
+        summary:
+          modules: [sddc.pve.pve_join_credential]
+          # The task that issues a token hides its result.
+          changes: ["{{ __pve_token.msg | default('') }}"]
+      run_once: true
+      when: __pve_action != 'list'

@@ -26,3 +26,10 @@
         tasks_from: trust
       # Members do not trust a node outside the cluster. Use site.yml to join such a node.
       when: __pve_info.info.cluster is not none
+
+    - name: Summarise the run
+      sddc.pve.pve_site:
+        step: show_summary
+        summary:
+          modules: [sddc.pve.pve_cluster_trust]
+      run_once: true

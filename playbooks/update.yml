@@ -13,3 +13,18 @@
   vars_files: vars/group.yml
   roles:
     - role: sddc.pve.update
+  tasks:
+    - name: Summarise the run
+      sddc.pve.pve_site:
+        step: show_summary
+        summary:
+          changes: ["{{ 'nodes updated in this order: ' ~ __pve_update_plan.order | join(', ') if __pve_update_plan.order else '' }}"]
+          next: >-
+            {{ 'To reboot ' ~ __pve_to_reboot | join(', ') ~ ', run sddc.pve.update without pve_update_reboot=never.' if __pve_to_reboot else '' }}
+      vars:
+        __pve_not_rebooted: >-
+          {{ __pve_inventory.host_of | sddc.pve.collect(hostvars, '__pve_updates', only=['reboot', 'reboot_after']) | dict2items
+          | rejectattr('key', 'in', __pve_update_plan.may_reboot) }}
+        __pve_to_reboot: >-
+          {{ (__pve_not_rebooted | selectattr('value.reboot') + __pve_not_rebooted | selectattr('value.reboot_after')) | map(attribute='key') | unique }}
+      run_once: true

@@ -14,3 +14,13 @@
   vars_files: vars/group.yml
   roles:
     - role: sddc.pve.upgrade
+  tasks:
+    - name: Summarise the run
+      sddc.pve.pve_site:
+        step: show_summary
+        summary:
+          changes:
+            - "{{ 'Ceph upgraded to release ' ~ (__pve_upgrade_plan.ceph | last).to if __pve_upgrade_plan.ceph else '' }}"
+            - "{{ 'nodes upgraded in this order: ' ~ __pve_upgrade_plan.order | join(', ') if __pve_upgrade_plan.order else '' }}"
+          next: "{{ 'Run sddc.pve.upgrade for the remaining nodes.' if __pve_upgrade_plan.order and not __pve_upgrade_plan.is_last else '' }}"
+      run_once: true

@@ -16,6 +16,9 @@ __pve_groups: >-
   {{ node_groups }}
 __pve_group: "{{ __pve_groups | first | default('proxmox_nodes') }}"
 
+# Makes the action plugin record what each module reports, for the summary at the end of the playbook.
+__pve_records_results: true
+
 # For provision.yml: whether to manage the installation service. deploy.yml starts it only if pve_reinstall lists hosts.
 __pve_installer_wanted: >-
   {{ pve_reinstall | default('', true) | length > 0 or not __pve_is_deploying | default(false) and

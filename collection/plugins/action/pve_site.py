@@ -16,7 +16,7 @@ from typing import Any
 from ansible import context
 from ansible.errors import AnsibleConnectionFailure, AnsibleError
 from ansible.module_utils.common.arg_spec import ArgumentSpecValidator
-from ansible_collections.sddc.pve.plugins.plugin_utils import _ignore, _inventory
+from ansible_collections.sddc.pve.plugins.plugin_utils import _ignore, _inventory, _summary
 from ansible_collections.sddc.pve.plugins.plugin_utils._binary import BinaryAction, display
 from ansible_collections.sddc.pve.plugins.plugin_utils._screen import deduplicate_diffs
 
@@ -93,6 +93,8 @@ class ActionModule(BinaryAction):
         args = self._task.args
         if args.get("step") == "check_inventory":
             return self._check_inventory(args.get("node_groups"), task_vars)
+        if args.get("step") == "show_summary":
+            return _summary.summarise(args.get("summary") or {}, self._task, task_vars)
         args.update(RUN, host=task_vars["inventory_hostname"])
         if roles := args.get("roles"):
             args["variables"] = self._variables(roles, task_vars)

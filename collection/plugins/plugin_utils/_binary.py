@@ -25,6 +25,7 @@ from ansible.plugins.action import ActionBase
 from ansible.utils.display import Display
 from ansible_collections.sddc.pve.plugins.plugin_utils._screen import drop_large_fields, show, warn
 from ansible_collections.sddc.pve.plugins.plugin_utils._strategy import ensure_lockstep, supports_stdin
+from ansible_collections.sddc.pve.plugins.plugin_utils._summary import record
 
 if TYPE_CHECKING:
     from ansible.plugins.connection import ConnectionBase
@@ -214,6 +215,7 @@ class BinaryAction(ActionBase):  # type: ignore[misc]
         try:
             result.update(self._run_module(task_vars))
         except AnsibleConnectionFailure as error:
+            record({"unreachable": True}, self._task, task_vars)
             failure = with_remedy(error, self._task.delegate_to or task_vars.get("inventory_hostname", ""))
             # This variable is set by playbooks that report unreachable hosts at the end of the run.
             if task_vars.get("__pve_skips_unreachable"):
@@ -221,6 +223,7 @@ class BinaryAction(ActionBase):  # type: ignore[misc]
             if failure is error:
                 raise
             raise failure from None
+        record(result, self._task, task_vars)
         warn(result)
         return drop_large_fields(show(result, self._task), self._task)
 

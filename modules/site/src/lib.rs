@@ -42,8 +42,8 @@ pub fn run(node: &Node, invocation: &Invocation, caller: &mut dyn Caller) -> Res
     let args: Args = invocation.args()?;
     let mut step = Step::new(&args, invocation, caller);
     let result = match args.step {
-        StepName::CheckInventory => {
-            Err(Failure::new("the step \"check_inventory\" runs on the controller: call it through Ansible"))
+        StepName::CheckInventory | StepName::ShowSummary => {
+            Err(Failure::new("this step runs on the controller: call it through Ansible"))
         }
         StepName::InspectNode => inspect::inspect_node(node, &mut step),
         StepName::ComputePlan => planner::plan(&mut step),

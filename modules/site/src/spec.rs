@@ -41,6 +41,7 @@ pub(crate) enum StepName {
     RepairTrust,
     CompareViews,
     SummariseRun,
+    ShowSummary,
 }
 
 /// The validated module arguments.
@@ -50,6 +51,15 @@ pub(crate) struct Args {
     pub step: StepName,
     /// For the V(check_inventory) step, the node groups that the inventory defines.
     pub node_groups: Option<Vec<String>>,
+    /// For the V(show_summary) step, the contents of the summary. All keys are optional.
+    ///
+    /// C(modules) lists the modules whose messages are quoted. C(imports) lists the imported playbooks that are
+    /// included. C(results_from) has patterns for the names of the registered results of Ansible's own modules, and
+    /// C(results_are) describes their changes if these are not on the hosts.
+    ///
+    /// C(changes) lists further changes, and may contain empty texts. C(state) replaces the modules' description of
+    /// the resulting state. C(next) and C(next_after_check) are the next step after a real run and after check mode.
+    pub summary: Option<Map<String, Value>>,
     /// The RV(full_plan) of the latest plan, or this host's entry in RV(plan_by_host).
     #[option(kind = Dict)]
     pub plan: Option<Plan>,
@@ -139,6 +149,8 @@ const TABLE: Spec = Spec {
             "Every playbook starts with the V(check_inventory) step, which does not connect to any host. In this \
              step, the controller warns about misspelt variables. It fails if C(-e) has truncated a value at a \
              space, or if O(node_groups) leaves no node to work on.",
+            "The other playbooks that change something end with the V(show_summary) step, which does not connect \
+             to any host either. It summarises what the modules have reported during the playbook.",
             "This module is only for these two roles and the collection's playbooks. Its options and results may \
              change in any release. In your own roles, use the other modules.",
         ],
@@ -187,6 +199,6 @@ const RETURNS: &[Ret] = &[
     Ret::new("has_all_views", Kind::Bool, &["Whether every member has shared its view of the cluster."])
         .returned("by the V(compare_views) step"),
     Ret::new("shown", Kind::Str, &["The lines to display to the user."])
-        .returned("by the V(compute_plan) and V(summarise_run) steps"),
+        .returned("by the V(compute_plan), V(summarise_run) and V(show_summary) steps"),
     MSG,
 ];

@@ -17,6 +17,7 @@
     ansible_become: false
   run_once: true
   any_errors_fatal: true
+  register: __pve_access_created
 
 - name: Find encrypted secrets
   ansible.builtin.find:
@@ -76,6 +77,7 @@
       delegate_to: localhost
       vars: *controller
       diff: false
+      register: __pve_access_authority
 
     - name: Write the secrets
       ansible.builtin.copy:
@@ -92,6 +94,7 @@
       vars: *controller
       diff: false
       no_log: true
+      register: __pve_access_written
 
     - name: Remove the secrets of revoked tokens
       ansible.builtin.file:
@@ -100,6 +103,7 @@
       loop: "{{ __pve_access.revoked | select('in', __pve_access_revoked) | list }}"
       delegate_to: localhost
       vars: *controller
+      register: __pve_access_removed
 
     - name: Show the settings to paste into each tool
       ansible.builtin.debug:

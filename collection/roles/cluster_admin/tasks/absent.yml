@@ -8,6 +8,7 @@
     - "{{ __pve_admin_home }}"
     - "{{ __pve_admin_directory }}"
     - /usr/local/lib/sddc-pve/admin
+  register: __pve_admin_files_removed
 
 # A session outlives the key that opened it, and systemd keeps the user's service manager running for a few seconds after the last session
 # ends.

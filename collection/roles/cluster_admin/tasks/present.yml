@@ -41,6 +41,7 @@
     - {path: "{{ __pve_admin_directory }}", mode: "0700"}
     - {path: "{{ __pve_admin_home }}", mode: "0755"}
     - {path: "{{ __pve_admin_home }}/.ssh", mode: "0755"}
+  register: __pve_admin_directories
 
 - name: Install the pve binary
   ansible.builtin.copy:
@@ -50,6 +51,7 @@
     group: root
     mode: "0755"
   diff: false
+  register: __pve_admin_binary
 
 - name: Create the user
   ansible.builtin.user:
@@ -62,6 +64,7 @@
     shell: /bin/sh
     home: "{{ __pve_admin_home }}"
     create_home: false
+  register: __pve_admin_created
 
 - name: Install the sudo rule
   ansible.builtin.template:
@@ -71,6 +74,7 @@
     group: root
     mode: "0440"
     validate: /usr/sbin/visudo -cf %s
+  register: __pve_admin_sudoers
 
 - name: Generate a key for each node
   ansible.builtin.user:
@@ -89,6 +93,7 @@
     group: root
     # sshd reads this file with the user's permissions.
     mode: "0644"
+  register: __pve_admin_authorised
 
 - name: Pin the host keys of all nodes
   ansible.builtin.template:
@@ -97,3 +102,4 @@
     owner: root
     group: root
     mode: "0600"
+  register: __pve_admin_pinned

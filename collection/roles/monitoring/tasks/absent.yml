@@ -15,11 +15,13 @@
         state: absent
         purge: true
       when: not __pve_exporter_is_foreign
+      register: __pve_monitoring_exporter_removed
 
     - name: Remove the access restriction
       ansible.builtin.file:
         path: "{{ __pve_restriction_file }}"
         state: absent
+      register: __pve_monitoring_restriction_removed
 
     - name: Remove the drop-in directory if it is empty
       ansible.builtin.command:
@@ -33,3 +35,4 @@
         daemon_reload: true
         state: restarted
       when: __pve_exporter_is_foreign
+      register: __pve_monitoring_exporter_restarted

@@ -38,6 +38,7 @@
         path: "{{ __pve_restriction_file | dirname }}"
         state: directory
         mode: "0755"
+      register: __pve_monitoring_directory
 
     - name: Write the access restriction
       ansible.builtin.template:
@@ -60,6 +61,7 @@
     state: "{{ 'restarted' if __pve_restriction_written.changed | default(false) else 'started' }}"
     enabled: true
   when: not (ansible_check_mode and not __pve_exporter.stat.exists)
+  register: __pve_monitoring_exporter_started
 
 - name: Write the node's cluster metrics
   sddc.pve.pve_metrics:

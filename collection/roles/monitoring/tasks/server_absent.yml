@@ -13,6 +13,7 @@
     state: absent
     purge: true
   when: __pve_marker_search.rc == 0
+  register: __pve_monitoring_purged
 
 # The files are listed individually because other exporters may keep files in the same directories.
 - name: Remove the configuration and data files
@@ -29,6 +30,7 @@
     - /etc/default/prometheus
     - /etc/default/prometheus-alertmanager
   when: __pve_marker_search.rc == 0
+  register: __pve_monitoring_files_removed
 
 - name: Remove the Prometheus directories if they are empty
   ansible.builtin.command:

@@ -44,6 +44,7 @@
     enabled: true
   loop: [prometheus-alertmanager, prometheus]
   when: not ansible_check_mode
+  register: __pve_monitoring_servers_started
 
 - name: Verify that monitoring works
   ansible.builtin.include_tasks: verify.yml

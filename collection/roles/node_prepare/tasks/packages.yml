@@ -8,6 +8,7 @@
       ansible.builtin.apt: &packages
         name: "{{ __pve_packages }}"
         install_recommends: false
+      register: __pve_packages_installed
   rescue:
     - name: Refresh the package lists
       ansible.builtin.command:

@@ -29,3 +29,4 @@
     content: "{{ pve_post_install_script | basename }} has run\n"
     dest: "{{ __pve_post_install_marker }}"
     mode: "0644"
+  register: __pve_script_recorded

@@ -60,6 +60,7 @@
     # These are variables rather than keywords, because the nodes' inventory variables would override a keyword.
     ansible_become: false
     ansible_python_interpreter: "{{ ansible_playbook_python }}"
+  register: __pve_provision_host_keys
 
 - name: Log in with the new root password
   ansible.builtin.set_fact:
@@ -104,6 +105,7 @@
   when:
     - __pve_is_reinstalled | bool
     - __pve_has_no_password.rc == 0
+  register: __pve_provision_password
 
 - name: Configure the network on the new nodes
   ansible.builtin.include_role:
