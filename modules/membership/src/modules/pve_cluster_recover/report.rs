@@ -32,7 +32,9 @@ pub(super) fn lines(args: &Args, diagnosis: &Diagnosis) -> Vec<String> {
         lines.extend(problem.command.iter().flat_map(command_lines));
     }
     if !diagnosis.diagnoses.is_empty() {
-        lines.push("Take the first step, then run sddc.pve.recover again.".to_owned());
+        lines.push(
+            "Take one step at a time, and run sddc.pve.recover again after each manual fix.".to_owned(),
+        );
         return lines;
     }
     lines.push(match diagnosis.member {

@@ -30,9 +30,9 @@ pub const REFUSALS: &[Check] = &[
     Check::mandatory(
         "guests",
         "The node has no guests, apart from those that you have chosen to remove from the cluster with it.",
-        "Migrate the guests, or list them in `pve_leave_guests` (`pve_reset_guests` for `reset`). A reachable node \
-         keeps these guests, and they continue to run. Only if the node is powered off, you can [move their \
-         configurations](../collection/roles/leave/README.md#remove-a-lost-node-that-had-guests) instead.",
+        "Migrate the guests, or list them in `pve_leave_guests` (`pve_reset_guests` for `reset`): a reachable node \
+         keeps them. If the node is powered off, you can [move \
+         them](../collection/roles/leave/README.md#remove-a-lost-node-that-had-guests) instead.",
         (),
     ),
     Check::mandatory(
