@@ -403,6 +403,10 @@ fn is_cause(cause: &Problem, effect: &Problem, observations: &[NodeObservation])
         "config-current" if has_stale_addresses(observations) => {
             depends_on_membership(&effect.id) || effect.id == "config-current"
         }
+        // The member that compares the node list with the inventory reports the same problems, and further ones.
+        "members-complete" if effect.id == cause.id => {
+            cause.finding.starts_with(&format!("{}; ", effect.finding))
+        }
         "members-complete" => {
             effect.id == "certificates" && is_attributed(&|name| cause.attributed_to.contains(name))
         }

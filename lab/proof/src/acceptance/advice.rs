@@ -163,19 +163,19 @@ fn links(ctx: &ScenarioContext<'_>) -> Result<()> {
     cluster.follow("edited", &[("pve1 [stale-addresses]", APPLY)], &nodes, 1)?;
 
     let (old, device) = (second.address(LINKS[0]), LINKS[0].bridge());
-    let resolve_to = |from: &str, to: &str| {
-        format!("sed 's/^{from}\\b/{to}/' /etc/hosts >/root/hosts && cat /root/hosts >/etc/hosts")
-    };
     let temporary = LINKS[0].address(42);
-    ctx.sh(
-        second,
-        &format!(
-            "ip address add {temporary}/24 dev {device}; {}; systemctl restart pve-cluster",
-            resolve_to(&old, &temporary)
-        ),
-    )?;
-    ctx.wait_until(first, &format!("grep -q {temporary} /etc/pve/.members"))?;
-    ctx.sh(second, &format!("ip address del {temporary}/24 dev {device}; {}", resolve_to(&temporary, &old)))?;
+    ctx.sh(second, &format!("ip address add {temporary}/24 dev {device}"))?;
+    let moved = cluster.edited("moved", |line| match line.starts_with("pve2 ") {
+        true => format!("{line} pve_address={temporary}"),
+        false => line.to_owned(),
+    })?;
+    ctx.play("site.yml", "move").inventory(moved.inventory).args(QUICK_ARGS).succeed()?;
+    ctx.sh(first, &format!("grep {temporary} /etc/pve/.members"))?;
+    ctx.sh(first, &format!("openssl verify -CAfile /etc/pve/pve-root-ca.pem -verify_ip {temporary} /etc/pve/nodes/pve2/pve-ssl.pem"))?;
+    // The address is changed back by hand, without a restart of pve-cluster.
+    let edit_hosts =
+        format!("sed 's/^{temporary}\\b/{old}/' /etc/hosts >/root/hosts && cat /root/hosts >/etc/hosts");
+    ctx.sh(second, &format!("ip address del {temporary}/24 dev {device}; {edit_hosts}"))?;
     cluster.follow("announced", &[("pve2 [old-address]", APPLY)], &nodes, 1)?;
 
     ctx.lab.unplug(second, Some(LINKS[1]))?;

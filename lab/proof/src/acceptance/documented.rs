@@ -255,6 +255,7 @@ const TROUBLESHOOTING_ROWS: &[(&str, &str, &[&str])] = &[
         "ansible-playbook -i hosts.ini sddc.pve.trust",
         &["trust"],
     ),
+    ("A member needs a new address", "ansible-playbook -i hosts.ini sddc.pve.site", &["advice-links"]),
     (
         "A node is permanently lost",
         "ansible-playbook -i hosts.ini sddc.pve.remove -e pve_remove=node4",

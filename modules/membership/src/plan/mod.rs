@@ -248,7 +248,7 @@ fn ineligibility_reason(request: &Request, node: &DesiredNode, facts: &NodeFacts
     }
     if let Some(cluster) = facts.cluster.as_ref().filter(|cluster| cluster.name != request.cluster_name) {
         return Some(format!(
-            "the node belongs to cluster {:?}: correct cluster_name or the inventory, or remove the node from that \
+            "the node belongs to cluster {:?}: correct cluster_name if you mean that cluster. Otherwise correct the inventory, or remove the node from that \
              cluster first (with sddc.pve.remove, or with sddc.pve.reset to dissolve the whole cluster)",
             cluster.name
         ));

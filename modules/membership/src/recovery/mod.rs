@@ -129,9 +129,8 @@ fn find_problems(cluster_name: &str, nodes: &[DesiredNode]) -> Diagnosis {
         let reasons = Vec::from_iter(facts.unknown.values().map(String::as_str)).join("; ");
         let (finding, hint) =
             (format!("some facts are missing: {reasons}"), "try again when the node is less busy");
-        diagnosis
-            .add(Action::Manual, "not-known", &facts.node, finding, hint)
-            .run_playbook("sddc.pve.recover");
+        let problem = diagnosis.add(Action::Manual, "not-known", &facts.node, finding, hint);
+        problem.run_playbook("sddc.pve.recover");
     }
     for facts in &all_facts {
         check_operation(&mut diagnosis, facts, &all_facts);

@@ -223,8 +223,7 @@ mod tests {
         assert!(lines[0].ends_with(" in 3 s (timeout 3 s): 1 of 20 checks failed"), "{lines:?}");
         assert_eq!(
             lines[1],
-            "[ERROR members-complete] missing from the node list: pve2 (bring the nodes online, join them, or remove \
-             them from the cluster)"
+            "[ERROR members-complete] missing from the node list: pve2 (join them with sddc.pve.site)"
         );
         assert!(result["looks"].as_u64().unwrap() > 3);
     }
