@@ -133,11 +133,10 @@ fn add_without_quorum(
             duration: node.monotonic().saturating_sub(started).as_secs_f64(),
             ..Entry::for_cluster(cluster_name, vec![session.facts.node.clone()])
         };
-        let is_quorate = audit
+        audit
             .record_result(node, entry, result, &mut session.warnings)
             .map_err(|error| session.failure(error))?;
-        let state = if is_quorate { "has quorum" } else { "does not have quorum yet" };
-        format!("the links of {cluster_name:?} were changed: {steps}. This node {state}")
+        format!("the links of {cluster_name:?} were changed: {steps}")
     };
     Ok(with_link_results(session.outcome(true, msg), plan.after.cluster_links().values(), &plan.changes)
         .with("reconnects", true)
