@@ -123,6 +123,11 @@ fn link_is_added_without_quorum() {
     let before = state(&pair[0]);
     let preview = reconnect(&pair[0], &nodes, networks.clone(), true);
     assert_eq!(preview["changes"], json!(["add link 1"]), "{preview:?}");
+    let moved = reconnect(&pair[0], &nodes, json!({"0": "10.88.0.0/24"}), true);
+    assert!(
+        moved["msg"].to_string().contains("Afterwards: remove link 0, add link 0, remove link 1"),
+        "{moved:?}"
+    );
     assert_unchanged(&pair[0], &before);
     // The first node stays alone. The second one finds it, and can then write to /etc/pve.
     pair[1].on(|machine, cmd| {

@@ -20,6 +20,8 @@ pub struct Reconnection {
     pub after: CorosyncConf,
     /// The links that are added.
     pub changes: Vec<Change>,
+    /// The changes that remain to be made once the members are connected.
+    pub later_changes: Vec<Change>,
 }
 
 /// Plans the reconnection, or returns every reason for refusing it. Returns `None` if the members are connected.
@@ -80,6 +82,7 @@ pub fn plan(
                 .to_owned(),
         ]);
     }
+    let later_changes = running.changes(&desired).map_err(|error| vec![format!("{error:#}")])?;
     let mut after = before.clone();
     after.set_links(&running.links);
     // An earlier attempt may have started corosync with a version that never reached /etc/pve.
@@ -91,7 +94,7 @@ pub fn plan(
     while after.config_version() <= version {
         after.increment_version();
     }
-    Ok(Some(Reconnection { before, after, changes }))
+    Ok(Some(Reconnection { before, after, changes, later_changes }))
 }
 
 /// Returns why a member cannot take part, if something other than the network keeps it from connecting.

@@ -110,9 +110,11 @@ fn add_without_quorum(
     let (node, before, after) = (session.node, plan.before.render(), plan.after.render());
     let steps = Vec::from_iter(plan.changes.iter().map(Change::to_string)).join(", ");
     let msg = if check_mode {
+        let later = Vec::from_iter(plan.later_changes.iter().map(Change::to_string)).join(", ");
+        let later = if later.is_empty() { later } else { format!(". Afterwards: {later}") };
         format!(
             "the members of {cluster_name:?} are not connected, so each one would be given the new corosync.conf \
-             directly: {steps}. corosync would be restarted where it has no quorum"
+             directly: {steps}. corosync would be restarted where it has no quorum{later}"
         )
     } else {
         let deadline = session.deadline();
