@@ -303,6 +303,16 @@ fn mistyped_address_is_reverted() {
 }
 
 #[test]
+fn mistyped_address_in_a_pair_is_corrected_with_links() {
+    let conf = two_nodes().replace("10.88.0.12", "10.88.0.32");
+    let pair = ["pve1", "pve2"].map(|name| member(name, &conf, &[]));
+    pair[0].machine().stale_addresses.insert("10.88.0.32".into(), "10.88.0.12".into());
+    assert_eq!(advice(&pair.each_ref())[1], "pve2 [address-not-local] run sddc.pve.links");
+    let result = reconnect(&pair[0], &pair.each_ref().map(entry), json!({"0": "10.88.0.0/24"}), true);
+    assert_eq!(result["changes"], json!(["add link 1"]), "{result:?}");
+}
+
+#[test]
 fn link_that_was_added_in_vain_is_not_advised_again() {
     let pair = cut_pair();
     let nodes = pair.each_ref().map(entry);

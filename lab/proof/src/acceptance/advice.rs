@@ -156,13 +156,13 @@ fn links(ctx: &ScenarioContext<'_>) -> Result<()> {
         .succeed()?;
 
     let (old, new) = (second.address(LINKS[1]), LINKS[1].address(32));
-    let device = LINKS[1].bridge();
+    let device = LINKS[1].nic();
     edit_conf(ctx, &nodes, &format!("s/{old}$/{new}/"))?;
-    ctx.sh(second, &format!("ip address del {old}/24 dev {device}; ip address add {new}/24 dev {device}; systemctl restart corosync"))?;
+    ctx.sh(second, &format!("ip address del {old}/24 dev {device} && ip address add {new}/24 dev {device} && systemctl restart corosync"))?;
     await_members(ctx, first, 1)?;
     cluster.follow("edited", &[("pve1 [stale-addresses]", APPLY)], &nodes, 1)?;
 
-    let (old, device) = (second.address(LINKS[0]), LINKS[0].bridge());
+    let (old, device) = (second.address(LINKS[0]), "vmbr0");
     let temporary = LINKS[0].address(42);
     ctx.sh(second, &format!("ip address add {temporary}/24 dev {device}"))?;
     let moved = cluster.edited("moved", |line| match line.starts_with("pve2 ") {
@@ -175,7 +175,7 @@ fn links(ctx: &ScenarioContext<'_>) -> Result<()> {
     // The address is changed back by hand, without a restart of pve-cluster.
     let edit_hosts =
         format!("sed 's/^{temporary}\\b/{old}/' /etc/hosts >/root/hosts && cat /root/hosts >/etc/hosts");
-    ctx.sh(second, &format!("ip address del {temporary}/24 dev {device}; {edit_hosts}"))?;
+    ctx.sh(second, &format!("ip address del {temporary}/24 dev {device} && {edit_hosts}"))?;
     cluster.follow("announced", &[("pve2 [old-address]", APPLY)], &nodes, 1)?;
 
     ctx.lab.unplug(second, Some(LINKS[1]))?;

@@ -6,7 +6,7 @@
 use std::collections::BTreeSet;
 
 use formats::corosync_conf::{CorosyncConf, Links};
-use formats::facts::{ClusterConfig, NodeFacts};
+use formats::facts::{ClusterConfig, ClusterState, NodeFacts};
 use formats::inventory::DesiredNode;
 use formats::network::Network;
 
@@ -107,7 +107,11 @@ fn obstacle(facts: &NodeFacts, cluster: &ClusterConfig, newest: &ClusterConfig) 
         (cluster.digest != newest.digest, "has a different corosync.conf"),
         (facts.quorum.is_none() && !has_lost_address, "is not running corosync"),
         (!facts.pmxcfs.mounted, "is not running pmxcfs"),
-        (cluster.stale_address().is_some(), "is running corosync with outdated addresses"),
+        // A member without quorum restarts corosync, which then accepts any address.
+        (
+            facts.state == ClusterState::Member && cluster.stale_address().is_some(),
+            "is running corosync with outdated addresses",
+        ),
     ]
     .into_iter()
     .find_map(|(applies, obstacle)| applies.then_some(obstacle))
