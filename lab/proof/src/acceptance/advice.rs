@@ -243,7 +243,7 @@ pub(super) fn take_step(ctx: &ScenarioContext<'_>, run: &Run, problem: &str, exp
         let node = running
             .iter()
             .find(|node| node.name() == place)
-            .or(running.last())
+            .or(running.iter().max())
             .context("no node is running")?;
         return ctx.sh(*node, command).map(drop);
     }
