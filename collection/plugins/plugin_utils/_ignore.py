@@ -153,7 +153,8 @@ class IgnoredChecks:
             check, node = parse(entry)
             nodes = hosts.intersection(self._nodes)
             if node:
-                self._entries.add((check, self._known_name(node, entry)))
+                if not self._is_namesake(node):
+                    self._entries.add((check, self._known_name(node, entry)))
             elif nodes and nodes != set(self._nodes):
                 self._entries.update((check, self._name_of(host)) for host in nodes)
             else:
@@ -225,6 +226,12 @@ class IgnoredChecks:
     def _find(self, name: str) -> str | None:
         """Return the name of the node in the inventory that has this name or address, if any."""
         return self._node_aliases.get(name.lower()) or self._node_aliases.get(short_name(name).lower())
+
+    def _is_namesake(self, name: str) -> bool:
+        """Return whether this is another host in the inventory that has the same short name as a node."""
+        if name.lower() in self._node_aliases or not self._find(name):
+            return False
+        return name.lower() in self._aliases(self._groups.get("all", []))
 
     def _known_name(self, name: str, entry: str) -> str:
         """Return the node name that an entry refers to. Raise an error if there can be no such node."""

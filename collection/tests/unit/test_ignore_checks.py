@@ -141,6 +141,14 @@ def test_node_is_found_by_its_inventory_name_or_address(tmp_path):
     assert results["a"] == [["node-off:pve1", "node-off:pve2"], ["bridge-up"]]
 
 
+def test_entry_for_a_host_of_another_cluster_does_not_apply_to_its_namesake(tmp_path):
+    hosts = {"pve1.a.example": None, "pve2.a.example": None}
+    group_vars = {"pve_ignore_checks": ["ceph-services:pve1.b.example", "shared-storages:pve1.a.example"]}
+    arguments = ["-i", "pve1.b.example,"]
+    results = lookups(tmp_path, ["'reset'"], hosts=hosts, group_vars=group_vars, arguments=arguments)
+    assert results["pve1.a.example"] == [["shared-storages"]]
+
+
 def test_monitoring_host_combines_its_own_entries_with_those_of_the_nodes(tmp_path):
     hosts = {"pve1": {"pve_ignore_checks": "certificates"}, "pve2": None}
     results = lookups(tmp_path, ["'alerts'"], hosts=hosts, play={"hosts": "monitoring"})
