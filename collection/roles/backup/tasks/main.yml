@@ -108,7 +108,7 @@
       ansible.builtin.debug:
         msg: "{{ __pve_backup_file }} contains {{ __pve_archive_opened.msg }}"
   always:
-    - name: Delete the file if it was not verified
+    - name: Delete the file if it was not verified  # noqa: no-handler
       ansible.builtin.file:
         path: "{{ __pve_backup_file }}.unverified"
         state: absent

@@ -107,9 +107,11 @@ impl<'a> StageContext<'a> {
 
     /// Verifies that the run's last task printed the playbook's summary, with this outcome and this text.
     fn ensure_summary(&self, run: &Run, outcome: &str, expected: &str) -> Result<()> {
-        let last_task = run.output.rsplit("\nTASK [").next().unwrap_or_default();
-        ensure_contains(last_task, &format!("\nSummary of sddc.pve.{}: {outcome}", self.playbook))?;
-        ensure_contains(last_task, expected)
+        let summary = run.output.rsplit("\nSummary of ").next().unwrap_or_default();
+        ensure_contains(summary, &format!("sddc.pve.{}: {outcome}", self.playbook))?;
+        // The callback prints the heading of the summary's own task after its text.
+        ensure_eq("tasks after the summary", &1, &summary.matches("\nTASK [").count())?;
+        ensure_contains(summary, expected)
     }
 
     /// Verifies that the run ended with a summary that reports changes and contains `expected`.
