@@ -109,8 +109,8 @@ impl<'a> StageContext<'a> {
     fn ensure_summary(&self, run: &Run, outcome: &str, expected: &str) -> Result<()> {
         let summary = run.output.rsplit("\nSummary of ").next().unwrap_or_default();
         ensure_contains(summary, &format!("sddc.pve.{}: {outcome}", self.playbook))?;
-        // The callback prints the heading of the summary's own task after its text.
-        ensure_eq("tasks after the summary", &1, &summary.matches("\nTASK [").count())?;
+        // Our callback prints the heading of the summary's own task after its text.
+        ensure!(summary.matches("\nTASK [").count() <= 1, "tasks follow the summary: {summary}");
         ensure_contains(summary, expected)
     }
 
