@@ -35,3 +35,6 @@
         {{ inventory_hostname if __pve_info.false_condition is defined else
         __pve_evaluating_host or undef(hint='no node in the group ' ~ pve_group ~ ' responds: ' ~ __pve_info.msg | default('')) }}
       run_once: true
+      vars:
+        # A separate task that determines the name would lengthen the output, even if it is skipped.
+        __pve_new_cluster_name: "{{ __pve_reported_name or __pve_default_cluster_name }}"

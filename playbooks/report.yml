@@ -22,6 +22,13 @@
     - name: Check the cluster from every node
       ansible.builtin.import_tasks: tasks/validate.yml
 
+    - name: Determine the name of the cluster
+      ansible.builtin.import_role:
+        name: sddc.pve.inventory
+        tasks_from: name
+      vars:
+        __pve_reports_other_clusters: true
+
     - name: Evaluate the check results
       sddc.pve.pve_cluster_findings_info:
         cluster_name: "{{ cluster_name }}"

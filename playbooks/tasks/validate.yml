@@ -15,10 +15,3 @@
     __pve_skips_unreachable: true
     # Unless cluster_name is set, each node validates the cluster that it is in.
     __pve_new_cluster_name: "{{ omit }}"
-
-- name: Determine the name of the cluster
-  ansible.builtin.import_role:
-    name: sddc.pve.inventory
-    tasks_from: name
-  vars:
-    __pve_reports_other_clusters: true

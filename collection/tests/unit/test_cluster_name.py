@@ -10,6 +10,20 @@ def test_check_uses_the_name_of_the_nodes_cluster_without_an_additional_task(tmp
     assert result.arguments("pve_cluster_validate", "cluster_name") == [None] * 3, result.output
     assert result.arguments("pve_cluster_findings_info", "cluster_name") == ["prod"], result.output
     assert len(result.calls) == 4
+    assert result.output.count("\nTASK [") == 3, result.output
+
+
+@pytest.mark.parametrize(
+    ("cluster", "arguments", "name"),
+    [
+        ("prod", ["-e", "cluster_name=test"], "test"),
+        ("../prod", [], "sddc-cluster"),
+        (None, [], "sddc-cluster"),
+    ],
+)
+def test_check_prefers_the_specified_name_and_falls_back_to_the_default(tmp_path, cluster, arguments, name):
+    result = run(tmp_path, "check", members(cluster, cluster, None), *arguments)
+    assert result.arguments("pve_cluster_findings_info", "cluster_name") == [name], result.output
 
 
 @pytest.mark.parametrize(

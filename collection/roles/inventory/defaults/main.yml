@@ -2,7 +2,8 @@
 # The name that name.yml or the plan of the cluster role has determined, or otherwise the name for a new cluster. A task that must not
 # assume a name overrides __pve_new_cluster_name.
 cluster_name: "{{ __pve_cluster_name | default(__pve_plan.cluster_name) | default(__pve_new_cluster_name) }}"
-__pve_new_cluster_name: sddc-cluster
+__pve_new_cluster_name: "{{ __pve_default_cluster_name }}"
+__pve_default_cluster_name: sddc-cluster
 pve_group: proxmox_nodes
 # Node names specified by the user, which read.yml resolves.
 __pve_requested_names: []

@@ -5,7 +5,6 @@
   when: cluster_name is undefined
   vars:
     __pve_new_cluster_name: "{{ undef() }}"
-    __pve_clusters: "{{ groups[pve_group] | sddc.pve.collect(hostvars, '__pve_info.info.cluster.name') }}"
   run_once: true
   any_errors_fatal: true
   block:
@@ -19,7 +18,4 @@
     - name: Use the name of the cluster that the nodes are in
       ansible.builtin.set_fact:
         __pve_cluster_name: "{{ __pve_reported_name }}"
-      vars:
-        __pve_reported_name: "{{ __pve_clusters[__pve_best_member] | default(__pve_clusters.values() | first) | default('') }}"
-      # The name comes from a node, and becomes part of file names on the controller.
-      when: __pve_reported_name is match('[A-Za-z0-9][A-Za-z0-9_.-]*\\Z')
+      when: __pve_reported_name | length > 0
