@@ -56,3 +56,25 @@ def test_summary_quotes_the_modules_and_connects_to_no_node(tmp_path):
     summary = "\nSummary of sddc.pve.trust: changes were made.\n  Changes: pve2: repaired: the certificate\n"
     assert summary in result.output
     assert result.calls[-1][0] == "pve_cluster_trust"
+
+
+def test_recover_lists_its_repairs_even_if_problems_remain(tmp_path):
+    results = members("prod", "prod", "prod")
+    results["pve_cluster_recover"] = {
+        "diagnoses": [{"action": "person"}],
+        "report": [],
+        "apply_on": ["pve2"],
+        "withdraw": [],
+        "mend": ["pve3"],
+        "member": "pve1",
+    }
+    results["pve_cluster_recover pve2"] = {
+        "changed": True,
+        "applied": ["pve2 [service-down]: started corosync"],
+    }
+    results["pve_cluster_trust"] = {"changed": True, "msg": "repaired: the certificate"}
+    result = run(tmp_path, "recover", results, "-e", "pve_recover=apply")
+    assert not result.is_success
+    assert "the cluster still has problems" in result.output, result.output
+    assert "done: pve2 [service-down]: started corosync" in result.output, result.output
+    assert "done: repaired: the certificate" in result.output, result.output

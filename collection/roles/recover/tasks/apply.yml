@@ -78,6 +78,6 @@
 
 - name: Report problems that remain
   ansible.builtin.fail:
-    msg: "{{ (['the cluster still has problems: see the next step above'] + __pve_recover_refused) | join('\n') }}"
+    msg: "{{ (['the cluster still has problems: see the next step above'] + __pve_recover_applied + __pve_recover_refused) | join('\n') }}"
   run_once: true
   when: not ansible_check_mode and __pve_diagnosis.diagnoses | length > 0

@@ -1,8 +1,13 @@
 ---
 # The results of the attempted remedies, and the error messages of those that failed.
 __pve_recover_attempts: "{{ ansible_play_hosts_all | sddc.pve.collect(hostvars, only=['__pve_remedy', '__pve_withdrawal', '__pve_repair']) }}"
-__pve_recover_refused: >-
-  {{ __pve_recover_attempts.values() | map('dict2items') | flatten | map(attribute='value') | select('failed') | map(attribute='msg') | unique }}
+__pve_recover_results: "{{ __pve_recover_attempts.values() | map('dict2items') | flatten | map(attribute='value') }}"
+__pve_recover_refused: "{{ __pve_recover_results | select('failed') | map(attribute='msg') | unique }}"
+# The remedies that were applied. A run that fails must list them itself, because it does not reach the summary.
+__pve_recover_applied: >-
+  {{ (__pve_recover_results | map(attribute='applied', default=[]) | flatten +
+  __pve_recover_results | selectattr('applied', 'undefined') | select('changed') | map(attribute='msg') | list)
+  | unique | map('regex_replace', '^', 'done: ') }}
 
 # How the printed commands start a playbook: with this run's inventories, relative to the current directory where possible.
 __pve_recover_command: >-
