@@ -43,7 +43,7 @@ pub fn apply(
         }
         (Action::ShareConfig, _) => share_local_conf(node, deadline),
         (Action::RestartCorosync, _) => restart_corosync(node, deadline),
-        (Action::Start, _) => start_services(node),
+        (Action::Start, _) => start_services(node, deadline),
         (Action::Restart, _) => {
             services::systemctl(node, &["restart", "pve-cluster"], SERVICE_TIMEOUT)?;
             if is_quorate(node)? {
@@ -214,7 +214,7 @@ fn clear_mount_point(node: &Node) -> anyhow::Result<()> {
     Ok(())
 }
 
-fn start_services(node: &Node) -> anyhow::Result<String> {
+fn start_services(node: &Node, deadline: Deadline) -> anyhow::Result<String> {
     let states = tools::services::query(node, &MEMBER_UNITS, TOOL_TIMEOUT)?;
     let stopped: Vec<&str> = MEMBER_UNITS
         .into_iter()
@@ -229,7 +229,12 @@ fn start_services(node: &Node) -> anyhow::Result<String> {
     let args_for = |verb| [&[verb], &stopped[..]].concat();
     let _ = services::systemctl(node, &args_for("reset-failed"), TOOL_TIMEOUT);
     services::systemctl(node, &args_for("start"), SERVICE_TIMEOUT)?;
-    Ok(format!("started {}", stopped.join(", ")))
+    let started = format!("started {}", stopped.join(", "));
+    // Until corosync and pmxcfs have connected, the next diagnosis would report the node as broken.
+    Ok(match stopped.iter().any(|unit| ["corosync", "pve-cluster"].contains(unit)) {
+        true => format!("{started}, {}", await_quorum(node, deadline)),
+        false => started,
+    })
 }
 
 #[cfg(test)]

@@ -6,6 +6,7 @@ use fake::{Fake, golden};
 use formats::corosync_conf::CorosyncConf;
 use observe::gather::gather;
 use serde_json::{Map, Value, json};
+use tools::services;
 
 use super::*;
 
@@ -169,6 +170,25 @@ fn services_that_are_still_starting_are_waited_for() {
         "pve3 [older-configuration]: corosync is running with config version 4, quorate"
     );
     assert!(fake.machine().is_active("pveproxy.service"), "the module did not wait for pveproxy");
+}
+
+/// The diagnosis that follows would otherwise find a node that is cut off, or whose pmxcfs is not connected.
+#[test]
+fn started_corosync_is_given_time_to_connect() {
+    let fake = Fake::member("pve2", "10.88.0.12", &golden::file_in(THREE_NODE_CONF));
+    services::systemctl(&fake.node(), &["stop", "corosync"], Duration::from_secs(1)).unwrap();
+    fake.machine().online = Some([].into());
+    let own_entry = json!({"name": "pve2", "address": "10.88.0.12", "info": gather(&fake.node(), Duration::from_secs(1))});
+    let mut polls = 0;
+    fake.on(move |machine, cmd| {
+        polls += u32::from(cmd.program == "corosync-quorumtool");
+        machine.online.take_if(|_| polls == 4);
+        None
+    });
+    let args = json!({"cluster_name": "oracle", "nodes": [own_entry], "apply": true});
+    let result = fields(run_module(run, &fake.node(), &invocation(&MODULE, args)));
+    assert_eq!(result["applied"], json!(["pve2 [service-down]: started corosync, quorate"]), "{result:?}");
+    assert!(observe::is_pmxcfs_quorate(&fake.node()).unwrap());
 }
 
 #[test]
