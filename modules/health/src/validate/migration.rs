@@ -185,7 +185,7 @@ fn log_in(
         }
         None if works_without_config() => Err(Obstacle {
             problem: format!(
-                "the SSH client configuration of {own_name} breaks the root login: {}",
+                "the SSH client configuration of {own_name} breaks the login: {}",
                 last_line(&output)
             ),
             hint: format!(
@@ -336,6 +336,10 @@ mod tests {
         });
         assert!(finding.is_unmet() && finding.caused_by.is_empty(), "{finding:?}");
         assert!(finding.hint.contains("/root/.ssh/config") && finding.hint.contains("pve3"), "{finding:?}");
+        crate::validate::tests::assert_is_brief(
+            "pve3",
+            Finding::from_check(CHECK.id, CHECK.severity, Ok(finding)),
+        );
     }
 
     #[test]

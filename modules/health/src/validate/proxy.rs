@@ -95,8 +95,8 @@ fn connect(node: &Node, peer: &Peer) -> Option<Failure> {
         Err(error) => (
             error.to_string(),
             format!(
-                "on {name}, open TCP port {} to the members, in the firewall and in {} (ALLOW_FROM, DENY_FROM, \
-                 LISTEN_IP); if its address has changed, set its pve_address and run sddc.pve.site",
+                "on {name}, open TCP port {} to the members, in the firewall and in {}; if its address has \
+                 changed, set its pve_address and run sddc.pve.site",
                 api::PORT,
                 pveproxy::FILE
             ),

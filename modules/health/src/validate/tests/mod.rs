@@ -389,3 +389,15 @@ fn wait_returns_the_last_inspection_at_the_deadline() {
     assert!(!inspection.is_healthy());
     assert!(node.monotonic() < Duration::from_secs(9));
 }
+
+/// Asserts that `check` shows a node's finding in four lines, so that its output for three nodes has at most 25 lines.
+pub(super) fn assert_is_brief(name: &str, finding: Finding) {
+    let observation = crate::causes::NodeObservation {
+        node: name.to_owned(),
+        facts: Some(NodeFacts::default()),
+        checks: vec![finding],
+        connection_error: String::new(),
+    };
+    let lines = crate::causes::lines(&crate::causes::problems(&[observation], &[]), 3);
+    assert!((1..=4).contains(&lines.len()), "{lines:#?}");
+}

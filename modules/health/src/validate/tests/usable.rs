@@ -37,6 +37,7 @@ fn api_of_every_other_member_must_answer_with_its_certificate() {
     let closed = run_check(&fake, true, "api-reachable");
     assert!(closed.is_fatal() && closed.finding.contains("10.88.0.13:8006"), "{closed:?}");
     assert_eq!(closed.caused_by, ["pve3"]);
+    assert_is_brief("pve1", closed);
     let outside_a_report = run_check(&fake, false, "api-reachable");
     assert_eq!((outside_a_report.status, outside_a_report.severity), (Status::Failed, Severity::Warning));
 
