@@ -35,7 +35,7 @@ struct Rule {
 
 const RULES: &[Rule] = &[
     Rule { name: "only-modules-know-ansible", check: boundaries::only_modules_use_ansible },
-    Rule { name: "files-through-host-seam", check: boundaries::files_opened_through_host_crate },
+    Rule { name: "effects-through-host", check: boundaries::effects_pass_through_host },
     Rule { name: "file-header", check: conventions::file_header },
     Rule { name: "descriptive-names", check: conventions::descriptive_names },
     Rule { name: "no-silenced-lints", check: conventions::no_silenced_lints },

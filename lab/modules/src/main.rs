@@ -7,6 +7,6 @@ use std::process::ExitCode;
 fn main() -> ExitCode {
     match std::env::current_exe() {
         Ok(path) if path == Path::new(lab_nodes::image::EMULATOR) => pve_lab::main(),
-        _ => ansible_module::main(lab_modules::MODULES),
+        _ => ansible_module::main(lab_modules::MODULES, &()),
     }
 }

@@ -85,8 +85,8 @@ fn probe(call: &Invocation) -> Result<Outcome, Failure> {
 }
 
 fn main() {
-    static PROBE: Module = Module { spec: &SPEC, run: probe };
+    static PROBE: Module = Module { spec: &SPEC, run: |(), call| probe(call) };
     static NO_CHECK_MODE: Module =
-        Module { spec: &NO_CHECK_MODE_SPEC, run: |_| Ok(Outcome::unchanged("blind")) };
-    ansible_module::main(&[&PROBE, &NO_CHECK_MODE])
+        Module { spec: &NO_CHECK_MODE_SPEC, run: |(), _| Ok(Outcome::unchanged("blind")) };
+    ansible_module::main(&[&PROBE, &NO_CHECK_MODE], &())
 }

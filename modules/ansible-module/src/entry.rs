@@ -7,6 +7,7 @@ use std::path::Path;
 use serde_json::{Map, Value};
 
 use crate::invocation::{Invocation, Module};
+use crate::manual::Spec;
 use crate::outcome::{Failure, Fields};
 use crate::validate::{Checked, Class, validate};
 use crate::{emit, help, input, interrupt, journal, redact};
@@ -22,7 +23,7 @@ use crate::{emit, help, input, interrupt, journal, redact};
 /// ```
 ///
 /// A program that has its own subcommands must handle them before calling this function.
-pub fn main(modules: &[&'static Module]) -> ! {
+pub fn main<C>(modules: &[&'static Module<C>], context: &C) -> ! {
     interrupt::install();
     let mut args = std::env::args_os().map(|arg| arg.to_string_lossy().into_owned());
     let program = args.next().unwrap_or_default();
@@ -49,7 +50,10 @@ pub fn main(modules: &[&'static Module]) -> ! {
         Some(arg) if selected_module.is_none() && is_misspelt_name(arg) => {
             emit::fail(format!("there is no module {arg:?}: {}", available_modules(modules)))
         }
-        Some(source) => run(modules, selected_module, executable_name, source),
+        Some(source) => {
+            let raw = input::read(source).unwrap_or_else(|failure| emit::finish(failure.into_fields().map));
+            emit::finish(execute(modules, selected_module, executable_name, raw, context, prepare_process))
+        }
     }
 }
 
@@ -65,7 +69,7 @@ fn print_and_exit(text: &str) -> ! {
     std::process::exit(0)
 }
 
-fn find(modules: &[&'static Module], name: &str) -> Option<&'static Module> {
+fn find<C>(modules: &[&'static Module<C>], name: &str) -> Option<&'static Module<C>> {
     let short_name = name.rsplit('.').next().unwrap_or(name);
     modules
         .iter()
@@ -75,45 +79,49 @@ fn find(modules: &[&'static Module], name: &str) -> Option<&'static Module> {
 
 /// Returns whether the module has this option. A default that is set for all modules is dropped for the modules that
 /// lack the option. If no module has the option, its name is treated as misspelt.
-fn has_option(module: &Module, name: &str) -> bool {
+fn has_option<C>(module: &Module<C>, name: &str) -> bool {
     module.spec.options.iter().any(|option| option.name == name)
 }
 
-fn available_modules(modules: &[&Module]) -> String {
+fn available_modules<C>(modules: &[&Module<C>]) -> String {
     let names: Vec<&str> = modules.iter().map(|module| module.spec.name).collect();
     format!("the available modules are {}", names.join(", "))
 }
 
 /// Runs one module with arguments that the program built from its own command line, or reports the error from building
 /// them.
-pub fn main_with(module: &'static Module, args: Result<Map<String, Value>, String>) -> ! {
+pub fn main_with<C>(module: &'static Module<C>, context: &C, args: Result<Map<String, Value>, String>) -> ! {
     interrupt::install();
     let raw = args.unwrap_or_else(|msg| emit::fail(msg));
-    execute(&[module], Some(module), module.spec.name, raw)
+    emit::finish(execute(&[module], Some(module), module.spec.name, raw, context, prepare_process))
 }
 
-fn run(
-    modules: &[&'static Module],
-    selected_module: Option<&'static Module>,
-    executable_name: &str,
-    source: &str,
-) -> ! {
-    let raw = input::read(source).unwrap_or_else(|failure| exit_with_failure(failure));
-    execute(modules, selected_module, executable_name, raw)
+/// Runs the module that `_ansible_module_name` names, and returns its result. Unlike [`main`], this has no effect on the
+/// current process: it does not log, print, redact or exit.
+pub fn call<C>(modules: &[&'static Module<C>], context: &C, args: Map<String, Value>) -> Map<String, Value> {
+    execute(modules, None, "", args, context, |_, _| Vec::new())
 }
 
-fn execute(
-    modules: &[&'static Module],
-    selected_module: Option<&'static Module>,
+/// Validates the arguments and runs the module. `before_run` may return warnings.
+fn execute<C>(
+    modules: &[&'static Module<C>],
+    selected_module: Option<&'static Module<C>>,
     executable_name: &str,
     mut raw: Map<String, Value>,
-) -> ! {
-    let mut invocation = Invocation::from_raw(&mut raw).unwrap_or_else(|failure| exit_with_failure(failure));
+    context: &C,
+    before_run: fn(&Invocation, &Spec) -> Vec<String>,
+) -> Map<String, Value> {
+    let mut invocation = match Invocation::from_raw(&mut raw) {
+        Ok(invocation) => invocation,
+        Err(failure) => return failure.into_fields().map,
+    };
     let requested =
         if invocation.module_name.is_empty() { None } else { find(modules, &invocation.module_name) };
     let Some(module) = requested.or(selected_module) else {
         let name = if invocation.module_name.is_empty() { executable_name } else { &invocation.module_name };
-        emit::fail(format!("unknown module {name:?}: {}", available_modules(modules)));
+        return Failure::new(format!("unknown module {name:?}: {}", available_modules(modules)))
+            .into_fields()
+            .map;
     };
     if invocation.module_name.is_empty() {
         module.spec.name.clone_into(&mut invocation.module_name);
@@ -144,10 +152,9 @@ fn execute(
     } else if invocation.check_mode && !spec.supports_check_mode {
         skipped(&invocation.module_name)
     } else {
-        warnings.extend(journal::log_invocation(&invocation, spec.options, &params));
-        leave_unreadable_directory();
         (invocation.params, invocation.given) = (params, given);
-        match (module.run)(&invocation) {
+        warnings.extend(before_run(&invocation, spec));
+        match (module.run)(context, &invocation) {
             Ok(outcome) => outcome.into_fields(invocation.diff_mode),
             Err(failure) => failure.into_fields(),
         }
@@ -162,7 +169,12 @@ fn execute(
         inner.insert("module_args".to_owned(), Value::Object(reported));
         result.insert("invocation".to_owned(), Value::Object(inner));
     }
-    emit::finish(result)
+    result
+}
+
+fn prepare_process(invocation: &Invocation, spec: &Spec) -> Vec<String> {
+    leave_unreadable_directory();
+    journal::log_invocation(invocation, spec.options, &invocation.params)
 }
 
 /// Changes to `/` if the working directory is unreadable. That can happen when running as another user, and it makes
@@ -180,10 +192,6 @@ fn skipped(name: &str) -> Fields {
     let msg = format!("remote module ({name}) does not support check mode");
     map.insert("msg".to_owned(), Value::String(msg));
     Fields { map, warnings: Vec::new() }
-}
-
-fn exit_with_failure(failure: Failure) -> ! {
-    emit::finish(failure.into_fields().map)
 }
 
 /// Returns the arguments to report under `invocation`. The values of unknown options are masked, because such an option

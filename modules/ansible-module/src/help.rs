@@ -4,14 +4,14 @@ use crate::invocation::Module;
 use crate::spec::{DefaultValue, Opt};
 
 /// Returns the help for the selected module, or for the whole program if no module is selected.
-pub fn text(program: &str, modules: &[&Module], selected_module: Option<&Module>) -> String {
+pub fn text<C>(program: &str, modules: &[&Module<C>], selected_module: Option<&Module<C>>) -> String {
     match selected_module {
         Some(module) => module_help(module),
         None => program_help(program, modules),
     }
 }
 
-fn program_help(program: &str, modules: &[&Module]) -> String {
+fn program_help<C>(program: &str, modules: &[&Module<C>]) -> String {
     let mut text = format!(
         "Usage: {program} MODULE FILE|-   run a module with the JSON arguments in FILE or on standard input\n\
          \x20      {program} MODULE --help   list the module's options\n\
@@ -24,7 +24,7 @@ fn program_help(program: &str, modules: &[&Module]) -> String {
     text
 }
 
-fn module_help(module: &Module) -> String {
+fn module_help<C>(module: &Module<C>) -> String {
     let spec = module.spec;
     let mut text = format!("{}: {}\n\n", spec.name, strip_markup(&spec.summary()));
     for paragraph in spec.description {

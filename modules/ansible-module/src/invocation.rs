@@ -13,13 +13,13 @@ use crate::redact;
 use crate::spec::{Kind, Opt, Relations};
 use crate::validate::{Class, boolean, typed_literal, validate};
 
-/// One module of a multi-call binary.
+/// One module of a multi-call binary. The binary passes it a `Context`, through which it accesses the machine.
 #[derive(Debug)]
-pub struct Module {
+pub struct Module<Context = ()> {
     /// The module's options and documentation.
     pub spec: &'static Spec,
     /// The function that runs the module with validated arguments.
-    pub run: fn(&Invocation) -> Result<Outcome, Failure>,
+    pub run: fn(&Context, &Invocation) -> Result<Outcome, Failure>,
 }
 
 /// The arguments and settings of a single module run.

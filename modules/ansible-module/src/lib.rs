@@ -32,7 +32,7 @@ mod spec;
 pub mod validate;
 
 pub use ansible_module_derive::{Choices, Options};
-pub use entry::{main, main_with};
+pub use entry::{call, main, main_with};
 pub use input::{MAX_INPUT_BYTES, MAX_INPUT_VALUES};
 pub use invocation::{Invocation, Module};
 pub use manual::{Attribute, Ret, SeeAlso, Spec, Support};

@@ -116,12 +116,14 @@ pub fn cluster_files(node: &Node) -> anyhow::Result<Entries> {
     while let Some(directory) = directories.pop() {
         for name in node.pmxcfs().list(&directory)? {
             let path = format!("{directory}/{name}");
-            let real_path = node.path(&path);
             // pmxcfs does not store symbolic links. The four links that it shows are generated.
-            if EXCLUDED_PATHS.contains(&path.as_str()) || is_ha_status(&path) || real_path.is_symlink() {
+            if EXCLUDED_PATHS.contains(&path.as_str())
+                || is_ha_status(&path)
+                || node.files().is_symlink(&path)
+            {
                 continue;
             }
-            if real_path.is_dir() {
+            if node.files().is_dir(&path) {
                 entries.insert(path[1..].to_owned(), None);
                 directories.push(path);
             } else if let Some(content) = node.pmxcfs().read_bytes(&path)? {

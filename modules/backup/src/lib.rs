@@ -4,6 +4,8 @@
 //! A restore writes the archive to one node, with a node list that contains all members. The other nodes then join like
 //! any other reinstalled member.
 
+#![cfg_attr(not(test), deny(clippy::disallowed_methods, clippy::disallowed_types))]
+
 pub mod archive;
 mod capture;
 mod identity;

@@ -3,6 +3,8 @@
 //! Success is determined from the output of `ceph --format json`, never from an exit status, because `pveceph pool
 //! create` exits with 0 even when it fails. Only the disks of removed OSDs are ever wiped.
 
+#![cfg_attr(not(test), deny(clippy::disallowed_methods, clippy::disallowed_types))]
+
 mod apply;
 mod config_keys;
 pub mod destroy;

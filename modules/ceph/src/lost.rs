@@ -3,7 +3,6 @@
 //! The disks of the lost node can no longer be read, so all data must be available without them. Ceph recreates the
 //! missing replicas as soon as the OSDs are removed.
 
-use std::path::Path;
 use std::time::Duration;
 
 use anyhow::ensure;
@@ -179,7 +178,7 @@ fn remove_daemon(run: &Run<'_>, kind: &str, id: &str) -> anyhow::Result<()> {
     let directory = format!("/var/lib/ceph/{kind}/ceph-{id}");
     run.node.create_private_dir(&directory)?;
     let output = pveceph(run, &[kind, "destroy", id])?;
-    let still_exists = Path::new(&run.node.path(&directory)).exists();
+    let still_exists = run.node.exists(&directory);
     ensure!(!still_exists && output.is_success(), "pveceph {kind} destroy failed: {}", last_lines(&output));
     Ok(())
 }

@@ -96,7 +96,8 @@ pub(super) fn restore_daemon(run: &Run<'_>, daemon: &str, own_name: &str) -> any
     // Every node with a Ceph daemon has this symlink (PVE/Ceph/Tools.pm, `setup_pve_symlinks`).
     if !node.exists(LOCAL_CONF) {
         node.create_public_dir("/etc/ceph")?;
-        std::os::unix::fs::symlink(CONF, node.path(LOCAL_CONF))
+        node.files()
+            .symlink(CONF.as_ref(), LOCAL_CONF)
             .with_context(|| format!("cannot create {LOCAL_CONF:?}"))?;
     }
     match osd_id(daemon) {
@@ -149,8 +150,7 @@ fn create_data_directory(node: &Node, kind: &str, id: &str) -> anyhow::Result<()
         run_ceph(node, &["auth", "get", &format!("{kind}.{id}"), "-o", &format!("{staging}/keyring")])?;
     }
     node.run_ok(&Cmd::new("chown", ["--recursive", "ceph:ceph", &staging], TOOL_TIMEOUT))?;
-    std::fs::rename(node.path(&staging), node.path(&destination))
-        .with_context(|| format!("cannot create {destination:?}"))
+    node.files().rename(&staging, &destination).with_context(|| format!("cannot create {destination:?}"))
 }
 
 /// Activates one OSD, and is safe to repeat. Avoids `activate --all`, which would also start the OSDs of another Ceph

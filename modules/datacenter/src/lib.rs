@@ -1,6 +1,8 @@
 //! Cluster-wide settings: API tokens for tools, the migration network, email notifications, the nightly backup job, and
 //! a virtual IP address for the API.
 
+#![cfg_attr(not(test), deny(clippy::disallowed_methods, clippy::disallowed_types))]
+
 pub mod access;
 pub mod address;
 pub mod backup;

@@ -2,6 +2,8 @@
 //! checks whether HA would work. A node with active resources fences itself when it loses quorum, so the checks run
 //! before anything is enabled.
 
+#![cfg_attr(not(test), deny(clippy::disallowed_methods, clippy::disallowed_types))]
+
 mod apply;
 pub mod checks;
 pub mod disarm;

@@ -1,5 +1,7 @@
 //! Monitors the health of a running cluster: health checks, root cause analysis and metrics for alerting.
 
+#![cfg_attr(not(test), deny(clippy::disallowed_methods, clippy::disallowed_types))]
+
 pub mod causes;
 mod ignoring;
 pub mod modules;

@@ -1,5 +1,7 @@
 //! Cluster membership: planning and creating a cluster, adding and removing nodes, and repairing the cluster.
 
+#![cfg_attr(not(test), deny(clippy::disallowed_methods, clippy::disallowed_types))]
+
 pub mod admission;
 pub mod answer;
 pub mod conf_guard;

@@ -320,9 +320,11 @@ fn collect_files(
             continue;
         }
         // The only symbolic links are those that pmxcfs generates.
-        match std::fs::symlink_metadata(node.path(&path)) {
-            Ok(meta) if meta.is_dir() => collect_files(node, &format!("{relative}/"), kept_files, settings)?,
-            Ok(meta) if meta.is_symlink() => {}
+        match node.files().symlink_metadata(&path) {
+            Ok(meta) if meta.kind == host::FileKind::Directory => {
+                collect_files(node, &format!("{relative}/"), kept_files, settings)?
+            }
+            Ok(meta) if meta.kind == host::FileKind::Symlink => {}
             _ => {
                 let content =
                     node.pmxcfs().read_bytes(&path)?.filter(|content| !is_blank(&relative, content));

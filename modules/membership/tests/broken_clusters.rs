@@ -55,7 +55,11 @@ fn entry(fake: &Fake) -> Value {
     json!({"name": facts.node, "address": facts.addresses[0].address, "info": facts})
 }
 
-fn arguments(module: &'static Module, mut args: Value, check_mode: bool) -> ansible_module::Invocation {
+fn arguments(
+    module: &'static Module<host::Node>,
+    mut args: Value,
+    check_mode: bool,
+) -> ansible_module::Invocation {
     args["cluster_name"] = json!("oracle");
     with_check_mode(invocation(module, args), check_mode)
 }

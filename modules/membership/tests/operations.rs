@@ -28,8 +28,7 @@ fn with_units(
 ) -> (Fake, Arc<Mutex<Vec<String>>>) {
     let fake = Fake::standalone("pve2", "10.88.0.12");
     fake.write("/opt/pve", b"\x7fELF of this program");
-    let program = fake.path("/opt/pve");
-    fake.machine().own_program = Some(program);
+    fake.machine().own_program = Some("/opt/pve".to_owned());
     let command_lines = Arc::new(Mutex::new(Vec::new()));
     let (observed, start) = (command_lines.clone(), Mutex::new(start));
     fake.on(move |machine, cmd| {
@@ -147,8 +146,7 @@ fn unit_consumes_its_assignment_once_and_closes_its_journal() {
 fn interrupted_operation_stays_unfinished_when_no_unit_can_be_started() {
     let fake = Fake::standalone("pve2", "10.88.0.12");
     fake.write("/opt/pve", b"\x7fELF of this program");
-    let program = fake.path("/opt/pve");
-    fake.machine().own_program = Some(program);
+    fake.machine().own_program = Some("/opt/pve".to_owned());
     fake.on(|_, cmd| {
         let output =
             Output { code: Some(1), stdout: String::new(), stderr: "Failed to connect to bus".to_owned() };

@@ -28,17 +28,17 @@ use site::{Call, Caller};
 static MODULES: &[&Module] = &[
     &Module {
         spec: &site::SPEC,
-        run: |call| run_and_log(call, |host| site::run(&host.fresh_fake()?.node(), call, host)),
+        run: |(), call| run_and_log(call, |host| site::run(&host.fresh_fake()?.node(), call, host)),
     },
-    &Module { spec: pve_preflight::MODULE.spec, run: |call| task(call, Call::Preflight) },
-    &Module { spec: pve_cluster_create::MODULE.spec, run: |call| task(call, Call::Create) },
-    &Module { spec: pve_cluster_join::MODULE.spec, run: |call| task(call, Call::Join) },
-    &Module { spec: pve_cluster_validate::MODULE.spec, run: |call| task(call, Call::Validate) },
+    &Module { spec: pve_preflight::MODULE.spec, run: |(), call| task(call, Call::Preflight) },
+    &Module { spec: pve_cluster_create::MODULE.spec, run: |(), call| task(call, Call::Create) },
+    &Module { spec: pve_cluster_join::MODULE.spec, run: |(), call| task(call, Call::Join) },
+    &Module { spec: pve_cluster_validate::MODULE.spec, run: |(), call| task(call, Call::Validate) },
 ];
 const PROBE_COUNT: u32 = 20;
 
 fn main() {
-    ansible_module::main(MODULES);
+    ansible_module::main(MODULES, &());
 }
 
 /// One of the simulated nodes `pve1`, `pve2`, …, whose addresses are 10.88.0.11, 10.88.0.12, and so on.

@@ -41,7 +41,7 @@ fn main() -> Result<()> {
 }
 
 fn timed<A: Options>(
-    module: &Module,
+    module: &Module<host::Node>,
     run: fn(&Node, A, bool) -> Result<Outcome, Failure>,
     fake: &Fake,
     args: &Value,

@@ -1,11 +1,14 @@
 //! The shipped binaries. This file lists the modules of all areas, and each binary's `main` dispatches to them.
 
+#![cfg_attr(not(test), deny(clippy::disallowed_methods, clippy::disallowed_types))]
+
 pub mod checks;
+pub mod commands;
 
 use ansible_module::Module;
 
 /// Returns the modules of the `pve` binary, in the order in which `--help` lists them.
-pub fn modules() -> Vec<&'static Module> {
+pub fn modules() -> Vec<&'static Module<host::Node>> {
     [
         membership::modules::ON_NODES,
         preparation::modules::ON_NODES,

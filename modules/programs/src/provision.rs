@@ -16,6 +16,6 @@ fn main() -> ExitCode {
                 ExitCode::FAILURE
             }
         },
-        _ => ansible_module::main(machines::modules::ON_INSTALLERS),
+        _ => ansible_module::main(machines::modules::ON_INSTALLERS, &Node::real()),
     }
 }

@@ -6,7 +6,7 @@ use ansible_module::{Kind, ListLimit, MAX_INPUT_BYTES, MAX_INPUT_VALUES, Module,
 use module_support::limits;
 use serde_json::{Map, Value};
 
-fn all_modules() -> Vec<&'static Module> {
+fn all_modules() -> Vec<&'static Module<host::Node>> {
     [&programs::modules(), machines::modules::ON_INSTALLERS, lab_modules::MODULES].concat()
 }
 
@@ -19,7 +19,7 @@ fn option_tables_have_no_defects() {
 
 #[test]
 fn modules_used_only_by_roles_are_marked_as_internal() {
-    let is_marked = |module: &&Module| {
+    let is_marked = |module: &&Module<host::Node>| {
         documentation(module.spec)["short_description"]
             .as_str()
             .is_some_and(|text| text.starts_with("Internal: "))

@@ -1,6 +1,8 @@
 //! Servicing of a running cluster: node maintenance with guest migration, package updates, the major upgrade, and the
 //! shutdown and start of the whole cluster.
 
+#![cfg_attr(not(test), deny(clippy::disallowed_methods, clippy::disallowed_types))]
+
 pub mod maintenance;
 pub mod modules;
 pub mod outage;

@@ -2,6 +2,8 @@
 //! step creates the plan. In the other steps, a node carries out its part of the plan and shares the data that the next
 //! step needs. The roles define the order of the steps.
 
+#![cfg_attr(not(test), deny(clippy::disallowed_methods, clippy::disallowed_types))]
+
 mod admit;
 mod call;
 mod check;
@@ -29,13 +31,8 @@ use spec::{Args, StepName};
 use step::Step;
 
 /// The module's specification and entry point.
-pub static MODULE: Module = Module {
-    spec: &SPEC,
-    run: |invocation| {
-        let node = Node::real();
-        run(&node, invocation, &mut &node)
-    },
-};
+pub static MODULE: Module<Node> =
+    Module { spec: &SPEC, run: |node, invocation| run(node, invocation, &mut &*node) };
 
 /// Runs one step on a node. `caller` runs the modules that the step calls.
 pub fn run(node: &Node, invocation: &Invocation, caller: &mut dyn Caller) -> Result<Outcome, Failure> {

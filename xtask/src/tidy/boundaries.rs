@@ -1,5 +1,4 @@
-//! Rules for the two architectural boundaries that neither the crate structure nor clippy can enforce: one lies inside
-//! a crate, and the other depends on the value of an argument.
+//! Rules for the architectural boundaries that the crate structure cannot enforce.
 
 use super::Finding;
 use super::sources::Source;
@@ -12,15 +11,23 @@ pub fn only_modules_use_ansible(sources: &[Source]) -> Vec<Finding> {
     })
 }
 
-/// Reports absolute paths that are opened directly. They must be joined onto the root of the `host` crate, so that a
-/// test can substitute its own root.
-pub fn files_opened_through_host_crate(sources: &[Source]) -> Vec<Finding> {
-    let openers = ["fs::", "Path::new(", "PathBuf::from(", "File::"];
-    check_lines_outside(sources, &["/base/host/", "/ansible-module/"], |text| {
-        let opener = openers.iter().find(|opener| text.contains(**opener))?;
-        text.contains("(\"/")
-            .then(|| format!("opens an absolute path without going through the host crate: {opener}"))
-    })
+/// Enables the lints that forbid the effects listed in clippy.toml.
+const EFFECT_LINTS: &str =
+    "#![cfg_attr(not(test), deny(clippy::disallowed_methods, clippy::disallowed_types))]";
+
+/// Reports product crates in which clippy would allow effects that bypass the `host` crate.
+pub fn effects_pass_through_host(sources: &[Source]) -> Vec<Finding> {
+    let exempt = ["/base/host/", "/base/fake/", "/ansible-module/"];
+    let is_product_root = |path: &str| {
+        path.starts_with("modules/")
+            && path.ends_with("/src/lib.rs")
+            && !exempt.iter().any(|directory| path.contains(directory))
+    };
+    sources
+        .iter()
+        .filter(|source| is_product_root(&source.path) && !source.text.contains(EFFECT_LINTS))
+        .map(|source| Finding { path: source.path.clone(), line: 1, message: format!("add {EFFECT_LINTS}") })
+        .collect()
 }
 
 /// Applies `check` to each line of product code outside the given directories.
@@ -57,28 +64,9 @@ mod tests {
     }
 
     #[test]
-    fn only_the_host_crate_may_open_absolute_paths() {
-        for text in
-            ["fs::read_to_string(\"/etc/hosts\")", "Path::new(\"/etc\")", "fs::remove_dir_all(\"/etc\")"]
-        {
-            assert_eq!(
-                count_findings(files_opened_through_host_crate, "modules/ceph/src/a.rs", text),
-                1,
-                "{text}"
-            );
-            assert_eq!(
-                count_findings(files_opened_through_host_crate, "modules/base/host/src/a.rs", text),
-                0,
-                "{text}"
-            );
-        }
-        assert_eq!(
-            count_findings(
-                files_opened_through_host_crate,
-                "modules/ceph/src/a.rs",
-                "node.read(\"/etc/hosts\")"
-            ),
-            0
-        );
+    fn every_product_crate_except_host_enables_the_effect_lints() {
+        assert_eq!(count_findings(effects_pass_through_host, "modules/ceph/src/lib.rs", "mod a;"), 1);
+        assert_eq!(count_findings(effects_pass_through_host, "modules/ceph/src/lib.rs", EFFECT_LINTS), 0);
+        assert_eq!(count_findings(effects_pass_through_host, "modules/base/host/src/lib.rs", "mod a;"), 0);
     }
 }

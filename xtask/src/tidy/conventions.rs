@@ -30,7 +30,7 @@ pub fn descriptive_names(sources: &[Source]) -> Vec<Finding> {
 /// `missing_docs`, because an option that several modules share is documented in one place instead of on each field,
 /// and `soundness` rejects an option without a description.
 pub fn no_silenced_lints(sources: &[Source]) -> Vec<Finding> {
-    let lints = ["unwrap_used", "unsafe_code", "warnings", "clippy::all", "missing_docs"];
+    let lints = ["unwrap_used", "unsafe_code", "warnings", "clippy::all", "missing_docs", "disallowed_"];
     let sources = sources.iter().filter(|source| source.has_extension("rs"));
     let lines = sources.flat_map(|source| source.program_lines().map(move |line| (source, line)));
     let silenced = lines.filter_map(|(source, (number, line))| {

@@ -20,7 +20,7 @@ use spec::Args;
 
 /// The `pve_lab` module.
 pub static MODULE: Module =
-    Module { spec: &spec::SPEC, run: |call| Ok(run(&call.args()?, call.check_mode)?) };
+    Module { spec: &spec::SPEC, run: |(), call| Ok(run(&call.args()?, call.check_mode)?) };
 
 fn run(args: &Args, check_mode: bool) -> Result<Outcome> {
     let directory = selection::select(args.number, &args.engine, args.directory.as_deref())?;

@@ -12,7 +12,7 @@ use spec::Args;
 
 /// The `pve_lab_fault` module.
 pub static MODULE: Module =
-    Module { spec: &spec::SPEC, run: |call| Ok(run(&call.args()?, call.check_mode)?) };
+    Module { spec: &spec::SPEC, run: |(), call| Ok(run(&call.args()?, call.check_mode)?) };
 
 fn run(args: &Args, check_mode: bool) -> Result<Outcome> {
     let (node, fault): (Node, Fault) = (args.node.parse()?, fault_from_args(args)?);

@@ -8,7 +8,7 @@ pub mod pve_reinstate;
 pub mod pve_restore;
 
 /// The modules that the `pve` binary provides on nodes.
-pub static ON_NODES: &[&Module] =
+pub static ON_NODES: &[&Module<host::Node>] =
     &[&pve_backup::MODULE, &pve_backup_info::MODULE, &pve_restore::MODULE, &pve_reinstate::MODULE];
 
 const CONTENT: Opt = Opt::new(

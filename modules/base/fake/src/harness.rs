@@ -6,7 +6,7 @@ use host::Node;
 use serde_json::{Map, Value};
 
 /// Builds an invocation with these arguments. Out-of-range numbers are accepted here and reported by [`run_module`].
-pub fn invocation(module: &Module, args: Value) -> Invocation {
+pub fn invocation(module: &Module<Node>, args: Value) -> Invocation {
     let Value::Object(args) = args else { panic!("the arguments must be a JSON object") };
     let checked = validate(module.spec.options, &module.spec.relations, args);
     assert!(checked.problems.iter().all(|problem| problem.class == Class::Range), "{:?}", checked.problems);

@@ -30,7 +30,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, SystemTime};
 
 use host::https::{Exchange, Fingerprint, HttpsError, Purpose, Reply};
-use host::{Cmd, Host, Node, Output, PromptResponder, RunError};
+use host::{Cmd, FileSystem, Host, Node, Output, PromptResponder, RealFiles, RunError};
 
 pub use guests::Guests;
 pub use machine::{FakeUnit, Machine, Port};
@@ -55,7 +55,7 @@ struct Shared {
 /// the model, which presents the node's certificate on the node's own port 8006 and refuses all other connections.
 pub type HttpsHook = Box<dyn FnMut(&mut Machine, &Exchange) -> Option<Result<Reply, HttpsError>> + Send>;
 
-struct FakeHost(Arc<Shared>);
+struct FakeHost(Arc<Shared>, RealFiles);
 
 impl Fake {
     /// Creates a freshly installed standalone PVE 9 node. Its services are running, its name resolves and its clock is
@@ -84,7 +84,7 @@ impl Fake {
 
     /// Returns a `Node` to pass to the code under test.
     pub fn node(&self) -> Node {
-        Node::new(Box::new(FakeHost(self.shared.clone())), self.root.path().to_owned())
+        Node::new(FakeHost(self.shared.clone(), RealFiles::below(self.root.path())))
     }
 
     /// Locks the machine state so that a test can inspect or change it. Release the guard before running the code under
@@ -147,6 +147,10 @@ impl Fake {
 }
 
 impl Host for FakeHost {
+    fn files(&self) -> &dyn FileSystem {
+        &self.1
+    }
+
     fn run(&self, cmd: &Cmd) -> Result<Output, RunError> {
         let mut machine = self.0.machine.lock().unwrap_or_else(PoisonError::into_inner);
         machine.calls.push(cmd.line());
@@ -197,7 +201,7 @@ impl Host for FakeHost {
         machine.serve_local_api(exchange)
     }
 
-    fn current_exe(&self) -> Option<PathBuf> {
+    fn current_exe(&self) -> Option<String> {
         self.0.machine.lock().unwrap_or_else(PoisonError::into_inner).own_program.clone()
     }
 
@@ -208,10 +212,6 @@ impl Host for FakeHost {
 
     fn monotonic(&self) -> Duration {
         self.0.machine.lock().unwrap_or_else(PoisonError::into_inner).clock
-    }
-
-    fn is_sequential(&self) -> bool {
-        true
     }
 
     fn is_terminating(&self) -> bool {

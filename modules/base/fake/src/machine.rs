@@ -61,8 +61,8 @@ pub struct Machine {
     pub calls: Vec<String>,
     /// The expected votes set with `pvecm expected`, which override the configured votes.
     pub expected_votes: Option<u32>,
-    /// The path of this program's executable, if operations should run detached from their caller.
-    pub own_program: Option<PathBuf>,
+    /// The path of this program's executable on the node, if operations should run detached from their caller.
+    pub own_program: Option<String>,
     /// The other members on which corosync-qdevice is running.
     pub qdevice_members: BTreeSet<String>,
     /// Whether the QNetd host accepts this member's certificate and grants its vote.

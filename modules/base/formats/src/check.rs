@@ -1,8 +1,6 @@
 //! A generic framework for defining tables of checks and running them. A failing check never prevents the
 //! others from running.
 
-use std::thread;
-
 use super::finding::{Finding, Severity, Status};
 
 /// A row in a table of checks. `CheckFn` takes the data being checked (the subject) and returns a [`Finding`]. It
@@ -112,34 +110,6 @@ impl<'a> Selection<'a> {
         self.selected(table).map(|check| self.run_one(check, subject)).collect()
     }
 
-    /// Runs each check in its own thread. The findings are returned in table order.
-    pub fn run_in_parallel<Subject: Sync, CheckFn>(
-        &self,
-        table: &[Check<CheckFn>],
-        subject: &Subject,
-    ) -> Vec<Finding>
-    where
-        CheckFn: Fn(&Subject) -> anyhow::Result<Finding> + Sync,
-    {
-        thread::scope(|scope| {
-            let handles: Vec<_> = self
-                .selected(table)
-                .map(|check| (check, scope.spawn(move || self.run_one(check, subject))))
-                .collect();
-            let panicked = |check: &Check<CheckFn>| {
-                Finding::from_check(
-                    check.id,
-                    check.severity,
-                    Err(anyhow::anyhow!("the check panicked: please report this as a bug")),
-                )
-            };
-            handles
-                .into_iter()
-                .map(|(check, handle)| handle.join().unwrap_or_else(|_| panicked(check)))
-                .collect()
-        })
-    }
-
     /// Converts the result of a check into a finding with the check's ID and severity. A failure is marked as ignored
     /// if the user requested that and the check is not mandatory.
     pub fn evaluate<CheckFn>(&self, check: &Check<CheckFn>, result: anyhow::Result<Finding>) -> Finding {
@@ -154,7 +124,8 @@ impl<'a> Selection<'a> {
         finding
     }
 
-    fn run_one<Subject: ?Sized, CheckFn>(&self, check: &Check<CheckFn>, subject: &Subject) -> Finding
+    /// Runs one check of those that [`Self::selected`] returns.
+    pub fn run_one<Subject: ?Sized, CheckFn>(&self, check: &Check<CheckFn>, subject: &Subject) -> Finding
     where
         CheckFn: Fn(&Subject) -> anyhow::Result<Finding>,
     {
@@ -166,7 +137,11 @@ impl<'a> Selection<'a> {
         self.evaluate(check, result)
     }
 
-    fn selected<'t, CheckFn>(&self, table: &'t [Check<CheckFn>]) -> impl Iterator<Item = &'t Check<CheckFn>> {
+    /// Returns the checks that the result lists, including those that are skipped.
+    pub fn selected<'t, CheckFn>(
+        &self,
+        table: &'t [Check<CheckFn>],
+    ) -> impl Iterator<Item = &'t Check<CheckFn>> {
         table.iter().filter(|check| self.only.is_none_or(|only| contains_id(only, check.id)))
     }
 
@@ -220,7 +195,6 @@ mod tests {
 
     fn statuses(selection: Selection<'_>) -> Vec<Status> {
         let findings = selection.run(TABLE, &7);
-        assert_eq!(selection.run_in_parallel(TABLE, &7), findings);
         findings.iter().map(|finding| finding.status).collect()
     }
 
@@ -250,19 +224,5 @@ mod tests {
         assert_eq!(status(&TABLE[0], &["pve1", "pve3"]), Status::Failed);
         assert_eq!(status(&TABLE[0], &[]), Status::Failed);
         assert_eq!(status(&TABLE[1], &["pve1"]), Status::Failed);
-    }
-
-    #[test]
-    fn panic_becomes_a_finding_and_does_not_stop_other_checks() {
-        let table: [Check<CheckFn>; 2] = [Check::error("broken", "", "", |_| panic!("a defect")), TABLE[0]];
-        let lines: Vec<String> =
-            Selection::default().run_in_parallel(&table, &7).iter().map(Finding::line).collect();
-        assert_eq!(
-            lines,
-            [
-                "[ERROR broken] could not check: the check panicked: please report this as a bug",
-                "[ERROR plain] 7 (do it)"
-            ]
-        );
     }
 }

@@ -1,6 +1,8 @@
 //! Types for the file formats of Proxmox VE, corosync and SSH, and for the data that this collection passes between
 //! nodes. This crate performs no I/O.
 
+#![cfg_attr(not(test), deny(clippy::disallowed_methods, clippy::disallowed_types))]
+
 pub mod apt_sources;
 pub mod base64;
 pub mod capacity;

@@ -1,14 +1,12 @@
 //! File access on a node. Reads tolerate missing files, and writes are atomic. pmxcfs does not support chmod, chown or
 //! links, so this module does not rely on them for files under /etc/pve.
 
-use std::fs::{self, OpenOptions};
 use std::io::{self, Read, Write};
-use std::os::unix::fs::{MetadataExt, OpenOptionsExt, PermissionsExt, fchown};
 use std::path::Path;
 
 use anyhow::Context;
 
-use super::Node;
+use crate::{Access, File, FileKind, FileSystem, Metadata, Node};
 
 /// The permissions of a file to be written.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -71,13 +69,13 @@ pub fn explain_write_error(error: io::Error, path: &str) -> anyhow::Error {
 /// Reads up to `limit` bytes of a file. A large pmxcfs file takes several requests and may change between them, so it
 /// is reread until two results match. For example, a `.vmlist` that has shifted by one line is valid JSON but lacks a
 /// guest (pve-cluster `src/pmxcfs/cfs-plug-func.c`, `cfs_plug_func_read`).
-fn read_consistently(file: &Path, path: &str, limit: u64) -> io::Result<Vec<u8>> {
-    let mut bytes = read_once(file, path, limit)?;
+fn read_consistently(files: &dyn FileSystem, path: &str, limit: u64) -> io::Result<Vec<u8>> {
+    let mut bytes = read_once(files, path, limit)?;
     if !path.starts_with("/etc/pve/") || bytes.len() < PMXCFS_MIN_REQUEST_SIZE {
         return Ok(bytes);
     }
     for _ in 0..MAX_REREADS {
-        let previous = std::mem::replace(&mut bytes, read_once(file, path, limit)?);
+        let previous = std::mem::replace(&mut bytes, read_once(files, path, limit)?);
         if previous == bytes {
             return Ok(bytes);
         }
@@ -88,8 +86,8 @@ fn read_consistently(file: &Path, path: &str, limit: u64) -> io::Result<Vec<u8>>
 /// Reads a file once, with a single `read` call if it is a pmxcfs file that fits. pmxcfs serves each read from the
 /// current content, so a second read at the end of a short file could return the tail of a newer, longer version
 /// (pve-cluster `src/pmxcfs/pmxcfs.c`, `cfs_fuse_read`).
-fn read_once(file: &Path, path: &str, limit: u64) -> io::Result<Vec<u8>> {
-    let mut file = fs::File::open(file)?;
+fn read_once(files: &dyn FileSystem, path: &str, limit: u64) -> io::Result<Vec<u8>> {
+    let mut file = files.open(path, Access::Read)?;
     let mut bytes = Vec::new();
     if path.starts_with("/etc/pve/") {
         // Avoid `resize`, which fills the buffer byte by byte in an unoptimised build.
@@ -114,7 +112,7 @@ impl Node {
     pub fn read(&self, path: &str) -> anyhow::Result<Option<String>> {
         // Read one extra byte to detect a file that exceeds the limit. A device or pipe has no size that could be
         // queried.
-        match read_consistently(&self.path(path), path, MAX_TEXT_SIZE + 1) {
+        match read_consistently(self.files(), path, MAX_TEXT_SIZE + 1) {
             Ok(bytes) if bytes.len() as u64 > MAX_TEXT_SIZE => {
                 anyhow::bail!("cannot read {path:?}: the file is larger than {} MiB", MAX_TEXT_SIZE >> 20)
             }
@@ -126,7 +124,7 @@ impl Node {
 
     /// Returns the content of a file, or `None` if it does not exist.
     pub fn read_bytes(&self, path: &str) -> anyhow::Result<Option<Vec<u8>>> {
-        match read_consistently(&self.path(path), path, u64::MAX) {
+        match read_consistently(self.files(), path, u64::MAX) {
             Ok(bytes) => Ok(Some(bytes)),
             Err(error) if is_absent(&error) => Ok(None),
             Err(error) => Err(error).with_context(|| format!("cannot read {path:?}")),
@@ -136,35 +134,29 @@ impl Node {
     /// Whether only root can access a file: it has the same owner as the root directory, and no permissions for group
     /// or others.
     pub fn is_private(&self, path: &str) -> anyhow::Result<bool> {
-        let stat = |path: &Path| fs::metadata(path).with_context(|| format!("cannot access {path:?}"));
-        let (file, root) = (stat(&self.path(path))?, stat(&self.root)?);
-        Ok(file.uid() == root.uid() && file.mode() & 0o077 == 0)
+        let stat =
+            |path: &str| self.files().metadata(path).with_context(|| format!("cannot access {path:?}"));
+        let (file, root) = (stat(path)?, stat("/")?);
+        Ok(file.uid == root.uid && file.mode & 0o077 == 0)
     }
 
     /// Whether the path exists. A dangling symbolic link counts as existing.
     pub fn exists(&self, path: &str) -> bool {
-        fs::symlink_metadata(self.path(path)).is_ok()
+        self.files().symlink_metadata(path).is_ok()
     }
 
     /// Resolves all symbolic links in a path. Returns `None` if the target does not exist.
     pub fn canonicalize(&self, path: &str) -> Option<String> {
-        let (root, target) =
-            (fs::canonicalize(self.path("/")).ok()?, fs::canonicalize(self.path(path)).ok()?);
-        Some(format!("/{}", target.strip_prefix(root).ok()?.display()))
+        self.files().canonicalize(path).ok()
     }
 
     /// Returns the sorted names of a directory's entries, or an empty list if the directory does not exist.
     pub fn list(&self, path: &str) -> anyhow::Result<Vec<String>> {
-        let entries = match fs::read_dir(self.path(path)) {
-            Ok(entries) => entries,
+        let mut names = match self.files().read_dir(path) {
+            Ok(names) => names,
             Err(error) if is_absent(&error) => return Ok(Vec::new()),
             Err(error) => return Err(error).with_context(|| format!("cannot list {path:?}")),
         };
-        let mut names = Vec::new();
-        for entry in entries {
-            let entry = entry.with_context(|| format!("cannot list {path:?}"))?;
-            names.push(entry.file_name().to_string_lossy().into_owned());
-        }
         names.sort();
         Ok(names)
     }
@@ -173,14 +165,12 @@ impl Node {
     /// directory.
     pub fn write(&self, path: &str, content: &[u8], mode: FileMode) -> anyhow::Result<WriteOutcome> {
         self.ensure_mounted(path)?;
-        let target = self.path(path);
-        let same_mode =
-            fs::metadata(&target).is_ok_and(|meta| meta.permissions().mode() & 0o7777 == mode.bits());
+        let same_mode = self.files().metadata(path).is_ok_and(|meta| meta.mode == mode.bits());
         if same_mode && self.read_bytes(path)?.as_deref() == Some(content) {
             return Ok(WriteOutcome::Unchanged);
         }
         let bits = mode.bits();
-        replace(&target, content, bits, |file| set_mode(file, bits))
+        self.replace(path, content, bits, |file| set_mode(file, bits))
             .map_err(|error| explain_write_error(error, path))
             .with_context(|| format!("cannot write {path:?}"))?;
         Ok(WriteOutcome::Changed)
@@ -194,30 +184,58 @@ impl Node {
     /// Writes a file with the same owner and mode as the file `reference`. If `reference` does not exist, the file is
     /// world-readable.
     pub fn write_like(&self, path: &str, content: &[u8], reference: &str) -> anyhow::Result<WriteOutcome> {
-        let reference_meta = match fs::metadata(self.path(reference)) {
+        let reference_meta = match self.files().metadata(reference) {
             Ok(meta) => meta,
             Err(error) if is_absent(&error) => return self.write(path, content, FileMode::Public),
             Err(error) => return Err(error).with_context(|| format!("cannot access {reference:?}")),
         };
         self.ensure_mounted(path)?;
-        let attributes = |meta: &fs::Metadata| (meta.uid(), meta.gid(), meta.mode() & 0o7777);
-        let (target, (owner, group, bits)) = (self.path(path), attributes(&reference_meta));
+        let attributes = |meta: Metadata| (meta.uid, meta.gid, meta.mode);
+        let (owner, group, bits) = attributes(reference_meta);
         let has_same_attributes =
-            fs::metadata(&target).is_ok_and(|meta| attributes(&meta) == attributes(&reference_meta));
+            self.files().metadata(path).is_ok_and(|meta| attributes(meta) == (owner, group, bits));
         if has_same_attributes && self.read_bytes(path)?.as_deref() == Some(content) {
             return Ok(WriteOutcome::Unchanged);
         }
-        let set_attributes = |file: &fs::File| {
+        let set_attributes = |file: &dyn File| {
             let current = file.metadata()?;
-            if (current.uid(), current.gid()) != (owner, group) {
-                fchown(file, Some(owner), Some(group))?;
+            if (current.uid, current.gid) != (owner, group) {
+                file.set_owner(owner, group)?;
             }
             set_mode(file, bits)
         };
-        replace(&target, content, 0o600, set_attributes)
+        self.replace(path, content, 0o600, set_attributes)
             .map_err(|error| explain_write_error(error, path))
             .with_context(|| format!("cannot write {path:?}"))?;
         Ok(WriteOutcome::Changed)
+    }
+
+    /// Replaces a file atomically, even across a power failure. `set_attributes` sets the owner and mode of the new file
+    /// while it is still empty.
+    pub fn replace(
+        &self,
+        path: &str,
+        content: &[u8],
+        mode: u32,
+        set_attributes: impl FnOnce(&dyn File) -> io::Result<()>,
+    ) -> io::Result<()> {
+        let (directory, name) = path.rsplit_once('/').unwrap_or(("", path));
+        let (files, directory) = (self.files(), if directory.is_empty() { "/" } else { directory });
+        let (temporary, mut file) = files.create_temp(directory, &temp_file_prefix(name), mode)?;
+        let renamed = set_attributes(&*file)
+            .and_then(|()| file.write_all(content))
+            .and_then(|()| file.sync())
+            .and_then(|()| files.rename(&temporary, path));
+        if renamed.is_err() {
+            // Report the original error. A file that remains is removed by `remove_temp_files`.
+            let _ = files.remove_file(&temporary);
+            return renamed;
+        }
+        // Syncing the directory makes the rename durable. pmxcfs does not support this, and returns EINVAL or ENOSYS.
+        match files.sync_dir(directory) {
+            Err(error) if !matches!(error.raw_os_error(), Some(22 | 38 | 95)) => Err(error),
+            _ => Ok(()),
+        }
     }
 
     /// Refuses to write below /etc/pve while it is not mounted. pmxcfs can only be mounted on an empty directory, so a
@@ -233,31 +251,25 @@ impl Node {
 
     /// Creates a directory and its parents. Newly created directories are accessible only to root.
     pub fn create_private_dir(&self, path: &str) -> anyhow::Result<()> {
-        use std::os::unix::fs::DirBuilderExt;
-        self.ensure_mounted(path)?;
-        fs::DirBuilder::new()
-            .recursive(true)
-            .mode(0o700)
-            .create(self.path(path))
-            .map_err(|error| explain_write_error(error, path))
-            .with_context(|| format!("cannot create directory {path:?}"))
+        self.create_dir_with_mode(path, 0o700)
     }
 
     /// Creates a directory and its parents. Newly created directories are world-readable.
     pub fn create_public_dir(&self, path: &str) -> anyhow::Result<()> {
-        use std::os::unix::fs::DirBuilderExt;
+        self.create_dir_with_mode(path, 0o755)
+    }
+
+    fn create_dir_with_mode(&self, path: &str, mode: u32) -> anyhow::Result<()> {
         self.ensure_mounted(path)?;
-        fs::DirBuilder::new()
-            .recursive(true)
-            .mode(0o755)
-            .create(self.path(path))
+        self.files()
+            .create_dir_all(path, mode)
             .map_err(|error| explain_write_error(error, path))
             .with_context(|| format!("cannot create directory {path:?}"))
     }
 
     /// Removes a file or link, and returns whether it existed.
     pub fn remove(&self, path: &str) -> anyhow::Result<bool> {
-        match fs::remove_file(self.path(path)) {
+        match self.files().remove_file(path) {
             Ok(()) => Ok(true),
             Err(error) if is_absent(&error) => Ok(false),
             Err(error) => {
@@ -269,10 +281,9 @@ impl Node {
     /// Removes a directory recursively, or a file or link, and returns whether it existed. The caller adds the path to
     /// any error.
     pub fn remove_tree(&self, path: &str) -> io::Result<bool> {
-        let target = self.path(path);
-        let removed = match fs::symlink_metadata(&target) {
-            Ok(metadata) if metadata.is_dir() => fs::remove_dir_all(&target),
-            Ok(_) => fs::remove_file(&target),
+        let removed = match self.files().symlink_metadata(path) {
+            Ok(metadata) if metadata.kind == FileKind::Directory => self.files().remove_dir_all(path),
+            Ok(_) => self.files().remove_file(path),
             Err(error) => Err(error),
         };
         match removed {
@@ -314,36 +325,10 @@ fn is_absent(error: &io::Error) -> bool {
     matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::NotADirectory)
 }
 
-/// Replaces a file atomically, even across a power failure. `set_attributes` sets the owner and mode of the new file
-/// while it is still empty.
-pub fn replace(
-    target: &Path,
-    content: &[u8],
-    mode: u32,
-    set_attributes: impl FnOnce(&fs::File) -> io::Result<()>,
-) -> io::Result<()> {
-    let dir = target.parent().unwrap_or(Path::new("/"));
-    let name = target.file_name().unwrap_or_default().to_string_lossy();
-    // Open and write the file with the standard library. Errors from tempfile's own calls lack the errno that
-    // identifies a broken pmxcfs.
-    let mut file = tempfile::Builder::new()
-        .prefix(&temp_file_prefix(&name))
-        .make_in(dir, |path| OpenOptions::new().write(true).create_new(true).mode(mode).open(path))?;
-    set_attributes(file.as_file())?;
-    file.as_file_mut().write_all(content)?;
-    file.as_file().sync_all()?;
-    file.persist(target).map_err(|failure| failure.error)?;
-    // Syncing the directory makes the rename durable. pmxcfs does not support this, and returns EINVAL or ENOSYS.
-    match fs::File::open(dir).and_then(|dir| dir.sync_all()) {
-        Err(error) if !matches!(error.raw_os_error(), Some(22 | 38 | 95)) => Err(error),
-        _ => Ok(()),
-    }
-}
-
 /// Sets the mode, since the umask may have cleared some bits. EPERM is ignored, because pmxcfs assigns modes itself and
 /// rejects any others.
-fn set_mode(file: &fs::File, mode: u32) -> io::Result<()> {
-    match file.set_permissions(fs::Permissions::from_mode(mode)) {
+fn set_mode(file: &dyn File, mode: u32) -> io::Result<()> {
+    match file.set_mode(mode) {
         Err(error) if error.kind() != io::ErrorKind::PermissionDenied => Err(error),
         _ => Ok(()),
     }
@@ -351,12 +336,15 @@ fn set_mode(file: &fs::File, mode: u32) -> io::Result<()> {
 
 #[cfg(test)]
 mod tests {
+    use std::fs::{self, OpenOptions};
+    use std::os::unix::fs::{MetadataExt, PermissionsExt, symlink};
+
     use super::*;
     use crate::RealHost;
 
     fn node() -> (tempfile::TempDir, Node) {
         let dir = tempfile::tempdir().unwrap();
-        let node = Node::new(Box::new(RealHost::default()), dir.path().to_owned());
+        let node = Node::new(RealHost::with_root(dir.path()));
         (dir, node)
     }
 
@@ -425,8 +413,12 @@ mod tests {
 
     #[test]
     fn a_large_pmxcfs_file_is_accepted_only_if_two_reads_match() {
-        let read =
-            |file: &str| read_consistently(Path::new(file), "/etc/pve/.vmlist", 2 * PMXCFS_READ_SIZE as u64);
+        let read = |device: &str| {
+            let (_dir, node) = node();
+            fs::create_dir_all(node.path("/etc/pve")).unwrap();
+            symlink(device, node.path("/etc/pve/.vmlist")).unwrap();
+            read_consistently(node.files(), "/etc/pve/.vmlist", 2 * PMXCFS_READ_SIZE as u64)
+        };
         assert_eq!(read("/dev/zero").unwrap().len(), 2 * PMXCFS_READ_SIZE);
         assert!(read("/dev/urandom").is_err());
     }
@@ -468,8 +460,8 @@ mod tests {
     #[test]
     fn a_temp_file_has_a_known_prefix_and_gets_its_mode_before_its_content() {
         let (_dir, node) = node();
-        replace(&node.path("/key"), b"secret", 0o640, |file| {
-            assert_eq!((file.metadata()?.len(), file.metadata()?.mode() & 0o137), (0, 0));
+        node.replace("/key", b"secret", 0o640, |file| {
+            assert_eq!((file.metadata()?.len, file.metadata()?.mode & 0o137), (0, 0));
             let names = node.list("/").unwrap();
             assert!(names.len() == 1 && names[0].starts_with(".key.sddc."), "{names:?}");
             set_mode(file, 0o600)
@@ -485,7 +477,7 @@ mod tests {
         let (_dir, node) = node();
         let errno = |result: io::Result<()>| result.unwrap_err().raw_os_error();
         fs::create_dir_all(node.path("/busy/x")).unwrap();
-        let write = |path: &str, content: &[u8]| replace(&node.path(path), content, 0o600, |_| Ok(()));
+        let write = |path: &str, content: &[u8]| node.replace(path, content, 0o600, |_| Ok(()));
         assert_eq!(errno(write("/none/key", b"x")), Some(nix::libc::ENOENT));
         assert_eq!(errno(write("/busy", b"x")), Some(nix::libc::EISDIR));
     }

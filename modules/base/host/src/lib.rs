@@ -1,22 +1,24 @@
-//! The host abstraction, through which all access to the machine passes. File paths are resolved below a root
-//! directory, programs are run from an argument vector with a timeout, and time is read from a replaceable clock. Tests
-//! implement the same trait with a stateful fake.
+//! The host abstraction, through which every effect passes: files, programs, the network, threads, clocks and
+//! randomness. Unit tests implement the same trait with a stateful fake, and the simulator with a whole cluster.
 
 mod datagrams;
 pub mod deadline;
+mod file_system;
 mod files;
 pub mod https;
 mod lock;
 pub mod paths;
 pub mod pmxcfs;
 mod process;
+mod random;
 mod real;
+mod real_files;
 mod terminal;
 pub mod threads;
 pub mod web;
 
 use std::net::SocketAddr;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, SystemTime};
@@ -24,15 +26,19 @@ use std::time::{Duration, SystemTime};
 pub use secrecy::{ExposeSecret, SecretString};
 
 use crate::https::{Exchange, HttpsError, Reply};
-pub use datagrams::Socket;
+pub use datagrams::{Socket, UdpSocket};
 pub use deadline::{Deadline, Progress};
-pub use files::{FileMode, WriteOutcome};
-pub use files::{explain_write_error, replace};
-pub use lock::{Lock, PasswordLock};
+pub use file_system::{Access, File, FileKind, FileSystem, LockKind, Metadata};
+pub use files::{FileMode, WriteOutcome, explain_write_error};
+pub use lock::Lock;
+pub use random::Random;
 pub use real::RealHost;
+pub use real_files::RealFiles;
 
-/// A node's access to everything outside this process, except files: programs, the network and clocks.
+/// A node's access to everything outside this process.
 pub trait Host: Send + Sync {
+    /// Returns the file system.
+    fn files(&self) -> &dyn FileSystem;
     /// Runs a program until it exits or times out.
     fn run(&self, cmd: &Cmd) -> Result<Output, RunError>;
     /// Runs a program on its own pseudo-terminal, with echo disabled, and lets `responder` answer its prompts.
@@ -49,6 +55,18 @@ pub trait Host: Send + Sync {
     fn bind(&self, _address: SocketAddr) -> std::io::Result<Socket> {
         Err(std::io::ErrorKind::Unsupported.into())
     }
+    /// Waits until one of the sockets is readable or `timeout` has elapsed. A signal may end the wait early.
+    fn wait_for_datagram(&self, sockets: &[Socket], timeout: Duration) {
+        datagrams::poll_sockets(sockets, timeout);
+    }
+    /// Fills a buffer with random bytes that are suitable for keys.
+    fn fill_random(&self, bytes: &mut [u8]) {
+        rand_core::RngCore::fill_bytes(&mut rand_core::OsRng, bytes);
+    }
+    /// Returns the ID of this process.
+    fn process_id(&self) -> u32 {
+        std::process::id()
+    }
     /// Returns the wall-clock time.
     fn now(&self) -> SystemTime;
     /// Returns the time of a monotonic clock.
@@ -63,10 +81,16 @@ pub trait Host: Send + Sync {
     fn acknowledge_termination(&self) {}
     /// Sleeps for `duration`. Call this only from a loop that polls a condition; see [`crate::Deadline::wait`].
     fn sleep(&self, duration: Duration);
-    /// Whether work that is normally concurrent runs sequentially on the calling thread. The fake host returns true to
-    /// keep tests deterministic.
-    fn is_sequential(&self) -> bool {
-        false
+    /// Runs `worker` on up to `threads` threads, including the calling one, and waits for all of them. The workers share
+    /// one queue, so by default a single one does all the work.
+    fn run_workers(&self, _threads: usize, worker: &(dyn Fn() + Sync)) {
+        worker();
+    }
+    /// Runs `watch` concurrently with `work`; see [`Node::run_with_watcher`]. By default, the work finishes before the
+    /// watcher's first interval.
+    fn run_with_watcher(&self, _interval: Duration, watch: Watcher<'_>, work: Box<dyn FnOnce() + '_>) {
+        work();
+        watch(&|| false);
     }
     /// Sends an HTTPS request to another node, or only fetches the certificate that it presents.
     fn https(&self, _exchange: &Exchange) -> Result<Reply, HttpsError> {
@@ -74,7 +98,7 @@ pub trait Host: Send + Sync {
     }
     /// Returns the path of the running executable, so that a copy of it can keep running after this process exits.
     /// Returns `None` if the host cannot start detached processes.
-    fn current_exe(&self) -> Option<PathBuf> {
+    fn current_exe(&self) -> Option<String> {
         None
     }
     /// Returns an environment variable of this process. Use it only to identify the caller, never to configure
@@ -83,6 +107,10 @@ pub trait Host: Send + Sync {
         None
     }
 }
+
+/// Work that runs beside other work. Its argument waits for one interval, and returns whether the other work is still
+/// running.
+pub type Watcher<'a> = Box<dyn FnOnce(&dyn Fn() -> bool) + Send + 'a>;
 
 /// A callback that answers the prompts of an interactive program. It receives the output since the last answer, and
 /// whether the program has printed nothing for several seconds.
@@ -232,10 +260,9 @@ pub enum RunError {
     },
 }
 
-/// One machine. Its files are below `root`; its programs, network and clocks are accessed through [`Host`].
+/// One machine, accessed through [`Host`].
 pub struct Node {
     host: Box<dyn Host>,
-    root: PathBuf,
     /// Whether the last read through [`Node::pmxcfs`] timed out waiting for pmxcfs.
     is_pmxcfs_down: AtomicBool,
 }
@@ -243,22 +270,27 @@ pub struct Node {
 impl Node {
     /// Returns the machine on which this process runs.
     pub fn real() -> Self {
-        Self::new(Box::new(RealHost::default()), PathBuf::from("/"))
+        Self::new(RealHost::default())
     }
 
     /// Like [`Self::real`], but SIGTERM only requests termination, so the process can clean up before it exits.
     pub fn real_with_sigterm_handler() -> Self {
-        Self::new(Box::new(RealHost::with_sigterm_handler()), PathBuf::from("/"))
+        Self::new(RealHost::with_sigterm_handler())
     }
 
-    /// Creates a node with a custom host and root directory, for tests.
-    pub fn new(host: Box<dyn Host>, root: PathBuf) -> Self {
-        Self { host, root, is_pmxcfs_down: AtomicBool::new(false) }
+    /// Creates a node on any host.
+    pub fn new(host: impl Host + 'static) -> Self {
+        Self { host: Box::new(host), is_pmxcfs_down: AtomicBool::new(false) }
     }
 
-    /// Resolves an absolute path of the node against its root directory.
+    /// Returns the node's file system, for what the other methods of `Node` do not cover.
+    pub fn files(&self) -> &dyn FileSystem {
+        self.host.files()
+    }
+
+    /// Returns the path under which an external program finds a file of the node.
     pub fn path(&self, path: &str) -> PathBuf {
-        self.root.join(Path::new(path).strip_prefix("/").unwrap_or(Path::new(path)))
+        self.files().external_path(path)
     }
 
     /// Runs a program to completion. A non-zero exit code is not treated as an error.
@@ -305,8 +337,13 @@ impl Node {
     }
 
     /// Returns the path of the running executable, or `None` if the host cannot start a detached copy of it.
-    pub fn current_exe(&self) -> Option<PathBuf> {
+    pub fn current_exe(&self) -> Option<String> {
         self.host.current_exe()
+    }
+
+    /// Returns the ID of this process.
+    pub fn process_id(&self) -> u32 {
+        self.host.process_id()
     }
 
     /// Returns an environment variable of this process.

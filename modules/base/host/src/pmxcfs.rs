@@ -72,7 +72,7 @@ impl Pmxcfs<'_> {
         let node = self.0;
         // A host without Proxmox VE has no mount point, so the files really do not exist.
         let is_missing = || {
-            node.path("/etc/pve").symlink_metadata().is_err_and(|error| error.kind() == ErrorKind::NotFound)
+            node.files().symlink_metadata("/etc/pve").is_err_and(|error| error.kind() == ErrorKind::NotFound)
         };
         let is_reliable = || node.is_pmxcfs_mounted() || is_missing();
         let mut deadline = None;

@@ -1,4 +1,4 @@
-//! The implementation of the host abstraction for a real machine: processes, sockets and clocks.
+//! The implementation of the host abstraction for a real machine: processes, threads, sockets and clocks.
 
 use std::net::{SocketAddr, TcpStream};
 use std::os::unix::process::CommandExt;
@@ -10,17 +10,24 @@ use std::{io, thread};
 
 use signal_hook::consts::signal::SIGTERM;
 
-use super::{Cmd, Host, Output, PromptResponder, RunError, Socket, process};
+use super::{Cmd, FileSystem, Host, Output, PromptResponder, RealFiles, RunError, Socket, Watcher};
+use super::{datagrams, process, threads};
 use crate::https::{Exchange, HttpsError, Reply};
 
 /// The machine on which this process runs.
 pub struct RealHost {
+    files: RealFiles,
     started: Instant,
     terminating: Arc<AtomicBool>,
     is_termination_acknowledged: AtomicBool,
 }
 
 impl RealHost {
+    /// Creates a host whose files are below `root`, for tests.
+    pub fn with_root(root: impl Into<PathBuf>) -> Self {
+        Self { files: RealFiles::below(root), ..Self::default() }
+    }
+
     /// Creates a host on which SIGTERM sets a flag instead of killing the process.
     pub(super) fn with_sigterm_handler() -> Self {
         let host = Self::default();
@@ -35,6 +42,7 @@ impl RealHost {
 impl Default for RealHost {
     fn default() -> Self {
         Self {
+            files: RealFiles::below("/"),
             started: Instant::now(),
             terminating: Arc::default(),
             is_termination_acknowledged: AtomicBool::new(false),
@@ -43,6 +51,10 @@ impl Default for RealHost {
 }
 
 impl Host for RealHost {
+    fn files(&self) -> &dyn FileSystem {
+        &self.files
+    }
+
     fn run(&self, cmd: &Cmd) -> Result<Output, RunError> {
         process::run(cmd)
     }
@@ -65,7 +77,7 @@ impl Host for RealHost {
     }
 
     fn bind(&self, address: SocketAddr) -> io::Result<Socket> {
-        Socket::bind(address)
+        Ok(Box::new(datagrams::bind(address)?))
     }
 
     fn now(&self) -> SystemTime {
@@ -88,12 +100,20 @@ impl Host for RealHost {
         thread::sleep(duration);
     }
 
+    fn run_workers(&self, threads: usize, worker: &(dyn Fn() + Sync)) {
+        threads::run_workers(threads, worker);
+    }
+
+    fn run_with_watcher(&self, interval: Duration, watch: Watcher<'_>, work: Box<dyn FnOnce() + '_>) {
+        threads::run_with_watcher(interval, watch, work);
+    }
+
     fn https(&self, exchange: &Exchange) -> Result<Reply, HttpsError> {
         crate::https::client::exchange(exchange)
     }
 
-    fn current_exe(&self) -> Option<PathBuf> {
-        Some(PathBuf::from("/proc/self/exe"))
+    fn current_exe(&self) -> Option<String> {
+        Some("/proc/self/exe".to_owned())
     }
 
     fn env_var(&self, name: &str) -> Option<String> {

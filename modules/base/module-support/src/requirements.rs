@@ -10,9 +10,8 @@ use tools::packages::{self, SUPPORTED_MAJORS};
 pub type Run<A> = fn(&Node, A, bool) -> Result<Outcome, Failure>;
 
 /// Runs a module that requires Proxmox VE on this host.
-pub fn on_proxmox<A: Options>(invocation: &Invocation, run: Run<A>) -> Result<Outcome, Failure> {
-    let node = Node::real();
-    with_proxmox(&node, || run(&node, invocation.args()?, invocation.check_mode))
+pub fn on_proxmox<A: Options>(node: &Node, invocation: &Invocation, run: Run<A>) -> Result<Outcome, Failure> {
+    with_proxmox(node, || run(node, invocation.args()?, invocation.check_mode))
 }
 
 /// Runs `work` if Proxmox VE is installed on this node, and adds a warning if its version is unsupported.

@@ -1,6 +1,8 @@
 //! Observes a node and waits for conditions such as quorum, pmxcfs, membership and the API certificate. An operation
 //! counts as successful only when the expected state is observed here, never on the basis of an exit code.
 
+#![cfg_attr(not(test), deny(clippy::disallowed_methods, clippy::disallowed_types))]
+
 pub mod clocks;
 pub mod gather;
 pub mod membership_state;
@@ -153,7 +155,7 @@ pub fn wait_until_writable(node: &Node, deadline: Deadline) -> anyhow::Result<()
     const PROBE: &str = "/etc/pve/priv/lock/sddc-pve-probe";
     deadline.wait(node, "/etc/pve to be writable", PMXCFS_POLL_INTERVAL, || {
         let created = node.create_private_dir("/etc/pve/priv/lock").and_then(|()| {
-            std::fs::create_dir(node.path(PROBE)).or_else(|error| match error.kind() {
+            node.files().create_dir(PROBE).or_else(|error| match error.kind() {
                 std::io::ErrorKind::AlreadyExists => Ok(()),
                 _ => Err(explain_write_error(error, PROBE)),
             })?;
@@ -161,7 +163,7 @@ pub fn wait_until_writable(node: &Node, deadline: Deadline) -> anyhow::Result<()
         });
         match created {
             Ok(()) => {
-                let _ = std::fs::remove_dir(node.path(PROBE));
+                let _ = node.files().remove_dir(PROBE);
                 Ok(Progress::Done(()))
             }
             // Quorum may return, so keep waiting for it. A pmxcfs that rejects all changes with EIO does not recover on

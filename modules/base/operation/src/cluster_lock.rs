@@ -1,8 +1,8 @@
 //! Cluster-wide locks. A lock is a directory below /etc/pve/priv/lock. pmxcfs lets exactly one node create it, and
 //! considers it abandoned after 120 s (pve-cluster, `cfs-plug`).
 
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
-use std::{fs, io};
+use std::io;
+use std::time::{Duration, UNIX_EPOCH};
 
 use anyhow::Context;
 use host::{Deadline, Node, Progress, explain_write_error};
@@ -37,7 +37,7 @@ impl<'a> ClusterLock<'a> {
         node.create_private_dir(DIR)?;
         let description = format!("the cluster's lock {path:?}");
         deadline.wait(node, &description, Duration::from_millis(500), || {
-            match fs::create_dir(node.path(&path)) {
+            match node.files().create_dir(&path) {
                 Ok(()) => Ok(Progress::Done(())),
                 Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {
                     handle_existing_lock(request_expiry(node, &path), &path)
@@ -72,7 +72,7 @@ impl<'a> ClusterLock<'a> {
     /// Renews the lock. Must be called at intervals of less than 120 s.
     pub fn renew(&self) {
         let now = self.node.now();
-        let _ = set_times(self.node, &self.path, now);
+        let _ = self.node.files().set_modified(&self.path, now);
     }
 
     /// Renews an operation's lock. The new timestamp is written to the journal before it is set on the lock.
@@ -80,7 +80,7 @@ impl<'a> ClusterLock<'a> {
         let now = crate::journal::unix_seconds(run.node);
         let mark = format!("{} {now}", run.mark_value(MARK).unwrap_or_default());
         run.mark(MARK, &mark)?;
-        let _ = set_times(run.node, &self.path, UNIX_EPOCH + Duration::from_secs(now));
+        let _ = run.node.files().set_modified(&self.path, UNIX_EPOCH + Duration::from_secs(now));
         Ok(())
     }
 }
@@ -89,7 +89,7 @@ impl<'a> ClusterLock<'a> {
 /// if its timestamp matches the mark. Another process can take over an abandoned lock only after 120 s, so the lock
 /// would then have a different timestamp.
 pub fn release(node: &Node, mark: &str) -> bool {
-    held_lock_path(node, mark).is_some_and(|path| fs::remove_dir(node.path(&path)).is_ok())
+    held_lock_path(node, mark).is_some_and(|path| node.files().remove_dir(&path).is_ok())
 }
 
 /// Releases the locks still held by finished operations of this node, for example because pmxcfs was rejecting writes
@@ -121,21 +121,21 @@ fn held_lock_path(node: &Node, mark: &str) -> Option<String> {
 }
 
 fn timestamp(node: &Node, path: &str) -> Option<u64> {
-    let modified = fs::metadata(node.path(path)).ok()?.modified().ok()?;
+    let modified = node.files().metadata(path).ok()?.modified;
     Some(modified.duration_since(UNIX_EPOCH).ok()?.as_secs())
 }
 
 impl Drop for ClusterLock<'_> {
     fn drop(&mut self) {
         // A lock that cannot be released expires later.
-        let _ = fs::remove_dir(self.node.path(&self.path));
+        let _ = self.node.files().remove_dir(&self.path);
     }
 }
 
 /// Asks pmxcfs to remove an abandoned lock. When a lock's timestamp is set to zero, pmxcfs removes the lock if it has
 /// not been renewed.
 fn request_expiry(node: &Node, path: &str) -> io::Result<()> {
-    set_times(node, path, UNIX_EPOCH)
+    node.files().set_modified(path, UNIX_EPOCH)
 }
 
 /// Handles a lock that already exists. On EIO the lock may have no holder, because a pmxcfs that rejects writes cannot
@@ -153,11 +153,6 @@ fn is_eio(error: &io::Error) -> bool {
 
 fn write_failure<T>(error: io::Error, path: &str) -> anyhow::Result<T> {
     Err(explain_write_error(error, path)).with_context(|| format!("cannot take the cluster's lock {path:?}"))
-}
-
-fn set_times(node: &Node, path: &str, time: SystemTime) -> io::Result<()> {
-    let times = fs::FileTimes::new().set_accessed(time).set_modified(time);
-    fs::File::open(node.path(path))?.set_times(times)
 }
 
 #[cfg(test)]

@@ -4,6 +4,8 @@
 //!
 //! Each kind of operation implements [`Operation`]. The `unit` module determines where it runs.
 
+#![cfg_attr(not(test), deny(clippy::disallowed_methods, clippy::disallowed_types))]
+
 pub mod audit;
 pub mod cluster_lock;
 mod deferred;
@@ -221,7 +223,7 @@ pub fn begin<T: Operation>(node: &Node, operation: T, timeout: Duration) -> anyh
     let millis = node.now().duration_since(std::time::UNIX_EPOCH).unwrap_or_default().subsec_millis();
     let journal = Journal {
         version: 1,
-        id: format!("{started}-{millis:03}-{}-{}", T::KIND, std::process::id()),
+        id: format!("{started}-{millis:03}-{}-{}", T::KIND, node.process_id()),
         number: Journal::all(node)?.last().map_or(0, |latest| latest.number) + 1,
         kind: T::KIND.to_owned(),
         target: operation.target(),

@@ -29,15 +29,14 @@ pub fn create(run: &Run<'_>, destination: &str, directory: &str) -> anyhow::Resu
         ["--create", "--gzip", "--file", &partial, "--directory", "/", directory.trim_start_matches('/')];
     let output = node.run(&Cmd::new("tar", args, run.deadline.remaining(node)))?;
     // Exit code 1 means that a file changed while it was being read, which is normal for the logs of pmxcfs.
-    let is_created = matches!(output.code, Some(0 | 1))
-        && std::fs::metadata(node.path(&partial)).is_ok_and(|file| file.len() > 0);
+    let is_created =
+        matches!(output.code, Some(0 | 1)) && node.files().metadata(&partial).is_ok_and(|file| file.len > 0);
     if !is_created {
         // Report the error from tar, not a cleanup error with the same cause.
         let _ = remove_partial(node, destination);
     }
     ensure!(is_created, "cannot save a copy of {directory:?}, so nothing was removed: {}", output.tail());
-    std::fs::rename(node.path(&partial), node.path(&path))
-        .with_context(|| format!("cannot write {path:?}"))?;
+    node.files().rename(&partial, &path).with_context(|| format!("cannot write {path:?}"))?;
     prune(node, destination, "", SUFFIX)?;
     Ok(path)
 }

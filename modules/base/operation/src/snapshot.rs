@@ -1,12 +1,10 @@
 //! Snapshots of the files and directories that an operation is about to change. Restoring a snapshot brings back
 //! content, mode and owner, and removes anything that did not exist before. This module does not interpret the files.
 
-use std::fs;
-use std::os::unix::fs::{MetadataExt, PermissionsExt, lchown, symlink};
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 use anyhow::{Context, bail};
-use host::{FileMode, Node, replace};
+use host::{FileKind, FileMode, FileSystem, Node};
 use serde::{Deserialize, Serialize};
 
 /// The directory that holds the snapshots.
@@ -113,14 +111,14 @@ impl<'a> Snapshot<'a> {
     }
 
     fn take_tree(&mut self, path: &str) -> anyhow::Result<()> {
-        let Ok(meta) = fs::symlink_metadata(self.node.path(path)) else { return Ok(()) };
-        let content = if meta.is_dir() {
+        let Ok(meta) = self.node.files().symlink_metadata(path) else { return Ok(()) };
+        let content = if meta.kind == FileKind::Directory {
             Content::Directory
-        } else if meta.is_symlink() {
-            Content::Link(fs::read_link(self.node.path(path))?)
-        } else if meta.is_file() {
+        } else if meta.kind == FileKind::Symlink {
+            Content::Link(self.node.files().read_link(path)?)
+        } else if meta.kind == FileKind::File {
             let name = format!("{:04}", self.manifest.entries.len());
-            let bytes = zeroize::Zeroizing::new(fs::read(self.node.path(path))?);
+            let bytes = zeroize::Zeroizing::new(self.node.files().read(path)?);
             self.node.write(&format!("{}/{name}", self.dir), &bytes, FileMode::Private)?;
             Content::File(name)
         } else {
@@ -128,7 +126,7 @@ impl<'a> Snapshot<'a> {
             return Ok(());
         };
         let is_directory = content == Content::Directory;
-        let (mode, uid, gid) = (meta.mode() & 0o7777, meta.uid(), meta.gid());
+        let (mode, uid, gid) = (meta.mode, meta.uid, meta.gid);
         self.manifest.entries.push(Entry { path: path.to_owned(), mode, uid, gid, content });
         if is_directory {
             for name in self.node.list(path)? {
@@ -154,47 +152,46 @@ impl<'a> Snapshot<'a> {
     }
 
     fn remove_new_entries(&self, path: &str, entries: &[&Entry]) -> anyhow::Result<()> {
-        let target = self.node.path(path);
-        let Ok(meta) = fs::symlink_metadata(&target) else { return Ok(()) };
+        let Ok(meta) = self.node.files().symlink_metadata(path) else { return Ok(()) };
         let saved = entries.iter().find(|entry| entry.path == path);
         let is_same_kind = saved.is_some_and(|entry| match &entry.content {
-            Content::Directory => meta.is_dir(),
-            Content::File(_) => meta.is_file(),
-            Content::Link(_) => meta.is_symlink(),
+            Content::Directory => meta.kind == FileKind::Directory,
+            Content::File(_) => meta.kind == FileKind::File,
+            Content::Link(_) => meta.kind == FileKind::Symlink,
         });
-        match (meta.is_dir(), is_same_kind) {
+        match (meta.kind == FileKind::Directory, is_same_kind) {
             (true, true) => self
                 .node
                 .list(path)?
                 .iter()
                 .try_for_each(|name| self.remove_new_entries(&format!("{path}/{name}"), entries)),
-            (true, false) => Ok(fs::remove_dir_all(target)?),
-            (false, false) => Ok(fs::remove_file(target)?),
+            (true, false) => Ok(self.node.files().remove_dir_all(path)?),
+            (false, false) => Ok(self.node.files().remove_file(path)?),
             (false, true) => Ok(()),
         }
     }
 
     fn restore_entry(&self, entry: &Entry) -> anyhow::Result<()> {
-        let target = self.node.path(&entry.path);
+        let (files, path) = (self.node.files(), entry.path.as_str());
         match &entry.content {
-            Content::Directory => fs::create_dir_all(&target)?,
+            Content::Directory => files.create_dir_all(path, 0o777)?,
             Content::Link(link_target) => {
-                if fs::read_link(&target).ok().as_ref() != Some(link_target) {
-                    let _ = fs::remove_file(&target);
-                    symlink(link_target, &target)?;
+                if files.read_link(path).ok().as_ref() != Some(link_target) {
+                    let _ = files.remove_file(path);
+                    files.symlink(link_target, path)?;
                 }
             }
             Content::File(name) => {
                 let copy = format!("{}/{name}", self.dir);
                 let Some(bytes) = self.node.read_bytes(&copy)? else { bail!("its copy {copy:?} is missing") };
                 let bytes = zeroize::Zeroizing::new(bytes);
-                if fs::read(&target).ok().as_deref() != Some(bytes.as_slice()) {
+                if files.read(path).ok().as_deref() != Some(bytes.as_slice()) {
                     // Only root may access the file until its owner and mode are restored.
-                    replace(&target, &bytes, 0o600, |_| Ok(()))?;
+                    self.node.replace(path, &bytes, 0o600, |_| Ok(()))?;
                 }
             }
         }
-        set_owner_and_mode(&target, entry)
+        set_owner_and_mode(files, entry)
     }
 }
 
@@ -204,20 +201,24 @@ pub fn discard(node: &Node, name: &str) -> anyhow::Result<()> {
     node.remove_tree(&dir).map(drop).with_context(|| format!("cannot remove snapshot {dir:?}"))
 }
 
-fn set_owner_and_mode(target: &Path, entry: &Entry) -> anyhow::Result<()> {
-    let meta = fs::symlink_metadata(target)?;
-    if (meta.uid(), meta.gid()) != (entry.uid, entry.gid) {
-        lchown(target, Some(entry.uid), Some(entry.gid))?;
+fn set_owner_and_mode(files: &dyn FileSystem, entry: &Entry) -> anyhow::Result<()> {
+    let meta = files.symlink_metadata(&entry.path)?;
+    if (meta.uid, meta.gid) != (entry.uid, entry.gid) {
+        files.set_owner(&entry.path, entry.uid, entry.gid)?;
     }
     // A symbolic link has no mode of its own. Set the mode after the owner, because chown clears the setuid bits.
-    if !meta.is_symlink() && fs::metadata(target)?.mode() & 0o7777 != entry.mode {
-        fs::set_permissions(target, fs::Permissions::from_mode(entry.mode))?;
+    if meta.kind != FileKind::Symlink && files.metadata(&entry.path)?.mode != entry.mode {
+        files.set_mode(&entry.path, entry.mode)?;
     }
     Ok(())
 }
 
 #[cfg(test)]
 mod tests {
+    use std::fs;
+    use std::os::unix::fs::{MetadataExt, PermissionsExt, symlink};
+    use std::path::Path;
+
     use fake::Fake;
 
     use super::*;

@@ -209,7 +209,9 @@ pub fn install(node: &Node) -> anyhow::Result<String> {
 pub fn install_as(node: &Node, name: &str) -> anyhow::Result<String> {
     let path = format!("{PROGRAM_DIR}/{name}");
     if let Some(source) = node.current_exe() {
-        let bytes = std::fs::read(&source)
+        let bytes = node
+            .files()
+            .read(&source)
             .with_context(|| format!("cannot read the running executable {source:?}"))?;
         ensure!(bytes.starts_with(b"\x7fELF"), "the running executable {source:?} is not an ELF binary");
         node.create_public_dir(PROGRAM_DIR)?;

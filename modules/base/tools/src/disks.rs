@@ -6,15 +6,13 @@
 //! and it contains only zeros at both ends, where real data would start or end.
 
 use std::collections::BTreeSet;
-use std::fs::{File, OpenOptions};
-use std::io::{ErrorKind, Read, Seek, SeekFrom, Write};
-use std::os::unix::fs::OpenOptionsExt;
+use std::io::{ErrorKind, Seek, SeekFrom, Write};
 use std::time::Duration;
 
 use anyhow::{Context, ensure};
 use formats::ceph::{Disk, DiskProblem};
+use host::{Access, File};
 use host::{Cmd, Node};
-use nix::libc;
 use serde_json::Value;
 
 use crate::guests::Kind;
@@ -146,8 +144,7 @@ pub fn has_leftover_data(disk: &Disk) -> bool {
 /// Overwrites both ends of a disk with zeros, after its OSD has been removed. Fails if the disk is in use.
 pub fn clear(node: &Node, disk: &Disk) -> anyhow::Result<()> {
     let write = || {
-        let mut file =
-            OpenOptions::new().write(true).custom_flags(libc::O_EXCL).open(node.path(&disk.device))?;
+        let mut file = node.files().open(&disk.device, Access::WriteDevice)?;
         let size = if disk.size == 0 { file.seek(SeekFrom::End(0))? } else { disk.size };
         let zeros = vec![0; BLOCK_SIZE];
         for (start, end) in edge_ranges(size) {
@@ -158,7 +155,7 @@ pub fn clear(node: &Node, disk: &Disk) -> anyhow::Result<()> {
                 position += length as u64;
             }
         }
-        file.sync_all()
+        file.sync()
     };
     write().with_context(|| format!("cannot write to {}", disk.path))
 }
@@ -233,7 +230,7 @@ fn active_use(node: &Node, disk: &Disk) -> anyhow::Result<Option<String>> {
     {
         return Ok(Some(format!("it holds a Proxmox VE storage, in volume group {}", group.trim())));
     }
-    let opened = OpenOptions::new().read(true).custom_flags(libc::O_EXCL).open(node.path(&disk.device));
+    let opened = node.files().open(&disk.device, Access::ReadDevice);
     let is_held = opened.is_err_and(|error| error.kind() == ErrorKind::ResourceBusy);
     Ok((is_held && groups.is_empty()).then(|| "it is in use".to_owned()))
 }
@@ -310,7 +307,7 @@ fn find_problem(
         return Ok(Some((DiskProblem::InUse, format!("it is held by {holder}"))));
     }
     // An exclusive open fails while the device is mounted or is part of another device (open(2), `O_EXCL`).
-    let opened = OpenOptions::new().read(true).custom_flags(libc::O_EXCL).open(node.path(device));
+    let opened = node.files().open(device, Access::ReadDevice);
     let mut file = match opened {
         Ok(file) => file,
         Err(error) if error.kind() == ErrorKind::ResourceBusy => {
@@ -333,7 +330,7 @@ fn find_problem(
         };
         return Ok(Some((kind, format!("there is a signature on it ({})", signatures.join(", ")))));
     }
-    Ok(match first_nonzero_byte(&mut file, disk.size) {
+    Ok(match first_nonzero_byte(&mut *file, disk.size) {
         Ok(None) => None,
         Ok(Some(position)) => Some((
             DiskProblem::UnknownData,
@@ -350,7 +347,7 @@ fn edge_ranges(size: u64) -> [(u64, u64); 2] {
 }
 
 /// Returns the offset of the first non-zero byte at the start or the end of a disk.
-fn first_nonzero_byte(file: &mut File, size: u64) -> std::io::Result<Option<u64>> {
+fn first_nonzero_byte(file: &mut dyn File, size: u64) -> std::io::Result<Option<u64>> {
     let size = if size == 0 { file.seek(SeekFrom::End(0))? } else { size };
     for (start, end) in edge_ranges(size) {
         file.seek(SeekFrom::Start(start))?;

@@ -115,7 +115,7 @@ fn loaders_in(node: &Node, mount_point: &str, current_images: &[Vec<u8>]) -> any
     let mut grub_copies = Vec::new();
     let directories =
         node.list(&format!("{mount_point}/EFI"))?.into_iter().map(|name| format!("{mount_point}/EFI/{name}"));
-    for directory in directories.filter(|directory| node.path(directory).is_dir()) {
+    for directory in directories.filter(|directory| node.files().is_dir(directory)) {
         let is_boot_file = |name: &String| ["grubx64.efi", "bootx64.efi"].contains(&&*name.to_lowercase());
         for name in node.list(&directory)?.into_iter().filter(is_boot_file) {
             let location = format!("{directory}/{name}");

@@ -1,5 +1,7 @@
 //! Wrappers for the programs and services on a node. Each file runs or queries one of them and parses its output.
 
+#![cfg_attr(not(test), deny(clippy::disallowed_methods, clippy::disallowed_types))]
+
 pub mod api;
 pub mod apt;
 pub mod apt_dry_run;

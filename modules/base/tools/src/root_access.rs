@@ -210,7 +210,7 @@ pub fn revoke(node: &Node, keys: &[String], sources: &[String]) -> anyhow::Resul
 fn read(node: &Node, path: &str) -> anyhow::Result<Vec<u8>> {
     let content = match path.starts_with("/etc/pve/") {
         true => node.pmxcfs().read_bytes(path)?,
-        false if node.path(path).is_file() => node.read_bytes(path)?,
+        false if node.files().is_file(path) => node.read_bytes(path)?,
         false => None,
     };
     Ok(content.unwrap_or_default())
@@ -265,7 +265,7 @@ fn wildcard(component: &str) -> Option<regex::Regex> {
 fn resolve_links(node: &Node, path: &str) -> String {
     let mut path = path.to_owned();
     for _ in 0..MAX_LINKS {
-        let Ok(target) = std::fs::read_link(node.path(&path)) else { break };
+        let Ok(target) = node.files().read_link(&path) else { break };
         let mut resolved = PathBuf::new();
         for component in Path::new(&path).with_file_name("").join(target).components() {
             match component {

@@ -245,10 +245,11 @@ pub fn link_to_shared_keys(node: &Node, shared: &str, excluded_keys: &[String]) 
     if let Some(content) = node.read_bytes(AUTHORIZED_KEYS)? {
         node.write(KEYS_BACKUP, &content, FileMode::Private)?;
     }
-    let link = format!("{AUTHORIZED_KEYS}.sddc-pve.{}", std::process::id());
+    let link = format!("{AUTHORIZED_KEYS}.sddc-pve.{}", node.process_id());
     node.remove(&link)?;
-    std::os::unix::fs::symlink(shared, node.path(&link))
-        .and_then(|()| std::fs::rename(node.path(&link), node.path(AUTHORIZED_KEYS)))
+    node.files()
+        .symlink(shared.as_ref(), &link)
+        .and_then(|()| node.files().rename(&link, AUTHORIZED_KEYS))
         .with_context(|| format!("cannot link {AUTHORIZED_KEYS} to {shared}"))
 }
 
@@ -266,7 +267,7 @@ pub fn reload(node: &Node) -> anyhow::Result<()> {
 /// Reads a file that may be a link into /etc/pve. An absolute target is interpreted relative to the node's root
 /// directory, like every other path.
 fn read_through_link(node: &Node, path: &str) -> anyhow::Result<String> {
-    let target = std::fs::read_link(node.path(path)).ok();
+    let target = node.files().read_link(path).ok();
     let target =
         target.and_then(|target| target.to_str().filter(|text| text.starts_with('/')).map(str::to_owned));
     Ok(node.read(target.as_deref().unwrap_or(path))?.unwrap_or_default())

@@ -54,8 +54,8 @@ impl Task {
 
     /// Returns the last line of the task's log, which shows its progress, or `None` if the log cannot be read.
     pub fn last_line(&self, node: &Node) -> Option<String> {
-        let mut file = std::fs::File::open(node.path(&self.log)).ok()?;
-        file.seek(SeekFrom::Start(file.metadata().ok()?.len().saturating_sub(TAIL_SIZE))).ok()?;
+        let mut file = node.files().open(&self.log, host::Access::Read).ok()?;
+        file.seek(SeekFrom::Start(file.metadata().ok()?.len.saturating_sub(TAIL_SIZE))).ok()?;
         let mut bytes = Vec::new();
         file.take(TAIL_SIZE).read_to_end(&mut bytes).ok()?;
         let text = String::from_utf8_lossy(&bytes);

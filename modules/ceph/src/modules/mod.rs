@@ -9,7 +9,7 @@ pub mod pve_ceph_leave;
 pub mod pve_ceph_plan_info;
 
 /// The Ceph modules that the `pve` binary provides on nodes.
-pub static ON_NODES: &[&Module] = &[
+pub static ON_NODES: &[&Module<host::Node>] = &[
     &pve_ceph::MODULE,
     &pve_ceph_info::MODULE,
     &pve_ceph_plan_info::MODULE,

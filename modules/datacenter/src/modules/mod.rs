@@ -8,5 +8,5 @@ pub mod pve_api_address;
 pub mod pve_datacenter;
 
 /// The modules included in the `pve` binary, which runs on nodes.
-pub static ON_NODES: &[&Module] =
+pub static ON_NODES: &[&Module<host::Node>] =
     &[&pve_access::MODULE, &pve_access_info::MODULE, &pve_datacenter::MODULE, &pve_api_address::MODULE];

@@ -6,4 +6,4 @@ pub mod pve_ha;
 pub mod pve_ha_disarm;
 
 /// The modules included in the `pve` binary, which runs on nodes.
-pub static ON_NODES: &[&Module] = &[&pve_ha::MODULE, &pve_ha_disarm::MODULE];
+pub static ON_NODES: &[&Module<host::Node>] = &[&pve_ha::MODULE, &pve_ha_disarm::MODULE];

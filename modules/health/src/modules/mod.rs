@@ -10,7 +10,7 @@ pub mod pve_cluster_validate;
 pub mod pve_metrics;
 
 /// The modules that are included in the `pve` binary, which runs on the nodes.
-pub static ON_NODES: &[&Module] = &[
+pub static ON_NODES: &[&Module<host::Node>] = &[
     &pve_cluster_validate::MODULE,
     &pve_cluster_info::MODULE,
     &pve_cluster_inventory_info::MODULE,

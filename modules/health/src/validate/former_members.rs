@@ -60,7 +60,7 @@ pub(super) fn no_former_members(subject: &Subject<'_>) -> anyhow::Result<Finding
 
 pub(super) fn root_keys_linked(subject: &Subject<'_>) -> anyhow::Result<Finding> {
     let node = subject.node;
-    let state = match std::fs::read_link(node.path(AUTHORIZED_KEYS)) {
+    let state = match node.files().read_link(AUTHORIZED_KEYS) {
         Ok(target)
             if target.as_os_str() == SHARED
                 || node.canonicalize(AUTHORIZED_KEYS).as_deref() == Some(SHARED) =>

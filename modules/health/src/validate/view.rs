@@ -1,8 +1,6 @@
 //! One member's view of its cluster, in a form that can be compared between members.
 
 use std::collections::BTreeMap;
-use std::fs;
-use std::path::Path;
 
 use anyhow::Context;
 use formats::capacity::NodeCapacity;
@@ -10,6 +8,7 @@ use formats::certificate;
 use formats::facts::NodeFacts;
 use host::Node;
 use host::paths::NONCES;
+use host::{Access, FileKind, FileSystem};
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 
@@ -130,8 +129,7 @@ fn nonce_path(name: &str) -> String {
 /// reports.
 pub(super) fn write_nonce(node: &Node, name: &str) -> Option<String> {
     let since_epoch = node.now().duration_since(std::time::UNIX_EPOCH).unwrap_or_default();
-    let nonce = format!("{}-{}", since_epoch.as_nanos(), std::process::id());
-    let path = node.path(&nonce_path(name));
+    let nonce = format!("{}-{}", since_epoch.as_nanos(), node.process_id());
     node.create_private_dir(NONCES).ok()?;
     // Keep the nonces of the last few runs, so that a concurrent validation still finds its own.
     let previous_nonces = node.read(&nonce_path(name)).ok()?.unwrap_or_default();
@@ -139,7 +137,8 @@ pub(super) fn write_nonce(node: &Node, name: &str) -> Option<String> {
         std::iter::once(nonce.as_str()).chain(previous_nonces.lines()).take(NONCES_KEPT).collect();
     // An atomic rename is unnecessary: the file is small, is rewritten on every run, and has only one node writing to
     // it.
-    fs::write(path, format!("{}\n", lines.join("\n"))).ok()?;
+    let mut file = node.files().open(&nonce_path(name), Access::Overwrite).ok()?;
+    file.write_all(format!("{}\n", lines.join("\n")).as_bytes()).ok()?;
     Some(nonce)
 }
 
@@ -163,7 +162,7 @@ fn is_volatile_directory(path: &str) -> bool {
 /// status of pmxcfs, and symbolic links because they point to each node's own directory.
 pub fn pve_digest(node: &Node) -> anyhow::Result<String> {
     let mut hasher = Sha256::new();
-    hash_directory(&mut hasher, &node.path("/etc/pve"), "")?;
+    hash_directory(&mut hasher, node.files(), "")?;
     Ok(hasher.finalize().iter().map(|byte| format!("{byte:02x}")).collect())
 }
 
@@ -175,30 +174,26 @@ fn is_volatile_file(name: &str) -> bool {
     VOLATILE_FILES.contains(&name) || VOLATILE_FILES.iter().any(is_temporary_copy)
 }
 
-fn hash_directory(hasher: &mut Sha256, dir: &Path, prefix: &str) -> anyhow::Result<()> {
+fn hash_directory(hasher: &mut Sha256, files: &dyn FileSystem, prefix: &str) -> anyhow::Result<()> {
     let read_error = |path: &str| format!("cannot read \"/etc/pve/{path}\"");
-    let mut entries = Vec::new();
-    for entry in fs::read_dir(dir).with_context(|| read_error(prefix))? {
-        let entry = entry.with_context(|| read_error(prefix))?;
-        entries.push((entry.file_name().to_string_lossy().into_owned(), entry));
-    }
-    entries.sort_by(|a: &(String, _), b| a.0.cmp(&b.0));
-    for (name, entry) in entries {
+    let mut names = files.read_dir(&format!("/etc/pve/{prefix}")).with_context(|| read_error(prefix))?;
+    names.sort();
+    for name in names {
         let path = format!("{prefix}{name}");
-        let kind = entry.file_type().with_context(|| read_error(&path))?;
-        if name.starts_with('.')
-            || kind.is_symlink()
-            || is_volatile_file(&name)
-            || is_volatile_directory(&path)
-        {
+        if name.starts_with('.') || is_volatile_file(&name) || is_volatile_directory(&path) {
             continue;
         }
-        if kind.is_dir() {
-            hasher.update(format!("{path}/\0"));
-            hash_directory(hasher, &entry.path(), &format!("{path}/"))?;
-            continue;
-        }
-        match fs::read(entry.path()) {
+        let full_path = format!("/etc/pve/{path}");
+        let content = match files.symlink_metadata(&full_path).map(|metadata| metadata.kind) {
+            Ok(FileKind::Symlink) => continue,
+            Ok(FileKind::Directory) => {
+                hasher.update(format!("{path}/\0"));
+                hash_directory(hasher, files, &format!("{path}/"))?;
+                continue;
+            }
+            kind => kind.and_then(|_| files.read(&full_path)),
+        };
+        match content {
             Ok(content) => {
                 hasher.update(format!("{path}\0{}\0", content.len()));
                 hasher.update(&content);

@@ -297,7 +297,7 @@ fn check_fallback(subject: &Subject<'_>) -> anyhow::Result<Finding> {
 
 fn check_modules(subject: &Subject<'_>) -> anyhow::Result<Finding> {
     let mut dkms_modules = subject.node.list("/var/lib/dkms")?;
-    dkms_modules.retain(|name| subject.node.path(&format!("/var/lib/dkms/{name}")).is_dir());
+    dkms_modules.retain(|name| subject.node.files().is_dir(&format!("/var/lib/dkms/{name}")));
     let dkms_modules: Vec<String> =
         dkms_modules.iter().map(|name| format!("kernel module {name} was built by DKMS")).collect();
     Finding::failed_if_any(

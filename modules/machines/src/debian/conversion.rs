@@ -197,7 +197,7 @@ pub(super) fn keep_name_servers(node: &Node, record: &Record) -> anyhow::Result<
     let lines =
         text.lines().filter(|line| !line.trim().is_empty() && !line.starts_with('#') && *line != "search .");
     let text: String = lines.flat_map(|line| [line, "\n"]).collect();
-    if node.path(RESOLV_CONF).is_symlink() {
+    if node.files().is_symlink(RESOLV_CONF) {
         node.remove(RESOLV_CONF)?;
     }
     node.write(RESOLV_CONF, text.as_bytes(), FileMode::Public).map(drop)

@@ -8,8 +8,8 @@ pub mod pve_provision;
 pub mod pve_provision_info;
 
 /// The modules in the `pve` binary, which runs on nodes.
-pub static ON_NODES: &[&Module] = &[&pve_debian::MODULE, &pve_network::MODULE];
+pub static ON_NODES: &[&Module<host::Node>] = &[&pve_debian::MODULE, &pve_network::MODULE];
 
 /// The modules in the `pve-provision` binary, which runs on the host that installs other hosts and includes a web
 /// server.
-pub static ON_INSTALLERS: &[&Module] = &[&pve_provision::MODULE, &pve_provision_info::MODULE];
+pub static ON_INSTALLERS: &[&Module<host::Node>] = &[&pve_provision::MODULE, &pve_provision_info::MODULE];

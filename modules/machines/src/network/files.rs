@@ -43,7 +43,7 @@ pub fn sourced(node: &Node, main: &Interfaces) -> anyhow::Result<Vec<(String, In
         for name in node.list(directory)?.into_iter().filter(is_match) {
             let path = format!("{directory}/{name}");
             let is_known = path == FILE || files.iter().any(|(seen_path, _)| *seen_path == path);
-            if !is_known && node.path(&path).is_file() {
+            if !is_known && node.files().is_file(&path) {
                 let (_, file) = read(node, &path)?;
                 patterns.extend(file.sources());
                 files.push((path, file));

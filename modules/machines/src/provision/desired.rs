@@ -14,7 +14,6 @@ use toml::Table;
 use super::disks::{Selection, select};
 use super::draft::Draft;
 use super::locales::Locales;
-use super::unit::random_string;
 use super::{check, machine};
 
 /// A node from the inventory. The installation settings are only required for nodes that are to be installed.
@@ -101,7 +100,12 @@ const NO_PASSWORD_PREFIX: &str = "$6$sddc.pve$";
 
 impl DesiredNode {
     /// Builds the node's answer file, or returns every problem that prevents this.
-    pub fn answer(&self, report: &ReportTarget, locales: &Locales) -> Result<AnswerFile, Vec<String>> {
+    pub fn answer(
+        &self,
+        node: &host::Node,
+        report: &ReportTarget,
+        locales: &Locales,
+    ) -> Result<AnswerFile, Vec<String>> {
         let parsed = self.answer.as_ref().map(|text| Draft::parse(text.expose_secret())).transpose();
         let mut draft = parsed.map_err(|problem| vec![problem])?.unwrap_or_default();
         let mut problems: Vec<String> = self.identity_problem().into_iter().collect();
@@ -129,7 +133,7 @@ impl DesiredNode {
         let Some(answer) = answer.filter(|_| problems.is_empty()) else { return Err(problems) };
         if report.is_medium_public {
             // The hash is random, so no password is known to match it.
-            let hash = format!("{NO_PASSWORD_PREFIX}{}", random_string(86).expose_secret());
+            let hash = format!("{NO_PASSWORD_PREFIX}{}", node.random().text(86));
             draft.remove("global", &["root-password"]);
             draft.set("global", "root-password-hashed", hash);
         }

@@ -6,11 +6,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, ensure};
-use crypto_box::aead::OsRng;
-use crypto_box::aead::rand_core::RngCore;
 use host::web::{self, Identity, RejectionHandler, RequestHandler};
 use host::{Deadline, FileMode, Node, Progress, WriteOutcome};
-use secrecy::{ExposeSecret, SecretString};
+use secrecy::SecretString;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 use tools::services::{query, systemctl};
@@ -64,21 +62,13 @@ pub fn load_settings(node: &Node) -> anyhow::Result<Option<Settings>> {
     })
 }
 
-/// Returns a random string of letters and digits.
-pub fn random_string(length: usize) -> SecretString {
-    const LETTERS: &[u8; 32] = b"abcdefghijkmnpqrstuvwxyz23456789";
-    let mut bytes = zeroize::Zeroizing::new(vec![0; length]);
-    OsRng.fill_bytes(&mut bytes);
-    bytes.iter().map(|byte| char::from(LETTERS[usize::from(byte & 31)])).collect::<String>().into()
-}
-
 /// Returns the installer token, creating it on first use. The token must not change while a prepared medium is in use.
 /// Its format is `NAME:SECRET`, as `prepare-iso` requires.
 fn token(node: &Node) -> anyhow::Result<SecretString> {
     if let Some(token) = node.read(TOKEN)? {
         return Ok(token.trim().to_owned().into());
     }
-    let token = format!("provision:{}", random_string(32).expose_secret());
+    let token = format!("provision:{}", node.random().text(32));
     node.write(TOKEN, token.as_bytes(), FileMode::Private)?;
     Ok(token.into())
 }

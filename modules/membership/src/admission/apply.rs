@@ -166,5 +166,5 @@ pub fn encrypted_join_data_in_batch(
     let key = node.read_bytes(AUTHKEY)?.with_context(|| format!("{AUTHKEY:?} is missing on this member"))?;
     let version = conf.config_version().context("corosync.conf has no config_version")?;
     let cluster = conf.cluster_name().unwrap_or_default();
-    JoinData::new(node, cluster, name, &text, version, AuthKey::new(key)?).seal(public_key)
+    JoinData::new(node, cluster, name, &text, version, AuthKey::new(key)?).seal(node, public_key)
 }

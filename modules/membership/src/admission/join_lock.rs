@@ -89,7 +89,7 @@ fn read_locks(node: &Node) -> anyhow::Result<Vec<JoinLock>> {
 /// Whether corosync.conf was changed recently. The modification time comes from the member that wrote the file, whose
 /// clock may be ahead.
 fn has_changed_recently(node: &Node) -> bool {
-    let modified = std::fs::metadata(node.path(SHARED_CONF)).and_then(|metadata| metadata.modified());
+    let modified = node.files().metadata(SHARED_CONF).map(|metadata| metadata.modified);
     modified.is_ok_and(|modified_at| {
         node.now().duration_since(modified_at).unwrap_or_else(|clock_skew| clock_skew.duration())
             < MAX_JOIN_DURATION

@@ -220,7 +220,7 @@ impl<'a> SshFiles<'a> {
     pub fn write(node: &'a Node, name: &str, access: &SshAccess) -> anyhow::Result<Self> {
         use secrecy::ExposeSecret;
         node.create_private_dir(RUNTIME_DIR)?;
-        let path = |extension: &str| format!("{RUNTIME_DIR}/{name}-{}.{extension}", std::process::id());
+        let path = |extension: &str| format!("{RUNTIME_DIR}/{name}-{}.{extension}", node.process_id());
         let (key_path, text) = match &access.key {
             Key::Text(text) => (path("key"), Some(Zeroizing::new(text.expose_secret().to_owned()))),
             Key::File(file) => match ssh_keys::repaired_private_key(node, file)? {

@@ -141,12 +141,15 @@ pub fn token<'a>(node: &'a Node, options: &TokenOptions) -> anyhow::Result<Issue
     let program = operation::install(node)?;
     let issued = unix_time(node);
     let expires = issued + options.ttl;
-    let mut token = Token::new(Context {
-        cluster: options.cluster_name.clone(),
-        expires,
-        node: options.node.clone(),
-        members: members(node, &own_name)?,
-    });
+    let mut token = Token::new(
+        node,
+        Context {
+            cluster: options.cluster_name.clone(),
+            expires,
+            node: options.node.clone(),
+            members: members(node, &own_name)?,
+        },
+    );
     let mut text = token.render()?;
     while text.expose_secret().len() > MAX_TOKEN_LENGTH && token.context.members.len() > 1 {
         token.context.members.pop();

@@ -95,9 +95,9 @@ impl Handover {
     }
 
     /// Encrypts the handover for the joining node's public key.
-    pub fn seal(&self, public_key: &str) -> anyhow::Result<String> {
+    pub fn seal(&self, node: &Node, public_key: &str) -> anyhow::Result<String> {
         let plaintext = Zeroizing::new(serde_json::to_vec(self).context("cannot serialise the credential")?);
-        seal::seal_bytes(public_key, &plaintext)
+        seal::seal_bytes(node, public_key, &plaintext)
     }
 }
 

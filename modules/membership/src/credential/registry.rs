@@ -3,7 +3,7 @@
 //! It records what each token may do, when it expires and which node spent it. Only a token's public key is stored,
 //! never its secret. A token is spent by a `mkdir`, which pmxcfs allows to succeed on exactly one node.
 
-use std::{fs, io};
+use std::io;
 
 use anyhow::{Context, bail, ensure};
 use formats::root_keys;
@@ -105,7 +105,7 @@ pub fn state(node: &Node, id: &str) -> anyhow::Result<TokenState> {
 /// Spends a token for a node and its public key. Repeating the call with the same node and key succeeds.
 pub fn spend(node: &Node, id: &str, name: &str, public_key: &str) -> anyhow::Result<()> {
     let spent_dir = format!("{}/spent", dir(id)?);
-    match fs::create_dir(node.path(&spent_dir)) {
+    match node.files().create_dir(&spent_dir) {
         Ok(()) => {
             let spender =
                 Spender { node: name.to_owned(), public_key: public_key.to_owned(), time: unix_time(node) };

@@ -8,7 +8,6 @@ use std::fmt;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use anyhow::{Context, bail, ensure};
-use crypto_box::aead::OsRng;
 use crypto_box::{PublicKey, SecretKey};
 use formats::{base64, pasted_text};
 use host::paths::{RUNTIME_DIR, STATE_DIR};
@@ -142,9 +141,9 @@ impl JoinData {
     }
 
     /// Encrypts the data for the joining node's public key, so that only that node can read it.
-    pub fn seal(&self, public_key: &str) -> anyhow::Result<String> {
+    pub fn seal(&self, node: &Node, public_key: &str) -> anyhow::Result<String> {
         let plaintext = Zeroizing::new(serde_json::to_vec(self).context("cannot serialise the join data")?);
-        seal_bytes(public_key, &plaintext)
+        seal_bytes(node, public_key, &plaintext)
     }
 
     /// Decrypts join data with this node's join key. Fails if it is intended for a different node or has expired.
@@ -183,8 +182,8 @@ pub fn is_fresh(node: &Node, created: u64, expires: u64) -> bool {
 }
 
 /// Encrypts bytes for a public key and returns the sealed box in base64.
-pub fn seal_bytes(public_key: &str, plaintext: &[u8]) -> anyhow::Result<String> {
-    let sealed = parse_public_key(public_key)?.seal(&mut OsRng, plaintext);
+pub fn seal_bytes(node: &Node, public_key: &str, plaintext: &[u8]) -> anyhow::Result<String> {
+    let sealed = parse_public_key(public_key)?.seal(&mut node.random(), plaintext);
     Ok(base64::encode(&sealed.map_err(|_| anyhow::anyhow!("encryption for this public key failed"))?))
 }
 
@@ -242,7 +241,7 @@ pub fn persistent_request(
     let key = read_key(node, path)?;
     match key.filter(|key| key.node == name && key.purpose.as_deref() == purpose) {
         Some(key) => Ok(request_for_key(name, &secret_key(&key)?)),
-        None if check_mode => Ok(request_for_key(name, &SecretKey::generate(&mut OsRng))),
+        None if check_mode => Ok(request_for_key(name, &SecretKey::generate(&mut node.random()))),
         None => {
             node.create_private_dir(STATE_DIR)?;
             generate_key(node, path, name, purpose, Some(expires + CLOCK_LEEWAY))
@@ -257,7 +256,7 @@ fn generate_key(
     purpose: Option<&str>,
     expires: Option<u64>,
 ) -> anyhow::Result<JoinRequest> {
-    let secret = SecretKey::generate(&mut OsRng);
+    let secret = SecretKey::generate(&mut node.random());
     let file = KeyFile {
         node: name.to_owned(),
         secret: Zeroizing::new(base64::encode(Zeroizing::new(secret.to_bytes()).as_slice())),
@@ -271,8 +270,8 @@ fn generate_key(
 }
 
 /// Returns a realistic join request for check mode. Its key is not stored.
-pub fn sample_request(name: &str) -> JoinRequest {
-    request_for_key(name, &SecretKey::generate(&mut OsRng))
+pub fn sample_request(node: &Node, name: &str) -> JoinRequest {
+    request_for_key(name, &SecretKey::generate(&mut node.random()))
 }
 
 /// Parses an X25519 public key from base64.
@@ -342,7 +341,8 @@ mod tests {
             (Fake::standalone("pve2", "10.88.0.12"), Fake::standalone("pve3", "10.88.0.13"));
         let (joiner_node, other_node) = (joiner.node(), other.node());
         let join_request = request(&joiner_node, "pve2").unwrap();
-        let sealed = join_data(&joiner_node, "pve2").seal(&join_request.public_key).unwrap();
+        let sealed =
+            join_data(&joiner_node, "pve2").seal(&host::Node::real(), &join_request.public_key).unwrap();
         let opened = JoinData::open(&joiner_node, "pve2", &sealed).unwrap();
         assert_eq!(opened.authkey.expose(), (0..=255).collect::<Vec<u8>>());
         assert_eq!((opened.cluster_name.as_str(), opened.config_version), ("oracle", 2));
@@ -356,7 +356,7 @@ mod tests {
         let fake = Fake::standalone("pve2", "10.88.0.12");
         let node = fake.node();
         let join_request = request(&node, "pve2").unwrap();
-        let sealed = join_data(&node, "pve9").seal(&join_request.public_key).unwrap();
+        let sealed = join_data(&node, "pve9").seal(&host::Node::real(), &join_request.public_key).unwrap();
         let error = JoinData::open(&node, "pve2", &sealed).unwrap_err().to_string();
         assert!(error.contains("is for node \"pve9\", but this is \"pve2\""), "{error}");
     }
@@ -369,7 +369,7 @@ mod tests {
         assert_eq!(request(&node, "pve2").unwrap(), first);
         let mode = std::fs::metadata(fake.path(KEY_PATH)).unwrap().permissions().mode();
         assert_eq!(mode & 0o7777, 0o600);
-        let sealed = join_data(&node, "pve2").seal(&first.public_key).unwrap();
+        let sealed = join_data(&node, "pve2").seal(&host::Node::real(), &first.public_key).unwrap();
         remove_keys(&node).unwrap();
         assert!(JoinData::open(&node, "pve2", &sealed).unwrap_err().to_string().contains("no join key"));
         assert_ne!(request(&node, "pve2").unwrap(), first);
@@ -382,9 +382,13 @@ mod tests {
         let join_request = request(&node, "pve2").unwrap();
         let mut stale = join_data(&node, "pve2");
         stale.expires = stale.created - 301;
-        let error = JoinData::open(&node, "pve2", &stale.seal(&join_request.public_key).unwrap())
-            .unwrap_err()
-            .to_string();
+        let error = JoinData::open(
+            &node,
+            "pve2",
+            &stale.seal(&host::Node::real(), &join_request.public_key).unwrap(),
+        )
+        .unwrap_err()
+        .to_string();
         assert!(error.contains("expired"), "{error}");
     }
 
@@ -397,7 +401,8 @@ mod tests {
     #[test]
     fn invalid_public_key_is_reported() {
         let fake = Fake::standalone("pve2", "10.88.0.12");
-        let error = join_data(&fake.node(), "pve2").seal("AAAA").unwrap_err().to_string();
+        let error =
+            join_data(&fake.node(), "pve2").seal(&host::Node::real(), "AAAA").unwrap_err().to_string();
         assert!(error.contains("is not 32 bytes of base64"), "{error}");
     }
 }

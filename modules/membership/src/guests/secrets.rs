@@ -44,7 +44,7 @@ pub(super) fn digests(node: &Node, scope: Scope<'_>) -> anyhow::Result<BTreeMap<
         for name in node.pmxcfs().list(&format!("{PRIVATE}{directory}"))? {
             let path = format!("{PRIVATE}{directory}{name}");
             if (!directory.is_empty() || name.ends_with(".cred"))
-                && node.path(&path).is_file()
+                && node.files().is_file(&path)
                 && let Some(content) = node.pmxcfs().read_bytes(&path)?.map(zeroize::Zeroizing::new)
             {
                 digests.insert(path, scope.digest(&content));

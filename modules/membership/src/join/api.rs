@@ -178,11 +178,8 @@ pub(super) fn pvecm_add_args(
 fn copy_idle_database(run: &Run<'_>, snapshot: &mut Snapshot<'_>) -> anyhow::Result<()> {
     let files = &DATABASE[..2];
     let sizes_and_mtimes = || -> Vec<Option<(u64, std::time::SystemTime)>> {
-        let metadata_of = |path: &&str| std::fs::metadata(run.node.path(path)).ok();
-        files
-            .iter()
-            .map(|path| metadata_of(path).and_then(|meta| Some((meta.len(), meta.modified().ok()?))))
-            .collect()
+        let metadata_of = |path: &&str| run.node.files().metadata(path).ok();
+        files.iter().map(|path| metadata_of(path).map(|meta| (meta.len, meta.modified))).collect()
     };
     run.deadline.wait(run.node, "pmxcfs to be idle for a moment", Duration::from_millis(50), || {
         let before = sizes_and_mtimes();
@@ -202,7 +199,7 @@ pub(super) fn kill_unit_processes(node: &Node) {
     if !group.ends_with(operation::UNIT) {
         return;
     }
-    let own_pid = std::process::id().to_string();
+    let own_pid = node.process_id().to_string();
     let pids = node.read(&format!("/sys/fs/cgroup{group}/cgroup.procs")).ok().flatten().unwrap_or_default();
     let other_pids = pids.lines().filter(|pid| *pid != own_pid).map(str::to_owned);
     let args: Vec<String> = ["-KILL".to_owned()].into_iter().chain(other_pids).collect();

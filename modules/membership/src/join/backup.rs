@@ -1,7 +1,6 @@
 //! Backs up the pmxcfs database before it is replaced. The backups are stored next to PVE's own and named in the same
 //! way, and only the newest few are kept.
 
-use std::os::unix::fs::PermissionsExt;
 use std::time::Duration;
 
 use anyhow::Context;
@@ -45,7 +44,8 @@ pub(super) fn move_database(node: &Node) -> anyhow::Result<()> {
     let base_path = new_backup_path(node)?;
     for (path, suffix) in DATABASE.iter().zip(FILE_SUFFIXES).filter(|(path, _)| node.exists(path)) {
         let destination = format!("{base_path}{suffix}");
-        std::fs::rename(node.path(path), node.path(&destination))
+        node.files()
+            .rename(path, &destination)
             .with_context(|| format!("cannot move {path:?} to {destination:?}"))?;
     }
     prune(node)
@@ -55,8 +55,7 @@ pub(super) fn move_database(node: &Node) -> anyhow::Result<()> {
 /// mode of both the dump and the directory to the umask.
 pub(super) fn create_directory(node: &Node) -> anyhow::Result<()> {
     node.create_private_dir(DIR)?;
-    std::fs::set_permissions(node.path(DIR), PermissionsExt::from_mode(0o700))
-        .with_context(|| format!("cannot restrict the permissions of {DIR:?}"))
+    node.files().set_mode(DIR, 0o700).with_context(|| format!("cannot restrict the permissions of {DIR:?}"))
 }
 
 fn new_backup_path(node: &Node) -> anyhow::Result<String> {

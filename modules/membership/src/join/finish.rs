@@ -234,8 +234,7 @@ pub(super) fn wait_for_api(run: &mut Run<'_>) -> anyhow::Result<()> {
 
 /// Returns the known hosts if their file is a symlink into pmxcfs, as older PVE versions set it up.
 fn linked_known_hosts(node: &Node) -> anyhow::Result<Option<String>> {
-    let is_link = std::fs::symlink_metadata(node.path(KNOWN_HOSTS)).is_ok_and(|meta| meta.is_symlink());
-    if !is_link {
+    if !node.files().is_symlink(KNOWN_HOSTS) {
         return Ok(None);
     }
     node.read("/etc/pve/priv/known_hosts")

@@ -5,7 +5,6 @@
 //! and the pins are passed through a temporary section in root's SSH configuration.
 
 use std::net::IpAddr;
-use std::os::unix::fs::PermissionsExt;
 
 use anyhow::{Context, ensure};
 use formats::corosync_conf::LinkAddress;
@@ -232,18 +231,18 @@ pub(super) fn remove_config_section(node: &Node) -> anyhow::Result<()> {
 
 /// Writes root's SSH configuration and preserves its mode.
 fn rewrite(node: &Node, text: &str) -> anyhow::Result<()> {
-    let path = node.path(CONFIG);
-    let mode = std::fs::metadata(&path).map(|meta| meta.permissions().mode() & 0o777).ok();
+    let mode = node.files().metadata(CONFIG).map(|meta| meta.mode & 0o777).ok();
     node.write(CONFIG, text.as_bytes(), FileMode::Private)?;
     if let Some(mode) = mode {
-        std::fs::set_permissions(&path, std::fs::Permissions::from_mode(mode))
-            .with_context(|| format!("cannot set the mode of {CONFIG:?}"))?;
+        node.files().set_mode(CONFIG, mode).with_context(|| format!("cannot set the mode of {CONFIG:?}"))?;
     }
     Ok(())
 }
 
 #[cfg(test)]
 mod tests {
+    use std::os::unix::fs::PermissionsExt;
+
     use fake::Fake;
 
     use super::*;

@@ -20,7 +20,7 @@ pub mod pve_qdevice;
 pub mod pve_reset_plan_info;
 
 /// The modules that the `pve` binary provides on nodes.
-pub static ON_NODES: &[&Module] = &[
+pub static ON_NODES: &[&Module<host::Node>] = &[
     &pve_preflight::MODULE,
     &pve_cluster_create::MODULE,
     &pve_cluster_join::MODULE,

@@ -128,8 +128,7 @@ pub(super) fn local_directory_matches_name(context: &Context<'_>) -> anyhow::Res
     let own_name = &context.facts.node;
     let hint = "run systemctl restart pve-cluster, then pvecm updatecerts --force, and move any files that remain under the \
          old name";
-    let local = context.node.path("/etc/pve/local");
-    let link = std::fs::read_link(local)?;
+    let link = context.node.files().read_link("/etc/pve/local")?;
     let target_name = link.file_name().map(|name| name.to_string_lossy().into_owned()).unwrap_or_default();
     if target_name != *own_name {
         return Finding::failed(

@@ -118,10 +118,8 @@ pub fn run(
     };
     selection.ensure_known(CHECKS)?;
     let context = Context { node, facts, requirements, purpose, timeout };
-    let mut findings = match node.is_sequential() {
-        true => selection.run(CHECKS, &context),
-        false => selection.run_in_parallel(CHECKS, &context),
-    };
+    let checks = Vec::from_iter(selection.selected(CHECKS));
+    let mut findings = node.parallel_map(&checks, checks.len(), |check| selection.run_one(check, &context));
     for finding in findings.iter_mut().filter(|finding| requirements.advisory.contains(&finding.id.as_str()))
     {
         finding.severity = Severity::Warning;

@@ -88,7 +88,7 @@ pub fn remove_certificate(node: &Node, cluster: &str, check_mode: bool) -> anyho
 /// interrupted run and was never in use, so it is deleted.
 fn create_database(node: &Node) -> anyhow::Result<()> {
     if node.exists(DB) {
-        std::fs::remove_dir_all(node.path(DB)).with_context(|| format!("cannot remove {DB:?}"))?;
+        node.files().remove_dir_all(DB).with_context(|| format!("cannot remove {DB:?}"))?;
     }
     // `-G` denies write access to the group, as the Debian package does.
     run_tool(node, TOOL, &["-i", "-G"])

@@ -1,6 +1,5 @@
 //! Applies the planned repairs. Each step is self-contained, so the next run completes an interrupted one.
 
-use std::os::unix::fs::PermissionsExt;
 use std::time::Duration;
 
 use anyhow::{Context, bail, ensure};
@@ -35,7 +34,7 @@ pub fn apply(node: &Node, request: &Request, deadline: Deadline) -> anyhow::Resu
     }
     if !repairs.key_problems.is_empty() || repairs.certificate_problem.is_some() {
         lock.renew();
-        if !node.path(sshd::AUTHORIZED_KEYS).is_symlink() {
+        if !node.files().is_symlink(sshd::AUTHORIZED_KEYS) {
             sshd::link_to_shared_keys(node, root_keys::SHARED, &facts.former_keys)?;
         }
         if repairs.certificate_problem.as_ref().is_some_and(|problem| problem.id == BAD_KEY) {
@@ -52,8 +51,8 @@ pub fn apply(node: &Node, request: &Request, deadline: Deadline) -> anyhow::Resu
 }
 
 fn apply_edit(node: &Node, edit: &Edit) -> anyhow::Result<()> {
-    let is_world_readable = std::fs::metadata(node.path(&edit.path))
-        .is_ok_and(|metadata| metadata.permissions().mode() & 0o004 != 0);
+    let is_world_readable =
+        node.files().metadata(&edit.path).is_ok_and(|metadata| metadata.mode & 0o004 != 0);
     let mode = if is_world_readable { FileMode::Public } else { FileMode::Private };
     node.write(&edit.path, &edit.after, mode)?;
     ensure!(

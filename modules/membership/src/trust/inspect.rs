@@ -156,7 +156,7 @@ fn published_key_path(name: &str) -> String {
 }
 
 fn link_target(node: &Node, path: &str) -> Option<String> {
-    std::fs::read_link(node.path(path)).ok().map(|target| target.to_string_lossy().into_owned())
+    node.files().read_link(path).ok().map(|target| target.to_string_lossy().into_owned())
 }
 
 /// Checks root's keys. Returns the problems that the Proxmox VE setup repairs (PVE/Cluster/Setup.pm,

@@ -4,8 +4,6 @@ use std::io::{Error, ErrorKind};
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
-use crypto_box::aead::OsRng;
-use crypto_box::aead::rand_core::RngCore;
 use formats::facts::{Address, Link};
 use formats::network::addresses_equal;
 use host::threads::NETWORK_CONCURRENCY;
@@ -225,7 +223,7 @@ impl Measurement {
         let template = Datagram {
             kind: Kind::Probe,
             link: local.number,
-            session: OsRng.next_u64(),
+            session: node.random().number(),
             sequence: 0,
             from: request.own_name.clone(),
             to: self.peer_name.clone(),

@@ -31,6 +31,9 @@ struct Loopback {
 const SLOWDOWN: u32 = 10;
 
 impl Host for Loopback {
+    fn files(&self) -> &dyn host::FileSystem {
+        self.real.files()
+    }
     fn run(&self, cmd: &Cmd) -> Result<Output, RunError> {
         let interface = serde_json::json!([{"ifname": "vmbr0", "mtu": 1500, "addr_info": [
             {"local": loopback_address(1), "prefixlen": 8}, {"local": "::1", "prefixlen": 128}]}]);
@@ -62,7 +65,7 @@ impl Host for Loopback {
 }
 
 fn node_with(slowdown: u32, should_stop: Arc<AtomicBool>) -> Node {
-    Node::new(Box::new(Loopback { real: RealHost::default(), slowdown, should_stop }), "/nowhere".into())
+    Node::new(Loopback { real: RealHost::with_root("/nowhere"), slowdown, should_stop })
 }
 
 /// Returns a node with a real-time clock, for tests that expect no reply.

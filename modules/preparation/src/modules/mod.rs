@@ -9,7 +9,7 @@ pub mod pve_link_probe_info;
 pub mod pve_node_prepare;
 
 /// The modules that are built into the `pve` binary, which runs on the nodes.
-pub static ON_NODES: &[&Module] = &[
+pub static ON_NODES: &[&Module<host::Node>] = &[
     &pve_node_prepare::MODULE,
     &pve_link_probe::MODULE,
     &pve_link_probe_info::MODULE,

@@ -138,7 +138,7 @@ fn pending_join_request_can_still_decrypt_its_join_data() {
     let path = "/run/sddc-pve/join-key.json";
     let request = seal::request(&fake.node(), "pve2").unwrap();
     assert_eq!(fake.machine().read(path), fixture.text(path), "a new key was generated");
-    let sealed = seal::seal_bytes(&request.public_key, b"material").unwrap();
+    let sealed = seal::seal_bytes(&host::Node::real(), &request.public_key, b"material").unwrap();
     assert_eq!(*seal::open_bytes(&fake.node(), "it", &sealed).unwrap(), b"material");
 }
 

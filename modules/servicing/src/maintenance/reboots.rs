@@ -43,7 +43,7 @@ pub(super) fn is_modified_since_boot(node: &Node, path: &str) -> anyhow::Result<
     let stat = node.read("/proc/stat")?.unwrap_or_default();
     let boot_time =
         stat.lines().find_map(|line| line.strip_prefix("btime ")?.trim().parse().ok()).unwrap_or(0);
-    let modified = std::fs::metadata(node.path(path)).and_then(|file| file.modified());
+    let modified = node.files().metadata(path).map(|file| file.modified);
     Ok(modified.is_ok_and(|modified| modified > UNIX_EPOCH + Duration::from_secs(boot_time)))
 }
 

@@ -14,7 +14,7 @@ pub mod pve_upgrade_info;
 pub mod pve_upgrade_plan_info;
 
 /// The modules that this crate contributes to the `pve` binary, which runs on nodes.
-pub static ON_NODES: &[&Module] = &[
+pub static ON_NODES: &[&Module<host::Node>] = &[
     &pve_maintenance::MODULE,
     &pve_update::MODULE,
     &pve_update_info::MODULE,

@@ -23,8 +23,8 @@ use crate::reinstate::{self, Request};
 use spec::{Args, Step};
 
 /// The module's specification and entry point.
-pub static MODULE: Module =
-    Module { spec: &spec::SPEC, run: |call| module_support::requirements::on_proxmox(call, run) };
+pub static MODULE: Module<Node> =
+    Module { spec: &spec::SPEC, run: |node, call| module_support::requirements::on_proxmox(node, call, run) };
 
 const TOOL_TIMEOUT: Duration = Duration::from_secs(10);
 /// Timeout for acquiring a cluster lock. A lock whose holder was killed becomes available after 120 s.

@@ -11,7 +11,6 @@ mod leftovers;
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
-use std::thread;
 use std::time::Duration;
 
 use formats::corosync_conf::{AUTHKEY, ConfNode, CorosyncConf, LOCAL_CONF, SHARED_CONF};
@@ -24,7 +23,6 @@ use formats::pmxcfs::certificate_path as member_certificate;
 use formats::root_keys;
 use formats::{certificate, hosts_file, inventory};
 use host::Node;
-use host::threads::Spawned;
 use tools::cfgtool::{self, LinkStatus};
 use tools::{cmapctl, names, network, packages, pmxcfs, pvesm, quorumtool, root_access, services, ssh_keys};
 
@@ -143,28 +141,15 @@ pub fn add_storages(node: &Node, facts: &mut NodeFacts, timeout: Duration) {
 
 /// Runs the programs concurrently, so that the total time is that of the slowest one.
 fn run_programs(node: &Node, name: &str, timeout: Duration) -> ProgramResults {
-    thread::scope(|scope| {
-        let addresses = node.spawn(scope, || network::addresses_and_loopback(node, timeout));
-        let name_addresses = node.spawn(scope, || names::resolve(node, name, timeout));
-        let quorum = node.spawn(scope, || quorumtool::query(node, timeout));
-        let links = node.spawn(scope, || cfgtool::query(node, timeout));
-        let loaded = node.spawn(scope, || cmapctl::loaded(node, timeout));
-        let services = services::query(node, &services::UNITS, timeout);
-        ProgramResults {
-            addresses: join_thread(addresses),
-            name_addresses: join_thread(name_addresses),
-            services,
-            quorum: join_thread(quorum),
-            links: join_thread(links),
-            loaded: join_thread(loaded),
-        }
-    })
-}
-
-fn join_thread<T>(thread: Spawned<'_, anyhow::Result<T>>) -> anyhow::Result<T> {
-    thread.join().unwrap_or_else(|_| {
-        Err(anyhow::anyhow!("a thread panicked while gathering facts: please report this as a bug"))
-    })
+    let addresses = || network::addresses_and_loopback(node, timeout);
+    let name_addresses = || names::resolve(node, name, timeout);
+    let services = || services::query(node, &services::UNITS, timeout);
+    let membership = || node.join(|| quorumtool::query(node, timeout), || cfgtool::query(node, timeout));
+    let (((addresses, name_addresses), services), ((quorum, links), loaded)) = node.join(
+        || node.join(|| node.join(addresses, name_addresses), services),
+        || node.join(membership, || cmapctl::loaded(node, timeout)),
+    );
+    ProgramResults { addresses, name_addresses, services, quorum, links, loaded }
 }
 
 /// Returns the value. On error, records a problem and returns the default.
@@ -190,8 +175,8 @@ fn or_mark_unknown<T: Default>(
 
 /// Returns the size of a file without reading it, since its content is secret.
 fn file_size(node: &Node, path: &str) -> anyhow::Result<Option<u64>> {
-    match std::fs::metadata(node.path(path)) {
-        Ok(metadata) => Ok(Some(metadata.len())),
+    match node.files().metadata(path) {
+        Ok(metadata) => Ok(Some(metadata.len)),
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => Ok(None),
         Err(error) => Err(anyhow::anyhow!("cannot access {path:?}: {error}")),
     }

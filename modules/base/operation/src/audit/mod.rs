@@ -5,14 +5,12 @@
 
 pub mod log;
 
-use std::fs::OpenOptions;
-use std::io::{Read, Seek, SeekFrom, Write};
-use std::os::unix::fs::OpenOptionsExt;
+use std::io::SeekFrom;
 use std::time::{Duration, UNIX_EPOCH};
 
 use anyhow::Context;
 pub use formats::dates::format_utc;
-use host::{Cmd, Deadline, Node};
+use host::{Access, Cmd, Deadline, File, Node};
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 
@@ -139,7 +137,7 @@ fn append_chained(node: &Node, entry: Entry) -> anyhow::Result<String> {
     node.create_private_dir("/var/log")?;
     let lock = node.lock(LOCK, Deadline::after(node, Duration::from_secs(5)))?;
     let mut file = open(node)?;
-    let previous = last_line(&mut file).with_context(|| format!("cannot read audit log {LOG:?}"))?;
+    let previous = last_line(&mut *file).with_context(|| format!("cannot read audit log {LOG:?}"))?;
     let previous = match previous {
         None => log::last_rotated_line(node)?,
         line => line,
@@ -152,13 +150,13 @@ fn append_chained(node: &Node, entry: Entry) -> anyhow::Result<String> {
     };
     let mut text = serde_json::to_string(&line).context("cannot serialise the audit entry as JSON")?;
     text.push('\n');
-    append_line(&mut file, &text).with_context(|| format!("cannot append to audit log {LOG:?}"))?;
+    append_line(&mut *file, &text).with_context(|| format!("cannot append to audit log {LOG:?}"))?;
     drop(lock);
     Ok(text)
 }
 
 /// Appends a line completely or not at all. It starts on a new line even if a power failure truncated the previous one.
-fn append_line(file: &mut std::fs::File, line: &str) -> std::io::Result<()> {
+fn append_line(file: &mut dyn File, line: &str) -> std::io::Result<()> {
     let length = file.seek(SeekFrom::End(0))?;
     let mut last_byte = [b'\n'];
     if length > 0 {
@@ -166,7 +164,7 @@ fn append_line(file: &mut std::fs::File, line: &str) -> std::io::Result<()> {
         file.read_exact(&mut last_byte)?;
     }
     let text = if last_byte == [b'\n'] { line.to_owned() } else { format!("\n{line}") };
-    let written = file.write_all(text.as_bytes()).and_then(|()| file.sync_data());
+    let written = file.write_all(text.as_bytes()).and_then(|()| file.sync());
     if written.is_err() {
         file.set_len(length)?;
     }
@@ -196,10 +194,8 @@ pub fn ensure_writable_or(node: &Node, alternative: &str) -> anyhow::Result<()> 
     })
 }
 
-fn open(node: &Node) -> anyhow::Result<std::fs::File> {
-    let mut options = OpenOptions::new();
-    let file = options.create(true).append(true).read(true).mode(0o600).open(node.path(LOG));
-    file.with_context(|| format!("cannot open audit log {LOG:?}"))
+fn open(node: &Node) -> anyhow::Result<Box<dyn File>> {
+    node.files().open(LOG, Access::Append).with_context(|| format!("cannot open audit log {LOG:?}"))
 }
 
 fn hash(line: &str) -> String {
@@ -207,7 +203,7 @@ fn hash(line: &str) -> String {
 }
 
 /// Returns the last line. Only the end of the file is read, since a line is only a few hundred bytes long.
-fn last_line(file: &mut std::fs::File) -> std::io::Result<Option<String>> {
+fn last_line(file: &mut dyn File) -> std::io::Result<Option<String>> {
     let length = file.seek(SeekFrom::End(0))?;
     file.seek(SeekFrom::Start(length.saturating_sub(64 << 10)))?;
     let mut tail = Vec::new();

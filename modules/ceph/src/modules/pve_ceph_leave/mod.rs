@@ -18,8 +18,8 @@ use crate::{Change, destroy};
 use spec::Args;
 
 /// The specification and entry point of the module.
-pub static MODULE: Module =
-    Module { spec: &spec::SPEC, run: |call| module_support::requirements::on_proxmox(call, run) };
+pub static MODULE: Module<Node> =
+    Module { spec: &spec::SPEC, run: |node, call| module_support::requirements::on_proxmox(node, call, run) };
 
 /// Timeout in seconds for each run of the operation, excluding the wait for data to move.
 const OPERATION_TIMEOUT_SECS: u64 = 1800;

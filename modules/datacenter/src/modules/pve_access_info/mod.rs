@@ -13,9 +13,11 @@ use crate::access::{CA_CERTIFICATE, Config};
 use spec::Args;
 
 /// The module's specification and entry point.
-pub static MODULE: Module = Module {
+pub static MODULE: Module<Node> = Module {
     spec: &spec::SPEC,
-    run: |call| ensure_no_log(call).and_then(|()| module_support::requirements::on_proxmox(call, run)),
+    run: |node, call| {
+        ensure_no_log(call).and_then(|()| module_support::requirements::on_proxmox(node, call, run))
+    },
 };
 
 /// Refuses to return secrets unless the task sets `no_log`.

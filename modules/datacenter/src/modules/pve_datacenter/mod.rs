@@ -18,8 +18,8 @@ use crate::{Config, DesiredSettings, Setting, backup, mail};
 use spec::Args;
 
 /// The module's specification and entry point.
-pub static MODULE: Module =
-    Module { spec: &spec::SPEC, run: |call| module_support::requirements::on_proxmox(call, run) };
+pub static MODULE: Module<Node> =
+    Module { spec: &spec::SPEC, run: |node, call| module_support::requirements::on_proxmox(node, call, run) };
 
 /// Runs the module with validated arguments.
 pub fn run(node: &Node, args: Args, check_mode: bool) -> Result<Outcome, Failure> {
@@ -80,9 +80,10 @@ fn check_and_apply(
     let ignore = comma_list::split(&args.ignore);
     let subject =
         Subject { node, own_name: &own_name, other_members: &other_members, current: &current, desired };
-    let checks = steps.run(node, "run the checks", || match node.is_sequential() {
-        true => Selection::ignoring(&ignore).run(CHECKS, &subject),
-        false => Selection::ignoring(&ignore).run_in_parallel(CHECKS, &subject),
+    let checks = steps.run(node, "run the checks", || {
+        let selection = Selection::ignoring(&ignore);
+        let checks = Vec::from_iter(selection.selected(CHECKS));
+        node.parallel_map(&checks, checks.len(), |check| selection.run_one(check, &subject))
     });
     let refusals = fatal_lines(&checks);
     if !refusals.is_empty() {

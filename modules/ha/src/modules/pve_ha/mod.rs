@@ -21,8 +21,8 @@ use crate::{Config, DesiredConfig, Plan, eligibility};
 use spec::Args;
 
 /// The module's specification and entry point.
-pub static MODULE: Module =
-    Module { spec: &spec::SPEC, run: |call| module_support::requirements::on_proxmox(call, run) };
+pub static MODULE: Module<Node> =
+    Module { spec: &spec::SPEC, run: |node, call| module_support::requirements::on_proxmox(node, call, run) };
 
 /// Timeout for each command that runs while the node is inspected.
 const COMMAND_TIMEOUT: Duration = Duration::from_secs(10);

@@ -22,8 +22,8 @@ use crate::validate::{self, Expected, View};
 use spec::{Args, HostReport};
 
 /// The module's specification and entry point.
-pub static MODULE: Module =
-    Module { spec: &spec::SPEC, run: |call| run(&Node::real(), call.args()?, call.check_mode) };
+pub static MODULE: Module<Node> =
+    Module { spec: &spec::SPEC, run: |node, call| run(node, call.args()?, call.check_mode) };
 
 /// Runs the module with validated arguments.
 pub fn run(node: &Node, args: Args, check_mode: bool) -> Result<Outcome, Failure> {

@@ -24,14 +24,14 @@ use spec::Args;
 const QUERY_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The module's specification and entry point.
-pub static MODULE: Module = Module {
+pub static MODULE: Module<Node> = Module {
     spec: &spec::SPEC,
-    run: |call| {
+    run: |node, call| {
         validate_views(&call.params["views"])?;
         match call.params["report_only"] == true {
             // In a report, a missing Proxmox VE installation is a finding, not a failure.
-            true => run(&Node::real(), call.args()?, call.check_mode),
-            false => module_support::requirements::on_proxmox(call, run),
+            true => run(node, call.args()?, call.check_mode),
+            false => module_support::requirements::on_proxmox(node, call, run),
         }
     },
 };
@@ -352,7 +352,7 @@ mod tests {
     #[test]
     fn invalid_elements_in_views_are_refused() {
         for views in [json!(["pve1"]), json!([null, {"members": 3}])] {
-            let result = fields((MODULE.run)(&invocation(&MODULE, json!({"views": views}))));
+            let result = fields((MODULE.run)(&Node::real(), &invocation(&MODULE, json!({"views": views}))));
             assert!(
                 result["msg"].as_str().unwrap().contains("of option \"views\" is not a view"),
                 "{result:?}"

@@ -19,8 +19,8 @@ use crate::debian::{self, Request, Stage, Usage, boot, preview};
 use spec::Args;
 
 /// The specification and entry point of `pve_debian`.
-pub static MODULE: Module =
-    Module { spec: &spec::SPEC, run: |call| run(&Node::real(), call.args()?, call.check_mode) };
+pub static MODULE: Module<Node> =
+    Module { spec: &spec::SPEC, run: |node, call| run(node, call.args()?, call.check_mode) };
 
 /// Runs the module with validated arguments.
 pub fn run(node: &Node, args: Args, check_mode: bool) -> Result<Outcome, Failure> {

@@ -22,12 +22,12 @@ use crate::provision::Locales;
 use crate::provision::desired::{DesiredNode, ReportTarget};
 use crate::provision::job::{self, InstallJob, Phase, Timeouts, normalise_identifiers};
 use crate::provision::plan::{Plan, plan};
-use crate::provision::unit::{self, Settings, random_string};
+use crate::provision::unit::{self, Settings};
 use spec::{Args, State};
 
 /// Entry point and specification of the module.
-pub static MODULE: Module =
-    Module { spec: &spec::SPEC, run: |call| run(&Node::real(), call.args()?, call.check_mode) };
+pub static MODULE: Module<Node> =
+    Module { spec: &spec::SPEC, run: |node, call| run(node, call.args()?, call.check_mode) };
 
 /// The ports that are probed to detect a running machine: SSH and the API.
 const PROBED_PORTS: [u16; 2] = [22, 8006];
@@ -93,7 +93,7 @@ fn arm(node: &Node, check_mode: bool, args: &Args, steps: &mut Steps) -> Result<
     let report_target = |_: &DesiredNode| ReportTarget {
         server: server.clone(),
         fingerprint,
-        token: random_string(32),
+        token: node.random().text(32).into(),
         supports_token: args.installer_token,
         is_medium_public: is_medium_public(args),
     };
@@ -257,7 +257,7 @@ fn build_jobs(
                 desired.name, other.name
             ));
         }
-        let answer = match desired.answer(&target, &locales) {
+        let answer = match desired.answer(node, &target, &locales) {
             Ok(file) => {
                 for warning in &file.warnings {
                     prepared.warnings.entry(warning.clone()).or_default().push(desired.name.clone());

@@ -14,8 +14,8 @@ use crate::provision::unit;
 use spec::Args;
 
 /// Entry point and specification of the module.
-pub static MODULE: Module =
-    Module { spec: &spec::SPEC, run: |call| run(&Node::real(), call.args()?, call.check_mode) };
+pub static MODULE: Module<Node> =
+    Module { spec: &spec::SPEC, run: |node, call| run(node, call.args()?, call.check_mode) };
 
 /// Interval at which the installation jobs are read.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);

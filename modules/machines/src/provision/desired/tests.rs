@@ -29,7 +29,7 @@ fn build_answer(
         supports_token: true,
         is_medium_public,
     };
-    let generated = node.answer(&report, &Locales::parse(ZONE_TAB_SAMPLE))?;
+    let generated = node.answer(&host::Node::real(), &report, &Locales::parse(ZONE_TAB_SAMPLE))?;
     let table = generated.text.expose_secret().parse().unwrap();
     Ok((generated, table))
 }

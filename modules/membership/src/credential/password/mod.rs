@@ -5,15 +5,11 @@
 //! one is set. It is restored only if the temporary hash is still in place, so a change made by an administrator takes
 //! precedence.
 
-use std::fs;
-use std::os::unix::fs::{MetadataExt, fchown};
 use std::time::Duration;
 
 use anyhow::{Context, ensure};
-use crypto_box::aead::OsRng;
-use crypto_box::aead::rand_core::RngCore;
 use host::paths::{RUNTIME_DIR, STATE_DIR};
-use host::{Cmd, Deadline, FileMode, Node, replace};
+use host::{Cmd, Deadline, FileMode, Node};
 use operation::Deferred;
 use operation::audit::{self, Entry, format_utc};
 use secrecy::SecretString;
@@ -139,7 +135,7 @@ pub fn issue(node: &Node, ttl: u64) -> anyhow::Result<Issued> {
     // Clean up leftover state, from a crash before the temporary hash was set or from an administrator replacing that
     // hash.
     restore_locked(node)?;
-    let (id, text) = (random_string(10), Zeroizing::new(random_string(PASSWORD_LENGTH)));
+    let (id, text) = (node.random().text(10), Zeroizing::new(node.random().text(PASSWORD_LENGTH)));
     let cmd = Cmd::new("openssl", ["passwd", "-6", "-stdin"], TIMEOUT);
     let output = node.run_ok(&cmd.stdin(format!("{}\n", text.as_str()).into()))?;
     let temporary_hash = Zeroizing::new(output.stdout.trim().to_owned());
@@ -247,7 +243,7 @@ fn read_state(node: &Node) -> anyhow::Result<Option<SavedState>> {
     })?))
 }
 
-fn lock(node: &Node) -> anyhow::Result<(host::Lock, host::PasswordLock)> {
+fn lock(node: &Node) -> anyhow::Result<(host::Lock, host::Lock)> {
     node.create_private_dir(RUNTIME_DIR)?;
     let deadline = Deadline::after(node, Duration::from_secs(10));
     // The first lock excludes a second controller. The system lock excludes passwd, chpasswd and useradd (lckpwdf(3)).
@@ -281,27 +277,18 @@ fn set_root_hash(node: &Node, old_hash: &str, new_hash: &str) -> anyhow::Result<
         is_replaced,
         "root's password was changed concurrently by another process, so it was left untouched"
     );
-    let target = node.path(SHADOW);
-    let meta = fs::metadata(&target).with_context(|| format!("cannot access {SHADOW:?}"))?;
-    let copy_owner_and_mode = |file: &fs::File| {
-        fchown(file, Some(meta.uid()), Some(meta.gid()))?;
-        file.set_permissions(meta.permissions())
+    let meta = node.files().metadata(SHADOW).with_context(|| format!("cannot access {SHADOW:?}"))?;
+    let copy_owner_and_mode = |file: &dyn host::File| {
+        file.set_owner(meta.uid, meta.gid)?;
+        file.set_mode(meta.mode)
     };
-    replace(&target, &new_content, 0o600, copy_owner_and_mode)
+    node.replace(SHADOW, &new_content, 0o600, copy_owner_and_mode)
         .with_context(|| format!("cannot write {SHADOW:?}"))?;
     ensure!(
         root_hash(node)?.as_str() == new_hash,
         "{SHADOW:?} does not contain the hash that was just written to it"
     );
     Ok(())
-}
-
-/// Returns a random string of `length` letters and digits.
-fn random_string(length: usize) -> String {
-    const LETTERS: &[u8; 32] = b"abcdefghijkmnpqrstuvwxyz23456789";
-    let mut bytes = Zeroizing::new(vec![0; length]);
-    OsRng.fill_bytes(&mut bytes);
-    bytes.iter().map(|byte| char::from(LETTERS[usize::from(byte & 31)])).collect()
 }
 
 #[cfg(test)]

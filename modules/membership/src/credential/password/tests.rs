@@ -1,5 +1,6 @@
 //! Tests for setting and restoring a temporary password, including interruptions, in a temporary root directory.
 
+use std::fs;
 use std::os::unix::fs::PermissionsExt;
 
 use fake::Fake;
@@ -61,6 +62,9 @@ fn temporary_password_is_set_and_the_original_entry_is_restored_exactly() {
 struct NoDeadlineHost(Node, RealHost);
 
 impl Host for NoDeadlineHost {
+    fn files(&self) -> &dyn host::FileSystem {
+        self.0.files()
+    }
     fn run(&self, cmd: &Cmd) -> Result<Output, RunError> {
         self.0.run(cmd)
     }
@@ -81,7 +85,7 @@ impl Host for NoDeadlineHost {
 #[test]
 fn only_one_of_many_concurrent_controllers_gets_a_password() {
     let fake = fake();
-    let node = Node::new(Box::new(NoDeadlineHost(fake.node(), RealHost::default())), fake.path("/"));
+    let node = Node::new(NoDeadlineHost(fake.node(), RealHost::default()));
     let results: Vec<anyhow::Result<Issued>> = std::thread::scope(|threads| {
         let handles: Vec<_> = (0..8).map(|_| threads.spawn(|| issue(&node, 900))).collect();
         handles.into_iter().map(|handle| handle.join().unwrap()).collect()

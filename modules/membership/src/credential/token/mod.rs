@@ -16,10 +16,9 @@ use std::fmt;
 use std::net::IpAddr;
 
 use anyhow::{Context as _, ensure};
-use crypto_box::aead::OsRng;
-use crypto_box::aead::rand_core::RngCore;
 use formats::root_keys;
 use formats::{base64, pasted_text};
+use host::Node;
 use secrecy::{ExposeSecret, SecretString};
 use ssh_key::private::{Ed25519Keypair, KeypairData};
 use ssh_key::{LineEnding, PrivateKey, PublicKey};
@@ -75,15 +74,10 @@ impl fmt::Debug for Token {
 
 impl Token {
     /// Generates a token with a random ID and seed.
-    pub fn new(context: Context) -> Self {
+    pub fn new(node: &Node, context: Context) -> Self {
         let mut seed = Zeroizing::new([0; 32]);
-        OsRng.fill_bytes(seed.as_mut());
-        let mut random = [0; root_keys::TOKEN_ID_LENGTH];
-        OsRng.fill_bytes(&mut random);
-        // The alphabet has 32 characters, so masking a byte selects one without bias.
-        let id =
-            random.iter().map(|byte| char::from(b"abcdefghijkmnpqrstuvwxyz23456789"[usize::from(byte & 31)]));
-        Self { id: id.collect(), context, seed }
+        node.random().fill(seed.as_mut());
+        Self { id: node.random().text(root_keys::TOKEN_ID_LENGTH), context, seed }
     }
 
     /// Parses a token, even if it was line-wrapped, quoted or labelled in transit. Errors never quote the input.

@@ -20,7 +20,7 @@ fn context(addresses: &[&str]) -> Context {
 }
 
 fn plain_token() -> Token {
-    Token::new(context(&["10.10.1.11", "10.10.1.12", "10.10.1.13"]))
+    Token::new(&Node::real(), context(&["10.10.1.11", "10.10.1.12", "10.10.1.13"]))
 }
 
 fn token_text(token: &Token) -> String {
@@ -193,7 +193,7 @@ proptest! {
     fn token_round_trips_despite_inserted_foreign_characters(
         context in contexts(), insertions in any::<Vec<(prop::sample::Index, char)>>(), suffix in "[^a-zA-Z0-9].*",
     ) {
-        let token = Token::new(context);
+        let token = Token::new(&Node::real(), context);
         let mut received: Vec<char> = token_text(&token).chars().collect();
         // Characters outside the token alphabet may be inserted anywhere.
         let foreign = insertions.iter().filter(|(_, character)| {
@@ -209,7 +209,7 @@ proptest! {
     #[test]
     fn token_with_an_altered_character_is_refused(context in contexts(), position in any::<prop::sample::Index>(), shift in 1..64usize) {
         const LETTERS: &[u8] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
-        let mut altered = token_text(&Token::new(context)).into_bytes();
+        let mut altered = token_text(&Token::new(&Node::real(), context)).into_bytes();
         let position = position.index(altered.len());
         if let Some(index) = LETTERS.iter().position(|character| *character == altered[position]) {
             altered[position] = LETTERS[(index + shift) % 64];

@@ -1,7 +1,6 @@
 //! Finds and removes what a node leaves behind on a member and in /etc/pve: its directory, its root key, its host keys,
 //! and its name in HA rules and groups. Only exact matches are removed, and the rest of each file is preserved.
 
-use std::os::unix::fs::PermissionsExt;
 use std::time::Duration;
 
 use anyhow::{Context, ensure};
@@ -92,7 +91,7 @@ pub(super) fn find(node: &Node, request: &Request, addresses: &[String]) -> anyh
     for path in known_hosts::FILES {
         // A symbolic link points either to a file that is checked under its own name, or to a file that this collection
         // must not edit.
-        if !node.path(path).is_symlink() {
+        if !node.files().is_symlink(path) {
             leftovers.plan_edit(node, path, |content| known_hosts::remove_hosts(content, &hosts))?;
         }
     }
@@ -145,7 +144,7 @@ pub(super) fn clean(node: &Node, request: &Request, deadline: Deadline) -> anyho
         deadline,
     )?;
     if let Some((path, _)) = &leftovers.directory {
-        std::fs::remove_dir_all(node.path(path)).with_context(|| format!("cannot remove {path:?}"))?;
+        node.files().remove_dir_all(path).with_context(|| format!("cannot remove {path:?}"))?;
     }
     if let Some(path) = &leftovers.nonce {
         node.remove(path)?;
@@ -172,10 +171,8 @@ pub(super) fn clean(node: &Node, request: &Request, deadline: Deadline) -> anyho
 }
 
 fn apply_edit(node: &Node, edit: &Edit) -> anyhow::Result<()> {
-    let mode = std::fs::metadata(node.path(&edit.path))
-        .with_context(|| format!("cannot access {:?}", edit.path))?
-        .permissions()
-        .mode();
+    let mode =
+        node.files().metadata(&edit.path).with_context(|| format!("cannot access {:?}", edit.path))?.mode;
     let mode = if mode & 0o004 == 0 { FileMode::Private } else { FileMode::Public };
     node.write(&edit.path, &edit.after, mode).map(drop)
 }

@@ -264,11 +264,12 @@ fn move_guests(node: &Node, former_name: &str, own_name: &str) -> anyhow::Result
         if !node.exists(&from) {
             continue;
         }
-        std::fs::create_dir_all(node.path(&to)).with_context(|| format!("cannot create {to:?}"))?;
+        node.files().create_dir_all(&to, 0o777).with_context(|| format!("cannot create {to:?}"))?;
         for file in node.list(&from)? {
             let target = format!("{to}/{file}");
             ensure!(!node.exists(&target), "{target:?} already exists: move {from}/{file} manually");
-            std::fs::rename(node.path(&format!("{from}/{file}")), node.path(&target))
+            node.files()
+                .rename(&format!("{from}/{file}"), &target)
                 .with_context(|| format!("cannot move {from}/{file} to {to}"))?;
         }
     }

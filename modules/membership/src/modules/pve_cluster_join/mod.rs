@@ -24,8 +24,8 @@ use plan::Plan;
 use spec::{Args, Method, State};
 
 /// The module's specification and entry point.
-pub static MODULE: Module =
-    Module { spec: &spec::SPEC, run: |call| module_support::requirements::on_proxmox(call, run) };
+pub static MODULE: Module<Node> =
+    Module { spec: &spec::SPEC, run: |node, call| module_support::requirements::on_proxmox(node, call, run) };
 
 /// Runs the module with arguments that have already been validated.
 pub fn run(node: &Node, mut args: Args, check_mode: bool) -> Result<Outcome, Failure> {
@@ -48,7 +48,7 @@ fn request(node: &Node, check_mode: bool, audit: AuditPolicy) -> Result<Outcome,
         // This is checked now, because a member admits the node before the join begins.
         audit.ensure_writable(node)?;
     }
-    let request = if check_mode { seal::sample_request(&name) } else { seal::request(node, &name)? };
+    let request = if check_mode { seal::sample_request(node, &name) } else { seal::request(node, &name)? };
     let mut request = json!(request);
     // If the name does not resolve, the join reports that later.
     if let Ok(address) = names::own_address(node) {

@@ -15,8 +15,8 @@ use crate::credential::seal;
 use spec::{Args, State};
 
 /// Entry point and specification of the module.
-pub static MODULE: Module =
-    Module { spec: &spec::SPEC, run: |call| module_support::requirements::on_proxmox(call, run) };
+pub static MODULE: Module<Node> =
+    Module { spec: &spec::SPEC, run: |node, call| module_support::requirements::on_proxmox(node, call, run) };
 
 /// Runs the module with validated arguments.
 pub fn run(node: &Node, args: Args, check_mode: bool) -> Result<Outcome, Failure> {

@@ -46,7 +46,7 @@ fn withdraw(fake: &Fake, name: &str, is_stopped: bool) -> Map<String, Value> {
 }
 
 fn sample_key() -> String {
-    seal::sample_request("x").public_key
+    seal::sample_request(&host::Node::real(), "x").public_key
 }
 
 fn conf(fake: &Fake) -> CorosyncConf {

@@ -16,8 +16,8 @@ use crate::recovery::{self, Action, Problem};
 use spec::Args;
 
 /// The module's specification and entry point.
-pub static MODULE: Module =
-    Module { spec: &spec::SPEC, run: |call| module_support::requirements::on_proxmox(call, run) };
+pub static MODULE: Module<Node> =
+    Module { spec: &spec::SPEC, run: |node, call| module_support::requirements::on_proxmox(node, call, run) };
 
 /// The remedies that this module applies on the affected node itself.
 const LOCAL_ACTIONS: [Action; 7] = [

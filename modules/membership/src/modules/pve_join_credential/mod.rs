@@ -18,8 +18,8 @@ use crate::credential::{Handover, Kind, registry, seal, ticket, unix_time};
 use spec::{Args, State};
 
 /// The module's specification and entry point.
-pub static MODULE: Module =
-    Module { spec: &spec::SPEC, run: |call| module_support::requirements::on_proxmox(call, run) };
+pub static MODULE: Module<Node> =
+    Module { spec: &spec::SPEC, run: |node, call| module_support::requirements::on_proxmox(node, call, run) };
 
 /// The permitted lifetimes of a token, in seconds.
 const TOKEN_TTL_RANGE: std::ops::RangeInclusive<u64> = 60..=7 * 86_400;
@@ -294,7 +294,7 @@ fn encrypt_credential(
     expires: u64,
 ) -> anyhow::Result<String> {
     let name = args.node.as_deref().unwrap_or_default();
-    Handover::new(node, id, args.r#type, &args.cluster_name, name, secret, expires).seal(key)
+    Handover::new(node, id, args.r#type, &args.cluster_name, name, secret, expires).seal(node, key)
 }
 
 fn issue_password(node: &Node, check_mode: bool, args: &Args, steps: &mut Steps) -> anyhow::Result<Outcome> {

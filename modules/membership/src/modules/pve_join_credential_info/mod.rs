@@ -11,8 +11,8 @@ use crate::credential::{issue, password};
 use spec::Args;
 
 /// The module's specification and entry point.
-pub static MODULE: Module =
-    Module { spec: &spec::SPEC, run: |call| module_support::requirements::on_proxmox(call, run) };
+pub static MODULE: Module<Node> =
+    Module { spec: &spec::SPEC, run: |node, call| module_support::requirements::on_proxmox(node, call, run) };
 
 /// Runs the module. It changes nothing, so check mode makes no difference.
 pub fn run(node: &Node, _args: Args, _check_mode: bool) -> Result<Outcome, Failure> {

@@ -11,7 +11,7 @@ use spec::Args;
 pub(crate) use plan::disarm_duration;
 
 /// Entry point and specification of the module.
-pub static MODULE: Module = Module { spec: &spec::SPEC, run: |call| run(call.args()?) };
+pub static MODULE: Module<host::Node> = Module { spec: &spec::SPEC, run: |_, call| run(call.args()?) };
 
 /// Runs the module with validated arguments.
 pub fn run(args: Args) -> Result<Outcome, Failure> {

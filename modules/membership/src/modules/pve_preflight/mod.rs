@@ -17,8 +17,8 @@ use crate::preflight::{self, Purpose, Requirements};
 use spec::Args;
 
 /// The module's specification and entry point.
-pub static MODULE: Module =
-    Module { spec: &spec::SPEC, run: |call| run(&Node::real(), call.args()?, call.check_mode) };
+pub static MODULE: Module<Node> =
+    Module { spec: &spec::SPEC, run: |node, call| run(node, call.args()?, call.check_mode) };
 
 /// Runs the module with validated arguments.
 pub fn run(node: &Node, mut args: Args, _check_mode: bool) -> Result<Outcome, Failure> {

@@ -18,8 +18,8 @@ use crate::qdevice::{self, Facts, Request, qnetd};
 use spec::{Args, State};
 
 /// The module's specification and entry point.
-pub static MODULE: Module =
-    Module { spec: &spec::SPEC, run: |call| run(&Node::real(), call.args()?, call.check_mode) };
+pub static MODULE: Module<Node> =
+    Module { spec: &spec::SPEC, run: |node, call| run(node, call.args()?, call.check_mode) };
 
 /// The result of handling one `state`.
 type StateResult = anyhow::Result<Outcome>;

@@ -11,7 +11,7 @@ use crate::modules::pve_leave_plan_info::disarm_duration;
 use spec::Args;
 
 /// Entry point and specification of the module.
-pub static MODULE: Module = Module { spec: &spec::SPEC, run: |call| run(call.args()?) };
+pub static MODULE: Module<host::Node> = Module { spec: &spec::SPEC, run: |_, call| run(call.args()?) };
 
 /// Runs the module with validated arguments.
 pub fn run(args: Args) -> Result<Outcome, Failure> {

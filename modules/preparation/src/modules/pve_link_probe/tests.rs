@@ -20,8 +20,7 @@ fn call(fake: &Fake, args: Value, check_mode: bool) -> Map<String, Value> {
 fn node(status: Value) -> Fake {
     let fake = Fake::standalone("pve1", "10.88.0.11");
     fake.write("/opt/pve", b"\x7fELF of this program");
-    let program = fake.path("/opt/pve");
-    fake.machine().own_program = Some(program);
+    fake.machine().own_program = Some("/opt/pve".to_owned());
     fake.on(move |machine, cmd| {
         let success = Some(Ok(Output { code: Some(0), stdout: String::new(), stderr: String::new() }));
         match (cmd.program.as_str(), cmd.args.first().map(String::as_str)) {

@@ -15,8 +15,8 @@ use crate::prepare::{self, Plan, Request};
 use spec::Args;
 
 /// The module's specification and entry point.
-pub static MODULE: Module =
-    Module { spec: &spec::SPEC, run: |call| run(&Node::real(), call.args()?, call.check_mode) };
+pub static MODULE: Module<Node> =
+    Module { spec: &spec::SPEC, run: |node, call| run(node, call.args()?, call.check_mode) };
 
 /// Timeout for each external command during the inspection.
 const COMMAND_TIMEOUT: Duration = Duration::from_secs(10);

@@ -19,8 +19,8 @@ use crate::outage::shutdown::{self, Request};
 use spec::{Args, State};
 
 /// The module's specification and entry point.
-pub static MODULE: Module =
-    Module { spec: &spec::SPEC, run: |call| module_support::requirements::on_proxmox(call, run) };
+pub static MODULE: Module<Node> =
+    Module { spec: &spec::SPEC, run: |node, call| module_support::requirements::on_proxmox(node, call, run) };
 
 const FORCE_HINT: &str = "to continue anyway, set the option \"force\" (pve_shutdown_force=true)";
 

@@ -19,8 +19,8 @@ use crate::upgrade::{self, Stage, ceph, checks, finish};
 use spec::{Args, State};
 
 /// The module's specification and entry point.
-pub static MODULE: Module =
-    Module { spec: &spec::SPEC, run: |call| module_support::requirements::on_proxmox(call, run) };
+pub static MODULE: Module<Node> =
+    Module { spec: &spec::SPEC, run: |node, call| module_support::requirements::on_proxmox(node, call, run) };
 
 /// The kinds of operation that an upgrade consists of.
 const KINDS: [&str; 3] = [Request::KIND, ceph::Request::KIND, maintenance::Request::KIND];

@@ -9,7 +9,7 @@ use ansible_module::{Failure, Module, Outcome};
 use spec::Args;
 
 /// The module's specification and entry point.
-pub static MODULE: Module = Module { spec: &spec::SPEC, run: |call| run(call.args()?) };
+pub static MODULE: Module<host::Node> = Module { spec: &spec::SPEC, run: |_, call| run(call.args()?) };
 
 /// Runs the module with validated arguments.
 pub fn run(args: Args) -> Result<Outcome, Failure> {

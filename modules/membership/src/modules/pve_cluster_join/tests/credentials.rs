@@ -230,7 +230,7 @@ fn lost_reply_is_repeated_for_the_same_node_without_writing() {
     let second = answer::respond_to_token_request(&member.node(), id, &request("pve2", &key));
     assert!(second.ok && second.material.is_some(), "{second:?}");
     assert_eq!(read_tree(&member.path("/")), before);
-    let other_key = seal::sample_request("pve2").public_key;
+    let other_key = seal::sample_request(&host::Node::real(), "pve2").public_key;
     for (node, key) in [("pve3", &key), ("pve2", &other_key)] {
         let reply = answer::respond_to_token_request(&member.node(), id, &request(node, key));
         assert!(!reply.ok && reply.error.unwrap().contains("was already used by node \"pve2\""));
@@ -269,7 +269,7 @@ fn request_with_an_invalid_name_or_address_is_refused() {
     let member = member();
     let issued = issue(&member, json!({}));
     let id = issued["id"].as_str().unwrap();
-    let key = seal::sample_request("pve2").public_key;
+    let key = seal::sample_request(&host::Node::real(), "pve2").public_key;
     for (node, address) in [
         ("--force", "10.88.0.12"),
         ("pve2; id", "10.88.0.12"),

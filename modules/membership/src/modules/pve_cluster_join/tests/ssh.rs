@@ -185,7 +185,7 @@ fn shared_user_key_can_only_withdraw_the_admission_of_its_own_node() {
         json!({"action": "withdraw", "cluster_name": "oracle", "node": node, "public_key": key, "is_stopped": true})
             .to_string()
     };
-    let other_key = seal::sample_request("pve2").public_key;
+    let other_key = seal::sample_request(&host::Node::real(), "pve2").public_key;
     let refused = answer::respond_to_admin_request(&member.node(), &request("pve2", &other_key));
     assert!(
         refused.error.as_deref().unwrap_or_default().contains("this key did not request the admission of"),

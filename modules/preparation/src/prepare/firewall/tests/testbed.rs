@@ -122,11 +122,15 @@ impl Testbed {
     }
 
     fn host(&self) -> NamespaceHost {
-        NamespaceHost { real: RealHost::default(), pid: self.child.id(), root: self.root.path().to_owned() }
+        NamespaceHost {
+            real: RealHost::with_root(self.root.path()),
+            pid: self.child.id(),
+            root: self.root.path().to_owned(),
+        }
     }
 
     pub fn node(&self) -> Node {
-        Node::new(Box::new(self.host()), self.root.path().to_owned())
+        Node::new(self.host())
     }
 
     /// Runs a script on the node.
@@ -244,6 +248,10 @@ impl NamespaceHost {
 }
 
 impl Host for NamespaceHost {
+    fn files(&self) -> &dyn host::FileSystem {
+        self.real.files()
+    }
+
     fn run(&self, cmd: &Cmd) -> Result<Output, RunError> {
         if cmd.program == "systemctl" {
             self.systemctl(&cmd.args.iter().map(String::as_str).collect::<Vec<_>>());
