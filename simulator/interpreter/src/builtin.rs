@@ -11,7 +11,13 @@ use crate::template::first_false;
 use crate::{Fields, Stop, WORKING_DIRECTORY, fields, unsupported};
 
 /// Returns the task's result, or `None` if it has to call a host.
-pub fn run(task: &Task, args: &Json, host: &str, scope: &Value, files: &mut BTreeMap<String, Vec<u8>>) -> Result<Option<Fields>, Stop> {
+pub fn run(
+    task: &Task,
+    args: &Json,
+    host: &str,
+    scope: &Value,
+    files: &mut BTreeMap<String, Vec<u8>>,
+) -> Result<Option<Fields>, Stop> {
     let text = |name: &str| args[name].as_str().unwrap_or_default();
     let missing = || Stop::Failed("no such file".into());
     let result = match task.action.trim_start_matches("ansible.builtin.") {
@@ -27,8 +33,12 @@ pub fn run(task: &Task, args: &Json, host: &str, scope: &Value, files: &mut BTre
         },
         action if host != "localhost" => return unsupported(format!("the module {action} on a node")),
         "stat" => match files.get(text("path")) {
-            Some(content) => json!({"stat": {"exists": true, "isreg": true, "isdir": false, "size": content.len()}}),
-            None if text("path") == WORKING_DIRECTORY => json!({"stat": {"exists": true, "isreg": false, "isdir": true}}),
+            Some(content) => {
+                json!({"stat": {"exists": true, "isreg": true, "isdir": false, "size": content.len()}})
+            }
+            None if text("path") == WORKING_DIRECTORY => {
+                json!({"stat": {"exists": true, "isreg": false, "isdir": true}})
+            }
             None => json!({"stat": {"exists": false}}),
         },
         "slurp" => json!({"content": BASE64_STANDARD.encode(files.get(text("src")).ok_or_else(missing)?)}),

@@ -68,14 +68,19 @@ pub fn compare_with_ansible(play: &Play, transcript: &Transcript, outcome: &Outc
     let temporary = tempfile::tempdir()?;
     let directory = temporary.path();
     let collection = install(directory)?;
-    let address = |host: &str, variables: &Fields| variables.get("ansible_host").and_then(Json::as_str).unwrap_or(host).to_owned();
+    let address = |host: &str, variables: &Fields| {
+        variables.get("ansible_host").and_then(Json::as_str).unwrap_or(host).to_owned()
+    };
     let recorded = |host: &str| transcript.hosts.get(host).map_or(&[][..], Vec::as_slice);
     for (host, variables) in &play.hosts {
         let replies = recorded(host).iter().map(|(_, reply)| match reply {
             Reply::Result(result) => json!(result),
             Reply::Unreachable(message) => json!(message),
         });
-        fs::write(directory.join(address(host, variables) + ".replies"), replies.collect::<Json>().to_string())?;
+        fs::write(
+            directory.join(address(host, variables) + ".replies"),
+            replies.collect::<Json>().to_string(),
+        )?;
     }
     let hosts: Fields = play.hosts.iter().map(|(host, variables)| (host.clone(), json!(variables))).collect();
     fs::write(directory.join("hosts.json"), json!({"proxmox_nodes": {"hosts": hosts}}).to_string())?;
@@ -83,7 +88,8 @@ pub fn compare_with_ansible(play: &Play, transcript: &Transcript, outcome: &Outc
     for (path, content) in &play.files {
         fs::write(directory.join(Path::new(path).file_name().context("no file name")?), content)?;
     }
-    let venv = std::env::var_os("SDDC_PVE_VENV").map_or(Path::new(REPOSITORY).join("target/venv"), PathBuf::from);
+    let venv =
+        std::env::var_os("SDDC_PVE_VENV").map_or(Path::new(REPOSITORY).join("target/venv"), PathBuf::from);
     let output = Command::new(venv.join("bin/ansible-playbook"))
         .args(["-i", "hosts.json", "-e", "@extra.json", "-c", "sddc.pve.replay", "-f", &FORKS.to_string()])
         .arg(collection.join("playbooks").join(format!("{}.yml", play.playbook)))
@@ -91,18 +97,30 @@ pub fn compare_with_ansible(play: &Play, transcript: &Transcript, outcome: &Outc
         .envs([("PWD", directory), ("ANSIBLE_COLLECTIONS_PATH", directory), ("ANSIBLE_HOME", directory)])
         .output()
         .context("cannot run ansible-playbook: run `cargo xtask venv`")?;
-    let log = format!("{}{}", String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
+    let log =
+        format!("{}{}", String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
     for (host, variables) in &play.hosts {
-        let calls = fs::read_to_string(directory.join(address(host, variables) + ".calls")).unwrap_or_default();
+        let calls =
+            fs::read_to_string(directory.join(address(host, variables) + ".calls")).unwrap_or_default();
         for (line, (call, _)) in calls.lines().zip(recorded(host)) {
-            if let Some(found) = difference("", &json!(call.args), &serde_json::from_str(line)?, &transcript.random_texts) {
+            if let Some(found) =
+                difference("", &json!(call.args), &serde_json::from_str(line)?, &transcript.random_texts)
+            {
                 bail!("{log}\n{host}, task {:?}: {found}", call.task);
             }
         }
         let (ours, theirs) = (recorded(host).len(), calls.lines().count());
-        ensure!(ours == theirs, "{log}\n{host} got {ours} calls from the interpreter and {theirs} from Ansible");
+        ensure!(
+            ours == theirs,
+            "{log}\n{host} got {ours} calls from the interpreter and {theirs} from Ansible"
+        );
     }
-    ensure!(output.status.success() == outcome.failures.is_empty(), "{log}\nAnsible: {}, interpreter: {:?}", output.status, outcome.failures);
+    ensure!(
+        output.status.success() == outcome.failures.is_empty(),
+        "{log}\nAnsible: {}, interpreter: {:?}",
+        output.status,
+        outcome.failures
+    );
     Ok(())
 }
 
@@ -110,12 +128,20 @@ pub fn compare_with_ansible(play: &Play, transcript: &Transcript, outcome: &Outc
 fn install(directory: &Path) -> Result<PathBuf> {
     let collection = directory.join("ansible_collections/sddc/pve");
     let mut text = String::new();
-    for (from, to) in [("collection/plugins", "plugins"), ("collection/roles", "roles"), ("playbooks", "playbooks")] {
+    for (from, to) in
+        [("collection/plugins", "plugins"), ("collection/roles", "roles"), ("playbooks", "playbooks")]
+    {
         copy(&Path::new(REPOSITORY).join(from), &collection.join(to), &mut text)?;
     }
-    let mut files = vec![("connection/replay.py".to_owned(), include_str!("replay.py")), ("plugin_utils/_bin/x86_64/pve".to_owned(), "")];
+    let mut files = vec![
+        ("connection/replay.py".to_owned(), include_str!("replay.py")),
+        ("plugin_utils/_bin/x86_64/pve".to_owned(), ""),
+    ];
     for found in regex::Regex::new(r"sddc\.pve\.(pve_\w+):")?.captures_iter(&text) {
-        files.extend([(format!("action/{}.py", &found[1]), ACTION), (format!("modules/{}.py", &found[1]), "")]);
+        files.extend([
+            (format!("action/{}.py", &found[1]), ACTION),
+            (format!("modules/{}.py", &found[1]), ""),
+        ]);
     }
     for (name, content) in files {
         let path = collection.join("plugins").join(name);
@@ -152,13 +178,17 @@ fn difference(path: &str, ours: &Json, theirs: &Json, random: &[String]) -> Opti
             let keys = left.keys().chain(right.keys().filter(|key| !key.starts_with("_ansible_")));
             return keys.into_iter().find_map(|key| match (left.get(key), right.get(key)) {
                 (Some(left), Some(right)) => difference(&format!("{path}.{key}"), left, right, random),
-                (left, right) => Some(format!("{path}.{key} is {left:?} in the interpreter and {right:?} in Ansible")),
+                (left, right) => {
+                    Some(format!("{path}.{key} is {left:?} in the interpreter and {right:?} in Ansible"))
+                }
             });
         }
         (Json::String(left), Json::String(_)) if random.contains(left) => return None,
         // The results of other hosts are passed as JSON text.
         (Json::String(left), Json::String(right)) => {
-            if let (Ok(left @ Json::Object(_)), Ok(right)) = (serde_json::from_str(left), serde_json::from_str(right)) {
+            if let (Ok(left @ Json::Object(_)), Ok(right)) =
+                (serde_json::from_str(left), serde_json::from_str(right))
+            {
                 return difference(path, &left, &right, random);
             }
         }

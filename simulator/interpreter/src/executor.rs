@@ -29,7 +29,9 @@ enum Job {
 /// Turns the failure of a task into its result.
 fn caught(job: Result<Job, Stop>) -> Result<Job, Stop> {
     match job {
-        Err(Stop::Failed(msg)) => Ok(Job::Done(fields(json!({"failed": true, "changed": false, "msg": msg})))),
+        Err(Stop::Failed(msg)) => {
+            Ok(Job::Done(fields(json!({"failed": true, "changed": false, "msg": msg}))))
+        }
         other => other,
     }
 }
@@ -44,7 +46,8 @@ impl<'a> Executor<'a> {
     pub fn task(&mut self, task: &Task, scopes: &[Scope]) -> Result<Vec<Fields>, Stop> {
         let Some(source) = task.source.get("loop") else { return self.execute(scopes.to_vec()) };
         let control = &task.source["loop_control"];
-        let (name, index_name) = (control["loop_var"].as_str().unwrap_or("item"), control["index_var"].as_str());
+        let (name, index_name) =
+            (control["loop_var"].as_str().unwrap_or("item"), control["index_var"].as_str());
         let loops: Vec<_> = scopes.iter().map(|scope| items(&render(source, &scope.value())?)).collect();
         let mut parts = vec![Vec::new(); scopes.len()];
         for index in 0..loops.iter().flatten().map(Vec::len).max().unwrap_or(0) {
@@ -52,9 +55,13 @@ impl<'a> Executor<'a> {
             for (host, items) in loops.iter().enumerate() {
                 let Some(item) = items.as_ref().ok().and_then(|items| items.get(index)) else { continue };
                 let mut scope = scopes[host].clone();
-                scope.local.extend([(name.to_owned(), item.clone()), ("ansible_loop_var".into(), name.into())]);
+                scope
+                    .local
+                    .extend([(name.to_owned(), item.clone()), ("ansible_loop_var".into(), name.into())]);
                 if let Some(name) = index_name {
-                    scope.local.extend([(name.to_owned(), index.into()), ("ansible_index_var".into(), name.into())]);
+                    scope
+                        .local
+                        .extend([(name.to_owned(), index.into()), ("ansible_index_var".into(), name.into())]);
                 }
                 owners.push((host, to_json(&Value::from(scope.local.clone()))?));
                 round.push(scope);
@@ -68,12 +75,24 @@ impl<'a> Executor<'a> {
         for ((items, parts), scope) in loops.into_iter().zip(parts).zip(scopes) {
             let any = |flag| parts.iter().any(|part| is_set(part, flag));
             let is_skipped = parts.iter().all(|part| is_set(part, "skipped"));
-            let mut result = fields(json!({"changed": any("changed"), "skipped": is_skipped, "results": parts}));
-            result.extend(["failed", "unreachable"].into_iter().filter(|flag| any(flag)).map(|flag| (flag.into(), true.into())));
+            let mut result =
+                fields(json!({"changed": any("changed"), "skipped": is_skipped, "results": parts}));
+            result.extend(
+                ["failed", "unreachable"]
+                    .into_iter()
+                    .filter(|flag| any(flag))
+                    .map(|flag| (flag.into(), true.into())),
+            );
             // An undefined loop is an error only if the task is not skipped.
             match items.map_err(Stop::from) {
-                Err(Stop::Failed(_)) if matches!(first_false(task.context.when.iter().copied(), &scope.value()), Ok(Some(_))) => {}
-                Err(Stop::Failed(msg)) => result = fields(json!({"failed": true, "changed": false, "msg": msg})),
+                Err(Stop::Failed(_))
+                    if matches!(
+                        first_false(task.context.when.iter().copied(), &scope.value()),
+                        Ok(Some(_))
+                    ) => {}
+                Err(Stop::Failed(msg)) => {
+                    result = fields(json!({"failed": true, "changed": false, "msg": msg}))
+                }
                 other => drop(other?),
             }
             results.push(result);
@@ -82,17 +101,26 @@ impl<'a> Executor<'a> {
     }
 
     fn execute(&mut self, mut scopes: Vec<Scope>) -> Result<Vec<Fields>, Stop> {
-        let mut jobs = scopes.iter_mut().map(|scope| caught(self.start(scope))).collect::<Result<Vec<_>, _>>()?;
+        let mut jobs =
+            scopes.iter_mut().map(|scope| caught(self.start(scope))).collect::<Result<Vec<_>, _>>()?;
         loop {
             let (mut calls, mut delay) = (Vec::new(), 0);
             for (job, scope) in jobs.iter_mut().zip(&scopes) {
                 let Job::Calling(action) = job else { continue };
                 delay = delay.max(std::mem::take(&mut action.delay));
                 let (host, task) = (action.host.clone(), scope.task.name().to_owned());
-                calls.push(Call { is_new_connection: self.connected.insert(host.clone()), host, task, args: action.args.clone() });
+                calls.push(Call {
+                    is_new_connection: self.connected.insert(host.clone()),
+                    host,
+                    task,
+                    args: action.args.clone(),
+                });
             }
             if calls.is_empty() {
-                return Ok(jobs.into_iter().filter_map(|job| if let Job::Done(it) = job { Some(it) } else { None }).collect());
+                return Ok(jobs
+                    .into_iter()
+                    .filter_map(|job| if let Job::Done(it) = job { Some(it) } else { None })
+                    .collect());
             }
             if delay > 0 {
                 self.hosts.sleep(Duration::from_secs(delay))?;
@@ -111,7 +139,9 @@ impl<'a> Executor<'a> {
 
     fn start(&mut self, scope: &mut Scope) -> Result<Job, Stop> {
         let task = scope.task.clone();
-        if task.action == "ansible.builtin.set_fact" && task.args().to_string().contains("ansible.builtin.password") {
+        if task.action == "ansible.builtin.set_fact"
+            && task.args().to_string().contains("ansible.builtin.password")
+        {
             scope.local.insert(RANDOM_TEXT.into(), self.hosts.random_text(43).into());
         }
         let variables = scope.value();
@@ -120,7 +150,9 @@ impl<'a> Executor<'a> {
             None => crate::template::get(&variables, "inventory_hostname").to_string(),
         };
         if let Some(condition) = first_false(task.context.when.iter().copied(), &variables)? {
-            return Ok(Job::Done(fields(json!({"changed": false, "skipped": true, "false_condition": condition}))));
+            return Ok(Job::Done(fields(
+                json!({"changed": false, "skipped": true, "false_condition": condition}),
+            )));
         }
         if task.keyword("delegate_facts").is_some() {
             return unsupported("delegate_facts");
@@ -132,7 +164,9 @@ impl<'a> Executor<'a> {
         }
         let args = to_json(&render(task.args(), &variables)?)?;
         match builtin::run(&task, &args, &host, &variables, &mut self.files)? {
-            Some(_) if task.source.get("until").or(task.source.get("retries")).is_some() => unsupported("retries on the controller"),
+            Some(_) if task.source.get("until").or(task.source.get("retries")).is_some() => {
+                unsupported("retries on the controller")
+            }
             Some(result) => Ok(Job::Done(evaluate(result, scope)?.0)),
             None => {
                 let action = Action::new(&task, fields(args), host, &variables, &self.run)?;
@@ -158,10 +192,18 @@ impl<'a> Executor<'a> {
         };
         let number = |name, default| source.get(name).map_or(Some(default), Json::as_u64);
         let until = list(&source["until"]);
-        let (Some(retries), Some(delay)) = (number("retries", if until.is_empty() { 0 } else { 3 }), number("delay", 5)) else {
+        let (Some(retries), Some(delay)) =
+            (number("retries", if until.is_empty() { 0 } else { 3 }), number("delay", 5))
+        else {
             return unsupported("templates in retries and delay");
         };
-        if retries > 0 && if until.is_empty() { is_set(&result, "failed") } else { first_false(until, &variables)?.is_some() } {
+        if retries > 0
+            && if until.is_empty() {
+                is_set(&result, "failed")
+            } else {
+                first_false(until, &variables)?.is_some()
+            }
+        {
             if action.retries < retries {
                 action.retries += 1;
                 action.delay = delay;
@@ -180,7 +222,9 @@ fn evaluate(mut result: Fields, scope: &Scope) -> Result<(Fields, Value), Stop> 
     result.entry("failed").or_insert(has_bad_code.into());
     result.entry("changed").or_insert(false.into());
     let mut scope = scope.clone();
-    for (keyword, flag) in [("changed_when", Some("changed")), ("failed_when", Some("failed")), ("until", None)] {
+    for (keyword, flag) in
+        [("changed_when", Some("changed")), ("failed_when", Some("failed")), ("until", None)]
+    {
         let Some(conditions) = source.get(keyword) else { continue };
         if let Some(name) = source["register"].as_str() {
             scope.local.insert(name.to_owned(), Value::from_serialize(&result));

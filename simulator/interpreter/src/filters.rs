@@ -46,12 +46,16 @@ pub fn environment() -> Environment<'static> {
         Ok(Regex::new(pattern).map_err(unknown)?.replace_all(text, regex::NoExpand(with)).into_owned())
     });
     env.add_filter("path_join", |parts: Vec<String>| parts.iter().collect::<PathBuf>().display().to_string());
-    env.add_filter("normpath", |path: String| PathBuf::from(path).components().collect::<PathBuf>().display().to_string());
+    env.add_filter("normpath", |path: String| {
+        PathBuf::from(path).components().collect::<PathBuf>().display().to_string()
+    });
     env.add_filter("realpath", |path: &str| plain(if path == "." { WORKING_DIRECTORY } else { path }));
     env.add_filter("expanduser", plain);
     env.add_filter("quote", plain);
     env.add_test("failed", |result: Value| mandatory(result).map(|result| get(&result, "failed").is_true()));
-    env.add_test("changed", |result: Value| mandatory(result).map(|result| get(&result, "changed").is_true()));
+    env.add_test("changed", |result: Value| {
+        mandatory(result).map(|result| get(&result, "changed").is_true())
+    });
     env.add_test("vault_encrypted", |_: Value| false);
     env.add_test("match", |text: &str, pattern: &str| -> Result<bool> {
         Ok(Regex::new(&format!("^(?:{})", pattern.replace(r"\Z", r"\z"))).map_err(unknown)?.is_match(text))
@@ -100,12 +104,14 @@ fn lookup(state: &State<'_, '_>, name: &str, terms: Rest<Value>) -> Result {
     match (name, terms.first().and_then(Value::as_str)) {
         ("ansible.builtin.env", Some("PWD")) => Ok(WORKING_DIRECTORY.into()),
         ("ansible.builtin.password", Some("/dev/null")) => {
-            let length = usize::try_from(terms.last().map(|options| get(options, "length")).unwrap_or_default())?;
+            let length =
+                usize::try_from(terms.last().map(|options| get(options, "length")).unwrap_or_default())?;
             let text = variable(crate::variables::RANDOM_TEXT).to_string();
             text.get(..length).map(Value::from).ok_or_else(|| unknown("a password of this length"))
         }
         ("sddc.pve.ignored", _) if !variable("pve_ignore_checks").is_true() => {
-            let additional = flatten(&terms.iter().skip(1).filter(|term| !term.is_kwargs()).cloned().collect())?;
+            let additional =
+                flatten(&terms.iter().skip(1).filter(|term| !term.is_kwargs()).cloned().collect())?;
             let joined = additional.iter().map(Value::to_string).collect::<Vec<_>>().join(",");
             let ids = joined.split(',').map(str::trim).filter(|id| !id.is_empty()).collect();
             Ok(keep(&ids, &Value::from(Vec::<Value>::new()), false)?.into())
@@ -125,19 +131,25 @@ fn collect(hosts: Value, variables: Value, path: Option<&str>, options: Kwargs) 
     };
     let mut collected = Vec::new();
     for (name, host) in host_of {
-        let mut value = keys.clone().fold(mandatory(variables.get_item(&host)?)?, |value, key| get(&value, key));
+        let mut value =
+            keys.clone().fold(mandatory(variables.get_item(&host)?)?, |value, key| get(&value, key));
         if value.is_undefined() || value.is_none() {
             continue;
         }
         if let Some(only) = &only {
-            value = only.iter().map(|key| (key.as_str(), get(&value, key))).filter(|(_, it)| !it.is_undefined()).collect();
+            value = only
+                .iter()
+                .map(|key| (key.as_str(), get(&value, key)))
+                .filter(|(_, it)| !it.is_undefined())
+                .collect();
         }
         collected.push((name, value));
     }
     let Some(into) = into else { return Ok(collected.into_iter().collect()) };
     let key = Value::from(keys.clone().next_back().unwrap_or_default());
     let extend = |(name, row): (Value, Value)| {
-        let added = collected.iter().find(|(other, _)| *other == name).map(|(_, value)| (key.clone(), value.clone()));
+        let added =
+            collected.iter().find(|(other, _)| *other == name).map(|(_, value)| (key.clone(), value.clone()));
         Ok((name, entries(&row)?.into_iter().chain(added).collect::<Value>()))
     };
     entries(&into)?.into_iter().map(extend).collect()

@@ -9,8 +9,7 @@ use serde_json::Value as Json;
 
 use crate::{Fields, REPOSITORY};
 
-const INHERITED: &str =
-    "any_errors_fatal run_once ignore_errors ignore_unreachable check_mode diff no_log delegate_to delegate_facts throttle";
+const INHERITED: &str = "any_errors_fatal run_once ignore_errors ignore_unreachable check_mode diff no_log delegate_to delegate_facts throttle";
 const OWN: &str = "name when vars register loop loop_control until retries delay changed_when failed_when";
 
 /// Returns a YAML file, which is parsed only once.
@@ -176,14 +175,20 @@ impl Loader {
         if source.get("block").is_some() {
             check_keys(source, &format!("name when vars block rescue always {INHERITED}"))?;
             let mut section = |name| self.tasks(&source[name], context.clone());
-            return Ok(Item::Block(Arc::new(Block([section("block")?, section("rescue")?, section("always")?]))));
+            return Ok(Item::Block(Arc::new(Block([
+                section("block")?,
+                section("rescue")?,
+                section("always")?,
+            ]))));
         }
         let mut keys = source.as_object().context("a task is not a mapping")?.keys();
         let action = keys.find(|key| key.contains('.')).with_context(|| format!("no module in {source}"))?;
         check_keys(source, &format!("{action} {OWN} {INHERITED}"))?;
         check_keys(&source["loop_control"], "loop_var index_var label")?;
         match action.as_str() {
-            "ansible.builtin.import_tasks" => self.file(source[action].as_str().context("no file name")?, context),
+            "ansible.builtin.import_tasks" => {
+                self.file(source[action].as_str().context("no file name")?, context)
+            }
             "ansible.builtin.import_role" => {
                 context.parameters.extend(source["vars"].as_object());
                 self.role(&source[action], true, context)
@@ -214,7 +219,9 @@ pub fn plays(path: &Path, outer: &Context) -> Result<Vec<(&'static Json, Context
             continue;
         }
         check_keys(source, "name hosts strategy gather_facts vars vars_files roles tasks")?;
-        if source["gather_facts"] != false || source.get("strategy").is_some_and(|it| it != "ansible.builtin.linear") {
+        if source["gather_facts"] != false
+            || source.get("strategy").is_some_and(|it| it != "ansible.builtin.linear")
+        {
             bail!("the interpreter supports only linear plays that gather no facts");
         }
         for file in list(&source["vars_files"]) {

@@ -35,10 +35,21 @@ pub enum Progress {
 }
 
 impl Action {
-    pub fn new(task: &Task, mut args: Fields, host: String, scope: &Value, run: &Fields) -> Result<Self, Stop> {
+    pub fn new(
+        task: &Task,
+        mut args: Fields,
+        host: String,
+        scope: &Value,
+        run: &Fields,
+    ) -> Result<Self, Stop> {
         if task.action == "ansible.builtin.wait_for_connection" {
             let pings_left = args.get("timeout").and_then(Json::as_u64).context("no timeout")?;
-            return Ok(Self { host, args: fields(json!({"_ansible_module_name": PING})), pings_left, ..Self::default() });
+            return Ok(Self {
+                host,
+                args: fields(json!({"_ansible_module_name": PING})),
+                pings_left,
+                ..Self::default()
+            });
         }
         if ["debian", "maintenance", "network"].contains(&task.action.trim_start_matches("sddc.pve.pve_")) {
             return unsupported(format!("the action plugin {}", task.action));
@@ -71,9 +82,13 @@ impl Action {
                 return Progress::Reconnect;
             }
             (Reply::Unreachable(msg), _) if self.is_ping() => fields(json!({"failed": true, "msg": msg})),
-            (Reply::Unreachable(error), Some((_, failure))) => fields(json!({"failed": true, "msg": format!("{failure}\n  {error}")})),
+            (Reply::Unreachable(error), Some((_, failure))) => {
+                fields(json!({"failed": true, "msg": format!("{failure}\n  {error}")}))
+            }
             (Reply::Unreachable(msg), None) => {
-                let flag = if get(scope, "__pve_skips_unreachable").is_true() { "skipped" } else { "unreachable" };
+                let flag =
+                    if get(scope, "__pve_skips_unreachable").is_true() { "skipped" } else { "unreachable" };
+                let msg = if flag == "skipped" { msg } else { format!("Task failed: {msg}") };
                 return Progress::Raised(fields(json!({flag: true, "changed": false, "msg": msg})));
             }
         };
@@ -97,7 +112,9 @@ impl Action {
             let cause = result.insert("msg".into(), DEFERRED.into());
             result.entry("cause").or_insert(cause.into());
         }
-        if task.source.get("failed_when").is_none() && result.shift_remove("shown").is_some_and(|shown| shown != "") {
+        if task.source.get("failed_when").is_none()
+            && result.shift_remove("shown").is_some_and(|shown| shown != "")
+        {
             result.entry("changed").or_insert(false.into());
             return Progress::Raised(result);
         }
@@ -139,7 +156,9 @@ fn add_results(args: &mut Fields, names: &[Json], hosts: &[Value], scope: &Value
                 }
             }
         }
-        if let Some(view) = found.get_mut("view").and_then(Json::as_object_mut).filter(|view| !view.is_empty()) {
+        if let Some(view) =
+            found.get_mut("view").and_then(Json::as_object_mut).filter(|view| !view.is_empty())
+        {
             let common = common.get_or_insert_with(|| view.clone());
             view.retain(|key, value| common.get(key) != Some(value));
             found.shift_remove("checks");
@@ -165,8 +184,12 @@ fn role_variables(roles: &Json, scope: &Value) -> Result<Json, Stop> {
             let given = given.filter(|value| !value.is_undefined() && !is_omit(value));
             is_name_unset |= name == "cluster_name" && given.is_none();
             let value = given.map_or(Ok(option["default"].clone()), |value| to_json(&value))?;
-            let value = convert(value, &option["type"], option).with_context(|| format!("{name} is invalid"))?;
-            values.insert(name.clone(), if option["no_log"] == true { (!value.is_null()).into() } else { value });
+            let value =
+                convert(value, &option["type"], option).with_context(|| format!("{name} is invalid"))?;
+            values.insert(
+                name.clone(),
+                if option["no_log"] == true { (!value.is_null()).into() } else { value },
+            );
         }
         if role == "cluster" {
             values.insert("ignored_in_validation".into(), json!([]));
@@ -181,8 +204,13 @@ fn convert(value: Json, kind: &Json, option: &Json) -> Option<Json> {
     let converted = match (kind.as_str().unwrap_or("raw"), value) {
         (_, Json::Null) => return Some(Json::Null),
         ("list", value) => {
-            let elements = value.as_str().map_or(list(&value).to_vec(), |text| text.split(',').map(Json::from).collect());
-            return elements.into_iter().map(|element| convert(element, &option["elements"], option)).collect();
+            let elements = value
+                .as_str()
+                .map_or(list(&value).to_vec(), |text| text.split(',').map(Json::from).collect());
+            return elements
+                .into_iter()
+                .map(|element| convert(element, &option["elements"], option))
+                .collect();
         }
         ("str", Json::Number(number)) => number.to_string().into(),
         ("int", Json::String(text)) => text.parse::<i64>().ok()?.into(),

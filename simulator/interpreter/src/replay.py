@@ -15,7 +15,9 @@ DOCUMENTATION = local.DOCUMENTATION
 class Connection(local.Connection):  # type: ignore[misc]
     """Replays a transcript."""
 
-    def exec_command(self, _cmd: str, in_data: bytes | None = None, **_options: bool) -> tuple[int, bytes, bytes]:
+    def exec_command(
+        self, _cmd: str, in_data: bytes | None = None, **_options: bool
+    ) -> tuple[int, bytes, bytes]:
         """Return the host's next reply."""
         directory, host = Path(os.environ["PWD"]), self._play_context.remote_addr
         with (directory / f"{host}.calls").open("ab+") as calls:

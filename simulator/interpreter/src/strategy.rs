@@ -16,7 +16,9 @@ use crate::{FORKS, Failure, Fields, Hosts, Outcome, Play, REPOSITORY, Stop, is_s
 
 /// Runs a playbook. An error means that it uses something that the interpreter does not support.
 pub fn run(play: &Play, hosts: &mut dyn Hosts) -> anyhow::Result<Outcome> {
-    let convert = |given: &Fields| -> Variables { given.iter().map(|(name, it)| (name.clone(), Value::from_serialize(it))).collect() };
+    let convert = |given: &Fields| -> Variables {
+        given.iter().map(|(name, it)| (name.clone(), Value::from_serialize(it))).collect()
+    };
     for given in play.hosts.iter().map(|(_, given)| given).chain([&play.extra_vars]) {
         let has_template = given.values().any(|value| value.as_str().is_some_and(|text| text.contains("{{")));
         let has_entries = given.get("pve_ignore_checks").is_some_and(|it| !load::list(it).is_empty());
@@ -29,7 +31,11 @@ pub fn run(play: &Play, hosts: &mut dyn Hosts) -> anyhow::Result<Outcome> {
     let variables = play.hosts.iter().map(|(name, given)| {
         let mut inventory = convert(given);
         inventory.insert("inventory_hostname".into(), name.as_str().into());
-        Arc::new(HostVariables { inventory: Arc::new(inventory), facts: Variables::new(), extra: extra.clone() })
+        Arc::new(HostVariables {
+            inventory: Arc::new(inventory),
+            facts: Variables::new(),
+            extra: extra.clone(),
+        })
     });
     let mut run = Run {
         names: play.hosts.iter().map(|(name, _)| name.clone()).collect(),
@@ -93,7 +99,8 @@ impl Run<'_> {
         load::flatten(&items, &mut order);
         let failed = self.failed();
         let lost_before = failed.len() + self.unreachable.len();
-        self.states = vec![HostState::new(Arc::new(Block([items, Vec::new(), Vec::new()]))); self.names.len()];
+        self.states =
+            vec![HostState::new(Arc::new(Block([items, Vec::new(), Vec::new()]))); self.names.len()];
         self.removed = self.unreachable.iter().copied().collect();
         failed.into_iter().for_each(|host| self.fail(host));
 
@@ -126,7 +133,12 @@ impl Run<'_> {
     fn magic(&self) -> Variables {
         let all = Value::from(self.names.clone());
         let hosts = self.names.iter().map(String::as_str);
-        let active: Value = hosts.clone().enumerate().filter(|(host, _)| !self.removed.contains(host)).map(|it| it.1).collect();
+        let active: Value = hosts
+            .clone()
+            .enumerate()
+            .filter(|(host, _)| !self.removed.contains(host))
+            .map(|it| it.1)
+            .collect();
         let variables = [
             ("hostvars", hosts.zip(self.variables.iter().cloned().map(Value::from_dyn_object)).collect()),
             ("groups", context! { all, proxmox_nodes => all }),
@@ -141,8 +153,14 @@ impl Run<'_> {
     }
 
     /// Runs a task, and returns the tasks that it includes.
-    fn task(&mut self, task: &Arc<Task>, mut hosts: Vec<usize>, loader: &mut Loader) -> Result<Vec<Arc<Task>>, Stop> {
-        let (magic, public, left) = (Arc::new(self.magic()), Arc::new(loader.public.clone()), self.reachable());
+    fn task(
+        &mut self,
+        task: &Arc<Task>,
+        mut hosts: Vec<usize>,
+        loader: &mut Loader,
+    ) -> Result<Vec<Arc<Task>>, Stop> {
+        let (magic, public, left) =
+            (Arc::new(self.magic()), Arc::new(loader.public.clone()), self.reachable());
         let scope = |host: &usize| Scope {
             task: task.clone(),
             host: self.variables[*host].clone(),
@@ -150,7 +168,9 @@ impl Run<'_> {
             magic: magic.clone(),
             local: Variables::new(),
         };
-        let flag = |name, scope: &Scope| task.keyword(name).map_or(Ok(false), |it| render(it, &scope.value()).map(|it| it.is_true()));
+        let flag = |name, scope: &Scope| {
+            task.keyword(name).map_or(Ok(false), |it| render(it, &scope.value()).map(|it| it.is_true()))
+        };
         let first = scope(&hosts[0]);
         let is_once = flag("run_once", &first)?;
         if is_once {
@@ -165,7 +185,9 @@ impl Run<'_> {
         for ((&host, scope), result) in hosts.iter().zip(&scopes).zip(results) {
             let targets = if is_once { left.clone() } else { vec![host] };
             let parts = result.get("results").filter(|_| task.source.get("loop").is_some());
-            let parts = parts.map_or(vec![&result], |parts| load::list(parts).iter().filter_map(Json::as_object).collect());
+            let parts = parts.map_or(vec![&result], |parts| {
+                load::list(parts).iter().filter_map(Json::as_object).collect()
+            });
             if is_set(&result, "failed") {
                 failed.push(host);
                 if !ignores_errors {
@@ -189,19 +211,26 @@ impl Run<'_> {
                 }
             } else {
                 for part in parts {
-                    for (name, value) in part.get("ansible_facts").and_then(Json::as_object).into_iter().flatten() {
+                    for (name, value) in
+                        part.get("ansible_facts").and_then(Json::as_object).into_iter().flatten()
+                    {
                         self.set(&targets, name, &Value::from_serialize(value));
                     }
                     if task.action.starts_with("ansible.builtin.include_") && !is_set(part, "skipped") {
                         let part = Json::Object(part.clone());
-                        match includes.iter_mut().find(|(other, hosts)| *other == part && !hosts.contains(&host)) {
+                        match includes
+                            .iter_mut()
+                            .find(|(other, hosts)| *other == part && !hosts.contains(&host))
+                        {
                             Some((_, hosts)) => hosts.push(host),
                             None => includes.push((part, vec![host])),
                         }
                     }
                 }
             }
-            if is_set(&result, "changed") && self.outcome.changed_tasks.last().is_none_or(|last| last != task.name()) {
+            if is_set(&result, "changed")
+                && self.outcome.changed_tasks.last().is_none_or(|last| last != task.name())
+            {
                 self.outcome.changed_tasks.push(task.name().to_owned());
             }
             if let Some(name) = task.source["register"].as_str() {
@@ -209,7 +238,10 @@ impl Run<'_> {
             }
         }
         let included = self.include(task, includes, loader)?;
-        if (is_once || flag("any_errors_fatal", &first)?) && !ignores_errors && (is_any_unreachable || !failed.is_empty()) {
+        if (is_once || flag("any_errors_fatal", &first)?)
+            && !ignores_errors
+            && (is_any_unreachable || !failed.is_empty())
+        {
             let is_reported = !self.outcome.failures.is_empty();
             for host in left.into_iter().filter(|host| !failed.contains(host)) {
                 // An ignored unreachable host still fails the play here.
@@ -222,12 +254,19 @@ impl Run<'_> {
         Ok(included)
     }
 
-    fn include(&mut self, task: &Task, includes: Vec<(Json, Vec<usize>)>, loader: &mut Loader) -> Result<Vec<Arc<Task>>, Stop> {
+    fn include(
+        &mut self,
+        task: &Task,
+        includes: Vec<(Json, Vec<usize>)>,
+        loader: &mut Loader,
+    ) -> Result<Vec<Arc<Task>>, Stop> {
         let (mut tasks, mut by_host) = (Vec::new(), BTreeMap::<usize, Vec<Item>>::new());
         for (result, hosts) in includes {
             let mut context = Context::clone(&task.outer);
             context.parameters.extend(task.source["vars"].as_object());
-            for name in ["ansible_loop_var", "ansible_index_var"].iter().filter_map(|key| result[key].as_str()) {
+            for name in
+                ["ansible_loop_var", "ansible_index_var"].iter().filter_map(|key| result[key].as_str())
+            {
                 context.loop_variables.push((name.to_owned(), Value::from_serialize(&result[name])));
             }
             let item = match &result["include"] {
@@ -249,7 +288,12 @@ impl Run<'_> {
 
     fn report(&mut self, host: usize, task: &Task, results: &[&Fields]) {
         let result = results.iter().find(|result| is_set(result, "failed") || is_set(result, "unreachable"));
-        let message = result.and_then(|result| result.get("msg")?.as_str()).unwrap_or("the task failed").to_owned();
-        self.outcome.failures.push(Failure { host: self.names[host].clone(), task: task.name().to_owned(), message });
+        let message =
+            result.and_then(|result| result.get("msg")?.as_str()).unwrap_or("the task failed").to_owned();
+        self.outcome.failures.push(Failure {
+            host: self.names[host].clone(),
+            task: task.name().to_owned(),
+            message,
+        });
     }
 }

@@ -67,7 +67,8 @@ fn render_text(text: &str, scope: &Value) -> Result<Value, Error> {
     }
     let (mut output, mut rest) = (String::new(), text);
     while let Some((before, after)) = rest.split_once("{{") {
-        let (source, after) = after.split_once(" }}").ok_or_else(|| unknown(format!("the template {text}")))?;
+        let (source, after) =
+            after.split_once(" }}").ok_or_else(|| unknown(format!("the template {text}")))?;
         let value = evaluate(source, scope)?;
         if rest.len() == text.len() && before.is_empty() && after.is_empty() {
             return Ok(value);
@@ -83,9 +84,11 @@ fn render_text(text: &str, scope: &Value) -> Result<Value, Error> {
 pub fn render(source: &Json, scope: &Value) -> Result<Value, Error> {
     match source {
         Json::String(text) => render_text(text, scope),
-        Json::Array(items) => {
-            items.iter().map(|item| render(item, scope)).filter(|item| !item.as_ref().is_ok_and(is_omit)).collect()
-        }
+        Json::Array(items) => items
+            .iter()
+            .map(|item| render(item, scope))
+            .filter(|item| !item.as_ref().is_ok_and(is_omit))
+            .collect(),
         Json::Object(entries) => entries
             .iter()
             .map(|(key, item)| Ok((key.as_str(), render(item, scope)?)))
@@ -96,7 +99,10 @@ pub fn render(source: &Json, scope: &Value) -> Result<Value, Error> {
 }
 
 /// Returns the first condition that does not hold.
-pub fn first_false<'a>(conditions: impl IntoIterator<Item = &'a Json>, scope: &Value) -> Result<Option<&'a Json>, Stop> {
+pub fn first_false<'a>(
+    conditions: impl IntoIterator<Item = &'a Json>,
+    scope: &Value,
+) -> Result<Option<&'a Json>, Stop> {
     for condition in conditions {
         let value = match condition {
             Json::String(source) => evaluate(source, scope)?,

@@ -71,13 +71,17 @@ impl Object for Scope {
                 other => other.unwrap_or_else(Value::from),
             }
         };
-        let of_loops = || context.loop_variables.iter().rev().find(|(it, _)| it == name).map(|(_, value)| value);
-        let fixed = self.local.get(name).or(self.magic.get(name)).or(self.host.extra.get(name)).or_else(of_loops);
+        let of_loops =
+            || context.loop_variables.iter().rev().find(|(it, _)| it == name).map(|(_, value)| value);
+        let fixed =
+            self.local.get(name).or(self.magic.get(name)).or(self.host.extra.get(name)).or_else(of_loops);
         fixed
             .cloned()
             .or_else(|| find(&context.parameters).map(evaluate))
             .or_else(|| self.host.facts.get(name).cloned())
-            .or_else(|| find(&context.vars).or(find(&context.roles.vars)).or(find(&self.public.vars)).map(evaluate))
+            .or_else(|| {
+                find(&context.vars).or(find(&context.roles.vars)).or(find(&self.public.vars)).map(evaluate)
+            })
             .or_else(|| self.host.inventory.get(name).cloned())
             .or_else(|| find(&context.roles.defaults).or(find(&self.public.defaults)).map(evaluate))
     }
@@ -93,7 +97,9 @@ fn hosts(scope: &Value) -> Result<Value, Error> {
         for number in 0..8 {
             let Some(link) = text(&format!("pve_link{number}")) else { continue };
             links.push(match link.split_once(",priority=") {
-                Some((address, priority)) => context! { number, address, priority => priority.parse::<i64>().map_err(unknown)? },
+                Some((address, priority)) => {
+                    context! { number, address, priority => priority.parse::<i64>().map_err(unknown)? }
+                }
                 None => context! { number, address => link },
             });
         }

@@ -23,7 +23,9 @@ impl Hosts for Scripted {
         });
         let reply = |call: &Call| match (call.task == self.0 && call.host == self.1, self.2) {
             (true, true) => Reply::Unreachable("no route".into()),
-            (true, false) => Reply::Result(json!({"failed": true, "msg": "broken"}).as_object().unwrap().clone()),
+            (true, false) => {
+                Reply::Result(json!({"failed": true, "msg": "broken"}).as_object().unwrap().clone())
+            }
             _ => Reply::Result(plan.as_object().unwrap().clone()),
         };
         Ok(calls.iter().map(reply).collect())
@@ -39,7 +41,11 @@ impl Hosts for Scripted {
 }
 
 fn compare(mut hosts: Scripted, is_success: bool) {
-    let play = Play { playbook: "site".into(), hosts: ["a", "b"].map(|name| (name.into(), Map::new())).into(), ..Play::default() };
+    let play = Play {
+        playbook: "site".into(),
+        hosts: ["a", "b"].map(|name| (name.into(), Map::new())).into(),
+        ..Play::default()
+    };
     let mut recorder = Recorder::new(&mut hosts);
     let outcome = run(&play, &mut recorder).unwrap();
     assert_eq!(outcome.failures.is_empty(), is_success, "{outcome:?}");
