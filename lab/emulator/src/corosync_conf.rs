@@ -17,6 +17,7 @@ enum Item {
 pub struct Section(BTreeMap<String, Item>);
 
 impl Section {
+    /// Returns the value of a key.
     pub fn get(&self, key: &str) -> Option<&str> {
         match self.0.get(key) {
             Some(Item::Text(text)) => Some(text),
@@ -24,10 +25,12 @@ impl Section {
         }
     }
 
+    /// Sets the value of a key.
     pub fn set(&mut self, key: &str, value: impl ToString) {
         self.0.insert(key.to_owned(), Item::Text(value.to_string()));
     }
 
+    /// Returns the subsections with this name.
     pub fn sections(&self, name: &str) -> &[Section] {
         match self.0.get(name) {
             Some(Item::Sections(sections)) => sections,
@@ -46,6 +49,7 @@ impl Section {
         }
     }
 
+    /// Returns the keys and their values, without the subsections.
     pub fn texts(&self) -> impl Iterator<Item = (&str, &str)> {
         self.0.iter().filter_map(|(key, item)| match item {
             Item::Text(text) => Some((key.as_str(), text.as_str())),
@@ -176,26 +180,32 @@ impl CorosyncConf {
         &mut sections[0]
     }
 
+    /// Returns the section `totem`.
     pub fn totem(&self) -> Option<&Section> {
         self.root.sections("totem").first()
     }
 
+    /// Returns the section `totem`, creating it if necessary.
     pub fn totem_mut(&mut self) -> &mut Section {
         self.section_mut("totem")
     }
 
+    /// Returns the entries of the node list.
     pub fn nodes(&self) -> &[Section] {
         self.root.sections("nodelist").first().map_or(&[], |list| list.sections("node"))
     }
 
+    /// Returns the entries of the node list, creating the list if necessary.
     pub fn nodes_mut(&mut self) -> &mut Vec<Section> {
         self.section_mut("nodelist").sections_mut("node")
     }
 
+    /// Returns the entry of the node with this name.
     pub fn node(&self, name: &str) -> Option<&Section> {
         self.nodes().iter().find(|node| node_name(node) == name)
     }
 
+    /// Returns `config_version`.
     pub fn version(&self) -> Option<u64> {
         self.totem()?.get("config_version")?.parse().ok()
     }
@@ -286,7 +296,9 @@ pub fn text_map(section: &Section) -> Map<String, Value> {
 /// One `--linkN` option: `[address=]<IP>[,priority=<0-255>]`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Link {
+    /// The node's address on this link.
     pub address: String,
+    /// The value of `knet_link_priority`.
     pub priority: Option<u8>,
 }
 

@@ -6,7 +6,7 @@ mod ceph;
 mod certificates;
 mod cli;
 mod corosync;
-mod corosync_conf;
+pub mod corosync_conf;
 mod delays;
 mod faults;
 mod guests;

@@ -1,0 +1,258 @@
+//! One fault case: runs a scenario's playbook with faults, clears them, and recovers as the manual says.
+
+use std::fmt;
+use std::str::FromStr;
+use std::time::Duration;
+
+use anyhow::Context;
+use host::Cmd;
+use interpreter::{Outcome, Play, Recorder};
+use serde_json::json;
+
+use crate::controller::Controller;
+use crate::faults::{Fault, Injection};
+use crate::node::systemd;
+use crate::process::Process;
+use crate::random::Random;
+use crate::scenarios::{SCENARIOS, Scenario};
+use crate::scheduler::Simulation;
+use crate::world::{Effect, World};
+
+/// The shortest and the longest time between two runs of a playbook.
+const MIN_PAUSE: Duration = Duration::from_secs(10);
+const MAX_PAUSE: Duration = Duration::from_secs(60);
+/// How many pieces of advice a user is expected to follow.
+const MAX_ADVICE: usize = 2;
+
+/// A scenario with faults. Its ID, such as `two-nodes/kill@120`, replays it exactly.
+#[derive(Clone)]
+pub struct Case {
+    /// The playbook run that the faults strike.
+    pub scenario: &'static Scenario,
+    /// The faults, each with the number of the effect at which it strikes.
+    pub faults: Vec<Injection>,
+    /// Determines keys, and the order of processes that are ready at the same time.
+    pub seed: u64,
+}
+
+/// What it took to reach the goal.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Recovery {
+    /// The playbook succeeded despite the faults.
+    Unaffected,
+    /// The playbook had to run again.
+    Rerun,
+    /// The second run failed, and the next one succeeded after its printed advice had been followed.
+    Advice,
+}
+
+/// The result of a case.
+pub struct Report {
+    /// What it took to reach the goal. It is meaningless if there are violations.
+    pub recovery: Recovery,
+    /// The invariants that were broken. A case passes if there are none.
+    pub violations: Vec<String>,
+    /// Everything that happened, one line per event.
+    pub trace: Vec<String>,
+    /// The effects of the first run.
+    pub effects: Vec<Effect>,
+}
+
+impl Case {
+    /// Derives a case with two or three faults from a seed.
+    pub fn from_seed(seed: u64) -> Self {
+        let mut random = Random(seed);
+        let scenario = &SCENARIOS[random.below(SCENARIOS.len())];
+        let mut effect = random.below(scenario.effects().len());
+        let faults = (0..2 + random.below(2)).map(|_| {
+            let fault = (Fault::ALL[random.below(Fault::ALL.len())].0, effect);
+            effect += 1 + random.below(150);
+            fault
+        });
+        Self { scenario, faults: faults.collect(), seed }
+    }
+
+    /// Runs the case.
+    pub fn run(&self) -> Report {
+        self.run_and_keep_world().0
+    }
+
+    fn start(&self) -> Simulation {
+        let mut world = self.scenario.starting_state();
+        (world.injections, world.random.0) = (self.faults.clone(), world.random.0 ^ self.seed);
+        Simulation::start(world)
+    }
+
+    /// Runs the playbook once, and checks that ansible-core makes the same calls when it gets the same results.
+    pub fn compare_with_ansible(&self) -> anyhow::Result<()> {
+        let (mut controller, play) = (Controller(self.start()), self.scenario.play());
+        let mut recorder = Recorder::new(&mut controller);
+        let outcome = interpreter::run(&play, &mut recorder);
+        let transcript = recorder.into_transcript();
+        end(&controller.0);
+        interpreter::compare_with_ansible(&play, &transcript, &outcome?)
+    }
+
+    pub(crate) fn run_and_keep_world(&self) -> (Report, World) {
+        let (simulation, play) = (self.start(), self.scenario.play());
+        let guests = simulation.world().guests();
+        let mut outcome = run_playbook(&simulation, &play);
+        let effects = simulation.world().effects.clone();
+        let (mut recovery, mut advice_count) = (Recovery::Unaffected, 0);
+        loop {
+            // A fault that has not struck yet may strike during the next run.
+            let was_disturbed = clear_faults(&simulation);
+            simulation.world().check_guests_survive(&guests);
+            if is_success(&outcome) && !was_disturbed {
+                break;
+            }
+            if !was_disturbed {
+                if advice_count == MAX_ADVICE || !self.follow_advice(&simulation, &outcome) {
+                    simulation.world().violate(format!("the playbook still fails: {}", messages(&outcome)));
+                    break;
+                }
+                (recovery, advice_count) = (Recovery::Advice, advice_count + 1);
+            } else if !is_success(&outcome) || self.goal_problem(&simulation.world()).is_some() {
+                recovery = recovery.max(Recovery::Rerun);
+            }
+            outcome = run_playbook(&simulation, &play);
+        }
+        if is_success(&outcome) {
+            let mut world = simulation.world();
+            let lost =
+                (world.guests() != guests).then(|| "the guests' configurations have changed".to_owned());
+            self.goal_problem(&world)
+                .into_iter()
+                .chain(lost)
+                .for_each(|problem| world.violate(format!("the playbook succeeded, but {problem}")));
+        }
+        let mut world = end(&simulation);
+        let (violations, trace) = (std::mem::take(&mut world.violations), std::mem::take(&mut world.trace));
+        (Report { recovery, violations, trace, effects }, world)
+    }
+
+    fn goal_problem(&self, world: &World) -> Option<String> {
+        let Scenario { members, links, .. } = self.scenario;
+        let mut others = (0..world.nodes.len()).filter(|node| !members.contains(node));
+        world
+            .cluster_problem(members, links)
+            .or_else(|| others.find_map(|node| world.standalone_problem(node)))
+    }
+
+    /// Does what the failures of a run tell the user to do. Returns false if they name nothing that can be run.
+    fn follow_advice(&self, simulation: &Simulation, outcome: &Outcome) -> bool {
+        let text = messages(outcome);
+        let mut has_followed = false;
+        for command in ["systemctl restart pve-cluster", "systemctl start pve-cluster"]
+            .into_iter()
+            .filter(|command| text.contains(command))
+        {
+            let node_count = simulation.world().nodes.len();
+            // The message names the node in its own words, so look for the nodes that the command is meant for.
+            for node in (0..node_count)
+                .filter(|node| simulation.world().pmxcfs(*node).is_none_or(|pmxcfs| pmxcfs.is_broken))
+            {
+                simulation.world().log(node, &format!("ADVICE {command}"));
+                let cmd = Cmd::new("systemctl", command.split(' ').skip(1), MAX_PAUSE);
+                Process::spawn(simulation, node, "user", move |process| {
+                    _ = crate::programs::run(process, &cmd)
+                });
+                has_followed = true;
+            }
+        }
+        if !has_followed && text.contains("sddc.pve.recover") {
+            run_playbook(simulation, &self.scenario.play_with("recover", json!({"pve_recover": "apply"})));
+            has_followed = true;
+        }
+        settle(simulation);
+        has_followed
+    }
+}
+
+fn is_success(outcome: &Outcome) -> bool {
+    outcome.failures.is_empty() && !outcome.is_interrupted
+}
+
+fn messages(outcome: &Outcome) -> String {
+    let lines = outcome
+        .failures
+        .iter()
+        .map(|failure| format!("[{}] {}: {}", failure.host, failure.task, failure.message));
+    Vec::from_iter(lines).join("\n")
+}
+
+fn run_playbook(simulation: &Simulation, play: &Play) -> Outcome {
+    simulation.world().trace.push(format!("PLAYBOOK {}", play.playbook));
+    let outcome = interpreter::run(play, &mut Controller(simulation.clone())).unwrap_or_else(|error| {
+        simulation.world().violate(format!("{error:#}"));
+        Outcome { is_interrupted: true, ..Outcome::default() }
+    });
+    let result =
+        if is_success(&outcome) { "succeeds".to_owned() } else { format!("fails: {}", messages(&outcome)) };
+    simulation.world().trace.push(format!("PLAYBOOK {} {result}", play.playbook));
+    outcome
+}
+
+/// Ends all faults, boots the nodes that are off, and lets the cluster settle. Returns whether a fault has struck since
+/// the last call.
+fn clear_faults(simulation: &Simulation) -> bool {
+    let mut was_disturbed = false;
+    loop {
+        was_disturbed |= std::mem::take(&mut simulation.world().has_new_fault);
+        simulation.world().clear_faults();
+        let node_count = simulation.world().nodes.len();
+        for node in (0..node_count).filter(|node| !simulation.world().nodes[*node].is_on) {
+            systemd::boot(simulation, node);
+        }
+        settle(simulation);
+        if !simulation.world().has_new_fault {
+            return was_disturbed;
+        }
+    }
+}
+
+/// Waits as long as a user would before running a playbook again.
+pub fn settle(simulation: &Simulation) {
+    simulation.wait_for(MIN_PAUSE, |_| false);
+    simulation.wait_for(MAX_PAUSE - MIN_PAUSE, |world| world.processes.is_empty());
+}
+
+/// Ends the remaining processes, and returns the world.
+pub fn end(simulation: &Simulation) -> World {
+    simulation.world().processes.clear();
+    while !simulation.wait_for(MAX_PAUSE, |world| world.scheduler.thread_count() == 1) {}
+    std::mem::take(&mut simulation.world())
+}
+
+impl fmt::Display for Case {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(self.scenario.name)?;
+        self.faults.iter().try_for_each(|(fault, effect)| write!(f, "/{}@{effect}", fault.name()))?;
+        if self.seed == 0 { Ok(()) } else { write!(f, "/seed={}", self.seed) }
+    }
+}
+
+impl FromStr for Case {
+    type Err = anyhow::Error;
+
+    fn from_str(id: &str) -> anyhow::Result<Self> {
+        let mut parts = id.split('/');
+        let scenario =
+            parts.next().and_then(Scenario::named).with_context(|| format!("{id:?} names no scenario"))?;
+        let mut case = Self { scenario, faults: Vec::new(), seed: 0 };
+        for part in parts {
+            if let Some(seed) = part.strip_prefix("seed=") {
+                case.seed = seed.parse()?;
+                continue;
+            }
+            let (name, effect) =
+                part.split_once('@').with_context(|| format!("{part:?} is not of the form FAULT@EFFECT"))?;
+            let (fault, _) = Fault::ALL
+                .into_iter()
+                .find(|(_, known)| *known == name)
+                .with_context(|| format!("there is no fault {name:?}"))?;
+            case.faults.push((fault, effect.parse()?));
+        }
+        Ok(case)
+    }
+}

@@ -1,0 +1,103 @@
+//! The controller's connections: runs each module call of a playbook as a process on a simulated node.
+
+use std::sync::mpsc;
+use std::time::Duration;
+
+use host::Node;
+use interpreter::{Call, Hosts, Interrupted, Reply};
+use serde_json::{Map, Value};
+
+use crate::node::install::CONTROLLER_KEY;
+use crate::process::Process;
+use crate::scheduler::Simulation;
+
+/// The time that Ansible itself needs for a task.
+const TASK_OVERHEAD: Duration = Duration::from_millis(50);
+/// A module that runs for longer than this is considered to hang.
+const MAX_TASK_DURATION: Duration = Duration::from_secs(3600);
+
+pub struct Controller(pub Simulation);
+
+/// A module that has been started.
+struct Session {
+    node: usize,
+    pid: u32,
+    result: mpsc::Receiver<Map<String, Value>>,
+}
+
+impl Controller {
+    fn start(&self, call: Call) -> Result<Session, String> {
+        let mut world = self.0.world();
+        let node = world.nodes.iter().position(|node| node.name == call.host).ok_or("unknown host")?;
+        let module =
+            call.args["_ansible_module_name"].as_str().unwrap_or_default().trim_start_matches("sddc.pve.");
+        let name = call.args.get("step").and_then(Value::as_str).unwrap_or(module).to_owned();
+        world.log(node, &format!("TASK {} ({name})", call.task));
+        let is_connected = world.nodes[node].has_controller_connection && !call.is_new_connection;
+        if !world.nodes[node].has_booted {
+            return Err("No route to host".to_owned());
+        } else if !is_connected && !world.accepts_key(node, CONTROLLER_KEY) {
+            return Err("Permission denied (publickey,password)".to_owned());
+        }
+        world.nodes[node].has_controller_connection = true;
+        drop(world);
+        let (sender, result) = mpsc::channel();
+        let pid = Process::spawn(&self.0, node, &name, move |process| {
+            // The receiver is gone if the controller has died.
+            let _ = sender.send(ansible_module::call(
+                &::programs::modules(),
+                &Node::new(process.clone()),
+                call.args,
+            ));
+        });
+        Ok(Session { node, pid, result })
+    }
+
+    fn finish(&self, session: &Session) -> Reply {
+        let mut world = self.0.world();
+        let result = match session.result.try_recv() {
+            _ if !world.nodes[session.node].is_on => {
+                return Reply::Unreachable("Connection timed out".to_owned());
+            }
+            Ok(result) => result,
+            Err(_) => Map::from_iter([
+                ("failed".to_owned(), true.into()),
+                ("msg".to_owned(), "MODULE FAILURE: killed".into()),
+            ]),
+        };
+        let status =
+            ["failed", "changed"].into_iter().find(|flag| result.get(*flag) == Some(&Value::Bool(true)));
+        let message = result.get("msg").and_then(Value::as_str).unwrap_or_default();
+        world.log(session.node, &format!("{}: {message}", status.unwrap_or("ok")));
+        Reply::Result(result)
+    }
+}
+
+impl Hosts for Controller {
+    fn run(&mut self, calls: Vec<Call>) -> Result<Vec<Reply>, Interrupted> {
+        self.sleep(TASK_OVERHEAD)?;
+        let sessions = Vec::from_iter(calls.into_iter().map(|call| self.start(call)));
+        let pids = Vec::from_iter(sessions.iter().flatten().map(|session| session.pid));
+        let has_ended = self.0.wait_for(MAX_TASK_DURATION, move |world| {
+            world.is_controller_lost || pids.iter().all(|pid| !world.processes.contains_key(pid))
+        });
+        if !has_ended {
+            self.0.world().violate("a task hangs".to_owned());
+        }
+        if !has_ended || self.0.world().is_controller_lost {
+            return Err(Interrupted);
+        }
+        Ok(sessions
+            .into_iter()
+            .map(|session| session.map_or_else(Reply::Unreachable, |session| self.finish(&session)))
+            .collect())
+    }
+
+    fn sleep(&mut self, duration: Duration) -> Result<(), Interrupted> {
+        if self.0.wait_for(duration, |world| world.is_controller_lost) { Err(Interrupted) } else { Ok(()) }
+    }
+
+    fn random_text(&mut self, length: usize) -> String {
+        self.0.world().random.text(length)
+    }
+}

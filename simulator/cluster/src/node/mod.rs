@@ -1,0 +1,36 @@
+//! One simulated node: its files, its daemons and its units.
+
+pub mod corosync;
+pub mod disk;
+pub mod files;
+pub mod install;
+pub mod pmxcfs;
+pub mod systemd;
+pub mod tree;
+
+use std::collections::BTreeMap;
+use std::net::IpAddr;
+use std::time::Duration;
+
+/// The state of a node.
+#[derive(Clone, Default)]
+pub struct Machine {
+    pub name: String,
+    /// The management address, followed by the address in the second network.
+    pub addresses: Vec<IpAddr>,
+    pub is_on: bool,
+    /// Whether sshd accepts connections.
+    pub has_booted: bool,
+    pub booted_at: Duration,
+    /// Whether the node is cut off from the other nodes. The controller still reaches it.
+    pub is_cut_off: bool,
+    pub has_controller_connection: bool,
+    pub disk: disk::Disk,
+    pub units: BTreeMap<String, systemd::Unit>,
+    pub corosync: Option<corosync::Corosync>,
+    pub pmxcfs: Option<pmxcfs::Pmxcfs>,
+    /// The process that started pmxcfs in local mode.
+    pub local_pmxcfs_owner: Option<u32>,
+    /// The certificate that pveproxy has loaded.
+    pub served_certificate: Option<String>,
+}

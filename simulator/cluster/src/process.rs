@@ -1,0 +1,187 @@
+//! A simulated process. It implements `Host`, so the product's code runs in it unchanged.
+
+use std::io;
+use std::net::SocketAddr;
+use std::panic::{self, AssertUnwindSafe};
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, MutexGuard};
+use std::thread;
+use std::time::{Duration, SystemTime};
+
+use host::https::{Exchange, HttpsError, Reply};
+use host::{Cmd, FileSystem, Host, Output, RunError, Socket, Watcher};
+use nix::errno::Errno;
+
+use crate::node::install::RUNNING_PROGRAM;
+use crate::scheduler::{Killed, Simulation, Wait};
+use crate::world::World;
+use crate::{network, programs};
+
+/// How long a short sleep may be extended while nothing in the world changes. This saves most polls.
+const MAX_IDLE_SLEEP: Duration = Duration::from_millis(500);
+
+/// A handle to a process on a node.
+#[derive(Clone)]
+pub struct Process {
+    pub simulation: Simulation,
+    pub node: usize,
+    pub pid: u32,
+}
+
+impl Process {
+    /// Starts a process that runs `work`, and returns its ID.
+    pub fn spawn(
+        simulation: &Simulation,
+        node: usize,
+        name: &str,
+        work: impl FnOnce(&Self) + Send + 'static,
+    ) -> u32 {
+        let pid = simulation.world().add_process(node, name);
+        let process = Self { simulation: simulation.clone(), node, pid };
+        simulation.spawn(pid, move || work(&process));
+        pid
+    }
+
+    /// Returns the world, for a process that is alive. A dead process is unwound instead, and its destructors get an
+    /// error, so that they change nothing.
+    pub fn enter(&self) -> io::Result<MutexGuard<'_, World>> {
+        let world = self.simulation.world();
+        if world.processes.contains_key(&self.pid) {
+            return Ok(world);
+        }
+        drop(world);
+        if thread::panicking() { Err(Errno::ESRCH.into()) } else { panic::resume_unwind(Box::new(Killed)) }
+    }
+
+    /// Announces a change, which gives a fault the chance to strike first.
+    pub fn effect(&self, description: String) -> io::Result<MutexGuard<'_, World>> {
+        self.enter()?.record_effect(self.pid, description);
+        self.enter()
+    }
+
+    /// Lets exactly this much time pass.
+    pub fn pause(&self, duration: Duration) -> io::Result<()> {
+        self.wait_for(duration, |_| false).map(drop)
+    }
+
+    pub fn wait_for(
+        &self,
+        timeout: Duration,
+        condition: impl Fn(&World) -> bool + Send + Clone + 'static,
+    ) -> io::Result<bool> {
+        drop(self.enter()?);
+        let holds = self.simulation.wait_for(timeout, condition);
+        self.enter().map(|_| holds)
+    }
+
+    pub fn node_name(&self) -> String {
+        self.simulation.world().nodes[self.node].name.clone()
+    }
+
+    pub fn text(&self, path: &str) -> Option<String> {
+        self.enter().ok()?.text(self.node, path)
+    }
+
+    /// Sleeps for at least `duration`, until anything has changed.
+    fn idle(&self, duration: Duration) -> io::Result<()> {
+        let (now, changes) = self.enter().map(|world| (world.now, world.changes))?;
+        let not_before = now + duration.max(Duration::from_millis(1));
+        let condition = Box::new(move |world: &World| world.changes != changes);
+        self.simulation.wait(Wait { not_before, condition, deadline: not_before.max(now + MAX_IDLE_SLEEP) });
+        self.enter().map(drop)
+    }
+}
+
+impl Host for Process {
+    fn files(&self) -> &dyn FileSystem {
+        self
+    }
+
+    fn run(&self, cmd: &Cmd) -> Result<Output, RunError> {
+        programs::run(self, cmd)
+    }
+
+    fn connect(&self, address: SocketAddr, timeout: Duration) -> io::Result<Duration> {
+        network::connect(self, address, timeout).map(|_| network::ROUND_TRIP)
+    }
+
+    fn bind(&self, address: SocketAddr) -> io::Result<Socket> {
+        network::bind(self, address)
+    }
+
+    fn wait_for_datagram(&self, _: &[Socket], timeout: Duration) {
+        let pid = self.pid;
+        let _ = self.wait_for(timeout.max(network::ROUND_TRIP), move |world| {
+            world.sockets.values().any(|socket| socket.pid == pid && !socket.received.is_empty())
+        });
+    }
+
+    fn https(&self, exchange: &Exchange) -> Result<Reply, HttpsError> {
+        network::https(self, exchange)
+    }
+
+    fn fill_random(&self, bytes: &mut [u8]) {
+        bytes.copy_from_slice(&self.simulation.world().random.bytes(bytes.len()));
+    }
+
+    fn process_id(&self) -> u32 {
+        self.pid
+    }
+
+    fn now(&self) -> SystemTime {
+        self.simulation.world().wall_clock()
+    }
+
+    fn monotonic(&self) -> Duration {
+        self.simulation.world().now
+    }
+
+    /// A dead process counts as terminating, so that no destructor waits for anything.
+    fn is_terminating(&self) -> bool {
+        self.simulation
+            .world()
+            .processes
+            .get(&self.pid)
+            .is_none_or(|own| own.has_sigterm && !own.ignores_sigterm)
+    }
+
+    fn acknowledge_termination(&self) {
+        self.simulation
+            .world()
+            .processes
+            .get_mut(&self.pid)
+            .into_iter()
+            .for_each(|own| own.ignores_sigterm = true);
+    }
+
+    fn sleep(&self, duration: Duration) {
+        // The only error is that this process is dead, which its next call reports.
+        let _ = self.idle(duration);
+    }
+
+    fn run_with_watcher(&self, interval: Duration, watch: Watcher<'_>, work: Box<dyn FnOnce() + '_>) {
+        // Without an interval, the two parts are independent queries, and their order does not matter.
+        if interval.is_zero() {
+            work();
+            return watch(&|| false);
+        }
+        let is_done = Arc::new(AtomicBool::new(false));
+        let id = self.simulation.world().scheduler.add(Some(self.pid));
+        let result = thread::scope(|scope| {
+            let is_running = || self.idle(interval).is_ok() && !is_done.load(Ordering::SeqCst);
+            scope.spawn(move || self.simulation.run_thread(id, || watch(&is_running)));
+            let result = panic::catch_unwind(AssertUnwindSafe(work));
+            is_done.store(true, Ordering::SeqCst);
+            self.simulation.world().changes += 1;
+            while self.simulation.world().scheduler.contains(id) {
+                self.simulation.wait_for(MAX_IDLE_SLEEP, move |world| !world.scheduler.contains(id));
+            }
+            result
+        });
+        result.unwrap_or_else(|payload| panic::resume_unwind(payload));
+    }
+
+    fn current_exe(&self) -> Option<String> {
+        Some(RUNNING_PROGRAM.to_owned())
+    }
+}

@@ -1,0 +1,97 @@
+//! The programs of a simulated node. A command that is not modelled is a violation, so that it cannot go unnoticed.
+//!
+//! A program runs in the process of its caller, so it is killed together with it.
+
+pub mod certificates;
+mod corosync_tools;
+pub mod pvecm;
+pub mod ssh;
+mod system;
+mod systemctl;
+
+use std::io;
+use std::time::Duration;
+
+use ::programs::commands::{self, Streams};
+use host::{Cmd, Node, Output, RunError};
+
+use crate::node::install::is_program;
+use crate::process::Process;
+
+/// How long it takes to start a program.
+const START_TIME: Duration = Duration::from_millis(5);
+/// Programs that the product looks for, but that a simulated node does not have.
+const NOT_INSTALLED: [&str; 7] =
+    ["ip6tables", "ip6tables-save", "ipset", "iptables", "iptables-save", "nft", "zfs"];
+
+/// The result of a modelled command. `None` means that the command is not modelled.
+type Ran = io::Result<Option<Output>>;
+
+pub fn run(process: &Process, cmd: &Cmd) -> Result<Output, RunError> {
+    let not_found = || RunError::NotFound { program: cmd.program.clone() };
+    if NOT_INSTALLED.contains(&cmd.program.as_str()) {
+        return Err(not_found());
+    }
+    match process.pause(START_TIME).and_then(|()| dispatch(process, cmd)) {
+        Ok(Some(output)) => Ok(output),
+        Ok(None) => {
+            process
+                .simulation
+                .world()
+                .violate(format!("the simulator does not model the command {:?}", cmd.line()));
+            Err(not_found())
+        }
+        Err(error) if error.kind() == io::ErrorKind::TimedOut => {
+            Err(RunError::TimedOut { line: cmd.line(), timeout: cmd.timeout, tail: String::new() })
+        }
+        Err(error) => Ok(output(255, "", &error.to_string())),
+    }
+}
+
+fn dispatch(process: &Process, cmd: &Cmd) -> Ran {
+    let args = Vec::from_iter(cmd.args.iter().map(String::as_str));
+    match cmd.program.as_str() {
+        "corosync-cfgtool" | "corosync-cmapctl" | "corosync-quorumtool" => {
+            corosync_tools::run(process, &cmd.program, &args)
+        }
+        "openssl" => certificates::openssl(process, &args, cmd.input()),
+        "pvecm" => pvecm::run(process, &args),
+        "ssh" => ssh::run(process, cmd, &args),
+        "systemctl" => systemctl::run(process, cmd, &args),
+        "systemd-run" => systemctl::run_transient(process, &args),
+        path if path.starts_with('/') && is_program(process.text(path)) => {
+            Ok(Some(run_subcommand(process, &cmd.args, cmd.input())))
+        }
+        program => system::run(process, program, &args),
+    }
+}
+
+/// Runs a subcommand of the product's program.
+pub fn run_subcommand(process: &Process, args: &[String], input: &str) -> Output {
+    let (mut stdout, mut stderr) = (Vec::new(), Vec::new());
+    let streams = Streams { input: &mut input.as_bytes(), output: &mut stdout, errors: &mut stderr };
+    let code = commands::run(&Node::new(process.clone()), args, streams).unwrap_or(2);
+    let result = output(code.into(), &String::from_utf8_lossy(&stdout), &String::from_utf8_lossy(&stderr));
+    process
+        .simulation
+        .world()
+        .log(process.node, &format!("pve {} exits with {code} {}", args.join(" "), result.stderr.trim()));
+    result
+}
+
+fn output(code: i32, stdout: &str, stderr: &str) -> Output {
+    Output { code: Some(code), stdout: stdout.to_owned(), stderr: stderr.to_owned() }
+}
+
+fn print(stdout: &str) -> Ran {
+    Ok(Some(output(0, stdout, "")))
+}
+
+fn fail(code: i32, stderr: &str) -> Ran {
+    Ok(Some(output(code, "", stderr)))
+}
+
+/// Returns the argument that follows an option.
+fn option<'a>(args: &[&'a str], name: &str) -> Option<&'a str> {
+    args.get(args.iter().position(|arg| *arg == name)? + 1).copied()
+}

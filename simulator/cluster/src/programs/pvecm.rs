@@ -1,0 +1,226 @@
+//! `pvecm`. Each command makes its changes in the same order and with the same care as pve-cluster 9.1 does
+//! (PVE/Cluster/Setup.pm and PVE/API2/ClusterConfig.pm), so that it can be interrupted in the same places.
+
+use std::io::{self, ErrorKind};
+use std::time::{Duration, SystemTime};
+
+use host::{Cmd, FileSystem};
+use pve_lab::corosync_conf::{CorosyncConf, Link, Section, node_name};
+
+use super::{Ran, certificates, fail, option, print, ssh};
+use crate::node::corosync::AUTHKEY;
+use crate::node::pmxcfs::SHARED_CONF;
+use crate::process::Process;
+
+const PERL_START_TIME: Duration = Duration::from_millis(500);
+const ROOT_KEYS: &str = "/root/.ssh/authorized_keys";
+const ROOT_KEYS_BACKUP: &str = "/root/.ssh/authorized_keys.org";
+const SHARED_KEYS: &str = "/etc/pve/priv/authorized_keys";
+const ROOT_PUBLIC_KEY: &str = "/root/.ssh/id_rsa.pub";
+const AUTHORITY: &str = "/etc/pve/pve-root-ca.pem";
+const AUTHORITY_KEY: &str = "/etc/pve/priv/pve-root-ca.key";
+const CONF_LOCK: &str = "/etc/pve/priv/lock/file-corosync_conf";
+
+pub fn run(process: &Process, args: &[&str]) -> Ran {
+    process.pause(PERL_START_TIME)?;
+    match args {
+        // A failure inside a worker task does not affect the exit code.
+        ["create", name, options @ ..] if !process.exists(SHARED_CONF) => {
+            create(process, name, options).map_or_else(|error| fail(0, &error.to_string()), |()| print(""))
+        }
+        ["create", ..] => fail(255, "cluster config '/etc/pve/corosync.conf' already exists\n"),
+        ["updatecerts", options @ ..] => {
+            update_certificates(process, options.contains(&"--force")).and_then(|()| print(""))
+        }
+        ["delnode", name] => delete_node(process, name).and_then(|()| print("")),
+        ["expected", "1"] => {
+            let mut world = process.effect("pvecm expected 1".to_owned())?;
+            for member in world.ring(process.node) {
+                world.nodes[member].corosync.iter_mut().for_each(|corosync| corosync.expected_votes = 1);
+            }
+            world.update_rings();
+            print("")
+        }
+        _ => Ok(None),
+    }
+}
+
+fn create(process: &Process, cluster_name: &str, options: &[&str]) -> io::Result<()> {
+    create_root_key(process)?;
+    link_root_keys(process)?;
+    if !process.exists(AUTHKEY) {
+        let key = process.enter()?.random.bytes(256);
+        process.write_in_place(AUTHKEY, key)?;
+        process.set_mode(AUTHKEY, 0o400)?;
+    }
+    let (mut node, mut links) = (Section::default(), std::collections::BTreeMap::new());
+    node.set("name", process.node_name());
+    node.set("nodeid", option(options, "--nodeid").unwrap_or("1"));
+    node.set("quorum_votes", option(options, "--votes").unwrap_or("1"));
+    for (number, value) in
+        (0..8).filter_map(|number| Some((number, option(options, &format!("--link{number}"))?)))
+    {
+        let (address, priority) = value.split_once(",priority=").unwrap_or((value, ""));
+        node.set(&format!("ring{number}_addr"), address);
+        links.insert(number, Link { address: address.to_owned(), priority: priority.parse().ok() });
+    }
+    write_conf(process, &CorosyncConf::create(cluster_name, node, &links, 125))?;
+    merge_root_keys(process)?;
+    process.pause(Duration::from_millis(100))?;
+    create_node_files(process, false)?;
+    process.write_like_pve("/etc/pve/priv/known_hosts", format!("{}\n", host_key_line(process)))?;
+    if !process.is_link("/etc/ssh/ssh_known_hosts") {
+        remove_if_present(process, "/etc/ssh/ssh_known_hosts")?;
+        process.symlink("/etc/pve/priv/known_hosts".as_ref(), "/etc/ssh/ssh_known_hosts")?;
+    }
+    let restart = Cmd::new("systemctl", ["restart", "corosync", "pve-cluster"], Duration::from_secs(90));
+    super::run(process, &restart).map(drop).map_err(io::Error::other)
+}
+
+fn write_conf(process: &Process, conf: &CorosyncConf) -> io::Result<()> {
+    let staged = format!("{SHARED_CONF}.new");
+    process.write_like_pve(&staged, conf.to_string())?;
+    process.rename(&staged, SHARED_CONF)
+}
+
+fn delete_node(process: &Process, name: &str) -> io::Result<()> {
+    if !process.enter()?.is_pmxcfs_quorate(process.node) {
+        return Err(io::Error::other("cluster not ready - no quorum?"));
+    }
+    process.create_dir_all("/etc/pve/priv/lock", 0o700)?;
+    // `cfs_lock` tries for ten seconds, and asks pmxcfs to remove an expired lock each time.
+    let is_locked = (0..10).any(|_| {
+        process.create_dir(CONF_LOCK).is_ok() || {
+            let _ = process
+                .set_modified(CONF_LOCK, SystemTime::UNIX_EPOCH)
+                .or_else(|_| process.pause(Duration::from_secs(1)));
+            false
+        }
+    });
+    if !is_locked {
+        return Err(io::Error::other("cfs-lock 'file-corosync_conf' error: got lock request timeout"));
+    }
+    let result = delete_locked_node(process, name);
+    let _ = process.remove_dir(CONF_LOCK);
+    result
+}
+
+fn delete_locked_node(process: &Process, name: &str) -> io::Result<()> {
+    let mut conf =
+        CorosyncConf::parse(&process.text(SHARED_CONF).unwrap_or_default()).map_err(io::Error::other)?;
+    if conf.node(name).is_none() {
+        return Err(io::Error::other(format!("Node/IP: {name} is not a known host of the cluster.")));
+    }
+    conf.nodes_mut().retain(|node| node_name(node) != name);
+    conf.increment_version();
+    let mut world = process.effect(format!("corosync-cfgtool -k {name}"))?;
+    if let Some(member) =
+        world.ring(process.node).into_iter().find(|member| world.nodes[*member].name == name)
+    {
+        world.stop_corosync(member, true);
+        world.set_unit_state(member, crate::node::systemd::COROSYNC, "failed");
+    }
+    drop(world);
+    write_conf(process, &conf)
+}
+
+/// `pvecm updatecerts`, which also runs before every start of pveproxy.
+pub fn update_certificates(process: &Process, is_forced: bool) -> io::Result<()> {
+    let node = process.node;
+    create_root_key(process)?;
+    if !process.wait_for(Duration::from_secs(80), move |world| world.is_pmxcfs_quorate(node))? {
+        return Err(io::Error::other(
+            "got timeout when trying to ensure cluster certificates - no quorum (yet) or hung pmxcfs?",
+        ));
+    }
+    link_root_keys(process)?;
+    create_node_files(process, is_forced)?;
+    merge_root_keys(process)?;
+    process.write_like_pve(
+        &format!("/etc/pve/nodes/{}/ssh_known_hosts", process.node_name()),
+        host_key_line(process),
+    )?;
+    process.create_dir_all("/etc/pve/priv/lock", 0o700)
+}
+
+fn host_key_line(process: &Process) -> String {
+    let key = process.text("/etc/ssh/ssh_host_rsa_key.pub").unwrap_or_default();
+    format!("{} {}", process.node_name(), key.rsplit_once(' ').unwrap_or_default().0)
+}
+
+fn remove_if_present(process: &Process, path: &str) -> io::Result<()> {
+    process
+        .remove_file(path)
+        .or_else(|error| if error.kind() == ErrorKind::NotFound { Ok(()) } else { Err(error) })
+}
+
+fn create_root_key(process: &Process) -> io::Result<()> {
+    if process.exists(ROOT_PUBLIC_KEY) {
+        return Ok(());
+    }
+    let name = process.node_name();
+    let key = ssh::public_key(&mut process.enter()?.random, &name);
+    process.write_in_place("/root/.ssh/id_rsa", "private key\n")?;
+    process.write_in_place(ROOT_PUBLIC_KEY, key)
+}
+
+/// `setup_ssh_keys`
+fn link_root_keys(process: &Process) -> io::Result<()> {
+    process.create_dir_all("/etc/pve/priv", 0o700)?;
+    let is_imported = !process.exists(SHARED_KEYS);
+    if is_imported {
+        process.write_in_place(SHARED_KEYS, process.text(ROOT_KEYS).unwrap_or_default())?;
+    }
+    if !process.is_link(ROOT_KEYS) {
+        if process.exists(ROOT_KEYS) {
+            process.rename(ROOT_KEYS, ROOT_KEYS_BACKUP)?;
+        }
+        process.symlink(SHARED_KEYS.as_ref(), ROOT_KEYS)?;
+    }
+    if is_imported { remove_if_present(process, ROOT_KEYS_BACKUP) } else { Ok(()) }
+}
+
+/// `ssh_merge_keys`
+fn merge_root_keys(process: &Process) -> io::Result<()> {
+    let texts =
+        [SHARED_KEYS, ROOT_KEYS_BACKUP, ROOT_PUBLIC_KEY].map(|path| process.text(path).unwrap_or_default());
+    let mut merged = String::new();
+    for line in texts.iter().flat_map(|text| text.lines()) {
+        if !(line.starts_with("ssh-rsa ") && merged.contains(line)) {
+            merged += &format!("{line}\n");
+        }
+    }
+    process.write_like_pve(SHARED_KEYS, merged)?;
+    remove_if_present(process, ROOT_KEYS_BACKUP)
+}
+
+/// `gen_pve_node_files`. openssl writes each file in place.
+fn create_node_files(process: &Process, is_forced: bool) -> io::Result<()> {
+    let name = process.node_name();
+    for directory in ["lxc", "qemu-server", "openvz", "priv"] {
+        process.create_dir_all(&format!("/etc/pve/nodes/{name}/{directory}"), 0o755)?;
+    }
+    let [key_path, path] = ["key", "pem"].map(|suffix| format!("/etc/pve/nodes/{name}/pve-ssl.{suffix}"));
+    let has_new_authority = !process.exists(AUTHORITY) || !process.exists(AUTHORITY_KEY);
+    for missing in [&key_path, AUTHORITY_KEY].into_iter().filter(|path| !process.exists(path)) {
+        let key = certificates::new_key(&mut process.enter()?.random);
+        process.write_in_place(missing, key)?;
+    }
+    let [key, authority_key] = [&key_path, AUTHORITY_KEY].map(|path| process.text(path).unwrap_or_default());
+    let unusable =
+        || io::Error::other("unable to generate pve certificate request: Could not find private key");
+    if has_new_authority {
+        process
+            .write_in_place(AUTHORITY, certificates::new_authority(&authority_key).ok_or_else(unusable)?)?;
+    }
+    if is_forced || has_new_authority || !process.exists(&path) {
+        let (address, serial) = process
+            .enter()
+            .map(|mut world| (world.nodes[process.node].addresses[0], world.random.number() >> 1))?;
+        process.write_in_place(
+            &path,
+            certificates::issue(&name, address, &key, &authority_key, serial).ok_or_else(unusable)?,
+        )?;
+    }
+    Ok(())
+}

@@ -1,0 +1,100 @@
+//! The small programs of a node: name resolution, addresses, time, archives, and pmxcfs in local mode.
+
+use std::time::Duration;
+
+use host::{FileSystem, Host};
+use serde_json::{Value, json};
+
+use super::{Ran, fail, output, print};
+use crate::node::install::INTERFACES;
+use crate::node::systemd::PMXCFS;
+use crate::node::tree::descendants;
+use crate::process::Process;
+
+const SSHD_SETTINGS: &str = "port 22\npermitrootlogin yes\nhostkey /etc/ssh/ssh_host_rsa_key\n\
+    authorizedkeysfile .ssh/authorized_keys .ssh/authorized_keys2\n";
+
+pub fn run(process: &Process, program: &str, args: &[&str]) -> Ran {
+    let node = process.node;
+    match (program, args) {
+        ("apt-get", ["update", "--print-uris"]) => print(""),
+        ("chronyc", ["-c", "tracking"]) => print(
+            "C0A80001,192.168.0.1,3,1795359600.1,0.000012,0.000001,0.00001,1.5,0.0,0.1,0.01,0.001,64.0,Normal\n",
+        ),
+        ("chronyc", ["-c", "sources"]) => print("^,*,192.168.0.1,3,6,377,21,0.000012,0.000012,0.0003\n"),
+        ("df", ["--portability", ..]) => {
+            let free = if process.enter()?.nodes[node].disk.is_full { 0 } else { 90_000_000 };
+            let row = format!("/dev/mapper/pve-root 98497780 {} {free} 5% /\n", 98_497_780 - free);
+            print(&format!("Filesystem 1024-blocks Used Available Capacity Mounted on\n{row}"))
+        }
+        ("echo", words) => print(&(words.join(" ") + "\n")),
+        ("getent", ["ahosts", names @ ..]) => resolve(process, names),
+        ("gzip", ["-f", path]) => {
+            // Like gzip without `--synchronous`, this removes the input without syncing the output.
+            process.write_in_place(&format!("{path}.gz"), process.files().read(path)?)?;
+            process.remove_file(path).and_then(|()| print(""))
+        }
+        ("ip", ["-json", "address", ..]) => print(&addresses(process)?.to_string()),
+        ("ip", ["-json", "neighbour"]) => print("[]"),
+        ("journalctl" | "logger", _) => print(""),
+        ("killall", ["pmxcfs"]) => {
+            let mut world = process.effect("killall pmxcfs".to_owned())?;
+            if world.pmxcfs(node).is_none() {
+                return fail(1, "pmxcfs: no process found\n");
+            }
+            world.stop_pmxcfs(node);
+            world.set_unit_state(node, PMXCFS, "inactive");
+            print("")
+        }
+        ("pmxcfs", ["-l"]) => {
+            let has_started = process.effect("pmxcfs -l".to_owned())?.start_pmxcfs(node, true);
+            if !has_started {
+                return fail(255, "[main] crit: unable to start\n");
+            }
+            // The daemon belongs to the unit of its caller, and ends with it.
+            process.enter()?.nodes[node].local_pmxcfs_owner = Some(process.pid);
+            process.pause(Duration::from_secs(1)).and_then(|()| print(""))
+        }
+        // The guests of a simulated node are never running.
+        ("qm", ["list"]) => print(""),
+        ("sqlite3", [path, ".dump"]) => {
+            print(&format!("BEGIN TRANSACTION;\n{}COMMIT;\n", process.text(path).unwrap_or_default()))
+        }
+        ("sshd", ["-T", ..]) => print(SSHD_SETTINGS),
+        ("tar", ["--create", "--gzip", "--file", archive, "--directory", "/", directory]) => {
+            let world = process.enter()?;
+            let directory = format!("/{directory}");
+            let trees =
+                [Some(&world.nodes[node].disk.tree), world.pmxcfs(node).map(|pmxcfs| &pmxcfs.database.tree)];
+            let entries = trees.into_iter().flatten().flat_map(|tree| descendants(tree, &directory));
+            let content =
+                String::from_iter(entries.map(|(path, entry)| format!("{path}\n{}\n", entry.text())));
+            drop(world);
+            process.write_in_place(archive, format!("archive\n{content}")).and_then(|()| print(""))
+        }
+        _ => Ok(None),
+    }
+}
+
+/// Looks names up in /etc/hosts.
+fn resolve(process: &Process, names: &[&str]) -> Ran {
+    let hosts = process.text("/etc/hosts").unwrap_or_default();
+    let address_of = |name: &&str| {
+        let mut lines = hosts
+            .lines()
+            .map(|line| Vec::from_iter(line.split('#').next().unwrap_or_default().split_whitespace()));
+        let address = lines.find(|fields| fields.contains(name))?[0];
+        Some(format!("{address:<15} STREAM {name}\n{address:<15} DGRAM  \n{address:<15} RAW    \n"))
+    };
+    let found = Vec::from_iter(names.iter().filter_map(address_of));
+    Ok(Some(output(if found.len() == names.len() { 0 } else { 2 }, &found.concat(), "")))
+}
+
+fn addresses(process: &Process) -> std::io::Result<Value> {
+    let addresses = process.enter()?.nodes[process.node].addresses.clone();
+    let interfaces = INTERFACES.iter().zip(addresses).map(|(name, address)| {
+        json!({"ifname": name, "flags": ["BROADCAST", "UP"], "operstate": "UP", "mtu": 1500,
+            "addr_info": [{"family": "inet", "local": address, "prefixlen": 24, "scope": "global"}]})
+    });
+    Ok(interfaces.collect())
+}

@@ -1,0 +1,149 @@
+//! The state of a simulation: the nodes, their processes, the clock and the trace.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::net::{IpAddr, SocketAddr};
+use std::sync::Arc;
+use std::time::{Duration, SystemTime};
+
+use crate::faults::Injection;
+use crate::node::Machine;
+use crate::node::pmxcfs::Database;
+use crate::random::Random;
+use crate::scheduler::Scheduler;
+
+/// The Unix time at which every simulation starts.
+const EPOCH: Duration = Duration::from_secs(1_795_359_600);
+
+/// A running process.
+pub struct ProcessState {
+    pub node: usize,
+    /// The name that the trace shows.
+    pub name: String,
+    pub has_sigterm: bool,
+    /// Whether the process has acknowledged SIGTERM, and ignores it from now on.
+    pub ignores_sigterm: bool,
+    /// The lock files that the process holds.
+    pub locks: Vec<String>,
+}
+
+/// A bound UDP socket.
+pub struct SocketState {
+    pub pid: u32,
+    pub peer: Option<SocketAddr>,
+    pub received: VecDeque<(Vec<u8>, SocketAddr)>,
+}
+
+/// Something that pmxcfs or corosync does after a delay.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Event {
+    FormRings,
+    ConnectPmxcfs(usize),
+    ReloadCorosync(usize),
+}
+
+/// A changing operation of a process, at which a fault can be injected.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Effect {
+    /// The name of the node.
+    pub node: String,
+    /// The name of the process.
+    pub process: String,
+    /// What the process was about to do.
+    pub description: String,
+}
+
+/// Everything that exists in a simulation.
+#[derive(Default)]
+pub struct World {
+    pub now: Duration,
+    pub random: Random,
+    pub nodes: Vec<Machine>,
+    /// Every version of every pmxcfs database. A config.db file holds an index into this list, so it can be copied,
+    /// restored and lost like any other file.
+    pub databases: Vec<Arc<Database>>,
+    pub processes: BTreeMap<u32, ProcessState>,
+    pub last_pid: u32,
+    pub sockets: BTreeMap<SocketAddr, SocketState>,
+    pub events: Vec<(Duration, Event)>,
+    pub scheduler: Scheduler,
+    /// Counts all changes, so that a polling process need not wake up while nothing changes.
+    pub changes: u64,
+    pub effects: Vec<Effect>,
+    pub injections: Vec<Injection>,
+    pub has_new_fault: bool,
+    pub is_controller_lost: bool,
+    /// The invariants that were broken.
+    pub violations: Vec<String>,
+    pub trace: Vec<String>,
+}
+
+impl World {
+    /// Returns a copy of a world in which no process is running.
+    pub fn copy(&self) -> Self {
+        let (nodes, databases, events) = (self.nodes.clone(), self.databases.clone(), self.events.clone());
+        let (now, last_pid, random) = (self.now, self.last_pid, self.random.clone());
+        Self { now, random, nodes, databases, last_pid, events, ..Self::default() }
+    }
+
+    pub fn wall_clock(&self) -> SystemTime {
+        SystemTime::UNIX_EPOCH + EPOCH + self.now
+    }
+
+    pub fn log(&mut self, node: usize, text: &str) {
+        self.trace.push(format!("{:9.3} {} {text}", self.now.as_secs_f64(), self.nodes[node].name));
+    }
+
+    /// Records a broken invariant.
+    pub fn violate(&mut self, text: String) {
+        if !self.violations.contains(&text) {
+            self.trace.push(format!("{:9.3} VIOLATION {text}", self.now.as_secs_f64()));
+            self.violations.push(text);
+        }
+    }
+
+    pub fn add_process(&mut self, node: usize, name: &str) -> u32 {
+        self.last_pid += 1;
+        let name = name.to_owned();
+        let state =
+            ProcessState { node, name, has_sigterm: false, ignores_sigterm: false, locks: Vec::new() };
+        self.processes.insert(self.last_pid, state);
+        self.last_pid
+    }
+
+    /// Removes a process, with its locks, its sockets and its unit. Its threads can have no further effect.
+    pub fn end_process(&mut self, pid: u32) {
+        if let Some(process) = self.processes.remove(&pid) {
+            self.sockets.retain(|_, socket| socket.pid != pid);
+            self.process_ended(process.node, pid);
+            self.changes += 1;
+        }
+    }
+
+    pub fn node_at(&self, address: IpAddr) -> Option<usize> {
+        self.nodes.iter().position(|node| node.addresses.contains(&address))
+    }
+
+    /// Whether packets pass between two nodes.
+    pub fn can_reach(&self, from: usize, to: usize) -> bool {
+        let is_connected = |node: usize| self.nodes[node].is_on && !self.nodes[node].is_cut_off;
+        from == to || is_connected(from) && is_connected(to)
+    }
+
+    pub fn schedule(&mut self, delay: Duration, event: Event) {
+        self.events.push((self.now + delay, event));
+        self.events.sort();
+    }
+
+    pub fn next_event(&self) -> Option<Duration> {
+        self.events.first().map(|(time, _)| *time)
+    }
+
+    pub fn run_event(&mut self) {
+        self.changes += 1;
+        match self.events.remove(0).1 {
+            Event::FormRings => self.form_rings(),
+            Event::ConnectPmxcfs(node) => self.connect_pmxcfs(node),
+            Event::ReloadCorosync(node) => _ = self.reload_corosync(node),
+        }
+    }
+}
