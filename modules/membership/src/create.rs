@@ -232,6 +232,7 @@ fn complete(run: &mut Run<'_>, view: &ClusterView, name: &str) -> anyhow::Result
         let api = observe::wait_for_api(run.node, address, run.deadline)?;
         Ok((api.fingerprint, api.to_string()))
     })?;
+    side_effects::sync_corosync_files(run.node)?;
     unshare_cloud_init_blocks(run)?;
     side_effects::restore_root_login_setting(run)?;
     snapshot::discard(run.node, run.id())?;

@@ -35,7 +35,10 @@ pub(crate) fn write_next_version(
         "corosync.conf was not changed, because the result would be invalid: {}",
         new_problems.join("; ")
     );
-    node.write(SHARED_CONF, conf.render().as_bytes(), FileMode::Public).map(drop)
+    node.write(SHARED_CONF, conf.render().as_bytes(), FileMode::Public)?;
+    // pmxcfs does not sync its database (pve-cluster `src/pmxcfs/database.c`). After a power failure, the node would have
+    // the new local corosync.conf but the previous one in /etc/pve, and perhaps no quorum to correct that.
+    crate::join::DATABASE[..2].iter().try_for_each(|path| node.sync(path))
 }
 
 /// Requests a reload on every member and waits until all of them run the config version in /etc/pve.

@@ -1,7 +1,7 @@
 //! The side effects of creating or joining a cluster with the Proxmox VE tools (`PVE/Cluster/Setup.pm`), apart from
 //! corosync.conf.
 //!
-//! This file lists them for the diff, and restores an sshd setting that the tools relax.
+//! This file lists them for the diff, restores an sshd setting that the tools relax, and syncs the files that they write.
 
 use operation::Run;
 use operation::snapshot::Snapshot;
@@ -83,4 +83,11 @@ pub(super) fn restore_root_login_setting(run: &mut Run<'_>) -> anyhow::Result<()
         sshd::reload(node)?;
         Ok(((), String::new()))
     })
+}
+
+/// Syncs corosync's key and configuration, which corosync-keygen, pvecm and pmxcfs write without syncing them. A power
+/// failure within half a minute would otherwise leave the files empty, and corosync unable to start.
+pub(crate) fn sync_corosync_files(node: &host::Node) -> anyhow::Result<()> {
+    use formats::corosync_conf::{AUTHKEY, LOCAL_CONF};
+    [AUTHKEY, LOCAL_CONF].into_iter().try_for_each(|path| node.sync(path))
 }

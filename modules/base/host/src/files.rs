@@ -238,6 +238,14 @@ impl Node {
         }
     }
 
+    /// Makes a file that another program has written survive a power failure. A missing file is skipped.
+    pub fn sync(&self, path: &str) -> anyhow::Result<()> {
+        match self.files().open(path, Access::Read) {
+            Err(error) if is_absent(&error) => Ok(()),
+            file => file.and_then(|file| file.sync()).with_context(|| format!("cannot sync {path:?}")),
+        }
+    }
+
     /// Refuses to write below /etc/pve while it is not mounted. pmxcfs can only be mounted on an empty directory, so a
     /// file written there would keep the node out of its cluster.
     fn ensure_mounted(&self, path: &str) -> anyhow::Result<()> {

@@ -36,6 +36,8 @@ pub fn create(run: &Run<'_>, destination: &str, directory: &str) -> anyhow::Resu
         let _ = remove_partial(node, destination);
     }
     ensure!(is_created, "cannot save a copy of {directory:?}, so nothing was removed: {}", output.tail());
+    // tar does not sync the copy, and the caller is about to remove the original.
+    node.sync(&partial)?;
     node.files().rename(&partial, &path).with_context(|| format!("cannot write {path:?}"))?;
     prune(node, destination, "", SUFFIX)?;
     Ok(path)

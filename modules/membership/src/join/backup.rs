@@ -35,6 +35,8 @@ pub fn dump_database(node: &Node) -> anyhow::Result<String> {
     };
     node.write(&dump_path, dump.stdout.as_bytes(), FileMode::Private)?;
     node.run_ok(&Cmd::new("gzip", ["-f", dump_path.as_str()], TOOL_TIMEOUT))?;
+    // gzip removes its input without syncing its output.
+    node.sync(&format!("{dump_path}.gz"))?;
     prune(node)?;
     Ok(format!("{dump_path}.gz"))
 }

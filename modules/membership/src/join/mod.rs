@@ -48,7 +48,7 @@ const LEFTOVER_ENTRY_HINT: &str = "the cluster may still list this node: run the
      state=absent on a member";
 
 /// The pmxcfs database, with SQLite's write-ahead log and shared-memory index.
-const DATABASE: [&str; 3] = [
+pub(crate) const DATABASE: [&str; 3] = [
     "/var/lib/pve-cluster/config.db",
     "/var/lib/pve-cluster/config.db-wal",
     "/var/lib/pve-cluster/config.db-shm",
@@ -274,6 +274,7 @@ fn conclude(run: &mut Run<'_>, cluster_name: &str, name: &str) -> anyhow::Result
     root_keys::unblock(run)?;
     root_keys::report_forced_commands(run)?;
     side_effects::restore_root_login_setting(run)?;
+    side_effects::sync_corosync_files(run.node)?;
     if let Err(error) = admission::join_lock::release(run.node, name, run.deadline) {
         run.warn(format!(
             "cannot release the join lock, so other nodes may have to wait until it expires: {error:#}"

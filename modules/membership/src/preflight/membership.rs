@@ -17,6 +17,10 @@ pub(super) fn authkey_size_valid(context: &Context<'_>) -> anyhow::Result<Findin
     if context.purpose != Purpose::Member {
         return Finding::skipped("the node is not a member yet");
     }
+    // A power failure can leave the new key empty. The creation is then rolled back and repeated.
+    if context.facts.operation.as_ref().is_some_and(|operation| operation.kind == "create") {
+        return Finding::skipped("the creation of the cluster has not finished");
+    }
     let Some(key) = context.node.read_bytes(AUTHKEY)?.map(zeroize::Zeroizing::new) else {
         return Finding::failed(
             format!("{AUTHKEY} is missing on this member"),

@@ -232,7 +232,7 @@ fn start_services(node: &Node, deadline: Deadline) -> anyhow::Result<String> {
     let started = format!("started {}", stopped.join(", "));
     // Until corosync and pmxcfs have connected, the next diagnosis would report the node as broken.
     Ok(match stopped.iter().any(|unit| ["corosync", "pve-cluster"].contains(unit)) {
-        true => format!("{started}, {}", await_quorum(node, deadline)),
+        true => format!("{started}; the node is {}", await_quorum(node, deadline)),
         false => started,
     })
 }

@@ -1,7 +1,7 @@
 //! Tests for setting and restoring a temporary password, including interruptions, in a temporary root directory.
 
 use std::fs;
-use std::os::unix::fs::PermissionsExt;
+use std::os::unix::fs::{MetadataExt, PermissionsExt};
 
 use fake::Fake;
 use host::{Host, Output, RealHost, RunError};

@@ -187,7 +187,11 @@ fn started_corosync_is_given_time_to_connect() {
     });
     let args = json!({"cluster_name": "oracle", "nodes": [own_entry], "apply": true});
     let result = fields(run_module(run, &fake.node(), &invocation(&MODULE, args)));
-    assert_eq!(result["applied"], json!(["pve2 [service-down]: started corosync, quorate"]), "{result:?}");
+    assert_eq!(
+        result["applied"],
+        json!(["pve2 [service-down]: started corosync; the node is quorate"]),
+        "{result:?}"
+    );
     assert!(observe::is_pmxcfs_quorate(&fake.node()).unwrap());
 }
 
