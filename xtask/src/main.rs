@@ -15,6 +15,7 @@ use xtask::{
     tool, tree, venv,
 };
 
+use command::Cmd;
 use project::Project;
 
 const HELP: &str = "\
@@ -41,6 +42,7 @@ cargo xtask COMMAND
   release                   build the packages, but only if every long test has passed with this version
   venv                      install ansible-core, Molecule and the linters in target/venv
   tidy                      check the invariants that can be verified from the sources alone
+  simulate ARGS…            run fault cases on a simulated cluster, or replay one (docs/crash-safety.md)
   faults [--write] [CELL…]  inject each fault at each step of each operation; resumable (docs/crash-safety.md)
   formation [--write]       compare joining nodes one by one and in batches (BENCHMARKS.md)
   bench [--write [ROUNDS]]  measure the cost of a task for each way of delivering a module (BENCHMARKS.md)
@@ -72,6 +74,11 @@ fn run(args: &[String]) -> Result<()> {
         "check" => check::run(&project, rest),
         "release" => release::run(&project, rest),
         "demo" => tool::require_lab_tools().and_then(|()| proof::exec(&project, args)),
+        "simulate" => Cmd::cargo()
+            .args(["run", "--locked", "--quiet", "--profile", "quick", "--package", "simulator", "--"])
+            .args(rest)
+            .dir(project.root())
+            .run(),
         "tidy" => tidy::run(&project, rest),
         "acceptance" | "bench" | "exposure" | "faults" | "formation" | "lab" | "large" | "measure"
         | "soak" => proof::exec(&project, args),

@@ -12,13 +12,11 @@ use serde_json::{Value, json};
 fn main() {
     let mut files: BTreeMap<&str, String> = BTreeMap::new();
     let mut renamed = BTreeMap::new();
-    for module in programs::modules()
-        .into_iter()
-        .chain(machines::modules::ON_INSTALLERS.iter().copied())
-        .chain(lab_modules::MODULES.iter().copied())
-    {
-        files.insert(module.spec.name, ansible_module::docs::module_py(&with_checks(module.spec)));
-        renamed.extend(module.spec.former_name.map(|former| (former, module.spec.name)));
+    let product_modules = [&programs::modules(), machines::modules::ON_INSTALLERS].concat();
+    let lab_specs = lab_modules::MODULES.iter().map(|module| module.spec);
+    for spec in product_modules.iter().map(|module| module.spec).chain(lab_specs) {
+        files.insert(spec.name, ansible_module::docs::module_py(&with_checks(spec)));
+        renamed.extend(spec.former_name.map(|former| (former, spec.name)));
     }
     let tables: Vec<Value> = checks::by_playbook().iter().map(as_json).collect();
     println!(

@@ -2,30 +2,29 @@
 
 use ansible_module::docs::documentation;
 use ansible_module::validate::{Class, validate};
-use ansible_module::{Kind, ListLimit, MAX_INPUT_BYTES, MAX_INPUT_VALUES, Module, soundness};
+use ansible_module::{Kind, ListLimit, MAX_INPUT_BYTES, MAX_INPUT_VALUES, Spec, soundness};
 use module_support::limits;
 use serde_json::{Map, Value};
 
-fn all_modules() -> Vec<&'static Module<host::Node>> {
-    [&programs::modules(), machines::modules::ON_INSTALLERS, lab_modules::MODULES].concat()
+fn all_specs() -> Vec<&'static Spec> {
+    let product_modules = [&programs::modules(), machines::modules::ON_INSTALLERS].concat();
+    let lab_specs = lab_modules::MODULES.iter().map(|module| module.spec);
+    product_modules.iter().map(|module| module.spec).chain(lab_specs).collect()
 }
 
 #[test]
 fn option_tables_have_no_defects() {
-    for module in all_modules() {
-        assert_eq!(soundness::defects(module.spec), [""; 0], "{}", module.spec.name);
+    for spec in all_specs() {
+        assert_eq!(soundness::defects(spec), [""; 0], "{}", spec.name);
     }
 }
 
 #[test]
 fn modules_used_only_by_roles_are_marked_as_internal() {
-    let is_marked = |module: &&Module<host::Node>| {
-        documentation(module.spec)["short_description"]
-            .as_str()
-            .is_some_and(|text| text.starts_with("Internal: "))
+    let is_marked = |spec: &&Spec| {
+        documentation(spec)["short_description"].as_str().is_some_and(|text| text.starts_with("Internal: "))
     };
-    let mut internal: Vec<&str> =
-        all_modules().into_iter().filter(is_marked).map(|module| module.spec.name).collect();
+    let mut internal: Vec<&str> = all_specs().into_iter().filter(is_marked).map(|spec| spec.name).collect();
     internal.sort_unstable();
     let expected = "pve_ceph_plan_info pve_cluster_findings_info pve_cluster_plan_info pve_inventory_info \
                     pve_leave_plan_info pve_link_findings_info pve_link_probe pve_link_probe_info pve_qdevice \
@@ -36,9 +35,9 @@ fn modules_used_only_by_roles_are_marked_as_internal() {
 
 #[test]
 fn every_timeout_has_a_range() {
-    for module in all_modules() {
-        for option in module.spec.options.iter().filter(|option| option.name.ends_with("timeout")) {
-            assert!(option.range.is_some(), "{}: {}", module.spec.name, option.name);
+    for spec in all_specs() {
+        for option in spec.options.iter().filter(|option| option.name.ends_with("timeout")) {
+            assert!(option.range.is_some(), "{}: {}", spec.name, option.name);
         }
     }
 }
@@ -54,10 +53,10 @@ fn list_options_enforce_the_documented_limits() {
     for maximum in [MAX_INPUT_BYTES >> 20, MAX_INPUT_VALUES as u64] {
         assert!(page.contains(&format!("| {maximum} | |")), "{maximum}");
     }
-    for module in [&programs::modules(), machines::modules::ON_INSTALLERS].concat() {
-        for option in module.spec.options.iter().filter(|option| option.kind == Kind::List) {
+    for spec in [&programs::modules(), machines::modules::ON_INSTALLERS].concat() {
+        for option in spec.options.iter().filter(|option| option.kind == Kind::List) {
             let is_about_hosts =
-                ["pve_inventory_info", "pve_provision", "pve_provision_info"].contains(&module.spec.name);
+                ["pve_inventory_info", "pve_provision", "pve_provision_info"].contains(&spec.name);
             let limit = match option.name {
                 "nodes" | "hosts" if is_about_hosts => limits::HOSTS.count,
                 "nodes" | "hosts" | "views" => limits::NODES.count,
@@ -67,10 +66,10 @@ fn list_options_enforce_the_documented_limits() {
             };
             let length_error_index = |count| {
                 let args = Map::from_iter([(option.name.to_owned(), vec![Value::Null; count].into())]);
-                let problems = validate(module.spec.options, &module.spec.relations, args).problems;
+                let problems = validate(spec.options, &spec.relations, args).problems;
                 problems.iter().position(|problem| problem.class == Class::Length)
             };
-            let label = format!("{}: {}", module.spec.name, option.name);
+            let label = format!("{}: {}", spec.name, option.name);
             assert_eq!(length_error_index(limit + 1), Some(0), "{label}");
             // The node limit is the only one that a real cluster approaches, so valid lists are only tested up to that
             // size.
@@ -81,12 +80,11 @@ fn list_options_enforce_the_documented_limits() {
 
 #[test]
 fn inventory_and_provisioning_accept_more_hosts_than_a_cluster_has_members() {
-    let modules = all_modules();
+    let specs = all_specs();
     for (name, option) in
         [("pve_inventory_info", "hosts"), ("pve_provision", "nodes"), ("pve_provision_info", "nodes")]
     {
-        let spec =
-            modules.iter().find(|module| module.spec.name == name).expect("the module should exist").spec;
+        let spec = specs.iter().find(|spec| spec.name == name).expect("the module should exist");
         let args =
             Map::from_iter([(option.to_owned(), Value::Array(vec![Value::Null; 2 * limits::NODES.count]))]);
         let problems = validate(spec.options, &spec.relations, args).problems;

@@ -20,9 +20,13 @@ use crate::world::{Effect, World};
 
 /// The shortest and the longest time between two runs of a playbook.
 const MIN_PAUSE: Duration = Duration::from_secs(10);
-const MAX_PAUSE: Duration = Duration::from_secs(60);
+const MAX_PAUSE: Duration = Duration::from_secs(100);
+/// How long a cluster lock takes to expire.
+const LOCK_EXPIRY: Duration = Duration::from_secs(121);
 /// How many pieces of advice a user is expected to follow.
 const MAX_ADVICE: usize = 2;
+
+type NodeTest = fn(&World, usize) -> bool;
 
 /// A scenario with faults. Its ID, such as `two-nodes/kill@120`, replays it exactly.
 #[derive(Clone)]
@@ -142,18 +146,26 @@ impl Case {
     /// Does what the failures of a run tell the user to do. Returns false if they name nothing that can be run.
     fn follow_advice(&self, simulation: &Simulation, outcome: &Outcome) -> bool {
         let text = messages(outcome);
-        let mut has_followed = false;
-        for command in ["systemctl restart pve-cluster", "systemctl start pve-cluster"]
-            .into_iter()
-            .filter(|command| text.contains(command))
-        {
+        let mut has_followed = text.contains("run again after the lock expires");
+        if has_followed {
+            simulation.wait_for(LOCK_EXPIRY, |_| false);
+        }
+        // The message names the node in its own words, so each command has a test for the nodes that it is meant for.
+        let commands: [(&str, NodeTest); 3] = [
+            ("systemctl restart pve-cluster", |world, node| {
+                world.pmxcfs(node).is_some_and(|pmxcfs| pmxcfs.is_broken)
+            }),
+            ("systemctl start pve-cluster", |world, node| world.pmxcfs(node).is_none()),
+            ("pvecm updatecerts --force", |world, node| {
+                world.text(node, "/etc/pve/local/pve-ssl.pem").is_none_or(|pem| pem.is_empty())
+            }),
+        ];
+        for (command, is_needed) in commands.into_iter().filter(|(command, _)| text.contains(command)) {
             let node_count = simulation.world().nodes.len();
-            // The message names the node in its own words, so look for the nodes that the command is meant for.
-            for node in (0..node_count)
-                .filter(|node| simulation.world().pmxcfs(*node).is_none_or(|pmxcfs| pmxcfs.is_broken))
-            {
+            for node in (0..node_count).filter(|node| is_needed(&simulation.world(), *node)) {
                 simulation.world().log(node, &format!("ADVICE {command}"));
-                let cmd = Cmd::new("systemctl", command.split(' ').skip(1), MAX_PAUSE);
+                let (program, args) = command.split_once(' ').unwrap_or_default();
+                let cmd = Cmd::new(program, args.split(' '), MAX_PAUSE);
                 Process::spawn(simulation, node, "user", move |process| {
                     _ = crate::programs::run(process, &cmd)
                 });

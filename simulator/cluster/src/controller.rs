@@ -55,7 +55,7 @@ impl Controller {
 
     fn finish(&self, session: &Session) -> Reply {
         let mut world = self.0.world();
-        let result = match session.result.try_recv() {
+        let mut result = match session.result.try_recv() {
             _ if !world.nodes[session.node].is_on => {
                 return Reply::Unreachable("Connection timed out".to_owned());
             }
@@ -67,6 +67,11 @@ impl Controller {
         };
         let status =
             ["failed", "changed"].into_iter().find(|flag| result.get(*flag) == Some(&Value::Bool(true)));
+        // On the screen, a failure comes with the lines that explain it.
+        if let (Some("failed"), Some(Value::String(lines))) = (status, result.get("shown")) {
+            let text = format!("{lines}\n{}", result.get("msg").and_then(Value::as_str).unwrap_or_default());
+            result.insert("msg".to_owned(), text.into());
+        }
         let message = result.get("msg").and_then(Value::as_str).unwrap_or_default();
         world.log(session.node, &format!("{}: {message}", status.unwrap_or("ok")));
         Reply::Result(result)

@@ -157,10 +157,10 @@ impl<'a> Executor<'a> {
         if task.keyword("delegate_facts").is_some() {
             return unsupported("delegate_facts");
         }
-        if let Some(limit) = task.keyword("throttle") {
-            if render(limit, &variables)?.is_true() {
-                return unsupported("throttle");
-            }
+        if let Some(limit) = task.keyword("throttle")
+            && render(limit, &variables)?.is_true()
+        {
+            return unsupported("throttle");
         }
         let args = to_json(&render(task.args(), &variables)?)?;
         match builtin::run(&task, &args, &host, &variables, &mut self.files)? {

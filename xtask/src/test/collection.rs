@@ -41,7 +41,7 @@ pub fn roles(project: &Project) -> Result<()> {
 /// mypy.
 pub fn lint(project: &Project) -> Result<()> {
     prepare(project)?;
-    let python_paths = ["collection", "lab", "modules", "playbooks", "xtask", "hatch_build.py"];
+    let python_paths = ["collection", "lab", "modules", "playbooks", "simulator", "xtask", "hatch_build.py"];
     program(project, "yamllint").args(["--strict", "."]).run()?;
     program(project, "ruff").args(["check", "--no-cache"]).args(python_paths).run()?;
     program(project, "ruff")

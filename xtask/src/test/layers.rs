@@ -118,6 +118,12 @@ pub const LAYERS: &[Layer] = &[
         prerequisites: &["venv"],
         ..cargo("differential", "argument validation matches ansible-core", differential)
     },
+    Layer {
+        prerequisites: &["venv"],
+        ..cargo("drift", "the simulator runs the playbooks as ansible-core does", |project| {
+            build::dev_cargo(project, "test")?.args(["--quiet", "--test", "drift"]).run()
+        })
+    },
     tool("workflow", "actionlint accepts the GitHub workflow", workflow),
     staged("manual", "ansible-doc shows every module and role", collection::manual),
     staged("sanity", "ansible-test's sanity tests for collections", sanity::sanity),
