@@ -53,7 +53,9 @@ fn list_options_enforce_the_documented_limits() {
     for maximum in [MAX_INPUT_BYTES >> 20, MAX_INPUT_VALUES as u64] {
         assert!(page.contains(&format!("| {maximum} | |")), "{maximum}");
     }
-    for spec in [&programs::modules(), machines::modules::ON_INSTALLERS].concat() {
+    for spec in
+        [&programs::modules(), machines::modules::ON_INSTALLERS].concat().iter().map(|module| module.spec)
+    {
         for option in spec.options.iter().filter(|option| option.kind == Kind::List) {
             let is_about_hosts =
                 ["pve_inventory_info", "pve_provision", "pve_provision_info"].contains(&spec.name);

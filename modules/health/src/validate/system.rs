@@ -19,6 +19,9 @@ pub(super) fn pmxcfs_writable(subject: &Subject<'_>) -> anyhow::Result<Finding> 
     }
     let deadline = Deadline::after(subject.node, Duration::from_secs(2));
     let name = format!("sddc-pve-validate-{}", subject.facts.node);
+    // This lock protects nothing, so one that an interrupted validation left behind need not expire first. If it cannot
+    // be removed, acquiring it reports the reason.
+    let _ = subject.node.files().remove_dir(&format!("/etc/pve/priv/lock/{name}"));
     match ClusterLock::acquire(subject.node, &name, deadline) {
         Ok(_lock) => {
             // /etc/pve may have just become writable again, so release the locks that finished operations could not
