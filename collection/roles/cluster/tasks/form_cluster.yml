@@ -40,7 +40,8 @@
             step: measure_links
             plan: "{{ __pve_checked_plan.plan_by_host[inventory_hostname] }}"
             results_from: __pve_step_result
-          register: __pve_step_result
+          # Not the variable that this task reads: hosts that wait for a fork still need the previous results of the others.
+          register: __pve_probe_result
           any_errors_fatal: true
 
         - name: Check the prepared nodes
@@ -49,7 +50,7 @@
             plan: "{{ __pve_checked_plan.plan_by_host[inventory_hostname] }}"
             peers: "{{ __pve_checked_plan.peers }}"
             only_this_host: true
-            results_from: __pve_step_result
+            results_from: __pve_probe_result
             roles: [inventory, cluster]
           register: __pve_info
           any_errors_fatal: true
