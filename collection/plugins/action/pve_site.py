@@ -50,9 +50,10 @@ def collect_results(
 ) -> tuple[dict[str, str], str | None]:
     """Return the relevant fields of the results that these hosts registered, and the first cluster view.
 
-    Hosts that have left the play are marked with `has_left_play`. A view lists every node, so each view is
-    reduced to the fields that differ from the first one. Everything is returned as JSON, because ansible-core
-    would otherwise copy each value again.
+    A host's results are merged, but a failure hides those that succeeded. Hosts that have left the play are
+    marked with `has_left_play`. A view lists every node, so each view is reduced to the fields that differ
+    from the first one. Everything is returned as JSON, because ansible-core would otherwise copy each value
+    again.
     """
     found, active, variables = {}, set(task_vars["ansible_play_hosts"]), task_vars["hostvars"]
     common = None
@@ -60,12 +61,9 @@ def collect_results(
     get_raw_vars = getattr(variables, "raw_get", variables.get)
     for host in hosts:
         host_vars = get_raw_vars(host)
-        fields = {
-            key: host_vars[name][key]
-            for name in names
-            for key in RESULT_FIELDS
-            if key in host_vars.get(name, {})
-        }
+        results = [host_vars.get(name, {}) for name in names]
+        results = [result for result in results if result.get("failed")] or results
+        fields = {key: result[key] for result in results for key in RESULT_FIELDS if key in result}
         if view := fields.get("view"):
             common = common or view
             fields["view"] = {key: value for key, value in view.items() if (key, value) not in common.items()}

@@ -148,3 +148,14 @@ def test_node_cannot_name_the_host_to_which_a_task_is_delegated():
         if task["delegate_to"] not in VERIFIED and origin(task["delegate_to"], task) != Origin.INVENTORY
     ]
     assert not chosen_by_a_node, "\n".join(chosen_by_a_node)
+
+
+def test_no_task_overwrites_a_result_that_the_other_hosts_read():
+    """A host that waits for a free fork would see the new results of the hosts that have finished the task."""
+    overwriting = []
+    for label, task in TASKS:
+        site_args = task.get("sddc.pve.pve_site", {})
+        shared = "" if site_args.get("only_this_host") else str(site_args.get("results_from", ""))
+        if "register" in task and not task.get("run_once") and task["register"] in shared:
+            overwriting.append(label)
+    assert overwriting == []

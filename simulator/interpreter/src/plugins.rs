@@ -149,7 +149,11 @@ fn add_results(args: &mut Fields, names: &[Json], hosts: &[Value], scope: &Value
     let (mut results, mut common) = (Fields::new(), None::<Fields>);
     for host in hosts {
         let (variables, mut found) = (get(scope, "hostvars").get_item(host)?, Fields::new());
-        for result in names.iter().filter_map(Json::as_str).map(|name| get(&variables, name)) {
+        let registered =
+            Vec::from_iter(names.iter().filter_map(Json::as_str).map(|name| get(&variables, name)));
+        let has_failed = |result: &Value| get(result, "failed").is_true();
+        let has_failure = registered.iter().any(has_failed);
+        for result in registered.into_iter().filter(|result| has_failed(result) == has_failure) {
             for key in ["shared_data", "failed", "msg", "cause", "checks", "view", "looks"] {
                 if !get(&result, key).is_undefined() {
                     found.insert(key.into(), to_json(&get(&result, key))?);

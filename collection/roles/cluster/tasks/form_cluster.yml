@@ -40,7 +40,6 @@
             step: measure_links
             plan: "{{ __pve_checked_plan.plan_by_host[inventory_hostname] }}"
             results_from: __pve_step_result
-          # Not the variable that this task reads: hosts that wait for a fork still need the previous results of the others.
           register: __pve_probe_result
           any_errors_fatal: true
 

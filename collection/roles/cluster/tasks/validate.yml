@@ -19,14 +19,14 @@
     stable_for: "{{ __pve_plan.validation_timing[inventory_hostname].stable_for }}"
     timeout: "{{ __pve_plan.validation_timing[inventory_hostname].timeout }}"
   when: inventory_hostname in __pve_plan.validation_timing
-  register: __pve_step_result
+  register: __pve_validation_result
   any_errors_fatal: true
 
 - name: Compare the members' views of the cluster
   sddc.pve.pve_site:
     step: compare_views
     plan: "{{ __pve_plan.plan_by_host[inventory_hostname] }}"
-    results_from: __pve_step_result
+    results_from: __pve_validation_result
   when: inventory_hostname in __pve_plan.validation_timing
   register: __pve_step_result
   any_errors_fatal: true

@@ -121,6 +121,12 @@ def test_results_of_several_tasks_are_merged(step):
     assert sent["results"] == {"a": '{"checks": [], "shared_data": 1}'}
 
 
+def test_failure_is_not_merged_with_results_that_succeeded(step):
+    hostvars = {"a": {"first": {"failed": True, "looks": 1}, "second": {"failed": False, "shared_data": 1}}}
+    _result, [sent] = step({"results_from": ["first", "second"]}, ansible_play_hosts=["a"], hostvars=hostvars)
+    assert sent["results"] == {"a": '{"failed": true, "looks": 1}'}
+
+
 def test_summary_receives_the_hosts_that_left_the_play(step):
     hosts = {"ansible_play_hosts": ["a"], "ansible_play_hosts_all": ["a", "b"]}
     hostvars = {"a": {}, "b": {"last": {"shared_data": 2}}}
