@@ -89,7 +89,8 @@ impl Case {
 
     /// Runs the playbook once, and checks that ansible-core makes the same calls when it gets the same results.
     pub fn compare_with_ansible(&self) -> anyhow::Result<()> {
-        let (mut controller, play) = (Controller(self.start()), self.scenario.play());
+        let mut controller = Controller(self.start());
+        let play = Play { files: controller.0.world().controller_files.clone(), ..self.scenario.play() };
         let mut recorder = Recorder::new(&mut controller);
         let outcome = interpreter::run(&play, &mut recorder);
         let transcript = recorder.into_transcript();
@@ -116,7 +117,7 @@ impl Case {
                     break;
                 }
                 (recovery, advice_count) = (Recovery::Advice, advice_count + 1);
-            } else if !is_success(&outcome) || self.goal_problem(&simulation.world()).is_some() {
+            } else if !is_success(&outcome) || self.scenario.goal_problem(&simulation.world()).is_some() {
                 recovery = recovery.max(Recovery::Rerun);
             }
             outcome = run_playbook(&simulation, &play);
@@ -125,7 +126,8 @@ impl Case {
             let mut world = simulation.world();
             let lost =
                 (world.guests() != guests).then(|| "the guests' configurations have changed".to_owned());
-            self.goal_problem(&world)
+            self.scenario
+                .goal_problem(&world)
                 .into_iter()
                 .chain(lost)
                 .for_each(|problem| world.violate(format!("the playbook succeeded, but {problem}")));
@@ -133,14 +135,6 @@ impl Case {
         let mut world = end(&simulation);
         let (violations, trace) = (std::mem::take(&mut world.violations), std::mem::take(&mut world.trace));
         (Report { recovery, violations, trace, effects }, world)
-    }
-
-    fn goal_problem(&self, world: &World) -> Option<String> {
-        let Scenario { members, links, .. } = self.scenario;
-        let mut others = (0..world.nodes.len()).filter(|node| !members.contains(node));
-        world
-            .cluster_problem(members, links)
-            .or_else(|| others.find_map(|node| world.standalone_problem(node)))
     }
 
     /// Does what the failures of a run tell the user to do. Returns false if they name nothing that can be run.
@@ -193,12 +187,15 @@ fn messages(outcome: &Outcome) -> String {
     Vec::from_iter(lines).join("\n")
 }
 
-fn run_playbook(simulation: &Simulation, play: &Play) -> Outcome {
+/// Runs a playbook with the files that earlier runs have left on the controller.
+pub fn run_playbook(simulation: &Simulation, play: &Play) -> Outcome {
     simulation.world().trace.push(format!("PLAYBOOK {}", play.playbook));
+    let play = &Play { files: simulation.world().controller_files.clone(), ..play.clone() };
     let outcome = interpreter::run(play, &mut Controller(simulation.clone())).unwrap_or_else(|error| {
         simulation.world().violate(format!("{error:#}"));
         Outcome { is_interrupted: true, ..Outcome::default() }
     });
+    simulation.world().controller_files.clone_from(&outcome.files);
     let result =
         if is_success(&outcome) { "succeeds".to_owned() } else { format!("fails: {}", messages(&outcome)) };
     simulation.world().trace.push(format!("PLAYBOOK {} {result}", play.playbook));

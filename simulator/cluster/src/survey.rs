@@ -36,7 +36,7 @@ pub fn run_all(cases: &[Case], mut on_report: impl FnMut(&Case, Report)) {
 /// Returns a Markdown table with a row for each scenario that has results. A result is `None` if the case failed.
 pub fn table(results: &[(&str, Option<Recovery>)]) -> String {
     let mut text = "| Scenario | Playbook run | Cases | Unaffected | Rerun | Rerun after advice | Failed |\n|---|---|--:|--:|--:|--:|--:|\n".to_owned();
-    for Scenario { name, description, .. } in &SCENARIOS {
+    for Scenario { name, description, .. } in SCENARIOS.iter() {
         let counts = [Some(Recovery::Unaffected), Some(Recovery::Rerun), Some(Recovery::Advice), None]
             .map(|recovery| results.iter().filter(|result| **result == (*name, recovery)).count());
         let (total, [unaffected, rerun, advice, failed]) = (counts.iter().sum::<usize>(), counts);

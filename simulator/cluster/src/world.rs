@@ -61,6 +61,8 @@ pub struct World {
     /// Every version of every pmxcfs database. A config.db file holds an index into this list, so it can be copied,
     /// restored and lost like any other file.
     pub databases: Vec<Arc<Database>>,
+    /// The files on the controller, by absolute path.
+    pub controller_files: BTreeMap<String, Vec<u8>>,
     pub processes: BTreeMap<u32, ProcessState>,
     pub last_pid: u32,
     pub sockets: BTreeMap<SocketAddr, SocketState>,
@@ -82,7 +84,8 @@ impl World {
     pub fn copy(&self) -> Self {
         let (nodes, databases, events) = (self.nodes.clone(), self.databases.clone(), self.events.clone());
         let (now, last_pid, random) = (self.now, self.last_pid, self.random.clone());
-        Self { now, random, nodes, databases, last_pid, events, ..Self::default() }
+        let controller_files = self.controller_files.clone();
+        Self { now, random, nodes, databases, controller_files, last_pid, events, ..Self::default() }
     }
 
     pub fn wall_clock(&self) -> SystemTime {

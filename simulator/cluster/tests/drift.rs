@@ -4,7 +4,7 @@ use simulator::{Case, Fault, SCENARIOS};
 
 #[test]
 fn ansible_makes_the_same_calls_in_every_scenario() {
-    for scenario in &SCENARIOS {
+    for scenario in SCENARIOS.iter() {
         let middle = scenario.effects().len() / 2;
         for faults in [vec![], vec![(Fault::PowerLoss, middle)], vec![(Fault::FullDisk, middle)]] {
             let case = Case { scenario, faults, seed: 0 };

@@ -1,6 +1,8 @@
 //! The scenarios: each is a starting state, a playbook, and the state that the playbook must reach.
 
-use std::sync::{Mutex, OnceLock, PoisonError};
+mod membership;
+
+use std::sync::{LazyLock, Mutex, OnceLock, PoisonError};
 
 use host::FileKind;
 use interpreter::Play;
@@ -21,14 +23,16 @@ pub struct Scenario {
     after: Option<&'static str>,
     /// The total number of nodes. The missing ones are freshly installed.
     node_count: usize,
-    /// The nodes that get a guest before the playbook runs.
-    with_guests: &'static [usize],
+    /// Completes the starting state, once all nodes have booted.
+    prepare: fn(&Simulation),
     playbook: &'static str,
-    variables: fn() -> Value,
+    variables: Value,
     /// The nodes that must end up in the cluster. All others must end up standalone.
-    pub(crate) members: &'static [usize],
+    members: &'static [usize],
     /// The links that the cluster must end up with.
-    pub(crate) links: &'static [u8],
+    links: &'static [u8],
+    /// Returns why the world is not in the state that the playbook must reach.
+    goal: fn(&Self, &World) -> Option<String>,
     prepared: OnceLock<Prepared>,
 }
 
@@ -39,70 +43,51 @@ struct Prepared {
     clean: OnceLock<(Mutex<World>, Vec<Effect>)>,
 }
 
-const fn site(name: &'static str, description: &'static str, members: &'static [usize]) -> Scenario {
-    let node_count = members.len();
-    let prepared = OnceLock::new();
-    let variables = || json!({});
+/// All scenarios.
+pub static SCENARIOS: LazyLock<Vec<Scenario>> = LazyLock::new(|| {
+    let groups = [membership::scenarios()];
+    groups.into_iter().flatten().collect()
+});
+
+/// Returns a scenario in which `site` forms a cluster from fresh nodes. The first node has a guest.
+fn site(name: &'static str, description: &'static str, members: &'static [usize]) -> Scenario {
     Scenario {
         name,
         description,
         after: None,
-        node_count,
-        with_guests: &[0],
+        node_count: members.len(),
+        prepare: |simulation| add_guest(simulation, 0),
         playbook: "site",
-        variables,
+        variables: json!({}),
         members,
         links: &[0],
-        prepared,
+        goal: cluster_goal,
+        prepared: OnceLock::new(),
     }
 }
 
-const fn after_three(
-    name: &'static str,
-    description: &'static str,
-    playbook: &'static str,
-    variables: fn() -> Value,
-    members: &'static [usize],
-) -> Scenario {
-    let mut scenario = site(name, description, members);
-    (scenario.after, scenario.with_guests) = (Some("three-nodes"), &[]);
-    (scenario.playbook, scenario.variables) = (playbook, variables);
-    scenario.node_count = if members.len() > 3 { members.len() } else { 3 };
-    scenario
+/// Returns a scenario that starts with a cluster of three nodes.
+fn after_three(name: &'static str, description: &'static str, members: &'static [usize]) -> Scenario {
+    let node_count = members.len().max(3);
+    Scenario { after: Some("three-nodes"), node_count, prepare: |_| (), ..site(name, description, members) }
 }
 
-/// All scenarios.
-pub static SCENARIOS: [Scenario; 7] = [
-    site("two-nodes", "`site` creates a cluster and joins one node", &[0, 1]),
-    site("three-nodes", "`site` creates a cluster and joins two nodes at once", &[0, 1, 2]),
-    after_three("fourth-node", "`site` adds a node", "site", || json!({}), &[0, 1, 2, 3]),
-    {
-        let variables = || json!({"pve_join_with_guests": ["pve4"]});
-        let mut scenario = after_three(
-            "with-guests",
-            "`site` adds a node that has a guest",
-            "site",
-            variables,
-            &[0, 1, 2, 3],
-        );
-        scenario.with_guests = &[3];
-        scenario
-    },
-    {
-        let variables = || json!({"pve_links": {"0": "10.88.0.0/24", "1": "10.89.0.0/24"}});
-        let mut scenario = after_three("links", "`links` adds a second link", "links", variables, &[0, 1, 2]);
-        scenario.links = &[0, 1];
-        scenario
-    },
-    after_three("remove", "`remove` removes a node", "remove", || json!({"pve_remove": "pve3"}), &[0, 1]),
-    after_three(
-        "reset",
-        "`reset` dissolves the cluster",
-        "reset",
-        || json!({"pve_reset_confirm": "sddc-cluster", "pve_reset_guests": [101]}),
-        &[],
-    ),
-];
+/// Gives a node a guest that is not running. Its ID is 101 on the first node, 102 on the second, and so on.
+fn add_guest(simulation: &Simulation, node: usize) {
+    let path = format!("/etc/pve/nodes/pve{}/qemu-server/{}.conf", node + 1, 101 + node);
+    simulation.world().put(
+        node,
+        &path,
+        FileKind::File,
+        &format!("memory: 512\nname: guest-of-node-{node}\n"),
+    );
+}
+
+/// The usual goal: the scenario's members form a healthy cluster, and all other nodes are standalone.
+fn cluster_goal(Scenario { members, links, .. }: &Scenario, world: &World) -> Option<String> {
+    let mut others = (0..world.nodes.len()).filter(|node| !members.contains(node));
+    world.cluster_problem(members, links).or_else(|| others.find_map(|node| world.standalone_problem(node)))
+}
 
 impl Scenario {
     /// Returns the scenario with this name.
@@ -112,7 +97,7 @@ impl Scenario {
 
     /// Returns the scenario's playbook run.
     pub fn play(&self) -> Play {
-        self.play_with(self.playbook, (self.variables)())
+        self.play_with(self.playbook, self.variables.clone())
     }
 
     /// Returns a run of any playbook on the scenario's inventory.
@@ -132,6 +117,11 @@ impl Scenario {
             extra_vars,
             ..Play::default()
         }
+    }
+
+    /// Returns why the world is not in the state that the playbook must reach.
+    pub(crate) fn goal_problem(&self, world: &World) -> Option<String> {
+        (self.goal)(self, world)
     }
 
     /// Returns the effects of a run without faults.
@@ -166,15 +156,7 @@ impl Scenario {
                 systemd::boot(&simulation, node);
             }
             case::settle(&simulation);
-            for &node in self.with_guests {
-                let path = format!("/etc/pve/nodes/pve{}/qemu-server/{}.conf", node + 1, 101 + node);
-                simulation.world().put(
-                    node,
-                    &path,
-                    FileKind::File,
-                    &format!("memory: 512\nname: guest-of-node-{node}\n"),
-                );
-            }
+            (self.prepare)(&simulation);
             // Let everything reach the disks.
             simulation.wait_for(std::time::Duration::from_secs(600), |_| false);
             let start = Mutex::new(case::end(&simulation).copy());
