@@ -18,7 +18,7 @@ pub const VERSION: &str = env!("CARGO_PKG_VERSION");
 /// One line of the file.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LongTest {
-    /// A layer, a scenario, or `faults-` followed by a row of the fault matrix.
+    /// A layer or a scenario.
     pub name: String,
     /// The area that the test is listed under.
     pub area: String,

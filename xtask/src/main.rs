@@ -43,7 +43,6 @@ cargo xtask COMMAND
   venv                      install ansible-core, Molecule and the linters in target/venv
   tidy                      check the invariants that can be verified from the sources alone
   simulate ARGS…            run fault cases on a simulated cluster, or replay one (docs/crash-safety.md)
-  faults [--write] [CELL…]  inject each fault at each step of each operation; resumable (docs/crash-safety.md)
   formation [--write]       compare joining nodes one by one and in batches (BENCHMARKS.md)
   bench [--write [ROUNDS]]  measure the cost of a task for each way of delivering a module (BENCHMARKS.md)
   soak [--rounds N] [--write]  form, add, rejoin, remove and reset 50 times to find leaks; resumable (BENCHMARKS.md)
@@ -80,8 +79,9 @@ fn run(args: &[String]) -> Result<()> {
             .dir(project.root())
             .run(),
         "tidy" => tidy::run(&project, rest),
-        "acceptance" | "bench" | "exposure" | "faults" | "formation" | "lab" | "large" | "measure"
-        | "soak" => proof::exec(&project, args),
+        "acceptance" | "bench" | "exposure" | "formation" | "lab" | "large" | "measure" | "soak" => {
+            proof::exec(&project, args)
+        }
         "help" | "--help" | "-h" => {
             print!("{HELP}");
             Ok(())

@@ -97,10 +97,9 @@ pub fn run(project: &Project, args: &[String]) -> Result<()> {
 /// Runs the command `layer NAME`, which runs one test with its output on the terminal.
 pub fn run_one(project: &Project, args: &[String]) -> Result<()> {
     let [name] = args else { bail!("usage: cargo xtask layer NAME") };
-    match (Layer::find(name), name.strip_prefix("faults-")) {
-        (Some(layer), _) => (layer.run)(project),
-        (None, Some(row)) => proof::exec(project, &["faults", "--workers", "2", &format!("{row}/")]),
-        (None, None) => proof::exec(project, &["acceptance", name]),
+    match Layer::find(name) {
+        Some(layer) => (layer.run)(project),
+        None => proof::exec(project, &["acceptance", name]),
     }
 }
 

@@ -47,7 +47,7 @@ pub fn ensure_all(host: &Host, force: bool) -> io::Result<bool> {
     // A new CA causes this node's certificate to be reissued, but not those of the other nodes.
     let force = ensure_ca(host)? || force;
     let certificate = host.node_file("pve-ssl.pem");
-    if host.exists(&certificate) && !force || host.faults.current().no_certificate {
+    if host.exists(&certificate) && !force {
         return Ok(false);
     }
     host.delays.sleep(Step::Certificate);

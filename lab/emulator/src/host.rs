@@ -83,7 +83,6 @@ impl Host {
 
     /// Writes a temporary file next to the target and renames it into place, as PVE's `file_set_contents` does.
     pub fn write(&self, path: &str, content: &[u8], mode: u32) -> io::Result<()> {
-        self.faults.check_write(path)?;
         self.check_mounted(path)?;
         let target = self.path(path);
         let temporary = PathBuf::from(format!("{}.tmp.{}", target.display(), std::process::id()));

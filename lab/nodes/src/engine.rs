@@ -247,32 +247,6 @@ pub fn exec(container: &str, argv: &[&str], seconds: u64) -> Result<Output> {
         .output()
 }
 
-/// Like [`exec`], but enters the container's namespaces directly, at a tenth of the cost. Intended for frequent
-/// polling, and works only on the engine's own host.
-pub fn enter(container: &str, argv: &[&str], seconds: u64) -> Result<Output> {
-    let pid = client(["inspect", "--format", "{{.State.Pid}}", container]).read()?;
-    let pid = pid.trim();
-    ensure!(pid != "0", "{container} is not running");
-    Cmd::new("timeout")
-        .arg(seconds.to_string())
-        .args(["nsenter", "--target", pid])
-        .args([
-            "--mount",
-            "--uts",
-            "--ipc",
-            "--net",
-            "--pid",
-            "--cgroup",
-            "--",
-            "env",
-            "--ignore-environment",
-        ])
-        .args(["PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin", "HOME=/root"])
-        .args(argv)
-        .dir("/")
-        .output()
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -66,21 +66,12 @@ pub struct Lab<'a> {
     pub disks: Option<u8>,
     /// Whether newly created nodes run plain Debian.
     pub is_debian: bool,
-    /// Whether programs are run by entering the node's namespaces, which is faster than going through the engine.
-    pub uses_nsenter: bool,
 }
 
 impl<'a> Lab<'a> {
     /// Refers to the lab whose state is stored in `dir`, whether or not it is running. Changes nothing.
     pub fn at(dir: &Path, recipe: Recipe<'a>) -> Lab<'a> {
-        Lab {
-            dir: dir.to_owned(),
-            access: Access::at(dir),
-            recipe,
-            disks: None,
-            is_debian: false,
-            uses_nsenter: false,
-        }
+        Lab { dir: dir.to_owned(), access: Access::at(dir), recipe, disks: None, is_debian: false }
     }
 
     /// Like [`Lab::at`], but also creates the SSH key if necessary. Requires the SSH client.

@@ -7,7 +7,6 @@ mod bench;
 mod compare;
 mod demo;
 mod exposure;
-mod faults;
 mod formation;
 mod idle_host;
 mod independent_check;
@@ -42,7 +41,6 @@ fn run(args: &[String]) -> Result<()> {
         ["bench", ..] => bench::run(&project, rest),
         ["demo", ..] => demo::run(&project, rest),
         ["exposure", ..] => exposure::run(&project, rest),
-        ["faults", ..] => faults::run(&project, rest),
         ["formation", ..] => formation::run(&project, rest),
         ["lab", ..] => lab::run(&project, rest),
         ["large", ..] => large::run(&project, rest),

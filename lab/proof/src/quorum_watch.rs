@@ -22,7 +22,7 @@ const MAX_GAP_SECONDS: f64 = 30.0;
 
 /// The quorum state of a node at one point in time.
 #[derive(Debug, PartialEq)]
-pub struct Sample {
+struct Sample {
     uptime: f64,
     members: u32,
     expected_votes: u32,
@@ -43,12 +43,12 @@ pub fn start(lab: &Lab<'_>, nodes: &[Node], interval: Duration) -> Result<()> {
 }
 
 /// Stops the watcher on a node and returns its log. The log is empty if the node lost power in the meantime.
-pub fn stop(lab: &Lab<'_>, node: Node) -> Result<String> {
+fn stop(lab: &Lab<'_>, node: Node) -> Result<String> {
     lab.exec_checked(node, &["sh", "-c", "rm -f /run/watching; cat /run/seen 2>/dev/null; true"])
 }
 
 /// Parses a watcher's log.
-pub fn samples(log: &str) -> Result<Vec<Sample>> {
+fn samples(log: &str) -> Result<Vec<Sample>> {
     log.lines().map(parse_sample).collect()
 }
 
@@ -101,11 +101,6 @@ fn losses(samples: &[Sample]) -> Vec<&Sample> {
     lost.map(|(_, sample)| sample).collect()
 }
 
-/// Returns all samples without quorum, for a node that should have been quorate throughout.
-pub fn without_quorum(samples: &[Sample]) -> Vec<&Sample> {
-    samples.iter().filter(|sample| !sample.is_quorate).collect()
-}
-
 fn longest_gap(samples: &[Sample]) -> f64 {
     samples.windows(2).map(|pair| pair[1].uptime - pair[0].uptime).fold(0.0, f64::max)
 }
@@ -130,7 +125,6 @@ mod tests {
         // The node is left alone after the cluster has had a second member.
         assert_eq!(losses(&samples("2 2 Yes\n1 2 No\n2 2 Yes")).len(), 1);
         assert_eq!(losses(&samples("1 1 Yes\n1 2 No\n2 2 Yes\n1 2 No")).len(), 1);
-        assert_eq!(without_quorum(&samples("0 0 down\n0 0 down")).len(), 2);
         assert!(parse_sample("Quorate: Yes").is_err() && parse_sample("1 1 Yes").is_err());
     }
 

@@ -17,7 +17,7 @@ const TIMEOUT_FACTOR: u64 = 6;
 /// One test of a run.
 #[derive(Clone, Debug)]
 pub struct Job {
-    /// A layer, a scenario, or a row of the fault matrix.
+    /// A layer or a scenario.
     pub name: String,
     /// What a layer verifies. Empty for other tests, which print their own description.
     pub description: &'static str,

@@ -67,10 +67,7 @@ impl Generations {
 }
 
 fn load(host: &Host) -> Result<Arc<ServerConfig>, String> {
-    let (certificate, key) = match host.faults.current().wrong_certificate {
-        Some(file) => (file.clone(), file),
-        None => certificates::served_files(host, &host.nodename()),
-    };
+    let (certificate, key) = certificates::served_files(host, &host.nodename());
     let read = |path: &str| host.read_text(path).map_err(|error| format!("{path}: {error}"));
     tls::server(&read(&certificate)?, &read(&key)?)
 }

@@ -185,9 +185,6 @@ impl Cfs {
 
     /// Changes the tree on this node and for all members. The change is visible everywhere when this returns.
     pub fn change<T>(&self, edit: impl FnOnce(&mut Tree, Stamp) -> Result<T, Errno>) -> Result<T, Errno> {
-        if let Some(errno) = self.host.faults.pmxcfs_write_error() {
-            return Err(errno);
-        }
         let mut state = self.lock();
         if !self.is_writable(&state) {
             return Err(Errno::EACCES);

@@ -18,10 +18,7 @@ impl Lab<'_> {
 
     /// Like [`Lab::exec`], with a custom timeout. The exit status is 124 if the program ran for longer than `seconds`.
     pub fn exec_within(&self, node: Node, argv: &[&str], seconds: u64) -> Result<Output> {
-        match self.uses_nsenter {
-            true => engine::enter(&node.container(), argv, seconds),
-            false => engine::exec(&node.container(), argv, seconds),
-        }
+        engine::exec(&node.container(), argv, seconds)
     }
 
     /// Copies a program from the lab host to a node.

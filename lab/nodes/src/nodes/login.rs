@@ -1,5 +1,5 @@
 //! Verifies that root can still log in to each node, using a new SSH connection that does not reuse an existing one.
-//! The scenarios, the fault matrix, the soak test, the demo and Molecule all share this check.
+//! The scenarios, the soak test, the demo and Molecule all share this check.
 
 use std::process::Stdio;
 use std::time::Duration;
