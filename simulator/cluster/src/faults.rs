@@ -66,7 +66,7 @@ impl World {
 
     fn inject(&mut self, fault: Fault, node: usize, pid: u32) {
         self.log(node, &format!("FAULT {}", fault.name()));
-        self.has_new_fault = true;
+        (self.has_new_fault, self.has_had_fault) = (true, true);
         match fault {
             Fault::Kill => self.end_process(pid),
             Fault::PowerLoss | Fault::LatePowerLoss => self.lose_power(node, fault == Fault::LatePowerLoss),

@@ -1,18 +1,20 @@
-//! The network between the nodes: TCP handshakes, UDP datagrams, and the certificate and date that an API presents.
+//! The network between the nodes: TCP connections, UDP datagrams, and HTTPS requests to the API.
 
 use std::collections::VecDeque;
 use std::io;
 use std::net::SocketAddr;
+use std::sync::mpsc;
 use std::time::{Duration, UNIX_EPOCH};
 
 use host::https::{Exchange, HttpsError, Purpose, Reply};
 use host::{Host, Socket, UdpSocket};
 use nix::errno::Errno;
 
+use crate::api;
 use crate::node::tree::error;
 use crate::process::Process;
 use crate::programs::certificates;
-use crate::world::SocketState;
+use crate::world::{SocketState, World};
 
 pub const ROUND_TRIP: Duration = Duration::from_micros(200);
 const EPHEMERAL_PORTS: std::ops::Range<u16> = 40_000..50_000;
@@ -33,30 +35,61 @@ pub fn connect(process: &Process, address: SocketAddr, timeout: Duration) -> io:
     if is_listening { Ok(target) } else { error(Errno::ECONNREFUSED) }
 }
 
-pub fn https(process: &Process, exchange: &Exchange) -> Result<Reply, HttpsError> {
-    let address = exchange.address;
-    let unreachable = |error: io::Error| HttpsError::Unreachable { address, reason: error.to_string() };
-    let target = connect(process, address, exchange.timeout).map_err(unreachable)?;
-    let mut world = process.enter().map_err(unreachable)?;
-    let served = world.nodes[target].served_certificate.as_deref().and_then(certificates::fingerprint);
-    let certificate =
-        served.ok_or_else(|| HttpsError::Tls { address, reason: "no usable certificate".to_owned() })?;
-    if let Purpose::Request { request, .. } = &exchange.purpose {
-        world.violate(format!(
-            "the simulator does not model the API request {} {}",
-            request.method, request.path
-        ));
+/// Runs `work` in a new process on a node that has accepted a connection, and returns its result. A client whose
+/// server has become unreachable notices that only after `patience`.
+pub fn serve<T: Send + 'static>(
+    client: &Process,
+    server: usize,
+    name: &str,
+    timeout: Duration,
+    patience: Duration,
+    work: impl FnOnce(&Process) -> T + Send + 'static,
+) -> io::Result<T> {
+    let (source, deadline) = (client.node, client.monotonic().saturating_add(timeout));
+    let (sender, receiver) = mpsc::channel();
+    // The receiver is gone if the client has given up.
+    let pid = Process::spawn(&client.simulation, server, name, move |process| _ = sender.send(work(process)));
+    let is_connected = move |world: &World| world.can_reach(source, server);
+    let has_ended = move |world: &World| !world.processes.contains_key(&pid);
+    let remaining = || deadline.saturating_sub(client.monotonic());
+    while !remaining().is_zero() {
+        client.wait_for(remaining(), move |world| has_ended(world) || !is_connected(world))?;
+        if !client.wait_for(patience.min(remaining()), is_connected)? {
+            return error(if remaining().is_zero() { Errno::ETIMEDOUT } else { Errno::ECONNABORTED });
+        } else if has_ended(&*client.enter()?) {
+            return receiver.try_recv().or(error(Errno::ECONNRESET));
+        }
     }
-    drop(world);
+    error(Errno::ETIMEDOUT)
+}
+
+pub fn https(process: &Process, exchange: &Exchange) -> Result<Reply, HttpsError> {
+    let Exchange { address, timeout, .. } = *exchange;
+    let unreachable = |error: io::Error| HttpsError::Unreachable { address, reason: error.to_string() };
+    let target = connect(process, address, timeout).map_err(unreachable)?;
+    let served = process.enter().map_err(unreachable)?.nodes[target].served_certificate.clone();
+    let certificate = served.as_deref().and_then(certificates::fingerprint);
+    let certificate =
+        certificate.ok_or_else(|| HttpsError::Tls { address, reason: "no usable certificate".to_owned() })?;
+    let (status, body) = match &exchange.purpose {
+        Purpose::Request { pin, .. } if *pin != certificate => {
+            return Err(HttpsError::CertificateMismatch { address, presented: certificate, pinned: *pin });
+        }
+        Purpose::Request { request, .. } => {
+            let call = api::Call::new(request);
+            let response = serve(process, target, api::WORKER_PROCESS, timeout, timeout, move |worker| {
+                call.respond(worker)
+            });
+            let (code, reason, body) =
+                response.map_err(|error| HttpsError::Protocol { address, reason: error.to_string() })?;
+            (Some((code, reason)), body)
+        }
+        _ => (None, String::new()),
+    };
     let seconds = process.now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
     let date = time::OffsetDateTime::from_unix_timestamp(seconds as i64).ok();
     let date = date.and_then(|date| date.format(&time::format_description::well_known::Rfc2822).ok());
-    Ok(Reply {
-        certificate,
-        status: None,
-        date: date.map(|date| date.replace("+0000", "GMT")),
-        body: String::new(),
-    })
+    Ok(Reply { certificate, status, date: date.map(|date| date.replace("+0000", "GMT")), body })
 }
 
 pub fn bind(process: &Process, mut address: SocketAddr) -> io::Result<Socket> {

@@ -9,7 +9,7 @@ use std::thread;
 use std::time::{Duration, SystemTime};
 
 use host::https::{Exchange, HttpsError, Reply};
-use host::{Cmd, FileSystem, Host, Output, RunError, Socket, Watcher};
+use host::{Cmd, FileSystem, Host, Output, PromptResponder, RunError, Socket, Watcher};
 use nix::errno::Errno;
 
 use crate::node::install::RUNNING_PROGRAM;
@@ -19,6 +19,9 @@ use crate::{network, programs};
 
 /// How long a short sleep may be extended while nothing in the world changes. This saves most polls.
 const MAX_IDLE_SLEEP: Duration = Duration::from_millis(500);
+
+/// The panic payload that unwinds a program that replaces itself with another.
+pub struct Replacement(pub Cmd);
 
 /// A handle to a process on a node.
 #[derive(Clone)]
@@ -99,6 +102,18 @@ impl Host for Process {
 
     fn run(&self, cmd: &Cmd) -> Result<Output, RunError> {
         programs::run(self, cmd)
+    }
+
+    fn run_interactive(&self, cmd: &Cmd, responder: &mut PromptResponder<'_>) -> Result<Output, RunError> {
+        programs::run_interactive(self, cmd, responder)
+    }
+
+    fn exec(&self, cmd: &Cmd) -> RunError {
+        panic::resume_unwind(Box::new(Replacement(Cmd::new(&cmd.program, &cmd.args, cmd.timeout))))
+    }
+
+    fn env_var(&self, name: &str) -> Option<String> {
+        self.simulation.world().processes.get(&self.pid)?.environment.get(name).cloned()
     }
 
     fn connect(&self, address: SocketAddr, timeout: Duration) -> io::Result<Duration> {

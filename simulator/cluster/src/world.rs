@@ -24,6 +24,7 @@ pub struct ProcessState {
     pub ignores_sigterm: bool,
     /// The lock files that the process holds.
     pub locks: Vec<String>,
+    pub environment: BTreeMap<&'static str, String>,
 }
 
 /// A bound UDP socket.
@@ -73,6 +74,7 @@ pub struct World {
     pub effects: Vec<Effect>,
     pub injections: Vec<Injection>,
     pub has_new_fault: bool,
+    pub has_had_fault: bool,
     pub is_controller_lost: bool,
     /// The invariants that were broken.
     pub violations: Vec<String>,
@@ -107,8 +109,14 @@ impl World {
     pub fn add_process(&mut self, node: usize, name: &str) -> u32 {
         self.last_pid += 1;
         let name = name.to_owned();
-        let state =
-            ProcessState { node, name, has_sigterm: false, ignores_sigterm: false, locks: Vec::new() };
+        let state = ProcessState {
+            node,
+            name,
+            has_sigterm: false,
+            ignores_sigterm: false,
+            locks: Vec::new(),
+            environment: BTreeMap::new(),
+        };
         self.processes.insert(self.last_pid, state);
         self.last_pid
     }

@@ -2,10 +2,13 @@
 //!
 //! A program runs in the process of its caller, so it is killed together with it.
 
+mod access;
 pub mod certificates;
 mod corosync_tools;
 pub mod pvecm;
+pub mod pvecm_add;
 pub mod ssh;
+pub mod sshd;
 mod system;
 mod systemctl;
 
@@ -13,7 +16,7 @@ use std::io;
 use std::time::Duration;
 
 use ::programs::commands::{self, Streams};
-use host::{Cmd, Node, Output, RunError};
+use host::{Cmd, Node, Output, PromptResponder, RunError};
 
 use crate::node::install::is_program;
 use crate::process::Process;
@@ -28,11 +31,27 @@ const NOT_INSTALLED: [&str; 7] =
 type Ran = io::Result<Option<Output>>;
 
 pub fn run(process: &Process, cmd: &Cmd) -> Result<Output, RunError> {
+    run_model(process, cmd, || dispatch(process, cmd))
+}
+
+/// Runs a program on a terminal.
+pub fn run_interactive(
+    process: &Process,
+    cmd: &Cmd,
+    responder: &mut PromptResponder<'_>,
+) -> Result<Output, RunError> {
+    run_model(process, cmd, || match cmd.line().starts_with("pvecm add ") {
+        true => pvecm_add::run_on_terminal(process, cmd, responder).map(Some),
+        false => Ok(None),
+    })
+}
+
+fn run_model(process: &Process, cmd: &Cmd, model: impl FnOnce() -> Ran) -> Result<Output, RunError> {
     let not_found = || RunError::NotFound { program: cmd.program.clone() };
     if NOT_INSTALLED.contains(&cmd.program.as_str()) {
         return Err(not_found());
     }
-    match process.pause(START_TIME).and_then(|()| dispatch(process, cmd)) {
+    match process.pause(START_TIME).and_then(|()| model()) {
         Ok(Some(output)) => Ok(output),
         Ok(None) => {
             process
@@ -50,11 +69,15 @@ pub fn run(process: &Process, cmd: &Cmd) -> Result<Output, RunError> {
 
 fn dispatch(process: &Process, cmd: &Cmd) -> Ran {
     let args = Vec::from_iter(cmd.args.iter().map(String::as_str));
+    if let Some(output) = access::run(process, &cmd.program, &args, cmd.input())? {
+        return Ok(Some(output));
+    }
     match cmd.program.as_str() {
         "corosync-cfgtool" | "corosync-cmapctl" | "corosync-quorumtool" => {
             corosync_tools::run(process, &cmd.program, &args)
         }
         "openssl" => certificates::openssl(process, &args, cmd.input()),
+        "pvecm" if args.first() == Some(&"add") => pvecm_add::run(process, cmd).map(Some),
         "pvecm" => pvecm::run(process, &args),
         "ssh" => ssh::run(process, cmd, &args),
         "systemctl" => systemctl::run(process, cmd, &args),

@@ -12,14 +12,13 @@ use crate::node::corosync::AUTHKEY;
 use crate::node::pmxcfs::SHARED_CONF;
 use crate::process::Process;
 
-const PERL_START_TIME: Duration = Duration::from_millis(500);
+pub const PERL_START_TIME: Duration = Duration::from_millis(500);
 const ROOT_KEYS: &str = "/root/.ssh/authorized_keys";
 const ROOT_KEYS_BACKUP: &str = "/root/.ssh/authorized_keys.org";
 const SHARED_KEYS: &str = "/etc/pve/priv/authorized_keys";
 const ROOT_PUBLIC_KEY: &str = "/root/.ssh/id_rsa.pub";
 const AUTHORITY: &str = "/etc/pve/pve-root-ca.pem";
 const AUTHORITY_KEY: &str = "/etc/pve/priv/pve-root-ca.key";
-const CONF_LOCK: &str = "/etc/pve/priv/lock/file-corosync_conf";
 
 pub fn run(process: &Process, args: &[&str]) -> Ran {
     process.pause(PERL_START_TIME)?;
@@ -32,6 +31,7 @@ pub fn run(process: &Process, args: &[&str]) -> Ran {
         ["updatecerts", options @ ..] => {
             update_certificates(process, options.contains(&"--force")).and_then(|()| print(""))
         }
+        ["apiver"] => print("1\n"),
         ["delnode", name] => delete_node(process, name).and_then(|()| print("")),
         ["expected", "1"] => {
             let mut world = process.effect("pvecm expected 1".to_owned())?;
@@ -77,31 +77,40 @@ fn create(process: &Process, cluster_name: &str, options: &[&str]) -> io::Result
     super::run(process, &restart).map(drop).map_err(io::Error::other)
 }
 
-fn write_conf(process: &Process, conf: &CorosyncConf) -> io::Result<()> {
+pub fn write_conf(process: &Process, conf: &CorosyncConf) -> io::Result<()> {
     let staged = format!("{SHARED_CONF}.new");
     process.write_like_pve(&staged, conf.to_string())?;
     process.rename(&staged, SHARED_CONF)
 }
 
-fn delete_node(process: &Process, name: &str) -> io::Result<()> {
+pub fn delete_node(process: &Process, name: &str) -> io::Result<()> {
     if !process.enter()?.is_pmxcfs_quorate(process.node) {
         return Err(io::Error::other("cluster not ready - no quorum?"));
     }
+    with_cluster_lock(process, "file-corosync_conf", || delete_locked_node(process, name))
+}
+
+pub fn with_cluster_lock(
+    process: &Process,
+    name: &str,
+    work: impl FnOnce() -> io::Result<()>,
+) -> io::Result<()> {
+    let path = &format!("/etc/pve/priv/lock/{name}");
     process.create_dir_all("/etc/pve/priv/lock", 0o700)?;
     // `cfs_lock` tries for ten seconds, and asks pmxcfs to remove an expired lock each time.
     let is_locked = (0..10).any(|_| {
-        process.create_dir(CONF_LOCK).is_ok() || {
+        process.create_dir(path).is_ok() || {
             let _ = process
-                .set_modified(CONF_LOCK, SystemTime::UNIX_EPOCH)
+                .set_modified(path, SystemTime::UNIX_EPOCH)
                 .or_else(|_| process.pause(Duration::from_secs(1)));
             false
         }
     });
     if !is_locked {
-        return Err(io::Error::other("cfs-lock 'file-corosync_conf' error: got lock request timeout"));
+        return Err(io::Error::other(format!("cfs-lock '{name}' error: got lock request timeout")));
     }
-    let result = delete_locked_node(process, name);
-    let _ = process.remove_dir(CONF_LOCK);
+    let result = work();
+    let _ = process.remove_dir(path);
     result
 }
 
@@ -154,7 +163,7 @@ fn remove_if_present(process: &Process, path: &str) -> io::Result<()> {
         .or_else(|error| if error.kind() == ErrorKind::NotFound { Ok(()) } else { Err(error) })
 }
 
-fn create_root_key(process: &Process) -> io::Result<()> {
+pub fn create_root_key(process: &Process) -> io::Result<()> {
     if process.exists(ROOT_PUBLIC_KEY) {
         return Ok(());
     }
@@ -165,7 +174,7 @@ fn create_root_key(process: &Process) -> io::Result<()> {
 }
 
 /// `setup_ssh_keys`
-fn link_root_keys(process: &Process) -> io::Result<()> {
+pub fn link_root_keys(process: &Process) -> io::Result<()> {
     process.create_dir_all("/etc/pve/priv", 0o700)?;
     let is_imported = !process.exists(SHARED_KEYS);
     if is_imported {
@@ -181,7 +190,7 @@ fn link_root_keys(process: &Process) -> io::Result<()> {
 }
 
 /// `ssh_merge_keys`
-fn merge_root_keys(process: &Process) -> io::Result<()> {
+pub fn merge_root_keys(process: &Process) -> io::Result<()> {
     let texts =
         [SHARED_KEYS, ROOT_KEYS_BACKUP, ROOT_PUBLIC_KEY].map(|path| process.text(path).unwrap_or_default());
     let mut merged = String::new();

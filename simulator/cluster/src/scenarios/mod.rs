@@ -1,5 +1,6 @@
 //! The scenarios: each is a starting state, a playbook, and the state that the playbook must reach.
 
+mod join_methods;
 mod membership;
 
 use std::sync::{LazyLock, Mutex, OnceLock, PoisonError};
@@ -45,7 +46,7 @@ struct Prepared {
 
 /// All scenarios.
 pub static SCENARIOS: LazyLock<Vec<Scenario>> = LazyLock::new(|| {
-    let groups = [membership::scenarios()];
+    let groups = [membership::scenarios(), join_methods::scenarios()];
     groups.into_iter().flatten().collect()
 });
 
