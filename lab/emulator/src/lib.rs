@@ -23,6 +23,8 @@ mod tasks;
 
 use std::process::ExitCode;
 
+pub use pmxcfs::listings;
+
 /// Runs the program selected by the name under which the binary was invoked.
 pub fn main() -> ExitCode {
     let mut args: Vec<String> = std::env::args_os().map(|arg| arg.to_string_lossy().into_owned()).collect();

@@ -156,7 +156,7 @@ impl FileSystem for Process {
 
     fn set_mode(&self, path: &str, mode: u32) -> io::Result<()> {
         let path = self.canonicalize(path)?;
-        self.change("chmod", &path)?.set_attributes(self.node, &path, |entry| entry.mode = mode)
+        self.change("chmod", &path)?.set_mode(self.node, &path, mode)
     }
 
     fn set_owner(&self, path: &str, uid: u32, gid: u32) -> io::Result<()> {

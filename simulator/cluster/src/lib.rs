@@ -17,6 +17,8 @@ mod random;
 mod scenarios;
 mod scheduler;
 mod survey;
+#[cfg(test)]
+mod tests;
 mod world;
 
 pub use case::{Case, Recovery, Report};

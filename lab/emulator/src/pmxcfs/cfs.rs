@@ -12,6 +12,7 @@ use nix::fcntl::Flock;
 use ring::digest;
 
 use super::cluster_info::{ClusterInfo, QuorumView};
+use super::listings::Member;
 use super::store::{LocalDatabase, SharedStore};
 use super::tree::{ROOT, Stamp, Tree};
 use crate::corosync_conf::version_of;
@@ -27,14 +28,6 @@ const INITIAL_FILES: [(&str, &str); 3] = [
     ("user.cfg", "user:root@pam:1:0:::root@oracle.test::\n"),
     ("datacenter.cfg", "keyboard: en-us\n"),
 ];
-
-/// A member as listed in `.members`.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Member {
-    pub id: u32,
-    pub is_online: bool,
-    pub address: Option<String>,
-}
 
 /// The mutable state of a running pmxcfs.
 #[derive(Default)]

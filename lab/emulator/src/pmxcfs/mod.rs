@@ -6,6 +6,7 @@ mod cfs;
 mod cluster_info;
 mod daemon;
 mod filesystem;
+pub mod listings;
 mod monitor;
 mod operations;
 mod store;

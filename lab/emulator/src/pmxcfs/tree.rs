@@ -6,6 +6,8 @@ use std::sync::Arc;
 
 use nix::errno::Errno;
 
+use super::listings::guest_at;
+
 /// The maximum file size, as measured. A write beyond it fails with EFBIG.
 pub const MAX_FILE: usize = 1024 * 1024;
 /// The maximum total size of all files.
@@ -139,7 +141,7 @@ impl Tree {
 
     /// Rejects a second configuration file with the same guest ID, because guest IDs are unique across the cluster.
     fn check_guest(&self, parent: u64, name: &str, moved_inode: Option<u64>) -> Result<(), Errno> {
-        let Some(id) = guest_id(&self.path(parent), name) else { return Ok(()) };
+        let Some((_, _, id)) = guest_at(&format!("{}/{name}", self.path(parent))) else { return Ok(()) };
         let is_duplicate = self.guests().any(|guest| guest.id == id && Some(guest.inode) != moved_inode);
         if is_duplicate { Err(Errno::EEXIST) } else { Ok(()) }
     }
@@ -282,12 +284,9 @@ impl Tree {
     /// Returns all guests, one for each configuration file in nodes/*/qemu-server or nodes/*/lxc.
     pub fn guests(&self) -> impl Iterator<Item = Guest> + '_ {
         self.entries.values().filter(|entry| !entry.is_directory()).filter_map(|entry| {
-            let directory = self.path(entry.parent);
-            let id = guest_id(&directory, &entry.name)?;
-            let mut parts = directory.split('/').skip(1);
-            let node = parts.next()?.to_owned();
-            let kind = if parts.next()? == "lxc" { "lxc" } else { "qemu" };
-            Some(Guest { id, node, kind, inode: entry.inode, version: entry.version })
+            let path = self.path(entry.inode);
+            let (node, kind, id) = guest_at(&path)?;
+            Some(Guest { id, node: node.to_owned(), kind, inode: entry.inode, version: entry.version })
         })
     }
 }
@@ -300,18 +299,6 @@ pub struct Guest {
     pub kind: &'static str,
     pub inode: u64,
     pub version: u64,
-}
-
-fn guest_id(directory: &str, name: &str) -> Option<u32> {
-    let mut parts = directory.split('/');
-    let is_guest_directory = parts.next() == Some("nodes")
-        && parts.next().is_some()
-        && matches!(parts.next(), Some("qemu-server" | "lxc"))
-        && parts.next().is_none();
-    if !is_guest_directory {
-        return None;
-    }
-    name.strip_suffix(".conf")?.parse().ok()
 }
 
 #[cfg(test)]

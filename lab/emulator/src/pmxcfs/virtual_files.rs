@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 
 use super::cfs::{Cfs, State};
+use super::listings;
 use super::tree::Tree;
 
 /// Names and modes of the virtual files.
@@ -119,52 +120,15 @@ pub fn content(name: &str, cfs: &Cfs, state: &State, counters: &mut Counters) ->
 }
 
 fn members(cfs: &Cfs, state: &State) -> String {
-    let Some(info) = state.info.as_ref().filter(|_| cfs.in_cluster) else {
-        return format!("{{\n\"nodename\": \"{}\",\n\"version\": 0\n}}\n", cfs.nodename);
-    };
-    let list: Vec<String> = state
-        .members
-        .iter()
-        .map(|(name, member)| {
-            let address =
-                member.address.as_ref().map_or(String::new(), |address| format!(", \"ip\": \"{address}\""));
-            format!(
-                "  \"{name}\": {{ \"id\": {}, \"online\": {}{address}}}",
-                member.id,
-                u8::from(member.is_online)
-            )
-        })
-        .collect();
-    format!(
-        "{{\n\"nodename\": \"{}\",\n\"version\": {},\n\"cluster\": {{ \"name\": \"{}\", \"version\": {}, \"nodes\": {}, \"quorate\": {} }},\n\"nodelist\": {{\n{}\n  }}\n}}\n",
-        cfs.nodename,
-        state.members_version,
-        info.name,
-        info.version,
-        info.nodes.len(),
-        u8::from(state.is_quorate),
-        list.join(",\n")
-    )
+    let cluster =
+        state.info.as_ref().filter(|_| cfs.in_cluster).map(|info| (info.name.as_str(), info.version));
+    listings::members(&cfs.nodename, state.members_version, cluster, state.is_quorate, &state.members)
 }
 
 fn guest_list(tree: &Tree, counters: &Counters) -> String {
-    let guests: Vec<String> = tree
-        .guests()
-        .map(|guest| {
-            format!(
-                "\"{}\": {{ \"node\": \"{}\", \"type\": \"{}\", \"version\": {} }}",
-                guest.id, guest.node, guest.kind, guest.version
-            )
-        })
-        .collect();
-    let ids =
-        if guests.is_empty() { String::new() } else { format!(",\n\"ids\": {{\n{}}}\n", guests.join(",\n")) };
-    let version = counters.guest_list;
-    if ids.is_empty() {
-        format!("{{\n\"version\": {version}\n\n}}\n")
-    } else {
-        format!("{{\n\"version\": {version}{ids}\n}}\n")
-    }
+    let guests = Vec::from_iter(tree.guests());
+    let rows = guests.iter().map(|guest| ((guest.node.as_str(), guest.kind, guest.id), guest.version));
+    listings::guests(counters.guest_list, rows)
 }
 
 fn versions(cfs: &Cfs, state: &State, counters: &Counters) -> String {

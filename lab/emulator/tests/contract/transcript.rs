@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-/// Returns the directory that holds the transcripts.
+/// Returns the directory that holds the transcripts. The path is also valid for the simulator, which shares this file.
 pub fn golden_dir() -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/golden")
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("../../lab/emulator/tests/golden")
 }
 
 /// One recorded command.

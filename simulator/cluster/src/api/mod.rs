@@ -85,7 +85,9 @@ impl Call {
             ("GET", ["cluster", "config", "join"]) => cluster::join_information(worker),
             ("GET", ["cluster", "config", "nodes"]) => cluster::nodes(worker),
             ("POST", ["cluster", "config", "nodes", name]) => cluster::add_node(worker, name, &self.form),
-            ("DELETE", ["cluster", "config", "nodes", name]) => pvecm::delete_node(worker, name).map(null),
+            ("DELETE", ["cluster", "config", "nodes", name]) => {
+                pvecm::delete_node(worker, name).map(drop).map(null)
+            }
             // The clusters that nodes join through the API have neither a quorum device nor HA.
             ("GET", ["cluster", "config", "qdevice"]) => Ok(json!({})),
             ("GET", ["cluster", "ha", "status", "current"]) => Ok(json!([])),

@@ -8,7 +8,7 @@ use host::FileKind;
 use nix::errno::Errno;
 
 use super::disk::is_volatile;
-use super::pmxcfs::{GENERATED, MOUNT_POINT, is_below_mount_point};
+use super::pmxcfs::{GENERATED, MOUNT_POINT, OWNER, assigned_mode, is_below_mount_point};
 use super::tree::{Entry, Tree, descendants, error, parent};
 use crate::world::World;
 
@@ -31,12 +31,16 @@ impl World {
 
     /// Returns the entry at a path without symbolic links.
     fn entry(&self, node: usize, path: &str) -> Option<Entry> {
-        match path.strip_prefix("/etc/pve/") {
+        let mut entry = match path.strip_prefix("/etc/pve/") {
             Some(name) if GENERATED.contains(&name) && self.pmxcfs(node).is_some() => {
-                Some(self.generated_entry(node, name))
+                self.generated_entry(node, name)?
             }
-            _ => self.tree_of(node, path).get(path).cloned(),
+            _ => self.tree_of(node, path).get(path)?.clone(),
+        };
+        if self.is_in_pmxcfs(node, path) && !self.is_pmxcfs_quorate(node) {
+            entry.mode &= !0o222;
         }
+        Some(entry)
     }
 
     /// Resolves the symbolic links in a path. Its last component need not exist.
@@ -104,15 +108,14 @@ impl World {
             changes.into_iter().for_each(|(path, entry)| self.nodes[node].disk.set(self.now, &path, entry));
             return Ok(());
         }
+        self.pmxcfs_refusal(node, &changes).map_or(Ok(()), error)?;
         self.change_pmxcfs(node, |tree| {
             for (path, entry) in changes {
-                let is_private = path.split('/').any(|name| name == "priv");
                 match entry {
                     None => tree.remove(path.as_str()),
                     Some(entry) => {
-                        let mode = if entry.kind == FileKind::Directory { 0o755 } else { 0o640 };
-                        let mode = if is_private { mode & 0o700 } else { mode };
-                        tree.insert(path.into(), Entry { mode, owner: (0, 33), ..entry })
+                        let mode = assigned_mode(&path, entry.kind);
+                        tree.insert(path.into(), Entry { mode, owner: OWNER, ..entry })
                     }
                 };
             }
@@ -158,6 +161,16 @@ impl World {
         disk.write(self.now, &path, data);
         disk.tree.get_mut(path.as_str()).into_iter().for_each(|entry| entry.modified = modified);
         Ok(())
+    }
+
+    /// Changes the mode at a resolved path. pmxcfs accepts only the mode of a file, even for a directory (pmxcfs.c,
+    /// `cfs_fuse_chmod`).
+    pub fn set_mode(&mut self, node: usize, path: &str, mode: u32) -> io::Result<()> {
+        match self.is_in_pmxcfs(node, path) {
+            true if mode == assigned_mode(path, FileKind::File) => Ok(()),
+            true => error(Errno::EPERM),
+            false => self.set_attributes(node, path, |entry| entry.mode = mode),
+        }
     }
 
     /// Changes the mode or owner of an entry. pmxcfs accepts only the values that it has assigned itself.

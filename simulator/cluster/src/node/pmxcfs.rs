@@ -1,11 +1,13 @@
 //! pmxcfs: a database on each node, replicated among the nodes of a ring (pve-cluster `src/pmxcfs`).
 
+use std::collections::BTreeMap;
 use std::io;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use host::FileKind;
 use nix::errno::Errno;
+use pve_lab::listings;
 
 use super::corosync::{Config, LOCAL_CONF};
 use super::tree::{Entry, Tree, descendants, error};
@@ -16,6 +18,9 @@ pub const SHARED_CONF: &str = "/etc/pve/corosync.conf";
 pub const DATABASE: &str = "/var/lib/pve-cluster/config.db";
 /// The names of the entries that pmxcfs generates.
 pub const GENERATED: [&str; 6] = [".members", ".vmlist", "local", "lxc", "openvz", "qemu-server"];
+/// The owner of every entry: root and the group www-data.
+pub const OWNER: (u32, u32) = (0, 33);
+const MAX_FILE_SIZE: usize = 1 << 20;
 /// How often pmxcfs tries to connect to corosync (loop.c).
 const RETRY_INTERVAL: Duration = Duration::from_secs(5);
 /// How long after writing a new corosync.conf pmxcfs requests a reload (dcdb.c, `dcdb_sync_corosync_conf`).
@@ -32,7 +37,7 @@ pub struct Database {
 }
 
 /// A running pmxcfs.
-#[derive(Clone)]
+#[derive(Clone, Default)]
 pub struct Pmxcfs {
     pub database: Arc<Database>,
     /// Whether it uses corosync. That is decided when it starts.
@@ -40,6 +45,9 @@ pub struct Pmxcfs {
     pub is_connected: bool,
     /// Whether a write to the database has failed. Every later change fails too (memdb.c, `memdb->errors`).
     pub is_broken: bool,
+    /// What corosync last reported. pmxcfs keeps it when corosync stops (status.c, `cfs_status.clinfo`).
+    config: Option<Arc<Config>>,
+    members: BTreeMap<String, listings::Member>,
 }
 
 pub fn is_below_mount_point(path: &str) -> bool {
@@ -68,13 +76,13 @@ impl World {
         if let (None, false, Some(conf)) = (&stored, is_local, self.text(node, LOCAL_CONF)) {
             let entry = Entry::new(FileKind::File, conf.as_bytes(), 0o640, self.wall_clock());
             database = Arc::new(Database {
-                tree: Tree::from([(SHARED_CONF.into(), entry)]),
+                tree: Tree::from([(SHARED_CONF.into(), Entry { owner: OWNER, ..entry })]),
                 version: (2, self.now),
             });
         }
         let is_clustered = !is_local && database.tree.contains_key(SHARED_CONF);
         self.nodes[node].pmxcfs =
-            Some(Pmxcfs { database: database.clone(), is_clustered, is_connected: false, is_broken: false });
+            Some(Pmxcfs { database: database.clone(), is_clustered, ..Pmxcfs::default() });
         // Opening the database writes to it, so pmxcfs does not start on a full disk.
         if !self.store(node, database) {
             self.nodes[node].pmxcfs = None;
@@ -92,6 +100,7 @@ impl World {
     pub fn stop_pmxcfs(&mut self, node: usize) {
         if self.nodes[node].pmxcfs.take().is_some() {
             self.nodes[node].disk.sync(DATABASE);
+            self.pmxcfs_group(node).into_iter().for_each(|member| self.update_member_list(member));
         }
     }
 
@@ -132,12 +141,30 @@ impl World {
         let databases = group.iter().rev().filter_map(|member| Some(self.pmxcfs(*member)?.database.clone()));
         let Some(newest) = databases.max_by_key(|database| database.version) else { return };
         for member in group {
+            self.update_member_list(member);
             if self.pmxcfs(member).is_some_and(|pmxcfs| !Arc::ptr_eq(&pmxcfs.database, &newest)) {
                 self.log(member, &format!("pmxcfs receives version {} of the database", newest.version.0));
                 if self.store(member, newest.clone()) {
                     self.copy_corosync_conf(member, false);
                 }
             }
+        }
+    }
+
+    /// Tells a node's pmxcfs the node list that corosync has loaded, and who is online. A node that has gone offline
+    /// keeps its address.
+    pub fn update_member_list(&mut self, node: usize) {
+        let (Some(pmxcfs), Some(corosync)) = (self.pmxcfs(node), self.corosync(node)) else { return };
+        let (group, config) = (self.pmxcfs_group(node), corosync.config.clone());
+        let members = BTreeMap::from_iter(config.members.iter().map(|member| {
+            let online =
+                group.iter().map(|other| &self.nodes[*other]).find(|other| other.name == member.name);
+            let address = online.map(|other| other.addresses[0].to_string());
+            let address = address.or_else(|| pmxcfs.members.get(&member.name)?.address.clone());
+            (member.name.clone(), listings::Member { id: member.id, is_online: online.is_some(), address })
+        }));
+        if let Some(pmxcfs) = self.nodes[node].pmxcfs.as_mut().filter(|pmxcfs| pmxcfs.is_connected) {
+            (pmxcfs.config, pmxcfs.members) = (Some(config), members);
         }
     }
 
@@ -164,7 +191,7 @@ impl World {
 
     /// Applies a change on every node of the group.
     pub fn change_pmxcfs(&mut self, node: usize, change: impl FnOnce(&mut Tree)) -> io::Result<()> {
-        let Some(pmxcfs) = self.pmxcfs(node).filter(|_| self.is_pmxcfs_quorate(node)).cloned() else {
+        let Some(pmxcfs) = self.pmxcfs(node).filter(|_| self.is_pmxcfs_quorate(node)) else {
             return error(Errno::EACCES);
         };
         let mut database = Database {
@@ -202,69 +229,63 @@ impl World {
         }
     }
 
-    /// Returns one of the [`GENERATED`] entries.
-    pub fn generated_entry(&self, node: usize, name: &str) -> Entry {
-        let own_directory = format!("nodes/{}", self.nodes[node].name);
+    /// Returns one of the [`GENERATED`] entries. Nothing depends on the change counters in them, so they are constant.
+    pub fn generated_entry(&self, node: usize, name: &str) -> Option<Entry> {
+        let (pmxcfs, own_name) = (self.pmxcfs(node)?, &self.nodes[node].name);
         let (kind, text) = match name {
-            ".members" => (FileKind::File, self.members_file(node)),
-            ".vmlist" => (FileKind::File, self.guest_list(node)),
-            "local" => (FileKind::Symlink, own_directory),
-            _ => (FileKind::Symlink, format!("{own_directory}/{name}")),
+            ".members" => {
+                let cluster =
+                    pmxcfs.config.as_ref().map(|config| (config.cluster_name.as_str(), config.version));
+                let is_quorate = self.is_pmxcfs_quorate(node);
+                (FileKind::File, listings::members(own_name, 1, cluster, is_quorate, &pmxcfs.members))
+            }
+            ".vmlist" => {
+                let paths = descendants(&pmxcfs.database.tree, "/etc/pve/nodes");
+                (
+                    FileKind::File,
+                    listings::guests(1, paths.filter_map(|(path, _)| Some((guest_of(path)?, 1)))),
+                )
+            }
+            "local" => (FileKind::Symlink, format!("nodes/{own_name}")),
+            _ => (FileKind::Symlink, format!("nodes/{own_name}/{name}")),
         };
-        Entry::new(kind, text.as_bytes(), 0o440, SystemTime::UNIX_EPOCH)
+        let mode = if kind == FileKind::File { 0o440 } else { 0o755 };
+        Some(Entry { owner: OWNER, ..Entry::new(kind, text.as_bytes(), mode, SystemTime::UNIX_EPOCH) })
     }
 
-    /// Returns `.members` (status.c, `cfs_create_memberlist_msg`). The node list is the one that corosync has loaded.
-    fn members_file(&self, node: usize) -> String {
-        let name = &self.nodes[node].name;
-        let is_connected = self.pmxcfs(node).is_some_and(|pmxcfs| pmxcfs.is_connected);
-        let Some(Config { cluster_name, version, members }) =
-            self.corosync(node).filter(|_| is_connected).map(|corosync| &*corosync.config)
-        else {
-            return format!("{{\n\"nodename\": {name:?},\n\"version\": 0\n}}\n");
+    /// Returns the error with which pmxcfs refuses a set of changes, if any (memdb.c).
+    pub fn pmxcfs_refusal(&self, node: usize, changes: &[(String, Option<Entry>)]) -> Option<Errno> {
+        let tree = &self.pmxcfs(node).filter(|_| self.is_pmxcfs_quorate(node))?.database.tree;
+        let is_duplicate = |path: &str| {
+            let Some((_, _, id)) = guest_of(path) else { return false };
+            let mut others = descendants(tree, "/etc/pve/nodes").map(|(other, _)| &**other);
+            others.any(|other| {
+                guest_of(other).is_some_and(|guest| guest.2 == id)
+                    && changes.iter().all(|(changed, _)| changed != other)
+            })
         };
-        let group = self.pmxcfs_group(node);
-        let lines = Vec::from_iter(members.iter().map(|member| {
-            let online =
-                group.iter().map(|other| &self.nodes[*other]).find(|other| other.name == member.name);
-            let address =
-                online.map(|other| format!(", \"ip\": \"{}\"", other.addresses[0])).unwrap_or_default();
-            format!(
-                "  {:?}: {{ \"id\": {}, \"online\": {}{address}}}",
-                member.name,
-                member.id,
-                u8::from(online.is_some())
-            )
-        }));
-        format!(
-            "{{\n\"nodename\": {name:?},\n\"version\": 9,\n\"cluster\": {{ \"name\": {cluster_name:?}, \"version\": {version}, \
-             \"nodes\": {}, \"quorate\": {} }},\n\"nodelist\": {{\n{}\n  }}\n}}\n",
-            members.len(),
-            u8::from(self.is_quorate(node)),
-            lines.join(",\n")
-        )
+        changes.iter().find_map(|(path, entry)| match entry {
+            _ if GENERATED.contains(&path.strip_prefix("/etc/pve/")?) => {
+                Some(if entry.is_some() { Errno::EIO } else { Errno::EACCES })
+            }
+            // This also prevents renaming a directory that is not empty.
+            None => descendants(tree, path).next().map(|_| Errno::ENOTEMPTY),
+            Some(entry) if entry.data.len() > MAX_FILE_SIZE => Some(Errno::EFBIG),
+            Some(_) => is_duplicate(path).then_some(Errno::EEXIST),
+        })
     }
+}
 
-    /// Returns `.vmlist` (status.c, `cfs_create_vmlist_msg`).
-    fn guest_list(&self, node: usize) -> String {
-        let paths = self
-            .pmxcfs(node)
-            .into_iter()
-            .flat_map(|pmxcfs| descendants(&pmxcfs.database.tree, "/etc/pve/nodes"));
-        let lines = Vec::from_iter(paths.filter_map(|(path, _)| guest_of(path)).map(|(owner, kind, id)| {
-            format!("\"{id}\": {{ \"node\": {owner:?}, \"type\": {kind:?}, \"version\": 1 }}")
-        }));
-        match lines.is_empty() {
-            true => "{\n\"version\": 0\n\n}\n".to_owned(),
-            false => format!("{{\n\"version\": 1,\n\"ids\": {{\n{}}}\n\n}}\n", lines.join(",\n")),
-        }
-    }
+/// Returns the mode that pmxcfs assigns to an entry (cfs-utils.c, `path_is_private`).
+pub fn assigned_mode(path: &str, kind: FileKind) -> u32 {
+    let mut names = path.split('/').skip(3);
+    let first = names.next();
+    let is_private = first == Some("priv") || first == Some("nodes") && names.nth(1) == Some("priv");
+    let mode = if kind == FileKind::Directory { 0o755 } else { 0o640 };
+    if is_private { mode & 0o700 } else { mode }
 }
 
 /// Returns the node, type and ID of the guest whose configuration file has this path.
 pub fn guest_of(path: &str) -> Option<(&str, &str, u32)> {
-    let (owner, rest) = path.strip_prefix("/etc/pve/nodes/")?.split_once('/')?;
-    let (directory, file) = rest.split_once('/')?;
-    let kind = [("qemu-server", "qemu"), ("lxc", "lxc")].into_iter().find(|(name, _)| *name == directory)?.1;
-    Some((owner, kind, file.strip_suffix(".conf")?.parse().ok()?))
+    listings::guest_at(path.strip_prefix("/etc/pve/")?)
 }

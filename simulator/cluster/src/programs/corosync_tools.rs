@@ -1,9 +1,10 @@
 //! The command line tools of corosync 3.1.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use super::{Ran, fail, output, print};
-use crate::node::corosync::Corosync;
+use crate::node::corosync::{Corosync, Peer};
 use crate::process::Process;
 use crate::world::World;
 
@@ -12,15 +13,22 @@ pub fn run(process: &Process, program: &str, args: &[&str]) -> Ran {
     if (program, args) == ("corosync-cfgtool", &["-R"]) {
         drop(process.effect("corosync-cfgtool -R".to_owned())?);
         process.wait_for(Duration::from_secs(10), move |world| !world.is_ring_stalled(node))?;
-        process.enter()?.reload_corosync(node);
     }
-    let world = process.enter()?;
-    let Some(corosync) = world.corosync(node) else { return fail(1, "Cannot initialize CMAP service\n") };
+    let mut world = process.enter()?;
+    let Some(corosync) = world.corosync(node) else { return fail(1, connection_error(program)) };
     match (program, args) {
-        ("corosync-cfgtool", ["-R"]) => print("Reloading corosync.conf...\nDone\n"),
+        // The exit code does not show whether the reload was refused (corosync-cfgtool.c, `reload_config_do`).
+        ("corosync-cfgtool", ["-R"]) => Ok(Some(match world.reload_corosync(node) {
+            true => output(0, "Reloading corosync.conf...\nDone\n", ""),
+            false => output(
+                0,
+                "Reloading corosync.conf...\n",
+                "Could not reload configuration. Error CS_ERR_INVALID_PARAM\n",
+            ),
+        })),
         ("corosync-cfgtool", ["-s"]) => print(&link_status(&world, node, corosync)),
         ("corosync-cmapctl", ["runtime.members", "nodelist.node"]) => {
-            print(&loaded_configuration(&world, corosync))
+            print(&(member_keys(corosync) + &node_list_keys(corosync)))
         }
         ("corosync-cmapctl", ["-m", "stats", "stats.knet."]) => print(""),
         ("corosync-quorumtool", ["-s"]) => Ok(Some(output(
@@ -32,19 +40,23 @@ pub fn run(process: &Process, program: &str, args: &[&str]) -> Ran {
     }
 }
 
-fn ring_members<'w>(world: &'w World, corosync: &Corosync) -> Vec<&'w Corosync> {
-    let mut members = Vec::from_iter(corosync.ring.iter().filter_map(|member| world.corosync(*member)));
-    members.sort_by_key(|member| member.own.id);
-    members
+fn connection_error(program: &str) -> &'static str {
+    match program {
+        "corosync-cfgtool" => "Could not initialize corosync configuration API error 2\n",
+        "corosync-cmapctl" => "Failed to initialize the cmap API. Error CS_ERR_LIBRARY\n",
+        _ => "Cannot initialize CMAP service\n",
+    }
 }
 
 fn quorum_status(world: &World, node: usize, corosync: &Corosync) -> String {
-    let (votes, members) = (world.votes(node), ring_members(world, corosync));
+    let votes = world.votes(node);
+    let mut members = Vec::from_iter(corosync.ring.iter().map(|member| &corosync.peers[member].member));
+    members.sort_by_key(|member| member.id);
     let (quorate, blocked, flags) =
         if world.is_quorate(node) { ("Yes", " ", "Quorate ") } else { ("No", "Activity blocked", "") };
     let rows = String::from_iter(members.iter().map(|member| {
-        let marker = if member.own.id == corosync.own.id { " (local)" } else { "" };
-        format!("{:>10} {:>10} {}{marker}\n", member.own.id, member.own.votes, member.own.name)
+        let marker = if member.id == corosync.own.id { " (local)" } else { "" };
+        format!("{:>10} {:>10} {}{marker}\n", member.id, member.votes, member.name)
     }));
     format!(
         "Quorum information\n------------------\nDate:             Sun Nov 22 15:07:12 2026\n\
@@ -54,7 +66,7 @@ fn quorum_status(world: &World, node: usize, corosync: &Corosync) -> String {
          Membership information\n----------------------\n    Nodeid      Votes Name\n{rows}",
         members.len(),
         corosync.own.id,
-        members[0].own.id,
+        members[0].id,
         corosync.ring_number,
         votes.total,
         votes.quorum(),
@@ -80,18 +92,32 @@ fn link_status(world: &World, node: usize, corosync: &Corosync) -> String {
     text
 }
 
-fn loaded_configuration(world: &World, corosync: &Corosync) -> String {
+fn member_keys(corosync: &Corosync) -> String {
+    // A node that has joined replaces one that has left with the same ID.
+    let mut peers =
+        Vec::from_iter(corosync.peers.iter().map(|(node, peer)| (corosync.ring.contains(node), peer)));
+    peers.sort_by_key(|(is_joined, _)| *is_joined);
+    let by_id = BTreeMap::from_iter(peers.into_iter().map(|entry| (entry.1.member.id, entry)));
+    String::from_iter(by_id.into_values().map(|(is_joined, Peer { member, config_version, join_count })| {
+        let addresses =
+            String::from_iter(member.links.iter().map(|(number, ip)| format!("r({number}) ip({ip}) ")));
+        let (key, status) =
+            (format!("runtime.members.{}", member.id), if is_joined { "joined" } else { "left" });
+        format!(
+            "{key}.config_version (u64) = {config_version}\n{key}.ip (str) = {addresses}\n\
+             {key}.join_count (u32) = {join_count}\n{key}.status (str) = {status}\n"
+        )
+    }))
+}
+
+fn node_list_keys(corosync: &Corosync) -> String {
     let mut text = String::new();
-    for member in ring_members(world, corosync) {
-        let (id, version) = (member.own.id, member.config.version);
-        text += &format!(
-            "runtime.members.{id}.config_version (u64) = {version}\nruntime.members.{id}.status (str) = joined\n"
-        );
-    }
     for (position, member) in corosync.config.members.iter().enumerate() {
-        text += &format!("nodelist.node.{position}.name (str) = {}\n", member.name);
+        let key = format!("nodelist.node.{position}");
+        text += &format!("{key}.name (str) = {}\n{key}.nodeid (u32) = {}\n", member.name, member.id);
+        text += &format!("{key}.quorum_votes (u32) = {}\n", member.votes);
         for (number, address) in &member.links {
-            text += &format!("nodelist.node.{position}.ring{number}_addr (str) = {address}\n");
+            text += &format!("{key}.ring{number}_addr (str) = {address}\n");
         }
     }
     text

@@ -4,10 +4,10 @@
 use std::io::{self, ErrorKind};
 use std::time::{Duration, SystemTime};
 
-use host::{Cmd, FileSystem};
+use host::{Cmd, FileSystem, Output};
 use pve_lab::corosync_conf::{CorosyncConf, Link, Section, node_name};
 
-use super::{Ran, certificates, fail, option, print, ssh};
+use super::{Ran, certificates, fail, option, output, print, ssh};
 use crate::node::corosync::AUTHKEY;
 use crate::node::pmxcfs::SHARED_CONF;
 use crate::process::Process;
@@ -19,27 +19,50 @@ const SHARED_KEYS: &str = "/etc/pve/priv/authorized_keys";
 const ROOT_PUBLIC_KEY: &str = "/root/.ssh/id_rsa.pub";
 const AUTHORITY: &str = "/etc/pve/pve-root-ca.pem";
 const AUTHORITY_KEY: &str = "/etc/pve/priv/pve-root-ca.key";
+const KEY_MESSAGES: &str = "Corosync Cluster Engine Authentication key generator.\n\
+    Gathering 2048 bits for key from /dev/urandom.\nWriting corosync key to /etc/corosync/authkey.\n";
+const CREATE_MESSAGES: &str =
+    "Writing corosync config to /etc/pve/corosync.conf\nRestart corosync and cluster filesystem\n";
+const QUORUM_TIMEOUT_MESSAGE: &str = "got timeout when trying to ensure cluster certificates and base file \
+    hierarchy is set up - no quorum (yet) or hung pmxcfs?\n";
 
 pub fn run(process: &Process, args: &[&str]) -> Ran {
     process.pause(PERL_START_TIME)?;
     match args {
         // A failure inside a worker task does not affect the exit code.
         ["create", name, options @ ..] if !process.exists(SHARED_CONF) => {
-            create(process, name, options).map_or_else(|error| fail(0, &error.to_string()), |()| print(""))
+            let messages =
+                [if process.exists(AUTHKEY) { "" } else { KEY_MESSAGES }, CREATE_MESSAGES].concat();
+            create(process, name, options)
+                .map_or_else(|error| fail(0, &error.to_string()), |()| print(&messages))
         }
         ["create", ..] => fail(255, "cluster config '/etc/pve/corosync.conf' already exists\n"),
         ["updatecerts", options @ ..] => {
-            update_certificates(process, options.contains(&"--force")).and_then(|()| print(""))
+            let is_forced = options.contains(&"--force");
+            match update_certificates(process, is_forced) {
+                Err(error) if error.kind() == ErrorKind::TimedOut => fail(4, QUORUM_TIMEOUT_MESSAGE),
+                Ok(()) if is_forced => print("(re)generate node files\ngenerate new node certificate\n"),
+                result => result.and_then(|()| print("")),
+            }
         }
         ["apiver"] => print("1\n"),
-        ["delnode", name] => delete_node(process, name).and_then(|()| print("")),
-        ["expected", "1"] => {
-            let mut world = process.effect("pvecm expected 1".to_owned())?;
-            for member in world.ring(process.node) {
-                world.nodes[member].corosync.iter_mut().for_each(|corosync| corosync.expected_votes = 1);
+        ["delnode", name] if *name == process.node_name() => {
+            fail(255, "Cannot delete myself from cluster!\n")
+        }
+        ["delnode", name] if !process.exists(SHARED_CONF) => fail(2, &unknown_node(name)),
+        ["delnode", name] => delete_node(process, name).map(Some),
+        ["expected", _] if !process.exists(SHARED_CONF) => fail(
+            2,
+            "Error: Corosync config '/etc/pve/corosync.conf' does not exist - is this node part of a cluster?\n",
+        ),
+        ["expected", count] => {
+            let Ok(count) = count.parse() else { return Ok(None) };
+            let mut world = process.effect(format!("pvecm expected {count}"))?;
+            match world.corosync(process.node).is_some() {
+                false => fail(1, "Cannot initialize CMAP service\n"),
+                true if world.set_expected_votes(process.node, count) => print(""),
+                true => fail(1, "Unable to set expected votes: CS_ERR_INVALID_PARAM\n"),
             }
-            world.update_rings();
-            print("")
         }
         _ => Ok(None),
     }
@@ -64,11 +87,17 @@ fn create(process: &Process, cluster_name: &str, options: &[&str]) -> io::Result
         node.set(&format!("ring{number}_addr"), address);
         links.insert(number, Link { address: address.to_owned(), priority: priority.parse().ok() });
     }
+    let own_address = process.enter()?.nodes[process.node].addresses[0].to_string();
+    if links.is_empty() {
+        node.set("ring0_addr", &own_address);
+        links.insert(0, Link { address: own_address.clone(), priority: None });
+    }
     write_conf(process, &CorosyncConf::create(cluster_name, node, &links, 125))?;
     merge_root_keys(process)?;
     process.pause(Duration::from_millis(100))?;
     create_node_files(process, false)?;
-    process.write_like_pve("/etc/pve/priv/known_hosts", format!("{}\n", host_key_line(process)))?;
+    let known_hosts = [process.node_name(), own_address].map(|name| host_key_line(process, &name) + "\n");
+    process.write_like_pve("/etc/pve/priv/known_hosts", known_hosts.concat())?;
     if !process.is_link("/etc/ssh/ssh_known_hosts") {
         remove_if_present(process, "/etc/ssh/ssh_known_hosts")?;
         process.symlink("/etc/pve/priv/known_hosts".as_ref(), "/etc/ssh/ssh_known_hosts")?;
@@ -83,18 +112,22 @@ pub fn write_conf(process: &Process, conf: &CorosyncConf) -> io::Result<()> {
     process.rename(&staged, SHARED_CONF)
 }
 
-pub fn delete_node(process: &Process, name: &str) -> io::Result<()> {
+fn unknown_node(name: &str) -> String {
+    format!("Node/IP: {name} is not a known host of the cluster.\n")
+}
+
+pub fn delete_node(process: &Process, name: &str) -> io::Result<Output> {
     if !process.enter()?.is_pmxcfs_quorate(process.node) {
-        return Err(io::Error::other("cluster not ready - no quorum?"));
+        return Err(io::Error::other("cluster not ready - no quorum?\n"));
     }
     with_cluster_lock(process, "file-corosync_conf", || delete_locked_node(process, name))
 }
 
-pub fn with_cluster_lock(
+pub fn with_cluster_lock<T>(
     process: &Process,
     name: &str,
-    work: impl FnOnce() -> io::Result<()>,
-) -> io::Result<()> {
+    work: impl FnOnce() -> io::Result<T>,
+) -> io::Result<T> {
     let path = &format!("/etc/pve/priv/lock/{name}");
     process.create_dir_all("/etc/pve/priv/lock", 0o700)?;
     // `cfs_lock` tries for ten seconds, and asks pmxcfs to remove an expired lock each time.
@@ -107,30 +140,32 @@ pub fn with_cluster_lock(
         }
     });
     if !is_locked {
-        return Err(io::Error::other(format!("cfs-lock '{name}' error: got lock request timeout")));
+        return Err(io::Error::other(format!("cfs-lock '{name}' error: got lock request timeout\n")));
     }
     let result = work();
     let _ = process.remove_dir(path);
     result
 }
 
-fn delete_locked_node(process: &Process, name: &str) -> io::Result<()> {
+fn delete_locked_node(process: &Process, name: &str) -> io::Result<Output> {
     let mut conf =
         CorosyncConf::parse(&process.text(SHARED_CONF).unwrap_or_default()).map_err(io::Error::other)?;
-    if conf.node(name).is_none() {
-        return Err(io::Error::other(format!("Node/IP: {name} is not a known host of the cluster.")));
-    }
+    let id = conf.node(name).and_then(|node| node.get("nodeid")?.parse::<u32>().ok());
+    let id = id.ok_or_else(|| io::Error::other(unknown_node(name)))?;
     conf.nodes_mut().retain(|node| node_name(node) != name);
     conf.increment_version();
     let mut world = process.effect(format!("corosync-cfgtool -k {name}"))?;
-    if let Some(member) =
-        world.ring(process.node).into_iter().find(|member| world.nodes[*member].name == name)
-    {
-        world.stop_corosync(member, true);
+    let has_id = |member: &usize| world.corosync(*member).is_some_and(|corosync| corosync.own.id == id);
+    let target = world.ring(process.node).into_iter().find(has_id);
+    // The killed corosync exits at once, without telling the others (cfg.c, `message_handler_req_exec_cfg_killnode`).
+    if let Some(member) = target.filter(|member| world.can_reach(process.node, *member)) {
+        world.stop_corosync(member, false);
         world.set_unit_state(member, crate::node::systemd::COROSYNC, "failed");
     }
     drop(world);
-    write_conf(process, &conf)
+    write_conf(process, &conf)?;
+    let warning = if target.is_some() { "" } else { "Could not kill node (error = CS_ERR_NOT_EXIST)\n" };
+    Ok(output(0, &format!("Killing node {id}\n"), warning))
 }
 
 /// `pvecm updatecerts`, which also runs before every start of pveproxy.
@@ -138,23 +173,21 @@ pub fn update_certificates(process: &Process, is_forced: bool) -> io::Result<()>
     let node = process.node;
     create_root_key(process)?;
     if !process.wait_for(Duration::from_secs(80), move |world| world.is_pmxcfs_quorate(node))? {
-        return Err(io::Error::other(
-            "got timeout when trying to ensure cluster certificates - no quorum (yet) or hung pmxcfs?",
-        ));
+        return Err(io::Error::new(ErrorKind::TimedOut, QUORUM_TIMEOUT_MESSAGE));
     }
     link_root_keys(process)?;
     create_node_files(process, is_forced)?;
     merge_root_keys(process)?;
     process.write_like_pve(
         &format!("/etc/pve/nodes/{}/ssh_known_hosts", process.node_name()),
-        host_key_line(process),
+        host_key_line(process, &process.node_name()),
     )?;
     process.create_dir_all("/etc/pve/priv/lock", 0o700)
 }
 
-fn host_key_line(process: &Process) -> String {
+fn host_key_line(process: &Process, name: &str) -> String {
     let key = process.text("/etc/ssh/ssh_host_rsa_key.pub").unwrap_or_default();
-    format!("{} {}", process.node_name(), key.rsplit_once(' ').unwrap_or_default().0)
+    format!("{name} {}", key.rsplit_once(' ').unwrap_or_default().0)
 }
 
 fn remove_if_present(process: &Process, path: &str) -> io::Result<()> {
@@ -170,6 +203,7 @@ pub fn create_root_key(process: &Process) -> io::Result<()> {
     let name = process.node_name();
     let key = ssh::public_key(&mut process.enter()?.random, &name);
     process.write_in_place("/root/.ssh/id_rsa", "private key\n")?;
+    process.set_mode("/root/.ssh/id_rsa", 0o600)?;
     process.write_in_place(ROOT_PUBLIC_KEY, key)
 }
 
