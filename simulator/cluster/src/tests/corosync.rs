@@ -89,6 +89,8 @@ fn a_returning_node_adopts_the_lowered_expected_votes() {
     cluster.run_ok(0, "pvecm expected 1");
     cluster.boot(1);
     cluster.compare_votes("17-delnode/before");
+    let highest = format!("Highest expected: {}\n", cluster.world().votes(1).expected);
+    assert!(Transcript::load("17-delnode/before").outcome().stdout.contains(&highest), "{highest}");
 }
 
 #[test]
