@@ -20,8 +20,10 @@ mod concurrent_joins;
 mod concurrent_runs;
 mod container;
 mod context;
+mod controller_loss;
 mod controllers;
 mod credentials;
+mod cross_check;
 mod debian;
 mod delivery;
 mod deploy;
@@ -35,7 +37,6 @@ mod ha_disarm;
 mod health;
 mod initial_setup;
 mod interfaces;
-mod interrupted_joins;
 mod inventories;
 mod ipv6;
 mod join_access;
@@ -51,7 +52,6 @@ mod passwords;
 mod plain_plays;
 pub mod play;
 mod playbooks;
-mod power_loss;
 mod previews;
 mod provision;
 mod qdevice;
@@ -173,19 +173,9 @@ const SCENARIOS: &[Scenario] = &[
         run: join_access::keys_survive,
     },
     Scenario {
-        name: "controller-dies",
-        description: "a join continues when its controller dies, and the next run attaches to it",
-        run: join_access::controller_dies,
-    },
-    Scenario {
         name: "join-killed",
         description: "a terminated join rolls back, and the next run succeeds after kill -9",
         run: join_access::join_is_killed,
-    },
-    Scenario {
-        name: "join-power-lost",
-        description: "a joining node that loses power is reported, and it joins in the next run",
-        run: power_loss::lost_during_join,
     },
     Scenario {
         name: "ticket",
@@ -371,7 +361,7 @@ const LISTS: &[&[Scenario]] = &[
     recommended_commands::SCENARIOS,
     documented::SCENARIOS,
     tutorial::SCENARIOS,
-    interrupted_joins::SCENARIOS,
+    cross_check::SCENARIOS,
     concurrent_controllers::SCENARIOS,
     concurrent_joins::SCENARIOS,
     broken_states::SCENARIOS,

@@ -3,6 +3,8 @@
 
 use std::io::{BufRead, BufReader, Read};
 use std::process::{Child, ChildStdout, Command, Stdio};
+use std::thread;
+use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
 use lab_nodes::ready::HANG_TIMEOUT;
@@ -13,23 +15,28 @@ use crate::wait;
 /// The systemd unit in which operations run.
 pub const UNIT: &str = "sddc-pve-operation.service";
 /// Script that prints "ready" and then waits until the journal of an operation of the given kind reaches a step,
-/// specified by number (in a new operation) or by name prefix. A step can finish within milliseconds, so the script
-/// uses inotify to see every journal update and runs at a higher priority than the operation.
+/// specified by number (in a new operation) or by name prefix. After each update of its journal, an operation opens the
+/// directory to sync it. fanotify holds that call until the script has read the journal, so the operation is always
+/// paused before the step has done anything, however busy the host is.
 const WATCHER_SCRIPT: &str = r#"
-import ctypes, glob, json, os, select, signal, sys, time
+import ctypes, glob, json, os, select, signal, struct, sys, time
 kind, target, deadline = sys.argv[1], sys.argv[2], time.monotonic() + float(sys.argv[3])
 directory = "/var/lib/sddc-pve/operations"
 os.umask(0o077)
 os.makedirs(directory, exist_ok=True)
-try:
-    os.nice(-10)
-except OSError:
-    pass
-libc = ctypes.CDLL(None)
-events = libc.inotify_init1(0o4000)
-libc.inotify_add_watch(events, directory.encode(), 0x80)
+directory_fd = os.open(directory, os.O_RDONLY)
+FAN_CLASS_CONTENT, FAN_MARK_ADD, FAN_OPEN_PERM, FAN_ONDIR, FAN_ALLOW = 4, 1, 0x10000, 0x40000000, 1
+libc = ctypes.CDLL(None, use_errno=True)
+events = libc.fanotify_init(FAN_CLASS_CONTENT, os.O_RDONLY)
+if events < 0 or libc.fanotify_mark(events, FAN_MARK_ADD, ctypes.c_uint64(FAN_OPEN_PERM | FAN_ONDIR), directory_fd, None):
+    sys.exit("cannot use fanotify: " + os.strerror(ctypes.get_errno()))
+
+def journals():
+    # Opening the directory again would wait for this script's own permission.
+    return {f"{directory}/{name}" for name in os.listdir(directory_fd) if name.endswith(".json") and name[0] != "."}
+
 # A named step is also searched for in an interrupted operation, because the next run may resume it.
-seen = set(glob.glob(directory + "/*.json")) if target.isdigit() else set()
+seen = journals() if target.isdigit() else set()
 print("ready", flush=True)
 
 def reached(steps):
@@ -50,13 +57,8 @@ def pause_operation():
             found = True
     return found
 
-while time.monotonic() < deadline:
-    select.select([events], [], [], 0.5)
-    try:
-        os.read(events, 65536)
-    except BlockingIOError:
-        pass
-    for path in set(glob.glob(directory + "/*.json")) - seen:
+def check_journals():
+    for path in journals() - seen:
         try:
             with open(path) as file:
                 journal = json.load(file)
@@ -72,13 +74,17 @@ while time.monotonic() < deadline:
                 continue
             if step is None or not pause_operation():
                 continue
-            with open(path) as file:
-                journal = json.load(file)
         except (OSError, ValueError):
             continue
-        late = len(journal["steps"]) - step
-        print("paused", journal["id"], late, journal["steps"][step - 1]["name"], flush=True)
+        print("paused", journal["id"], journal["steps"][step - 1]["name"], flush=True)
         sys.exit()
+
+while time.monotonic() < deadline:
+    held = os.read(events, 4096) if select.select([events], [], [], 0.5)[0] else b""
+    check_journals()
+    for *_, fd, _ in struct.iter_unpack("IBBHQii", held):
+        os.write(events, struct.pack("iI", fd, FAN_ALLOW))
+        os.close(fd)
 print("nothing", flush=True)
 "#;
 
@@ -94,8 +100,6 @@ pub struct Watcher {
 pub struct Paused {
     /// The operation ID.
     pub id: String,
-    /// The number of steps by which the operation had passed the requested step when it was paused.
-    pub steps_late: usize,
     /// The name of the requested step.
     pub name: String,
 }
@@ -153,6 +157,17 @@ impl Watcher {
         parse(&text)
             .with_context(|| format!("the operation on {} neither reached the step nor finished", self.node))
     }
+
+    /// Like [`Self::await_paused`], but also returns `None` once `may_reach_step` is false.
+    pub fn await_paused_while(mut self, may_reach_step: impl Fn() -> bool) -> Result<Option<Paused>> {
+        while self.process.try_wait()?.is_none() {
+            if !may_reach_step() {
+                return Ok(None);
+            }
+            thread::sleep(Duration::from_millis(20));
+        }
+        self.await_paused()
+    }
 }
 
 impl Drop for Watcher {
@@ -165,11 +180,11 @@ impl Drop for Watcher {
 }
 
 fn parse(text: &str) -> Result<Option<Paused>> {
-    let mut fields = text.trim().splitn(4, ' ');
-    match (fields.next(), fields.next(), fields.next(), fields.next()) {
-        (Some("ended"), None, ..) => Ok(None),
-        (Some("paused"), Some(id), Some(late), Some(name)) => {
-            Ok(Some(Paused { id: id.to_owned(), steps_late: late.parse()?, name: name.to_owned() }))
+    let mut fields = text.trim().splitn(3, ' ');
+    match (fields.next(), fields.next(), fields.next()) {
+        (Some("ended"), None, _) => Ok(None),
+        (Some("paused"), Some(id), Some(name)) => {
+            Ok(Some(Paused { id: id.to_owned(), name: name.to_owned() }))
         }
         _ => bail!("unexpected output from the watcher: {text:?}"),
     }
@@ -206,9 +221,9 @@ mod tests {
     #[test]
     fn watcher_output_is_parsed() {
         assert_eq!(parse("ended\n").unwrap(), None);
-        let paused = parse("paused 17-join-3 0 wait for quorum\n").unwrap().unwrap();
-        assert_eq!((paused.steps_late, paused.name.as_str()), (0, "wait for quorum"));
-        for text in ["", "nothing\n", "paused 17-join-3 0\n"] {
+        let paused = parse("paused 17-join-3 wait for quorum\n").unwrap().unwrap();
+        assert_eq!((paused.id.as_str(), paused.name.as_str()), ("17-join-3", "wait for quorum"));
+        for text in ["", "nothing\n", "paused 17-join-3\n"] {
             assert!(parse(text).is_err(), "{text:?}");
         }
     }

@@ -170,7 +170,8 @@ impl FileSystem for Process {
     fn sync_dir(&self, path: &str) -> io::Result<()> {
         // Syncing has no effect in pmxcfs or on a tmpfs.
         if !path.starts_with("/etc/pve") && !path.starts_with("/run") {
-            self.effect(format!("fsync {path}"))?.nodes[self.node].disk.sync(path);
+            let note = self.enter()?.step_note(self.node, path).unwrap_or_default();
+            self.effect(format!("fsync {path}{note}"))?.nodes[self.node].disk.sync(path);
         }
         Ok(())
     }

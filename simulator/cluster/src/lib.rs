@@ -11,6 +11,7 @@ mod file_calls;
 mod invariants;
 mod network;
 mod node;
+mod prediction;
 mod process;
 mod programs;
 mod random;
@@ -23,6 +24,7 @@ mod world;
 
 pub use case::{Case, Recovery, Report};
 pub use faults::Fault;
+pub use prediction::{Moment, predict};
 pub use scenarios::{SCENARIOS, Scenario};
 pub use survey::{run_all, single_faults, table};
 pub use world::Effect;

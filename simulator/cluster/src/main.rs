@@ -4,10 +4,12 @@ use std::process::ExitCode;
 use std::time::Instant;
 
 use anyhow::{Context, bail};
-use simulator::{Case, SCENARIOS, Scenario, run_all, single_faults, table};
+use simulator::{Case, Moment, SCENARIOS, Scenario, predict, run_all, single_faults, table};
 
 const USAGE: &str = "usage:
   simulate replay CASE                 run one case, such as two-nodes/kill@120, and print its trace
+  simulate predict SCENARIO FAULT NODE OPERATION STEP
+                                       print as JSON what a fault does at a step of an operation's journal
   simulate effects STEP [SCENARIO…]    run every STEP-th of the cases that have one fault at one effect
   simulate seeds FIRST COUNT           run cases that combine several faults";
 /// The number of cases between two progress reports.
@@ -20,6 +22,10 @@ fn main() -> anyhow::Result<ExitCode> {
             let report = id.parse::<Case>()?.run();
             println!("{}", report.trace.join("\n"));
             return Ok(ExitCode::from(u8::from(!report.violations.is_empty())));
+        }
+        ["predict", scenario, fault, node, operation, step] => {
+            println!("{:#}", predict(scenario, fault, &Moment { node, operation, step })?);
+            return Ok(ExitCode::SUCCESS);
         }
         ["effects", step, names @ ..] => {
             let scenarios = names

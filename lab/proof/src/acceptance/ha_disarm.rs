@@ -10,7 +10,7 @@ use serde_json::json;
 
 use super::Scenario;
 use super::context::{QUICK_ARGS, ScenarioContext, ensure_eq};
-use super::interrupted_joins::{Victim, kill_victim};
+use super::controller_loss;
 use super::play::{Play, Run};
 use crate::lab::Node;
 use crate::stop_at_step;
@@ -153,13 +153,14 @@ fn reset(ctx: &ScenarioContext<'_>, nodes: &[Node]) -> Result<()> {
 /// again.
 fn without_controller(ctx: &ScenarioContext<'_>, nodes: &[Node]) -> Result<()> {
     let watcher = stop_at_step::watch(nodes[1], "join", 3)?;
-    let marker = format!("controller={}", ctx.dir().display());
+    let marker = controller_loss::marker(ctx);
     thread::scope(|threads| {
         let play = threads.spawn(|| {
             ctx.play("site.yml", "controller-killed").args(["-e", &marker]).args(ALLOW_DISARM).run()
         });
         watcher.await_paused()?.context("the join finished before the controller could be killed")?;
-        kill_victim(ctx, nodes, Victim::Controller, &marker)?;
+        controller_loss::kill(ctx)?;
+        stop_at_step::resume(&ctx.lab, nodes[1])?;
         play.join().map_err(|_| anyhow!("the playbook thread panicked"))?.map(drop)
     })?;
     stop_at_step::await_finished(&ctx.lab, nodes[1])?;

@@ -1,5 +1,5 @@
 //! Scenarios for access and connections: which keys can log in during and after a join, and what happens to a join when
-//! its controller or its process dies.
+//! its process is stopped or its disk is full.
 
 use std::fs;
 use std::path::Path;
@@ -73,36 +73,6 @@ pub fn keys_survive(ctx: &ScenarioContext<'_>) -> Result<()> {
     let rerun = ctx.site("join-after-failure", &[])?;
     ensure!(rerun.is_success, "the join still fails after the cause was removed");
     ctx.await_healthy(&nodes)
-}
-
-/// The controller dies in the middle of a join. The join continues, and the next run attaches to it.
-pub fn controller_dies(ctx: &ScenarioContext<'_>) -> Result<()> {
-    let ctx = &ctx.with_delays()?;
-    let nodes = ctx.fresh(3)?;
-    let joiner = nodes[1];
-    ctx.lab.set_delay_factor(joiner, Some("3"))?;
-    // This marker distinguishes the controller's processes from everything else that runs on this host.
-    let marker = format!("controller={}", ctx.dir().display());
-    let outcome = thread::scope(|threads| {
-        let play = threads.spawn(|| ctx.play("site.yml", "dies").args(["-e", &marker]).run());
-        let started = await_operation(ctx, joiner, "join", || play.is_finished());
-        // Kill the whole controller: its processes and their SSH connections.
-        super::interrupted_joins::kill_controller(&nodes, &marker)?;
-        let run = play.join().map_err(|_| anyhow!("the playbook thread panicked"))??;
-        started.map(|()| run)
-    })?;
-    ensure!(!outcome.is_success, "the playbook succeeded although it was killed");
-    let state = ctx.sh(joiner, &format!("systemctl is-active {UNIT} || true"))?;
-    ensure!(
-        state.trim() == "active" || state.trim() == "activating",
-        "the join stopped when its controller died: {state}"
-    );
-    let rerun = ctx.site("attaches", &[])?;
-    ctx.await_healthy(&nodes)?;
-    // Creating the cluster wrote version 1, and admitting pve2 and pve3 together wrote version 2.
-    ensure_eq("config_version", &2, &ctx.config_version(nodes[0])?)?;
-    ensure!(rerun.output.contains("pve2"), "the output of the second run does not mention pve2");
-    ctx.lab.set_delay_factor(joiner, None)
 }
 
 /// A join process that receives SIGTERM rolls back. If it is killed instead, the next run completes the join or rolls

@@ -8,6 +8,7 @@ use std::thread;
 use anyhow::{Context, Result, ensure};
 
 use super::context::{ScenarioContext, ensure_eq, ensure_refused};
+use super::controller_loss;
 use super::ha::{CREATE_CONTAINER, DEFINE_STORAGES, INSTALL_SENDMAIL_STUB};
 use super::play::Play;
 use crate::lab::{LINKS, Node};
@@ -102,13 +103,13 @@ pub fn rolled_back(ctx: &ScenarioContext<'_>) -> Result<()> {
     ensure_eq("config_version", &version, &ctx.config_version(nodes[0])?)?;
 
     let watcher = stop_at_step::watch(nodes[0], "links", 2)?;
-    let marker = format!("controller={}", ctx.dir().display());
+    let marker = controller_loss::marker(ctx);
     let play =
         cluster.play("links.yml", "unmeasured", &renumbered)?.args(["-e", "pve_probe=false", "-e", &marker]);
     thread::scope(|threads| {
         threads.spawn(|| play.run());
         watcher.await_paused()?.context("the link operation finished before it could be stopped")?;
-        super::interrupted_joins::kill_controller(nodes, &marker)
+        controller_loss::kill(ctx)
     })?;
     stop_at_step::resume(&ctx.lab, nodes[0])?;
     stop_at_step::await_finished(&ctx.lab, nodes[0])?;

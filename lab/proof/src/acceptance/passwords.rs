@@ -10,7 +10,7 @@ use crate::lab::{LINKS, Node};
 use crate::wait;
 
 const CLUSTER: &str = "sddc-cluster";
-pub(super) const LIST_PASSWORD_LEFTOVERS: &str = "ls /var/lib/sddc-pve/temporary-password.json /etc/systemd/system/sddc-pve-restore-password.* \
+const LIST_PASSWORD_LEFTOVERS: &str = "ls /var/lib/sddc-pve/temporary-password.json /etc/systemd/system/sddc-pve-restore-password.* \
     /etc/systemd/system/*/sddc-pve-restore-password.* /etc/.shadow.sddc 2>/dev/null; true";
 const ADD_SECOND_FACTOR: &str =
     "echo '{\"users\":{\"root@pam\":{\"totp\":[{\"id\":\"x\"}]}}}' >/etc/pve/priv/tfa.cfg";

@@ -8,7 +8,7 @@ use anyhow::{Context, Result, anyhow, ensure};
 
 use super::user_home::Home;
 use crate::acceptance::context::{ScenarioContext, ensure_eq};
-use crate::acceptance::interrupted_joins::kill_controller;
+use crate::acceptance::controller_loss;
 use crate::lab::Node;
 use crate::stop_at_step;
 
@@ -96,8 +96,7 @@ fn interrupt_and_resume(
 ) -> Result<()> {
     let lab = &home.ctx.lab;
     let node = if interruption.is_on_member { nodes[0] } else { nodes[2] };
-    // The marker distinguishes this controller from other processes on this host.
-    let marker = format!("controller={}", home.ctx.dir().display());
+    let marker = controller_loss::marker(home.ctx);
     let args = [interruption.args, &["-e", &marker]].concat();
     home.downgrade()?;
     let watcher = stop_at_step::watch(node, interruption.kind, interruption.step)?;
@@ -105,7 +104,7 @@ fn interrupt_and_resume(
         let label = format!("{number}-{}", interruption.kind);
         let play = threads.spawn(move || home.play(&label, "hosts-three.ini", interruption.playbook, &args));
         watcher.await_paused()?.context("the operation finished before it could be killed")?;
-        kill_controller(nodes, &marker)?;
+        controller_loss::kill(home.ctx)?;
         stop_at_step::kill(lab, node)?;
         let run = play.join().map_err(|_| anyhow!("the playbook thread panicked"))??;
         ensure!(!run.is_success, "the playbook succeeded although it was killed");
