@@ -9,12 +9,18 @@ use super::fields::Fields;
 use super::plan::{HostPlan, UnfinishedOperation};
 use super::step::Step;
 
-/// Resumes or rolls back the cluster creation or join that was interrupted on this node.
+/// Resumes or rolls back the cluster creation, join or admission that was interrupted on this node.
 pub(crate) fn recover(step: &mut Step<'_>) -> Result<Fields, Failure> {
     let (plan, host_plan) = (step.plan()?, step.host_plan()?);
     let variables = host_plan.variables()?;
     match host_plan.unfinished_operation {
         Some(UnfinishedOperation::Join) => recover_join(step, host_plan),
+        // Recovering a join closes any interrupted operation first. It fails if another controller's admission is still
+        // running, which is no reason to stop: the validation reports an admission that remains unfinished.
+        Some(UnfinishedOperation::Admission) => recover_join(step, host_plan).or_else(|failure| {
+            step.add_message(&failure.msg);
+            Ok(Fields::new())
+        }),
         Some(UnfinishedOperation::Creation) => step.apply(pve_cluster_create::spec::Args {
             cluster_name: plan.cluster_name.clone(),
             audit: variables.pve_audit,

@@ -23,6 +23,8 @@ const MIN_PAUSE: Duration = Duration::from_secs(10);
 const MAX_PAUSE: Duration = Duration::from_secs(100);
 /// How long a cluster lock takes to expire.
 const LOCK_EXPIRY: Duration = Duration::from_secs(121);
+/// How long a temporary password can be valid.
+const MAX_PASSWORD_LIFETIME: Duration = Duration::from_secs(3600);
 /// How many pieces of advice a user is expected to follow.
 const MAX_ADVICE: usize = 2;
 
@@ -144,6 +146,10 @@ impl Case {
         if has_followed {
             simulation.wait_for(LOCK_EXPIRY, |_| false);
         }
+        // The timer that ends a temporary password is a process.
+        if text.contains("only one can be set at a time: wait") {
+            has_followed |= simulation.wait_for(MAX_PASSWORD_LIFETIME, |world| world.processes.is_empty());
+        }
         // The message names the node in its own words, so each command has a test for the nodes that it is meant for.
         let commands: [(&str, NodeTest); 3] = [
             ("systemctl restart pve-cluster", |world, node| {
@@ -165,6 +171,18 @@ impl Case {
                 });
                 has_followed = true;
             }
+        }
+        // A user would only remove a node that has already left the cluster.
+        let is_to_be_removed = |world: &World, node: usize| {
+            text.contains(&format!("sddc.pve.remove -e pve_remove={}", world.nodes[node].name))
+                && world.standalone_problem(node).is_none()
+        };
+        let former_member =
+            self.scenario.members.iter().find(|node| is_to_be_removed(&simulation.world(), **node));
+        if let Some(&node) = former_member.filter(|_| !has_followed) {
+            let variables = json!({"pve_remove": simulation.world().nodes[node].name});
+            run_playbook(simulation, &self.scenario.play_with("remove", variables));
+            has_followed = true;
         }
         if !has_followed && text.contains("sddc.pve.recover") {
             run_playbook(simulation, &self.scenario.play_with("recover", json!({"pve_recover": "apply"})));

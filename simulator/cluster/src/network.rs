@@ -19,6 +19,20 @@ use crate::world::{SocketState, World};
 pub const ROUND_TRIP: Duration = Duration::from_micros(200);
 const EPHEMERAL_PORTS: std::ops::Range<u16> = 40_000..50_000;
 
+impl World {
+    /// A pveproxy worker that cannot load the certificate exits, and the worker that replaces it tries again.
+    fn retry_certificate(&mut self, node: usize) {
+        if self.nodes[node].served_certificate.is_none()
+            && self.unit_state(node, "pveproxy.service") == "active"
+        {
+            let [pem, key] =
+                ["pem", "key"].map(|suffix| self.text(node, &format!("/etc/pve/local/pve-ssl.{suffix}")));
+            self.nodes[node].served_certificate =
+                pem.filter(|pem| key.is_some_and(|key| certificates::matches_key(pem, &key)));
+        }
+    }
+}
+
 /// Opens a TCP connection, and returns the node that accepted it.
 pub fn connect(process: &Process, address: SocketAddr, timeout: Duration) -> io::Result<usize> {
     let source = process.node;
@@ -26,7 +40,11 @@ pub fn connect(process: &Process, address: SocketAddr, timeout: Duration) -> io:
     let is_reachable = process
         .wait_for(timeout, move |world| target.is_some_and(|target| world.can_reach(source, target)))?;
     let Some(target) = target.filter(|_| is_reachable) else { return error(Errno::ETIMEDOUT) };
-    let machine = &process.enter()?.nodes[target];
+    let mut world = process.enter()?;
+    if address.port() == 8006 {
+        world.retry_certificate(target);
+    }
+    let machine = &world.nodes[target];
     let is_listening = match address.port() {
         22 => machine.has_booted,
         8006 => machine.served_certificate.is_some(),

@@ -23,6 +23,11 @@ use super::{ApiSecret, DATABASE, LEFTOVER_ENTRY_HINT, Request, backup, lock, wat
 use crate::admission::NewNode;
 use crate::create::link_value;
 
+/// How Proxmox VE reports that it could not take a cluster lock (PVE/Cluster.pm, `cfs_lock`).
+const LOCK_TIMEOUT_MESSAGE: &str = "got lock request timeout";
+const LOCK_TIMEOUT_REMEDY: &str =
+    "if a member crashed while it held that lock, run again after the lock expires, which takes 120 s";
+
 /// The parameters of a join through the API, other than the password.
 pub(super) struct Options {
     pub secret: ApiSecret,
@@ -43,7 +48,21 @@ impl Options {
     }
 }
 
+/// Joins through the API. If one of the member's cluster locks is in the way, the error says what to do.
 pub(super) fn run(
+    run: &mut Run<'_>,
+    request: &Request,
+    options: &Options,
+    password: &SecretString,
+    api_restart: ApiRestart,
+) -> anyhow::Result<()> {
+    join(run, request, options, password, api_restart).map_err(|error| match format!("{error:#}") {
+        text if text.contains(LOCK_TIMEOUT_MESSAGE) => anyhow::anyhow!("{text}; {LOCK_TIMEOUT_REMEDY}"),
+        _ => error,
+    })
+}
+
+fn join(
     run: &mut Run<'_>,
     request: &Request,
     options: &Options,

@@ -5,10 +5,12 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use formats::corosync_conf::AUTHKEY;
+use formats::corosync_conf::{AUTHKEY, LOCAL_CONF};
 use host::deadline::Expired;
 use host::{Deadline, Node, Progress};
 use tools::{corosync_log, services};
+
+use crate::side_effects;
 
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 const TOOL_TIMEOUT: Duration = Duration::from_secs(10);
@@ -36,13 +38,20 @@ pub(super) fn while_running<T>(
 
 /// Runs a program that starts corosync and then waits for quorum indefinitely. Sets the program's cancellation flag if
 /// corosync exits.
+///
+/// corosync's files are synced as soon as the program has written them. If a power failure left them empty after the
+/// node had become a member, the join could only be rolled back, and the cluster would keep the node as an offline member.
 pub(super) fn cancel_on_exit<T>(
     node: &Node,
     program: impl FnOnce(&Arc<AtomicBool>) -> anyhow::Result<T>,
 ) -> anyhow::Result<T> {
     let (previous_start, has_exited) = (last_start_if_stopped(node), Arc::new(AtomicBool::new(false)));
     let watch = |is_running: &dyn Fn() -> bool| {
+        let mut is_synced = false;
         while is_running() {
+            // A failed sync is retried, and reported at the end of the join.
+            is_synced =
+                is_synced || node.exists(LOCAL_CONF) && side_effects::sync_corosync_files(node).is_ok();
             if node.exists(AUTHKEY)
                 && last_start_if_stopped(node)
                     .is_some_and(|start| start != 0 && Some(start) != previous_start)

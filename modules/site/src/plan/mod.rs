@@ -121,6 +121,8 @@ pub(crate) struct ObservedState(ClusterState, Option<u64>, Option<String>);
 pub(crate) enum UnfinishedOperation {
     Creation,
     Join,
+    /// An admission or its withdrawal. The joining node may have continued with another member.
+    Admission,
 }
 
 /// How a node is prepared.
@@ -268,6 +270,7 @@ impl UnfinishedOperation {
         }
         match facts.operation.as_ref()?.kind.as_str() {
             "join" => Some(Self::Join),
+            "admit" | "withdraw" => Some(Self::Admission),
             "create" if facts.state == ClusterState::Member => Some(Self::Creation),
             _ => None,
         }

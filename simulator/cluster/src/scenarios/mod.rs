@@ -29,7 +29,7 @@ pub struct Scenario {
     playbook: &'static str,
     variables: Value,
     /// The nodes that must end up in the cluster. All others must end up standalone.
-    members: &'static [usize],
+    pub(crate) members: &'static [usize],
     /// The links that the cluster must end up with.
     links: &'static [u8],
     /// Returns why the world is not in the state that the playbook must reach.
