@@ -61,6 +61,14 @@ impl<'a> Cluster<'a> {
             .any(|(_, conf)| conf.node(name).is_some_and(|conf_node| conf_node.online == Some(true)))
     }
 
+    /// Returns whether a node is connected to the quorate members, but its /etc/pve has an older corosync.conf.
+    pub(super) fn has_outdated_pmxcfs(&self, name: &str) -> bool {
+        let is_outdated = |(facts, conf): &(&NodeFacts, &ClusterConfig)| {
+            facts.node == name && is_quorate(facts) && conf.config_version < self.conf.config_version
+        };
+        self.is_online(name) && self.members.iter().any(is_outdated)
+    }
+
     /// Returns whether the cluster has quorum and keeps it without this node's vote.
     pub(super) fn is_quorate_without(&self, name: &str) -> bool {
         self.has_quorum()

@@ -104,9 +104,12 @@ fn check_versions(diagnosis: &mut Diagnosis, cluster: &Cluster<'_>) {
         }
         return;
     }
-    // A node without pmxcfs has not received the file, so it has nothing to reload.
-    for (conf_node, loaded) in conf.outdated_nodes().filter(|(conf_node, _)| !conf_node.lacks_pmxcfs) {
+    for (conf_node, loaded) in conf.outdated_nodes() {
         let name = conf_node.name.as_str();
+        // Such a node has not received the file, so it has nothing to reload.
+        if conf_node.lacks_pmxcfs || cluster.has_outdated_pmxcfs(name) {
+            continue;
+        }
         if loaded < version {
             diagnosis.add(
                 Action::Reload,

@@ -41,6 +41,15 @@ pub(super) fn check(
         let problem =
             diagnosis.add(Action::Manual, "service-down", name, finding, "if this persists, restart it");
         problem.run_on(name, "systemctl restart pve-cluster");
+    } else if cluster.has_outdated_pmxcfs(name) {
+        let finding = format!(
+            "pmxcfs has missed changes: corosync.conf has version {} on this node, but {} in the cluster",
+            own_conf.config_version, cluster.conf.config_version
+        );
+        let hint = "pmxcfs stops accepting changes when it cannot write its database. Make sure that \
+             /var/lib/pve-cluster has free space, then restart it";
+        let problem = diagnosis.add(Action::Manual, "service-down", name, finding, hint);
+        problem.run_on(name, "systemctl restart pve-cluster");
     } else if facts.fingerprint.is_none() {
         let finding =
             "the node is a member but has no certificate, which happens when a join fails at a late stage";

@@ -290,6 +290,20 @@ fn outdated_pmxcfs_address_is_diagnosed_with_a_remedy() {
     assert_eq!(problems(facts, &[]), [problem("old-address", "pve1", Action::Manual)]);
 }
 
+/// This is the state of a member whose disk was full while corosync.conf changed. A reload cannot help it.
+#[test]
+fn pmxcfs_that_has_missed_changes_must_be_restarted() {
+    let names = ["pve1", "pve2", "pve3"];
+    let mut facts = names.map(|name| member(name, &conf(if name == "pve3" { 3 } else { 4 }, &names), &names));
+    for conf in facts.iter_mut().filter_map(|facts| facts.cluster.as_mut()) {
+        conf.nodes[2].config_version = Some(3);
+    }
+    let diagnosis = diagnose_facts(facts.into(), &[]);
+    let [problem] = diagnosis.diagnoses.as_slice() else { panic!("{diagnosis:?}") };
+    assert_eq!(problem.id, "service-down");
+    assert!(problem.remedy().ends_with("on pve3, run: systemctl restart pve-cluster"), "{problem:?}");
+}
+
 /// The second node was admitted but never came online.
 #[test]
 fn half_member_of_a_single_node_cluster_is_withdrawn() {
