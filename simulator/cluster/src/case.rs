@@ -128,11 +128,13 @@ impl Case {
             let mut world = simulation.world();
             let lost =
                 (world.guests() != guests).then(|| "the guests' configurations have changed".to_owned());
-            self.scenario
-                .goal_problem(&world)
-                .into_iter()
-                .chain(lost)
-                .for_each(|problem| world.violate(format!("the playbook succeeded, but {problem}")));
+            let problems = [self.scenario.goal_problem(&world), lost, world.leftover()];
+            for problem in problems.into_iter().flatten() {
+                world.violate(format!("the playbook succeeded, but {problem}"));
+            }
+        }
+        if simulation.world().violations.is_empty() {
+            check_idempotence(&simulation, &play);
         }
         let mut world = end(&simulation);
         let (violations, trace) = (std::mem::take(&mut world.violations), std::mem::take(&mut world.trace));
@@ -190,6 +192,24 @@ impl Case {
         }
         settle(simulation);
         has_followed
+    }
+}
+
+/// Runs a playbook that has reached its goal once more. It must neither change anything nor report a change.
+fn check_idempotence(simulation: &Simulation, play: &Play) {
+    let configurations =
+        |world: &World| Vec::from_iter((0..world.nodes.len()).map(|node| world.configuration(node)));
+    simulation.world().injections.clear();
+    let before = configurations(&simulation.world());
+    let outcome = run_playbook(simulation, play);
+    let mut world = simulation.world();
+    let after = configurations(&world);
+    let files = after.iter().zip(&before).flat_map(|(after, before)| after.changes_since(before));
+    let changes = Vec::from_iter(files.chain(outcome.changed_tasks.iter().map(String::as_str)));
+    if !is_success(&outcome) {
+        world.violate(format!("a further run fails: {}", messages(&outcome)));
+    } else if !changes.is_empty() {
+        world.violate(format!("a further run makes changes: {}", changes.join(", ")));
     }
 }
 

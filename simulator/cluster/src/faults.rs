@@ -1,5 +1,7 @@
 //! The faults that can strike just before an effect.
 
+use crate::node::disk::is_volatile;
+use crate::node::pmxcfs::MOUNT_POINT;
 use crate::node::systemd::JOB_PROCESS;
 use crate::world::{Effect, World};
 
@@ -43,6 +45,25 @@ impl Fault {
     pub(crate) fn applies_to(self, effect: &Effect) -> bool {
         self != Self::Kill || effect.process != JOB_PROCESS
     }
+
+    /// Whether the fault has the same consequences at an effect as at the one before it. For example, it makes no
+    /// difference whether a power loss strikes before or after a write that is not synced.
+    pub(crate) fn is_equivalent_at(self, previous: &Effect, effect: &Effect) -> bool {
+        let (verb, object) = previous.description.split_once(' ').unwrap_or_default();
+        let path = object.trim_start_matches("to ");
+        let is_local_file_change = path.starts_with('/') && !path.starts_with(MOUNT_POINT);
+        let follows_at_once = (&previous.node, &previous.process, previous.time)
+            == (&effect.node, &effect.process, effect.time);
+        match self {
+            Self::LostController => previous.task == effect.task,
+            _ if !follows_at_once || !is_local_file_change => false,
+            Self::Kill => verb == "fsync",
+            Self::PowerLoss => verb != "fsync",
+            Self::LatePowerLoss => verb == "write" || is_volatile(path),
+            Self::PeerPowerLoss | Self::Partition => true,
+            Self::FullDisk => !["write", "mkdir"].contains(&verb) || is_volatile(path),
+        }
+    }
 }
 
 /// A fault, and the number of the effect at which it strikes.
@@ -54,7 +75,13 @@ impl World {
         let (node, process, number) =
             (self.processes[&pid].node, self.processes[&pid].name.clone(), self.effects.len());
         self.check_root_login(node);
-        let effect = Effect { node: self.nodes[node].name.clone(), process, description };
+        let effect = Effect {
+            node: self.nodes[node].name.clone(),
+            process,
+            task: self.task_count,
+            time: self.now,
+            description,
+        };
         self.log(node, &format!("#{number} {}: {}", effect.process, effect.description));
         for (fault, _) in Vec::from_iter(self.injections.extract_if(.., |(_, due)| *due == number)) {
             if fault.applies_to(&effect) {

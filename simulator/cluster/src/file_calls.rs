@@ -146,7 +146,8 @@ impl FileSystem for Process {
     }
 
     fn rename(&self, from: &str, to: &str) -> io::Result<()> {
-        self.change("rename to", to)?.rename(self.node, from, to)
+        let mut world = self.change("rename to", to)?;
+        world.rename(self.node, from, to).map(|()| world.check_rollback(self.node, to))
     }
 
     fn symlink(&self, target: &Path, path: &str) -> io::Result<()> {

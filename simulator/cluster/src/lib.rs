@@ -5,6 +5,7 @@
 
 mod api;
 mod case;
+mod claims;
 mod controller;
 mod faults;
 mod file_calls;

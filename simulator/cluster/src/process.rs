@@ -19,6 +19,10 @@ use crate::{network, programs};
 
 /// How long a short sleep may be extended while nothing in the world changes. This saves most polls.
 const MAX_IDLE_SLEEP: Duration = Duration::from_millis(500);
+/// Once a process is this old, it is probably waiting for a timeout, and polls less often.
+const LONG_RUNNING: Duration = Duration::from_secs(12);
+/// The shortest sleep of such a process.
+const SLOW_POLL_INTERVAL: Duration = Duration::from_secs(4);
 
 /// The panic payload that unwinds a program that replaces itself with another.
 pub struct Replacement(pub Cmd);
@@ -87,8 +91,11 @@ impl Process {
 
     /// Sleeps for at least `duration`, until anything has changed.
     fn idle(&self, duration: Duration) -> io::Result<()> {
-        let (now, changes) = self.enter().map(|world| (world.now, world.changes))?;
-        let not_before = now + duration.max(Duration::from_millis(1));
+        let (now, changes, started_at) =
+            self.enter().map(|world| (world.now, world.changes, world.processes[&self.pid].started_at))?;
+        let is_long_running = now > started_at + LONG_RUNNING;
+        let not_before =
+            now + duration.max(if is_long_running { SLOW_POLL_INTERVAL } else { Duration::from_millis(1) });
         let condition = Box::new(move |world: &World| world.changes != changes);
         self.simulation.wait(Wait { not_before, condition, deadline: not_before.max(now + MAX_IDLE_SLEEP) });
         self.enter().map(drop)

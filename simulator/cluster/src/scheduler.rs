@@ -113,7 +113,12 @@ impl Simulation {
                 simulation.world().end_process(pid);
             });
         };
-        thread::Builder::new().stack_size(STACK_SIZE).spawn(body).expect("a thread should be available");
+        let name = self.world().processes[&pid].name.clone();
+        thread::Builder::new()
+            .name(name)
+            .stack_size(STACK_SIZE)
+            .spawn(body)
+            .expect("a thread should be available");
     }
 
     /// The body of the real thread behind the simulated thread `id`.

@@ -6,11 +6,12 @@ use std::thread;
 
 use crate::{Case, Fault, Recovery, Report, SCENARIOS, Scenario};
 
-/// Returns a case for each fault at each effect of a scenario.
+/// Returns a case for each fault at each effect of a scenario. Of cases that cannot differ, only the first is returned.
 pub fn single_faults(scenario: &'static Scenario) -> Vec<Case> {
-    let mut cases = Vec::new();
-    for (number, effect) in scenario.effects().iter().enumerate() {
-        let faults = Fault::ALL.into_iter().filter(|(fault, _)| fault.applies_to(effect));
+    let (mut cases, effects) = (Vec::new(), scenario.effects());
+    for (number, effect) in effects.iter().enumerate() {
+        let is_new = |fault: Fault| number == 0 || !fault.is_equivalent_at(&effects[number - 1], effect);
+        let faults = Fault::ALL.into_iter().filter(|(fault, _)| fault.applies_to(effect) && is_new(*fault));
         cases.extend(faults.map(|(fault, _)| Case { scenario, faults: vec![(fault, number)], seed: 0 }));
     }
     cases

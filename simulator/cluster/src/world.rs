@@ -5,6 +5,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
+use crate::claims::Configuration;
 use crate::faults::Injection;
 use crate::node::Machine;
 use crate::node::pmxcfs::Database;
@@ -19,6 +20,7 @@ pub struct ProcessState {
     pub node: usize,
     /// The name that the trace shows.
     pub name: String,
+    pub started_at: Duration,
     pub has_sigterm: bool,
     /// Whether the process has acknowledged SIGTERM, and ignores it from now on.
     pub ignores_sigterm: bool,
@@ -49,6 +51,10 @@ pub struct Effect {
     pub node: String,
     /// The name of the process.
     pub process: String,
+    /// The number of tasks that the controller had started.
+    pub task: usize,
+    /// The virtual time.
+    pub time: Duration,
     /// What the process was about to do.
     pub description: String,
 }
@@ -72,10 +78,14 @@ pub struct World {
     /// Counts all changes, so that a polling process need not wake up while nothing changes.
     pub changes: u64,
     pub effects: Vec<Effect>,
+    /// The number of tasks that the controller has started.
+    pub task_count: usize,
     pub injections: Vec<Injection>,
     pub has_new_fault: bool,
     pub has_had_fault: bool,
     pub is_controller_lost: bool,
+    /// The configuration of a node when an operation began, by node and path of the journal.
+    pub before_operations: BTreeMap<(usize, String), Configuration>,
     /// The invariants that were broken.
     pub violations: Vec<String>,
     pub trace: Vec<String>,
@@ -112,6 +122,7 @@ impl World {
         let state = ProcessState {
             node,
             name,
+            started_at: self.now,
             has_sigterm: false,
             ignores_sigterm: false,
             locks: Vec::new(),

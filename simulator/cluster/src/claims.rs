@@ -1,0 +1,79 @@
+//! Checks what the product claims against the world: that an operation was rolled back, or that a run changed nothing.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use serde_json::Value;
+
+use crate::node::pmxcfs::MOUNT_POINT;
+use crate::node::tree::descendants;
+use crate::world::World;
+
+const JOURNALS: &str = "/var/lib/sddc-pve/operations/";
+/// Snapshots contain keys, so they must not outlive their operation.
+const SNAPSHOTS: &str = "/var/lib/sddc-pve/snapshots";
+/// The directories whose files make up a node's configuration, in addition to pmxcfs.
+const CONFIGURATION_DIRECTORIES: [&str; 2] = ["/etc", "/root"];
+/// Locks, and the records of when each member was last seen, come and go without changing the configuration.
+const TRANSIENT: [&str; 2] = ["/etc/pve/priv/lock", "/etc/pve/priv/sddc-pve-seen"];
+
+/// The content of a node's configuration files, by path.
+#[derive(Clone)]
+pub struct Configuration(BTreeMap<Arc<str>, Arc<[u8]>>);
+
+impl Configuration {
+    /// Returns the paths that were added, changed or removed since an earlier time.
+    pub fn changes_since<'a>(&'a self, before: &'a Self) -> Vec<&'a str> {
+        let removed = before.0.keys().filter(|path| !self.0.contains_key(*path));
+        let written = self.0.iter().filter(|(path, data)| before.0.get(*path) != Some(data));
+        written.map(|(path, _)| path).chain(removed).map(|path| &**path).collect()
+    }
+}
+
+impl World {
+    pub fn configuration(&self, node: usize) -> Configuration {
+        let local = CONFIGURATION_DIRECTORIES.map(|path| descendants(&self.nodes[node].disk.tree, path));
+        let shared = self.pmxcfs(node).map(|pmxcfs| descendants(&pmxcfs.database.tree, MOUNT_POINT));
+        let entries = local
+            .into_iter()
+            .chain(shared)
+            .flatten()
+            .filter(|(path, _)| !TRANSIENT.iter().any(|prefix| path.starts_with(prefix)));
+        Configuration(entries.map(|(path, entry)| (path.clone(), entry.data.clone())).collect())
+    }
+
+    /// Returns something that an interrupted run has left behind, and that a successful run should have cleaned up.
+    pub fn leftover(&self) -> Option<String> {
+        self.nodes.iter().find_map(|machine| {
+            let mut journals =
+                descendants(&machine.disk.tree, JOURNALS).filter(|(path, _)| path.ends_with(".json"));
+            let unfinished = journals.find(|(_, entry)| state_of(&entry.text()) == "running");
+            let (path, _) = unfinished.or_else(|| descendants(&machine.disk.tree, SNAPSHOTS).next())?;
+            Some(format!("{path} on {} belongs to an unfinished operation", machine.name))
+        })
+    }
+
+    /// Examines a file that has just been written. When the journal of an operation first says that it was rolled back,
+    /// the node's configuration must be the one from before the operation.
+    pub fn check_rollback(&mut self, node: usize, path: &str) {
+        if !path.starts_with(JOURNALS) {
+            return;
+        }
+        let key = (node, path.to_owned());
+        if !self.before_operations.contains_key(&key) {
+            self.before_operations.insert(key.clone(), self.configuration(node));
+        }
+        let text = self.text(node, path).unwrap_or_default();
+        // Most writes only record a step, and need not be parsed.
+        if text.contains("rolled_back") && state_of(&text) == "rolled_back" {
+            let changes = self.configuration(node).changes_since(&self.before_operations[&key]).join(", ");
+            if !changes.is_empty() {
+                self.violate(format!("the operation {path} was rolled back, but changed {changes}"));
+            }
+        }
+    }
+}
+
+fn state_of(journal: &str) -> Value {
+    serde_json::from_str::<Value>(journal).unwrap_or_default()["state"].take()
+}
