@@ -78,6 +78,9 @@ pub(crate) fn finish_batch(step: &mut Step<'_>) -> Result<Fields, Failure> {
         .iter()
         .filter_map(|host_plan| admission_of(step, host_plan))
         .any(|admission| admission.is_refused);
+    // A node that still runs with the cluster's configuration must stay in the node list, even if it is cut off now.
+    let (failed, unfinished): (Vec<_>, Vec<_>) =
+        failed.into_iter().partition(|(_, failed)| is_refused || failed.state_after_failure.stopped);
     let rollback = remove_from_node_list(step, if is_refused { &[] } else { &failed })?;
     for (host_plan, FailedJoin { reason, .. }) in failed {
         let name = &host_plan.node.name;
@@ -90,19 +93,28 @@ pub(crate) fn finish_batch(step: &mut Step<'_>) -> Result<Fields, Failure> {
         revoke(step, host_plan)
             .map_err(|failure| Failure { msg: with_failed_joins(&failure.msg, &plan), ..failure })?;
     }
-    if unreachable.is_empty() {
+    let mut problems = Vec::from_iter(unfinished.iter().map(|(host_plan, FailedJoin { reason, .. })| {
+        format!(
+            "{} did not finish joining {}, and was not rolled back: {reason}. Correct the cause, and run this again to \
+             finish the join",
+            host_plan.node.name, plan.cluster_name
+        )
+    }));
+    if !unreachable.is_empty() {
+        problems.push(format!(
+            "{} became unreachable while joining {}, and may already be in its node list: bring the node back online \
+             and run this again to finish the join. If the node is permanently lost, run sddc.pve.remove to remove it \
+             from the cluster",
+            unreachable.join(", "),
+            plan.cluster_name
+        ));
+    }
+    if problems.is_empty() {
         return plan.into_fields(step.args.run_id.as_deref());
     }
-    // Fail here, because any problem that the other members would report is a consequence of the unreachable node and
-    // is less informative.
-    let message = format!(
-        "{} became unreachable while joining {}, and may already be in its node list: bring the node back online and \
-         run this again to finish the join. If the node is permanently lost, run sddc.pve.remove to remove it from \
-         the cluster",
-        unreachable.join(", "),
-        plan.cluster_name
-    );
-    Err(Failure::new(with_failed_joins(&message, &plan)))
+    // Fail here, because any problem that the other members would report is a consequence of these nodes and is less
+    // informative.
+    Err(Failure::new(with_failed_joins(&problems.join("\n"), &plan)))
 }
 
 fn admission_of<'a>(step: &Step<'a>, host_plan: &HostPlan) -> Option<&'a Admission> {

@@ -88,6 +88,23 @@ fn user_supplied_fingerprint_takes_precedence_over_the_reported_one() {
     assert_eq!(run.calls_to("cluster_join", None)[0].1["fingerprint"], "CC:DD");
 }
 
+/// The node may have been cut off after it had begun to import its guests.
+#[test]
+fn node_that_was_not_rolled_back_stays_in_the_node_list() {
+    let mut run = TestRun::fresh(2);
+    run.run_to_locked_plan();
+    run.stub = Box::new(|host, module, _| {
+        (host == "pve2" && module == "cluster_join").then(|| Err(Failure::new("no quorum")))
+    });
+    let result = run_batch(&mut run, &["pve2"]);
+    let message = result["msg"].as_str().unwrap();
+    assert!(
+        message.starts_with("pve2 did not finish joining oracle, and was not rolled back: no quorum"),
+        "{message}"
+    );
+    assert!(run.calls_to("cluster_member", Some("absent")).is_empty());
+}
+
 #[test]
 fn failed_join_is_rolled_back_and_the_other_nodes_are_validated() {
     let mut run = TestRun::fresh(3);
