@@ -51,7 +51,7 @@ pub fn is_complete(node: &Node, name: &str) -> bool {
         .unwrap_or_default()
         .iter()
         .any(|other| other != name && node.exists(&format!("/etc/pve/nodes/{other}/ssh_known_hosts")));
-    node.exists(&format!("{node_dir}/pve-ssl.pem"))
+    node.files().metadata(&format!("{node_dir}/pve-ssl.pem")).is_ok_and(|metadata| metadata.len > 0)
         && !staging::is_pending(node)
         && (!others_have_known_hosts || node.exists(&format!("{node_dir}/ssh_known_hosts")))
 }
@@ -118,6 +118,9 @@ pub(super) fn complete(run: &mut Run<'_>, name: &str, api_restart: ApiRestart) -
         let mut last_output = String::new();
         for attempt in 1..=CERTIFICATE_ATTEMPTS {
             observe::wait_until_writable(run.node, run.deadline)?;
+            if attempt > 1 {
+                remove_empty_key(run.node, name)?;
+            }
             let cmd = Cmd::new("pvecm", ["updatecerts", "--force"], run.deadline.remaining(run.node));
             let output = run.node.run(&cmd)?;
             last_output = output.tail().replace('\n', " | ");
@@ -143,6 +146,16 @@ pub(super) fn complete(run: &mut Run<'_>, name: &str, api_restart: ApiRestart) -
         ApiRestart::Awaited => restart_api(run, units),
         ApiRestart::Triggered => trigger_restart(run, units),
     }
+}
+
+/// Removes a key that an interrupted `pvecm updatecerts` has left empty. Even with `--force`, the command never replaces
+/// an existing key (PVE/Cluster/Setup.pm, `gen_pve_ssl_key`).
+fn remove_empty_key(node: &Node, name: &str) -> anyhow::Result<()> {
+    let path = format!("/etc/pve/nodes/{name}/pve-ssl.key");
+    if node.files().metadata(&path).is_ok_and(|metadata| metadata.len == 0) {
+        node.remove(&path)?;
+    }
+    Ok(())
 }
 
 /// Restores the node's own files from the snapshot. Returns whether this changed the API's certificate.

@@ -154,6 +154,10 @@ impl Context<'_> {
             host.variables.node_prepare.as_ref().is_some_and(|role_vars| role_vars.pve_hosts_manage);
         skip.extend((manages_hosts && !postponed.is_empty()).then(|| "names-resolve".to_owned()));
         skip.extend(self.cluster_plan.device.map(|_| "no-qdevice".to_owned()));
+        // A member that has yet to finish its join gets its certificate then.
+        let is_finishing =
+            self.cluster_plan.joins.contains(&host.name) && host.inspection.facts.cluster.is_some();
+        skip.extend(is_finishing.then(|| "certificate-valid".to_owned()));
         // Nodes are not checked while an operation is half finished. In check mode they are not checked a second time,
         // because nothing has changed.
         let is_already_checked = self.check_mode && self.completed_phases.contains(&Phase::PrepareNodes);
