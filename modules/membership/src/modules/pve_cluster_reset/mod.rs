@@ -26,10 +26,11 @@ pub fn run(node: &Node, mut args: Args, check_mode: bool) -> Result<Outcome, Fai
     let cluster = args.confirm.clone();
     let target = |own_name: &str| reset::target(own_name, &cluster);
     let mut session = Session::begin(node, args.timeout, check_mode, reset::Request::KIND, target)?;
-    if let Some(text) = session.unfinished.take() {
-        return Ok(session.outcome(true, text));
-    }
     let name = session.facts.node.clone();
+    if let Some(text) = session.unfinished.take() {
+        let result_fields = json!({ "node": name, "members": plan::online_members(&session.facts) });
+        return Ok(with_result(session.outcome(true, text), &result_fields));
+    }
     let context = format!("node {name:?} cannot be reset");
     let others_stay = args.scope == spec::Scope::Leaving;
     let dependents = match session.facts.pmxcfs.mounted {
