@@ -205,7 +205,8 @@ fn no_quorum_reason(facts: &NodeFacts, cluster: &Cluster<'_>) -> String {
         }
         None => {
             format!(
-                "the node is a member, but corosync does not respond (the service is {}): start corosync",
+                "the node is a member, but corosync does not respond (the service is {}): start corosync, \
+                 and if it stops again, run sddc.pve.recover",
                 state("corosync")
             )
         }
@@ -217,12 +218,17 @@ fn no_quorum_reason(facts: &NodeFacts, cluster: &Cluster<'_>) -> String {
                 .filter(|node| !quorum.members.contains(&node.nodeid))
                 .map(|node| node.name.as_str())
                 .collect();
+            let remedy = match missing.join(", ") {
+                names if names.is_empty() => {
+                    "corosync expects the votes of nodes that /etc/pve/corosync.conf does not list, so run \
+                     sddc.pve.recover"
+                        .to_owned()
+                }
+                names => format!("bring {names} online, or check the node's links with corosync-cfgtool -s"),
+            };
             format!(
-                "the node has no quorum ({} of {} votes): bring {} online, or check the node's links with \
-                 corosync-cfgtool -s",
-                quorum.total_votes,
-                quorum.expected_votes,
-                missing.join(", ")
+                "the node has no quorum ({} of {} votes): {remedy}",
+                quorum.total_votes, quorum.expected_votes
             )
         }
         Some(_) => "corosync is quorate, but pmxcfs is not: see journalctl -u pve-cluster".to_owned(),

@@ -360,6 +360,16 @@ fn joins_are_refused_without_quorum_and_offline_members_are_listed() {
 }
 
 #[test]
+fn missing_votes_of_unlisted_nodes_are_explained() {
+    let mut pve1 = member("pve1", &conf_without(&["pve2", "pve3"]), None);
+    let facts = pve1.info.as_mut().unwrap();
+    let quorum = facts.quorum.as_mut().unwrap();
+    (quorum.quorate, quorum.expected_votes, facts.state) = (false, 2, formats::facts::ClusterState::NoQuorum);
+    let plan = plan(&request(vec![pve1]));
+    assert!(reason(&plan, "pve1").ends_with("does not list, so run sddc.pve.recover"), "{plan:?}");
+}
+
+#[test]
 fn temporary_loss_of_quorum_is_refused_while_ha_could_fence() {
     let mut pve1 = member("pve1", &conf_without(&["pve2", "pve3"]), None);
     pve1.info.as_mut().unwrap().ha.active = true;
