@@ -1,11 +1,13 @@
-//! Checks what the product claims against the world: that an operation was rolled back, or that a run changed nothing.
+//! Checks what the product claims against the world: that an operation was rolled back, that a cluster is healthy, or
+//! that a run changed nothing.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use serde_json::Value;
 
-use crate::node::pmxcfs::MOUNT_POINT;
+use crate::node::corosync::Config;
+use crate::node::pmxcfs::{MOUNT_POINT, SHARED_CONF};
 use crate::node::tree::descendants;
 use crate::world::World;
 
@@ -14,8 +16,9 @@ const JOURNALS: &str = "/var/lib/sddc-pve/operations/";
 const SNAPSHOTS: &str = "/var/lib/sddc-pve/snapshots";
 /// The directories whose files make up a node's configuration, in addition to pmxcfs.
 const CONFIGURATION_DIRECTORIES: [&str; 2] = ["/etc", "/root"];
-/// Locks, and the records of when each member was last seen, come and go without changing the configuration.
-const TRANSIENT: [&str; 2] = ["/etc/pve/priv/lock", "/etc/pve/priv/sddc-pve-seen"];
+/// Parts of the paths that are not configuration: locks, the markers that validations exchange, and the temporary files
+/// that the tools of Proxmox VE leave behind when they are interrupted.
+const TRANSIENT: [&str; 3] = ["/etc/pve/priv/lock", "/etc/pve/priv/sddc-pve-seen", ".tmp."];
 
 /// The content of a node's configuration files, by path.
 #[derive(Clone)]
@@ -38,7 +41,7 @@ impl World {
             .into_iter()
             .chain(shared)
             .flatten()
-            .filter(|(path, _)| !TRANSIENT.iter().any(|prefix| path.starts_with(prefix)));
+            .filter(|(path, _)| !TRANSIENT.iter().any(|part| path.contains(part)));
         Configuration(entries.map(|(path, entry)| (path.clone(), entry.data.clone())).collect())
     }
 
@@ -51,6 +54,27 @@ impl World {
             let (path, _) = unfinished.or_else(|| descendants(&machine.disk.tree, SNAPSHOTS).next())?;
             Some(format!("{path} on {} belongs to an unfinished operation", machine.name))
         })
+    }
+
+    /// Examines the summary of `site`. A cluster that it calls healthy must be so, unless a fault has struck since the
+    /// validation began.
+    pub fn check_summary(&mut self, node: usize, summary: &str) {
+        if !summary.ends_with(" is healthy.") || self.last_fault_task >= self.last_validation_task {
+            return;
+        }
+        let problem = match self.text(node, SHARED_CONF).as_deref().and_then(Config::parse) {
+            None => Some("it has no corosync.conf".to_owned()),
+            Some(config) => {
+                let is_listed = |node: &usize| config.member(&self.nodes[*node].name).is_some();
+                let links = Vec::from_iter(
+                    config.members.iter().take(1).flat_map(|member| member.links.keys().copied()),
+                );
+                self.cluster_problem(&Vec::from_iter((0..self.nodes.len()).filter(is_listed)), &links)
+            }
+        };
+        problem
+            .into_iter()
+            .for_each(|problem| self.violate(format!("the cluster was called healthy, but {problem}")));
     }
 
     /// Examines a file that has just been written. When the journal of an operation first says that it was rolled back,

@@ -15,6 +15,8 @@ use crate::scheduler::Simulation;
 const TASK_OVERHEAD: Duration = Duration::from_millis(50);
 /// A module that runs for longer than this is considered to hang.
 const MAX_TASK_DURATION: Duration = Duration::from_secs(3600);
+/// The modules and steps that validate a cluster.
+const VALIDATIONS: [&str; 2] = ["pve_cluster_validate", "maintain_member"];
 
 pub struct Controller(pub Simulation);
 
@@ -33,6 +35,9 @@ impl Controller {
             call.args["_ansible_module_name"].as_str().unwrap_or_default().trim_start_matches("sddc.pve.");
         let name = call.args.get("step").and_then(Value::as_str).unwrap_or(module).to_owned();
         world.log(node, &format!("TASK {} ({name})", call.task));
+        if VALIDATIONS.contains(&name.as_str()) {
+            world.last_validation_task = world.task_count;
+        }
         let is_connected = world.nodes[node].has_controller_connection && !call.is_new_connection;
         if !world.nodes[node].has_booted {
             return Err("No route to host".to_owned());
@@ -74,6 +79,7 @@ impl Controller {
         }
         let message = result.get("msg").and_then(Value::as_str).unwrap_or_default();
         world.log(session.node, &format!("{}: {message}", status.unwrap_or("ok")));
+        world.check_summary(session.node, message);
         Reply::Result(result)
     }
 }

@@ -5,6 +5,9 @@ use crate::node::pmxcfs::MOUNT_POINT;
 use crate::node::systemd::JOB_PROCESS;
 use crate::world::{Effect, World};
 
+/// The part of a name that marks the product's temporary files.
+const TEMPORARY_FILE: &str = ".sddc.";
+
 /// A kind of fault. It strikes the process or node that is about to have an effect, and lasts until the playbook ends.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Fault {
@@ -82,8 +85,14 @@ impl World {
             time: self.now,
             description,
         };
-        self.log(node, &format!("#{number} {}: {}", effect.process, effect.description));
-        for (fault, _) in Vec::from_iter(self.injections.extract_if(.., |(_, due)| *due == number)) {
+        let due = Vec::from_iter(self.injections.extract_if(.., |(_, due)| *due == number));
+        // In the trace, an atomic write appears only as the rename that completes it.
+        let is_detail =
+            effect.description.starts_with("fsync ") || effect.description.contains(TEMPORARY_FILE);
+        if !is_detail || !due.is_empty() {
+            self.log(node, &format!("#{number} {}: {}", effect.process, effect.description));
+        }
+        for (fault, _) in due {
             if fault.applies_to(&effect) {
                 self.inject(fault, node, pid);
             }
@@ -93,7 +102,7 @@ impl World {
 
     fn inject(&mut self, fault: Fault, node: usize, pid: u32) {
         self.log(node, &format!("FAULT {}", fault.name()));
-        (self.has_new_fault, self.has_had_fault) = (true, true);
+        (self.has_new_fault, self.last_fault_task) = (true, self.task_count);
         match fault {
             Fault::Kill => self.end_process(pid),
             Fault::PowerLoss | Fault::LatePowerLoss => self.lose_power(node, fault == Fault::LatePowerLoss),

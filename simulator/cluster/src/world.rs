@@ -82,7 +82,9 @@ pub struct World {
     pub task_count: usize,
     pub injections: Vec<Injection>,
     pub has_new_fault: bool,
-    pub has_had_fault: bool,
+    /// The numbers of the tasks in which the last fault struck and the last validation began, or zero.
+    pub last_fault_task: usize,
+    pub last_validation_task: usize,
     pub is_controller_lost: bool,
     /// The configuration of a node when an operation began, by node and path of the journal.
     pub before_operations: BTreeMap<(usize, String), Configuration>,

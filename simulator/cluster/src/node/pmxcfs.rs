@@ -194,6 +194,9 @@ impl World {
         let Some(pmxcfs) = self.pmxcfs(node).filter(|_| self.is_pmxcfs_quorate(node)) else {
             return error(Errno::EACCES);
         };
+        if pmxcfs.is_broken {
+            return error(Errno::EIO);
+        }
         let mut database = Database {
             tree: pmxcfs.database.tree.clone(),
             version: (pmxcfs.database.version.0 + 1, self.now),

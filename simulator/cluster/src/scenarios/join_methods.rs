@@ -113,14 +113,14 @@ fn stored_secret(world: &World, node: usize) -> Option<String> {
 
 /// Finds a credential that a node still accepts. A fault may prevent a revocation, and the credential must then expire.
 fn usable_credential(world: &World, node: usize) -> Option<String> {
-    let time = world.wall_clock() + if world.has_had_fault { MAX_KEY_LIFETIME } else { Duration::ZERO };
+    let time = world.wall_clock() + if world.last_fault_task > 0 { MAX_KEY_LIFETIME } else { Duration::ZERO };
     let keys = world.authorised_keys(node, "root");
     if let Some(command) =
         keys.iter().filter(|key| key.is_valid_at(time)).find_map(|key| key.option("command"))
     {
         return Some(format!("the key for {command:?} is still valid"));
     }
-    let will_be_restored = world.has_had_fault && world.unit_state(node, PASSWORD_TIMER) == "active";
+    let will_be_restored = world.last_fault_task > 0 && world.unit_state(node, PASSWORD_TIMER) == "active";
     (world.text(node, SHADOW) != Some(shadow_file()) && !will_be_restored)
         .then(|| "root's password has not been restored".to_owned())
 }
