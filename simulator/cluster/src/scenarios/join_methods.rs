@@ -16,6 +16,8 @@ const ROOT_PASSWORD: &str = "correct horse: 100% battery";
 const ADMIN_USER: &str = "clusteradmin";
 /// The default of `pve_join_token_ttl`. No key that `site` issues is valid for longer.
 const MAX_KEY_LIFETIME: Duration = Duration::from_secs(3600);
+/// The comment on the section that the `ssh` method adds to root's SSH configuration.
+const SSH_CONFIG_SECTION: &str = "# sddc.pve, for the time of a join";
 const PASSWORD_TIMER: &str = "sddc-pve-restore-password.timer";
 
 pub fn scenarios() -> Vec<Scenario> {
@@ -100,7 +102,7 @@ fn goal(scenario: &Scenario, world: &World) -> Option<String> {
 
 /// Finds a password, a ticket or a key in any file of a node. A ticket cannot be revoked, so it must not be stored.
 fn stored_secret(world: &World, node: usize) -> Option<String> {
-    let secrets = [ROOT_PASSWORD, TICKET_PREFIX, "BEGIN OPENSSH PRIVATE KEY", "IdentityFile="];
+    let secrets = [ROOT_PASSWORD, TICKET_PREFIX, "BEGIN OPENSSH PRIVATE KEY", SSH_CONFIG_SECTION];
     let shared_files = world.pmxcfs(node).into_iter().flat_map(|pmxcfs| &pmxcfs.database.tree);
     world.nodes[node].disk.tree.iter().chain(shared_files).find_map(|(path, entry)| {
         let text = entry.text();
