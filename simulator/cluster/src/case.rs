@@ -11,7 +11,8 @@ use serde_json::json;
 
 use crate::controller::Controller;
 use crate::faults::{Fault, Injection};
-use crate::node::systemd;
+use crate::invariants::Guests;
+use crate::node::power;
 use crate::process::Process;
 use crate::random::Random;
 use crate::scenarios::{SCENARIOS, Scenario};
@@ -25,6 +26,8 @@ const MAX_PAUSE: Duration = Duration::from_secs(100);
 const LOCK_EXPIRY: Duration = Duration::from_secs(121);
 /// How long a temporary password can be valid.
 const MAX_PASSWORD_LIFETIME: Duration = Duration::from_secs(3600);
+/// How long a user waits for an operation to finish.
+const MAX_WAIT: Duration = Duration::from_secs(900);
 /// How many pieces of advice a user is expected to follow.
 const MAX_ADVICE: usize = 2;
 
@@ -86,7 +89,9 @@ impl Case {
     fn start(&self) -> Simulation {
         let mut world = self.scenario.starting_state();
         (world.injections, world.random.0) = (self.faults.clone(), world.random.0 ^ self.seed);
-        Simulation::start(world)
+        let simulation = Simulation::start(world);
+        (self.scenario.begin)(&simulation);
+        simulation
     }
 
     /// Runs the playbook once, and checks that ansible-core makes the same calls when it gets the same results.
@@ -103,42 +108,73 @@ impl Case {
     pub(crate) fn run_and_keep_world(&self) -> (Report, World) {
         let (simulation, play) = (self.start(), self.scenario.play());
         let guests = simulation.world().guests();
-        let mut outcome = run_playbook(&simulation, &play);
+        let outcome = run_playbook(&simulation, &play);
         let effects = simulation.world().effects.clone();
-        let (mut recovery, mut advice_count) = (Recovery::Unaffected, 0);
-        loop {
-            // A fault that has not struck yet may strike during the next run.
-            let was_disturbed = clear_faults(&simulation);
-            simulation.world().check_guests_survive(&guests);
-            if is_success(&outcome) && !was_disturbed {
-                break;
-            }
-            if !was_disturbed {
-                if advice_count == MAX_ADVICE || !self.follow_advice(&simulation, &outcome) {
-                    simulation.world().violate(format!("the playbook still fails: {}", messages(&outcome)));
-                    break;
-                }
-                (recovery, advice_count) = (Recovery::Advice, advice_count + 1);
-            } else if !is_success(&outcome) || self.scenario.goal_problem(&simulation.world()).is_some() {
-                recovery = recovery.max(Recovery::Rerun);
-            }
-            outcome = run_playbook(&simulation, &play);
+        let mut recovery = Recovery::Unaffected;
+        if self.scenario.is_repeated || self.faults.is_empty() {
+            recovery = self.reach_goal(&simulation, self.scenario, outcome, &guests);
+        } else {
+            clear_faults(&simulation);
         }
-        if is_success(&outcome) {
-            let mut world = simulation.world();
-            let lost =
-                (world.guests() != guests).then(|| "the guests' configurations have changed".to_owned());
-            let problems = [self.scenario.goal_problem(&world), lost, world.leftover()];
-            for problem in problems.into_iter().flatten() {
-                world.violate(format!("the playbook succeeded, but {problem}"));
-            }
-        }
-        if simulation.world().violations.is_empty() {
-            check_idempotence(&simulation, &play);
+        if let Some(sequel) =
+            self.scenario.sequel.and_then(Scenario::named).filter(|_| !self.faults.is_empty())
+        {
+            (sequel.begin)(&simulation);
+            let outcome = run_playbook(&simulation, &sequel.play());
+            recovery = recovery.max(self.reach_goal(&simulation, sequel, outcome, &guests));
         }
         let mut world = end(&simulation);
         let (violations, trace) = (std::mem::take(&mut world.violations), std::mem::take(&mut world.trace));
         (Report { recovery, violations, trace, effects }, world)
+    }
+
+    /// Recovers from the first run of a scenario's playbook, and checks the scenario's goal.
+    fn reach_goal(
+        &self,
+        simulation: &Simulation,
+        scenario: &Scenario,
+        mut outcome: Outcome,
+        guests: &Guests,
+    ) -> Recovery {
+        let (mut recovery, mut advice_count) = (Recovery::Unaffected, 0);
+        loop {
+            // A fault that has not struck yet may strike during the next run.
+            let was_disturbed = clear_faults(simulation);
+            simulation.world().check_guests_survive(guests);
+            if is_success(&outcome) && !was_disturbed {
+                break;
+            }
+            if !was_disturbed {
+                if advice_count == MAX_ADVICE || !self.follow_advice(simulation, &outcome) {
+                    simulation.world().violate(format!("the playbook still fails: {}", messages(&outcome)));
+                    break;
+                }
+                (recovery, advice_count) = (Recovery::Advice, advice_count + 1);
+            } else if !is_success(&outcome) || scenario.goal_problem(&simulation.world()).is_some() {
+                recovery = recovery.max(Recovery::Rerun);
+            }
+            // No playbook can run on a cluster that has powered itself off, so the goal alone decides.
+            if simulation.world().is_shut_down() {
+                outcome = Outcome::default();
+                break;
+            }
+            outcome = run_playbook(simulation, &scenario.play());
+        }
+        if is_success(&outcome) {
+            let mut world = simulation.world();
+            // Nodes that are about to be restored have no guests yet.
+            let lost = (!guests.is_empty() && world.guests() != *guests)
+                .then(|| "the guests' configurations have changed".to_owned());
+            // A shutdown aborts a start that is in progress, which the next boot then finishes.
+            let leftover = world.leftover().filter(|_| !world.is_shut_down());
+            for problem in [scenario.goal_problem(&world), lost, leftover].into_iter().flatten() {
+                world.violate(format!("the playbook succeeded, but {problem}"));
+            }
+        }
+        if simulation.world().violations.is_empty() && !simulation.world().is_shut_down() {
+            check_idempotence(simulation, &scenario.play());
+        }
+        recovery
     }
 
     /// Does what the failures of a run tell the user to do. Returns false if they name nothing that can be run.
@@ -151,6 +187,9 @@ impl Case {
         // The timer that ends a temporary password is a process.
         if text.contains("only one can be set at a time: wait") {
             has_followed |= simulation.wait_for(MAX_PASSWORD_LIFETIME, |world| world.processes.is_empty());
+        }
+        if text.contains("wait for it to finish") {
+            has_followed |= simulation.wait_for(MAX_WAIT, |world| world.processes.is_empty());
         }
         // The message names the node in its own words, so each command has a test for the nodes that it is meant for.
         let commands: [(&str, NodeTest); 3] = [
@@ -184,6 +223,13 @@ impl Case {
         if let Some(&node) = former_member.filter(|_| !has_followed) {
             let variables = json!({"pve_remove": simulation.world().nodes[node].name});
             run_playbook(simulation, &self.scenario.play_with("remove", variables));
+            has_followed = true;
+        }
+        if text.contains("pve_shutdown_force=true") {
+            run_playbook(
+                simulation,
+                &self.scenario.play_with("shutdown", json!({"pve_shutdown_force": true})),
+            );
             has_followed = true;
         }
         if !has_followed && text.contains("sddc.pve.recover") {
@@ -240,17 +286,14 @@ pub fn run_playbook(simulation: &Simulation, play: &Play) -> Outcome {
     outcome
 }
 
-/// Ends all faults, boots the nodes that are off, and lets the cluster settle. Returns whether a fault has struck since
-/// the last call.
+/// Ends all faults, boots the nodes that have lost power, and lets the cluster settle. Returns whether a fault has
+/// struck since the last call.
 fn clear_faults(simulation: &Simulation) -> bool {
     let mut was_disturbed = false;
     loop {
         was_disturbed |= std::mem::take(&mut simulation.world().has_new_fault);
         simulation.world().clear_faults();
-        let node_count = simulation.world().nodes.len();
-        for node in (0..node_count).filter(|node| !simulation.world().nodes[*node].is_on) {
-            systemd::boot(simulation, node);
-        }
+        power::restore(simulation);
         settle(simulation);
         if !simulation.world().has_new_fault {
             return was_disturbed;

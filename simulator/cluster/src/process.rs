@@ -89,6 +89,13 @@ impl Process {
         self.enter().ok()?.text(self.node, path)
     }
 
+    /// Waits for another thread of this process to end, even if the process is dead.
+    fn await_thread(&self, id: u64) {
+        while self.simulation.world().scheduler.contains(id) {
+            self.simulation.wait_for(MAX_IDLE_SLEEP, move |world| !world.scheduler.contains(id));
+        }
+    }
+
     /// Sleeps for at least `duration`, until anything has changed.
     fn idle(&self, duration: Duration) -> io::Result<()> {
         let (now, changes, started_at) =
@@ -181,6 +188,19 @@ impl Host for Process {
         let _ = self.idle(duration);
     }
 
+    fn run_workers(&self, threads: usize, worker: &(dyn Fn() + Sync)) {
+        let ids = Vec::from_iter((1..threads).map(|_| self.simulation.world().scheduler.add(Some(self.pid))));
+        let result = thread::scope(|scope| {
+            ids.iter().for_each(|id| _ = scope.spawn(|| self.simulation.run_thread(*id, worker)));
+            let result = panic::catch_unwind(AssertUnwindSafe(worker));
+            ids.iter().for_each(|id| self.await_thread(*id));
+            result
+        });
+        result.unwrap_or_else(|payload| panic::resume_unwind(payload));
+        // The other workers have no results if the process has died.
+        drop(self.enter());
+    }
+
     fn run_with_watcher(&self, interval: Duration, watch: Watcher<'_>, work: Box<dyn FnOnce() + '_>) {
         // Without an interval, the two parts are independent queries, and their order does not matter.
         if interval.is_zero() {
@@ -195,9 +215,7 @@ impl Host for Process {
             let result = panic::catch_unwind(AssertUnwindSafe(work));
             is_done.store(true, Ordering::SeqCst);
             self.simulation.world().changes += 1;
-            while self.simulation.world().scheduler.contains(id) {
-                self.simulation.wait_for(MAX_IDLE_SLEEP, move |world| !world.scheduler.contains(id));
-            }
+            self.await_thread(id);
             result
         });
         result.unwrap_or_else(|payload| panic::resume_unwind(payload));

@@ -100,7 +100,22 @@ impl<'a> Executor<'a> {
         Ok(results)
     }
 
-    fn execute(&mut self, mut scopes: Vec<Scope>) -> Result<Vec<Fields>, Stop> {
+    /// Runs the task once for each scope, on at most as many hosts at a time as `throttle` allows.
+    fn execute(&mut self, scopes: Vec<Scope>) -> Result<Vec<Fields>, Stop> {
+        let throttle = scopes.first().and_then(|scope| Some((scope.task.keyword("throttle")?, scope)));
+        let limit =
+            throttle.map_or(Ok(0), |(source, scope)| usize::try_from(render(source, &scope.value())?))?;
+        if limit == 0 {
+            return self.execute_at_once(scopes);
+        }
+        let mut results = Vec::new();
+        for group in scopes.chunks(limit) {
+            results.extend(self.execute_at_once(group.to_vec())?);
+        }
+        Ok(results)
+    }
+
+    fn execute_at_once(&mut self, mut scopes: Vec<Scope>) -> Result<Vec<Fields>, Stop> {
         let mut jobs =
             scopes.iter_mut().map(|scope| caught(self.start(scope))).collect::<Result<Vec<_>, _>>()?;
         loop {
@@ -156,11 +171,6 @@ impl<'a> Executor<'a> {
         }
         if task.keyword("delegate_facts").is_some() {
             return unsupported("delegate_facts");
-        }
-        if let Some(limit) = task.keyword("throttle")
-            && render(limit, &variables)?.is_true()
-        {
-            return unsupported("throttle");
         }
         let args = to_json(&render(task.args(), &variables)?)?;
         match builtin::run(&task, &args, &host, &variables, &mut self.files)? {

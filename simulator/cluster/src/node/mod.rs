@@ -3,8 +3,10 @@
 pub mod corosync;
 pub mod disk;
 pub mod files;
+pub mod guests;
 pub mod install;
 pub mod pmxcfs;
+pub mod power;
 pub mod systemd;
 pub mod tree;
 
@@ -19,6 +21,8 @@ pub struct Machine {
     /// The management address, followed by the address in the second network.
     pub addresses: Vec<IpAddr>,
     pub is_on: bool,
+    /// Whether the node has powered itself off, so that it stays off until someone powers it on.
+    pub is_shut_down: bool,
     /// Whether sshd accepts connections.
     pub has_booted: bool,
     pub booted_at: Duration,
@@ -27,6 +31,7 @@ pub struct Machine {
     pub has_controller_connection: bool,
     pub disk: disk::Disk,
     pub units: BTreeMap<String, systemd::Unit>,
+    pub guests: guests::Started,
     pub corosync: Option<corosync::Corosync>,
     pub pmxcfs: Option<pmxcfs::Pmxcfs>,
     /// The process that started pmxcfs in local mode.

@@ -2,12 +2,15 @@
 //! continues if its caller is killed.
 
 use std::io;
+use std::sync::mpsc;
 use std::time::Duration;
 
 use host::FileSystem;
 
 use super::corosync::LOCAL_CONF;
+use super::guests;
 use super::install::is_program;
+use super::tree::descendants;
 use crate::process::Process;
 use crate::programs::{self, pvecm};
 use crate::scheduler::Simulation;
@@ -15,24 +18,17 @@ use crate::world::World;
 
 pub const PMXCFS: &str = "pve-cluster.service";
 pub const COROSYNC: &str = "corosync.service";
+pub const GUESTS: &str = "pve-guests.service";
+pub const SCHEDULER: &str = "pvescheduler.service";
 pub const UNIT_DIRECTORY: &str = "/etc/systemd/system";
 /// The name of the processes that run jobs. They are never killed.
 pub const JOB_PROCESS: &str = "systemd";
 const PROXY: &str = "pveproxy.service";
 /// The installed services that have no behaviour other than being active or not.
-const PLAIN_SERVICES: [&str; 10] = [
-    "ssh",
-    "chrony",
-    "pvedaemon",
-    "pvestatd",
-    "pvescheduler",
-    "pve-firewall",
-    "pve-ha-lrm",
-    "pve-ha-crm",
-    "pve-guests",
-    "watchdog-mux",
-];
-const FOREVER: Duration = Duration::from_secs(100_000);
+const PLAIN_SERVICES: [&str; 8] =
+    ["ssh", "chrony", "pvedaemon", "pvestatd", "pve-firewall", "pve-ha-lrm", "pve-ha-crm", "watchdog-mux"];
+pub const FOREVER: Duration = Duration::from_secs(100_000);
+const RESTART_DELAY: Duration = Duration::from_secs(10);
 
 /// A loaded unit.
 #[derive(Clone)]
@@ -43,6 +39,8 @@ pub struct Unit {
     pub main_pid: Option<u32>,
     pub started_at: Duration,
     job_pid: Option<u32>,
+    /// If the unit restarts after a failure, the main process only supervises this one.
+    supervised_pid: Option<u32>,
 }
 
 impl Default for Unit {
@@ -53,6 +51,7 @@ impl Default for Unit {
             main_pid: None,
             started_at: Duration::ZERO,
             job_pid: None,
+            supervised_pid: None,
         }
     }
 }
@@ -67,7 +66,8 @@ pub enum Job {
 }
 
 pub fn is_packaged(unit: &str) -> bool {
-    [PMXCFS, COROSYNC, PROXY].contains(&unit) || PLAIN_SERVICES.contains(&unit.trim_end_matches(".service"))
+    [PMXCFS, COROSYNC, PROXY, GUESTS, SCHEDULER].contains(&unit)
+        || PLAIN_SERVICES.contains(&unit.trim_end_matches(".service"))
 }
 
 pub fn wants_link(unit: &str) -> String {
@@ -99,6 +99,25 @@ impl World {
         text.lines().find_map(|line| line.strip_prefix(key)?.strip_prefix('=')).map(str::to_owned)
     }
 
+    fn drop_in_setting(&self, node: usize, unit: &str, key: &str) -> Option<String> {
+        let files = descendants(&self.nodes[node].disk.tree, &format!("{UNIT_DIRECTORY}/{unit}.d"));
+        let text =
+            String::from_iter(files.filter(|(path, _)| path.ends_with(".conf")).map(|(_, file)| file.text()));
+        text.lines().rev().find_map(|line| line.strip_prefix(key)?.strip_prefix('=')).map(str::to_owned)
+    }
+
+    /// Whether a drop-in has a condition that prevents a unit from starting.
+    pub fn is_skipped(&self, node: usize, unit: &str) -> bool {
+        self.drop_in_setting(node, unit, "ConditionPathExists").is_some_and(|condition| {
+            self.lookup(node, condition.trim_start_matches('!'), true).is_ok() == condition.starts_with('!')
+        })
+    }
+
+    /// Whether a drop-in has replaced a unit's command with one that does nothing.
+    pub fn is_replaced(&self, node: usize, unit: &str) -> bool {
+        self.drop_in_setting(node, unit, "ExecStart").is_some_and(|command| command == "/bin/true")
+    }
+
     /// Updates the units that a process belonged to. A transient unit is unloaded.
     pub fn process_ended(&mut self, node: usize, pid: u32) {
         let owned_pmxcfs = self.nodes[node].local_pmxcfs_owner.take_if(|owner| *owner == pid).is_some();
@@ -115,19 +134,6 @@ impl World {
             machine.disk.tree.remove(format!("/run/systemd/transient/{name}").as_str());
             !unit.is_transient
         });
-    }
-
-    pub fn lose_power(&mut self, node: usize, has_committed: bool) {
-        let pids = Vec::from_iter(
-            self.processes.iter().filter(|(_, process)| process.node == node).map(|(pid, _)| *pid),
-        );
-        pids.into_iter().for_each(|pid| self.end_process(pid));
-        let machine = &mut self.nodes[node];
-        (machine.is_on, machine.has_booted, machine.has_controller_connection) = (false, false, false);
-        (machine.pmxcfs, machine.served_certificate) = (None, None);
-        machine.units.clear();
-        machine.disk.lose_power(self.now, has_committed);
-        self.stop_corosync(node, false);
     }
 }
 
@@ -147,14 +153,14 @@ pub fn boot(simulation: &Simulation, node: usize) {
         process.enter()?.nodes[process.node].has_booted = true;
         let enabled = ["multi-user", "timers"]
             .map(|target| process.read_dir(&format!("{UNIT_DIRECTORY}/{target}.target.wants")));
-        for unit in enabled.into_iter().flatten().flatten().chain([PROXY.to_owned()]) {
+        for unit in enabled.into_iter().flatten().flatten() {
             enqueue(process, Job::Start, vec![unit]);
         }
-        Ok(())
+        [PROXY, GUESTS, SCHEDULER].into_iter().try_for_each(|unit| run_job(process, Job::Start, unit))
     });
 }
 
-fn spawn_job(
+pub fn spawn_job(
     simulation: &Simulation,
     node: usize,
     work: impl FnOnce(&Process) -> io::Result<()> + Send + 'static,
@@ -186,7 +192,7 @@ pub fn enqueue(caller: &Process, job: Job, mut units: Vec<String>) -> u32 {
 }
 
 /// Runs a job as soon as no other job is running for the unit.
-fn run_job(process: &Process, job: Job, unit: &str) -> io::Result<()> {
+pub fn run_job(process: &Process, job: Job, unit: &str) -> io::Result<()> {
     let (node, name) = (process.node, unit.to_owned());
     process.wait_for(FOREVER, move |world| !world.has_job(node, &name))?;
     let state = process.enter()?.unit_state(node, unit);
@@ -207,13 +213,14 @@ fn run_job(process: &Process, job: Job, unit: &str) -> io::Result<()> {
 
 fn start(process: &Process, unit: &str) -> io::Result<&'static str> {
     let (node, state_for) = (process.node, |has_started: bool| if has_started { "active" } else { "failed" });
-    if unit == COROSYNC && !process.exists(LOCAL_CONF) {
+    if unit == COROSYNC && !process.exists(LOCAL_CONF) || process.enter()?.is_skipped(node, unit) {
         return Ok("inactive");
     }
     let mut world = process.enter()?;
     let now = world.now;
     (world.unit(node, unit).state, world.unit(node, unit).started_at) = ("activating", now);
     let [command, timer] = ["ExecStart", "OnActiveSec"].map(|key| world.unit_setting(node, unit, key));
+    let is_replaced = world.is_replaced(node, unit);
     drop(world);
     match (unit, command, timer.and_then(|seconds| seconds.parse().ok())) {
         (PMXCFS, ..) => {
@@ -230,6 +237,7 @@ fn start(process: &Process, unit: &str) -> io::Result<&'static str> {
             let _ = pvecm::update_certificates(process, false);
             load_certificate(process)
         }
+        (GUESTS, ..) => Ok(state_for(is_replaced || guests::start_all(process)?)),
         (_, Some(command), _) => {
             let restarts = process.enter()?.unit_setting(node, unit, "Restart").is_some();
             Ok(state_for(run_product(
@@ -268,13 +276,32 @@ pub fn run_product(caller: &Process, unit: &str, argv: Vec<String>, restarts: bo
     if !argv.first().is_some_and(|path| is_program(caller.text(path))) {
         return Ok(false);
     }
-    let pid = Process::spawn(&caller.simulation, caller.node, unit, move |process| {
-        while programs::run_subcommand(process, &argv[1..], "").code != Some(0) && restarts {
-            let _ = process.pause(Duration::from_secs(10));
-        }
-    });
+    let pid = if restarts {
+        let unit = unit.to_owned();
+        spawn_job(&caller.simulation, caller.node, move |process| supervise(process, &unit, &argv[1..]))
+    } else {
+        Process::spawn(&caller.simulation, caller.node, unit, move |process| {
+            programs::run_subcommand(process, &argv[1..], "");
+        })
+    };
     caller.enter()?.unit(caller.node, unit).main_pid = Some(pid);
     Ok(true)
+}
+
+/// `Restart=on-failure`: runs a subcommand until it has neither failed nor been killed.
+fn supervise(supervisor: &Process, unit: &str, args: &[String]) -> io::Result<()> {
+    loop {
+        let (args, (sender, code)) = (args.to_vec(), mpsc::channel());
+        let pid = Process::spawn(&supervisor.simulation, supervisor.node, unit, move |process| {
+            _ = sender.send(programs::run_subcommand(process, &args, "").code);
+        });
+        supervisor.enter()?.unit(supervisor.node, unit).supervised_pid = Some(pid);
+        supervisor.wait_for(FOREVER, move |world| !world.processes.contains_key(&pid))?;
+        if code.try_recv() == Ok(Some(0)) {
+            return Ok(());
+        }
+        supervisor.pause(RESTART_DELAY)?;
+    }
 }
 
 fn stop(process: &Process, unit: &str) -> io::Result<&'static str> {
@@ -286,10 +313,12 @@ fn stop(process: &Process, unit: &str) -> io::Result<&'static str> {
             process.pause(Duration::from_millis(1500))?;
         }
         COROSYNC => process.effect("stop corosync".to_owned())?.stop_corosync(node, true),
+        GUESTS => guests::stop_all(process)?,
         PROXY => process.enter()?.nodes[node].served_certificate = None,
         _ => {
             let mut world = process.enter()?;
-            world.unit(node, unit).main_pid.into_iter().for_each(|pid| world.end_process(pid));
+            let Unit { main_pid, supervised_pid, .. } = *world.unit(node, unit);
+            main_pid.into_iter().chain(supervised_pid).for_each(|pid| world.end_process(pid));
         }
     }
     Ok("inactive")

@@ -3,10 +3,13 @@
 //! A program runs in the process of its caller, so it is killed together with it.
 
 mod access;
+mod archives;
 pub mod certificates;
 mod corosync_tools;
+mod guests;
 pub mod pvecm;
 pub mod pvecm_add;
+mod shell;
 pub mod ssh;
 pub mod sshd;
 mod system;
@@ -73,6 +76,7 @@ fn dispatch(process: &Process, cmd: &Cmd) -> Ran {
         return Ok(Some(output));
     }
     match cmd.program.as_str() {
+        "base64" | "tar" => archives::run(process, &cmd.program, &args, cmd.input()),
         "corosync-cfgtool" | "corosync-cmapctl" | "corosync-quorumtool" => {
             corosync_tools::run(process, &cmd.program, &args)
         }
@@ -80,6 +84,7 @@ fn dispatch(process: &Process, cmd: &Cmd) -> Ran {
         "pvecm" if args.first() == Some(&"add") => pvecm_add::run(process, cmd).map(Some),
         "pvecm" => pvecm::run(process, &args),
         "ssh" => ssh::run(process, cmd, &args),
+        "pct" | "pvesm" | "qm" => guests::run(process, &cmd.program, &args),
         "systemctl" => systemctl::run(process, cmd, &args),
         "systemd-run" => systemctl::run_transient(process, &args),
         path if path.starts_with('/') && is_program(process.text(path)) => {

@@ -1,13 +1,12 @@
 //! sshd: the key files that decide who may log in, and the sessions that run a command.
 
 use std::net::IpAddr;
-use std::panic::{self, AssertUnwindSafe};
 use std::time::{Duration, SystemTime};
 
-use host::{Cmd, Output};
+use host::Output;
 
-use super::output;
-use crate::process::{Process, Replacement};
+use super::shell;
+use crate::process::Process;
 use crate::world::World;
 
 /// The name of the processes that run sessions.
@@ -98,33 +97,5 @@ pub fn run_session(
         own.environment.insert("SSH_ORIGINAL_COMMAND", script.to_owned());
     }
     drop(world);
-    run_script(session, key.option("command").unwrap_or(script), input, timeout)
-}
-
-/// Runs commands that are separated by semicolons, as the remote shell would.
-fn run_script(session: &Process, script: &str, input: &str, timeout: Duration) -> Output {
-    let mut result = Output::default();
-    for command in script.split(';') {
-        // Every process of a simulation runs as root.
-        let mut words = command.trim_start_matches("sudo -n ").split_whitespace();
-        let program = words.next().unwrap_or_default().trim_start_matches("/usr/sbin/");
-        let output = run_program(session, &Cmd::new(program, words, timeout).stdin(input.into()));
-        result = Output {
-            code: output.code,
-            stdout: result.stdout + &output.stdout,
-            stderr: result.stderr + &output.stderr,
-        };
-    }
-    result
-}
-
-/// Runs a program, and then the program with which it replaces itself, if any.
-fn run_program(session: &Process, cmd: &Cmd) -> Output {
-    match panic::catch_unwind(AssertUnwindSafe(|| super::run(session, cmd))) {
-        Ok(result) => result.unwrap_or_else(|error| output(127, "", &error.to_string())),
-        Err(payload) => match payload.downcast::<Replacement>() {
-            Ok(replacement) => run_program(session, &replacement.0),
-            Err(payload) => panic::resume_unwind(payload),
-        },
-    }
+    shell::run(session, key.option("command").unwrap_or(script), input, timeout)
 }

@@ -1,14 +1,13 @@
-//! The small programs of a node: name resolution, addresses, time, archives, and pmxcfs in local mode.
+//! The small programs of a node: name resolution, addresses, time, compression, and pmxcfs in local mode.
 
 use std::time::Duration;
 
-use host::{FileSystem, Host};
+use host::{FileKind, FileSystem, Host};
 use serde_json::{Value, json};
 
 use super::{Ran, fail, output, print};
 use crate::node::install::INTERFACES;
 use crate::node::systemd::PMXCFS;
-use crate::node::tree::descendants;
 use crate::process::Process;
 
 const SSHD_SETTINGS: &str = "port 22\npermitrootlogin yes\nhostkey /etc/ssh/ssh_host_rsa_key\n\
@@ -28,6 +27,9 @@ pub fn run(process: &Process, program: &str, args: &[&str]) -> Ran {
             print(&format!("Filesystem 1024-blocks Used Available Capacity Mounted on\n{row}"))
         }
         ("echo", words) => print(&(words.join(" ") + "\n")),
+        ("find", [directories @ .., "-maxdepth", "1", "-mindepth", "1", "-not", "-type", "d", "-print"]) => {
+            list_files(process, directories)
+        }
         ("getent", ["ahosts", names @ ..]) => resolve(process, names),
         ("gzip", ["-f", path]) => {
             // Like gzip without `--synchronous`, this removes the input without syncing the output.
@@ -55,25 +57,26 @@ pub fn run(process: &Process, program: &str, args: &[&str]) -> Ran {
             process.enter()?.nodes[node].local_pmxcfs_owner = Some(process.pid);
             process.pause(Duration::from_secs(1)).and_then(|()| print(""))
         }
-        // The guests of a simulated node are never running.
-        ("qm", ["list"]) => print(""),
         ("sqlite3", [path, ".dump"]) => {
             print(&format!("BEGIN TRANSACTION;\n{}COMMIT;\n", process.text(path).unwrap_or_default()))
         }
         ("sshd", ["-T", ..]) => print(SSHD_SETTINGS),
-        ("tar", ["--create", "--gzip", "--file", archive, "--directory", "/", directory]) => {
-            let world = process.enter()?;
-            let directory = format!("/{directory}");
-            let trees =
-                [Some(&world.nodes[node].disk.tree), world.pmxcfs(node).map(|pmxcfs| &pmxcfs.database.tree)];
-            let entries = trees.into_iter().flatten().flat_map(|tree| descendants(tree, &directory));
-            let content =
-                String::from_iter(entries.map(|(path, entry)| format!("{path}\n{}\n", entry.text())));
-            drop(world);
-            process.write_in_place(archive, format!("archive\n{content}")).and_then(|()| print(""))
-        }
         _ => Ok(None),
     }
+}
+
+/// Lists the entries of directories, other than their subdirectories.
+fn list_files(process: &Process, directories: &[&str]) -> Ran {
+    let (mut code, mut lines) = (0, String::new());
+    for directory in directories {
+        let names = process.read_dir(directory).inspect_err(|_| code = 1).unwrap_or_default();
+        for path in names.iter().map(|name| format!("{directory}/{name}")) {
+            if process.symlink_metadata(&path)?.kind != FileKind::Directory {
+                lines += &format!("{path}\n");
+            }
+        }
+    }
+    Ok(Some(output(code, &lines, "")))
 }
 
 /// Looks names up in /etc/hosts.

@@ -5,6 +5,7 @@ use std::io::ErrorKind;
 use host::{Cmd, FileKind, FileSystem};
 
 use super::{Ran, fail, output, print};
+use crate::node::power;
 use crate::node::systemd::{self, Job, UNIT_DIRECTORY, is_packaged, wants_link};
 use crate::node::tree::parent;
 use crate::process::Process;
@@ -29,6 +30,18 @@ pub fn run(process: &Process, cmd: &Cmd, args: &[&str]) -> Ran {
         }
         "is-system-running" => return print("running\n"),
         "daemon-reload" => return print(""),
+        "poweroff" => {
+            drop(process.effect(cmd.line())?);
+            systemd::spawn_job(&process.simulation, node, power::power_off);
+            return print("");
+        }
+        "kill" if args.contains(&"--signal=KILL") => {
+            let mut world = process.effect(cmd.line())?;
+            for unit in &units {
+                world.unit(node, unit).main_pid.into_iter().for_each(|pid| world.end_process(pid));
+            }
+            return print("");
+        }
         "reset-failed" => {
             let mut world = process.enter()?;
             for unit in &units {

@@ -2,6 +2,7 @@
 
 mod join_methods;
 mod membership;
+mod outage;
 
 use std::sync::{LazyLock, Mutex, OnceLock, PoisonError};
 
@@ -26,6 +27,8 @@ pub struct Scenario {
     node_count: usize,
     /// Completes the starting state, once all nodes have booted.
     prepare: fn(&Simulation),
+    /// What the user does just before the first run.
+    pub(crate) begin: fn(&Simulation),
     playbook: &'static str,
     variables: Value,
     /// The nodes that must end up in the cluster. All others must end up standalone.
@@ -34,6 +37,10 @@ pub struct Scenario {
     links: &'static [u8],
     /// Returns why the world is not in the state that the playbook must reach.
     goal: fn(&Self, &World) -> Option<String>,
+    /// Whether the user runs the playbook again after a fault. If not, only the goal of the sequel must be reached.
+    pub(crate) is_repeated: bool,
+    /// The scenario that follows in a case with faults, in the world that this one leaves.
+    pub(crate) sequel: Option<&'static str>,
     prepared: OnceLock<Prepared>,
 }
 
@@ -46,7 +53,7 @@ struct Prepared {
 
 /// All scenarios.
 pub static SCENARIOS: LazyLock<Vec<Scenario>> = LazyLock::new(|| {
-    let groups = [membership::scenarios(), join_methods::scenarios()];
+    let groups = [membership::scenarios(), join_methods::scenarios(), outage::scenarios()];
     groups.into_iter().flatten().collect()
 });
 
@@ -58,11 +65,14 @@ fn site(name: &'static str, description: &'static str, members: &'static [usize]
         after: None,
         node_count: members.len(),
         prepare: |simulation| add_guest(simulation, 0),
+        begin: |_| (),
         playbook: "site",
         variables: json!({}),
         members,
         links: &[0],
         goal: cluster_goal,
+        is_repeated: true,
+        sequel: None,
         prepared: OnceLock::new(),
     }
 }

@@ -1,0 +1,49 @@
+//! `tar` and `base64`.
+
+use std::io;
+
+use base64::prelude::{BASE64_STANDARD, Engine};
+use host::FileKind;
+
+use super::{Ran, print};
+use crate::node::tree::descendants;
+use crate::process::Process;
+
+pub fn run(process: &Process, program: &str, args: &[&str], input: &str) -> Ran {
+    match (program, args) {
+        ("base64", ["--wrap=0"]) => print(&BASE64_STANDARD.encode(input)),
+        ("tar", ["--create", "--gzip", "--file", archive, "--directory", "/", directory]) => {
+            process.write_in_place(archive, pack(process, &[directory])?).and_then(|()| print(""))
+        }
+        (
+            "tar",
+            [
+                "--create",
+                "--dereference",
+                "--hard-dereference",
+                "--ignore-failed-read",
+                "--directory=/",
+                paths @ ..,
+            ],
+        ) => print(&String::from_utf8(pack(process, paths)?).map_err(io::Error::other)?),
+        _ => Ok(None),
+    }
+}
+
+/// Returns an uncompressed archive of the files at or below these paths, which are relative to the root.
+fn pack(process: &Process, paths: &[&str]) -> io::Result<Vec<u8>> {
+    let (world, mut archive) = (process.enter()?, tar::Builder::new(Vec::new()));
+    let shared = world.pmxcfs(process.node).map(|pmxcfs| &pmxcfs.database.tree);
+    for tree in [Some(&world.nodes[process.node].disk.tree), shared].into_iter().flatten() {
+        for root in paths.iter().map(|path| format!("/{path}")) {
+            let entries = tree.get_key_value(root.as_str()).into_iter().chain(descendants(tree, &root));
+            for (path, entry) in entries.filter(|(_, entry)| entry.kind == FileKind::File) {
+                let mut header = tar::Header::new_gnu();
+                header.set_mode(entry.mode);
+                header.set_size(entry.data.len() as u64);
+                archive.append_data(&mut header, &path[1..], &*entry.data)?;
+            }
+        }
+    }
+    archive.into_inner()
+}
