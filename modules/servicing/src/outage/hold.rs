@@ -6,7 +6,7 @@
 use std::collections::BTreeSet;
 
 use anyhow::Context;
-use host::paths::STATE_DIR;
+use host::paths::{RUNTIME_DIR, STATE_DIR};
 use host::{FileMode, Node};
 use serde::{Deserialize, Serialize};
 use tools::services;
@@ -20,6 +20,9 @@ const DROP_IN: &str = "/etc/systemd/system/pve-guests.service.d/sddc-pve-held.co
 /// Drop-in that turns the start of pve-guests.service into a no-op. The unit must still become active, because it shuts
 /// the guests down with the node and cannot be started manually.
 const NO_START_DROP_IN: &str = "# sddc.pve.start starts the guests, and removes this file.\n[Service]\nExecStartPre=\nExecStart=\nExecStart=/bin/true\n";
+
+/// Marks that a shutdown has stopped the scheduler in this boot. It is on a tmpfs, because the disk may be full.
+const SCHEDULER_STOPPED: &str = "/run/sddc-pve/scheduler-stopped";
 
 const SCHEDULER: &str = "pvescheduler";
 const LRM: &str = "pve-ha-lrm";
@@ -62,7 +65,16 @@ pub(super) fn is_lrm_held(node: &Node) -> bool {
 
 /// Stops the scheduler, so that no new jobs start and the running ones are terminated.
 pub(super) fn stop_scheduler(node: &Node) -> anyhow::Result<()> {
-    services::systemctl(node, &["stop", "--no-block", SCHEDULER], TOOL_TIMEOUT)
+    let marked = node
+        .create_private_dir(RUNTIME_DIR)
+        .and_then(|()| node.write(SCHEDULER_STOPPED, b"", FileMode::Private));
+    services::systemctl(node, &["stop", "--no-block", SCHEDULER], TOOL_TIMEOUT)?;
+    marked.map(drop)
+}
+
+/// Returns whether a shutdown has stopped the scheduler, which may be all that it did before it was interrupted.
+pub(super) fn has_stopped_scheduler(node: &Node) -> bool {
+    node.exists(SCHEDULER_STOPPED)
 }
 
 fn drop_in_path(unit: &str) -> String {
@@ -111,12 +123,16 @@ impl Hold {
     /// Lets the next boot start guests as usual. Only the guests in `unstarted` stay on record.
     pub(super) fn release(node: &Node, unstarted: Vec<StoppedGuest>) -> anyhow::Result<()> {
         let mut has_changed = node.remove(DROP_IN)?;
-        for unit in [SCHEDULER, LRM].into_iter().filter(|unit| node.exists(&drop_in_path(unit))) {
+        let is_stopped = |unit: &&str| {
+            node.exists(&drop_in_path(unit)) || *unit == SCHEDULER && has_stopped_scheduler(node)
+        };
+        for unit in [SCHEDULER, LRM].into_iter().filter(is_stopped) {
             if services::query(node, &[unit], TOOL_TIMEOUT)?[unit].is_enabled() {
                 services::systemctl(node, &["start", unit], 4 * TOOL_TIMEOUT)?;
             }
             has_changed |= node.remove(&drop_in_path(unit))?;
         }
+        node.remove(SCHEDULER_STOPPED)?;
         if has_changed {
             services::systemctl(node, &["daemon-reload"], TOOL_TIMEOUT)?;
         }

@@ -14,7 +14,7 @@ use super::hold::{self, Hold};
 use super::progress::{Attempt, Status};
 use super::start::{self, AT_BOOT};
 use super::stopping::GuestShutdown;
-use super::{POLL_INTERVAL, TOOL_TIMEOUT};
+use super::{POLL_INTERVAL, TOOL_TIMEOUT, selection};
 use crate::maintenance::{StoppedGuest, running_guests};
 
 /// The subcommand of the `pve` binary that runs one of these steps.
@@ -144,8 +144,17 @@ fn record_guests(node: &Node, running_guests: &[StoppedGuest], osds: u64) -> any
     // Guests whose startup is still being retried count as running.
     let mut hold =
         if AT_BOOT.is_scheduled(node) { Hold::load(node)?.unwrap_or_default() } else { Hold::active(node)? };
-    hold.guests.retain(|guest| !running_guests.contains(guest));
-    hold.guests.extend_from_slice(running_guests);
+    // So do the guests that Proxmox VE is about to start, for example as soon as the node has quorum.
+    let is_about_to_start = !hold::is_holding(node) && start::is_booting(node)?;
+    let awaited = if is_about_to_start {
+        selection::guests_started_at_boot(node, &names::own_name(node)?)?
+    } else {
+        Vec::new()
+    };
+    for guests in [&awaited, running_guests] {
+        hold.guests.retain(|guest| !guests.contains(guest));
+        hold.guests.extend_from_slice(guests);
+    }
     // Recording the guests must not fail because the member list is unreadable. In that case the next startup waits for
     // all configured nodes.
     hold.members.extend(online(node).unwrap_or_else(|_| configured_nodes(node)));

@@ -4,6 +4,7 @@
 
 use std::collections::BTreeSet;
 
+use formats::guest_config;
 use formats::replication::Job;
 use host::Node;
 use tools::guests::{self, Kind};
@@ -79,7 +80,7 @@ impl Selection {
         for guest in local_guests.into_iter().filter(|guest| !managed.contains(&guest.vmid)) {
             let should_start = match ha_guests.contains(&guest.vmid) {
                 true => started.contains(&guest.vmid),
-                false => guests::config(node, own_name, guest.kind, guest.vmid)?.starts_on_boot,
+                false => starts_on_boot(node, own_name, &guest)?,
             };
             if unstartable.contains(&guest.vmid) {
                 self.kept_stopped.push(guest);
@@ -155,4 +156,24 @@ impl Selection {
             .iter()
             .try_for_each(|(job, _)| node.remove(&format!("{HELD_REPLICATION}/{}", job.id)).map(drop))
     }
+}
+
+/// Returns the guests that pve-guests.service starts. It leaves HA guests to HA (PVE/API2/Nodes.pm, `startall`).
+pub(super) fn guests_started_at_boot(node: &Node, own_name: &str) -> anyhow::Result<Vec<StoppedGuest>> {
+    let (managed, mut started) = (resources::managed_guests(node)?, Vec::new());
+    for guest in observe::all_guests(node)?.remove(own_name).unwrap_or_default() {
+        let guest = StoppedGuest { vmid: guest.vmid, kind: Kind::from_vmlist(&guest.kind) };
+        if !managed.contains(&guest.vmid) && starts_on_boot(node, own_name, &guest)? {
+            started.push(guest);
+        }
+    }
+    Ok(started)
+}
+
+/// A template keeps the `onboot` setting of the guest that it was made from, but cannot start.
+fn starts_on_boot(node: &Node, own_name: &str, guest: &StoppedGuest) -> anyhow::Result<bool> {
+    let path = format!("/etc/pve/nodes/{own_name}/{}/{}.conf", guest.kind.directory(), guest.vmid);
+    let bytes = node.pmxcfs().read_bytes(&path)?.unwrap_or_default();
+    let text = String::from_utf8_lossy(&bytes);
+    Ok(guest_config::parse(&text).starts_on_boot && text.lines().all(|line| line != "template: 1"))
 }

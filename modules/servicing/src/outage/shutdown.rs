@@ -19,7 +19,7 @@ use tools::{ceph, member_ssh, names};
 use super::TOOL_TIMEOUT;
 use super::member::{self, online};
 use super::record::Outage;
-use super::stopping::time_for_order;
+use super::stopping::{longest_wait, time_for_order};
 
 /// The subcommand of the `pve` binary with which a UPS daemon shuts the cluster down. It takes an optional timeout in
 /// seconds.
@@ -355,11 +355,22 @@ impl<'n> Shutdown<'n> {
                     timeout.as_secs().to_string(),
                     remaining.as_secs().to_string(),
                 ];
+                // A member that has failed must not use up the time of the other members' guests.
+                if let Ok(online) = online(node) {
+                    for name in names.iter().filter(|name| **name != self.own_name && !online.contains(name))
+                    {
+                        failed.entry(name.clone()).or_insert_with(|| "it is no longer online".to_owned());
+                    }
+                }
+                let patience = |name: &str| {
+                    let longest = longest_wait(node, name, *order).unwrap_or(timeout);
+                    timeout.min(longest.saturating_add(TOOL_TIMEOUT / 2)) + TOOL_TIMEOUT / 2
+                };
                 let recipients =
                     Vec::from_iter(names.iter().filter(|name| !failed.contains_key(*name)).cloned());
                 failed.extend(self.run_on_all_members(|shutdown, name| {
                     match recipients.iter().any(|other| other == name) {
-                        true => shutdown.run_on_member(name, &args, timeout + TOOL_TIMEOUT / 2),
+                        true => shutdown.run_on_member(name, &args, patience(name)),
                         false => Ok(String::new()),
                     }
                 }));

@@ -17,7 +17,7 @@ use tools::guests::{self, Kind};
 use tools::{ceph, names, pvesm, sdn, services};
 
 use super::disks::STORAGE_STATUS_TIMEOUT;
-use super::hold::Hold;
+use super::hold::{self, Hold};
 use super::member::online;
 use super::progress::Status;
 use super::record::Outage;
@@ -271,6 +271,7 @@ pub fn is_due(node: &Node, is_requested: bool) -> anyhow::Result<bool> {
     Ok(is_held
         || AT_BOOT.is_scheduled(node)
         || node.exists(OUTAGE)
+        || is_requested && hold::has_stopped_scheduler(node)
         || is_requested && node.is_pmxcfs_mounted() && has_leftovers()?)
 }
 
@@ -381,9 +382,13 @@ fn not_ready_reason(node: &Node) -> anyhow::Result<Option<&'static str>> {
     if !is_standalone && !observe::is_pmxcfs_quorate(node)? {
         return Ok(Some("the node has no quorum"));
     }
+    Ok(is_booting(node)?.then_some("the node is still booting"))
+}
+
+/// Returns whether pve-guests.service has yet to finish in this boot. It waits for quorum.
+pub(super) fn is_booting(node: &Node) -> anyhow::Result<bool> {
     let unit = &services::query(node, &["pve-guests"], TOOL_TIMEOUT)?["pve-guests"];
-    let is_pending = unit.is_enabled() && !["active", "failed"].contains(&unit.active.as_str());
-    Ok(is_pending.then_some("the node is still booting"))
+    Ok(unit.is_enabled() && !["active", "failed"].contains(&unit.active.as_str()))
 }
 
 fn missing_members_and_osds(node: &Node) -> anyhow::Result<Vec<String>> {

@@ -49,10 +49,7 @@ impl<'n> GuestShutdown<'n> {
     pub(super) fn shut_down_order(&mut self, order: u64, limit: Deadline) -> anyhow::Result<()> {
         let node = self.node;
         let group = self.running(|guest| guest.config.startup.order() == order)?;
-        let longest_timeout = group
-            .iter()
-            .map(|guest| guest.config.startup.down.map_or(SHUTDOWN_TIMEOUT, Duration::from_secs))
-            .max();
+        let longest_timeout = group.iter().map(|guest| down_timeout(&guest.config)).max();
         let limit = limit.within(node, longest_timeout.unwrap_or_default());
         let pending = self.request_shutdown(&group, limit);
         limit.wait(node, "the guests to shut down", POLL_INTERVAL, || {
@@ -191,6 +188,20 @@ impl<'n> GuestShutdown<'n> {
         );
         Ok(())
     }
+}
+
+fn down_timeout(config: &GuestConfig) -> Duration {
+    config.startup.down.map_or(SHUTDOWN_TIMEOUT, Duration::from_secs)
+}
+
+/// Returns how long a member waits at most for its guests with this startup order, if that can be determined.
+pub(super) fn longest_wait(node: &Node, name: &str, order: u64) -> Option<Duration> {
+    let mut longest = None;
+    for guest in observe::all_guests(node).ok()?.remove(name)? {
+        let config = guests::config(node, name, Kind::from_vmlist(&guest.kind), guest.vmid).ok()?;
+        longest = longest.max((config.startup.order() == order).then(|| down_timeout(&config)));
+    }
+    longest
 }
 
 /// Returns how long one startup order may delay the next, given the remaining time and the number of later orders.

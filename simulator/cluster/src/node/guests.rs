@@ -45,7 +45,7 @@ impl Guest {
     }
 
     pub fn starts_on_boot(&self) -> bool {
-        self.setting("onboot") == Some("1")
+        self.setting("onboot") == Some("1") && self.setting("template").is_none()
     }
 
     /// Guests without a startup order start last.

@@ -20,7 +20,7 @@ const ARCHIVE: &str = "sddc-cluster-20260101T000000Z.tar.gz.age";
 const JOBS: &str = "/etc/pve/jobs.cfg";
 /// The guests that are running before the outage. On no node are they the same as those with `onboot`.
 const RUNNING: [[u32; 2]; 3] = [[111, 112], [121, 122], [131, 132]];
-const FILES: [(&str, &str); 12] = [
+const FILES: [(&str, &str); 13] = [
     ("nodes/pve1/qemu-server/111.conf", "name: db\nonboot: 1\nscsi0: nas:111/a.raw\nstartup: order=1,up=5\n"),
     ("nodes/pve1/lxc/112.conf", "hostname: test\nrootfs: nas:112/a.raw\n"),
     ("nodes/pve2/qemu-server/121.conf", "name: app\nscsi0: nas:121/a.raw\nstartup: order=2\n"),
@@ -29,6 +29,7 @@ const FILES: [(&str, &str); 12] = [
     ("nodes/pve3/lxc/131.conf", "hostname: web\nonboot: 1\nrootfs: nas:131/a.raw\nstartup: order=2\n"),
     ("nodes/pve3/qemu-server/132.conf", "name: dns\nscsi0: nas:132/a.raw\nstartup: order=1\n"),
     ("nodes/pve3/lxc/133.conf", "hostname: spare\nonboot: 1\nrootfs: nas:133/a.raw\n"),
+    ("nodes/pve3/qemu-server/134.conf", "name: image\nonboot: 1\nscsi0: nas:134/a.raw\ntemplate: 1\n"),
     ("jobs.cfg", "vzdump: nightly\n\tschedule 02:00\n\tall 1\n\tstorage nas\n"),
     ("priv/token.cfg", "ops@pve!deploy 00000000-0000-4000-8000-000000000000\n"),
     (
