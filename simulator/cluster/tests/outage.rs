@@ -27,3 +27,8 @@ fn start_restarts_the_scheduler_if_the_shutdown_got_no_further_than_stopping_it(
         assert_passes("cancelled-shutdown", fault, "pve1", "sddc-pve-start.service");
     }
 }
+
+#[test]
+fn finishing_an_interrupted_operation_does_not_count_as_a_shutdown() {
+    assert_passes("shutdown", Fault::PowerLoss, "pve1", "fsync /var/log/pve-cluster-audit.jsonl");
+}

@@ -81,7 +81,10 @@ fn shut_down_cluster(node: &Node, args: Args, check_mode: bool) -> Result<Outcom
     session.audit = args.audit;
     session.describe_attempt(&cluster, None, Vec::new());
     let is_forced = args.force || shutdown::has_begun(node);
-    if !is_forced && session.attached.is_none() {
+    // Only a shutdown that was still running counts. An interrupted operation that has just been finished powers nothing
+    // off, whatever its kind.
+    let running_shutdown = session.attached.clone().filter(|report| report.attached);
+    if !is_forced && running_shutdown.is_none() {
         let problems = session.inspect("check the cluster", shutdown::find_problems)?;
         if !problems.is_empty() {
             return Err(session.refusal(&format!("nothing was shut down; {FORCE_HINT}"), &problems));
@@ -92,7 +95,7 @@ fn shut_down_cluster(node: &Node, args: Args, check_mode: bool) -> Result<Outcom
         return Ok(session
             .outcome(true, format!("the guests would be shut down and {members} would be powered off")));
     }
-    let result = match session.attached.clone() {
+    let result = match running_shutdown {
         Some(report) => report.result,
         None => session.perform(Request { cluster_name: cluster.clone(), is_forced })?,
     };
