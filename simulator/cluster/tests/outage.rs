@@ -22,7 +22,7 @@ fn unreachable_members_leave_the_leader_time_to_shut_its_own_guests_down() {
 }
 
 #[test]
-fn start_restarts_the_scheduler_if_the_shutdown_got_no_further_than_stopping_it() {
+fn start_brings_back_the_scheduler_and_the_guests_after_a_shutdown_that_recorded_nothing() {
     for fault in [Fault::Kill, Fault::FullDisk] {
         assert_passes("cancelled-shutdown", fault, "pve1", "sddc-pve-start.service");
     }

@@ -23,6 +23,8 @@ const NO_START_DROP_IN: &str = "# sddc.pve.start starts the guests, and removes 
 
 /// Marks that a shutdown has stopped the scheduler in this boot. It is on a tmpfs, because the disk may be full.
 const SCHEDULER_STOPPED: &str = "/run/sddc-pve/scheduler-stopped";
+/// The guests that a shutdown could not save in the record, for example because the disk was full.
+const UNSAVED: &str = "/run/sddc-pve/unsaved-guests.json";
 
 const SCHEDULER: &str = "pvescheduler";
 const LRM: &str = "pve-ha-lrm";
@@ -77,6 +79,25 @@ pub(super) fn has_stopped_scheduler(node: &Node) -> bool {
     node.exists(SCHEDULER_STOPPED)
 }
 
+/// Remembers guests until the next boot, so that an interrupted shutdown can be repeated or cancelled.
+pub(super) fn remember_unsaved(node: &Node, guests: &[StoppedGuest]) -> anyhow::Result<()> {
+    let mut unsaved = unsaved_guests(node)?;
+    add_guests(&mut unsaved, guests);
+    node.create_private_dir(RUNTIME_DIR)?;
+    node.write(UNSAVED, &serde_json::to_vec(&unsaved)?, FileMode::Private).map(drop)
+}
+
+pub(super) fn unsaved_guests(node: &Node) -> anyhow::Result<Vec<StoppedGuest>> {
+    let Some(bytes) = node.read_bytes(UNSAVED)? else { return Ok(Vec::new()) };
+    serde_json::from_slice(&bytes).with_context(|| format!("cannot read {UNSAVED:?}"))
+}
+
+/// Appends guests to a list, without creating duplicates.
+pub(super) fn add_guests(list: &mut Vec<StoppedGuest>, guests: &[StoppedGuest]) {
+    list.retain(|guest| !guests.contains(guest));
+    list.extend_from_slice(guests);
+}
+
 fn drop_in_path(unit: &str) -> String {
     format!("/etc/systemd/system/{unit}.service.d/sddc-pve-held.conf")
 }
@@ -92,11 +113,16 @@ fn hold_service(node: &Node, unit: &str) -> anyhow::Result<()> {
 }
 
 impl Hold {
-    /// Reads this node's record, if it has one.
+    /// Reads this node's record, if it has one. It includes the guests that could not be saved.
     pub fn load(node: &Node) -> anyhow::Result<Option<Self>> {
         let parse =
             |bytes: Vec<u8>| serde_json::from_slice(&bytes).with_context(|| format!("cannot read {PATH:?}"));
-        node.read_bytes(PATH)?.map(parse).transpose()
+        let mut hold: Option<Self> = node.read_bytes(PATH)?.map(parse).transpose()?;
+        let unsaved = unsaved_guests(node)?;
+        if !unsaved.is_empty() {
+            add_guests(&mut hold.get_or_insert_default().guests, &unsaved);
+        }
+        Ok(hold)
     }
 
     /// Returns the active hold so that it can be extended, or an empty one. Guests left over from an earlier start are
@@ -117,7 +143,8 @@ impl Hold {
     pub(super) fn save(&self, node: &Node) -> anyhow::Result<()> {
         node.create_private_dir(STATE_DIR)?;
         let text = serde_json::to_vec(&Self { version: 1, ..self.clone() })?;
-        node.write(PATH, &text, FileMode::Private).map(drop)
+        node.write(PATH, &text, FileMode::Private)?;
+        node.remove(UNSAVED).map(drop)
     }
 
     /// Lets the next boot start guests as usual. Only the guests in `unstarted` stay on record.
@@ -137,7 +164,7 @@ impl Hold {
             services::systemctl(node, &["daemon-reload"], TOOL_TIMEOUT)?;
         }
         match unstarted.is_empty() {
-            true => node.remove(PATH).map(drop),
+            true => [PATH, UNSAVED].into_iter().try_for_each(|path| node.remove(path).map(drop)),
             false => Self { guests: unstarted, ..Self::default() }.save(node),
         }
     }

@@ -116,6 +116,10 @@ fn stop_guests(node: &Node, osds: u64, deadline: Deadline) -> anyhow::Result<Str
         notes.push(format!(
             "could not record the running guests, so those with onboot will start instead: {error:#}"
         ));
+        let remembered = hold::remember_unsaved(node, &running_guests);
+        notes.extend(
+            remembered.err().map(|error| format!("sddc.pve.start will not find them either: {error:#}")),
+        );
     }
     shutdown.notes = notes;
     shutdown.shut_down_all()?;
@@ -151,9 +155,8 @@ fn record_guests(node: &Node, running_guests: &[StoppedGuest], osds: u64) -> any
     } else {
         Vec::new()
     };
-    for guests in [&awaited, running_guests] {
-        hold.guests.retain(|guest| !guests.contains(guest));
-        hold.guests.extend_from_slice(guests);
+    for guests in [&hold::unsaved_guests(node)?, &awaited, running_guests] {
+        hold::add_guests(&mut hold.guests, guests);
     }
     // Recording the guests must not fail because the member list is unreadable. In that case the next startup waits for
     // all configured nodes.
