@@ -24,6 +24,8 @@ const PATH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin
 const OUTPUT_LIMIT: u64 = 16 << 20;
 /// How often the cancellation flag is checked while a program prints nothing.
 const CANCEL_POLL_INTERVAL: Duration = Duration::from_millis(200);
+/// How long to wait for a program to exit after SIGKILL.
+const KILL_TIMEOUT: Duration = Duration::from_secs(10);
 
 pub(super) fn run(cmd: &Cmd) -> Result<Output, RunError> {
     let io_error = |source: io::Error| RunError::Io { line: cmd.line(), source };
@@ -210,7 +212,8 @@ fn handle_timeout(
         }
         send(Signal::SIGKILL);
     }
-    child.wait()?;
+    // A program that is blocked in /etc/pve cannot be killed.
+    wait_until(|| child.try_wait(), Instant::now() + KILL_TIMEOUT)?;
     let tail = Output { code: None, stdout: out, stderr: err }.tail();
     Ok(Err(RunError::TimedOut { line: cmd.line(), timeout: cmd.timeout, tail }))
 }

@@ -13,6 +13,7 @@ use nix::fcntl::{FcntlArg, Flock, FlockArg, fcntl};
 use nix::libc;
 
 use crate::file_system::{Access, File, FileKind, FileSystem, LockKind, Metadata};
+use crate::pmxcfs_group;
 
 /// The files below a root directory.
 #[derive(Clone, Debug)]
@@ -24,6 +25,15 @@ impl RealFiles {
     /// Returns the file system whose `/` is `root`.
     pub fn below(root: impl Into<PathBuf>) -> Self {
         Self { root: root.into() }
+    }
+
+    /// Returns the real path of a file that is about to be changed, unless the change would block forever.
+    fn path_to_change(&self, path: &str) -> io::Result<PathBuf> {
+        let path = self.external_path(path);
+        if path.starts_with("/etc/pve") {
+            pmxcfs_group::ensure_replicating()?;
+        }
+        Ok(path)
     }
 }
 
@@ -41,7 +51,8 @@ impl FileSystem for RealFiles {
             Access::ReadDevice => options.read(true).custom_flags(libc::O_EXCL),
             Access::WriteDevice => options.write(true).custom_flags(libc::O_EXCL),
         };
-        Ok(Box::new(RealFile { file: options.open(self.external_path(path))?, lock: None }))
+        let path = if access == Access::Read { self.external_path(path) } else { self.path_to_change(path)? };
+        Ok(Box::new(RealFile { file: options.open(path)?, lock: None }))
     }
 
     fn create_temp(&self, directory: &str, prefix: &str, mode: u32) -> io::Result<(String, Box<dyn File>)> {
@@ -49,7 +60,7 @@ impl FileSystem for RealFiles {
         // broken pmxcfs.
         let create = |path: &Path| OpenOptions::new().write(true).create_new(true).mode(mode).open(path);
         let temporary =
-            tempfile::Builder::new().prefix(prefix).make_in(self.external_path(directory), create)?;
+            tempfile::Builder::new().prefix(prefix).make_in(self.path_to_change(directory)?, create)?;
         let (file, path) = temporary.keep().map_err(|failure| failure.error)?;
         let name = path.file_name().unwrap_or_default().to_string_lossy();
         Ok((format!("{}/{name}", directory.trim_end_matches('/')), Box::new(RealFile { file, lock: None })))
@@ -79,27 +90,30 @@ impl FileSystem for RealFiles {
     }
 
     fn create_dir(&self, path: &str) -> io::Result<()> {
-        fs::create_dir(self.external_path(path))
+        fs::create_dir(self.path_to_change(path)?)
     }
 
     fn create_dir_all(&self, path: &str, mode: u32) -> io::Result<()> {
-        fs::DirBuilder::new().recursive(true).mode(mode).create(self.external_path(path))
+        if self.external_path(path).is_dir() {
+            return Ok(());
+        }
+        fs::DirBuilder::new().recursive(true).mode(mode).create(self.path_to_change(path)?)
     }
 
     fn remove_file(&self, path: &str) -> io::Result<()> {
-        fs::remove_file(self.external_path(path))
+        fs::remove_file(self.path_to_change(path)?)
     }
 
     fn remove_dir(&self, path: &str) -> io::Result<()> {
-        fs::remove_dir(self.external_path(path))
+        fs::remove_dir(self.path_to_change(path)?)
     }
 
     fn remove_dir_all(&self, path: &str) -> io::Result<()> {
-        fs::remove_dir_all(self.external_path(path))
+        fs::remove_dir_all(self.path_to_change(path)?)
     }
 
     fn rename(&self, from: &str, to: &str) -> io::Result<()> {
-        fs::rename(self.external_path(from), self.external_path(to))
+        fs::rename(self.external_path(from), self.path_to_change(to)?)
     }
 
     fn symlink(&self, target: &Path, path: &str) -> io::Result<()> {
@@ -116,7 +130,7 @@ impl FileSystem for RealFiles {
 
     fn set_modified(&self, path: &str, time: SystemTime) -> io::Result<()> {
         let times = fs::FileTimes::new().set_accessed(time).set_modified(time);
-        fs::File::open(self.external_path(path))?.set_times(times)
+        fs::File::open(self.path_to_change(path)?)?.set_times(times)
     }
 
     fn sync_dir(&self, path: &str) -> io::Result<()> {
