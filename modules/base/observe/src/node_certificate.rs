@@ -40,6 +40,10 @@ pub fn check(node: &Node, own_name: &str, timeout: Duration) -> anyhow::Result<F
     match state.problem {
         None => Finding::passed(format!("valid until {}", state.expires)),
         Some(problem) if problem.id == EXPIRING => Finding::warned(problem.finding, hint),
+        // `pvecm updatecerts` never replaces an existing key.
+        Some(problem) if problem.id == BAD_KEY => {
+            Finding::failed(problem.finding, format!("remove /etc/pve/local/pve-ssl.key, {hint}"))
+        }
         Some(problem) if problem.id == WRONG_ADDRESS => {
             Finding::warned(problem.finding, "run sddc.pve.trust")
         }
