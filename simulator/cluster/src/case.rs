@@ -5,15 +5,13 @@ use std::str::FromStr;
 use std::time::Duration;
 
 use anyhow::Context;
-use host::Cmd;
 use interpreter::{Outcome, Play, Recorder};
-use serde_json::json;
 
+use crate::advice;
 use crate::controller::Controller;
 use crate::faults::{Fault, Injection};
 use crate::invariants::Guests;
 use crate::node::power;
-use crate::process::Process;
 use crate::random::Random;
 use crate::scenarios::{SCENARIOS, Scenario};
 use crate::scheduler::Simulation;
@@ -22,16 +20,8 @@ use crate::world::{Effect, World};
 /// The shortest and the longest time between two runs of a playbook.
 const MIN_PAUSE: Duration = Duration::from_secs(10);
 const MAX_PAUSE: Duration = Duration::from_secs(100);
-/// How long a cluster lock takes to expire.
-const LOCK_EXPIRY: Duration = Duration::from_secs(121);
-/// How long a temporary password can be valid.
-const MAX_PASSWORD_LIFETIME: Duration = Duration::from_secs(3600);
-/// How long a user waits for an operation to finish.
-const MAX_WAIT: Duration = Duration::from_secs(900);
 /// How many pieces of advice a user is expected to follow.
 const MAX_ADVICE: usize = 2;
-
-type NodeTest = fn(&World, usize) -> bool;
 
 /// A scenario with faults. Its ID, such as `two-nodes/kill@120`, replays it exactly.
 #[derive(Clone)]
@@ -112,7 +102,7 @@ impl Case {
         let effects = simulation.world().effects.clone();
         let mut recovery = Recovery::Unaffected;
         if self.scenario.is_repeated || self.faults.is_empty() {
-            recovery = self.reach_goal(&simulation, self.scenario, outcome, &guests);
+            recovery = Self::reach_goal(&simulation, self.scenario, outcome, &guests);
         } else {
             clear_faults(&simulation);
         }
@@ -121,7 +111,7 @@ impl Case {
         {
             (sequel.begin)(&simulation);
             let outcome = run_playbook(&simulation, &sequel.play());
-            recovery = recovery.max(self.reach_goal(&simulation, sequel, outcome, &guests));
+            recovery = recovery.max(Self::reach_goal(&simulation, sequel, outcome, &guests));
         }
         let mut world = end(&simulation);
         let (violations, trace) = (std::mem::take(&mut world.violations), std::mem::take(&mut world.trace));
@@ -130,7 +120,6 @@ impl Case {
 
     /// Recovers from the first run of a scenario's playbook, and checks the scenario's goal.
     fn reach_goal(
-        &self,
         simulation: &Simulation,
         scenario: &Scenario,
         mut outcome: Outcome,
@@ -145,7 +134,7 @@ impl Case {
                 break;
             }
             if !was_disturbed {
-                if advice_count == MAX_ADVICE || !self.follow_advice(simulation, &outcome) {
+                if advice_count == MAX_ADVICE || !advice::follow(simulation, scenario, &messages(&outcome)) {
                     simulation.world().violate(format!("the playbook still fails: {}", messages(&outcome)));
                     break;
                 }
@@ -176,69 +165,6 @@ impl Case {
         }
         recovery
     }
-
-    /// Does what the failures of a run tell the user to do. Returns false if they name nothing that can be run.
-    fn follow_advice(&self, simulation: &Simulation, outcome: &Outcome) -> bool {
-        let text = messages(outcome);
-        let mut has_followed = text.contains("run again after the lock expires");
-        if has_followed {
-            simulation.wait_for(LOCK_EXPIRY, |_| false);
-        }
-        // The timer that ends a temporary password is a process.
-        if text.contains("only one can be set at a time: wait") {
-            has_followed |= simulation.wait_for(MAX_PASSWORD_LIFETIME, |world| world.processes.is_empty());
-        }
-        if text.contains("wait for it to finish") {
-            has_followed |= simulation.wait_for(MAX_WAIT, |world| world.processes.is_empty());
-        }
-        // The message names the node in its own words, so each command has a test for the nodes that it is meant for.
-        let commands: [(&str, NodeTest); 3] = [
-            ("systemctl restart pve-cluster", |world, node| {
-                world.pmxcfs(node).is_some_and(|pmxcfs| pmxcfs.is_broken)
-            }),
-            ("systemctl start pve-cluster", |world, node| world.pmxcfs(node).is_none()),
-            ("pvecm updatecerts --force", |world, node| {
-                world.text(node, "/etc/pve/local/pve-ssl.pem").is_none_or(|pem| pem.is_empty())
-            }),
-        ];
-        for (command, is_needed) in commands.into_iter().filter(|(command, _)| text.contains(command)) {
-            let node_count = simulation.world().nodes.len();
-            for node in (0..node_count).filter(|node| is_needed(&simulation.world(), *node)) {
-                simulation.world().log(node, &format!("ADVICE {command}"));
-                let (program, args) = command.split_once(' ').unwrap_or_default();
-                let cmd = Cmd::new(program, args.split(' '), MAX_PAUSE);
-                Process::spawn(simulation, node, "user", move |process| {
-                    _ = crate::programs::run(process, &cmd)
-                });
-                has_followed = true;
-            }
-        }
-        // A user would only remove a node that has already left the cluster.
-        let is_to_be_removed = |world: &World, node: usize| {
-            text.contains(&format!("sddc.pve.remove -e pve_remove={}", world.nodes[node].name))
-                && world.standalone_problem(node).is_none()
-        };
-        let former_member =
-            self.scenario.members.iter().find(|node| is_to_be_removed(&simulation.world(), **node));
-        if let Some(&node) = former_member.filter(|_| !has_followed) {
-            let variables = json!({"pve_remove": simulation.world().nodes[node].name});
-            run_playbook(simulation, &self.scenario.play_with("remove", variables));
-            has_followed = true;
-        }
-        if text.contains("pve_shutdown_force=true") {
-            run_playbook(
-                simulation,
-                &self.scenario.play_with("shutdown", json!({"pve_shutdown_force": true})),
-            );
-            has_followed = true;
-        }
-        if !has_followed && text.contains("sddc.pve.recover") {
-            run_playbook(simulation, &self.scenario.play_with("recover", json!({"pve_recover": "apply"})));
-            has_followed = true;
-        }
-        settle(simulation);
-        has_followed
-    }
 }
 
 /// Runs a playbook that has reached its goal once more. It must neither change anything nor report a change.
@@ -259,7 +185,7 @@ fn check_idempotence(simulation: &Simulation, play: &Play) {
     }
 }
 
-fn is_success(outcome: &Outcome) -> bool {
+pub fn is_success(outcome: &Outcome) -> bool {
     outcome.failures.is_empty() && !outcome.is_interrupted
 }
 

@@ -72,6 +72,9 @@ impl Controller {
         };
         let status =
             ["failed", "changed"].into_iter().find(|flag| result.get(*flag) == Some(&Value::Bool(true)));
+        if let Some(lines) = result.get("shown").and_then(Value::as_str).filter(|lines| !lines.is_empty()) {
+            world.last_shown = lines.to_owned();
+        }
         // On the screen, a failure comes with the lines that explain it.
         if let (Some("failed"), Some(Value::String(lines))) = (status, result.get("shown")) {
             let text = format!("{lines}\n{}", result.get("msg").and_then(Value::as_str).unwrap_or_default());

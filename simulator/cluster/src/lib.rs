@@ -3,6 +3,7 @@
 //! A [`Scenario`] is a starting state, a playbook and a goal. A [`Case`] runs the playbook with faults, clears them,
 //! runs the playbook again, and checks invariants that are read from the simulated world rather than from the product.
 
+mod advice;
 mod api;
 mod case;
 mod claims;

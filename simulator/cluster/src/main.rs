@@ -1,5 +1,7 @@
 //! The command line of the simulator.
 
+use std::fs;
+use std::io::{self, Write};
 use std::process::ExitCode;
 use std::time::Instant;
 
@@ -11,7 +13,11 @@ const USAGE: &str = "usage:
   simulate predict SCENARIO FAULT NODE OPERATION STEP
                                        print as JSON what a fault does at a step of an operation's journal
   simulate effects STEP [SCENARIO…]    run every STEP-th of the cases that have one fault at one effect
+  simulate table STEP                  do that for all scenarios, and write the results to docs/crash-safety.md
   simulate seeds FIRST COUNT           run cases that combine several faults";
+const PAGE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/crash-safety.md");
+const BEGIN: &str = "<!-- simulation:begin -->\n";
+const END: &str = "<!-- simulation:end -->";
 /// The number of cases between two progress reports.
 const PROGRESS_INTERVAL: usize = 500;
 
@@ -20,14 +26,14 @@ fn main() -> anyhow::Result<ExitCode> {
     let cases: Vec<Case> = match Vec::from_iter(args.iter().map(String::as_str)).as_slice() {
         ["replay", id] => {
             let report = id.parse::<Case>()?.run();
-            println!("{}", report.trace.join("\n"));
+            writeln!(io::stdout(), "{}", report.trace.join("\n"))?;
             return Ok(ExitCode::from(u8::from(!report.violations.is_empty())));
         }
         ["predict", scenario, fault, node, operation, step] => {
             println!("{:#}", predict(scenario, fault, &Moment { node, operation, step })?);
             return Ok(ExitCode::SUCCESS);
         }
-        ["effects", step, names @ ..] => {
+        ["effects" | "table", step, names @ ..] => {
             let scenarios = names
                 .iter()
                 .map(|name| Scenario::named(name).with_context(|| format!("there is no scenario {name:?}")));
@@ -52,5 +58,21 @@ fn main() -> anyhow::Result<ExitCode> {
         }
     });
     print!("{}", table(&results));
+    if let [command, step] = args.as_slice()
+        && command == "table"
+    {
+        write_table(&format!(
+            "These are the results of `cargo xtask simulate table {step}`.\n\n{}",
+            table(&results)
+        ))?;
+    }
     Ok(ExitCode::from(u8::from(results.iter().any(|(_, recovery)| recovery.is_none()))))
+}
+
+/// Replaces the text between the markers in the manual.
+fn write_table(text: &str) -> anyhow::Result<()> {
+    let page = fs::read_to_string(PAGE)?;
+    let ((before, _), (_, after)) =
+        page.split_once(BEGIN).zip(page.split_once(END)).with_context(|| format!("{PAGE} has no markers"))?;
+    Ok(fs::write(PAGE, format!("{before}{BEGIN}{text}{END}{after}"))?)
 }

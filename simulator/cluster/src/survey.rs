@@ -47,5 +47,7 @@ pub fn table(results: &[(&str, Option<Recovery>)]) -> String {
             );
         }
     }
+    let failed = results.iter().filter(|(_, recovery)| recovery.is_none()).count();
+    text += &format!("| Total | | {} | | | | {failed} |\n", results.len());
     text
 }

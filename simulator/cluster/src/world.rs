@@ -88,6 +88,8 @@ pub struct World {
     pub is_controller_lost: bool,
     /// The configuration of a node when an operation began, by node and path of the journal.
     pub before_operations: BTreeMap<(usize, String), Configuration>,
+    /// The last text that a module put on the screen in addition to its message.
+    pub last_shown: String,
     /// The invariants that were broken.
     pub violations: Vec<String>,
     pub trace: Vec<String>,

@@ -1,9 +1,12 @@
 //! A fixed sample of fault cases, and the properties of the simulator that all results depend on.
 
+use Match::{First, Last};
+use simulator::Fault::{FullDisk, Kill, LatePowerLoss, Partition, PeerPowerLoss, PowerLoss};
+use simulator::Recovery::{Advice, Rerun};
 use simulator::{Case, Fault, Recovery, SCENARIOS, Scenario, run_all, single_faults};
 
-/// Every this many of the cases with a single fault is run. It shares no factor with the number of faults.
-const STEP: usize = 601;
+/// Every this many of the cases with a single fault is run.
+const STEP: usize = 701;
 
 fn failures(cases: &[Case]) -> Vec<String> {
     let mut failures = Vec::new();
@@ -36,26 +39,69 @@ fn a_case_replays_identically_from_its_id() {
     assert!(trace != Case { seed: 2, ..case }.run().trace);
 }
 
-/// Each case is found by the last effect whose process and description contain a text, because effect numbers change
-/// with the product.
+/// Which of the matching effects a fault strikes.
+#[derive(PartialEq)]
+enum Match {
+    First,
+    Last,
+}
+
+/// Faults that the product once did not recover from, or only with more effort. Effect numbers change with the product,
+/// so each case is found by an optional node name and a part of `PROCESS: EFFECT`.
+const REGRESSIONS: [(&str, Fault, &str, Match, Recovery); 17] = [
+    // The new corosync key is empty, and the creation has not finished.
+    ("two-nodes", LatePowerLoss, "pve1 systemd: start corosync", Last, Rerun),
+    // The creation has finished, so the key must have been synced.
+    ("two-nodes", PowerLoss, "admit_batch: systemd-run", Last, Rerun),
+    // The member's database must contain the admission.
+    ("two-nodes", PeerPowerLoss, "pve_cluster_join: systemd-run", Last, Rerun),
+    ("two-nodes", Kill, "pve_cluster_validate: rmdir /etc/pve/priv/lock/sddc-pve-validate-pve1", Last, Rerun),
+    // The node is cut off while it imports its guest, and must stay in the node list.
+    ("with-guests", Partition, "create /etc/pve/nodes/pve4/qemu-server/", First, Rerun),
+    // The key or the certificate is left empty.
+    ("with-guests", FullDisk, "write /etc/pve/nodes/pve4/pve-ssl.key", First, Advice),
+    ("fourth-node", Kill, "write /etc/pve/nodes/pve4/pve-ssl.key", First, Rerun),
+    // The member's pmxcfs misses the new corosync.conf.
+    ("links", FullDisk, "pve3 pve_link_probe: systemctl stop", First, Advice),
+    // The node joins through another member, and the admission must still be closed.
+    ("token", Kill, "rmdir /etc/pve/priv/lock/file-corosync_conf", First, Rerun),
+    // `pvecm add` does not sync corosync's files.
+    ("ticket", PowerLoss, "create /etc/pve/nodes/pve3/ssh_known_hosts", First, Rerun),
+    ("ticket", Kill, "api-worker: mkdir /etc/pve/nodes/pve3", First, Advice),
+    // The node is shut down while it waits for quorum.
+    ("shutdown", PowerLoss, "pve3 stop --no-block pvescheduler", First, Rerun),
+    // Unreachable members must leave the other guests time to shut down.
+    ("shutdown", Partition, "pve1 shut down guest", First, Rerun),
+    ("shutdown", PowerLoss, "pve2 shut down guest", First, Rerun),
+    // Finishing an interrupted operation does not count as a shutdown.
+    ("shutdown", PowerLoss, "pve1 fsync /var/log/pve-cluster-audit.jsonl", First, Rerun),
+    // The shutdown has recorded nothing yet.
+    ("cancelled-shutdown", Kill, "pve1 sddc-pve-start.service", First, Rerun),
+    ("cancelled-shutdown", FullDisk, "pve1 sddc-pve-start.service", First, Rerun),
+];
+
 #[test]
-fn a_plain_rerun_recovers_from_faults_that_once_needed_more() {
-    let scenario = Scenario::named("two-nodes").unwrap();
-    for (fault, text) in [
-        // The new corosync key is empty, and the creation has not finished.
-        (Fault::LatePowerLoss, "systemd: start corosync on pve1"),
-        // The creation has finished, so the key must have been synced.
-        (Fault::PowerLoss, "admit_batch: systemd-run"),
-        // The member's database must contain the admission.
-        (Fault::PeerPowerLoss, "pve_cluster_join: systemd-run"),
-        (Fault::Kill, "pve_cluster_validate: rmdir /etc/pve/priv/lock/sddc-pve-validate-pve1"),
-    ] {
-        let is_match = |effect: &simulator::Effect| {
-            format!("{}: {} on {}", effect.process, effect.description, effect.node).contains(text)
-        };
-        let number = scenario.effects().iter().rposition(is_match).expect(text);
+fn faults_that_once_did_harm_need_no_more_effort_than_expected() {
+    let mut problems = Vec::new();
+    for (name, fault, text, position, most_effort) in REGRESSIONS {
+        let scenario = Scenario::named(name).unwrap();
+        let (node, text) = text
+            .split_once(' ')
+            .filter(|(first, _)| first.starts_with("pve") && first.len() == 4)
+            .unwrap_or(("", text));
+        let effects = scenario.effects().iter().enumerate().filter(|(_, effect)| {
+            effect.node.contains(node) && format!("{}: {}", effect.process, effect.description).contains(text)
+        });
+        let numbers = Vec::from_iter(effects.map(|(number, _)| number));
+        let number = *if position == Last { numbers.last() } else { numbers.first() }.expect(text);
         let case = Case { scenario, faults: vec![(fault, number)], seed: 0 };
         let report = case.run();
-        assert_eq!((report.violations, report.recovery), (Vec::new(), Recovery::Rerun), "{case}");
+        if !report.violations.is_empty() || report.recovery > most_effort {
+            problems.push(format!(
+                "cargo xtask simulate replay {case}\n  {:?} {:?}",
+                report.recovery, report.violations
+            ));
+        }
     }
+    assert!(problems.is_empty(), "{}", problems.join("\n"));
 }

@@ -1,0 +1,91 @@
+//! Does what a failed playbook tells the user to do.
+
+use std::time::Duration;
+
+use host::Cmd;
+use serde_json::json;
+
+use crate::case::{is_success, run_playbook, settle};
+use crate::process::Process;
+use crate::scenarios::Scenario;
+use crate::scheduler::Simulation;
+use crate::world::World;
+
+/// How long a cluster lock takes to expire.
+const LOCK_EXPIRY: Duration = Duration::from_secs(121);
+/// How long a user waits for an operation to finish, or for a temporary password to expire.
+const MAX_WAIT: Duration = Duration::from_secs(3600);
+const COMMAND_TIMEOUT: Duration = Duration::from_secs(100);
+
+type NodeTest = fn(&World, usize) -> bool;
+
+/// The commands that a message can advise. A message names the node in its own words, so each command has a test for the
+/// nodes that it is meant for.
+const COMMANDS: [(&str, NodeTest); 3] = [
+    ("systemctl restart pve-cluster", |world, node| {
+        world.pmxcfs(node).is_some_and(|pmxcfs| pmxcfs.is_broken)
+    }),
+    ("systemctl start pve-cluster", |world, node| world.pmxcfs(node).is_none()),
+    ("pvecm updatecerts --force", |world, node| {
+        world.text(node, "/etc/pve/local/pve-ssl.pem").is_none_or(|pem| pem.is_empty())
+    }),
+];
+
+/// Follows the advice in a text. Returns false if it names nothing that can be done.
+pub fn follow(simulation: &Simulation, scenario: &Scenario, text: &str) -> bool {
+    let has_followed =
+        wait(simulation, text) | run_commands(simulation, text) || run_playbooks(simulation, scenario, text);
+    settle(simulation);
+    has_followed
+}
+
+fn wait(simulation: &Simulation, text: &str) -> bool {
+    let has_lock = text.contains("run again after the lock expires");
+    if has_lock {
+        simulation.wait_for(LOCK_EXPIRY, |_| false);
+    }
+    // The timer that ends a temporary password is a process too.
+    let has_process =
+        text.contains("only one can be set at a time: wait") || text.contains("wait for it to finish");
+    has_process && simulation.wait_for(MAX_WAIT, |world| world.processes.is_empty()) || has_lock
+}
+
+fn run_commands(simulation: &Simulation, text: &str) -> bool {
+    let (node_count, mut has_run) = (simulation.world().nodes.len(), false);
+    for (command, is_needed) in COMMANDS.into_iter().filter(|(command, _)| text.contains(command)) {
+        for node in (0..node_count).filter(|node| is_needed(&simulation.world(), *node)) {
+            simulation.world().log(node, &format!("ADVICE {command}"));
+            let (program, args) = command.split_once(' ').unwrap_or_default();
+            let cmd = Cmd::new(program, args.split(' '), COMMAND_TIMEOUT);
+            Process::spawn(simulation, node, "user", move |process| _ = crate::programs::run(process, &cmd));
+            has_run = true;
+        }
+    }
+    has_run
+}
+
+fn run_playbooks(simulation: &Simulation, scenario: &Scenario, text: &str) -> bool {
+    let run = |playbook, variables| run_playbook(simulation, &scenario.play_with(playbook, variables));
+    // A user would only remove a node that has already left the cluster.
+    let former_member = scenario.members.iter().find_map(|&node| {
+        let world = simulation.world();
+        let name = world.nodes[node].name.clone();
+        let is_advised = text.contains(&format!("sddc.pve.remove -e pve_remove={name}"));
+        (is_advised && world.standalone_problem(node).is_none()).then_some(name)
+    });
+    if let Some(name) = former_member {
+        run("remove", json!({"pve_remove": name}));
+    } else if text.contains("pve_shutdown_force=true") {
+        run("shutdown", json!({"pve_shutdown_force": true}));
+    } else if text.contains("sddc.pve.recover") {
+        if !is_success(&run("recover", json!({"pve_recover": "apply"}))) {
+            let next_steps = simulation.world().last_shown.clone();
+            run_commands(simulation, &next_steps);
+        }
+    } else {
+        // The rollback of `site` has already done what this message asks for.
+        return text.contains("then run the join again (rollback: ")
+            && text.contains(" was removed from cluster");
+    }
+    true
+}
