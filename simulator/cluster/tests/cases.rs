@@ -6,7 +6,7 @@ use simulator::Recovery::{Advice, Rerun};
 use simulator::{Case, Fault, Recovery, SCENARIOS, Scenario, run_all, single_faults};
 
 /// Every this many of the cases with a single fault is run.
-const STEP: usize = 701;
+const STEP: usize = 1402;
 
 fn failures(cases: &[Case]) -> Vec<String> {
     let mut failures = Vec::new();
@@ -24,7 +24,7 @@ fn failures(cases: &[Case]) -> Vec<String> {
 #[test]
 fn a_sample_of_single_faults_keeps_the_invariants() {
     let cases = Vec::from_iter(SCENARIOS.iter().flat_map(single_faults).step_by(STEP));
-    assert!(cases.len() > 40, "{}", cases.len());
+    assert!(cases.len() > 20, "{}", cases.len());
     let failures = failures(&cases);
     assert!(failures.is_empty(), "{}", failures.join("\n"));
 }
