@@ -9,6 +9,7 @@ use std::time::Duration;
 use anyhow::{Context, Result, bail, ensure};
 use serde_json::{Value as Json, json};
 
+use crate::plugins::PING;
 use crate::{Call, FORKS, Fields, Hosts, Interrupted, Outcome, Play, REPOSITORY, Reply};
 
 const ACTION: &str = "from ansible_collections.sddc.pve.plugins.plugin_utils._binary import BinaryAction\n\
@@ -44,6 +45,10 @@ impl Hosts for Recorder<'_> {
     fn run(&mut self, calls: Vec<Call>) -> Result<Vec<Reply>, Interrupted> {
         let replies = self.hosts.run(calls.clone())?;
         for (call, reply) in calls.into_iter().zip(&replies) {
+            // The number of pings depends on timing, so they are not replayed. In Ansible, the first one succeeds.
+            if call.args["_ansible_module_name"] == PING {
+                continue;
+            }
             self.transcript.hosts.entry(call.host.clone()).or_default().push((call, reply.clone()));
         }
         Ok(replies)
@@ -95,6 +100,8 @@ pub fn compare_with_ansible(play: &Play, transcript: &Transcript, outcome: &Outc
         .arg(collection.join("playbooks").join(format!("{}.yml", play.playbook)))
         .current_dir(directory)
         .envs([("PWD", directory), ("ANSIBLE_COLLECTIONS_PATH", directory), ("ANSIBLE_HOME", directory)])
+        .env("ANSIBLE_REMOTE_TEMP", directory.join("tmp"))
+        .env("ANSIBLE_PYTHON_INTERPRETER", venv.join("bin/python"))
         .output()
         .context("cannot run ansible-playbook: run `cargo xtask venv`")?;
     let log =

@@ -10,7 +10,7 @@ use crate::template::{evaluate, get, is_omit, items, render, to_json};
 use crate::{Fields, Reply, Stop, fields, is_set, unsupported};
 
 const SITE: &str = "sddc.pve.pve_site";
-const PING: &str = "ansible.legacy.ping";
+pub const PING: &str = "ansible.legacy.ping";
 const DEFERRED: &str = "the join failed and will be rolled back: the reason is reported after the rollback";
 
 /// A module that is being run on a host.

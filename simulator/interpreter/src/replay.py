@@ -16,15 +16,18 @@ class Connection(local.Connection):  # type: ignore[misc]
     """Replays a transcript."""
 
     def exec_command(
-        self, _cmd: str, in_data: bytes | None = None, **_options: bool
+        self, cmd: str, in_data: bytes | None = None, **_options: bool
     ) -> tuple[int, bytes, bytes]:
-        """Return the host's next reply."""
+        """Return the host's next reply. The commands of wait_for_connection run on the controller."""
+        if not (in_data and in_data.startswith(b"{")):
+            result: tuple[int, bytes, bytes] = super().exec_command(cmd, in_data, sudoable=False)
+            return result
         directory, host = Path(os.environ["PWD"]), self._play_context.remote_addr
         with (directory / f"{host}.calls").open("ab+") as calls:
             fcntl.flock(calls, fcntl.LOCK_EX)
             calls.seek(0)
             index = len(calls.readlines())
-            calls.write((in_data or b"{}") + b"\n")
+            calls.write(in_data + b"\n")
         reply = json.loads((directory / f"{host}.replies").read_text(encoding="utf-8"))[index]
         if isinstance(reply, str):
             raise AnsibleConnectionFailure(reply)
