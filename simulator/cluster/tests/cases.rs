@@ -69,15 +69,15 @@ const REGRESSIONS: [(&str, Fault, &str, Match, Recovery); 17] = [
     ("ticket", PowerLoss, "create /etc/pve/nodes/pve3/ssh_known_hosts", First, Rerun),
     ("ticket", Kill, "api-worker: mkdir /etc/pve/nodes/pve3", First, Advice),
     // The node is shut down while it waits for quorum.
-    ("shutdown", PowerLoss, "pve3 stop --no-block pvescheduler", First, Rerun),
+    ("shutdown", PowerLoss, "pve3 stop --no-block pvescheduler", First, Advice),
     // Unreachable members must leave the other guests time to shut down.
     ("shutdown", Partition, "pve1 shut down guest", First, Rerun),
-    ("shutdown", PowerLoss, "pve2 shut down guest", First, Rerun),
+    ("shutdown", PowerLoss, "pve2 shut down guest", First, Advice),
     // Finishing an interrupted operation does not count as a shutdown.
     ("shutdown", PowerLoss, "pve1 fsync /var/log/pve-cluster-audit.jsonl", First, Rerun),
     // The shutdown has recorded nothing yet.
     ("cancelled-shutdown", Kill, "pve1 sddc-pve-start.service", First, Rerun),
-    ("cancelled-shutdown", FullDisk, "pve1 sddc-pve-start.service", First, Rerun),
+    ("cancelled-shutdown", FullDisk, "pve1 sddc-pve-start.service", First, Advice),
 ];
 
 #[test]
