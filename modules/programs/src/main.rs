@@ -19,6 +19,10 @@ fn main() -> ExitCode {
     if let Some(code) = commands::run(&node, args, streams) {
         return ExitCode::from(code);
     }
+    let is_module_call = args.last().is_some_and(|arg| arg == "-" || arg.starts_with('/'));
+    if let Some(problem) = is_module_call.then(host::pmxcfs_group::problem).flatten() {
+        ansible_module::main_with(&pve_cluster_join::MODULE, &node, Err(problem.to_owned()));
+    }
     match token_file::arguments(&node, &argv) {
         Some(args) => ansible_module::main_with(&pve_cluster_join::MODULE, &node, args),
         None => ansible_module::main(&programs::modules(), &node),

@@ -9,7 +9,7 @@ pub mod https;
 mod lock;
 pub mod paths;
 pub mod pmxcfs;
-mod pmxcfs_group;
+pub mod pmxcfs_group;
 mod process;
 mod random;
 mod real;

@@ -2,7 +2,8 @@
 //!
 //! Such a pmxcfs leaves the process group that replicates the database, but still reports itself as online and quorate.
 //! Every further change to /etc/pve then blocks until pmxcfs is restarted, and the process that made it cannot even be
-//! killed (pve-cluster `src/pmxcfs/dfsm.c`, `dfsm_send_message_sync`). So the groups are checked before each change.
+//! killed (pve-cluster `src/pmxcfs/dfsm.c`, `dfsm_send_message_sync`). pve-ha-lrm soon makes such a change, and from then on
+//! reads of its directory block too. So the groups are checked before a module runs, and before each change.
 
 use std::io;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -22,6 +23,11 @@ const MAX_POLLS: u32 = 24;
 
 /// Whether the last check found that pmxcfs had stopped. The next one then does not wait for it.
 static HAS_STOPPED: AtomicBool = AtomicBool::new(false);
+
+/// Returns the reason and the remedy if the pmxcfs of this machine has stopped.
+pub fn problem() -> Option<&'static str> {
+    ensure_replicating().err().map(|_| crate::files::BROKEN_PMXCFS)
+}
 
 /// Fails with EIO if a change to /etc/pve would block. A standalone pmxcfs returns that error itself.
 pub(super) fn ensure_replicating() -> io::Result<()> {
