@@ -48,7 +48,7 @@ enum Match {
 
 /// Faults that the product once did not recover from, or only with more effort. Effect numbers change with the product,
 /// so each case is found by an optional node name and a part of `PROCESS: EFFECT`.
-const REGRESSIONS: [(&str, Fault, &str, Match, Recovery); 17] = [
+const REGRESSIONS: [(&str, Fault, &str, Match, Recovery); 18] = [
     // The new corosync key is empty, and the creation has not finished.
     ("two-nodes", LatePowerLoss, "pve1 systemd: start corosync", Last, Rerun),
     // The creation has finished, so the key must have been synced.
@@ -65,6 +65,8 @@ const REGRESSIONS: [(&str, Fault, &str, Match, Recovery); 17] = [
     ("links", FullDisk, "pve3 pve_link_probe: systemctl stop", First, Advice),
     // The node joins through another member, and the admission must still be closed.
     ("token", Kill, "rmdir /etc/pve/priv/lock/file-corosync_conf", First, Rerun),
+    // The member dies before corosync has loaded the admission.
+    ("ssh", LatePowerLoss, "pve1 fsync /var/lib/pve-cluster/config.db", First, Rerun),
     // `pvecm add` does not sync corosync's files.
     ("ticket", PowerLoss, "create /etc/pve/nodes/pve3/ssh_known_hosts", First, Rerun),
     ("ticket", Kill, "api-worker: mkdir /etc/pve/nodes/pve3", First, Advice),

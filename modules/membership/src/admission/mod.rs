@@ -21,7 +21,7 @@ use serde_json::Value;
 pub use apply::{encrypted_join_data, encrypted_join_data_in_batch, was_requested_by};
 
 /// Timeout for corosync to load a new configuration, including the time that the ring needs to form again.
-const RELOAD_TIMEOUT: Duration = Duration::from_secs(30);
+pub(crate) const RELOAD_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Name of the cluster lock that must be held to change the node list.
 pub const NODELIST_LOCK: &str = "sddc-pve-nodelist";

@@ -25,6 +25,7 @@ use crate::credential::protocol::{Action, PeerRequest, Reply};
 use crate::credential::registry::{self, RegisteredToken, TokenState};
 use crate::credential::unix_time;
 use crate::leave::withdrawal;
+use crate::reload;
 
 /// The subcommand of the `pve` binary that handles requests from the dedicated user. It is the only command that sudo
 /// allows this user to run.
@@ -135,6 +136,13 @@ fn handle_token_request(node: &Node, id: &str, request: &PeerRequest) -> anyhow:
             let key = token.public_key.as_str();
             let Admitted { node_count, warnings } =
                 admit(node, &token.cluster_name, requested_node(request), key, Some((&token, key)))?;
+            // An earlier admission of this node may have been interrupted before corosync loaded it.
+            let joining_nodes = std::slice::from_ref(&request.node);
+            reload::wait_until_loaded_for(
+                node,
+                joining_nodes,
+                Deadline::after(node, admission::RELOAD_TIMEOUT),
+            )?;
             Ok(Reply { ok: true, nodes: node_count, warnings, ..Reply::default() })
         }
         Action::Precheck => precheck(node, request),
