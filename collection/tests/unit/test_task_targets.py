@@ -151,7 +151,7 @@ def test_node_cannot_name_the_host_to_which_a_task_is_delegated():
 
 
 def test_no_task_overwrites_a_result_that_the_other_hosts_read():
-    """A host that waits for a free fork would see the new results of the hosts that have finished the task."""
+    """A host that waits for a free fork would see the new results of the hosts that have finished."""
     overwriting = []
     for label, task in TASKS:
         site_args = task.get("sddc.pve.pve_site", {})
