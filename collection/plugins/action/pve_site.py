@@ -11,14 +11,18 @@ from __future__ import annotations
 import json
 import re
 import secrets
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from ansible import context
 from ansible.errors import AnsibleConnectionFailure, AnsibleError
 from ansible.module_utils.common.arg_spec import ArgumentSpecValidator
 from ansible_collections.sddc.pve.plugins.plugin_utils import _ignore, _inventory, _summary
+from ansible_collections.sddc.pve.plugins.plugin_utils._ansible_internals import untemplated_variables
 from ansible_collections.sddc.pve.plugins.plugin_utils._binary import BinaryAction, display
 from ansible_collections.sddc.pve.plugins.plugin_utils._screen import deduplicate_diffs
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping
 
 # The verbosity (-vvv) at which results include the module's arguments.
 INVOCATION_VERBOSITY = 3
@@ -34,15 +38,6 @@ OTHER_GROUPS = ("qnetd", "monitoring", "provisioner")
 PLAIN_NAME = re.compile(r"[A-Za-z0-9][A-Za-z0-9_.-]*")
 # The result fields that steps read.
 RESULT_FIELDS = ("shared_data", "failed", "msg", "cause", "checks", "view", "looks")
-# The task files of the role `cluster` that a plan may select.
-PHASES = (
-    "recover_operations",
-    "prepare_nodes",
-    "restore_qdevice",
-    "form_cluster",
-    "test_sources",
-    "maintain_cluster",
-)
 
 
 def collect_results(
@@ -57,10 +52,8 @@ def collect_results(
     """
     found, active, variables = {}, set(task_vars["ansible_play_hosts"]), task_vars["hostvars"]
     common = None
-    # Results contain no templates, so skip ansible-core's search for them in every value.
-    get_raw_vars = getattr(variables, "raw_get", variables.get)
     for host in hosts:
-        host_vars = get_raw_vars(host)
+        host_vars = untemplated_variables(variables, host)
         results = [host_vars.get(name, {}) for name in names]
         results = [result for result in results if result.get("failed")] or results
         fields = {key: result[key] for result in results for key in RESULT_FIELDS if key in result}
@@ -74,9 +67,7 @@ def collect_results(
 
 
 def forbidden_reference(result: dict[str, Any], task_vars: dict[str, Any]) -> str | None:
-    """Describe a task file or host that a node's result refers to but that no plan may use, if any."""
-    if result.get("phase", PHASES[0]) not in PHASES:
-        return f"the phase {result['phase']!r}"
+    """Describe a host that a node's result refers to but that no plan may use, if any."""
     for key in ("first_host", "primary_host"):
         if result.get(key) is not None and result[key] not in task_vars["ansible_play_hosts_all"]:
             return f"the host {result[key]!r}, which is not in this play"
@@ -147,21 +138,21 @@ class ActionModule(BinaryAction):
         result = {"failed": True, "msg": refusal} if refusal else {"changed": False}
         return {**result, "warnings": _inventory.warnings(misses_by_host)}
 
-    def _update_module_args(self, module_name: str, module_args: Any, task_vars: Any, **options: Any) -> None:
+    def add_arguments(self, arguments: dict[str, Any], task_vars: Mapping[str, Any]) -> None:
         """Forward the user's `module_defaults`, which apply to the modules that a step calls."""
-        super()._update_module_args(module_name, module_args, task_vars, **options)
+        super().add_arguments(arguments, task_vars)
         # The password is kept out of the task's arguments, so that the task does not need no_log.
-        if module_args.get("test_login"):
-            module_args["password"] = self._templar.template(task_vars["pve_join_password"])
+        if arguments.get("test_login"):
+            arguments["password"] = self._templar.template(task_vars["pve_join_password"])
         found: dict[str, dict[str, Any]] = {}
         for defaults in self._task.module_defaults or []:
             for name in defaults:
                 if name.removeprefix("group/").startswith("sddc.pve."):
                     module = "*" if name.startswith("group/") else name.rpartition(".")[2]
                     found[module] = self._templar.template(defaults[name])
-        module_args["_ansible_defaults_of_modules"] = found
+        arguments["_ansible_defaults_of_modules"] = found
         # With the invocation included, Ansible would process the whole plan again in every result.
-        module_args["_ansible_inject_invocation"] = display.verbosity >= INVOCATION_VERBOSITY
+        arguments["_ansible_inject_invocation"] = display.verbosity >= INVOCATION_VERBOSITY
 
     def _variables(self, roles: list[str], task_vars: dict[str, Any]) -> dict[str, Any]:
         """Return each role's variables, validated and converted, or all validation errors.

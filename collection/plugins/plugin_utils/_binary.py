@@ -12,28 +12,26 @@ from __future__ import annotations
 
 import functools
 import hashlib
-import json
 import re
 from pathlib import Path
-from types import SimpleNamespace
 from typing import TYPE_CHECKING, Any
 
 from ansible import constants
 from ansible.errors import AnsibleActionFail, AnsibleActionSkip, AnsibleConnectionFailure
-from ansible.module_utils.common.json import Direction, get_module_encoder
-from ansible.plugins.action import ActionBase
 from ansible.utils.display import Display
+from ansible_collections.sddc.pve.plugins.plugin_utils._ansible_internals import (
+    ModuleRunner,
+    has_forced_tty,
+    has_posix_shell,
+)
 from ansible_collections.sddc.pve.plugins.plugin_utils._screen import drop_large_fields, show, warn
 from ansible_collections.sddc.pve.plugins.plugin_utils._strategy import ensure_lockstep, supports_stdin
 from ansible_collections.sddc.pve.plugins.plugin_utils._summary import record
 
 if TYPE_CHECKING:
-    from ansible.plugins.connection import ConnectionBase
+    from collections.abc import Mapping
 
-try:
-    from ansible.vars.clean import remove_internal_keys
-except ImportError:  # Since ansible-core 2.21, this is a method of the parsed result.
-    remove_internal_keys = None
+    from ansible.plugins.connection import ConnectionBase
 
 display = Display()
 
@@ -41,8 +39,6 @@ display = Display()
 MISSING, REFUSED, TERMINAL = 86, 87, 88
 # The shell could not start the cached copy: it is damaged, or another controller has just pruned it.
 NOT_STARTED = (126, 127)
-# ansible-core's serialisation profile for plain JSON, which binary modules use.
-PROFILE = "legacy"
 # A remote_tmp without variables or globs; group 1 is a leading ~ or ~user, which the shell must see unquoted.
 PLAIN_PATH = re.compile(r"(~[\w.-]*)?((?:/[\w.@%+=:,-]+)*)/?")
 
@@ -137,18 +133,9 @@ def shell_path(remote_tmp: str) -> str | None:
     return home + match[2]
 
 
-def has_forced_tty(connection: ConnectionBase) -> bool:
-    """Return whether the ssh arguments request a terminal, through which a module cannot read its arguments.
-
-    ansible-core uses `is_pipelining_enabled`, but that is also false when pipelining is simply turned off.
-    """
-    is_requested = getattr(connection, "_is_tty_requested", None)
-    return is_requested is not None and bool(is_requested())
-
-
 def configure_keepalive(connection: ConnectionBase) -> None:
     """Configure ssh to detect a lost connection and reconnect, unless the user has already done so."""
-    if getattr(connection, "_load_name", "").rpartition(".")[2] != "ssh":
+    if getattr(connection, "ansible_name", "").rpartition(".")[2] != "ssh":
         return
     arguments = [connection.get_option(f"ssh_{prefix}args") or "" for prefix in ("", "common_", "extra_")]
     if "serveralive" not in " ".join(arguments).lower():
@@ -175,31 +162,11 @@ def with_remedy(error: AnsibleConnectionFailure, host: str) -> AnsibleConnection
     )
 
 
-class BinaryLoader:
-    """Points ansible-core to the binary when it looks up a module's file.
-
-    A symlink next to the documentation file would also work, but a wheel cannot contain symlinks.
-    """
-
-    def __init__(self, program: str) -> None:
-        """Stand in for ansible-core's plugin loaders, of which only `module_loader` is used here."""
-        self.module_loader = self
-        self.program = program
-
-    def find_plugin_with_context(self, *_arguments: Any, **_options: Any) -> SimpleNamespace:
-        """Return the binary's path in the form that ansible-core's module loader uses."""
-        shipped = shipped_binaries(self.program)
-        path = shipped.get(ASSUMED_ARCHITECTURE) or next(iter(shipped.values()))
-        return SimpleNamespace(resolved=True, redirect_list=[], plugin_resolved_path=str(path))
-
-
-class BinaryAction(ActionBase):  # type: ignore[misc]
+class BinaryAction(ModuleRunner):
     """Base action plugin for all modules of this collection."""
 
     # The binary that contains the module. Nodes receive only the binary that they need.
     program = "pve"
-    _supports_async = True
-    _shared_loader_obj: Any
 
     def __init_subclass__(cls) -> None:
         """Compute the digest once, before ansible-core forks a worker for each host."""
@@ -242,22 +209,15 @@ class BinaryAction(ActionBase):  # type: ignore[misc]
                 self._binary_for({"stdout": "", "stderr": ""})
         return data
 
-    def _configure_module(self, module_name: str, module_args: Any, task_vars: Any) -> Any:
-        """Return the file for ansible-core to upload: the module's binary, or its own async_wrapper."""
-        if module_name != self._task.action:
-            return super()._configure_module(module_name, module_args, task_vars)
-        loaders = self._shared_loader_obj
-        self._shared_loader_obj = BinaryLoader(self.program)
-        try:
-            return super()._configure_module(module_name, module_args, task_vars)
-        finally:
-            self._shared_loader_obj = loaders
+    def binary_to_upload(self) -> Path:
+        """Return the binary for the architecture that the host is assumed to have."""
+        shipped = shipped_binaries(self.program)
+        return shipped.get(ASSUMED_ARCHITECTURE) or next(iter(shipped.values()))
 
-    def _update_module_args(self, module_name: str, module_args: Any, task_vars: Any, **options: Any) -> None:
+    def add_arguments(self, arguments: dict[str, Any], task_vars: Mapping[str, Any]) -> None:
         """Add the names of arguments that come from group defaults and may be intended for other modules."""
-        super()._update_module_args(module_name, module_args, task_vars, **options)
         if names := group_default_options(getattr(self._task, "module_defaults", None)):
-            module_args["_ansible_defaults_of_groups"] = names
+            arguments["_ansible_defaults_of_groups"] = names
 
     def _cache_base(self) -> str | None:
         """Return the cache's parent directory, or None if ansible-core must run the module itself."""
@@ -268,7 +228,7 @@ class BinaryAction(ActionBase):  # type: ignore[misc]
             and supports_stdin(connection)
             and not has_forced_tty(connection)
             and (not connection.become or connection.become.pipelining)
-            and getattr(connection._shell, "SHELL_FAMILY", None) == "sh"  # noqa: SLF001
+            and has_posix_shell(connection)
         )
         return (
             shell_path(self.get_shell_option("remote_tmp", default="~/.ansible/tmp"))
@@ -278,14 +238,11 @@ class BinaryAction(ActionBase):  # type: ignore[misc]
 
     def _run_cached_copy(self, base: str, task_vars: dict[str, Any]) -> dict[str, Any] | None:
         """Run the cached copy, uploading it first if necessary. Return None if a terminal prevents this."""
-        arguments = dict(self._task.args)
-        self._update_module_args(self._task.action, arguments, task_vars)
-        encoder = get_module_encoder(PROFILE, Direction.CONTROLLER_TO_MODULE)
-        payload = json.dumps(arguments, cls=encoder).encode()
+        payload = self.encoded_arguments(task_vars)
         placeholders = {
             "base": base,
             "digest": digest(self.program),
-            "environment": self._compute_environment_string(),
+            "environment": self.environment_prefix(),
         }
 
         run = RUN.format(
@@ -310,7 +267,7 @@ class BinaryAction(ActionBase):  # type: ignore[misc]
             )
             response = self._low_level_execute_command(upload, in_data=binary + payload)
             self._check_started(response)
-        return self._module_result(response)
+        return self.parsed_result(response)
 
     def _binary_for(self, response: dict[str, Any]) -> bytes:
         """Return the binary for the architecture that the host reported."""
@@ -342,16 +299,3 @@ class BinaryAction(ActionBase):  # type: ignore[misc]
                 "cannot execute the binary on the host: is ansible_remote_tmp on a noexec file system? "
                 f"{response['stderr'].strip()}"
             )
-
-    def _module_result(self, response: dict[str, Any]) -> dict[str, Any]:
-        """Parse the module's output in the same way as ansible-core."""
-        parsed = self._parse_returned_data(response, PROFILE)
-        if remove_internal_keys is None:
-            parsed.remove_internal_keys()
-            return dict(parsed.as_result_dict(for_round_trip=True))
-        data: dict[str, Any] = parsed
-        remove_internal_keys(data)
-        for stream in ("stdout", "stderr"):
-            if stream in data and f"{stream}_lines" not in data:
-                data[f"{stream}_lines"] = (data[stream] or "").splitlines()
-        return data

@@ -19,6 +19,7 @@ from typing import TYPE_CHECKING, Any
 from ansible.errors import AnsibleError
 from ansible.module_utils.common.yaml import yaml_load
 from ansible.utils.display import Display
+from ansible_collections.sddc.pve.plugins.plugin_utils._ansible_internals import untemplated_variables
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Mapping
@@ -132,9 +133,7 @@ class IgnoredChecks:
         """Read the entries, given the task's variables. Raise an error if a check or a node is unknown."""
         self._templar, self._groups = templar, variables.get("groups", {})
         self._host = variables["inventory_hostname"]
-        self._host_vars = functools.cache(
-            getattr(variables["hostvars"], "raw_get", variables["hostvars"].get)
-        )
+        self._host_vars = functools.cache(functools.partial(untemplated_variables, variables["hostvars"]))
         own = self._host_vars(self._host)
         # The variables of the play, its roles and the task, which hostvars does not include.
         self._play_vars = {name: variables[name] for name in variables.keys() - own.keys()}

@@ -18,9 +18,14 @@ from pathlib import Path
 from typing import Any
 
 from ansible import constants, context
-from ansible.errors import AnsibleActionFail
 from ansible.plugins.loader import callback_loader
 from ansible.utils.display import Display
+from ansible_collections.sddc.pve.plugins.plugin_utils._ansible_internals import (
+    DisplayedError,
+    configuration_name,
+    enclosing_blocks,
+    task_id,
+)
 
 display = Display()
 
@@ -44,12 +49,6 @@ class Audience(enum.Enum):
     JOB = enum.auto()
     PROGRAM = enum.auto()
     UNKNOWN = enum.auto()
-
-
-class DisplayedError(AnsibleActionFail):  # type: ignore[misc]
-    """A failure whose details have already been displayed, so ansible-core need not add the task's source."""
-
-    omit_exception_key = True
 
 
 @functools.cache
@@ -120,13 +119,7 @@ def drop_large_fields(result: dict[str, Any], task: Any) -> dict[str, Any]:
 
 def is_read_by_play(task: Any) -> bool:
     """Return whether the play can access a failed task's result, through `register` or a rescue section."""
-    if task.register:
-        return True
-    while task is not None:
-        if getattr(task, "rescue", None):
-            return True
-        task = task._parent  # noqa: SLF001
-    return False
+    return bool(task.register) or any(getattr(block, "rescue", None) for block in enclosing_blocks(task))
 
 
 def is_read_outside_play() -> bool:
@@ -134,7 +127,7 @@ def is_read_outside_play() -> bool:
     is_ad_hoc = "module_name" in context.CLIARGS
     if is_ad_hoc or display.verbosity > 0 or audience() is not Audience.HUMAN:
         return True
-    name = stdout_callback()._load_name  # noqa: SLF001
+    name = configuration_name(stdout_callback())
     if constants.config.get_configuration_definition("result_format", "callback", name):
         setting = constants.config.get_config_value_and_origin("result_format", None, "callback", name)
         if setting[0] == "json" and setting[1] != "default":
@@ -169,7 +162,7 @@ def deduplicate_diffs(result: dict[str, Any], task: Any, host: str) -> dict[str,
     unique_diffs: list[dict[str, Any]] = []
     same_as: dict[str, list[str]] = {}
     for diff in result["diff"] if isinstance(result["diff"], list) else [result["diff"]]:
-        digest = hashlib.sha256(json.dumps([task._uuid, printed_part(diff)]).encode()).hexdigest()  # noqa: SLF001
+        digest = hashlib.sha256(json.dumps([task_id(task), printed_part(diff)]).encode()).hexdigest()
         marker = Path(constants.DEFAULT_LOCAL_TMP) / f"sddc.pve-diff-{digest}"
         try:
             marker.symlink_to(host)

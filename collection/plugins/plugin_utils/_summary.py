@@ -19,6 +19,10 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from ansible import constants
+from ansible_collections.sddc.pve.plugins.plugin_utils._ansible_internals import (
+    task_id,
+    untemplated_variables,
+)
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Mapping
@@ -71,7 +75,7 @@ def record(result: Mapping[str, Any], task: Any, task_vars: Mapping[str, Any]) -
     report = Report(
         playbook=playbook_of(task),
         module=task.action,
-        task=task._uuid,  # noqa: SLF001
+        task=task_id(task),
         host=task.delegate_to or task_vars["inventory_hostname"],
         msg="" if task.no_log else str(result.get("msg", "")),
         is_for_all_hosts=bool(task.run_once),
@@ -99,7 +103,7 @@ def hosts_changed_by(patterns: list[str], task_vars: Mapping[str, Any]) -> list[
     """Return the hosts on which a registered result whose name matches a pattern reports a change."""
     hosts = []
     for host in task_vars["ansible_play_hosts_all"] if patterns else []:
-        variables = task_vars["hostvars"].raw_get(host)
+        variables = untemplated_variables(task_vars["hostvars"], host)
         results = [variables[name] for name in variables if any(fnmatch(name, each) for each in patterns)]
         if any(isinstance(result, dict) and result.get("changed") for result in results):
             hosts.append(host)

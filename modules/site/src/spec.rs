@@ -182,7 +182,7 @@ const RETURNS: &[Ret] = &[
         "phase",
         Kind::Str,
         &["The next phase, which is V(recover_operations), V(prepare_nodes), V(restore_qdevice), \
-           V(form_cluster), V(test_sources) or V(maintain_cluster)."],
+           V(form_cluster) or V(maintain_cluster)."],
     )
     .returned("with a plan"),
     Ret::new("cluster_name", Kind::Str, &["The name of the cluster."]).returned("with a plan"),

@@ -15,7 +15,7 @@
     skip: "{{ __pve_plan.preflight_args[inventory_hostname].skip }}"
     report_only: true
   when: inventory_hostname in __pve_plan.preflight_args
-  register: __pve_step_result
+  register: __pve_preflight_result
   any_errors_fatal: true
 
 - name: Test the package sources and the password
@@ -25,5 +25,20 @@
     nodes: "{{ __pve_plan.nodes }}"
     test_login: "{{ inventory_hostname in __pve_plan.tests_login }}"
   when: inventory_hostname in __pve_plan.hosts_by_step.test_sources_and_password
-  register: __pve_test_result
+  register: __pve_source_and_password_test
+  any_errors_fatal: true
+
+- name: Confirm that all nodes passed and no other controller is active
+  sddc.pve.pve_site:
+    step: evaluate_checks
+    plan: "{{ __pve_plan.full_plan }}"
+    results_from: [__pve_preflight_result, __pve_source_and_password_test]
+  delegate_to: "{{ __pve_plan.first_host }}"
+  run_once: true
+  register: __pve_checked_plan
+  # The retries allow enough time for another controller to finish joining nodes. The lock of a controller that has died expires much
+  # sooner.
+  until: not __pve_checked_plan.claimed_by_another | default(false)
+  retries: 300
+  delay: 2
   any_errors_fatal: true

@@ -1,10 +1,18 @@
 ---
+# Joins the nodes in __pve_batch. A member first adds them to its node list (admission), and then they join at the same time.
+- name: Renew the nodes' locks and keys
+  sddc.pve.pve_site:
+    step: renew_lock_and_key
+    plan: "{{ __pve_plan.plan_by_host[inventory_hostname] }}"
+  when: __pve_batch_index > 0
+  register: __pve_join_key
+
 - name: Admit the nodes to the cluster
   sddc.pve.pve_site:
     step: admit_batch
     plan: "{{ __pve_plan.full_plan }}"
-    batch: "{{ __pve_sub_batch | default(__pve_batch) }}"
-    results_from: "{{ '__pve_step_result' if __pve_sub_batch is defined else omit }}"
+    batch: "{{ __pve_batch }}"
+    results_from: __pve_join_key
   delegate_to: "{{ __pve_plan.primary_host }}"
   run_once: true
   register: __pve_admission
@@ -37,7 +45,7 @@
     __pve_is_in_batch: true
   when: inventory_hostname in __pve_admission.join_args
   no_log: "{{ inventory_hostname in __pve_plan.needs_password }}"
-  register: __pve_step_result
+  register: __pve_join_result
   # The following tasks roll back a failed join, and the host is marked as failed in the task that unlocks it.
   ignore_errors: true
 
@@ -47,18 +55,18 @@
     plan: "{{ __pve_plan.plan_by_host[inventory_hostname] }}"
     only_this_host: true
     admissions: "{{ __pve_admission.shared_data }}"
-    results_from: __pve_step_result
-  when: __pve_step_result is failed or inventory_hostname in __pve_admission.failed_admissions
-  register: __pve_step_result
+    results_from: __pve_join_result
+  when: __pve_join_result is failed or inventory_hostname in __pve_admission.failed_admissions
+  register: __pve_failed_join
   ignore_errors: true
 
 - name: Roll back failed joins and revoke credentials
   sddc.pve.pve_site:
     step: finish_batch
     plan: "{{ __pve_plan.full_plan }}"
-    batch: "{{ __pve_sub_batch | default(__pve_batch) }}"
+    batch: "{{ __pve_batch }}"
     admissions: "{{ __pve_admission.shared_data }}"
-    results_from: __pve_step_result
+    results_from: __pve_failed_join
   delegate_to: "{{ __pve_plan.primary_host }}"
   run_once: true
   register: __pve_plan

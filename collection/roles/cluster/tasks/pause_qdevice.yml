@@ -1,6 +1,5 @@
 ---
-# Joins the first batch to a cluster that has a quorum device. The device is removed first, because it is configured for the current set of
-# nodes.
+# A quorum device is configured for the current set of nodes, so it must be removed before another node joins.
 - name: Check the QNetd host that is needed to restore the quorum device
   ansible.builtin.include_role:
     name: sddc.pve.qdevice
@@ -18,6 +17,3 @@
   ansible.builtin.include_role:
     name: sddc.pve.qdevice
     tasks_from: pause
-
-- name: Join the first batch of nodes
-  ansible.builtin.import_tasks: join.yml

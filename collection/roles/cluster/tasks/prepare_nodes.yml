@@ -4,14 +4,6 @@
 - name: Check the nodes
   ansible.builtin.import_tasks: check.yml
 
-- name: Confirm that all nodes passed
-  sddc.pve.pve_site:
-    step: evaluate_checks
-    plan: "{{ __pve_plan.full_plan }}"
-    results_from: [__pve_step_result, __pve_test_result]
-  run_once: true
-  any_errors_fatal: true
-
 - name: Prepare the nodes
   ansible.builtin.import_role:
     name: sddc.pve.node_prepare
@@ -31,6 +23,6 @@
   any_errors_fatal: true
 
 - name: Recompute the plan
-  ansible.builtin.include_tasks: main.yml
+  ansible.builtin.include_tasks: plan.yml
   vars:
     __pve_is_replanning: true

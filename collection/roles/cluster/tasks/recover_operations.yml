@@ -25,6 +25,6 @@
       ignore_errors: true # noqa: ignore-errors
 
 - name: Recompute the plan
-  ansible.builtin.include_tasks: main.yml
+  ansible.builtin.include_tasks: plan.yml
   vars:
     __pve_is_replanning: true

@@ -28,5 +28,5 @@
     plan: "{{ __pve_plan.plan_by_host[inventory_hostname] }}"
     results_from: __pve_validation_result
   when: inventory_hostname in __pve_plan.validation_timing
-  register: __pve_step_result
+  register: __pve_comparison
   any_errors_fatal: true

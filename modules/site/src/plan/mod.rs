@@ -65,8 +65,9 @@ pub(crate) struct Plan {
     pub tolerated_failures: Option<usize>,
 }
 
-/// What the run does next. The role has one task file for each phase, with the same name.
-#[derive(Clone, Copy, Deserialize, Serialize, PartialEq, Eq)]
+/// What the run does next. The role's `main.yml` has one task for each phase, in this order, so a run never returns to
+/// an earlier phase.
+#[derive(Clone, Copy, Deserialize, Serialize, PartialEq, Eq, PartialOrd, Ord)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum Phase {
     /// Resume or roll back an operation that an earlier run started, then plan again.
@@ -77,8 +78,6 @@ pub(crate) enum Phase {
     RestoreQdevice,
     /// Create the cluster, or join nodes.
     FormCluster,
-    /// Check that all nodes can use the requested package sources, then continue with `MaintainCluster`.
-    TestSources,
     /// The membership does not change.
     MaintainCluster,
 }
@@ -237,7 +236,7 @@ impl HostPlan {
     }
 
     pub fn links(&self) -> Vec<LinkAddress> {
-        self.node.links().into_iter().map(Into::into).collect()
+        self.node.links()
     }
 
     pub fn needs_password(&self) -> bool {

@@ -16,7 +16,7 @@ use membership::plan::{Plan as ClusterPlan, Request};
 use membership::side_effects;
 
 use super::fields::Fields;
-use super::plan::{Cluster, HostPlan, Method, Phase, Plan, Preparation, UnfinishedOperation};
+use super::plan::{Cluster, HostPlan, Method, Phase, Plan, UnfinishedOperation};
 use super::step::Step;
 use super::{check, probe};
 use host_plan::Context;
@@ -216,25 +216,26 @@ fn evaluate(step: &mut Step<'_>, locked_plan: &Plan, hosts: &[Host]) -> Result<V
     )
 }
 
-/// Selects the next phase. A phase that ends with a new plan never runs twice.
+/// Selects the first phase that has work to do and that the run has not passed yet.
 fn phase(context: &Context<'_>, host_plans: &[HostPlan]) -> Phase {
-    let is_new = |phase| !context.completed_phases.contains(&phase);
-    if context.has_unfinished_operation && !context.check_mode && is_new(Phase::RecoverOperations) {
+    let previous = context.completed_phases.last().copied();
+    let is_ahead = |phase| Some(phase) > previous;
+    let has_joins = context.cluster_plan.has_joins();
+    if context.has_unfinished_operation && !context.check_mode && is_ahead(Phase::RecoverOperations) {
         Phase::RecoverOperations
     } else if host_plans.iter().any(|host_plan| host_plan.runs_script || host_plan.is_stale)
-        && is_new(Phase::PrepareNodes)
+        && is_ahead(Phase::PrepareNodes)
     {
         Phase::PrepareNodes
-    } else if context.cluster_plan.has_joins() {
-        Phase::FormCluster
-    } else if context.is_device_paused() && !context.check_mode && is_new(Phase::RestoreQdevice) {
-        Phase::RestoreQdevice
-    } else if host_plans
-        .iter()
-        .filter_map(|host_plan| host_plan.preparation.as_ref())
-        .any(Preparation::changes_sources)
+    } else if !has_joins
+        && context.is_device_paused()
+        && !context.check_mode
+        && is_ahead(Phase::RestoreQdevice)
     {
-        Phase::TestSources
+        Phase::RestoreQdevice
+    } else if has_joins || previous == Some(Phase::FormCluster) {
+        // A plan that is confirmed under the lock stays in this phase, even if another controller has made the joins.
+        Phase::FormCluster
     } else {
         Phase::MaintainCluster
     }

@@ -97,7 +97,7 @@ fn new_package_sources_are_tested_before_any_member_gets_them() {
     let plan = run.plan_after("inspect_node");
     assert_eq!(
         (&plan["phase"], &plan["hosts_by_step"]["test_sources_and_password"]),
-        (&json!("test_sources"), &json!(["pve1"]))
+        (&json!("maintain_cluster"), &json!(["pve1"]))
     );
 }
 

@@ -52,10 +52,8 @@ def test_variables_are_converted_and_secrets_stay_on_the_controller(step):
     assert "hush" not in str(sent)
 
 
-@pytest.mark.parametrize(
-    "invalid", [{"phase": "../../x"}, {"first_host": "localhost"}, {"primary_host": ["a"]}]
-)
-def test_node_cannot_select_an_arbitrary_file_or_host(step, invalid):
+@pytest.mark.parametrize("invalid", [{"first_host": "localhost"}, {"primary_host": ["a"]}])
+def test_node_cannot_select_an_arbitrary_host(step, invalid):
     plan = {"phase": "form_cluster", "first_host": "a", "primary_host": None}
     assert step({}, [plan], ansible_play_hosts_all=["a"])[0] == plan
     result, _events = step({}, [plan | invalid], ansible_play_hosts_all=["a"])

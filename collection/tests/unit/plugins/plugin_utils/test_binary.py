@@ -10,6 +10,7 @@ from types import SimpleNamespace
 import pytest
 from ansible.errors import AnsibleActionFail, AnsibleActionSkip, AnsibleConnectionFailure
 from ansible.playbook.play_context import PlayContext
+from ansible.plugins.action import ActionBase
 from ansible.plugins.loader import connection_loader
 from ansible_collections.sddc.pve.plugins.plugin_utils import _binary
 
@@ -129,7 +130,7 @@ def test_arguments_and_environment_arrive_unchanged(host):
 
 
 def test_module_is_told_which_arguments_come_from_group_defaults(host, monkeypatch):
-    monkeypatch.setattr(_binary.ActionBase, "_update_module_args", lambda *_arguments, **_options: None)
+    monkeypatch.setattr(ActionBase, "_update_module_args", lambda *_arguments, **_options: None)
     action = make_action(host, arguments={"timeout": 30})
     action._task.module_defaults = [
         {"group/sddc.pve.pve": {"timeout": 30}},
@@ -341,16 +342,6 @@ def test_sudo_that_requires_a_terminal_falls_back_to_core(host, action, monkeypa
     refusal = {"rc": 1, "stdout": "", "stderr": "sudo: sorry, you must have a tty to run sudo"}
     monkeypatch.setattr(host, "execute", lambda *_arguments, **_options: refusal)
     assert "fallback" in action.run(task_vars={})
-
-
-@pytest.mark.parametrize(
-    ("arguments", "is_forced"),
-    [("-tt", True), ("-o RequestTTY=force", True), ("-o RequestTTY=no", False), ("-C", False)],
-)
-def test_terminal_request_in_ssh_arguments_is_detected(arguments, is_forced):
-    connection = connection_loader.get("ssh", PlayContext())
-    connection.set_options(direct={"ssh_extra_args": arguments})
-    assert _binary.has_forced_tty(connection) == is_forced
 
 
 def test_terminal_detected_only_on_the_host_falls_back_to_core(host, action, monkeypatch):

@@ -40,7 +40,7 @@ def summary(remaining=HOSTS, registered=None, playbook="ha", *, check_mode=False
     task_vars = {
         "ansible_play_hosts_all": HOSTS,
         "ansible_play_hosts": remaining,
-        "hostvars": SimpleNamespace(raw_get=(registered or {}).get),
+        "hostvars": registered or {},
     }
     result = _summary.summarise(options, task(playbook=playbook, check_mode=check_mode), task_vars)
     return result["shown"].removeprefix(f"Summary of sddc.pve.{playbook}: ").splitlines()
