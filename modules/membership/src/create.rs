@@ -61,7 +61,7 @@ impl Request {
         let mut args = vec!["create".to_owned(), self.cluster_name.clone()];
         for link in &self.links {
             args.push(format!("--link{}", link.number));
-            args.push(link_value(link));
+            args.push(link.to_option_value());
         }
         let mut add_option = |name: &str, value: u32| args.extend([name.to_owned(), value.to_string()]);
         add_option("--nodeid", self.nodeid);
@@ -70,14 +70,6 @@ impl Request {
             add_option("--token-coefficient", coefficient);
         }
         args
-    }
-}
-
-/// Formats a link as the value of a link option of the Proxmox VE tools.
-pub fn link_value(link: &LinkAddress) -> String {
-    match link.priority {
-        Some(priority) => format!("{},priority={priority}", link.address),
-        None => link.address.clone(),
     }
 }
 

@@ -8,7 +8,7 @@ use minijinja::{Error, ErrorKind, Value, context};
 use serde_json::Value as Json;
 
 use crate::load::{RoleVariables, Task};
-use crate::template::{get, items, render, unknown};
+use crate::template::{get, items, render};
 
 /// The variable from which the lookup `password` takes its text.
 pub const RANDOM_TEXT: &str = "_random_text";
@@ -93,16 +93,9 @@ fn hosts(scope: &Value) -> Result<Value, Error> {
         let variables = get(scope, "hostvars").get_item(&host)?;
         let given = |name: &str| Some(get(&variables, name)).filter(|value| !value.is_undefined());
         let text = |name: &str| given(name).map(|value| value.to_string());
-        let mut links = Vec::new();
-        for number in 0..8 {
-            let Some(link) = text(&format!("pve_link{number}")) else { continue };
-            links.push(match link.split_once(",priority=") {
-                Some((address, priority)) => {
-                    context! { number, address, priority => priority.parse::<i64>().map_err(unknown)? }
-                }
-                None => context! { number, address => link },
-            });
-        }
+        let link =
+            |number: u8| text(&format!("pve_link{number}")).map(|address| context! { number, address });
+        let links = Vec::from_iter((0..8).filter_map(link));
         Ok(context! {
             host,
             reached_at => given("ansible_host").unwrap_or(host.clone()),

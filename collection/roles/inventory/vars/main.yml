@@ -7,9 +7,7 @@ __pve_hosts: >-
   {%-   set host_vars = hostvars[host] -%}
   {%-   set links = [] -%}
   {%-   for number in range(8) if host_vars['pve_link' ~ number] is defined -%}
-  {%-     set parts = (host_vars['pve_link' ~ number] | string).split(',priority=') -%}
-  {%-     set priority = {'priority': parts[1] | int} if parts | length > 1 else {} -%}
-  {%-     set _ = links.append({'number': number, 'address': parts[0]} | combine(priority)) -%}
+  {%-     set _ = links.append({'number': number, 'address': host_vars['pve_link' ~ number] | string}) -%}
   {%-   endfor -%}
   {%-   set _ = hosts.append({
           'host': host,

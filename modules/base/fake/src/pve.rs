@@ -90,16 +90,7 @@ pub(super) fn run_interactive(
 /// Parses the `--linkN address[,priority=P]` options and ignores all others.
 fn links(options: &[&str]) -> Vec<LinkAddress> {
     let pairs = options.chunks(2).filter_map(|pair| Some((pair[0].strip_prefix("--link")?, *pair.get(1)?)));
-    pairs
-        .filter_map(|(number, value)| {
-            let (address, priority) = value.split_once(",priority=").unwrap_or((value, ""));
-            Some(LinkAddress {
-                number: number.parse().ok()?,
-                address: address.to_owned(),
-                priority: priority.parse().ok(),
-            })
-        })
-        .collect()
+    pairs.filter_map(|(number, value)| LinkAddress::parse(number.parse().ok()?, value)).collect()
 }
 
 fn numeric_option(options: &[&str], name: &str) -> Option<u32> {

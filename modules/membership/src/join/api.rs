@@ -21,7 +21,6 @@ use super::expect::PromptResponder;
 use super::finish::{self, ApiRestart};
 use super::{ApiSecret, DATABASE, LEFTOVER_ENTRY_HINT, Request, backup, lock, watch};
 use crate::admission::NewNode;
-use crate::create::link_value;
 
 /// How Proxmox VE reports that it could not take a cluster lock (PVE/Cluster.pm, `cfs_lock`).
 const LOCK_TIMEOUT_MESSAGE: &str = "got lock request timeout";
@@ -182,7 +181,7 @@ pub(super) fn pvecm_add_args(
     let mut args = vec!["add".to_owned(), peer.to_string()];
     args.extend(extra_args.iter().cloned());
     for link in &request.links {
-        args.extend([format!("--link{}", link.number), link_value(link)]);
+        args.extend([format!("--link{}", link.number), link.to_option_value()]);
     }
     let mut push_option = |name: &str, value: Option<u32>| {
         args.extend(value.into_iter().flat_map(|value| [name.to_owned(), value.to_string()]));

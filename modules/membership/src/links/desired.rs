@@ -4,8 +4,9 @@
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 
+use formats::corosync_conf::LinkAddress;
 use formats::corosync_conf::{ClusterLink, CorosyncConf, Links};
-use formats::inventory::{DesiredLink, DesiredNode};
+use formats::inventory::DesiredNode;
 use formats::network::{Network, addresses_equal};
 
 use crate::plan::links::links_of;
@@ -60,7 +61,7 @@ pub fn desired_links(
 fn desired_link(
     number: u8,
     current_link: Option<&ClusterLink>,
-    specified: &[(&DesiredNode, Vec<DesiredLink>)],
+    specified: &[(&DesiredNode, Vec<LinkAddress>)],
     problems: &mut Vec<String>,
 ) -> ClusterLink {
     let mut link = current_link.cloned().unwrap_or_default();

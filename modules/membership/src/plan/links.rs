@@ -3,9 +3,10 @@
 use std::collections::BTreeMap;
 
 use anyhow::{Context, anyhow};
+use formats::corosync_conf::LinkAddress;
 use formats::corosync_conf::MAX_LINK;
 use formats::facts::ClusterConfig;
-use formats::inventory::{DesiredLink, DesiredNode};
+use formats::inventory::DesiredNode;
 use formats::network::Network;
 use serde_json::{Map, Value};
 
@@ -48,7 +49,7 @@ pub(super) fn choose(request: &mut Request, decisions: &mut super::Decisions) {
         .collect();
     for node in request.nodes.iter_mut().filter(|node| node.facts().is_none()) {
         if let Some((_, addresses)) = configured_links.iter().find(|(name, _)| *name == node.name) {
-            let links = addresses.iter().map(|(number, address)| DesiredLink {
+            let links = addresses.iter().map(|(number, address)| LinkAddress {
                 number: *number,
                 address: address.clone(),
                 priority: None,
@@ -82,8 +83,8 @@ pub(super) fn missing_link0_note(cluster: &ClusterConfig) -> Option<String> {
 
 /// Returns a node's links, using the node's address in each of `networks`. An address that the inventory specifies for
 /// a link takes precedence.
-pub(crate) fn links_of(node: &DesiredNode, networks: &[(u8, Network)]) -> Result<Vec<DesiredLink>, String> {
-    let mut links: Vec<DesiredLink> = node.links.clone().unwrap_or_default();
+pub(crate) fn links_of(node: &DesiredNode, networks: &[(u8, Network)]) -> Result<Vec<LinkAddress>, String> {
+    let mut links: Vec<LinkAddress> = node.links.clone().unwrap_or_default();
     // The node's own address is only the default for link 0, so a network specified for that link overrides it.
     links.retain(|link| {
         link.address != node.address || !networks.iter().any(|(number, _)| *number == link.number)
@@ -101,7 +102,7 @@ pub(crate) fn links_of(node: &DesiredNode, networks: &[(u8, Network)]) -> Result
             .collect();
         match candidates.as_slice() {
             [address] => {
-                links.push(DesiredLink { number: *number, address: (*address).to_owned(), priority: None });
+                links.push(LinkAddress { number: *number, address: (*address).to_owned(), priority: None });
             }
             [] => {
                 let all_addresses: Vec<&str> =

@@ -1,8 +1,8 @@
 //! Checks of the interfaces and networks that the corosync links use.
 
+use formats::corosync_conf::LinkAddress;
 use formats::facts::Address;
 use formats::finding::Finding;
-use formats::inventory::DesiredLink;
 use formats::network::{Network, addresses_equal};
 pub(super) use preparation::link_probe::FIRST_PORT;
 use tools::network::{InterfaceState, interface_state};
@@ -16,9 +16,9 @@ const UNSUITABLE_BOND_MODES: [&str; 4] = ["balance-rr", "balance-xor", "balance-
 const MAX_INTERFACE_DEPTH: usize = 4;
 
 /// Returns this node's links whose addresses are configured locally, each with its address.
-fn local_links<'a>(context: &'a Context<'_>) -> Vec<(DesiredLink, &'a Address)> {
+fn local_links<'a>(context: &'a Context<'_>) -> Vec<(LinkAddress, &'a Address)> {
     let links = context.own_node().map(formats::inventory::DesiredNode::links).unwrap_or_default();
-    let find_own_address = |link: &DesiredLink| {
+    let find_own_address = |link: &LinkAddress| {
         context
             .facts
             .addresses

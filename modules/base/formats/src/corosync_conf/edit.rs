@@ -31,8 +31,29 @@ pub struct LinkAddress {
     /// The node's address on the link.
     pub address: String,
     /// The knet link priority, which is set once for the whole cluster. The highest value wins.
-    #[serde(default)]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub priority: Option<u32>,
+}
+
+impl LinkAddress {
+    /// Parses a link in the notation of `pvecm`, `ADDRESS[,priority=N]`. Returns `None` if the text has another form.
+    pub fn parse(number: u8, text: &str) -> Option<Self> {
+        let (address, priority) = match text.split_once(',') {
+            Some((address, option)) => {
+                (address, Some(option.strip_prefix("priority=")?.trim().parse::<u8>().ok()?.into()))
+            }
+            None => (text, None),
+        };
+        Some(Self { number, address: address.to_owned(), priority })
+    }
+
+    /// Returns the link in the notation of `pvecm`.
+    pub fn to_option_value(&self) -> String {
+        match self.priority {
+            Some(priority) => format!("{},priority={priority}", self.address),
+            None => self.address.clone(),
+        }
+    }
 }
 
 /// Returns the link addresses keyed by link number.

@@ -26,7 +26,7 @@ pub struct DesiredNode {
     #[serde(deserialize_with = "text_or_null")]
     pub address: String,
     /// The node's links. The default is link 0 on `address`.
-    pub links: Option<Vec<DesiredLink>>,
+    pub links: Option<Vec<LinkAddress>>,
     /// The desired node ID. The default is the next free one.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub nodeid: Option<u32>,
@@ -70,33 +70,14 @@ impl<Facts: Clone + Into<NodeFacts>> From<&NodeWithFacts<Facts>> for DesiredNode
     }
 }
 
-impl From<DesiredLink> for LinkAddress {
-    fn from(DesiredLink { number, address, priority }: DesiredLink) -> Self {
-        Self { number, address, priority }
-    }
-}
-
-/// A link of a desired node.
-#[derive(Clone, Debug, Default, Deserialize, Serialize, PartialEq, Eq)]
-#[serde(default)]
-pub struct DesiredLink {
-    /// The link number.
-    pub number: u8,
-    /// The node's address on the link.
-    pub address: String,
-    /// The `knet_link_priority` of the link.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub priority: Option<u32>,
-}
-
 fn text_or_null<'de, D: Deserializer<'de>>(deserializer: D) -> Result<String, D::Error> {
     Option::deserialize(deserializer).map(Option::unwrap_or_default)
 }
 
 impl DesiredNode {
     /// Returns the node's links, sorted by link number.
-    pub fn links(&self) -> Vec<DesiredLink> {
-        let default_links = || vec![DesiredLink { number: 0, address: self.address.clone(), priority: None }];
+    pub fn links(&self) -> Vec<LinkAddress> {
+        let default_links = || vec![LinkAddress { number: 0, address: self.address.clone(), priority: None }];
         let mut links = self.links.clone().filter(|links| !links.is_empty()).unwrap_or_else(default_links);
         links.sort_by_key(|link| link.number);
         links
@@ -143,7 +124,7 @@ impl DesiredNode {
                 ),
             });
         }
-        let is_unconfigured = |link: &&DesiredLink| {
+        let is_unconfigured = |link: &&LinkAddress| {
             link.address.parse::<IpAddr>().is_ok()
                 && !facts.addresses.iter().any(|local| addresses_equal(&local.address, &link.address))
         };

@@ -27,12 +27,7 @@ pub static MODULE: Module<Node> =
 
 /// Runs the module with validated arguments.
 pub fn run(node: &Node, args: Args, check_mode: bool) -> Result<Outcome, Failure> {
-    let inventory_errors: Vec<String> =
-        args.hosts.iter().filter_map(pve_inventory_info::spec::number_problem).collect();
-    if !inventory_errors.is_empty() {
-        return Err(Failure::new(inventory_errors.join("; ")));
-    }
-    let hosts: Vec<Host> = args.hosts.into_iter().map(Host::from).collect();
+    let hosts = pve_inventory_info::hosts(args.hosts)?;
     let nodes = hosts::nodes(&hosts, &args.cluster_name);
     let mut observations: Vec<NodeObservation> = hosts
         .iter()

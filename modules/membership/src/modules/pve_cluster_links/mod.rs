@@ -6,8 +6,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use ansible_module::{Diff, Failure, Module, Outcome};
 use anyhow::ensure;
+use formats::corosync_conf::LinkAddress;
 use formats::corosync_conf::{ClusterLink, Links, SHARED_CONF};
-use formats::inventory::{DesiredLink, DesiredNode, hosts};
+use formats::inventory::{DesiredNode, hosts};
 use host::Node;
 use module_support::audit::Entry;
 use module_support::session::Session;
@@ -151,11 +152,11 @@ fn with_link_results<'a>(
     links: impl Iterator<Item = &'a ClusterLink>,
     changes: &[Change],
 ) -> Outcome {
-    let mut new_links = BTreeMap::<&String, Vec<DesiredLink>>::new();
+    let mut new_links = BTreeMap::<&String, Vec<LinkAddress>>::new();
     for change in changes {
         let Change::Add(number, link) = change else { continue };
         for (name, address) in &link.addresses {
-            new_links.entry(name).or_default().push(DesiredLink {
+            new_links.entry(name).or_default().push(LinkAddress {
                 number: *number,
                 address: address.clone(),
                 priority: None,

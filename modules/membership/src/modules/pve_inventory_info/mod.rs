@@ -59,13 +59,16 @@ pub fn run(node: &Node, args: Args, _check_mode: bool) -> Result<Outcome, Failur
         .with("elapsed", steps.elapsed(node)))
 }
 
-/// Converts the host arguments to hosts. Fails if a node ID or a number of votes is invalid.
+/// Converts the host arguments to hosts. Fails if a node ID, a number of votes or a link is invalid.
 pub fn hosts(entries: Vec<spec::HostEntry>) -> Result<Vec<Host>, Failure> {
-    let problems: Vec<String> = entries.iter().filter_map(spec::number_problem).collect();
-    match problems.is_empty() {
-        true => Ok(entries.into_iter().map(Host::from).collect()),
-        false => Err(Failure::new(problems.join("; "))),
+    let (mut hosts, mut problems) = (Vec::new(), Vec::new());
+    for entry in entries {
+        match Host::try_from(entry) {
+            Ok(host) => hosts.push(host),
+            Err(problem) => problems.push(problem),
+        }
     }
+    if problems.is_empty() { Ok(hosts) } else { Err(Failure::new(problems.join("; "))) }
 }
 
 /// Returns the result fields that list the nodes and map between hosts and nodes.
@@ -155,6 +158,23 @@ mod tests {
             {"host": "10.88.0.11", "reached_at": "10.88.0.11", "name": null, "info": info},
             {"host": "pve2.home.example", "reached_at": "10.88.0.12", "votes": 2},
         ])
+    }
+
+    #[test]
+    fn a_link_may_have_a_priority_and_no_other_option() {
+        let with_link = |text: &str| {
+            let host = json!({"host": "pve1", "links": [{"number": 0, "address": text}]});
+            call(json!({"cluster_name": "oracle", "hosts": [host]}))
+        };
+        assert_eq!(
+            with_link("10.88.0.11,priority=20")["nodes"][0]["links"],
+            json!([{"number": 0, "address": "10.88.0.11", "priority": 20}])
+        );
+        for option in ["priority=high", "priority=256", "priority=", "prio=1", "priority=1,mode=x"] {
+            let result = with_link(&format!("10.88.0.11,{option}"));
+            let expected = format!("host \"pve1\" has pve_link0=10.88.0.11,{option}: specify an address");
+            assert!(result["msg"].as_str().unwrap().starts_with(&expected), "{result:?}");
+        }
     }
 
     #[test]

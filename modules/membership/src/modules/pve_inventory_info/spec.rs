@@ -3,8 +3,8 @@
 #![allow(missing_docs, reason = "shared options and choices are documented in the option descriptions")]
 
 use ansible_module::{Kind, Options, Ret, SeeAlso, Spec};
+use formats::corosync_conf::LinkAddress;
 use formats::facts::NodeFacts;
-use formats::inventory::DesiredLink;
 use formats::inventory::hosts::Host;
 use module_support::limits;
 use module_support::shared_spec::{AUTHOR, CLUSTER_NAME, ELAPSED, LINK, MSG};
@@ -34,7 +34,7 @@ pub struct Args {
     pub must_be_complete: bool,
 }
 
-/// A host as specified in the inventory. Its node ID and votes have not been validated yet.
+/// A host as specified in the inventory. Its node ID, votes and links have not been validated yet.
 #[derive(Clone, Deserialize, Options)]
 pub struct HostEntry {
     /// The host's name in the inventory.
@@ -46,9 +46,9 @@ pub struct HostEntry {
     /// The address at which the other nodes reach this node, if the inventory specifies one.
     pub address: Option<String>,
     /// The node's corosync links. If link 0 is not specified, it uses the node's address, even if other links are
-    /// specified.
+    /// specified. As with C(pvecm), an address may be followed by C(,priority=N).
     #[option(options = LINK)]
-    pub links: Option<Vec<DesiredLink>>,
+    pub links: Option<Vec<LinkAddress>>,
     /// The corosync node ID. Defaults to the lowest free ID.
     pub nodeid: Option<String>,
     /// The node's number of quorum votes. Defaults to 1.
@@ -58,28 +58,39 @@ pub struct HostEntry {
     pub info: Option<Box<NodeFacts>>,
 }
 
-/// Returns an error message if the host's node ID or number of votes is invalid.
-pub fn number_problem(host: &HostEntry) -> Option<String> {
-    let invalid = |name: &str, text: &Option<String>, minimum: u32| {
-        let text = text.as_ref().filter(|text| !text.parse::<u32>().is_ok_and(|number| number >= minimum))?;
-        Some(format!("host {:?} has {name}={text}: specify a whole number of at least {minimum}", host.host))
-    };
-    invalid("pve_nodeid", &host.nodeid, 1).or_else(|| invalid("pve_votes", &host.votes, 0))
-}
+impl TryFrom<HostEntry> for Host {
+    /// The message for an invalid node ID, number of votes or link.
+    type Error = String;
 
-impl From<HostEntry> for Host {
-    fn from(host: HostEntry) -> Self {
-        let number = |text: Option<String>| text.and_then(|text| text.parse().ok());
-        Self {
-            host: host.host,
-            connection_address: host.reached_at,
-            name: host.name,
-            address: host.address,
-            links: host.links,
-            nodeid: number(host.nodeid),
-            votes: number(host.votes),
-            info: host.info,
-        }
+    fn try_from(entry: HostEntry) -> Result<Self, String> {
+        let invalid = |name: &str, text: &str, remedy: &str| {
+            format!("host {:?} has {name}={text}: specify {remedy}", entry.host)
+        };
+        let number = |name: &str, text: Option<String>, minimum: u32| {
+            let parse = |text: String| {
+                let number = text.parse().ok().filter(|number| *number >= minimum);
+                number.ok_or_else(|| invalid(name, &text, &format!("a whole number of at least {minimum}")))
+            };
+            text.map(parse).transpose()
+        };
+        let link = |given: LinkAddress| match LinkAddress::parse(given.number, &given.address) {
+            Some(link) => Ok(LinkAddress { priority: link.priority.or(given.priority), ..link }),
+            None => Err(invalid(
+                &format!("pve_link{}", given.number),
+                &given.address,
+                "an address, optionally followed by \",priority=\" and a whole number from 0 to 255",
+            )),
+        };
+        Ok(Self {
+            nodeid: number("pve_nodeid", entry.nodeid, 1)?,
+            votes: number("pve_votes", entry.votes, 0)?,
+            links: entry.links.map(|links| links.into_iter().map(link).collect()).transpose()?,
+            host: entry.host,
+            connection_address: entry.reached_at,
+            name: entry.name,
+            address: entry.address,
+            info: entry.info,
+        })
     }
 }
 

@@ -1,8 +1,9 @@
 //! Normalises the `nodes` option, which may contain full descriptions, names or addresses, or may be omitted. Missing
 //! details of this node are taken from its facts. Performs no I/O.
 
+use formats::corosync_conf::LinkAddress;
 use formats::facts::NodeFacts;
-use formats::inventory::{DesiredLink, DesiredNode, node_name};
+use formats::inventory::{DesiredNode, node_name};
 
 /// The requested nodes, grouped by how much is known about them.
 #[derive(Debug, Default)]
@@ -51,11 +52,11 @@ pub(super) fn complete(requested: Vec<DesiredNode>, own_name: &str, facts: &Node
 
 /// Returns a member's links from corosync.conf, or `None` if a link address is a name, which is left to corosync to
 /// resolve.
-fn configured_links(facts: &NodeFacts) -> Option<Vec<DesiredLink>> {
+fn configured_links(facts: &NodeFacts) -> Option<Vec<LinkAddress>> {
     let entry = facts.cluster.as_ref()?.nodes.iter().find(|node| node.name == facts.node)?;
     let link = |(number, address): (&u8, &String)| {
         address.parse::<std::net::IpAddr>().ok()?;
-        Some(DesiredLink { number: *number, address: address.clone(), priority: None })
+        Some(LinkAddress { number: *number, address: address.clone(), priority: None })
     };
     entry.links.iter().map(link).collect()
 }

@@ -123,7 +123,8 @@ fn link_addresses_are_chosen_by_network() {
         mtu: None,
     });
     assert!(reason(&plan(&plan_request), "pve3").contains("(10.89.0.13, 10.89.0.77): specify which one"));
-    let link = inventory::DesiredLink { number: 1, address: "10.89.0.77".into(), priority: None };
+    let link =
+        formats::corosync_conf::LinkAddress { number: 1, address: "10.89.0.77".into(), priority: None };
     plan_request.nodes[2].links = Some(vec![link]);
     assert_eq!(plan(&plan_request).nodes[2].addresses()[&1], "10.89.0.77");
 }

@@ -91,7 +91,7 @@ fn differing_links_or_priorities_refer_to_the_links_playbook() {
         [("10.88.0.11", None, false), ("10.88.0.11", Some(5), true), ("10.90.0.11", None, true)]
     {
         let mut request = with_device(&[]);
-        let link = formats::inventory::DesiredLink { number: 0, address: address.to_owned(), priority };
+        let link = formats::corosync_conf::LinkAddress { number: 0, address: address.to_owned(), priority };
         request.nodes[0].links = Some(vec![link]);
         let is_links_note = |note: &String| {
             note.starts_with("pve1") && note.ends_with("To change its links, run sddc.pve.links")

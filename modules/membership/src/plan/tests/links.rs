@@ -9,7 +9,7 @@ fn cluster_without_link_0_accepts_nodes_and_gets_a_note_on_adding_it() {
         .replace("linknumber: 0", "linknumber: 1");
     let on_link_1 = |mut node: DesiredNode| {
         let address = node.address.clone();
-        node.links = Some(vec![inventory::DesiredLink { number: 1, address, priority: None }]);
+        node.links = Some(vec![formats::corosync_conf::LinkAddress { number: 1, address, priority: None }]);
         node
     };
     let plan = plan(&request(vec![on_link_1(member("pve1", &conf, None)), on_link_1(fresh("pve2"))]));
@@ -23,7 +23,7 @@ fn cluster_without_link_0_accepts_nodes_and_gets_a_note_on_adding_it() {
 
 #[test]
 fn links_that_differ_from_the_cluster_are_refused() {
-    let link = |number: u8, address: &str| inventory::DesiredLink {
+    let link = |number: u8, address: &str| formats::corosync_conf::LinkAddress {
         number,
         address: address.to_owned(),
         priority: None,

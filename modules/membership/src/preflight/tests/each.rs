@@ -167,7 +167,7 @@ const CASES: &[Case] = &[
         |fake, requirements| {
             add_address(fake, "eno2", "10.89.0.11");
             let mut links = requirements.nodes[0].links();
-            links.push(formats::inventory::DesiredLink {
+            links.push(formats::corosync_conf::LinkAddress {
                 number: 1,
                 address: "10.89.0.11".into(),
                 priority: None,
@@ -276,7 +276,7 @@ fn force_command_on_pve2(requirements: &mut Requirements, key: &str) {
 }
 
 fn set_link0(requirements: &mut Requirements, node: usize, address: &str) {
-    let link = formats::inventory::DesiredLink { number: 0, address: address.into(), priority: None };
+    let link = formats::corosync_conf::LinkAddress { number: 0, address: address.into(), priority: None };
     requirements.nodes[node].links = Some(vec![link]);
 }
 

@@ -5,8 +5,9 @@ use std::net::IpAddr;
 
 use serde::Deserialize;
 
-use super::{DesiredLink, DesiredNode};
+use super::DesiredNode;
 use crate::corosync_conf::ConfNode;
+use crate::corosync_conf::LinkAddress;
 use crate::facts::{Address, ClusterConfig, ClusterNode, NodeFacts};
 use crate::inventory::node_name;
 use crate::network::{Network, addresses_equal};
@@ -25,7 +26,7 @@ pub struct Host {
     /// The address at which the other nodes reach the host, if specified.
     pub address: Option<String>,
     /// The links, if specified.
-    pub links: Option<Vec<DesiredLink>>,
+    pub links: Option<Vec<LinkAddress>>,
     /// The desired node ID.
     pub nodeid: Option<u32>,
     /// The desired number of votes.
@@ -87,7 +88,7 @@ fn resolve_node(host: &Host, cluster: Option<&ClusterConfig>) -> DesiredNode {
         .and_then(|cluster| cluster.nodes.first())
         .is_some_and(|conf_node| !conf_node.links.is_empty() && !conf_node.links.contains_key(&0));
     if links.is_empty() || !lacks_link_0 && !links.iter().any(|link| link.number == 0) {
-        links.insert(0, DesiredLink { number: 0, address: link_0_address, priority: None });
+        links.insert(0, LinkAddress { number: 0, address: link_0_address, priority: None });
     }
     DesiredNode {
         name,
@@ -125,7 +126,7 @@ fn resolve_name(host: &Host, cluster: Option<&ClusterConfig>) -> String {
 
 /// Determines the address at which the other nodes reach the host. An address that only works from the controller, for
 /// example through port forwarding, is not used, because the node does not have it.
-fn resolve_address(host: &Host, links: &[DesiredLink], conf_node: Option<&ClusterNode>) -> String {
+fn resolve_address(host: &Host, links: &[LinkAddress], conf_node: Option<&ClusterNode>) -> String {
     if let Some(address) = &host.address {
         return address.clone();
     }

@@ -304,7 +304,7 @@ fn with_second_link(fake: &Fake, requirements: &mut Requirements, interface: &st
     fake.machine().addresses.push(own_address);
     for (index, node) in requirements.nodes.iter_mut().enumerate() {
         let second_address = address(11 + u8::try_from(index).unwrap());
-        let link = |number, address: &str| formats::inventory::DesiredLink {
+        let link = |number, address: &str| formats::corosync_conf::LinkAddress {
             number,
             address: address.into(),
             priority: None,
@@ -342,7 +342,7 @@ fn link_interface_and_network_problems_are_reported() {
     assert_passes(extra_address("vmbr0", "10.77.0.11"), "link-addresses", Purpose::Join);
     let routed = |_: &Fake, requirements: &mut Requirements| {
         let link =
-            formats::inventory::DesiredLink { number: 0, address: "10.77.0.13".into(), priority: None };
+            formats::corosync_conf::LinkAddress { number: 0, address: "10.77.0.13".into(), priority: None };
         requirements.nodes[2].links = Some(vec![link]);
     };
     assert_reports(
