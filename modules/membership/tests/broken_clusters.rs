@@ -289,6 +289,22 @@ fn newer_configuration_that_all_members_use_is_copied_to_pmxcfs() {
 }
 
 #[test]
+fn admission_that_only_the_local_file_has_kept_is_not_blamed_on_the_network() {
+    let mut reverted = CorosyncConf::parse(&two_nodes()).unwrap();
+    assert!(reverted.remove_node("pve2"));
+    let first = member("pve1", &reverted.render(), &[]);
+    first.write(LOCAL_CONF, two_nodes().replace("config_version: 3", "config_version: 4"));
+    let command = "cp /etc/pve/corosync.conf /etc/corosync/corosync.conf && systemctl restart corosync";
+    assert_eq!(
+        advice(&[&first, &Fake::standalone("pve2", &address("pve2"))]),
+        [
+            " [no-quorum] follow the remedies below",
+            &format!("pve1 [newer-configuration] on pve1, run: {command}")
+        ]
+    );
+}
+
+#[test]
 fn node_list_that_a_minority_has_edited_is_not_copied_to_pmxcfs() {
     let mut edited = CorosyncConf::parse(&three_nodes()).unwrap();
     assert!(edited.remove_node("pve1") && edited.remove_node("pve2") && edited.increment_version() == 4);

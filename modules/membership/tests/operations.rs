@@ -263,6 +263,16 @@ fn unit_that_cannot_be_started_leaves_no_assignment_and_a_closed_journal() {
 }
 
 #[test]
+fn operation_that_stops_on_a_full_disk_is_reported_as_such() {
+    let (fake, _) = with_units(|_| {}, "inactive");
+    unfinished_join(&fake);
+    let usage = "Filesystem 1024-blocks Used Available Capacity Mounted on\n/dev/sda1 900 900 0 100% /\n";
+    fake.answer("df --portability --block-size=1024 -- /var/lib/sddc-pve/operations", 0, usage);
+    let error = recover_previous(&fake.node(), "create", "x", Duration::from_secs(60), false).unwrap_err();
+    assert!(format!("{error:#}").contains("stopped unexpectedly: there is no space left"), "{error:#}");
+}
+
+#[test]
 fn partial_rollback_is_retried_by_the_next_run_only() {
     let (fake, command_lines) = with_units(|_| {}, "inactive");
     let node = fake.node();

@@ -61,7 +61,7 @@ pub const SCENARIOS: &[Scenario] = &[
     cross_check!("join-controller-lost", "three-nodes", LostController, ("pve2", "join", "stop pve-cluster")),
     cross_check!("join-partitioned", "fourth-node", Partition, ("pve4", "join", "start corosync")),
     cross_check!("join-disk-full", "two-nodes", FullDisk, ("pve2", "join", "place corosync"), |text| {
-        text.contains("could not record its progress")
+        text.contains("there is no space left")
     }),
     cross_check!("guest-import-killed", "with-guests", Kill, ("pve4", "join", "bring the guests")),
     cross_check!("links-power-lost", "links", PowerLoss, ("pve1", "links", "prove it on every member")),

@@ -16,6 +16,8 @@ pub const DIR: &str = "/var/lib/sddc-pve/operations";
 pub const ROLLBACK_MARK: &str = "undo";
 /// The value of [`ROLLBACK_MARK`] after the first failed attempt.
 pub const ROLLBACK_FAILED_ONCE: &str = "failed";
+/// The mark of a failed operation that could not be rolled back yet, and therefore counts as interrupted.
+pub(super) const SUSPENDED_MARK: &str = "suspended";
 /// The mark that describes what remains on other nodes if the operation is rolled back on this one.
 pub(super) const LEFTOVERS_MARK: &str = "left";
 /// The mark that describes the state of a node whose operation was neither finished nor left as it was.

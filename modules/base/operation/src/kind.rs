@@ -41,6 +41,12 @@ pub trait Operation: DeserializeOwned + Serialize {
     /// Performs the operation and returns its result.
     fn run(self, run: &mut Run<'_>) -> anyhow::Result<Value>;
 
+    /// Returns the reason, if any, why an operation that has just failed must not be rolled back now. The operation then
+    /// counts as interrupted, and the next run recovers it.
+    fn obstacle_to_rollback(_run: &Run<'_>) -> Option<String> {
+        None
+    }
+
     /// Fails if recovering an interrupted operation would irreversibly destroy something on the node. `kind` and
     /// `target` describe the newly requested operation.
     fn ensure_recoverable(

@@ -297,12 +297,14 @@ fn wait_for_update(node: &Node, previous: &Journal, timeout: Duration) -> anyhow
         polls += 1;
         if polls % 80 == 0 && unit::is_confirmed_stopped(node)? {
             let journal = Journal::load_existing(node, id)?;
+            if let Some(reason) = journal.marks.get(journal::SUSPENDED_MARK) {
+                anyhow::bail!("{reason}");
+            }
             ensure!(
                 journal.state != State::Running,
-                "{} stopped unexpectedly: it was killed, or could not record its progress{}; run again to finish it \
-                 or roll it back; its journal is {}/{id}.json",
+                "{} stopped unexpectedly: {}; run again to finish it or roll it back; its journal is {}/{id}.json",
                 journal.title(),
-                run::unit_log_tail(node, unit::NAME, "2").map(|tail| format!(" (last output: {tail})")).unwrap_or_default(),
+                cause_of_stop(node),
                 journal::DIR
             );
             return Ok(Progress::Done(journal));
@@ -310,6 +312,20 @@ fn wait_for_update(node: &Node, previous: &Journal, timeout: Duration) -> anyhow
         let last_step = journal.steps.last().map_or("not started yet", |step| step.name.as_str());
         Ok(Progress::Pending(format!("step {last_step:?}")))
     })
+}
+
+/// Explains why an operation's unit has exited without closing its journal.
+fn cause_of_stop(node: &Node) -> String {
+    // On a full disk, the unit's own error may not reach the system log.
+    if tools::mounts::free_kib(node, journal::DIR).is_ok_and(|free| free == 0) {
+        return format!(
+            "there is no space left on the disk that holds {}, so free up space first",
+            journal::DIR
+        );
+    }
+    // The last two lines are usually systemd's report of the exit.
+    let tail = run::unit_log_tail(node, unit::NAME, "3").map(|tail| format!(" (last output: {tail})"));
+    format!("it was killed, or could not record its progress{}", tail.unwrap_or_default())
 }
 
 #[cfg(test)]

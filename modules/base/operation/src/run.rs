@@ -198,7 +198,13 @@ impl<'a> Run<'a> {
                 }
                 self.fail::<T>(&error, remote_rollback)?;
             }
-            Err(error) => self.fail::<T>(&error, remote_rollback)?,
+            Err(error) => {
+                if let Some(obstacle) = T::obstacle_to_rollback(&self) {
+                    self.mark(journal::SUSPENDED_MARK, &format!("{error:#}; {obstacle}"))?;
+                    return Err(error);
+                }
+                self.fail::<T>(&error, remote_rollback)?;
+            }
         }
         self.close(entry, origin, started)
     }
@@ -211,6 +217,7 @@ impl<'a> Run<'a> {
             self.journal.state = state;
             return self.close(entry, origin, started);
         }
+        self.journal.marks.remove(journal::SUSPENDED_MARK);
         if let Some(step) = self.journal.steps.last_mut().filter(|step| step.status == "running") {
             "failed".clone_into(&mut step.status);
             "interrupted".clone_into(&mut step.detail);

@@ -203,6 +203,10 @@ impl Operation for Request {
         Some(Box::new(move |run| withdrawal.run(run)))
     }
 
+    fn obstacle_to_rollback(run: &Run<'_>) -> Option<String> {
+        after_crash::obstacle_to_rollback(run)
+    }
+
     fn ensure_recoverable(node: &Node, journal: &Journal, kind: &str, target: &str) -> anyhow::Result<()> {
         let cluster = journal.marks.get("cluster_name").map(String::as_str).unwrap_or_default();
         let is_leaving =

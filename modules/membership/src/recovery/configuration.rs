@@ -101,6 +101,17 @@ fn check_versions(diagnosis: &mut Diagnosis, cluster: &Cluster<'_>) {
                 finding(loaded),
                 hint,
             );
+        } else if let ([only], []) = (online.as_slice(), offline.as_slice()) {
+            // pmxcfs does not sync its database, so a power failure can revert an admission there but not in the local
+            // file.
+            let finding =
+                format!("{}, so it expects the vote of a node that is not in the node list", finding(loaded));
+            let hint = "if no other node has become a member, replace the local file with the one in /etc/pve. Otherwise \
+                 start that node instead, because this would split the cluster";
+            diagnosis.add(Action::Manual, "newer-configuration", &only.name, finding, hint).run_on(
+                &only.name,
+                "cp /etc/pve/corosync.conf /etc/corosync/corosync.conf && systemctl restart corosync",
+            );
         }
         return;
     }
