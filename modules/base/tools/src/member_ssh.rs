@@ -7,6 +7,9 @@ use anyhow::Context;
 use host::pmxcfs::MEMBERS;
 use host::{Cmd, Node, Output};
 
+/// How long a member may take to accept a connection, however long the command itself may run.
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(60);
+
 /// Returns the address that a member announces through pmxcfs.
 pub fn address(node: &Node, name: &str) -> anyhow::Result<String> {
     let mut members = super::pmxcfs::members(node)?;
@@ -57,6 +60,10 @@ fn run_with_options(
     let mut args = vec!["-e", "none", "-o", "BatchMode=yes", "-o", &alias];
     if has_known_hosts {
         args.extend(["-o", &known_hosts_option, "-o", "GlobalKnownHostsFile=none"]);
+    }
+    let connect_option = format!("ConnectTimeout={}", CONNECT_TIMEOUT.as_secs());
+    if timeout > CONNECT_TIMEOUT {
+        args.extend(["-o", &connect_option]);
     }
     args.extend(options);
     args.push(&login);

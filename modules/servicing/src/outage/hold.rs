@@ -55,7 +55,8 @@ pub fn is_holding(node: &Node) -> bool {
 /// On a node that is about to join, additionally prevents the local resource manager (LRM) from starting HA guests
 /// until the node is released.
 pub fn hold_services(node: &Node) -> anyhow::Result<()> {
-    hold_service(node, LRM)?;
+    // A release starts only the services that have a drop-in, and an earlier run may not have written both.
+    [LRM, SCHEDULER].into_iter().try_for_each(|unit| hold_service(node, unit))?;
     services::systemctl(node, &["daemon-reload"], TOOL_TIMEOUT)?;
     services::systemctl(node, &["stop", LRM, SCHEDULER], 4 * TOOL_TIMEOUT)
 }
@@ -134,9 +135,10 @@ impl Hold {
     /// Saves the record and activates the hold.
     pub fn activate(&self, node: &Node) -> anyhow::Result<()> {
         self.save(node)?;
+        hold_service(node, SCHEDULER)?;
+        // This file comes last, because it shows that the hold is complete.
         node.create_public_dir(DROP_IN_DIR)?;
         node.write(DROP_IN, NO_START_DROP_IN.as_bytes(), FileMode::Public)?;
-        hold_service(node, SCHEDULER)?;
         services::systemctl(node, &["daemon-reload"], TOOL_TIMEOUT)
     }
 

@@ -101,7 +101,8 @@ pub fn ignore_resources(files: &mut BTreeMap<String, Option<Vec<u8>>>, guests: &
 
 /// Merges a held file with the entries that have been configured since the restore.
 fn merge(path: &str, held: &[u8], current: &[u8]) -> Vec<u8> {
-    if held.is_empty() {
+    // The two are equal if an interrupted release has already written the file.
+    if held.is_empty() || held == current {
         return current.to_vec();
     }
     let (held, current) = (decode(held), decode(current));
