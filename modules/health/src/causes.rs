@@ -9,6 +9,7 @@ use std::collections::BTreeSet;
 use formats::check::{self, Check};
 use formats::facts::NodeFacts;
 use formats::finding::{Finding, Severity, Status};
+use host::pmxcfs_group;
 use serde::Serialize;
 
 use crate::ignoring::{CLUSTER_WIDE_CHECKS, CRITICAL, NODE_OFF, PRESENCE_CHECKS};
@@ -64,6 +65,8 @@ impl Problem {
 
 /// Check ID for a node that does not respond but is in the corosync membership.
 const NODE_UNREACHABLE: &str = "node-unreachable";
+/// Check ID for a node whose modules refuse to run, because its pmxcfs has stopped.
+const PMXCFS_WRITABLE: &str = "pmxcfs-writable";
 /// Check ID for a node that responds, but whose checks did not finish or did not keep passing for long enough.
 pub const NOT_VERIFIED: &str = "not-proven";
 /// The checks that are evaluated here because no single node can run them.
@@ -258,6 +261,9 @@ fn unresponsive_nodes(observations: &[NodeObservation], ignore: &[String]) -> Ve
     for node in observations.iter().filter(|node| node.facts.is_none()) {
         let seen_online_by = members_reporting(observations, &node.node, true);
         let (id, seen_by) = match seen_online_by.is_empty() {
+            _ if node.connection_error.contains(pmxcfs_group::PROBLEM) => {
+                (PMXCFS_WRITABLE, vec![node.node.clone()])
+            }
             true => (NODE_OFF, members_reporting(observations, &node.node, false)),
             false => (NODE_UNREACHABLE, seen_online_by),
         };
@@ -296,6 +302,11 @@ fn unresponsive_nodes(observations: &[NodeObservation], ignore: &[String]) -> Ve
             reason => format!(": {reason}"),
         };
         (problem.finding, problem.hint) = match problem.id.as_str() {
+            PMXCFS_WRITABLE => (
+                format!("pmxcfs on {names} could not write its database, and no longer receives changes"),
+                "check that /var/lib/pve-cluster has free space, then run \"systemctl restart pve-cluster\""
+                    .to_owned(),
+            ),
             _ if problem.finding == NOT_IN_NODE_LIST => (
                 format!(
                     "{names} {verb} in the inventory but not in the cluster, and cannot be reached{reason}"
@@ -394,6 +405,7 @@ fn is_cause(cause: &Problem, effect: &Problem, observations: &[NodeObservation])
             ["views-complete", "api-reachable", "migration-login"].contains(&effect.id.as_str())
                 && is_attributed(&is_unresponsive)
         }
+        PMXCFS_WRITABLE => is_attributed(&is_unresponsive),
         "services-enabled" if is_down("pve-cluster") => {
             is_attributed(&is_unresponsive_or_reporter)
                 || is_seen_by_same_nodes && !INDEPENDENT_OF_PMXCFS.contains(&effect.id.as_str())

@@ -4,7 +4,7 @@
 use std::io;
 use std::process::ExitCode;
 
-use host::Node;
+use host::{Node, pmxcfs_group};
 use membership::modules::pve_cluster_join::{self, token_file};
 use programs::commands::{self, Streams};
 
@@ -20,8 +20,8 @@ fn main() -> ExitCode {
         return ExitCode::from(code);
     }
     let is_module_call = args.last().is_some_and(|arg| arg == "-" || arg.starts_with('/'));
-    if let Some(problem) = is_module_call.then(host::pmxcfs_group::problem).flatten() {
-        ansible_module::main_with(&pve_cluster_join::MODULE, &node, Err(problem.to_owned()));
+    if is_module_call && pmxcfs_group::has_stopped(&node) {
+        ansible_module::main_with(&pve_cluster_join::MODULE, &node, Err(pmxcfs_group::PROBLEM.to_owned()));
     }
     match token_file::arguments(&node, &argv) {
         Some(args) => ansible_module::main_with(&pve_cluster_join::MODULE, &node, args),

@@ -2,11 +2,13 @@
 
 use std::time::Duration;
 
-use host::Cmd;
 use serde_json::json;
 
 use crate::case::{is_success, run_playbook, settle};
+use crate::node::corosync::LOCAL_CONF;
+use crate::node::pmxcfs::SHARED_CONF;
 use crate::process::Process;
+use crate::programs::shell;
 use crate::scenarios::Scenario;
 use crate::scheduler::Simulation;
 use crate::world::World;
@@ -21,13 +23,16 @@ type NodeTest = fn(&World, usize) -> bool;
 
 /// The commands that a message can advise. A message names the node in its own words, so each command has a test for the
 /// nodes that it is meant for.
-const COMMANDS: [(&str, NodeTest); 3] = [
+const COMMANDS: [(&str, NodeTest); 4] = [
     ("systemctl restart pve-cluster", |world, node| {
         world.pmxcfs(node).is_some_and(|pmxcfs| pmxcfs.is_broken)
     }),
     ("systemctl start pve-cluster", |world, node| world.pmxcfs(node).is_none()),
     ("pvecm updatecerts --force", |world, node| {
         world.text(node, "/etc/pve/local/pve-ssl.pem").is_none_or(|pem| pem.is_empty())
+    }),
+    ("cp /etc/pve/corosync.conf /etc/corosync/corosync.conf && systemctl restart corosync", |world, node| {
+        world.text(node, LOCAL_CONF) != world.text(node, SHARED_CONF)
     }),
 ];
 
@@ -55,9 +60,11 @@ fn run_commands(simulation: &Simulation, text: &str) -> bool {
     for (command, is_needed) in COMMANDS.into_iter().filter(|(command, _)| text.contains(command)) {
         for node in (0..node_count).filter(|node| is_needed(&simulation.world(), *node)) {
             simulation.world().log(node, &format!("ADVICE {command}"));
-            let (program, args) = command.split_once(' ').unwrap_or_default();
-            let cmd = Cmd::new(program, args.split(' '), COMMAND_TIMEOUT);
-            Process::spawn(simulation, node, "user", move |process| _ = crate::programs::run(process, &cmd));
+            Process::spawn(simulation, node, "user", move |process| {
+                _ = command
+                    .split(" && ")
+                    .all(|part| shell::run(process, part, "", COMMAND_TIMEOUT).is_success());
+            });
             has_run = true;
         }
     }

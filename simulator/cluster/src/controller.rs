@@ -3,7 +3,7 @@
 use std::sync::mpsc;
 use std::time::Duration;
 
-use host::Node;
+use host::pmxcfs_group;
 use interpreter::{Call, Hosts, Interrupted, Reply};
 use serde_json::{Map, Value};
 
@@ -27,6 +27,10 @@ struct Session {
     result: mpsc::Receiver<Map<String, Value>>,
 }
 
+fn failure(message: &str) -> Map<String, Value> {
+    Map::from_iter([("failed".to_owned(), true.into()), ("msg".to_owned(), message.into())])
+}
+
 impl Controller {
     fn start(&self, call: Call) -> Result<Session, String> {
         let mut world = self.0.world();
@@ -48,12 +52,13 @@ impl Controller {
         drop(world);
         let (sender, result) = mpsc::channel();
         let pid = Process::spawn(&self.0, node, &name, move |process| {
+            let node = process.as_node();
+            let result = match pmxcfs_group::has_stopped(&node) {
+                true => failure(pmxcfs_group::PROBLEM),
+                false => ansible_module::call(&::programs::modules(), &node, call.args),
+            };
             // The receiver is gone if the controller has died.
-            let _ = sender.send(ansible_module::call(
-                &::programs::modules(),
-                &Node::new(process.clone()),
-                call.args,
-            ));
+            let _ = sender.send(result);
         });
         Ok(Session { node, pid, result })
     }
@@ -65,10 +70,7 @@ impl Controller {
                 return Reply::Unreachable("Connection timed out".to_owned());
             }
             Ok(result) => result,
-            Err(_) => Map::from_iter([
-                ("failed".to_owned(), true.into()),
-                ("msg".to_owned(), "MODULE FAILURE: killed".into()),
-            ]),
+            Err(_) => failure("MODULE FAILURE: killed"),
         };
         let status =
             ["failed", "changed"].into_iter().find(|flag| result.get(*flag) == Some(&Value::Bool(true)));

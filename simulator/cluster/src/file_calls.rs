@@ -14,11 +14,20 @@ use crate::world::World;
 
 /// How long a write to /etc/pve may wait for a ring to form.
 const MAX_STALL: Duration = Duration::from_secs(60);
+/// How long a change blocks in a program that has no timeout. This is longer than any case.
+const MAX_BLOCK: Duration = Duration::from_secs(7 * 24 * 3600);
 
 impl Process {
-    /// Announces a change to a file. A change in pmxcfs waits while the ring cannot deliver messages.
+    /// Announces a change to a file. A change in pmxcfs waits while the ring cannot deliver messages. If pmxcfs has
+    /// stopped, the change blocks until it is restarted.
     fn change(&self, verb: &str, path: &str) -> io::Result<MutexGuard<'_, World>> {
         let (node, world) = (self.node, self.effect(format!("{verb} {path}"))?);
+        if world.has_pmxcfs_stopped(node) && world.is_in_pmxcfs(node, path) {
+            let patience = self.program_deadline.ok_or(Errno::EIO)?.saturating_sub(world.now).min(MAX_BLOCK);
+            drop(world);
+            let is_released = self.wait_for(patience, move |world| !world.has_pmxcfs_stopped(node))?;
+            return error(if is_released { Errno::ENOTCONN } else { Errno::ETIMEDOUT });
+        }
         if !(world.is_in_pmxcfs(node, path) && world.is_ring_stalled(node)) {
             return Ok(world);
         }

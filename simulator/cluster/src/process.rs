@@ -9,7 +9,7 @@ use std::thread;
 use std::time::{Duration, SystemTime};
 
 use host::https::{Exchange, HttpsError, Reply};
-use host::{Cmd, FileSystem, Host, Output, PromptResponder, RunError, Socket, Watcher};
+use host::{Cmd, FileSystem, Host, Node, Output, PromptResponder, RunError, Socket, Watcher};
 use nix::errno::Errno;
 
 use crate::node::install::RUNNING_PROGRAM;
@@ -23,6 +23,9 @@ const MAX_IDLE_SLEEP: Duration = Duration::from_millis(500);
 const LONG_RUNNING: Duration = Duration::from_secs(12);
 /// The shortest sleep of such a process.
 const SLOW_POLL_INTERVAL: Duration = Duration::from_secs(4);
+/// The longest sleep of a validation. Its inspections take most of a case's processor time, so each of its sleeps is as
+/// long as the validation has already run.
+const MAX_VALIDATION_INTERVAL: Duration = Duration::from_secs(20);
 
 /// The panic payload that unwinds a program that replaces itself with another.
 pub struct Replacement(pub Cmd);
@@ -33,9 +36,21 @@ pub struct Process {
     pub simulation: Simulation,
     pub node: usize,
     pub pid: u32,
+    /// When the caller of the current program gives up on it. This is `None` in the product's own code, which checks
+    /// that pmxcfs is working before each change and therefore does not block.
+    pub program_deadline: Option<Duration>,
 }
 
 impl Process {
+    pub fn new(simulation: &Simulation, node: usize, pid: u32) -> Self {
+        Self { simulation: simulation.clone(), node, pid, program_deadline: Some(Duration::MAX) }
+    }
+
+    /// Returns the host on which the product's code runs in this process.
+    pub fn as_node(&self) -> Node {
+        Node::new(Self { program_deadline: None, ..self.clone() })
+    }
+
     /// Starts a process that runs `work`, and returns its ID.
     pub fn spawn(
         simulation: &Simulation,
@@ -44,7 +59,7 @@ impl Process {
         work: impl FnOnce(&Self) + Send + 'static,
     ) -> u32 {
         let pid = simulation.world().add_process(node, name);
-        let process = Self { simulation: simulation.clone(), node, pid };
+        let process = Self::new(simulation, node, pid);
         simulation.spawn(pid, move || work(&process));
         pid
     }
@@ -98,11 +113,15 @@ impl Process {
 
     /// Sleeps for at least `duration`, until anything has changed.
     fn idle(&self, duration: Duration) -> io::Result<()> {
-        let (now, changes, started_at) =
-            self.enter().map(|world| (world.now, world.changes, world.processes[&self.pid].started_at))?;
-        let is_long_running = now > started_at + LONG_RUNNING;
-        let not_before =
-            now + duration.max(if is_long_running { SLOW_POLL_INTERVAL } else { Duration::from_millis(1) });
+        let world = self.enter()?;
+        let (now, changes, own) = (world.now, world.changes, &world.processes[&self.pid]);
+        let shortest_sleep = match now - own.started_at {
+            age if own.name == "pve_cluster_validate" => age.min(MAX_VALIDATION_INTERVAL),
+            age if age > LONG_RUNNING => SLOW_POLL_INTERVAL,
+            _ => Duration::ZERO,
+        };
+        drop(world);
+        let not_before = now + duration.max(shortest_sleep).max(Duration::from_millis(1));
         let condition = Box::new(move |world: &World| world.changes != changes);
         self.simulation.wait(Wait { not_before, condition, deadline: not_before.max(now + MAX_IDLE_SLEEP) });
         self.enter().map(drop)

@@ -1,6 +1,7 @@
 //! The commands that the binary provides through symlinks. Each parses its arguments, calls the API tree and prints
 //! the same output as PVE.
 
+mod cpgtool;
 mod guests;
 mod ha_manager;
 mod options;
@@ -51,6 +52,7 @@ pub fn run(name: &str, args: &[String]) -> ExitCode {
         "pveproxy" | "pvedaemon" => service(host, name, args),
         "task-worker" => api::run_worker(&host),
         "assemble-ticket" => assemble_ticket(&host, args),
+        "corosync-cpgtool" => ExitCode::from(cpgtool::run(&host)),
         "pvecm" => ExitCode::from(pvecm::run(&host, args)),
         "pveceph" => ExitCode::from(pveceph::run(&host, args)),
         "pvesh" => ExitCode::from(pvesh::run(&host, args)),

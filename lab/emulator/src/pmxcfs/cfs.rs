@@ -20,6 +20,8 @@ use crate::delays::Step;
 use crate::host::Host;
 
 pub const DATABASE: &str = "/var/lib/pve-cluster/config.db";
+/// Exists while this member's pmxcfs no longer replicates its database.
+pub const STOPPED_MARKER: &str = "/run/pve-lab-pmxcfs-stopped";
 const COROSYNC_CONF: &str = "/etc/corosync/corosync.conf";
 
 /// The files that the installer leaves in the database.
@@ -43,7 +45,8 @@ pub struct State {
     pub debug: bool,
     pub log: Vec<String>,
     /// Whether a database write has failed. After that, every change is rejected until pmxcfs is restarted (pve-cluster
-    /// `src/pmxcfs/memdb.c`, `memdb->errors`).
+    /// `src/pmxcfs/memdb.c`, `memdb->errors`), and the changes of other members no longer arrive. On a real member, a
+    /// change blocks instead of failing.
     is_broken: bool,
 }
 
@@ -70,6 +73,7 @@ impl Cfs {
     pub fn start(host: Host, address: &str, force_local: bool) -> io::Result<Cfs> {
         let database = LocalDatabase::at(&host.path(DATABASE));
         let nodename = host.nodename();
+        host.remove(STOPPED_MARKER)?;
         let tree = match database.load()? {
             Some(tree) => tree,
             None => {
@@ -149,7 +153,7 @@ impl Cfs {
     /// Loads changes made by other members. Returns true if they changed corosync.conf.
     #[must_use]
     fn refresh(&self, state: &mut State) -> bool {
-        if !state.is_quorate {
+        if !state.is_quorate || state.is_broken {
             return false;
         }
         let Some(shared) = &state.shared else { return false };
@@ -172,6 +176,11 @@ impl Cfs {
         self.host.faults.check_free_space().and_then(|()| self.database.save(tree)).map_err(|error| {
             eprintln!("[database] crit: {DATABASE}: {error}");
             state.is_broken = true;
+            if self.in_cluster
+                && let Err(error) = File::create(self.host.path(STOPPED_MARKER))
+            {
+                eprintln!("{STOPPED_MARKER}: {error}");
+            }
             Errno::EIO
         })
     }

@@ -54,3 +54,27 @@ pub fn guest_at(path: &str) -> Option<(&str, &'static str, u32)> {
     let kind = [("qemu-server", "qemu"), ("lxc", "lxc")].into_iter().find(|(name, _)| *name == directory)?.1;
     Some((node, kind, file.strip_suffix(".conf")?.parse().ok()?))
 }
+
+/// A node whose pmxcfs is connected to corosync.
+pub struct GroupMember {
+    /// The node ID.
+    pub id: u64,
+    /// The address of its first link.
+    pub address: String,
+    /// Whether pmxcfs has left the group that replicates the database, as it does after a database error.
+    pub has_stopped: bool,
+}
+
+/// Returns the output of `corosync-cpgtool`. pmxcfs has one group for the database and one for the nodes' status.
+pub fn process_groups(members: &[GroupMember]) -> String {
+    let mut text = "Group Name\t       PID\t   Node ID\n".to_owned();
+    for (name, keeps_stopped) in [("pve_dcdb_v1", false), ("pve_kvstore_v1", true)] {
+        text += &format!("{name}\\x00\n");
+        for GroupMember { id, address, .. } in
+            members.iter().filter(|member| keeps_stopped || !member.has_stopped)
+        {
+            text += &format!("\t\t{:>10}\t{id:>10} ({address})\n", 1365);
+        }
+    }
+    text
+}

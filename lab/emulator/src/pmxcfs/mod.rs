@@ -16,7 +16,7 @@ mod virtual_files;
 #[cfg(test)]
 mod mount_tests;
 
-pub use cfs::{DATABASE, now};
+pub use cfs::{DATABASE, STOPPED_MARKER, now};
 pub use cluster_info::QuorumView;
 pub use daemon::run;
 pub use store::LocalDatabase;

@@ -54,16 +54,12 @@ pub enum WriteOutcome {
     Changed,
 }
 
-/// The explanation and remedy for an EIO from pmxcfs.
-pub(crate) const BROKEN_PMXCFS: &str = "pmxcfs could not write its database and rejects all changes until it is restarted: check that \
-     /var/lib/pve-cluster has free space, then run \"systemctl restart pve-cluster\"";
-
 /// Converts a write error, adding an explanation if it is an EIO from pmxcfs. After a failed write to its database,
 /// pmxcfs rejects every change until it is restarted (pve-cluster `src/pmxcfs/memdb.c`, `memdb->errors`).
 pub fn explain_write_error(error: io::Error, path: &str) -> anyhow::Error {
     let is_broken = path.starts_with("/etc/pve/") && error.raw_os_error() == Some(nix::libc::EIO);
     let error = anyhow::Error::from(error);
-    if is_broken { error.context(BROKEN_PMXCFS) } else { error }
+    if is_broken { error.context(crate::pmxcfs_group::PROBLEM) } else { error }
 }
 
 /// Reads up to `limit` bytes of a file. A large pmxcfs file takes several requests and may change between them, so it

@@ -7,12 +7,15 @@
 
 use std::io;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::thread;
 use std::time::Duration;
 
 use nix::errno::Errno;
 
-use crate::{Cmd, process};
+use crate::{Cmd, Host, Node, RealHost};
+
+/// The explanation and the remedy for a pmxcfs that has stopped.
+pub const PROBLEM: &str = "pmxcfs could not write its database and rejects all changes until it is restarted: check that \
+     /var/lib/pve-cluster has free space, then run \"systemctl restart pve-cluster\"";
 
 const DATABASE_GROUP: &str = "pve_dcdb_v1";
 const STATUS_GROUP: &str = "pve_kvstore_v1";
@@ -21,30 +24,33 @@ const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// A pmxcfs that is starting may join the two groups one retry apart, which is five seconds (loop.c).
 const MAX_POLLS: u32 = 24;
 
-/// Whether the last check found that pmxcfs had stopped. The next one then does not wait for it.
-static HAS_STOPPED: AtomicBool = AtomicBool::new(false);
-
-/// Returns the reason and the remedy if the pmxcfs of this machine has stopped.
-pub fn problem() -> Option<&'static str> {
-    ensure_replicating().err().map(|_| crate::files::BROKEN_PMXCFS)
+/// Returns whether the pmxcfs of this node has stopped.
+pub fn has_stopped(node: &Node) -> bool {
+    stays_outside_group(&*node.host, MAX_POLLS)
 }
 
-/// Fails with EIO if a change to /etc/pve would block. A standalone pmxcfs returns that error itself.
+/// Fails with EIO if a change to this machine's /etc/pve would block. A standalone pmxcfs returns that error itself.
 pub(super) fn ensure_replicating() -> io::Result<()> {
+    // Once pmxcfs is known to have stopped, the next check does not wait for it.
+    static HAS_STOPPED: AtomicBool = AtomicBool::new(false);
     let polls = if HAS_STOPPED.load(Ordering::Relaxed) { 1 } else { MAX_POLLS };
-    let has_stopped = (0..polls).all(|poll| {
-        thread::sleep(POLL_INTERVAL * poll.min(1));
-        has_left_group(output_of)
-    });
+    let has_stopped = stays_outside_group(&RealHost::default(), polls);
     HAS_STOPPED.store(has_stopped, Ordering::Relaxed);
     if has_stopped { Err(Errno::EIO.into()) } else { Ok(()) }
 }
 
-/// Returns the output of one of corosync's tools. There is none if corosync is not running, and pmxcfs then refuses
-/// changes without blocking.
-fn output_of(program: &str, args: &[&str]) -> Option<String> {
-    let output = process::run(&Cmd::new(program, args.iter().copied(), TOOL_TIMEOUT)).ok()?;
-    output.is_success().then_some(output.stdout)
+fn stays_outside_group(host: &dyn Host, polls: u32) -> bool {
+    // The tools print nothing if corosync is not running, and pmxcfs then refuses changes without blocking.
+    let output_of = |program: &str, args: &[&str]| {
+        let output = host.run(&Cmd::new(program, args.iter().copied(), TOOL_TIMEOUT)).ok()?;
+        output.is_success().then_some(output.stdout)
+    };
+    (0..polls).all(|poll| {
+        if poll > 0 {
+            host.sleep(POLL_INTERVAL);
+        }
+        has_left_group(output_of)
+    })
 }
 
 fn has_left_group(output_of: impl Fn(&str, &[&str]) -> Option<String>) -> bool {

@@ -266,6 +266,17 @@ fn node_that_only_the_controller_cannot_reach_is_not_reported_as_off() {
 }
 
 #[test]
+fn node_whose_pmxcfs_has_stopped_is_not_reported_as_unreachable() {
+    let mut observations = cluster();
+    (observations[2].facts, observations[2].connection_error) = (None, pmxcfs_group::PROBLEM.into());
+    add_failure(&mut observations[0], "views-complete", "no view was supplied for pve3", &["pve3"]);
+    let causes = problems(&observations, &[]);
+    assert_eq!(ids(&causes), ["pmxcfs-writable"]);
+    assert!(causes[0].finding.starts_with("pmxcfs on pve3 could not write"), "{causes:?}");
+    assert!(causes[0].hint.ends_with("\"systemctl restart pve-cluster\""), "{causes:?}");
+}
+
+#[test]
 fn ignored_cause_is_omitted_together_with_its_consequences() {
     assert_eq!(problems(&cluster_with_last_node_off(), &["node-off".into()]), []);
     assert_eq!(ids(&problems(&cluster_with_last_node_off(), &["ceph-osds".into()])), ["node-off"]);

@@ -43,7 +43,8 @@ pub struct Pmxcfs {
     /// Whether it uses corosync. That is decided when it starts.
     pub is_clustered: bool,
     pub is_connected: bool,
-    /// Whether a write to the database has failed. Every later change fails too (memdb.c, `memdb->errors`).
+    /// Whether a write to the database has failed. On a standalone node, every later change fails too (memdb.c,
+    /// `memdb->errors`). For a member, see [`World::has_pmxcfs_stopped`].
     pub is_broken: bool,
     /// What corosync last reported. pmxcfs keeps it when corosync stops (status.c, `cfs_status.clinfo`).
     config: Option<Arc<Config>>,
@@ -130,6 +131,12 @@ impl World {
         Vec::from_iter(self.ring(node).into_iter().filter(is_connected))
     }
 
+    /// Whether pmxcfs has left the group that replicates the database. It still reports itself as online and quorate, but
+    /// changes block until it is restarted (dfsm.c, `dfsm_send_message_sync`).
+    pub fn has_pmxcfs_stopped(&self, node: usize) -> bool {
+        self.pmxcfs(node).is_some_and(|pmxcfs| pmxcfs.is_broken && pmxcfs.is_connected)
+    }
+
     pub fn is_pmxcfs_quorate(&self, node: usize) -> bool {
         self.pmxcfs(node)
             .is_some_and(|pmxcfs| !pmxcfs.is_clustered || pmxcfs.is_connected && self.is_quorate(node))
@@ -138,11 +145,13 @@ impl World {
     /// Gives every member of the node's group the newest of their databases.
     pub fn synchronise_pmxcfs(&mut self, node: usize) {
         let group = self.pmxcfs_group(node);
-        let databases = group.iter().rev().filter_map(|member| Some(self.pmxcfs(*member)?.database.clone()));
-        let Some(newest) = databases.max_by_key(|database| database.version) else { return };
+        let replicating = group.iter().rev().filter(|member| !self.has_pmxcfs_stopped(**member));
+        let databases = replicating.filter_map(|member| Some(self.pmxcfs(*member)?.database.clone()));
+        let newest = databases.max_by_key(|database| database.version);
         for member in group {
             self.update_member_list(member);
-            if self.pmxcfs(member).is_some_and(|pmxcfs| !Arc::ptr_eq(&pmxcfs.database, &newest)) {
+            let Some(newest) = newest.as_ref().filter(|_| !self.has_pmxcfs_stopped(member)) else { continue };
+            if self.pmxcfs(member).is_some_and(|pmxcfs| !Arc::ptr_eq(&pmxcfs.database, newest)) {
                 self.log(member, &format!("pmxcfs receives version {} of the database", newest.version.0));
                 if self.store(member, newest.clone()) {
                     self.copy_corosync_conf(member, false);

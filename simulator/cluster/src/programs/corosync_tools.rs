@@ -3,6 +3,8 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use pve_lab::listings;
+
 use super::{Ran, fail, output, print};
 use crate::node::corosync::{Corosync, Peer};
 use crate::process::Process;
@@ -30,6 +32,10 @@ pub fn run(process: &Process, program: &str, args: &[&str]) -> Ran {
         ("corosync-cmapctl", ["runtime.members", "nodelist.node"]) => {
             print(&(member_keys(corosync) + &node_list_keys(corosync)))
         }
+        ("corosync-cmapctl", ["-g", key @ "runtime.votequorum.this_node_id"]) => {
+            print(&format!("{key} (u32) = {}\n", corosync.own.id))
+        }
+        ("corosync-cpgtool", []) => print(&process_groups(&world, node)),
         ("corosync-cmapctl", ["-m", "stats", "stats.knet."]) => print(""),
         ("corosync-quorumtool", ["-s"]) => Ok(Some(output(
             if world.is_quorate(node) { 0 } else { 2 },
@@ -42,10 +48,21 @@ pub fn run(process: &Process, program: &str, args: &[&str]) -> Ran {
 
 fn connection_error(program: &str) -> &'static str {
     match program {
-        "corosync-cfgtool" => "Could not initialize corosync configuration API error 2\n",
         "corosync-cmapctl" => "Failed to initialize the cmap API. Error CS_ERR_LIBRARY\n",
+        "corosync-cfgtool" | "corosync-cpgtool" => {
+            "Could not initialize corosync configuration API error 2\n"
+        }
         _ => "Cannot initialize CMAP service\n",
     }
+}
+
+fn process_groups(world: &World, node: usize) -> String {
+    let entry = |member: usize| listings::GroupMember {
+        id: world.corosync(member).map_or(0, |corosync| corosync.own.id.into()),
+        address: world.nodes[member].addresses[0].to_string(),
+        has_stopped: world.has_pmxcfs_stopped(member),
+    };
+    listings::process_groups(&Vec::from_iter(world.pmxcfs_group(node).into_iter().map(entry)))
 }
 
 fn quorum_status(world: &World, node: usize, corosync: &Corosync) -> String {

@@ -9,7 +9,7 @@ mod corosync_tools;
 mod guests;
 pub mod pvecm;
 pub mod pvecm_add;
-mod shell;
+pub mod shell;
 pub mod ssh;
 pub mod sshd;
 mod system;
@@ -19,7 +19,7 @@ use std::io;
 use std::time::Duration;
 
 use ::programs::commands::{self, Streams};
-use host::{Cmd, Node, Output, PromptResponder, RunError};
+use host::{Cmd, Host, Output, PromptResponder, RunError};
 
 use crate::node::install::is_program;
 use crate::process::Process;
@@ -34,7 +34,7 @@ const NOT_INSTALLED: [&str; 7] =
 type Ran = io::Result<Option<Output>>;
 
 pub fn run(process: &Process, cmd: &Cmd) -> Result<Output, RunError> {
-    run_model(process, cmd, || dispatch(process, cmd))
+    run_model(process, cmd, |process| dispatch(process, cmd))
 }
 
 /// Runs a program on a terminal.
@@ -43,18 +43,20 @@ pub fn run_interactive(
     cmd: &Cmd,
     responder: &mut PromptResponder<'_>,
 ) -> Result<Output, RunError> {
-    run_model(process, cmd, || match cmd.line().starts_with("pvecm add ") {
+    run_model(process, cmd, |process| match cmd.line().starts_with("pvecm add ") {
         true => pvecm_add::run_on_terminal(process, cmd, responder).map(Some),
         false => Ok(None),
     })
 }
 
-fn run_model(process: &Process, cmd: &Cmd, model: impl FnOnce() -> Ran) -> Result<Output, RunError> {
+fn run_model(process: &Process, cmd: &Cmd, model: impl FnOnce(&Process) -> Ran) -> Result<Output, RunError> {
     let not_found = || RunError::NotFound { program: cmd.program.clone() };
     if NOT_INSTALLED.contains(&cmd.program.as_str()) {
         return Err(not_found());
     }
-    match process.pause(START_TIME).and_then(|()| model()) {
+    let deadline = process.monotonic().saturating_add(cmd.timeout);
+    let program_deadline = Some(process.program_deadline.map_or(deadline, |outer| outer.min(deadline)));
+    match process.pause(START_TIME).and_then(|()| model(&Process { program_deadline, ..process.clone() })) {
         Ok(Some(output)) => Ok(output),
         Ok(None) => {
             process
@@ -77,7 +79,7 @@ fn dispatch(process: &Process, cmd: &Cmd) -> Ran {
     }
     match cmd.program.as_str() {
         "base64" | "tar" => archives::run(process, &cmd.program, &args, cmd.input()),
-        "corosync-cfgtool" | "corosync-cmapctl" | "corosync-quorumtool" => {
+        "corosync-cfgtool" | "corosync-cmapctl" | "corosync-cpgtool" | "corosync-quorumtool" => {
             corosync_tools::run(process, &cmd.program, &args)
         }
         "openssl" => certificates::openssl(process, &args, cmd.input()),
@@ -98,7 +100,7 @@ fn dispatch(process: &Process, cmd: &Cmd) -> Ran {
 pub fn run_subcommand(process: &Process, args: &[String], input: &str) -> Output {
     let (mut stdout, mut stderr) = (Vec::new(), Vec::new());
     let streams = Streams { input: &mut input.as_bytes(), output: &mut stdout, errors: &mut stderr };
-    let code = commands::run(&Node::new(process.clone()), args, streams).unwrap_or(2);
+    let code = commands::run(&process.as_node(), args, streams).unwrap_or(2);
     let result = output(code.into(), &String::from_utf8_lossy(&stdout), &String::from_utf8_lossy(&stderr));
     process
         .simulation

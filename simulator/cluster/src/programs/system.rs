@@ -21,6 +21,9 @@ pub fn run(process: &Process, program: &str, args: &[&str]) -> Ran {
             "C0A80001,192.168.0.1,3,1795359600.1,0.000012,0.000001,0.00001,1.5,0.0,0.1,0.01,0.001,64.0,Normal\n",
         ),
         ("chronyc", ["-c", "sources"]) => print("^,*,192.168.0.1,3,6,377,21,0.000012,0.000012,0.0003\n"),
+        ("cp", [from, to]) => {
+            process.write_in_place(to, process.files().read(from)?).and_then(|()| print(""))
+        }
         ("df", ["--portability", ..]) => {
             let free = if process.enter()?.nodes[node].disk.is_full { 0 } else { 90_000_000 };
             let row = format!("/dev/mapper/pve-root 98497780 {} {free} 5% /\n", 98_497_780 - free);

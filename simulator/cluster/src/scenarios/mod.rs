@@ -122,6 +122,8 @@ impl Scenario {
         let mut extra_vars = variables.as_object().cloned().unwrap_or_default();
         // The simulated nodes have no packet filter.
         extra_vars.insert("pve_firewall_manage".to_owned(), false.into());
+        // A longer period would only repeat the same inspection more often.
+        extra_vars.insert("pve_validate_stable_for".to_owned(), 1.into());
         Play {
             playbook: playbook.to_owned(),
             hosts: (1..=self.node_count).map(host).collect(),

@@ -92,12 +92,23 @@ fn back_up_and_reinstall(simulation: &Simulation) {
     let mut world = simulation.world();
     let has_archive = outcome.files.keys().any(|path| path.ends_with(ARCHIVE));
     assert!(has_archive && world.violations.is_empty(), "{}", world.trace.join("\n"));
+    for (_, file) in world.controller_files.iter_mut().filter(|(path, _)| path.ends_with(ARCHIVE)) {
+        *file = with_low_work_factor(file).expect("the archive should open with its password");
+    }
     MEMBERS.iter().for_each(|node| world.lose_power(*node, false));
     world.nodes.clear();
     world.events.clear();
     MEMBERS.iter().for_each(|_| _ = world.install_node());
     drop(world);
     MEMBERS.iter().for_each(|node| systemd::boot(simulation, *node));
+}
+
+/// Encrypts an archive again. With its own work factor, deriving the key would take most of a case's processor time.
+fn with_low_work_factor(archive: &[u8]) -> anyhow::Result<Vec<u8>> {
+    let content = age::decrypt(&age::scrypt::Identity::new(PASSWORD.into()), archive)?;
+    let mut recipient = age::scrypt::Recipient::new(PASSWORD.into());
+    recipient.set_work_factor(1);
+    Ok(age::encrypt_and_armor(&recipient, &content)?.into_bytes())
 }
 
 /// Returns the scenario whose starting state is the cluster before the outage.

@@ -101,7 +101,8 @@ impl Cluster {
 
     /// Returns a process that runs on the test's own thread.
     pub fn shell(&self, node: usize) -> Process {
-        Process { simulation: self.0.clone(), node, pid: self.world().add_process(node, "shell") }
+        let pid = self.world().add_process(node, "shell");
+        Process::new(&self.0, node, pid)
     }
 
     /// Runs a modelled program, or `cat` with one file.

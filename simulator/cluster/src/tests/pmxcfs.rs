@@ -3,7 +3,7 @@
 use std::io::{self, Write};
 use std::time::{Duration, SystemTime};
 
-use host::{Access, FileSystem, Host};
+use host::{Access, FileSystem, Host, pmxcfs_group};
 
 use super::cluster::{Cluster, THREE_NODES, THREE_NODES_LATER};
 use super::replay::{compare_error, errno};
@@ -137,4 +137,24 @@ fn the_member_list_outlives_corosync() {
     cluster.run_ok(0, "systemctl stop corosync");
     let after = cluster.run(0, "cat /etc/pve/.members").stdout;
     assert_eq!(after, before.replace("\"quorate\": 1", "\"quorate\": 0"));
+}
+
+/// There is no transcript of this. It was observed on pve-cluster 9.1.6.
+#[test]
+fn after_a_full_disk_a_member_looks_healthy_but_changes_block_until_a_restart() {
+    let cluster = Cluster::formed_like(THREE_NODES);
+    let members = cluster.run(1, "cat /etc/pve/.members").stdout;
+    cluster.world().nodes[1].disk.is_full = true;
+    cluster.shell(0).write_in_place("/etc/pve/note", "new").unwrap();
+    cluster.world().nodes[1].disk.is_full = false;
+    let stopped = || [0, 1].map(|node| pmxcfs_group::has_stopped(&cluster.shell(node).as_node()));
+    assert_eq!(stopped(), [false, true]);
+    assert_eq!(cluster.run(1, "cat /etc/pve/.members").stdout, members);
+    assert_eq!(cluster.shell(1).text("/etc/pve/note"), None);
+    let blocked = cluster.shell(1).create_dir("/etc/pve/directory").unwrap_err();
+    assert_eq!(blocked.kind(), io::ErrorKind::TimedOut);
+    cluster.run_ok(1, "systemctl restart pve-cluster");
+    cluster.settle();
+    assert_eq!(stopped(), [false, false]);
+    assert_eq!(cluster.shell(1).text("/etc/pve/note").as_deref(), Some("new"));
 }
