@@ -6,7 +6,7 @@ use simulator::Recovery::{Advice, Rerun};
 use simulator::{Case, Fault, Recovery, SCENARIOS, Scenario, run_all, single_faults};
 
 /// Every this many of the cases with a single fault is run.
-const STEP: usize = 1402;
+const STEP: usize = 1187;
 
 fn failures(cases: &[Case]) -> Vec<String> {
     let mut failures = Vec::new();
@@ -48,7 +48,7 @@ enum Match {
 
 /// Faults that the product once did not recover from, or only with more effort. Effect numbers change with the product,
 /// so each case is found by an optional node name and a part of `PROCESS: EFFECT`.
-const REGRESSIONS: [(&str, Fault, &str, Match, Recovery); 18] = [
+const REGRESSIONS: [(&str, Fault, &str, Match, Recovery); 24] = [
     // The new corosync key is empty, and the creation has not finished.
     ("two-nodes", LatePowerLoss, "pve1 systemd: start corosync", Last, Rerun),
     // The creation has finished, so the key must have been synced.
@@ -70,6 +70,17 @@ const REGRESSIONS: [(&str, Fault, &str, Match, Recovery); 18] = [
     // `pvecm add` does not sync corosync's files.
     ("ticket", PowerLoss, "create /etc/pve/nodes/pve3/ssh_known_hosts", First, Rerun),
     ("ticket", Kill, "api-worker: mkdir /etc/pve/nodes/pve3", First, Advice),
+    // The temporary file contains the ticket.
+    ("ticket", Kill, "pve_cluster_join: rename to /run/sddc-pve/", First, Rerun),
+    // The second node has its certificate when it loses quorum, so it must stay a member.
+    ("api", PeerPowerLoss, "pve2 write /etc/pve/nodes/pve2/ssh_known_hosts", First, Rerun),
+    ("api", Partition, "pve2 reload-or-restart pvedaemon", First, Rerun),
+    // The hold on the guests is incomplete, and `start` must still release the scheduler.
+    ("restore", Kill, "pve2 hold: create /etc/systemd/system/pve-guests.service.d/", First, Rerun),
+    // The jobs have been enabled, but their held copy still exists.
+    ("start-restored", LatePowerLoss, "unlink /etc/pve/priv/sddc-pve/held-jobs/jobs.cfg", First, Rerun),
+    // The member cannot be inspected, so the others must not power the cluster off.
+    ("shutdown", FullDisk, "pve1 create /etc/systemd/system/pvescheduler.service.d/", First, Advice),
     // The node is shut down while it waits for quorum.
     ("shutdown", PowerLoss, "pve3 stop --no-block pvescheduler", First, Advice),
     // Unreachable members must leave the other guests time to shut down.

@@ -16,6 +16,20 @@
     __pve_reason: All members would be powered off regardless, so run the playbook without --limit
   when: __pve_shutdown_is_checked
 
+# An unreachable node stays in the play, so only a node that has reported an error is missing.
+- name: Check that no node has failed
+  ansible.builtin.assert:
+    that: __pve_failed_hosts | length == 0
+    fail_msg: >-
+      nothing was changed, because {{ __pve_failed_hosts | join(', ') }} could not be inspected. Correct the error above, or shut the cluster
+      down regardless with -e pve_shutdown_force=true
+    quiet: true
+  vars:
+    __pve_failed_hosts: "{{ ansible_play_hosts_all | reject('in', ansible_play_hosts) | list }}"
+  when: __pve_shutdown_is_checked
+  run_once: true
+  any_errors_fatal: true
+
 - name: Prepare every member for the shutdown
   sddc.pve.pve_shutdown:
     cluster_name: "{{ cluster_name }}"

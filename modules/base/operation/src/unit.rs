@@ -155,7 +155,8 @@ pub(super) fn run_request<T: Operation>(node: &Node, journal: Journal) -> anyhow
 fn read_request<T: Operation>(node: &Node, id: &str) -> anyhow::Result<UnitRequest<T>> {
     let path = request_path(id);
     let text = node.read_bytes(&path)?.map(Zeroizing::new);
-    node.remove(&path)?;
+    // A caller that was killed while it wrote the request has left a temporary file, which may contain a password.
+    node.remove_with_temp_files(&path)?;
     let text =
         text.with_context(|| format!("there is no request for operation {id:?} in {RUNTIME_DIR:?}"))?;
     let text = std::str::from_utf8(&text)

@@ -39,6 +39,8 @@ pub struct Unit {
     pub main_pid: Option<u32>,
     pub started_at: Duration,
     job_pid: Option<u32>,
+    /// How often a stop has been requested. This is only counted for corosync.
+    stop_requests: u32,
     /// If the unit restarts after a failure, the main process only supervises this one.
     supervised_pid: Option<u32>,
 }
@@ -51,6 +53,7 @@ impl Default for Unit {
             main_pid: None,
             started_at: Duration::ZERO,
             job_pid: None,
+            stop_requests: 0,
             supervised_pid: None,
         }
     }
@@ -173,9 +176,15 @@ pub fn spawn_job(
 }
 
 /// Starts a job for these units, and returns the process that runs it. pve-cluster is ordered before corosync, and
-/// wants it (debian/pve-cluster.service).
+/// wants it (debian/pve-cluster.service). A later request to stop corosync replaces that pending start (systemctl(1),
+/// `--job-mode=replace`).
 pub fn enqueue(caller: &Process, job: Job, mut units: Vec<String>) -> u32 {
     units.sort_by_key(|unit| unit != PMXCFS);
+    let mut world = caller.simulation.world();
+    let corosync = world.unit(caller.node, COROSYNC);
+    corosync.stop_requests += u32::from(job == Job::Stop && units.iter().any(|unit| unit == COROSYNC));
+    let stop_requests = corosync.stop_requests;
+    drop(world);
     spawn_job(&caller.simulation, caller.node, move |process| {
         if matches!(job, Job::Stop | Job::Restart) {
             units.iter().rev().try_for_each(|unit| run_job(process, Job::Stop, unit))?;
@@ -184,7 +193,8 @@ pub fn enqueue(caller: &Process, job: Job, mut units: Vec<String>) -> u32 {
             return Ok(());
         }
         units.iter().try_for_each(|unit| run_job(process, job, unit))?;
-        if units.iter().any(|unit| unit == PMXCFS) {
+        let is_replaced = process.enter()?.unit(process.node, COROSYNC).stop_requests != stop_requests;
+        if !is_replaced && units.iter().any(|unit| unit == PMXCFS) {
             enqueue(process, Job::Start, vec![COROSYNC.to_owned()]);
         }
         Ok(())
