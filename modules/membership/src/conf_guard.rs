@@ -7,7 +7,7 @@ use formats::check::Check;
 use formats::facts::ClusterConfig;
 use formats::finding::Finding;
 use host::deadline::Expired;
-use host::{Deadline, Node, Progress};
+use host::{Deadline, Node, Progress, pmxcfs_group};
 
 const WITHOUT_PMXCFS: &str = "votes-without-pmxcfs";
 /// ID of the refusal for a corosync that uses other addresses than corosync.conf.
@@ -60,7 +60,9 @@ pub fn query(node: &Node, exempt: &[String]) -> anyhow::Result<Vec<Finding>> {
     let deadline = Deadline::after(node, PMXCFS_TIMEOUT);
     let result = deadline.wait(node, "pmxcfs on every online node", Duration::from_millis(300), || {
         let cluster = observe::gather::cluster(node, TOOL_TIMEOUT)?;
-        found = cluster.map(|cluster| refusals(&cluster, exempt)).unwrap_or_default();
+        let all_refusals =
+            |cluster| [refusals(&cluster, exempt), stopped_members(node, &cluster, exempt)].concat();
+        found = cluster.map(all_refusals).unwrap_or_default();
         Ok(match found.iter().any(|refusal| refusal.id == WITHOUT_PMXCFS) {
             true => Progress::Pending(String::new()),
             false => Progress::Done(()),
@@ -70,6 +72,16 @@ pub fn query(node: &Node, exempt: &[String]) -> anyhow::Result<Vec<Finding>> {
         Err(error) if !error.is::<Expired>() => Err(error),
         _ => Ok(found),
     }
+}
+
+/// Returns a refusal for each member whose pmxcfs has stopped. The other members still see it as online.
+fn stopped_members(node: &Node, cluster: &ClusterConfig, exempt: &[String]) -> Vec<Finding> {
+    let ids = pmxcfs_group::nodes_outside_group(node);
+    let stopped =
+        cluster.nodes.iter().filter(|member| ids.contains(&member.nodeid) && !exempt.contains(&member.name));
+    let text =
+        |name| format!("{name} would miss the new corosync.conf, because its {}", pmxcfs_group::PROBLEM);
+    stopped.map(|member| Finding::error(WITHOUT_PMXCFS, text(&member.name))).collect()
 }
 
 /// Returns an error that lists the refusals, if there are any.

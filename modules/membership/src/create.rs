@@ -196,9 +196,13 @@ impl Operation for Request {
         if has_started && is_created {
             let remove_known_hosts = run.mark_value("had_known_hosts") == Some("no");
             run.step("separate this node again", |run| {
-                separate(run, |node| match remove_known_hosts {
-                    true => node.remove(KNOWN_HOSTS).map(drop),
-                    false => Ok(()),
+                separate(run, |node| {
+                    // `pvecm create` writes this file and then renames it (PVE/Corosync.pm, `atomic_write_conf`).
+                    node.remove(&format!("{SHARED_CONF}.new"))?;
+                    if remove_known_hosts {
+                        node.remove(KNOWN_HOSTS)?;
+                    }
+                    Ok(())
                 })?;
                 Ok(((), "as described in pvecm(1)".to_owned()))
             })?;

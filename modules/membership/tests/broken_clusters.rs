@@ -305,6 +305,20 @@ fn admission_that_only_the_local_file_has_kept_is_not_blamed_on_the_network() {
 }
 
 #[test]
+fn configuration_is_not_changed_while_another_members_pmxcfs_has_stopped() {
+    let first = member("pve1", &three_nodes(), &NAMES);
+    first.on(|_, cmd| {
+        let stdout =
+            "pve_dcdb_v1\n\t\t7\t1\n\t\t7\t2\npve_kvstore_v1\n\t\t7\t1\n\t\t7\t2\n\t\t7\t3\n".to_owned();
+        (cmd.program == "corosync-cpgtool")
+            .then(|| Ok(host::Output { code: Some(0), stdout, stderr: String::new() }))
+    });
+    let refusals = membership::conf_guard::query(&first.node(), &[]).unwrap();
+    assert!(refusals.len() == 1 && refusals[0].finding.starts_with("pve3 would miss"), "{refusals:?}");
+    assert!(membership::conf_guard::query(&first.node(), &["pve3".into()]).unwrap().is_empty());
+}
+
+#[test]
 fn node_list_that_a_minority_has_edited_is_not_copied_to_pmxcfs() {
     let mut edited = CorosyncConf::parse(&three_nodes()).unwrap();
     assert!(edited.remove_node("pve1") && edited.remove_node("pve2") && edited.increment_version() == 4);

@@ -5,6 +5,8 @@ use std::collections::BTreeMap;
 
 use ansible_module::Failure;
 use formats::corosync_conf::LinkAddress;
+use host::Node;
+use membership::conf_guard;
 use membership::credential::Kind;
 use membership::modules::pve_cluster_member;
 use membership::modules::pve_cluster_member::spec::NodeArgs;
@@ -98,7 +100,7 @@ pub(crate) fn renew(step: &mut Step<'_>) -> Result<Fields, Failure> {
 
 /// Admits the current batch. Runs on the member. An error that concerns one node fails that node's join, and the node
 /// then verifies that its corosync is stopped.
-pub(crate) fn admit(step: &mut Step<'_>) -> Result<Fields, Failure> {
+pub(crate) fn admit(node: &Node, step: &mut Step<'_>) -> Result<Fields, Failure> {
     resume::disarm(step)?;
     let (mut admitted, mut new_nodes) = (AdmissionResult::default(), Vec::new());
     for host_plan in current_batch(step)? {
@@ -120,6 +122,11 @@ pub(crate) fn admit(step: &mut Step<'_>) -> Result<Fields, Failure> {
                 new_nodes.push((host_plan, NodeArgs { public_key, ..requested_node(host_plan) }));
                 continue;
             }
+            // With the other methods, the member's own admission checks this.
+            Ok(public_key) if method.uses_api() && !step.check_mode => conf_guard::query(node, &[])
+                .and_then(|refusals| conf_guard::ensure_none(&refusals))
+                .map_err(Failure::from)
+                .and_then(|()| prepare_join(step, host_plan, public_key)),
             Ok(public_key) => prepare_join(step, host_plan, public_key),
         };
         match prepared {

@@ -55,7 +55,7 @@ pub fn run(node: &Node, invocation: &Invocation, caller: &mut dyn Caller) -> Res
         StepName::MeasureLinks => probe::measure(&mut step),
         StepName::ReinspectNode => inspect::inspect_again(node, &mut step),
         StepName::RenewLockAndKey => admit::renew(&mut step),
-        StepName::AdmitBatch => admit::admit(&mut step),
+        StepName::AdmitBatch => admit::admit(node, &mut step),
         StepName::RecoverFailedJoin => cleanup::recover_failed_join(&mut step),
         StepName::FinishBatch => cleanup::finish_batch(&mut step),
         StepName::UnlockNode => lock::unlock_node(&mut step),

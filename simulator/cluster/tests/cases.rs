@@ -47,10 +47,12 @@ enum Match {
 }
 
 /// Faults that the product once did not recover from, or only with more effort. Effect numbers change with the product,
-/// so each case is found by an optional node name and a part of `PROCESS: EFFECT`.
-const REGRESSIONS: [(&str, Fault, &str, Match, Recovery); 24] = [
+/// so each case is found by an optional node name and a part of the line `PROCESS: EFFECT`.
+const REGRESSIONS: [(&str, Fault, &str, Match, Recovery); 25] = [
     // The new corosync key is empty, and the creation has not finished.
     ("two-nodes", LatePowerLoss, "pve1 systemd: start corosync", Last, Rerun),
+    // The rollback must remove the file that `pvecm create` was about to rename.
+    ("two-nodes", Kill, "pve1 rename to /etc/pve/corosync.conf\n", First, Rerun),
     // The creation has finished, so the key must have been synced.
     ("two-nodes", PowerLoss, "admit_batch: systemd-run", Last, Rerun),
     // The member's database must contain the admission.
@@ -103,7 +105,8 @@ fn faults_that_once_did_harm_need_no_more_effort_than_expected() {
             .filter(|(first, _)| first.starts_with("pve") && first.len() == 4)
             .unwrap_or(("", text));
         let effects = scenario.effects().iter().enumerate().filter(|(_, effect)| {
-            effect.node.contains(node) && format!("{}: {}", effect.process, effect.description).contains(text)
+            effect.node.contains(node)
+                && format!("{}: {}\n", effect.process, effect.description).contains(text)
         });
         let numbers = Vec::from_iter(effects.map(|(number, _)| number));
         let number = *if position == Last { numbers.last() } else { numbers.first() }.expect(text);

@@ -29,6 +29,13 @@ pub fn has_stopped(node: &Node) -> bool {
     stays_outside_group(&*node.host, MAX_POLLS)
 }
 
+/// Returns the IDs of the connected nodes whose pmxcfs does not replicate the database at this moment. It has either
+/// stopped or is still starting.
+pub fn nodes_outside_group(node: &Node) -> Vec<u32> {
+    let groups = output_of(&*node.host, "corosync-cpgtool", &[]).unwrap_or_default();
+    outside_group(&groups).into_iter().filter_map(|id| id.parse().ok()).collect()
+}
+
 /// Fails with EIO if a change to this machine's /etc/pve would block. A standalone pmxcfs returns that error itself.
 pub(super) fn ensure_replicating() -> io::Result<()> {
     // Once pmxcfs is known to have stopped, the next check does not wait for it.
@@ -39,27 +46,33 @@ pub(super) fn ensure_replicating() -> io::Result<()> {
     if has_stopped { Err(Errno::EIO.into()) } else { Ok(()) }
 }
 
+/// The tools print nothing if corosync is not running, and pmxcfs then refuses changes without blocking.
+fn output_of(host: &dyn Host, program: &str, args: &[&str]) -> Option<String> {
+    let output = host.run(&Cmd::new(program, args.iter().copied(), TOOL_TIMEOUT)).ok()?;
+    output.is_success().then_some(output.stdout)
+}
+
 fn stays_outside_group(host: &dyn Host, polls: u32) -> bool {
-    // The tools print nothing if corosync is not running, and pmxcfs then refuses changes without blocking.
-    let output_of = |program: &str, args: &[&str]| {
-        let output = host.run(&Cmd::new(program, args.iter().copied(), TOOL_TIMEOUT)).ok()?;
-        output.is_success().then_some(output.stdout)
-    };
     (0..polls).all(|poll| {
         if poll > 0 {
             host.sleep(POLL_INTERVAL);
         }
-        has_left_group(output_of)
+        has_left_group(|program, args| output_of(host, program, args))
     })
 }
 
 fn has_left_group(output_of: impl Fn(&str, &[&str]) -> Option<String>) -> bool {
     let groups = output_of("corosync-cpgtool", &[]).unwrap_or_default();
-    let (mut stopped, replicating) = (members(&groups, STATUS_GROUP), members(&groups, DATABASE_GROUP));
-    stopped.retain(|id| !replicating.contains(id));
+    let stopped = outside_group(&groups);
     !stopped.is_empty()
         && output_of("corosync-cmapctl", &["-g", "runtime.votequorum.this_node_id"])
             .is_some_and(|line| line.split_whitespace().last().is_some_and(|id| stopped.contains(&id)))
+}
+
+fn outside_group(groups: &str) -> Vec<&str> {
+    let (mut ids, replicating) = (members(groups, STATUS_GROUP), members(groups, DATABASE_GROUP));
+    ids.retain(|id| !replicating.contains(id));
+    ids
 }
 
 /// Returns the IDs of the nodes in a group. Each is on an indented line below the group's name, after a process ID.

@@ -198,6 +198,8 @@ impl<'a> Snapshot<'a> {
 /// Removes a snapshot that is no longer needed, since it contains keys.
 pub fn discard(node: &Node, name: &str) -> anyhow::Result<()> {
     let dir = format!("{DIR}/{name}");
+    // The manifest goes first, so that an interruption leaves no snapshot that lacks some of its files.
+    node.remove(&format!("{dir}/manifest.json"))?;
     node.remove_tree(&dir).map(drop).with_context(|| format!("cannot remove snapshot {dir:?}"))
 }
 

@@ -129,8 +129,11 @@ fn start_goal(scenario: &Scenario, world: &World) -> Option<String> {
             let (before, running) = (BTreeSet::from(RUNNING[node]), world.running_guests(node));
             // A node that could not finish its record also starts the guests with `onboot`, as at any other boot.
             let on_boot = on_boot(world, node);
-            let is_excused = world.nodes[node].guests.forgotten.is_superset(&before)
-                && (running == on_boot || running == &on_boot | &before);
+            let (forgotten, missing) = (&world.nodes[node].guests.forgotten, &before - &running);
+            let is_excused = match missing.is_empty() {
+                true => forgotten.is_superset(&before) && running == &on_boot | &before,
+                false => forgotten.is_superset(&missing) && running == on_boot,
+            };
             guest_problem(world, node, &before).filter(|_| !is_excused)
         })
     })
