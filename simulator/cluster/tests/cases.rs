@@ -48,7 +48,7 @@ enum Match {
 
 /// Faults that the product once did not recover from, or only with more effort. Effect numbers change with the product,
 /// so each case is found by an optional node name and a part of the line `PROCESS: EFFECT`.
-const REGRESSIONS: [(&str, Fault, &str, Match, Recovery); 25] = [
+const REGRESSIONS: [(&str, Fault, &str, Match, Recovery); 26] = [
     // The new corosync key is empty, and the creation has not finished.
     ("two-nodes", LatePowerLoss, "pve1 systemd: start corosync", Last, Rerun),
     // The rollback must remove the file that `pvecm create` was about to rename.
@@ -90,6 +90,8 @@ const REGRESSIONS: [(&str, Fault, &str, Match, Recovery); 25] = [
     ("shutdown", PowerLoss, "pve2 shut down guest", First, Advice),
     // Finishing an interrupted operation does not count as a shutdown.
     ("shutdown", PowerLoss, "pve1 fsync /var/log/pve-cluster-audit.jsonl", First, Rerun),
+    // The node loses quorum while it holds the lock, and must not wait for that lock indefinitely.
+    ("start", Partition, "rmdir /etc/pve/priv/lock/sddc-pve-outage", First, Rerun),
     // The shutdown has recorded nothing yet.
     ("cancelled-shutdown", Kill, "pve1 sddc-pve-start.service", First, Rerun),
     ("cancelled-shutdown", FullDisk, "pve1 sddc-pve-start.service", First, Advice),

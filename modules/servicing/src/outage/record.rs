@@ -12,6 +12,8 @@ use serde::{Deserialize, Serialize};
 use tools::ceph;
 
 const LOCK: &str = "sddc-pve-outage";
+/// Long enough for the lock of a failed member to expire. A node that has lost quorum never sees the lock released.
+const LOCK_TIMEOUT: Duration = Duration::from_secs(300);
 /// Timeout for arming HA. It must stay below the 120 s after which a cluster lock expires.
 const ARM_TIMEOUT: Duration = Duration::from_secs(100);
 
@@ -53,7 +55,7 @@ impl Outage {
         if !node.pmxcfs().exists(OUTAGE)? {
             return Ok(());
         }
-        let _lock = ClusterLock::acquire(node, LOCK, deadline)?;
+        let _lock = ClusterLock::acquire(node, LOCK, deadline.within(node, LOCK_TIMEOUT))?;
         match node.pmxcfs().exists(OUTAGE)? {
             true => Self::update(node, |outage| _ = outage.without_watchdog.insert(own_name.to_owned())),
             false => Ok(()),
@@ -62,7 +64,7 @@ impl Outage {
 
     /// Reverts the recorded changes and deletes the record.
     pub(super) fn end(node: &Node, deadline: Deadline) -> anyhow::Result<()> {
-        let lock = ClusterLock::acquire(node, LOCK, deadline)?;
+        let lock = ClusterLock::acquire(node, LOCK, deadline.within(node, LOCK_TIMEOUT))?;
         let Some(outage) = Self::load(node)? else { return Ok(()) };
         if outage.has_set_noout {
             ceph::set_noout(node, false)?;
