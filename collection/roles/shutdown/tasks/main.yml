@@ -22,7 +22,7 @@
     that: __pve_failed_hosts | length == 0
     fail_msg: >-
       nothing was changed, because {{ __pve_failed_hosts | join(', ') }} could not be inspected. Correct the error above, or shut the cluster
-      down regardless with -e pve_shutdown_force=true
+      down regardless with pve_shutdown_force=true
     quiet: true
   vars:
     __pve_failed_hosts: "{{ ansible_play_hosts_all | reject('in', ansible_play_hosts) | list }}"

@@ -152,6 +152,10 @@ fn add(machine: &mut Machine, _options: &[&str], password: &str) -> String {
         return "starting pve-cluster failed: See \"systemctl status corosync.service\"\n".to_owned();
     }
     machine.start("pve-cluster.service");
+    // /etc/pve is read-only without quorum, so the node gets no certificate.
+    if machine.online.as_ref().is_some_and(|online| online.is_empty()) {
+        return "waiting for quorum...\n".to_owned();
+    }
     updatecerts(machine, true) + "successfully added node to cluster.\n"
 }
 
