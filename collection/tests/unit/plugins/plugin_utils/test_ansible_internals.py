@@ -103,10 +103,9 @@ def test_compute_environment_string(runner):
 
 
 def test_parse_returned_data_and_remove_internal_keys(runner):
-    output = json.dumps({"msg": "done", "add_host": {"host_name": "other"}})
+    output = json.dumps({"ansible_facts": {"kept": 1, "discovered_interpreter_python": "/bin/false"}})
     result = runner.parsed_result({"rc": 0, "stdout": f"noise\n{output}", "stderr": ""})
-    assert result["msg"] == "done"
-    assert "add_host" not in result
+    assert result["ansible_facts"] == {"kept": 1}
 
 
 def test_configure_module_and_shared_loader_obj(runner, tmp_path):
