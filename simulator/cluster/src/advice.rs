@@ -38,6 +38,12 @@ const COMMANDS: [(&str, NodeTest); 4] = [
 
 /// Follows the advice in a text. Returns false if it names nothing that can be done.
 pub fn follow(simulation: &Simulation, scenario: &Scenario, text: &str) -> bool {
+    if text.contains("move those files out of /etc/pve") {
+        // The disk's own /etc/pve is the mount point, and is empty on all other nodes.
+        for machine in &mut simulation.world().nodes {
+            machine.disk.tree.retain(|path, _| !path.starts_with("/etc/pve/"));
+        }
+    }
     let has_followed =
         wait(simulation, text) | run_commands(simulation, text) || run_playbooks(simulation, scenario, text);
     settle(simulation);

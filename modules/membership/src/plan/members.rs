@@ -191,8 +191,9 @@ fn no_quorum_reason(facts: &NodeFacts, cluster: &Cluster<'_>) -> String {
     };
     if !facts.pmxcfs.mounted {
         return format!(
-            "the node is a member, but /etc/pve is not mounted (pve-cluster is {}): start pve-cluster",
-            state("pve-cluster")
+            "the node is a member, but /etc/pve is not mounted (pve-cluster is {}): {}",
+            state("pve-cluster"),
+            crate::pmxcfs_down::remedy(facts)
         );
     }
     match &facts.quorum {
