@@ -6,6 +6,7 @@ use std::path::Path;
 
 use anyhow::Context;
 
+use crate::read_back::is_pmxcfs_eio;
 use crate::{Access, File, FileKind, FileSystem, Metadata, Node};
 
 /// The permissions of a file to be written.
@@ -55,9 +56,10 @@ pub enum WriteOutcome {
 }
 
 /// Converts a write error, adding an explanation if it is an EIO from pmxcfs. After a failed write to its database,
-/// pmxcfs rejects every change until it is restarted (pve-cluster `src/pmxcfs/memdb.c`, `memdb->errors`).
+/// pmxcfs rejects every change until it is restarted (pve-cluster `src/pmxcfs/memdb.c`, `memdb->errors`). Use
+/// [`Node::read_back`] first, which rules out the other cause of EIO.
 pub fn explain_write_error(error: io::Error, path: &str) -> anyhow::Error {
-    let is_broken = path.starts_with("/etc/pve/") && error.raw_os_error() == Some(nix::libc::EIO);
+    let is_broken = is_pmxcfs_eio(&error, path);
     let error = anyhow::Error::from(error);
     if is_broken { error.context(crate::pmxcfs_group::PROBLEM) } else { error }
 }
@@ -217,15 +219,23 @@ impl Node {
     ) -> io::Result<()> {
         let (directory, name) = path.rsplit_once('/').unwrap_or(("", path));
         let (files, directory) = (self.files(), if directory.is_empty() { "/" } else { directory });
-        let (temporary, mut file) = files.create_temp(directory, &temp_file_prefix(name), mode)?;
+        let has_content = || match read_consistently(files, path, u64::MAX) {
+            Err(error) if is_absent(&error) => Ok(false),
+            bytes => Ok(bytes? == content),
+        };
+        let (temporary, mut file) = match files.create_temp(directory, &temp_file_prefix(name), mode) {
+            Ok(created) => created,
+            Err(error) => return self.read_back(path, Err(error), has_content),
+        };
         let renamed = set_attributes(&*file)
             .and_then(|()| file.write_all(content))
             .and_then(|()| file.sync())
             .and_then(|()| files.rename(&temporary, path));
         if renamed.is_err() {
-            // Report the original error. A file that remains is removed by `remove_temp_files`.
+            let outcome = self.read_back(path, renamed, has_content);
+            // Report the outcome of the write. A file that remains is removed by `remove_temp_files`.
             let _ = files.remove_file(&temporary);
-            return renamed;
+            return outcome;
         }
         // Syncing the directory makes the rename durable. pmxcfs does not support this, and returns EINVAL or ENOSYS.
         match files.sync_dir(directory) {
@@ -265,15 +275,14 @@ impl Node {
 
     fn create_dir_with_mode(&self, path: &str, mode: u32) -> anyhow::Result<()> {
         self.ensure_mounted(path)?;
-        self.files()
-            .create_dir_all(path, mode)
+        self.read_back(path, self.files().create_dir_all(path, mode), || Ok(self.files().is_dir(path)))
             .map_err(|error| explain_write_error(error, path))
             .with_context(|| format!("cannot create directory {path:?}"))
     }
 
     /// Removes a file or link, and returns whether it existed.
     pub fn remove(&self, path: &str) -> anyhow::Result<bool> {
-        match self.files().remove_file(path) {
+        match self.read_back(path, self.files().remove_file(path), || Ok(!self.exists(path))) {
             Ok(()) => Ok(true),
             Err(error) if is_absent(&error) => Ok(false),
             Err(error) => {
@@ -290,7 +299,7 @@ impl Node {
             Ok(_) => self.files().remove_file(path),
             Err(error) => Err(error),
         };
-        match removed {
+        match self.read_back(path, removed, || Ok(!self.exists(path))) {
             Ok(()) => Ok(true),
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(false),
             Err(error) => Err(error),

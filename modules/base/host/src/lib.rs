@@ -12,6 +12,7 @@ pub mod pmxcfs;
 pub mod pmxcfs_group;
 mod process;
 mod random;
+mod read_back;
 mod real;
 mod real_files;
 mod terminal;

@@ -37,12 +37,17 @@ impl<'a> ClusterLock<'a> {
         node.create_private_dir(DIR)?;
         let description = format!("the cluster's lock {path:?}");
         deadline.wait(node, &description, Duration::from_millis(500), || {
-            match node.files().create_dir(&path) {
+            // A lock does not name its owner, so one whose creation was not confirmed never counts as acquired.
+            let confirmed = |result| node.read_back(&path, result, || Ok(false));
+            match confirmed(node.files().create_dir(&path)) {
                 Ok(()) => Ok(Progress::Done(())),
                 Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {
-                    handle_existing_lock(request_expiry(node, &path), &path)
+                    handle_existing_lock(confirmed(request_expiry(node, &path)), &path)
                 }
                 Err(error) if is_eio(&error) => write_failure(error, &path),
+                Err(error) if error.kind() == io::ErrorKind::ConnectionReset => {
+                    Ok(Progress::Pending("pmxcfs briefly lost its connection to the cluster".to_owned()))
+                }
                 Err(error) => Err(error).with_context(|| {
                     format!("cannot take {description}: /etc/pve is not writable on this node, for example because it has no \
                          quorum")
