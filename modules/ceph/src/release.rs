@@ -6,8 +6,8 @@
 use formats::ceph::CephFacts;
 
 /// Major version numbers and their names as `pveceph install --version` expects them (PVE/Ceph/Releases.pm).
-const RELEASE_NAMES: [(u32, &str); 5] =
-    [(16, "pacific"), (17, "quincy"), (18, "reef"), (19, "squid"), (20, "tentacle")];
+const RELEASE_NAMES: [(u32, &str); 6] =
+    [(16, "pacific"), (17, "quincy"), (18, "reef"), (19, "squid"), (20, "tentacle"), (21, "umbrella")];
 
 /// Returns the major number of a version such as 19.2.3.
 pub(super) fn major(version: &str) -> Option<u32> {
@@ -71,6 +71,7 @@ mod tests {
         let nodes = [node("19.2.3", &[]), node("20.2.0", &[]), node("18.2.7", &["ceph-mon"])];
         assert_eq!(in_use(nodes.iter()), Some(19));
         assert_eq!(choose(None, Some(19)), Ok(Some("squid".to_owned())));
+        assert_eq!(choose(None, Some(21)), Ok(Some("umbrella".to_owned())));
         assert_eq!(choose(Some("19.2"), Some(19)), Ok(Some("squid".to_owned())));
         assert_eq!(in_use(nodes[2..].iter()), None);
         let old = CephFacts { daemons: vec!["osd.1".to_owned()], ..node("19.2.3", &["ceph-volume"]) };

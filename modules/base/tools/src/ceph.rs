@@ -176,6 +176,18 @@ pub fn set_noout(node: &Node, is_set: bool) -> anyhow::Result<()> {
     node.run_ok(&command(&["osd", if is_set { "set" } else { "unset" }, "noout"], TIMEOUT)).map(drop)
 }
 
+/// Whether the `noautoscale` flag pauses the PG autoscaler for all pools.
+pub fn is_noautoscale(node: &Node) -> anyhow::Result<bool> {
+    let osd_map = ceph_json(node, &["osd", "dump"])?;
+    Ok(osd_map["flags_set"].as_array().is_some_and(|flags| flags.iter().any(|flag| flag == "noautoscale")))
+}
+
+/// Sets or clears the `noautoscale` flag. `ceph osd pool set noautoscale` is not used, because it needs an active
+/// manager and also overwrites `osd_pool_default_pg_autoscale_mode` (Ceph, `mgr/pg_autoscaler/module.py`).
+pub fn set_noautoscale(node: &Node, is_set: bool) -> anyhow::Result<()> {
+    node.run_ok(&command(&["osd", if is_set { "set" } else { "unset" }, "noautoscale"], TIMEOUT)).map(drop)
+}
+
 /// Lists the Ceph health checks that report lost redundancy or unavailable data. The list is empty if Ceph is not in
 /// use. Other warnings, for example about versions or manager modules, are ignored because a cluster may have them
 /// permanently.

@@ -194,6 +194,12 @@ fn ceph_side_effects(nodes: &Nodes<'_>, steps: &[CephStep]) -> Vec<String> {
     });
     let effects = SIDE_EFFECTS.iter().filter(|(part, _)| steps.iter().any(|step| step.part == *part));
     lines.extend(effects.map(|(_, effect)| (*effect).to_owned()));
+    if steps.iter().any(|step| ceph::releases::find(step.to).is_ok_and(|release| release.pauses_autoscaler)) {
+        lines.push(
+            "noautoscale is set during the upgrade; afterwards, pools may get more placement groups"
+                .to_owned(),
+        );
+    }
     lines.iter().map(|line| format!("  {line}")).collect()
 }
 
@@ -369,6 +375,12 @@ mod tests {
             "Ceph is already at tentacle (20)"
         );
         assert!(plan.warnings[0].starts_with("none: the Ceph library will not be upgraded"), "{plan:?}");
+    }
+
+    #[test]
+    fn preview_of_the_upgrade_to_umbrella_names_noautoscale() {
+        let report = planned_ceph_only(&with_ceph(20, 20), "umbrella", &[]).unwrap().report;
+        assert!(report.iter().any(|line| line.starts_with("  noautoscale is set")), "{report:?}");
     }
 
     #[test]

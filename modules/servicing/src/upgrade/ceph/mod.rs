@@ -95,6 +95,8 @@ struct ChangedSettings {
     noout_nodes: BTreeSet<String>,
     /// The original `max_mds` and `allow_standby_replay` of each changed file system.
     filesystems: BTreeMap<String, (u64, bool)>,
+    /// Whether the upgrade has set `noautoscale`.
+    is_noautoscale: bool,
 }
 
 /// Returns the reasons why these changes would not install this Ceph release safely.
@@ -212,6 +214,9 @@ fn run_part(run: &mut Run<'_>, request: &Request) -> anyhow::Result<Value> {
         && packages::unfinished(run.node)?.is_empty()
     {
         run.step("prepare the managers", |run| Ok(((), prepare_managers(run, request.to)?)))?;
+        if releases::find(request.to)?.pauses_autoscaler {
+            run.step("pause the PG autoscaler", |run| Ok((pause_autoscaler(run.node)?, String::new())))?;
+        }
     }
     if request.part == Part::Packages {
         return install(run, request.to).map(|()| Value::Null);
@@ -271,6 +276,16 @@ fn prepare_managers(run: &Run<'_>, to: u32) -> anyhow::Result<String> {
         run.node.run_ok(&ceph::command(&["mgr", "module", "disable", module.name], COMMAND_TIMEOUT))?;
     }
     Ok(obsolete.iter().map(|module| module.name).collect::<Vec<_>>().join(", "))
+}
+
+/// Sets `noautoscale` before a manager can start with the new release. A flag that the upgrade did not set is not
+/// recorded, so it stays set afterwards.
+fn pause_autoscaler(node: &Node) -> anyhow::Result<()> {
+    if !ceph::is_noautoscale(node)? {
+        ChangedSettings { is_noautoscale: true, ..ChangedSettings::load(node)? }.save(node)?;
+        ceph::set_noautoscale(node, true)?;
+    }
+    Ok(())
 }
 
 fn install(run: &mut Run<'_>, to: u32) -> anyhow::Result<()> {
@@ -443,6 +458,9 @@ fn finalise(run: &mut Run<'_>, to: u32) -> anyhow::Result<()> {
         }
         for name in &changed.noout_nodes {
             ceph::set_node_noout(run.node, name, false)?;
+        }
+        if changed.is_noautoscale {
+            ceph::set_noautoscale(run.node, false)?;
         }
         run.node.remove(CEPH_UPGRADE).map(|_| ((), String::new()))
     })?;

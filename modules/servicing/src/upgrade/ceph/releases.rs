@@ -21,6 +21,9 @@ pub struct Release {
     pub removed_modules: &'static [&'static str],
     /// Whether the release supports OSDs that use FileStore.
     pub has_filestore: bool,
+    /// Whether the PG autoscaler must be paused during the upgrade, because this release aims for a different number of
+    /// placement groups.
+    pub pauses_autoscaler: bool,
 }
 
 /// Taken from the Ceph release notes, the Proxmox guide for each upgrade, and PVE/Ceph/Releases.pm.
@@ -32,6 +35,7 @@ const RELEASES: &[Release] = &[
         version_constraints: &[],
         removed_modules: &[],
         has_filestore: true,
+        pauses_autoscaler: false,
     },
     Release {
         number: 18,
@@ -40,6 +44,7 @@ const RELEASES: &[Release] = &[
         version_constraints: &[],
         removed_modules: &[],
         has_filestore: false,
+        pauses_autoscaler: false,
     },
     Release {
         number: 19,
@@ -48,6 +53,7 @@ const RELEASES: &[Release] = &[
         version_constraints: &[],
         removed_modules: &[],
         has_filestore: false,
+        pauses_autoscaler: false,
     },
     Release {
         number: 20,
@@ -57,6 +63,16 @@ const RELEASES: &[Release] = &[
         version_constraints: &[("19.2.6", "20.2.4")],
         removed_modules: &["restful", "zabbix"],
         has_filestore: false,
+        pauses_autoscaler: false,
+    },
+    Release {
+        number: 21,
+        proxmox: &[(9, "9.2.35")],
+        from: &[(20, "20.2")],
+        version_constraints: &[],
+        removed_modules: &[],
+        has_filestore: false,
+        pauses_autoscaler: true,
     },
 ];
 
@@ -109,9 +125,10 @@ mod tests {
             |from, to| Vec::from_iter(upgrade_path(from, to).unwrap().iter().map(|release| release.number));
         assert_eq!(numbers(18, 20), [20]);
         assert_eq!(numbers(19, 20), [20]);
+        assert_eq!(numbers(19, 21), [20, 21]);
         assert_eq!(numbers(17, 19), [18, 19]);
         assert!(numbers(20, 20).is_empty() && numbers(20, 19).is_empty());
-        assert!(upgrade_path(15, 19).is_err() && upgrade_path(20, 21).is_err());
+        assert!(upgrade_path(15, 19).is_err() && upgrade_path(21, 22).is_err());
     }
 
     #[test]
@@ -119,9 +136,9 @@ mod tests {
         for text in ["tentacle", " Tentacle", "20", "20.2"] {
             assert_eq!(find_by_name(text).unwrap().number, 20);
         }
-        for text in ["latest", "", "21", "true"] {
+        for text in ["latest", "", "22", "true"] {
             assert!(
-                find_by_name(text).unwrap_err().to_string().ends_with("squid (19), tentacle (20)"),
+                find_by_name(text).unwrap_err().to_string().ends_with("tentacle (20), umbrella (21)"),
                 "{text}"
             );
         }

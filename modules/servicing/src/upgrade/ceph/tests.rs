@@ -251,3 +251,44 @@ fn file_system_change_is_confirmed_when_tentacle_requires_it() {
     );
     set_filesystem(&fake.node(), "files", (2, true)).unwrap();
 }
+
+#[test]
+fn autoscaler_is_paused_during_the_upgrade_to_umbrella_unless_it_already_was() {
+    for was_paused in [false, true] {
+        let (fake, answers) = member(20);
+        set_manager_state(&fake, "active");
+        let answer = |query: &str, value: Value| answers.lock().unwrap()[query] = value;
+        let run_part = |part: &str| {
+            let args = json!({"cluster_name": "oracle", "to": 21, "part": part, "timeout": 60});
+            let call = invocation(&pve_upgrade_ceph::MODULE, args);
+            let result = fields(run_module(pve_upgrade_ceph::run, &fake.node(), &call));
+            assert_eq!((result.get("failed"), &result["changed"]), (None, &json!(true)), "{result:?}");
+        };
+        let position_of = |text: &str| fake.calls().iter().position(|line| line.contains(text));
+        let flags = if was_paused { json!(["noautoscale"]) } else { json!([]) };
+        answer("osd dump", json!({"flags_set": flags, "require_osd_release": "tentacle"}));
+        answer("osd set noautoscale", json!({}));
+        answer("osd unset noautoscale", json!({}));
+        fake.on(|_, cmd| {
+            let stdout = "Inst ceph-common [20.2.7] (21.2.0-pve1 P [amd64])\n".to_owned();
+            cmd.line().contains("--simulate").then_some(Ok(Output {
+                code: Some(0),
+                stdout,
+                ..Output::default()
+            }))
+        });
+        run_part("packages");
+        assert!(fake.machine().read(LIST).contains("/ceph-umbrella trixie"));
+        assert_eq!(position_of("osd set noautoscale").is_some(), !was_paused);
+        assert!(position_of("osd set noautoscale") < position_of("--yes"));
+
+        install(&fake, "9.3.1", "21.2.0-pve1");
+        answer("versions", json!({}));
+        answer("osd dump", json!({"flags_set": ["noautoscale"], "require_osd_release": "umbrella"}));
+        if was_paused {
+            ChangedSettings::load(&fake.node()).unwrap().save(&fake.node()).unwrap();
+        }
+        run_part("require");
+        assert_eq!(position_of("osd unset noautoscale").is_some(), !was_paused);
+    }
+}
