@@ -10,6 +10,9 @@ use crate::facts::Guest;
 /// The file that holds the cluster-wide settings.
 pub const DATACENTER: &str = "/etc/pve/datacenter.cfg";
 
+/// The file that holds the cluster's ID since Proxmox VE 9.3 (PVE/Cluster.pm, `get_cluster_id`).
+pub const CLUSTER_ID: &str = "/etc/pve/cluster-id";
+
 const REMEDY: &str = "run this again, and if the error persists, run \"systemctl restart pve-cluster\"";
 
 /// The content of `/etc/pve/.members`.
@@ -64,6 +67,18 @@ impl Members {
     pub fn is_quorate(&self) -> Option<bool> {
         self.cluster.as_ref().map(|cluster| cluster.quorate == 1)
     }
+}
+
+/// Returns a property of a setting in `datacenter.cfg`, such as `upper` in `next-id: lower=200,upper=300`.
+pub fn datacenter_property<'t>(text: &'t str, setting: &str, property: &str) -> Option<&'t str> {
+    let value = text.lines().rev().find_map(|line| line.strip_prefix(setting)?.strip_prefix(':'))?;
+    value.split(',').find_map(|part| part.trim().strip_prefix(property)?.strip_prefix('='))
+}
+
+/// Returns whether a boolean property of a setting in `datacenter.cfg` is on (PVE/JSONSchema.pm, `parse_boolean`).
+pub fn is_datacenter_property_on(text: &str, setting: &str, property: &str) -> bool {
+    datacenter_property(text, setting, property)
+        .is_some_and(|value| ["1", "on", "yes", "true"].iter().any(|on| value.eq_ignore_ascii_case(on)))
 }
 
 /// Parses `/etc/pve/.vmlist` and groups the guests by the directory in /etc/pve/nodes that holds their configuration.

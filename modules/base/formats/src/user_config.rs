@@ -8,8 +8,8 @@ use std::collections::{BTreeMap, BTreeSet};
 pub struct UserConfig {
     /// The users by ID, such as `ansible@pve`.
     pub users: BTreeMap<String, User>,
-    /// The API token IDs, such as `ansible@pve!api`.
-    pub tokens: BTreeSet<String>,
+    /// The API tokens by ID, such as `ansible@pve!api`.
+    pub tokens: BTreeMap<String, Token>,
     /// The members of each group.
     pub groups: BTreeMap<String, BTreeSet<String>>,
     /// The privileges of each custom role.
@@ -27,6 +27,15 @@ pub struct User {
     pub is_enabled: bool,
     /// The comment in its stored form, with `%3A` for a colon.
     pub comment: String,
+}
+
+/// The settings of an API token.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Token {
+    /// The Unix time at which the token expires, or `None` if it never does.
+    pub expires: Option<u64>,
+    /// Whether the token has only the permissions that were granted to the token itself.
+    pub has_separate_privileges: bool,
 }
 
 /// An access control entry, which grants a role on a path.
@@ -59,7 +68,10 @@ impl UserConfig {
                         .users
                         .insert(id, User { is_enabled: field(2) == "1", comment: field(7).to_owned() });
                 }
-                "token" => drop(config.tokens.insert(id)),
+                "token" => {
+                    let expires = field(2).parse().ok().filter(|time| *time != 0);
+                    config.tokens.insert(id, Token { expires, has_separate_privileges: field(3) == "1" });
+                }
                 "group" => drop(config.groups.insert(id, split_list(field(2)))),
                 "role" => drop(config.roles.insert(id, split_list(field(2)))),
                 "pool" => drop(config.pools.insert(id, split_list(field(3)))),
@@ -128,7 +140,7 @@ mod tests {
             config.grants_of("a@pve").map(|grant| (&*grant.path, &*grant.role, grant.propagates)).collect();
         assert_eq!(granted, [("/", "own", true), ("/vms", "PVEAdmin", false), ("/vms", "own", false)]);
         assert_eq!(config.users["a@pve"], User { is_enabled: false, comment: "mine".to_owned() });
-        assert!(config.tokens.contains("a@pve!api") && config.pools["web"].contains("101"));
+        assert!(config.tokens.contains_key("a@pve!api") && config.pools["web"].contains("101"));
         assert_eq!(Vec::from_iter(&config.roles["own"]), ["Sys.Audit", "VM.Audit"]);
     }
 }

@@ -24,6 +24,9 @@ const PVESH_WITH_STDIN: &str = r"push @ARGV, split(/\0/, do { local $/; <STDIN> 
 const NUMBER_AS_STRING_ERROR: &str = "invalid type: string";
 const MAX_RETRIES: usize = 8;
 
+/// A function that changes the setting with the given ID without the API.
+pub type DirectEdit = fn(&Node, &str) -> anyhow::Result<()>;
+
 /// An API call that changes a setting.
 #[derive(Clone, Debug)]
 pub struct Change {
@@ -31,12 +34,19 @@ pub struct Change {
     pub description: String,
     args: Vec<String>,
     secret: Option<(&'static str, SecretString)>,
+    direct_edit: Option<(DirectEdit, String)>,
 }
 
 impl Change {
     /// Creates a change without parameters. `verb` is `create`, `set` or `delete`.
     pub fn new(description: impl Into<String>, verb: &str, path: impl Into<String>) -> Self {
-        Self { description: description.into(), args: vec![verb.to_owned(), path.into()], secret: None }
+        let args = vec![verb.to_owned(), path.into()];
+        Self { description: description.into(), args, secret: None, direct_edit: None }
+    }
+
+    /// Creates a change for which the installed version of Proxmox VE has no API call. It calls `edit` with `id`.
+    pub fn without_api(description: String, edit: DirectEdit, id: String) -> Self {
+        Self { description, args: Vec::new(), secret: None, direct_edit: Some((edit, id)) }
     }
 
     /// Adds a parameter. To pass a list, add the same parameter several times.
@@ -54,6 +64,10 @@ impl Change {
 
     /// Runs the call. Its output may contain a secret, and its exit code does not prove success.
     pub fn run(&self, node: &Node) -> anyhow::Result<Output> {
+        if let Some((edit, id)) = &self.direct_edit {
+            edit(node, id).with_context(|| format!("cannot {}", self.description))?;
+            return Ok(Output { code: Some(0), ..Output::default() });
+        }
         let args = self.args.iter().map(String::as_str);
         let cmd = match &self.secret {
             None => Cmd::new("env", [LOCALE, "pvesh"].into_iter().chain(args), TIMEOUT),

@@ -2,17 +2,23 @@
 //! role, and one API token.
 
 mod plan;
+mod policy;
 mod purposes;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use anyhow::{Context, ensure};
-use formats::user_config::UserConfig;
-use host::Node;
+use formats::pmxcfs::DATACENTER;
+use formats::user_config::{Token, UserConfig};
+use host::{Deadline, FileMode, Node};
+use operation::cluster_lock::ClusterLock;
 use secrecy::SecretString;
 use serde::Deserialize;
+use zeroize::Zeroizing;
 
 pub use plan::{plan, warnings};
+use policy::TokenPolicy;
 pub use purposes::Purpose;
 
 /// The file that defines users, roles and permissions.
@@ -25,6 +31,9 @@ pub const CA_CERTIFICATE: &str = "/etc/pve/pve-root-ca.pem";
 pub const TOKEN_NAME: &str = "api";
 /// The comment that marks a user as a managed login. Users without this comment are never changed.
 const MARKER: &str = "Login of a tool by sddc.pve";
+/// The lock under which Proxmox VE changes [`SECRETS_FILE`] (PVE/Cluster.pm, `cfs_lock_file`).
+const SECRETS_LOCK: &str = "file-priv_token_cfg";
+const LOCK_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The current access configuration of the cluster.
 #[derive(Clone, Debug, Default)]
@@ -33,6 +42,7 @@ pub struct Config {
     pub users: UserConfig,
     /// The token secrets, by token ID.
     secrets: BTreeMap<String, SecretString>,
+    policy: TokenPolicy,
 }
 
 impl Config {
@@ -40,10 +50,16 @@ impl Config {
     pub fn read(node: &Node) -> anyhow::Result<Self> {
         let users =
             String::from_utf8_lossy(&node.pmxcfs().read_bytes(USERS_FILE)?.unwrap_or_default()).into_owned();
-        let secrets = zeroize::Zeroizing::new(node.pmxcfs().read(SECRETS_FILE)?.unwrap_or_default());
+        let secrets = Zeroizing::new(node.pmxcfs().read(SECRETS_FILE)?.unwrap_or_default());
         let secrets = secrets.lines().filter_map(|line| line.split_once(' '));
         let secrets = secrets.map(|(id, secret)| (id.to_owned(), secret.into())).collect();
-        Ok(Self { users: UserConfig::parse(&users), secrets })
+        let policy = TokenPolicy::parse(&node.pmxcfs().read(DATACENTER)?.unwrap_or_default());
+        Ok(Self { users: UserConfig::parse(&users), secrets, policy })
+    }
+
+    /// Returns the settings of a login's API token, if it has one.
+    fn token(&self, name: &str) -> Option<Token> {
+        self.users.tokens.get(&token(name)).copied()
     }
 
     /// Returns the names of the managed logins.
@@ -55,7 +71,8 @@ impl Config {
     /// Returns the secret of a login's API token.
     pub fn secret(&self, name: &str) -> anyhow::Result<&SecretString> {
         let id = token(name);
-        let exists = self.names().any(|managed_name| managed_name == name) && self.users.tokens.contains(&id);
+        let exists =
+            self.names().any(|managed_name| managed_name == name) && self.users.tokens.contains_key(&id);
         let secret = self.secrets.get(&id).filter(|_| exists);
         secret.with_context(|| format!("the cluster has no login {name:?} with an API token"))
     }
@@ -98,6 +115,10 @@ pub struct DesiredLogins {
     pub revoked: Vec<String>,
     /// The major version of Proxmox VE.
     pub version: u32,
+    /// Whether the API can give an existing token a new secret.
+    pub can_regenerate: bool,
+    /// The Unix time from which the lifetime of new secrets is counted.
+    pub now: u64,
 }
 
 impl DesiredLogins {
@@ -144,9 +165,45 @@ impl DesiredLogins {
                 self.logins.iter().any(|login| login.name == *name),
                 "{name:?} cannot be rotated because it is not one of the specified logins"
             );
+            ensure!(
+                current.policy.fixed_expiry(current.token(name)).is_none_or(|time| time > self.now),
+                "token {} has expired, and the datacenter's token policy does not allow a later expiry date: {}",
+                token(name),
+                replacement_advice(name)
+            );
         }
         Ok(())
     }
+}
+
+/// Returns how to replace a token whose expiry date cannot be extended.
+fn replacement_advice(name: &str) -> String {
+    format!(
+        "run sddc.pve.access with pve_access_revoke={name}, and then again without it to create a new token"
+    )
+}
+
+/// Gives an existing token a new secret in a single write, as Proxmox VE 9.2 does when it regenerates a secret
+/// (PVE/TokenConfig.pm, `generate_token`). Earlier versions can only delete a token and create it again.
+fn replace_secret(node: &Node, id: &str) -> anyhow::Result<()> {
+    let _lock = ClusterLock::acquire(node, SECRETS_LOCK, Deadline::after(node, LOCK_TIMEOUT))?;
+    let before = Zeroizing::new(node.pmxcfs().read(SECRETS_FILE)?.unwrap_or_default());
+    let own_line = Zeroizing::new(format!("{id} {}", *random_uuid(node)));
+    let other_lines = before.lines().filter(|line| line.split(' ').next() != Some(id));
+    let after = Zeroizing::new(Vec::from_iter(other_lines.chain([own_line.as_str(), ""])).join("\n"));
+    node.write(SECRETS_FILE, after.as_bytes(), FileMode::Private).map(drop)
+}
+
+/// Returns a version 4 UUID (RFC 9562). Some API clients accept a secret only in this form.
+fn random_uuid(node: &Node) -> Zeroizing<String> {
+    let mut bytes = Zeroizing::new([0; 16]);
+    node.random().fill(&mut *bytes);
+    (bytes[6], bytes[8]) = (bytes[6] & 0x0f | 0x40, bytes[8] & 0x3f | 0x80);
+    let mut text = Zeroizing::new(format!("{:032x}", u128::from_be_bytes(*bytes)));
+    for position in [8, 13, 18, 23] {
+        text.insert(position, '-');
+    }
+    text
 }
 
 /// Returns the user ID of a login.

@@ -9,11 +9,13 @@ use std::time::Duration;
 
 use ansible_module::{Diff, Failure, Module, Outcome};
 use anyhow::Context;
+use formats::facts::version_numbers;
 use host::Node;
 use module_support::comma_list;
 use module_support::settings::{self, SettingsUpdate};
 use module_support::steps::Steps;
 use observe::gather::gather;
+use operation::journal::unix_seconds;
 use tools::{keepalived, names};
 
 use crate::access::{self, Config, DesiredLogins};
@@ -37,7 +39,8 @@ fn plan_and_apply(node: &Node, check_mode: bool, args: &Args, steps: &mut Steps)
     let revoked = comma_list::split(&args.revoke);
     let active_logins: Vec<_> =
         args.logins.iter().filter(|tool_login| !revoked.contains(&tool_login.login.name)).collect();
-    let version = gather(node, Duration::from_secs(10)).version;
+    let version =
+        gather(node, Duration::from_secs(10)).version.context("cannot determine the Proxmox VE version")?;
     let before = Config::read(node)?;
     let desired = DesiredLogins {
         logins: active_logins
@@ -46,7 +49,10 @@ fn plan_and_apply(node: &Node, check_mode: bool, args: &Args, steps: &mut Steps)
             .collect(),
         rotated: comma_list::split(&args.rotate),
         revoked,
-        version: version.context("cannot determine the Proxmox VE version")?.major,
+        version: version.major,
+        // pve-manager 9.2 depends on a libpve-access-control that has the parameter `regenerate`.
+        can_regenerate: version_numbers(&version.manager) >= [9, 2, 0],
+        now: unix_seconds(node),
     };
     desired.validate(&before)?;
     steps.warnings.extend(access::warnings(&before, &desired));
@@ -89,14 +95,15 @@ fn plan_and_apply(node: &Node, check_mode: bool, args: &Args, steps: &mut Steps)
 }
 
 /// Returns a warning if the CA certificate has no key usage extension. A CA created before pve-cluster 9.1.2 lacks this
-/// extension, and Proxmox VE never regenerates the CA (PVE/Cluster/Setup.pm, `gen_pveca_cert`). An unreadable
-/// certificate is reported by the `certificates` check instead.
+/// extension until pve-cluster 9.1.8 or later renews its certificate. An unreadable certificate is reported by the
+/// `certificates` check instead.
 fn legacy_ca_warning(node: &Node) -> Option<String> {
     let pem = node.read("/etc/pve/pve-root-ca.pem").ok()??;
     formats::certificate::lacks_key_usage(&pem).ok()?.then(|| {
         "Python 3.13 and later reject this cluster's CA certificate because it has no key usage extension. OpenTofu \
-         and Packer accept it. For community.proxmox, use Python 3.12, or install custom certificates on the nodes, \
-         for example with ACME, and set pve_access_host"
+         and Packer accept it. For community.proxmox, update the nodes to pve-cluster 9.1.8 or later, which renews the \
+         certificate, and run this again. On Proxmox VE 8, install custom certificates on the nodes, for example with \
+         ACME, and set pve_access_host"
             .to_owned()
     })
 }

@@ -29,7 +29,7 @@ pub struct Args {
     #[option(kind = Dict, options = LOGIN, default = [])]
     pub logins: Vec<ToolLogin>,
     /// The names of logins in O(logins) that get a new secret on every run. The previous secret stops working
-    /// immediately.
+    /// at the moment when the new one starts to work. If Proxmox VE refuses the rotation, the previous secret stays valid.
     #[option(default = [])]
     pub rotate: Vec<String>,
     /// The names of logins whose token, user and role are removed, even if they are listed in O(logins).
@@ -119,6 +119,8 @@ const TABLE: Spec = Spec {
     notes: &[
         "Logins that are not specified are left unchanged. A user that this module did not create is never changed.",
         "Permissions that were granted to a login manually are preserved, and cause a warning.",
+        "New and rotated tokens comply with C(token-policy) in C(datacenter.cfg). If it requires an expiry date, they \
+         get the maximum lifetime, or one year if the policy has no maximum.",
     ],
     seealso: &[
         SeeAlso::Module(

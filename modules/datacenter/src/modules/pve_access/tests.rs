@@ -21,6 +21,11 @@ fn edit(machine: &mut Machine, path: &str, removed: &str, added: &str) {
 /// Emulates a `pvesh` call. Returns its error output, which is empty on success.
 fn pvesh(machine: &mut Machine, verb: &str, path: &str, options: &[&str]) -> &'static str {
     let value = |key: &str| options.chunks(2).find(|pair| pair[0][2..] == *key).unwrap()[1];
+    let has = |key: &str| options.chunks(2).any(|pair| pair[0][2..] == *key);
+    let token_line = |id: &str| {
+        let expire = if has("expire") { value("expire") } else { "0" };
+        format!("token:{id}:{expire}:{}::\n", value("privsep"))
+    };
     let (removed, added) = match (verb, &path.split('/').collect::<Vec<_>>()[2..]) {
         (_, ["roles", ..]) if options.concat().contains("VM.Monitor") => {
             return "400 Parameter verification failed.\nprivs: invalid format - invalid privilege 'VM.Monitor'\n\npvesh create <api_path>\n";
@@ -32,11 +37,19 @@ fn pvesh(machine: &mut Machine, verb: &str, path: &str, options: &[&str]) -> &'s
             (String::new(), format!("user:{}:1:0::::{}::\n", value("userid"), value("comment")))
         }
         ("set", ["acl"]) => {
-            (String::new(), format!("acl:1:{}:{}:{}:\n", value("path"), value("users"), value("roles")))
+            let grantee = value(if has("tokens") { "tokens" } else { "users" });
+            (String::new(), format!("acl:1:{}:{grantee}:{}:\n", value("path"), value("roles")))
         }
         ("create", ["users", user, "token", id]) => {
             edit(machine, access::SECRETS_FILE, "", &format!("{user}!{id} SECRET-{}\n", machine.calls.len()));
-            (String::new(), format!("token:{user}!{id}:0:{}::\n", value("privsep")))
+            (String::new(), token_line(&format!("{user}!{id}")))
+        }
+        ("set", ["users", user, "token", id]) => {
+            let (id, secret) = (format!("{user}!{id}"), format!("SECRET-{}", machine.calls.len()));
+            if has("regenerate") {
+                edit(machine, access::SECRETS_FILE, &format!("{id} "), &format!("{id} {secret}\n"));
+            }
+            (format!("token:{id}:"), token_line(&id))
         }
         ("delete", ["users", user, "token", id]) => {
             edit(machine, access::SECRETS_FILE, &format!("{user}!{id} "), "");
@@ -138,13 +151,10 @@ fn rotation_changes_the_secret_and_revocation_removes_everything() {
     call(&fake, json!({}));
     let old_secret = secret_of(&fake, "ansible", true);
     let rotated = call(&fake, json!({"rotate": ["ansible"]}));
-    assert_eq!(
-        rotated["did"],
-        json!(["revoke token ansible@pve!api", "create token ansible@pve!api"]),
-        "{rotated:?}"
-    );
+    assert_eq!(rotated["did"], json!(["replace the secret of token ansible@pve!api"]), "{rotated:?}");
     let new_secret = secret_of(&fake, "ansible", true);
-    assert!(new_secret != old_secret && new_secret.as_str().unwrap().starts_with("SECRET-"));
+    let groups = Vec::from_iter(new_secret.as_str().unwrap().split('-').map(str::len));
+    assert!(new_secret != old_secret && groups == [8, 4, 4, 4, 12], "{new_secret}");
 
     assert_eq!(call(&fake, json!({"revoke": ["ansible"]}))["names"], json!([]));
     assert_eq!(
@@ -236,14 +246,13 @@ fn rerun_after_a_kill_at_any_command_produces_working_logins() {
         if killed_at(&fake, kill_point, |node| run_module(run, node, &invocation_with(overrides.clone())))
             .is_some()
         {
-            assert!(kill_point > 9);
+            assert!(kill_point > 7);
             break;
         }
+        assert!(Config::read(&fake.node()).unwrap().secret("old").is_ok(), "killed at {kill_point}");
         let result = call(&fake, overrides);
         assert!(result.get("failed").is_none(), "killed at {kill_point}: {result:?}");
-        assert!(
-            ["old", "new"].iter().all(|name| secret_of(&fake, name, true).to_string().contains("SECRET-"))
-        );
+        assert!(["old", "new"].iter().all(|name| Config::read(&fake.node()).unwrap().secret(name).is_ok()));
         assert!(!fake.machine().read(access::USERS_FILE).contains("gone"), "killed at {kill_point}");
     }
 }
@@ -260,5 +269,105 @@ fn ca_without_key_usage_causes_a_warning_with_a_remedy() {
         result["warnings"][0].as_str().unwrap().starts_with("Python 3.13 and later reject"),
         "{result:?}"
     );
+    assert!(result["warnings"].to_string().contains("update the nodes to pve-cluster 9.1.8"), "{result:?}");
     assert!(result["usage"].as_str().unwrap().contains("# macOS ignores SSL_CERT_FILE"), "{result:?}");
+}
+
+const DAY: u64 = 24 * 3600;
+
+/// Returns a member with Proxmox VE 9.3 and a login that was created before the policy was set.
+fn member_with_policy(policy: &str) -> Fake {
+    let fake = member();
+    fake.write(
+        "/var/lib/dpkg/status",
+        "Package: pve-manager\nStatus: install ok installed\nVersion: 9.3.1\n",
+    );
+    call(&fake, json!({}));
+    fake.write("/etc/pve/datacenter.cfg", format!("keyboard: de\ntoken-policy: {policy}\n"));
+    fake
+}
+
+/// Returns the whole days until a login's token expires, and whether the token has privilege separation.
+fn token_settings(fake: &Fake, name: &str) -> (Option<u64>, bool) {
+    let token = Config::read(&fake.node()).unwrap().users.tokens[&access::token(name)];
+    let days = token.expires.map(|time| (time - unix_seconds(&fake.node())).div_ceil(DAY));
+    (days, token.has_separate_privileges)
+}
+
+fn set_expiry(fake: &Fake, time: u64) {
+    let line = format!("token:ansible@pve!api:{time}:0::\n");
+    edit(&mut fake.machine(), access::USERS_FILE, "token:ansible@pve!api", &line);
+}
+
+#[test]
+fn rotation_without_the_api_keeps_the_secrets_of_other_tokens() {
+    let fake = member();
+    call(&fake, json!({}));
+    edit(&mut fake.machine(), access::SECRETS_FILE, "", "ansible@pve!api2 kept\n");
+    set_expiry(&fake, 1);
+    let result = call(&fake, json!({"rotate": ["ansible"]}));
+    let secrets = fake.machine().read(access::SECRETS_FILE);
+    assert!(secrets.starts_with("ansible@pve!api2 kept\nansible@pve!api ") && !secrets.contains("SECRET"));
+    assert_eq!(token_settings(&fake, "ansible"), (None, false), "{result:?}");
+    assert!(!fake.calls().iter().any(|line| line.contains("delete") || line.contains("regenerate")));
+}
+
+#[test]
+fn refused_rotation_keeps_the_old_secret() {
+    let fake = member_with_policy("rule-of-a-later-release=1");
+    let old_secret = secret_of(&fake, "ansible", true);
+    fake.on(|_, cmd| {
+        let refusal = Output { code: Some(255), stdout: String::new(), stderr: "against policy".to_owned() };
+        (cmd.line().contains("/token/") && !cmd.line().contains("delete")).then_some(Ok(refusal))
+    });
+    let result = call(&fake, json!({"rotate": ["ansible"]}));
+    assert!(result["msg"].to_string().contains("against policy"), "{result:?}");
+    assert_eq!(secret_of(&fake, "ansible", true), old_secret);
+}
+
+#[test]
+fn new_and_rotated_tokens_comply_with_the_policy() {
+    for (policy, expected) in [
+        ("require-expiry=0", (None, false)),
+        ("require-expiry=yes", (Some(365), false)),
+        ("max-lifetime=2592000,require-privilege-separation=1", (Some(30), true)),
+    ] {
+        let fake = member_with_policy(policy);
+        assert_eq!(call(&fake, json!({}))["changed"], false, "{policy}");
+        let logins = json!([{"name": "ansible"}, {"name": "new"}]);
+        let result = call(&fake, json!({"logins": logins, "rotate": ["ansible"]}));
+        for name in ["ansible", "new"] {
+            assert_eq!(token_settings(&fake, name), expected, "{policy}: {result:?}");
+            let grant = format!("acl:1:/:{name}@pve!api:sddc-{name}:");
+            assert_eq!(fake.machine().read(access::USERS_FILE).contains(&grant), expected.1, "{policy}");
+        }
+        assert_eq!(call(&fake, json!({"logins": logins}))["changed"], false, "{policy}");
+        let result = call(&fake, json!({"revoke": ["ansible", "new"]}));
+        assert_eq!(fake.machine().read(access::USERS_FILE), EXISTING_USERS, "{result:?}");
+    }
+}
+
+#[test]
+fn rotation_extends_the_lifetime_only_if_the_policy_allows_it() {
+    let fixed = "max-lifetime=2592000,disallow-expiry-extension=1";
+    for (policy, remedy, days) in [
+        (format!("{fixed},allow-extension-on-regenerate=1"), "pve_access_rotate=ansible", 30),
+        (fixed.to_owned(), "pve_access_revoke=ansible", 2),
+    ] {
+        let fake = member_with_policy(&policy);
+        set_expiry(&fake, unix_seconds(&fake.node()) + 2 * DAY);
+        let warnings = call(&fake, json!({}))["warnings"].to_string();
+        assert!(
+            warnings.contains("token ansible@pve!api expires at") && warnings.contains(remedy),
+            "{warnings}"
+        );
+        assert_eq!(call(&fake, json!({"rotate": ["ansible"]})).get("failed"), None);
+        assert_eq!(token_settings(&fake, "ansible"), (Some(days), false));
+    }
+    let fake = member_with_policy(fixed);
+    set_expiry(&fake, 1);
+    let before = state(&fake);
+    let result = call(&fake, json!({"rotate": ["ansible"]}));
+    assert!(result["msg"].to_string().contains("does not allow a later expiry date: run"), "{result:?}");
+    assert_unchanged(&fake, &before);
 }
