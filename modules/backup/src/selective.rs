@@ -4,6 +4,7 @@
 use std::time::Duration;
 
 use anyhow::{Context, bail, ensure};
+use formats::corosync_conf::AUTHKEY;
 use formats::section_config::{self, decode, encode};
 use formats::{certificate, replication};
 use host::{Deadline, FileMode, Node};
@@ -12,14 +13,15 @@ use operation::journal::unix_seconds;
 use tools::guests::{self, Kind};
 use tools::names;
 
-use crate::archive::{Archive, CLUSTER_FS_PATH};
+use crate::archive::{self, Archive, CLUSTER_FS_PATH};
 use crate::{identity, locks};
 
 const REPLACED_DIR: &str = "/var/lib/sddc-pve/replaced";
 const STORAGE_CONFIG: &str = "storage.cfg";
 /// Path prefixes of the files that members use to identify each other. Restoring an old version would split or lock up
 /// the cluster.
-const CLUSTER_IDENTITY_PREFIXES: [&str; 7] = [
+const CLUSTER_IDENTITY_PREFIXES: [&str; 8] = [
+    "cluster-id",
     "corosync.conf",
     "pve-root-ca.",
     "priv/pve-root-ca.",
@@ -48,10 +50,12 @@ pub fn plan(
     items: &[String],
 ) -> anyhow::Result<(Vec<FileChange>, Vec<String>)> {
     let ca_certificate = node.pmxcfs().read("/etc/pve/pve-root-ca.pem")?.unwrap_or_default();
+    // A renewal of the CA certificate keeps the CA's key, and `pvecm ca rotate` keeps corosync's.
+    let has_same_authkey = node.read_bytes(AUTHKEY)?.as_deref() == archive.file(archive::AUTHKEY);
     ensure!(
-        certificate::have_same_key(&ca_certificate, &archive.ca_certificate())?,
-        "the archive belongs to a different cluster with the same name (it has a different certificate authority): \
-         decrypt it with age and copy what you need"
+        has_same_authkey || certificate::have_same_key(&ca_certificate, &archive.ca_certificate())?,
+        "the archive belongs to a different cluster with the same name (it has a different certificate authority and \
+         corosync key): decrypt it with age and copy what you need"
     );
     let mut plan = Plan { node, archive, writes: Vec::new(), warnings: Vec::new() };
     for item in items {

@@ -16,6 +16,7 @@ pub mod links;
 pub mod local_config;
 pub mod member_keys;
 pub mod modules;
+mod newer_release;
 pub mod node_lock;
 pub mod plan;
 mod pmxcfs_down;

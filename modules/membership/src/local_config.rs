@@ -16,7 +16,7 @@ const OWN_FILES: [&str; 4] = ["pveproxy-ssl.key", "pveproxy-ssl.pem", "host.fw",
 /// Files whose entries are compared and reported individually.
 const ITEMISED_FILES: [&str; 5] = ["storage.cfg", "jobs.cfg", "user.cfg", "datacenter.cfg", "vzdump.cron"];
 /// Files and directories that contain no user data. docs/joining.md has the same list.
-const REGENERATED: [&str; 21] = [
+const REGENERATED: [&str; 22] = [
     // pmxcfs generates these on each read.
     ".clusterlog",
     ".debug",
@@ -24,7 +24,8 @@ const REGENERATED: [&str; 21] = [
     ".rrd",
     ".version",
     ".vmlist",
-    // The cluster has its own CA and ticket keys.
+    // The cluster has its own ID, CA and ticket keys.
+    "cluster-id",
     "authkey.pub",
     "authkey.pub.old",
     "pve-root-ca.pem",

@@ -197,6 +197,7 @@ fn selective_restore_refuses_cluster_identity_files_and_unknown_items() {
         assert_unchanged(&fake, &before);
     }
     let other_cluster = Fake::member("pve2", "10.88.0.12", &three_node_conf());
+    other_cluster.write("/etc/corosync/authkey", [8; 256]);
     assert_msg_contains(
         &restore(&other_cluster, &text, &json!({"only": ["100"]})),
         "a different certificate authority",

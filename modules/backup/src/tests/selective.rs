@@ -65,7 +65,7 @@ fn same_guest_is_restored_despite_other_changes_and_without_its_backup_lock() {
 }
 
 #[test]
-fn cluster_is_identified_by_its_ca_key() {
+fn cluster_is_identified_by_its_ca_key_or_its_corosync_key() {
     let certificate = |key: &rcgen::KeyPair, name: &str| {
         let der = rcgen::CertificateParams::new([name.to_owned()])
             .unwrap()
@@ -77,12 +77,26 @@ fn cluster_is_identified_by_its_ca_key() {
     };
     let (key, other_key) = (rcgen::KeyPair::generate().unwrap(), rcgen::KeyPair::generate().unwrap());
     let first = certificate(&key, "first");
-    for (current, expected) in [
-        (certificate(&key, "renewed"), "already"),
-        (certificate(&other_key, "first"), "a different certificate authority"),
+    for (current, has_new_authkey, expected) in [
+        (certificate(&key, "renewed"), true, "already"),
+        (certificate(&other_key, "rotated"), false, "already"),
+        (certificate(&other_key, "first"), true, "a different certificate authority"),
     ] {
-        assert_msg_contains(&restore_over("100", "/etc/pve/pve-root-ca.pem", &first, &current).1, expected);
+        let fake = member();
+        fake.write("/etc/pve/pve-root-ca.pem", &first);
+        let text = archive_text(&fake);
+        fake.write("/etc/pve/pve-root-ca.pem", current);
+        if has_new_authkey {
+            fake.write("/etc/corosync/authkey", [8; 256]);
+        }
+        assert_msg_contains(&restore(&fake, &text, &json!({"only": ["100"]})), expected);
     }
+}
+
+#[test]
+fn cluster_id_is_not_restored_into_a_running_cluster() {
+    let (_, result) = restore_over("cluster-id", "/etc/pve/cluster-id", "old\n", "new\n");
+    assert_msg_contains(&result, "cannot be restored into a running cluster");
 }
 
 #[test]

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 
 use crate::facts::NodeFacts;
+use crate::guest_config;
 
 /// The node facts that determine whether a guest can run on a node. `None` means that the fact was not reported.
 #[derive(Clone, Debug, Default, Deserialize, Serialize, PartialEq, Eq)]
@@ -12,6 +13,8 @@ use crate::facts::NodeFacts;
 pub struct NodeCapacity {
     /// The major release of Proxmox VE.
     pub release: Option<u32>,
+    /// Whether the node's version of Proxmox VE keeps the unique IDs of guests.
+    pub keeps_guest_uid: Option<bool>,
     /// The available memory in MiB.
     pub memory: Option<u64>,
     /// The free huge pages in MiB, which are not included in `memory`.
@@ -53,6 +56,7 @@ impl From<&NodeFacts> for NodeCapacity {
     fn from(facts: &NodeFacts) -> Self {
         Self {
             release: facts.version.as_ref().map(|version| version.major),
+            keeps_guest_uid: facts.version.as_ref().map(|version| guest_config::keeps_uid(&version.manager)),
             memory: facts.memory_available,
             huge_pages: facts.huge_pages,
             interfaces: facts.interfaces.clone(),

@@ -9,6 +9,8 @@ use std::path::Path;
 pub struct GuestConfig {
     /// The guest's name.
     pub name: Option<String>,
+    /// Whether the guest has the unique ID that Proxmox VE 9.3 stores in `meta`.
+    pub has_uid: bool,
     /// The memory in MiB.
     pub memory: u64,
     /// The lock that currently prevents Proxmox VE from changing the guest, such as `backup`.
@@ -142,6 +144,12 @@ pub enum ConfigSection {
     Snapshot,
 }
 
+/// Returns whether this version of pve-manager keeps a guest's unique ID when it writes the guest's configuration.
+/// Proxmox VE does not migrate a guest with such an ID to a node that would drop it (PVE/GuestIdentity.pm).
+pub fn keeps_uid(manager_version: &str) -> bool {
+    crate::facts::version_numbers(manager_version) >= [9, 2, 33]
+}
+
 /// The configuration keys for disks, without their numeric suffix.
 const DISK_KEYS: [&str; 9] =
     ["scsi", "sata", "ide", "virtio", "efidisk", "tpmstate", "mp", "rootfs", "unused"];
@@ -150,7 +158,7 @@ const DISK_KEYS: [&str; 9] =
 const NODE_INDEPENDENT_KEYS: &[&str] = &[
     "acpi affinity agent allow-ksm arch audio autostart balloon bios boot bootdisk cipassword citype",
     "ciupgrade ciuser cmode console cpulimit cpuunits debug description entrypoint env features freeze",
-    "hotplug ipconfig keephugepages keyboard localtime machine meta migrate_downtime migrate_speed",
+    "hotplug ipconfig keephugepages keyboard localtime machine migrate_downtime migrate_speed",
     "nameserver numa ostype parent protection reboot rng running-nets-host-mtu runningcpu",
     "runningmachine scsihw searchdomain serial shares smbios smp snaptime spice_enhancements sshkeys",
     "startdate swap tablet tags tdf template timezone tty unprivileged usb vcpus vmgenid vmstate",
@@ -229,6 +237,7 @@ pub fn parse(text: &str) -> GuestConfig {
                 let number = first.strip_prefix("current=").unwrap_or(first);
                 config.memory = number.parse().unwrap_or(DEFAULT_MEMORY);
             }
+            "meta" => config.has_uid = option(value, "uid").is_some(),
             "lock" => config.lock = Some(value.to_owned()),
             "net" => {
                 config.bridges.extend(option(value, "bridge").map(str::to_owned));

@@ -89,11 +89,33 @@ pub fn controls_retention(text: &str, id: &str) -> bool {
     retention(text, id).is_some() || sections(text).any(|section| section.id == id && section.kind == "pbs")
 }
 
-/// Returns whether a storage accepts a content type, such as `rootdir`.
+/// The content type of a virtual machine's disks.
+pub const VM_DISK: &str = "vm-vol";
+/// The content type of a virtual machine's saved state.
+pub const VM_STATE: &str = "vm-state";
+/// The content type of a container's volumes.
+pub const CONTAINER_VOLUME: &str = "ct-vol";
+
+/// Returns the content type that includes `content` and that every version of Proxmox VE knows. A storage can be
+/// restricted to the specific types since 9.3 (PVE/Storage/Common.pm, `content_allows`).
+pub fn generic_content(content: &str) -> &str {
+    match content {
+        VM_DISK | VM_STATE => "images",
+        CONTAINER_VOLUME => "rootdir",
+        other => other,
+    }
+}
+
+/// Returns whether the content types of a storage allow `content`.
+pub fn allows_content<'c>(configured: impl IntoIterator<Item = &'c str>, content: &str) -> bool {
+    configured.into_iter().any(|item| item == content || item == generic_content(content))
+}
+
+/// Returns whether a storage accepts a content type, such as `backup`.
 pub fn accepts_content(text: &str, id: &str, content: &str) -> bool {
     let section = sections(text).find(|section| section.id == id);
     let contents = section.and_then(|section| section.value("content"));
-    contents.is_none_or(|contents| contents.split(',').any(|item| item.trim() == content))
+    contents.is_none_or(|contents| allows_content(contents.split(',').map(str::trim), content))
 }
 
 /// Returns the ID and snippets directory of each of a node's local storages. Hook scripts are stored in that directory.

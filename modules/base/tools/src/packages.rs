@@ -10,6 +10,8 @@ use host::{Cmd, Node};
 
 /// The supported major versions of Proxmox VE. Version 9 is tested; 7 and 8 are supported on a best-effort basis.
 pub const SUPPORTED_MAJORS: std::ops::RangeInclusive<u32> = 7..=9;
+/// The newest release of Proxmox VE whose changes this collection takes into account, as its major and minor number.
+pub const NEWEST_KNOWN_RELEASE: [u32; 2] = [9, 3];
 const DPKG_STATUS: &str = "/var/lib/dpkg/status";
 const TIMEOUT: Duration = Duration::from_secs(30);
 

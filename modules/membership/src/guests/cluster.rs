@@ -7,6 +7,7 @@ use formats::section_config::sections;
 use host::Node;
 use serde::{Deserialize, Serialize};
 
+use super::id_policy::IdPolicy;
 use super::leases::{self, IPAM, MAC_CACHE};
 use super::properties::{self, Properties};
 use super::secrets::{self, Scope};
@@ -22,6 +23,8 @@ pub struct ClusterResources {
     pub(super) orphans: BTreeMap<u32, Vec<String>>,
     /// Permissions and pool memberships that refer to unused guest IDs.
     pub(super) grants: BTreeMap<u32, Vec<String>>,
+    /// The restrictions on the IDs of new guests, if the cluster enforces any.
+    pub(super) id_policy: Option<IdPolicy>,
     /// The content of `storage.cfg`.
     pub(super) storages: String,
     /// The digests of the storages' secret files, by path.
@@ -61,6 +64,7 @@ impl ClusterResources {
             orphans: by_unused_id(guest_settings(node)?, &guests),
             grants: by_unused_id(grants(&read(node, "/etc/pve/user.cfg")?), &guests),
             guests,
+            id_policy: IdPolicy::read(node)?,
             storages: storages::for_scope(&read(node, STORAGES)?, scope),
             secrets: secrets::digests(node, scope)?,
             jobs: read(node, JOBS)?,
@@ -77,6 +81,8 @@ impl ClusterResources {
         let (mut conflicts, mut warnings) =
             (import.problems.clone(), Vec::from_iter(import.warnings.clone()));
         for vmid in import.guests.keys() {
+            let id_policy = self.id_policy.as_ref().filter(|_| !self.guests.contains_key(vmid));
+            conflicts.extend(id_policy.and_then(|policy| policy.conflict(*vmid)));
             conflicts.extend(self.guests.insert(*vmid, name.clone()).map(|owner| {
                 format!("the ID of its guest {vmid} is in use on {owner}: back up one of the two guests and restore it \
                      under a free ID")

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use formats::guest_config::{self, Volume};
 use formats::section_config::sections;
+use formats::storages::{CONTAINER_VOLUME, VM_DISK, VM_STATE};
 use host::Node;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -169,7 +170,7 @@ impl Reader {
     /// Adds the storages and MAC addresses that one section of a guest's configuration uses.
     fn add_volumes(&mut self, kind: Kind, section: &str) {
         let config = guest_config::parse(section);
-        let disk_content = if kind == Kind::Lxc { "rootdir" } else { "images" };
+        let disk_content = if kind == Kind::Lxc { CONTAINER_VOLUME } else { VM_DISK };
         for Volume { storage, is_image, .. } in config.volumes.iter().chain(&config.inactive_volumes) {
             self.require(storage, Some(if *is_image { "iso" } else { disk_content }));
         }
@@ -178,7 +179,7 @@ impl Reader {
             self.require(&storage_of(file), Some("snippets"));
         }
         for (_, value) in settings(section).filter(|(key, _)| ["vmstate", "vmstatestorage"].contains(key)) {
-            self.require(&storage_of(value), Some("images"));
+            self.require(&storage_of(value), Some(VM_STATE));
         }
         self.macs.extend(config.addresses);
     }

@@ -38,7 +38,7 @@ pub(super) fn retention(sources: &[&Properties]) -> String {
 pub(super) fn storages_of(job: &Properties, defaults: &Properties) -> Vec<(String, &'static str)> {
     let fleecing = job.get("fleecing").or(defaults.get("fleecing"));
     let fleecing = fleecing.and_then(|value| properties::option(value, "storage"));
-    let entries = [(target_storage(job, defaults), "backup"), (fleecing, "images")];
+    let entries = [(target_storage(job, defaults), "backup"), (fleecing, formats::storages::VM_DISK)];
     entries.into_iter().filter_map(|(id, content)| Some((id?.to_owned(), content))).collect()
 }
 

@@ -6,6 +6,7 @@
 mod cluster;
 mod definitions;
 pub(crate) mod firewall;
+mod id_policy;
 mod import;
 mod jobs;
 mod leases;

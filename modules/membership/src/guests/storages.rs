@@ -7,6 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use formats::section_config::{Section, find, upsert, with_value};
+use formats::storages::{allows_content, generic_content};
 
 use super::import::RequiredStorage;
 use super::properties::{self, Difference, Properties};
@@ -106,7 +107,8 @@ pub(super) fn add(
     }
     if let (Some(before), Some(after)) = (contents(own_section), Section::parse(&extended).and_then(contents))
     {
-        let missing = Vec::from_iter(before.difference(&after).copied()).join(", ");
+        let missing = before.into_iter().filter(|content| !allows_content(after.iter().copied(), content));
+        let missing = Vec::from_iter(missing).join(", ");
         warnings.extend((!missing.is_empty()).then(|| {
             format!(
                 "the cluster's storage {id} lacks the content types {missing}: existing files of these types are \
@@ -153,13 +155,18 @@ fn extended(
         text = with_value(&text, "nodes", Some(&format!("{},{name}", nodes.join(","))));
     }
     let has_content_setting = existing.value("content").or(own_section.value("content")).is_some();
-    if let Some(mut contents) = contents(existing).filter(|_| has_content_setting)
-        && required.iter().any(|content| !contents.contains(content.as_str()))
-    {
-        contents.extend(required.iter().map(String::as_str));
-        text = with_value(&text, "content", Some(&Vec::from_iter(contents).join(",")));
+    let Some(mut contents) = contents(existing).filter(|_| has_content_setting) else { return text };
+    let missing = required.iter().filter(|content| !allows_content(contents.iter().copied(), content));
+    let missing = Vec::from_iter(missing.map(String::as_str));
+    if missing.is_empty() {
+        return text;
     }
-    text
+    // Only a storage that already has a specific type shows that all members know these types.
+    let is_restricted = contents.iter().any(|content| generic_content(content) != *content);
+    contents.extend(
+        missing.into_iter().map(|content| if is_restricted { content } else { generic_content(content) }),
+    );
+    with_value(&text, "content", Some(&Vec::from_iter(contents).join(",")))
 }
 
 /// Returns the configured content types, or the default for the storage type (`plugindata` in each plugin). Returns

@@ -47,6 +47,49 @@ fn required_storages_are_added_for_the_node_and_matching_ones_are_extended() {
 }
 
 #[test]
+fn specific_content_types_are_recognised_and_not_widened() {
+    let storage_cfg = |content: &str| format!("zfspool: tank\n\tpool tank\n\tcontent {content}\n\n");
+    let (disk, state) = ("scsi0: tank:vm-200-disk-0\n", "[old]\nvmstate: tank:vm-200-state-old\n");
+    for (content, config, expected) in [
+        ("vm-vol", disk, "vm-vol"),
+        ("vm-vol", state, "vm-state,vm-vol"),
+        ("images", state, "images"),
+        ("rootdir", disk, "images,rootdir"),
+    ] {
+        let own = storage_cfg("vm-state,vm-vol");
+        let (resources, conflicts) =
+            import_into(&[("storage.cfg", &storage_cfg(content))], config, &[("storage.cfg", &own)]);
+        assert_eq!((resources.storages, conflicts), (storage_cfg(expected), String::new()));
+    }
+}
+
+#[test]
+fn enforced_restrictions_on_guest_ids_apply_to_an_import() {
+    for (next_id, used_ids, expected) in [
+        ("lower=300,unique=1", "200\n", None),
+        ("enforce=1", "200\n", None),
+        ("enforce=1,unique=1", "100-199\n201\n", None),
+        ("enforce=1,upper=200", "", Some("the ID of its guest 200 is not between 100 and 199")),
+        (
+            "enforce=1,unique=1",
+            "100\n150-200\n",
+            Some("the ID of its guest 200 was used in the cluster before"),
+        ),
+    ] {
+        let settings = format!("next-id: {next_id}\n");
+        let cluster = [("datacenter.cfg", settings.as_str()), ("virtual-guest/used-guest-ids", used_ids)];
+        let (_, conflicts) = import_into(&cluster, "", &[]);
+        assert_eq!(conflicts.split_once(',').map(|(reason, _)| reason), expected, "{next_id}");
+    }
+}
+
+#[test]
+fn own_cluster_id_is_not_reported_as_lost() {
+    let fake = fake_node("pve2", &[], &[("cluster-id", "abcdefghijklmnopqrst\n")]);
+    assert_eq!(local_config::summarise_lost(&local_config::settings(&fake.node()).unwrap(), None), None);
+}
+
+#[test]
 fn backup_jobs_keep_covering_the_same_guests() {
     let files = [
         (

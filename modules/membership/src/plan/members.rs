@@ -118,12 +118,27 @@ fn conflicting_clusters(members: &[(&DesiredNode, &NodeFacts, &ClusterConfig)]) 
         }
     }
     let nodes: Vec<&str> = nodes_by_ca.into_values().collect();
-    (nodes.len() > 1).then(|| {
-        format!(
-            "{} are in different clusters with the same name (their CAs differ): keep one cluster, and dissolve the \
+    // Proxmox VE 9.3 renews the CA certificate on its own. A member that was cut off at that time has the old one.
+    let is_cut_off = |(node, facts, _): &&(&DesiredNode, &NodeFacts, &ClusterConfig)| {
+        let is_listed_by_quorate_member = members.iter().any(|(_, other, view)| {
+            other.state == ClusterState::Member
+                && other.ca_fingerprint != facts.ca_fingerprint
+                && view.nodes.iter().any(|entry| entry.name == node.name)
+        });
+        facts.state != ClusterState::Member && is_listed_by_quorate_member
+    };
+    let names = nodes.join(" and ");
+    (nodes.len() > 1).then(|| match members.iter().find(is_cut_off) {
+        Some((node, ..)) => format!(
+            "{names} have different CA certificates. {} has no quorum, so it may have missed a renewal: run \
+             sddc.pve.recover. If they are in different clusters with the same name, keep one cluster, and dissolve the \
              others with sddc.pve.reset",
-            nodes.join(" and ")
-        )
+            node.name
+        ),
+        None => format!(
+            "{names} are in different clusters with the same name (their CAs differ): keep one cluster, and dissolve \
+             the others with sddc.pve.reset"
+        ),
     })
 }
 

@@ -1,12 +1,13 @@
 //! Checks that involve only this node: the current user, installed packages, required files and time synchronisation.
 
 use formats::certificate;
-use formats::facts::PveVersion;
+use formats::facts::{PveVersion, version_numbers};
 use formats::finding::Finding;
-use tools::packages::{self, SUPPORTED_MAJORS};
+use tools::packages::{self, NEWEST_KNOWN_RELEASE, SUPPORTED_MAJORS};
 use tools::time_sync;
 
 use super::Context;
+use crate::newer_release::NATIVE_JOIN;
 
 const TESTED_MAJOR_VERSION: u32 = 9;
 
@@ -39,7 +40,20 @@ pub(super) fn pve_version_supported(context: &Context<'_>) -> anyhow::Result<Fin
         return Finding::skipped("Proxmox VE is not installed");
     };
     let range = format!("{} to {}", SUPPORTED_MAJORS.start(), SUPPORTED_MAJORS.end());
+    let ([known_major, known_minor], [_, minor, _]) = (NEWEST_KNOWN_RELEASE, version_numbers(manager));
+    let newer = format!(
+        "version {manager} is newer than {known_major}.{known_minor}, the newest release that this collection knows"
+    );
     match *major {
+        major if major > known_major => Finding::failed(
+            newer,
+            format!(
+                "update the collection, or set pve_ignore_checks=pve-version-supported and {NATIVE_JOIN}"
+            ),
+        ),
+        major if major == known_major && minor > known_minor => {
+            Finding::warned(newer, "check whether a newer version of the collection is available")
+        }
         TESTED_MAJOR_VERSION => Finding::passed(format!("version {manager}")),
         major if SUPPORTED_MAJORS.contains(&major) => Finding::passed(format!(
             "version {manager} has no known problems, but only version {TESTED_MAJOR_VERSION} is tested"

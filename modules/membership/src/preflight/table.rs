@@ -25,8 +25,8 @@ pub(super) const CHECKS: &[Check<CheckFn>] = &[
     ),
     Check::error(
         "pve-version-supported",
-        "The Proxmox VE version is 7, 8 or 9.",
-        "Install Proxmox VE 9.",
+        "The Proxmox VE version is 7, 8 or 9. A minor release after 9.3 only causes a warning.",
+        "Install Proxmox VE 9. For a [newer release](versions.md#newer-releases), update the collection.",
         system::pve_version_supported,
     ),
     Check::error(

@@ -16,7 +16,8 @@ pub(super) const SPACE_FORECAST: &str = "space-forecast";
 pub(super) const PROCESSOR_FORECAST: &str = "processor-forecast";
 /// ID of the check for a guest with settings or rules from a later Proxmox VE release.
 const UNKNOWN_SETTINGS: &str = "unknown-settings";
-/// ID of the check for a guest that would migrate to a node with a different major release.
+/// ID of the check for a guest that would migrate to a node with a different major release, or one that would drop
+/// its unique ID.
 pub const RELEASE_PRECHECK: &str = "release-forecast";
 
 /// States in which an HA resource does not occupy its node (PVE/HA/Usage.pm, `get_used_service_nodes`).
@@ -79,6 +80,15 @@ fn rejection_reason(
              sddc.pve.upgrade first, or accept the risk with pve_ignore_checks={RELEASE_PRECHECK}"
         )
     });
+    let keeps_uid = |name: &str| capabilities.capacities.get(name)?.keeps_guest_uid;
+    let drops_uid = keeps_uid(own_name) == Some(true) && keeps_uid(node) == Some(false);
+    let uid_refusal = (candidate.guest.config.has_uid && drops_uid).then(|| {
+        format!(
+            "Proxmox VE refuses to migrate it to {node}, whose older version would drop the guest's unique ID: update \
+             {node} first. sddc.pve.update begins with such nodes, so you can run it with \
+             pve_ignore_checks={RELEASE_PRECHECK}"
+        )
+    });
     let copy_not_allowed = (!copy_sizes.is_empty() && !request.local_disks).then(|| {
         let ids = Vec::from_iter(copy_sizes.keys().copied()).join(", ");
         let remedy = match candidate.facts.is_managed(candidate.guest) {
@@ -105,7 +115,7 @@ fn rejection_reason(
         .or(copy_not_allowed)
         .or(unless_ignored(SPACE_FORECAST, space_shortfall))
         .or(unless_ignored(PROCESSOR_FORECAST, cpu_downgrade))
-        .or(unless_ignored(RELEASE_PRECHECK, cross_release))
+        .or(unless_ignored(RELEASE_PRECHECK, cross_release.or(uid_refusal)))
 }
 
 fn unmanaged_targets<'a>(

@@ -101,12 +101,15 @@ impl<'a> Candidate<'a> {
             }),
         );
         reasons.extend(self.clipboard_obstacle());
-        let content = if self.is_vm() { "images" } else { "rootdir" };
+        let content = if self.is_vm() { storages::VM_DISK } else { storages::CONTAINER_VOLUME };
         let rejects_content =
             |id: &&String| !storages::accepts_content(&self.facts.capabilities.storages, id, content);
         reasons.extend(config.storages.iter().filter(rejects_content).map(|id| {
-            format!("its disks are on {id}, which no longer allows that content type: add {content} to the storage's \
-                 content types")
+            format!(
+                "its disks are on {id}, which no longer allows that content type: add {} to the storage's \
+                 content types",
+                storages::generic_content(content)
+            )
         }));
         let mut inactive_volumes = config
             .inactive_volumes

@@ -72,8 +72,8 @@ pub const REFUSALS: &[Check] = &[
     ),
     Check::error(
         "release-forecast",
-        "No guest would migrate between two major releases of Proxmox VE.",
-        "[Finish the upgrade](../collection/roles/upgrade/README.md#two-releases-in-one-cluster) first.",
+        "No guest would migrate between two major releases of Proxmox VE, or to a node that would drop its unique ID.",
+        "[Finish the upgrade](../collection/roles/upgrade/README.md#two-releases-in-one-cluster) or the update first.",
         (),
     ),
     Check::error(

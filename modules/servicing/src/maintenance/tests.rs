@@ -591,3 +591,34 @@ fn migration_back_is_checked_like_the_outbound_migration() {
     let allowed = Request { local_disks: true, ignore, ..Request::default() };
     assert_eq!(plan_return(&facts, &allowed, "pve1", &moved_guests).report, ["VM 1 migrates back to pve1"]);
 }
+
+#[test]
+fn disks_on_a_storage_with_specific_content_types_can_migrate() {
+    let container = Guest { kind: Kind::Lxc, ..guest(2, "rootfs: nas:2/a") };
+    let mut facts = facts(vec![guest(1, "scsi0: nas:1/a"), container]);
+    let mut refusals = |content: &str| {
+        facts.capabilities.storages = format!("nfs: nas\n\tserver x\n\tcontent {content}\n");
+        let lines = describe_plan(&facts, &Request::default()).join("\n");
+        ["images", "rootdir"].map(|content| lines.contains(&format!("add {content} to the storage's")))
+    };
+    assert_eq!(refusals("vm-vol,ct-vol"), [false, false]);
+    assert_eq!(refusals("images,rootdir"), [false, false]);
+    assert_eq!(refusals("vm-state,ct-vol"), [true, false]);
+    assert_eq!(refusals("vm-vol"), [false, true]);
+}
+
+#[test]
+fn guest_with_a_unique_id_avoids_nodes_that_would_drop_it() {
+    let with_uid = "meta: ctime=1,rtime=2,uid=abcdefghijklmnopqrst";
+    let describe = |config: &str, versions: [&str; 3]| {
+        let mut facts = facts(vec![guest(1, config)]);
+        for (name, version) in ["pve1", "pve2", "pve3"].into_iter().zip(versions) {
+            capacity_of(&mut facts, name).keeps_guest_uid = Some(guest_config::keeps_uid(version));
+        }
+        describe_plan(&facts, &Request::default()).concat()
+    };
+    assert_eq!(describe(with_uid, ["9.2.32", "9.2.33", "9.3.1"]), "VM 1 migrates to pve2");
+    assert!(describe(with_uid, ["9.2.4", "9.1.10", "9.3.1"]).contains("unique ID: update pve1 first"));
+    assert_eq!(describe("meta: ctime=1", ["9.2.4", "9.2.4", "9.3.1"]), "VM 1 migrates to pve1");
+    assert_eq!(describe(with_uid, ["9.2.4"; 3]), "VM 1 migrates to pve1");
+}

@@ -38,7 +38,8 @@ const KNOWN_HOSTS: &str = "/etc/pve/priv/known_hosts";
 /// The files that make up the cluster's identity. `pvecm updatecerts` regenerates each of them
 /// (`PVE/Cluster/Setup.pm`). If they were kept, the next join would treat them as this node's own, and two clusters
 /// with the same CA cannot be told apart.
-const IDENTITY_FILES: [&str; 8] = [
+const IDENTITY_FILES: [&str; 9] = [
+    formats::pmxcfs::CLUSTER_ID,
     "/etc/pve/pve-root-ca.pem",
     "/etc/pve/priv/pve-root-ca.key",
     "/etc/pve/priv/pve-root-ca.srl",

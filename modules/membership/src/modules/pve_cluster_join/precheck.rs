@@ -18,6 +18,7 @@ use crate::credential::protocol::PeerRequest;
 use crate::credential::seal::JoinData;
 use crate::credential::token::Token;
 use crate::join::{self, ApiSecret, JoinMethod, SshJoin, TokenJoin, check};
+use crate::newer_release;
 
 /// What the pre-checks found out about the cluster.
 #[derive(Default)]
@@ -42,6 +43,14 @@ pub(super) fn check(
     if args.votes == Some(0) && matches!(args.method.value, Method::Api | Method::Expect | Method::Ticket) {
         let problem = "the option \"votes\" is 0, but the API of Proxmox VE would give this node one vote: use method=brokered";
         return Err(session.refusal(summary, &[problem.to_owned()]));
+    }
+    let runs_pvecm = match args.method.value {
+        Method::Api | Method::Expect | Method::Ticket => true,
+        Method::Ssh => args.ssh_user == "root",
+        Method::Brokered | Method::Token => false,
+    };
+    if let Some(problem) = newer_release::join_problem(&session.facts).filter(|_| !runs_pvecm) {
+        return Err(session.refusal(summary, &[problem]));
     }
     match args.method.value {
         Method::Brokered => check_brokered(session, check_mode, args, links, summary),

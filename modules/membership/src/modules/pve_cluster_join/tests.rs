@@ -55,6 +55,24 @@ fn api_args() -> Value {
 }
 
 #[test]
+fn unknown_major_release_joins_only_with_pvecm() {
+    let fake = joiner();
+    with_peer(&fake, one_node().0, one_node().1);
+    fake.write(
+        "/var/lib/dpkg/status",
+        "Package: pve-manager\nStatus: install ok installed\nVersion: 10.0.1\n",
+    );
+    for args in [brokered_args(&fake), json!({"cluster_name": "oracle", "token": "unread"})] {
+        let before = state(&fake);
+        let result = call(&fake, args);
+        assert!(result["msg"].to_string().contains("join with pve_join_method=ticket"), "{result:?}");
+        assert_unchanged(&fake, &before);
+    }
+    let result = call(&fake, api_args());
+    assert_eq!((result.get("failed"), &result["changed"]), (None, &json!(true)), "{result:?}");
+}
+
+#[test]
 fn node_keeps_its_own_files_and_reports_the_settings_that_it_loses() {
     for method in ["brokered", "api"] {
         let fake = joiner();

@@ -12,6 +12,7 @@ use serde_json::{Map, Value};
 
 use crate::admission::{self, Request};
 use crate::credential::seal;
+use crate::newer_release;
 use spec::{Args, State};
 
 /// Entry point and specification of the module.
@@ -50,6 +51,11 @@ fn admit(node: &Node, check_mode: bool, args: &Args) -> Result<Outcome, Failure>
             .outcome(false, format!("corosync.conf of {cluster:?} is already suitable for more nodes")));
     }
     let needs_admission = !decision.to_admit.is_empty();
+    if let Some(problem) =
+        newer_release::join_problem(&session.facts).filter(|_| needs_admission && !for_pvecm)
+    {
+        return Err(session.refusal(&context, &[problem]));
+    }
     // Otherwise the operation does this, once it has the lock.
     if needs_admission && check_mode {
         session.inspect("check that corosync.conf can be changed", |node| {

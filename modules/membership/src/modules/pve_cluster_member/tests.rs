@@ -462,3 +462,18 @@ fn no_node_is_admitted_to_a_cluster_without_its_ca_certificate() {
     assert!(msg.contains("pve-root-ca.pem, is missing") && msg.contains("restore the CA"), "{msg}");
     assert_unchanged(&fake, &before);
 }
+
+#[test]
+fn a_member_with_an_unknown_major_release_admits_no_node() {
+    let fake = single_node_cluster();
+    fake.write(
+        "/var/lib/dpkg/status",
+        "Package: pve-manager\nStatus: install ok installed\nVersion: 10.0.1\n",
+    );
+    let result = admit_nodes(&fake, json!([node_args("pve2", 12, &sample_key())]));
+    assert!(
+        result["msg"].to_string().contains("it runs Proxmox VE 10.0.1, but this join method"),
+        "{result:?}"
+    );
+    assert_eq!(conf(&fake).nodes().len(), 1);
+}

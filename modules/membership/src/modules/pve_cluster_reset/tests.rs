@@ -35,6 +35,7 @@ fn member() -> Fake {
     fake.write("/etc/pve/priv/known_hosts", "pve1 ssh-rsa A\n10.88.0.12 ssh-rsa B\npve3 ssh-rsa C\n");
     fake.write("/etc/pve/nodes/pve2/pve-ssl.pem", "of pve2");
     fake.write("/etc/pve/priv/authkey.key", "the cluster's");
+    fake.write("/etc/pve/cluster-id", "abcdefghijklmnopqrst\n");
     fake.write("/var/lib/corosync/ringid_1", "1");
     let (keys, link) = ("/etc/pve/priv/authorized_keys", fake.path("/root/.ssh/authorized_keys"));
     std::os::unix::fs::symlink(keys, link).unwrap();
@@ -51,6 +52,7 @@ fn the_first_run_separates_the_node_and_the_second_changes_nothing() {
         "/etc/corosync/corosync.conf",
         "/etc/corosync/authkey",
         "/etc/pve/nodes/pve2",
+        "/etc/pve/cluster-id",
         "/etc/pve/priv/authkey.key",
         "/etc/pve/priv/sddc-pve/tokens",
         "/var/lib/corosync/ringid_1",

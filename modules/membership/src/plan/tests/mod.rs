@@ -182,6 +182,19 @@ fn two_clusters_with_the_same_name_are_detected() {
 }
 
 #[test]
+fn member_that_missed_a_ca_renewal_is_sent_to_recover() {
+    let conf = golden::file_in(THREE_NODE_CONF);
+    let mut facts = gather_facts(&Fake::member("pve2", "10.88.0.12", &conf)).unwrap();
+    (facts.state, facts.ca_fingerprint) = (formats::facts::ClusterState::NoQuorum, Some("old".to_owned()));
+    let plan = plan(&request(vec![member("pve1", &conf, None), node("pve2", Some(facts))]));
+    let text = reason(&plan, "pve1");
+    assert!(
+        text.contains("pve2 has no quorum, so it may have missed a renewal: run sddc.pve.recover"),
+        "{text}"
+    );
+}
+
+#[test]
 fn conflicts_are_refused_with_a_remedy() {
     let conf = golden::file_in(THREE_NODE_CONF);
     let pve1 = member("pve1", &conf, None);

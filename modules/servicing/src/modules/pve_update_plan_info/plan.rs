@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use anyhow::{Context, ensure};
+use formats::guest_config;
 use serde::{Deserialize, Serialize};
 
 use super::spec::Args;
@@ -41,6 +42,7 @@ struct Updates {
 #[derive(Deserialize)]
 struct Package {
     name: String,
+    from: Option<String>,
 }
 
 pub(super) fn plan(args: &Args) -> anyhow::Result<Plan> {
@@ -61,7 +63,8 @@ pub(super) fn plan(args: &Args) -> anyhow::Result<Plan> {
         );
         let needs_update = !updates.packages.is_empty() || !updates.unfinished.is_empty();
         if is_due && (needs_update || updates.is_in_maintenance || settings.reboot) {
-            due_nodes.push(((!updates.is_in_maintenance, !updates.has_monitor), name.clone()));
+            let rank = (!updates.is_in_maintenance, !updates.drops_guest_uids(), !updates.has_monitor);
+            due_nodes.push((rank, name.clone()));
         }
         ignore.insert(name.clone(), ignored_checks(&settings.ignore, will_reboot));
         may_reboot.extend(settings.reboot.then(|| name.clone()));
@@ -85,6 +88,14 @@ fn ignored_checks(requested: &[String], will_reboot: bool) -> IgnoredChecks {
 }
 
 impl Updates {
+    /// Whether the node is too old to receive guests from nodes that give them unique IDs.
+    fn drops_guest_uids(&self) -> bool {
+        let manager = self.packages.iter().find(|package| package.name == "pve-manager");
+        manager
+            .and_then(|package| package.from.as_deref())
+            .is_some_and(|version| !guest_config::keeps_uid(version))
+    }
+
     fn reboot_reasons(&self) -> Vec<&str> {
         self.reboot.iter().chain(&self.reboot_after).map(String::as_str).collect()
     }
@@ -152,6 +163,15 @@ mod tests {
                 "a: up to date"
             ]
         );
+    }
+
+    #[test]
+    fn node_that_would_drop_the_unique_ids_of_guests_is_updated_first() {
+        let mut args = args();
+        for (name, from) in [("c", "9.2.33"), ("d", "9.2.11")] {
+            args.updates[name]["packages"] = json!([{"name": "pve-manager", "from": from}]);
+        }
+        assert_eq!(plan(&args).unwrap().order, ["b", "d", "c", "e"]);
     }
 
     #[test]

@@ -86,7 +86,8 @@ const TABLE: Spec = Spec {
         "Plan the rolling update of a Proxmox VE cluster",
         &[
             "A node that an earlier run left out of service is updated first, followed by the nodes with a Ceph \
-             monitor, and then the rest.",
+             monitor, and then the rest. If only some of the nodes have pve-manager 9.2.33 or later, the others go \
+             before them, because Proxmox VE does not migrate a guest with a unique ID to an older node.",
         ],
     )
 };

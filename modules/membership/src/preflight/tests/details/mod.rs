@@ -467,3 +467,22 @@ fn failing_command_is_reported_as_could_not_check() {
         ["disk-space", "packet-filter-open"].iter().all(|id| reports[*id].status == Status::CouldNotCheck)
     );
 }
+
+#[test]
+fn unknown_minor_release_is_a_warning_and_unknown_major_release_an_error() {
+    let id = "pve-version-supported";
+    let finding_for = |version: &str| {
+        let (fake, requirements) = healthy();
+        let status = format!("Package: pve-manager\nStatus: install ok installed\nVersion: {version}\n");
+        fake.write("/var/lib/dpkg/status", status);
+        check(&fake, &requirements).remove(id).unwrap()
+    };
+    assert!(["8.4.21", "9.3.99"].iter().all(|version| finding_for(version).status == Status::Passed));
+    for (version, severity) in
+        [("9.4.0", Severity::Warning), ("9.10.1", Severity::Warning), ("10.0.0~8", Severity::Error)]
+    {
+        let finding = finding_for(version);
+        assert_eq!((finding.status, finding.severity), (Status::Failed, severity), "{version}");
+        assert!(finding.finding.starts_with(&format!("version {version} is newer than 9.3")), "{finding}");
+    }
+}
