@@ -83,5 +83,5 @@
 
     - name: Show the path of the report
       ansible.builtin.debug:
-        msg: "{{ __pve_report_file }}"
+        msg: "{{ lookup('sddc.pve.copyable', __pve_report_file) }}"
       run_once: true

@@ -6,7 +6,7 @@
 #   ansible-playbook -i hosts.ini sddc.pve.token -e pve_token=rotate -e pve_token_id=k3x9mqp2ab
 #   ansible-playbook -i hosts.ini sddc.pve.token -e pve_token=prune
 # issue and rotate print the token once. The cluster keeps no copy, but anything that records playbook output does, such as log_path or a
-# controller with a web interface.
+# controller with a web interface. If Ansible masks a part of the token, the token is also written to ~/sddc-join-ID.token.
 - name: Find the nodes in the inventory
   ansible.builtin.import_playbook: nodes.yml
 
@@ -68,7 +68,7 @@
       ansible.builtin.debug:
         msg:
           - "{{ __pve_token.msg }}"
-          - "{{ __pve_token.join_string }}"
+          - "{{ lookup('sddc.pve.copyable', __pve_token.join_string, file='sddc-join-' ~ __pve_token.id ~ '.token') }}"
       when: __pve_token.join_string is defined
 
     - name: Summarise the run

@@ -10,6 +10,7 @@ needs, such as `_task` and `_execute_module`, begin with an underscore too, but 
 
 from __future__ import annotations
 
+import contextvars
 import json
 from types import SimpleNamespace
 from typing import TYPE_CHECKING, Any
@@ -104,11 +105,13 @@ class ModuleRunner(ActionBase):  # type: ignore[misc]
 
     def parsed_result(self, response: dict[str, Any]) -> dict[str, Any]:
         """Parse the module's output, and remove the fields that only the controller may set."""
-        parsed = self._parse_returned_data(response, PROFILE)
         if remove_internal_keys is None:
+            # Inside the task's context, ansible-core would take the warnings out of the result.
+            parsed = contextvars.Context().run(self._parse_returned_data, response, PROFILE)
             parsed.remove_internal_keys()
-            return dict(parsed.as_result_dict(for_round_trip=True))
-        data: dict[str, Any] = parsed
+            warnings = {"warnings": [each.event.msg for each in parsed.warnings]} if parsed.warnings else {}
+            return {**parsed.as_result_dict(for_round_trip=True), **warnings}
+        data: dict[str, Any] = self._parse_returned_data(response, PROFILE)
         remove_internal_keys(data)
         for stream in ("stdout", "stderr"):
             if stream in data and f"{stream}_lines" not in data:

@@ -24,6 +24,7 @@ from ansible_collections.sddc.pve.plugins.plugin_utils._ansible_internals import
     has_forced_tty,
     has_posix_shell,
 )
+from ansible_collections.sddc.pve.plugins.plugin_utils._masking import save_messages
 from ansible_collections.sddc.pve.plugins.plugin_utils._screen import drop_large_fields, show, warn
 from ansible_collections.sddc.pve.plugins.plugin_utils._strategy import ensure_lockstep, supports_stdin
 from ansible_collections.sddc.pve.plugins.plugin_utils._summary import record
@@ -191,6 +192,7 @@ class BinaryAction(ModuleRunner):
                 raise
             raise failure from None
         record(result, self._task, task_vars)
+        save_messages(result, self._task)
         warn(result)
         return drop_large_fields(show(result, self._task), self._task)
 
@@ -284,9 +286,12 @@ class BinaryAction(ModuleRunner):
         path = shipped_binaries(self.program).get(machine)
         if path is None or system != "Linux":
             supported = ", ".join(f"Linux {name}" for name in shipped_binaries(self.program))
-            raise AnsibleActionFail(
+            message = (
                 f"{system} {machine} is not supported: this copy of the collection is built for {supported}"
             )
+            if getattr(self._connection, "transport", None) == "local":
+                message += f". This task runs on the controller: use a {supported} controller for it"
+            raise AnsibleActionFail(message)
         return path.read_bytes()
 
     @staticmethod

@@ -107,5 +107,5 @@
 
     - name: Show the settings to paste into each tool
       ansible.builtin.debug:
-        msg: "{{ __pve_access.usage if __pve_is_yaml else __pve_access.usage.splitlines() }}"
+        msg: "{{ lookup('sddc.pve.copyable', __pve_access.usage if __pve_is_yaml else __pve_access.usage.splitlines()) }}"
       when: __pve_access.names | length > 0

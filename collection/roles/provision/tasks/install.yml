@@ -73,7 +73,7 @@
   # In check mode the service may not exist yet, and then there is no certificate to prepare the medium with.
   when: __pve_provision.prepare is defined
   vars:
-    __pve_lines: "{{ __pve_medium_lines + __pve_network_boot_lines }}"
+    __pve_lines: "{{ lookup('sddc.pve.copyable', __pve_medium_lines + __pve_network_boot_lines) }}"
 
 - name: Show the cancelled installations
   ansible.builtin.debug:

@@ -239,6 +239,15 @@ def test_error_for_an_unsupported_architecture_lists_the_supported_ones(host, ac
         action.run(task_vars={})
 
 
+def test_task_on_an_unsupported_controller_says_where_to_run_it(host, action):
+    host.machine, action._connection.transport = "riscv64", "local"
+    with pytest.raises(
+        AnsibleActionFail, match=r"This task runs on the controller: use a Linux \w+ controller"
+    ):
+        action.run(task_vars={})
+    assert host.caches() == []
+
+
 def test_unsupported_architecture_is_also_reported_when_core_uploads_the_binary(host, action, monkeypatch):
     host.machine = "riscv64"
     action._connection.has_pipelining = False
@@ -291,11 +300,9 @@ def ssh_connection(**settings):
 
 def test_keepalive_and_retries_are_configured():
     connection = ssh_connection()
+    arguments = f"{connection.get_option('ssh_args')} -o ServerAliveInterval=5 -o ServerAliveCountMax=3"
     for _attempt in range(2):
         _binary.configure_keepalive(connection)
-        arguments = (
-            "-C -o ControlMaster=auto -o ControlPersist=60s -o ServerAliveInterval=5 -o ServerAliveCountMax=3"
-        )
         assert connection.get_option("ssh_args") == arguments
         assert connection.get_option("reconnection_retries") == 2
 
