@@ -3,6 +3,7 @@
 
 from __future__ import annotations
 
+import platform
 import shutil
 import subprocess
 import sys
@@ -17,6 +18,13 @@ class StagedCollection(BuildHookInterface[Any]):
 
     def initialize(self, version: str, build_data: dict[str, Any]) -> None:
         """Build the collection and list the files to include in the wheel."""
+        host = f"{platform.system()} {platform.machine()}"
+        if host != "Linux x86_64":
+            sys.exit(
+                "sddc.pve can be built from source only on Linux x86_64, which the nodes run, and this host "
+                f"is {host}: install the wheel instead, with `pip install ./sddc_pve-*.whl`. To build the "
+                "wheel, run `cargo xtask package` on an x86-64 Linux host"
+            )
         cargo = shutil.which("cargo")
         if cargo is None:
             sys.exit(

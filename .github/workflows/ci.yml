@@ -37,6 +37,11 @@ jobs:
         with:
           command: cargo xtask release
           logs: release
+      - uses: actions/upload-artifact@v4
+        with:
+          name: packages
+          path: target/packages/
+          if-no-files-found: error
 
   areas:
     if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use anyhow::{Context, Result, bail};
+use anyhow::{Context, Result, bail, ensure};
 
 use crate::build::{Binary, NODE_PROGRAM, was_just_built};
 use crate::project::Project;
@@ -29,6 +29,7 @@ pub fn run(project: &Project, args: &[String]) -> Result<()> {
         [] if was_just_built(project) => return Ok(()),
         [flag] if flag == "--pip" && was_just_built(project) => return Ok(()),
         [flag] if flag == "--pip" => {
+            ensure_builds_for_nodes(&build::host_triple()?)?;
             let (binaries, docs) = build::for_source_install(project)?;
             return assemble_with(project, binaries, || Ok(docs));
         }
@@ -44,9 +45,20 @@ pub fn run(project: &Project, args: &[String]) -> Result<()> {
         }
     }
     if targets.is_empty() {
+        ensure_builds_for_nodes(&build::host_triple()?)?;
         targets.push(None);
     }
     stage(project, &targets)
+}
+
+/// Fails if the nodes could not run what Rust builds by default on this host.
+fn ensure_builds_for_nodes(host_triple: &str) -> Result<()> {
+    ensure!(
+        host_triple.starts_with("x86_64-") && host_triple.contains("-linux-"),
+        "Rust builds for {host_triple} on this host, but the nodes run Linux on x86-64: run `cargo xtask package` on \
+         an x86-64 Linux host, and install its wheel or tarball here"
+    );
+    Ok(())
 }
 
 /// Stages the collection for the tests and the demo. It uses the development build, unless the environment requests the
@@ -174,6 +186,15 @@ fn modules(tree: &Tree) -> Vec<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_build_that_the_nodes_could_not_run_is_refused() {
+        assert!(ensure_builds_for_nodes("x86_64-unknown-linux-gnu").is_ok());
+        for triple in ["aarch64-unknown-linux-gnu", "x86_64-apple-darwin"] {
+            let message = ensure_builds_for_nodes(triple).unwrap_err().to_string();
+            assert!(message.contains(triple) && message.contains("cargo xtask package"), "{message}");
+        }
+    }
 
     #[test]
     fn module_names_come_from_the_documentation_files() {

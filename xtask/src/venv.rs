@@ -18,7 +18,7 @@ const COMPILE_SCRIPT: &str = "import compileall, sys, sysconfig; site = sysconfi
                        sys.exit(not all(compileall.compile_dir(f'{site}/{name}', quiet=1) for name in sys.argv[1:]))";
 
 /// The ansible-core versions that are tested, oldest first. `target/venv` uses the oldest.
-pub const TESTED_VERSIONS: [&str; 3] = ["2.19.14", "2.20.10", "2.21.5"];
+pub const TESTED_VERSIONS: [&str; 4] = ["2.19.14", "2.20.10", "2.21.5", "2.22.0"];
 
 /// Runs the `venv` command.
 pub fn run(project: &Project, _args: &[String]) -> Result<()> {

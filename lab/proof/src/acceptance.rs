@@ -4,6 +4,7 @@
 mod admin_playbooks;
 mod advice;
 mod api_address;
+mod arm_controller;
 mod audit_log;
 mod batches;
 mod bonds;
@@ -351,6 +352,11 @@ const SCENARIOS: &[Scenario] = &[
         name: "newer-cores",
         description: "the collection works with newer ansible-core versions and with Debian 13 as the controller",
         run: controllers::newer_cores,
+    },
+    Scenario {
+        name: "arm-controller",
+        description: "the wheel and the tarball each form a cluster from Debian 13 on arm64, under qemu-user",
+        run: arm_controller::run,
     },
 ];
 

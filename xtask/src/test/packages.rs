@@ -34,11 +34,17 @@ pub fn packages(project: &Project) -> Result<()> {
         // The wheel installs ansible-core as a dependency, but the tarball does not.
         if name == "tarball" {
             user.run("pip install 'ansible-core>=2.19'")?;
+            check_source_build_is_refused(project, &user)?;
         }
         for line in readme_commands(project, install)? {
             user.run(&line)?;
         }
         user.run("rm sddc?pve-*")?;
+        // Only the wheel selects the versions of ansible-core's dependencies.
+        if name == "wheel" {
+            let output = user.run("ansible-playbook --version")?;
+            ensure!(!output.contains("Warning"), "Ansible starts with a warning: {output}");
+        }
         check_installation(project, &mut user)
             .with_context(|| format!("after installing from the {name}"))?;
         readme_commands(project, uninstall)?.iter().try_for_each(|line| user.run(line).map(drop))?;
@@ -46,6 +52,13 @@ pub fn packages(project: &Project) -> Result<()> {
         ensure!(leftovers.is_empty(), "{uninstall:?} left these files behind: {leftovers:?}");
         println!("{name}: installed, used and removed");
     }
+    Ok(())
+}
+
+/// Checks that pip stops before it compiles anything on a controller whose binaries the nodes could not run.
+fn check_source_build_is_refused(project: &Project, user: &Newcomer) -> Result<()> {
+    let output = user.run(&format!("! setarch i686 pip install '{}'", project.root().display()))?;
+    ensure!(output.contains("this host is Linux i686"), "unexpected output from pip: {output}");
     Ok(())
 }
 

@@ -1,10 +1,12 @@
-//! A controller that runs in a container of the node image, with its own version of ansible-core.
+//! A controller with its own version of ansible-core. It runs in a container of the node image, or in an emulated
+//! arm64 root.
 
 use std::fs;
 use std::path::PathBuf;
 
 use anyhow::Result;
 
+use super::arm_controller;
 use crate::lab::{LINKS, Node};
 use xtask::command::Cmd;
 use xtask::project::Project;
@@ -29,13 +31,24 @@ pub const PYTHON: &str = "3.13";
 pub struct Container {
     /// The directory that contains its Python packages.
     pub packages: PathBuf,
+    /// The root file system of an emulated arm64 controller, which replaces the node image.
+    pub arm_root: Option<PathBuf>,
 }
 
 impl Container {
     /// Installs the given version of ansible-core and its dependencies into a directory that the container uses as its
     /// Python path.
     pub fn with_core(project: &Project, version: &str) -> Result<Container> {
-        let directory = project.target().join("controllers").join(version);
+        Ok(Container { packages: Self::install(project, version, "x86_64")?, arm_root: None })
+    }
+
+    /// Like `with_core`, for a controller with the given arm64 root file system.
+    pub fn on_arm(project: &Project, version: &str, root: PathBuf) -> Result<Container> {
+        Ok(Container { packages: Self::install(project, version, "aarch64")?, arm_root: Some(root) })
+    }
+
+    fn install(project: &Project, version: &str, machine: &str) -> Result<PathBuf> {
+        let directory = project.target().join("controllers").join(format!("{version}-{machine}"));
         let marker = directory.join("made-from.txt");
         let requirements = LIBRARIES.join("\n");
         if !fs::read_to_string(&marker).is_ok_and(|installed| installed == requirements) {
@@ -53,24 +66,24 @@ impl Container {
                     "--no-deps",
                 ])
                 .args(["--ignore-requires-python", "--only-binary=:all:", "--python-version", PYTHON])
-                .args([
-                    "--platform",
-                    "manylinux_2_28_x86_64",
-                    "--platform",
-                    "manylinux2014_x86_64",
-                    "--target",
-                ])
+                .args(["manylinux_2_28", "manylinux2014"].map(|tag| format!("--platform={tag}_{machine}")))
+                .arg("--target")
                 .arg(&directory)
                 .arg(format!("ansible-core=={version}"))
                 .args(LIBRARIES)
                 .run()?;
             fs::write(&marker, requirements)?;
         }
-        Ok(Container { packages: directory })
+        Ok(directory)
     }
 
     /// Returns the command that runs ansible-playbook in the container.
     pub fn playbook(&self, project: &Project, environment: &[(String, String)]) -> Result<Cmd> {
+        if let Some(root) = &self.arm_root {
+            return Ok(arm_controller::enter(project, root, &self.packages)
+                .args(environment.iter().map(|(name, value)| format!("{name}={value}")))
+                .args(["python3", "-m", "ansible", "playbook"]));
+        }
         let node = Node::first(1)[0];
         let link = LINKS[0];
         let inspect = ["inspect", "--format", "{{.Config.Image}}", &node.container()];

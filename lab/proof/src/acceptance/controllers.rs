@@ -14,7 +14,7 @@ use xtask::command::Cmd;
 use xtask::tree::{self, Tree};
 use xtask::venv;
 
-/// Uses Debian 13 as the controller, with the two newest versions of ansible-core.
+/// Uses Debian 13 as the controller, with each of the newer versions of ansible-core.
 ///
 /// All other scenarios use the version in `target/venv`, which is the newest for Python 3.11 and the oldest that is
 /// still maintained. Newer versions need a newer Python, which the Debian release of the node image provides.
@@ -29,8 +29,36 @@ pub fn newer_cores(ctx: &ScenarioContext<'_>) -> Result<()> {
         in_container.await_healthy(&nodes)?;
         let second_run = in_container.site(&format!("again-{version}"), &[])?;
         ensure_eq("changes in the second run", &Vec::<String>::new(), &second_run.changed)?;
+        token_can_be_copied(&in_container, version).with_context(|| format!("ansible-core {version}"))?;
         println!("  ansible-core {version} on Debian 13, Python {PYTHON}");
     }
+    Ok(())
+}
+
+/// Issues a token while the vault password equals the token's prefix. Since 2.22, ansible-core masks that prefix, so
+/// the token must also be in a file.
+fn token_can_be_copied(ctx: &ScenarioContext<'_>, version: &str) -> Result<()> {
+    let home = ctx.dir().join(format!("home-{version}"));
+    fs::create_dir_all(&home)?;
+    fs::write(home.join("password"), "proxmox")?;
+    let run = ctx
+        .play("token.yml", &format!("token-{version}"))
+        .args([
+            "-e",
+            "pve_token=issue",
+            "--vault-password-file",
+            &home.join("password").display().to_string(),
+        ])
+        .env("HOME", &home.display().to_string())
+        .succeed()?;
+    let mut copies = vec![run.output];
+    for file in tree::list(&home)?.iter().filter(|path| path.extension().is_some_and(|end| end == "token")) {
+        copies.push(fs::read_to_string(file)?);
+    }
+    ensure!(
+        copies.iter().any(|text| text.contains("proxmox.")),
+        "neither the output nor a file has the token"
+    );
     Ok(())
 }
 
