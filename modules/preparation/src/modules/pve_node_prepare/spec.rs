@@ -84,7 +84,7 @@ pub struct Args {
     /// Path of a marker file that exists once your own script has run. RV(is_script_due) reports whether the file is
     /// missing. This module neither runs the script nor creates the file.
     pub script_mark: Option<String>,
-    /// Whether to treat firewall rules that replace this collection's earlier rules as provisional. They are rolled
+    /// Whether to treat new firewall rules as provisional if they could lock a client out. They are rolled
     /// back after two minutes unless this module is called again over a new SSH connection from the same address. The
     /// role P(sddc.pve.node_prepare#role) makes that second call.
     #[option(default = false)]

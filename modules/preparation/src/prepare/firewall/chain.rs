@@ -84,6 +84,29 @@ pub(super) fn controllers(unit: &str) -> BTreeSet<SocketAddr> {
     recorded.split(' ').filter_map(|text| text.parse().ok()).collect()
 }
 
+/// Whether the unit `after` allows everything that `before` allows, and loads its rules in the same way.
+pub(super) fn only_adds_sources(before: &str, after: &str) -> bool {
+    let is_rule = |line: &&str| line.contains("-A SDDC-PVE ");
+    let script = |unit| Vec::from_iter(str::lines(unit).filter(|line| !is_rule(line)));
+    let rules = |unit| BTreeSet::from_iter(str::lines(unit).filter(is_rule).flat_map(one_rule_per_source));
+    script(before) == script(after) && rules(before).is_subset(&rules(after))
+}
+
+fn one_rule_per_source(line: &str) -> Vec<String> {
+    match line.split_once(" -s ").and_then(|(start, rest)| Some((start, rest.split_once(' ')?))) {
+        Some((start, (sources, end))) => {
+            sources.split(',').map(|source| format!("{start} -s {source} {end}")).collect()
+        }
+        None => vec![line.to_owned()],
+    }
+}
+
+/// Whether loading the chain may put the jump after a rule that drops a source. See [`LOAD_SCRIPT`].
+pub(super) fn may_follow_drop(active: &ActiveRules) -> bool {
+    let mut by_source = active.text.lines().filter(|line| line.starts_with("-A INPUT -s "));
+    by_source.any(|line| line.contains("-j DROP") || line.contains("-j REJECT"))
+}
+
 /// Whether a unit opens a port to all sources, as units written by an earlier release do.
 pub(super) fn is_open_to_all(unit: &str) -> bool {
     unit.lines().any(|line| line.contains("-A SDDC-PVE ") && !line.contains(" -s "))

@@ -1,6 +1,6 @@
 //! Opens the ports that cluster nodes need in order to reach each other. They are opened for the addresses of the nodes
-//! in the inventory group, and for clients that would otherwise lose access (`external_clients.rs`). A chain that
-//! replaces an existing one is rolled back unless it is confirmed (`trial.rs`).
+//! in the inventory group, and for clients that would otherwise lose access (`external_clients.rs`). A change that
+//! could lock a client out is rolled back unless it is confirmed (`trial.rs`).
 //!
 //! If pve-firewall filters this node, the rules are added to its configuration (`cluster_fw.rs`) and no separate chain
 //! exists. Otherwise, a systemd unit loads them into the chain SDDC-PVE at every boot (`chain.rs`).
@@ -163,13 +163,26 @@ impl FirewallPlan {
         }
     }
 
-    /// Arms the automatic rollback if the new chain replaces an existing one. Call this before `apply`. A first-time
-    /// chain needs no rollback, because it only allows traffic and cannot lock anyone out.
+    /// Arms the automatic rollback if the change could lock a client out. Call this before `apply`. A first-time chain
+    /// cannot, because it only allows traffic.
     pub fn begin_trial(&self, node: &Node) -> anyhow::Result<()> {
         match self.unit_change().filter(|change| !change.before.is_empty()) {
-            Some(change) => trial::begin(node, &change.before),
-            None => Ok(()),
+            Some(change) if !self.only_allows_more(node, change)? => trial::begin(node, &change.before),
+            _ => Ok(()),
         }
+    }
+
+    /// Whether the new chain only allows further sources, and comes before all other rules once it is loaded.
+    fn only_allows_more(&self, node: &Node, change: &Change) -> anyhow::Result<bool> {
+        if self.is_stuck || !chain::only_adds_sources(&change.before, &change.after) {
+            return Ok(false);
+        }
+        for program in programs(&self.rules) {
+            if chain::may_follow_drop(&ActiveRules::read(node, program, COMMAND_TIMEOUT)?) {
+                return Ok(false);
+            }
+        }
+        Ok(true)
     }
 
     fn unit_change(&self) -> Option<&Change> {

@@ -1,5 +1,5 @@
-//! Automatic rollback of firewall changes. A chain that replaces an existing one is provisional until the client that
-//! changed it has opened a new connection; this period is called the trial. If no such connection is made before the
+//! Automatic rollback of firewall changes. A change that could lock a client out is provisional until the client that
+//! made it has opened a new connection; this period is called the trial. If no such connection is made before the
 //! timeout or the next boot, the node restores the previous chain.
 
 use std::time::Duration;

@@ -56,3 +56,23 @@ fn first_time_chain_starts_no_trial() {
     inspect(&node, &ports(), &group(), TIMEOUT).unwrap().begin_trial(&node).unwrap();
     assert!(!node.exists(ROLLBACK_UNIT));
 }
+
+/// Loads the chain for the usual group, changes it for `sources`, and returns whether that started a trial.
+fn starts_trial(sources: &[&str], ports_after: &Ports, own_rules: &'static str) -> bool {
+    let fake = Fake::standalone("pve1", "10.88.0.11");
+    set_ssh_connection(&fake, "10.88.0.12 50000 10.88.0.11 22");
+    let node = fake.node();
+    inspect(&node, &ports(), &group(), TIMEOUT).unwrap().apply(&node, TIMEOUT).unwrap();
+    fake.answer("ip6tables -w -S", 0, own_rules);
+    inspect(&node, ports_after, &strings(sources), TIMEOUT).unwrap().begin_trial(&node).unwrap();
+    node.exists(ROLLBACK_UNIT)
+}
+
+#[test]
+fn added_node_starts_a_trial_only_if_a_client_could_lose_access() {
+    let grown = ["10.88.0.11", "10.88.0.12", "10.88.0.13", "fd00::11", "fd00::12"];
+    assert!(!starts_trial(&grown, &ports(), "-P INPUT DROP\n-A INPUT -p tcp -j DROP\n"));
+    assert!(starts_trial(&grown, &ports(), "-A INPUT -s fd00::12/128 -j DROP\n"));
+    assert!(starts_trial(&grown[1..], &ports(), ""));
+    assert!(starts_trial(&grown, &Ports { tcp: strings(&["8006"]), ..ports() }, ""));
+}
