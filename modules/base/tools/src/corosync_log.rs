@@ -32,7 +32,7 @@ pub fn stays_unchanged(
 
 /// Returns the time since the membership or a link last changed. Returns `None` if the journal has no such entry or
 /// lists different members, for example because corosync logs elsewhere.
-fn unchanged_for(node: &Node, members: &[u32], timeout: Duration) -> Option<Duration> {
+pub fn unchanged_for(node: &Node, members: &[u32], timeout: Duration) -> Option<Duration> {
     let args = ["_UID=0", "-t", "corosync", "-n", JOURNAL_LINES, "-o", "short-unix", "--no-pager", "-q"];
     let output = node.run(&Cmd::new("journalctl", args, timeout)).ok()?.stdout;
     let changed_at = last_change(&output, members)?;

@@ -293,6 +293,7 @@ pub fn wait_until_healthy(
     // busy node.
     let (min_timeout, max_timeout) = (Duration::from_secs(5), Duration::from_secs(10));
     let (mut last_inspection, mut attempts, mut healthy_since) = (None::<Inspection>, 0, None);
+    let mut may_pause = true;
     let wait_result = deadline.wait(node, "the cluster to be healthy", POLL_INTERVAL, || {
         let timeout = deadline.remaining(node).clamp(min_timeout, max_timeout);
         // A nonce written while the cluster was unhealthy may not have reached the other members.
@@ -308,9 +309,9 @@ pub fn wait_until_healthy(
         if !is_healthy {
             healthy_since = None;
         }
+        let members =
+            current.facts.quorum.as_ref().map(|quorum| quorum.members.as_slice()).unwrap_or_default();
         let is_stable = || {
-            let members =
-                current.facts.quorum.as_ref().map(|quorum| quorum.members.as_slice()).unwrap_or_default();
             node.monotonic().saturating_sub(healthy_start) >= stable_for
                 || corosync_log::stays_unchanged(
                     node,
@@ -321,6 +322,20 @@ pub fn wait_until_healthy(
                 )
         };
         let is_done = current.is_final() || (is_healthy && is_stable());
+        // Inspections put load on a node that has just joined, and are not needed while corosync records every change.
+        // They pause only once, so that the polling can still establish stability if the log does not.
+        if is_healthy
+            && !is_done
+            && std::mem::take(&mut may_pause)
+            && let Some(unchanged) = corosync_log::unchanged_for(node, members, timeout)
+            && let Some(pause) = stable_for
+                .saturating_sub(unchanged)
+                .min(deadline.remaining(node))
+                .checked_sub(2 * POLL_INTERVAL)
+        {
+            node.sleep(pause);
+            healthy_since = None;
+        }
         last_inspection = Some(current);
         Ok(if is_done { Progress::Done(()) } else { Progress::Pending(String::new()) })
     });

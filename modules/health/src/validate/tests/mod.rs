@@ -321,6 +321,20 @@ fn wait_finishes_when_the_cluster_is_healthy_and_stable() {
 }
 
 #[test]
+fn recorded_stability_is_awaited_without_inspections() {
+    let fake = healthy_member("pve1", "10.88.0.11");
+    let node = fake.node();
+    let joined_at = node.now().duration_since(std::time::UNIX_EPOCH).unwrap().as_secs() - 4;
+    let log = format!("{joined_at}.0 pve1 corosync[1]:   [QUORUM] Members[3]: 1 2 3\n");
+    fake.answer("journalctl _UID=0 -t corosync -n 500 -o short-unix --no-pager -q", 0, &log);
+    let (started, deadline) = (node.monotonic(), Deadline::after(&node, Duration::from_secs(60)));
+    let result = wait_until_healthy(&node, &expected(&ALL_NODES), Duration::from_secs(20), deadline).unwrap();
+    assert!(result.inspection.is_healthy() && !result.is_unverified);
+    assert!(result.attempts <= 3, "{} attempts", result.attempts);
+    assert!((15.0..=16.5).contains(&(node.monotonic() - started).as_secs_f64()));
+}
+
+#[test]
 fn stability_period_restarts_after_a_failure() {
     let fake = healthy_member("pve1", "10.88.0.11");
     let node = fake.node();
