@@ -19,7 +19,7 @@ class ActionModule(BinaryAction):
     def _run_module(self, task_vars: dict[str, Any]) -> dict[str, Any]:
         """Run the module, deferring the reason for a failure to the task that reports the rollback."""
         result = super()._run_module(task_vars)
-        if not task_vars.get("__pve_is_in_batch"):
+        if not task_vars.get("__pve_batch"):
             return result
         if result.get("failed"):
             return {"cause": result.get("msg"), **result, "msg": DEFERRED_MESSAGE}

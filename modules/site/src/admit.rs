@@ -42,6 +42,8 @@ struct JoinArgs {
     host_keys: Option<Vec<String>>,
     credential: Option<String>,
     ssh_key: Option<String>,
+    with_guests: bool,
+    wait_for_api: bool,
 }
 
 /// The result of the admission step, as the role reads it. All fields identify nodes by their inventory host name.
@@ -60,6 +62,9 @@ impl AdmissionResult {
         if admission.failure.is_some() && !admission.is_refused {
             self.failed_admissions.push(host_plan.host.clone());
         } else if host_plan.join.as_ref().is_some_and(|join| join.is_attempted) {
+            // The next batch only requires these nodes to be members. The validation waits for all APIs concurrently.
+            let wait_for_api = join_args.method != Method::Brokered;
+            let join_args = JoinArgs { wait_for_api, with_guests: host_plan.with_guests, ..join_args };
             self.join_args.insert(host_plan.host.clone(), fields(join_args));
         }
         self.shared_data.insert(host_plan.host.clone(), admission);

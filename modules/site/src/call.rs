@@ -13,6 +13,8 @@ use membership::modules::{
     pve_join_credential, pve_preflight,
 };
 use module_support::requirements::with_proxmox;
+use module_support::steps::Steps;
+use observe::gather::{Revision, gather};
 use preparation::modules::{pve_link_findings_info, pve_link_probe, pve_link_probe_info, pve_node_prepare};
 
 /// Timeout for each command that runs while facts are gathered.
@@ -25,6 +27,16 @@ pub trait Caller {
 
     /// Runs a module, optionally in check mode.
     fn call(&mut self, call: Call, check_mode: bool) -> Result<Outcome, Failure>;
+
+    /// Returns the node's current revision.
+    fn revision(&mut self) -> Revision {
+        (&self.facts()).into()
+    }
+
+    /// Runs `pve_preflight` with facts that have just been gathered.
+    fn check(&mut self, args: pve_preflight::spec::Args, _facts: &NodeFacts) -> Result<Outcome, Failure> {
+        self.call(args.into(), false)
+    }
 }
 
 /// The arguments of a module that steps call.
@@ -74,7 +86,15 @@ calls! {
 
 impl Caller for &Node {
     fn facts(&mut self) -> NodeFacts {
-        observe::gather::gather(self, TOOL_TIMEOUT)
+        gather(self, TOOL_TIMEOUT)
+    }
+
+    fn revision(&mut self) -> Revision {
+        Revision::read(self)
+    }
+
+    fn check(&mut self, args: pve_preflight::spec::Args, facts: &NodeFacts) -> Result<Outcome, Failure> {
+        pve_preflight::check(self, args, facts, Steps::start(self))
     }
 
     fn call(&mut self, call: Call, check_mode: bool) -> Result<Outcome, Failure> {

@@ -1,7 +1,8 @@
 //! Evaluates the preflight checks of all nodes together. The role runs `pve_preflight`, and the plan determines which
 //! checks are allowed to fail until the nodes are prepared.
 
-use ansible_module::Failure;
+use ansible_module::{Failure, Options};
+use formats::facts::NodeFacts;
 use formats::finding::{Finding, Severity, Status, warning_lines};
 use host::Node;
 use membership::modules::pve_preflight;
@@ -63,6 +64,7 @@ pub(crate) fn evaluate(step: &mut Step<'_>) -> Result<Fields, Failure> {
 pub(crate) fn recheck(
     step: &mut Step<'_>,
     host_plan: &HostPlan,
+    facts: &NodeFacts,
     is_outdated: bool,
 ) -> Result<Vec<Finding>, Failure> {
     #[derive(Deserialize)]
@@ -74,7 +76,7 @@ pub(crate) fn recheck(
     let (plan, variables) = (step.plan()?, host_plan.variables()?);
     let peers =
         step.args.peers.as_ref().ok_or_else(|| Failure::new("this step requires the option \"peers\""))?;
-    let outcome = step.query(pve_preflight::spec::Args {
+    let args = pve_preflight::spec::Args {
         cluster_name: plan.cluster_name.clone(),
         node: Some(host_plan.node.name.clone()),
         nodes: Some(peers.iter().map(Into::into).collect()),
@@ -92,7 +94,9 @@ pub(crate) fn recheck(
         only: check.to_repeat.clone().filter(|_| !is_outdated),
         report_only: true,
         ..step.defaults()?
-    })?;
+    };
+    args.check_ranges()?;
+    let outcome = step.caller.check(args, facts)?;
     step.add_message(outcome.msg.lines().next().unwrap_or_default());
     let PreflightResult { checks } = read(&outcome.data)?;
     step.outcome.warnings.extend(warning_lines(&checks));

@@ -47,7 +47,8 @@ pub(crate) struct Inspection {
 
 /// Inspects the node before it is locked.
 pub(crate) fn inspect_node(node: &Node, step: &mut Step<'_>) -> Result<Fields, Failure> {
-    gather(node, step, Inspection::default())
+    let facts = step.facts();
+    complete(node, step, facts, Inspection::default())
 }
 
 /// Inspects the node again while it is locked. Also collects what the link responder received, repeats the checks that
@@ -56,18 +57,25 @@ pub(crate) fn inspect_again(node: &Node, step: &mut Step<'_>) -> Result<Fields, 
     let host_plan = step.host_plan()?;
     // The responder must stop first, because it occupies the corosync ports that the checks test.
     let probe_data = probe::stop(step)?;
-    let unmet_checks = check::recheck(step, host_plan, probe_data.is_outdated)?;
+    let facts = step.facts();
+    let unmet_checks = check::recheck(step, host_plan, &facts, probe_data.is_outdated)?;
     let key = admit::generate_key(step, host_plan)?;
     lock::renew(step, host_plan);
-    gather(
+    complete(
         node,
         step,
+        facts,
         Inspection { unmet_checks, probe_data: Some(probe_data), key, ..Inspection::default() },
     )
 }
 
-fn gather(node: &Node, step: &mut Step<'_>, partial: Inspection) -> Result<Fields, Failure> {
-    let (args, facts) = (step.args, step.facts());
+fn complete(
+    node: &Node,
+    step: &mut Step<'_>,
+    facts: NodeFacts,
+    partial: Inspection,
+) -> Result<Fields, Failure> {
+    let args = step.args;
     step.add_message(&health::modules::pve_cluster_info::summary(&facts));
     // The facts are returned for later plays.
     let mut info = json!(PublicFacts::from(facts.clone()));

@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use super::fields::{Fields, read, share};
-use super::plan::{ObservedState, Plan};
+use super::plan::Plan;
 use super::step::Step;
 
 /// The probe data that a node has collected so far, in the fields that the probe modules return and accept.
@@ -28,9 +28,9 @@ pub(crate) struct ProbeData {
 /// Starts the responder, unless an operation has begun on the node since the plan was made. That operation may be about
 /// to start corosync, which needs the responder's ports.
 pub(crate) fn listen(step: &mut Step<'_>) -> Result<ProbeData, Failure> {
-    let (host_plan, facts) = (step.host_plan()?, step.facts());
-    let is_outdated = ObservedState::from_facts(&facts) != host_plan.observed_state;
-    if (is_outdated && facts.operation.is_some()) || !step.plan()?.probes_links {
+    let (host_plan, revision) = (step.host_plan()?, step.caller.revision());
+    let is_outdated = revision != host_plan.revision;
+    if (is_outdated && revision.operation.is_some()) || !step.plan()?.probes_links {
         return Ok(ProbeData { is_outdated, ..ProbeData::default() });
     }
     let listening = step.query(pve_link_probe::spec::Args {

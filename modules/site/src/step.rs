@@ -58,7 +58,7 @@ pub(crate) struct Step<'a> {
     /// The changes, messages and warnings collected so far.
     pub outcome: Outcome,
     invocation: &'a Invocation,
-    caller: &'a mut dyn Caller,
+    pub caller: &'a mut dyn Caller,
 }
 
 impl<'a> Step<'a> {

@@ -13,7 +13,8 @@ use super::step::Step;
 
 /// The checks that are skipped during the comparison. Every member has just run them, and the views of other members do
 /// not affect them.
-const CHECKS_SKIPPED_IN_COMPARISON: [&str; 3] = ["certificates", "time-synchronised", "clocks-agree"];
+const CHECKS_SKIPPED_IN_COMPARISON: [&str; 5] =
+    ["certificates", "time-synchronised", "clocks-agree", "pmxcfs-writable", "no-former-members"];
 
 /// How far a member got in verifying that the cluster is healthy.
 #[derive(Clone, Copy, Deserialize, Serialize, PartialEq, Eq)]

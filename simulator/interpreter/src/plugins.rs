@@ -108,7 +108,7 @@ impl Action {
         if !is_set(&result, "failed") {
             return Progress::Returned(result);
         }
-        if task.action == "sddc.pve.pve_cluster_join" && get(scope, "__pve_is_in_batch").is_true() {
+        if task.action == "sddc.pve.pve_cluster_join" && get(scope, "__pve_batch").is_true() {
             let cause = result.insert("msg".into(), DEFERRED.into());
             result.entry("cause").or_insert(cause.into());
         }

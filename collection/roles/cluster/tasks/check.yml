@@ -8,7 +8,7 @@
     nodes: "{{ __pve_plan.peers }}"
     purpose: "{{ __pve_plan.preflight_args[inventory_hostname].purpose }}"
     method: "{{ __pve_plan.preflight_args[inventory_hostname].method }}"
-    with_guests: "{{ inventory_hostname in __pve_plan.with_guests }}"
+    with_guests: "{{ __pve_plan.preflight_args[inventory_hostname].with_guests }}"
     bridges: "{{ pve_bridges }}"
     ports: "{{ pve_ports }}"
     ignore: "{{ __pve_plan.preflight_args[inventory_hostname].ignore }}"

@@ -71,7 +71,6 @@
       loop: "{{ __pve_plan.batches }}"
       loop_control:
         loop_var: __pve_planned_batch
-        index_var: __pve_batch_index
 
     - name: Restore the quorum device if the cluster needs one
       ansible.builtin.include_role:

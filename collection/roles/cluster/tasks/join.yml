@@ -4,7 +4,7 @@
   sddc.pve.pve_site:
     step: renew_lock_and_key
     plan: "{{ __pve_plan.plan_by_host[inventory_hostname] }}"
-  when: __pve_batch_index > 0
+  when: __pve_batch != __pve_plan.batches | first
   register: __pve_join_key
 
 - name: Admit the nodes to the cluster
@@ -25,7 +25,7 @@
     links: "{{ __pve_join_args.links }}"
     nodeid: "{{ __pve_join_args.nodeid | default(omit) }}"
     votes: "{{ __pve_join_args.votes | default(omit) }}"
-    with_guests: "{{ inventory_hostname in __pve_plan.with_guests }}"
+    with_guests: "{{ __pve_join_args.with_guests }}"
     # The join data and the credential that the member has encrypted for this node.
     material: "{{ __pve_join_args.material | default(omit) }}"
     credential: "{{ __pve_join_args.credential | default(omit) }}"
@@ -36,13 +36,11 @@
     ssh_user: "{{ pve_join_ssh_user }}"
     ssh_key: "{{ __pve_join_args.ssh_key | default(omit) }}"
     password: "{{ pve_join_password if inventory_hostname in __pve_plan.needs_password else omit }}"
-    # The next batch only requires these nodes to be members. The validation later waits for all their APIs concurrently.
-    wait_for_api: "{{ __pve_join_args.method != 'brokered' }}"
+    wait_for_api: "{{ __pve_join_args.wait_for_api }}"
     audit: "{{ pve_audit }}"
     timeout: "{{ pve_join_timeout }}"
   vars:
     __pve_join_args: "{{ __pve_admission.join_args[inventory_hostname] }}"
-    __pve_is_in_batch: true
   when: inventory_hostname in __pve_admission.join_args
   no_log: "{{ inventory_hostname in __pve_plan.needs_password }}"
   register: __pve_join_result

@@ -5,18 +5,9 @@
 - name: Gather facts and compute the plan
   ansible.builtin.import_tasks: plan.yml
 
-# Most runs skip the next three tasks. Each of them changes the facts, and therefore ends by computing the plan again.
-- name: Resume or roll back an interrupted run
-  ansible.builtin.include_tasks: recover_operations.yml
-  when: __pve_plan.phase == 'recover_operations'
-
-- name: Run the post-install script and update members that were offline
-  ansible.builtin.include_tasks: prepare_nodes.yml
-  when: __pve_plan.phase == 'prepare_nodes'
-
-- name: Restore a quorum device that an interrupted run has removed
-  ansible.builtin.include_tasks: restore_qdevice.yml
-  when: __pve_plan.phase == 'restore_qdevice'
+- name: Resume an interrupted run, and finish other work that must precede the checks
+  ansible.builtin.include_tasks: resume.yml
+  when: __pve_plan.phase in ['recover_operations', 'prepare_nodes', 'restore_qdevice']
 
 - name: Check all nodes before any is changed
   ansible.builtin.include_tasks: check.yml

@@ -14,6 +14,7 @@ use formats::inventory::{DesiredNode, NodeWithFacts};
 use host::https::Fingerprint;
 use membership::plan::DeviceOutcome;
 use membership::preflight::Purpose;
+use observe::gather::Revision;
 use preparation::prepare::Repository;
 use serde::{Deserialize, Serialize};
 
@@ -90,7 +91,8 @@ pub(crate) struct HostPlan {
     pub node: DesiredNode,
     /// The variables of the `cluster` role, or `None` if only the `node_prepare` role is running.
     pub variables: Option<Cluster>,
-    pub observed_state: ObservedState,
+    /// The plan is valid only if the revision is still the same once the node is locked.
+    pub revision: Revision,
     pub unfinished_operation: Option<UnfinishedOperation>,
     /// Whether the node was offline while corosync.conf changed, and must receive the cluster's version.
     pub is_stale: bool,
@@ -109,11 +111,6 @@ pub(crate) struct HostPlan {
     /// The timing of the validation, or `None` if the node is not validated.
     pub validation_timing: Option<ValidationTiming>,
 }
-
-/// A node's cluster state, configuration version and current operation. The plan is valid only if these are still the
-/// same once the node is locked.
-#[derive(Clone, Deserialize, Serialize, PartialEq, Eq)]
-pub(crate) struct ObservedState(ClusterState, Option<u64>, Option<String>);
 
 /// An operation that is still running, or whose process was killed.
 #[derive(Clone, Copy, Deserialize, Serialize)]
@@ -251,13 +248,6 @@ impl HostPlan {
     /// Returns the reason why the node did not join, if its join failed.
     pub fn failure(&self) -> Option<&str> {
         self.join.as_ref()?.failure.as_deref()
-    }
-}
-
-impl ObservedState {
-    pub fn from_facts(facts: &NodeFacts) -> Self {
-        let version = facts.cluster.as_ref().map(|cluster| cluster.config_version);
-        Self(facts.state, version, facts.operation.as_ref().map(|operation| operation.kind.clone()))
     }
 }
 

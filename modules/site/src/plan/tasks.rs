@@ -20,7 +20,6 @@ struct Tasks<'a> {
     primary_host: Option<&'a str>,
     batches: &'a [Vec<String>],
     qdevice_outcome: Option<DeviceOutcome>,
-    with_guests: Vec<&'a str>,
     has_failed_join: bool,
     needs_password: Vec<&'a str>,
     tests_login: Vec<&'a str>,
@@ -67,7 +66,8 @@ impl Plan {
                 (host_plan.variables()?, host_plan.check.as_ref().map(|check| &check.skip));
             let purpose = if self.purpose_of(host_plan) == Purpose::Create { "create" } else { "join" };
             let (method, ignore) = (variables.checked_method(), variables.ignored_checks());
-            let args = json!({ "node": host_plan.node.name, "purpose": purpose, "method": method, "ignore": ignore, "skip": skip });
+            let args = json!({ "node": host_plan.node.name, "purpose": purpose, "method": method, "ignore": ignore, "skip": skip,
+                "with_guests": host_plan.with_guests });
             preflight_args.insert(host_plan.host.as_str(), args);
         }
         let create_args = |host_plan: &HostPlan| {
@@ -82,7 +82,6 @@ impl Plan {
             primary_host: self.primary().map(|host_plan| host_plan.host.as_str()),
             batches: &self.batches,
             qdevice_outcome: self.qdevice_outcome,
-            with_guests: hosts_where(&|host_plan| host_plan.with_guests),
             has_failed_join: self.host_plans.iter().any(|host_plan| host_plan.failure().is_some()),
             needs_password: hosts_where(&HostPlan::needs_password),
             tests_login: hosts_where(&|host_plan| host_plan.login().is_some()),

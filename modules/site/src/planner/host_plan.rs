@@ -6,9 +6,7 @@ use membership::plan::Plan as ClusterPlan;
 use preparation::modules::pve_node_prepare::spec::TimeService;
 
 use super::hosts::Host;
-use crate::plan::{
-    Check, HostPlan, Join, Login, ObservedState, Phase, Preparation, UnfinishedOperation, ValidationTiming,
-};
+use crate::plan::{Check, HostPlan, Join, Login, Phase, Preparation, UnfinishedOperation, ValidationTiming};
 use crate::plan::{Cluster, Method, Prepare};
 
 /// The checks that the user's script may be able to fix, by configuring its own node or by making it reachable from the
@@ -82,7 +80,7 @@ impl Context<'_> {
                 .cloned()
                 .unwrap_or_else(|| DesiredNode { name: name.clone(), ..DesiredNode::default() }),
             variables: cluster.cloned(),
-            observed_state: ObservedState::from_facts(&host.inspection.facts),
+            revision: (&host.inspection.facts).into(),
             unfinished_operation: cluster
                 .and_then(|_| UnfinishedOperation::from_inspection(&host.inspection)),
             is_stale: cluster_plan.outdated_members.contains(name),

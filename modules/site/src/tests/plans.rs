@@ -362,7 +362,7 @@ fn joining_with_guests_requires_every_node_to_report_its_resources() {
     assert!(run.plan_after("inspect_node")["shown"].to_string().contains("set it for the whole group"));
     let plan =
         TestRun::fresh(2).with_variable("pve_join_with_guests", json!(["pve2"])).plan_after("inspect_node");
-    assert_eq!(plan["with_guests"], json!(["pve2"]));
+    assert_eq!(plan["preflight_args"]["pve2"]["with_guests"], true);
 }
 
 #[test]

@@ -12,5 +12,5 @@ def test_failure_reason_is_deferred_only_within_a_batch(monkeypatch):
     monkeypatch.setattr(BinaryAction, "_run_module", lambda *_: failure)
     action = object.__new__(pve_cluster_join.ActionModule)
     assert action._run_module({}) == failure
-    in_batch = action._run_module({"__pve_is_in_batch": True})
+    in_batch = action._run_module({"__pve_batch": ["pve2"]})
     assert in_batch == {"failed": True, "msg": pve_cluster_join.DEFERRED_MESSAGE, "cause": "no corosync"}

@@ -23,6 +23,7 @@ use formats::pmxcfs::certificate_path as member_certificate;
 use formats::root_keys;
 use formats::{certificate, hosts_file, inventory};
 use host::Node;
+use serde::{Deserialize, Serialize};
 use tools::cfgtool::{self, LinkStatus};
 use tools::{cmapctl, names, network, packages, pmxcfs, pvesm, quorumtool, root_access, services, ssh_keys};
 
@@ -109,6 +110,35 @@ pub fn cluster(node: &Node, timeout: Duration) -> anyhow::Result<Option<ClusterC
     let Some(conf) = crate::shared_conf(node)? else { return Ok(None) };
     let quorum = quorumtool::query(node, timeout)?.map(|status| status.quorum);
     Ok(Some(cluster_config(node, &conf, quorum.as_ref(), &cmapctl::loaded(node, timeout)?)))
+}
+
+/// The facts that change when a run creates the cluster or changes its members. Reading them runs no program.
+#[derive(Clone, Debug, Deserialize, Serialize, PartialEq, Eq)]
+pub struct Revision {
+    /// The `config_version` of corosync.conf, if the node is in a cluster.
+    pub config_version: Option<u64>,
+    /// The kind of the unfinished operation, if there is one.
+    pub operation: Option<String>,
+}
+
+impl Revision {
+    /// Reads the revision. Like [`gather`], it omits what cannot be read.
+    pub fn read(node: &Node) -> Self {
+        let conf = read_conf(node, node.is_pmxcfs_mounted()).ok().flatten();
+        Self {
+            config_version: conf.map(|conf| conf.config_version().unwrap_or(0)),
+            operation: unfinished_operation(node).ok().flatten().map(|operation| operation.kind),
+        }
+    }
+}
+
+impl From<&NodeFacts> for Revision {
+    fn from(facts: &NodeFacts) -> Self {
+        Self {
+            config_version: facts.cluster.as_ref().map(|cluster| cluster.config_version),
+            operation: facts.operation.as_ref().map(|operation| operation.kind.clone()),
+        }
+    }
 }
 
 /// Whether losing quorum would fence this node.

@@ -382,3 +382,17 @@ fn reclaimable_zfs_cache_counts_as_available_memory() {
     fake.write("/proc/spl/kstat/zfs/arcstats", "name type data\nc_min 4 1073741824\nsize 4 9663676416\n");
     assert_eq!(available(), Some(2048 + 8192));
 }
+
+#[test]
+fn revision_is_read_without_programs_and_matches_the_facts() {
+    let conf = golden::file_in("05-single-node/files/corosync-conf-pve");
+    for (fake, version) in
+        [(Fake::standalone("pve1", "10.88.0.11"), None), (Fake::member("pve1", "10.88.0.11", &conf), Some(1))]
+    {
+        let facts = gather(&fake.node(), Duration::from_secs(1));
+        let call_count = fake.calls().len();
+        let revision = Revision::read(&fake.node());
+        assert_eq!((revision.config_version, fake.calls().len()), (version, call_count));
+        assert_eq!(revision, Revision::from(&facts));
+    }
+}

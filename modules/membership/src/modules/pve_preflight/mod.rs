@@ -21,14 +21,19 @@ pub static MODULE: Module<Node> =
     Module { spec: &spec::SPEC, run: |node, call| run(node, call.args()?, call.check_mode) };
 
 /// Runs the module with validated arguments.
-pub fn run(node: &Node, mut args: Args, _check_mode: bool) -> Result<Outcome, Failure> {
+pub fn run(node: &Node, args: Args, _check_mode: bool) -> Result<Outcome, Failure> {
     let mut steps = Steps::start(node);
+    let facts = steps.run(node, "gather facts", || gather(node, Duration::from_secs(args.timeout)));
+    check(node, args, &facts, steps)
+}
+
+/// Runs the checks on facts that have just been gathered.
+pub fn check(node: &Node, mut args: Args, facts: &NodeFacts, mut steps: Steps) -> Result<Outcome, Failure> {
     let timeout = Duration::from_secs(args.timeout);
-    let facts = steps.run(node, "gather facts", || gather(node, timeout));
-    let purpose = purpose(args.purpose.value, &facts, &args.cluster_name);
+    let purpose = purpose(args.purpose.value, facts, &args.cluster_name);
     let is_report_only = args.report_only;
     let own_name = args.node.clone().unwrap_or_else(|| facts.node.clone());
-    let nodes = nodes::complete(args.nodes.take().unwrap_or_default(), &own_name, &facts);
+    let nodes = nodes::complete(args.nodes.take().unwrap_or_default(), &own_name, facts);
     let advisory = if nodes.has_only_names { advisory_checks(&args) } else { Vec::new() };
     let requirements = Requirements {
         own_name,
@@ -37,17 +42,16 @@ pub fn run(node: &Node, mut args: Args, _check_mode: bool) -> Result<Outcome, Fa
         advisory,
         ..args.into()
     };
-    let checks =
-        steps.run(node, "check", || preflight::run(node, &facts, &requirements, purpose, timeout))?;
+    let checks = steps.run(node, "check", || preflight::run(node, facts, &requirements, purpose, timeout))?;
 
     let fatal = fatal_lines(&checks);
     let ok = fatal.is_empty();
-    let msg = summary(&facts, &checks, &fatal);
+    let msg = summary(facts, &checks, &fatal);
     if !is_report_only {
         steps.warnings = warning_lines(&checks);
     }
     let fields =
-        json!({ "checks": checks, "ok": ok, "is_member": is_member(&facts, &requirements.cluster_name) });
+        json!({ "checks": checks, "ok": ok, "is_member": is_member(facts, &requirements.cluster_name) });
     let result = match ok || is_report_only {
         true => Ok(Outcome::unchanged(msg).with_fields(fields)),
         false => Err(Failure::new(msg).with_fields(fields)),
