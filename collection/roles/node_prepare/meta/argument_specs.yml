@@ -48,7 +48,7 @@ argument_specs:
           - Existing access is preserved. The TCP ports are also opened to the controller if the node's other rules would block it. If an
             earlier release opened the ports to all addresses and other rules would block some clients, the ports stay open to all
             addresses, unless pve-firewall is filtering on the node.
-          - When new rules replace existing ones, the role tests a new connection. If the test fails, the node restores its previous rules
+          - If new rules could lock a client out, the role tests a new connection. If the test fails, the node restores its previous rules
             within two minutes, and the play reports this.
           - If pve-firewall is enabled, the rules are added to C(/etc/pve/firewall/cluster.fw) after the existing rules. Otherwise they go
             into a separate iptables chain, C(SDDC-PVE), which C(sddc-pve-firewall.service) loads at every boot.

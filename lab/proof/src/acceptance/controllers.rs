@@ -63,9 +63,9 @@ fn token_can_be_copied(ctx: &ScenarioContext<'_>, version: &str) -> Result<()> {
 }
 
 /// Runs site.yml through ansible-runner as large sites do: the job is transmitted to a worker, and its events are
-/// processed by the sender.
+/// processed by the sender. AWX builds a job's output from these events.
 pub fn runner(ctx: &ScenarioContext<'_>) -> Result<()> {
-    let nodes = ctx.formed(3)?;
+    let nodes = ctx.fresh(3)?;
     let (sender, worker, results) =
         (ctx.dir().join("home"), ctx.dir().join("worker"), ctx.dir().join("back"));
     let mut tree = Tree::default();
@@ -78,6 +78,10 @@ pub fn runner(ctx: &ScenarioContext<'_>) -> Result<()> {
     fs::create_dir_all(sender.join("env"))?;
     let variables = json!({ "ANSIBLE_COLLECTIONS_PATH": "/nonexistent" });
     fs::write(sender.join("env/envvars"), variables.to_string())?;
+    // The first causes a warning on the controller, and the second a warning from a module.
+    let extra_variables =
+        json!({ "pve_probe_cuont": 5, "pve_bridges": ["vmbr9"], "pve_ignore_checks": ["bridge-up"] });
+    fs::write(sender.join("env/extravars"), extra_variables.to_string())?;
     for directory in [&worker, &results] {
         fs::create_dir_all(directory)?;
     }
@@ -104,14 +108,24 @@ pub fn runner(ctx: &ScenarioContext<'_>) -> Result<()> {
     };
     ensure_eq("status of the run", &"successful", &read("status")?.trim())?;
     ensure_eq("exit code of the run", &"0", &read("rc")?.trim())?;
-    ensure!(read("stdout")?.contains(" is healthy."), "the job's output has no summary");
-    let mut our_tasks = 0;
+    let (mut our_tasks, mut event_output) = (0, String::new());
     for event in files.iter().filter(|path| path.parent().is_some_and(|dir| dir.ends_with("job_events"))) {
         let event: Value = serde_json::from_str(&fs::read_to_string(event)?)?;
+        event_output.push_str(event["stdout"].as_str().unwrap_or_default());
         if event["event"] == "runner_on_ok"
             && event["event_data"]["task_action"].as_str().is_some_and(is_our_module)
         {
             our_tasks += 1;
+        }
+    }
+    for (source, text) in [("output", read("stdout")?), ("events", event_output)] {
+        for (part, fragment) in [
+            ("plan", "pve3  joins"),
+            ("warning from the controller", "does not use the variable pve_probe_cuont"),
+            ("warning from a module", "bridge-up]"),
+            ("summary", " is healthy."),
+        ] {
+            ensure!(text.contains(fragment), "the {part} is missing from the job's {source}");
         }
     }
     ensure!(our_tasks >= nodes.len(), "the events contain only {our_tasks} tasks that use our modules");
