@@ -155,10 +155,13 @@ pub fn wait_until_writable(node: &Node, deadline: Deadline) -> anyhow::Result<()
     const PROBE: &str = "/etc/pve/priv/lock/sddc-pve-probe";
     deadline.wait(node, "/etc/pve to be writable", PMXCFS_POLL_INTERVAL, || {
         let created = node.create_private_dir("/etc/pve/priv/lock").and_then(|()| {
-            node.files().create_dir(PROBE).or_else(|error| match error.kind() {
-                std::io::ErrorKind::AlreadyExists => Ok(()),
-                _ => Err(explain_write_error(error, PROBE)),
-            })?;
+            // Reading back includes a successful write, which is all that matters here.
+            node.read_back(PROBE, node.files().create_dir(PROBE), || Ok(true)).or_else(
+                |error| match error.kind() {
+                    std::io::ErrorKind::AlreadyExists => Ok(()),
+                    _ => Err(explain_write_error(error, PROBE)),
+                },
+            )?;
             Ok(())
         });
         match created {
