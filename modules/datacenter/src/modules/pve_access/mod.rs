@@ -100,10 +100,9 @@ fn plan_and_apply(node: &Node, check_mode: bool, args: &Args, steps: &mut Steps)
 fn legacy_ca_warning(node: &Node) -> Option<String> {
     let pem = node.read("/etc/pve/pve-root-ca.pem").ok()??;
     formats::certificate::lacks_key_usage(&pem).ok()?.then(|| {
-        "Python 3.13 and later reject this cluster's CA certificate because it has no key usage extension. OpenTofu \
-         and Packer accept it. For community.proxmox, update the nodes to pve-cluster 9.1.8 or later, which renews the \
-         certificate, and run this again. On Proxmox VE 8, install custom certificates on the nodes, for example with \
-         ACME, and set pve_access_host"
+        "community.proxmox on Python 3.13 or later rejects this cluster's CA certificate, which has no key usage \
+         extension: update the nodes to pve-cluster 9.1.8 or later, which renews it, and run this again. On Proxmox VE \
+         8, install custom certificates and set pve_access_host"
             .to_owned()
     })
 }
