@@ -266,7 +266,10 @@ fn ca_without_key_usage_causes_a_warning_with_a_remedy() {
     );
     let result = call(&fake, json!({"logins": [{"name": "packer"}]}));
     assert!(
-        result["warnings"][0].as_str().unwrap().starts_with("Python 3.13 and later reject"),
+        result["warnings"][0]
+            .as_str()
+            .unwrap()
+            .starts_with("community.proxmox on Python 3.13 or later rejects"),
         "{result:?}"
     );
     assert!(result["warnings"].to_string().contains("update the nodes to pve-cluster 9.1.8"), "{result:?}");
