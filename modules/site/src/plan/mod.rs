@@ -66,7 +66,7 @@ pub(crate) struct Plan {
     pub tolerated_failures: Option<usize>,
 }
 
-/// What the run does next. The role's `main.yml` has one task for each phase, in this order, so a run never returns to
+/// What the run does next. The role has one conditional task for each phase, in this order, so a run never returns to
 /// an earlier phase.
 #[derive(Clone, Copy, Deserialize, Serialize, PartialEq, Eq, PartialOrd, Ord)]
 #[serde(rename_all = "snake_case")]
