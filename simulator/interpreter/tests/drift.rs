@@ -19,11 +19,13 @@ impl Hosts for Observed {
         let each = |value: serde_json::Value| json!({"a": value, "b": value});
         let plan = json!({
             "phase": "form_cluster", "cluster_name": "lab", "first_host": "a", "primary_host": "a", "full_plan": "plan",
-            "plan_by_host": each(json!("part")), "peers": [], "nodes": [], "with_guests": [], "tests_login": [],
-            "preflight_args": each(json!({"node": {}, "purpose": "join", "method": "brokered", "ignore": [], "skip": []})),
+            "plan_by_host": each(json!("part")), "peers": [], "nodes": [], "tests_login": [],
+            "preflight_args": each(json!({"node": {}, "purpose": "join", "method": "brokered", "ignore": [], "skip": [],
+                "with_guests": false})),
             "hosts_by_step": {"test_sources_and_password": [], "prepare_node": ["b"], "create_cluster": ["a"]},
-            "create_args": {"links": [], "claim": "x"}, "batches": [["b"], ["b"]], "has_failed_join": false,
-            "join_args": {"b": {"method": "brokered", "links": []}}, "needs_password": [], "failed_admissions": [],
+            "create_args": {"links": [], "claim": "x"}, "batches": [["b"], ["c"]], "has_failed_join": false,
+            "join_args": {"b": {"method": "brokered", "links": [], "with_guests": false, "wait_for_api": false}},
+            "needs_password": [], "failed_admissions": [],
             "shared_data": {"x": 1}, "members": [], "absent": [], "skipped_validation_checks": [],
             "validation_timing": each(json!({"stable_for": 1, "timeout": 2})),
         });
