@@ -60,7 +60,7 @@ impl Deadline {
     /// Polls a condition every `interval` until it holds, returns an error, or the deadline passes.
     ///
     /// The condition is polled once more after the deadline is reached, so that a slow poll does not cause a failure.
-    /// An [`Unavailable`] error from pmxcfs counts as "not yet".
+    /// An [`Unavailable`] error counts as "not yet".
     pub fn wait<T>(
         self,
         node: &Node,

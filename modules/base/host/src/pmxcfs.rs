@@ -15,7 +15,7 @@ pub const MEMBERS: &str = "/etc/pve/.members";
 const RESTART_TIMEOUT: Duration = Duration::from_secs(10);
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
-/// The reason why pmxcfs is currently unavailable. [`Deadline::wait`] keeps waiting after this error.
+/// The reason why pmxcfs or corosync is currently unavailable. [`Deadline::wait`] keeps waiting after this error.
 #[derive(Debug, thiserror::Error)]
 pub enum Unavailable {
     /// pmxcfs is not running.
@@ -27,6 +27,9 @@ pub enum Unavailable {
     /// pmxcfs is running on a member, but has not received the node list from corosync.
     #[error("pmxcfs is not connected to corosync: see \"journalctl -u corosync\", or run sddc.pve.recover")]
     NotConnected,
+    /// corosync is running, but rejects queries.
+    #[error("corosync is still synchronising after a change of membership, and does not answer queries yet")]
+    CorosyncBusy,
 }
 
 /// The cluster file system of a node. If the file system is not mounted, each method waits for pmxcfs to restart, and

@@ -5,6 +5,8 @@ use std::time::Duration;
 use formats::facts::{Link, LinkPeer};
 use host::{Cmd, Node};
 
+use crate::corosync_query;
+
 /// The parsed output of `corosync-cfgtool -s`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct LinkStatus {
@@ -19,11 +21,7 @@ pub struct LinkStatus {
 
 /// Queries the state of the links. Returns `None` if corosync is not running.
 pub fn query(node: &Node, timeout: Duration) -> anyhow::Result<Option<LinkStatus>> {
-    match node.run(&Cmd::new("corosync-cfgtool", ["-s"], timeout)) {
-        Ok(output) => Ok(parse_status(&output.stdout)),
-        Err(host::RunError::NotFound { .. }) => Ok(None),
-        Err(error) => Err(error.into()),
-    }
+    Ok(parse_status(&corosync_query::run(node, &Cmd::new("corosync-cfgtool", ["-s"], timeout))?))
 }
 
 /// Parses the output of `-s`. Returns `None` if it has no `Local node ID` line.

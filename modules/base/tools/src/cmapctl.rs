@@ -8,6 +8,8 @@ use std::time::Duration;
 use host::{Cmd, Node};
 use regex::Regex;
 
+use crate::corosync_query;
+
 /// The round-trip time to one node on one link.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Latency {
@@ -21,11 +23,8 @@ pub struct Latency {
 
 /// Queries the latencies. The list is empty if corosync is not running or does not use knet.
 pub fn latencies(node: &Node, timeout: Duration) -> anyhow::Result<Vec<Latency>> {
-    match node.run(&Cmd::new("corosync-cmapctl", ["-m", "stats", "stats.knet."], timeout)) {
-        Ok(output) => Ok(parse_latencies(&output.stdout)),
-        Err(host::RunError::NotFound { .. }) => Ok(Vec::new()),
-        Err(error) => Err(error.into()),
-    }
+    let cmd = Cmd::new("corosync-cmapctl", ["-m", "stats", "stats.knet."], timeout);
+    Ok(parse_latencies(&corosync_query::run(node, &cmd)?))
 }
 
 /// Parses lines such as `stats.knet.node2.link0.latency_ave (u32) = 926`. A latency of 0 is omitted: it is reported for
@@ -52,16 +51,11 @@ pub struct Loaded {
     pub addresses: BTreeMap<String, BTreeMap<u8, String>>,
 }
 
-/// Queries the running configuration. It is empty if corosync does not respond.
+/// Queries the running configuration. It is empty if corosync is not running.
 pub fn loaded(node: &Node, timeout: Duration) -> anyhow::Result<Loaded> {
-    match node.run(&Cmd::new("corosync-cmapctl", ["runtime.members", "nodelist.node"], timeout)) {
-        Ok(output) => Ok(Loaded {
-            config_versions: parse_config_versions(&output.stdout),
-            addresses: parse_addresses(&output.stdout),
-        }),
-        Err(host::RunError::NotFound { .. }) => Ok(Loaded::default()),
-        Err(error) => Err(error.into()),
-    }
+    let cmd = Cmd::new("corosync-cmapctl", ["runtime.members", "nodelist.node"], timeout);
+    let text = corosync_query::run(node, &cmd)?;
+    Ok(Loaded { config_versions: parse_config_versions(&text), addresses: parse_addresses(&text) })
 }
 
 /// Parses lines such as `nodelist.node.0.ring0_addr (str) = 10.10.1.21`. An entry without a name is omitted.

@@ -12,6 +12,7 @@ pub mod cfgtool;
 pub mod cloud_init;
 pub mod cmapctl;
 pub mod corosync_log;
+mod corosync_query;
 pub mod disks;
 pub mod efi;
 pub mod grub;

@@ -6,6 +6,8 @@ use std::time::Duration;
 use formats::facts::Quorum;
 use host::{Cmd, Node};
 
+use crate::corosync_query;
+
 /// The parsed output of `corosync-quorumtool -s`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct QuorumStatus {
@@ -29,12 +31,7 @@ pub struct QuorumStatus {
 /// Queries the quorum status. Returns `None` if corosync is not running (exit code 1, `Cannot initialize CMAP
 /// service`).
 pub fn query(node: &Node, timeout: Duration) -> anyhow::Result<Option<QuorumStatus>> {
-    match node.run(&Cmd::new("corosync-quorumtool", ["-s"], timeout)) {
-        // Newer versions exit with 2 when there is no quorum, so the exit code is ignored.
-        Ok(output) => Ok(parse(&output.stdout)),
-        Err(host::RunError::NotFound { .. }) => Ok(None),
-        Err(error) => Err(error.into()),
-    }
+    Ok(parse(&corosync_query::run(node, &Cmd::new("corosync-quorumtool", ["-s"], timeout))?))
 }
 
 /// Parses the output of `-s` (not `-l`), with decimal or hexadecimal (`-H`) node IDs. Returns `None` if it has no

@@ -1,0 +1,78 @@
+//! Runs one of corosync's tools to query the local daemon.
+//!
+//! While corosync synchronises a new membership, it rejects queries with `CS_ERR_TRY_AGAIN`, and its tools exit without
+//! trying again. This must not be mistaken for a daemon that has stopped.
+
+use std::time::Duration;
+
+use host::pmxcfs::Unavailable;
+use host::{Cmd, Deadline, Node, RunError};
+
+const RETRY_INTERVAL: Duration = Duration::from_millis(100);
+
+/// Returns the tool's standard output, which is empty if corosync is not running or not installed. Fails with
+/// [`Unavailable::CorosyncBusy`] if corosync rejects the query for the whole timeout of the command.
+pub(crate) fn run(node: &Node, cmd: &Cmd) -> anyhow::Result<String> {
+    let deadline = Deadline::after(node, cmd.timeout);
+    loop {
+        // The exit code is ignored, because corosync-quorumtool exits with 2 when there is no quorum.
+        match node.run(cmd) {
+            Ok(output) if !is_busy(&output.stderr) => return Ok(output.stdout),
+            Ok(_) if deadline.is_expired(node) => return Err(Unavailable::CorosyncBusy.into()),
+            Ok(_) => node.sleep(RETRY_INTERVAL),
+            Err(RunError::NotFound { .. }) => return Ok(String::new()),
+            Err(error) => return Err(error.into()),
+        }
+    }
+}
+
+/// corosync-cfgtool prints the number of the error, which is 6. The first query of corosync-quorumtool prints no error.
+fn is_busy(stderr: &str) -> bool {
+    const ENDINGS: [&str; 4] = ["CS_ERR_TRY_AGAIN", "error is: 6", "error 6", "Unable to retrieve this_node_id"];
+    stderr.lines().any(|line| ENDINGS.iter().any(|ending| line.ends_with(ending)))
+}
+
+#[cfg(test)]
+mod tests {
+    use fake::Fake;
+    use host::Output;
+
+    use super::*;
+    use crate::{cfgtool, quorumtool};
+
+    const TIMEOUT: Duration = Duration::from_secs(5);
+
+    fn member_that_rejects(query_count: usize, stderr: &'static str) -> Fake {
+        let fake = Fake::member("pve1", "10.88.0.11", &fake::fixtures::conf_with_second_node());
+        let mut rejections = 0..query_count;
+        fake.on(move |_, _| {
+            rejections.next().map(|_| Ok(Output { code: Some(1), stdout: String::new(), stderr: stderr.into() }))
+        });
+        fake
+    }
+
+    #[test]
+    fn query_is_repeated_while_corosync_synchronises() {
+        for stderr in
+            ["Unable to get cluster quorate status: CS_ERR_TRY_AGAIN\n", "Unable to retrieve this_node_id\n"]
+        {
+            let status = quorumtool::query(&member_that_rejects(3, stderr).node(), TIMEOUT).unwrap();
+            assert!(status.unwrap().quorum.quorate, "{stderr}");
+        }
+        let fake = member_that_rejects(3, "Could not get the local node id, the error is: 6\n");
+        assert_eq!(cfgtool::query(&fake.node(), TIMEOUT).unwrap().unwrap().nodeid, 1);
+    }
+
+    #[test]
+    fn corosync_that_stays_busy_is_not_reported_as_stopped() {
+        let fake = member_that_rejects(usize::MAX, "Unable to start quorum status tracking: CS_ERR_TRY_AGAIN\n");
+        let error = quorumtool::query(&fake.node(), TIMEOUT).unwrap_err();
+        assert!(matches!(error.downcast_ref(), Some(Unavailable::CorosyncBusy)), "{error}");
+    }
+
+    #[test]
+    fn stopped_corosync_is_queried_once() {
+        let fake = member_that_rejects(1, "Cannot initialize CMAP service\n");
+        assert_eq!(quorumtool::query(&fake.node(), TIMEOUT).unwrap(), None);
+    }
+}
