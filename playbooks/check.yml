@@ -26,6 +26,7 @@
     - name: Report the findings
       sddc.pve.pve_cluster_findings_info:
         cluster_name: "{{ cluster_name }}"
+        default_cluster_name: "{{ __pve_default_cluster_name }}"
         hosts: "{{ __pve_hosts }}"
         seen: "{{ __pve_validations }}"
         ignore: "{{ __pve_accepted }}"
@@ -36,5 +37,5 @@
         __pve_evaluating_host or undef(hint='no node in the group ' ~ pve_group ~ ' responds: ' ~ __pve_info.msg | default('')) }}
       run_once: true
       vars:
-        # A separate task that determines the name would lengthen the output, even if it is skipped.
-        __pve_new_cluster_name: "{{ __pve_reported_name or __pve_default_cluster_name }}"
+        # Unless cluster_name is set, the module uses the name of the cluster that the nodes are in.
+        __pve_new_cluster_name: "{{ omit }}"

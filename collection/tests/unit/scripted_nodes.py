@@ -64,6 +64,7 @@ def members(*clusters):
     node_of = {node["name"]: node for node in nodes}
     results = {
         "pve_inventory_info": {"nodes": nodes, "node_of": node_of, "unknown": {}}
+        | {"cluster_name": next(filter(None, clusters), "")}
         | dict.fromkeys(["name_of", "host_of", "found"], same)
     }
     for name, cluster in zip(NODES, clusters, strict=True):

@@ -5,25 +5,14 @@ import pytest
 from scripted_nodes import members, run
 
 
-def test_check_uses_the_name_of_the_nodes_cluster_without_an_additional_task(tmp_path):
-    result = run(tmp_path, "check", members("prod", "prod", None))
-    assert result.arguments("pve_cluster_validate", "cluster_name") == [None] * 3, result.output
-    assert result.arguments("pve_cluster_findings_info", "cluster_name") == ["prod"], result.output
+@pytest.mark.parametrize(("arguments", "name"), [([], None), (["-e", "cluster_name=test"], "test")])
+def test_check_leaves_an_unset_name_to_the_modules_without_an_additional_task(tmp_path, arguments, name):
+    result = run(tmp_path, "check", members("prod", "prod", None), *arguments)
+    assert result.arguments("pve_cluster_validate", "cluster_name") == [name] * 3, result.output
+    assert result.arguments("pve_cluster_findings_info", "cluster_name") == [name], result.output
+    assert result.arguments("pve_cluster_findings_info", "default_cluster_name") == ["sddc-cluster"]
     assert len(result.calls) == 4
     assert result.output.count("\nTASK [") == 3, result.output
-
-
-@pytest.mark.parametrize(
-    ("cluster", "arguments", "name"),
-    [
-        ("prod", ["-e", "cluster_name=test"], "test"),
-        ("../prod", [], "sddc-cluster"),
-        (None, [], "sddc-cluster"),
-    ],
-)
-def test_check_prefers_the_specified_name_and_falls_back_to_the_default(tmp_path, cluster, arguments, name):
-    result = run(tmp_path, "check", members(cluster, cluster, None), *arguments)
-    assert result.arguments("pve_cluster_findings_info", "cluster_name") == [name], result.output
 
 
 @pytest.mark.parametrize(
@@ -40,8 +29,10 @@ def test_change_uses_the_specified_name_or_that_of_the_nodes_cluster(tmp_path, c
     assert result.arguments("pve_cluster_trust", "cluster_name") == [name] * 2, result.output
 
 
-def test_change_is_refused_if_the_nodes_are_in_different_clusters(tmp_path):
-    result = run(tmp_path, "qdevice", members("prod", "test", "prod"))
+def test_change_stops_if_the_name_of_the_cluster_cannot_be_determined(tmp_path):
+    results = members("prod", "test", "prod")
+    results["pve_inventory_info"] = {"failed": True, "msg": "different clusters"}
+    result = run(tmp_path, "qdevice", results)
     assert not result.is_success
-    assert "different clusters (pve1 in prod, pve2 in test, pve3 in prod)" in result.output
-    assert {module for module, _, _ in result.calls} == {"pve_cluster_info"}
+    assert result.arguments("pve_inventory_info", "may_be_in_different_clusters") == [False], result.output
+    assert {module for module, _, _ in result.calls} == {"pve_cluster_info", "pve_inventory_info"}

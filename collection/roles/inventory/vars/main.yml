@@ -64,13 +64,6 @@ __pve_reachable_states: "{{ __pve_reachable | sddc.pve.collect(hostvars, '__pve_
 __pve_best_member: >-
   {{ (__pve_reachable_states | selectattr('value', 'equalto', 'member') + __pve_reachable_states | selectattr('value', 'equalto', 'no_quorum')
   + __pve_reachable_states) | map(attribute='key') | first | default(inventory_hostname) }}
-# The name of the cluster that each host is in.
-__pve_clusters: "{{ groups[pve_group] | sddc.pve.collect(hostvars, '__pve_info.info.cluster.name') }}"
-# The name of the nodes' cluster. It comes from a node and becomes part of file names on the controller, so it is empty unless it is safe.
-__pve_reported_name: >-
-  {{ [__pve_clusters[__pve_best_member] | default(__pve_clusters.values() | first) | default('')]
-  | select('match', __pve_safe_name) | join }}
-__pve_safe_name: '[A-Za-z0-9][A-Za-z0-9_.-]*\Z'
 # The directory against which relative paths on the controller are resolved.
 __pve_start_dir: "{{ lookup('ansible.builtin.env', 'PWD', default='.' | realpath) }}"
 # The members that the user declared permanently lost, as a list or separated by commas.

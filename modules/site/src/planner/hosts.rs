@@ -1,7 +1,6 @@
 //! Combines the inventory hosts with the facts and variables that each has shared. This module performs no I/O.
 
 use ansible_module::Failure;
-use formats::facts::ClusterConfig;
 use formats::inventory::{DesiredNode, hosts};
 use membership::modules::pve_inventory_info;
 
@@ -68,15 +67,13 @@ fn existing_cluster(
     let is_unset = responses.iter().flatten().all(|(variables, _)| {
         variables.is_name_unset && variables.misspelt.values().all(|intended| intended != "cluster_name")
     });
-    let clusters: Vec<Option<&ClusterConfig>> =
-        responses.iter().flatten().map(|(_, inspection)| inspection.facts.cluster.as_ref()).collect();
-    let cluster = clusters.iter().find_map(|cluster| *cluster).filter(|_| is_unset)?;
-    let is_unique = clusters.iter().flatten().all(|other| other.name == cluster.name);
-    let has_only_members = clusters.iter().all(Option::is_some);
+    let is_unique = hosts::different_clusters(inventory_hosts).is_none();
+    let cluster = hosts::cluster(inventory_hosts).filter(|_| is_unset && is_unique)?;
+    let has_only_members = responses.iter().flatten().all(|(_, inspection)| inspection.facts.cluster.is_some());
     let nodes = hosts::nodes(inventory_hosts, &cluster.name);
     let lists_all_members =
         cluster.nodes.iter().all(|member| nodes.iter().any(|node| node.name == member.name));
-    (is_unique && (has_only_members || lists_all_members)).then(|| cluster.name.clone())
+    (has_only_members || lists_all_members).then(|| cluster.name.clone())
 }
 
 /// Returns one line for each distinct reason, prefixed with all the names to which it applies.

@@ -28,7 +28,12 @@ pub static MODULE: Module<Node> =
 /// Runs the module with validated arguments.
 pub fn run(node: &Node, args: Args, check_mode: bool) -> Result<Outcome, Failure> {
     let hosts = pve_inventory_info::hosts(args.hosts)?;
-    let nodes = hosts::nodes(&hosts, &args.cluster_name);
+    let cluster = args
+        .cluster_name
+        .or_else(|| hosts::cluster(&hosts).map(|cluster| cluster.name.clone()))
+        .or(args.default_cluster_name)
+        .ok_or_else(|| Failure::new("no host is in a cluster, so cluster_name is required"))?;
+    let nodes = hosts::nodes(&hosts, &cluster);
     let mut observations: Vec<NodeObservation> = hosts
         .iter()
         .zip(&nodes)
@@ -40,9 +45,9 @@ pub fn run(node: &Node, args: Args, check_mode: bool) -> Result<Outcome, Failure
     });
     let views = args.seen.values().filter_map(|report| report.view.clone());
     let expected = Expected {
-        cluster_name: args.cluster_name.clone(),
+        cluster_name: cluster.clone(),
         nodes: Some(nodes.iter().map(|node| node.name.clone()).collect()),
-        views: Some(views.filter(|view| view.cluster == args.cluster_name).collect::<Vec<View>>()),
+        views: Some(views.filter(|view| view.cluster == cluster).collect::<Vec<View>>()),
         skip: validate::checks()
             .iter()
             .map(|check| check.id.to_owned())
@@ -65,7 +70,6 @@ pub fn run(node: &Node, args: Args, check_mode: bool) -> Result<Outcome, Failure
     let errors = problems.iter().filter(|problem| problem.severity == Severity::Error).count();
     let mut display_lines =
         causes::lines(&problems, observations.iter().filter(|node| node.facts.is_some()).count());
-    let cluster = &args.cluster_name;
     if errors > 0 && !args.report_only {
         let count = if errors == 1 { "1 problem".to_owned() } else { format!("{errors} problems") };
         let msg = format!("{cluster} is not healthy: {count}, see above");
@@ -181,6 +185,12 @@ mod tests {
         let mut args = json!({"cluster_name": "oracle", "hosts": hosts, "seen": reports, "timeout": 1});
         args.as_object_mut().unwrap().extend(extra_args.as_object().unwrap().clone());
         fields(run_module(run, &fake.node(), &invocation(&MODULE, args)))
+    }
+
+    #[test]
+    fn cluster_name_defaults_to_that_of_the_hosts() {
+        let result = run_findings(json!({}), json!({"cluster_name": null, "default_cluster_name": "new"}));
+        assert!(result["msg"].as_str().unwrap().starts_with("oracle is healthy"), "{result:?}");
     }
 
     #[test]

@@ -8,7 +8,7 @@ use ansible_module::{Kind, Options, Ret, SeeAlso, Spec};
 use formats::finding::Finding;
 use membership::modules::pve_inventory_info::spec::HostEntry;
 use module_support::limits;
-use module_support::shared_spec::{AUTHOR, CLUSTER_NAME, MSG, REQUIRES_ROOT, TIMEOUT_RANGE};
+use module_support::shared_spec::{AUTHOR, MSG, REQUIRES_ROOT, TIMEOUT_RANGE};
 use serde::Deserialize;
 
 use crate::validate::View;
@@ -16,8 +16,10 @@ use crate::validate::View;
 /// The validated module arguments.
 #[derive(Clone, Deserialize, Options)]
 pub struct Args {
-    #[option(like = CLUSTER_NAME)]
-    pub cluster_name: String,
+    /// The name of the cluster. Defaults to the name of the cluster that the hosts are in.
+    pub cluster_name: Option<String>,
+    /// The name to use if O(cluster_name) is not set and no host is in a cluster.
+    pub default_cluster_name: Option<String>,
     /// The hosts of the inventory group, in the format that M(sddc.pve.pve_inventory_info) accepts.
     #[option(max_items = limits::NODES)]
     pub hosts: Vec<HostEntry>,

@@ -23,14 +23,24 @@ pub static MODULE: Module<Node> =
 pub fn run(node: &Node, args: Args, _check_mode: bool) -> Result<Outcome, Failure> {
     let steps = Steps::start(node);
     let hosts = hosts(args.hosts)?;
-    let nodes = hosts::nodes(&hosts, &args.cluster_name);
-    let conf_nodes = configured_nodes(&hosts, &args.cluster_name);
+    let cluster_name = match (args.cluster_name, hosts::different_clusters(&hosts)) {
+        (Some(name), _) => name,
+        (None, Some(clusters)) if !args.may_be_in_different_clusters => {
+            return Err(Failure::new(format!(
+                "nothing was changed: the nodes of the inventory group are in different clusters ({clusters}). Keep \
+                 the nodes of only one cluster in the group"
+            )));
+        }
+        (None, _) => hosts::cluster(&hosts).map(|cluster| cluster.name.clone()).unwrap_or_default(),
+    };
+    let nodes = hosts::nodes(&hosts, &cluster_name);
+    let conf_nodes = configured_nodes(&hosts, &cluster_name);
     let (mut found, mut unknown, mut errors) = (Map::new(), Map::new(), Vec::new());
     for requested in args.find.unwrap_or_default() {
         match hosts::find(&requested, &nodes, &conf_nodes) {
             Ok(name) => {
                 errors.extend(
-                    membership_problem(&name, &nodes, &args.cluster_name).filter(|_| args.must_be_members),
+                    membership_problem(&name, &nodes, &cluster_name).filter(|_| args.must_be_members),
                 );
                 found.insert(requested, name.into());
             }
@@ -46,7 +56,7 @@ pub fn run(node: &Node, args: Args, _check_mode: bool) -> Result<Outcome, Failur
     }
     // A node that is being removed, for example, does not have to be in the inventory.
     let named = Vec::from_iter(found.values().filter_map(Value::as_str).filter(|_| !args.must_be_complete));
-    let missing = missing_members_problem(&nodes, &args.cluster_name, &named);
+    let missing = missing_members_problem(&nodes, &cluster_name, &named);
     if let Some(problem) = missing.as_ref().filter(|_| args.must_be_complete) {
         return Err(Failure::new(format!("nothing was changed, because {problem}")));
     }
@@ -54,6 +64,7 @@ pub fn run(node: &Node, args: Args, _check_mode: bool) -> Result<Outcome, Failur
         .into_iter()
         .fold(Outcome::unchanged(format!("{} nodes", nodes.len())), Outcome::warn)
         .with_fields(result_fields(&hosts, &nodes))
+        .with("cluster_name", cluster_name)
         .with("found", found)
         .with("unknown", unknown)
         .with("elapsed", steps.elapsed(node)))
@@ -251,6 +262,19 @@ mod tests {
         assert_eq!(warnings(&[json!({"host": "192.0.2.12"})], &[]), None);
         // A node that is being removed does not have to be in the inventory.
         assert_eq!(warnings(&[], &["pve2"]), None);
+    }
+
+    #[test]
+    fn cluster_name_defaults_to_the_one_cluster_that_the_hosts_are_in() {
+        assert_eq!(call(json!({"hosts": hosts()}))["cluster_name"], "");
+        let mut hosts = member_and(&[]);
+        assert_eq!(call(json!({"hosts": hosts}))["cluster_name"], "oracle");
+        let mut other = hosts[0].clone();
+        (other["host"], other["info"]["cluster"]["name"]) = (json!("pve2"), json!("test"));
+        hosts.as_array_mut().unwrap().push(other);
+        let message = call(json!({"hosts": hosts}))["msg"].to_string();
+        assert!(message.contains("different clusters (pve1 in oracle, pve2 in test)"), "{message}");
+        assert_eq!(call(json!({"hosts": hosts, "may_be_in_different_clusters": true}))["cluster_name"], "oracle");
     }
 
     #[test]

@@ -7,14 +7,17 @@ use formats::corosync_conf::LinkAddress;
 use formats::facts::NodeFacts;
 use formats::inventory::hosts::Host;
 use module_support::limits;
-use module_support::shared_spec::{AUTHOR, CLUSTER_NAME, ELAPSED, LINK, MSG};
+use module_support::shared_spec::{AUTHOR, ELAPSED, LINK, MSG};
 use serde::Deserialize;
 
 /// The validated module arguments.
 #[derive(Clone, Deserialize, Options)]
 pub struct Args {
-    #[option(like = CLUSTER_NAME)]
-    pub cluster_name: String,
+    /// The name of the cluster. Defaults to the name of the cluster that the hosts are in.
+    pub cluster_name: Option<String>,
+    /// If O(cluster_name) is not set, accept hosts that are in different clusters. By default, the task then fails.
+    #[option(default = false)]
+    pub may_be_in_different_clusters: bool,
     /// The hosts of the inventory group, in inventory order.
     #[option(max_items = limits::HOSTS)]
     pub hosts: Vec<HostEntry>,
@@ -107,6 +110,7 @@ const TABLE: Spec = Spec {
         Ret::new("nodes", Kind::List, &["The nodes, in the format of O(sddc.pve.pve_cluster_plan_info#module:nodes)."])
             .elements(Kind::Dict)
             .sample(r#"[{"name": "node1", "address": "10.10.1.21", "links": [{"number": 0, "address": "10.10.1.21"}]}]"#),
+        Ret::new("cluster_name", Kind::Str, &["The name of the cluster. It is empty if none was specified and no host is in a cluster."]),
         Ret::new("node_of", Kind::Dict, &["The node for each host, in the format of RV(nodes) with an additional C(host) field."]),
         Ret::new("name_of", Kind::Dict, &["The node name for each host."]).sample(r#"{"node1.example.com": "node1"}"#),
         Ret::new("host_of", Kind::Dict, &["The host for each node name."]).sample(r#"{"node1": "node1.example.com"}"#),

@@ -8,7 +8,7 @@ use serde::Deserialize;
 use super::DesiredNode;
 use crate::corosync_conf::ConfNode;
 use crate::corosync_conf::LinkAddress;
-use crate::facts::{Address, ClusterConfig, ClusterNode, NodeFacts};
+use crate::facts::{Address, ClusterConfig, ClusterNode, ClusterState, NodeFacts};
 use crate::inventory::node_name;
 use crate::network::{Network, addresses_equal};
 
@@ -42,6 +42,22 @@ pub fn nodes(hosts: &[Host], cluster_name: &str) -> Vec<DesiredNode> {
         .filter_map(|facts| facts.cluster.as_ref())
         .find(|cluster_config| cluster_config.name == cluster_name);
     hosts.iter().map(|host| resolve_node(host, cluster)).collect()
+}
+
+/// Returns the cluster that the hosts are in. If they are in different clusters, a member with quorum takes precedence.
+pub fn cluster(hosts: &[Host]) -> Option<&ClusterConfig> {
+    let members = hosts.iter().filter_map(facts).filter(|facts| facts.cluster.is_some());
+    members.min_by_key(|facts| facts.state != ClusterState::Member)?.cluster.as_ref()
+}
+
+/// Says which host is in which cluster, if they are not all in the same one. Standalone nodes do not count.
+pub fn different_clusters(hosts: &[Host]) -> Option<String> {
+    let names = Vec::from_iter(
+        hosts.iter().filter_map(|host| Some((&host.host, &facts(host)?.cluster.as_ref()?.name))),
+    );
+    let (_, first) = names.first()?;
+    let pairs = Vec::from_iter(names.iter().map(|(host, name)| format!("{host} in {name}")));
+    names.iter().any(|(_, name)| name != first).then(|| pairs.join(", "))
 }
 
 fn facts(host: &Host) -> Option<&NodeFacts> {
