@@ -15,7 +15,6 @@ use host::https::Fingerprint;
 use membership::plan::DeviceOutcome;
 use membership::preflight::Purpose;
 use observe::gather::Revision;
-use preparation::prepare::Repository;
 use serde::{Deserialize, Serialize};
 
 use crate::inspect::Inspection;
@@ -263,11 +262,5 @@ impl UnfinishedOperation {
             "create" if facts.state == ClusterState::Member => Some(Self::Creation),
             _ => None,
         }
-    }
-}
-
-impl Preparation {
-    pub fn changes_sources(&self) -> bool {
-        self.variables.pve_repository != Repository::Keep
     }
 }

@@ -9,7 +9,7 @@ use membership::preflight::Purpose;
 use serde::Serialize;
 use serde_json::{Value, json};
 
-use super::{HostPlan, Phase, Plan, Preparation};
+use super::{HostPlan, Phase, Plan};
 use crate::fields::{Fields, fields};
 
 #[derive(Serialize)]
@@ -59,7 +59,7 @@ impl Plan {
             host_plan.check.as_ref().is_some_and(|check| check.is_due && check.to_repeat.is_none())
         };
         let changes_sources =
-            |host_plan: &HostPlan| host_plan.preparation.as_ref().is_some_and(Preparation::changes_sources);
+            |host_plan: &HostPlan| host_plan.preparation.as_ref().is_some_and(|preparation| preparation.variables.changes_sources());
         let mut preflight_args = BTreeMap::new();
         for host_plan in self.host_plans.iter().filter(|host_plan| is_checked(host_plan)) {
             let (variables, skip) =

@@ -171,3 +171,9 @@ pub(crate) struct Prepare {
     pub pve_audit_rotate: bool,
     pub pve_audit_keep: u32,
 }
+
+impl Prepare {
+    pub fn changes_sources(&self) -> bool {
+        self.pve_repository != Repository::Keep
+    }
+}

@@ -36,6 +36,8 @@ const SCRIPT_FIXABLE_CHECKS: [&str; 23] = [
     "services-enabled",
     "links-connected",
 ];
+/// Advisory checks of a node's own package sources. They take long, and a joining node does not depend on them.
+const SOURCE_CHECKS: [&str; 3] = ["apt-usable", "repositories", "subscription"];
 /// The validation timeout in seconds for a cluster that this run has not changed. Such a cluster is either healthy
 /// already, or will be as soon as its API has finished reloading and serves its certificate.
 const UNCHANGED_TIMEOUT: u64 = 20;
@@ -156,6 +158,10 @@ impl Context<'_> {
         let is_finishing =
             self.cluster_plan.joins.contains(&host.name) && host.inspection.facts.cluster.is_some();
         skip.extend(is_finishing.then(|| "certificate-valid".to_owned()));
+        let changes_sources = host.variables.node_prepare.as_ref().is_some_and(Prepare::changes_sources);
+        if self.cluster_plan.members.contains(&host.name) && !is_finishing && !changes_sources {
+            skip.extend(SOURCE_CHECKS.map(str::to_owned));
+        }
         // Nodes are not checked while an operation is half finished. In check mode they are not checked a second time,
         // because nothing has changed.
         let is_already_checked = self.check_mode && self.completed_phases.contains(&Phase::PrepareNodes);

@@ -504,3 +504,14 @@ fn nodes_do_not_join_a_cluster_that_the_user_may_not_have_meant() {
         assert!(plan.to_string().contains("belongs to cluster"), "{plan}");
     }
 }
+
+#[test]
+fn package_sources_of_a_member_are_only_checked_if_they_change() {
+    for (repository, is_skipped) in [("keep", true), ("no-subscription", false)] {
+        let mut run = TestRun::with_existing_cluster(2);
+        run.host("pve1").1["node_prepare"]["pve_repository"] = json!(repository);
+        let plan = run.plan_after("inspect_node");
+        let skips = |host: &str| plan["preflight_args"][host]["skip"].to_string().contains("apt-usable");
+        assert_eq!((skips("pve1"), skips("pve2")), (is_skipped, false), "{repository}");
+    }
+}
