@@ -12,6 +12,7 @@
 pub mod ceph;
 mod conf_cache;
 mod corosync;
+mod files;
 pub mod fixtures;
 pub mod golden;
 mod guests;
@@ -24,6 +25,7 @@ mod pve;
 mod qdevice;
 mod systemctl;
 
+use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -32,6 +34,8 @@ use std::time::{Duration, SystemTime};
 use host::https::{Exchange, Fingerprint, HttpsError, Purpose, Reply};
 use host::{Cmd, FileSystem, Host, Node, Output, PromptResponder, RealFiles, RunError};
 
+use files::FakeFiles;
+pub use files::UnconfirmedWrite;
 pub use guests::Guests;
 pub use machine::{FakeUnit, Machine, Port};
 
@@ -49,13 +53,14 @@ struct Shared {
     machine: Mutex<Machine>,
     hooks: Mutex<Vec<Hook>>,
     https_hooks: Mutex<Vec<HttpsHook>>,
+    unconfirmed_dirs: Mutex<BTreeMap<String, UnconfirmedWrite>>,
 }
 
 /// A function that intercepts HTTPS requests. It returns `None` to pass a request on to the next hook, and finally to
 /// the model, which presents the node's certificate on the node's own port 8006 and refuses all other connections.
 pub type HttpsHook = Box<dyn FnMut(&mut Machine, &Exchange) -> Option<Result<Reply, HttpsError>> + Send>;
 
-struct FakeHost(Arc<Shared>, RealFiles);
+struct FakeHost(Arc<Shared>, FakeFiles);
 
 impl Fake {
     /// Creates a freshly installed standalone PVE 9 node. Its services are running, its name resolves and its clock is
@@ -69,6 +74,7 @@ impl Fake {
                 machine: Mutex::new(machine),
                 hooks: Mutex::new(Vec::new()),
                 https_hooks: Mutex::new(Vec::new()),
+                unconfirmed_dirs: Mutex::default(),
             }),
         };
         fake.machine().install();
@@ -84,7 +90,8 @@ impl Fake {
 
     /// Returns a `Node` to pass to the code under test.
     pub fn node(&self) -> Node {
-        Node::new(FakeHost(self.shared.clone(), RealFiles::below(self.root.path())))
+        let files = FakeFiles(self.shared.clone(), RealFiles::below(self.root.path()));
+        Node::new(FakeHost(self.shared.clone(), files))
     }
 
     /// Locks the machine state so that a test can inspect or change it. Release the guard before running the code under
@@ -117,6 +124,12 @@ impl Fake {
         hook: impl FnMut(&mut Machine, &Exchange) -> Option<Result<Reply, HttpsError>> + Send + 'static,
     ) {
         self.shared.https_hooks.lock().unwrap_or_else(PoisonError::into_inner).insert(0, Box::new(hook));
+    }
+
+    /// Makes the next creation of a directory fail with EIO, as when pmxcfs loses its connection during the write.
+    pub fn interrupt_creation_of(&self, directory: &str, outcome: UnconfirmedWrite) {
+        let mut directories = self.shared.unconfirmed_dirs.lock().unwrap_or_else(PoisonError::into_inner);
+        directories.insert(directory.to_owned(), outcome);
     }
 
     /// Makes one exact command line return the given exit code and output.

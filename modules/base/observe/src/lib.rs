@@ -274,7 +274,7 @@ pub fn mappings(node: &Node) -> anyhow::Result<Mappings> {
 
 #[cfg(test)]
 mod tests {
-    use fake::Fake;
+    use fake::{Fake, UnconfirmedWrite};
 
     use super::*;
 
@@ -285,5 +285,17 @@ mod tests {
         let result = wait_until_quorate(&node, "oracle", &[], Deadline::after(&node, Duration::from_secs(5)));
         assert!(result.unwrap_err().to_string().contains("corosync does not respond"));
         assert_eq!(fake.calls(), ["corosync-quorumtool -s"]);
+    }
+
+    #[test]
+    fn pmxcfs_is_writable_once_it_has_reconnected_after_eio() {
+        const PROBE: &str = "/etc/pve/priv/lock/sddc-pve-probe";
+        for outcome in [UnconfirmedWrite::Applied, UnconfirmedWrite::Lost] {
+            let fake = Fake::standalone("pve1", "10.88.0.11");
+            let node = fake.node();
+            fake.interrupt_creation_of(PROBE, outcome);
+            wait_until_writable(&node, Deadline::after(&node, Duration::from_secs(5))).unwrap();
+            assert!(!fake.path(PROBE).exists(), "{outcome:?}");
+        }
     }
 }

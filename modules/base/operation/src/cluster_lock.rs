@@ -162,7 +162,7 @@ fn write_failure<T>(error: io::Error, path: &str) -> anyhow::Result<T> {
 
 #[cfg(test)]
 mod tests {
-    use fake::Fake;
+    use fake::{Fake, UnconfirmedWrite};
 
     use super::*;
 
@@ -188,6 +188,27 @@ mod tests {
         for code in [nix::libc::ENOENT, nix::libc::EACCES] {
             assert!(matches!(handle_errno(code), Ok(Progress::Pending(_))));
         }
+    }
+
+    #[test]
+    fn a_lock_whose_creation_was_lost_is_requested_again() {
+        let fake = Fake::standalone("pve1", "10.88.0.11");
+        let (node, path) = (fake.node(), format!("{DIR}/sddc-pve"));
+        fake.interrupt_creation_of(&path, UnconfirmedWrite::Lost);
+        let _lock =
+            ClusterLock::acquire(&node, "sddc-pve", Deadline::after(&node, Duration::from_secs(2))).unwrap();
+        assert!(fake.path(&path).exists());
+    }
+
+    #[test]
+    fn a_lock_that_exists_after_eio_may_belong_to_another_node() {
+        let fake = Fake::standalone("pve1", "10.88.0.11");
+        let (node, path) = (fake.node(), format!("{DIR}/sddc-pve"));
+        fake.interrupt_creation_of(&path, UnconfirmedWrite::Applied);
+        let result = ClusterLock::acquire(&node, "sddc-pve", Deadline::after(&node, Duration::from_secs(2)));
+        let error = result.err().unwrap().to_string();
+        assert!(error.contains(HELD_MESSAGE), "{error}");
+        assert!(fake.path(&path).exists());
     }
 
     #[test]
