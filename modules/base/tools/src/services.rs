@@ -7,7 +7,7 @@ use formats::facts::Service;
 use host::{Cmd, Node};
 
 /// The units whose state describes a node: the Proxmox VE and cluster services, SSH and the time services.
-pub const UNITS: [&str; 13] = [
+pub const UNITS: [&str; 14] = [
     "pve-cluster",
     "corosync",
     "pvedaemon",
@@ -17,6 +17,7 @@ pub const UNITS: [&str; 13] = [
     "pve-ha-lrm",
     "pve-ha-crm",
     "pve-firewall",
+    NOTIFY_WORKER,
     "ssh",
     "chrony",
     "systemd-timesyncd",
@@ -25,6 +26,18 @@ pub const UNITS: [&str; 13] = [
 
 /// The units that must be running and enabled on every cluster member.
 pub const MEMBER_UNITS: [&str; 5] = ["pve-cluster", "corosync", "pvedaemon", "pveproxy", "pvestatd"];
+
+/// The service that delivers notifications since pve-manager 9.2.32.
+const NOTIFY_WORKER: &str = "pve-notify-worker";
+
+/// Returns the units that must be running and enabled on a member whose units are in the given states. These are
+/// [`MEMBER_UNITS`], and the notification worker if the node has it.
+pub fn required_units(states: &BTreeMap<String, Service>) -> Vec<&'static str> {
+    // A static unit cannot be enabled. Another unit starts it on demand, so it may be inactive.
+    let is_idle = |unit: &Service| unit.enabled == "static" && unit.active != "failed";
+    let has_worker = states.get(NOTIFY_WORKER).is_some_and(|unit| unit.is_installed() && !is_idle(unit));
+    MEMBER_UNITS.into_iter().chain(has_worker.then_some(NOTIFY_WORKER)).collect()
+}
 
 /// Queries the state of units. Services are named without the `.service` suffix.
 pub fn query(node: &Node, units: &[&str], timeout: Duration) -> anyhow::Result<BTreeMap<String, Service>> {
@@ -105,5 +118,20 @@ mod tests {
         assert_eq!(fake.calls().len(), 1);
         assert!(units["pve-cluster"].is_active() && !units["corosync"].is_active());
         assert!(units["corosync"].is_enabled() && !units["ntpsec"].is_installed());
+    }
+
+    #[test]
+    fn the_notification_worker_is_required_only_where_it_should_run() {
+        for (active, enabled, is_required) in [
+            ("inactive", "", false),
+            ("inactive", "static", false),
+            ("failed", "static", true),
+            ("inactive", "enabled", true),
+            ("active", "disabled", true),
+        ] {
+            let unit = Service { active: active.to_owned(), enabled: enabled.to_owned() };
+            let units = required_units(&BTreeMap::from([(NOTIFY_WORKER.to_owned(), unit)]));
+            assert_eq!(units.contains(&NOTIFY_WORKER), is_required, "{active} {enabled}");
+        }
     }
 }

@@ -8,7 +8,7 @@ use host::Deadline;
 use observe::clocks;
 use operation::cluster_lock::{self, ClusterLock};
 use servicing::outage::{self, Hold};
-use tools::services::MEMBER_UNITS;
+use tools::services::required_units;
 use tools::time_sync;
 
 use super::Subject;
@@ -40,7 +40,8 @@ pub(super) fn pmxcfs_writable(subject: &Subject<'_>) -> anyhow::Result<Finding> 
 pub(super) fn services_enabled(subject: &Subject<'_>) -> anyhow::Result<Finding> {
     anyhow::ensure!(!subject.facts.services.is_empty(), "systemd did not list the services");
     let (mut problems, mut units) = (Vec::new(), Vec::new());
-    for name in MEMBER_UNITS {
+    let required = required_units(&subject.facts.services);
+    for &name in &required {
         let state = subject.facts.services.get(name).cloned().unwrap_or_default();
         if !state.is_active() {
             problems.push(format!("{name} is {}", state.active));
@@ -52,7 +53,7 @@ pub(super) fn services_enabled(subject: &Subject<'_>) -> anyhow::Result<Finding>
         units.extend((!state.is_active() || !state.is_enabled()).then_some(name));
     }
     if problems.is_empty() {
-        return Finding::passed(format!("{} are running and enabled", MEMBER_UNITS.join(", ")));
+        return Finding::passed(format!("{} are running and enabled", required.join(", ")));
     }
     let pmxcfs = &subject.facts.pmxcfs;
     problems.extend((!pmxcfs.mounted).then(|| "/etc/pve is not mounted".to_owned()));

@@ -8,7 +8,7 @@ use formats::finding::Finding;
 use host::{Deadline, Progress};
 use observe::node_certificate;
 use tools::cfgtool;
-use tools::services::MEMBER_UNITS;
+use tools::services::required_units;
 
 use super::cluster::IN_TRANSITION;
 use super::membership::has_joining_nodes;
@@ -56,7 +56,7 @@ pub(super) fn services_enabled(context: &Context<'_>) -> anyhow::Result<Finding>
         _ => true,
     };
     let (mut problems, mut units) = (Vec::new(), Vec::new());
-    for unit in MEMBER_UNITS {
+    for unit in required_units(&facts.services) {
         let state = facts.services.get(unit).cloned().unwrap_or_default();
         // A unit that is starting or reloading is not a problem.
         if must_run(unit) && ["inactive", "failed"].contains(&state.active.as_str()) {

@@ -215,8 +215,8 @@ fn clear_mount_point(node: &Node) -> anyhow::Result<()> {
 }
 
 fn start_services(node: &Node, deadline: Deadline) -> anyhow::Result<String> {
-    let states = tools::services::query(node, &MEMBER_UNITS, TOOL_TIMEOUT)?;
-    let stopped: Vec<&str> = MEMBER_UNITS
+    let states = services::query(node, &services::UNITS, TOOL_TIMEOUT)?;
+    let stopped: Vec<&str> = services::required_units(&states)
         .into_iter()
         .filter(|unit| states.get(*unit).is_none_or(|service| service.active != "active"))
         .collect();

@@ -4,7 +4,7 @@ use std::net::IpAddr;
 
 use formats::corosync_conf::{AUTHKEY, LOCAL_CONF};
 use formats::facts::{ClusterConfig, NodeFacts};
-use tools::services::MEMBER_UNITS;
+use tools::services::required_units;
 
 use super::cluster::{Cluster, is_active, is_masked, is_quorate};
 use super::{Action, DUPLICATE_NODEID, Diagnosis, Problem};
@@ -181,7 +181,7 @@ fn check_services(diagnosis: &mut Diagnosis, facts: &NodeFacts) -> bool {
     // With a duplicate node ID, corosync does not start on any node.
     let has_duplicate = diagnosis.diagnoses.iter().any(|problem| problem.id == DUPLICATE_NODEID);
     let is_stopped = |unit: &&str| !is_active(facts, unit) && (*unit != "corosync" || !has_duplicate);
-    let stopped = Vec::from_iter(MEMBER_UNITS.into_iter().filter(is_stopped));
+    let stopped = Vec::from_iter(required_units(&facts.services).into_iter().filter(is_stopped));
     if stopped.is_empty() || facts.operation.is_some() {
         return false;
     }

@@ -194,6 +194,10 @@ fn broken_states_that_proxmox_ve_allows_are_diagnosed() {
     let down =
         with_first_changed(&|facts| facts.services.get_mut("pveproxy").unwrap().active = "failed".into());
     assert_eq!(down, [problem("service-down", "pve1", Action::Start)]);
+    let worker_down = with_first_changed(&|facts| {
+        facts.services.get_mut("pve-notify-worker").unwrap().enabled = "enabled".into();
+    });
+    assert_eq!(worker_down, down);
     let unfinished = with_first_changed(&|facts| {
         facts.operation = Some(UnfinishedOperation { kind: "admit".into(), ..Default::default() })
     });

@@ -163,3 +163,13 @@ fn revoked_key_is_found_in_any_file_unless_its_node_has_rejoined() {
     fake.write("/etc/pve/priv/authorized_keys", "ssh-rsa AAAAgone root@pve3\n");
     assert_eq!(run_check(), None);
 }
+
+#[test]
+fn notification_worker_is_checked_only_where_it_is_installed() {
+    let fake = healthy_member("pve1", "10.88.0.11");
+    assert!(fatal_findings(&fake, &expected(&ALL_NODES)).is_empty());
+    let worker = fake::FakeUnit { active: "failed".into(), enabled: "enabled".into() };
+    fake.machine().units.insert("pve-notify-worker.service".into(), worker);
+    let failures = fatal_findings(&fake, &expected(&ALL_NODES));
+    assert!(failures["services-enabled"].contains("pve-notify-worker is failed"), "{failures:?}");
+}

@@ -229,3 +229,11 @@ fn joining_node_whose_corosync_would_not_start_at_boot_is_refused() {
     fake.machine().units.get_mut("corosync.service").unwrap().enabled = "disabled".into();
     assert_eq!(fatal(&check(&fake, &requirements)), ["services-enabled"]);
 }
+
+#[test]
+fn joining_node_with_a_stopped_notification_worker_is_refused() {
+    let (fake, requirements) = with_known_peers();
+    let worker = fake::FakeUnit { active: "inactive".into(), enabled: "enabled".into() };
+    fake.machine().units.insert("pve-notify-worker.service".into(), worker);
+    assert_eq!(fatal(&check(&fake, &requirements)), ["services-enabled"]);
+}
