@@ -58,7 +58,7 @@ pub fn plan(
         match (&facts.cluster, configured_join) {
             (_, Some(join)) if is_joining => joins.push(join),
             (Some(node_cluster), _)
-                if node_cluster.name != cluster.name || facts.ca_fingerprint != member.ca_fingerprint =>
+                if node_cluster.name != cluster.name || facts.ca_key_digest != member.ca_key_digest =>
             {
                 problems.push(format!(
                     "{name} is in another cluster, or its /etc/pve is not mounted: run sddc.pve.recover to diagnose \

@@ -38,6 +38,17 @@ fn configured_member_rejoins_even_when_it_is_needed_for_quorum() {
 }
 
 #[test]
+fn member_that_missed_a_ca_renewal_is_not_in_another_cluster() {
+    let fakes = [member(), Fake::member("pve2", "10.88.0.12", &three_node_conf())];
+    for (fake, ca) in fakes.iter().zip(fake::fixtures::RENEWED_CA) {
+        fake.write("/etc/pve/pve-root-ca.pem", ca);
+    }
+    let nodes = desired_nodes(&[&fakes[0], &fakes[1]]);
+    let request = Request { nodes: &nodes[1..], names: &["pve2".to_owned()], forks: 5 };
+    assert!(plan(nodes[0].facts().unwrap(), &BTreeSet::new(), &request).unwrap().is_empty());
+}
+
+#[test]
 fn unsuitable_node_is_refused_with_the_specific_reason() {
     let (with_guests, foreign) = (fresh_node(2), Fake::member("pve2", "10.88.0.12", &three_node_conf()));
     with_guests.machine().put_guest(900, "qemu", "pve2", "");

@@ -135,3 +135,9 @@ pub fn with_check_mode(mut call: Invocation, check_mode: bool) -> Invocation {
     call.diff_mode = true;
     call
 }
+
+/// Two different CA certificates with the same public key, as before and after a renewal.
+pub const RENEWED_CA: [&str; 2] = [
+    include_str!("../samples/certificates/authority.pem"),
+    include_str!("../samples/certificates/renewed-authority.pem"),
+];

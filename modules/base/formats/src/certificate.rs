@@ -63,9 +63,13 @@ pub fn has_address(pem: &str, address: IpAddr) -> Option<bool> {
 
 /// Returns whether two PEM certificates have the same public key, as is the case before and after a renewal.
 pub fn have_same_key(first: &str, second: &str) -> anyhow::Result<bool> {
-    let key = |der: &[u8]| Some(X509Certificate::from_der(der).ok()?.1.public_key().raw.to_vec());
-    let (first, second) = (first_der_in_pem(first)?, first_der_in_pem(second)?);
-    Ok(first == second || key(&first).is_some_and(|first_key| key(&second) == Some(first_key)))
+    Ok(key_digest(&first_der_in_pem(first)?) == key_digest(&first_der_in_pem(second)?))
+}
+
+/// Returns the SHA-256 digest of a DER certificate's public key. A certificate that cannot be parsed is digested as a
+/// whole, so that it equals only itself.
+pub fn key_digest(der: &[u8]) -> String {
+    X509Certificate::from_der(der).map_or_else(|_| digest(der), |(_, parsed)| digest(parsed.public_key().raw))
 }
 
 /// Returns the SHA-256 digest of arbitrary bytes in hexadecimal.

@@ -50,6 +50,8 @@ pub struct NodeFacts {
     pub fingerprint: Option<String>,
     /// The SHA-256 fingerprint of `/etc/pve/pve-root-ca.pem`.
     pub ca_fingerprint: Option<String>,
+    /// The SHA-256 digest of the CA's public key. It identifies the CA, because a renewal changes only the fingerprint.
+    pub ca_key_digest: Option<String>,
     /// The certificates of this node and of the cluster CA. They are only reported and never compared between nodes, so
     /// they are not deserialised.
     #[serde(skip_deserializing)]

@@ -113,16 +113,16 @@ fn find_pending_nodes<'a>(request: &'a Request, view: &ClusterConfig, quorum: &Q
 fn conflicting_clusters(members: &[(&DesiredNode, &NodeFacts, &ClusterConfig)]) -> Option<String> {
     let mut nodes_by_ca: BTreeMap<&str, &str> = BTreeMap::new();
     for (node, facts, _) in members.iter().filter(|(_, facts, _)| facts.pmxcfs.mounted) {
-        if let Some(fingerprint) = &facts.ca_fingerprint {
-            nodes_by_ca.entry(fingerprint).or_insert(&node.name);
+        if let Some(key) = &facts.ca_key_digest {
+            nodes_by_ca.entry(key).or_insert(&node.name);
         }
     }
     let nodes: Vec<&str> = nodes_by_ca.into_values().collect();
-    // Proxmox VE 9.3 renews the CA certificate on its own. A member that was cut off at that time has the old one.
+    // A member that was cut off during `pvecm ca rotate` still has the old CA.
     let is_cut_off = |(node, facts, _): &&(&DesiredNode, &NodeFacts, &ClusterConfig)| {
         let is_listed_by_quorate_member = members.iter().any(|(_, other, view)| {
             other.state == ClusterState::Member
-                && other.ca_fingerprint != facts.ca_fingerprint
+                && other.ca_key_digest != facts.ca_key_digest
                 && view.nodes.iter().any(|entry| entry.name == node.name)
         });
         facts.state != ClusterState::Member && is_listed_by_quorate_member
@@ -130,7 +130,7 @@ fn conflicting_clusters(members: &[(&DesiredNode, &NodeFacts, &ClusterConfig)]) 
     let names = nodes.join(" and ");
     (nodes.len() > 1).then(|| match members.iter().find(is_cut_off) {
         Some((node, ..)) => format!(
-            "{names} have different CA certificates. {} has no quorum, so it may have missed a renewal: run \
+            "{names} have different CAs. {} has no quorum, so it may have missed a rotation: run \
              sddc.pve.recover. If they are in different clusters with the same name, keep one cluster, and dissolve the \
              others with sddc.pve.reset",
             node.name

@@ -246,6 +246,10 @@ fn read_pmxcfs(node: &Node, facts: &mut NodeFacts, problems: &mut Vec<String>) {
     };
     facts.fingerprint = fingerprint("pveproxy-ssl.pem").or_else(|| fingerprint("pve-ssl.pem"));
     facts.ca_fingerprint = fingerprint("pve-root-ca.pem");
+    // A CA certificate that cannot be read has been recorded as a problem above.
+    let ca = node.read(crate::node_certificate::CA_CERTIFICATE).ok().flatten();
+    let ca = ca.and_then(|pem| certificate::first_der_in_pem(&pem).ok());
+    facts.ca_key_digest = ca.map(|der| certificate::key_digest(&der));
 }
 
 fn read_certificate(node: &Node, dir: &str, file: &str) -> anyhow::Result<Option<Certificate>> {

@@ -157,6 +157,8 @@ const INFO: Ret = Ret::new("info", Kind::Dict, &["All facts. Every key is always
         Ret::new("fingerprint", Kind::Str, &["The SHA-256 fingerprint of the certificate that the API serves: C(pveproxy-ssl.pem) if it exists, \
              otherwise C(pve-ssl.pem)."]),
         Ret::new("ca_fingerprint", Kind::Str, &["The SHA-256 fingerprint of C(/etc/pve/pve-root-ca.pem), which is the same on all members of a cluster."]),
+        Ret::new("ca_key_digest", Kind::Str, &["The SHA-256 digest of the cluster CA's public key, in hexadecimal. Unlike the fingerprint, it \
+             stays the same when Proxmox VE renews the CA certificate."]),
         Ret::new("certificates", Kind::List, &["This node's certificates and the cluster CA certificate, each with its fingerprint and its expiry time \
              in UTC: C(pveproxy-ssl.pem) (which the API serves if it exists), C(pve-ssl.pem) and C(pve-root-ca.pem)."])
             .elements(Kind::Dict)

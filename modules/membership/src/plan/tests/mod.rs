@@ -182,14 +182,30 @@ fn two_clusters_with_the_same_name_are_detected() {
 }
 
 #[test]
-fn member_that_missed_a_ca_renewal_is_sent_to_recover() {
+fn renewed_ca_certificate_belongs_to_the_same_cluster() {
+    let conf = golden::file_in(THREE_NODE_CONF);
+    let member_with = |name: &str, address: &str, ca: &str| {
+        let fake = Fake::member(name, address, &conf);
+        fake.write("/etc/pve/pve-root-ca.pem", ca);
+        node(name, gather_facts(&fake))
+    };
+    let [old, renewed] = fake::fixtures::RENEWED_CA;
+    let plan = plan(&request(vec![
+        member_with("pve1", "10.88.0.11", renewed),
+        member_with("pve2", "10.88.0.12", old),
+    ]));
+    assert_eq!(actions(&plan), [Nothing, Nothing], "{:?}", plan.decisions);
+}
+
+#[test]
+fn member_that_missed_a_ca_rotation_is_sent_to_recover() {
     let conf = golden::file_in(THREE_NODE_CONF);
     let mut facts = gather_facts(&Fake::member("pve2", "10.88.0.12", &conf)).unwrap();
-    (facts.state, facts.ca_fingerprint) = (formats::facts::ClusterState::NoQuorum, Some("old".to_owned()));
+    (facts.state, facts.ca_key_digest) = (formats::facts::ClusterState::NoQuorum, Some("old".to_owned()));
     let plan = plan(&request(vec![member("pve1", &conf, None), node("pve2", Some(facts))]));
     let text = reason(&plan, "pve1");
     assert!(
-        text.contains("pve2 has no quorum, so it may have missed a renewal: run sddc.pve.recover"),
+        text.contains("pve2 has no quorum, so it may have missed a rotation: run sddc.pve.recover"),
         "{text}"
     );
 }
