@@ -285,6 +285,8 @@ fn build_usr(usr: &Path) {
 
 fn install_link(usr: &Path, path: &str, target: &str) {
     let link_path = usr.join(path.strip_prefix("/usr/").expect("programs are installed under /usr"));
+    fs::create_dir_all(link_path.parent().expect("a link has a directory"))
+        .expect("writable temporary directory");
     let _ = fs::remove_file(&link_path);
     symlink(target, link_path).expect("writable temporary directory");
 }
