@@ -7,11 +7,11 @@ use super::cluster_config::shuffled;
 use crate::host::Host;
 use crate::{corosync, tasks};
 
-pub const VERSION: &str = "9.1.10";
-pub const REPOSITORY_ID: &str = "cf3780f987144a6d";
+pub const VERSION: &str = "9.2.11";
+pub const REPOSITORY_ID: &str = "14a22df3";
 
 pub fn version() -> ApiResult {
-    Ok(json!({"release": "9.1", "repoid": REPOSITORY_ID, "version": VERSION}).into())
+    Ok(json!({"release": "9.2", "repoid": REPOSITORY_ID, "version": VERSION}).into())
 }
 
 /// Lists the cluster and its nodes. A standalone node lists only itself, with node ID 0.

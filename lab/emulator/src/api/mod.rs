@@ -4,7 +4,7 @@
 mod access;
 mod acl;
 mod backups;
-mod cluster;
+pub mod cluster;
 mod cluster_config;
 mod create;
 mod groups;

@@ -9,12 +9,13 @@ use super::{ApiError, ApiResult, Request};
 use crate::host::Host;
 
 const SECRETS_FILE: &str = "/etc/pve/priv/token.cfg";
-const SCHEMA: [Param; 5] = [
+const SCHEMA: [Param; 6] = [
     optional("userid", Kind::Text),
     required("tokenid", Kind::Text),
     optional("comment", Kind::Text),
     optional("expire", Kind::Integer(0)),
     optional("privsep", Kind::Boolean),
+    optional("regenerate", Kind::Boolean),
 ];
 
 pub fn call(request: &Request<'_>, user: &str, name: Option<&str>) -> ApiResult {
@@ -56,11 +57,21 @@ pub fn call(request: &Request<'_>, user: &str, name: Option<&str>) -> ApiResult 
             line.set(column, &encode_field(&value));
             info[key] = value.into();
         }
-        if request.method == "PUT" {
+        if request.method == "PUT" && !is_set(&params, "regenerate") {
             return Ok(info.into());
         }
         let secret = host.read_text("/proc/sys/kernel/random/uuid")?.trim().to_owned();
-        edit_lines(host, SECRETS_FILE, |_| true, Some(&format!("{id} {secret}")))?;
+        let prefix = format!("{id} ");
+        edit_lines(
+            host,
+            SECRETS_FILE,
+            |line| !line.starts_with(&prefix),
+            Some(&format!("{prefix}{secret}")),
+        )?;
+        if request.method == "PUT" {
+            (info["full-tokenid"], info["value"]) = (id.as_str().into(), secret.into());
+            return Ok(info.into());
+        }
         Ok(json!({"full-tokenid": id, "info": info, "value": secret}).into())
     })
 }

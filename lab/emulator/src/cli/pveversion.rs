@@ -2,6 +2,7 @@
 
 use super::Status;
 use super::output::print;
+use crate::api::cluster::{REPOSITORY_ID, VERSION};
 use crate::delays::Step;
 use crate::host::Host;
 
@@ -14,7 +15,7 @@ pub fn run(host: &Host, args: &[String]) -> Status {
     if args.iter().any(|arg| arg == "-v" || arg == "--verbose") {
         print(&PACKAGES.replace("{kernel}", kernel));
     } else {
-        print(&format!("pve-manager/9.1.10/cf3780f987144a6d (running kernel: {kernel})\n"));
+        print(&format!("pve-manager/{VERSION}/{REPOSITORY_ID} (running kernel: {kernel})\n"));
     }
     0
 }

@@ -125,7 +125,7 @@ fn units_and_apt_work(lab: &Lab<'_>, nodes: &[Node]) -> Result<()> {
     lab.exec_checked(nodes[0], &["apt-get", "install", "-y", "-qq", "chrony", "sudo"])?;
     let version =
         lab.exec_checked(nodes[0], &["dpkg-query", "-W", "-f", "${Status} ${Version}", "pve-manager"])?;
-    ensure!(version == "install ok installed 9.1.10", "unexpected dpkg status of pve-manager: {version}");
+    ensure!(version == "install ok installed 9.2.11", "unexpected dpkg status of pve-manager: {version}");
     Ok(())
 }
 
