@@ -46,7 +46,8 @@ pub(crate) fn prepare(step: &mut Step<'_>) -> Result<Fields, Failure> {
 /// Tests new package sources in check mode. A node without a subscription refuses the enterprise repository, and in
 /// that case no node is changed.
 pub(crate) fn test_sources(step: &mut Step<'_>) -> Result<(), Failure> {
-    match step.host_plan()?.preparation.as_ref().filter(|preparation| preparation.variables.changes_sources()) {
+    match step.host_plan()?.preparation.as_ref().filter(|preparation| preparation.variables.changes_sources())
+    {
         Some(preparation) => step.preview(full_args(step, preparation)?).map(drop),
         None => Ok(()),
     }

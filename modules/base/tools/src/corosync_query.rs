@@ -28,7 +28,8 @@ pub(crate) fn run(node: &Node, cmd: &Cmd) -> anyhow::Result<String> {
 
 /// corosync-cfgtool prints the number of the error, which is 6. The first query of corosync-quorumtool prints no error.
 fn is_busy(stderr: &str) -> bool {
-    const ENDINGS: [&str; 4] = ["CS_ERR_TRY_AGAIN", "error is: 6", "error 6", "Unable to retrieve this_node_id"];
+    const ENDINGS: [&str; 4] =
+        ["CS_ERR_TRY_AGAIN", "error is: 6", "error 6", "Unable to retrieve this_node_id"];
     stderr.lines().any(|line| ENDINGS.iter().any(|ending| line.ends_with(ending)))
 }
 
@@ -46,7 +47,9 @@ mod tests {
         let fake = Fake::member("pve1", "10.88.0.11", &fake::fixtures::conf_with_second_node());
         let mut rejections = 0..query_count;
         fake.on(move |_, _| {
-            rejections.next().map(|_| Ok(Output { code: Some(1), stdout: String::new(), stderr: stderr.into() }))
+            rejections
+                .next()
+                .map(|_| Ok(Output { code: Some(1), stdout: String::new(), stderr: stderr.into() }))
         });
         fake
     }
@@ -65,7 +68,8 @@ mod tests {
 
     #[test]
     fn corosync_that_stays_busy_is_not_reported_as_stopped() {
-        let fake = member_that_rejects(usize::MAX, "Unable to start quorum status tracking: CS_ERR_TRY_AGAIN\n");
+        let fake =
+            member_that_rejects(usize::MAX, "Unable to start quorum status tracking: CS_ERR_TRY_AGAIN\n");
         let error = quorumtool::query(&fake.node(), TIMEOUT).unwrap_err();
         assert!(matches!(error.downcast_ref(), Some(Unavailable::CorosyncBusy)), "{error}");
     }

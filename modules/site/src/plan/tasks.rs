@@ -58,8 +58,9 @@ impl Plan {
         let is_checked = |host_plan: &HostPlan| {
             host_plan.check.as_ref().is_some_and(|check| check.is_due && check.to_repeat.is_none())
         };
-        let changes_sources =
-            |host_plan: &HostPlan| host_plan.preparation.as_ref().is_some_and(|preparation| preparation.variables.changes_sources());
+        let changes_sources = |host_plan: &HostPlan| {
+            host_plan.preparation.as_ref().is_some_and(|preparation| preparation.variables.changes_sources())
+        };
         let mut preflight_args = BTreeMap::new();
         for host_plan in self.host_plans.iter().filter(|host_plan| is_checked(host_plan)) {
             let (variables, skip) =

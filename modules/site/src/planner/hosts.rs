@@ -69,7 +69,8 @@ fn existing_cluster(
     });
     let is_unique = hosts::different_clusters(inventory_hosts).is_none();
     let cluster = hosts::cluster(inventory_hosts).filter(|_| is_unset && is_unique)?;
-    let has_only_members = responses.iter().flatten().all(|(_, inspection)| inspection.facts.cluster.is_some());
+    let has_only_members =
+        responses.iter().flatten().all(|(_, inspection)| inspection.facts.cluster.is_some());
     let nodes = hosts::nodes(inventory_hosts, &cluster.name);
     let lists_all_members =
         cluster.nodes.iter().all(|member| nodes.iter().any(|node| node.name == member.name));

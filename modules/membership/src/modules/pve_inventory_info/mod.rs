@@ -274,7 +274,10 @@ mod tests {
         hosts.as_array_mut().unwrap().push(other);
         let message = call(json!({"hosts": hosts}))["msg"].to_string();
         assert!(message.contains("different clusters (pve1 in oracle, pve2 in test)"), "{message}");
-        assert_eq!(call(json!({"hosts": hosts, "may_be_in_different_clusters": true}))["cluster_name"], "oracle");
+        assert_eq!(
+            call(json!({"hosts": hosts, "may_be_in_different_clusters": true}))["cluster_name"],
+            "oracle"
+        );
     }
 
     #[test]

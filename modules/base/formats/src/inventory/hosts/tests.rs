@@ -201,10 +201,14 @@ fn cluster_of_the_hosts_is_that_of_a_member_with_quorum() {
         json!({"host": format!("pve{index}"), "info": facts})
     };
     let standalone = json!({"host": "pve3", "info": info("pve3", 3)});
-    let hosts = json!([host(1, "no_quorum", "test"), host(2, "member", "prod"), standalone, {"host": "pve4"}]);
+    let hosts =
+        json!([host(1, "no_quorum", "test"), host(2, "member", "prod"), standalone, {"host": "pve4"}]);
     let hosts: Vec<Host> = serde_json::from_value(hosts).unwrap();
     let name = |hosts: &[Host]| cluster(hosts).map(|cluster| cluster.name.clone());
-    assert_eq!([name(&hosts), name(&hosts[..1]), name(&hosts[2..])], [Some("prod".into()), Some("test".into()), None]);
+    assert_eq!(
+        [name(&hosts), name(&hosts[..1]), name(&hosts[2..])],
+        [Some("prod".into()), Some("test".into()), None]
+    );
     assert_eq!(different_clusters(&hosts).unwrap(), "pve1 in test, pve2 in prod");
     assert_eq!(different_clusters(&hosts[1..]), None);
 }
