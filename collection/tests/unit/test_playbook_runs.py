@@ -16,7 +16,8 @@ import json, sys
 with open(sys.argv[0] + ".calls", "a") as calls:
     print(json.dumps({{"ssh": sys.argv[1:-1], **json.load(sys.stdin)}}), file=calls)
 info = {{"node": "pve1", "state": "member"}}
-print(json.dumps({{"changed": False, "msg": "done", "inventory": "[proxmox_nodes]", "info": info}}))
+fields = {{"inventory": "[proxmox_nodes]", "info": info, "cluster_name": "lab"}}
+print(json.dumps({{"changed": False, "msg": "done", **fields}}))
 """
 
 
@@ -94,7 +95,8 @@ def calls_to(run, module):
 )
 def test_every_member_must_be_in_the_inventory(playbook, name, arguments, is_required):
     run = playbook(name, "-i", "nodes.ini", "--limit", "192.0.2.1", *arguments)
-    assert calls_to(run, "pve_inventory_info")[0].get("must_be_complete") is is_required
+    # The first call only determines the name of the cluster.
+    assert calls_to(run, "pve_inventory_info")[1].get("must_be_complete") is is_required
 
 
 def test_shutdown_refuses_a_limit_because_it_powers_off_all_members(playbook):
