@@ -291,6 +291,13 @@ impl Node {
         }
     }
 
+    /// Removes a file on a local file system, and makes sure that it does not return after a power failure.
+    pub fn remove_durably(&self, path: &str) -> anyhow::Result<()> {
+        self.remove(path)?;
+        let directory = Path::new(path).parent().and_then(Path::to_str).unwrap_or("/");
+        self.files().sync_dir(directory).with_context(|| format!("cannot sync {directory:?}"))
+    }
+
     /// Removes a directory recursively, or a file or link, and returns whether it existed. The caller adds the path to
     /// any error.
     pub fn remove_tree(&self, path: &str) -> io::Result<bool> {

@@ -182,7 +182,8 @@ impl Trial {
         if let Err(error) = node.write_like(files::BACKUP, self.previous_text.as_bytes(), FILE) {
             return Err(self.fail(node, &error));
         }
-        node.remove(STATE_FILE)?;
+        // If the file returned after a power failure, the node would roll the confirmed change back.
+        node.remove_durably(STATE_FILE)?;
         ROLLBACK.clear(node)
     }
 
