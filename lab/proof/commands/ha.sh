@@ -5,6 +5,8 @@ typed 'journalctl -u pve-ha-crm'; says pve-ha-crm.service
 typed 'journalctl -u pve-ha-lrm'; says pve-ha-lrm.service
 typed 'ha-manager crm-command disarm-ha freeze'; await 'ha-manager status | grep -q disarmed'
 typed 'ha-manager crm-command arm-ha'; await 'ha-manager status | grep -q "fencing armed"'
+typed 'ha-manager crm-command disarm-ha ignore'; await 'ha-manager status | grep -q disarmed'
+ha-manager crm-command arm-ha; await 'ha-manager status | grep -q "fencing armed"'
 typed 'ha-manager rules remove NAME' NAME=apart; [ "$(grep -c apart /etc/pve/ha/rules.cfg)" = 0 ]
 typed 'ha-manager set SID --state ignored' SID=vm:100
 typed 'ha-manager set SID --state started' SID=vm:100; [ "$(grep -c 'state ignored' /etc/pve/ha/resources.cfg)" = 0 ]

@@ -96,6 +96,9 @@ pub const CHECKS: &[Check] = &[
 /// Temporary marker for a node that does not respond and is not in the cluster's node list.
 const NOT_IN_NODE_LIST: &str = "left out";
 
+/// The finding of `no-remnants` while a member is being renamed. It precedes all causes that lie within the nodes.
+pub(crate) const UNFINISHED_RENAMING: &str = "the change of a member's name has not finished";
+
 /// Check IDs, ordered so that each cause precedes its possible consequences.
 const CAUSAL_ORDER: [&str; 18] = [
     NODE_OFF,
@@ -152,7 +155,9 @@ pub fn problems(observations: &[NodeObservation], ignore: &[String]) -> Vec<Prob
     // An effect is reported with the first cause that explains it, so accepted causes come last among their kind.
     all_problems.sort_by_key(|problem| {
         let position = CAUSAL_ORDER.iter().position(|id| *id == problem.id);
-        (position.unwrap_or(CAUSAL_ORDER.len()), is_ignored(problem), problem.severity)
+        let position = position.unwrap_or(CAUSAL_ORDER.len());
+        let position = if problem.finding == UNFINISHED_RENAMING { 1 } else { position };
+        (position, is_ignored(problem), problem.severity)
     });
     let mut causes: Vec<Problem> = Vec::new();
     for problem in all_problems {
@@ -400,6 +405,8 @@ fn is_cause(cause: &Problem, effect: &Problem, observations: &[NodeObservation])
         facts.filter_map(|facts| facts.services.get(unit)).any(|service| !service.is_active())
     };
     match cause.id.as_str() {
+        // The node has two names, so most checks fail, and their remedies would remove its files or its HA rules.
+        _ if cause.finding == UNFINISHED_RENAMING => !CRITICAL.contains(&effect.id.as_str()),
         NODE_OFF => is_attributed(&is_unresponsive),
         NODE_UNREACHABLE => {
             ["views-complete", "api-reachable", "migration-login"].contains(&effect.id.as_str())

@@ -22,7 +22,7 @@ const RELOAD_INTERVAL: Duration = Duration::from_secs(2);
 
 /// Writes /etc/pve/corosync.conf with the next config version. Fails if the file would have a problem that is not in
 /// `existing_problems`. The caller must hold the Proxmox VE lock on the file.
-pub(crate) fn write_next_version(
+pub fn write_next_version(
     node: &Node,
     mut conf: CorosyncConf,
     existing_problems: &[String],

@@ -19,6 +19,7 @@ pub fn modules() -> Vec<&'static Module<host::Node>> {
         backup::modules::ON_NODES,
         datacenter::modules::ON_NODES,
         machines::modules::ON_NODES,
+        identity::modules::ON_NODES,
         &[&site::MODULE],
     ]
     .concat()

@@ -19,6 +19,8 @@ const CONFIGURATION_DIRECTORIES: [&str; 2] = ["/etc", "/root"];
 /// Parts of the paths that are not configuration: locks, the markers that validations exchange, and the temporary files
 /// that the tools of Proxmox VE leave behind when they are interrupted.
 const TRANSIENT: [&str; 3] = ["/etc/pve/priv/lock", "/etc/pve/priv/sddc-pve-seen", ".tmp."];
+/// The directory for the collection's records. It may stay after a rollback, but a new file in it may not.
+const RECORDS: &str = "/etc/pve/priv/sddc-pve";
 
 /// The content of a node's configuration files, by path.
 #[derive(Clone)]
@@ -41,7 +43,7 @@ impl World {
             .into_iter()
             .chain(shared)
             .flatten()
-            .filter(|(path, _)| !TRANSIENT.iter().any(|part| path.contains(part)));
+            .filter(|(path, _)| &***path != RECORDS && !TRANSIENT.iter().any(|part| path.contains(part)));
         Configuration(entries.map(|(path, entry)| (path.clone(), entry.data.clone())).collect())
     }
 

@@ -15,6 +15,8 @@ use crate::scheduler::Simulation;
 const TASK_OVERHEAD: Duration = Duration::from_millis(50);
 /// A module that runs for longer than this is considered to hang.
 const MAX_TASK_DURATION: Duration = Duration::from_secs(3600);
+const CONTROLLER_ADDRESS: &str = "192.0.2.1";
+const FIRST_PORT: u32 = 32_768;
 /// The modules and steps that validate a cluster.
 const VALIDATIONS: [&str; 2] = ["pve_cluster_validate", "maintain_member"];
 
@@ -34,7 +36,8 @@ fn failure(message: &str) -> Map<String, Value> {
 impl Controller {
     fn start(&self, call: Call) -> Result<Session, String> {
         let mut world = self.0.world();
-        let node = world.nodes.iter().position(|node| node.name == call.host).ok_or("unknown host")?;
+        let address = call.address.and_then(|text| text.parse().ok()).ok_or("unknown host")?;
+        let node = world.node_at(address).ok_or("No route to host")?;
         let module =
             call.args["_ansible_module_name"].as_str().unwrap_or_default().trim_start_matches("sddc.pve.");
         let name = call.args.get("step").and_then(Value::as_str).unwrap_or(module).to_owned();
@@ -42,13 +45,16 @@ impl Controller {
         if VALIDATIONS.contains(&name.as_str()) {
             world.last_validation_task = world.task_count;
         }
-        let is_connected = world.nodes[node].has_controller_connection && !call.is_new_connection;
+        let connection = world.nodes[node]
+            .controller_connection
+            .filter(|(connected_to, _)| *connected_to == address && !call.is_new_connection);
         if !world.nodes[node].has_booted {
             return Err("No route to host".to_owned());
-        } else if !is_connected && !world.accepts_key(node, CONTROLLER_KEY) {
+        } else if connection.is_none() && !world.accepts_key(node, CONTROLLER_KEY) {
             return Err("Permission denied (publickey,password)".to_owned());
         }
-        world.nodes[node].has_controller_connection = true;
+        let (_, port) = connection.unwrap_or((address, FIRST_PORT + world.last_pid % FIRST_PORT));
+        world.nodes[node].controller_connection = Some((address, port));
         drop(world);
         let (sender, result) = mpsc::channel();
         let pid = Process::spawn(&self.0, node, &name, move |process| {
@@ -60,6 +66,9 @@ impl Controller {
             // The receiver is gone if the controller has died.
             let _ = sender.send(result);
         });
+        if let Some(process) = self.0.world().processes.get_mut(&pid) {
+            process.environment.insert("SSH_CONNECTION", format!("{CONTROLLER_ADDRESS} {port} {address} 22"));
+        }
         Ok(Session { node, pid, result })
     }
 

@@ -1,6 +1,6 @@
 //! Records a run, and replays it with the real `ansible-playbook` to detect drift.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -86,6 +86,20 @@ pub fn compare_with_ansible(play: &Play, transcript: &Transcript, outcome: &Outc
             directory.join(address(host, variables) + ".replies"),
             replies.collect::<Json>().to_string(),
         )?;
+        // A host whose address changes continues with the same replies.
+        let own = address(host, variables);
+        let others = recorded(host)
+            .iter()
+            .filter_map(|(call, _)| call.address.as_ref())
+            .filter(|other| **other != own);
+        for other in BTreeSet::from_iter(others) {
+            for kind in ["replies", "calls"] {
+                std::os::unix::fs::symlink(
+                    format!("{own}.{kind}"),
+                    directory.join(format!("{other}.{kind}")),
+                )?;
+            }
+        }
     }
     let hosts: Fields = play.hosts.iter().map(|(host, variables)| (host.clone(), json!(variables))).collect();
     fs::write(directory.join("hosts.json"), json!({"proxmox_nodes": {"hosts": hosts}}).to_string())?;

@@ -124,7 +124,10 @@ impl<'a> Executor<'a> {
                 let Job::Calling(action) = job else { continue };
                 delay = delay.max(std::mem::take(&mut action.delay));
                 let (host, task) = (action.host.clone(), scope.task.name().to_owned());
+                let variables =
+                    crate::template::get(&scope.value(), "hostvars").get_item(&host.as_str().into())?;
                 calls.push(Call {
+                    address: crate::template::get(&variables, "ansible_host").as_str().map(str::to_owned),
                     is_new_connection: self.connected.insert(host.clone()),
                     host,
                     task,
@@ -179,7 +182,10 @@ impl<'a> Executor<'a> {
             }
             Some(result) => Ok(Job::Done(evaluate(result, scope)?.0)),
             None => {
-                let action = Action::new(&task, fields(args), host, &variables, &self.run)?;
+                let mut action = Action::new(&task, fields(args), host, &variables, &self.run)?;
+                if action.confirms_network_change(&task) {
+                    action.args.insert("attempt".into(), self.hosts.random_text(16).into());
+                }
                 if action.is_ping() {
                     self.connected.remove(&action.host);
                 }

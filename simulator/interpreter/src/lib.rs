@@ -23,6 +23,8 @@ pub use strategy::run;
 pub struct Call {
     /// The inventory host that runs the module, after `delegate_to`.
     pub host: String,
+    /// The host's `ansible_host`, if it has one.
+    pub address: Option<String>,
     /// The name of the task.
     pub task: String,
     /// What the binary receives on standard input. `wait_for_connection` calls `ansible.legacy.ping`.

@@ -1,4 +1,5 @@
-//! What the action plugins do to a module's arguments and results: `_binary.py`, `pve_site.py` and `pve_cluster_join.py`.
+//! What the action plugins do to a module's arguments and results: `_binary.py`, `pve_site.py`, `pve_cluster_join.py` and
+//! `pve_network.py`.
 
 use anyhow::Context;
 use minijinja::{Error, Value};
@@ -11,6 +12,8 @@ use crate::{Fields, Reply, Stop, fields, is_set, unsupported};
 
 const SITE: &str = "sddc.pve.pve_site";
 pub const PING: &str = "ansible.legacy.ping";
+/// The plugin tries once a second, for the default duration of the trial and a margin.
+const NETWORK_ATTEMPTS: u64 = 135;
 const DEFERRED: &str = "the join failed and will be rolled back: the reason is reported after the rollback";
 
 /// A module that is being run on a host.
@@ -24,6 +27,8 @@ pub struct Action {
     pings_left: u64,
     /// While `pve_site` reconnects: its first result, and the message for a failed connection.
     reconnection: Option<(Fields, String)>,
+    /// While a network change is on trial: the first result, and the number of remaining attempts to connect.
+    trial: Option<(Fields, u64)>,
 }
 
 pub enum Progress {
@@ -51,7 +56,7 @@ impl Action {
                 ..Self::default()
             });
         }
-        if ["debian", "maintenance", "network"].contains(&task.action.trim_start_matches("sddc.pve.pve_")) {
+        if ["debian", "maintenance"].contains(&task.action.trim_start_matches("sddc.pve.pve_")) {
             return unsupported(format!("the action plugin {}", task.action));
         }
         if task.action == SITE {
@@ -71,7 +76,40 @@ impl Action {
         self.args["_ansible_module_name"] == PING
     }
 
+    pub fn confirms_network_change(&self, task: &Task) -> bool {
+        task.action == "sddc.pve.pve_network" && !is_set(&self.args, "_ansible_check_mode")
+    }
+
+    /// Calls `pve_network` again over new connections, until the change is confirmed or rolled back.
+    fn receive_network_reply(&mut self, reply: Reply) -> Progress {
+        let (mut result, is_settled) = match reply {
+            Reply::Result(result) => {
+                let is_settled = result.get("on_trial").is_none_or(|seconds| seconds == 0);
+                (result, is_settled)
+            }
+            Reply::Unreachable(_) => (fields(json!({"changed": true})), false),
+        };
+        result.shift_remove("invocation");
+        match self.trial.take() {
+            Some((first, _)) if is_settled && !is_set(&result, "failed") => {
+                result.extend(first.into_iter().chain(fields(json!({"changed": true, "on_trial": 0}))));
+                Progress::Returned(result)
+            }
+            _ if is_settled => Progress::Returned(result),
+            Some((_, 0)) => Progress::Returned(fields(json!({"failed": true, "msg": "could not reconnect"}))),
+            trial => {
+                self.delay = u64::from(trial.is_some());
+                self.trial =
+                    Some(trial.map_or((result, NETWORK_ATTEMPTS), |(first, left)| (first, left - 1)));
+                Progress::Reconnect
+            }
+        }
+    }
+
     pub fn receive(&mut self, reply: Reply, task: &Task, scope: &Value) -> Progress {
+        if self.confirms_network_change(task) {
+            return self.receive_network_reply(reply);
+        }
         let reconnection = self.reconnection.take();
         let mut result = match (reply, &reconnection) {
             (Reply::Result(_), _) if self.is_ping() => Fields::new(),

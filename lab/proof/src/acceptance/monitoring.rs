@@ -13,7 +13,7 @@ use super::context::{Baseline, QUICK_ARGS, ScenarioContext, ensure_eq, ensure_re
 use super::qdevice::inventory;
 use super::recommended_commands::NODE_PACKAGES;
 use super::recommended_commands::typed;
-use crate::lab::Node;
+use crate::lab::{LINKS, Node};
 use crate::wait;
 
 /// Interval, in seconds, at which a node collects its metrics. An alert fires within two intervals.
@@ -75,6 +75,11 @@ pub(super) const SCENARIOS: &[Scenario] = &[
         description: "each fault sends one notification, a node in maintenance sends none, the dashboard has data, and \
              removal leaves nothing behind",
         run: faults_and_removal,
+    },
+    Scenario {
+        name: "monitoring-follows",
+        description: "Prometheus keeps scraping a member that gets another address in its network, and another name",
+        run: follows_address_and_name,
     },
 ];
 
@@ -361,4 +366,39 @@ fn collect_queries(value: &Value, queries: &mut Vec<String>) {
         Value::Array(values) => values.iter().for_each(|value| collect_queries(value, queries)),
         _ => {}
     }
+}
+
+fn follows_address_and_name(ctx: &ScenarioContext<'_>) -> Result<()> {
+    let cluster = MonitoredCluster::new(ctx)?;
+    let run = cluster.play("set-up", &RECEIVER_ARGS)?;
+    ensure!(run.is_success, "the monitoring setup failed: {}", run.messages());
+    let (node, old) = (cluster.nodes[2], cluster.nodes[2].address(LINKS[0]).to_string());
+    let new = format!("{}.203", old.rsplit_once('.').context("the address has no dot")?.0);
+    let text = std::fs::read_to_string(&cluster.inventory)?;
+    let run_twice = |playbook: &str, inventory: String| {
+        std::fs::write(&cluster.inventory, inventory)?;
+        let play = |label: &str| {
+            ctx.play(&format!("{playbook}.yml"), label).inventory(cluster.inventory.clone()).succeed()
+        };
+        play(playbook)?;
+        ensure_eq(
+            "changes in the second run",
+            &Vec::<String>::new(),
+            &play(&format!("{playbook}-again"))?.changed,
+        )
+    };
+    let with_variable = |text: &str, variable: &str| text.replace("\npve3 ", &format!("\npve3 {variable} "));
+    run_twice("rename", with_variable(&text, "pve_new_name=pve9"))?;
+    run_twice("readdress", with_variable(&text, &format!("pve_node_name=pve9 pve_new_address={new}")))?;
+
+    let addresses = ctx.sh(node, "ip -4 -o address show vmbr0 | awk '{print $4}'")?;
+    ensure_eq("the addresses of the bridge", &format!("{new}/24").as_str(), &addresses.trim())?;
+    let request =
+        format!("curl --silent --output /dev/null --cacert /etc/pve/pve-root-ca.pem https://{new}:8006");
+    ctx.sh(cluster.nodes[0], &format!("{request} && {}", request.replace(&new, "pve9")))?;
+    let query = format!(r#"up{{node="pve9", instance="{new}:9100"}} == 1"#);
+    wait::until_ok("Prometheus scrapes the node under its new address and name", || {
+        ensure!(!cluster.query(&query)?.is_empty(), "there is no such target");
+        Ok(())
+    })
 }

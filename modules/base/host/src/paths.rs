@@ -21,3 +21,7 @@ pub const TOKENS: &str = "/etc/pve/priv/sddc-pve/tokens";
 pub const OUTAGE: &str = "/etc/pve/priv/sddc-pve/outage.json";
 /// Holds the HA configuration files of a restored cluster until its guests are allowed to start.
 pub const HELD_HA: &str = "/etc/pve/priv/sddc-pve/held-ha";
+/// Records the members that are moving to a new management address.
+pub const ADDRESS_CHANGES: &str = "/etc/pve/priv/sddc-pve/address-changes.json";
+/// Records the members that are being renamed.
+pub const NAME_CHANGES: &str = "/etc/pve/priv/sddc-pve/name-changes.json";

@@ -419,3 +419,14 @@ fn entry_for_one_node_accepts_only_what_is_attributed_to_that_node() {
     add_failure(&mut observations[0], "ha-guests", "vm:100 can run only on pve2", &[]);
     assert_eq!(ids(&problems(&observations, &entries(&["ha-guests:pve1"]))), ["ha-guests"]);
 }
+
+#[test]
+fn unfinished_renaming_explains_everything_but_a_loss_of_quorum() {
+    let mut observations = cluster();
+    for id in ["services-enabled", "ha-rules", "quorate"] {
+        add_failure(&mut observations[2], id, "wrong", &[]);
+    }
+    add_failure(&mut observations[0], "no-remnants", UNFINISHED_RENAMING, &[]);
+    let causes = Vec::from_iter(problems(&observations, &[]).into_iter().map(|cause| cause.id));
+    assert_eq!(causes, ["no-remnants", "quorate"]);
+}

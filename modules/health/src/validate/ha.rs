@@ -72,6 +72,12 @@ fn manager(&Subject { node, cluster, config, .. }: &Subject<'_>) -> anyhow::Resu
             "run sddc.pve.start, which arms HA once the HA guests are running and lists any that are not",
         );
     }
+    if manager.is_disarmed() && node.exists(host::paths::NAME_CHANGES) {
+        return Finding::failed(
+            "HA is disarmed while a member is being renamed: if a node fails, its guests are not restarted elsewhere",
+            "run sddc.pve.rename again, which arms HA. Arming it earlier could start that member's guests a second time",
+        );
+    }
     if manager.is_disarmed() {
         let mut offline_with_guests = offline;
         offline_with_guests.retain(|name| !manager.placed_on(name).is_empty());
@@ -161,6 +167,15 @@ mod tests {
     #[test]
     fn no_check_runs_without_ha_resources() {
         assert!(run_checks("", "", &Expected::default()).is_empty());
+    }
+
+    #[test]
+    fn arming_ha_is_not_advised_while_a_member_is_being_renamed() {
+        let fake = member();
+        fake.write(host::paths::NAME_CHANGES, "[]");
+        let status = r#"{"disarm":{"mode":"ignore","state":"disarmed"}}"#;
+        let findings = run_checks_on(&fake, "ct: 100\n", status, &Expected::default());
+        assert!(findings[0].hint.starts_with("run sddc.pve.rename again"), "{:?}", findings[0]);
     }
 
     #[test]

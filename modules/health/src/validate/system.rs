@@ -72,6 +72,14 @@ pub(super) fn services_enabled(subject: &Subject<'_>) -> anyhow::Result<Finding>
 }
 
 pub(super) fn no_remnants(subject: &Subject<'_>) -> anyhow::Result<Finding> {
+    if subject.node.exists(host::paths::NAME_CHANGES) {
+        let hint = "run sddc.pve.rename again, with the same inventory. Until then, do not arm HA";
+        return Finding::failed(crate::causes::UNFINISHED_RENAMING, hint);
+    }
+    if subject.node.exists(host::paths::ADDRESS_CHANGES) {
+        let hint = "run sddc.pve.readdress again, with the same inventory";
+        return Finding::failed("the change of a member's address has not finished", hint);
+    }
     let leftovers: Vec<String> = subject
         .facts
         .leftovers

@@ -49,6 +49,21 @@ pub struct Change {
 /// Plans the change, or refuses it if it is invalid or unsafe. If `bridge` is given and the node would have no bridge,
 /// a bridge of that name is created on the interface that has the default route.
 pub fn prepare(node: &Node, desired: &[DesiredInterface], bridge: Option<&str>) -> anyhow::Result<Change> {
+    let mut change = plan_change(node, desired, bridge)?;
+    if !change.changed_names.is_empty() {
+        safety::ensure_cluster_unaffected(node, &change)?;
+        change.is_risky = safety::may_break_connection(node, &change)?;
+    }
+    Ok(change)
+}
+
+/// Like [`prepare`], for the removal of an address that the cluster still uses, but will have left by then. The change
+/// is only for display.
+pub fn preview_move(node: &Node, desired: &[DesiredInterface]) -> anyhow::Result<Change> {
+    plan_change(node, desired, None)
+}
+
+fn plan_change(node: &Node, desired: &[DesiredInterface], bridge: Option<&str>) -> anyhow::Result<Change> {
     let links = links::links(node)?;
     let (text, _) = files::read(node, FILE)?;
     let mut before = files::parse_with_sourced(node, &text)?;
@@ -60,7 +75,6 @@ pub fn prepare(node: &Node, desired: &[DesiredInterface], bridge: Option<&str>) 
         safety::ensure_safe(node, &change, &links)?;
         change.edited = edit(&change.text, &change.after, &change.changed_names)
             .with_context(|| format!("cannot change {FILE}"))?;
-        change.is_risky = safety::may_break_connection(node, &change)?;
     }
     Ok(change)
 }

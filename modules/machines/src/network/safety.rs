@@ -55,8 +55,13 @@ pub(super) fn ensure_safe(node: &Node, change: &Change, links: &[Link]) -> anyho
             }
         }
     }
-    ensure_addresses_kept(node, &node_name, change)?;
     ensure_default_routes_kept(node, change, links)?;
+    ensure_mounts_reachable(node, change)
+}
+
+/// Refuses a change that would remove an address or a network that the cluster or this connection uses.
+pub(super) fn ensure_cluster_unaffected(node: &Node, change: &Change) -> anyhow::Result<()> {
+    ensure_addresses_kept(node, &names::own_name(node)?, change)?;
     ensure_networks_kept(node, change)
 }
 
@@ -184,8 +189,14 @@ fn ensure_guests_unaffected(
     Ok(())
 }
 
-/// Refuses a change that would take the node off a network that it needs for migration, replication, Ceph OSDs or a
-/// mounted storage.
+fn all_addresses(file: &Interfaces) -> Vec<IpNet> {
+    let by_interface = file.by_name.iter();
+    by_interface
+        .flat_map(|(name, iface)| [iface.addresses.concat(), file.extra_addresses(name)].concat())
+        .collect()
+}
+
+/// Refuses a change that would take the node off a network that it needs for migration, replication or Ceph OSDs.
 fn ensure_networks_kept(node: &Node, change: &Change) -> anyhow::Result<()> {
     let networks = |path: &str, keys: &[&str]| {
         let text = node.pmxcfs().read(path)?.unwrap_or_default();
@@ -194,14 +205,7 @@ fn ensure_networks_kept(node: &Node, change: &Change) -> anyhow::Result<()> {
         let fields = lines.flat_map(|line| line.split([' ', '\t', ',', '=']));
         anyhow::Ok(fields.filter_map(|field| field.parse().ok()).collect::<Vec<IpNet>>())
     };
-    let addresses = |file: &Interfaces| {
-        let subnets = file
-            .by_name
-            .iter()
-            .flat_map(|(name, iface)| [iface.addresses.concat(), file.extra_addresses(name)].concat());
-        subnets.collect::<Vec<IpNet>>()
-    };
-    let (old_addresses, new_addresses) = (addresses(&change.before), addresses(&change.after));
+    let (old_addresses, new_addresses) = (all_addresses(&change.before), all_addresses(&change.after));
     let mut needed = vec![(
         "is used for guest migration",
         networks("/etc/pve/datacenter.cfg", &["migration:", "replication:"])?,
@@ -220,6 +224,12 @@ fn ensure_networks_kept(node: &Node, change: &Change) -> anyhow::Result<()> {
             );
         }
     }
+    Ok(())
+}
+
+/// Refuses a change that would take the node off the network of a mounted storage.
+fn ensure_mounts_reachable(node: &Node, change: &Change) -> anyhow::Result<()> {
+    let (old_addresses, new_addresses) = (all_addresses(&change.before), all_addresses(&change.after));
     let mounts = node.read("/proc/mounts")?.unwrap_or_default();
     let routes = change
         .after

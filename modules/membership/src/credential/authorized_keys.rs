@@ -16,7 +16,8 @@ use tools::sshd;
 
 use super::registry::RegisteredToken;
 
-const LOCK: &str = "sddc-pve-authorized-keys";
+/// The cluster lock that is held while the shared file is changed.
+pub const LOCK: &str = "sddc-pve-authorized-keys";
 /// Timeout for taking the lock. A lock whose holder was killed becomes available again after 120 s.
 const LOCK_TIMEOUT: Duration = Duration::from_secs(135);
 /// The part of an operation's remaining time that is reserved for the work after the lock is taken.

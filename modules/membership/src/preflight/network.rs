@@ -25,7 +25,7 @@ pub(super) fn node_name_matches(context: &Context<'_>) -> anyhow::Result<Finding
     if node != expected_name {
         return Finding::failed(
             format!("the host name is {node:?}, but the inventory names the node {expected_name:?}"),
-            "change one of the two names, and note that a node cannot be renamed once it is in a cluster",
+            "change one of the two names; to rename a member of a cluster, run sddc.pve.rename",
         );
     }
     let unresolved_nodes = &context.requirements.unresolved_nodes;

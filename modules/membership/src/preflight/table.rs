@@ -119,7 +119,7 @@ pub(super) const CHECKS: &[Check<CheckFn>] = &[
     Check::error(
         "node-name-matches",
         "The node's host name matches its name in the inventory.",
-        "Change the inventory or the host name. A member cannot be renamed.",
+        "Change the inventory or the host name. To rename a member, run `rename`.",
         network::node_name_matches,
     ),
     Check::error(

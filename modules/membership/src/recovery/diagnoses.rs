@@ -53,7 +53,8 @@ pub const DIAGNOSES: &[Check] = &[
     Check::mandatory(
         "renamed",
         "Every member still has the name under which it joined.",
-        "Restore the previous name with the commands in the message, and use that name in the inventory.",
+        "Restore the previous name with the commands in the message, and use that name in the inventory. To change a \
+         member's name, run `rename` afterwards.",
         (),
     ),
     Check::mandatory(

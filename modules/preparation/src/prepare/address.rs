@@ -126,7 +126,7 @@ impl AddressChange {
 
     /// Restarts pmxcfs, and waits until it announces the new address and accepts writes. /etc/hosts must already have
     /// been changed.
-    pub(super) fn apply(&self, node: &Node, deadline: Deadline) -> anyhow::Result<()> {
+    pub fn apply(&self, node: &Node, deadline: Deadline) -> anyhow::Result<()> {
         let name = names::own_name(node)?;
         let resolved = names::resolve(node, &name, LOOKUP_TIMEOUT)?;
         ensure!(

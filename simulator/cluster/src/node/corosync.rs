@@ -145,8 +145,17 @@ impl World {
         let key =
             self.lookup(node, AUTHKEY, true).ok().map(|entry| entry.data).filter(|key| key.len() >= 128)?;
         let config = Config::parse(&self.text(node, LOCAL_CONF)?).filter(Config::has_uniform_links)?;
+        // If no entry has the host name, corosync looks for a name that resolves to a local address (totemconfig.c,
+        // `find_local_node`).
+        let is_local = |member: &&Member| {
+            let address = self.address_of(node, &member.name).and_then(|text| text.parse().ok());
+            address.is_some_and(|address| self.nodes[node].addresses.contains(&address))
+        };
         Some(Corosync {
-            own: config.member(&self.nodes[node].name)?.clone(),
+            own: config
+                .member(&self.nodes[node].name)
+                .or_else(|| config.members.iter().find(is_local))?
+                .clone(),
             expected_votes: config.votes(),
             config: Arc::new(config),
             key,

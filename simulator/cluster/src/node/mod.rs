@@ -4,6 +4,7 @@ pub mod corosync;
 pub mod disk;
 pub mod files;
 pub mod guests;
+pub mod identity;
 pub mod install;
 pub mod pmxcfs;
 pub mod power;
@@ -17,9 +18,11 @@ use std::time::Duration;
 /// The state of a node.
 #[derive(Clone, Default)]
 pub struct Machine {
+    /// The current host name.
     pub name: String,
-    /// The management address, followed by the address in the second network.
+    /// The addresses of the bridge, followed by the address in the second network.
     pub addresses: Vec<IpAddr>,
+    pub gateway: Option<IpAddr>,
     pub is_on: bool,
     /// Whether the node has powered itself off, so that it stays off until someone powers it on.
     pub is_shut_down: bool,
@@ -28,7 +31,8 @@ pub struct Machine {
     pub booted_at: Duration,
     /// Whether the node is cut off from the other nodes. The controller still reaches it.
     pub is_cut_off: bool,
-    pub has_controller_connection: bool,
+    /// The address to which the controller is connected, and its own port.
+    pub controller_connection: Option<(IpAddr, u32)>,
     pub disk: disk::Disk,
     pub units: BTreeMap<String, systemd::Unit>,
     pub guests: guests::Started,

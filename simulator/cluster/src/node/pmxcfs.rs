@@ -40,6 +40,9 @@ pub struct Database {
 #[derive(Clone, Default)]
 pub struct Pmxcfs {
     pub database: Arc<Database>,
+    /// The host name when it started, and the address that the name resolved to then.
+    pub name: String,
+    pub address: String,
     /// Whether it uses corosync. That is decided when it starts.
     pub is_clustered: bool,
     pub is_connected: bool,
@@ -72,6 +75,8 @@ impl World {
         if machine.pmxcfs.is_some() || descendants(&machine.disk.tree, MOUNT_POINT).next().is_some() {
             return false;
         }
+        let name = machine.name.clone();
+        let Some(address) = self.address_of(node, &name) else { return false };
         let stored = self.text(node, DATABASE);
         let mut database = stored.as_ref().and_then(|text| self.database_in(text)).unwrap_or_default();
         if let (None, false, Some(conf)) = (&stored, is_local, self.text(node, LOCAL_CONF)) {
@@ -83,7 +88,7 @@ impl World {
         }
         let is_clustered = !is_local && database.tree.contains_key(SHARED_CONF);
         self.nodes[node].pmxcfs =
-            Some(Pmxcfs { database: database.clone(), is_clustered, ..Pmxcfs::default() });
+            Some(Pmxcfs { database: database.clone(), name, address, is_clustered, ..Pmxcfs::default() });
         // Opening the database writes to it, so pmxcfs does not start on a full disk.
         if !self.store(node, database) {
             self.nodes[node].pmxcfs = None;
@@ -166,9 +171,12 @@ impl World {
         let (Some(pmxcfs), Some(corosync)) = (self.pmxcfs(node), self.corosync(node)) else { return };
         let (group, config) = (self.pmxcfs_group(node), corosync.config.clone());
         let members = BTreeMap::from_iter(config.members.iter().map(|member| {
+            // Nodes are online by their ID, but announce their address under their name (status.c).
             let online =
-                group.iter().map(|other| &self.nodes[*other]).find(|other| other.name == member.name);
-            let address = online.map(|other| other.addresses[0].to_string());
+                group.iter().find(|other| self.corosync(**other).is_some_and(|it| it.own.id == member.id));
+            let sender =
+                online.and_then(|other| self.pmxcfs(*other)).filter(|other| other.name == member.name);
+            let address = sender.map(|other| other.address.clone());
             let address = address.or_else(|| pmxcfs.members.get(&member.name)?.address.clone());
             (member.name.clone(), listings::Member { id: member.id, is_online: online.is_some(), address })
         }));
@@ -243,7 +251,8 @@ impl World {
 
     /// Returns one of the [`GENERATED`] entries. Nothing depends on the change counters in them, so they are constant.
     pub fn generated_entry(&self, node: usize, name: &str) -> Option<Entry> {
-        let (pmxcfs, own_name) = (self.pmxcfs(node)?, &self.nodes[node].name);
+        let pmxcfs = self.pmxcfs(node)?;
+        let own_name = &pmxcfs.name;
         let (kind, text) = match name {
             ".members" => {
                 let cluster =

@@ -20,7 +20,7 @@ impl World {
     pub fn lose_power(&mut self, node: usize, has_committed: bool) {
         self.end_processes(node, None);
         let machine = &mut self.nodes[node];
-        (machine.is_on, machine.has_booted, machine.has_controller_connection) = (false, false, false);
+        (machine.is_on, machine.has_booted, machine.controller_connection) = (false, false, None);
         (machine.pmxcfs, machine.served_certificate) = (None, None);
         machine.units.clear();
         machine.guests.lose_power();

@@ -105,18 +105,26 @@ pub fn openssl(process: &Process, args: &[&str], input: &str) -> Ran {
     }
 }
 
-fn describe(certificate: &X509Certificate<'_>, options: &[&str], now: i64) -> host::Output {
+/// Returns the names and addresses that a certificate is valid for.
+pub fn names(pem: &str) -> Vec<String> {
+    with_certificate(pem, alternative_names).unwrap_or_default()
+}
+
+fn alternative_names(certificate: &X509Certificate<'_>) -> Vec<String> {
     let extension = certificate.subject_alternative_name().ok().flatten();
-    let names =
-        Vec::from_iter(extension.iter().flat_map(|names| &names.value.general_names).filter_map(|name| {
-            match name {
-                GeneralName::DNSName(name) => Some((*name).to_owned()),
-                GeneralName::IPAddress(bytes) => {
-                    Some(IpAddr::from(<[u8; 4]>::try_from(*bytes).ok()?).to_string())
-                }
-                _ => None,
+    Vec::from_iter(extension.iter().flat_map(|names| &names.value.general_names).filter_map(
+        |name| match name {
+            GeneralName::DNSName(name) => Some((*name).to_owned()),
+            GeneralName::IPAddress(bytes) => {
+                Some(IpAddr::from(<[u8; 4]>::try_from(*bytes).ok()?).to_string())
             }
-        }));
+            _ => None,
+        },
+    ))
+}
+
+fn describe(certificate: &X509Certificate<'_>, options: &[&str], now: i64) -> host::Output {
+    let names = alternative_names(certificate);
     let mut text = "notAfter=Jan  1 00:00:00 2036 GMT\n".to_owned();
     for name in ["-checkhost", "-checkip"].iter().filter_map(|flag| option(options, flag)) {
         let verb = if names.iter().any(|known| known == name) { "does" } else { "does NOT" };

@@ -98,10 +98,14 @@ fn link_status(world: &World, node: usize, corosync: &Corosync) -> String {
     for (number, address) in &corosync.own.links {
         text += &format!("LINK ID {number} udp\n\taddr\t= {address}\n\tstatus:\n");
         for member in &members {
-            let state = match world.nodes.iter().position(|other| other.name == member.name) {
-                Some(other) if other == node => "localhost",
-                Some(other) if world.is_link_up(node, other, *number) => "connected",
-                _ => "disconnected",
+            let is_connected = |other: usize| {
+                world.corosync(other).is_some_and(|it| it.own.id == member.id)
+                    && world.is_link_up(node, other, *number)
+            };
+            let state = match member.id == corosync.own.id {
+                true => "localhost",
+                false if (0..world.nodes.len()).any(is_connected) => "connected",
+                false => "disconnected",
             };
             text += &format!("\t\tnodeid: {:>10}:\t{state}\n", member.id);
         }

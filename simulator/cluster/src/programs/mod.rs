@@ -27,8 +27,8 @@ use crate::process::Process;
 /// How long it takes to start a program.
 const START_TIME: Duration = Duration::from_millis(5);
 /// Programs that the product looks for, but that a simulated node does not have.
-const NOT_INSTALLED: [&str; 7] =
-    ["ip6tables", "ip6tables-save", "ipset", "iptables", "iptables-save", "nft", "zfs"];
+const NOT_INSTALLED: [&str; 8] =
+    ["ip6tables", "ip6tables-save", "ipset", "iptables", "iptables-save", "nft", "ping", "zfs"];
 
 /// The result of a modelled command. `None` means that the command is not modelled.
 type Ran = io::Result<Option<Output>>;

@@ -229,7 +229,7 @@ pub fn merge_root_keys(process: &Process) -> io::Result<()> {
         [SHARED_KEYS, ROOT_KEYS_BACKUP, ROOT_PUBLIC_KEY].map(|path| process.text(path).unwrap_or_default());
     let mut merged = String::new();
     for line in texts.iter().flat_map(|text| text.lines()) {
-        if !(line.starts_with("ssh-rsa ") && merged.contains(line)) {
+        if !(line.starts_with("ssh-rsa ") && line.split(' ').nth(1).is_some_and(|key| merged.contains(key))) {
             merged += &format!("{line}\n");
         }
     }
@@ -257,9 +257,10 @@ fn create_node_files(process: &Process, is_forced: bool) -> io::Result<()> {
             .write_in_place(AUTHORITY, certificates::new_authority(&authority_key).ok_or_else(unusable)?)?;
     }
     if is_forced || has_new_authority || !process.exists(&path) {
-        let (address, serial) = process
-            .enter()
-            .map(|mut world| (world.nodes[process.node].addresses[0], world.random.number() >> 1))?;
+        let mut world = process.enter()?;
+        let announced = world.pmxcfs(process.node).and_then(|pmxcfs| pmxcfs.address.parse().ok());
+        let (address, serial) = (announced.ok_or_else(unusable)?, world.random.number() >> 1);
+        drop(world);
         process.write_in_place(
             &path,
             certificates::issue(&name, address, &key, &authority_key, serial).ok_or_else(unusable)?,

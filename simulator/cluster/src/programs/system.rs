@@ -3,10 +3,9 @@
 use std::time::Duration;
 
 use host::{FileKind, FileSystem, Host};
-use serde_json::{Value, json};
 
 use super::{Ran, fail, output, print};
-use crate::node::install::INTERFACES;
+use crate::node::identity;
 use crate::node::systemd::PMXCFS;
 use crate::process::Process;
 
@@ -39,9 +38,19 @@ pub fn run(process: &Process, program: &str, args: &[&str]) -> Ran {
             process.write_in_place(&format!("{path}.gz"), process.files().read(path)?)?;
             process.remove_file(path).and_then(|()| print(""))
         }
-        ("ip", ["-json", "address", ..]) => print(&addresses(process)?.to_string()),
-        ("ip", ["-json", "neighbour"]) => print("[]"),
-        ("journalctl" | "logger", _) => print(""),
+        ("env", [_, "pvesh", "set", path]) if path.ends_with("/network") => {
+            process.pause(super::pvecm::PERL_START_TIME)?;
+            identity::apply_staged(process).and_then(|()| print(""))
+        }
+        ("hostname", [name]) => {
+            process.effect(format!("hostname {name}"))?.set_host_name(node, name);
+            print("")
+        }
+        ("ifreload", ["-a"]) => identity::reload(process).and_then(|()| print("")),
+        ("ip", ["-json", args @ ..]) => {
+            identity::ip(process, args)?.map_or(Ok(None), |json| print(&json.to_string()))
+        }
+        ("journalctl" | "logger" | "true", _) => print(""),
         ("killall", ["pmxcfs"]) => {
             let mut world = process.effect("killall pmxcfs".to_owned())?;
             if world.pmxcfs(node).is_none() {
@@ -84,23 +93,11 @@ fn list_files(process: &Process, directories: &[&str]) -> Ran {
 
 /// Looks names up in /etc/hosts.
 fn resolve(process: &Process, names: &[&str]) -> Ran {
-    let hosts = process.text("/etc/hosts").unwrap_or_default();
+    let world = process.enter()?;
     let address_of = |name: &&str| {
-        let mut lines = hosts
-            .lines()
-            .map(|line| Vec::from_iter(line.split('#').next().unwrap_or_default().split_whitespace()));
-        let address = lines.find(|fields| fields.contains(name))?[0];
+        let address = world.address_of(process.node, name)?;
         Some(format!("{address:<15} STREAM {name}\n{address:<15} DGRAM  \n{address:<15} RAW    \n"))
     };
     let found = Vec::from_iter(names.iter().filter_map(address_of));
     Ok(Some(output(if found.len() == names.len() { 0 } else { 2 }, &found.concat(), "")))
-}
-
-fn addresses(process: &Process) -> std::io::Result<Value> {
-    let addresses = process.enter()?.nodes[process.node].addresses.clone();
-    let interfaces = INTERFACES.iter().zip(addresses).map(|(name, address)| {
-        json!({"ifname": name, "flags": ["BROADCAST", "UP"], "operstate": "UP", "mtu": 1500,
-            "addr_info": [{"family": "inet", "local": address, "prefixlen": 24, "scope": "global"}]})
-    });
-    Ok(interfaces.collect())
 }

@@ -42,6 +42,8 @@ pub fn run(process: &Process, cmd: &Cmd, args: &[&str]) -> Ran {
             }
             return print("");
         }
+        // The services that are suspended and continued have no behaviour in the model.
+        "kill" if args.contains(&"--signal=STOP") || args.contains(&"--signal=CONT") => return print(""),
         "reset-failed" => {
             let mut world = process.enter()?;
             for unit in &units {

@@ -1,5 +1,6 @@
 //! The scenarios: each is a starting state, a playbook, and the state that the playbook must reach.
 
+mod identity;
 mod join_methods;
 mod membership;
 mod outage;
@@ -8,7 +9,7 @@ use std::sync::{LazyLock, Mutex, OnceLock, PoisonError};
 
 use host::FileKind;
 use interpreter::Play;
-use serde_json::{Map, Value, json};
+use serde_json::{Value, json};
 
 use crate::case::{self, Case};
 use crate::node::systemd;
@@ -31,6 +32,8 @@ pub struct Scenario {
     pub(crate) begin: fn(&Simulation),
     playbook: &'static str,
     variables: Value,
+    /// The variables of single hosts, by host name.
+    host_variables: Value,
     /// The nodes that must end up in the cluster. All others must end up standalone.
     pub(crate) members: &'static [usize],
     /// The links that the cluster must end up with.
@@ -53,7 +56,8 @@ struct Prepared {
 
 /// All scenarios.
 pub static SCENARIOS: LazyLock<Vec<Scenario>> = LazyLock::new(|| {
-    let groups = [membership::scenarios(), join_methods::scenarios(), outage::scenarios()];
+    let groups =
+        [membership::scenarios(), join_methods::scenarios(), outage::scenarios(), identity::scenarios()];
     groups.into_iter().flatten().collect()
 });
 
@@ -68,6 +72,7 @@ fn site(name: &'static str, description: &'static str, members: &'static [usize]
         begin: |_| (),
         playbook: "site",
         variables: json!({}),
+        host_variables: json!({}),
         members,
         links: &[0],
         goal: cluster_goal,
@@ -114,10 +119,10 @@ impl Scenario {
     /// Returns a run of any playbook on the scenario's inventory.
     pub(crate) fn play_with(&self, playbook: &str, variables: Value) -> Play {
         let host = |number: usize| {
-            (
-                format!("pve{number}"),
-                Map::from_iter([("ansible_host".to_owned(), json!(format!("10.88.0.{}", 10 + number)))]),
-            )
+            let name = format!("pve{number}");
+            let mut variables = self.host_variables[&name].as_object().cloned().unwrap_or_default();
+            variables.insert("ansible_host".to_owned(), json!(format!("10.88.0.{}", 10 + number)));
+            (name, variables)
         };
         let mut extra_vars = variables.as_object().cloned().unwrap_or_default();
         // The simulated nodes have no packet filter.

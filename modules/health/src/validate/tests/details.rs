@@ -173,3 +173,19 @@ fn notification_worker_is_checked_only_where_it_is_installed() {
     let failures = fatal_findings(&fake, &expected(&ALL_NODES));
     assert!(failures["services-enabled"].contains("pve-notify-worker is failed"), "{failures:?}");
 }
+
+#[test]
+fn unfinished_change_of_an_address_or_a_name_is_an_error() {
+    for (record, playbook) in
+        [(host::paths::ADDRESS_CHANGES, "readdress"), (host::paths::NAME_CHANGES, "rename")]
+    {
+        let fake = healthy_member("pve1", "10.88.0.11");
+        fake.write(record, "[]");
+        let checks = inspect(&fake.node(), &expected(&ALL_NODES), Duration::from_secs(1)).checks;
+        let finding = checks.into_iter().find(|check| check.id == "no-remnants").unwrap();
+        assert!(
+            finding.is_unmet() && finding.hint.starts_with(&format!("run sddc.pve.{playbook} again")),
+            "{finding:?}"
+        );
+    }
+}

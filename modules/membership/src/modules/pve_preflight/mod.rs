@@ -257,7 +257,7 @@ mod tests {
         let fake = Fake::standalone("other", "10.88.0.11");
         let result = call(&fake, json!({"node": "pve1", "only": ["node-name-matches"]}));
         let text = "[ERROR node-name-matches] the host name is \"other\", but the inventory names the node \"pve1\" (change \
-             one of the two names, and note that a node cannot be renamed once it is in a cluster)";
+             one of the two names; to rename a member of a cluster, run sddc.pve.rename)";
         assert_eq!(result["msg"].as_str().unwrap().lines().nth(1), Some(text));
     }
 }

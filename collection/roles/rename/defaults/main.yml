@@ -1,0 +1,3 @@
+---
+pve_audit: required
+pve_validate_timeout: 60

@@ -1,0 +1,22 @@
+---
+argument_specs:
+  main:
+    short_description: Rename members of a running Proxmox VE cluster
+    description:
+      - Changes the host name, moves the node's guests and settings, and updates the cluster's configuration. The node ID stays the same.
+      - Guests keep running, and HA is disarmed meanwhile. Runs on the whole group and requires every member to be online.
+    options:
+      pve_new_name:
+        type: str
+        description: The new name of a member, without a domain. Set it for each host that is renamed.
+      pve_audit:
+        type: str
+        choices: [required, best_effort]
+        default: required
+        description: >-
+          With V(required), a node is not changed if its audit log cannot be written, for example because the disk is full. With
+          V(best_effort), the change is made anyway and a warning is shown.
+      pve_validate_timeout:
+        type: int
+        default: 60
+        description: Timeout in seconds for the cluster to become healthy.

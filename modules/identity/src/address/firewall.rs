@@ -1,0 +1,174 @@
+//! Makes the configuration of the Proxmox VE firewall follow a move. While a node has both addresses, each rule and IP set
+//! entry with the old address has a copy with the new one.
+
+use std::collections::BTreeSet;
+use std::net::IpAddr;
+
+use host::Node;
+use tools::pve_firewall;
+
+use super::Move;
+use crate::edit::Edit;
+use crate::text;
+
+/// The comment of the entries that are added to the IP set `management`.
+pub const MARKER: &str = "# added by sddc.pve.readdress";
+
+/// The addresses for which the firewall is configured.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Stage {
+    Both,
+    NewOnly,
+    OldOnly,
+}
+
+/// Returns an edit for each firewall file (PVE/Firewall.pm, `lock_clusterfw_conf` and its siblings).
+pub fn edits<'a>(node: &Node, moves: &'a [Move], stage: Stage) -> anyhow::Result<Vec<Edit<'a>>> {
+    let edit = |path: String, lock: String| {
+        let is_cluster_wide = path == pve_firewall::PATH;
+        Edit::new(path, move |text| rewrite(text, moves, stage, is_cluster_wide))
+            .with_lock(format!("firewall-{lock}"))
+    };
+    let mut edits = Vec::new();
+    for (directory, kind) in [("/etc/pve/firewall", "vm"), ("/etc/pve/sdn/firewall", "vnet")] {
+        for id in node.pmxcfs().list(directory)?.iter().filter_map(|file| file.strip_suffix(".fw")) {
+            let path = format!("{directory}/{id}.fw");
+            let lock = if path == pve_firewall::PATH { id.to_owned() } else { format!("{kind}-{id}") };
+            edits.push(edit(path, lock));
+        }
+    }
+    for name in node.pmxcfs().list("/etc/pve/nodes")? {
+        edits.push(edit(format!("/etc/pve/nodes/{name}/host.fw"), format!("host-{name}")));
+    }
+    Ok(edits)
+}
+
+fn rewrite(text: &str, moves: &[Move], stage: Stage, is_cluster_wide: bool) -> String {
+    // Moving one end of a range could make it cover a large part of the internet.
+    let translate =
+        |line: &str| if has_range(line) { line.to_owned() } else { super::translate(moves, line) };
+    let rewrite_section = |section: &String| {
+        let has_unique_names = ["[aliases]", "[options]"].iter().any(|header| has_header(section, header));
+        match stage {
+            Stage::NewOnly => text::keep_only_translations(section, translate),
+            _ if has_unique_names => section.clone(),
+            Stage::Both => text::add_translations(section, translate),
+            Stage::OldOnly => text::remove_translations(section, translate),
+        }
+    };
+    let mut sections = Vec::from_iter(sections(text).iter().map(rewrite_section));
+    if is_cluster_wide {
+        update_management(&mut sections, moves, stage);
+    }
+    sections.concat()
+}
+
+fn has_range(line: &str) -> bool {
+    let is_range =
+        |field: &str| field.split_once('-').is_some_and(|(first, _)| first.parse::<IpAddr>().is_ok());
+    line.split([' ', '\t', ',']).any(is_range)
+}
+
+/// Splits a file into its sections, each beginning with its header.
+fn sections(text: &str) -> Vec<String> {
+    let mut sections = vec![String::new()];
+    for line in text.split_inclusive('\n') {
+        match sections.last_mut() {
+            Some(section) if !line.trim_start().starts_with('[') => *section += line,
+            _ => sections.push(line.to_owned()),
+        }
+    }
+    sections
+}
+
+fn has_header(section: &str, header: &str) -> bool {
+    section.trim_start().to_ascii_lowercase().starts_with(header)
+}
+
+/// Allows management access from both the old and the new network. Unless the alias `local_network` is defined, each node
+/// allows only the network of its own address (PVE/Firewall.pm, `compile_ipsets`), so a move would lock clients out.
+fn update_management(sections: &mut Vec<String>, moves: &[Move], stage: Stage) {
+    const HEADER: &str = "[IPSET management]";
+    let leaving = moves.iter().filter(|change| change.changes_network());
+    let networks = BTreeSet::from_iter(
+        leaving.flat_map(|change| [&change.from, &change.to].map(|it| it.cidr().trunc())),
+    );
+    let text = sections.concat();
+    let has_alias = text.lines().any(|line| line.split_whitespace().next() == Some("local_network"));
+    let is_enabled = pve_firewall::option(&text, "enable").is_some_and(|value| value != "0");
+    if networks.is_empty() || has_alias || !is_enabled {
+        return;
+    }
+    let position = sections.iter().position(|section| has_header(section, &HEADER.to_ascii_lowercase()));
+    let section = position.map_or(format!("{HEADER}\n\n"), |position| sections[position].clone());
+    let (header, entries) = section.split_once('\n').unwrap_or((&section, ""));
+    let is_listed = |network: &&ipnet::IpNet| {
+        entries.lines().any(|line| line.split_whitespace().next() == Some(&network.to_string()))
+    };
+    let new_section = if stage == Stage::OldOnly {
+        let is_added =
+            |line: &str| networks.iter().any(|network| line.trim_end() == format!("{network} {MARKER}"));
+        format!(
+            "{header}\n{}",
+            entries.split_inclusive('\n').filter(|line| !is_added(line)).collect::<String>()
+        )
+    } else {
+        let missing = networks.iter().filter(|network| !is_listed(network));
+        format!(
+            "{header}\n{}{entries}",
+            missing.map(|network| format!("{network} {MARKER}\n")).collect::<String>()
+        )
+    };
+    match position {
+        Some(position) if new_section == format!("{HEADER}\n\n") && new_section != section => {
+            drop(sections.remove(position))
+        }
+        Some(position) => sections[position] = new_section,
+        // Rules may refer to the set, so it comes first.
+        None if stage != Stage::OldOnly => sections.insert(1, new_section),
+        None => {}
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::address::example;
+
+    const BEFORE: &str = "[OPTIONS]\nenable: 1\n\n[ALIASES]\nfirst 10.0.0.11\n\n[IPSET nodes]\n10.0.0.11 # pve1\n\n\
+        [RULES]\nIN ACCEPT -dest 10.0.0.11 -p tcp -dport 80\nIN ACCEPT -source 10.0.0.11-10.0.0.13\n";
+
+    #[test]
+    fn rules_apply_to_both_addresses_until_the_move_ends() {
+        let moves = [example("pve1", "10.0.0.11/24", "10.0.0.21/24")];
+        let both = rewrite(BEFORE, &moves, Stage::Both, true);
+        let expected = BEFORE
+            .replace("# pve1\n", "# pve1\n10.0.0.21 # pve1\n")
+            .replace("80\n", "80\nIN ACCEPT -dest 10.0.0.21 -p tcp -dport 80\n");
+        assert_eq!(both, expected);
+        assert_eq!(rewrite(&both, &moves, Stage::Both, true), both);
+        assert_eq!(rewrite(&both, &moves, Stage::OldOnly, true), BEFORE);
+        let range_stays = BEFORE.replace("10.0.0.11", "10.0.0.21").replace("10.0.0.21-", "10.0.0.11-");
+        assert_eq!(rewrite(&both, &moves, Stage::NewOnly, true), range_stays);
+    }
+
+    #[test]
+    fn both_networks_keep_management_access() {
+        let moves = [example("pve1", "10.0.0.11/24", "10.9.0.11/24")];
+        let entries = format!("10.0.0.0/24 {MARKER}\n10.9.0.0/24 {MARKER}\n");
+        let both = rewrite("[OPTIONS]\nenable: 1\n", &moves, Stage::Both, true);
+        assert_eq!(both, format!("[IPSET management]\n{entries}\n[OPTIONS]\nenable: 1\n"));
+        assert_eq!(rewrite(&both, &moves, Stage::NewOnly, true), both);
+        assert_eq!(rewrite(&both, &moves, Stage::OldOnly, true), "[OPTIONS]\nenable: 1\n");
+
+        let own_set = "[OPTIONS]\nenable: 1\n[ipset management] # ours\n10.0.0.0/24\n";
+        let both = rewrite(own_set, &moves, Stage::Both, true);
+        assert_eq!(both, own_set.replace("ours\n", &format!("ours\n10.9.0.0/24 {MARKER}\n")));
+        assert_eq!(rewrite(&both, &moves, Stage::OldOnly, true), own_set);
+
+        for text in ["[OPTIONS]\nenable: 0\n", "[OPTIONS]\nenable: 1\n[ALIASES]\nlocal_network 10.0.0.0/28\n"]
+        {
+            assert_eq!(rewrite(text, &moves, Stage::Both, true), text);
+        }
+    }
+}

@@ -1,0 +1,172 @@
+//! Searches a node's files for an old address or name, and reports which of the lines will be changed and which are left
+//! to the administrator. The report has line numbers only, because the lines may contain secrets.
+
+use std::collections::BTreeSet;
+
+use host::{FileKind, Node};
+
+use crate::edit::{self, Preview};
+use crate::record;
+
+/// The places on a node in which administrators and packages keep settings and scripts.
+const LOCAL_PLACES: [&str; 7] = [
+    "/etc",
+    "/root/.ssh",
+    "/usr/local/bin",
+    "/usr/local/sbin",
+    "/var/lib/pve-manager",
+    "/var/lib/vz/snippets",
+    "/var/spool/cron/crontabs",
+];
+/// Paths that hold history or the current state, but no settings.
+const SKIPPED: [&str; 17] = [
+    "/etc/.git",
+    "/etc/lvm/archive",
+    "/etc/lvm/backup",
+    "/etc/pve",
+    "/etc/pve/.clusterlog",
+    "/etc/pve/.debug",
+    "/etc/pve/.members",
+    "/etc/pve/.rrd",
+    "/etc/pve/.version",
+    "/etc/pve/.vmlist",
+    "/etc/pve/priv/lock",
+    "/var/lib/pve-manager/apl-info",
+    "/var/lib/pve-manager/pkgupdates",
+    host::paths::HA_DISARMED,
+    machines::network::files::BACKUP,
+    record::ADDRESS_CHANGES,
+    record::NAME_CHANGES,
+];
+const MAX_FILE_SIZE: u64 = 4 << 20;
+const MAX_LISTED_LINES: usize = 8;
+const CHANGED: &str = "will be changed";
+const NOT_CHANGED: &str = "yours to change";
+
+/// What to search for, and what the run does about it.
+pub struct Search<'a> {
+    /// Whether a line mentions the old address or name.
+    pub is_mention: &'a dyn Fn(&str) -> bool,
+    /// The edits that the run makes.
+    pub previews: &'a [Preview],
+    /// The files that are brought up to date in another way.
+    pub regenerated: &'a [String],
+    /// Whether to search /etc/pve too, which needs to be done on one member only.
+    pub includes_shared: bool,
+}
+
+/// Returns a row of the report for something that is not a line of text.
+pub fn left_to_administrator(what: &str) -> String {
+    format!("  {NOT_CHANGED}  {what}")
+}
+
+impl Search<'_> {
+    /// Returns the rows of the report. Those that are left to the administrator come last.
+    pub fn rows(&self, node: &Node) -> anyhow::Result<Vec<String>> {
+        let mut rows = Vec::new();
+        for place in LOCAL_PLACES.into_iter().filter(|place| node.exists(place)) {
+            self.search_directory(node, place, &node.list(place)?, &mut rows)?;
+        }
+        if self.includes_shared {
+            self.search_directory(node, "/etc/pve", &node.pmxcfs().list("/etc/pve")?, &mut rows)?;
+        }
+        rows.sort_by_key(|row| !row.trim_start().starts_with(CHANGED));
+        Ok(rows)
+    }
+
+    fn search_directory(
+        &self,
+        node: &Node,
+        directory: &str,
+        names: &[String],
+        rows: &mut Vec<String>,
+    ) -> anyhow::Result<()> {
+        for path in names.iter().map(|name| format!("{directory}/{name}")) {
+            if SKIPPED.contains(&path.as_str()) {
+                continue;
+            }
+            let metadata = match node.files().symlink_metadata(&path) {
+                Ok(metadata) => metadata,
+                // Another program has replaced a temporary file.
+                Err(error) if error.kind() == std::io::ErrorKind::NotFound => continue,
+                Err(error) => anyhow::bail!("cannot search {path:?}: {error}"),
+            };
+            match metadata.kind {
+                FileKind::Directory => self.search_directory(node, &path, &node.list(&path)?, rows)?,
+                FileKind::File if metadata.len > MAX_FILE_SIZE => {
+                    rows.push(format!("  not searched     {}, which is too large", path.escape_debug()));
+                }
+                FileKind::File => {
+                    rows.extend(self.rows_of(&path, &edit::read(node, &path)?.unwrap_or_default()))
+                }
+                FileKind::Symlink | FileKind::Other => {}
+            }
+        }
+        Ok(())
+    }
+
+    fn rows_of(&self, path: &str, text: &str) -> Vec<String> {
+        let after = match self.previews.iter().find(|preview| preview.path == path) {
+            Some(preview) => preview.after.as_str(),
+            None if self.regenerated.iter().any(|other| other == path) => "",
+            None => text,
+        };
+        let kept: BTreeSet<&str> = after.lines().collect();
+        let row = |label: &str, text: &str, is_listed: &dyn Fn(&str) -> bool| {
+            let lines = text.lines().zip(1..).filter(|(line, _)| is_listed(line) && (self.is_mention)(line));
+            let numbers = Vec::from_iter(lines.map(|(_, number): (_, usize)| number.to_string()));
+            let listed = match numbers.len() {
+                0 => return None,
+                1 => format!("line {}", numbers[0]),
+                count if count <= MAX_LISTED_LINES => format!("lines {}", numbers.join(", ")),
+                count => format!(
+                    "lines {} and {} more",
+                    numbers[..MAX_LISTED_LINES].join(", "),
+                    count - MAX_LISTED_LINES
+                ),
+            };
+            Some(format!("  {label}  {}, {listed}", path.escape_debug()))
+        };
+        let rows = [row(CHANGED, text, &|line| !kept.contains(line)), row(NOT_CHANGED, after, &|_| true)];
+        rows.into_iter().flatten().collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use fake::Fake;
+
+    use super::*;
+    use crate::edit::Edit;
+
+    #[test]
+    fn every_mention_is_listed_without_its_text() {
+        let fake = Fake::standalone("pve1", "10.88.0.11");
+        fake.write("/etc/edited", "key oldhost\nsecret oldhost\nkey oldhost oldhost\n");
+        fake.write("/etc/generated", "oldhost\n");
+        fake.write(
+            "/etc/deep/down/unknown",
+            b"\xff\n".iter().chain(&b"oldhost\n".repeat(10)).copied().collect::<Vec<_>>(),
+        );
+        fake.write("/etc/pve/priv/unknown.cfg", "oldhost");
+        fake.write("/etc/lvm/archive/history", "oldhost");
+        fake.write("/usr/local/bin/large", vec![0; MAX_FILE_SIZE as usize + 1]);
+        let edits = [Edit::new("/etc/edited", |text| text.replace("key oldhost", "key newhost"))];
+        let search = Search {
+            is_mention: &|line| line.contains("oldhost"),
+            previews: &edit::preview_all(&fake.node(), &edits).unwrap(),
+            regenerated: &["/etc/generated".to_owned()],
+            includes_shared: true,
+        };
+        let expected = [
+            "  will be changed  /etc/edited, lines 1, 3",
+            "  will be changed  /etc/generated, line 1",
+            "  yours to change  /etc/deep/down/unknown, lines 2, 3, 4, 5, 6, 7, 8, 9 and 2 more",
+            "  yours to change  /etc/edited, lines 2, 3",
+            "  not searched     /usr/local/bin/large, which is too large",
+            "  yours to change  /etc/pve/priv/unknown.cfg, line 1",
+        ];
+        assert_eq!(search.rows(&fake.node()).unwrap(), expected);
+        assert_eq!(Search { includes_shared: false, ..search }.rows(&fake.node()).unwrap(), expected[..5]);
+    }
+}

@@ -1,0 +1,108 @@
+//! The options, return values and documentation of `pve_readdress`.
+
+#![allow(missing_docs, reason = "shared options and choices are documented in the option descriptions")]
+
+use std::collections::BTreeMap;
+
+use ansible_module::{Choices, Kind, Options, Ret, SeeAlso, Spec};
+use membership::modules::pve_inventory_info::spec::HostEntry;
+use module_support::audit::AuditPolicy;
+use module_support::limits;
+use module_support::shared_spec::{AUDIT, AUTHOR, CLUSTER_NAME, ELAPSED, MSG, REQUIRES_ROOT, STEPS};
+use serde::Deserialize;
+use serde_json::Value;
+
+use crate::modules::{ADVICE, CHANGE, IS_DUE, IS_RESUMING, TARGETS};
+
+/// The validated module arguments.
+#[derive(Clone, Deserialize, Options)]
+pub struct Args {
+    #[option(like = CLUSTER_NAME)]
+    pub cluster_name: String,
+    /// The step to run. V(inspect) runs on every member, and plans or refuses the change. V(begin) runs on one member,
+    /// records the change and lets the firewall accept the new addresses. V(verify) runs on every member and tests the new
+    /// addresses. V(switch) runs on each member in turn, and changes its files, the address that it announces and its
+    /// certificate. V(finish) or V(cancel) runs on one member, and removes the unused addresses from the firewall.
+    pub step: Step,
+    /// All hosts with their facts, for O(step=inspect) and O(step=begin).
+    #[option(default = [], max_items = limits::NODES)]
+    pub hosts: Vec<HostEntry>,
+    /// The new address of each host that moves, keyed by inventory name, for O(step=inspect) and O(step=begin).
+    pub addresses: Option<BTreeMap<String, Value>>,
+    /// The new default gateway of this node.
+    pub gateway: Option<String>,
+    #[option(like = AUDIT)]
+    pub audit: AuditPolicy,
+}
+
+#[derive(Clone, Copy, Debug, Deserialize, Choices, PartialEq, Eq)]
+#[serde(rename_all = "lowercase")]
+pub enum Step {
+    Inspect,
+    Begin,
+    Verify,
+    Switch,
+    Finish,
+    Cancel,
+}
+
+/// The module's options and documentation.
+pub static SPEC: Spec = TABLE.strip_docs();
+
+const INSPECT: &str = "with O(step=inspect)";
+
+const TABLE: Spec = Spec {
+    is_internal: true,
+    options: Args::OPTIONS,
+    supports_check_mode: true,
+    check_mode_details: &["O(step=inspect) reports what would change. The other steps do nothing."],
+    supports_diff: true,
+    examples: EXAMPLES,
+    returns: &[
+        MSG,
+        IS_DUE,
+        IS_RESUMING,
+        Ret::new("is_cancellable", Kind::Bool, &["Whether nothing depends on the new addresses yet."]).returned(INSPECT),
+        Ret::new(
+            "is_connected_to_old_address",
+            Kind::Bool,
+            &["Whether the controller is connected to the address that this node gives up."],
+        )
+        .returned(INSPECT),
+        Ret::new(
+            "interfaces",
+            Kind::Dict,
+            &["The interfaces of this node for M(sddc.pve.pve_network), with C(both) addresses, C(new_only) and C(old_only)."],
+        )
+        .returned(INSPECT),
+        Ret::new("nodes", Kind::List, &["The members with their future addresses and links."]).elements(Kind::Dict).returned(INSPECT),
+        Ret::new("link_hosts", Kind::List, &["The members with their future links, for M(sddc.pve.pve_cluster_links)."])
+            .elements(Kind::Dict)
+            .returned(INSPECT),
+        Ret::new("old_addresses", Kind::List, &["The addresses that are given up."]).elements(Kind::Str).returned(INSPECT),
+        Ret::new("current_nodes", Kind::List, &["The members with their present addresses and links."])
+            .elements(Kind::Dict)
+            .returned(INSPECT),
+        Ret::new("is_verified", Kind::Bool, &["Whether the new addresses work."]).returned("with O(step=verify)"),
+        CHANGE,
+        TARGETS,
+        ADVICE,
+        STEPS,
+        ELAPSED,
+    ],
+    seealso: &[SeeAlso::Module("sddc.pve.pve_network", "Adds the new address and removes the old one.")],
+    requirements: &[REQUIRES_ROOT],
+    author: AUTHOR,
+    version_added: "1.2.0",
+    ..Spec::new(
+        "pve_readdress",
+        "Run one step of changing the management addresses of Proxmox VE cluster members",
+        &["The P(sddc.pve.readdress#role) role runs these steps around M(sddc.pve.pve_network) and M(sddc.pve.pve_cluster_links)."],
+    )
+};
+
+const EXAMPLES: &str = r"- name: Test the new addresses
+  sddc.pve.pve_readdress:
+    cluster_name: sddc-cluster
+    step: verify
+";

@@ -1,0 +1,88 @@
+//! The options, return values and documentation of `pve_rename`.
+
+#![allow(missing_docs, reason = "shared options and choices are documented in the option descriptions")]
+
+use std::collections::BTreeMap;
+
+use ansible_module::{Choices, Kind, Options, Ret, Spec};
+use membership::modules::pve_inventory_info::spec::HostEntry;
+use module_support::audit::AuditPolicy;
+use module_support::limits;
+use module_support::shared_spec::{
+    ATTACHED, AUDIT, AUTHOR, CLUSTER_NAME, ELAPSED, MSG, OPERATION, REQUIRES_ROOT, STEPS,
+};
+use serde::Deserialize;
+use serde_json::Value;
+
+use crate::modules::{ADVICE, CHANGE, IS_DUE, IS_RESUMING, TARGETS};
+
+/// The validated module arguments.
+#[derive(Clone, Deserialize, Options)]
+pub struct Args {
+    #[option(like = CLUSTER_NAME)]
+    pub cluster_name: String,
+    /// The step to run. V(inspect) runs on every member, and plans or refuses the change. V(rename) runs on each renamed
+    /// node in turn, and changes its name, its directory and the cluster's configuration. V(follow) runs on every member
+    /// and changes its own files and statistics. V(finish) runs on one member and removes the record of the change.
+    pub step: Step,
+    /// All hosts with their facts, for O(step=inspect).
+    #[option(default = [], max_items = limits::NODES)]
+    pub hosts: Vec<HostEntry>,
+    /// The new name of each host that is renamed, keyed by inventory name, for O(step=inspect).
+    pub names: Option<BTreeMap<String, Value>>,
+    /// The new name of this node, for O(step=rename).
+    pub name: Option<String>,
+    #[option(like = AUDIT)]
+    pub audit: AuditPolicy,
+}
+
+#[derive(Clone, Copy, Debug, Deserialize, Choices, PartialEq, Eq)]
+#[serde(rename_all = "lowercase")]
+pub enum Step {
+    Inspect,
+    Rename,
+    Follow,
+    Finish,
+}
+
+/// The module's options and documentation.
+pub static SPEC: Spec = TABLE.strip_docs();
+
+const TABLE: Spec = Spec {
+    is_internal: true,
+    options: Args::OPTIONS,
+    supports_check_mode: true,
+    check_mode_details: &["O(step=inspect) reports what would change. The other steps do nothing."],
+    supports_diff: true,
+    examples: EXAMPLES,
+    returns: &[
+        MSG,
+        IS_DUE,
+        IS_RESUMING,
+        Ret::new("new_name", Kind::Str, &["The new name of this node."])
+            .returned("with O(step=inspect), if this node is renamed"),
+        CHANGE,
+        TARGETS,
+        ADVICE,
+        ATTACHED.returned("with O(step=rename)"),
+        OPERATION,
+        Ret::new("rolled_back", Kind::Bool, &["Whether the previous name was restored."])
+            .returned("when O(step=rename) fails"),
+        STEPS,
+        ELAPSED,
+    ],
+    requirements: &[REQUIRES_ROOT],
+    author: AUTHOR,
+    version_added: "1.2.0",
+    ..Spec::new(
+        "pve_rename",
+        "Run one step of renaming members of a Proxmox VE cluster",
+        &["The P(sddc.pve.rename#role) role runs these steps."],
+    )
+};
+
+const EXAMPLES: &str = r"- name: Change this member's files and statistics
+  sddc.pve.pve_rename:
+    cluster_name: sddc-cluster
+    step: follow
+";

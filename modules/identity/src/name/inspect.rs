@@ -1,0 +1,123 @@
+//! Determines what a new name means for this node: whether anything prevents it, and which files change. Changes nothing.
+
+use std::time::Duration;
+
+use formats::corosync_conf::{LOCAL_CONF, SHARED_CONF};
+use formats::hosts_file;
+use ha::disarm;
+use host::Node;
+use host::paths::MAINTENANCE;
+use operation::Operation;
+use tools::lrm::ManagerStatus;
+use tools::{ceph, names};
+
+use super::{Rename, Request, directory, files, follow, operation::renamed_conf};
+use crate::edit::{self, Preview};
+use crate::members::{self, Members};
+use crate::mentions::Search;
+use crate::text;
+
+const FABRICS: &str = "/etc/pve/sdn/fabrics.cfg";
+
+/// Returns the reasons to refuse a change that has not begun.
+pub fn problems(
+    node: &Node,
+    own_name: &str,
+    members: &Members,
+    rename: &Rename,
+) -> anyhow::Result<Vec<String>> {
+    let Rename { from, to, .. } = rename;
+    // A migration from any member could be on its way to the node.
+    let mut problems = members::activities(node, own_name, Request::KIND)?;
+    if members.is_first(own_name) {
+        problems.extend(cluster_problems(node, rename)?);
+    }
+    if own_name != from {
+        return Ok(problems);
+    }
+    if hosts_file::addresses(&edit::read(node, files::HOSTS)?.unwrap_or_default(), from).is_empty() {
+        problems.push(format!("/etc/hosts of {from} does not list that name: add it, or run sddc.pve.site"));
+    }
+    let is_own = |address: &String| {
+        members.list.iter().any(|it| it.facts.node == *from && it.facts.has_address(address))
+    };
+    if let Some(address) =
+        names::resolve(node, to, Duration::from_secs(10))?.iter().find(|address| !is_own(address))
+    {
+        problems.push(format!("the name {to} is in use, because it resolves to {address}: choose another name, or remove that entry"));
+    }
+    let daemons = ceph::local_daemons(node)?;
+    if !daemons.is_empty() {
+        problems.push(format!(
+            "the Ceph daemons of {from} ({}) are bound to its name: remove them from the node, and create them again \
+             afterwards",
+            daemons.join(", ")
+        ));
+    }
+    Ok(problems)
+}
+
+fn cluster_problems(node: &Node, Rename { from, to, .. }: &Rename) -> anyhow::Result<Vec<String>> {
+    let (mut problems, manager) = (Vec::new(), ManagerStatus::read(node)?);
+    if node.pmxcfs().exists(&directory::path_of(to))? {
+        problems.push(format!(
+            "{} is left from a former member: run sddc.pve.remove -e pve_remove={to}, or choose another name",
+            directory::path_of(to)
+        ));
+    }
+    if manager.has_node_in_maintenance() || !node.pmxcfs().list(MAINTENANCE)?.is_empty() {
+        problems.push("a node is in maintenance, and its guests' places are recorded by name: end the maintenance first".to_owned());
+    }
+    if manager.is_frozen() || disarm::is_rearm_pending(node) {
+        problems.push(format!(
+            "HA is disarmed with frozen resources, which would stay assigned to {from}: arm it first, or wait until \
+             \"ha-manager status\" shows that it is armed"
+        ));
+    }
+    problems.extend(disarm::is_needed(node).err().map(|error| format!("{error:#}")));
+    if text::has_name(&edit::read(node, FABRICS)?.unwrap_or_default(), from) {
+        problems.push(format!(
+            "{FABRICS} has {from} in an SDN fabric: remove it from the fabric, and add it again afterwards"
+        ));
+    }
+    Ok(problems)
+}
+
+/// Returns the changes of files on this node, and the rows of the report on where the old name is mentioned.
+pub fn preview(
+    node: &Node,
+    own_name: &str,
+    is_first: bool,
+    rename: &Rename,
+) -> anyhow::Result<(Vec<Preview>, Vec<String>)> {
+    let (old_directory, is_own) =
+        (directory::path_of(&rename.from), [&rename.from, &rename.to].contains(&&own_name.to_owned()));
+    let mut edits = rename.member_edits();
+    edits.extend(is_own.then(|| rename.own_edits()).into_iter().flatten());
+    if is_first {
+        edits.extend(rename.shared_edits());
+        edits.push(rename.host_names(&format!("{old_directory}/ssh_known_hosts")));
+    }
+    let mut previews = edit::preview_all(node, &edits)?;
+    if let Some(conf) = observe::shared_conf(node)?.filter(|_| is_first) {
+        previews.push(Preview {
+            path: SHARED_CONF.to_owned(),
+            before: conf.render(),
+            after: renamed_conf(&conf, rename),
+        });
+    }
+    let regenerated = [LOCAL_CONF, "/etc/pve/ha/manager_status"].map(str::to_owned);
+    let is_mention = |line: &str| text::has_name(line, &rename.from);
+    let search = Search {
+        is_mention: &is_mention,
+        previews: &previews,
+        regenerated: &regenerated,
+        includes_shared: is_first,
+    };
+    let moved =
+        is_first.then_some(old_directory).into_iter().chain(follow::statistics_of(node, &rename.from)?);
+    let mut rows = Vec::from_iter(moved.map(|path| format!("  will be moved    {path}")));
+    rows.extend(search.rows(node)?);
+    rows.extend(members::custom_certificate(node, &rename.from, &rename.to).filter(|_| is_first));
+    Ok((previews, rows))
+}

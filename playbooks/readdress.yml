@@ -1,0 +1,21 @@
+---
+# Moves the members that have pve_new_address to that management address, while their guests keep running.
+#   ansible-playbook -i hosts.ini sddc.pve.readdress [--check --diff]
+- name: Find the nodes in the inventory
+  ansible.builtin.import_playbook: nodes.yml
+
+- name: Change the management addresses of Proxmox VE cluster members
+  hosts: "{{ __pve_group }}"
+  strategy: ansible.builtin.linear
+  gather_facts: false
+  vars_files: vars/group.yml
+  roles:
+    - role: sddc.pve.readdress
+  tasks:
+    - name: Summarise the run
+      sddc.pve.pve_site:
+        step: show_summary
+        summary:
+          changes: "{{ (ansible_play_hosts | sddc.pve.collect(hostvars, '__pve_move.change')).values() | list }}"
+          next: Change the inventory as shown above, and the lines that were listed as yours to change.
+      run_once: true
