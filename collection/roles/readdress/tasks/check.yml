@@ -16,7 +16,8 @@
   delegate_to: "{{ __pve_readdress_host }}"
   run_once: true
   register: __pve_links_plan
-  changed_when: false
+  # Ansible only shows the diff of a task that reports a change.
+  changed_when: ansible_check_mode and __pve_links_plan.changed
   any_errors_fatal: true
 
 # Any problem would make the validation fail halfway. An interrupted change has such problems, and is completed regardless.
