@@ -153,6 +153,10 @@ const RUN_BY_OTHER_SCENARIOS: &[(&str, &str)] = &[
     ("ansible-playbook sddc.pve.inventory -e pve_from=10.10.1.21", "links"),
     ("ansible-playbook -i hosts.ini sddc.pve.links --check --diff", "links"),
     ("ansible-playbook -i hosts.ini sddc.pve.links", "links"),
+    ("ansible-playbook -i hosts.ini sddc.pve.readdress --check --diff", "playbooks-pair"),
+    ("ansible-playbook -i hosts.ini sddc.pve.readdress", "monitoring-follows"),
+    ("ansible-playbook -i hosts.ini sddc.pve.rename --check --diff", "playbooks-pair"),
+    ("ansible-playbook -i hosts.ini sddc.pve.rename", "monitoring-follows"),
     (
         "ansible-playbook -i hosts.ini sddc.pve.site -e pve_join_with_guests=node2,node3 --check --diff",
         "with-guests",
@@ -255,7 +259,11 @@ const TROUBLESHOOTING_ROWS: &[(&str, &str, &[&str])] = &[
         "ansible-playbook -i hosts.ini sddc.pve.trust",
         &["trust"],
     ),
-    ("A member needs a new address", "ansible-playbook -i hosts.ini sddc.pve.site", &["advice-links"]),
+    (
+        "A member needs a new address",
+        "ansible-playbook -i hosts.ini sddc.pve.readdress",
+        &["monitoring-follows"],
+    ),
     (
         "A node is permanently lost",
         "ansible-playbook -i hosts.ini sddc.pve.remove -e pve_remove=node4",

@@ -389,6 +389,8 @@ fn follows_address_and_name(ctx: &ScenarioContext<'_>) -> Result<()> {
     };
     let with_variable = |text: &str, variable: &str| text.replace("\npve3 ", &format!("\npve3 {variable} "));
     run_twice("rename", with_variable(&text, "pve_new_name=pve9"))?;
+    // Let ifupdown2 take over the interfaces that the container engine set up, as it would at boot.
+    ctx.sh(node, "sh /usr/lib/pve-lab/own-network; mkdir -p /run/network; ifup -a")?;
     run_twice("readdress", with_variable(&text, &format!("pve_node_name=pve9 pve_new_address={new}")))?;
 
     let addresses = ctx.sh(node, "ip -4 -o address show vmbr0 | awk '{print $4}'")?;

@@ -74,6 +74,8 @@ const TWO_NODES: &[Stage] = &[
     ("shutdown", pair::shutdown),
     ("start", pair::start),
     ("network", pair::network),
+    ("readdress", pair::readdress),
+    ("rename", pair::rename),
     ("qdevice", pair::qdevice),
     // This runs late because no node can leave or join while HA is active.
     ("ha", pair::ha),

@@ -121,6 +121,31 @@ pub(super) fn network(context: &StageContext<'_>) -> Result<()> {
     context.ensure_prints(members[1], "ip -brief address show vmbr2", "192.0.2.2/24")
 }
 
+/// Only previews the change, because the later stages need the node at its address. The simulator tests the change.
+pub(super) fn readdress(context: &StageContext<'_>) -> Result<()> {
+    let address = LINKS[0].subnet().replace(".0/24", ".202");
+    let output = preview_for_second_node(context, "pve_new_address", &address)?;
+    ensure_contains(&output, &format!("ring0_addr: {address}"))
+}
+
+/// Only previews the change, because the later stages need the node's name. The simulator tests the change.
+pub(super) fn rename(context: &StageContext<'_>) -> Result<()> {
+    ensure_contains(&preview_for_second_node(context, "pve_new_name", "pve9")?, "name: pve9")
+}
+
+/// Runs the playbook in check mode with a variable that only pve2 has, and returns the output.
+fn preview_for_second_node(context: &StageContext<'_>, variable: &str, value: &str) -> Result<String> {
+    let before = context.ctx.baseline(&context.nodes[..2])?;
+    let host_variables = context.home().join("second-node.ini");
+    fs::write(&host_variables, format!("[proxmox_nodes]\npve2 {variable}={value}\n"))?;
+    let arguments = ["--check", "--diff", "-i", &host_variables.display().to_string()].map(str::to_owned);
+    let run = play(context, "others")?.args(arguments).succeed()?;
+    context.ensure_summary(&run, PREDICTED, "for pve2")?;
+    ensure_contains(&run.output, "will be changed  /etc/hosts")?;
+    context.ctx.ensure_unchanged(&before)?;
+    Ok(run.output)
+}
+
 pub(super) fn qdevice(context: &StageContext<'_>) -> Result<()> {
     let run = play(context, "qnetd")?.succeed()?;
     context.ensure_summary_of_changes(&run, "members, all online")?;
