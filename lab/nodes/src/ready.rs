@@ -34,7 +34,8 @@ pub fn wait<T>(
         if start.elapsed() >= timeout {
             bail!("timed out after {} s waiting for \"{condition}\": {last_state}", timeout.as_secs());
         }
-        std::thread::sleep(Duration::from_millis(150));
+        // Each query of a container takes CPU time from the nodes, so a long wait polls less often.
+        std::thread::sleep((start.elapsed() / 5).clamp(Duration::from_millis(150), Duration::from_secs(2)));
     }
 }
 
