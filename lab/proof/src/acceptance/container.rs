@@ -93,7 +93,12 @@ impl Container {
             .args(["run", "--rm", "--network", &link.network(), "--ip", &link.address(200)])
             .args(["--volume", &format!("{root}:{root}"), "--workdir", &root.to_string()])
             .args(["--env", &format!("PYTHONPATH={}", self.packages.display())])
-            .args(["--env", "PYTHONDONTWRITEBYTECODE=1", "--env", "LC_ALL=C.UTF-8"]);
+            .args([
+                "--env",
+                &format!("PYTHONPYCACHEPREFIX={}/bytecode", self.packages.display()),
+                "--env",
+                "LC_ALL=C.UTF-8",
+            ]);
         for (name, value) in environment {
             cmd = cmd.args(["--env", &format!("{name}={value}")]);
         }

@@ -24,6 +24,8 @@ const SUDO_PASSWORD: &str = "Open-Sesame-7";
 const SECRET: &str = "Hunter-2-Hunter";
 /// The default directory in which the action plugin caches the binary.
 const CACHE: &str = "/root/.ansible/tmp/sddc.pve-*";
+/// A custom `remote_tmp`. It is removed afterwards, because the exposure check knows only the default.
+const OTHER_TMP: &str = "/var/tmp/other";
 
 /// A delivery method: its name, and the controller environment variables that make Ansible use it.
 type Method = (&'static str, &'static [(&'static str, &'static str)]);
@@ -66,6 +68,7 @@ fn compare(ctx: &ScenarioContext<'_>, methods: &[Method]) -> Result<()> {
                 .with_context(|| format!("the results with {method} differ"))?,
         }
     }
+    nodes.iter().try_for_each(|node| ctx.sh(*node, &format!("rm -rf {OTHER_TMP}")).map(drop))?;
     println!("  {} tasks, {} delivery methods", test_tasks().len(), methods.len());
     Ok(())
 }
@@ -220,7 +223,7 @@ fn test_tasks() -> Vec<(&'static str, Value)> {
         ("delegated", info(json!({ "delegate_to": "pve2" }))),
         ("once", info(json!({ "run_once": true }))),
         ("environment", info(json!({ "environment": { "LC_ALL": "de_DE.UTF-8", "X": "it's \"a\" $b" } }))),
-        ("other_tmp", info(json!({ "vars": { "ansible_remote_tmp": "/var/tmp/other" } }))),
+        ("other_tmp", info(json!({ "vars": { "ansible_remote_tmp": OTHER_TMP } }))),
         ("unknown", json!({ "sddc.pve.pve_cluster_info": { "tiemout": 1 } })),
         ("text", json!({ "sddc.pve.pve_cluster_info": "timeout=9" })),
     ]
