@@ -126,12 +126,14 @@ pub fn for_source_install(project: &Project) -> Result<(Vec<Binary>, PathBuf)> {
     Ok((binaries.collect::<Result<_>>()?, output_dir.join("examples/docs")))
 }
 
-/// Builds only the `pve` binary, in a checkout of an earlier release.
+/// Builds only the `pve` binary in a checkout of an earlier release, and the `docs` example if the release generates
+/// its module documentation.
 pub fn for_earlier_release(project: &Project) -> Result<Binary> {
     let program = NODE_PROGRAM;
     let settings = ["profile.dev.strip=true", "profile.dev.debug=false", "profile.dev.incremental=false"];
     let settings = settings.into_iter().flat_map(|setting| ["--config", setting]);
-    dev_cargo(project, "build")?.args(["--bin", program]).args(settings).run()?;
+    let example = (!project.path("collection/plugins/modules").exists()).then_some("--example=docs");
+    dev_cargo(project, "build")?.args(["--bin", program]).args(example).args(settings).run()?;
     inspect_binary(program, dev_binary(project, program)?)
 }
 

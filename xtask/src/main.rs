@@ -43,12 +43,9 @@ cargo xtask COMMAND
   venv                      install ansible-core, Molecule and the linters in target/venv
   tidy                      check the invariants that can be verified from the sources alone
   simulate ARGS…            run fault cases on a simulated cluster, or replay one (docs/crash-safety.md)
-  formation [--write]       compare joining nodes one by one and in batches (BENCHMARKS.md)
   bench [--write [ROUNDS]]  measure the cost of a task for each way of delivering a module (BENCHMARKS.md)
-  soak [--rounds N] [--write]  form, add, rejoin, remove and reset 50 times to find leaks; resumable (BENCHMARKS.md)
+  soak [--rounds N]         form, add, rejoin, remove and reset 50 times to find leaks; resumable
   large [--write]           measure the controller's load for site.yml with up to 50 simulated nodes (BENCHMARKS.md)
-  measure [--write]         measure durations and sizes in the lab (BENCHMARKS.md)
-  measure --against COMMIT [ROUNDS]  compare site.yml of this checkout with another commit, step by step
 ";
 
 fn main() -> ExitCode {
@@ -79,9 +76,7 @@ fn run(args: &[String]) -> Result<()> {
             .dir(project.root())
             .run(),
         "tidy" => tidy::run(&project, rest),
-        "acceptance" | "bench" | "exposure" | "formation" | "lab" | "large" | "measure" | "soak" => {
-            proof::exec(&project, args)
-        }
+        "acceptance" | "bench" | "exposure" | "lab" | "large" | "soak" => proof::exec(&project, args),
         "help" | "--help" | "-h" => {
             print!("{HELP}");
             Ok(())

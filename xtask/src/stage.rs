@@ -86,13 +86,14 @@ pub fn stage(project: &Project, targets: &[Option<&str>]) -> Result<()> {
     assemble(project, binaries)
 }
 
-/// Returns the path of the staged `pve` binary.
-pub fn staged_program(project: &Project) -> PathBuf {
-    project.staged().join(BINARIES_DIR).join(std::env::consts::ARCH).join(NODE_PROGRAM)
+/// Stages the checkout of an earlier release, with only the `pve` binary and without the list of licences.
+pub fn earlier_release(project: &Project) -> Result<()> {
+    let binary = build::for_earlier_release(project)?;
+    install(project, collection_tree(project, vec![binary], || build::dev_binary(project, "examples/docs"))?)
 }
 
 /// Assembles the collection of a checkout with the given binaries.
-pub fn assemble(project: &Project, binaries: Vec<Binary>) -> Result<()> {
+fn assemble(project: &Project, binaries: Vec<Binary>) -> Result<()> {
     assemble_with(project, binaries, || build::example(project, "docs"))
 }
 
@@ -101,6 +102,16 @@ fn assemble_with(
     binaries: Vec<Binary>,
     build_docs_example: impl FnOnce() -> Result<PathBuf>,
 ) -> Result<()> {
+    let mut tree = collection_tree(project, binaries, build_docs_example)?;
+    tree.put(licences::FILE, Entry::Text(licences::text(project)?));
+    install(project, tree)
+}
+
+fn collection_tree(
+    project: &Project,
+    binaries: Vec<Binary>,
+    build_docs_example: impl FnOnce() -> Result<PathBuf>,
+) -> Result<Tree> {
     let mut tree = Tree::default();
     tree.put_directory(Path::new(""), &project.path("collection"))?;
     tree.put_directory(Path::new("playbooks"), &project.path("playbooks"))?;
@@ -108,7 +119,7 @@ fn assemble_with(
         tree.put_file(file, &project.path(file))?;
     }
     put_pages(project, &mut tree)?;
-    // In earlier releases, the files derived from the module specs are already part of the sources.
+    // Before 1.0.0, the files derived from the module specs are already part of the sources.
     if modules(&tree).is_empty() {
         for (destination, entry) in docs::files(&build_docs_example()?)? {
             // An action plugin that does more than run its module is hand-written, so it must not be replaced.
@@ -116,7 +127,6 @@ fn assemble_with(
                 tree.put(destination, entry);
             }
         }
-        tree.put(licences::FILE, Entry::Text(licences::text(project)?));
     }
     for binary in binaries {
         let destination = format!("{BINARIES_DIR}/{}/{}", binary.architecture, binary.program);
@@ -136,6 +146,10 @@ fn assemble_with(
             ),
         );
     }
+    Ok(tree)
+}
+
+fn install(project: &Project, tree: Tree) -> Result<()> {
     let staged = project.staged();
     if tree.matches(&staged) {
         eprintln!("{} is up to date", staged.display());

@@ -12,7 +12,6 @@ use serde_json::json;
 use crate::idle_host::{self, IDLE_THRESHOLD};
 use crate::lab::Node;
 use crate::page::insert;
-use crate::steps;
 use xtask::project::Project;
 use xtask::{stage, tree, venv};
 
@@ -144,22 +143,20 @@ impl<'a> Bench<'a> {
         let (playbook, log) = (self.dir.join("play.yml"), self.dir.join("play.log"));
         fs::write(&playbook, serde_json::to_string(&plays)?)?;
         let log_file = fs::File::create(&log)?;
+        let timings = tempfile::NamedTempFile::new()?;
         let play = venv::program(self.project, "ansible-playbook")
             .args(["--forks", &hosts.to_string(), "-i"])
             .arg(self.project.lab_inventory())
             .arg(&playbook)
+            .env("ANSIBLE_CALLBACK_PLUGINS", self.project.path("lab/proof/bench/callback"))
+            .env("ANSIBLE_CALLBACKS_ENABLED", "task_times")
+            .env("PYTHONDONTWRITEBYTECODE", "1")
+            .env("TASK_TIMES", timings.path())
             .env("ANSIBLE_LIBRARY", self.dir.join("library"))
             .env("ANSIBLE_PIPELINING", if method.is_pipelined { "1" } else { "0" });
-        let timed_steps = steps::timed(self.project, play, |play| {
-            ensure!(
-                play.log(&log_file)?.success(),
-                "{}: the play failed, see {}",
-                method.label,
-                log.display()
-            );
-            Ok(())
-        })?;
-        let durations: Vec<f64> = timed_steps.iter().map(|step| step.duration.as_secs_f64() * 1e3).collect();
+        ensure!(play.log(&log_file)?.success(), "{}: the play failed, see {}", method.label, log.display());
+        let durations =
+            fs::read_to_string(timings.path())?.lines().map(str::parse).collect::<Result<Vec<f64>, _>>()?;
         ensure!(
             durations.len() == tasks + 1,
             "{}: unexpected number of timed tasks: {}",

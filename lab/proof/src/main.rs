@@ -4,20 +4,17 @@
 
 mod acceptance;
 mod bench;
-mod compare;
 mod demo;
+mod earlier_release;
 mod exposure;
-mod formation;
 mod idle_host;
 mod independent_check;
 mod lab;
 mod large;
-mod measure;
 mod page;
 mod quorum_watch;
 mod sizes;
 mod soak;
-mod steps;
 mod stop_at_step;
 mod wait;
 
@@ -41,10 +38,8 @@ fn run(args: &[String]) -> Result<()> {
         ["bench", ..] => bench::run(&project, rest),
         ["demo", ..] => demo::run(&project, rest),
         ["exposure", ..] => exposure::run(&project, rest),
-        ["formation", ..] => formation::run(&project, rest),
         ["lab", ..] => lab::run(&project, rest),
         ["large", ..] => large::run(&project, rest),
-        ["measure", ..] => measure::run(&project, rest),
         ["soak", ..] => soak::run(&project, rest),
         // The short soak run that is part of `cargo xtask test`.
         ["layer", "soak"] => soak::run_short(&project),

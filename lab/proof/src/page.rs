@@ -12,15 +12,6 @@ pub fn insert(page: &str, [begin, end]: [&str; 2], table: &str) -> Result<String
     Ok(format!("{before}{begin}{table}{end}{after}"))
 }
 
-/// Like [`insert`], but appends the table under `heading` if the page does not contain it yet.
-pub fn insert_or_append(page: &str, markers: [&str; 2], heading: &str, table: &str) -> Result<String> {
-    let [begin, end] = markers;
-    if page.contains(begin) {
-        return insert(page, markers, table);
-    }
-    Ok(format!("{}\n{heading}{begin}{table}{end}", page.trim_end()))
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -29,15 +20,13 @@ mod tests {
 
     #[test]
     fn only_the_text_between_the_markers_is_replaced() {
-        let first = insert_or_append("other\n\n", MARKERS, "## Own\n", "one\n").unwrap();
-        assert_eq!(first, "other\n## Own\n<begin>\none\n<end>\n");
-        let second = insert_or_append(&format!("{first}more\n"), MARKERS, "## Own\n", "two\n").unwrap();
-        assert_eq!(second, "other\n## Own\n<begin>\ntwo\n<end>\nmore\n");
+        let page = insert("other\n## Own\n<begin>\none\n<end>\nmore\n", MARKERS, "two\n").unwrap();
+        assert_eq!(page, "other\n## Own\n<begin>\ntwo\n<end>\nmore\n");
     }
 
     #[test]
     fn missing_marker_is_an_error() {
         assert!(insert("no marks", MARKERS, "new\n").is_err());
-        assert!(insert_or_append(MARKERS[0], MARKERS, "", "new\n").is_err());
+        assert!(insert(MARKERS[0], MARKERS, "new\n").is_err());
     }
 }

@@ -1,10 +1,9 @@
-//! `cargo xtask soak [--rounds N] [--write] [--restart]`: checks for leaks on three nodes. Each round forms a cluster,
+//! `cargo xtask soak [--rounds N] [--restart]`: checks for leaks on three nodes. Each round forms a cluster,
 //! adds a node, rejoins it, removes it, and resets the cluster. Results are stored, so an interrupted run resumes with
 //! the next round. `counters` defines what counts as a leak.
 
 mod counters;
 mod record;
-mod table;
 
 use std::fs;
 use std::path::PathBuf;
@@ -20,7 +19,7 @@ use xtask::command::Cmd;
 use xtask::project::Project;
 use xtask::{stage, venv};
 
-const USAGE: &str = "usage: cargo xtask soak [--rounds N] [--write] [--restart]";
+const USAGE: &str = "usage: cargo xtask soak [--rounds N] [--restart]";
 const ROUNDS: usize = 50;
 /// The number of rounds in the short run. Two are enough to show that reset nodes can form a cluster again.
 const SHORT_RUN_ROUNDS: usize = 2;
@@ -34,7 +33,6 @@ const CPU_TIME_COMMAND: &str = "cat /sys/fs/cgroup/cpuacct/cpuacct.usage 2>/dev/
 #[derive(Debug, PartialEq, Eq)]
 struct Options {
     rounds: usize,
-    should_write: bool,
     should_restart: bool,
 }
 
@@ -48,15 +46,14 @@ pub fn run(project: &Project, args: &[String]) -> Result<()> {
 /// Runs the short soak test that is part of `cargo xtask test`.
 pub fn run_short(project: &Project) -> Result<()> {
     stage::for_tests(project)?;
-    soak(project, &Options { rounds: SHORT_RUN_ROUNDS, should_write: false, should_restart: true })
+    soak(project, &Options { rounds: SHORT_RUN_ROUNDS, should_restart: true })
 }
 
 fn parse(args: &[String]) -> Result<Options> {
-    let mut options = Options { rounds: ROUNDS, should_write: false, should_restart: false };
+    let mut options = Options { rounds: ROUNDS, should_restart: false };
     let mut remaining = args.iter();
     while let Some(arg) = remaining.next() {
         match arg.as_str() {
-            "--write" => options.should_write = true,
             "--restart" => options.should_restart = true,
             "--rounds" => options.rounds = remaining.next().context(USAGE)?.parse().context(USAGE)?,
             _ => bail!(USAGE),
@@ -73,11 +70,10 @@ fn soak(project: &Project, options: &Options) -> Result<()> {
     let mut record =
         Record::open(setup.dir.join("record.json"), &collection_checksum(project)?, options.should_restart)?;
     let outcome = match record.rounds.len() < options.rounds {
-        true => run_remaining_rounds(project, options, &setup, &mut record),
+        true => run_remaining_rounds(options, &setup, &mut record),
         false => Ok(()),
     };
     lab.set_delays(true)?;
-    table::write(project, &record, options.should_write)?;
     outcome?;
     let problems = record.problems();
     ensure!(problems.is_empty(), "{}", problems.join("\n"));
@@ -86,12 +82,7 @@ fn soak(project: &Project, options: &Options) -> Result<()> {
 }
 
 /// Runs the remaining rounds.
-fn run_remaining_rounds(
-    project: &Project,
-    options: &Options,
-    setup: &Setup<'_>,
-    record: &mut Record,
-) -> Result<()> {
+fn run_remaining_rounds(options: &Options, setup: &Setup<'_>, record: &mut Record) -> Result<()> {
     setup.reset_nodes()?;
     let machine_ids = setup.machine_ids()?;
     while record.rounds.len() < options.rounds {
@@ -102,10 +93,6 @@ fn run_remaining_rounds(
         })?;
         println!("round {number}: {}", round.summary());
         record.add(round)?;
-        if options.should_write {
-            // Write after each round, so that an interrupted run keeps its measurements.
-            table::write(project, record, true)?;
-        }
     }
     Ok(())
 }
@@ -289,8 +276,8 @@ mod tests {
     #[test]
     fn command_line_is_parsed() {
         let split = |text: &str| text.split(' ').map(str::to_owned).collect::<Vec<_>>();
-        let expected = Options { rounds: 7, should_write: true, should_restart: false };
-        assert_eq!(parse(&split("--rounds 7 --write")).unwrap(), expected);
+        let expected = Options { rounds: 7, should_restart: true };
+        assert_eq!(parse(&split("--rounds 7 --restart")).unwrap(), expected);
         assert_eq!(parse(&[]).unwrap().rounds, ROUNDS);
         for invalid in ["--rounds", "--rounds x", "--rounds 0", "more"] {
             assert!(parse(&split(invalid)).is_err(), "{invalid}");

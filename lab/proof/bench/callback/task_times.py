@@ -1,13 +1,14 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """Records the duration of each task, measured from its start to the start of the next task.
 
-Writes one line per task, with the duration in milliseconds, the location and the name.
+Writes one line per task, with the duration in milliseconds.
 """
 
 from __future__ import annotations
 
 import os
 import time
+from itertools import pairwise
 from pathlib import Path
 from typing import Any
 
@@ -21,13 +22,6 @@ description: Writes one line per task to the file specified by the environment v
 """
 
 
-def location(path: str) -> str:
-    """Return the role and file, or the playbook, that contains a task."""
-    parts = Path(path.rsplit(":", 1)[0]).parts
-    role = f"{parts[len(parts) - 1 - parts[::-1].index('roles') + 1]}/" if "roles" in parts else ""
-    return role + Path(parts[-1]).stem if parts else "?"
-
-
 class CallbackModule(CallbackBase):  # type: ignore[misc]
     """Callback that times tasks."""
 
@@ -37,24 +31,16 @@ class CallbackModule(CallbackBase):  # type: ignore[misc]
     CALLBACK_NEEDS_ENABLED = True
 
     def __init__(self) -> None:
-        """Start with no current task."""
+        """Start with no recorded tasks."""
         super().__init__()
-        self.start_time = time.monotonic()
-        self.task = ""
-        self.lines: list[str] = []
-
-    def _next(self, task: str) -> None:
-        now = time.monotonic()
-        if self.task:
-            self.lines.append(f"{(now - self.start_time) * 1000:.3f}\t{self.task}\n")
-        self.start_time, self.task = now, task
+        self.start_times: list[float] = []
 
     def v2_playbook_on_task_start(self, task: Any, is_conditional: bool) -> None:  # noqa: FBT001
-        """Record the duration of the previous task."""
-        name = " ".join(task.get_name().split())
-        self._next(f"{location(task.get_path())}\t{name}")
+        """Record when the task starts."""
+        self.start_times.append(time.monotonic())
 
     def v2_playbook_on_stats(self, stats: Any) -> None:
-        """Record the duration of the last task and write the file."""
-        self._next("")
-        Path(os.environ["TASK_TIMES"]).write_text("".join(self.lines))
+        """Write the file."""
+        tasks = pairwise([*self.start_times, time.monotonic()])
+        lines = (f"{(end - start) * 1000:.3f}\n" for start, end in tasks)
+        Path(os.environ["TASK_TIMES"]).write_text("".join(lines))

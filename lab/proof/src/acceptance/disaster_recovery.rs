@@ -99,16 +99,13 @@ pub(super) fn latest_archive(ctx: &ScenarioContext<'_>) -> Result<PathBuf> {
         .context("no archive was written")
 }
 
-/// Decrypts the archive with the documented command, entering the password at its prompt, and returns the content of
-/// two of its files.
-fn decrypt_with_age(ctx: &ScenarioContext<'_>, file: &std::path::Path) -> Result<String> {
+/// Unpacks the archive into the scenario's directory with the documented command, entering the password at its prompt.
+pub(super) fn unpack_with_age(ctx: &ScenarioContext<'_>, file: &std::path::Path) -> Result<()> {
     tool::require("age", "age")?;
     let command = format!("age --decrypt {} | tar xz", file.display());
     let password = ARCHIVE_PASSWORD_ARG.split_once('=').unwrap_or_default().1;
     let with_password = format!("echo {password} | script --quiet --return --command '{command}' /dev/null");
-    Cmd::new("sh").args(["-c", &with_password]).dir(ctx.dir()).read()?;
-    Ok(fs::read_to_string(ctx.dir().join("nodes/pve2/etc/hosts"))?
-        + &fs::read_to_string(ctx.dir().join("etc/pve/user.cfg"))?)
+    Cmd::new("sh").args(["-c", &with_password]).dir(ctx.dir()).read().map(drop)
 }
 
 /// Verifies that a backup is refused if YAML parsed the password as a number, or if the archive file already exists.
@@ -165,7 +162,9 @@ fn restore(ctx: &ScenarioContext<'_>) -> Result<()> {
         (ctx.sh(nodes[1], state_command)?, ctx.sh(nodes[2], "cut -d' ' -f2 /root/.ssh/id_rsa.pub")?);
     refused_backups(ctx)?;
     let file = back_up(ctx, ctx.play("backup.yml", "backup"))?;
-    let text = decrypt_with_age(ctx, &file)?;
+    unpack_with_age(ctx, &file)?;
+    let text = fs::read_to_string(ctx.dir().join("nodes/pve2/etc/hosts"))?
+        + &fs::read_to_string(ctx.dir().join("etc/pve/user.cfg"))?;
     ensure!(
         text.contains("anna@pve") && text.contains("pve2"),
         "the decrypted archive has unexpected content: {text}"

@@ -16,6 +16,8 @@ pub(super) const SCENARIOS: &[Scenario] = &[Scenario {
     run: on_members,
 }];
 
+/// Shell command that brings the interfaces up as a boot would, because ifupdown2 only removes what it has configured.
+pub(super) const BRING_UP: &str = "sh /usr/lib/pve-lab/own-network; mkdir -p /run/network; ifup -a";
 const PRINT_INTERFACES: &str = "cat /etc/network/interfaces";
 /// Shell command that prints the kernel's addresses and routes.
 pub(super) const PRINT_NETWORK: &str = "ip -brief address show scope global | awk 'NF > 2 { sub(/@.*/, \"\", $1); $2 = \"\"; print }' | sort; ip route | cut -d' ' -f1-5";
@@ -23,10 +25,7 @@ pub(super) const PRINT_NETWORK: &str = "ip -brief address show scope global | aw
 fn on_members(ctx: &ScenarioContext<'_>) -> Result<()> {
     ctx.lab.down(false)?;
     let nodes = ctx.formed(2)?;
-    // Bring the interfaces up as a boot would, because ifupdown2 only removes what it has configured itself.
-    nodes.iter().try_for_each(|node| {
-        ctx.sh(*node, "sh /usr/lib/pve-lab/own-network; mkdir -p /run/network; ifup -a").map(drop)
-    })?;
+    nodes.iter().try_for_each(|node| ctx.sh(*node, BRING_UP).map(drop))?;
     let member = nodes[0];
     let play = |label: &str, networks: &Value, args: &[&str]| {
         let seconds = if label == "cut-off" { 20 } else { 90 };

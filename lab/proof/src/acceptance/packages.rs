@@ -7,7 +7,7 @@ use std::path::Path;
 use anyhow::{Context, Result, ensure};
 
 use super::context::{ScenarioContext, ensure_eq};
-use crate::{compare, independent_check};
+use crate::{earlier_release, independent_check};
 use xtask::command::Cmd;
 use xtask::newcomer::{Newcomer, readme_commands};
 use xtask::package;
@@ -20,7 +20,7 @@ const SET_NAMES: &str = "sed -i 's/^node\\([123]\\)$/pve\\1/' hosts.ini";
 pub fn every_method(ctx: &ScenarioContext<'_>) -> Result<()> {
     let packages = package::package(ctx.project, &ctx.dir().join("packages"))?;
     let url = format!("git+file://{}", ctx.project.root().display());
-    let previous = compare::packages(ctx.project, PREVIOUS_RELEASE)?;
+    let previous = earlier_release::packages(ctx.project, PREVIOUS_RELEASE)?;
     for (name, has_rust, install, uninstall) in [
         ("wheel", false, "pip install ./", "pip uninstall"),
         ("tarball", false, "ansible-galaxy collection install ./", "rm -r "),

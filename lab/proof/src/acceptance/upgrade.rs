@@ -6,6 +6,8 @@ mod b4dcb61;
 mod c968fe2;
 mod existing_setup;
 mod interrupted;
+mod production;
+mod release_1_1;
 mod user_home;
 
 use anyhow::{Result, bail};
@@ -26,6 +28,26 @@ pub const SCENARIOS: &[Scenario] = &[
         name: "upgrade-b4dcb61",
         description: "files written by users of b4dcb61 still work on a cluster formed by that release",
         run: |ctx| run_use_cases(ctx, "b4dcb61", b4dcb61::USE_CASES),
+    },
+    Scenario {
+        name: "upgrade-1-0",
+        description: "the cluster, settings, tokens, journals and plays of a user of 1.0.0 keep working",
+        run: |ctx| production::run(ctx, "34efaf8b"),
+    },
+    Scenario {
+        name: "upgrade-1-1",
+        description: "the cluster, settings, tokens, journals and plays of a user of 1.1.0 keep working",
+        run: |ctx| production::run(ctx, release_1_1::COMMIT),
+    },
+    Scenario {
+        name: "upgrade-1-1-unfinished",
+        description: "a link change, a join with guests, a shutdown and a restore that 1.1.0 began are finished",
+        run: release_1_1::unfinished,
+    },
+    Scenario {
+        name: "upgrade-1-1-archive",
+        description: "a stored archive of 1.1.0 restores its cluster",
+        run: release_1_1::stored_archive,
     },
     Scenario {
         name: "upgrade-cut-off",

@@ -8,7 +8,7 @@ use crate::lab::Node;
 const WITH_GUESTS: [&str; 2] = ["-e", "pve_join_with_guests=pve2,pve3"];
 
 /// Creates a container with this ID on a local storage of the node, with a snapshot, firewall rules and a backup job.
-fn create_guest(ctx: &ScenarioContext<'_>, node: Node, vmid: u32, storage: &str) -> Result<()> {
+pub(super) fn create_guest(ctx: &ScenarioContext<'_>, node: Node, vmid: u32, storage: &str) -> Result<()> {
     let script = format!(
         "set -e; cd /etc/pve; mkdir -p firewall; rm -f local/lxc/* firewall/[0-9]*.fw
          printf 'dir: local\\n\\tpath /var/lib/vz\\n\\ndir: {storage}\\n\\tpath /srv/{node}\\n' >storage.cfg

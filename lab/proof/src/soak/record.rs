@@ -11,9 +11,9 @@ use super::counters::NodeCounters;
 
 /// The fraction by which the CPU time of the last rounds may exceed that of the first rounds. It allows for cache
 /// eviction by other processes on the host.
-pub const TOLERANCE: f64 = 0.25;
+const TOLERANCE: f64 = 0.25;
 /// The number of rounds that are compared at the start and at the end of a run.
-pub const COMPARED_ROUNDS: usize = 10;
+const COMPARED_ROUNDS: usize = 10;
 
 /// The completed and the failed rounds.
 #[derive(Default, Deserialize, Serialize)]
@@ -78,12 +78,8 @@ impl Round {
 pub struct Comparison {
     /// The number of rounds in each of the two samples.
     pub count: usize,
-    /// The median elapsed time of the first and of the last rounds.
-    pub seconds: [f64; 2],
     /// The median CPU time of the first and of the last rounds.
     pub cpu_seconds: [f64; 2],
-    /// The median load, averaging the readings before and after each round.
-    pub load: [f64; 2],
 }
 
 impl Comparison {
@@ -135,14 +131,9 @@ impl Record {
     pub fn comparison(&self) -> Option<Comparison> {
         let count = COMPARED_ROUNDS.min(self.rounds.len() / 2);
         let samples = [self.rounds.get(..count)?, &self.rounds[self.rounds.len() - count..]];
-        let medians =
-            |metric: fn(&Round) -> f64| samples.map(|rounds| median(rounds.iter().map(metric).collect()));
-        (count > 0).then(|| Comparison {
-            count,
-            seconds: medians(|round| round.seconds),
-            cpu_seconds: medians(|round| round.cpu_seconds),
-            load: medians(|round| (round.load_before + round.load_after) / 2.0),
-        })
+        let cpu_seconds =
+            samples.map(|rounds| median(rounds.iter().map(|round| round.cpu_seconds).collect()));
+        (count > 0).then_some(Comparison { count, cpu_seconds })
     }
 
     /// Returns all problems found: failed rounds, leaks, and growing CPU time.
@@ -161,13 +152,6 @@ impl Record {
         }
         problems
     }
-
-    /// Returns the number of different node sets that the rounds ran on.
-    pub fn node_set_count(&self) -> usize {
-        let mut sets: Vec<&str> = self.rounds.iter().map(|round| round.machine_ids.as_str()).collect();
-        sets.dedup();
-        sets.len()
-    }
 }
 
 fn median(mut values: Vec<f64>) -> f64 {
@@ -176,7 +160,7 @@ fn median(mut values: Vec<f64>) -> f64 {
 }
 
 #[cfg(test)]
-pub(super) fn example(costs: impl IntoIterator<Item = f64>) -> Record {
+fn example(costs: impl IntoIterator<Item = f64>) -> Record {
     let round = |(index, cost)| Round {
         number: index + 1,
         machine_ids: "a b c".to_owned(),

@@ -8,7 +8,6 @@ use anyhow::{Context, Result, anyhow, ensure};
 
 use super::UseCase;
 use super::user_home::Home;
-use crate::acceptance::admin_playbooks::issued_token_id;
 use crate::acceptance::context::ensure_eq;
 use crate::independent_check::LIST_CLUSTER_FILES;
 use crate::lab::{LINKS, Node};
@@ -173,11 +172,7 @@ fn second_network(home: &Home<'_, '_>, nodes: &[Node]) -> Result<()> {
 /// documentation.
 pub fn image(home: &Home<'_, '_>, nodes: &[Node]) -> Result<()> {
     let (ctx, joiner) = (home.ctx, nodes[2]);
-    let args = ["-e", "pve_token=issue", "-e", "pve_token_node=pve3"];
-    let run = home.succeed("token", HOSTS, "sddc.pve.token", &args)?;
-    let id = issued_token_id(&run)?;
-    let token = run.output.split('"').find(|text| text.starts_with(&format!("proxmox.{id}.")));
-    let token = token.with_context(|| format!("the output does not contain token {id}"))?;
+    let token = home.issue_token(joiner)?;
     let program = home.release_path("plugins/plugin_utils/_bin/x86_64/pve");
     ctx.lab.install(joiner, &program, "/usr/local/bin/pve")?;
     ctx.lab.write(joiner, "/etc/systemd/system/pve-join.service", &home.text("pve-join.service")?)?;

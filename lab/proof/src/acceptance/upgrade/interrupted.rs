@@ -94,23 +94,35 @@ fn interrupt_and_resume(
     number: usize,
     interruption: &Interruption,
 ) -> Result<()> {
-    let lab = &home.ctx.lab;
-    let node = if interruption.is_on_member { nodes[0] } else { nodes[2] };
+    let Interruption { is_on_member, kind, step, playbook, args, members } = *interruption;
+    let node = if is_on_member { nodes[0] } else { nodes[2] };
+    kill_and_rerun(home, &format!("{number}-{kind}"), (node, kind, step), "hosts-three.ini", playbook, args)?;
+    home.ctx.await_healthy(&nodes[..members])
+}
+
+/// Runs a playbook of the earlier release, and kills both it and its operation when that reaches the step. Then runs
+/// the same command with the current collection, which must succeed.
+pub fn kill_and_rerun(
+    home: &Home<'_, '_>,
+    label: &str,
+    (node, kind, step): (Node, &str, &str),
+    inventory: &str,
+    playbook: &str,
+    args: &[&str],
+) -> Result<()> {
     let marker = controller_loss::marker(home.ctx);
-    let args = [interruption.args, &["-e", &marker]].concat();
+    let marked_args = [args, &["-e", &marker]].concat();
     home.downgrade()?;
-    let watcher = stop_at_step::watch(node, interruption.kind, interruption.step)?;
+    let watcher = stop_at_step::watch(node, kind, step)?;
     thread::scope(|threads| {
-        let label = format!("{number}-{}", interruption.kind);
-        let play = threads.spawn(move || home.play(&label, "hosts-three.ini", interruption.playbook, &args));
+        let play = threads.spawn(|| home.play(label, inventory, playbook, &marked_args));
         watcher.await_paused()?.context("the operation finished before it could be killed")?;
         controller_loss::kill(home.ctx)?;
-        stop_at_step::kill(lab, node)?;
+        stop_at_step::kill(&home.ctx.lab, node)?;
         let run = play.join().map_err(|_| anyhow!("the playbook thread panicked"))??;
         ensure!(!run.is_success, "the playbook succeeded although it was killed");
         Ok(())
     })?;
     home.upgrade()?;
-    home.succeed(&format!("{number}-resumed"), "hosts-three.ini", interruption.playbook, interruption.args)?;
-    home.ctx.await_healthy(&nodes[..interruption.members])
+    home.succeed(&format!("{label}-resumed"), inventory, playbook, args).map(drop)
 }

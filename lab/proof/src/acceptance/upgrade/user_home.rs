@@ -7,9 +7,10 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, ensure};
 
+use crate::acceptance::admin_playbooks::issued_token_id;
 use crate::acceptance::context::ScenarioContext;
 use crate::acceptance::play::{Play, Run};
-use crate::compare;
+use crate::earlier_release;
 use crate::lab::{LINKS, Node};
 use xtask::tree;
 
@@ -18,7 +19,7 @@ const USERS: &str = "lab/proof/users";
 /// The collections path that each user's `ansible.cfg` specifies.
 const COLLECTIONS: &str = "collections";
 /// Address prefixes from the documentation. Addresses ending in 21, 22, … correspond to the first lab nodes.
-const DOCUMENTED_PREFIXES: [&str; 2] = ["10.10.1.2", "10.10.2.2"];
+const DOCUMENTED_PREFIXES: [&str; 2] = ["10.10.1.", "10.10.2."];
 
 /// A release that hangs when the Proxmox VE firewall has its default settings, and the arguments that its users pass to
 /// avoid that.
@@ -47,7 +48,12 @@ impl<'s, 'p> Home<'s, 'p> {
                 .with_context(|| format!("cannot write {}", destination.display()))?;
         }
         let release_args = if release == WORKAROUND.0 { &WORKAROUND.1[..] } else { &[] };
-        let home = Home { ctx, dir, release_path: compare::collections(ctx.project, release)?, release_args };
+        let home = Home {
+            ctx,
+            dir,
+            release_path: earlier_release::collections(ctx.project, release)?,
+            release_args,
+        };
         home.downgrade()?;
         Ok(home)
     }
@@ -102,6 +108,15 @@ impl<'s, 'p> Home<'s, 'p> {
         Ok(run)
     }
 
+    /// Issues a join token for a node, and returns it.
+    pub fn issue_token(&self, node: Node) -> Result<String> {
+        let variables = format!("pve_token=issue pve_token_node={node} pve_token_ttl=3600");
+        let run = self.succeed("token", "hosts.ini", "sddc.pve.token", &["-e", &variables])?;
+        let id = issued_token_id(&run)?;
+        let token = run.output.split('"').find(|text| text.starts_with(&format!("proxmox.{id}.")));
+        token.map(str::to_owned).with_context(|| format!("the output does not contain token {id}"))
+    }
+
     fn install(&self, collections: &Path) -> Result<()> {
         let link_path = self.dir.join(COLLECTIONS);
         if link_path.is_symlink() {
@@ -124,7 +139,8 @@ fn with_lab_addresses(text: &str) -> String {
     let networks = DOCUMENTED_PREFIXES.iter().zip(LINKS);
     networks.fold(text.to_owned(), |text, (documented, link)| {
         let address = first.address(link);
-        text.replace(documented, address.strip_suffix('1').unwrap_or(&address))
+        text.replace(&format!("{documented}0/24"), &link.subnet())
+            .replace(&format!("{documented}2"), address.strip_suffix('1').unwrap_or(&address))
     })
 }
 
