@@ -29,7 +29,7 @@ class ActionModule(BinaryAction):
             return super()._run_module(task_vars)
         # Fail immediately, instead of waiting, if the host is unreachable before the change.
         self._low_level_execute_command("true", sudoable=False)
-        for _ in range(MAX_ATTEMPTS):
+        for _attempt in range(MAX_ATTEMPTS):
             try:
                 result = super()._run_module(task_vars)
             except AnsibleConnectionFailure:

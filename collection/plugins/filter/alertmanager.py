@@ -348,7 +348,7 @@ def route(ignored: list[str]) -> dict[str, Any]:
         {"receiver": "test", "matchers": ['alertname="PveTest"'], "group_by": ["run"], "group_wait": "0s"},
     ]
     names_by_node: dict[str, list[str]] = {}
-    for name, _, node in (entry.partition(":") for entry in ignored):
+    for name, _colon, node in (entry.partition(":") for entry in ignored):
         names_by_node.setdefault(node, []).append(name)
     for node, names in names_by_node.items():
         pattern, on_node = "|".join(names), [f'node="{node}"'] if node else []

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 DOCUMENTATION = """
 name: copyable
-author: The sddc.pve contributors
+author: The sddc.pve contributors (@sddc-pve)
 version_added: 1.2.0
 short_description: Save text for copying if Ansible would mask a part of it
 description:

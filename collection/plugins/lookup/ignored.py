@@ -7,8 +7,8 @@ from __future__ import annotations
 
 DOCUMENTATION = """
 name: ignored
-author: The sddc.pve contributors
-version_added: 1.1.0
+author: The sddc.pve contributors (@sddc-pve)
+version_added: 1.2.0
 short_description: Select the checks that a step of a role ignores
 description:
   - Reads C(pve_ignore_checks) from all nodes, and returns the entries that apply to one step. Only the

@@ -131,7 +131,7 @@ def truncated_value_error(arguments: Iterable[str]) -> str | None:
         if not argument or argument.startswith(("@", "{", "[")):
             continue
         pairs = [pair for word in split_args(argument) for pair in parse_kv(word).items()]
-        for (name, value), (next_name, _) in itertools.pairwise(pairs):
+        for (name, value), (next_name, _next_value) in itertools.pairwise(pairs):
             # If there is a space before the equals sign, the name itself ends up in the raw parameters.
             variable = value if name == RAW_PARAMS else name
             is_known = next_name in variables or next_name.startswith("ansible_")

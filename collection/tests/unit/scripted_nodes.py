@@ -54,7 +54,7 @@ class Run:
     calls: list
 
     def arguments(self, module, option):
-        return [args.get(option) for name, _, args in self.calls if name == module]
+        return [args.get(option) for name, _host, args in self.calls if name == module]
 
 
 def members(*clusters):

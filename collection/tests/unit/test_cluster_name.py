@@ -35,4 +35,4 @@ def test_change_stops_if_the_name_of_the_cluster_cannot_be_determined(tmp_path):
     result = run(tmp_path, "qdevice", results)
     assert not result.is_success
     assert result.arguments("pve_inventory_info", "may_be_in_different_clusters") == [False], result.output
-    assert {module for module, _, _ in result.calls} == {"pve_cluster_info", "pve_inventory_info"}
+    assert {module for module, _host, _args in result.calls} == {"pve_cluster_info", "pve_inventory_info"}

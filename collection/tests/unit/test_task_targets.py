@@ -71,11 +71,11 @@ class Origin(enum.IntEnum):
     NODE = 2
 
 
-REGISTERED = {task["register"] for _, task in TASKS if "register" in task} | {"hostvars", "ansible_facts"}
+REGISTERED = {task["register"] for _file, task in TASKS if "register" in task} | {"hostvars", "ansible_facts"}
 DEFINITIONS = [
     *(yaml.safe_load(path.read_text()) for path in COLLECTION.glob("roles/*/[dv]*/main.yml")),
     *(yaml.safe_load(path.read_text()) for path in PLAYBOOKS.glob("vars/*.yml")),
-    *(task["vars"] | task.get("ansible.builtin.set_fact", {}) for _, task in TASKS),
+    *(task["vars"] | task.get("ansible.builtin.set_fact", {}) for _file, task in TASKS),
 ]
 # The action plugin of pve_site rejects a result in which these fields are not hosts of the play.
 VERIFIED = ("{{ __pve_plan.first_host }}", "{{ __pve_plan.primary_host }}")

@@ -70,7 +70,7 @@ def test_every_role_that_can_fail_in_a_validation_is_covered():
 
 @pytest.mark.parametrize("role", FIRST_WRITES)
 def test_optional_change_is_refused_before_its_first_write(role):
-    before, _ = split_at_first_write(role)
+    before, _after = split_at_first_write(role)
     assert before
     assert all(task.get("any_errors_fatal") for task in before)
     # The final validations of ceph and ha include the group of checks that has the role's name.
@@ -86,12 +86,12 @@ def test_failure_after_a_change_says_that_the_change_was_made(role):
 
 def test_only_the_removal_of_a_working_member_is_refused():
     """The diagnoses of recover advise remove and rejoin for clusters that are not healthy."""
-    before, _ = split_at_first_write("leave")
+    before, _after = split_at_first_write("leave")
     assert [task["when"] for task in before] == ["__pve_leave_plan.is_optional"]
 
 
 def test_rejoin_does_not_stop_while_the_node_is_outside_the_cluster():
-    _, after = split_at_first_write("leave")
+    _before, after = split_at_first_write("leave")
     assert all("__pve_leave_returns" in task[VALIDATE].get("report_only", "") for task in after)
 
 

@@ -17,7 +17,7 @@ def test_interim_results_are_shown_and_their_warnings_kept(monkeypatch):
     ]
     sent, shown = [], []
 
-    def module(action, _):
+    def module(action, _task_vars):
         sent.append(action._task.args.get("resume"))
         return results.pop(0)
 

@@ -7,7 +7,7 @@ from types import SimpleNamespace
 import pytest
 from ansible_collections.sddc.pve.plugins.plugin_utils import _summary
 
-HOSTS = ["a", "b"]
+HOSTS = ("a", "b")
 IDS = itertools.count()
 CHANGE = {"changed": True, "msg": "done"}
 
@@ -38,8 +38,8 @@ def record(results, **keywords):
 
 def summary(remaining=HOSTS, registered=None, playbook="ha", *, check_mode=False, **options):
     task_vars = {
-        "ansible_play_hosts_all": HOSTS,
-        "ansible_play_hosts": remaining,
+        "ansible_play_hosts_all": list(HOSTS),
+        "ansible_play_hosts": list(remaining),
         "hostvars": registered or {},
     }
     result = _summary.summarise(options, task(playbook=playbook, check_mode=check_mode), task_vars)
