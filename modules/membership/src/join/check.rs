@@ -210,11 +210,11 @@ pub fn readiness(
     }
     let lock_holders =
         cluster.join_locks.iter().filter(|lock| lock.blocks(name, cluster.now)).map(|lock| &lock.node);
-    let mut blocking_nodes: Vec<String> = lock_holders.cloned().collect();
-    if blocking_nodes.is_empty() {
-        blocking_nodes.extend(membership.pending.iter().filter(|pending| *pending != name).cloned());
-    }
-    decide(&membership.after_joining(&blocking_nodes))?;
+    let lock_holders: Vec<String> = lock_holders.cloned().collect();
+    // A node that joins with a token or over SSH is pending without holding a lock, so both kinds can be ahead at once.
+    let pending = Vec::from_iter(membership.pending.iter().filter(|pending| *pending != name).cloned());
+    decide(&membership.after_joining(&[&lock_holders[..], &pending].concat()))?;
+    let blocking_nodes = if lock_holders.is_empty() { pending } else { lock_holders };
     Ok(match (blocking_nodes.is_empty(), cluster.has_node(name)) {
         (false, _) => Readiness::WaitingFor(blocking_nodes),
         (true, true) => Readiness::StaleEntry,
@@ -261,4 +261,34 @@ pub fn matching_links(member_links: &BTreeMap<u8, String>, facts: &NodeFacts) ->
 
 fn is_loopback(address: &str) -> bool {
     address.parse::<IpAddr>().is_ok_and(|address| address.is_loopback())
+}
+
+#[cfg(test)]
+mod tests {
+    use formats::corosync_conf::ConfNode;
+    use formats::join_lock::JoinLock;
+
+    use super::*;
+
+    #[test]
+    fn node_waits_if_one_node_holds_the_lock_while_another_is_pending() {
+        let links = |id: u32| BTreeMap::from([(0, format!("10.88.0.1{id}"))]);
+        let entry = |id| ConfNode { name: format!("pve{id}"), nodeid: id, votes: 1, links: links(id) };
+        let cluster = PeerCluster {
+            name: "prod".to_owned(),
+            is_quorate: true,
+            config_version: 3,
+            nodes: [1, 2, 3].map(entry).into(),
+            online: vec!["pve1".to_owned(), "pve2".to_owned()],
+            has_pending_node: true,
+            node_without_certificate: Some("pve3".to_owned()),
+            has_qdevice: false,
+            is_ha_active: false,
+            join_locks: vec![JoinLock::after(&[], "pve4", 200)],
+            now: 100,
+        };
+        let new_node = NewNode { name: "pve5".to_owned(), links: links(5), ..NewNode::default() };
+        let readiness = readiness([10, 88, 0, 11].into(), Some(&cluster), "prod", &new_node);
+        assert_eq!(readiness.unwrap(), Readiness::WaitingFor(vec!["pve4".to_owned()]));
+    }
 }
