@@ -6,6 +6,10 @@
     - name: Check each node
       sddc.pve.pve_preflight_info:
         cluster_name: "{{ cluster_name }}"
+        nodes:
+          - {name: pve1, address: 10.10.1.21}
+          - {name: pve2, address: 10.10.1.22}
+          - {name: pve3, address: 10.10.1.23}
       register: preflight
 
     - name: Gather the facts

@@ -61,7 +61,18 @@ fn request(node: &Node, check_mode: bool, audit: AuditPolicy) -> Result<Outcome,
 /// Resumes or rolls back an interrupted join, so that the play continues with a node in a known state.
 fn recover(node: &Node, check_mode: bool, args: &Args) -> Result<Outcome, Failure> {
     let target = |own_name: &str| join::target(own_name, &args.cluster_name);
-    let started = Session::begin(node, args.timeout, check_mode, Request::KIND, target);
+    let begin = || Session::begin(node, args.timeout, check_mode, Request::KIND, target);
+    let started = match begin() {
+        // The join was still running, and has rolled itself back. That leaves the node in a known state too.
+        Err(failure) if failure.data.get("rolled_back") == Some(&json!(true)) => {
+            begin().map(|mut session| {
+                session.warnings.push(format!("an earlier join has failed: {}", failure.msg));
+                session.warnings.extend(failure.warnings);
+                session
+            })
+        }
+        started => started,
+    };
     let mut session = started.map_err(|failure| match names::own_name(node) {
         Ok(name) => with_corosync_state(node, &name, failure),
         Err(_) => failure,

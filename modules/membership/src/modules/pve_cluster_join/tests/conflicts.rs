@@ -77,6 +77,31 @@ fn half_imported(cluster_files: Files<'_>, own_files: Files<'_>) -> Fake {
 }
 
 #[test]
+fn recovery_succeeds_if_a_join_that_is_still_running_rolls_back() {
+    let (fake, args) = prepare_join(
+        &[("storage.cfg", "dir: a\n\tpath /a\n")],
+        &[("storage.cfg", "dir: a\n\tpath /b\n"), (VM, "scsi0: a:200/a.raw\n")],
+    );
+    let failed = call(&fake, args);
+    assert_eq!(failed["rolled_back"], true, "{failed:?}");
+    let path = format!("/var/lib/sddc-pve/operations/{}.json", failed["operation"].as_str().unwrap());
+    let closed = fake.machine().read(&path);
+    fake.write(&path, closed.replace(r#""state":"rolled_back""#, r#""state":"running""#));
+    fake.machine().own_program = Some("/root/pve".to_owned());
+    let journal = fake.path(&path);
+    // The operation ends just after systemd has reported it as running.
+    fake.on(move |_, cmd| {
+        cmd.line().ends_with("is-active sddc-pve-operation.service").then(|| {
+            std::fs::write(&journal, &closed).unwrap();
+            Ok(host::Output { code: Some(0), stdout: "active\n".to_owned(), stderr: String::new() })
+        })
+    });
+    let result = recover(&fake);
+    assert_eq!((result.get("failed"), &result["stopped"]), (None, &json!(true)), "{result:?}");
+    assert_contains_all(&warnings(&result), &["an earlier join has failed", "storage a"]);
+}
+
+#[test]
 fn different_encryption_key_is_refused_and_not_printed() {
     let cluster = [("storage.cfg", PBS), ("priv/storage/pbs.enc", "key of A")];
     let own_files = [("storage.cfg", PBS), ("priv/storage/pbs.enc", PASSWORD), JOB_TO_PBS];
