@@ -120,6 +120,7 @@ impl Operation for Request {
             "the previous links were not restored: {reason}; run sddc.pve.links to continue from the links that are \
              currently in use"
         ));
+        Self::report_removed_settings(run)?;
         Ok(false)
     }
 }
@@ -131,14 +132,42 @@ enum Direction {
 }
 
 impl Request {
-    /// Returns the request from the journal if it is still safe to continue. The operation may have been interrupted
-    /// long ago.
-    fn resumable_request(run: &Run<'_>) -> anyhow::Result<Option<Self>> {
+    /// Returns the request from the journal, and the cluster's corosync.conf.
+    fn with_current_conf(run: &Run<'_>) -> anyhow::Result<Option<(Self, CorosyncConf)>> {
         let (Some(text), Some(conf)) = (run.mark_value(REQUEST_MARK), observe::shared_conf(run.node)?) else {
             return Ok(None);
         };
-        let request: Self =
+        let request =
             serde_json::from_str(text).context("the link request in the journal cannot be parsed")?;
+        Ok(Some((request, conf)))
+    }
+
+    /// Warns about the settings of each link that was removed in order to be moved. A later run adds such a link from
+    /// the inventory, which does not have its settings.
+    fn report_removed_settings(run: &mut Run<'_>) -> anyhow::Result<()> {
+        let Some((request, conf)) = Self::with_current_conf(run)? else { return Ok(()) };
+        let current = conf.cluster_links();
+        for (number, link) in &request.previous {
+            if request.desired.contains_key(number)
+                && !current.contains_key(number)
+                && !link.settings.is_empty()
+            {
+                let settings =
+                    Vec::from_iter(link.settings.iter().map(|(key, value)| format!("{key}: {value}")));
+                run.warn(format!(
+                    "link {number} was removed together with its settings ({}): once the link has been added again, \
+                     make sure that its interface section in /etc/pve/corosync.conf has them",
+                    settings.join(", ")
+                ));
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns the request from the journal if it is still safe to continue. The operation may have been interrupted
+    /// long ago.
+    fn resumable_request(run: &Run<'_>) -> anyhow::Result<Option<Self>> {
+        let Some((request, conf)) = Self::with_current_conf(run)? else { return Ok(None) };
         Ok((request.has_no_external_changes(run, &conf) && ha_armed_members(run.node, &conf)?.is_empty())
             .then_some(request))
     }

@@ -93,6 +93,23 @@ fn operation_stops_writing_and_fails_when_a_member_goes_offline() {
 }
 
 #[test]
+fn settings_of_a_link_that_cannot_be_restored_are_reported() {
+    let conf = golden::file_in("12-three-nodes/pve1-files/corosync-conf-pve")
+        .replace("linknumber: 0", "knet_ping_timeout: 900\n    linknumber: 0");
+    let fake = Fake::member("pve1", "10.88.0.11", &conf);
+    fake.on(|machine, _| {
+        if !machine.read(SHARED_CONF).contains("ring0_addr") {
+            machine.online = Some(["pve2".to_owned()].into());
+        }
+        None
+    });
+    let result = call(&fake, args(&[(0, 90)]));
+    assert_eq!(links(&fake), "1 10.90.0.12 0");
+    let warning = "link 0 was removed together with its settings (knet_ping_timeout: 900)";
+    assert!(result["warnings"].to_string().contains(warning), "{result:?}");
+}
+
+#[test]
 fn rerun_reaches_the_desired_links_and_priority_after_a_kill_at_any_command() {
     for number in 1.. {
         let fake = cluster();
