@@ -246,6 +246,10 @@ fn advise_lowering_votes(problem: &mut Problem, cluster: &Cluster<'_>, facts: &N
 /// Reports a node that has a configuration of the cluster, but is not in the authoritative node list.
 pub(super) fn report_unlisted(diagnosis: &mut Diagnosis, cluster: &Cluster<'_>, facts: &NodeFacts) {
     let name = facts.node.as_str();
+    // The host name and corosync.conf differ in the middle of a rename. Recovering the operation resolves that.
+    if facts.operation.as_ref().is_some_and(|operation| operation.kind == "rename") {
+        return;
+    }
     if let Some(former) = facts.entry_under_former_name().map(|conf_node| &conf_node.name) {
         let finding = format!(
             "the node was renamed, but the cluster knows it as {former} and stores its guests under that name"

@@ -259,6 +259,16 @@ fn remedy_for_leftovers_never_deletes_guests() {
 }
 
 #[test]
+fn interrupted_rename_is_only_diagnosed_as_an_unfinished_operation() {
+    let text = golden::file_in(THREE_NODE_CONF);
+    let all_names = ["pve1", "pve2", "pve3"];
+    let mut facts: Vec<NodeFacts> = all_names.iter().map(|name| member(name, &text, &all_names)).collect();
+    facts[2].node = "former".to_owned();
+    facts[2].operation = Some(UnfinishedOperation { kind: "rename".into(), ..Default::default() });
+    assert_eq!(problems(facts, &[]), [problem("unfinished-operation", "former", Action::RecoverOperation)]);
+}
+
+#[test]
 fn renamed_member_is_not_diagnosed_as_removed() {
     let text = golden::file_in(THREE_NODE_CONF);
     let all_names = ["pve1", "pve2", "pve3"];
