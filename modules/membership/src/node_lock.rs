@@ -1,4 +1,4 @@
-//! The lock that a controller takes on a node before it creates a cluster.
+//! The lock that a controller takes on a node before it creates a cluster, or adds or removes members.
 //!
 //! Until the cluster exists, the nodes share no state that could warn a second controller, so only the controller that
 //! has locked every node may proceed. The lock is a one-line file under /run that holds the expiry time in Unix seconds
@@ -17,8 +17,8 @@ const FLOCK_FILE: &str = "/run/sddc-pve/claim.lock";
 /// The error returned when another controller holds the lock.
 #[derive(Debug, thiserror::Error)]
 #[error(
-    "another controller has locked this node to create a cluster: run this again after the lock expires, in at most \
-     {remaining_secs} s"
+    "another controller has locked this node to change the cluster's members: run this again when it has finished. If \
+     it has died, its lock expires in {remaining_secs} s"
 )]
 pub struct AlreadyLocked {
     /// Seconds until the lock expires.

@@ -51,7 +51,7 @@ pub fn follow(simulation: &Simulation, scenario: &Scenario, text: &str) -> bool 
 }
 
 fn wait(simulation: &Simulation, text: &str) -> bool {
-    let has_lock = text.contains("again after the lock expires");
+    let has_lock = text.contains("again after the lock expires") || text.contains("its lock expires in");
     if has_lock {
         simulation.wait_for(LOCK_EXPIRY, |_| false);
     }

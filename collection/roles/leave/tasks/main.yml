@@ -109,48 +109,23 @@
   when: __pve_leave_plan.is_optional
   any_errors_fatal: true
 
-- name: Remove the nodes while HA is disarmed
+# If another controller admitted a node while one leaves, both votes would be missing, and the cluster could lose quorum.
+- name: Remove the nodes while the members are locked
   block:
-    - name: Disarm HA
-      sddc.pve.pve_ha_disarm:
-        cluster_name: "{{ cluster_name }}"
-        lifetime: "{{ __pve_leave_plan.lifetime }}"
-        audit: "{{ pve_audit }}"
-      delegate_to: "{{ __pve_leave_member_host }}"
-      run_once: true
-      when: __pve_leave_plan.disarm
-      any_errors_fatal: true
+    - name: Lock the members
+      ansible.builtin.import_tasks: lock.yml
 
-    - name: Remove the nodes while the quorum device is paused
-      block:
-        - name: Remove the quorum device temporarily
-          ansible.builtin.include_role:
-            name: sddc.pve.qdevice
-            tasks_from: pause
-          when: __pve_leave_plan.device is string
-
-        - name: Remove one node at a time
-          ansible.builtin.include_tasks: node.yml
-          loop: "{{ __pve_leave_plan.turns }}"
-          loop_control:
-            loop_var: __pve_removal
-            label: "{{ __pve_removal.name }}"
-      always:
-        - name: Restore the quorum device if the cluster needs one
-          ansible.builtin.include_role:
-            name: sddc.pve.qdevice
-            tasks_from: resume
-          # If the nodes rejoin, the cluster role restores the device afterwards.
-          when: __pve_leave_plan.device is string and not __pve_leave_returns | default(false)
+    - name: Remove the nodes
+      ansible.builtin.import_tasks: remove.yml
   always:
-    # This also re-arms HA if an interrupted run left it disarmed.
-    - name: Re-arm HA
-      sddc.pve.pve_ha_disarm:
+    - name: Unlock the members
+      sddc.pve.pve_cluster_create:
         cluster_name: "{{ cluster_name }}"
-        state: absent
-      delegate_to: "{{ __pve_leave_member_host }}"
+        state: unlocked
+        claim: "{{ __pve_leave_lock_owner }}"
+      delegate_to: "{{ item }}"
+      loop: "{{ __pve_leave_members }}"
       run_once: true
-      when: pve_ha_disarm | bool
 
 - name: Remove lost nodes from Ceph
   sddc.pve.pve_ceph_leave: *forget

@@ -1,4 +1,7 @@
 ---
+- name: Renew the locks
+  ansible.builtin.import_tasks: lock.yml
+
 - name: Separate the node over its own connection
   sddc.pve.pve_cluster_reset:
     confirm: "{{ cluster_name }}"

@@ -13,6 +13,9 @@ __pve_leave_resolved_findings: >-
   {{ (['certificates'] + ([] if __pve_leave_returns | default(false) else ['links-connected']))
   | product(__pve_leave_names) | map('join', ':') | list }}
 
+# The same removal always has the same owner, so that it can be repeated at once after its controller has died.
+__pve_leave_lock_owner: "removal of {{ __pve_leave_names | sort | join(',') }}"
+
 # Messages about names for which there is nothing to remove, and which may therefore be misspelt.
 __pve_leave_unknown: >-
   {{ __pve_leave_check.clean | default([]) | intersect(__pve_inventory.unknown) | map('extract', __pve_inventory.unknown) | list }}

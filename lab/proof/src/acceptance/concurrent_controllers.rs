@@ -11,7 +11,7 @@ use super::Scenario;
 use super::concurrent_runs::{
     ConcurrentRun, await_single_cluster, ensure_converges, inventory, run_concurrently,
 };
-use super::context::{QUICK_ARGS, ScenarioContext, ensure_eq};
+use super::context::{QUICK_ARGS, ScenarioContext, ensure_eq, ensure_refused};
 use crate::lab::{LINKS, Node};
 use crate::quorum_watch::{FAST_INTERVAL, start, stop_and_verify};
 
@@ -92,10 +92,25 @@ fn competing_creators(ctx: &ScenarioContext<'_>) -> Result<()> {
 /// Runs the same creation twice, the same join twice, a join during a removal, and a join during a reset.
 fn overlapping_changes(ctx: &ScenarioContext<'_>) -> Result<()> {
     let ctx = &ctx.with_delays()?;
-    created_twice(ctx)?;
-    joined_twice(ctx)?;
+    removal_respects_lock(ctx)?;
     joined_and_removed(ctx)?;
-    joined_and_reset(ctx)
+    joined_and_reset(ctx)?;
+    created_twice(ctx)?;
+    joined_twice(ctx)
+}
+
+/// A removal changes nothing while another controller has locked a member, and leaves none of its own locks behind.
+fn removal_respects_lock(ctx: &ScenarioContext<'_>) -> Result<()> {
+    let nodes = ctx.formed(3)?;
+    let args = json!({ "cluster_name": CLUSTER, "state": "locked", "claim": "other", "lifetime": 3600 });
+    let locked = ctx.task("lock", nodes[1], "pve_cluster_create", &args, &[])?;
+    ensure!(locked.is_success, "cannot lock the node: {}", locked.messages());
+    let before = ctx.baseline(&nodes)?;
+    let removal = ctx.play("remove.yml", "locked").args(["-e", "pve_remove=pve3"]).run()?;
+    ensure_refused(&removal, &["another controller has locked this node"])?;
+    ctx.sh(nodes[0], "test ! -e /run/sddc-pve/claim")?;
+    ctx.sh(nodes[1], "grep other /run/sddc-pve/claim")?;
+    ctx.ensure_unchanged(&before)
 }
 
 fn created_twice(ctx: &ScenarioContext<'_>) -> Result<()> {

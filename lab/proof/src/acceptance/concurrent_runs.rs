@@ -128,7 +128,7 @@ fn play(ctx: &ScenarioContext<'_>, spec: &ConcurrentRun) -> Result<Run> {
         play = play.inventory(inventory.clone());
     }
     thread::sleep(spec.delay);
-    play.run()
+    play.concurrent().run()
 }
 
 fn first_line(output: &str) -> &str {

@@ -24,6 +24,7 @@ pub struct Play<'a> {
     environment: Vec<(String, String)>,
     container: Option<Container>,
     log: PathBuf,
+    is_concurrent: bool,
 }
 
 /// The result of a playbook run.
@@ -53,6 +54,7 @@ impl<'a> Play<'a> {
             environment: Vec::new(),
             container: None,
             log,
+            is_concurrent: false,
         }
     }
 
@@ -84,6 +86,11 @@ impl<'a> Play<'a> {
     pub fn container(mut self, container: Option<Container>) -> Play<'a> {
         self.container = container;
         self
+    }
+
+    /// Omits the exposure check after the run, because it would find the units of another run that is still active.
+    pub fn concurrent(self) -> Play<'a> {
+        Play { is_concurrent: true, ..self }
     }
 
     /// Returns the command, for scenarios that start the process themselves.
@@ -127,6 +134,7 @@ impl<'a> Play<'a> {
         // another location. Nodes that are powering off cannot be queried, so they are checked after the run that
         // starts them again.
         if run.is_success
+            && !self.is_concurrent
             && self.playbook.starts_with("playbooks")
             && !self.playbook.ends_with("shutdown.yml")
         {

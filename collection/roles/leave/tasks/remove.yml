@@ -1,0 +1,43 @@
+---
+- name: Remove the nodes while HA is disarmed
+  block:
+    - name: Disarm HA
+      sddc.pve.pve_ha_disarm:
+        cluster_name: "{{ cluster_name }}"
+        lifetime: "{{ __pve_leave_plan.lifetime }}"
+        audit: "{{ pve_audit }}"
+      delegate_to: "{{ __pve_leave_member_host }}"
+      run_once: true
+      when: __pve_leave_plan.disarm
+      any_errors_fatal: true
+
+    - name: Remove the nodes while the quorum device is paused
+      block:
+        - name: Remove the quorum device temporarily
+          ansible.builtin.include_role:
+            name: sddc.pve.qdevice
+            tasks_from: pause
+          when: __pve_leave_plan.device is string
+
+        - name: Remove one node at a time
+          ansible.builtin.include_tasks: node.yml
+          loop: "{{ __pve_leave_plan.turns }}"
+          loop_control:
+            loop_var: __pve_removal
+            label: "{{ __pve_removal.name }}"
+      always:
+        - name: Restore the quorum device if the cluster needs one
+          ansible.builtin.include_role:
+            name: sddc.pve.qdevice
+            tasks_from: resume
+          # If the nodes rejoin, the cluster role restores the device afterwards.
+          when: __pve_leave_plan.device is string and not __pve_leave_returns | default(false)
+  always:
+    # This also re-arms HA if an interrupted run left it disarmed.
+    - name: Re-arm HA
+      sddc.pve.pve_ha_disarm:
+        cluster_name: "{{ cluster_name }}"
+        state: absent
+      delegate_to: "{{ __pve_leave_member_host }}"
+      run_once: true
+      when: pve_ha_disarm | bool
