@@ -26,7 +26,7 @@ use hosts::Host;
 /// the checks and measurements made under the lock.
 pub(crate) fn plan(step: &mut Step<'_>) -> Result<Fields, Failure> {
     let previous = step.args.plan.as_ref();
-    let (hosts, nodes) = hosts::read(step)?;
+    let (hosts, mut nodes) = hosts::read(step)?;
     let first = hosts
         .first()
         .ok_or_else(|| Failure::new("no host has responded: run the step \"inspect_node\" first"))?;
@@ -35,6 +35,7 @@ pub(crate) fn plan(step: &mut Step<'_>) -> Result<Fields, Failure> {
         step.outcome.warnings.extend(pve_inventory_info::missing_members_problem(&nodes, cluster_name, &[]));
     }
     let (request, cluster_plan) = decide(step, &hosts, &nodes)?;
+    adopt_link_0(&mut nodes, &request, &cluster_plan);
     spelling::refuse_permanent_mistakes(&hosts, &cluster_plan)?;
     obstacles::ensure_none(cluster_name, &hosts, &cluster_plan)?;
     // The diffs for importing guests are shown with the first plan only.
@@ -53,6 +54,7 @@ pub(crate) fn plan(step: &mut Step<'_>) -> Result<Fields, Failure> {
     };
     match previous.filter(|previous| previous.phase == Phase::FormCluster && cluster_plan.has_joins()) {
         Some(locked_plan) => {
+            ensure_no_member_left(locked_plan, &cluster_plan)?;
             shown = [membership::plan::lines(&cluster_plan), evaluate(step, locked_plan, &hosts)?].concat()
         }
         None if !cluster_plan.has_joins() && previous.is_none() => {
@@ -196,6 +198,39 @@ fn decide(
     match hosts::group_by_reason(cluster_plan.refusals()).as_slice() {
         [] => Ok((request, cluster_plan)),
         reasons => Err(check::refusal(&inventory.cluster_name, reasons)),
+    }
+}
+
+/// Gives each node the address that the plan has selected for link 0 from `pve_links`. Later runs read that address from
+/// corosync.conf, and must arrive at the same firewall rules and known hosts.
+fn adopt_link_0(nodes: &mut [DesiredNode], request: &Request, cluster_plan: &ClusterPlan) {
+    if request.link_networks.iter().all(|(number, _)| *number != 0) {
+        return;
+    }
+    for node in nodes {
+        let planned = cluster_plan.nodes.iter().find(|planned| planned.name == node.name);
+        let link = node.links.iter_mut().flatten().find(|link| link.number == 0);
+        if let Some((link, address)) = link.zip(planned.and_then(|planned| planned.addresses().remove(&0))) {
+            link.address = address;
+        }
+    }
+}
+
+/// Fails if a node that the checked plan counted as a member would join or create the cluster. Another controller has
+/// just removed or reset it.
+fn ensure_no_member_left(locked_plan: &Plan, cluster_plan: &ClusterPlan) -> Result<(), Failure> {
+    let is_new = |name: &String| {
+        cluster_plan.joins.contains(name)
+            || cluster_plan.is_creating() && cluster_plan.primary.as_ref() == Some(name)
+    };
+    let has_left = |host_plan: &&HostPlan| host_plan.join.is_none() && is_new(&host_plan.node.name);
+    // The node that was to create the cluster joins instead if another controller has created it.
+    match locked_plan.host_plans.iter().find(has_left).filter(|_| !locked_plan.is_creating) {
+        None => Ok(()),
+        Some(HostPlan { host, .. }) => Err(Failure::new(format!(
+            "no node was added, because {host} has left the cluster since this run began: remove it from the inventory \
+             unless it should join again, and then run this again"
+        ))),
     }
 }
 

@@ -30,6 +30,33 @@ fn fresh_nodes_are_checked_and_prepared_and_the_first_creates_the_cluster() {
 }
 
 #[test]
+fn new_node_is_prepared_with_its_address_in_the_network_of_link_0() {
+    let mut run = TestRun::fresh(1);
+    let (facts, variables) = run.hosts.get_mut("pve1").unwrap();
+    let mut second = facts["addresses"][0].clone();
+    second["address"] = json!("10.89.0.11");
+    facts["addresses"].as_array_mut().unwrap().push(second);
+    variables["inventory"]["pve_links"] = json!({ "0": "10.89.0.0/24" });
+    let node: Value =
+        serde_json::from_str(run.plan_after("inspect_node")["nodes"][0].as_str().unwrap()).unwrap();
+    assert_eq!(
+        (&node["address"], &node["links"][0]["address"]),
+        (&json!("10.88.0.11"), &json!("10.89.0.11"))
+    );
+}
+
+#[test]
+fn member_that_leaves_before_the_lock_stops_the_run() {
+    let mut run = TestRun::with_existing_cluster(2);
+    run.run_to_evaluation();
+    run.hosts = TestRun::fresh(2).hosts;
+    run.run_on_all_hosts("lock_node", json!({}));
+    run.run_on_all_hosts("measure_links", json!({}));
+    let result = run.plan_after("reinspect_node");
+    assert!(result["msg"].to_string().contains("pve1 has left the cluster"), "{result}");
+}
+
+#[test]
 fn complete_cluster_is_validated_with_a_short_timeout_and_not_locked() {
     let mut run = TestRun::with_existing_cluster(1);
     assert_eq!(run.plan_after("inspect_node")["phase"], "maintain_cluster");
