@@ -230,15 +230,15 @@ pub const ALL: &[Fault] = &[
         &["pve_primary", "pve9", "pve1"],
     ),
     fault("group-misspelt", |builder, _, _| builder.group = "proxmox_node".to_owned(), &["pve_group"]),
-    fault("group-empty", |builder, _, _| builder.hosts.clear(), &["pve_group"]),
+    fault("group-empty", |builder, _, _| builder.hosts.clear(), &["read no hosts", "hosts.ini"]),
     fault(
         "group-unknown",
         |builder, _, _| builder.args = vec!["-e".to_owned(), "pve_group=hypervisors".to_owned()],
         &["pve_group", "hypervisors"],
     ),
     fault(
-        "votes-0",
-        |builder, host_index, _| builder.set(host_index, "pve_votes", "0"),
+        "votes-negative",
+        |builder, host_index, _| builder.set(host_index, "pve_votes", "-1"),
         &["HOST", "pve_votes|votes"],
     ),
     fault(

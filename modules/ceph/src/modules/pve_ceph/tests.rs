@@ -345,9 +345,12 @@ fn monitor_is_restored_during_a_key_migration_only_if_it_keeps_both_keys_valid()
 
 #[test]
 fn requested_release_is_installed_even_if_pveceph_marks_it_experimental() {
-    let (fake, _) = node();
-    call(&fake, json!({"cluster_name": "oracle", "repository": "manual", "version": "tentacle"}));
-    assert!(fake.calls().iter().any(|line| line.ends_with("--version tentacle --allow-experimental 1")));
+    for release in ["tentacle", "umbrella"] {
+        let (fake, _) = node();
+        call(&fake, json!({"cluster_name": "oracle", "repository": "manual", "version": release}));
+        let options = format!("--version {release} --allow-experimental 1");
+        assert!(fake.calls().iter().any(|line| line.ends_with(&options)), "{release}");
+    }
 }
 
 #[test]
