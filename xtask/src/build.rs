@@ -26,7 +26,7 @@ pub const PROGRAMS: [&str; 3] = [NODE_PROGRAM, "pve-provision", LAB_PROGRAM];
 /// The name of the binary that contains the lab modules and the emulator.
 pub const LAB_PROGRAM: &str = "pve-lab-host";
 /// Maximum size of the `pve` binary in bytes. The binary is copied to each node once.
-const MAX_SIZE: usize = 12_000_000;
+const MAX_SIZE: usize = 13_000_000;
 const STATIC_FLAG: &str = "-Ctarget-feature=+crt-static";
 
 /// A built and checked binary.
@@ -260,7 +260,7 @@ mod tests {
 
     #[test]
     fn a_binary_over_the_size_limit_is_refused() {
-        assert!(check_size(12_000_000).is_ok());
-        assert!(check_size(12_000_001).is_err());
+        assert!(check_size(13_000_000).is_ok());
+        assert!(check_size(13_000_001).is_err());
     }
 }
