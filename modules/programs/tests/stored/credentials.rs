@@ -189,7 +189,7 @@ fn node_lock_is_honoured_until_it_expires() {
     let node = fake.node();
     node_lock::check(&node, Some("abcdefghij0123456789")).unwrap();
     let error = node_lock::check(&node, Some("another")).unwrap_err().to_string();
-    assert!(error.contains("in at most 588 s"), "{error}");
+    assert!(error.contains("expires in 588 s"), "{error}");
 }
 
 #[test]
