@@ -189,7 +189,15 @@ fn run_phases(run: &mut Run<'_>, request: &Request) -> anyhow::Result<Value> {
     let fingerprint = run.step("make certificates of its own", |run| {
         observe::wait_until_writable(run.node, run.deadline)?;
         let cmd = Cmd::new("pvecm", ["updatecerts", "--force"], run.deadline.remaining(run.node));
-        let output = run.node.run(&cmd)?;
+        let mut output = run.node.run(&cmd)?;
+        // pvestatd replaces a missing ticket key under this lock, and cannot release the lock if pmxcfs stops meanwhile
+        // (PVE::AccessControl::rotate_authkey). No other node can hold it any more.
+        if output.tail().contains("cfs-lock 'authkey' error: got lock request timeout") {
+            run.node
+                .remove_tree("/etc/pve/priv/lock/authkey")
+                .context("cannot remove the stale lock \"authkey\"")?;
+            output = run.node.run(&cmd)?;
+        }
         let certificate = observe::own_certificate(run.node)?;
         let certificate = certificate
             .with_context(|| format!("pvecm updatecerts did not create a certificate: {}", output.tail()))?;

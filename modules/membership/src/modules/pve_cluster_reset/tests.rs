@@ -43,6 +43,24 @@ fn member() -> Fake {
 }
 
 #[test]
+fn a_stale_lock_on_the_ticket_key_does_not_stop_the_reset() {
+    let fake = member();
+    let lock = fake.path("/etc/pve/priv/lock/authkey");
+    std::fs::create_dir_all(&lock).unwrap();
+    fake.on(move |_, cmd| {
+        let stderr = "cfs-lock 'authkey' error: got lock request timeout\n".to_owned();
+        (cmd.line().starts_with("pvecm updatecerts") && lock.exists()).then_some(Ok(host::Output {
+            code: Some(0),
+            stdout: String::new(),
+            stderr,
+        }))
+    });
+    let result = call(&fake, args());
+    assert_eq!(result.get("failed"), None, "{result:?}");
+    assert_eq!(fake.calls().iter().filter(|line| line.starts_with("pvecm updatecerts")).count(), 2);
+}
+
+#[test]
 fn the_first_run_separates_the_node_and_the_second_changes_nothing() {
     let fake = member();
     let first = call(&fake, args());
