@@ -61,7 +61,9 @@ pub fn run(node: &Node, args: Args, check_mode: bool) -> Result<Outcome, Failure
     };
     session.inspect("inspect the cluster", |node| {
         let shared_conf = observe::shared_conf(node)?;
-        let name = shared_conf.as_ref().and_then(|conf| conf.cluster_name()).unwrap_or_default().to_owned();
+        let Some(name) = shared_conf.as_ref().and_then(|conf| conf.cluster_name()) else {
+            anyhow::bail!("this node is not in a cluster: run sddc.pve.site first")
+        };
         anyhow::ensure!(
             name == args.cluster_name,
             "this node is in cluster {name:?}, not in {:?}",
