@@ -70,8 +70,8 @@ pub fn run(node: &Node, args: Args, check_mode: bool) -> Result<Outcome, Failure
     })
 }
 
-/// Takes or releases the lock that a controller holds while it creates a cluster. The lock is stored under /run, so
-/// this does not count as a change.
+/// Takes or releases the lock that a controller holds while it creates a cluster or changes its members. The lock is
+/// stored under /run, so this does not count as a change.
 fn update_lock(node: &Node, check_mode: bool, args: &Args) -> anyhow::Result<Outcome> {
     names::ensure_root(node)?;
     let owner = args.claim.as_deref().unwrap_or_default();

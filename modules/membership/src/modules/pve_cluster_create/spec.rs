@@ -19,10 +19,9 @@ pub struct Args {
     /// V(present) creates the cluster. V(locked) and V(unlocked) take and release a lock on this node. V(claimed) and
     /// V(released) are their former names.
     ///
-    /// V(locked) reserves this node for a controller that is about to form a cluster with it, and fails while another
-    /// controller holds the lock. Until the cluster exists, the nodes share no state that could warn a second controller.
-    /// Only the controller that has locked every node, and then checked them again, creates the cluster. Taking the lock
-    /// does not count as a change.
+    /// V(locked) reserves this node for a controller that is about to form a cluster or change its members, and fails while
+    /// another controller holds the lock. A controller locks every node and then checks them again, so that it does not act on
+    /// what it saw before another controller's change. Taking the lock does not count as a change.
     ///
     /// V(unlocked) releases the lock if this controller holds it.
     #[option(default = "present")]
