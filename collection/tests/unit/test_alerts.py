@@ -260,7 +260,27 @@ ACCEPTED = {
     ),
     "Ceph warns while an accepted node is off": Case(SPARE_OFF | health("RECENT_CRASH"), "CephDaemonCrash"),
 }
-CASES = FORMER | QUIET | ACCEPTED
+
+
+def overloaded(series: Series) -> Series:
+    """Return the series as they are recorded if every second scrape of pve1 fails."""
+    with_gaps: Series = {name: " ".join([f"{value} stale"] * 35) for name, value in series.items()}
+    return with_gaps | {on("pve1", "up"): " ".join(["1 0"] * 35)}
+
+
+BOND: Series = {on("pve1", "node_bonding_slaves"): 2, on("pve1", "node_bonding_active"): 1}
+FAILED_SCRAPES = {
+    "a check fails on an overloaded node": Case(overloaded(check("pve1", "clock")), "PveCheckFailed@pve1"),
+    "pmxcfs fails on an overloaded node": Case(overloaded(check("pve1", "in-cluster")), "PveFilesDown@pve1"),
+    "an overloaded node is full": Case(overloaded(root(300)), "PveRootFull@pve1"),
+    "a bond fails on an overloaded node": Case(overloaded(BOND), "PveBondDegraded@pve1"),
+    "pmxcfs stops just before the exporter": Case(
+        dict.fromkeys(check("pve1", "in-cluster"), "1 stale")
+        | {on("pve1", "up"): "1 0x70", on("pve1", "sddc_pve_last_look_timestamp_seconds"): "0 stale"},
+        "PveNodeSilent@pve1",
+    ),
+}
+CASES = FORMER | QUIET | ACCEPTED | FAILED_SCRAPES
 
 
 def as_test(name: str, case: Case) -> dict[str, Any]:

@@ -47,6 +47,11 @@ groups:
       - record: sddc_pve:node_awaited
         expr: sddc_pve:node_away unless on (cluster, node) sddc_pve:node_optional or max_over_time(sddc_pve:node_in_maintenance[10m])
 
+      # Nodes whose last scrape failed although they responded recently, for example because they are overloaded. Their problems keep their
+      # previous value. Otherwise, each failed scrape would restart the delay of an alert, which might then never fire.
+      - record: sddc_pve:scrape_missed
+        expr: up{job="sddc_pve"} == 0 and max_over_time(up{job="sddc_pve"}[90s]) == 1 unless on (cluster, node) sddc_pve:node_away
+
       - alert: PveNodeMissing
         expr: sddc_pve:node_missing unless on (cluster, node) sddc_pve:node_optional
         labels: {severity: critical}
@@ -161,11 +166,15 @@ groups:
             {{- else }}This is the cluster's CA, on which all node certificates depend. See "Certificate Management" in the
             Proxmox VE manual.{{ end }}
 
-      - alert: PveFilesDown
-        # The other nodes do not notice this, because corosync keeps running.
+      - record: sddc_pve:pmxcfs_down
         expr: >-
           sddc_pve_check_failed{check="in-cluster"} == 1 unless on (cluster, node) sddc_pve_votes_present < sddc_pve_votes_needed
           unless on (cluster, node) sddc_pve:node_away unless on (cluster, node) sddc_pve:node_not_listed
+          or sddc_pve:pmxcfs_down and on (cluster, node) sddc_pve:scrape_missed
+
+      - alert: PveFilesDown
+        # The other nodes do not notice this, because corosync keeps running.
+        expr: sddc_pve:pmxcfs_down
         for: 2m
         labels: {severity: critical}
         annotations:
@@ -187,6 +196,7 @@ groups:
           unless on (cluster, node) sddc_pve_votes_present < sddc_pve_votes_needed
           unless on (cluster, node) sddc_pve:node_away)
           unless on (cluster, check) (sddc_pve_check_failed{check=~"ha-.*|config-current|replication-fresh"} and on (cluster) sddc_pve:node_awaited)
+          or sddc_pve:check_failing and on (cluster, node) sddc_pve:scrape_missed
 
       # The time at which the first node reported the failure.
       - record: sddc_pve:check_failing_since
@@ -213,18 +223,27 @@ groups:
             Run "ansible-playbook -i hosts.ini sddc.pve.check" for details.
             To accept this finding, add {{ $labels.check }} to pve_ignore_checks.
 
-      - alert: PveRootFull
+      - record: sddc_pve:root_full
         expr: >-
           min by (cluster, node) (node_filesystem_avail_bytes{job="sddc_pve", mountpoint="/"}
           / node_filesystem_size_bytes{job="sddc_pve", mountpoint="/"}) < 0.05
+          or sddc_pve:root_full and on (cluster, node) sddc_pve:scrape_missed
+
+      - alert: PveRootFull
+        expr: sddc_pve:root_full
         for: 5m
         labels: {severity: critical}
         annotations:
           summary: "The root file system of {{ $labels.node }} is almost full: {{ $value | humanizePercentage }} free"
           description: Free up space, for example in /var/log or /var/lib/vz, or with "apt-get clean". A node with a full disk drops out of its cluster.
 
+      - record: sddc_pve:bond_degraded
+        expr: >-
+          node_bonding_slaves{job="sddc_pve"} - node_bonding_active > 0 unless on (cluster, node) sddc_pve:node_away
+          or sddc_pve:bond_degraded and on (cluster, node) sddc_pve:scrape_missed
+
       - alert: PveBondDegraded
-        expr: node_bonding_slaves{job="sddc_pve"} - node_bonding_active > 0 unless on (cluster, node) sddc_pve:node_away
+        expr: sddc_pve:bond_degraded
         for: 5m
         labels: {severity: warning}
         annotations:
