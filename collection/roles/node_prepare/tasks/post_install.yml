@@ -3,7 +3,7 @@
   ansible.builtin.file:
     path: "{{ __pve_post_install_marker | dirname }}"
     state: directory
-    mode: "0755"
+    mode: "0700"
 
 - name: Run the script unless this version has already run
   ansible.builtin.script:

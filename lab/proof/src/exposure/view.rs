@@ -39,12 +39,13 @@ impl Socket {
 }
 
 /// Returns the script that prints the state of any systemd host. It also lists `files`, whose names do not identify
-/// them as the collection's, and reports which of `units` restrict their clients.
+/// them as the collection's, and reports which of `units` restrict their clients. The administrator chooses the ports
+/// of sshd, so they are all reported as 22.
 pub fn script(files: &[&str], units: &[&str]) -> String {
     let (files, units) = (files.join(" "), units.join(" "));
     format!(
         "set -e
-         ss -Htln | sed 's/^/socket TCP /'
+         ss -Htlnp | sed -e '/\"sshd\"/s/:[0-9][0-9]* /:22 /' -e 's/^/socket TCP /'
          ss -Huln | sed 's/^/socket UDP /'
          {{ find /etc /root /run /srv /usr/local /var -xdev -path '*sddc*' -not -path '/run/systemd/*' \
                -not -path '/var/tmp/systemd-private-*' -not -path '/var/log/pve/*' \
