@@ -343,6 +343,7 @@ impl Cfs {
             state.registration =
                 self.shared_store().ok().and_then(|store| store.register(&self.nodename, &self.address).ok());
         }
+        let store = std::cell::LazyCell::new(|| self.shared_store().ok());
         let mut members = BTreeMap::new();
         for (name, id) in &info.nodes {
             let last_address = state.members.get(name).and_then(|member| member.address.clone());
@@ -350,7 +351,7 @@ impl Cfs {
             let live_address = match (in_corosync, name == &self.nodename) {
                 (false, _) => None,
                 (true, true) => Some(self.address.clone()),
-                (true, false) => self.shared_store().ok().and_then(|store| store.address_if_running(name)),
+                (true, false) => store.as_ref().and_then(|store| store.address_if_running(name)),
             };
             let member =
                 Member { id: *id, is_online: live_address.is_some(), address: live_address.or(last_address) };

@@ -1,11 +1,11 @@
-//! Monitors corosync. A long-running `corosync-quorumtool -m` signals that something has changed, and `-s` then
-//! provides the current state. The output of `-m` alone is not enough: it can lag one event behind, and a change in the
-//! vote count produces no output. While corosync is down, the monitor retries at the same slow rate as pmxcfs.
+//! Monitors corosync. Two long-running commands signal that the quorum or the configuration has changed, and queries then
+//! provide the current state. The signals alone are not enough: they can lag one event behind, and a change in the vote
+//! count produces none. While corosync is down, the monitor retries at the same slow rate as pmxcfs.
 
 use std::io::{BufReader, Read};
 use std::process::{Command, Stdio};
 use std::sync::Arc;
-use std::sync::mpsc::{Receiver, RecvTimeoutError, channel};
+use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
 use std::time::{Duration, Instant};
 
 use super::cfs::Cfs;
@@ -14,20 +14,18 @@ use crate::delays::Step;
 
 /// Interval at which other members' changes are loaded while the file system is idle.
 const TICK_INTERVAL: Duration = Duration::from_millis(100);
-/// Interval at which corosync's configuration is polled for `FAST_POLL_PERIOD` after an event. `SLOW_POLL_INTERVAL`
-/// applies at other times.
-const FAST_POLL_INTERVAL: Duration = Duration::from_millis(300);
-const SLOW_POLL_INTERVAL: Duration = Duration::from_millis(900);
-const FAST_POLL_PERIOD: Duration = Duration::from_secs(4);
-/// Upper limit for the interval between quorum queries. They cost five times as much as configuration queries, so the
-/// interval starts short after an event and keeps doubling up to this limit.
-const MAX_QUORUM_POLL_INTERVAL: Duration = Duration::from_secs(5);
+/// Limits for the interval between queries. Queries are the largest load on an idle node, so the interval starts short after
+/// an event and keeps doubling.
+const MIN_POLL_INTERVAL: Duration = Duration::from_millis(300);
+const MAX_POLL_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Monitors corosync until the process exits.
 pub fn watch(cfs: &Arc<Cfs>) {
     loop {
         if poll(cfs) {
-            let events = listen();
+            let (sender, events) = channel();
+            listen(&["corosync-quorumtool", "-m"], sender.clone());
+            listen(&["corosync-cmapctl", "-t", "totem.config_version"], sender);
             track_state(cfs, &events);
         }
         cfs.corosync_lost();
@@ -35,15 +33,16 @@ pub fn watch(cfs: &Arc<Cfs>) {
     }
 }
 
-/// Returns a channel that receives a message whenever quorumtool prints something. It closes when quorumtool exits.
-fn listen() -> Receiver<()> {
-    let (sender, receiver) = channel();
+/// Runs a command, and sends a message whenever it prints something and when it exits.
+fn listen(command: &'static [&str], sender: Sender<()>) {
     std::thread::spawn(move || {
         // Without stdbuf, the reports would be held in the output buffer.
         let child = Command::new("stdbuf")
-            .args(["-oL", "corosync-quorumtool", "-m"])
+            .arg("-oL")
+            .args(command)
             .env("LC_ALL", "C")
-            .stdin(Stdio::null())
+            // cmapctl reads its standard input, which must stay open.
+            .stdin(Stdio::piped())
             .stdout(Stdio::piped())
             .stderr(Stdio::null())
             .spawn();
@@ -59,15 +58,15 @@ fn listen() -> Receiver<()> {
         }
         let _ = child.kill();
         let _ = child.wait();
+        let _ = sender.send(());
     });
-    receiver
 }
 
 /// Tracks corosync's state until it becomes unreachable.
 fn track_state(cfs: &Cfs, events: &Receiver<()>) {
     let now = Instant::now();
-    let (mut last_event, mut next_poll, mut next_quorum_poll) = (now, now, now);
-    let (mut last_conf, mut last_info) = (Vec::new(), None);
+    let (mut last_event, mut next_poll) = (now, now);
+    let mut last_conf = Vec::new();
     loop {
         let has_event = match events.recv_timeout(TICK_INTERVAL) {
             Ok(()) => {
@@ -83,30 +82,21 @@ fn track_state(cfs: &Cfs, events: &Receiver<()>) {
         let now = Instant::now();
         let conf = cfs.host.read("/etc/corosync/corosync.conf").unwrap_or_default();
         if has_event || conf != last_conf {
-            (last_conf, last_event, next_poll, next_quorum_poll) = (conf, now, now, now);
+            (last_conf, last_event, next_poll) = (conf, now, now);
         }
         if now < next_poll {
             continue;
         }
-        // A new configuration may change the votes.
-        let info = configuration(cfs);
-        if info != last_info {
-            (last_info, last_event, next_quorum_poll) = (info, now, now);
+        if !poll(cfs) {
+            return;
         }
-        let time_since_event = now - last_event;
-        if now >= next_quorum_poll {
-            if !poll(cfs) {
-                return;
-            }
-            next_quorum_poll = Instant::now() + time_since_event.min(MAX_QUORUM_POLL_INTERVAL);
-        }
-        next_poll = Instant::now()
-            + if time_since_event < FAST_POLL_PERIOD { FAST_POLL_INTERVAL } else { SLOW_POLL_INTERVAL };
+        next_poll = Instant::now() + (now - last_event).clamp(MIN_POLL_INTERVAL, MAX_POLL_INTERVAL);
     }
 }
 
 fn configuration(cfs: &Cfs) -> Option<ClusterInfo> {
-    ClusterInfo::from_cmap(&cfs.host.run(&["corosync-cmapctl"]).stdout)
+    let command = ["corosync-cmapctl", "totem.cluster_name", "totem.config_version", "nodelist.node."];
+    ClusterInfo::from_cmap(&cfs.host.run(&command).stdout)
 }
 
 /// Queries corosync and records its current state. Returns false if it does not respond.
