@@ -112,7 +112,7 @@ pub fn member_offline(ctx: &ScenarioContext<'_>) -> Result<()> {
     start(&ctx.lab, &others, FAST_INTERVAL)?;
     let run = ctx.site("join", &["--limit", &format!("!{offline}")])?;
     ensure!(
-        run.output.contains(&format!("{offline} not online")),
+        run.output.contains(&format!("these members are offline: {offline}.")),
         "the output does not report {offline} as offline"
     );
     await_members(ctx, nodes[0], 4)?;
