@@ -192,11 +192,21 @@ fn faults(ctx: &ScenarioContext<'_>) -> Result<()> {
 
     ctx.lab.kill(nodes[2])?;
     await_members(&ctx, nodes[0], 2)?;
+    // Ceph takes longer than corosync to detect that a node is offline.
+    ctx.wait_until(
+        nodes[0],
+        "ceph health detail >/tmp/health && grep MON_DOWN /tmp/health && grep OSD_DOWN /tmp/health",
+    )?;
     let check = ctx.play("check.yml", "check-node-off").env("ANSIBLE_DISPLAY_SKIPPED_HOSTS", "1").run()?;
     assert_single_cause(&check, "node-off", &[&nodes[2].name(), "ceph-monitors", "ceph-osds"])?;
     assert_fails("node-off", &[], nodes[2].name().as_str())?;
     ctx.lab.start(nodes[2])?;
     ctx.await_healthy(&nodes)?;
+    // ceph.yml refuses to start while a monitor or an OSD is down.
+    ctx.wait_until(
+        nodes[0],
+        "ceph health detail >/tmp/health && ! grep -E 'MON_DOWN|OSD_DOWN|SLOW_OPS' /tmp/health",
+    )?;
     ctx.play("ceph.yml", "back").args(["-e", &osd_variables(&nodes)]).succeed()?;
 
     failed_disk_is_replaced(&ctx, &nodes)?;
@@ -264,8 +274,8 @@ pub(super) fn run_and_kill(
     let watcher = stop_at_step::watch(node, "ceph", step)?;
     let run = std::thread::scope(|threads| {
         let play = threads.spawn(|| ctx.play("ceph.yml", label).args(["-e", variables]).run());
-        let paused = watcher.await_paused()?.ok_or_else(|| {
-            anyhow!("{label}: the operation finished before it reached the step at which it was to be killed")
+        let paused = watcher.await_paused_while(|| !play.is_finished())?.ok_or_else(|| {
+            anyhow!("{label}: the run finished before it reached the step at which it was to be killed")
         })?;
         println!("  killed on {node} at: {}", paused.name);
         stop_at_step::kill(&ctx.lab, node)?;

@@ -81,8 +81,8 @@ fn replace(ctx: &ScenarioContext<'_>, nodes: &[Node]) -> Result<()> {
     let mut variables: Value = serde_json::from_str(&osd_variables(nodes))?;
     variables["pve_ceph_osds"][node.name()] = json!([disk(node, 2)]);
     let variables = merged(variables, &json!({ "pve_ceph_replace": id }));
-    run_and_kill(ctx, node, 1, "replace-killed-out", &variables)?;
-    run_and_kill(ctx, node, 1, "replace-killed-destroy", &variables)?;
+    run_and_kill(ctx, node, "make an OSD", "replace-killed-create", &variables)?;
+    run_and_kill(ctx, node, "mark osd", "replace-killed-out", &variables)?;
     ctx.play("ceph.yml", "replace").args(["-e", &variables]).succeed()?;
     await_ceph_healthy(ctx, node)?;
     // The new OSD was created before the old one was removed, so it has a different ID.

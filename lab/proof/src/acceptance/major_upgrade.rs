@@ -144,7 +144,8 @@ fn all_findings_in_one_run(ctx: &ScenarioContext<'_>, nodes: &[Node]) -> Result<
 fn mixed_releases(ctx: &ScenarioContext<'_>, nodes: &[Node]) -> Result<()> {
     ensure_eq("version on pve2", &"8.4.14".to_owned(), &ctx.sh(nodes[1], PRINT_VERSION)?)?;
     // HA might move the container to pve1.
-    let refusal = ["nothing was changed", "container 101", "between two major releases", "release-forecast"];
+    let refusal =
+        ["nothing was changed", "container 101", "runs a different major release", "release-forecast"];
     ensure_outcome(&ctx.play("update.yml", "mixed-update").run()?, false, &refusal)?;
     let site = ctx.site("mixed-site", &[])?;
     ensure_eq("changes made by site.yml", &Vec::<String>::new(), &site.changed)?;
