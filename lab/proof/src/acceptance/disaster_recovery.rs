@@ -77,10 +77,15 @@ fn kill_at_step(
     let watcher = stop_at_step::watch(node, kind, step)?;
     thread::scope(|threads| {
         let play = threads.spawn(|| play.run());
-        let kill_result = watcher.await_paused().and_then(|_| stop_at_step::kill(&ctx.lab, node));
+        let kill_result = watcher.await_paused_while(|| !play.is_finished()).and_then(|paused| {
+            paused.with_context(|| format!("the playbook ended before the step {step:?}"))?;
+            stop_at_step::kill(&ctx.lab, node)
+        });
         let run = play.join().map_err(|_| anyhow!("the playbook thread panicked"))??;
+        kill_result
+            .with_context(|| format!("the operation was not killed; failed tasks: {:?}", run.failed))?;
         ensure!(!run.is_success, "the playbook succeeded although it was killed at {step:?}");
-        kill_result.map(|()| run)
+        Ok(run)
     })
 }
 

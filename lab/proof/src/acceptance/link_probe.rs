@@ -202,7 +202,8 @@ fn dead_host(ctx: &ScenarioContext<'_>, nodes: &[Node]) -> Result<()> {
     plays[0]["tasks"][1]["sddc.pve.pve_link_probe"] = measure;
     let run = ctx.tasks("dead", plays, &[]);
     ctx.lab.start(failing_node)?;
-    let fragment = "which did not take part";
+    // The rest of the sentence depends on whether the neighbour cache still has an entry for the node.
+    let fragment = "did not take part in the probe";
     ensure_outcome(&run?, true, &["[ERROR links-pass]", fragment, "pve3", "down or disconnected"])?;
     println!("  dead host: {fragment} … down or disconnected");
     Ok(())

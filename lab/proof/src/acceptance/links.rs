@@ -99,7 +99,10 @@ pub fn rolled_back(ctx: &ScenarioContext<'_>) -> Result<()> {
     let rule = "PREROUTING -p udp --dport 5407 -j DROP";
     ctx.sh(nodes[2], &format!("iptables -t mangle -A {rule}"))?;
     let version = ctx.config_version(nodes[0])?;
-    ensure_refused(&cluster.play("links.yml", "measured", &renumbered)?.run()?, &["link 2"])?;
+    ensure_refused(
+        &cluster.play("links.yml", "measured", &renumbered)?.run()?,
+        &["[ERROR links-pass] link 2: "],
+    )?;
     ensure_eq("config_version", &version, &ctx.config_version(nodes[0])?)?;
 
     let watcher = stop_at_step::watch(nodes[0], "links", 2)?;

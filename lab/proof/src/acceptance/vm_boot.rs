@@ -239,7 +239,7 @@ fn upgrade(ctx: &ScenarioContext<'_>) -> Result<()> {
     ensure_outcome(
         &server.play("upgrade.yml", "old-loader", &[accept])?,
         false,
-        &["old-efi-loader", "do not reboot", SECOND_LOADER],
+        &["old-efi-loader", "do not reboot this node", SECOND_LOADER],
     )?;
     ensure_eq("running kernel", &previous, &server.kernel()?)?;
     server.run_commands(&[REPLACE_SECOND_LOADER])?;
