@@ -29,6 +29,8 @@ struct Interruption {
 const SITE: &str = "sddc.pve.site";
 const REMOVE: &str = "sddc.pve.remove";
 const REMOVE_ARGS: &[&str] = &["-e", "pve_remove=pve3"];
+/// Shell condition that holds if the node has no lock, or if its lock has expired.
+const IS_UNLOCKED: &str = "expiry=$(cut -d' ' -f1 /run/sddc-pve/claim); test ${expiry:-0} -le $(date +%s)";
 const INTERRUPTIONS: &[Interruption] = &[
     Interruption {
         is_on_member: true,
@@ -96,6 +98,11 @@ fn interrupt_and_resume(
 ) -> Result<()> {
     let Interruption { is_on_member, kind, step, playbook, args, members } = *interruption;
     let node = if is_on_member { nodes[0] } else { nodes[2] };
+    if playbook == REMOVE {
+        // A run of `site` that only finishes a join leaves the locks of the killed run, and `remove` does not wait for
+        // them.
+        nodes.iter().try_for_each(|node| home.ctx.wait_until(*node, IS_UNLOCKED))?;
+    }
     kill_and_rerun(home, &format!("{number}-{kind}"), (node, kind, step), "hosts-three.ini", playbook, args)?;
     home.ctx.await_healthy(&nodes[..members])
 }
