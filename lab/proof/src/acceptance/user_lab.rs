@@ -152,8 +152,9 @@ fn playbook(ctx: &ScenarioContext<'_>) -> Result<()> {
         let base = user.run("ls cache")?.trim().trim_end_matches(".tar").replace("base-", "base:");
         user.run(&format!("{LAB_DOWN} -e pve_lab_engine={engine}"))?;
         ensure_no_leftovers(engine)?;
-        let image_filter = "--format {{.Repository}}:{{.Tag}} | grep ceph-node";
-        user.run(&format!("{engine} rmi $({engine} images {image_filter}) {base}"))?;
+        // The images of other labs on this host may be in use.
+        let (listing, prefix) = ("images --format {{.Repository}}:{{.Tag}}", name_prefix(engine));
+        user.run(&format!("{engine} rmi $({engine} {listing} | grep '{prefix}.*ceph-node') {base}"))?;
     }
     Cmd::new("docker").args(["rmi", &debian]).read().map(drop)
 }
@@ -186,10 +187,13 @@ fn user_with_tarball(ctx: &ScenarioContext<'_>) -> Result<Newcomer> {
     Ok(user)
 }
 
+/// Returns the prefix of the lab's containers, volumes and images. The lab may have a different number in Podman.
+fn name_prefix(engine: &str) -> String {
+    if engine == "docker" { crate::lab::layout::prefix() } else { "sddc-pve".to_owned() }
+}
+
 fn ensure_no_leftovers(engine: &str) -> Result<()> {
-    // The lab may have a different number in Podman.
-    let prefix = if engine == "docker" { crate::lab::layout::prefix() } else { "sddc-pve".to_owned() };
-    let filter = format!("--filter=name={prefix}");
+    let filter = format!("--filter=name={}", name_prefix(engine));
     for listing in [["ps", "--all"], ["volume", "ls"]] {
         ensure_eq(
             listing[0],
