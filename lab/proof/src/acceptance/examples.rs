@@ -204,8 +204,11 @@ fn play(
         fs::create_dir_all(role.join("library"))?;
         for link in tree::list(&ctx.project.staged().join("plugins/modules"))? {
             if link.is_symlink() {
-                // This follows the symlink, like `cp -L`.
-                fs::copy(&link, role.join("library").join(link.file_name().unwrap_or_default()))?;
+                // A copy of the unoptimised binary for each module would take gigabytes.
+                fs::hard_link(
+                    fs::canonicalize(&link)?,
+                    role.join("library").join(link.file_name().unwrap_or_default()),
+                )?;
             }
         }
     }
