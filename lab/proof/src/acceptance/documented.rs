@@ -419,7 +419,7 @@ fn first_steps(ctx: &ScenarioContext<'_>) -> Result<()> {
         for documented in inventories(&page).iter().filter(|text| !text.contains("pve_install_")) {
             reader.write_file("hosts.ini", &reader.adapt(documented)?)?;
             let output = reader.user.run("ansible-playbook -i hosts.ini sddc.pve.site --check")?;
-            ensure!(output.contains("changed=0"), "{documented} describes a different cluster: {output}");
+            ensure!(!output.contains("\nchanged: ["), "{documented} describes a different cluster: {output}");
         }
     }
     Ok(())
