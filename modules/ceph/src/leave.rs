@@ -318,7 +318,8 @@ fn destroy_osd(run: &mut Run<'_>, request: &Request, id: u32) -> anyhow::Result<
     if let Some(progress) = pending_recovery(run.node, &map, &single_osd_request)? {
         bail!("the data of osd.{id} is not fully replicated on other OSDs: {}", progress.summary());
     }
-    if request.successor == Successor::None {
+    let keeps_id = matches!(request.successor, Successor::Later | Successor::Now);
+    if !keeps_id {
         config_keys::mark_removed(run.node, &format!("osd.{id}"))?;
     }
     if map.osd(id).is_some_and(|osd| osd.is_destroyed) {
@@ -331,7 +332,6 @@ fn destroy_osd(run: &mut Run<'_>, request: &Request, id: u32) -> anyhow::Result<
     // After three crashes, systemd refuses to start the unit for half an hour, even for a new OSD with the same ID.
     // Errors are ignored because the command fails for a unit that is not loaded, and such a unit has no failure count.
     let _ = services::systemctl(run.node, &["reset-failed", &format!("ceph-osd@{id}.service")], STOP_TIMEOUT);
-    let keeps_id = matches!(request.successor, Successor::Later | Successor::Now);
     if let Some(osd) = map.osd(id).filter(|_| keeps_id) {
         reservation::record(run, osd)?;
     }

@@ -83,6 +83,7 @@ fn replace(ctx: &ScenarioContext<'_>, nodes: &[Node]) -> Result<()> {
     let variables = merged(variables, &json!({ "pve_ceph_replace": id }));
     run_and_kill(ctx, node, "make an OSD", "replace-killed-create", &variables)?;
     run_and_kill(ctx, node, "mark osd", "replace-killed-out", &variables)?;
+    run_and_kill(ctx, node, "destroy osd", "replace-killed-destroy", &variables)?;
     ctx.play("ceph.yml", "replace").args(["-e", &variables]).succeed()?;
     await_ceph_healthy(ctx, node)?;
     // The new OSD was created before the old one was removed, so it has a different ID.

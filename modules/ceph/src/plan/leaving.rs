@@ -192,7 +192,14 @@ fn replace(
         None => desired.hosts.iter().filter_map(by_disk).collect(),
     };
     let (name, osds) = match candidates.as_slice() {
-        [] => return removals.problems.push(format!("OSD {requested} does not exist")),
+        [] => {
+            return match osd_id.map(|id| format!("osd.{id}")).filter(|name| status.removed.contains(name)) {
+                Some(name) => removals.already_removed.push(name),
+                None => removals.problems.push(format!(
+                    "OSD {requested} does not exist: if it has already been replaced, delete it from pve_ceph_replace"
+                )),
+            };
+        }
         [single_match] => single_match.clone(),
         // Nodes with identical hardware have the same by-path disk names.
         multiple_matches => {

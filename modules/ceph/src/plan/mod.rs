@@ -101,7 +101,7 @@ pub struct Plan {
     pub leaving: BTreeMap<String, Leaving>,
     /// The permanently lost nodes that still have entries in Ceph.
     pub lost: Vec<String>,
-    /// The nodes and OSDs to be drained that an earlier run has already removed.
+    /// The nodes and OSDs to be drained or replaced that an earlier run has already removed.
     #[serde(rename = "unknown")]
     pub already_removed: Vec<String>,
     /// Whether there are no OSDs and none were requested.

@@ -436,6 +436,17 @@ fn single_osd_or_reserved_id_can_be_removed_permanently() {
 }
 
 #[test]
+fn a_finished_replacement_can_be_repeated() {
+    let mut desired = running_cluster();
+    desired.replace = vec!["7".to_owned()];
+    assert!(fatal_lines(&super::plan(&desired).checks).concat().contains("OSD 7 does not exist"));
+    statuses(&mut desired).for_each(|status| status.removed = vec!["osd.7".to_owned()]);
+    let rerun = super::plan(&desired);
+    assert!(fatal_lines(&rerun.checks).is_empty() && rerun.leaving.is_empty(), "{:?}", rerun.checks);
+    assert_eq!(rerun.already_removed, ["osd.7"]);
+}
+
+#[test]
 fn lost_node_is_removed_from_ceph() {
     let mut desired = running_cluster();
     desired.hosts.truncate(3);

@@ -52,10 +52,11 @@ pub fn run(node: &Node, args: Args, check_mode: bool) -> Result<Outcome, Failure
     };
     // In check mode the rest of the play changes nothing, so this module reports whether a real run would make changes.
     let is_changed = check_mode && !plan.steps.is_empty();
-    let already_removed_warnings = plan
-        .already_removed
-        .iter()
-        .map(|name| format!("{name} has already been removed from Ceph: delete it from pve_ceph_drain"));
+    let already_removed_warnings = plan.already_removed.iter().map(|name| {
+        format!(
+            "{name} has already been removed from Ceph: delete it from pve_ceph_drain or pve_ceph_replace"
+        )
+    });
     Ok(with_warnings(
         warning_lines(&plan.checks).into_iter().chain(already_removed_warnings).collect(),
         Outcome::new(is_changed, msg)
