@@ -11,6 +11,7 @@ use tools::sshd;
 pub const ON_CREATE: &[&str] = &[
     "/etc/corosync/: gets a copy of corosync.conf and a new key\n",
     "/etc/pve/priv/authorized_keys: holds this node's root keys, which grant root access on every node that joins\n",
+    "/etc/pve/priv/sddc-pve/member-keys: is created only if the comment of a member's root key is not root@NODE\n",
     "/etc/pve/priv/known_hosts, /etc/ssh/ssh_known_hosts: hold the cluster's host keys\n",
     "/etc/pve/nodes/, /etc/pve/priv/pve-root-ca.srl: each node gets a directory and a certificate\n",
     "/etc/pve/priv/lock/, /etc/pve/priv/sddc-pve-seen/: hold locks and the files that members write for each other \
