@@ -21,8 +21,8 @@ use xtask::{stage, venv};
 
 const USAGE: &str = "usage: cargo xtask soak [--rounds N] [--restart]";
 const ROUNDS: usize = 50;
-/// The number of rounds in the short run. Two are enough to show that reset nodes can form a cluster again.
-const SHORT_RUN_ROUNDS: usize = 2;
+/// The number of rounds in the short run. Its last round is the first that can show a leak.
+const SHORT_RUN_ROUNDS: usize = counters::BASELINE_ROUNDS + 1;
 const NODES: u8 = 3;
 const LINKS: u8 = 2;
 /// Command that prints the CPU time of a whole container in nanoseconds, with either version of control groups.

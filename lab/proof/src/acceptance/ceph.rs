@@ -284,21 +284,3 @@ pub(super) fn run_and_kill(
     ensure!(!run.is_success, "{label}: the playbook succeeded although its operation was killed");
     Ok(run)
 }
-
-/// Kills a run while it creates an OSD. This can leave a disk that is neither an OSD nor empty, in which case the next
-/// run must report the command that frees it.
-pub(super) fn kill_during_osd_creation(ctx: &ScenarioContext<'_>, node: Node, variables: &str) -> Result<()> {
-    run_and_kill(ctx, node, "make an OSD", "killed-disk", variables)?;
-    let next_run = ctx.play("ceph.yml", "after-disk").args(["-e", variables]).run()?;
-    if next_run.is_success {
-        return Ok(());
-    }
-    let command = next_run.output.split('"').find(|part| part.starts_with("ceph-volume lvm zap --destroy "));
-    let command =
-        command.ok_or_else(|| anyhow!("the output does not contain a remedy:\n{}", next_run.output))?;
-    // The output is JSON, so the closing quote is preceded by a backslash.
-    let command = command.trim_end_matches('\\');
-    println!("  the next run refused the disk and suggested {command:?}");
-    ctx.sh(node, command)?;
-    ctx.play("ceph.yml", "freed").args(["-e", variables]).succeed().map(drop)
-}

@@ -1,19 +1,20 @@
 //! Scenario that kills ceph.yml at each of its steps. The next run either continues, or refuses and reports the command
 //! that lets it continue.
 
-use anyhow::Result;
+use anyhow::{Result, anyhow, ensure};
 use serde_json::{Value, json};
 
 use super::Scenario;
 use super::ceph::{
-    assert_ceph_healthy, await_ceph_healthy, disk, form_with_disks, hash_objects, kill_during_osd_creation,
-    osd_variables, run_and_kill,
+    assert_ceph_healthy, await_ceph_healthy, disk, form_with_disks, hash_objects, osd_variables, run_and_kill,
 };
 use super::context::{ScenarioContext, ensure_eq, ensure_refused};
+use super::play::Run;
 use crate::lab::Node;
+use crate::stop_at_step::UNIT;
 
-/// The steps that the first node runs before Ceph has an OSD.
-const INITIAL_STEPS: [&str; 3] = ["write ceph.conf", "make a monitor", "make a manager"];
+/// The steps that the first node runs until Ceph has an OSD.
+const INITIAL_STEPS: [&str; 4] = ["write ceph.conf", "make a monitor", "make a manager", "make an OSD"];
 
 pub(super) const SCENARIOS: &[Scenario] = &[Scenario {
     name: "ceph-killed",
@@ -21,16 +22,44 @@ pub(super) const SCENARIOS: &[Scenario] = &[Scenario {
     run: killed_at_each_step,
 }];
 
-/// Makes ceph-osd fail after it has written to the disk, and verifies that the run reports its error.
-fn fail_during_osd_creation(ctx: &ScenarioContext<'_>, node: Node, variables: &str) -> Result<()> {
-    let wrapper_script = "#!/bin/sh\ncase \"$*\" in *--mkfs*) /usr/bin/ceph-osd.real \"$@\"; echo a sector is bad >&2; exit 1;; esac\n\
-                   exec /usr/bin/ceph-osd.real \"$@\"\n";
+/// Runs the playbook with a ceph-osd that runs the command `fault` and fails after it has written to the disk.
+fn run_with_fault_after_mkfs(
+    ctx: &ScenarioContext<'_>,
+    node: Node,
+    label: &str,
+    fault: &str,
+    variables: &str,
+) -> Result<Run> {
+    let wrapper_script = &format!(
+        "#!/bin/sh\ncase \"$*\" in *--mkfs*) /usr/bin/ceph-osd.real \"$@\"; {fault}; exit 1;; esac\n\
+         exec /usr/bin/ceph-osd.real \"$@\"\n"
+    );
     ctx.sh(node, "mv /usr/bin/ceph-osd /usr/bin/ceph-osd.real")?;
     ctx.lab.write(node, "/usr/bin/ceph-osd", wrapper_script)?;
     ctx.sh(node, "chmod 755 /usr/bin/ceph-osd")?;
-    let run = ctx.play("ceph.yml", "failed-disk").args(["-e", variables]).run();
+    let run = ctx.play("ceph.yml", label).args(["-e", variables]).run();
     ctx.sh(node, "mv /usr/bin/ceph-osd.real /usr/bin/ceph-osd")?;
-    ensure_refused(&run?, &["a sector is bad"])
+    run
+}
+
+/// Kills a run while it creates an OSD. This can leave a disk that is neither an OSD nor empty, in which case the next
+/// run must report the command that frees it.
+fn kill_during_osd_creation(ctx: &ScenarioContext<'_>, node: Node, variables: &str) -> Result<()> {
+    let kill = format!("systemctl kill --signal=KILL {UNIT}");
+    let run = run_with_fault_after_mkfs(ctx, node, "killed-disk", &kill, variables)?;
+    ensure!(!run.is_success, "the playbook succeeded although its operation was killed");
+    let next_run = ctx.play("ceph.yml", "after-disk").args(["-e", variables]).run()?;
+    if next_run.is_success {
+        return Ok(());
+    }
+    let command = next_run.output.split('"').find(|part| part.starts_with("ceph-volume lvm zap --destroy "));
+    let command =
+        command.ok_or_else(|| anyhow!("the output does not contain a remedy:\n{}", next_run.output))?;
+    // The output is JSON, so the closing quote is preceded by a backslash.
+    let command = command.trim_end_matches('\\');
+    println!("  the next run refused the disk and suggested {command:?}");
+    ctx.sh(node, command)?;
+    ctx.play("ceph.yml", "freed").args(["-e", variables]).succeed().map(drop)
 }
 
 fn killed_at_each_step(ctx: &ScenarioContext<'_>) -> Result<()> {
@@ -40,7 +69,7 @@ fn killed_at_each_step(ctx: &ScenarioContext<'_>) -> Result<()> {
     for step in INITIAL_STEPS {
         run_and_kill(&ctx, first, step, &step.replace(' ', "-"), &variables)?;
     }
-    kill_during_osd_creation(&ctx, first, &variables)?;
+    ctx.play("ceph.yml", "first-osds").args(["-e", &variables]).succeed()?;
     assert_ceph_healthy(&ctx, first)?;
     let written = hash_objects(&ctx, first, "write")?;
 
@@ -48,7 +77,9 @@ fn killed_at_each_step(ctx: &ScenarioContext<'_>) -> Result<()> {
     extended["pve_ceph_osds"][first.name()] = json!([disk(first, 1), disk(first, 2)]);
     extended["pve_ceph_pools"] = json!([{ "name": "ceph-vm" }, { "name": "more" }]);
     variables = extended.to_string();
-    fail_during_osd_creation(&ctx, first, &variables)?;
+    let failed =
+        run_with_fault_after_mkfs(&ctx, first, "failed-disk", "echo a sector is bad >&2", &variables)?;
+    ensure_refused(&failed, &["a sector is bad"])?;
     kill_during_osd_creation(&ctx, first, &variables)?;
     // The interrupted step is repeated, so a pool that already exists in Ceph still gets its complete configuration.
     extended["pve_ceph_pools"] = json!([{ "name": "ceph-vm" }, { "name": "more" }, "most"]);

@@ -132,6 +132,12 @@ fn tasks(ctx: &ScenarioContext<'_>, text: &str, nodes: &[Node]) -> Result<Vec<Va
             text = text.replace(&format!("10.10.{}.2{number}", link.0 + 1), &node.address(link));
         }
     }
+    // No example may contact a host outside the lab.
+    for host in [10, 24, 30] {
+        text = text
+            .replace(&format!("10.10.1.{host}"), &LINKS[0].subnet().replace(".0/24", &format!(".2{host}")));
+    }
+    text = text.replace("mirror.example.com", "127.0.0.1");
     let file = ctx.dir().join("example.yml");
     fs::write(&file, text)?;
     let script = "import json, sys, yaml; json.dump(yaml.safe_load(open(sys.argv[1])), sys.stdout)";

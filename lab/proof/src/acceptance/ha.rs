@@ -152,7 +152,11 @@ fn set_up(ctx: &ScenarioContext<'_>) -> Result<()> {
     );
     ctx.sh(nodes[0], "ha-manager crm-command arm-ha")?;
     // The resources stay frozen until their LRM is active again.
-    await_ha(ctx, nodes[0], "ha-manager status >/tmp/ha && grep -q 'fencing armed' /tmp/ha && ! grep freeze /tmp/ha")?;
+    await_ha(
+        ctx,
+        nodes[0],
+        "ha-manager status >/tmp/ha && grep -q 'fencing armed' /tmp/ha && ! grep freeze /tmp/ha",
+    )?;
     typed(ctx, nodes[0], &["ha", "node", "cluster"])?;
     ctx.lab.down(false)
 }

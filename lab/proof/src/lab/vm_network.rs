@@ -43,7 +43,7 @@ impl VmNetwork {
         };
         let text = format!(
             "[proxmox_nodes]\n{}\n[proxmox_nodes:vars]\nansible_user=root\nansible_python_interpreter=/usr/bin/python3\n\
-             ansible_ssh_common_args=\"{}\"\ncluster_name={CLUSTER}\n",
+             ansible_ssh_timeout=30\nansible_ssh_common_args=\"{}\"\ncluster_name={CLUSTER}\n",
             nodes.iter().map(host_line).collect::<String>(),
             self.ssh_options().join(" "),
         );
