@@ -112,7 +112,6 @@ pub const LAYERS: &[Layer] = &[
         "the optimised binaries are static and within their size limit; later tests use them",
         shipped,
     ),
-    cargo("contract", "the emulator matches recordings of real nodes", |project| contract(project)?.run()),
     cargo("parsers", "parsers with many more cases and much larger input", parsers),
     Layer {
         prerequisites: &["venv"],
@@ -133,14 +132,7 @@ pub const LAYERS: &[Layer] = &[
     on_nodes("lab", "the lab's own nodes, networks and fault injection", |project| {
         proof::exec(project, &["lab", "selftest"])
     }),
-    on_nodes(
-        "contract-lab",
-        "the emulator matches recordings of real nodes, with real systemd and corosync",
-        |project| {
-            proof::program(project)?.args(["lab", "up"]).run()?;
-            contract(project)?.env("PVE_LAB", "1").run()
-        },
-    ),
+    on_nodes("contract", "the emulator matches recordings of real nodes", contract),
     on_nodes("molecule", "site.yml under Molecule: check, converge, idempotence, verify", |project| {
         molecule(project, "default")?.run()
     }),
@@ -253,10 +245,8 @@ fn differential(project: &Project) -> Result<()> {
         .run()
 }
 
-/// Returns the command for the contract tests. They use nodes with a fake systemd and corosync, unless the environment
-/// selects the lab.
-fn contract(project: &Project) -> Result<Cmd> {
-    Ok(build::dev_cargo(project, "test")?.args(["--quiet", "--test", "contract"]))
+fn contract(project: &Project) -> Result<()> {
+    build::dev_cargo(project, "test")?.args(["--quiet", "--test", "contract"]).run()
 }
 
 fn molecule(project: &Project, scenario: &str) -> Result<Cmd> {

@@ -1,4 +1,4 @@
-//! Replays the command of a transcript on a backend, so that its result can be compared with the recording. Values that
+//! Replays the command of a transcript on a node, so that its result can be compared with the recording. Values that
 //! were specific to the recorded nodes (tickets, fingerprints, task IDs) are replaced with those of the current nodes.
 
 use std::collections::BTreeMap;
@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use regex::Regex;
 
-use crate::backend::Backend;
+use crate::containers::Containers;
 use crate::terminal;
 use crate::transcript::{Outcome, Transcript, Transport};
 
@@ -27,25 +27,25 @@ pub struct IssuedValues {
 }
 
 /// Runs the transcript's command.
-pub fn run(backend: &dyn Backend, issued: &mut IssuedValues, transcript: &Transcript) -> Outcome {
+pub fn run(lab: &Containers, issued: &mut IssuedValues, transcript: &Transcript) -> Outcome {
     let outcome = match transcript.transport() {
         Transport::Shell(input) => {
-            let command = substitute(backend, issued, transcript.command());
+            let command = substitute(lab, issued, transcript.command());
             // Loop device numbers depend on the host. Each recorded node had exactly one disk.
             let disk = format!("/dev/disk/by-id/virtio-{}-disk1", transcript.node());
             let loop_device_pattern = Regex::new(r"/dev/loop[012]\b").expect("valid regex");
-            shell(backend, transcript.node(), &loop_device_pattern.replace_all(&command, disk), &input)
+            shell(lab, transcript.node(), &loop_device_pattern.replace_all(&command, disk), &input)
         }
         Transport::Terminal(answers) => {
-            let command = substitute(backend, issued, transcript.command());
+            let command = substitute(lab, issued, transcript.command());
             // rexpect opens a terminal without echo, whereas the recorded terminals had it enabled.
             let command = format!("stty echo; {command}");
-            let command = backend.command(transcript.node(), &["bash", "-c", &command], true);
+            let command = lab.command(transcript.node(), &["bash", "-c", &command], true);
             let (exit, stdout) = terminal::run(command, &answers, TERMINAL_TIMEOUT);
-            let stdout = backend.to_recorded_addresses(&stdout);
+            let stdout = lab.to_recorded_addresses(&stdout);
             Outcome { exit, stdout, stderr: String::new() }
         }
-        Transport::Https(request) => https(backend, issued, transcript, &request),
+        Transport::Https(request) => https(lab, issued, transcript, &request),
         Transport::Other => {
             panic!(
                 "{}: this recording is not a single command and cannot be replayed: list it in not_modelled.txt",
@@ -58,9 +58,9 @@ pub fn run(backend: &dyn Backend, issued: &mut IssuedValues, transcript: &Transc
 }
 
 /// Runs a shell command on a node.
-pub fn shell(backend: &dyn Backend, node: &str, command: &str, input: &str) -> Outcome {
-    let output = run_with_input(backend.command(node, &["bash", "-c", command], false), input.as_bytes());
-    let text = |bytes: &[u8]| backend.to_recorded_addresses(&String::from_utf8_lossy(bytes));
+pub fn shell(lab: &Containers, node: &str, command: &str, input: &str) -> Outcome {
+    let output = run_with_input(lab.command(node, &["bash", "-c", command], false), input.as_bytes());
+    let text = |bytes: &[u8]| lab.to_recorded_addresses(&String::from_utf8_lossy(bytes));
     Outcome {
         exit: output.status.code().map_or("signal".to_owned(), |code| code.to_string()),
         stdout: text(&output.stdout),
@@ -69,17 +69,17 @@ pub fn shell(backend: &dyn Backend, node: &str, command: &str, input: &str) -> O
 }
 
 /// Runs a scenario's own shell command and returns its standard output. Panics with the output if the command fails.
-pub fn run_ok(backend: &dyn Backend, node: &str, command: &str) -> String {
-    let outcome = shell(backend, node, command, "");
+pub fn run_ok(lab: &Containers, node: &str, command: &str) -> String {
+    let outcome = shell(lab, node, command, "");
     assert_eq!(outcome.exit, "0", "{node}: {command}: {}{}", outcome.stdout, outcome.stderr);
     outcome.stdout
 }
 
 /// Waits until a shell condition holds on a node.
-pub fn wait_until(backend: &dyn Backend, node: &str, condition: &str, timeout: Duration) {
+pub fn wait_until(lab: &Containers, node: &str, condition: &str, timeout: Duration) {
     let start = Instant::now();
     loop {
-        let outcome = shell(backend, node, condition, "");
+        let outcome = shell(lab, node, condition, "");
         if outcome.exit == "0" {
             return;
         }
@@ -105,9 +105,9 @@ fn run_with_input(mut command: Command, input: &[u8]) -> Output {
 }
 
 /// Sends a raw request. The status line and headers are returned in `stdout`, and the body in `stderr`.
-fn exchange(backend: &dyn Backend, address: &str, request: &str) -> Outcome {
-    let output = run_with_input(backend.https(address), backend.to_actual_addresses(request).as_bytes());
-    let response = backend.to_recorded_addresses(&String::from_utf8_lossy(&output.stdout));
+fn exchange(lab: &Containers, address: &str, request: &str) -> Outcome {
+    let output = run_with_input(lab.https(address), lab.to_actual_addresses(request).as_bytes());
+    let response = lab.to_recorded_addresses(&String::from_utf8_lossy(&output.stdout));
     let stderr = String::from_utf8_lossy(&output.stderr).into_owned();
     let Some((head, body)) = response.split_once("\r\n\r\n") else {
         return Outcome { exit: "no response".to_owned(), stdout: response, stderr };
@@ -116,23 +116,18 @@ fn exchange(backend: &dyn Backend, address: &str, request: &str) -> Outcome {
     Outcome { exit: format!("HTTP {status}"), stdout: head.replace('\r', ""), stderr: body.to_owned() }
 }
 
-fn https(
-    backend: &dyn Backend,
-    issued: &mut IssuedValues,
-    transcript: &Transcript,
-    request: &str,
-) -> Outcome {
+fn https(lab: &Containers, issued: &mut IssuedValues, transcript: &Transcript, request: &str) -> Outcome {
     let host_pattern = Regex::new(r"(?m)^Host: (.+)$").expect("valid regex");
     let host = host_pattern
         .captures(request)
         .map(|captures| captures[1].to_owned())
         .expect("every request has a Host header");
     let (head, body) = request.split_once("\n\n").unwrap_or((request.trim_end_matches('\n'), ""));
-    let mut head = substitute(backend, issued, head);
-    let body = substitute(backend, issued, body);
+    let mut head = substitute(lab, issued, head);
+    let body = substitute(lab, issued, body);
     let user_pattern = Regex::new(r"PVEAuthCookie=PVE%3A(.+?)%3A[0-9A-F]{8}").expect("valid regex");
     if let Some(user) = user_pattern.captures(&head).map(|captures| captures[1].replace("%40", "@")) {
-        let (cookie, csrf) = ticket(backend, issued, &host, &user);
+        let (cookie, csrf) = ticket(lab, issued, &host, &user);
         let header_pattern = Regex::new(r"(?m)(PVEAuthCookie=).*$").expect("valid regex");
         head = header_pattern.replace(&head, format!("${{1}}{cookie}")).into_owned();
         let header_pattern = Regex::new(r"(?m)(CSRFPreventionToken: ).*$").expect("valid regex");
@@ -141,7 +136,7 @@ fn https(
     let length_pattern = Regex::new(r"(?m)^Content-Length: \d+$").expect("valid regex");
     head = length_pattern.replace(&head, format!("Content-Length: {}", body.len())).into_owned();
     let request = format!("{}\r\n\r\n{body}", head.replace('\n', "\r\n"));
-    let outcome = exchange(backend, &host, &request);
+    let outcome = exchange(lab, &host, &request);
     if outcome.exit == "no response" {
         panic!("{}: {host} did not respond: {}{}", transcript.path, outcome.stdout, outcome.stderr);
     }
@@ -149,7 +144,7 @@ fn https(
 }
 
 /// Returns a ticket for this user. It is valid on the node that issued it and in that node's cluster.
-fn ticket(backend: &dyn Backend, issued: &mut IssuedValues, host: &str, user: &str) -> (String, String) {
+fn ticket(lab: &Containers, issued: &mut IssuedValues, host: &str, user: &str) -> (String, String) {
     let key = (host.to_owned(), user.to_owned());
     if let Some(ticket) = issued.tickets.get(&key) {
         return ticket.clone();
@@ -160,7 +155,7 @@ fn ticket(backend: &dyn Backend, issued: &mut IssuedValues, host: &str, user: &s
          Content-Type: application/x-www-form-urlencoded\r\nContent-Length: {}\r\n\r\n{body}",
         body.len()
     );
-    let outcome = exchange(backend, host, &request);
+    let outcome = exchange(lab, host, &request);
     let value: serde_json::Value = serde_json::from_str(&outcome.stderr)
         .unwrap_or_else(|_| panic!("{user} cannot log in to {host}: {} {}", outcome.exit, outcome.stdout));
     let text = |name: &str| value["data"][name].as_str().unwrap_or_default().to_owned();
@@ -172,15 +167,15 @@ fn ticket(backend: &dyn Backend, issued: &mut IssuedValues, host: &str, user: &s
 }
 
 /// Returns the fingerprint of the certificate that a host currently serves, or `None` if it does not respond.
-pub fn fingerprint(backend: &dyn Backend, host: &str) -> Option<String> {
-    let mut command = backend.https(&format!("{host}:8006"));
+pub fn fingerprint(lab: &Containers, host: &str) -> Option<String> {
+    let mut command = lab.https(&format!("{host}:8006"));
     command.arg("--fingerprint");
     let output = run_with_input(command, b"");
     output.status.success().then(|| String::from_utf8_lossy(&output.stdout).into_owned())
 }
 
 /// Substitutes the current fingerprints, token secrets and task IDs into a recorded command or request.
-fn substitute(backend: &dyn Backend, issued: &IssuedValues, text: &str) -> String {
+fn substitute(lab: &Containers, issued: &IssuedValues, text: &str) -> String {
     let fingerprint_pattern =
         Regex::new(r"(?i)(?:[0-9a-f]{2}(?::|%3A)){31}[0-9a-f]{2}").expect("valid regex");
     let target_pattern = Regex::new(r"(?:pvecm add |hostname[= ])(\S+?)(?:[& ]|$)").expect("valid regex");
@@ -189,7 +184,7 @@ fn substitute(backend: &dyn Backend, issued: &IssuedValues, text: &str) -> Strin
         let recorded = matched.as_str().to_owned();
         // Keep the recorded fingerprint if it is deliberately bogus or if the host does not exist.
         let is_bogus = recorded.replace("%3A", ":").starts_with("AA:AA:");
-        if let Some(mut current) = fingerprint(backend, &host[1]).filter(|_| !is_bogus) {
+        if let Some(mut current) = fingerprint(lab, &host[1]).filter(|_| !is_bogus) {
             if recorded.contains("%3A") {
                 current = current.replace(':', "%3A");
             } else if recorded == recorded.to_lowercase() {

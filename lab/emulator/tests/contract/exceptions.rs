@@ -5,8 +5,6 @@ use crate::transcript::{all, glob_matches};
 /// The reason why a transcript is listed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Kind {
-    /// The transcript needs real programs that only the lab's containers have, so it is compared only there.
-    NeedsRealPrograms,
     /// An emulated node cannot reproduce the transcript, or does not need to.
     OutOfScope,
     /// The transcript is replayed, but the result is known to differ.
@@ -68,7 +66,6 @@ impl Line {
         let mut parts = line.splitn(3, '|').map(str::trim);
         let (pattern, kind, reason) = (parts.next()?, parts.next()?, parts.next()?);
         let kind = match kind {
-            "genuine" => Kind::NeedsRealPrograms,
             "outside" => Kind::OutOfScope,
             "deviates" => Kind::KnownToDiffer,
             _ => return None,

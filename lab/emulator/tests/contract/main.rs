@@ -2,17 +2,13 @@
 //! its own nodes, replays recorded commands on them and compares the results. Every transcript must be replayed by a
 //! scenario or be listed with a reason in `not_modelled.txt`.
 //!
-//! `cargo test -p pve-lab --test contract -- NAME` runs the scenarios whose name contains NAME. With `PVE_LAB=1`, the
-//! suite takes over the lab's containers and uses them as nodes, with the real corosync and systemd.
+//! `cargo test -p pve-lab --test contract -- NAME` runs the scenarios whose name contains NAME. The suite takes over
+//! the lab's containers.
 
-mod backend;
 mod compare;
 mod containers;
-mod disk;
 mod exceptions;
-mod fakes;
 mod https;
-mod namespaces;
 mod normalise;
 mod scenarios;
 mod session;
@@ -22,7 +18,6 @@ mod transcript;
 use std::collections::BTreeMap;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::process::ExitCode;
-use std::sync::Mutex;
 use std::time::Instant;
 
 use exceptions::{Exceptions, Kind};
@@ -32,7 +27,8 @@ fn main() -> ExitCode {
     let mut args = std::env::args();
     let called_as = args.next().unwrap_or_default();
     let args: Vec<String> = args.collect();
-    if let Some(status) = fakes::dispatch(called_as.rsplit('/').next().unwrap_or_default(), &args) {
+    if called_as == containers::HTTPS_CLIENT {
+        let status = https::run(&args.iter().map(String::as_str).collect::<Vec<_>>());
         return ExitCode::from(u8::try_from(status).unwrap_or(255));
     }
     transcript::check_parser();
@@ -56,67 +52,35 @@ fn main() -> ExitCode {
     report(&verdicts, &findings, &exceptions)
 }
 
-/// Runs the scenarios. In the lab, they share the same containers and run one at a time. In namespaces, they run in
-/// parallel, one per CPU.
+/// Runs the scenarios one at a time, because they share the same containers.
 fn run_scenarios(
     selected: &[&scenarios::Scenario],
     exceptions: &Exceptions,
 ) -> (BTreeMap<String, Verdict>, Vec<String>) {
-    let in_lab = std::env::var_os("PVE_LAB").is_some();
-    let workers = if in_lab { 1 } else { std::thread::available_parallelism().map_or(1, usize::from) };
-    let disks = namespaces::DiskCache::default();
-    let queue = Mutex::new(selected.iter());
-    let results = Mutex::new((BTreeMap::new(), Vec::new()));
-    std::thread::scope(|scope| {
-        for _ in 0..workers {
-            scope.spawn(|| {
-                loop {
-                    let Some((name, scenario)) = queue.lock().expect("the lock is not poisoned").next()
-                    else {
-                        break;
-                    };
-                    let start = Instant::now();
-                    let node_backend: Box<dyn backend::Backend + '_> = match in_lab {
-                        true => Box::new(containers::Containers::open()),
-                        false => Box::new(namespaces::Namespaces::new(&disks)),
-                    };
-                    let mut session = Session::new(node_backend, exceptions);
-                    let result = catch_unwind(AssertUnwindSafe(|| scenario(&mut session)));
-                    let status = if result.is_ok() { "finished" } else { "aborted" };
-                    let seconds = start.elapsed().as_secs_f32();
-                    println!(
-                        "scenario {name} {status}: {} transcripts, {seconds:.1} s",
-                        session.verdicts.len()
-                    );
-                    let mut results = results.lock().expect("the lock is not poisoned");
-                    results.0.extend(session.verdicts.drain(..));
-                    if let Err(panic) = result {
-                        let text = panic.downcast_ref::<String>().cloned();
-                        let text =
-                            text.or_else(|| panic.downcast_ref::<&str>().map(|text| (*text).to_owned()));
-                        results.1.push(format!("scenario {name} aborted: {}", text.unwrap_or_default()));
-                    }
-                }
-            });
+    let (mut verdicts, mut findings) = (BTreeMap::new(), Vec::new());
+    for (name, scenario) in selected {
+        let start = Instant::now();
+        let mut session = Session::new(exceptions);
+        let result = catch_unwind(AssertUnwindSafe(|| scenario(&mut session)));
+        let status = if result.is_ok() { "finished" } else { "aborted" };
+        let seconds = start.elapsed().as_secs_f32();
+        println!("scenario {name} {status}: {} transcripts, {seconds:.1} s", session.verdicts.len());
+        verdicts.extend(session.verdicts);
+        if let Err(panic) = result {
+            let text = panic.downcast_ref::<String>().cloned();
+            let text = text.or_else(|| panic.downcast_ref::<&str>().map(|text| (*text).to_owned()));
+            println!("{}", text.unwrap_or_default());
+            findings.push(format!("scenario {name} aborted"));
         }
-    });
-    results.into_inner().expect("the lock is not poisoned")
+    }
+    (verdicts, findings)
 }
 
 /// Reports the transcripts that were neither replayed nor listed.
 fn uncovered(verdicts: &BTreeMap<String, Verdict>, exceptions: &Exceptions) -> Vec<String> {
-    let in_lab = std::env::var_os("PVE_LAB").is_some();
-    let is_covered = |path: &String| {
-        verdicts.contains_key(path)
-            || match exceptions.kind(path) {
-                Some(Kind::OutOfScope) => true,
-                Some(Kind::NeedsRealPrograms) => !in_lab,
-                Some(Kind::KnownToDiffer) | None => false,
-            }
-    };
     transcript::all()
         .into_iter()
-        .filter(|path| !is_covered(path))
+        .filter(|path| !verdicts.contains_key(path) && exceptions.kind(path) != Some(Kind::OutOfScope))
         .map(|path| format!("{path} is neither replayed by a scenario nor listed in not_modelled.txt"))
         .collect()
 }
@@ -136,12 +100,10 @@ fn report(verdicts: &BTreeMap<String, Verdict>, findings: &[String], exceptions:
     let known_to_differ =
         verdicts.values().filter(|verdict| matches!(verdict, Verdict::KnownToDiffer)).count();
     let total = transcript::all().len();
-    let count_of = |kind| transcript::all().iter().filter(|path| exceptions.kind(path) == Some(kind)).count();
+    let out_of_scope =
+        transcript::all().iter().filter(|path| exceptions.kind(path) == Some(Kind::OutOfScope)).count();
     println!(
-        "\n{total} transcripts: {matching} match, {different} differ, {known_to_differ} known to differ, {} need real programs, {} out \
-         of scope",
-        count_of(Kind::NeedsRealPrograms),
-        count_of(Kind::OutOfScope)
+        "\n{total} transcripts: {matching} match, {different} differ, {known_to_differ} known to differ, {out_of_scope} out of scope"
     );
     let failed = different + findings.len();
     let status = if failed == 0 { "ok" } else { "FAILED" };

@@ -64,11 +64,16 @@ const TEXT_PATTERNS: &[(&str, &str, &str)] = &[
         "a command has to wait if the HA manager, which runs in the background, holds that lock",
     ),
     (r#""[A-Za-z0-9+/]{22}""#, r#""<UID>""#, "the HA manager gives each request a unique ID"),
+    (
+        r"\b[0-9a-f]{40}\b",
+        "<DIGEST>",
+        "a file's digest covers the lab's addresses, versions and random values",
+    ),
     (r"\b[0-9a-f]{64}\b", "<SHA-256>", "sshd_config comes from Debian and differs between releases"),
     (
         r"(?m)^(?:  \[[A-Z]+ *\] .*|\[[a-z]+\] (?:notice|crit): .*|(?:Started |Failed to start )?corosync\.service.*)\n",
         "",
-        "the logs of corosync and pmxcfs depend on their history, and namespace nodes have no journal",
+        "the logs of corosync and pmxcfs depend on their history",
     ),
     (r#"("corosync_authkey" : )".*""#, "$1<SECRET>", "each cluster generates its own key"),
     (r"(not(?:Before|After)=)[A-Z].*", "$1<DATE>", "depends on the current time"),
@@ -85,7 +90,11 @@ const TEXT_PATTERNS: &[(&str, &str, &str)] = &[
         "the kernel numbers files that are removed while open",
     ),
     (r"oracle\.test|sddc\.test", "<DOMAIN>", "the nodes' domain does not depend on PVE"),
-    (r"oracle-lab", "<COMMENT>", "the comment names the owner of the key that the controller logs in with"),
+    (
+        r"oracle-lab|sddc-pve-lab",
+        "<COMMENT>",
+        "the comment names the owner of the key that the controller logs in with",
+    ),
     (
         r"(?m)^Content-Length: [1-9]\d*$",
         "Content-Length: <NUMBER>",
@@ -141,10 +150,19 @@ const HISTORY_PATTERNS: &[(&str, &str, &str)] = &[
     (r"(config_version: )\d+", "$1<VERSION>", "counts changes to corosync.conf"),
     (r#"("config_version" ?: ?)"\d+""#, r#"$1"<VERSION>""#, "counts changes to corosync.conf"),
     (r"(config_version \(u64\) = )\d+", "$1<VERSION>", "counts changes to corosync.conf"),
-    (r#"("config_digest" ?: ?)"[0-9a-f]{40}""#, r#"$1"<DIGEST>""#, "the digest covers the version"),
     (r#"("type" ?: ?"cluster",\s*"version" ?: ?)\d+"#, "$1<VERSION>", "counts changes to corosync.conf"),
     (r#"("name": "oracle", "version": )\d+"#, "$1<VERSION>", "counts changes to corosync.conf"),
     (r"(join_count \(u32\) = )\d+", "$1<NUMBER>", "counts how often a node has rejoined"),
+];
+
+/// Rules for tables that contain addresses.
+const TABLE_PATTERNS: &[(&str, &str, &str)] =
+    &[("(─)─+|(═)═+| +( │)", "$1$2$3", "the width of a column depends on the length of the lab's addresses")];
+
+/// Rules for the transcripts in which nodes compete for a file. They leave one line for each winner.
+const RACE_PATTERNS: &[(&str, &str, &str)] = &[
+    (r"(?m)^.*(?:won (\d)|-(\d):won)$", "round $1$2 won", "any node may win"),
+    (r"(?m)^(?:.*(?:lost \d|File exists|mkdir: ).*)?\n", "", "the losers print at the same time"),
 ];
 
 /// Rules for Ceph's output.
@@ -160,10 +178,8 @@ const CEPH_PATTERNS: &[(&str, &str, &str)] = &[
 ];
 
 /// Rules for the transcripts that change settings.
-const SETTINGS_PATTERNS: &[(&str, &str, &str)] = &[
-    (r"\b[0-9a-f]{40}\b", "<DIGEST>", "the digest covers random numbers and values in Perl's hash order"),
-    (r"creation-qemu=[0-9.]+", "creation-qemu=<VERSION>", "the recorded node had Debian's QEMU"),
-];
+const SETTINGS_PATTERNS: &[(&str, &str, &str)] =
+    &[(r"creation-qemu=[0-9.]+", "creation-qemu=<VERSION>", "the recorded node had Debian's QEMU")];
 
 /// Rules for the transcripts with running VMs.
 const VM_PATTERNS: &[(&str, &str, &str)] = &[
@@ -249,6 +265,8 @@ fn compile(rules: &[(&str, &'static str, &str)]) -> Rules {
 
 static TEXT_RULES: LazyLock<Rules> = LazyLock::new(|| compile(TEXT_PATTERNS));
 static HISTORY_RULES: LazyLock<Rules> = LazyLock::new(|| compile(HISTORY_PATTERNS));
+static TABLE_RULES: LazyLock<Rules> = LazyLock::new(|| compile(TABLE_PATTERNS));
+static RACE_RULES: LazyLock<Rules> = LazyLock::new(|| compile(RACE_PATTERNS));
 static CEPH_RULES: LazyLock<Rules> = LazyLock::new(|| compile(CEPH_PATTERNS));
 static SETTINGS_RULES: LazyLock<Rules> = LazyLock::new(|| compile(SETTINGS_PATTERNS));
 static VM_RULES: LazyLock<Rules> = LazyLock::new(|| compile(VM_PATTERNS));
@@ -277,6 +295,12 @@ fn normalise_stream(path: &str, text: &str) -> String {
     text = apply(&TEXT_RULES, text);
     if TRANSCRIPTS_WITH_HISTORY.iter().any(|pattern| glob_matches(pattern, path)) {
         text = apply(&HISTORY_RULES, text);
+    }
+    if text.contains("10.88.0.") {
+        text = apply(&TABLE_RULES, text);
+    }
+    if glob_matches("40-pmxcfs/*-race", path) {
+        text = apply(&RACE_RULES, text);
     }
     if glob_matches("60-ceph/*", path) {
         text = apply(&CEPH_RULES, text);

@@ -1,9 +1,9 @@
-//! A running scenario. It replays transcripts on its backend and records a verdict for each.
+//! A running scenario. It replays transcripts on the nodes and records a verdict for each.
 
 use std::time::{Duration, Instant};
 
-use crate::backend::{Backend, address};
 use crate::compare::{self, IssuedValues, fingerprint, run_ok, shell, wait_until};
+use crate::containers::{Containers, address};
 use crate::exceptions::{Exceptions, Kind};
 use crate::normalise;
 use crate::transcript::{Outcome, Transcript, all, glob_matches};
@@ -21,7 +21,7 @@ pub enum Verdict {
 
 /// The state of a running scenario.
 pub struct Session<'a> {
-    pub backend: Box<dyn Backend + 'a>,
+    pub lab: Containers,
     pub issued: IssuedValues,
     exceptions: &'a Exceptions,
     pub verdicts: Vec<(String, Verdict)>,
@@ -33,12 +33,16 @@ pub const NO_STATUS: &str = "/var/lib/pve-lab/no-status";
 /// If this file exists, a node's HA daemon waits before each round until something is written to the file.
 pub const HA_STEPS: &str = "/var/lib/pve-lab/ha-steps";
 
+/// Makes a lab node like the recorded ones, which had no corosync-qnetd and no gateway, and sourced `interfaces.d`.
+const AS_RECORDED: &str = "rm -r /etc/corosync/qnetd && \
+     sed -i -e /gateway/d -e '$a\\\\nsource /etc/network/interfaces.d/*' /etc/network/interfaces";
+
 /// How long a node may take to reach an expected state, such as quorate membership.
 pub const STATE_TIMEOUT: Duration = Duration::from_secs(60);
 
 impl<'a> Session<'a> {
-    pub fn new(backend: Box<dyn Backend + 'a>, exceptions: &'a Exceptions) -> Session<'a> {
-        Session { backend, issued: IssuedValues::default(), exceptions, verdicts: Vec::new() }
+    pub fn new(exceptions: &'a Exceptions) -> Session<'a> {
+        Session { lab: Containers::open(), issued: IssuedValues::default(), exceptions, verdicts: Vec::new() }
     }
 
     /// Replays one transcript.
@@ -63,20 +67,16 @@ impl<'a> Session<'a> {
     }
 
     fn compare(&mut self, path: &str, timeout: Duration, advance: impl Fn(&Self)) {
-        match self.exceptions.kind(path) {
-            Some(Kind::NeedsRealPrograms) if !self.backend.uses_real_programs() => return,
-            Some(Kind::OutOfScope) => {
-                panic!("{path} is listed as \"outside\" in not_modelled.txt, but a scenario replays it")
-            }
-            _ => {}
-        }
+        assert!(
+            self.exceptions.kind(path) != Some(Kind::OutOfScope),
+            "{path} is listed as \"outside\" in not_modelled.txt, but a scenario replays it"
+        );
         let transcript = Transcript::load(path);
         let recorded = normalise::outcome(path, &transcript.outcome());
         check_sensitivity(path, &transcript.outcome(), &recorded);
         let start = Instant::now();
         let actual = loop {
-            let actual =
-                normalise::outcome(path, &compare::run(self.backend.as_ref(), &mut self.issued, &transcript));
+            let actual = normalise::outcome(path, &compare::run(&self.lab, &mut self.issued, &transcript));
             if actual == recorded || start.elapsed() >= timeout {
                 break actual;
             }
@@ -127,46 +127,36 @@ impl<'a> Session<'a> {
 
     /// Installs fresh nodes and waits until all of them serve requests.
     pub fn install_fresh(&mut self, nodes: &[&str]) {
-        self.install(nodes, false);
-    }
-
-    /// Replaces a node with a new installation that has the same name but new keys.
-    pub fn reinstall(&mut self, node: &str) {
-        self.install(&[node], true);
-    }
-
-    fn install(&mut self, nodes: &[&str], with_new_keys: bool) {
-        for node in nodes {
-            self.backend.install(node, with_new_keys);
-        }
+        self.lab.install(nodes);
+        self.set_delays(nodes, false);
         self.issued.forget_tickets();
         for node in nodes {
             self.wait_for_api(node);
-            self.backend.mark_ready(node);
-            self.run_ok(node, &format!("touch {NO_STATUS}"));
+            self.run_ok(node, &format!("touch {NO_STATUS} && {AS_RECORDED}"));
         }
     }
 
     pub fn wait_for_api(&self, node: &str) {
         let start = Instant::now();
-        while fingerprint(self.backend.as_ref(), &address(node, 0)).is_none() {
+        while fingerprint(&self.lab, &address(node, 0)).is_none() {
             assert!(start.elapsed() < STATE_TIMEOUT, "{node} does not respond on port 8006");
             std::thread::sleep(Duration::from_millis(50));
         }
     }
 
     pub fn run_ok(&self, node: &str, command: &str) -> String {
-        run_ok(self.backend.as_ref(), node, command)
+        run_ok(&self.lab, node, command)
     }
 
     pub fn wait_until(&self, node: &str, condition: &str) {
-        wait_until(self.backend.as_ref(), node, condition, STATE_TIMEOUT);
+        wait_until(&self.lab, node, condition, STATE_TIMEOUT);
     }
 
     /// Waits until a node is quorate, sees this many members online and can write to /etc/pve.
     pub fn wait_for_quorum(&self, node: &str, members: usize) {
         let condition = format!(
             "grep -q '\"quorate\": 1' /etc/pve/.members && test $(grep -c '\"online\": 1' /etc/pve/.members) = {members} \
+             && corosync-quorumtool -s | grep -qx 'Nodes: *{members}' \
              && mkdir /etc/pve/priv/lock/contract 2>&1 && rmdir /etc/pve/priv/lock/contract"
         );
         self.wait_until(node, &condition);
@@ -200,9 +190,9 @@ impl<'a> Session<'a> {
     /// Joins a node to the cluster with root's password and waits until it is a member.
     pub fn join(&self, node: &str, peer: &str, options: &str) {
         let peer = address(peer, 0);
-        let fingerprint = fingerprint(self.backend.as_ref(), &peer).expect("the peer responds on port 8006");
+        let fingerprint = fingerprint(&self.lab, &peer).expect("the peer responds on port 8006");
         let command = format!("pvecm add {peer} --fingerprint {fingerprint} {options}");
-        let outcome = shell(self.backend.as_ref(), node, &command, "Secret123!\n");
+        let outcome = shell(&self.lab, node, &command, "Secret123!\n");
         let output = format!("{}{}", outcome.stdout, outcome.stderr);
         assert!(output.contains("successfully added node"), "{node}: {command}: {output}");
         self.wait_until(node, "grep -q '\"quorate\": 1' /etc/pve/.members");

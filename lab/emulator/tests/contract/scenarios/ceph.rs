@@ -1,6 +1,5 @@
-//! Ceph through `pveceph` (see the golden transcripts in 60-ceph). The commands that fail before Ceph is set up are
-//! replayed on every backend. The life cycle of a three-node cluster with one disk per node runs only on the lab's
-//! containers.
+//! Ceph through `pveceph` (see the golden transcripts in 60-ceph): the commands that fail before Ceph is set up, and the
+//! life cycle of a three-node cluster with one disk per node.
 
 use crate::session::Session;
 
@@ -22,12 +21,13 @@ pub fn refusals(session: &mut Session<'_>) {
 }
 
 pub fn cluster(session: &mut Session<'_>) {
-    if !session.backend.uses_real_programs() {
-        return;
-    }
-    session.backend.set_disk_count(1);
+    session.lab.set_disk_count(1);
     session.form_cluster(&NODES);
     session.set_delays(&NODES, false);
+    for node in NODES {
+        // The image leaves these packages for `pveceph install`.
+        session.run_ok(node, "dpkg --install /srv/repository/ceph*.deb");
+    }
     session.replay("60-ceph/01-not-initialised/version");
     session.replay_in_order("60-ceph/02-init", "init files again-other-node again-other-network");
     session.replay_in_order(
@@ -63,8 +63,8 @@ pub fn cluster(session: &mut Session<'_>) {
     session.replay("60-ceph/09-destroy/mon-recreate");
     wait_for_ceph(session, "quorum_status", "quorum", 3);
 
-    session.backend.kill("pve2");
-    session.backend.kill("pve3");
+    session.lab.kill("pve2");
+    session.lab.kill("pve3");
     session.wait_until("pve1", "grep -q '\"quorate\": 0' /etc/pve/.members");
     session.replay_in_order("60-ceph/11-no-quorum", "api init mon-create osd-create pool-create status");
 }

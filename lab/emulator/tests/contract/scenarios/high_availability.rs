@@ -16,7 +16,7 @@ pub fn standalone(session: &mut Session<'_>) {
 }
 
 pub fn maintenance(session: &mut Session<'_>) {
-    session.form_cluster(&NODES);
+    form_cluster_without_ha(session, &NODES);
     session.replay("61-ha/02-cluster/status-empty");
     session.set_delays(&NODES, false);
     session.run_ok("pve1", CREATE_GUEST);
@@ -53,7 +53,7 @@ pub fn maintenance(session: &mut Session<'_>) {
 
 /// A node loses power and its container is recovered on another node. Then the cluster loses quorum.
 pub fn power_loss(session: &mut Session<'_>) {
-    session.form_cluster(&NODES);
+    form_cluster_without_ha(session, &NODES);
     // Run with a fifth of PVE's delays.
     NODES.iter().for_each(|node| drop(session.run_ok(node, "echo 0.2 >/var/lib/pve-lab/delays")));
     session.run_ok("pve3", CREATE_GUEST);
@@ -63,13 +63,13 @@ pub fn power_loss(session: &mut Session<'_>) {
     start_ha(session, "pve1");
     start_ha(session, "pve3");
     wait_until_started_on(session, "pve3");
-    session.backend.kill("pve3");
+    session.lab.kill("pve3");
     session.wait_until("pve1", "ha-manager status | grep -q 'ct:100 (pve3, fence)'");
     session.wait_until("pve1", "ha-manager status | grep -q 'ct:100 (pve1, starting)'");
     wait_until_started_on(session, "pve1");
     session.wait_until("pve1", "ha-manager status | grep -q 'lrm pve3 (old timestamp'");
     session.replay("61-ha/07-one-node-down/status");
-    session.backend.kill("pve2");
+    session.lab.kill("pve2");
     session.wait_until("pve1", "grep -q '\"quorate\": 0' /etc/pve/.members");
     session.replay_in_order("61-ha/08-no-quorum", "status add rules-add set");
 }
@@ -77,7 +77,7 @@ pub fn power_loss(session: &mut Session<'_>) {
 /// While HA is disarmed, no node is fenced and no resource is moved.
 pub fn disarming(session: &mut Session<'_>) {
     let nodes = ["pve1", "pve2", "pve3", "pve4"];
-    session.form_cluster(&nodes);
+    form_cluster_without_ha(session, &nodes);
     session.set_delays(&nodes, false);
     session.run_ok("pve1", CREATE_GUEST);
     session.run_ok("pve1", "ha-manager add ct:100 --state started");
@@ -103,9 +103,14 @@ pub fn disarming(session: &mut Session<'_>) {
     session.replay("61-ha/10-guests/migrate-restart");
 }
 
-/// Starts the HA daemon, as the unit pve-ha-crm does on a lab node.
+/// Forms a cluster and stops its HA daemons, so that the scenario can choose the master.
+pub fn form_cluster_without_ha(session: &mut Session<'_>, nodes: &[&str]) {
+    session.form_cluster(nodes);
+    nodes.iter().for_each(|node| drop(session.run_ok(node, "systemctl stop pve-ha-crm")));
+}
+
 pub fn start_ha(session: &Session<'_>, node: &str) {
-    session.run_ok(node, "setsid pve-ha-crm start >/dev/null 2>&1 </dev/null &");
+    session.run_ok(node, "systemctl start pve-ha-crm");
 }
 
 fn wait_until_started_on(session: &Session<'_>, node: &str) {

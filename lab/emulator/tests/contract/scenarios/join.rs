@@ -44,12 +44,16 @@ pub fn success(session: &mut Session<'_>) {
     session.wait_for_quorum("pve3", 3);
 }
 
-/// Joins over SSH. This needs sshd, which only runs in the lab's containers.
+/// Joins over SSH.
 pub fn over_ssh(session: &mut Session<'_>) {
-    if !session.backend.uses_real_programs() {
-        return;
-    }
     session.form_cluster(&["pve1", "pve2"]);
     session.install_fresh(&["pve3"]);
-    session.replay_all("11-add-use_ssh/*");
+    let directory = "11-add-use_ssh";
+    session.replay_in_order(
+        directory,
+        "pve3-ssh-before no-keys-no-pty no-keys-pty-hostkey-no no-keys-pty-wrong-password",
+    );
+    let key = session.run_ok("pve3", "cat /root/.ssh/id_rsa.pub");
+    session.run_ok("pve1", &format!("echo '{}' >>/etc/pve/priv/authorized_keys", key.trim()));
+    session.replay_in_order(directory, "known-host keys-in-place-success pve3-after");
 }

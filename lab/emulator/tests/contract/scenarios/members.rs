@@ -40,11 +40,11 @@ pub fn without_quorum(session: &mut Session<'_>) {
     session.form_cluster(&NODES);
     // The recorded cluster had this API token too, and the token file appears in a directory listing.
     session.replay("12-three-nodes/token-on-cluster");
-    session.backend.kill("pve3");
-    session.wait_until("pve1", "grep -q '\"pve3\": { \"id\": 3, \"online\": 0' /etc/pve/.members");
+    session.lab.kill("pve3");
+    session.wait_for_quorum("pve1", 2);
     session.replay_all("14-one-down/*");
     session.install_fresh(&["pve4"]);
-    session.backend.kill("pve2");
+    session.lab.kill("pve2");
     session.wait_until("pve1", "grep -q '\"quorate\": 0' /etc/pve/.members");
     session.replay_all("15-no-quorum/*");
 }

@@ -17,7 +17,7 @@ use crate::session::Session;
 /// A scenario's name and function.
 pub type Scenario = (&'static str, fn(&mut Session<'_>));
 
-/// All scenarios, longest first, so that parallel workers finish at about the same time.
+/// All scenarios.
 pub const ALL: &[Scenario] = &[
     ("ceph", ceph::cluster),
     ("vm-recovery", vms::recovery),

@@ -19,7 +19,7 @@ pub fn two_links(session: &mut Session<'_>) {
     session.form_cluster_with(&nodes, options);
     nodes.iter().for_each(|node| session.wait_for_quorum(node, 3));
     session.replay_all("30-dual-link/10-*");
-    session.backend.set_link("pve3", 1, false);
+    session.lab.set_link("pve3", 1, false);
     session.wait_until("pve1", "corosync-cfgtool -s | grep disconnected");
     session.wait_until("pve3", "corosync-cfgtool -s | grep disconnected");
     session.replay_all("30-dual-link/11-*");

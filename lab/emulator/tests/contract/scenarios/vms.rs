@@ -1,6 +1,6 @@
 //! VMs: running, pausing, migrating, shutting down, and recovery by HA (golden files in 70-vm).
 
-use super::high_availability::start_ha;
+use super::high_availability::{form_cluster_without_ha, start_ha};
 use crate::session::{HA_STEPS, Session};
 
 const NODES: [&str; 3] = ["pve1", "pve2", "pve3"];
@@ -65,7 +65,7 @@ pub fn recovery(session: &mut Session<'_>) {
     // These delays are long enough for the node to be reported as dead before it is fenced.
     let survivors = ["pve2", "pve1"];
     run_on_all(session, &survivors, &format!(": >{HA_STEPS}; echo 0.5 >/var/lib/pve-lab/delays"));
-    session.backend.kill("pve3");
+    session.lab.kill("pve3");
     session.replay_stepping_ha("70-vm/ha/2-power-lost", &survivors);
     session.replay_stepping_ha("70-vm/ha/3-fence", &survivors);
     session.set_delays(&survivors, false);
@@ -75,11 +75,11 @@ pub fn recovery(session: &mut Session<'_>) {
 }
 
 fn cluster(session: &mut Session<'_>) {
-    session.form_cluster(&NODES);
+    form_cluster_without_ha(session, &NODES);
     session.set_delays(&NODES, false);
     let settings = "printf '\\ndir: shared\\n\\tpath /srv\\n\\tshared 1\\n' >>/etc/pve/storage.cfg
         pvesh set /cluster/options --migration secure,network=10.89.0.0/24";
-    session.run_ok("pve1", &session.backend.to_actual_addresses(settings));
+    session.run_ok("pve1", settings);
 }
 
 fn start(session: &Session<'_>, node: &str, id: u32, storage: &str) {
