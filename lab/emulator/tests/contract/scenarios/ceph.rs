@@ -66,6 +66,7 @@ pub fn cluster(session: &mut Session<'_>) {
     session.lab.kill("pve2");
     session.lab.kill("pve3");
     session.wait_until("pve1", "grep -q '\"quorate\": 0' /etc/pve/.members");
+    session.wait_until("pve1", "ceph daemon mon.pve1 mon_status | grep -q probing");
     session.replay_in_order("60-ceph/11-no-quorum", "api init mon-create osd-create pool-create status");
 }
 

@@ -55,5 +55,6 @@ pub fn over_ssh(session: &mut Session<'_>) {
     );
     let key = session.run_ok("pve3", "cat /root/.ssh/id_rsa.pub");
     session.run_ok("pve1", &format!("echo '{}' >>/etc/pve/priv/authorized_keys", key.trim()));
-    session.replay_in_order(directory, "known-host keys-in-place-success pve3-after");
+    session.replay_in_order(directory, "known-host keys-in-place-success");
+    session.wait_for_quorum("pve3", 3);
 }
