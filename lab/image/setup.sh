@@ -13,6 +13,8 @@ mkdir -p /var/log/journal
 echo 'root:Secret123!' | chpasswd
 install -d -m 0700 /root/.ssh
 sed -i 's/^#\?PermitRootLogin .*/PermitRootLogin yes/' /etc/ssh/sshd_config
+# Older clients prefer this key exchange, which takes more CPU time than the rest of a login.
+echo 'KexAlgorithms -sntrup*' >/etc/ssh/sshd_config.d/lab.conf
 
 # Debian's ifupdown2 fails without this directory.
 mkdir -p /etc/iproute2/rt_tables.d
@@ -83,6 +85,13 @@ def gensalt(*_):
 
 hashpw = checkpw = gensalt
 EOF
+    # A manager imports all modules at every start, and cannot write their bytecode.
+    (cd /usr/share/ceph/mgr && rm -rf influx insights localpool mirroring osd_perf_query osd_support selftest telegraf test_orchestrator)
+    # The `ceph` command spends most of its time preparing the arguments of commands that cannot match. These edits do not change its results.
+    parser=/usr/lib/python3/dist-packages/ceph_argparse.py
+    sed -i -e '/^def matchnum/,/^ *for desc/s/copy.deepcopy(signature)/map(copy.deepcopy, signature)/' \
+        -e 's/if re.match(goodchars, c)/if not goodchars or re.match(goodchars, c)/' "$parser"
+    python3 -m compileall -q /usr/share/ceph/mgr "$parser"
     # Without udevd, the udev database is empty and lsblk would report that no disk has a file system.
     mv /usr/bin/lsblk /usr/lib/pve-lab/lsblk
     cat >/usr/bin/lsblk <<'EOF'

@@ -10,6 +10,7 @@ use std::process::{Child, Command, Stdio};
 
 use anyhow::{Context, Result};
 
+use super::server::KERNEL_OPTIONS;
 use lab_nodes::access::Access;
 use lab_nodes::engine::client;
 use lab_nodes::image::{self, Kind};
@@ -181,11 +182,12 @@ fn adapt_for_vm(root: &Path, access: &Access, node: Node) -> Result<()> {
 
 fn command(dir: &Path, node: Node, disks: u8, port: u16) -> Result<Command> {
     let mut command = Command::new("qemu-system-x86_64");
-    command.args(["-accel", "tcg,thread=multi", "-cpu", "max", "-smp", "2", "-m", "5120", "-no-reboot"]);
+    // A second CPU and the vector instructions of newer models are expensive to emulate.
+    command.args(["-accel", "tcg,tb-size=1024", "-cpu", "Westmere", "-m", "5120", "-no-reboot"]);
     command.args(["-display", "none", "-monitor", "none", "-serial"]);
     command.arg(format!("file:{}", dir.join("console.log").display()));
     command.arg("-kernel").arg(dir.join("vmlinuz")).arg("-initrd").arg(dir.join("initrd.img"));
-    command.args(["-append", "root=/dev/vda rw console=ttyS0 net.ifnames=0 quiet"]);
+    command.args(["-append", &format!("root=/dev/vda rw net.ifnames=0 quiet {KERNEL_OPTIONS}")]);
     let mut names = vec!["system".to_owned()];
     names.extend((1..=disks).map(|number| format!("{node}-disk{number}")));
     for name in names {

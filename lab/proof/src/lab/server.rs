@@ -19,7 +19,7 @@ use xtask::tool;
 
 /// The kernel command line. A kernel that is patched to report a Proxmox release only boots with `nokaslr`. The other
 /// options reduce the load on the emulated CPU.
-const KERNEL_OPTIONS: &str =
+pub(super) const KERNEL_OPTIONS: &str =
     "console=ttyS0 nokaslr norandmaps mitigations=off cryptomgr.notests init_on_alloc=0 audit=0";
 const FIRMWARE: &str = "/usr/share/OVMF/OVMF_CODE_4M.fd";
 const UEFI_VARIABLES: &str = "/usr/share/OVMF/OVMF_VARS_4M.fd";
