@@ -106,6 +106,7 @@ pub(crate) fn renew(step: &mut Step<'_>) -> Result<Fields, Failure> {
 /// Admits the current batch. Runs on the member. An error that concerns one node fails that node's join, and the node
 /// then verifies that its corosync is stopped.
 pub(crate) fn admit(node: &Node, step: &mut Step<'_>) -> Result<Fields, Failure> {
+    lock::confirm_on_member(step)?;
     resume::disarm(step)?;
     let (mut admitted, mut new_nodes) = (AdmissionResult::default(), Vec::new());
     for host_plan in current_batch(step)? {

@@ -30,11 +30,21 @@ pub(crate) fn acquire(step: &mut Step<'_>, host_plan: &HostPlan) -> Result<(), F
 
 /// Renews the lock. The lock has a short lifetime, so that the next run does not have to wait long for a controller
 /// that has died. If the renewal comes too late, another controller may hold the lock. This controller then cannot
-/// create a cluster, and the joins of both controllers run concurrently.
+/// create a cluster or admit nodes.
 pub(crate) fn renew(step: &mut Step<'_>, host_plan: &HostPlan) {
     if let Err(failure) = acquire(step, host_plan) {
         step.add_message(&failure.msg);
     }
+}
+
+/// Renews the lock on the member that is about to admit nodes, and fails if another controller has taken it. That
+/// controller may be removing a node, in which case the cluster would lack two votes at once.
+pub(crate) fn confirm_on_member(step: &mut Step<'_>) -> Result<(), Failure> {
+    let Some(member) = step.plan()?.primary() else { return Ok(()) };
+    acquire(step, member).map_err(|failure| Failure {
+        msg: format!("{} cannot admit further nodes: {}", member.node.name, failure.msg),
+        ..failure
+    })
 }
 
 /// Cleans up and unlocks this node, whatever the outcome of the run. Fails if the node did not join.

@@ -44,6 +44,21 @@ fn batch_is_admitted_in_one_call_and_each_node_gets_its_own_join_data() {
 }
 
 #[test]
+fn no_node_is_admitted_after_another_controller_has_taken_an_expired_lock() {
+    for method in ["brokered", "token"] {
+        let mut run = TestRun::fresh(2).with_variable("pve_join_method", json!(method));
+        run.run_to_locked_plan();
+        run.results.clear();
+        run.stub =
+            Box::new(|_, _, args| (args["state"] == "locked").then(|| Err(Failure::new("it is locked"))));
+        let result = run.run_on_host("pve1", "admit_batch", json!({ "batch": ["pve2"] }));
+        assert_eq!(result["msg"], "pve1 cannot admit further nodes: it is locked");
+        assert_eq!(run.calls_to("cluster_member", Some("present")), []);
+        assert_eq!(run.calls_to("join_credential", None), []);
+    }
+}
+
+#[test]
 fn each_method_gets_its_credential_which_is_revoked_if_possible() {
     let cases = [
         ("ticket", "ticket", Some("ticket"), 0),
@@ -220,12 +235,12 @@ fn failed_revocation_fails_the_run_only_for_a_temporary_password() {
 fn nodes_in_later_batches_stay_locked_and_are_admitted_with_their_latest_key() {
     let mut run = TestRun::fresh(5);
     run.run_to_locked_plan();
-    run.calls.clear();
     let renewed = || Ok(Outcome::unchanged("").with("join_request", json!({ "public_key": "a newer key" })));
     run.stub = Box::new(move |_, _, args| (args["state"] == "requested").then(renewed));
     run_batch(&mut run, &["pve2", "pve3"]);
+    run.calls.clear();
     run.run_on_all_hosts("renew_lock_and_key", json!({}));
     assert_eq!(run.calls_to("cluster_create", Some("locked")).len(), 5);
     run_batch(&mut run, &["pve4", "pve5"]);
-    assert_eq!(run.calls_to("cluster_member", Some("present"))[1].1["nodes"][0]["public_key"], "a newer key");
+    assert_eq!(run.calls_to("cluster_member", Some("present"))[0].1["nodes"][0]["public_key"], "a newer key");
 }
