@@ -41,6 +41,8 @@ const CONTAINER_OPTIONS: &[&str] = &[
     "--tmpfs=/run",
     "--tmpfs=/run/lock",
     "--tmpfs=/tmp:exec,mode=1777",
+    // Each connection to corosync takes 3 MiB, so a few concurrent queries would exhaust the default of 64 MiB.
+    "--shm-size=512m",
     // This signal tells systemd to shut down and power off.
     "--stop-signal=SIGRTMIN+3",
 ];

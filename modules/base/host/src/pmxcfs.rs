@@ -30,6 +30,11 @@ pub enum Unavailable {
     /// corosync is running, but rejects queries.
     #[error("corosync is still synchronising after a change of membership, and does not answer queries yet")]
     CorosyncBusy,
+    /// corosync is running, but cannot set up further connections, each of which needs buffers in /dev/shm.
+    #[error(
+        "corosync is running, but refuses connections: check that /dev/shm has free space, and see \"journalctl -u corosync\""
+    )]
+    CorosyncRefuses,
 }
 
 /// The cluster file system of a node. If the file system is not mounted, each method waits for pmxcfs to restart, and

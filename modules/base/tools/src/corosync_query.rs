@@ -1,7 +1,7 @@
 //! Runs one of corosync's tools to query the local daemon.
 //!
 //! While corosync synchronises a new membership, it rejects queries with `CS_ERR_TRY_AGAIN`, and its tools exit without
-//! trying again. This must not be mistaken for a daemon that has stopped.
+//! trying again. It also refuses connections while /dev/shm is full. Neither must be mistaken for a stopped daemon.
 
 use std::time::Duration;
 
@@ -11,26 +11,36 @@ use host::{Cmd, Deadline, Node, RunError};
 const RETRY_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Returns the tool's standard output, which is empty if corosync is not running or not installed. Fails with
-/// [`Unavailable::CorosyncBusy`] if corosync rejects the query for the whole timeout of the command.
+/// [`Unavailable`] if corosync rejects the query for the whole timeout of the command.
 pub(crate) fn run(node: &Node, cmd: &Cmd) -> anyhow::Result<String> {
     let deadline = Deadline::after(node, cmd.timeout);
     loop {
         // The exit code is ignored, because corosync-quorumtool exits with 2 when there is no quorum.
         match node.run(cmd) {
-            Ok(output) if !is_busy(&output.stderr) => return Ok(output.stdout),
-            Ok(_) if deadline.is_expired(node) => return Err(Unavailable::CorosyncBusy.into()),
-            Ok(_) => node.sleep(RETRY_INTERVAL),
+            Ok(output) => match rejection(&output.stderr) {
+                None => return Ok(output.stdout),
+                Some(reason) if deadline.is_expired(node) => return Err(reason.into()),
+                Some(_) => node.sleep(RETRY_INTERVAL),
+            },
             Err(RunError::NotFound { .. }) => return Ok(String::new()),
             Err(error) => return Err(error.into()),
         }
     }
 }
 
-/// corosync-cfgtool prints the number of the error, which is 6. The first query of corosync-quorumtool prints no error.
-fn is_busy(stderr: &str) -> bool {
-    const ENDINGS: [&str; 4] =
-        ["CS_ERR_TRY_AGAIN", "error is: 6", "error 6", "Unable to retrieve this_node_id"];
-    stderr.lines().any(|line| ENDINGS.iter().any(|ending| line.ends_with(ending)))
+/// Returns the reason why a running corosync did not answer, if the tool's error output shows one.
+fn rejection(stderr: &str) -> Option<Unavailable> {
+    // corosync-cfgtool prints the number of the error, which is 6. The first query of corosync-quorumtool prints no error.
+    const BUSY: &[&str] = &["CS_ERR_TRY_AGAIN", "error is: 6", "error 6", "Unable to retrieve this_node_id"];
+    // corosync-quorumtool connects to these services only after it has connected to the CMAP service.
+    const REFUSED: &[&str] = &["QUORUM service", "CFG service"];
+    let has =
+        |endings: &[&str]| stderr.lines().any(|line| endings.iter().any(|ending| line.ends_with(ending)));
+    if has(BUSY) {
+        Some(Unavailable::CorosyncBusy)
+    } else {
+        has(REFUSED).then_some(Unavailable::CorosyncRefuses)
+    }
 }
 
 #[cfg(test)]
@@ -72,6 +82,19 @@ mod tests {
             member_that_rejects(usize::MAX, "Unable to start quorum status tracking: CS_ERR_TRY_AGAIN\n");
         let error = quorumtool::query(&fake.node(), TIMEOUT).unwrap_err();
         assert!(matches!(error.downcast_ref(), Some(Unavailable::CorosyncBusy)), "{error}");
+    }
+
+    #[test]
+    fn corosync_that_refuses_a_further_connection_is_not_reported_as_stopped() {
+        for stderr in [
+            "Cannot initialize QUORUM service\n",
+            "Cannot initialise CFG service\n",
+            "Cannot initialise VOTEQUORUM service\n",
+        ] {
+            let query = |count| quorumtool::query(&member_that_rejects(count, stderr).node(), TIMEOUT);
+            assert!(query(3).unwrap().is_some(), "{stderr}");
+            assert!(query(usize::MAX).unwrap_err().to_string().contains("/dev/shm"), "{stderr}");
+        }
     }
 
     #[test]

@@ -221,8 +221,8 @@ fn no_quorum_reason(facts: &NodeFacts, cluster: &Cluster<'_>) -> String {
         }
         None => {
             format!(
-                "the node is a member, but corosync does not respond (the service is {}): start corosync, \
-                 and if it stops again, run sddc.pve.recover",
+                "the node is a member, but corosync does not respond (the service is {}): fix the errors shown by \
+                 \"journalctl -u corosync\" and restart corosync; if it stops again, run sddc.pve.recover",
                 state("corosync")
             )
         }
