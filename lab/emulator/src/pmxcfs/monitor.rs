@@ -22,7 +22,7 @@ const MAX_POLL_INTERVAL: Duration = Duration::from_secs(5);
 /// Monitors corosync until the process exits.
 pub fn watch(cfs: &Arc<Cfs>) {
     loop {
-        if poll(cfs) {
+        if poll(cfs).is_ok() {
             let (sender, events) = channel();
             listen(&["corosync-quorumtool", "-m"], sender.clone());
             listen(&["corosync-cmapctl", "-t", "totem.config_version"], sender);
@@ -87,8 +87,11 @@ fn track_state(cfs: &Cfs, events: &Receiver<()>) {
         if now < next_poll {
             continue;
         }
-        if !poll(cfs) {
-            return;
+        match poll(cfs) {
+            Ok(()) => {}
+            Err(stderr) if stderr.contains("Cannot initialize CMAP") => return,
+            // corosync rejects queries while it synchronises a new membership, but pmxcfs stays connected.
+            Err(_) => last_event = now,
         }
         next_poll = Instant::now() + (now - last_event).clamp(MIN_POLL_INTERVAL, MAX_POLL_INTERVAL);
     }
@@ -99,13 +102,13 @@ fn configuration(cfs: &Cfs) -> Option<ClusterInfo> {
     ClusterInfo::from_cmap(&cfs.host.run(&command).stdout)
 }
 
-/// Queries corosync and records its current state. Returns false if it does not respond.
-fn poll(cfs: &Cfs) -> bool {
+/// Queries corosync and records its current state. Fails with the error output of the query.
+fn poll(cfs: &Cfs) -> Result<(), String> {
     let output = cfs.host.run(&["corosync-quorumtool", "-s"]);
-    let Some(view) = QuorumView::from_quorumtool(&output.stdout) else { return false };
+    let view = QuorumView::from_quorumtool(&output.stdout).ok_or(output.stderr)?;
     if let Some(info) = configuration(cfs) {
         cfs.update_cluster_info(info);
     }
     cfs.update_quorum(view);
-    true
+    Ok(())
 }
