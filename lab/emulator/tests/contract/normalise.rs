@@ -162,6 +162,7 @@ const TABLE_PATTERNS: &[(&str, &str, &str)] =
 /// Rules for the transcripts in which nodes compete for a file. They leave one line for each winner.
 const RACE_PATTERNS: &[(&str, &str, &str)] = &[
     (r"(?m)^.*(?:won (\d)|-(\d):won)$", "round $1$2 won", "any node may win"),
+    (r"Permanently added '[0-9.]+'", "Permanently added <HOST>", "the logins to the nodes are concurrent"),
     (r"(?m)^(?:.*(?:lost \d|File exists|mkdir: ).*)?\n", "", "the losers print at the same time"),
 ];
 

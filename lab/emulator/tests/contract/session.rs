@@ -128,11 +128,13 @@ impl<'a> Session<'a> {
     /// Installs fresh nodes and waits until all of them serve requests.
     pub fn install_fresh(&mut self, nodes: &[&str]) {
         self.lab.install(nodes);
-        self.set_delays(nodes, false);
         self.issued.forget_tickets();
         for node in nodes {
             self.wait_for_api(node);
-            self.run_ok(node, &format!("touch {NO_STATUS} && {AS_RECORDED}"));
+            self.run_ok(
+                node,
+                &format!("echo off >/var/lib/pve-lab/delays && touch {NO_STATUS} && {AS_RECORDED}"),
+            );
         }
     }
 
@@ -180,11 +182,10 @@ impl<'a> Session<'a> {
         self.issued.forget_tickets();
     }
 
-    /// Turns the emulation of PVE's delays on or off for these nodes.
-    pub fn set_delays(&self, nodes: &[&str], is_enabled: bool) {
-        let command =
-            if is_enabled { "rm /var/lib/pve-lab/delays" } else { "echo off >/var/lib/pve-lab/delays" };
-        nodes.iter().for_each(|node| drop(self.run_ok(node, command)));
+    /// Allows or prevents pmxcfs's first connection to corosync, which the emulator makes with corosync-quorumtool.
+    pub fn allow_corosync_connection(&self, nodes: &[&str], is_allowed: bool) {
+        let command = format!("chmod {} /usr/sbin/corosync-quorumtool", if is_allowed { "+x" } else { "-x" });
+        nodes.iter().for_each(|node| drop(self.run_ok(node, &command)));
     }
 
     /// Joins a node to the cluster with root's password and waits until it is a member.

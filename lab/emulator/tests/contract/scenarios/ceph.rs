@@ -23,7 +23,6 @@ pub fn refusals(session: &mut Session<'_>) {
 pub fn cluster(session: &mut Session<'_>) {
     session.lab.set_disk_count(1);
     session.form_cluster(&NODES);
-    session.set_delays(&NODES, false);
     for node in NODES {
         // The image leaves these packages for `pveceph install`.
         session.run_ok(node, "dpkg --install /srv/repository/ceph*.deb");

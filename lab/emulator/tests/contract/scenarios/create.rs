@@ -20,12 +20,14 @@ pub fn unusable_links(session: &mut Session<'_>) {
     let nodes = ["pve1", "pve3", "pve4"];
     session.install_fresh(&nodes);
     // These transcripts were recorded in the few seconds after creation during which /etc/pve is not yet writable.
-    session.set_delays(&nodes, true);
-    for case in ["link0-not-local", "link1-dup-address", "link0-unresolvable"] {
+    session.allow_corosync_connection(&nodes, false);
+    for (case, node) in
+        [("link0-not-local", "pve4"), ("link1-dup-address", "pve3"), ("link0-unresolvable", "pve1")]
+    {
         session.replay(&format!("03-create-errors/{case}"));
         session.replay_all(&format!("03-create-errors/{case}--after-write"));
+        session.allow_corosync_connection(&[node], true);
         if case != "link0-unresolvable" {
-            let node = if case == "link0-not-local" { "pve4" } else { "pve3" };
             session.wait_for_quorum(node, 1);
         }
         session.replay_all(&format!("03-create-errors/{case}--after-*"));

@@ -18,7 +18,6 @@ pub fn standalone(session: &mut Session<'_>) {
 pub fn maintenance(session: &mut Session<'_>) {
     form_cluster_without_ha(session, &NODES);
     session.replay("61-ha/02-cluster/status-empty");
-    session.set_delays(&NODES, false);
     session.run_ok("pve1", CREATE_GUEST);
     session.replay_in_order("61-ha/03-resources", "add-bad-sid add");
     // The first node whose HA daemon runs becomes the master.
@@ -78,7 +77,6 @@ pub fn power_loss(session: &mut Session<'_>) {
 pub fn disarming(session: &mut Session<'_>) {
     let nodes = ["pve1", "pve2", "pve3", "pve4"];
     form_cluster_without_ha(session, &nodes);
-    session.set_delays(&nodes, false);
     session.run_ok("pve1", CREATE_GUEST);
     session.run_ok("pve1", "ha-manager add ct:100 --state started");
     start_ha(session, "pve3");

@@ -38,10 +38,10 @@ pub fn errors(session: &mut Session<'_>) {
 /// A join that starts too early, and one that fails in its last step.
 pub fn failing_joins(session: &mut Session<'_>) {
     session.install_fresh(&["pve1", "pve2", "pve3"]);
-    // The early join depends on the time that a real node takes to become quorate.
-    session.set_delays(&["pve1"], true);
+    // The early join must arrive before pmxcfs has connected to corosync.
+    session.allow_corosync_connection(&["pve1"], false);
     session.replay_in_order("30-dual-link", "05e-create-again 06a-join-immediately-after-create-RACE");
-    session.set_delays(&["pve1"], false);
+    session.allow_corosync_connection(&["pve1"], true);
     session.wait_for_quorum("pve1", 1);
     session.issued.forget_tickets();
     let fault = r#"{"rename_fails":["/etc/pve/priv/authorized_keys"]}"#;

@@ -68,7 +68,7 @@ pub fn recovery(session: &mut Session<'_>) {
     session.lab.kill("pve3");
     session.replay_stepping_ha("70-vm/ha/2-power-lost", &survivors);
     session.replay_stepping_ha("70-vm/ha/3-fence", &survivors);
-    session.set_delays(&survivors, false);
+    run_on_all(session, &survivors, "echo off >/var/lib/pve-lab/delays");
     for state in ["4-recovered", "5-start-failed", "6-next-node", "7-error"] {
         session.replay_stepping_ha(&format!("70-vm/ha/{state}"), &survivors);
     }
@@ -76,7 +76,6 @@ pub fn recovery(session: &mut Session<'_>) {
 
 fn cluster(session: &mut Session<'_>) {
     form_cluster_without_ha(session, &NODES);
-    session.set_delays(&NODES, false);
     let settings = "printf '\\ndir: shared\\n\\tpath /srv\\n\\tshared 1\\n' >>/etc/pve/storage.cfg
         pvesh set /cluster/options --migration secure,network=10.89.0.0/24";
     session.run_ok("pve1", settings);
