@@ -35,6 +35,14 @@ pub enum Unavailable {
         "corosync is running, but refuses connections: check that /dev/shm has free space, and see \"journalctl -u corosync\""
     )]
     CorosyncRefuses,
+    /// One of corosync's tools failed in a way that does not show whether corosync is running.
+    #[error("the state of corosync is unknown, because {line:?} failed: {reason}")]
+    CorosyncQueryFailed {
+        /// The command line.
+        line: String,
+        /// The tool's error output, or how it ended if there is none.
+        reason: String,
+    },
 }
 
 /// The cluster file system of a node. If the file system is not mounted, each method waits for pmxcfs to restart, and

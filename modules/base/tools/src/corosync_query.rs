@@ -6,18 +6,18 @@
 use std::time::Duration;
 
 use host::pmxcfs::Unavailable;
-use host::{Cmd, Deadline, Node, RunError};
+use host::{Cmd, Deadline, Node, Output, RunError};
 
 const RETRY_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Returns the tool's standard output, which is empty if corosync is not running or not installed. Fails with
-/// [`Unavailable`] if corosync rejects the query for the whole timeout of the command.
+/// [`Unavailable`] if the query fails in any other way for the whole timeout of the command.
 pub(crate) fn run(node: &Node, cmd: &Cmd) -> anyhow::Result<String> {
     let deadline = Deadline::after(node, cmd.timeout);
     loop {
         // The exit code is ignored, because corosync-quorumtool exits with 2 when there is no quorum.
         match node.run(cmd) {
-            Ok(output) => match rejection(&output.stderr) {
+            Ok(output) => match failure(cmd, &output) {
                 None => return Ok(output.stdout),
                 Some(reason) if deadline.is_expired(node) => return Err(reason.into()),
                 Some(_) => node.sleep(RETRY_INTERVAL),
@@ -28,25 +28,30 @@ pub(crate) fn run(node: &Node, cmd: &Cmd) -> anyhow::Result<String> {
     }
 }
 
-/// Returns the reason why a running corosync did not answer, if the tool's error output shows one.
-fn rejection(stderr: &str) -> Option<Unavailable> {
+/// Returns the reason why the query failed, unless corosync has answered or is stopped.
+fn failure(cmd: &Cmd, output: &Output) -> Option<Unavailable> {
+    const STOPPED: &[&str] = &["CMAP service", "cmap API. Error CS_ERR_LIBRARY", "configuration API error 2"];
     // corosync-cfgtool prints the number of the error, which is 6. The first query of corosync-quorumtool prints no error.
     const BUSY: &[&str] = &["CS_ERR_TRY_AGAIN", "error is: 6", "error 6", "Unable to retrieve this_node_id"];
     // corosync-quorumtool connects to these services only after it has connected to the CMAP service.
     const REFUSED: &[&str] = &["QUORUM service", "CFG service"];
+    let stderr = output.stderr.trim();
     let has =
         |endings: &[&str]| stderr.lines().any(|line| endings.iter().any(|ending| line.ends_with(ending)));
-    if has(BUSY) {
-        Some(Unavailable::CorosyncBusy)
-    } else {
-        has(REFUSED).then_some(Unavailable::CorosyncRefuses)
-    }
+    let reason = match output.code {
+        _ if has(BUSY) => return Some(Unavailable::CorosyncBusy),
+        _ if has(REFUSED) => return Some(Unavailable::CorosyncRefuses),
+        None => "it was killed by a signal".to_owned(),
+        Some(code) if code == 0 || has(STOPPED) || !output.stdout.is_empty() => return None,
+        Some(code) if stderr.is_empty() => format!("it exited with code {code} and printed nothing"),
+        Some(_) => output.tail(),
+    };
+    Some(Unavailable::CorosyncQueryFailed { line: cmd.line(), reason })
 }
 
 #[cfg(test)]
 mod tests {
     use fake::Fake;
-    use host::Output;
 
     use super::*;
     use crate::{cfgtool, quorumtool};
@@ -94,6 +99,20 @@ mod tests {
             let query = |count| quorumtool::query(&member_that_rejects(count, stderr).node(), TIMEOUT);
             assert!(query(3).unwrap().is_some(), "{stderr}");
             assert!(query(usize::MAX).unwrap_err().to_string().contains("/dev/shm"), "{stderr}");
+        }
+    }
+
+    #[test]
+    fn unknown_failure_is_reported_and_not_mistaken_for_a_stopped_corosync() {
+        for (stderr, reason) in [
+            ("error while loading shared libraries: libqb.so.100\n", "libqb.so.100"),
+            ("Failed to initialize the cmap API. Error CS_ERR_ACCESS\n", "CS_ERR_ACCESS"),
+            ("", "exited with code 1"),
+        ] {
+            let query = |count| quorumtool::query(&member_that_rejects(count, stderr).node(), TIMEOUT);
+            assert!(query(3).unwrap().is_some(), "{stderr}");
+            let error = query(usize::MAX).unwrap_err().to_string();
+            assert!(error.contains("corosync-quorumtool -s") && error.contains(reason), "{error}");
         }
     }
 

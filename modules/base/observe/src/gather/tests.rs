@@ -38,7 +38,9 @@ fn a_standalone_node_has_no_cluster_and_no_problem() {
     for (tool, file_name) in
         [("corosync-quorumtool -s", "quorumtool-s"), ("corosync-cfgtool -s", "cfgtool-s")]
     {
-        fake.answer(tool, 1, &golden::stdout(&format!("01-standalone/{file_name}")));
+        let stderr = golden::stderr(&format!("01-standalone/{file_name}"));
+        let output = host::Output { code: Some(1), stdout: String::new(), stderr };
+        fake.on(move |_, cmd| (cmd.line() == tool).then(|| Ok(output.clone())));
     }
     let facts = gather(&fake.node(), TIMEOUT);
     assert_eq!(facts.problems, Vec::<String>::new());
