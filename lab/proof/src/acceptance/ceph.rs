@@ -250,7 +250,7 @@ fn used_disks_are_refused(ctx: &ScenarioContext<'_>, node: Node) -> Result<()> {
             node,
             &format!("wipefs -qa {disk}; head -c 256M /dev/zero >{disk}; set -- {disk}; {command}"),
         )?;
-        let hash = || ctx.sh(node, &format!("sha256sum {disk}"));
+        let hash = || ctx.sh(node, &format!("cksum {disk}"));
         let before = hash()?;
         assert_refused(
             ctx,

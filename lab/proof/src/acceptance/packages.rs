@@ -39,7 +39,8 @@ pub fn every_method(ctx: &ScenarioContext<'_>) -> Result<()> {
                 work_dir.push("checkout");
                 Cmd::new("git").args(["clone", "--quiet"]).arg(ctx.project.root()).arg(&work_dir).read()?;
             }
-            _ => {}
+            // pip builds a URL from scratch for each installation. The checkout covers the optimised build.
+            _ => user.set_env("CARGO_PROFILE_PIP_OPT_LEVEL", "0".to_owned()),
         }
         if name == "tarball" || name == "url" {
             user.run("pip install 'ansible-core>=2.19'")?;
