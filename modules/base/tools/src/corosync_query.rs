@@ -9,6 +9,10 @@ use host::pmxcfs::Unavailable;
 use host::{Cmd, Deadline, Node, Output, RunError};
 
 const RETRY_INTERVAL: Duration = Duration::from_millis(100);
+/// corosync removes this file when it stops, but not when it is killed.
+const PID_FILE: &str = "/run/corosync.pid";
+/// What corosync-quorumtool prints if its first connection fails, whatever the reason.
+const NO_CONNECTION: &str = "CMAP service";
 
 /// Returns the tool's standard output, which is empty if corosync is not running or not installed. Fails with
 /// [`Unavailable`] if the query fails in any other way for the whole timeout of the command.
@@ -17,7 +21,7 @@ pub(crate) fn run(node: &Node, cmd: &Cmd) -> anyhow::Result<String> {
     loop {
         // The exit code is ignored, because corosync-quorumtool exits with 2 when there is no quorum.
         match node.run(cmd) {
-            Ok(output) => match failure(cmd, &output) {
+            Ok(output) => match explain(node, cmd, &output)? {
                 None => return Ok(output.stdout),
                 Some(reason) if deadline.is_expired(node) => return Err(reason.into()),
                 Some(_) => node.sleep(RETRY_INTERVAL),
@@ -28,13 +32,24 @@ pub(crate) fn run(node: &Node, cmd: &Cmd) -> anyhow::Result<String> {
     }
 }
 
+/// Like [`failure`], but asks corosync-cfgtool for the reason that corosync-quorumtool does not print.
+fn explain(node: &Node, cmd: &Cmd, output: &Output) -> anyhow::Result<Option<Unavailable>> {
+    if !output.stderr.contains(NO_CONNECTION) || !node.exists(PID_FILE) {
+        return Ok(failure(cmd, output));
+    }
+    let cfgtool = Cmd::new("corosync-cfgtool", ["-s"], cmd.timeout);
+    let answer = node.run(&cfgtool)?;
+    Ok(if answer.stdout.is_empty() { failure(&cfgtool, &answer) } else { Some(Unavailable::CorosyncRefuses) })
+}
+
 /// Returns the reason why the query failed, unless corosync has answered or is stopped.
 fn failure(cmd: &Cmd, output: &Output) -> Option<Unavailable> {
-    const STOPPED: &[&str] = &["CMAP service", "cmap API. Error CS_ERR_LIBRARY", "configuration API error 2"];
+    const STOPPED: &[&str] = &[NO_CONNECTION, "cmap API. Error CS_ERR_LIBRARY", "configuration API error 2"];
     // corosync-cfgtool prints the number of the error, which is 6. The first query of corosync-quorumtool prints no error.
     const BUSY: &[&str] = &["CS_ERR_TRY_AGAIN", "error is: 6", "error 6", "Unable to retrieve this_node_id"];
-    // corosync-quorumtool connects to these services only after it has connected to the CMAP service.
-    const REFUSED: &[&str] = &["QUORUM service", "CFG service"];
+    // corosync-quorumtool connects to these services only after it has connected to the CMAP service. Error 15 is
+    // `CS_ERR_NO_SPACE`.
+    const REFUSED: &[&str] = &["QUORUM service", "CFG service", "CS_ERR_NO_SPACE", "error 15"];
     let stderr = output.stderr.trim();
     let has =
         |endings: &[&str]| stderr.lines().any(|line| endings.iter().any(|ending| line.ends_with(ending)));
@@ -114,6 +129,30 @@ mod tests {
             let error = query(usize::MAX).unwrap_err().to_string();
             assert!(error.contains("corosync-quorumtool -s") && error.contains(reason), "{error}");
         }
+    }
+
+    #[test]
+    fn full_shared_memory_is_distinguished_from_a_killed_corosync() {
+        let query = |error_number: u8| {
+            let fake = Fake::standalone("pve1", "10.88.0.11");
+            fake.write(PID_FILE, "812\n");
+            fake.on(move |_, cmd| {
+                let stderr =
+                    format!("Could not initialize corosync configuration API error {error_number}\n");
+                (cmd.program == "corosync-cfgtool")
+                    .then(|| Ok(Output { code: Some(1), stdout: String::new(), stderr }))
+            });
+            quorumtool::query(&fake.node(), TIMEOUT)
+        };
+        assert!(query(15).unwrap_err().to_string().contains("/dev/shm"));
+        assert_eq!(query(2).unwrap(), None);
+    }
+
+    #[test]
+    fn refused_first_connection_is_repeated_if_corosync_answers_another_tool() {
+        let fake = member_that_rejects(1, "Cannot initialize CMAP service\n");
+        fake.write(PID_FILE, "812\n");
+        assert!(quorumtool::query(&fake.node(), TIMEOUT).unwrap().is_some());
     }
 
     #[test]

@@ -106,11 +106,13 @@ impl View {
 
     /// Returns a label for each field that differs between the two views, or an empty list if they agree.
     pub fn differences(&self, other: &Self) -> Vec<&'static str> {
+        // A node that cannot query its corosync lists no members, and reports that with its own `quorate` check.
+        let is_membership_unknown = self.members.is_empty() || other.members.is_empty();
         let parts = [
             ("cluster name", self.cluster == other.cluster),
             ("config version", self.config_version == other.config_version),
             ("corosync.conf", self.digest == other.digest),
-            ("members", self.members == other.members),
+            ("members", is_membership_unknown || self.members == other.members),
             ("addresses", self.link_addresses == other.link_addresses),
             ("CA", self.ca_fingerprint == other.ca_fingerprint),
             ("certificates", self.fingerprints == other.fingerprints),

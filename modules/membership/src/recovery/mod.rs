@@ -127,8 +127,10 @@ fn find_problems(cluster_name: &str, nodes: &[DesiredNode]) -> Diagnosis {
     }
     for facts in &incomplete {
         let reasons = Vec::from_iter(facts.unknown.values().map(String::as_str)).join("; ");
-        let (finding, hint) =
-            (format!("some facts are missing: {reasons}"), "try again when the node is less busy");
+        let (finding, hint) = (
+            format!("some facts are missing: {reasons}"),
+            "correct these errors, or wait until the node is less busy if a command timed out",
+        );
         let problem = diagnosis.add(Action::Manual, "not-known", &facts.node, finding, hint);
         problem.run_playbook("sddc.pve.recover");
     }
