@@ -319,7 +319,7 @@ fn create_osd(
         let wipe_note =
             wipe_error.map(|error| format!("; wiping {} afterwards also failed: {error:#}", osd.device));
         anyhow::bail!(
-            "pveceph osd create failed: {}{}",
+            "pveceph osd create failed: {}{}; see /var/log/ceph/ceph-volume.log",
             failed_osd::cause(&output),
             wipe_note.unwrap_or_default()
         );
