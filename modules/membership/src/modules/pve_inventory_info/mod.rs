@@ -6,7 +6,7 @@ use std::net::IpAddr;
 
 use ansible_module::{Failure, Module, Outcome};
 use formats::corosync_conf::ConfNode;
-use formats::facts::ClusterState;
+use formats::facts::{ClusterState, NodeFacts};
 use formats::inventory::hosts::{self, Host};
 use formats::inventory::{DesiredNode, is_node_name, node_name};
 use host::Node;
@@ -96,6 +96,13 @@ pub fn result_fields(hosts: &[Host], nodes: &[DesiredNode]) -> Value {
     json!({ "nodes": without_host, "node_of": node_of, "name_of": name_of, "host_of": host_of })
 }
 
+/// Whether the node is in the middle of a rename to `name`, which corosync.conf gets before the host does.
+fn is_becoming(facts: &NodeFacts, name: &str) -> bool {
+    let operation = facts.operation.as_ref();
+    operation
+        .is_some_and(|operation| operation.kind == "rename" && operation.target == format!("node {name:?}"))
+}
+
 /// Returns a message that lists the members that are not among `nodes`, if there are any. The members in `excepted` are
 /// not listed.
 pub fn missing_members_problem(
@@ -109,7 +116,10 @@ pub fn missing_members_problem(
         .filter(|cluster| cluster.name == cluster_name)
         .max_by_key(|cluster| cluster.config_version)?;
     let is_listed = |name: &str| {
-        nodes.iter().any(|node| node.name == name || node.facts().is_some_and(|facts| facts.node == name))
+        nodes.iter().any(|node| {
+            node.name == name
+                || node.facts().is_some_and(|facts| facts.node == name || is_becoming(facts, name))
+        })
     };
     let members = cluster.nodes.iter().map(|member| member.name.as_str());
     let missing = Vec::from_iter(members.filter(|name| !is_listed(name) && !excepted.contains(name)));
@@ -262,6 +272,11 @@ mod tests {
         assert_eq!(warnings(&[json!({"host": "192.0.2.12"})], &[]), None);
         // A node that is being removed does not have to be in the inventory.
         assert_eq!(warnings(&[], &["pve2"]), None);
+
+        let mut renamed = member_and(&[])[0].clone();
+        (renamed["host"], renamed["info"]["node"]) = (json!("old"), json!("old"));
+        renamed["info"]["operation"] = json!({"id": "1", "kind": "rename", "target": "node \"pve2\""});
+        assert_eq!(warnings(&[renamed], &[]), None);
     }
 
     #[test]
