@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 
 use crate::capacity::StorageSpace;
-use crate::corosync_conf::ConfNode;
+use crate::corosync_conf::{AUTHKEY, AUTHKEY_SIZES, ConfNode, CorosyncConf};
 use crate::host_key;
 pub use crate::host_key::HostKey;
 use crate::network::addresses_equal;
@@ -433,6 +433,20 @@ impl NodeFacts {
     pub fn ensure_known(&self, facts: &[&str]) -> anyhow::Result<()> {
         let reason = facts.iter().find_map(|fact| self.unknown.get(*fact));
         reason.map_or(Ok(()), |reason| Err(anyhow::anyhow!("{reason}")))
+    }
+
+    /// Describes this member's corosync key if it is missing or too short. A running corosync still has the previous key
+    /// in memory, so the node stays connected.
+    pub fn authkey_problem(&self) -> Option<String> {
+        let problem = match self.authkey_bytes {
+            None => "is missing".to_owned(),
+            Some(size) if size < *AUTHKEY_SIZES.start() as u64 => format!("has only {size} bytes"),
+            Some(_) => return None,
+        };
+        let conf = CorosyncConf::parse(&self.cluster.as_ref()?.text).ok()?;
+        conf.needs_authkey().then(|| {
+            format!("{AUTHKEY} {problem}, so corosync can neither start nor load a new corosync.conf")
+        })
     }
 
     /// Returns this node's entry in the node list if the node has since been renamed. corosync identifies nodes by ID

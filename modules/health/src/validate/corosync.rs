@@ -67,8 +67,8 @@ pub(super) fn config_current(subject: &Subject<'_>) -> anyhow::Result<Finding> {
             "correct /etc/pve/corosync.conf and increase config_version",
         );
     }
-    if let Some(difference) = subject.cluster.stale_address() {
-        return Finding::failed(difference, RECOVER);
+    if let Some(problem) = subject.facts.authkey_problem().or_else(|| subject.cluster.stale_address()) {
+        return Finding::failed(problem, RECOVER);
     }
     let version = subject.cluster.config_version;
     let local_conf = subject.node.read(LOCAL_CONF)?.unwrap_or_default();

@@ -43,7 +43,7 @@ pub(super) const CHECKS: &[Check<CheckFn>] = &[
         "config-current",
         "Corosync and pmxcfs have the same corosync.conf, and every member is running with it. The file is \
          valid for Proxmox VE and corosync, and cannot give two partitions quorum at the same time, as \
-         C(two_node: 1) does with more than two nodes.",
+         C(two_node: 1) does with more than two nodes. The corosync key is neither missing nor too short.",
         "Run `recover`. If the file itself is wrong, correct `/etc/pve/corosync.conf` and increase \
          `config_version`.",
         corosync::config_current,

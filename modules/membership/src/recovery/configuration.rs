@@ -121,6 +121,10 @@ fn check_versions(diagnosis: &mut Diagnosis, cluster: &Cluster<'_>) {
         if conf_node.lacks_pmxcfs || cluster.has_outdated_pmxcfs(name) {
             continue;
         }
+        // corosync rejects a reload until its key has been restored.
+        if cluster.facts(name).is_some_and(|facts| facts.authkey_problem().is_some()) {
+            continue;
+        }
         if loaded < version {
             diagnosis.add(
                 Action::Reload,

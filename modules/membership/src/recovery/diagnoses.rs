@@ -34,7 +34,7 @@ pub const DIAGNOSES: &[Check] = &[
     Check::mandatory(
         "not-known",
         "Every reachable node reported all of its facts.",
-        "Run `recover` again when the node is less busy.",
+        "Correct the errors in the message. If a command timed out, run `recover` again when the node is less busy.",
         (),
     ),
     Check::mandatory(
@@ -86,9 +86,8 @@ pub const DIAGNOSES: &[Check] = &[
     ),
     Check::mandatory(
         "authkey-differs",
-        "Each member's corosync key is the same size as the key on the running members.",
-        "Copy `/etc/corosync/authkey` from a running member and restart corosync, using the command in the \
-         message.",
+        "Each member has a usable corosync key, of the same size as the key on most running members.",
+        "Copy `/etc/corosync/authkey` from a member with an intact key, using the command in the message.",
         (),
     ),
     Check::mandatory(

@@ -98,45 +98,63 @@ fn report_foreign_address(
     }
 }
 
-/// Makes the next step to copy one of corosync's files from the member `source`, and to restart corosync.
+/// Makes the next step to copy one of corosync's files from the member `source`, and to restart corosync unless the node
+/// is connected to that member.
 fn advise_copying(problem: &mut Problem, cluster: &Cluster<'_>, source: &str, path: &str) {
     let node = cluster.inventory.iter().find(|node| node.name == problem.node && !node.address.is_empty());
     let address = node.map_or(problem.node.clone(), |node| node.address.clone());
     let host = if address.contains(':') { format!("[{address}]") } else { address.clone() };
-    problem.run_on(
-        source,
-        format!("scp -p {path} root@{host}:{path} && ssh root@{address} 'systemctl reset-failed corosync; systemctl restart corosync'"),
-    );
+    let mut command = format!("scp -p {path} root@{host}:{path}");
+    if !(cluster.is_online(&problem.node) && cluster.is_online(source)) {
+        command +=
+            &format!(" && ssh root@{address} 'systemctl reset-failed corosync; systemctl restart corosync'");
+    }
+    problem.run_on(source, command);
 }
 
-/// Reports a corosync key that is missing or differs in size from that of a running member, and returns whether it did.
-fn check_authkey(diagnosis: &mut Diagnosis, cluster: &Cluster<'_>, facts: &NodeFacts) -> bool {
-    // A member that is running corosync with a key is taken to have the cluster's key.
-    let mut candidates =
-        std::iter::once(cluster.reference).chain(cluster.members.iter().map(|(facts, _)| *facts));
-    let source = candidates.find(|member| member.quorum.is_some() && member.authkey_bytes.is_some());
-    let Some(source) =
-        source.filter(|source| source.authkey_bytes != facts.authkey_bytes && facts.operation.is_none())
-    else {
-        return false;
+/// Returns the running members that are most likely to have the cluster's key. corosync keeps its key in memory, so the
+/// file on any one of them may have been damaged or replaced.
+fn authkey_sources<'a>(cluster: &Cluster<'a>) -> Vec<&'a NodeFacts> {
+    let has_key = |facts: &&NodeFacts| {
+        facts.quorum.is_some() && facts.authkey_bytes.is_some() && facts.authkey_problem().is_none()
     };
-    let finding = match facts.authkey_bytes {
-        None => "/etc/corosync/authkey is missing, so corosync cannot start".to_owned(),
-        Some(size) => format!(
-            "/etc/corosync/authkey has {size} bytes, but the key on {} has {}: corosync only accepts members with the \
-             same key",
+    let candidates = Vec::from_iter(cluster.members.iter().map(|(facts, _)| *facts).filter(has_key));
+    let rank = |facts: &NodeFacts| {
+        let same_size = candidates.iter().filter(|other| other.authkey_bytes == facts.authkey_bytes);
+        (cluster.is_online(&facts.node), same_size.filter(|other| cluster.is_online(&other.node)).count())
+    };
+    let best = candidates.iter().map(|facts| rank(facts)).max();
+    candidates.iter().copied().filter(|facts| Some(rank(facts)) == best).collect()
+}
+
+/// Reports a corosync key that is unusable or differs in size from the cluster's, and returns whether it did.
+fn check_authkey(diagnosis: &mut Diagnosis, cluster: &Cluster<'_>, facts: &NodeFacts) -> bool {
+    let sources = authkey_sources(cluster);
+    let source = sources.iter().rfind(|source| source.authkey_bytes != facts.authkey_bytes);
+    let finding = match (facts.authkey_problem(), facts.authkey_bytes, source) {
+        _ if facts.operation.is_some() => return false,
+        // If no member is running, their services are started first.
+        (Some(problem), ..) if source.is_some() || facts.quorum.is_some() => problem,
+        (None, Some(size), Some(source)) => format!(
+            "{AUTHKEY} has {size} bytes, but the key on {} has {}: corosync only accepts members with the same key",
             source.node,
             source.authkey_bytes.unwrap_or_default()
         ),
+        _ => return false,
     };
-    let problem = diagnosis.add(
-        Action::Manual,
-        "authkey-differs",
-        &facts.node,
-        finding,
-        "copy the cluster's key to the node",
-    );
-    advise_copying(problem, cluster, &source.node, AUTHKEY);
+    let source =
+        source.filter(|source| sources.iter().all(|other| other.authkey_bytes == source.authkey_bytes));
+    let hint = match source {
+        Some(_) => "copy the cluster's key to the node",
+        None => {
+            "no member is known to have the cluster's key. Do not restart corosync. Take the key from a backup, or \
+             from a member on which the file has not changed since corosync started"
+        }
+    };
+    let problem = diagnosis.add(Action::Manual, "authkey-differs", &facts.node, finding, hint);
+    if let Some(source) = source {
+        advise_copying(problem, cluster, &source.node, AUTHKEY);
+    }
     true
 }
 

@@ -240,6 +240,59 @@ fn remedy_for_a_lost_corosync_key_copies_it_from_another_member() {
     assert_eq!(diagnosis.diagnoses[0].finding, finding);
 }
 
+/// Returns the node and the remedy of each diagnosis, for connected members whose keys have the given sizes.
+fn remedies_for_key_sizes(sizes: &[Option<u64>]) -> Vec<(String, String)> {
+    let names = &["pve1", "pve2", "pve3"][..sizes.len()];
+    let text = conf(3, names);
+    let facts = names
+        .iter()
+        .zip(sizes)
+        .map(|(name, size)| NodeFacts { authkey_bytes: *size, ..member(name, &text, names) });
+    let diagnoses = diagnose_facts(facts.collect(), &[]).diagnoses;
+    diagnoses.iter().map(|entry| (entry.node.clone(), entry.remedy())).collect()
+}
+
+#[test]
+fn damaged_corosync_key_of_a_running_member_is_replaced_and_never_copied() {
+    for size in [None, Some(0), Some(7), Some(128)] {
+        for number in 1..=3 {
+            let mut sizes = [Some(256); 3];
+            sizes[number - 1] = size;
+            let remedies = remedies_for_key_sizes(&sizes);
+            let [(node, remedy)] = &remedies[..] else { panic!("{sizes:?}: {remedies:?}") };
+            assert_eq!(*node, format!("pve{number}"));
+            assert!(remedy.ends_with(&format!("root@10.88.0.1{number}:/etc/corosync/authkey")), "{remedy}");
+        }
+    }
+    let remedies = remedies_for_key_sizes(&[Some(256), Some(0), Some(0)]);
+    assert!(
+        remedies.len() == 2 && remedies.iter().all(|(_, remedy)| remedy.contains("on pve1, run")),
+        "{remedies:?}"
+    );
+}
+
+#[test]
+fn no_corosync_key_is_copied_if_the_right_one_is_unknown() {
+    for sizes in [[Some(256), Some(128)], [Some(0), None]] {
+        let remedies = remedies_for_key_sizes(&sizes);
+        assert!(
+            remedies.len() == 2 && remedies.iter().all(|(_, remedy)| !remedy.contains("scp")),
+            "{remedies:?}"
+        );
+    }
+}
+
+#[test]
+fn corosync_key_is_required_only_if_corosync_reads_it() {
+    for (settings, is_required) in
+        [("secauth: off", false), ("secauth: on\n  keyfile: /root/key", false), ("crypto_hash: sha256", true)]
+    {
+        let text = conf(1, &["pve1"]).replace("secauth: on", settings);
+        let facts = NodeFacts { authkey_bytes: None, ..member("pve1", &text, &["pve1"]) };
+        assert_eq!(facts.authkey_problem().is_some(), is_required, "{settings}");
+    }
+}
+
 /// The node was renamed, and its guests are still stored under its previous name.
 #[test]
 fn remedy_for_leftovers_never_deletes_guests() {

@@ -22,6 +22,8 @@ pub const SHARED_CONF: &str = "/etc/pve/corosync.conf";
 pub const LOCAL_CONF: &str = "/etc/corosync/corosync.conf";
 /// The path of the corosync authentication key.
 pub const AUTHKEY: &str = "/etc/corosync/authkey";
+/// The key sizes in bytes that corosync accepts (totemconfig.c: 1024 bits to 4096 bytes).
+pub const AUTHKEY_SIZES: std::ops::RangeInclusive<usize> = 128..=4096;
 /// The highest link number. corosync supports links 0 to 7.
 pub const MAX_LINK: u8 = 7;
 
@@ -109,6 +111,15 @@ impl CorosyncConf {
     /// Returns the `totem` section.
     pub fn totem(&self) -> Option<&Section> {
         self.root.section("totem")
+    }
+
+    /// Whether corosync reads [`AUTHKEY`]. It does not if its traffic is unprotected, or if it is given another key.
+    pub fn needs_authkey(&self) -> bool {
+        let value = |key: &str| self.totem().and_then(|totem| totem.value(key));
+        let is_enabled =
+            |key| value(key).map_or(value("secauth") == Some("on"), |algorithm| algorithm != "none");
+        (is_enabled("crypto_cipher") || is_enabled("crypto_hash"))
+            && value("keyfile").or(value("key")).is_none()
     }
 
     /// Returns the `quorum` section.

@@ -33,6 +33,26 @@ fn timed_out_commands_are_reported_as_could_not_check() {
 }
 
 #[test]
+fn unknown_membership_is_not_a_difference_between_views() {
+    let view = |names: &[&str]| View {
+        members: names.iter().map(|name| (*name).to_owned()).collect(),
+        ..View::default()
+    };
+    assert_eq!(view(&["pve1", "pve2"]).differences(&view(&["pve2"])), ["members"]);
+    assert!(view(&["pve1", "pve2"]).differences(&view(&[])).is_empty());
+    assert!(view(&[]).differences(&view(&["pve1", "pve2"])).is_empty());
+}
+
+#[test]
+fn truncated_corosync_key_is_detected_while_corosync_is_still_running() {
+    assert_fails(
+        |fake, _| fake.write("/etc/corosync/authkey", "broken"),
+        "config-current",
+        "/etc/corosync/authkey has only 6 bytes, so corosync can neither start nor load a new corosync.conf",
+    );
+}
+
+#[test]
 fn foreign_or_expired_certificate_is_detected() {
     assert_fails(
         |fake, _| {

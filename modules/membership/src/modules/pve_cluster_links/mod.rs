@@ -41,6 +41,12 @@ pub fn run(node: &Node, args: Args, check_mode: bool) -> Result<Outcome, Failure
     session.audit = args.audit;
     session.describe_attempt(&cluster_name, None, nodes.iter().map(|node| node.name.clone()).collect());
     let context = format!("the links of {cluster_name:?} were not changed");
+    let key_problems = Vec::from_iter(nodes.iter().filter_map(|node| {
+        Some(format!("on {}, {}: run sddc.pve.recover", node.name, node.facts()?.authkey_problem()?))
+    }));
+    if !key_problems.is_empty() {
+        return Err(session.refusal(&context, &key_problems));
+    }
     if args.reconnect
         && let Some(plan) = reconnect::plan(&cluster_name, &nodes, &networks)
             .map_err(|problems| session.refusal(&context, &problems))?

@@ -63,6 +63,18 @@ fn link_changes_are_idempotent_and_keep_an_unspecified_priority() {
 }
 
 #[test]
+fn change_is_refused_while_a_member_has_a_damaged_corosync_key() {
+    let fake = cluster();
+    fake.write("/etc/corosync/authkey", "broken");
+    let mut args = args(&[(1, 89)]);
+    args["hosts"][0]["info"] =
+        json!(observe::gather::gather(&fake.node(), std::time::Duration::from_secs(1)));
+    let message = call(&fake, args)["msg"].to_string();
+    assert!(message.contains("on pve1, /etc/corosync/authkey has only 6 bytes"), "{message}");
+    assert_eq!(links(&fake), "0 10.88.0.12 0");
+}
+
+#[test]
 fn link_that_does_not_connect_two_other_members_is_rolled_back() {
     let fake = cluster();
     fake.on(|machine, cmd| {
