@@ -35,6 +35,7 @@ next_version=$(($(config_version) + 1))
 typed "perl -pe 's/(?<=config_version: )[0-9]+/$&+1/e' /etc/corosync/corosync.conf >/etc/pve/corosync.conf.new && mv /etc/pve/corosync.conf.new /etc/pve/corosync.conf"
 await "corosync-cmapctl -g totem.config_version | grep -q ' $next_version\$'"
 key=/etc/corosync/authkey
+typed 'scp -p {} root@{}:{}' {}=$key {}="$pve2_address" {}=$key
 typed "scp -p {} root@{}:{} && ssh root@{} 'systemctl reset-failed corosync; systemctl restart corosync'" {}=$key {}="$pve2_address" {}=$key {}="$pve2_address"
 
 typed 'systemctl restart corosync'

@@ -104,11 +104,12 @@ fn advise_copying(problem: &mut Problem, cluster: &Cluster<'_>, source: &str, pa
     let node = cluster.inventory.iter().find(|node| node.name == problem.node && !node.address.is_empty());
     let address = node.map_or(problem.node.clone(), |node| node.address.clone());
     let host = if address.contains(':') { format!("[{address}]") } else { address.clone() };
-    let mut command = format!("scp -p {path} root@{host}:{path}");
-    if !(cluster.is_online(&problem.node) && cluster.is_online(source)) {
-        command +=
-            &format!(" && ssh root@{address} 'systemctl reset-failed corosync; systemctl restart corosync'");
-    }
+    let command = match cluster.is_online(&problem.node) && cluster.is_online(source) {
+        true => format!("scp -p {path} root@{host}:{path}"),
+        false => format!(
+            "scp -p {path} root@{host}:{path} && ssh root@{address} 'systemctl reset-failed corosync; systemctl restart corosync'"
+        ),
+    };
     problem.run_on(source, command);
 }
 
