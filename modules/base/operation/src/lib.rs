@@ -191,12 +191,13 @@ pub fn recover_previous(
             }
             // The changes made so far are visible in the cluster configuration, and are taken into account.
             Some(closed) if !closed.marks.contains_key(journal::ROLLBACK_MARK) => {
-                Ok(PreviousOperation::Recovered(match closed.marks.get(journal::ABANDONED_MARK) {
+                let text = match closed.marks.get(journal::ABANDONED_MARK) {
                     Some(text) => format!("{title} was interrupted: {text}"),
                     None => format!(
                         "{title} was interrupted, and its changes so far remain in place: run it again to finish it"
                     ),
-                }))
+                };
+                Ok(PreviousOperation::Recovered([&[text][..], &closed.warnings].concat().join("; ")))
             }
             _ => Err(error.context(format!("{title} was interrupted and cannot be rolled back"))),
         },

@@ -56,13 +56,12 @@ pub fn apply(
 }
 
 fn recover_operation(node: &Node, deadline: Deadline) -> anyhow::Result<String> {
+    let has_finished = "the operation has finished in the meantime".to_owned();
     Ok(match operation::recover_previous(node, "", "", deadline.remaining(node), false)? {
-        PreviousOperation::Finished(_, text)
-        | PreviousOperation::Recovered(text)
-        | PreviousOperation::Unfinished(text) => text,
-        PreviousOperation::Clear | PreviousOperation::Attached(_) => {
-            "the operation has finished in the meantime".to_owned()
-        }
+        PreviousOperation::Finished(report, text) => [vec![text], report.warnings].concat().join("; "),
+        PreviousOperation::Attached(report) => [vec![has_finished], report.warnings].concat().join("; "),
+        PreviousOperation::Recovered(text) | PreviousOperation::Unfinished(text) => text,
+        PreviousOperation::Clear => has_finished,
     })
 }
 

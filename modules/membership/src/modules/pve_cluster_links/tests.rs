@@ -122,6 +122,24 @@ fn settings_of_a_link_that_cannot_be_restored_are_reported() {
 }
 
 #[test]
+fn settings_that_an_interrupted_move_has_removed_are_reported_if_it_cannot_be_resumed() {
+    let conf = golden::file_in("12-three-nodes/pve1-files/corosync-conf-pve")
+        .replace("linknumber: 0", "knet_ping_timeout: 900\n    linknumber: 0");
+    let move_link = invocation(&MODULE, args(&[(0, 90)]));
+    let mut interrupted = (1..40).map(|number| {
+        let fake = Fake::member("pve1", "10.88.0.11", &conf);
+        killed_at(&fake, number, |node| run_module(run, node, &move_link));
+        fake
+    });
+    let fake = interrupted.find(|fake| !fake.machine().read(SHARED_CONF).contains("ring0_addr")).unwrap();
+    let mut edited = CorosyncConf::parse(&fake.machine().read(SHARED_CONF)).unwrap();
+    edited.increment_version();
+    fake.write(SHARED_CONF, edited.render());
+    let result = call(&fake, args(&[(0, 90)]));
+    assert!(result["warnings"].to_string().contains("(knet_ping_timeout: 900)"), "{result:?}");
+}
+
+#[test]
 fn rerun_reaches_the_desired_links_and_priority_after_a_kill_at_any_command() {
     for number in 1.. {
         let fake = cluster();
