@@ -2,6 +2,7 @@
 //! PVE, a disk counts as unused if lsblk recognises no signature on it, even if it holds data.
 
 use std::fs;
+use std::io::Read;
 use std::os::unix::fs::FileTypeExt;
 
 use serde_json::{Map, Value, json};
@@ -55,16 +56,16 @@ fn usage(device: &Value) -> Option<String> {
     }
 }
 
-/// Returns the ID of the OSD whose data is on a disk.
+/// Returns the ID of the OSD whose directory links to a whole disk as its data device.
 pub fn osd_on(host: &Host, path: &str) -> Option<String> {
-    components_on(host, path)
+    linked_components(host, path)
         .into_iter()
         .find(|component| component.kind == "block")
         .map(|component| component.id)
 }
 
-/// Returns the OSD components on a disk, whether they use the whole disk or logical volumes.
-fn components_on(host: &Host, path: &str) -> Vec<OsdComponent> {
+/// Returns the OSD components whose directories link to a whole disk.
+fn linked_components(host: &Host, path: &str) -> Vec<OsdComponent> {
     let mut components = Vec::new();
     for directory in fs::read_dir(host.path("/var/lib/ceph/osd")).into_iter().flatten().flatten() {
         let id = directory.file_name().to_string_lossy().trim_start_matches("ceph-").to_owned();
@@ -74,6 +75,16 @@ fn components_on(host: &Host, path: &str) -> Vec<OsdComponent> {
         let kinds = ["block", "block.db", "block.wal"].into_iter().filter(is_on_disk);
         components.extend(kinds.map(|kind| OsdComponent { kind, id: id.clone(), is_encrypted: false }));
     }
+    components
+}
+
+/// Returns the OSD components on a disk, whether they use the whole disk or logical volumes. PVE reads them from the
+/// LVM tags on the disk, so a wiped disk has none, even if a directory still links to it.
+fn components_on(host: &Host, path: &str) -> Vec<OsdComponent> {
+    let mut label = [0; 512];
+    let is_readable = fs::File::open(path).and_then(|mut disk| disk.read_exact(&mut label)).is_ok();
+    let is_wiped = is_readable && label == [0; 512];
+    let mut components = if is_wiped { Vec::new() } else { linked_components(host, path) };
     components.extend(
         volumes::list_volumes(host)
             .into_iter()

@@ -93,6 +93,10 @@ pub fn run_create(host: &Host, task: &Task, params: &Params) -> Result<(), ApiEr
             daemon::wipe(host, task, path)?;
         }
     }
+    // With LVM, an OSD's directory is a tmpfs that disappears when the disk is wiped or an attempt fails.
+    let remove_directory =
+        || disks::osd_on(host, device).map_or(Ok(()), |id| daemon(&id).remove_directory(host));
+    remove_directory()?;
     daemon::wipe(host, task, device)?;
     let mut prepare_argv =
         vec!["ceph-volume", "raw", "prepare", "--bluestore", "--no-tmpfs", "--data", device];
@@ -104,8 +108,7 @@ pub fn run_create(host: &Host, task: &Task, params: &Params) -> Result<(), ApiEr
         }
     }
     if let Err(error) = daemon::run_logged(host, task, &prepare_argv) {
-        // With LVM, the OSD's directory is a tmpfs that disappears after a failed attempt, so remove it here too.
-        disks::osd_on(host, device).map_or(Ok(()), |id| daemon(&id).remove_directory(host))?;
+        remove_directory()?;
         return Err(error);
     }
     let id = disks::osd_on(host, device)
