@@ -42,6 +42,11 @@ ceph osd crush move "osd.$osd_id" root=default
 typed 'ceph osd crush move osd.{} host={}' {}="$osd_id" {}="$node"; [ "$(ceph osd ls-tree "$node")" = "$osd_id" ]
 
 typed 'systemctl stop ceph-osd@{}' {}="$osd_id"
+ceph osd down "$osd_id"
+refusal=$(! ceph osd purge-new "$osd_id" --yes-i-really-mean-it 2>&1); echo "$refusal" | grep 'is not new'
+new_osd() { ceph osd new "$(cat /proc/sys/kernel/random/uuid)"; }
+typed 'ceph osd purge-new ID --yes-i-really-mean-it' ID="$(new_osd)"; says purged
+typed 'ceph osd purge-new {} --yes-i-really-mean-it' {}="$(new_osd)"; says purged
 typed 'systemctl reset-failed; systemctl start ceph-osd@ID' ID="$osd_id"; systemctl is-active --quiet "ceph-osd@$osd_id"
 
 # A wiped disk has no signature and is zeroed at both ends.

@@ -42,23 +42,23 @@ fn run_with_fault_after_mkfs(
     run
 }
 
-/// Kills a run while it creates an OSD. This can leave a disk that is neither an OSD nor empty, in which case the next
-/// run must report the command that frees it.
+/// Kills a run while it creates an OSD. This leaves a partly written disk and an unused OSD ID, so the next run must
+/// report the commands that free both.
 fn kill_during_osd_creation(ctx: &ScenarioContext<'_>, node: Node, variables: &str) -> Result<()> {
     let kill = format!("systemctl kill --signal=KILL {UNIT}");
     let run = run_with_fault_after_mkfs(ctx, node, "killed-disk", &kill, variables)?;
     ensure!(!run.is_success, "the playbook succeeded although its operation was killed");
     let next_run = ctx.play("ceph.yml", "after-disk").args(["-e", variables]).run()?;
-    if next_run.is_success {
-        return Ok(());
+    ensure_refused(&next_run, &["its creation was interrupted"])?;
+    let check = ctx.play("check.yml", "leftover-id").run()?;
+    ensure_refused(&check, &["not assigned to any node: osd.3"])?;
+    for start in ["ceph-volume lvm zap --destroy ", "ceph osd purge-new "] {
+        let command = next_run.output.split('"').find(|part| part.starts_with(start));
+        let command =
+            command.ok_or_else(|| anyhow!("the output does not contain {start:?}:\n{}", next_run.output))?;
+        // The output is JSON, so the closing quote is preceded by a backslash.
+        ctx.sh(node, command.trim_end_matches('\\'))?;
     }
-    let command = next_run.output.split('"').find(|part| part.starts_with("ceph-volume lvm zap --destroy "));
-    let command =
-        command.ok_or_else(|| anyhow!("the output does not contain a remedy:\n{}", next_run.output))?;
-    // The output is JSON, so the closing quote is preceded by a backslash.
-    let command = command.trim_end_matches('\\');
-    println!("  the next run refused the disk and suggested {command:?}");
-    ctx.sh(node, command)?;
     ctx.play("ceph.yml", "freed").args(["-e", variables]).succeed().map(drop)
 }
 
@@ -87,6 +87,7 @@ fn killed_at_each_step(ctx: &ScenarioContext<'_>) -> Result<()> {
     run_and_kill(&ctx, first, "make pool", "make-pool", &variables)?;
     ctx.play("ceph.yml", "last").args(["-e", &variables]).succeed()?;
     await_ceph_healthy(&ctx, first)?;
+    ensure_eq("OSD IDs", &"0\n1\n2\n3", &ctx.sh(first, "ceph osd ls")?.trim())?;
     let storages = ctx.sh(nodes[1], "grep '^rbd: ' /etc/pve/storage.cfg | sort")?;
     ensure_eq("storages", &"rbd: ceph-vm\nrbd: more\nrbd: most", &storages.trim())?;
     ensure_eq("objects", &written, &hash_objects(&ctx, nodes[2], "read")?)?;

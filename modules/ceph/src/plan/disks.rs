@@ -117,7 +117,8 @@ pub(crate) fn find<'d>(
         }
         anyhow::bail!(
             "{name} holds osd.{stray}, which Ceph does not list on this node. Either it belongs to another Ceph \
-             cluster, or its creation was interrupted: {remedy}"
+             cluster, or its creation was interrupted: {remedy}. If \"ceph osd tree\" lists osd.{stray} without a \
+             host, also run \"ceph osd purge-new {stray} --yes-i-really-mean-it\""
         );
     }
     if !disk.osds.is_empty() {

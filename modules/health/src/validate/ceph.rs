@@ -155,6 +155,14 @@ fn osds(ceph: &Subject<'_>) -> anyhow::Result<Finding> {
         if num_up < total || num_in < total {
             let hint = if num_up < total { down_hint } else { out_hint };
             let finding = format!("of {total} OSDs, {num_up} are up and {num_in} are in");
+            let hostless = ceph.hostless_osds();
+            if !hostless.is_empty() && num_up + hostless.len() as u64 == total {
+                return Finding::failed(
+                    format!("{finding}; not assigned to any node: {}", hostless.join(", ")),
+                    "if the creation of the OSD was interrupted, remove its ID with \"ceph osd purge-new ID \
+                     --yes-i-really-mean-it\". Ceph refuses this for an OSD that has ever run",
+                );
+            }
             return Finding::failed_due_to(finding, hint, ceph.lost_hosts(status));
         }
     }
@@ -281,10 +289,19 @@ impl Subject<'_> {
         Some(counts)
     }
 
+    fn tree_section(&self, name: &str) -> &[Value] {
+        let read = || ceph_json(self.node, &["osd", "tree", "--format", "json"], self.timeout);
+        self.tree.get_or_init(read)[name].as_array().map(Vec::as_slice).unwrap_or_default()
+    }
+
     fn tree(&self) -> &[Value] {
-        let read =
-            || ceph_json(self.node, &["osd", "tree", "--format", "json"], self.timeout)["nodes"].take();
-        self.tree.get_or_init(read).as_array().map(Vec::as_slice).unwrap_or_default()
+        self.tree_section("nodes")
+    }
+
+    /// Returns the OSDs that are down and not in the CRUSH map, to which an OSD adds itself when it first starts.
+    fn hostless_osds(&self) -> Vec<String> {
+        let down = self.tree_section("stray").iter().filter(|osd| osd["status"] == "down");
+        down.map(|osd| format!("osd.{}", osd["id"])).collect()
     }
 
     fn lost_hosts(&self, status: &Value) -> Vec<String> {
@@ -422,6 +439,22 @@ mod tests {
             let checks = run(&fake.node(), &Expected::default(), Duration::from_secs(15));
             let osds = checks.iter().find(|check| check.id == "ceph-osds").unwrap();
             assert_eq!(osds.is_unmet(), is_unmet, "{osds:?}");
+        }
+    }
+
+    #[test]
+    fn osd_without_a_node_is_named_unless_another_one_is_down() {
+        for (num_up, expected) in [(2, "not assigned to any node: osd.2"), (1, "systemctl start ceph-osd@ID")]
+        {
+            let fake = Fake::standalone("pve1", "10.88.0.11");
+            fake.write("/etc/pve/ceph.conf", "[global]\n\tmon_host = 10.88.0.11\n");
+            let status = HEALTHY.replace(r#""num_up_osds":3"#, &format!(r#""num_up_osds":{num_up}"#));
+            fake.answer(STATUS_COMMAND, 0, &status);
+            let tree = r#"{"nodes":[],"stray":[{"id":2,"type":"osd","status":"down","reweight":1}]}"#;
+            fake.answer(&STATUS_COMMAND.replace("status", "osd tree"), 0, tree);
+            let checks = run(&fake.node(), &Expected::default(), Duration::from_secs(15));
+            let osds = checks.iter().find(|check| check.id == "ceph-osds").unwrap();
+            assert!(osds.line().contains(expected), "{osds:?}");
         }
     }
 
