@@ -48,10 +48,20 @@ pub fn lines(problems: &[Problem], responding: usize) -> Vec<String> {
     lines
 }
 
+/// Splits `text` into words. A quoted command counts as one word, so that it can be copied in one piece.
+fn words(text: &str) -> impl Iterator<Item = &str> {
+    let mut is_quoted = false;
+    let is_separator = move |character: char| {
+        is_quoted ^= character == '"';
+        character.is_whitespace() && !(is_quoted && character == ' ')
+    };
+    text.split(is_separator).filter(|word| !word.is_empty())
+}
+
 /// Wraps `text` at spaces and appends it to `lines`. Continuation lines are indented by one more level.
 fn wrap(lines: &mut Vec<String>, indent: &str, text: &str) {
     let mut line = indent.to_owned();
-    for word in text.split_whitespace() {
+    for word in words(text) {
         if line.trim().is_empty() {
             line.push_str(word);
         } else if line.chars().count() + 1 + word.chars().count() <= WIDTH {
@@ -74,4 +84,20 @@ fn consequences_line(consequences: &[&str]) -> String {
         format!("{INDENT}Consequences: {}{suffix}", consequences[..count].join(", "))
     };
     (2..=consequences.len()).rev().map(line).find(|line| line.len() <= WIDTH).unwrap_or_else(|| line(1))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn quoted_command_stays_on_one_line() {
+        let command = "\"ceph osd purge-new ID --yes-i-really-mean-it\".";
+        for count in 0..WIDTH {
+            let mut lines = Vec::new();
+            wrap(&mut lines, INDENT, &format!("{0}{command} {0}", "a ".repeat(count)));
+            assert!(lines.iter().any(|line| line.contains(command)), "{lines:?}");
+            assert!(lines.iter().all(|line| line.len() <= WIDTH), "{lines:?}");
+        }
+    }
 }
