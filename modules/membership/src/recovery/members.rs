@@ -114,15 +114,18 @@ fn advise_copying(problem: &mut Problem, cluster: &Cluster<'_>, source: &str, pa
 }
 
 /// Returns the running members that are most likely to have the cluster's key. corosync keeps its key in memory, so the
-/// file on any one of them may have been damaged or replaced.
+/// file on any one of them may have been damaged or replaced. A member that is cut off from the others is never a source,
+/// because a different key may be the reason.
 fn authkey_sources<'a>(cluster: &Cluster<'a>) -> Vec<&'a NodeFacts> {
-    let has_key = |facts: &&NodeFacts| {
-        facts.quorum.is_some() && facts.authkey_bytes.is_some() && facts.authkey_problem().is_none()
+    let is_any_online = cluster.members.iter().any(|(facts, _)| cluster.is_online(&facts.node));
+    let is_candidate = |facts: &&NodeFacts| {
+        let has_key = facts.authkey_bytes.is_some() && facts.authkey_problem().is_none();
+        has_key && facts.quorum.is_some() && (cluster.is_online(&facts.node) || !is_any_online)
     };
-    let candidates = Vec::from_iter(cluster.members.iter().map(|(facts, _)| *facts).filter(has_key));
+    let candidates = Vec::from_iter(cluster.members.iter().map(|(facts, _)| *facts).filter(is_candidate));
     let rank = |facts: &NodeFacts| {
         let same_size = candidates.iter().filter(|other| other.authkey_bytes == facts.authkey_bytes);
-        (cluster.is_online(&facts.node), same_size.filter(|other| cluster.is_online(&other.node)).count())
+        same_size.filter(|other| cluster.is_online(&other.node)).count()
     };
     let best = candidates.iter().map(|facts| rank(facts)).max();
     candidates.iter().copied().filter(|facts| Some(rank(facts)) == best).collect()

@@ -283,6 +283,17 @@ fn no_corosync_key_is_copied_if_the_right_one_is_unknown() {
 }
 
 #[test]
+fn corosync_key_of_a_member_that_is_cut_off_is_never_copied() {
+    let text = conf(3, &["pve1", "pve2", "pve3"]);
+    let damaged = |name| NodeFacts { authkey_bytes: Some(0), ..member(name, &text, &["pve1", "pve2"]) };
+    let cut_off = NodeFacts { authkey_bytes: Some(256), ..member("pve3", &text, &["pve3"]) };
+    let diagnoses = diagnose_facts(vec![damaged("pve1"), damaged("pve2"), cut_off], &[]).diagnoses;
+    let about_keys = Vec::from_iter(diagnoses.iter().filter(|entry| entry.id == "authkey-differs"));
+    assert_eq!(about_keys.len(), 2, "{diagnoses:?}");
+    assert!(diagnoses.iter().all(|entry| !entry.remedy().contains("scp")), "{diagnoses:?}");
+}
+
+#[test]
 fn corosync_key_is_required_only_if_corosync_reads_it() {
     for (settings, is_required) in
         [("secauth: off", false), ("secauth: on\n  keyfile: /root/key", false), ("crypto_hash: sha256", true)]
