@@ -48,12 +48,16 @@ pub fn lines(problems: &[Problem], responding: usize) -> Vec<String> {
     lines
 }
 
-/// Splits `text` into words. A quoted command counts as one word, so that it can be copied in one piece.
+/// Splits `text` where a line may break. Quoted text, and a playbook with its `-e` options, each count as one word, so
+/// that commands can be pasted.
 fn words(text: &str) -> impl Iterator<Item = &str> {
     let mut is_quoted = false;
+    let mut end = 0;
     let is_separator = move |character: char| {
+        end += character.len_utf8();
         is_quoted ^= character == '"';
-        character.is_whitespace() && !(is_quoted && character == ' ')
+        let is_command = is_quoted || text[end..].starts_with("-e ") || text[..end].ends_with(" -e ");
+        character.is_whitespace() && !(is_command && character == ' ')
     };
     text.split(is_separator).filter(|word| !word.is_empty())
 }
@@ -92,7 +96,15 @@ mod tests {
 
     #[test]
     fn quoted_command_stays_on_one_line() {
-        let command = "\"ceph osd purge-new ID --yes-i-really-mean-it\".";
+        assert_on_one_line("\"ceph osd purge-new ID --yes-i-really-mean-it\".");
+    }
+
+    #[test]
+    fn playbook_stays_on_one_line_with_its_variables() {
+        assert_on_one_line("sddc.pve.remove -e pve_remove=zürich -e pve_remove_force=true");
+    }
+
+    fn assert_on_one_line(command: &str) {
         for count in 0..WIDTH {
             let mut lines = Vec::new();
             wrap(&mut lines, INDENT, &format!("{0}{command} {0}", "a ".repeat(count)));

@@ -28,7 +28,8 @@ pub(super) const CHECKS: &[Check<CheckFn>] = &[
         "ceph-osds",
         "Every OSD is up and in.",
         "Start the OSD on its node, or [replace its \
-         disk](../collection/roles/ceph/README.md#replace-a-disk).",
+         disk](../collection/roles/ceph/README.md#replace-a-disk). If an interrupted creation has left an OSD that is \
+         not assigned to any node, remove it with `ceph osd purge-new ID --yes-i-really-mean-it`.",
         osds,
     ),
     Check::error(
