@@ -150,7 +150,14 @@ pub fn purge(host: &Host, params: &Params) -> Result<(), ApiError> {
         directory.into_iter().flatten().flatten().count() > 0
     };
     let mut reasons = Vec::new();
-    if has_daemons("osd") {
+    if rados::query(host, "osd pool ls").is_ok_and(|pools| pools != Value::Array(Vec::new())) {
+        reasons.push("- remove pools, this will !!DESTROY DATA!!".to_owned());
+    }
+    // Proxmox VE asks the monitors, so it ignores the directory that a destroyed OSD leaves behind (PVE/CLI/pveceph.pm).
+    let is_local = |osd: &Value| osd["hostname"] == local_name.as_str();
+    if rados::query(host, "osd metadata")
+        .is_ok_and(|osds| osds.as_array().into_iter().flatten().any(is_local))
+    {
         reasons.push(format!("- remove active OSD on {local_name}"));
     }
     if has_daemons("mds") {
@@ -158,10 +165,7 @@ pub fn purge(host: &Host, params: &Params) -> Result<(), ApiError> {
     }
     let has_other_monitors = conf.daemons("mon").iter().any(|id| *id != local_name);
     if has_daemons("mon") && has_other_monitors {
-        reasons.push(format!("- remove MON on {local_name}, other MONs exist"));
-    }
-    if rados::query(host, "osd pool ls").is_ok_and(|pools| pools != Value::Array(Vec::new())) {
-        reasons.push("- remove pools, this will !!DESTROY DATA!!".to_owned());
+        reasons.push(format!("- remove other MONs, {local_name} is not the last MON"));
     }
     if !reasons.is_empty() {
         return Err(ApiError::die(format!(
