@@ -136,6 +136,8 @@ pub(super) fn unpack(project: &Project, kind: Kind, dir: &Path) -> Result<PathBu
     let image = image::build(&project.lab(), &super::recipe(project), kind)?;
     let (container, archive, root) =
         (format!("{}machine", prefix()), dir.join("system.tar"), dir.join("root"));
+    // An interrupted run leaves its container behind.
+    client(["rm", "--force", &container]).read()?;
     client(["create", "--name", &container, &image]).read()?;
     let exported = client(["export", "--output"]).arg(&archive).arg(&container).read();
     client(["rm", &container]).read()?;
