@@ -151,11 +151,11 @@ fn set_up(ctx: &ScenarioContext<'_>) -> Result<()> {
         run.output
     );
     ctx.sh(nodes[0], "ha-manager crm-command arm-ha")?;
-    // The resources stay frozen until their LRM is active again.
+    // The resources are shown as frozen, and then as starting, until their LRM is active again.
     await_ha(
         ctx,
         nodes[0],
-        "ha-manager status >/tmp/ha && grep -q 'fencing armed' /tmp/ha && ! grep freeze /tmp/ha",
+        "ha-manager status >/tmp/ha && grep -q 'fencing armed' /tmp/ha && test $(grep -c ', started)' /tmp/ha) = 2",
     )?;
     typed(ctx, nodes[0], &["ha", "node", "cluster"])?;
     ctx.lab.down(false)
