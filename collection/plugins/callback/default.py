@@ -37,9 +37,18 @@ INDENT = "  "
 MAX_LENGTH = 3 * 100
 # Matches the space after a sentence, unless it is inside a quoted command.
 SENTENCE_END = re.compile(r'(?<=[.;]) (?=[^"]*(?:"[^"]*"[^"]*)*$)')
+# Matches text in which a line must not break: a quoted command, or a playbook's option -e.
+UNBREAKABLE = re.compile(r'"[^"]*"| -e ')
 IN_OUR_ROLE = re.compile(r"sddc\.pve\.\w+ : ")
 # The key under which this callback stores the display text in its own copy of a result.
 TEXT_KEY = "_sddc_pve_text"
+
+
+def wrap(sentence: str, width: int) -> list[str]:
+    """Break a sentence into lines, but never inside a command, which would then run as two when pasted."""
+    protected = UNBREAKABLE.sub(lambda match: match[0].replace(" ", "\0"), sentence)
+    lines = textwrap.wrap(protected, width, break_long_words=False, break_on_hyphens=False)
+    return [line.replace("\0", " ") for line in lines]
 
 
 def format_message(message: str) -> str:
@@ -52,7 +61,7 @@ def format_message(message: str) -> str:
     for line in message.strip().splitlines():
         sentences = SENTENCE_END.split(line) if len(line) > width else [line]
         for sentence in sentences:
-            parts += textwrap.wrap(sentence.strip(), width, break_long_words=False, break_on_hyphens=False)
+            parts += wrap(sentence.strip(), width)
     return f"\n{INDENT}" + f"\n{INDENT}{INDENT}".join(parts)
 
 

@@ -138,6 +138,20 @@ def test_each_reason_is_displayed_once_below_the_headline(screen, settings):
     assert output.count("has guests") == 1, output
 
 
+@pytest.mark.parametrize(
+    "command",
+    [
+        '"wipefs --all /dev/sdb && dd if=/dev/zero of=/dev/sdb bs=1M count=200"',
+        "sddc.pve.remove -e pve_remove=pve3 -e pve_remove_force=true",
+    ],
+)
+def test_command_in_a_long_sentence_stays_on_one_line(screen, command):
+    lines = [f"{'word ' * count}{command} on the node" for count in range(40, 65)]
+    output = screen([{"sddc.pve.pve_echo": {"failed": True, "msg": "\n".join(lines)}}])
+    assert output.count(command) == len(lines), output
+    assert max(map(len, output.splitlines())) <= 300
+
+
 def test_register_and_rescue_get_every_field(screen):
     conditions = [
         f"{result}.{field} == expected.{field}"
