@@ -123,8 +123,11 @@ fn cache_locations(ctx: &ScenarioContext<'_>, node: Node, expected: &Value) -> R
     let leftovers = ctx.sh(node, "find /small -type f")?;
     ensure!(leftovers.is_empty(), "a partial binary was left on the full disk: {leftovers}");
     // Provide just enough space for the binary. Once it is cached, a full disk does not matter.
-    ctx.sh(node, "mount -o remount,size=16m /small")?;
-    run_one(ctx, "full-warm", &task_with_remote_tmp("/small/ansible"))?;
+    let megabytes: u32 =
+        ctx.sh(node, &format!("du -m --apparent-size {CACHE}/pve | cut -f1"))?.trim().parse()?;
+    ctx.sh(node, &format!("mount -o remount,size={}m /small", megabytes + 1))?;
+    let result = run_one(ctx, "full-warm", &task_with_remote_tmp("/small/ansible"))?;
+    ensure!(result["failed"] == false, "the binary was not cached although it fits: {}", result["msg"]);
     ctx.sh(node, "dd if=/dev/zero of=/small/fill bs=64k status=none; true")?;
     let result = run_one(ctx, "full-kept", &task_with_remote_tmp("/small/ansible"))?;
     ensure_eq("result on a full disk with a cached binary", &normalise(expected), &normalise(&result))?;
