@@ -140,33 +140,41 @@ fn create_admin_keyring(host: &Host) -> Result<(), ApiError> {
     Ok(())
 }
 
-/// `pveceph purge`: removes Ceph from this node, or fails if pools or local daemons must be removed first.
-pub fn purge(host: &Host, params: &Params) -> Result<(), ApiError> {
-    let is_enabled = |name: &str| params.get(name).and_then(|text| schema::parse_boolean(text)) == Some(true);
-    let conf = CephConf::load(host);
+fn has_daemons(host: &Host, kind: &str) -> bool {
+    let directory = fs::read_dir(host.path(&format!("/var/lib/ceph/{kind}")));
+    directory.into_iter().flatten().flatten().count() > 0
+}
+
+/// Lists what must be removed before `pveceph purge` can run (PVE/CLI/pveceph.pm). Proxmox VE finds monitors and
+/// metadata servers by their directories, but asks Ceph for the OSDs.
+fn purge_obstacles(host: &Host, has_other_monitors: bool) -> Result<Vec<String>, ApiError> {
     let local_name = host.nodename();
-    let has_daemons = |kind: &str| {
-        let directory = fs::read_dir(host.path(&format!("/var/lib/ceph/{kind}")));
-        directory.into_iter().flatten().flatten().count() > 0
-    };
     let mut reasons = Vec::new();
-    if rados::query(host, "osd pool ls").is_ok_and(|pools| pools != Value::Array(Vec::new())) {
+    if rados::query(host, "osd pool ls")? != Value::Array(Vec::new()) {
         reasons.push("- remove pools, this will !!DESTROY DATA!!".to_owned());
     }
-    // Proxmox VE asks the monitors, so it ignores the directory that a destroyed OSD leaves behind (PVE/CLI/pveceph.pm).
-    let is_local = |osd: &Value| osd["hostname"] == local_name.as_str();
-    if rados::query(host, "osd metadata")
-        .is_ok_and(|osds| osds.as_array().into_iter().flatten().any(is_local))
-    {
+    let osds = rados::query(host, "osd metadata")?;
+    if osds.as_array().into_iter().flatten().any(|osd| osd["hostname"] == local_name.as_str()) {
         reasons.push(format!("- remove active OSD on {local_name}"));
     }
-    if has_daemons("mds") {
+    if has_daemons(host, "mds") {
         reasons.push(format!("- remove active MDS on {local_name}"));
     }
-    let has_other_monitors = conf.daemons("mon").iter().any(|id| *id != local_name);
-    if has_daemons("mon") && has_other_monitors {
+    if has_daemons(host, "mon") && has_other_monitors {
         reasons.push(format!("- remove other MONs, {local_name} is not the last MON"));
     }
+    Ok(reasons)
+}
+
+/// `pveceph purge`: removes Ceph from this node, or fails if pools or local daemons must be removed first. If Ceph does
+/// not answer, it only warns and removes the daemons' data anyway.
+pub fn purge(host: &Host, params: &Params) -> Result<(), ApiError> {
+    let is_enabled = |name: &str| params.get(name).and_then(|text| schema::parse_boolean(text)) == Some(true);
+    let has_other_monitors = CephConf::load(host).daemons("mon").iter().any(|id| *id != host.nodename());
+    let reasons = purge_obstacles(host, has_other_monitors).unwrap_or_else(|error| {
+        eprint!("Error gathering ceph info, already purged? Message: {}", error.message);
+        Vec::new()
+    });
     if !reasons.is_empty() {
         return Err(ApiError::die(format!(
             "Unable to purge Ceph!\n\nTo continue:\n{}\n",
@@ -174,7 +182,7 @@ pub fn purge(host: &Host, params: &Params) -> Result<(), ApiError> {
         )));
     }
     host.run(&["systemctl", "stop", "ceph.target"]);
-    if has_daemons("mon") {
+    if has_daemons(host, "mon") {
         host.write(super::monitor::PURGED_MARKER, b"", 0o644)?;
     }
     for kind in ["mon", "mgr", "mds"] {
@@ -194,15 +202,14 @@ pub fn purge(host: &Host, params: &Params) -> Result<(), ApiError> {
         println!("Removing Ceph crash logs");
         host.run(&["sh", "-c", "rm -rf /var/lib/ceph/crash/*"]);
     }
-    host.remove("/etc/ceph/ceph.conf")?;
-    host.remove("/etc/ceph/ceph.client.admin.keyring")?;
-    host.remove(BOOTSTRAP_KEYRING)?;
     if has_other_monitors {
         println!("Foreign MON address in ceph.conf. Keeping config & keyrings");
         return Ok(());
     }
     println!("Removing config & keyring files");
-    for file in [conf::PATH, ADMIN_KEYRING, MON_KEYRING, CRASH_KEYRING] {
+    // The copy of the admin keyring in /etc/ceph remains, as on Proxmox VE.
+    host.remove("/etc/ceph/ceph.conf")?;
+    for file in [conf::PATH, ADMIN_KEYRING, MON_KEYRING, CRASH_KEYRING, BOOTSTRAP_KEYRING] {
         host.remove(file)?;
     }
     let _ = fs::remove_dir(host.path(DIRECTORY));
