@@ -2,7 +2,7 @@
 """What a release offered is still there: modules, options, results, checks, playbooks, roles, variables,
 alerts and commands.
 
-``promises.json`` has what 1.1.0 and the builds before it offered. ``python test_promises.py COLLECTION``
+``promises.json`` has what 1.2.0 and the builds before it offered. ``python test_promises.py COLLECTION``
 adds what the built collection of another release offers.
 """
 
