@@ -32,6 +32,7 @@ ROW_LENGTH = 200
 VALIDATION = "sddc.pve.pve_cluster_validate"
 # Stands in for the module in the report that records a summary.
 SUMMARY = "summary"
+RETRY = "Correct the problems reported above, then run the same command again."
 
 
 @dataclass
@@ -173,9 +174,10 @@ def summarise(options: Mapping[str, Any], task: Any, task_vars: Mapping[str, Any
         state.insert(0, f"no response from {', '.join(silent)}")
     outcome, advice = "changes were made" if is_changed else "nothing was changed", options.get("next")
     remaining = task_vars["ansible_play_hosts"]
-    if failed := [host for host in task_vars["ansible_play_hosts_all"] if host not in remaining]:
-        outcome, state = f"the run did not finish on {', '.join(failed)}", []
-        advice = "Correct the problems reported above, then run the same command again."
+    if options.get("stopped"):
+        outcome, advice = "the run stopped at a failure, and changed no further node", advice or RETRY
+    elif failed := [host for host in task_vars["ansible_play_hosts_all"] if host not in remaining]:
+        outcome, state, advice = f"the run did not finish on {', '.join(failed)}", [], RETRY
     elif is_check_mode and is_changed:
         outcome = "nothing was changed, but a real run would make changes"
         advice = options.get("next_after_check") or "Run the same command without --check."

@@ -59,6 +59,7 @@ pub(crate) struct Args {
     ///
     /// C(changes) lists further changes, and may contain empty texts. C(state) replaces the modules' description of
     /// the resulting state. C(next) and C(next_after_check) are the next step after a real run and after check mode.
+    /// C(stopped) is set by a role whose rolling step has failed, because the playbook's own summary does not run then.
     pub summary: Option<Map<String, Value>>,
     /// The RV(full_plan) of the latest plan, or this host's entry in RV(plan_by_host).
     #[option(kind = Dict)]
