@@ -38,6 +38,9 @@ pub(super) fn run(machine: &mut Machine, cmd: &Cmd) -> Result<Output, RunError> 
         ("perl", ["-MPVE::CalendarEvent", .., "*/15", "2", time]) => {
             Ok(success(format!("{}\n", (time.parse::<u64>().unwrap_or(0) / 900 + 2) * 900)))
         }
+        ("perl", ["-MPVE::Storage", "-e", _, "--", _, ids @ ..]) => {
+            Ok(success(ids.iter().map(|id| format!("{id} active 107374182400 96636764160\n")).collect()))
+        }
         ("df", ["--portability", ..]) => Ok(success(DF.to_owned())),
         ("find", [paths @ .., "-maxdepth", "1", "-mindepth", "1", "-not", "-type", "d", "-print"]) => {
             Ok(success(files(machine, paths)))

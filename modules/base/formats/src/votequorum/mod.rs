@@ -3,6 +3,7 @@
 //! compatible.
 
 use crate::corosync_conf::{ConfNode, CorosyncConf, Section};
+use crate::facts::Quorum;
 
 /// The options in the `quorum { }` section of corosync.conf that affect how votes are counted.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -89,6 +90,23 @@ impl Options {
             partition_votes == self.expected(nodes) / 2 && before.len() - partition.len() < needed as usize;
         partition_votes + self.device_votes(nodes) >= needed
             || (is_half && self.breaks_tie(nodes, before, partition))
+    }
+
+    /// Returns whether corosync requires fewer votes for quorum than these options and nodes do, as it does after
+    /// `pvecm expected`. This lasts until a missing node returns or corosync reloads its configuration.
+    pub fn is_lowered(&self, nodes: &[ConfNode], running: &Quorum) -> bool {
+        let needed = self.quorum(nodes, running.members.len());
+        // `last_man_standing` lowers the expected votes safely, but only a tie-breaker takes it down to a single vote.
+        let is_automatic = self.last_man_standing && (running.quorum > 1 || self.auto_tie_breaker.is_some());
+        running.expected_votes < self.expected(nodes) && running.quorum < needed && !is_automatic
+    }
+
+    /// Returns whether a partition has quorum only because its expected votes were lowered. The missing nodes may then
+    /// have a quorum of their own. `nodes` must be the node list that corosync has loaded.
+    pub fn is_forced(&self, nodes: &[ConfNode], running: &Quorum) -> bool {
+        running.quorate
+            && self.is_lowered(nodes, running)
+            && running.total_votes < self.quorum(nodes, running.members.len())
     }
 
     /// Returns how many of the online nodes can fail simultaneously, in the worst case, without the rest losing quorum.

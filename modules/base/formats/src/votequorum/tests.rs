@@ -144,3 +144,31 @@ fn tolerated_failures_assume_that_the_nodes_with_the_most_votes_fail() {
     );
     assert_eq!([tolerated("", &[3, 1, 1]), tolerated("auto_tie_breaker: 1", &[1, 1, 1, 1])], [0, 1]);
 }
+
+#[test]
+fn quorum_is_forced_only_if_lowered_expected_votes_replace_a_majority() {
+    const DEVICE: &str = "device {, model: net, votes: 1, }";
+    // The options, the number of nodes, corosync's total votes, expected votes and quorum, and whether the quorum is
+    // lowered and forced.
+    for (text, count, (total_votes, expected_votes, quorum), verdict) in [
+        ("", 3, (1, 1, 1), (true, true)),
+        ("", 4, (2, 2, 2), (true, true)),
+        ("", 5, (3, 3, 2), (true, false)),
+        ("", 3, (2, 2, 2), (false, false)),
+        ("", 3, (1, 3, 2), (false, false)),
+        ("", 1, (1, 1, 1), (false, false)),
+        ("two_node: 1", 2, (1, 2, 1), (false, false)),
+        ("auto_tie_breaker: 1", 4, (2, 4, 3), (false, false)),
+        ("last_man_standing: 1", 5, (2, 2, 2), (false, false)),
+        ("last_man_standing: 1", 5, (1, 1, 1), (true, true)),
+        ("last_man_standing: 1, auto_tie_breaker: 1", 4, (1, 1, 1), (false, false)),
+        (DEVICE, 2, (2, 3, 2), (false, false)),
+        (DEVICE, 2, (1, 1, 1), (true, true)),
+    ] {
+        let members = Vec::from_iter(1..=total_votes);
+        let running = Quorum { quorate: total_votes >= quorum, expected_votes, total_votes, quorum, members };
+        let (options, nodes) = (options(text), nodes(&vec![1; count]));
+        let found = (options.is_lowered(&nodes, &running), options.is_forced(&nodes, &running));
+        assert_eq!(found, verdict, "{text:?} with {count} nodes: {running:?}");
+    }
+}
