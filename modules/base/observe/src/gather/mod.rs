@@ -165,6 +165,11 @@ pub fn add_storages(node: &Node, facts: &mut NodeFacts, timeout: Duration) {
     }
     facts.storages =
         or_record_problem(pvesm::active(node, timeout.max(STORAGE_TIMEOUT)).map(Some), &mut facts.problems);
+    add_replicas(node, facts);
+}
+
+/// Adds the status of the replicas of this node's guests.
+pub fn add_replicas(node: &Node, facts: &mut NodeFacts) {
     let stale = replicas::local(node, &facts.node).and_then(|jobs| replicas::stale(node, &jobs));
     facts.stale_replicas = or_record_problem(stale.map(Some), &mut facts.problems);
 }
