@@ -12,26 +12,35 @@ const TAIL_SIZE: u64 = 1024;
 
 const BACKUP: &str = "backup";
 const MIGRATION: &str = "migration";
-/// The tasks that a reboot would break or that lock a guest, as pairs of description and task types. Consoles and
-/// similar tasks are excluded.
-const KINDS: [(&str, &str); 9] = [
+const START_OR_STOP: &str = "start or stop";
+/// The task types that can be ended at any time: consoles, and the refresh of the package lists. Any other task may write
+/// to `/etc/pve` or to a disk, whether or not it has locked a guest.
+const HARMLESS: [&str; 6] = ["vncproxy", "vncshell", "termproxy", "spiceproxy", "spiceshell", "aptupdate"];
+/// What messages call the common task types. The others are called by their type.
+const KINDS: [(&str, &str); 10] = [
     (BACKUP, "vzdump"),
     ("restore", "qmrestore vzrestore"),
-    (MIGRATION, "qmigrate vzmigrate"),
+    (MIGRATION, "qmigrate vzmigrate hamigrate"),
     ("creation", "qmcreate vzcreate qmtemplate vztemplate"),
     ("clone", "qmclone vzclone"),
     ("disk move", "qmmove move_volume"),
     ("snapshot", "qmsnapshot vzsnapshot qmdelsnapshot vzdelsnapshot"),
     ("rollback", "qmrollback vzrollback"),
     ("file transfer", "imgcopy download"),
+    (
+        START_OR_STOP,
+        "qmstart vzstart hastart startall qmshutdown vzshutdown qmstop vzstop hastop stopall qmreboot vzreboot",
+    ),
 ];
+/// Proxmox VE reserves the lower IDs. A task with such a subject is about something else, such as an OSD.
+const FIRST_GUEST_ID: u32 = 100;
 
 /// A running task.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Task {
     /// The kind of task, as it is called in messages.
-    pub kind: &'static str,
-    /// The ID of the task's guest; `None` for a backup of several guests.
+    pub kind: String,
+    /// The ID of the task's guest; `None` if it has several guests or none.
     pub vmid: Option<u32>,
     log: String,
 }
@@ -45,6 +54,11 @@ impl Task {
     /// Whether the task migrates a guest to another node.
     pub fn is_migration(&self) -> bool {
         self.kind == MIGRATION
+    }
+
+    /// Whether the task only starts or stops guests.
+    pub fn is_power_change(&self) -> bool {
+        self.kind == START_OR_STOP
     }
 
     /// Whether the task may be the one that has locked this guest.
@@ -73,8 +87,8 @@ impl fmt::Display for Task {
     }
 }
 
-/// Lists the running tasks. Each process is checked, because the file still lists the tasks that were active when the
-/// node lost power.
+/// Lists the running tasks, except for the harmless ones. Each process is checked, because the file still lists the tasks
+/// that were active when the node lost power.
 pub fn running(node: &Node) -> anyhow::Result<Vec<Task>> {
     let list = node.read_bytes(&format!("{DIR}/active"))?.unwrap_or_default();
     let parse_task = |line: &str| {
@@ -84,13 +98,14 @@ pub fn running(node: &Node) -> anyhow::Result<Vec<Task>> {
         else {
             return None;
         };
-        let (kind, _) = KINDS
-            .iter()
-            .find(|(_, task_types)| task_types.split(' ').any(|known_type| known_type == task_type))?;
+        let known =
+            KINDS.iter().find(|(_, task_types)| task_types.split(' ').any(|known| known == task_type));
+        let kind = known.map_or_else(|| format!("{task_type:?} task"), |(kind, _)| (*kind).to_owned());
         let (pid, ticks) = (u32::from_str_radix(pid, 16).ok()?, u64::from_str_radix(ticks, 16).ok()?);
         let log = format!("{DIR}/{}/{upid}", start_time.chars().last()?);
-        let vmid = id.split('-').next().and_then(|number| number.parse().ok());
-        is_alive(node, pid, ticks).then_some(Task { kind, vmid, log })
+        let vmid =
+            id.split('-').next().and_then(|number| number.parse().ok()).filter(|id| *id >= FIRST_GUEST_ID);
+        (!HARMLESS.contains(&task_type) && is_alive(node, pid, ticks)).then_some(Task { kind, vmid, log })
     };
     Ok(String::from_utf8_lossy(&list).lines().filter_map(parse_task).collect())
 }
@@ -122,5 +137,24 @@ mod tests {
         assert_eq!(Vec::from_iter(tasks.iter().map(Task::to_string)), ["the backup of guest 100"]);
         assert_eq!(tasks[0].last_line(&fake.node()).unwrap(), "41% of 8 GiB");
         assert!(tasks[0].may_hold_lock(100) && !tasks[0].may_hold_lock(101));
+    }
+
+    #[test]
+    fn every_task_but_a_console_is_listed_even_if_its_type_is_unknown() {
+        let fake = Fake::standalone("pve1", "10.88.0.11");
+        let types = [("qmshutdown", "100"), ("qmtunnel", "101"), ("cephdestroyosd", "3"), ("termproxy", "")];
+        for (pid, (task_type, id)) in (7..).zip(types) {
+            fake.machine().begin_task(pid, task_type, id);
+        }
+        let mut tasks = Vec::from_iter(running(&fake.node()).unwrap().iter().map(Task::to_string));
+        tasks.sort();
+        assert_eq!(
+            tasks,
+            [
+                "a \"cephdestroyosd\" task",
+                "the \"qmtunnel\" task of guest 101",
+                "the start or stop of guest 100"
+            ]
+        );
     }
 }

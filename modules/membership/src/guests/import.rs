@@ -79,7 +79,7 @@ struct Reader {
 impl GuestImport {
     /// Collects the import from a standalone node.
     pub fn read(node: &Node, name: &str, scope: Scope<'_>) -> anyhow::Result<Self> {
-        let tasks = obstacles::tasks(node)?;
+        let tasks = tools::tasks::running(node)?;
         let defaults =
             String::from_utf8_lossy(&node.read_bytes(jobs::DEFAULTS)?.unwrap_or_default()).into_owned();
         let mut reader = Reader {
@@ -138,7 +138,7 @@ impl Reader {
         node: &Node,
         vmid: u32,
         kind: Kind,
-        tasks: &[obstacles::Task],
+        tasks: &[tools::tasks::Task],
     ) -> anyhow::Result<()> {
         let path = format!("/etc/pve/nodes/{}/{}/{vmid}.conf", self.import.node, kind.directory());
         let (text, referrer) = (read(node, &path)?, format!("its guest {vmid}"));

@@ -2,38 +2,13 @@
 
 use host::Node;
 use tools::guests::Kind;
-
-const ACTIVE_TASKS: &str = "/var/log/pve/tasks/active";
-/// Task types that need no configuration once they have started. Any other task may write to `/etc/pve` at any time,
-/// whether or not the guest's configuration is locked. For example, moving a VM disk sets no lock, and deletes the new
-/// volume if it cannot write (PVE/API2/Qemu.pm).
-const HARMLESS_TASKS: [&str; 6] =
-    ["vncproxy", "vncshell", "termproxy", "spiceproxy", "spiceshell", "aptupdate"];
-
-/// A running task: its type, and the ID of its guest or other subject.
-pub(super) type Task = (String, String);
-
-/// Returns the running tasks that a join could break.
-pub(super) fn tasks(node: &Node) -> anyhow::Result<Vec<Task>> {
-    let list = node.read_bytes(ACTIVE_TASKS)?.unwrap_or_default();
-    let parse_task = |line: &str| {
-        // The line for a finished task has more fields (PVE/INotify.pm, `write_active_workers`).
-        let [upid, _] = Vec::from_iter(line.split(' '))[..] else { return None };
-        let ["UPID", _, pid, ticks, _, kind, id, ..] = Vec::from_iter(upid.split(':'))[..] else {
-            return None;
-        };
-        let (pid, ticks) = (u32::from_str_radix(pid, 16).ok()?, u64::from_str_radix(ticks, 16).ok()?);
-        let is_relevant = !HARMLESS_TASKS.contains(&kind) && tools::tasks::is_alive(node, pid, ticks);
-        is_relevant.then(|| (kind.to_owned(), id.to_owned()))
-    };
-    Ok(String::from_utf8_lossy(&list).lines().filter_map(parse_task).collect())
-}
+use tools::tasks::Task;
 
 /// Returns the obstacles that affect the node as a whole: running tasks, HA and Ceph.
 pub(super) fn node_obstacles(node: &Node, name: &str, tasks: &[Task]) -> anyhow::Result<Vec<String>> {
-    let mut obstacles = Vec::from_iter(tasks.iter().map(|(kind, id)| {
-        format!("its task {} is running: wait until it has finished", format!("{kind} {id}").trim_end())
-    }));
+    let mut obstacles = Vec::from_iter(
+        tasks.iter().map(|task| format!("it is busy with {task}: wait until that has finished")),
+    );
     let resources = node.pmxcfs().read_bytes("/etc/pve/ha/resources.cfg")?.unwrap_or_default();
     if !formats::ha_config::parse(&resources).is_empty() || observe::gather::is_ha_active(node, name)? {
         obstacles.push(

@@ -72,9 +72,9 @@ pub fn run_step(node: &Node, step_args: &[String]) -> anyhow::Result<String> {
 
 /// Returns the reasons why this node should not be shut down right now.
 pub fn obstacles(node: &Node) -> anyhow::Result<Vec<String>> {
-    let mut reasons = BTreeSet::from_iter(
-        tasks::running(node)?.iter().map(|task| format!("a {} task is running", task.kind)),
-    );
+    // The shutdown stops the guests anyway, and an interrupted one may still be doing so.
+    let running = tasks::running(node)?.into_iter().filter(|task| !task.is_power_change());
+    let mut reasons = BTreeSet::from_iter(running.map(|task| format!("{task} is running")));
     let other_operation = operation::unfinished(node)?
         .filter(|journal| !["shutdown", start::KIND].contains(&journal.kind.as_str()));
     reasons.extend(other_operation.map(|journal| format!("{} is unfinished", journal.title())));
