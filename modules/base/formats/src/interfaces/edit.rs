@@ -142,6 +142,7 @@ impl<'a> Draft<'a> {
         let mut pending = new.clone();
         (0..2)
             .for_each(|family| self.update_addressing(name, family, main_stanzas[family], old, &mut pending));
+        self.detach_netmasks(name, old, new);
         for key in SETTINGS.into_iter().filter(|key| old.settings.get(key) != new.settings.get(key)) {
             let indices =
                 self.find(name, |kind| matches!(kind, LineKind::Setting(candidate, _) if *candidate == key));
@@ -255,6 +256,32 @@ impl<'a> Draft<'a> {
         if old.gateways[family_index] != pending.gateways[family_index] {
             let line = pending.gateways[family_index].map(|via| format!("gateway {via}"));
             self.replace(&gateways, line, self.end_of_settings(main_stanza));
+        }
+    }
+
+    /// Moves the remaining netmasks into their `address` lines, if such a line is added, replaced or removed. ifupdown2
+    /// pairs addresses and netmasks by their position across all stanzas of an interface (`addons/address.py`), so an
+    /// address would otherwise lose its netmask, or get that of another one.
+    fn detach_netmasks(&mut self, name: &str, old: &Interface, new: &Interface) {
+        let lines = self.lines;
+        let [addresses, masks] = ["address", "netmask"].map(|key| {
+            let indices =
+                self.find(name, |kind| matches!(kind, LineKind::Address(_) | LineKind::AddressOption(_)));
+            Vec::from_iter(indices.into_iter().filter(|index| lines[*index].tokens()[0] == key))
+        });
+        let (kept, changed): (Vec<usize>, Vec<usize>) =
+            addresses.into_iter().partition(|index| self.texts[*index] == lines[*index].raw);
+        let keeps_primaries =
+            (0..2).all(|family| old.addresses[family].first() == new.addresses[family].first());
+        if masks.is_empty() || changed.is_empty() && keeps_primaries {
+            return;
+        }
+        masks.into_iter().for_each(|index| self.texts[index].clear());
+        for index in kept {
+            let (line, text) = (&lines[index], lines[index].tokens()[1]);
+            if let (LineKind::Address(address), false) = (&line.kind, text.contains('/')) {
+                self.texts[index] = line.raw.replacen(text, &format!("{text}/{}", address.prefix_len()), 1);
+            }
         }
     }
 

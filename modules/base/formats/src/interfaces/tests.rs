@@ -84,6 +84,21 @@ fn edit_changes_only_the_lines_that_differ() {
 }
 
 #[test]
+fn netmasks_move_into_the_address_lines_when_their_positions_would_shift() {
+    let ipv6 = "iface vmbr0 inet6 static\n\taddress FD00::1 # mine\n\tnetmask 64\n";
+    let both = format!("iface vmbr0 inet static\n\taddress 10.0.0.1\n\tnetmask 255.255.255.0\n\n{ipv6}");
+    let with = |text: &str, addresses: &[&str]| {
+        let addresses = Vec::from_iter(addresses.iter().map(|address| address.parse().unwrap()));
+        edited(text, |file| file.entry("vmbr0").addresses[0] = addresses.clone()).unwrap()
+    };
+    let moved = "iface vmbr0 inet static\n\taddress 10.0.0.2/24\n\niface vmbr0 inet6 static\n\taddress FD00::1/64 # mine\n";
+    assert_eq!(with(&both, &["10.0.0.2/24"]), moved);
+    assert_eq!(with(&format!("iface vmbr0 inet manual\n\n{ipv6}"), &["10.0.0.2/24"]), moved);
+    assert!(!with(&both, &[]).contains("netmask"));
+    assert_eq!(with(&both, &["10.0.0.1/24", "10.0.0.2/24"]).matches("netmask").count(), 2);
+}
+
+#[test]
 fn file_with_a_template_or_range_is_not_edited() {
     for text in ["%for id in range(9):\niface v${id}\n%endfor\n", "iface eno[1-4] inet manual\n"] {
         let error = edited(text, |file| file.entry("eno2").is_auto = true).unwrap_err();
