@@ -17,5 +17,5 @@
         step: show_summary
         summary:
           changes: "{{ (ansible_play_hosts | sddc.pve.collect(hostvars, '__pve_renaming.change')).values() | list }}"
-          next: Change the inventory as shown above, and the lines that were listed as yours to change.
+          next: Change the inventory as shown above, and look at the lines that were listed as yours to check.
       run_once: true

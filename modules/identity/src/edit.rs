@@ -4,6 +4,7 @@ use formats::section_config::encode;
 use host::{Deadline, FileMode, Node};
 use operation::Run;
 use operation::cluster_lock::ClusterLock;
+use serde_json::Value;
 
 /// How many characters of an SSH key a diff shows.
 const KEY_START_LENGTH: usize = 12;
@@ -42,6 +43,16 @@ pub fn write_shared(node: &Node, path: &str, content: &[u8]) -> anyhow::Result<(
 impl<'a> Edit<'a> {
     pub fn new(path: impl Into<String>, rewrite: impl Fn(&str) -> String + 'a) -> Self {
         Self { path: path.into(), lock: None, rewrite: Box::new(rewrite) }
+    }
+
+    /// Returns an edit of a JSON file. A damaged file stays as it is, and the search for mentions reports it.
+    pub fn json(path: &str, change: impl Fn(&mut Value) + 'a) -> Self {
+        Self::new(path, move |text| {
+            let Ok(before) = serde_json::from_str::<Value>(text) else { return text.to_owned() };
+            let mut after = before.clone();
+            change(&mut after);
+            if after == before { text.to_owned() } else { after.to_string() }
+        })
     }
 
     pub fn with_lock(self, name: impl Into<String>) -> Self {

@@ -12,4 +12,3 @@ mod mentions;
 pub mod modules;
 mod name;
 mod record;
-mod text;

@@ -1,10 +1,16 @@
 //! The members that take part in a change, and the conditions that apply to a new address and a new name alike.
 
+use std::time::Duration;
+
 use formats::facts::{ClusterConfig, ClusterState, NodeFacts};
 use formats::inventory::DesiredNode;
 use formats::inventory::hosts::{self, Host};
-use host::Node;
+use host::{Deadline, Node, Progress};
 use tools::tasks;
+
+use crate::edit::Preview;
+
+const REPLICATION_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// A host of the inventory that is a member of the cluster.
 pub struct Member {
@@ -99,15 +105,39 @@ impl Member {
 /// Returns what is in progress on this node that the change would disturb. An operation of the kind `resumable` is
 /// completed by the run itself.
 pub fn activities(node: &Node, own_name: &str, resumable: &str) -> anyhow::Result<Vec<String>> {
-    let running = tasks::running(node)?.into_iter();
+    // Replication runs without a task. It starts every few minutes, and most runs take seconds.
+    let replicating = || {
+        let running =
+            observe::replicas::local(node, own_name)?.into_iter().filter(|replica| replica.is_running);
+        anyhow::Ok(Vec::from_iter(running.map(|replica| format!("the replication job {}", replica.job.id))))
+    };
+    let deadline = Deadline::after(node, REPLICATION_TIMEOUT);
+    let mut running = deadline.wait(node, "replication to finish", Duration::from_secs(1), || {
+        let (is_last_attempt, jobs) = (deadline.is_expired(node), replicating()?);
+        Ok(if jobs.is_empty() || is_last_attempt {
+            Progress::Done(jobs)
+        } else {
+            Progress::Pending(jobs.join(", "))
+        })
+    })?;
+    running.extend(tasks::running(node)?.iter().map(ToString::to_string));
     let mut problems = Vec::from_iter(
-        running.map(|task| format!("{own_name} is busy with {task}: run this again when that has finished")),
+        running
+            .iter()
+            .map(|task| format!("{own_name} is busy with {task}: run this again when that has finished")),
     );
     let unfinished = operation::unfinished(node)?.filter(|journal| journal.kind != resumable);
     problems.extend(unfinished.map(|journal| {
         format!("the operation {} has not finished on {own_name}: run sddc.pve.recover", journal.id)
     }));
     Ok(problems)
+}
+
+/// Returns a problem if the SDN configuration has to change while a user or tool holds its global lock.
+pub fn sdn_lock_problem(node: &Node, previews: &[Preview]) -> Option<String> {
+    let is_changed = previews.iter().any(|preview| preview.path.starts_with("/etc/pve/sdn/"));
+    (is_changed && node.exists("/etc/pve/sdn/.lock"))
+        .then(|| "the SDN configuration is locked (/etc/pve/sdn/.lock): run this again when its holder has released it".to_owned())
 }
 
 /// Returns a row for the report if the node has a custom certificate, whose names cannot be searched as text.
@@ -118,7 +148,7 @@ pub fn custom_certificate(node: &Node, name: &str, needed: &str) -> Option<Strin
 }
 
 /// Renews this node's certificate if it no longer matches the node's name or address, and waits until the API serves it.
-pub fn renew_certificate(node: &Node, cluster_name: &str, deadline: host::Deadline) -> anyhow::Result<bool> {
+pub fn renew_certificate(node: &Node, cluster_name: &str, deadline: Deadline) -> anyhow::Result<bool> {
     use membership::trust;
 
     let request = trust::Request { cluster_name: cluster_name.to_owned(), ..trust::Request::default() };

@@ -1,5 +1,5 @@
-//! Searches a node's files for an old address or name, and reports which of the lines will be changed and which are left
-//! to the administrator. The report has line numbers only, because the lines may contain secrets.
+//! Searches a node's files for an old address or name, and reports which of the lines will be changed and which the
+//! administrator should check. The report has line numbers only, because the lines may contain secrets.
 
 use std::collections::BTreeSet;
 
@@ -41,7 +41,9 @@ const SKIPPED: [&str; 17] = [
 const MAX_FILE_SIZE: u64 = 4 << 20;
 const MAX_LISTED_LINES: usize = 8;
 const CHANGED: &str = "will be changed";
-const NOT_CHANGED: &str = "yours to change";
+const NOT_CHANGED: &str = "yours to check ";
+/// The host keys' comments mean nothing, and a subscription can be bound to them.
+const HOST_KEYS: &str = "/etc/ssh/ssh_host_";
 
 /// What to search for, and what the run does about it.
 pub struct Search<'a> {
@@ -55,7 +57,12 @@ pub struct Search<'a> {
     pub includes_shared: bool,
 }
 
-/// Returns a row of the report for something that is not a line of text.
+/// Returns a row of the report for a change of something that is not a line of text.
+pub fn changed(what: &str) -> String {
+    format!("  {CHANGED}  {what}")
+}
+
+/// Returns a row of the report for something that is not a line of text, and is left to the administrator.
 pub fn left_to_administrator(what: &str) -> String {
     format!("  {NOT_CHANGED}  {what}")
 }
@@ -82,7 +89,7 @@ impl Search<'_> {
         rows: &mut Vec<String>,
     ) -> anyhow::Result<()> {
         for path in names.iter().map(|name| format!("{directory}/{name}")) {
-            if SKIPPED.contains(&path.as_str()) {
+            if SKIPPED.contains(&path.as_str()) || path.starts_with(HOST_KEYS) {
                 continue;
             }
             let metadata = match node.files().symlink_metadata(&path) {
@@ -111,24 +118,52 @@ impl Search<'_> {
             None if self.regenerated.iter().any(|other| other == path) => "",
             None => text,
         };
-        let kept: BTreeSet<&str> = after.lines().collect();
-        let row = |label: &str, text: &str, is_listed: &dyn Fn(&str) -> bool| {
-            let lines = text.lines().zip(1..).filter(|(line, _)| is_listed(line) && (self.is_mention)(line));
-            let numbers = Vec::from_iter(lines.map(|(_, number): (_, usize)| number.to_string()));
-            let listed = match numbers.len() {
-                0 => return None,
-                1 => format!("line {}", numbers[0]),
-                count if count <= MAX_LISTED_LINES => format!("lines {}", numbers.join(", ")),
-                count => format!(
-                    "lines {} and {} more",
-                    numbers[..MAX_LISTED_LINES].join(", "),
-                    count - MAX_LISTED_LINES
-                ),
-            };
-            Some(format!("  {label}  {}, {listed}", path.escape_debug()))
+        let [present, kept] = [text, after].map(|text| BTreeSet::from_iter(text.lines()));
+        let mentions = |text| str::lines(text).zip(1..).filter(|(line, _)| (self.is_mention)(line));
+        let changed: Vec<(&str, usize)> = mentions(text).filter(|(line, _)| !kept.contains(line)).collect();
+        let mut remaining =
+            Vec::from_iter(mentions(text).filter(|(line, _)| kept.contains(line)).map(|(_, number)| number));
+        // A line may still have a mention after it has been edited.
+        for (edited, _) in mentions(after).filter(|(line, _)| !present.contains(line)) {
+            let original = changed.iter().max_by_key(|(line, _)| similarity(line, edited));
+            remaining.extend(original.map(|(_, number)| number));
+        }
+        remaining.sort_unstable();
+        remaining.dedup();
+        let afterwards = Vec::from_iter(mentions(after).map(|(_, number)| number));
+        let row = |label: &str, numbers: &[usize]| {
+            format!("  {label}  {}, {}", path.escape_debug(), describe_lines(numbers))
         };
-        let rows = [row(CHANGED, text, &|line| !kept.contains(line)), row(NOT_CHANGED, after, &|_| true)];
-        rows.into_iter().flatten().collect()
+        let mut rows = Vec::new();
+        if !changed.is_empty() {
+            rows.push(row(CHANGED, &Vec::from_iter(changed.iter().map(|(_, number)| *number))));
+        }
+        match (remaining.is_empty(), remaining == afterwards) {
+            (true, _) => {}
+            (false, true) => rows.push(row(NOT_CHANGED, &remaining)),
+            (false, false) => rows.push(format!(
+                "{} (after the run, {})",
+                row(NOT_CHANGED, &remaining),
+                describe_lines(&afterwards)
+            )),
+        }
+        rows
+    }
+}
+
+/// Returns the number of words that two lines share.
+fn similarity(line: &str, other: &str) -> usize {
+    let [words, other_words] =
+        [line, other].map(|line| BTreeSet::from_iter(line.split([' ', '\t', ',', ':'])));
+    words.intersection(&other_words).count()
+}
+
+fn describe_lines(numbers: &[usize]) -> String {
+    let listed = Vec::from_iter(numbers.iter().take(MAX_LISTED_LINES).map(usize::to_string)).join(", ");
+    match numbers.len() {
+        1 => format!("line {listed}"),
+        count if count <= MAX_LISTED_LINES => format!("lines {listed}"),
+        count => format!("lines {listed} and {} more", count - MAX_LISTED_LINES),
     }
 }
 
@@ -143,6 +178,8 @@ mod tests {
     fn every_mention_is_listed_without_its_text() {
         let fake = Fake::standalone("pve1", "10.88.0.11");
         fake.write("/etc/edited", "key oldhost\nsecret oldhost\nkey oldhost oldhost\n");
+        fake.write("/etc/shortened", "obsolete oldhost\nsecret oldhost\n");
+        fake.write("/etc/ssh/ssh_host_rsa_key.pub", "ssh-rsa AAAA root@oldhost\n");
         fake.write("/etc/generated", "oldhost\n");
         fake.write(
             "/etc/deep/down/unknown",
@@ -151,7 +188,10 @@ mod tests {
         fake.write("/etc/pve/priv/unknown.cfg", "oldhost");
         fake.write("/etc/lvm/archive/history", "oldhost");
         fake.write("/usr/local/bin/large", vec![0; MAX_FILE_SIZE as usize + 1]);
-        let edits = [Edit::new("/etc/edited", |text| text.replace("key oldhost", "key newhost"))];
+        let edits = [
+            Edit::new("/etc/edited", |text| text.replace("key oldhost", "key newhost")),
+            Edit::new("/etc/shortened", |text| text.replace("obsolete oldhost\n", "")),
+        ];
         let search = Search {
             is_mention: &|line| line.contains("oldhost"),
             previews: &edit::preview_all(&fake.node(), &edits).unwrap(),
@@ -161,12 +201,14 @@ mod tests {
         let expected = [
             "  will be changed  /etc/edited, lines 1, 3",
             "  will be changed  /etc/generated, line 1",
-            "  yours to change  /etc/deep/down/unknown, lines 2, 3, 4, 5, 6, 7, 8, 9 and 2 more",
-            "  yours to change  /etc/edited, lines 2, 3",
+            "  will be changed  /etc/shortened, line 1",
+            "  yours to check   /etc/deep/down/unknown, lines 2, 3, 4, 5, 6, 7, 8, 9 and 2 more",
+            "  yours to check   /etc/edited, lines 2, 3",
+            "  yours to check   /etc/shortened, line 2 (after the run, line 1)",
             "  not searched     /usr/local/bin/large, which is too large",
-            "  yours to change  /etc/pve/priv/unknown.cfg, line 1",
+            "  yours to check   /etc/pve/priv/unknown.cfg, line 1",
         ];
         assert_eq!(search.rows(&fake.node()).unwrap(), expected);
-        assert_eq!(Search { includes_shared: false, ..search }.rows(&fake.node()).unwrap(), expected[..5]);
+        assert_eq!(Search { includes_shared: false, ..search }.rows(&fake.node()).unwrap(), expected[..7]);
     }
 }

@@ -16,14 +16,13 @@
     __pve_nodes: "{{ __pve_move.nodes }}"
     __pve_extra_sources: "{{ __pve_move.old_addresses + __pve_link_networks }}"
 
-- name: Add the new address to the old one
-  sddc.pve.pve_network:
-    cluster_name: "{{ cluster_name }}"
-    interfaces: "{{ __pve_move.interfaces.both }}"
-    undo_after: "{{ pve_network_undo_after }}"
-    audit: "{{ pve_audit }}"
-  when: pve_new_address is defined
-  throttle: 1
+- name: Add the new address on one member at a time
+  ansible.builtin.include_tasks: network.yml
+  loop: "{{ __pve_moving_hosts }}"
+  loop_control:
+    loop_var: __pve_current_host
+  vars:
+    __pve_stage: both
 
 - name: Use the new address if the controller is connected to the old one
   ansible.builtin.import_tasks: use_new_address.yml

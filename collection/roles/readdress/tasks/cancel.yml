@@ -8,14 +8,13 @@
 - name: Restore the previous addresses and firewall rules
   when: __pve_move.is_cancellable
   block:
-    - name: Remove the new address
-      sddc.pve.pve_network:
-        cluster_name: "{{ cluster_name }}"
-        interfaces: "{{ __pve_move.interfaces.old_only }}"
-        undo_after: "{{ pve_network_undo_after }}"
-        audit: "{{ pve_audit }}"
-      when: pve_new_address is defined
-      throttle: 1
+    - name: Remove the new address of one member at a time
+      ansible.builtin.include_tasks: network.yml
+      loop: "{{ __pve_moving_hosts }}"
+      loop_control:
+        loop_var: __pve_current_host
+      vars:
+        __pve_stage: old_only
 
     - name: Close the ports for the new addresses
       ansible.builtin.include_role:

@@ -53,11 +53,13 @@
         skip: [ceph, ha, no-remnants]
         timeout: "{{ pve_validate_timeout }}"
 
-    - name: Remove the old address of one member at a time
-      ansible.builtin.include_tasks: remove.yml
+    - name: Remove the old address and change the gateway of one member at a time
+      ansible.builtin.include_tasks: network.yml
       loop: "{{ __pve_moving_hosts }}"
       loop_control:
         loop_var: __pve_current_host
+      vars:
+        __pve_stage: new_only
 
     - name: Close the ports for the old addresses
       ansible.builtin.include_role:
@@ -81,9 +83,29 @@
         ignore: "{{ query('sddc.pve.ignored', 'validation') }}"
         skip: [ceph, ha]
         timeout: "{{ pve_validate_timeout }}"
+      register: __pve_final_validation
   always:
     - name: Re-arm HA
       sddc.pve.pve_ha_disarm:
         cluster_name: "{{ cluster_name }}"
         state: absent
       when: inventory_hostname == __pve_readdress_host
+
+    - name: Find out how far each member has come
+      sddc.pve.pve_readdress:
+        cluster_name: "{{ cluster_name }}"
+        step: describe
+      when: __pve_final_validation is not defined
+      failed_when: false
+      vars:
+        __pve_skips_unreachable: true
+
+    - name: Summarise the unfinished run
+      sddc.pve.pve_site:
+        step: show_summary
+        summary:
+          stopped: true
+          modules: [sddc.pve.pve_readdress]
+          next: Solve the problem reported above, then run the same command again with the same inventory.
+      when: __pve_final_validation is not defined
+      run_once: true

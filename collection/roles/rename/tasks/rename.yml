@@ -35,3 +35,15 @@
         ignore: "{{ query('sddc.pve.ignored', 'validation') }}"
         skip: [ceph, ha]
         timeout: "{{ pve_validate_timeout }}"
+      register: __pve_final_validation
+  always:
+    - name: Summarise the unfinished run
+      sddc.pve.pve_site:
+        step: show_summary
+        summary:
+          stopped: true
+          modules: [sddc.pve.pve_rename]
+          state: Only the members that are listed as renamed have their new names.
+          next: Solve the problem reported above, then run the same command again with the same inventory.
+      when: __pve_final_validation is not defined
+      run_once: true

@@ -28,11 +28,11 @@ impl Fake {
                     let file = loaded();
                     let default_route =
                         file.by_name.iter().find(|(_, interface)| interface.gateways[0].is_some());
-                    Value::from_iter(
-                        default_route
-                            .map(|(name, interface)| json!({"dev": name, "gateway": interface.gateways[0]})),
-                    )
-                    .to_string()
+                    let describe = |(name, interface): (&String, &Interface)| {
+                        let source = interface.addresses[0].first().map(|address| address.addr());
+                        json!({"dev": name, "gateway": interface.gateways[0], "prefsrc": source})
+                    };
+                    Value::from_iter(default_route.map(describe)).to_string()
                 }
                 ["ip", "-json", family @ ("-4" | "-6"), "route"] => {
                     routes(&loaded(), usize::from(family == "-6")).to_string()

@@ -23,6 +23,8 @@ pub struct GuestConfig {
     pub volumes: Vec<Volume>,
     /// The bridges that the guest's NICs are attached to.
     pub bridges: Vec<String>,
+    /// The VLAN tags and trunks of the NICs, each with the NIC's bridge.
+    pub vlans: Vec<(String, String)>,
     /// The local devices and paths that the guest uses and that another node would not have, as `key: value`.
     pub devices: Vec<String>,
     /// The settings that prevent live migration of a virtual machine even though another node could start it, as `key:
@@ -241,6 +243,10 @@ pub fn parse(text: &str) -> GuestConfig {
             "lock" => config.lock = Some(value.to_owned()),
             "net" => {
                 config.bridges.extend(option(value, "bridge").map(str::to_owned));
+                let vlans = ["tag", "trunks"].map(|key| option(value, "bridge").zip(option(value, key)));
+                config
+                    .vlans
+                    .extend(vlans.into_iter().flatten().map(|(bridge, ids)| (bridge.into(), ids.into())));
                 config.addresses.extend(nic_addresses(value));
                 config.has_firewall |= option(value, "firewall") == Some("1");
             }

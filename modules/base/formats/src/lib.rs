@@ -33,6 +33,7 @@ pub mod replication;
 pub mod root_keys;
 pub mod section_config;
 pub mod storages;
+pub mod text;
 pub mod timeouts;
 pub mod user_config;
 pub mod votequorum;

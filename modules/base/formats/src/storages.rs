@@ -227,6 +227,37 @@ impl LocalCeph<'_> {
     }
 }
 
+/// A host that serves a storage.
+pub struct Server {
+    /// The ID of the storage.
+    pub storage: String,
+    /// The host's name or address, without a port.
+    pub host: String,
+    /// Whether it is an iSCSI portal or a Ceph monitor.
+    pub has_block_devices: bool,
+}
+
+/// Returns the servers of all enabled storages.
+pub fn servers(text: &str) -> Vec<Server> {
+    let mut servers = Vec::new();
+    for section in sections(text).filter(|section| !section.is_set("disable")) {
+        for key in ["server", "server2", "portal", "monhost"] {
+            let hosts = section
+                .value(key)
+                .unwrap_or_default()
+                .split([',', ';', ' ', '\t'])
+                .filter_map(monitor_address);
+            let has_block_devices = !key.starts_with("server");
+            servers.extend(hosts.map(|host| Server {
+                storage: section.id.to_owned(),
+                host,
+                has_block_devices,
+            }));
+        }
+    }
+    servers
+}
+
 /// Extracts the host from a monitor address, which may have a protocol prefix, a port and a numeric suffix, as in
 /// `[v2:10.0.0.1:3300/0`.
 pub fn monitor_address(entry: &str) -> Option<String> {

@@ -137,6 +137,14 @@ pub fn next_hop_to(node: &Node, address: IpAddr) -> anyhow::Result<Option<(Strin
     Ok(entries.first().and_then(|entry| Some((text(&entry["dev"])?, parse_value(&entry["gateway"])))))
 }
 
+/// Returns the interface and the source address of the packets that this node sends to an address.
+pub fn source_towards(node: &Node, address: IpAddr) -> anyhow::Result<(String, IpAddr)> {
+    let entries = ip(node, &["route", "get", &address.to_string()])?;
+    let source =
+        entries.first().and_then(|entry| Some((text(&entry["dev"])?, parse_value(&entry["prefsrc"])?)));
+    source.with_context(|| format!("the route to {address} has no source address"))
+}
+
 fn ip(node: &Node, args: &[&str]) -> anyhow::Result<Vec<Value>> {
     let cmd = Cmd::new("ip", ["-json"].iter().chain(args).copied(), TIMEOUT);
     let output = node.run_ok(&cmd)?.stdout;

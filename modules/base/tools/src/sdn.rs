@@ -21,7 +21,7 @@ const PENDING: &str = "/etc/network/interfaces.new";
 const RELOAD_TIMEOUT: Duration = Duration::from_secs(180);
 
 /// Reads the applied configuration. Returns `None` if it does not define any network.
-fn applied(node: &Node) -> anyhow::Result<Option<Value>> {
+pub fn applied(node: &Node) -> anyhow::Result<Option<Value>> {
     let text = node.pmxcfs().read(APPLIED)?.unwrap_or_default();
     if text.trim().is_empty() {
         return Ok(None);
@@ -51,14 +51,17 @@ pub fn is_outdated(node: &Node) -> anyhow::Result<bool> {
     Ok(!missing_vnets(node)?.is_empty())
 }
 
+/// Whether a zone of the applied configuration includes a node.
+pub fn is_on(zone: &Value, name: &str) -> bool {
+    zone["nodes"].is_null() || !zone["nodes"][name].is_null()
+}
+
 /// Lists the applied VNets that this node should have, but for which it has no bridge.
 pub fn missing_vnets(node: &Node) -> anyhow::Result<Vec<String>> {
     let Some(config) = applied(node)? else { return Ok(Vec::new()) };
     let own_name = names::own_name(node)?;
-    let is_on_this_node = |vnet: &Value| {
-        let nodes = &config["zones"]["ids"][vnet["zone"].as_str().unwrap_or_default()]["nodes"];
-        nodes.is_null() || !nodes[&own_name].is_null()
-    };
+    let is_on_this_node =
+        |vnet: &Value| is_on(&config["zones"]["ids"][vnet["zone"].as_str().unwrap_or_default()], &own_name);
     let mut missing = Vec::new();
     for (name, vnet) in config["vnets"]["ids"].as_object().into_iter().flatten() {
         if is_on_this_node(vnet) && !node.exists(&format!("/sys/class/net/{name}")) {

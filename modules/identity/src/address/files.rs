@@ -6,9 +6,9 @@ use formats::facts::NodeFacts;
 use formats::known_hosts;
 use ipnet::IpNet;
 
-use super::{Move, translate};
+use super::{Move, translate, vxlan};
 use crate::edit::Edit;
-use crate::text;
+use formats::text;
 
 pub const PROXY_SETTINGS: &str = "/etc/default/pveproxy";
 pub const DATACENTER: &str = "/etc/pve/datacenter.cfg";
@@ -28,7 +28,7 @@ pub fn edits(moves: &[Move]) -> Vec<Edit<'_>> {
             }
         })
     });
-    paths.map(edit).chain([datacenter.with_file_lock()]).collect()
+    paths.map(edit).chain(vxlan::shared_edits(moves)).chain([datacenter.with_file_lock()]).collect()
 }
 
 /// Returns the network in a line of `datacenter.cfg` that configures migration or replication.

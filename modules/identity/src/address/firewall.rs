@@ -9,7 +9,7 @@ use tools::pve_firewall;
 
 use super::Move;
 use crate::edit::Edit;
-use crate::text;
+use formats::text;
 
 /// The comment of the entries that are added to the IP set `management`.
 pub const MARKER: &str = "# added by sddc.pve.readdress";

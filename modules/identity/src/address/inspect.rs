@@ -7,17 +7,17 @@ use formats::corosync_conf::{LOCAL_CONF, SHARED_CONF};
 use formats::hosts_file;
 use formats::interfaces::FILE;
 use host::{Cmd, Deadline, Node, Progress, RunError};
-use machines::network::{self, files as network_files};
+use machines::network::{self, consumers, files as network_files, snat};
 use serde_json::Value;
-use tools::ceph;
+use tools::{ceph, sdn};
 
 use super::firewall::{self, Stage};
 use super::interfaces::{self, Stages};
-use super::{Address, Move, files};
-use crate::edit::{self, Preview};
+use super::{Address, Move, files, vxlan};
+use crate::edit::{self, Edit, Preview};
 use crate::members::{self, Members};
 use crate::mentions::{self, Search};
-use crate::text;
+use formats::text;
 
 const TOOL_TIMEOUT: Duration = Duration::from_secs(10);
 const KEEPALIVED_CONF: &str = "/etc/keepalived/sddc-pve.conf";
@@ -34,6 +34,8 @@ pub struct Inspection {
     pub previews: Vec<Preview>,
     /// The rows of the report on where the old addresses are mentioned.
     pub mentions: Vec<String>,
+    /// Whether this node has VXLAN tunnels.
+    pub has_tunnels: bool,
 }
 
 /// Inspects this node. `gateway` is its requested gateway.
@@ -48,11 +50,18 @@ pub fn inspect(
         Inspection { problems: members::activities(node, own_name, "links")?, ..Inspection::default() };
     let (own_move, is_first) =
         (moves.iter().find(|change| change.node == own_name), members.is_first(own_name));
+    let snat_rules = own_move.map(|change| moved_snat_rules(node, change)).transpose()?.unwrap_or_default();
     let mut edits = files::edits(moves);
     edits.extend(firewall::edits(node, moves, Stage::NewOnly)?);
     edits.retain(|edit| is_first || !edit::is_shared(&edit.path));
+    edits.push(Edit::new(sdn::GENERATED, |text| {
+        snat::with_rules(&vxlan::with_new_peers(text, moves), &snat_rules)
+    }));
     inspection.previews = edit::preview_all(node, &edits)?;
-    let mut old_gateway = None;
+    inspection.problems.extend(members::sdn_lock_problem(node, &inspection.previews));
+    inspection.has_tunnels = vxlan::is_used(node)?;
+    // The text stays empty if the node's own lines cannot be changed, which is a problem of its own.
+    let (mut old_gateway, mut future_interfaces) = (None, String::new());
     if let Some(change) = own_move {
         let file = network_files::parse_with_sourced(node, &network_files::read(node, FILE)?.0)?;
         old_gateway =
@@ -61,13 +70,18 @@ pub fn inspect(
             .and_then(|stages| Ok((preview(node, own_name, &stages)?, stages)))
         {
             Ok((preview, stages)) => {
+                future_interfaces.clone_from(&preview.after);
                 inspection.previews.push(preview);
                 inspection.stages = stages;
             }
             Err(error) => inspection.problems.push(format!("{error:#}")),
         }
         inspection.problems.extend(own_problems(node, members, change)?);
+    } else {
+        future_interfaces = network_files::read(node, FILE)?.0;
     }
+    let old_addresses = Vec::from_iter(moves.iter().map(|change| change.from.ip));
+    inspection.problems.extend(consumers::address_problems(node, &future_interfaces, &old_addresses, true)?);
     if is_first {
         let datacenter = edit::read(node, files::DATACENTER)?.unwrap_or_default();
         let facts = members.list.iter().map(|member| &member.facts);
@@ -89,9 +103,22 @@ pub fn inspect(
     inspection.mentions = search.rows(node)?;
     if let Some(change) = own_move {
         inspection.mentions.extend(members::custom_certificate(node, own_name, &change.to.ip.to_string()));
-        inspection.mentions.extend(servers_that_know(node, members, change)?);
+        inspection.mentions.extend(servers_that_know(node, members, moves, change)?);
     }
+    let rule_rows = snat_rules.iter().map(|rule| {
+        mentions::changed(&format!(
+            "the SNAT rule for {}; its guests must open their outside connections again",
+            rule.subnet
+        ))
+    });
+    inspection.mentions.splice(..0, rule_rows);
     Ok(inspection)
+}
+
+/// Returns the SNAT rules of SDN that use the old address, as they will be.
+fn moved_snat_rules(node: &Node, Move { from, to, .. }: &Move) -> anyhow::Result<Vec<snat::Rule>> {
+    let rules = snat::rules(node)?.into_iter().filter(|rule| rule.source == from.ip);
+    Ok(rules.map(|rule| snat::Rule { interface: to.interface.clone(), source: to.ip, ..rule }).collect())
 }
 
 /// Returns the interfaces file after the move. Fails if `pve_network` would refuse to remove the old address.
@@ -151,7 +178,12 @@ fn is_used_by_ceph(conf: &str, address: &Address) -> bool {
 }
 
 /// Returns a row for each server outside the cluster that may only accept the old address.
-fn servers_that_know(node: &Node, members: &Members, change: &Move) -> anyhow::Result<Vec<String>> {
+fn servers_that_know(
+    node: &Node,
+    members: &Members,
+    moves: &[Move],
+    change: &Move,
+) -> anyhow::Result<Vec<String>> {
     let mounts = node.read("/proc/mounts")?.unwrap_or_default();
     let is_network_mount =
         |mount: &&str| text::addresses(mount).iter().any(|it| change.from.cidr().contains(&it.addr()));
@@ -159,6 +191,12 @@ fn servers_that_know(node: &Node, members: &Members, change: &Move) -> anyhow::R
     let servers = shares.map(|share| format!("the server of {share}"));
     let servers =
         servers.chain(members.cluster.qdevice_host.iter().map(|host| format!("the QNetd host {host}")));
+    let is_member = |peer: IpAddr| {
+        members.list.iter().any(|member| member.facts.has_address(&peer.to_string()))
+            || moves.iter().any(|it| it.to.ip == peer)
+    };
+    let peers = vxlan::outside_peers(node, change, is_member)?;
+    let servers = servers.chain(peers.iter().map(|peer| format!("the VXLAN peer {peer}")));
     let row = |server| {
         mentions::left_to_administrator(&format!("{server} must accept {} before the run", change.to.ip))
     };

@@ -6,6 +6,7 @@ pub mod inspect;
 mod interfaces;
 pub mod plan;
 pub mod steps;
+mod vxlan;
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -14,7 +15,7 @@ use formats::corosync_conf::LinkAddress;
 use ipnet::IpNet;
 use serde::{Deserialize, Serialize};
 
-use crate::text;
+use formats::text;
 
 /// The record of the moves that have begun. This is a stored format.
 #[derive(Debug, Default, Deserialize, Serialize, PartialEq, Eq)]

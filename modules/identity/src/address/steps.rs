@@ -6,12 +6,13 @@ use std::time::Duration;
 use anyhow::ensure;
 use host::{Deadline, Node, Progress};
 use preparation::prepare::AddressChange;
-use tools::{member_ssh, pve_firewall, services};
+use tools::{member_ssh, pve_firewall, sdn, services};
 
 use super::firewall::{self, Stage};
-use super::{Move, Record, files, inspect};
+use super::{Move, Record, files, inspect, vxlan};
+use crate::edit::{self, Edit};
+use crate::members;
 use crate::record::{self, ADDRESS_CHANGES};
-use crate::{edit, members};
 
 const TOOL_TIMEOUT: Duration = Duration::from_secs(10);
 const RESTART_TIMEOUT: Duration = Duration::from_secs(120);
@@ -24,8 +25,8 @@ pub fn begin(node: &Node, record: &Record, deadline: Deadline) -> anyhow::Result
     Ok(changed)
 }
 
-/// Fails unless this node can log in at the new address of every other member, as a migration does, and its own new
-/// gateway responds.
+/// Fails unless this node can log in at the new address of every other member, as a migration does, its own new
+/// gateway responds, and its firewall accepts the VXLAN tunnels from the new addresses.
 pub fn verify(node: &Node, own_name: &str, moves: &[Move], gateway: Option<IpAddr>) -> anyhow::Result<()> {
     // pve-firewall may not have loaded the new rules yet.
     let deadline = Deadline::after(node, pve_firewall::LOAD_TIMEOUT);
@@ -49,7 +50,10 @@ pub fn verify(node: &Node, own_name: &str, moves: &[Move], gateway: Option<IpAdd
             })
         })?;
     }
-    Ok(())
+    let description = format!("{own_name} to accept the VXLAN tunnels from the new addresses");
+    deadline.wait(node, &description, Duration::from_secs(1), || {
+        Ok(vxlan::blocked_peer(node, moves)?.map_or(Progress::Done(()), Progress::Pending))
+    })
 }
 
 /// Replaces the old addresses in this node's files. If the node itself moves, makes it announce its new address, and
@@ -73,14 +77,19 @@ pub fn switch(
         let activities = members::activities(node, own_name, "")?;
         ensure!(activities.is_empty(), "{}", activities.join("; "));
     }
-    let mut changed = edit::apply_all(node, &files::edits(moves), deadline)?;
+    let mut edits = files::edits(moves);
+    edits.push(Edit::new(sdn::GENERATED, |text| vxlan::with_new_peers(text, moves)));
+    let mut changed = edit::apply_all(node, &edits, deadline)?;
+    changed.extend(redirect_tunnels(node, own_name, moves)?);
     if let Some(Move { to, .. }) = restart {
         AddressChange { from: announced, to: to.ip.to_string(), obstacle: None }.apply(node, deadline)?;
         changed.push("the address that pmxcfs announces".to_owned());
     }
     // An interrupted run may have edited the file without restarting the services. A reload keeps their sockets.
     let settings = edit::read(node, files::PROXY_SETTINGS)?.unwrap_or_default();
-    if moves.iter().any(|change| crate::text::addresses(&settings).iter().any(|it| it.addr() == change.to.ip))
+    if moves
+        .iter()
+        .any(|change| formats::text::addresses(&settings).iter().any(|it| it.addr() == change.to.ip))
     {
         services::systemctl(node, &["try-restart", "pveproxy", "spiceproxy"], RESTART_TIMEOUT)?;
     }
@@ -94,6 +103,31 @@ pub fn switch(
         }
     }
     Ok(changed)
+}
+
+/// Makes this node's VXLAN tunnels stop using the old addresses. A peer can send from its old address for as long as it
+/// has it, so this is repeated after each removal.
+pub fn redirect_tunnels(node: &Node, own_name: &str, moves: &[Move]) -> anyhow::Result<Vec<String>> {
+    Ok(Vec::from_iter(
+        vxlan::redirect(node, own_name, moves)?.then(|| "the peers of the VXLAN tunnels".to_owned()),
+    ))
+}
+
+/// Describes how far this node has come. The text is the same for all nodes that have come equally far.
+pub fn describe_progress(node: &Node, own_name: &str, moves: &[Move]) -> anyhow::Result<&'static str> {
+    let Some(Move { from, to, .. }) = moves.iter().find(|change| change.node == own_name) else {
+        return Ok("no address change in progress");
+    };
+    let assigned = tools::network::addresses(node, TOOL_TIMEOUT)?;
+    Ok(match [from, to].map(|wanted| assigned.iter().any(|it| it.address.parse() == Ok(wanted.ip))) {
+        [true, true] if member_ssh::address(node, own_name)?.parse() == Ok(to.ip) => {
+            "both addresses, the new one in use"
+        }
+        [true, true] => "both addresses, the old one in use",
+        [true, false] => "only the old address",
+        [false, true] => "only the new address",
+        [false, false] => "neither address",
+    })
 }
 
 /// Removes the old addresses from the firewall's configuration, or the new ones if the moves are cancelled. Then removes

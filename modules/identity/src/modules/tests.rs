@@ -12,6 +12,8 @@ use super::{pve_readdress, pve_rename};
 use crate::address::example;
 use crate::record::{ADDRESS_CHANGES, NAME_CHANGES};
 
+mod used_nodes;
+
 const INTERFACES: &str = "auto vmbr0\niface vmbr0 inet static\n\taddress 10.88.0.11/24\n\tgateway 10.88.0.1\n\tbridge-ports nic0\n";
 
 struct Cluster {
@@ -87,7 +89,7 @@ fn preview_of_a_move_lists_the_new_links_and_every_mention() {
         assert!(shown.contains(row), "{shown}");
     }
     assert!(
-        shown.ends_with("\n  yours to change  /etc/exports, line 1") && shown.matches("yours").count() == 1,
+        shown.ends_with("\n  yours to check   /etc/exports, line 1") && shown.matches("yours").count() == 1,
         "{shown}"
     );
 }

@@ -5,11 +5,11 @@ use formats::{known_hosts, root_keys};
 use membership::credential::authorized_keys;
 use membership::member_keys;
 use serde_json::Value;
-use tools::sshd;
+use tools::{sdn, sshd};
 
 use super::Rename;
 use crate::edit::{self, Edit};
-use crate::text::{self, replace_lines, replace_name};
+use formats::text::{self, replace_lines, replace_name};
 
 pub const HOSTS: &str = "/etc/hosts";
 pub const POSTFIX_CONF: &str = "/etc/postfix/main.cf";
@@ -48,8 +48,7 @@ impl Rename {
         edits.extend([
             by_line("user.cfg", Self::in_permission).with_file_lock(),
             by_line("vzdump.cron", Self::in_backup_command).with_file_lock(),
-            Edit::new("/etc/pve/sdn/.running-config", |text| self.in_applied_sdn(text))
-                .with_lock("domain-sdn"),
+            Edit::json(sdn::APPLIED, |config| self.in_applied_sdn(config)).with_lock("domain-sdn"),
             self.host_names(known_hosts::CLUSTER_FILE),
             self.key_comments(root_keys::SHARED).with_lock(authorized_keys::LOCK),
             Edit::new(member_keys::RECORD_PATH, |text| {
@@ -59,7 +58,8 @@ impl Rename {
         edits
     }
 
-    /// Returns the edits of the files in which the renamed node stores its own name.
+    /// Returns the edits of the files in which the renamed node stores its own name. The host keys keep their comments,
+    /// because a subscription can be bound to the hash of the whole file (proxmox-subscription, `get_hardware_address`).
     pub(super) fn own_edits(&self) -> Vec<Edit<'_>> {
         let everywhere = |path| Edit::new(path, |text| replace_name(text, &self.from, &self.to));
         let postfix = Edit::new(POSTFIX_CONF, |text| {
@@ -70,15 +70,12 @@ impl Rename {
                     .then(|| format!("{key}={}", replace_name(value, &self.from, &self.to)))
             })
         });
-        let keys = ["rsa", "ecdsa", "ed25519"]
-            .map(|kind| self.key_comments(&format!("/etc/ssh/ssh_host_{kind}_key.pub")));
-        let others = [
+        vec![
             everywhere("/etc/hostname"),
             everywhere("/etc/mailname"),
             postfix,
             self.key_comments("/root/.ssh/id_rsa.pub"),
-        ];
-        others.into_iter().chain(keys).collect()
+        ]
     }
 
     /// Returns the edits of the files that every member has its own copy of.
@@ -171,12 +168,9 @@ impl Rename {
 
     /// Translates the applied SDN configuration, from which each node generates its interfaces. It is JSON, and a list of
     /// nodes is either a string or the keys of an object.
-    fn in_applied_sdn(&self, text: &str) -> String {
-        // A damaged file stays as it is, and is reported.
-        let Ok(before) = serde_json::from_str::<Value>(text) else { return text.to_owned() };
-        let mut after = before.clone();
+    fn in_applied_sdn(&self, config: &mut Value) {
         for kind in ["zones", "controllers"] {
-            let objects = after.pointer_mut(&format!("/{kind}/ids")).and_then(Value::as_object_mut);
+            let objects = config.pointer_mut(&format!("/{kind}/ids")).and_then(Value::as_object_mut);
             let settings = objects
                 .into_iter()
                 .flat_map(|ids| ids.values_mut())
@@ -193,7 +187,6 @@ impl Rename {
                 }
             }
         }
-        if after == before { text.to_owned() } else { after.to_string() }
     }
 }
 
@@ -205,7 +198,7 @@ mod tests {
     use crate::name::example;
 
     /// Each file, with `@@` where the name must be replaced. The name is `pve`, which is also a realm and a volume group.
-    const FILES: [(&str, &str); 17] = [
+    const FILES: [(&str, &str); 18] = [
         ("/etc/pve/storage.cfg", "lvmthin: pve\n\tvgname pve\n\tnodes pve2,@@,pve-3\n"),
         ("/etc/pve/jobs.cfg", "vzdump: daily\n\tcomment pve\n\tnode @@\n"),
         (
@@ -232,6 +225,7 @@ mod tests {
         ("/etc/pve/priv/sddc-pve/member-keys", "SHA256:pve @@\n"),
         ("/etc/hosts", "10.0.0.1 @@.example.com @@\n10.5.0.1 pve.storage.example.com\n"),
         ("/etc/hostname", "@@\n"),
+        ("/etc/ssh/ssh_host_rsa_key.pub", "ssh-rsa AAAA root@pve\n"),
         (POSTFIX_CONF, "myhostname=@@.example.com\nrelayhost = pve\n"),
         ("/etc/ssh/ssh_known_hosts2", "@@,10.0.0.1 ssh-rsa AA/pve/AA\n|1|/pve/=|x ssh-rsa AAAA\n"),
         (

@@ -3,19 +3,21 @@
 use std::time::Duration;
 
 use formats::corosync_conf::{LOCAL_CONF, SHARED_CONF};
-use formats::hosts_file;
+use formats::storages::{self, Server};
+use formats::{dates, ha_config, hosts_file};
 use ha::disarm;
 use host::Node;
 use host::paths::MAINTENANCE;
 use operation::Operation;
+use operation::journal::unix_seconds;
 use tools::lrm::ManagerStatus;
-use tools::{ceph, names};
+use tools::{calendar, ceph, names};
 
 use super::{Rename, Request, directory, files, follow, operation::renamed_conf};
 use crate::edit::{self, Preview};
 use crate::members::{self, Members};
 use crate::mentions::Search;
-use crate::text;
+use formats::text;
 
 const FABRICS: &str = "/etc/pve/sdn/fabrics.cfg";
 
@@ -32,9 +34,11 @@ pub fn problems(
     if members.is_first(own_name) {
         problems.extend(cluster_problems(node, rename)?);
     }
+    problems.extend(storage_problems(node, rename)?);
     if own_name != from {
         return Ok(problems);
     }
+    problems.extend(due_jobs(node, from)?);
     if hosts_file::addresses(&edit::read(node, files::HOSTS)?.unwrap_or_default(), from).is_empty() {
         problems.push(format!("/etc/hosts of {from} does not list that name: add it, or run sddc.pve.site"));
     }
@@ -53,6 +57,47 @@ pub fn problems(
              afterwards",
             daemons.join(", ")
         ));
+    }
+    Ok(problems)
+}
+
+/// Returns a problem for each storage that this member reaches by the old name.
+fn storage_problems(node: &Node, rename: &Rename) -> anyhow::Result<Vec<String>> {
+    let hosts = edit::read(node, files::HOSTS)?.unwrap_or_default();
+    let renamed = text::replace_lines(&hosts, |line| Some(rename.in_hosts(line)));
+    let is_lost = |server: &Server| {
+        let [is_listed, stays] =
+            [&hosts, &renamed].map(|text| !hosts_file::addresses(text, &server.host).is_empty());
+        !stays && (is_listed || server.host.eq_ignore_ascii_case(&rename.from))
+    };
+    let problem = |Server { storage, host, .. }| {
+        format!(
+            "the storage {storage} depends on the name {host}: disable it, or define it with the IP address, first"
+        )
+    };
+    Ok(storages::servers(&observe::storage_list(node)?).into_iter().filter(is_lost).map(problem).collect())
+}
+
+/// Returns a problem for each job that falls due before the change must have ended. When pvescheduler starts, it skips
+/// what it has missed, without a task or a notification (pve-manager `PVE/Jobs.pm`, `run_jobs`).
+pub fn due_jobs(node: &Node, own_name: &str) -> anyhow::Result<Vec<String>> {
+    let (mut problems, now) = (Vec::new(), unix_seconds(node));
+    for job in ha_config::parse(&node.pmxcfs().read_bytes("/etc/pve/jobs.cfg")?.unwrap_or_default()) {
+        let is_skipped = job.kind == "vzdump"
+            && job.value("enabled") != Some("0")
+            && job.value("repeat-missed") != Some("1")
+            && job.value("node").is_none_or(|name| name == own_name);
+        let Some(schedule) = job.value("schedule").filter(|_| is_skipped) else { continue };
+        // The scheduler starts a job up to a minute late.
+        let next = calendar::nth_event_after(node, schedule, 1, &[now - 60])?.pop().flatten();
+        problems.extend(next.filter(|next| *next <= now + super::TIMEOUT).map(|next| {
+            format!(
+                "the backup job {} is due at {}, and would be skipped while {own_name} is renamed: run this again when \
+                 the backup has finished, or turn on the job's option \"Repeat missed\"",
+                job.id,
+                dates::format_utc(next)
+            )
+        }));
     }
     Ok(problems)
 }
@@ -107,7 +152,7 @@ pub fn preview(
         });
     }
     let regenerated = [LOCAL_CONF, "/etc/pve/ha/manager_status"].map(str::to_owned);
-    let is_mention = |line: &str| text::has_name(line, &rename.from);
+    let is_mention = |line: &str| text::may_mean_node(line, &rename.from);
     let search = Search {
         is_mention: &is_mention,
         previews: &previews,

@@ -9,7 +9,11 @@ pub mod plan;
 
 use serde::{Deserialize, Serialize};
 
-pub use self::operation::Request;
+pub use self::operation::{Request, running_services};
+
+/// The timeout for one node, in seconds. It allows for disarming and arming HA, and for a cluster lock that a killed
+/// process has left.
+pub const TIMEOUT: u64 = 600;
 
 /// The change of one member's name. This is a stored format.
 #[derive(Clone, Debug, Deserialize, Serialize, PartialEq, Eq)]

@@ -26,8 +26,9 @@ use tools::{names, pmxcfs, services};
 
 use super::{Rename, directory, files};
 use crate::edit::Edit;
+use crate::members;
 use crate::record::{self, NAME_CHANGES};
-use crate::{members, text};
+use formats::text;
 
 const REQUEST_MARK: &str = "request";
 const TOOL_TIMEOUT: Duration = Duration::from_secs(10);
@@ -45,6 +46,9 @@ const NFTABLES_FIREWALL: &str = "proxmox-firewall";
 pub struct Request {
     pub cluster_name: String,
     pub rename: Rename,
+    /// The services that ran before the change. If that is no longer known, the enabled ones are started afterwards.
+    #[serde(default)]
+    pub services: Option<Vec<String>>,
 }
 
 operation::register!(Request);
@@ -78,7 +82,8 @@ impl Operation for Request {
             Ok(false) => String::new(),
             Err(error) => format!(" ({error:#})"),
         };
-        let services = start_services(run.node).err().map(|error| format!("; {error:#}")).unwrap_or_default();
+        let services =
+            request.start_services(run.node).err().map(|error| format!("; {error:#}")).unwrap_or_default();
         let ha = if *arms_ha { ", and do not arm HA before that" } else { "" };
         run.abandon(format!(
             "{from} may be partly renamed to {to}{reason}{services}: run sddc.pve.rename again to finish{ha}"
@@ -125,7 +130,7 @@ impl Request {
                 .chain([&known_hosts])
                 .try_for_each(|edit| edit.apply_for(run).map(drop))
         })?;
-        step(run, "start the services", |_| start_services(node))?;
+        step(run, "start the services", |_| self.start_services(node))?;
         step(run, "remove the old directory", |_| directory::remove(node, &rename.from))?;
         step(run, "renew the certificate", |run| {
             members::renew_certificate(node, &self.cluster_name, run.deadline).map(drop)
@@ -146,7 +151,7 @@ impl Request {
         directory::remove(node, &rename.to)?;
         Edit::new(files::HOSTS, |text| text::remove_translations(text, |line| rename.in_hosts(line)))
             .apply_for(run)?;
-        start_services(node)?;
+        self.start_services(node)?;
         self.arm_ha(run)?;
         self.record(node, None).map(|()| true)
     }
@@ -195,6 +200,27 @@ impl Request {
         is_idle()?;
         let firewalls = [FIREWALL, NFTABLES_FIREWALL].into_iter().filter(|unit| states[*unit].is_active());
         systemctl_each(node, &["kill", "--kill-who=main", "--signal=STOP"], firewalls)
+    }
+
+    /// Starts or restarts the services, so that all of them use the current host name.
+    fn start_services(&self, node: &Node) -> anyhow::Result<()> {
+        let all = [&STOPPED[..], &RESTARTED, &[FIREWALL, NFTABLES_FIREWALL, "postfix"]].concat();
+        let states = services::query(node, &all, TOOL_TIMEOUT)?;
+        let active =
+            |units: &'static [&'static str]| units.iter().copied().filter(|unit| states[*unit].is_active());
+        // On SIGHUP, pve-firewall executes itself again, and leaves the rules in place meanwhile.
+        systemctl_each(node, &["kill", "--kill-who=main", "--signal=HUP"], active(&[FIREWALL]))?;
+        systemctl_each(
+            node,
+            &["kill", "--kill-who=main", "--signal=CONT"],
+            active(&[FIREWALL, NFTABLES_FIREWALL]),
+        )?;
+        let has_run = |unit: &&str| match &self.services {
+            Some(running) => running.iter().any(|name| name == unit),
+            None => states[*unit].is_enabled(),
+        };
+        systemctl_each(node, &["start"], STOPPED.into_iter().filter(has_run))?;
+        systemctl_each(node, &["restart"], active(&RESTARTED).chain(active(&[NFTABLES_FIREWALL, "postfix"])))
     }
 
     fn change_node_list(&self, run: &mut Run<'_>) -> anyhow::Result<()> {
@@ -286,21 +312,13 @@ fn kill_disarmed_lrm(node: &Node) -> anyhow::Result<()> {
     services::systemctl(node, &["kill", "--kill-who=main", "--signal=KILL", LRM], SERVICE_TIMEOUT)
 }
 
-/// Starts or restarts the services, so that all of them use the current host name.
-fn start_services(node: &Node) -> anyhow::Result<()> {
-    let all = [&STOPPED[..], &RESTARTED, &[FIREWALL, NFTABLES_FIREWALL, "postfix"]].concat();
-    let states = services::query(node, &all, TOOL_TIMEOUT)?;
-    let active =
-        |units: &'static [&'static str]| units.iter().copied().filter(|unit| states[*unit].is_active());
-    // On SIGHUP, pve-firewall executes itself again, and leaves the rules in place meanwhile.
-    systemctl_each(node, &["kill", "--kill-who=main", "--signal=HUP"], active(&[FIREWALL]))?;
-    systemctl_each(
-        node,
-        &["kill", "--kill-who=main", "--signal=CONT"],
-        active(&[FIREWALL, NFTABLES_FIREWALL]),
-    )?;
-    systemctl_each(node, &["start"], STOPPED.into_iter().filter(|unit| states[*unit].is_enabled()))?;
-    systemctl_each(node, &["restart"], active(&RESTARTED).chain(active(&[NFTABLES_FIREWALL, "postfix"])))
+/// Returns those of the services to be stopped that are running.
+pub fn running_services(node: &Node) -> anyhow::Result<Vec<String>> {
+    let states = services::query(node, &STOPPED, TOOL_TIMEOUT)?.into_iter();
+    Ok(states
+        .filter(|(_, state)| !["inactive", "failed"].contains(&state.active.as_str()))
+        .map(|(unit, _)| unit)
+        .collect())
 }
 
 fn systemctl_each<'a>(

@@ -7,7 +7,7 @@ use formats::inventory::is_node_name;
 
 use super::Rename;
 use crate::members::{Member, Members};
-use crate::text;
+use formats::text;
 
 /// The limit for one label of a host name (RFC 1035).
 const MAX_NAME_LENGTH: usize = 63;

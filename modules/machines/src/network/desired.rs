@@ -356,7 +356,7 @@ pub(super) fn same_items<T: PartialEq>(left: &[T], right: &[T]) -> bool {
 }
 
 /// Expands a `bridge-vids` value into individual VLAN IDs.
-fn expand_vlan_ids(ids: &str) -> BTreeSet<u16> {
+pub(super) fn expand_vlan_ids(ids: &str) -> BTreeSet<u16> {
     let parse_range = |word: &str| {
         let (first, last) = word.split_once('-').unwrap_or((word, word));
         Some(first.parse::<u16>().ok()?..=last.parse().ok()?)

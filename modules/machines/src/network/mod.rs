@@ -6,6 +6,7 @@
 //! and they reject files that ifupdown2 accepts.
 
 mod addressing;
+pub mod consumers;
 mod dependencies;
 mod desired;
 pub mod files;
@@ -13,12 +14,14 @@ mod load;
 mod mtus;
 mod plan;
 mod safety;
+pub mod snat;
 pub mod trial;
 mod unmanaged;
 
 use anyhow::Context;
 use formats::interfaces::{FILE, Interface, Interfaces, STAGED, edit};
 use host::Node;
+use ipnet::IpNet;
 use operation::audit::log;
 use tools::{links, names};
 
@@ -122,12 +125,23 @@ fn mark_legacy_routes(node: &Node, file: &mut Interfaces) {
 pub fn side_effects() -> String {
     format!(
         "{}: a copy of the previous file\n/etc/network/interfaces.d/sdn: written by Proxmox VE when it reloads the \
-         network\n",
+         network\nSNAT rules of SDN subnets: follow the outgoing address, and connections that used the old one end\n",
         files::BACKUP
     )
 }
 
 impl Change {
+    /// Returns all addresses before and after the change.
+    fn addresses(&self) -> [Vec<IpNet>; 2] {
+        [&self.before, &self.after].map(|file| {
+            let of_each = file
+                .by_name
+                .iter()
+                .map(|(name, it)| [it.addresses.concat(), file.extra_addresses(name)].concat());
+            of_each.flatten().collect()
+        })
+    }
+
     /// Returns the interfaces that change, except for NICs that only get an empty stanza.
     pub fn subjects(&self) -> Vec<String> {
         let is_empty = |name: &String| {
@@ -144,8 +158,9 @@ impl Change {
         // The next boot would load a staged file, so the trial must begin before the file is staged.
         let mut trial = Trial::begin(node, attempt, &self.text, &self.edited, seconds)?;
         let staged = node.write_like(STAGED, self.edited.as_bytes(), FILE);
-        match staged.and_then(|_| load::apply_staged(node, &path, self, trial.known_mismatches())) {
-            Ok(()) if self.is_risky => trial.await_connection(node).map(|()| true),
+        let loaded = staged.and_then(|_| load::apply_staged(node, &path, self, trial.known_mismatches()));
+        match loaded.and_then(|()| snat::follow_route(node, trial.snat_rules())) {
+            Ok(()) if self.is_risky => trial.await_connection(node, seconds).map(|()| true),
             Ok(()) => trial.confirm(node).map(|()| false),
             Err(error) => Err(trial.fail(node, &error)),
         }

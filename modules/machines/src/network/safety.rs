@@ -15,7 +15,7 @@ use tools::links::{self, Link};
 use tools::{cfgtool, guests, names, packages};
 
 use super::addressing::is_portless_bridge;
-use super::{Change, files, load, plan};
+use super::{Change, consumers, files, load, plan};
 
 const TIMEOUT: Duration = Duration::from_secs(10);
 
@@ -56,13 +56,19 @@ pub(super) fn ensure_safe(node: &Node, change: &Change, links: &[Link]) -> anyho
         }
     }
     ensure_default_routes_kept(node, change, links)?;
-    ensure_mounts_reachable(node, change)
+    consumers::ensure_vlans_kept(node, &node_name, change)?;
+    consumers::ensure_snat_has_route(node, change)?;
+    consumers::ensure_storages_reachable(node, &node_name, change)
 }
 
-/// Refuses a change that would remove an address or a network that the cluster or this connection uses.
+/// Refuses a change that would remove an address or a network that the cluster, the guests or this connection use.
 pub(super) fn ensure_cluster_unaffected(node: &Node, change: &Change) -> anyhow::Result<()> {
     ensure_addresses_kept(node, &names::own_name(node)?, change)?;
-    ensure_networks_kept(node, change)
+    ensure_networks_kept(node, change)?;
+    let [old, new] = change.addresses().map(|all| BTreeSet::from_iter(all.iter().map(IpNet::addr)));
+    let problems = consumers::address_problems(node, &change.edited, &Vec::from_iter(&old - &new), false)?;
+    ensure!(problems.is_empty(), "{}", problems.join("\n"));
+    Ok(())
 }
 
 /// Refuses a new gateway that would displace another default route. ifupdown2 replaces a default route with the same
@@ -174,26 +180,16 @@ fn ensure_guests_unaffected(
             port.name
         );
     }
-    for kind in [guests::Kind::Qemu, guests::Kind::Lxc] {
-        let files = node.pmxcfs().list(&format!("/etc/pve/nodes/{node_name}/{}", kind.directory()))?;
-        for vmid in files.iter().filter_map(|file| file.strip_suffix(".conf")?.parse().ok()) {
-            let config = guests::config(node, node_name, kind, vmid)?;
-            if let Some(name) = config.bridges.iter().find(|used| removed.contains(used.as_str())) {
-                bail!(
-                    "{} {vmid} has a NIC on {name} and would no longer start: move it to another bridge first",
-                    kind.label()
-                );
-            }
+    for (kind, vmid) in consumers::local_guests(node, node_name)? {
+        let config = guests::config(node, node_name, kind, vmid)?;
+        if let Some(name) = config.bridges.iter().find(|used| removed.contains(used.as_str())) {
+            bail!(
+                "{} {vmid} has a NIC on {name} and would no longer start: move it to another bridge first",
+                kind.label()
+            );
         }
     }
     Ok(())
-}
-
-fn all_addresses(file: &Interfaces) -> Vec<IpNet> {
-    let by_interface = file.by_name.iter();
-    by_interface
-        .flat_map(|(name, iface)| [iface.addresses.concat(), file.extra_addresses(name)].concat())
-        .collect()
 }
 
 /// Refuses a change that would take the node off a network that it needs for migration, replication or Ceph OSDs.
@@ -205,7 +201,7 @@ fn ensure_networks_kept(node: &Node, change: &Change) -> anyhow::Result<()> {
         let fields = lines.flat_map(|line| line.split([' ', '\t', ',', '=']));
         anyhow::Ok(fields.filter_map(|field| field.parse().ok()).collect::<Vec<IpNet>>())
     };
-    let (old_addresses, new_addresses) = (all_addresses(&change.before), all_addresses(&change.after));
+    let [old_addresses, new_addresses] = change.addresses();
     let mut needed = vec![(
         "is used for guest migration",
         networks("/etc/pve/datacenter.cfg", &["migration:", "replication:"])?,
@@ -223,31 +219,6 @@ fn ensure_networks_kept(node: &Node, change: &Change) -> anyhow::Result<()> {
                  interface"
             );
         }
-    }
-    Ok(())
-}
-
-/// Refuses a change that would take the node off the network of a mounted storage.
-fn ensure_mounts_reachable(node: &Node, change: &Change) -> anyhow::Result<()> {
-    let (old_addresses, new_addresses) = (all_addresses(&change.before), all_addresses(&change.after));
-    let mounts = node.read("/proc/mounts")?.unwrap_or_default();
-    let routes = change
-        .after
-        .by_name
-        .iter()
-        .flat_map(|(name, iface)| [iface.routes.concat(), iface.custom_routes(name)].concat());
-    let reachable: Vec<IpNet> = routes.map(|route| route.destination).chain(new_addresses).collect();
-    for mount in mounts.lines() {
-        let server =
-            mount.split([' ', ',']).find_map(|field| field.strip_prefix("addr=")?.parse::<IpAddr>().ok());
-        let Some(server) = server else { continue };
-        let reaches = |subnets: &[IpNet]| subnets.iter().any(|network| network.contains(&server));
-        ensure!(
-            !reaches(&old_addresses) || reaches(&reachable),
-            "the node would leave the network of {server}, from which {} is mounted: keep an address in that \
-             network, or add a route to it",
-            mount.split(' ').nth(1).unwrap_or_default()
-        );
     }
     Ok(())
 }

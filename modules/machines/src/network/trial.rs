@@ -13,7 +13,7 @@ use operation::{Deferred, audit};
 use serde::{Deserialize, Serialize};
 use tools::cfgtool;
 
-use super::{files, load};
+use super::{files, load, snat};
 
 /// The `pve` subcommand that restores the previous file.
 pub const COMMAND: &str = "__undo-network";
@@ -52,6 +52,8 @@ pub(super) struct Trial {
     known_mismatches: Vec<String>,
     /// The corosync links that were connected before the change, as link number and peer node ID.
     links: Vec<(u8, u32)>,
+    /// The SNAT rules of SDN before the change.
+    snat: Vec<snat::Rule>,
     /// Why the change was rolled back.
     #[serde(rename = "undone")]
     rollback_reason: Option<String>,
@@ -113,7 +115,10 @@ pub fn run_rollback_unit(node: &Node) -> anyhow::Result<String> {
         return ROLLBACK.clear(node).map(|()| "no network change is awaiting confirmation".to_owned());
     };
     let reason = match trial.connection {
-        Some(_) => "no new connection was made after the change. Check the VLANs, cables, gateway and switch",
+        Some(_) => {
+            "no new connection was made after the change. Check the VLANs, cables, gateway and switch. If a \
+                    switch port takes long to come up, increase pve_network_undo_after"
+        }
         None => "the change was interrupted",
     };
     trial.roll_back(node, reason)?;
@@ -137,6 +142,7 @@ impl Trial {
             new_text: new_text.to_owned(),
             known_mismatches: mismatches.into_iter().map(|mismatch| mismatch.text).collect(),
             links: connected_links(node)?,
+            snat: snat::rules(node)?,
             ..Self::default()
         };
         trial.save(node)?;
@@ -149,10 +155,17 @@ impl Trial {
         &self.known_mismatches
     }
 
-    /// Records that the new file is loaded and that a new connection must confirm it.
-    pub(super) fn await_connection(&mut self, node: &Node) -> anyhow::Result<()> {
+    /// Returns the SNAT rules of SDN before the change.
+    pub(super) fn snat_rules(&self) -> &[snat::Rule] {
+        &self.snat
+    }
+
+    /// Records that the new file is loaded and that a new connection must confirm it within `seconds`. The time starts
+    /// again, because a slow reload may have used it up.
+    pub(super) fn await_connection(&mut self, node: &Node, seconds: u64) -> anyhow::Result<()> {
         self.connection = audit::ssh_connection(node);
-        self.save(node)
+        self.save(node)?;
+        ROLLBACK.schedule(node, unix_seconds(node) + seconds, seconds)
     }
 
     /// Keeps the new configuration if all previously connected corosync links are up, and otherwise rolls it back.
@@ -205,7 +218,11 @@ impl Trial {
     }
 
     fn roll_back(&mut self, node: &Node, reason: &str) -> anyhow::Result<()> {
-        let remaining = load::restore(node, &self.previous_text, &self.new_text, &self.known_mismatches)?;
+        // Nothing must keep the node from getting its network back.
+        let snat_result = snat::restore(node, &self.snat);
+        let mut remaining = load::restore(node, &self.previous_text, &self.new_text, &self.known_mismatches)?;
+        remaining
+            .extend(snat_result.err().map(|error| format!("the SNAT rules of SDN were not ({error:#})")));
         self.rollback_reason = Some(match remaining.is_empty() {
             true => format!("the previous network configuration was restored: {reason}"),
             false => format!(

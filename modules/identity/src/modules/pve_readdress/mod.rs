@@ -70,6 +70,7 @@ fn run_step(node: &Node, args: &Args, check_mode: bool, steps: &mut Steps) -> Re
             let record = Record { moves, links: plan::original_links(&members, &begun)? };
             change("begin", &record.moves, &|| move_steps::begin(node, &record, deadline))
         }
+        Step::Describe => Ok(Outcome::unchanged(move_steps::describe_progress(node, &own_name, recorded)?)),
         _ if recorded.is_empty() => Err(Failure::new("no address change has begun: run sddc.pve.readdress")),
         Step::Verify => {
             move_steps::verify(node, &own_name, recorded, gateway)?;
@@ -78,6 +79,7 @@ fn run_step(node: &Node, args: &Args, check_mode: bool, steps: &mut Steps) -> Re
         Step::Switch => change("switch", recorded, &|| {
             move_steps::switch(node, &args.cluster_name, &own_name, recorded, deadline)
         }),
+        Step::Redirect => Ok(changes(&move_steps::redirect_tunnels(node, &own_name, recorded)?)),
         Step::Finish => change("finish", recorded, &|| move_steps::end(node, recorded, false, deadline)),
         Step::Cancel => change("cancel", recorded, &|| move_steps::end(node, recorded, true, deadline)),
     }
@@ -141,6 +143,7 @@ fn inspect_node(
         "is_cancellable": plan::is_cancellable(&members, &moves),
         "is_connected_to_old_address": own_move.is_some_and(|change| Some(change.from.ip) == local_address),
         "interfaces": inspection.stages,
+        "has_tunnels": inspection.has_tunnels,
         "link_hosts": Vec::from_iter(nodes.iter().map(|node| json!({"host": node.name, "links": node.links}))),
         "nodes": nodes,
         "current_nodes": plan::nodes_after(&members, &plan::current_links(&members)?, &[]),

@@ -22,7 +22,8 @@ pub struct Args {
     /// The step to run. V(inspect) runs on every member, and plans or refuses the change. V(begin) runs on one member,
     /// records the change and lets the firewall accept the new addresses. V(verify) runs on every member and tests the new
     /// addresses. V(switch) runs on each member in turn, and changes its files, the address that it announces and its
-    /// certificate. V(finish) or V(cancel) runs on one member, and removes the unused addresses from the firewall.
+    /// certificate. V(redirect) makes a member's VXLAN tunnels forget the old addresses. V(finish) or V(cancel) runs on one
+    /// member, and removes the unused addresses from the firewall. V(describe) reports how far a member has come.
     pub step: Step,
     /// All hosts with their facts, for O(step=inspect) and O(step=begin).
     #[option(default = [], max_items = limits::NODES)]
@@ -42,8 +43,10 @@ pub enum Step {
     Begin,
     Verify,
     Switch,
+    Redirect,
     Finish,
     Cancel,
+    Describe,
 }
 
 /// The module's options and documentation.
@@ -75,6 +78,7 @@ const TABLE: Spec = Spec {
             &["The interfaces of this node for M(sddc.pve.pve_network), with C(both) addresses, C(new_only) and C(old_only)."],
         )
         .returned(INSPECT),
+        Ret::new("has_tunnels", Kind::Bool, &["Whether this node has VXLAN tunnels."]).returned(INSPECT),
         Ret::new("nodes", Kind::List, &["The members with their future addresses and links."]).elements(Kind::Dict).returned(INSPECT),
         Ret::new("link_hosts", Kind::List, &["The members with their future links, for M(sddc.pve.pve_cluster_links)."])
             .elements(Kind::Dict)

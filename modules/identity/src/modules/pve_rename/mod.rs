@@ -16,13 +16,10 @@ use serde_json::json;
 use tools::names;
 
 use super::{changes, refusal, requested, with_preview};
-use crate::members::Members;
-use crate::name::{Rename, Request, follow, inspect, plan};
+use crate::members::{self, Members};
+use crate::name::{Rename, Request, TIMEOUT, follow, inspect, plan, running_services};
 use crate::record::{self, ADDRESS_CHANGES, NAME_CHANGES};
 use spec::{Args, Step};
-
-/// The timeout in seconds. It allows for disarming and arming HA, and for a cluster lock that a killed process has left.
-const TIMEOUT: u64 = 600;
 
 /// The module's specification and entry point.
 pub static MODULE: Module<Node> =
@@ -67,10 +64,11 @@ fn inspect_node(node: &Node, args: &Args, check_mode: bool) -> Result<Outcome, F
     ]);
     let (mut problems, mut previews, mut shown) = (Vec::new(), Vec::new(), Vec::new());
     for rename in &renames {
+        let (changes, rows) = inspect::preview(node, &own_name, members.is_first(&own_name), rename)?;
         if !recorded.contains(rename) {
             problems.extend(inspect::problems(node, &own_name, &members, rename)?);
+            problems.extend(members::sdn_lock_problem(node, &changes));
         }
-        let (changes, rows) = inspect::preview(node, &own_name, members.is_first(&own_name), rename)?;
         previews.extend(changes.into_iter().filter(|_| check_mode));
         shown.push(format!(
             "{} becomes {}. On {own_name}, the old name is mentioned here:",
@@ -109,23 +107,27 @@ fn rename_node(node: &Node, args: &Args) -> Result<Outcome, Failure> {
     session.audit = args.audit;
     let own_name = session.facts.node.clone();
     session.describe_attempt(&args.cluster_name, None, vec![own_name.clone(), to.clone()]);
-    let rename = session.inspect("read the record", |node| {
+    let (rename, services) = session.inspect("read the record", |node| {
         let recorded =
             record::read::<Vec<Rename>>(node, NAME_CHANGES)?.into_iter().find(|begun| begun.to == *to);
-        let Some(rename) = recorded else {
-            anyhow::ensure!(own_name != *to, "this node is already named {to}");
-            return Ok(Rename {
-                from: own_name,
-                to: to.clone(),
-                arms_ha: ha::disarm::is_needed(node)?,
-                is_applied: false,
-            });
+        if let Some(rename) = recorded {
+            return Ok((rename, None));
+        }
+        anyhow::ensure!(own_name != *to, "this node is already named {to}");
+        // Other nodes may have been renamed since the inspection.
+        let due = inspect::due_jobs(node, &own_name)?;
+        anyhow::ensure!(due.is_empty(), "{}", due.join("; "));
+        let rename = Rename {
+            from: own_name,
+            to: to.clone(),
+            arms_ha: ha::disarm::is_needed(node)?,
+            is_applied: false,
         };
-        Ok(rename)
+        Ok((rename, Some(running_services(node)?)))
     })?;
     let (msg, is_due) = (format!("{} was renamed to {to}", rename.from), !rename.is_applied);
     if is_due {
-        session.perform(Request { cluster_name: args.cluster_name.clone(), rename })?;
+        session.perform(Request { cluster_name: args.cluster_name.clone(), rename, services })?;
     }
     Ok(session.outcome(is_due || session.attached.is_some(), msg))
 }

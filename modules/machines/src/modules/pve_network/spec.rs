@@ -22,7 +22,7 @@ pub struct Args {
     /// If the node would otherwise have no bridge, a bridge of this name is created on the interface that has the
     /// default gateway.
     pub first_bridge: Option<String>,
-    /// The number of seconds within which ifupdown2 must apply the change and a new connection must reach the node.
+    /// The number of seconds within which a new connection must reach the node, once ifupdown2 has applied the change.
     /// Otherwise the change is rolled back.
     #[option(default = 45, range = 20..=3600)]
     pub undo_after: u64,

@@ -9,6 +9,8 @@ use serde_json::{Map, Value, json};
 
 use super::*;
 
+mod guests;
+
 const INSTALLED: &str = "auto vmbr0\niface vmbr0 inet static\n\taddress 10.88.0.11/24\n\tgateway 10.88.0.1\n\tbridge-ports eno1\n\n\
                          source /etc/network/interfaces.d/*\n";
 const UNIT: &str = "/etc/systemd/system/sddc-pve-undo-network.service";
@@ -210,6 +212,16 @@ fn change_that_affects_the_connection_is_confirmed_by_a_new_connection() {
     assert!(!fake.path(UNIT).exists());
     assert_eq!(trial::run_rollback_unit(&fake.node()).unwrap(), "no network change is awaiting confirmation");
     assert!(fake.machine().read(FILE).contains("eno1.20"));
+}
+
+#[test]
+fn slow_reload_does_not_use_up_the_time_for_a_new_connection() {
+    let fake = node();
+    call(&fake, &risky_change(), "a");
+    let calls = fake.calls();
+    let last = |end: &str| calls.iter().rposition(|line| line.ends_with(end)).unwrap();
+    assert!(last("restart sddc-pve-undo-network.timer") > last("/nodes/pve1/network"), "{calls:#?}");
+    assert!(trial::run_rollback_unit(&fake.node()).unwrap().ends_with("increase pve_network_undo_after"));
 }
 
 #[test]

@@ -54,8 +54,7 @@ pub fn addresses(text: &str) -> Vec<IpNet> {
 
 /// Replaces a host name, also as the first label of a fully qualified name. Case is ignored.
 pub fn replace_name(text: &str, old: &str, new: &str) -> String {
-    let is_part = |character: char| character.is_ascii_alphanumeric() || character == '-';
-    replace_runs(text, is_part, |before, run, _| {
+    replace_runs(text, is_name_character, |before, run, _| {
         // The installer's default host name is "pve".
         let is_other_word = before.ends_with('.') || before.ends_with("/etc/");
         (run.eq_ignore_ascii_case(old) && !is_other_word).then(|| new.to_owned())
@@ -65,6 +64,46 @@ pub fn replace_name(text: &str, old: &str, new: &str) -> String {
 /// Whether a text contains a host name, in the sense of [`replace_name`].
 pub fn has_name(text: &str, name: &str) -> bool {
     replace_name(text, name, "") != text
+}
+
+/// Whether a line may refer to the node of this name. A node can be named after one of Proxmox VE's own words, as the
+/// installer proposes, so the places where that word means something else do not count.
+pub fn may_mean_node(line: &str, name: &str) -> bool {
+    /// The settings whose value is a volume group, a pool, a realm or the like.
+    const OTHER_NAMES: [&str; 10] = [
+        "vgname",
+        "thinpool",
+        "pool",
+        "datastore",
+        "storage",
+        "ipam",
+        "realm",
+        "cluster_name:",
+        "Origin:",
+        "Components:",
+    ];
+    if !has_name(line, name) || line.split_whitespace().next().is_some_and(|key| OTHER_NAMES.contains(&key)) {
+        return false;
+    }
+    let mut is_meant = !["pve", "proxmox"].contains(&name.to_ascii_lowercase().as_str());
+    replace_runs(line, is_name_character, |before, run, after| {
+        let has_domain = after.strip_prefix('.').is_some_and(|rest| rest.starts_with(is_name_character));
+        let is_realm = before.ends_with('@') && !before.ends_with("root@") && !has_domain;
+        let is_path = before.ends_with('/') || after.starts_with('/');
+        let is_host_in_path = before.ends_with("//") || before.ends_with("/nodes/");
+        let is_identifier = before.ends_with(['_', '.']) || after.starts_with('_') || after.starts_with("::");
+        // domains.cfg and ipams.cfg have a section `pve: pve`.
+        let is_section = line.trim().split_once(": ") == Some((run, run));
+        let is_product = after.starts_with(".proxmox.com") || after.starts_with(".com");
+        let is_other = is_realm || is_path && !is_host_in_path || is_identifier || is_section || is_product;
+        is_meant |= run == name && !is_other;
+        None
+    });
+    is_meant
+}
+
+fn is_name_character(character: char) -> bool {
+    character.is_ascii_alphanumeric() || character == '-'
 }
 
 /// Replaces the lines for which `replace` returns a new text. It receives each line without its line ending.
@@ -155,6 +194,32 @@ mod tests {
             ),
             "new new.pve.example pve1 pve-root root@new /etc/pve/nodes/new/config"
         );
+    }
+
+    #[test]
+    fn words_of_proxmox_ve_do_not_mean_a_node_named_pve() {
+        for line in [
+            "\tvgname pve",
+            "user:ops@pve:1:0::::::",
+            "\tpath /mnt/pve/iso",
+            "URIs: http://download.proxmox.com/debian/pve",
+            "/dev/pve/root / ext4 defaults 0 1",
+            "/var/log/pve/tasks/*.log {",
+            "pve: pve",
+            "use PVE::Tools; # see pve.proxmox.com and pve_network",
+        ] {
+            assert!(!may_mean_node(line, "pve"), "{line}");
+        }
+        for line in [
+            "\tserver pve",
+            "ssh root@pve",
+            "https://pve:8006/",
+            "mail ops@pve.example.org",
+            "/etc/pve/nodes/pve/x",
+        ] {
+            assert!(may_mean_node(line, "pve"), "{line}");
+        }
+        assert!(may_mean_node("rsync /etc /mnt/backup/PVE3/", "pve3"));
     }
 
     #[test]

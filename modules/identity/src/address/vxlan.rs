@@ -1,0 +1,141 @@
+//! Makes the peers of SDN's VXLAN zones follow a move, while the nodes have both addresses.
+//!
+//! The SDN configuration is not applied for this. That would also apply the administrator's pending changes. Besides,
+//! Proxmox VE recognises a node among the peers only by the first address of an interface (pve-network
+//! `Zones/Plugin.pm`, `find_local_ip_interface_peers`), so a node with both addresses would send the guests' frames to itself.
+
+use std::net::IpAddr;
+use std::time::Duration;
+
+use anyhow::Context;
+use formats::interfaces::Interfaces;
+use formats::text::{self, replace_lines};
+use host::{Cmd, Node};
+use serde::Deserialize;
+use serde_json::Value;
+use tools::packet_filter::{Decision, Filter, Packet};
+use tools::sdn::{self, APPLIED, GENERATED};
+
+use super::{Move, translate};
+use crate::edit::Edit;
+
+const TIMEOUT: Duration = Duration::from_secs(20);
+const REMOTE: &str = "vxlan_remoteip ";
+const DEFAULT_PORT: u16 = 4789;
+/// The MAC address of the entries that list a tunnel's peers.
+const ALL_PEERS: &str = "00:00:00:00:00:00";
+
+/// An entry of the kernel's forwarding database.
+#[derive(Deserialize)]
+struct Entry {
+    mac: String,
+    ifname: String,
+    dst: Option<IpAddr>,
+}
+
+/// Returns the edits of the pending and the applied configuration.
+pub fn shared_edits(moves: &[Move]) -> [Edit<'_>; 2] {
+    let pending = Edit::new("/etc/pve/sdn/zones.cfg", |text| {
+        replace_lines(text, |line| {
+            (line.split_whitespace().next()? == "peers").then(|| translate(moves, line))
+        })
+    });
+    let applied = Edit::json(APPLIED, |config| {
+        let zones = config.pointer_mut("/zones/ids").and_then(Value::as_object_mut);
+        for zone in zones.into_iter().flat_map(|zones| zones.values_mut()) {
+            if let Some(Value::String(peers)) = zone.get_mut("peers") {
+                *peers = translate(moves, peers);
+            }
+        }
+    });
+    [pending, applied].map(|edit| edit.with_lock("domain-sdn"))
+}
+
+/// Returns the interfaces that this node has generated, with the new addresses of its peers.
+pub fn with_new_peers(generated: &str, moves: &[Move]) -> String {
+    replace_lines(generated, |line| line.trim_start().starts_with(REMOTE).then(|| translate(moves, line)))
+}
+
+/// Returns the peers that belong to none of the members, if a zone also has a peer that moves.
+pub fn outside_peers(
+    node: &Node,
+    change: &Move,
+    is_member: impl Fn(IpAddr) -> bool,
+) -> anyhow::Result<Vec<IpAddr>> {
+    let applied = sdn::applied(node)?.unwrap_or_default();
+    let zones = applied["zones"]["ids"].as_object().into_iter().flat_map(|zones| zones.values());
+    let lists = zones.map(|zone| text::addresses(zone["peers"].as_str().unwrap_or_default()));
+    let peers = lists.filter(|peers| peers.contains(&change.from.ip.into())).flatten();
+    Ok(peers.map(|peer| peer.addr()).filter(|peer| !is_member(*peer)).collect())
+}
+
+/// Whether this node has any tunnel.
+pub fn is_used(node: &Node) -> anyhow::Result<bool> {
+    Ok(!tunnels(node)?.is_empty())
+}
+
+/// Returns the name, the UDP port and the peers of each of this node's tunnels.
+fn tunnels(node: &Node) -> anyhow::Result<Vec<(String, u16, Vec<IpAddr>)>> {
+    let file = Interfaces::parse(&node.read(GENERATED)?.unwrap_or_default())?;
+    let describe = |(name, iface): (String, formats::interfaces::Interface)| {
+        let lines = iface.custom_lines.iter().flatten();
+        let peers = Vec::from_iter(lines.filter_map(|line| line.strip_prefix(REMOTE)?.parse().ok()));
+        let port = iface.option("vxlan-port").and_then(|port| port.parse().ok()).unwrap_or(DEFAULT_PORT);
+        (!peers.is_empty()).then_some((name, port, peers))
+    };
+    Ok(file.by_name.into_iter().filter_map(describe).collect())
+}
+
+/// Describes the first peer from whose new address this node's firewall drops a tunnel's packets, unlike from its old one.
+pub fn blocked_peer(node: &Node, moves: &[Move]) -> anyhow::Result<Option<String>> {
+    let tunnels = tunnels(node)?;
+    if tunnels.is_empty() {
+        return Ok(None);
+    }
+    let filter = Filter::read(node, TIMEOUT)?.unwrap_or_default();
+    for (_, port, peers) in tunnels {
+        let is_dropped = |source| {
+            filter.evaluate(&Packet { protocol: "udp", port, source, interface: None }) == Decision::Dropped
+        };
+        let mut moving = moves.iter().filter(|change| peers.contains(&change.from.ip));
+        if let Some(change) = moving.find(|change| !is_dropped(change.from.ip) && is_dropped(change.to.ip)) {
+            return Ok(Some(format!(
+                "add a firewall rule that accepts UDP port {port} from {}",
+                change.to.ip
+            )));
+        }
+    }
+    Ok(None)
+}
+
+/// Points the running tunnels to the new addresses, and makes them forget the guests that they have seen behind an old
+/// one. Returns whether the list of peers changed.
+pub fn redirect(node: &Node, own_name: &str, moves: &[Move]) -> anyhow::Result<bool> {
+    let tunnels = tunnels(node)?;
+    if tunnels.is_empty() {
+        return Ok(false);
+    }
+    let output = node.run_ok(&Cmd::new("bridge", ["-json", "fdb", "show"], TIMEOUT))?;
+    let entries: Vec<Entry> =
+        serde_json::from_str(&output.stdout).context("cannot parse the forwarding database")?;
+    let mut is_changed = false;
+    for entry in entries.iter().filter(|entry| tunnels.iter().any(|(name, ..)| *name == entry.ifname)) {
+        let Some(change) = moves.iter().find(|change| Some(change.from.ip) == entry.dst) else { continue };
+        let command = |action: &str, peer: IpAddr| {
+            Cmd::new(
+                "bridge",
+                ["fdb", action, &entry.mac, "dev", &entry.ifname, "dst", &peer.to_string(), "self"],
+                TIMEOUT,
+            )
+        };
+        if entry.mac == ALL_PEERS && change.node != own_name {
+            node.run_ok(&command("append", change.to.ip))?;
+        }
+        let output = node.run(&command("delete", change.from.ip))?;
+        // A learned entry may have expired or moved meanwhile.
+        let is_gone = output.is_success() || output.stderr.contains("No such file");
+        anyhow::ensure!(is_gone, "cannot remove {} from {}: {}", change.from.ip, entry.ifname, output.tail());
+        is_changed |= entry.mac == ALL_PEERS;
+    }
+    Ok(is_changed)
+}
