@@ -14,6 +14,8 @@
     node: "{{ __pve_name }}"
     links: "{{ __pve_self.links }}"
     key: "{{ __pve_probe_key }}"
+    # For a node that another run is probing, the report shows corosync's measurements.
+    replace: false
   register: __pve_listening
   when: __pve_info.info is defined
   changed_when: false
@@ -34,7 +36,7 @@
 - name: Stop the probe responders
   sddc.pve.pve_link_probe:
     state: absent
-  when: __pve_info.info is defined
+  when: __pve_listening.listener is defined
   changed_when: false
   failed_when: false
   ignore_unreachable: true

@@ -6,6 +6,7 @@
     cluster_name: "{{ cluster_name }}"
     ignore: "{{ __pve_accepted }}"
     backups: true
+    storages: true
     report_only: true
     timeout: "{{ pve_check_timeout | default(5 + pve_check_stable_for | default(0) | int) }}"
     stable_for: "{{ pve_check_stable_for | default(0) }}"

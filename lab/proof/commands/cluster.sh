@@ -14,10 +14,12 @@ typed 'pvecm updatecerts --force'
 typed 'systemctl reload-or-restart pveproxy'
 typed 'systemctl reload-or-restart pveproxy pvedaemon'
 typed 'systemctl restart pveproxy'
+typed 'systemctl restart pvedaemon pveproxy pvestatd pvescheduler'
 typed 'systemctl restart {}' {}=pvestatd
 systemctl disable --quiet --now pvestatd
 systemctl mask --quiet pvestatd
 typed 'systemctl unmask {}' {}=pvestatd
+typed 'systemctl enable {}' {}=pvestatd; systemctl is-enabled --quiet pvestatd
 typed 'systemctl enable --now {}' {}=pvestatd; systemctl is-active --quiet pvestatd
 
 for number in 1 2 3 4; do

@@ -96,6 +96,9 @@ fn describe_missed_backups(
     guests: &[u32],
 ) -> anyhow::Result<Option<String>> {
     let [storage, schedule] = ["storage", "schedule"].map(|key| job.value(key).unwrap_or_default());
+    // Listing a storage that does not respond would take until the timeout.
+    let is_active = facts.storages.as_ref().is_none_or(|active| active.contains_key(storage));
+    anyhow::ensure!(is_active, "storage {storage} is not active on {}", facts.node);
     let mut backups = backup::list_backups(node, &facts.node, storage)?;
     let mut overdue_by_guest = overdue_guests(node, schedule, guests, &backups)?;
     // If the storage is not shared, the backups of a migrated guest remain on the node where it ran before.

@@ -122,10 +122,7 @@ fn cluster_status(
         (format!("is not healthy: {} has no quorum", facts.node), DIAGNOSE_ADVICE)
     } else if !unusable.is_empty() {
         let names = unusable.join(", ");
-        (
-            format!("is not healthy: the checks for migrations and API requests failed on {names}"),
-            DIAGNOSE_ADVICE,
-        )
+        (format!("is not healthy: checks that guests depend on failed on {names}"), DIAGNOSE_ADVICE)
     } else if !unchecked.is_empty() || !is_compared {
         let advice = "Run sddc.pve.check on all nodes, without --limit.";
         (

@@ -13,15 +13,21 @@ use super::step::Step;
 
 /// The checks that are skipped during the comparison. Every member has just run them, and the views of other members do
 /// not affect them.
-const CHECKS_SKIPPED_IN_COMPARISON: [&str; 5] =
-    ["certificates", "time-synchronised", "clocks-agree", "pmxcfs-writable", "no-former-members"];
+const CHECKS_SKIPPED_IN_COMPARISON: [&str; 6] = [
+    "certificates",
+    "time-synchronised",
+    "clocks-agree",
+    "pmxcfs-writable",
+    "no-former-members",
+    "guest-services",
+];
 
 /// How far a member got in verifying that the cluster is healthy.
 #[derive(Clone, Copy, Deserialize, Serialize, PartialEq, Eq)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum Verification {
     Failed,
-    /// The validation passed, but found that migrations or proxied API requests fail.
+    /// The validation passed, but tolerated a failure that affects guests, jobs, migrations or API requests.
     Unusable,
     /// The member's own checks passed, but some member did not share its view.
     Validated,
@@ -51,8 +57,11 @@ pub(crate) fn try_fast_path(step: &mut Step<'_>) -> Result<Fields, Failure> {
         trust_args(step)?.is_none_or(|args| step.preview(args).is_ok_and(|outcome| !outcome.changed));
     let warning_count = step.outcome.warnings.len();
     if is_trusted
-        && let Ok(outcome) =
-            step.query(pve_cluster_validate::spec::Args { timeout: 1, ..validate_args(step)? })
+        && let Ok(outcome) = step.query(pve_cluster_validate::spec::Args {
+            timeout: 1,
+            storages: true,
+            ..validate_args(step)?
+        })
     {
         let unusable = outcome.data.get("view").and_then(|view| view["unusable"].as_array());
         // The cause may be on another member that is being repaired right now, so the slow path checks again.

@@ -16,6 +16,7 @@
     nodes: "{{ __pve_plan.members }}"
     absent: "{{ __pve_plan.absent }}"
     skip: "{{ __pve_plan.skipped_validation_checks }}"
+    storages: true
     stable_for: "{{ __pve_plan.validation_timing[inventory_hostname].stable_for }}"
     timeout: "{{ __pve_plan.validation_timing[inventory_hostname].timeout }}"
   when: inventory_hostname in __pve_plan.validation_timing

@@ -6,7 +6,7 @@
     cluster_name: "{{ cluster_name }}"
     ignore: "{{ query('sddc.pve.ignored', 'validation') }}"
     # The cluster role does not fail because of these checks.
-    skip: [ceph, ha, address-told, sdn-loaded, api-reachable, migration-login]
+    skip: [ceph, ha, quorum-majority, address-told, guest-services, sdn-loaded, api-reachable, migration-login]
     report_only: true
     timeout: 20
   register: __pve_reinstate_validation

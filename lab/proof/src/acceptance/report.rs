@@ -5,7 +5,7 @@ use std::fs;
 
 use anyhow::{Context, Result, ensure};
 
-use super::context::{ScenarioContext, ensure_eq};
+use super::context::{ScenarioContext, ensure_eq, ensure_failed};
 use crate::lab::Node;
 use xtask::report::check_legible;
 
@@ -25,6 +25,7 @@ pub fn every_cluster_state(ctx: &ScenarioContext<'_>) -> Result<()> {
     verify_figures(ctx, &nodes, &healthy)?;
 
     hostile_input(ctx, &nodes)?;
+    storage_and_scheduler(ctx, &nodes)?;
 
     ctx.lab.kill(nodes[2])?;
     super::cluster_formation::await_members(ctx, nodes[0], 2)?;
@@ -46,6 +47,9 @@ pub fn every_cluster_state(ctx: &ScenarioContext<'_>) -> Result<()> {
         &without_quorum,
         &["<strong>No quorum</strong>", "1 present &lt; 2 needed: 1 vote is missing"],
     )?;
+    ctx.wait_until(nodes[0], "pvecm expected 1 && touch /etc/pve/forced && rm /etc/pve/forced")?;
+    let accepted = ["-e", "pve_ignore_checks=node-off:pve2,node-off:pve3"];
+    ensure_failed(&ctx.play("check.yml", "forced").args(accepted).run()?, &["the quorum is forced"])?;
 
     ctx.lab.kill(nodes[0])?;
     let unreachable = generate(ctx, "unreachable", &[])?;
@@ -54,6 +58,19 @@ pub fn every_cluster_state(ctx: &ScenarioContext<'_>) -> Result<()> {
         ctx.lab.start(*node)?;
     }
     ctx.await_healthy(&nodes)
+}
+
+/// Verifies that an unusable storage and a stopped scheduler fail `check`, and that `site` only warns about them.
+fn storage_and_scheduler(ctx: &ScenarioContext<'_>, nodes: &[Node]) -> Result<()> {
+    let storage = r"\ndir: usb\n\tpath /mnt/usb\n\tis_mountpoint 1\n\tnodes pve2\n";
+    ctx.sh(nodes[1], &format!("printf '{storage}' >>/etc/pve/storage.cfg && systemctl stop pvescheduler"))?;
+    let problems = ["storage usb is not usable", "pvescheduler is not running"];
+    ensure_failed(&ctx.play("check.yml", "unusable").run()?, &problems)?;
+    ensure_contains(&ctx.play("site.yml", "unusable-site").succeed()?.output, &problems)?;
+    let repair =
+        "! systemctl is-active pvescheduler && systemctl enable --now pvescheduler && pvesm remove usb";
+    ctx.sh(nodes[1], repair)?;
+    ctx.play("check.yml", "usable").succeed().map(drop)
 }
 
 /// Verifies that standalone nodes report no links unless the probe is enabled, and that the probe leaves no responder

@@ -45,7 +45,13 @@ pub fn write(node: &Node, ignore: &str) -> anyhow::Result<()> {
         ignore: ignore.split_terminator(',').map(str::to_owned).collect(),
         ..Expected::default()
     };
-    let mut inspection = validate::inspect(node, &expected, COMMAND_TIMEOUT);
+    let (storages, mut inspection) = node.join(
+        || validate::test_storages(node, &expected),
+        || validate::inspect(node, &expected, COMMAND_TIMEOUT),
+    );
+    if let Some(states) = storages {
+        validate::add_storages(&expected, &mut inspection, states);
+    }
     validate::add_replication(node, &expected, &mut inspection);
     inspection.accept_findings(&expected);
     add_latencies(node, &mut inspection.facts, COMMAND_TIMEOUT);

@@ -33,6 +33,46 @@ pub(super) fn quorate(subject: &Subject<'_>) -> anyhow::Result<Finding> {
     Finding::passed(text)
 }
 
+pub(super) fn quorum_majority(subject: &Subject<'_>) -> anyhow::Result<Finding> {
+    let Some(quorum) = subject.facts.quorum.as_ref().filter(|quorum| quorum.quorate) else {
+        return Finding::skipped("this node has no quorum");
+    };
+    // The expected votes follow a change of the node list only when corosync loads it.
+    if subject.cluster.outdated_nodes().any(|(node, _)| node.name == subject.facts.node) {
+        return Finding::skipped("corosync has not loaded the current corosync.conf");
+    }
+    let conf = CorosyncConf::parse(&subject.cluster.text)?;
+    let (options, nodes) = (conf.quorum_options(), conf.nodes());
+    if !options.is_lowered(&nodes, quorum) {
+        return Finding::passed("the quorum is not forced");
+    }
+    let lowered = format!(
+        "the expected votes were lowered from {} to {}",
+        options.expected(&nodes),
+        quorum.expected_votes
+    );
+    if !options.is_forced(&nodes, quorum) {
+        return Finding::warned(
+            format!("{lowered}, so a minority could keep quorum, with the risk of a split brain"),
+            "to restore the expected votes, run \"corosync-cfgtool -R\"",
+        );
+    }
+    // The finding is not attributed to the offline nodes, because accepting their absence must not hide it.
+    let offline = subject.cluster.offline();
+    Finding::failed(
+        format!(
+            "the quorum is forced: {lowered}. If {} can get quorum elsewhere, both sides can run the same guests (split \
+             brain)",
+            offline.join(", ")
+        ),
+        format!(
+            "bring the missing nodes online, and change nothing until then. If they are permanently lost, run \
+             sddc.pve.recover -e pve_gone={}",
+            offline.join(",")
+        ),
+    )
+}
+
 pub(super) fn qdevice_votes(subject: &Subject<'_>) -> anyhow::Result<Finding> {
     if let Some(host) = subject.cluster.qdevice_paused.as_ref().filter(|_| !subject.cluster.qdevice) {
         return Finding::warned(

@@ -11,6 +11,8 @@ mod members;
 mod migration;
 mod proxy;
 mod replication;
+mod services;
+mod storages;
 mod system;
 mod table;
 mod view;
@@ -22,10 +24,11 @@ use formats::check::{Check, Selection, describe, is_ignored};
 use formats::facts::{ClusterConfig, NodeFacts};
 use formats::finding::{Finding, Severity, Status};
 use host::{Deadline, Node, Progress};
-use observe::gather::{add_storages, gather};
+use observe::gather::{self, gather};
 use tools::corosync_log;
 
 use crate::ignoring;
+pub use storages::StorageStates;
 use table::{CHECKS, IN_CLUSTER};
 pub use view::View;
 
@@ -36,15 +39,24 @@ const RECOVER: &str = "run sddc.pve.recover, which shows the next step";
 
 /// The checks that connect to other members in the same way as Proxmox VE.
 const PEER_CHECKS: &[Check] = &[proxy::CHECK, migration::CHECK];
-/// The checks of what migrations and proxied API requests need. The cluster can be formed, repaired and started without
-/// these, so a failure is an error only in a report.
-const USABILITY_CHECKS: &[&str] = &["address-told", "sdn-loaded", proxy::CHECK.id, migration::CHECK.id];
+/// The checks of what guests, scheduled jobs, migrations and proxied API requests need. The cluster can be formed,
+/// repaired and started without these, so a failure is an error only in a report.
+const USABILITY_CHECKS: &[&str] = &[
+    "quorum-majority",
+    "address-told",
+    "guest-services",
+    "sdn-loaded",
+    storages::CHECK.id,
+    proxy::CHECK.id,
+    migration::CHECK.id,
+];
 
 /// Returns all checks, including those that run only if Ceph, HA, backup jobs or replication are in use.
 pub fn checks() -> Vec<Check> {
     [
         describe(CHECKS),
         PEER_CHECKS.to_vec(),
+        vec![storages::CHECK],
         describe(ceph::CHECKS),
         ha::checks(),
         vec![overdue::CHECK, replication::CHECK],
@@ -54,7 +66,7 @@ pub fn checks() -> Vec<Check> {
 
 /// Returns the IDs of the Ceph, HA, backup and replication checks.
 pub fn workload_checks() -> impl Iterator<Item = &'static str> {
-    checks().into_iter().skip(CHECKS.len() + PEER_CHECKS.len()).map(|check| check.id)
+    checks().into_iter().map(|check| check.id).skip_while(|id| *id != storages::CHECK.id).skip(1)
 }
 
 /// Replaces the group names `ceph` and `ha` with the IDs of their checks, and keeps all other entries.
@@ -102,6 +114,11 @@ impl Expected {
     /// Returns the selection of skipped and ignored checks.
     pub fn selection(&self) -> Selection<'_> {
         Selection { only: None, skip: &self.skip, ignore: &self.ignore }
+    }
+
+    /// Returns the start of a finding about the node `name`. A report lists the nodes itself, and merges equal findings.
+    fn location(&self, name: &str) -> String {
+        if self.is_report { String::new() } else { format!("on {name}, ") }
     }
 }
 
@@ -171,8 +188,7 @@ pub fn inspect(node: &Node, expected: &Expected, timeout: Duration) -> Inspectio
     inspect_with_nonce(node, expected, timeout, None)
 }
 
-/// Inspects the cluster, reusing the nonce of an earlier inspection if one is given. The nonce file holds only the last
-/// few entries, so a new nonce for every attempt would push out those of concurrent validations.
+/// Inspects the cluster, reusing the nonce of an earlier inspection if one is given, which saves a write to /etc/pve.
 fn inspect_with_nonce(
     node: &Node,
     expected: &Expected,
@@ -184,7 +200,7 @@ fn inspect_with_nonce(
     // node's earlier view.
     let nonce = match (&facts.cluster, expected.is_read_only || expected.views.is_some()) {
         (Some(cluster), false) if cluster.name == expected.cluster_name => {
-            earlier_nonce.or_else(|| view::write_nonce(node, &facts.node))
+            earlier_nonce.or_else(|| view::write_nonce(node, &facts.node, timeout))
         }
         _ => None,
     };
@@ -237,6 +253,31 @@ pub fn add_peers(node: &Node, expected: &Expected, inspection: &mut Inspection, 
     inspection.tolerate_unusable(expected);
 }
 
+/// Tests this node's storages for [`add_storages`]. This can take many seconds, but needs no inspection, so that it can
+/// run at the same time. Returns `None` if the check is skipped or /etc/pve is not mounted.
+pub fn test_storages(node: &Node, expected: &Expected) -> Option<anyhow::Result<StorageStates>> {
+    let is_wanted = !expected.selection().skips_all(&[storages::CHECK]);
+    (is_wanted && node.is_pmxcfs_mounted()).then(|| StorageStates::query(node, expected.is_report))
+}
+
+/// Adds the check that this node can use its storages. A report has tested all of them, and adds them to the facts.
+pub fn add_storages(expected: &Expected, inspection: &mut Inspection, states: anyhow::Result<StorageStates>) {
+    if inspection.view.is_none() {
+        return;
+    }
+    let is_ceph_outage =
+        |check: &Finding| ["ceph-monitors", "ceph-data"].contains(&&*check.id) && check.is_fatal();
+    let is_ceph_down = inspection.checks.iter().any(is_ceph_outage);
+    let result = states.and_then(|states| {
+        let finding = states.evaluate(&expected.location(&inspection.facts.node), is_ceph_down);
+        inspection.facts.storages = expected.is_report.then_some(states.active);
+        finding
+    });
+    inspection.checks.push(expected.selection().evaluate(&storages::CHECK, result));
+    inspection.accept_findings(expected);
+    inspection.tolerate_unusable(expected);
+}
+
 /// Adds the check that this node's guests have recent backups. The check is not part of every inspection, because
 /// querying the storages takes seconds and retrying would not help.
 pub fn add_backups(node: &Node, expected: &Expected, inspection: &mut Inspection) {
@@ -264,7 +305,10 @@ pub fn add_replication(node: &Node, expected: &Expected, inspection: &mut Inspec
 /// Adds this node's storages and replicas to its view. They are needed to determine where HA guests can start.
 pub fn add_capacity(node: &Node, inspection: &mut Inspection, timeout: Duration) {
     if let Some(capacity) = inspection.view.as_mut().and_then(|view| view.capacity.as_mut()) {
-        add_storages(node, &mut inspection.facts, timeout);
+        match inspection.facts.storages {
+            Some(_) => gather::add_replicas(node, &mut inspection.facts),
+            None => gather::add_storages(node, &mut inspection.facts, timeout),
+        }
         *capacity = (&inspection.facts).into();
     }
 }

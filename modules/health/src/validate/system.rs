@@ -11,12 +11,13 @@ use servicing::outage::{self, Hold};
 use tools::services::required_units;
 use tools::time_sync;
 
-use super::Subject;
+use super::{Subject, view};
 
 pub(super) fn pmxcfs_writable(subject: &Subject<'_>) -> anyhow::Result<Finding> {
     if subject.expected.is_read_only {
         return Finding::skipped("check mode does not allow writes");
     }
+    let _other_validations = view::lock_writes(subject.node, subject.timeout)?;
     let deadline = Deadline::after(subject.node, Duration::from_secs(2));
     let name = format!("sddc-pve-validate-{}", subject.facts.node);
     // This lock protects nothing, so one that an interrupted validation left behind need not expire first. If it cannot

@@ -4,7 +4,7 @@
 use formats::check::Check;
 use formats::finding::Finding;
 
-use super::{Subject, agreement, certificates, corosync, former_members, members, system};
+use super::{Subject, agreement, certificates, corosync, former_members, members, services, system};
 
 type CheckFn = fn(&Subject<'_>) -> anyhow::Result<Finding>;
 
@@ -24,6 +24,13 @@ pub(super) const CHECKS: &[Check<CheckFn>] = &[
         "Both corosync and pmxcfs have quorum.",
         "Bring the missing nodes online, or repair their links. See [No quorum](trouble.md#no-quorum).",
         corosync::quorate,
+    ),
+    Check::error(
+        "quorum-majority",
+        "The quorum was not forced by lowering the expected votes, as C(pvecm expected) does. A failure is only a \
+         warning if the members that are online have a majority anyway, and without O(report_only).",
+        "Bring the missing nodes online. See [A forced quorum](trouble.md#a-forced-quorum).",
+        corosync::quorum_majority,
     ),
     Check::error(
         "qdevice-votes",
@@ -80,6 +87,15 @@ pub(super) const CHECKS: &[Check<CheckFn>] = &[
         "The cluster services are running and start at boot.",
         "Start the service with `systemctl enable --now`. Its journal shows why it stopped.",
         system::services_enabled,
+    ),
+    Check::error(
+        "guest-services",
+        "C(pvescheduler) is running and starts at boot. So do C(pve-guests) on a node with guests, C(qmeventd) with \
+         VMs, C(pve-firewall) if the firewall is enabled, and C(cron) if C(vzdump.cron) has \
+         jobs. A failure is an error in a report, and a warning otherwise.",
+        "Start the service with `systemctl enable --now`. If it is meant to be stopped, add `guest-services:NODE` to \
+         `pve_ignore_checks`.",
+        services::guest_services,
     ),
     Check::error(
         "no-remnants",

@@ -1,14 +1,14 @@
 //! One member's view of its cluster, in a form that can be compared between members.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use anyhow::Context;
 use formats::capacity::NodeCapacity;
 use formats::certificate;
 use formats::facts::NodeFacts;
-use host::Node;
-use host::paths::NONCES;
-use host::{Access, FileKind, FileSystem};
+use host::paths::{NONCES, RUNTIME_DIR};
+use host::{Deadline, FileKind, FileMode, FileSystem, Lock, Node};
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 
@@ -25,8 +25,10 @@ const VOLATILE_FILES: [&str; 8] = [
     "authkey.key",
 ];
 
-/// The number of nonces that a node keeps in its nonce file.
+/// The number of nonces that a node keeps in its nonce file. Releases up to 1.2.0 accept only their own nonce.
 const NONCES_KEPT: usize = 8;
+/// The lock that a validation holds while it writes to /etc/pve.
+const WRITE_LOCK: &str = "/run/sddc-pve/validation.lock";
 
 /// The state of the cluster as one member sees it.
 #[derive(Clone, Debug, Default, Deserialize, Serialize, PartialEq, Eq)]
@@ -127,26 +129,42 @@ fn nonce_path(name: &str) -> String {
     format!("{NONCES}/{name}")
 }
 
+/// Keeps concurrent validations on this node from writing to /etc/pve at the same time.
+pub(super) fn lock_writes(node: &Node, timeout: Duration) -> anyhow::Result<Lock> {
+    node.create_private_dir(RUNTIME_DIR)?;
+    node.lock(WRITE_LOCK, Deadline::after(node, timeout))
+}
+
 /// Writes a new nonce for the other members to read. Returns `None` if /etc/pve is not writable, which a separate check
 /// reports.
-pub(super) fn write_nonce(node: &Node, name: &str) -> Option<String> {
-    let since_epoch = node.now().duration_since(std::time::UNIX_EPOCH).unwrap_or_default();
-    let nonce = format!("{}-{}", since_epoch.as_nanos(), node.process_id());
+pub(super) fn write_nonce(node: &Node, name: &str, timeout: Duration) -> Option<String> {
+    let _lock = lock_writes(node, timeout).ok()?;
     node.create_private_dir(NONCES).ok()?;
-    // Keep the nonces of the last few runs, so that a concurrent validation still finds its own.
-    let previous_nonces = node.read(&nonce_path(name)).ok()?.unwrap_or_default();
+    let path = nonce_path(name);
+    let previous_nonces = node.read(&path).ok()?.unwrap_or_default();
+    // A nonce is later than all before it, even if the clock was set back.
+    let earliest = previous_nonces.lines().filter_map(time_of).max().map_or(0, |time| time.saturating_add(1));
+    let now = node.now().duration_since(std::time::UNIX_EPOCH).unwrap_or_default().as_nanos();
+    let nonce = format!("{}-{}", now.max(earliest), node.process_id());
     let lines: Vec<&str> =
         std::iter::once(nonce.as_str()).chain(previous_nonces.lines()).take(NONCES_KEPT).collect();
-    // An atomic rename is unnecessary: the file is small, is rewritten on every run, and has only one node writing to
-    // it.
-    let mut file = node.files().open(&nonce_path(name), Access::Overwrite).ok()?;
-    file.write_all(format!("{}\n", lines.join("\n")).as_bytes()).ok()?;
+    node.remove_temp_files(&path).ok()?;
+    node.write(&path, format!("{}\n", lines.join("\n")).as_bytes(), FileMode::Private).ok()?;
     Some(nonce)
 }
 
-/// Returns whether the nonce written by the node `name` is visible on this node.
+/// Returns whether the nonce written by the node `name` is visible on this node. A later nonce of that node shows just
+/// as well that its writes arrive, so any number of validations can overlap.
 pub(super) fn is_nonce_visible(node: &Node, name: &str, nonce: &str) -> anyhow::Result<bool> {
-    Ok(node.read(&nonce_path(name))?.is_some_and(|text| text.lines().any(|line| line.trim() == nonce)))
+    let is_later =
+        |line: &str| time_of(line).zip(time_of(nonce)).is_some_and(|(seen, written)| seen > written);
+    let text = node.read(&nonce_path(name))?.unwrap_or_default();
+    Ok(text.lines().any(|line| line.trim() == nonce || is_later(line)))
+}
+
+/// Returns the time at which a nonce was written, in nanoseconds.
+fn time_of(nonce: &str) -> Option<u128> {
+    nonce.split_once('-')?.0.parse().ok()
 }
 
 /// Returns whether users or services may change this directory at any time. For example, every backup changes its

@@ -6,7 +6,7 @@ use std::time::Duration;
 use anyhow::{Context, bail};
 use formats::corosync_conf::LinkAddress;
 use host::paths::RUNTIME_DIR;
-use host::{Cmd, Deadline, FileMode, Node, Progress};
+use host::{Cmd, Deadline, FileMode, Lock, Node, Progress};
 use serde_json::{Value, json};
 use zeroize::Zeroizing;
 
@@ -65,6 +65,12 @@ pub fn is_running(node: &Node) -> bool {
 /// Whether there is a responder or a leftover file for `stop` to remove.
 pub fn is_present(node: &Node) -> bool {
     is_running(node) || node.exists(STATE_FILE) || node.exists(SETTINGS_FILE)
+}
+
+/// Keeps concurrent runs from both finding that no responder is running.
+pub fn lock(node: &Node, deadline: Deadline) -> anyhow::Result<Lock> {
+    node.create_private_dir(RUNTIME_DIR)?;
+    node.lock(&format!("{RUNTIME_DIR}/link-probe.lock"), deadline)
 }
 
 /// Starts a responder, replacing any that is running, and returns its endpoints.

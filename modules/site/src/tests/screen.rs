@@ -117,7 +117,7 @@ fn cluster_in_which_guests_cannot_migrate_is_not_healthy() {
     let text = summary(run_steps, |_| {});
     assert_eq!(
         headline(&text),
-        "The cluster oracle is not healthy: the checks for migrations and API requests failed on pve2."
+        "The cluster oracle is not healthy: checks that guests depend on failed on pve2."
     );
     assert!(text.contains("Run sddc.pve.check to find the causes"), "{text}");
 }

@@ -14,6 +14,10 @@ pub fn run(process: &Process, program: &str, args: &[&str], input: &str) -> Ran 
         ("perl", ["-MPVE::AccessControl", "-e", script]) if script.contains("assemble_ticket") => {
             process.pause(pvecm::PERL_START_TIME).and_then(|()| print(&access::new_ticket(process)))
         }
+        ("perl", ["-MPVE::Storage", "-e", _, "--", _, ids @ ..]) => {
+            process.pause(pvecm::PERL_START_TIME)?;
+            print(&String::from_iter(ids.iter().map(|id| format!("{id} active 102400000000 92160000000\n"))))
+        }
         ("pvesh", ["delete", path]) if path.starts_with("/access/groups/") => {
             process.pause(pvecm::PERL_START_TIME)?;
             access::delete_group(process, path.trim_start_matches("/access/groups/")).and_then(|()| print(""))

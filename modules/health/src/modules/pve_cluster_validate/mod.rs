@@ -69,7 +69,7 @@ pub fn run(node: &Node, mut args: Args, check_mode: bool) -> Result<Outcome, Fai
             "this node is not in a cluster: create one with pve_cluster_create, or join an existing one",
         ));
     }
-    let (is_report_only, checks_backups) = (args.report_only, args.backups);
+    let (is_report_only, checks_backups, checks_storages) = (args.report_only, args.backups, args.storages);
     let mut steps = Steps::start(node);
     let deadline = Deadline::after(node, Duration::from_secs(args.timeout));
     let stable_for = Duration::from_secs(args.stable_for);
@@ -79,11 +79,21 @@ pub fn run(node: &Node, mut args: Args, check_mode: bool) -> Result<Outcome, Fai
     let ignored_ids = check::ignored_ids(&expected.ignore);
     let selection = Selection { ignore: &ignored_ids, ..expected.selection() };
     selection.ensure_known(&[&validate::checks(), causes::CHECKS].concat())?;
-    let WaitResult { mut inspection, attempts, is_unverified } =
-        steps.attempt(node, "wait for all checks to pass", || {
+    let mut run_checks = || {
+        let mut result = steps.attempt(node, "wait for all checks to pass", || {
             validate::wait_until_healthy(node, &expected, stable_for, deadline)
         })?;
-    validate::add_peers(node, &expected, &mut inspection, deadline);
+        validate::add_peers(node, &expected, &mut result.inspection, deadline);
+        anyhow::Ok(result)
+    };
+    let test_storages = || validate::test_storages(node, &expected);
+    let (storages, result) =
+        if checks_storages { node.join(test_storages, run_checks) } else { (None, run_checks()) };
+    let WaitResult { mut inspection, attempts, is_unverified } = result?;
+    // /etc/pve may have been mounted in the meantime.
+    if checks_storages && let Some(states) = storages.or_else(test_storages) {
+        validate::add_storages(&expected, &mut inspection, states);
+    }
     if checks_backups {
         validate::add_backups(node, &expected, &mut inspection);
         validate::add_replication(node, &expected, &mut inspection);
@@ -196,7 +206,7 @@ mod tests {
         let result = fields(run_module(run, &fake.node(), &call));
         assert_eq!(
             result["msg"],
-            "cluster \"oracle\" has 1 members, all online: 16 checks passed on \"pve1\""
+            "cluster \"oracle\" has 1 members, all online: 18 checks passed on \"pve1\""
         );
         assert_eq!(
             (&result["ok"], &result["looks"], &result["changed"]),
@@ -204,6 +214,7 @@ mod tests {
         );
         let mut after = read_tree(&fake.path("/"));
         assert!(after.remove(&fake.path("/etc/pve/priv/sddc-pve-seen/pve1")).is_some());
+        after.retain(|path, _| !path.starts_with(fake.path("/run/sddc-pve")));
         assert_eq!(after, before);
         let args = json!({"cluster_name": "oracle", "count": 1, "views": [result["view"]]});
         assert_eq!(fields(run_module(run, &fake.node(), &invocation(&MODULE, args)))["ok"], true);
@@ -220,7 +231,7 @@ mod tests {
             lines[0].starts_with("cluster \"oracle\" is not healthy as seen from \"pve1\" after "),
             "{lines:?}"
         );
-        assert!(lines[0].ends_with(" in 3 s (timeout 3 s): 1 of 20 checks failed"), "{lines:?}");
+        assert!(lines[0].ends_with(" in 3 s (timeout 3 s): 1 of 22 checks failed"), "{lines:?}");
         assert_eq!(
             lines[1],
             "[ERROR members-complete] missing from the node list: pve2 (join them with sddc.pve.site)"

@@ -49,6 +49,10 @@ pub struct Args {
     /// few seconds.
     #[option(default = false)]
     pub backups: bool,
+    /// Whether to report the enabled storages that this node cannot use. This runs once, and takes up to 20 seconds if
+    /// a storage does not respond. It activates the storages as C(pvestatd) does, even in check mode.
+    #[option(default = false)]
+    pub storages: bool,
     /// Return the findings and the node's facts without failing or warning, as input for
     /// M(sddc.pve.pve_cluster_findings_info).
     #[option(default = false)]
@@ -182,8 +186,8 @@ const RETURNS: &[Ret] = &[
         Ret::new(
             "unusable",
             Kind::List,
-            &["The IDs of the failed checks that prevent migrations or proxied API requests, and that are only \
-                 warnings because O(report_only) is not set."],
+            &["The IDs of the failed checks that do not prevent changes to the cluster, such as an unusable storage. \
+                 They are only warnings, because O(report_only) is not set."],
         )
         .elements(Kind::Str),
     ]),

@@ -104,6 +104,16 @@ fn clocks_of_members_are_compared() {
 }
 
 #[test]
+fn validation_does_not_write_while_another_one_does() {
+    let fake = healthy_member("pve1", "10.88.0.11");
+    let node = fake.node();
+    let _lock = view::lock_writes(&node, Duration::ZERO).unwrap();
+    std::fs::create_dir_all(fake.path("/etc/pve/priv/lock/sddc-pve-validate-pve1")).unwrap();
+    assert_eq!(inspect(&node, &expected(&ALL_NODES), Duration::from_secs(1)).view.unwrap().nonce, None);
+    assert!(fake.path("/etc/pve/priv/lock/sddc-pve-validate-pve1").exists());
+}
+
+#[test]
 fn nonce_of_a_member_must_be_readable_on_the_others() {
     let (first, second) = (healthy_member("pve1", "10.88.0.11"), healthy_member("pve2", "10.88.0.12"));
     let view = inspect(&second.node(), &expected(&ALL_NODES), Duration::from_secs(1)).view.unwrap();
@@ -118,12 +128,16 @@ fn nonce_of_a_member_must_be_readable_on_the_others() {
     first.write(nonce_path, format!("{nonce}\n"));
     assert!(!fatal_findings(&first, &with_views).contains_key("replicated"));
     // Another controller validates the cluster concurrently.
-    for _ in 0..3 {
+    for _ in 0..20 {
         inspect(&second.node(), &expected(&ALL_NODES), Duration::from_secs(1)).view.unwrap();
     }
     first.write(nonce_path, second.machine().read(nonce_path));
     assert!(!fatal_findings(&first, &with_views).contains_key("replicated"));
     assert!(!first.path("/etc/pve/priv/sddc-pve-seen/pve1").exists(), "a comparison must not write a nonce");
+    // Earlier nonces prove nothing.
+    let latest = inspect(&second.node(), &expected(&ALL_NODES), Duration::from_secs(1)).view.unwrap();
+    let with_latest = Expected { views: Some(vec![latest]), ..expected(&ALL_NODES) };
+    assert!(fatal_findings(&first, &with_latest).contains_key("replicated"));
     // The nonce files do not count as a difference between views.
     assert!(!fatal_findings(&first, &with_views).contains_key("views-agree"));
 }

@@ -14,6 +14,7 @@ struct Case(&'static str, Change);
 const CASES: &[Case] = &[
     Case("in-cluster", |_, expected| expected.cluster_name = "prod".into()),
     Case("quorate", |fake, _| fake.machine().online = Some(Default::default())),
+    Case("quorum-majority", |fake, _| force_quorum(fake)),
     Case("qdevice-votes", |fake, _| {
         let mut conf =
             formats::corosync_conf::CorosyncConf::parse(&golden::file_in(THREE_NODE_CONF)).unwrap();
@@ -43,6 +44,9 @@ const CASES: &[Case] = &[
     }),
     Case("services-enabled", |fake, _| {
         fake.machine().units.get_mut("pveproxy.service").unwrap().enabled = "disabled".into();
+    }),
+    Case("guest-services", |fake, _| {
+        fake.machine().units.get_mut("pvescheduler.service").unwrap().active = "inactive".into();
     }),
     Case("no-remnants", |fake, _| {
         let journal = operation::Journal {

@@ -9,6 +9,7 @@ use super::*;
 
 mod details;
 mod each;
+mod guests;
 mod states;
 mod true_causes;
 mod usable;
@@ -36,6 +37,12 @@ fn member(name: &str, address: &str, conf: &str) -> Fake {
 pub(crate) fn link_root_keys(fake: &Fake) {
     std::fs::create_dir_all(fake.path("/root/.ssh")).unwrap();
     std::os::unix::fs::symlink(formats::root_keys::SHARED, fake.path(tools::sshd::AUTHORIZED_KEYS)).unwrap();
+}
+
+/// Stops the other members, and lowers the expected votes.
+fn force_quorum(fake: &Fake) {
+    fake.machine().online = Some(Default::default());
+    fake.node().run_ok(&host::Cmd::new("pvecm", ["expected", "1"], Duration::from_secs(1))).unwrap();
 }
 
 fn expected(names: &[&str]) -> Expected {
@@ -314,7 +321,7 @@ fn wait_finishes_when_the_cluster_is_healthy_and_stable() {
     let before = nonces();
     let unverified = wait(31);
     assert!(unverified.inspection.is_healthy() && unverified.is_unverified);
-    // All attempts share one nonce, so concurrent validations still find theirs.
+    // All attempts share one nonce.
     assert!(unverified.attempts > 20, "{} attempts", unverified.attempts);
     assert_eq!(nonces()[1..], before[..before.len().min(7)]);
     assert_eq!(nonces()[0], unverified.inspection.view.unwrap().nonce.unwrap());

@@ -52,6 +52,10 @@ fn start_responder(
         let message = format!("{node_name} would listen on {} link(s) for {} s", links.len(), args.lifetime);
         return Ok(Outcome::new(true, message).with("listener", Value::Null));
     }
+    let _lock = if args.replace { None } else { Some(unit::lock(node, deadline)?) };
+    if !args.replace && unit::is_running(node) {
+        return Ok(Outcome::unchanged(format!("another run is measuring the links of {node_name}")));
+    }
     let listener = steps.attempt(node, "start the responder", || {
         unit::start(node, &node_name, links, &key, args.lifetime, deadline)
     })?;

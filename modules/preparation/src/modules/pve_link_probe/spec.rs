@@ -27,8 +27,8 @@ pub enum State {
 /// The validated arguments.
 #[derive(Clone, Deserialize, Options)]
 pub struct Args {
-    /// V(listening) starts a responder in the systemd unit C(sddc-pve-link-probe.service), replacing any responder that
-    /// is running. The responder stops automatically after O(lifetime).
+    /// V(listening) starts a responder in the systemd unit C(sddc-pve-link-probe.service). The responder stops
+    /// automatically after O(lifetime).
     ///
     /// V(absent) stops the responder and returns the number of probes that it received from each node.
     ///
@@ -46,6 +46,10 @@ pub struct Args {
     /// measuring, which they do one after another if C(forks) is low.
     #[option(default = 300, range = 10..=3600)]
     pub lifetime: u64,
+    /// Whether O(state=listening) replaces a responder that is already running. Otherwise that responder is left to the
+    /// run that started it, and no RV(listener) is returned.
+    #[option(default = true)]
+    pub replace: bool,
     /// With O(state=probed), the RV(listener) that O(state=listening) returned on each node, including this one.
     ///
     /// With O(state=compared), the RV(listener) that O(state=absent) returned on each node. Without it, the two

@@ -52,6 +52,17 @@ fn listening_args() -> Value {
 }
 
 #[test]
+fn responder_of_another_run_can_be_left_running() {
+    let fake = node(json!({"node": "pve1", "links": endpoints(), "heard": []}));
+    let mut args = listening_args();
+    args["replace"] = json!(false);
+    assert!(call(&fake, args.clone(), false).contains_key("listener"));
+    let calls = fake.calls();
+    let second = call(&fake, args, false);
+    assert_eq!((second.get("listener"), &second["changed"], fake.calls()), (None, &json!(false), calls));
+}
+
+#[test]
 fn responder_is_restarted_on_each_call_and_stopping_returns_its_probe_counts() {
     let probe_counts = json!([{"node": "pve2", "link": 0, "count": 20}]);
     let fake = node(json!({"node": "pve1", "links": endpoints(), "heard": probe_counts}));
