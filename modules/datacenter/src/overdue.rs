@@ -24,21 +24,34 @@ const START_GRACE_SECS: u64 = 120;
 pub const CHECK: Check = Check::warning(
     "backups-recent",
     "Each guest in an enabled backup job has a backup on the job's storage from the last scheduled run, or \
-     from the previous run while a backup is in progress on its node. Runs only with the option C(backups), \
+     from the previous run while a backup is in progress on its node. No job is restricted to a node that \
+     is not a member, or misses a guest that it lists because the guest is on another node. Runs only with the option C(backups), \
      which C(sddc.pve.check) sets.",
-    "Read the backup job's task log on the guest's node, and run the job again.",
+    "Read the backup job's task log on the guest's node, and run the job again. If the job is restricted to the wrong \
+     node, select all nodes in the job.",
     (),
 );
 
-/// Checks the backups of the guests on this node. Returns `None` if no backup job covers any of them.
+/// Checks the backups of the guests on this node. Returns `None` if no backup job concerns any of them.
 pub fn check_guests(node: &Node, facts: &NodeFacts) -> Option<anyhow::Result<Finding>> {
-    let jobs = match jobs_with_guests(node, facts) {
-        Ok(jobs) if jobs.is_empty() => return None,
-        Ok(jobs) => jobs,
+    let (jobs, other_jobs): (Vec<_>, Vec<_>) = match jobs_with_guests(node, facts) {
+        Ok(jobs) => {
+            jobs.into_iter().partition(|(job, _)| job.value("node").is_none_or(|name| name == facts.node))
+        }
         Err(error) => return Some(Err(error)),
     };
-    let mut problems = Vec::new();
-    for (job, guests) in &jobs {
+    let covered = Vec::from_iter(jobs.iter().flat_map(|(_, guests)| guests).copied());
+    let misplaced =
+        other_jobs.iter().filter_map(|(job, guests)| describe_misplaced(facts, job, guests, &covered));
+    let mut problems = Vec::from_iter(misplaced);
+    if !problems.is_empty() {
+        let hint = "edit the job under Datacenter > Backup, and select all nodes";
+        return Some(Finding::failed_if_any(&problems, hint));
+    }
+    if jobs.is_empty() {
+        return None;
+    }
+    for (job, guests) in jobs.iter().filter(|(job, _)| job.value("storage").is_some()) {
         let problem = describe_missed_backups(node, facts, job, guests);
         problems.extend(
             problem.unwrap_or_else(|error| {
@@ -51,13 +64,30 @@ pub fn check_guests(node: &Node, facts: &NodeFacts) -> Option<anyhow::Result<Fin
     Some(Finding::failed_if_any(&problems, hint))
 }
 
-/// Returns the enabled jobs that cover guests on this node, each with those guests (PVE/VZDump.pm,
-/// `get_included_guests`).
+/// Describes a job that is restricted to another node, if it was meant for guests of this node that no other job
+/// covers. Proxmox VE skips such guests without a message.
+fn describe_misplaced(facts: &NodeFacts, job: &Section, guests: &[u32], covered: &[u32]) -> Option<String> {
+    let name = job.value("node")?;
+    let is_member = facts.cluster.as_ref().is_some_and(|cluster| cluster.node(name).is_some());
+    let missed = Vec::from_iter(guests.iter().filter(|vmid| !covered.contains(vmid)).map(u32::to_string));
+    // A job for all guests or for a pool is often restricted to a member on purpose.
+    (!missed.is_empty() && (!is_member || job.value("vmid").is_some())).then(|| {
+        let note = if is_member { "" } else { ", which is not a member" };
+        format!(
+            "backup job {} runs only on {name}{note}, so it skips {} on {}",
+            job.id,
+            missed.join(", "),
+            facts.node
+        )
+    })
+}
+
+/// Returns the enabled jobs that select guests on this node, each with those guests (PVE/VZDump.pm,
+/// `get_included_guests`). A job may be restricted to another node.
 fn jobs_with_guests(node: &Node, facts: &NodeFacts) -> anyhow::Result<Vec<(Section, Vec<u32>)>> {
     let mut covering_jobs = Vec::new();
     for job in backup::jobs(node)? {
-        let runs_on_this_node = job.value("node").is_none_or(|name| name == facts.node);
-        if job.value("enabled") == Some("0") || !runs_on_this_node || job.value("storage").is_none() {
+        if job.value("enabled") == Some("0") {
             continue;
         }
         let pool = match job.value("pool") {

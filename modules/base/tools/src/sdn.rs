@@ -108,6 +108,12 @@ fn reload(node: &Node, own_name: &str, config: &Value) -> anyhow::Result<()> {
     Ok(())
 }
 
+/// Describes the first side effect that loading the applied configuration would have, if any.
+pub fn reload_obstacle(node: &Node) -> Option<String> {
+    let result = applied(node).and_then(|config| ensure_safe(node, &config.unwrap_or_default()));
+    result.err().map(|error| format!("{error:#}"))
+}
+
 /// Fails if a reload would have side effects. A reload applies every difference between the node's files and its
 /// running network, not only the SDN changes.
 fn ensure_safe(node: &Node, config: &Value) -> anyhow::Result<()> {

@@ -144,10 +144,13 @@ pub(super) fn sdn_loaded(subject: &Subject<'_>) -> anyhow::Result<Finding> {
     if !tools::sdn::is_outdated(subject.node)? {
         return Finding::passed("this node is not missing any applied SDN configuration");
     }
-    let hint = format!(
-        "run \"pvesh set /nodes/{own_name}/network\". This also applies the node's pending network changes, but not \
-         pending SDN changes"
-    );
+    let reload = format!("run \"pvesh set /nodes/{own_name}/network\"");
+    let hint = match tools::sdn::reload_obstacle(subject.node) {
+        Some(obstacle) => format!("{obstacle}: resolve that first, then {reload}"),
+        None => format!(
+            "{reload}. This reloads the node's network and DHCP servers, but applies no pending SDN changes"
+        ),
+    };
     match tools::sdn::missing_vnets(subject.node)?.join(", ").as_str() {
         "" => {
             Finding::warned(format!("{own_name} has not loaded the latest applied SDN configuration"), hint)

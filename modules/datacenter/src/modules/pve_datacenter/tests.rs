@@ -386,6 +386,18 @@ fn guests_with_a_missed_backup_are_reported() {
 }
 
 #[test]
+fn job_that_is_restricted_to_the_wrong_node_is_reported() {
+    assert_eq!(
+        overdue_finding("storage nas, vmid 100,200, node pve2", &[], "").unwrap(),
+        "backup job j runs only on pve2, so it skips 100 on pve1"
+    );
+    assert_eq!(
+        overdue_finding("storage nas, pool web, node pve9", &[], "").unwrap(),
+        "backup job j runs only on pve9, which is not a member, so it skips 101 on pve1"
+    );
+}
+
+#[test]
 fn backups_on_another_node_count_and_an_offline_storage_is_not_treated_as_empty() {
     assert_eq!(
         overdue_finding("storage local, vmid 100", &[("pve1-local", 100, 5), ("pve2-local", 100, 0)], "")

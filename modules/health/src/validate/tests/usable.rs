@@ -72,6 +72,12 @@ fn missing_vnet_is_an_error_and_an_older_sdn_version_is_a_warning() {
         (finding.is_unmet(), finding.is_fatal())
     };
     assert_eq!((outcome(true), outcome(false)), ((true, true), (true, false)));
+    fake.write("/etc/network/interfaces.new", "");
+    assert!(
+        run_check(&fake, true, "sdn-loaded")
+            .hint
+            .starts_with("a reload would also apply the pending changes")
+    );
     fake.write("/sys/class/net/vn1/flags", "0x1003\n");
     assert_eq!(outcome(true), (true, false));
     fake.write(tools::sdn::GENERATED, "#version:2\n");
