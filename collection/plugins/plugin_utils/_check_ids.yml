@@ -78,6 +78,7 @@ Node availability:
 Cluster health:
   in-cluster: true
   quorate: true
+  quorum-majority: true
   qdevice-votes: true
   members-complete: true
   config-current: true
@@ -86,6 +87,7 @@ Cluster health:
   pmxcfs-writable: true
   certificates: true
   services-enabled: true
+  guest-services: true
   no-remnants: true
   no-former-members: true
   root-keys-linked: true
@@ -98,6 +100,7 @@ Cluster health:
   views-agree: true
   api-reachable: true
   migration-login: true
+  storages-usable: true
   ceph-monitors: true
   ceph-osds: true
   ceph-data: true
