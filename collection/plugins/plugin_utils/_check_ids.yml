@@ -71,6 +71,7 @@ Link measurements:
 Changing the corosync configuration:
   votes-without-pmxcfs: false
   reload-rejected: false
+  invalid-configuration: false
 Node availability:
   node-off: true
   node-unreachable: true
@@ -113,6 +114,7 @@ Cluster health:
   replication-fresh: true
 Diagnoses:
   no-quorum: false
+  forced-quorum: false
   two-quorate-parts: false
   cut-off: false
   unreachable: false
@@ -140,6 +142,7 @@ Removing a node:
   own-node: false
   guests: false
   no-quorum: false
+  forced-quorum: false
   quorum-forecast: false
   node-online: false
   node-answers: true
@@ -147,6 +150,7 @@ Removing a node:
   ha-active: false
   ceph-services: true
   replication: true
+  exit-node: false
   login-key: true
   qdevice: false
   pending-admission: false

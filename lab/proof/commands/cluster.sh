@@ -34,8 +34,11 @@ echo '{}' >/etc/pve/nodes/old1/lrm_status
 typed 'rm /etc/pve/nodes/{}/lrm_status' {}=old1
 
 next_version=$(($(config_version) + 1))
-typed "perl -pe 's/(?<=config_version: )[0-9]+/$&+1/e' /etc/corosync/corosync.conf >/etc/pve/corosync.conf.new && mv /etc/pve/corosync.conf.new /etc/pve/corosync.conf"
+typed "corosync -t && perl -pe 's/(?<=config_version: )[0-9]+/$&+1/e' /etc/corosync/corosync.conf >/etc/pve/corosync.conf.new && mv /etc/pve/corosync.conf.new /etc/pve/corosync.conf"
 await "corosync-cmapctl -g totem.config_version | grep -q ' $next_version\$'"
+perl -pe 's/(?<=config_version: )[0-9]+/$&+1/e' /etc/pve/corosync.conf >/etc/pve/corosync.conf.new
+typed 'mv /etc/pve/corosync.conf.new /etc/pve/corosync.conf'
+await "corosync-cmapctl -g totem.config_version | grep -q ' $((next_version + 1))\$'"
 key=/etc/corosync/authkey
 typed 'scp -p {} root@{}:{}' {}=$key {}="$pve2_address" {}=$key
 typed "scp -p {} root@{}:{} && ssh root@{} 'systemctl reset-failed corosync; systemctl restart corosync'" {}=$key {}="$pve2_address" {}=$key {}="$pve2_address"

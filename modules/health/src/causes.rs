@@ -10,6 +10,7 @@ use formats::check::{self, Check};
 use formats::facts::NodeFacts;
 use formats::finding::{Finding, Severity, Status};
 use host::pmxcfs_group;
+use membership::recovery::Diagnosis;
 use serde::Serialize;
 
 use crate::ignoring::{CLUSTER_WIDE_CHECKS, CRITICAL, NODE_OFF, PRESENCE_CHECKS};
@@ -189,6 +190,17 @@ pub fn problems(observations: &[NodeObservation], ignore: &[String]) -> Vec<Prob
     }
     causes.sort_by_key(|cause| cause.severity != Severity::Error);
     causes
+}
+
+/// Refers to `recover` for a failed link, if its diagnosis of the same facts offers another link.
+pub fn refer_to_recover(problems: &mut [Problem], diagnosis: &Diagnosis) {
+    for problem in
+        problems.iter_mut().filter(|problem| problem.id == "links-connected" && diagnosis.offers_new_link())
+    {
+        problem.hint.push_str(
+            ". If the repair takes time, run sddc.pve.recover, which shows how to add another link",
+        );
+    }
 }
 
 /// Describes the nodes that did not respond, for example as `pve4 is off`. Returns `None` if all nodes responded.

@@ -4,14 +4,18 @@
 use std::time::Duration;
 
 use formats::check::Check;
-use formats::facts::ClusterConfig;
+use formats::corosync_conf::{ConfNode, CorosyncConf};
+use formats::facts::{ClusterConfig, Quorum};
 use formats::finding::Finding;
+use formats::votequorum;
 use host::deadline::Expired;
 use host::{Deadline, Node, Progress, pmxcfs_group};
 
 const WITHOUT_PMXCFS: &str = "votes-without-pmxcfs";
 /// ID of the refusal for a corosync that uses other addresses than corosync.conf.
 pub const RELOAD_REJECTED: &str = "reload-rejected";
+/// ID of the refusal for a corosync.conf that is already invalid.
+pub const INVALID: &str = "invalid-configuration";
 /// How long to wait for pmxcfs, which comes online a moment after corosync when a node joins or boots.
 const PMXCFS_TIMEOUT: Duration = Duration::from_secs(20);
 const TOOL_TIMEOUT: Duration = Duration::from_secs(10);
@@ -31,7 +35,49 @@ pub const REFUSALS: &[Check] = &[
         "Run `recover`. This condition does not apply to `links`, which resolves the difference.",
         (),
     ),
+    Check::mandatory(
+        INVALID,
+        "The node list in corosync.conf is valid, apart from a node that is leaving.",
+        "Run `recover`, which shows what to correct.",
+        (),
+    ),
 ];
+
+/// Returns the problems because of which this corosync.conf must not be given to a node. corosync works without an
+/// `interface` section for each link, and with the same address on two links of a node, as while a link is moved.
+pub fn defects(conf: &CorosyncConf) -> Vec<String> {
+    let all_links = conf.cluster_links();
+    let mut links = all_links.clone();
+    links.retain(|number, link| {
+        let mut lower = all_links.range(..*number).flat_map(|(_, other)| &other.addresses);
+        !lower.any(|(name, address)| link.addresses.get(name) == Some(address))
+    });
+    let mut normalised = conf.clone();
+    normalised.set_links(&links);
+    normalised.problems()
+}
+
+/// Returns whether a partition has quorum only because its expected votes were lowered, so that the missing nodes may
+/// have a quorum of their own. The nodes in `stopped` are known not to be part of another partition.
+pub fn is_quorum_forced(conf: &CorosyncConf, running: &Quorum, stopped: &[String]) -> bool {
+    let mut nodes = conf.nodes();
+    // corosync has not loaded an entry with a duplicate node ID, so it does not expect that vote.
+    nodes.dedup_by_key(|node| node.nodeid);
+    let is_stopped =
+        |node: &&ConfNode| stopped.contains(&node.name) && !running.members.contains(&node.nodeid);
+    let total_votes = running.total_votes + votequorum::votes(nodes.iter().filter(is_stopped));
+    conf.quorum_options().is_forced(&nodes, &Quorum { total_votes, ..running.clone() })
+}
+
+/// Explains why the node list is not changed under a forced quorum, and what to do about the `missing` nodes.
+pub fn forced_quorum_problem(missing: &[String]) -> String {
+    format!(
+        "quorum was forced by lowering the expected votes, so the missing members may be running as a second cluster: bring {} \
+         online\n  only if they are permanently lost, run {}",
+        missing.join(", "),
+        crate::recovery::lost_members::command(missing)
+    )
+}
 
 /// Returns the reasons for refusing a change. Nodes in `exempt` do not need the new file, because they are leaving the
 /// cluster or will get the file in another way.
@@ -50,8 +96,22 @@ pub fn refusals(cluster: &ClusterConfig, exempt: &[String]) -> Vec<Finding> {
     if let Some(difference) = cluster.stale_address() {
         let text = format!("{difference}, so it rejects every new version of the file: run sddc.pve.recover");
         refusals.push(Finding::error(RELOAD_REJECTED, text));
+    } else if let Some(defect) = node_list_defect(&cluster, exempt) {
+        refusals.push(Finding::error(
+            INVALID,
+            format!("corosync.conf is invalid: {defect}: run sddc.pve.recover"),
+        ));
     }
     refusals
+}
+
+/// Returns the first defect that remains without the `exempt` nodes. Each change has its own rules for the quorum options
+/// and for lines that Proxmox VE cannot parse.
+fn node_list_defect(cluster: &ClusterConfig, exempt: &[String]) -> Option<String> {
+    let mut conf = CorosyncConf::parse(&cluster.text).ok()?;
+    exempt.iter().for_each(|name| _ = conf.remove_node(name));
+    let others = [conf.quorum_options().problems(&conf.nodes()), conf.pve_syntax_errors().to_vec()].concat();
+    defects(&conf).into_iter().find(|defect| !others.contains(defect))
 }
 
 /// Like [`refusals`], for the current state of this node's cluster.

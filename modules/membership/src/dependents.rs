@@ -3,11 +3,12 @@
 
 use std::collections::BTreeMap;
 
-use formats::facts::{ClusterNode, NodeFacts};
-use formats::guest_config;
+use formats::facts::{ClusterNode, ClusterState, NodeFacts};
 use formats::storages::{self, LocalCeph};
+use formats::{guest_config, section_config};
 use host::Node;
 use tools::ceph;
+use tools::tasks::{self, Task};
 
 use crate::leave::removal;
 
@@ -21,6 +22,10 @@ pub struct Dependents {
     pub former_name: Option<(String, Vec<u32>)>,
     /// The Ceph daemons on this node.
     pub ceph_daemons: Vec<String>,
+    /// The running tasks, which would fail when pmxcfs stops. Without quorum, they cannot write to it anyway.
+    pub tasks: Vec<Task>,
+    /// Whether the cluster has SDN VNets.
+    pub has_vnets: bool,
     /// The storages that this node shares with the other nodes.
     pub shared_storages: Vec<String>,
     /// For each guest of this node that has disks on shared storages, the IDs of those storages.
@@ -35,6 +40,9 @@ pub struct Dependents {
 pub fn find(node: &Node, facts: &NodeFacts, others_stay: bool) -> anyhow::Result<Dependents> {
     let Some(cluster) = &facts.cluster else { return Ok(Dependents::default()) };
     let mut dependents = Dependents::default();
+    if facts.state == ClusterState::Member {
+        dependents.tasks = tasks::running(node)?;
+    }
     let entry = |name: &str| cluster.nodes.iter().find(|entry| entry.name == name);
     let mut guests = observe::all_guests(node)?;
     dependents.former_name = facts.entry_under_former_name().map(|former| {
@@ -49,6 +57,8 @@ pub fn find(node: &Node, facts: &NodeFacts, others_stay: bool) -> anyhow::Result
         }
     }
     if cluster.nodes.iter().any(|entry| entry.name != facts.node) {
+        let vnets = node.pmxcfs().read_bytes("/etc/pve/sdn/vnets.cfg")?.unwrap_or_default();
+        dependents.has_vnets = section_config::sections(&section_config::decode(&vnets)).next().is_some();
         dependents.ceph_daemons = ceph::local_daemons(node)?;
         let mut storages = node.pmxcfs().read("/etc/pve/storage.cfg")?.unwrap_or_default();
         // A node with guests keeps its access to Ceph, because their disks may be stored there.

@@ -10,10 +10,12 @@ use fake::fixtures::{assert_unchanged, state, with_check_mode};
 use fake::harness::{fields, invocation, run_module};
 use fake::{Fake, golden};
 use formats::corosync_conf::{CorosyncConf, LOCAL_CONF, SHARED_CONF};
-use formats::facts::Address;
+use formats::facts::{Address, ClusterState, Quorum};
+use formats::inventory::DesiredNode;
 use membership::modules::{
     pve_cluster_links, pve_cluster_member, pve_cluster_plan_info, pve_cluster_recover, pve_qdevice,
 };
+use membership::recovery;
 use observe::gather::gather;
 use serde_json::{Map, Value, json};
 
@@ -332,8 +334,166 @@ fn node_list_that_a_minority_has_edited_is_not_copied_to_pmxcfs() {
 fn mistyped_address_is_reverted() {
     let [first, second, third] = &edited_address();
     third.machine().addresses[0].address = "10.88.0.13".into();
-    let revert = r"pve1 [stale-addresses] on pve1, run: perl -pe 's/: \Q10.88.0.33\E$/: 10.88.0.13/;";
-    assert!(advice(&[first, second, third])[0].starts_with(revert));
+    let advice = advice(&[first, second, third]);
+    assert!(advice[0].starts_with("pve1 [stale-addresses] on pve1, run: perl"), "{advice:?}");
+    assert_eq!(
+        follow_edit(&advice[0], first),
+        three_nodes().replace("config_version: 3", "config_version: 4")
+    );
+}
+
+/// Returns the file that the Perl program in this advice makes of a member's corosync.conf.
+#[allow(clippy::disallowed_methods, clippy::disallowed_types, reason = "the test runs the printed program")]
+fn follow_edit(advice: &str, member: &Fake) -> String {
+    let program = advice.split('\'').nth(1).unwrap();
+    let output =
+        std::process::Command::new("perl").args(["-0pe", program]).arg(member.path(SHARED_CONF)).output();
+    String::from_utf8(output.unwrap().stdout).unwrap()
+}
+
+/// The configuration of three nodes after every address was set to the new address of pve3.
+fn one_address_for_all() -> String {
+    let conf = three_nodes().replace("config_version: 3", "config_version: 4");
+    NAMES.iter().fold(conf, |conf, name| conf.replace(&address(name), "10.88.0.23"))
+}
+
+/// Returns pve1 or pve2, which had quorum together before they received this file.
+fn quorate_with(name: &str, conf: &str) -> Fake {
+    let fake = member(name, &three_nodes(), &["pve1", "pve2"]);
+    fake.write(SHARED_CONF, conf);
+    fake
+}
+
+/// The file that corrects [`one_address_for_all`].
+fn only_third_moved() -> String {
+    three_nodes().replace("config_version: 3", "config_version: 5").replace("10.88.0.13", "10.88.0.23")
+}
+
+#[test]
+fn duplicate_address_is_reverted_only_for_the_nodes_that_lack_it_and_is_never_copied() {
+    let [first, second] = &["pve1", "pve2"].map(|name| quorate_with(name, &one_address_for_all()));
+    let third = &member("pve3", &three_nodes(), &[]);
+    third.machine().addresses[0].address = "10.88.0.23".into();
+    let mut nodes = [first, second, third].map(entry);
+    for node in &mut nodes[..2] {
+        for (index, name) in NAMES.iter().enumerate() {
+            node["info"]["cluster"]["nodes"][index]["stale_links"] = json!({"0": address(name)});
+        }
+    }
+    let before = state(third);
+    let call = arguments(&pve_cluster_recover::MODULE, json!({"nodes": nodes, "apply": true}), false);
+    let result = fields(run_module(pve_cluster_recover::run, &third.node(), &call));
+    let problem = &result["diagnoses"][0];
+    assert!(problem["finding"].to_string().contains("is already used by"), "{result:?}");
+    assert_eq!(follow_edit(problem["remedy"].as_str().unwrap(), second), only_third_moved());
+    assert_unchanged(third, &before);
+}
+
+#[test]
+fn duplicate_address_is_corrected_on_every_member_if_none_has_quorum() {
+    let members = NAMES.map(|name| member(name, &one_address_for_all(), &[]));
+    members[2].machine().addresses[0].address = "10.88.0.23".into();
+    let nodes = members.each_ref();
+    let apply = |name| format!("{name} [broken-configuration] run sddc.pve.recover -e pve_recover=apply");
+    assert_eq!(advice(&nodes)[1..], NAMES.map(apply));
+    recover(nodes[0], &nodes, true);
+    assert_eq!(nodes[0].machine().read(LOCAL_CONF), only_third_moved());
+}
+
+#[test]
+fn temporary_link_does_not_keep_the_file_from_being_copied() {
+    let mut conf = CorosyncConf::parse(&three_nodes()).unwrap();
+    let link = conf.cluster_links().remove(&0).unwrap();
+    conf.set_links(&[(0, link.clone()), (1, link)].into());
+    conf.increment_version();
+    let [first, second] = &["pve1", "pve2"].map(|name| quorate_with(name, &conf.render()));
+    let advice = advice(&[first, second, &member("pve3", &three_nodes(), &[])]);
+    assert_eq!(
+        advice.last().unwrap(),
+        "pve3 [older-configuration] run sddc.pve.recover -e pve_recover=apply"
+    );
+}
+
+#[test]
+fn no_node_is_admitted_to_an_invalid_node_list() {
+    let first = member("pve1", &three_nodes().replace("10.88.0.13", "10.88.0.12"), &NAMES);
+    let refusals = membership::conf_guard::query(&first.node(), &[]).unwrap();
+    assert_eq!(Vec::from_iter(refusals.iter().map(|refusal| &refusal.id)), ["invalid-configuration"]);
+    assert!(membership::conf_guard::query(&first.node(), &["pve3".into()]).unwrap().is_empty());
+}
+
+/// Returns the diagnosis for three members with these further networks, of which pve2 and pve3 cannot reach each other.
+fn broken_path(networks: &[&str]) -> (String, String) {
+    let members = [("pve1", &["pve3"][..]), ("pve2", &[]), ("pve3", &["pve1"])].map(|(name, online)| {
+        let fake = member(name, &three_nodes(), online);
+        networks.iter().for_each(|network| add_address(&fake, &network.replace('N', &name[3..])));
+        let mut node = entry(&fake);
+        for peer in node["info"]["links"][0]["peers"].as_array_mut().unwrap() {
+            peer["connected"] = json!(name == "pve1" || peer["nodeid"] == 1);
+        }
+        node
+    });
+    let call = arguments(&pve_cluster_recover::MODULE, json!({"nodes": members}), false);
+    let result =
+        fields(run_module(pve_cluster_recover::run, &member("pve1", &three_nodes(), &[]).node(), &call));
+    ["finding", "remedy"].map(|key| result["diagnoses"][0][key].as_str().unwrap().to_owned()).into()
+}
+
+#[test]
+fn broken_path_is_located_and_bypassed_over_a_network_that_all_members_have() {
+    // Every node has the same address in the first network, as on the gateway of an SDN subnet.
+    let (finding, remedy) = broken_path(&["10.90.0.1", "10.89.0.1N"]);
+    assert!(finding.ends_with("link 0 is down between pve2 and pve3"), "{finding}");
+    assert!(remedy.ends_with("run sddc.pve.links -e '{pve_links: {1: 10.89.0.0/24}}'"), "{remedy}");
+    assert!(
+        !remedy.contains("10.90") && !broken_path(&["10.90.0.1"]).1.contains("sddc.pve.links"),
+        "{remedy}"
+    );
+}
+
+#[test]
+fn forced_quorum_permits_no_removal_and_leads_to_the_lost_members() {
+    let first = member("pve1", &three_nodes(), &[]);
+    first.node().run(&host::Cmd::new("pvecm", ["expected", "1"], Duration::from_secs(1))).unwrap();
+    let gone = "run sddc.pve.recover -e pve_recover=apply -e pve_gone=pve2,pve3";
+    let advice = advice(&[&first]);
+    assert_eq!(advice[0], format!(" [forced-quorum] {gone}"));
+    assert!(advice.iter().all(|line| !line.contains("sddc.pve.remove")), "{advice:?}");
+    let refusal = |node: Value| {
+        let call = arguments(&pve_cluster_member::MODULE, json!({"state": "absent", "nodes": [node]}), true);
+        fields(run_module(pve_cluster_member::run, &first.node(), &call))["msg"].to_string()
+    };
+    let msg = refusal(json!({"name": "pve3"}));
+    assert!(msg.contains("[forced-quorum]") && msg.contains(gone), "{msg}");
+    // pve2 cannot have quorum on its own.
+    assert!(refusal(json!({"name": "pve3", "proven_stopped": true})).contains("would be removed"));
+}
+
+#[test]
+fn refusals_that_the_separation_resolves_are_not_reported() {
+    let first = member("pve1", &three_nodes(), &NAMES);
+    let args = json!({"state": "absent", "nodes": [{"name": "pve3"}], "foreseen": ["node-online"]});
+    let refusals = |check_mode| {
+        let call = arguments(&pve_cluster_member::MODULE, args.clone(), check_mode);
+        fields(run_module(pve_cluster_member::run, &first.node(), &call)).remove("refusals")
+    };
+    assert_eq!((refusals(true), refusals(false)), (None, Some(json!(["node-online"]))));
+}
+
+#[test]
+fn lost_half_of_a_cluster_with_a_quorum_device_is_not_sent_to_remove() {
+    let mut conf = CorosyncConf::parse(&two_nodes()).unwrap();
+    conf.set_qdevice("10.88.0.30");
+    let first = member("pve1", &conf.render(), &[]);
+    let mut facts = gather(&first.node(), Duration::from_secs(1));
+    facts.quorum =
+        Some(Quorum { quorate: true, expected_votes: 3, total_votes: 2, quorum: 2, members: vec![1] });
+    facts.state = ClusterState::Member;
+    let nodes =
+        [DesiredNode { name: "pve1".into(), info: Some(Box::new(facts.clone())), ..DesiredNode::default() }];
+    let remedy = recovery::diagnose("oracle", &nodes).diagnoses[0].remedy();
+    assert!(remedy.ends_with("-e pve_gone=pve2"), "{remedy}");
+    assert!(recovery::lost_members::plan("oracle", &facts, &nodes, &["pve2".into()]).is_ok());
 }
 
 #[test]

@@ -50,9 +50,10 @@ impl<'a> Executor<'a> {
             (control["loop_var"].as_str().unwrap_or("item"), control["index_var"].as_str());
         let loops: Vec<_> = scopes.iter().map(|scope| items(&render(source, &scope.value())?)).collect();
         let mut parts = vec![Vec::new(); scopes.len()];
+        let mut ended = BTreeSet::new();
         for index in 0..loops.iter().flatten().map(Vec::len).max().unwrap_or(0) {
             let (mut owners, mut round) = (Vec::new(), Vec::new());
-            for (host, items) in loops.iter().enumerate() {
+            for (host, items) in loops.iter().enumerate().filter(|(host, _)| !ended.contains(host)) {
                 let Some(item) = items.as_ref().ok().and_then(|items| items.get(index)) else { continue };
                 let mut scope = scopes[host].clone();
                 scope
@@ -68,6 +69,14 @@ impl<'a> Executor<'a> {
             }
             for ((host, variables), mut result) in owners.into_iter().zip(self.execute(round)?) {
                 result.extend(fields(variables));
+                if let Some(conditions) = control.get("break_when") {
+                    let mut scope = scopes[host].clone();
+                    let register = task.source["register"].as_str();
+                    scope
+                        .local
+                        .extend(register.map(|name| (name.to_owned(), Value::from_serialize(&result))));
+                    ended.extend(first_false(list(conditions), &scope.value())?.is_none().then_some(host));
+                }
                 parts[host].push(result);
             }
         }

@@ -184,7 +184,7 @@ impl Loader {
         let mut keys = source.as_object().context("a task is not a mapping")?.keys();
         let action = keys.find(|key| key.contains('.')).with_context(|| format!("no module in {source}"))?;
         check_keys(source, &format!("{action} {OWN} {INHERITED}"))?;
-        check_keys(&source["loop_control"], "loop_var index_var label")?;
+        check_keys(&source["loop_control"], "loop_var index_var label break_when")?;
         match action.as_str() {
             "ansible.builtin.import_tasks" => {
                 self.file(source[action].as_str().context("no file name")?, context)

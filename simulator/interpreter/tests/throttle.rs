@@ -1,4 +1,4 @@
-//! `throttle` limits the number of hosts that run a task at the same time.
+//! `throttle` limits the number of hosts that run a task at the same time, and `break_when` ends a loop.
 
 use std::time::Duration;
 
@@ -12,6 +12,12 @@ const PLAYBOOK: &str = r#"
     - {sddc.pve.pve_cluster_info: {}, throttle: 1}
     - {sddc.pve.pve_cluster_info: {}, throttle: "{{ 1 + 1 }}"}
     - {sddc.pve.pve_cluster_info: {}, throttle: 0}
+    - sddc.pve.pve_cluster_info: {}
+      delegate_to: "{{ item }}"
+      loop: [c, b, a]
+      loop_control: {break_when: result.item == 'b'}
+      register: result
+      run_once: true
 "#;
 
 /// The hosts of each round of concurrent calls.
@@ -43,5 +49,5 @@ fn throttled_hosts_take_turns() {
     };
     let mut rounds = Rounds(Vec::new());
     assert!(run(&play, &mut rounds).unwrap().failures.is_empty());
-    assert_eq!(rounds.0, ["a", "b", "c", "ab", "c", "abc"]);
+    assert_eq!(rounds.0, ["a", "b", "c", "ab", "c", "abc", "c", "b"]);
 }

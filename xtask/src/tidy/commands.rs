@@ -38,7 +38,7 @@ const NOT_USER_COMMANDS: &[&str] = &[
     "sudo -n {} {}",
 ];
 /// The beginnings of commands that are too long to repeat in a script. The `advice` scenario runs them as printed.
-const RUN_AS_PRINTED: [&str; 2] = ["perl -pe 's/: ", "perl -pi -e 's/(?<!"];
+const RUN_AS_PRINTED: [&str; 2] = ["perl -0pe '", "perl -pi -e 's/(?<!"];
 
 /// Checks that every node command appears in a lab script, and that a scenario runs every mentioned playbook with the
 /// mentioned variables.

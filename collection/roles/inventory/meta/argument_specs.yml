@@ -55,7 +55,7 @@ argument_specs:
             cluster was formed without link 0, the link is not added, and new nodes join without it.
       pve_link1: &link
         type: str
-        description: Same as O(pve_link0), for an additional link. All nodes must have the same links.
+        description: Same as O(pve_link0), for an additional link. All nodes of a new cluster must have the same links.
       pve_link2: *link
       pve_link3: *link
       pve_link4: *link

@@ -55,6 +55,7 @@
     nodes: "{{ __pve_leave_plan.turns | map(attribute='node') }}"
     guests: "{{ pve_leave_guests }}"
     ignore: "{{ __pve_leave_plan.removal_ignores }}"
+    foreseen: "{{ __pve_leave_plan.foreseen }}"
     member_keys: "{{ __pve_leave_plan.member_keys }}"
     # If a node was just powered off, the module waits until the cluster has detected this.
     timeout: "{{ pve_leave_timeout }}"
@@ -63,9 +64,6 @@
   run_once: true
   register: __pve_leave_check
   changed_when: false
-  failed_when:
-    - __pve_leave_check.failed | default(false)
-    - __pve_leave_check.refusals | default(['error']) | difference(__pve_leave_plan.foreseen) | length > 0
   # Nothing has been changed yet, so a failure on one node stops all nodes.
   any_errors_fatal: true
 

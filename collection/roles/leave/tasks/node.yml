@@ -33,6 +33,7 @@
   when:
     - inventory_hostname in __pve_leave_plan.members[1:]
     - not __pve_leave_is_simulated
+  any_errors_fatal: true
 
 - name: Remove the node's leftovers on members excluded by --limit
   sddc.pve.pve_cluster_member: *absent
@@ -40,3 +41,8 @@
   loop: "{{ __pve_leave_outside | difference([__pve_leave_member_host]) }}"
   when: not __pve_leave_is_simulated
   run_once: true
+  any_errors_fatal: true
+
+- name: Record that the node has been removed
+  ansible.builtin.set_fact:
+    __pve_leave_remaining: "{{ __pve_leave_remaining[1:] }}"

@@ -1,4 +1,8 @@
 ---
+- name: Record the nodes that remain to be removed
+  ansible.builtin.set_fact:
+    __pve_leave_remaining: "{{ __pve_leave_names }}"
+
 - name: Remove the nodes while HA is disarmed
   block:
     - name: Disarm HA
@@ -33,6 +37,17 @@
           # If the nodes rejoin, the cluster role restores the device afterwards.
           when: __pve_leave_plan.device is string and not __pve_leave_returns | default(false)
   always:
+    - name: Report where the removal has stopped
+      sddc.pve.pve_site:
+        step: show_summary
+        summary:
+          modules: [sddc.pve.pve_cluster_reset, sddc.pve.pve_cluster_member]
+          stopped: true
+          state: "not completely removed: {{ __pve_leave_remaining | join(', ') }}"
+          next: Correct the problem reported above, then run the same command again, which finishes the removal.
+      run_once: true
+      when: __pve_leave_remaining | length > 0 and not ansible_check_mode
+
     # This also re-arms HA if an interrupted run left it disarmed.
     - name: Re-arm HA
       sddc.pve.pve_ha_disarm:

@@ -8,10 +8,20 @@
       timeout: "{{ pve_recover_timeout }}"
     apply: true
   register: __pve_remedy
-  when: __pve_info.info.node | default(none) in __pve_first_diagnosis.apply_on
-  # corosync is restarted on one member at a time, so that a large cluster keeps its quorum.
-  throttle: "{{ 1 if 'restart_corosync' in __pve_first_diagnosis.diagnoses | map(attribute='action') else 0 }}"
+  when: __pve_info.info.node | default(none) in __pve_first_diagnosis.apply_on and not __pve_recover_is_rolling
   # Problems that a remedy did not fix are reported at the end.
+  ignore_errors: true
+
+- name: Repair one member at a time, and stop at the first failure
+  sddc.pve.pve_cluster_recover:
+    <<: *diagnose
+    apply: true
+  delegate_to: "{{ __pve_host_of[item] | default(inventory_hostname) }}"
+  loop: "{{ __pve_first_diagnosis.apply_on if __pve_recover_is_rolling else [] }}"
+  loop_control:
+    break_when: __pve_rolling_remedy is failed
+  register: __pve_rolling_remedy
+  run_once: true
   ignore_errors: true
 
 - name: Gather node facts again

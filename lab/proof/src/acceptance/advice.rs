@@ -80,7 +80,15 @@ fn members(ctx: &ScenarioContext<'_>) -> Result<()> {
     ctx.sh(last, "systemctl restart corosync")?;
     await_members(ctx, first, 2)?;
     let revert = ("pve1 [stale-addresses]", "/etc/pve/corosync.conf.new");
-    cluster.follow("mistyped", &[revert, revert, ("pve3 [older-configuration]", APPLY)], &nodes, 2)?;
+    cluster.follow("mistyped", &[revert, ("pve3 [older-configuration]", APPLY)], &nodes, 2)?;
+    edit_conf(ctx, &nodes, &format!("s/ring0_addr: .*/ring0_addr: {}/", last.address(LINKS[0])))?;
+    take_step(
+        ctx,
+        &cluster.diagnose("duplicate")?,
+        "cluster [broken-configuration]",
+        "/etc/pve/corosync.conf.new",
+    )?;
+    cluster.follow("distinct", &[], &nodes, 2)?;
 
     let block = |flag: &str| format!("iptables -t mangle {flag} PREROUTING -p udp --dport 5405:5406 -j DROP");
     ctx.sh(last, &block("-A"))?;
@@ -182,7 +190,15 @@ fn links(ctx: &ScenarioContext<'_>) -> Result<()> {
     nodes.iter().try_for_each(|node| await_members(ctx, *node, 1))?;
     let run = cluster.diagnose("dead-link")?;
     ensure!(!run.output.contains("pve_gone"), "a running node is offered as lost: {}", run.output);
-    take_step(ctx, &run, "cluster [no-quorum]", "sddc.pve.links -e '{pve_links: {1: ")?;
+    ensure!(run.output.contains("sddc.pve.links -e '{pve_links: {1: "), "no link is offered: {}", run.output);
+    ctx.wait_until(first, "pvecm expected 1 && stat -c %a /etc/pve/corosync.conf | grep -x 640")?;
+    let run = cluster.diagnose("forced")?;
+    ensure!(
+        run.output.contains("cluster [forced-quorum]"),
+        "the forced quorum is not reported: {}",
+        run.output
+    );
+    take_step(ctx, &run, "pve2 [cut-off]", "sddc.pve.links -e '{pve_links: {1: ")?;
     ctx.wait_until(first, "touch /etc/pve/written")?;
     ctx.lab.plug_in(second, Some(LINKS[1]))?;
     cluster.follow("reconnected", &[], &nodes, 2)?;

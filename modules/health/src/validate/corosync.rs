@@ -102,10 +102,7 @@ pub(super) fn qdevice_votes(subject: &Subject<'_>) -> anyhow::Result<Finding> {
 pub(super) fn config_current(subject: &Subject<'_>) -> anyhow::Result<Finding> {
     let problems = CorosyncConf::parse(&subject.cluster.text)?.problems();
     if !problems.is_empty() {
-        return Finding::failed(
-            problems.join("; "),
-            "correct /etc/pve/corosync.conf and increase config_version",
-        );
+        return Finding::failed(problems.join("; "), RECOVER);
     }
     if let Some(problem) = subject.facts.authkey_problem().or_else(|| subject.cluster.stale_address()) {
         return Finding::failed(problem, RECOVER);

@@ -199,9 +199,13 @@ pub fn new_node_problems(
     let cluster_links: Vec<u8> =
         members.first().map(|node| node.links.keys().copied().collect()).unwrap_or_default();
     if requested_links != cluster_links {
+        let remedy = match requested_links.iter().find(|number| !cluster_links.contains(number)) {
+            Some(number) => format!("omit link {number}, or first add it to the members with sddc.pve.links"),
+            None => "specify the node's address on each of them".to_owned(),
+        };
         problems.push(format!(
             "node {name:?} has links {requested_links:?}, but the cluster has {cluster_links:?}: all nodes need the same \
-             links"
+             links, so {remedy}"
         ));
     }
     problems

@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use anyhow::{Context, bail, ensure};
 use formats::corosync_conf::{self, CorosyncConf, LinkAddress};
-use formats::facts::{Address, FORMER_NAME, NodeFacts};
-use formats::network::{self, Network};
+use formats::facts::{FORMER_NAME, NodeFacts};
+use formats::network;
 use host::{Deadline, Node, Progress};
 use observe::membership_state::MembershipState;
 use tools::api::{Peer, PeerCluster};
@@ -248,13 +248,8 @@ pub(super) fn ensure_removable(peer: IpAddr, cluster: &PeerCluster, name: &str) 
 /// unless every link has exactly one such address.
 pub fn matching_links(member_links: &BTreeMap<u8, String>, facts: &NodeFacts) -> Option<Vec<LinkAddress>> {
     let matching_link = |(number, member_address): (&u8, &String)| {
-        let is_in_same_network = |own_address: &&Address| {
-            Network::containing(&own_address.address, own_address.prefix)
-                .is_some_and(|network| network.contains(member_address))
-        };
-        let candidates: Vec<&Address> = facts.addresses.iter().filter(is_in_same_network).collect();
-        let [own_address] = candidates[..] else { return None };
-        Some(LinkAddress { number: *number, address: own_address.address.clone(), priority: None })
+        let [address] = crate::plan::links::addresses_near(facts, &[member_address])[..] else { return None };
+        Some(LinkAddress { number: *number, address: address.to_owned(), priority: None })
     };
     member_links.iter().map(matching_link).collect::<Option<Vec<_>>>().filter(|links| !links.is_empty())
 }

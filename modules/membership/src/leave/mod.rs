@@ -11,3 +11,11 @@ pub mod removal;
 pub mod reset;
 pub mod separation;
 pub mod withdrawal;
+
+/// Explains that a node cannot leave a cluster of two, and how to dissolve it instead.
+pub(crate) fn pair_problem(cluster_name: &str) -> String {
+    format!(
+        "a node cannot leave a cluster of two, because the other one has no majority: dissolve the cluster, which makes \
+         both nodes standalone, with sddc.pve.reset -e pve_reset_confirm={cluster_name} (without --limit)"
+    )
+}

@@ -13,10 +13,11 @@ use operation::cluster_lock::ClusterLock;
 use operation::{Journal, Operation, Run, State};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
+use tools::quorumtool;
 
 use crate::admission::{self, NODELIST_LOCK};
 use crate::leave::delist;
-use crate::reload;
+use crate::{conf_guard, reload};
 
 /// A request to withdraw the admission of a node.
 #[derive(Clone, Debug, Deserialize, Serialize)]
@@ -102,6 +103,13 @@ pub fn decide(node: &Node, request: &Request) -> anyhow::Result<Method> {
         starting.join(", ")
     );
     if membership.is_quorate {
+        let running = quorumtool::query(node, Duration::from_secs(10))?.unwrap_or_default().quorum;
+        let pending = Vec::from_iter(membership.pending.iter().cloned());
+        let missing = [membership.offline_members(), pending.clone()].concat();
+        ensure!(
+            !conf_guard::is_quorum_forced(&conf, &running, &pending),
+            conf_guard::forced_quorum_problem(&missing)
+        );
         return Ok(Method::Direct);
     }
     // The check above has established that all other pending nodes are stopped.

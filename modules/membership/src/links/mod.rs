@@ -74,7 +74,8 @@ pub(crate) fn transport_problem(conf: &CorosyncConf) -> Option<String> {
 /// the changes are based on the links in use.
 fn ensure_deliverable(node: &Node) -> anyhow::Result<()> {
     let mut refusals = conf_guard::query(node, &[])?;
-    refusals.retain(|refusal| refusal.id != conf_guard::RELOAD_REJECTED);
+    refusals
+        .retain(|refusal| ![conf_guard::RELOAD_REJECTED, conf_guard::INVALID].contains(&refusal.id.as_str()));
     conf_guard::ensure_none(&refusals)
 }
 

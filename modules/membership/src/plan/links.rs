@@ -1,13 +1,14 @@
-//! Chooses each node's link addresses if the inventory specifies a network for a link instead of addresses.
+//! Chooses the link addresses that the inventory does not specify, from the link's network or from the existing cluster.
 
 use std::collections::BTreeMap;
+use std::net::IpAddr;
 
 use anyhow::{Context, anyhow};
 use formats::corosync_conf::LinkAddress;
 use formats::corosync_conf::MAX_LINK;
-use formats::facts::ClusterConfig;
-use formats::inventory::DesiredNode;
-use formats::network::Network;
+use formats::facts::{ClusterConfig, NodeFacts};
+use formats::inventory::{self, DesiredNode};
+use formats::network::{Network, addresses_equal};
 use serde_json::{Map, Value};
 
 use super::{Request, refusal};
@@ -59,14 +60,115 @@ pub(super) fn choose(request: &mut Request, decisions: &mut super::Decisions) {
     }
 }
 
-/// Returns the nodes whose link addresses are all known. If the inventory specifies the addresses, that includes every
-/// node.
-pub(super) fn nodes_with_known_links(request: &Request) -> Vec<DesiredNode> {
+/// Returns the contradictions in the inventory. Only a new cluster needs the same links to be specified for all nodes,
+/// because [`complete`] adds those of an existing one.
+pub(super) fn inventory_problems(request: &Request) -> Vec<String> {
     let is_known = |node: &&DesiredNode| {
         let links = node.addresses();
         request.link_networks.iter().all(|(number, _)| links.contains_key(number))
     };
-    request.nodes.iter().filter(is_known).cloned().collect()
+    let mut problems = inventory::problems(&Vec::from_iter(request.nodes.iter().filter(is_known).cloned()));
+    if existing_cluster(request).is_some() {
+        problems.retain(|problem| !problem.ends_with("all nodes need the same links"));
+    }
+    problems
+}
+
+fn existing_cluster(request: &Request) -> Option<&ClusterConfig> {
+    let clusters = request.nodes.iter().filter_map(|node| node.facts()?.cluster.as_ref());
+    clusters
+        .filter(|cluster| cluster.name == request.cluster_name)
+        .max_by_key(|cluster| cluster.config_version)
+}
+
+/// Gives each node the links of the existing cluster that the inventory does not specify. A member keeps its address,
+/// and any other node takes its own address in the link's network, or is refused.
+pub(super) fn complete(request: &mut Request, decisions: &mut super::Decisions) {
+    let member_links = member_links(request);
+    for node in &mut request.nodes {
+        let mut links = node.links();
+        // A node for which the inventory specifies no links has link 0 by default.
+        if member_links.first_key_value().is_some_and(|(number, _)| *number != 0)
+            && matches!(&links[..], [link] if link.number == 0 && link.address == node.address)
+        {
+            links.clear();
+        }
+        for (number, members) in &member_links {
+            if links.iter().any(|link| link.number == *number) {
+                continue;
+            }
+            let address = match (members.get(&node.name), node.facts()) {
+                (Some(address), None) => Ok(address.clone()),
+                (Some(address), Some(facts)) if facts.cluster.is_some() || facts.has_address(address) => {
+                    Ok(address.clone())
+                }
+                (None, Some(facts)) if facts.cluster.is_some() => continue,
+                (None, None) => continue,
+                (_, Some(facts)) => own_address(facts, *number, members, &links),
+            };
+            match address {
+                Ok(address) => links.push(LinkAddress { number: *number, address, priority: None }),
+                Err(reason) => _ = decisions.entry(node.name.clone()).or_insert(refusal(reason)),
+            }
+        }
+        if !links.is_empty() && links != node.links() {
+            links.sort_by_key(|link| link.number);
+            node.links = Some(links);
+        }
+    }
+}
+
+/// Returns the members' IP addresses on each link of the existing cluster. For a link that is configured by name, they
+/// are those that the members' corosync reports.
+fn member_links(request: &Request) -> BTreeMap<u8, BTreeMap<String, String>> {
+    let mut links = BTreeMap::<u8, BTreeMap<String, String>>::new();
+    for entry in existing_cluster(request).iter().flat_map(|cluster| &cluster.nodes) {
+        let facts =
+            request.nodes.iter().filter(|node| node.name == entry.name).filter_map(DesiredNode::facts);
+        for (number, configured) in &entry.links {
+            let running = facts.clone().flat_map(|facts| &facts.links).filter(|link| link.number == *number);
+            let mut addresses = std::iter::once(configured).chain(running.map(|link| &link.address));
+            let address = addresses.find(|address| address.parse::<IpAddr>().is_ok());
+            links
+                .entry(*number)
+                .or_default()
+                .extend(address.map(|address| (entry.name.clone(), address.clone())));
+        }
+    }
+    links
+}
+
+/// Returns a node's only address in the network in which `members` have this link, apart from those of its `links`.
+fn own_address(
+    facts: &NodeFacts,
+    number: u8,
+    members: &BTreeMap<String, String>,
+    links: &[LinkAddress],
+) -> Result<String, String> {
+    let mut candidates = addresses_near(facts, &Vec::from_iter(members.values()));
+    candidates.retain(|candidate| !links.iter().any(|link| addresses_equal(&link.address, candidate)));
+    let example = members.iter().next().map(|(name, address)| format!(", on which {name} has {address}"));
+    let network = format!("the network of the cluster's link {number}{}", example.unwrap_or_default());
+    match candidates[..] {
+        [address] => Ok(address.to_owned()),
+        [] => Err(format!(
+            "it has no address in {network}: configure one (see sddc.pve.network), or set its pve_link{number} if the \
+             link is routed"
+        )),
+        _ => Err(format!(
+            "it has several addresses ({}) in {network}: set its pve_link{number} to one of them",
+            candidates.join(", ")
+        )),
+    }
+}
+
+/// Returns a node's addresses that are in the same network as one of `others`.
+pub(crate) fn addresses_near<'a>(facts: &'a NodeFacts, others: &[&String]) -> Vec<&'a str> {
+    let near = facts.addresses.iter().filter(|own| {
+        Network::containing(&own.address, own.prefix)
+            .is_some_and(|network| others.iter().any(|other| network.contains(other)))
+    });
+    near.map(|own| own.address.as_str()).collect()
 }
 
 /// Returns a note on how to add link 0 if the cluster lacks it. Such a cluster works, but may have one link fewer than
@@ -116,7 +218,7 @@ pub(crate) fn links_of(node: &DesiredNode, networks: &[(u8, Network)]) -> Result
             several => {
                 return Err(format!(
                     "it has several addresses in {network}, the network of link {number} ({}): specify which one to \
-                     use",
+                     use as its pve_link{number}",
                     several.join(", ")
                 ));
             }

@@ -154,11 +154,13 @@ pub fn plan(request: &Request) -> Plan {
     let mut decisions = Decisions::new();
     let mut request = request.clone();
     links::choose(&mut request, &mut decisions);
+    let inventory_problems = links::inventory_problems(&request);
+    links::complete(&mut request, &mut decisions);
     let name_error = resolve_node_names(&mut request).err();
     let request = &request;
     let problems: Vec<String> = inventory::cluster_name_problem(&request.cluster_name)
         .into_iter()
-        .chain(inventory::problems(&links::nodes_with_known_links(request)))
+        .chain(inventory_problems)
         .chain(name_error)
         .collect();
     if !problems.is_empty() {

@@ -32,6 +32,8 @@ pub const PORT: u16 = 5403;
 pub const UNIT: &str = "corosync-qdevice";
 /// The directory with a member's quorum device files. `pvecm qdevice remove` also deletes it.
 const CONFIG_DIR: &str = "/etc/corosync/qdevice";
+/// The `device` section of a paused device, which may have settings of the administrator.
+pub(crate) const PAUSED_SECTION: &str = "/etc/pve/priv/sddc-pve/qdevice-paused-section";
 const TOOL_TIMEOUT: Duration = Duration::from_secs(10);
 const POLL_INTERVAL: Duration = Duration::from_millis(300);
 
@@ -46,6 +48,8 @@ pub struct Request {
     pub ca: Option<String>,
     /// The certificate that the QNetd host issued to this member, as base64-encoded DER.
     pub certificate: Option<String>,
+    /// The `device` section from before a pause. It replaces the default section if it has the same host.
+    pub paused_section: Option<String>,
 }
 
 /// The state of the quorum device on a member.
@@ -110,9 +114,27 @@ pub fn is_useful(nodes: &[ConfNode]) -> bool {
 
 /// Records for all members that the device is only paused and must be set up again. Call this before removing any part
 /// of it.
-pub fn record_pause(node: &Node, host: &str) -> anyhow::Result<()> {
+pub fn record_pause(node: &Node, host: &str, conf: &CorosyncConf) -> anyhow::Result<()> {
     node.create_private_dir("/etc/pve/priv/sddc-pve")?;
+    node.write(
+        PAUSED_SECTION,
+        device_section(&conf.render()).unwrap_or_default().as_bytes(),
+        FileMode::Private,
+    )?;
     node.write(QDEVICE_PAUSED, format!("{host}\n").as_bytes(), FileMode::Private).map(drop)
+}
+
+/// Returns the `device` section of a rendered corosync.conf.
+fn device_section(text: &str) -> Option<&str> {
+    const END: &str = "\n  }\n";
+    let section = &text[text.find("\n  device {\n")?..];
+    Some(&section[..section.find(END)? + END.len()])
+}
+
+/// Returns `conf` with another `device` section.
+fn with_device_section(conf: &CorosyncConf, section: &str) -> Option<CorosyncConf> {
+    let text = conf.render();
+    CorosyncConf::parse(&text.replacen(device_section(&text)?, section, 1)).ok()
 }
 
 /// Gathers the state of the quorum device on this member.
@@ -346,6 +368,10 @@ fn apply_request(
         return None;
     }
     conf.set_qdevice(&request.host);
+    let restored = request.paused_section.as_deref().and_then(|section| with_device_section(conf, section));
+    if let Some(restored) = restored.filter(|restored| restored.qdevice_host() == Some(&request.host)) {
+        *conf = restored;
+    }
     Some(conf.remove_incompatible_options())
 }
 

@@ -11,8 +11,8 @@ use operation::cluster_lock::{COROSYNC_CONF_LOCK, ClusterLock};
 use tools::services::{self, MEMBER_UNITS};
 use tools::{cmapctl, names, quorumtool};
 
-use super::{Action, DUPLICATE_NODEID, Problem};
-use crate::reload;
+use super::{Action, BROKEN_CONFIGURATION, DUPLICATE_NODEID, Problem};
+use crate::{conf_guard, reload};
 
 const SERVICE_TIMEOUT: Duration = Duration::from_secs(120);
 const TOOL_TIMEOUT: Duration = Duration::from_secs(10);
@@ -29,6 +29,11 @@ pub fn apply(
 ) -> anyhow::Result<String> {
     match (diagnosis.action, newest_conf) {
         (Action::RecoverOperation, _) => recover_operation(node, deadline),
+        (Action::SyncConfig, Some(corrected)) if diagnosis.id == BROKEN_CONFIGURATION => {
+            let is_quorate = install_conf(node, &CorosyncConf::parse(corrected)?, deadline)?;
+            let state = if is_quorate { "quorate" } else { "not quorate yet" };
+            Ok(format!("corosync is running with the corrected corosync.conf, {state}"))
+        }
         (Action::SyncConfig, Some(newest_conf)) => {
             let outcome = replace_local_conf(node, newest_conf, deadline)?;
             // Without quorum, the file is written later by the member whose vote restores quorum.
@@ -132,6 +137,8 @@ fn await_quorum(node: &Node, deadline: Deadline) -> String {
 fn replace_local_conf(node: &Node, newest_conf: &str, deadline: Deadline) -> anyhow::Result<String> {
     let own_name = names::own_name(node)?;
     let conf = CorosyncConf::parse(newest_conf)?;
+    let defects = conf_guard::defects(&conf).join("; ");
+    ensure!(defects.is_empty(), "the new corosync.conf is invalid: {defects}: run sddc.pve.recover");
     let is_in_nodelist = conf.node(&own_name).is_some();
     let local_conf =
         node.read(LOCAL_CONF)?.and_then(|text| CorosyncConf::parse(&text).ok()).unwrap_or_default();

@@ -5,6 +5,8 @@ use formats::facts::{ClusterConfig, ClusterState, NodeFacts};
 use formats::inventory::DesiredNode;
 use observe::membership_state::MembershipState;
 
+use crate::conf_guard;
+
 /// The cluster as its reachable nodes report it.
 pub(super) struct Cluster<'a> {
     /// All nodes in the inventory.
@@ -17,6 +19,8 @@ pub(super) struct Cluster<'a> {
     pub(super) reference: &'a NodeFacts,
     /// The authoritative configuration.
     pub(super) conf: &'a ClusterConfig,
+    /// The problems because of which `conf` must not be copied to a node.
+    pub(super) defects: Vec<String>,
 }
 
 impl<'a> Cluster<'a> {
@@ -28,12 +32,21 @@ impl<'a> Cluster<'a> {
     ) -> Option<Self> {
         let members = all_facts.iter().filter_map(|facts| Some((*facts, facts.cluster.as_ref()?)));
         let members = Vec::from_iter(members.filter(|(_, conf)| conf.name == name));
-        // Prefer a quorate member, then the newest configuration, then a member that has completed its join, and
-        // finally one whose corosync is running.
+        // Prefer a member with a majority, then one with a forced quorum, then the newest configuration, then a member
+        // that has completed its join, and finally one whose corosync is running.
         let (reference, conf) = members.iter().copied().max_by_key(|(facts, conf)| {
-            (is_quorate(facts), conf.config_version, facts.fingerprint.is_some(), facts.quorum.is_some())
+            let quorum = (is_quorate(facts) && !is_forced(facts, &[]), is_quorate(facts));
+            (quorum, conf.config_version, facts.fingerprint.is_some(), facts.quorum.is_some())
         })?;
-        Some(Self { inventory, all_facts, members, reference, conf })
+        let defects =
+            CorosyncConf::parse(&conf.text).map(|conf| conf_guard::defects(&conf)).unwrap_or_default();
+        Some(Self { inventory, all_facts, members, reference, conf, defects })
+    }
+
+    /// Returns whether quorum was forced, and nodes that may still run corosync could have a quorum of their own.
+    pub(super) fn is_forced(&self) -> bool {
+        let left = self.all_facts.iter().filter(|facts| has_left(facts)).map(|facts| facts.node.clone());
+        self.has_quorum() && is_forced(self.reference, &Vec::from_iter(left))
     }
 
     pub(super) fn has_quorum(&self) -> bool {
@@ -42,7 +55,8 @@ impl<'a> Cluster<'a> {
 
     /// Returns whether `conf` is certain to be the newest configuration.
     pub(super) fn is_certain(&self) -> bool {
-        self.has_quorum() || self.conf.nodes.iter().all(|conf_node| self.facts(&conf_node.name).is_some())
+        self.has_quorum() && !self.is_forced()
+            || self.conf.nodes.iter().all(|conf_node| self.facts(&conf_node.name).is_some())
     }
 
     pub(super) fn facts(&self, name: &str) -> Option<&'a NodeFacts> {
@@ -97,6 +111,17 @@ impl<'a> Cluster<'a> {
 
 pub(super) fn is_quorate(facts: &NodeFacts) -> bool {
     facts.state == ClusterState::Member
+}
+
+fn is_forced(facts: &NodeFacts, stopped: &[String]) -> bool {
+    let conf = facts.cluster.as_ref().and_then(|conf| CorosyncConf::parse(&conf.text).ok());
+    conf.zip(facts.quorum.as_ref())
+        .is_some_and(|(conf, running)| conf_guard::is_quorum_forced(&conf, running, stopped))
+}
+
+/// Returns whether a node is verified to be outside every cluster.
+pub(super) fn has_left(facts: &NodeFacts) -> bool {
+    facts.cluster.is_none() && !is_active(facts, "corosync")
 }
 
 /// Returns the IDs of the nodes in this node's partition.

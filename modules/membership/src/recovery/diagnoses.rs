@@ -12,6 +12,12 @@ pub const DIAGNOSES: &[Check] = &[
         (),
     ),
     Check::mandatory(
+        "forced-quorum",
+        "Quorum was not forced with C(pvecm expected) while the missing nodes could have a quorum of their own.",
+        "Bring the missing nodes online. If they are permanently lost, see [No quorum](trouble.md#no-quorum).",
+        (),
+    ),
+    Check::mandatory(
         "two-quorate-parts",
         "The cluster is not split into two partitions that both have quorum.",
         "Restart corosync on the node in the message, so that its partition gives up its quorum.",
@@ -79,9 +85,9 @@ pub const DIAGNOSES: &[Check] = &[
     ),
     Check::mandatory(
         "broken-configuration",
-        "Each member's corosync.conf can be parsed.",
-        "On a node with an intact `/etc/corosync/corosync.conf`, run the command in the message to restore \
-         the cluster's file from it.",
+        "Each member's corosync.conf can be parsed, and is valid. An invalid file is never copied to a node.",
+        "Correct the file as the message describes. If it cannot be parsed, run the command in the message on a node \
+         with an intact `/etc/corosync/corosync.conf`.",
         (),
     ),
     Check::mandatory(

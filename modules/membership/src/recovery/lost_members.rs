@@ -8,10 +8,10 @@
 use std::time::Duration;
 
 use formats::corosync_conf::CorosyncConf;
-use formats::facts::NodeFacts;
+use formats::facts::{ClusterConfig, NodeFacts};
 use formats::inventory::DesiredNode;
 use host::{Deadline, Node, Progress};
-use tools::services;
+use tools::{lrm, services};
 
 use super::{install_conf, is_loaded};
 use crate::leave::removal;
@@ -29,6 +29,20 @@ pub struct Plan {
     pub before: CorosyncConf,
     /// The desired configuration. It equals `before` if the lost members have already been removed.
     pub after: CorosyncConf,
+}
+
+/// Returns the playbook, with its options, that continues without these members.
+pub fn command(lost_names: &[String]) -> String {
+    format!("{} -e pve_gone={}", super::APPLY, lost_names.join(","))
+}
+
+/// Returns whether the online members have no majority without the quorum device. `remove` cannot be used then,
+/// because it must remove the device first.
+pub(super) fn depends_on_device(cluster: &ClusterConfig) -> bool {
+    let online = cluster.nodes.iter().filter(|member| member.online == Some(true));
+    cluster.qdevice
+        && 2 * online.map(|member| member.votes).sum::<u32>()
+            <= cluster.nodes.iter().map(|member| member.votes).sum()
 }
 
 /// Gathers this node's facts after giving corosync time to notice members that were lost only a moment ago.
@@ -99,12 +113,19 @@ pub fn plan(
         still_online(own_facts, &to_remove)
             .map(|name| format!("corosync on {} reports {name} as online", own_facts.node)),
     );
-    // If fewer votes are expected than configured, the quorum is the result of an earlier, interrupted run.
+    // If fewer votes are expected than configured, quorum was forced, or is the result of an earlier, interrupted run.
     let has_quorum = own_facts
         .quorum
         .as_ref()
         .is_some_and(|quorum| quorum.quorate && quorum.expected_votes >= before.expected_votes());
-    if problems.is_empty() && has_quorum {
+    if has_quorum && own_facts.cluster.as_ref().is_some_and(depends_on_device) {
+        if survivors.iter().any(|(facts, _)| facts.ha.active) {
+            problems.push(format!(
+                "HA is active, and quorum is interrupted while the quorum device is removed: {}",
+                lrm::DISARM_HINT
+            ));
+        }
+    } else if problems.is_empty() && has_quorum {
         problems.push(format!(
             "the cluster has quorum: run sddc.pve.remove -e pve_remove={} instead",
             to_remove.join(",")

@@ -7,7 +7,7 @@ use formats::facts::{ClusterConfig, NodeFacts};
 use tools::services::required_units;
 
 use super::cluster::{Cluster, is_active, is_masked, is_quorate};
-use super::{Action, DUPLICATE_NODEID, Diagnosis, Problem};
+use super::{Action, BROKEN_CONFIGURATION, DUPLICATE_NODEID, Diagnosis, Problem};
 use crate::pmxcfs_down;
 
 /// Reports the problems of a member. Each of the first three prevents the node from connecting, so that starting its
@@ -19,6 +19,10 @@ pub(super) fn check(
     own_conf: &ClusterConfig,
 ) {
     let name = facts.node.as_str();
+    // The other problems of a member that is given a corrected corosync.conf may be consequences.
+    if diagnosis.has(BROKEN_CONFIGURATION, name) {
+        return;
+    }
     if check_authkey(diagnosis, cluster, facts) || check_version(diagnosis, cluster, facts, own_conf) {
         return;
     }
@@ -30,7 +34,9 @@ pub(super) fn check(
         check_announced_address(diagnosis, facts);
     }
     if let Some((number, address)) = foreign_address {
-        report_foreign_address(diagnosis, own_conf, facts, *number, address);
+        if !diagnosis.has(BROKEN_CONFIGURATION, "") {
+            report_foreign_address(diagnosis, own_conf, facts, *number, address);
+        }
         return;
     }
     if diagnosis.has(DUPLICATE_NODEID, name) || check_services(diagnosis, facts) || !cluster.is_online(name) {
@@ -181,6 +187,11 @@ fn check_version(
         "the node's corosync.conf is outdated (version {version}, but the cluster has {newest_version}), so corosync does \
          not accept it as a member"
     );
+    if !cluster.defects.is_empty() {
+        let hint = "the cluster's corosync.conf is invalid, and must be corrected first";
+        diagnosis.add(Action::Manual, "older-configuration", name, finding, hint);
+        return true;
+    }
     let hint =
         format!("copy corosync.conf with config version {newest_version} to the node, and restart corosync");
     let (action, hint) = match (cluster.is_certain(), facts.ha.active) {

@@ -5,16 +5,19 @@
 //! in corosync.conf has responded. Otherwise the unreachable nodes may be the working cluster, and the reachable ones
 //! an isolated partition.
 
+mod address_edits;
 mod apply;
 mod cluster;
 mod configuration;
 mod diagnoses;
 mod duplicate_ids;
+pub mod failed_links;
 pub mod lost_members;
 mod members;
 mod non_members;
 mod partitions;
 mod problem;
+mod spare_link;
 
 use formats::corosync_conf::CorosyncConf;
 use formats::facts::{ClusterState, NodeFacts};
@@ -30,6 +33,8 @@ pub use problem::{Action, Command, Problem};
 
 /// The ID of the diagnosis for two nodes with the same node ID.
 const DUPLICATE_NODEID: &str = "duplicate-nodeid";
+/// The ID of the diagnosis for a corosync.conf that cannot be parsed or is invalid.
+pub const BROKEN_CONFIGURATION: &str = "broken-configuration";
 const APPLY: &str = "sddc.pve.recover -e pve_recover=apply";
 
 /// The result of diagnosing a cluster.
@@ -64,6 +69,14 @@ impl Diagnosis {
         self.diagnoses.iter().any(|problem| problem.id == id && problem.node == node)
     }
 
+    /// Returns whether a new link is offered to members that cannot reach each other.
+    pub fn offers_new_link(&self) -> bool {
+        let is_partition = |problem: &&Problem| ["cut-off", "no-quorum"].contains(&problem.id);
+        self.diagnoses.iter().filter(is_partition).any(|problem| {
+            matches!(&problem.command, Some(Command::Playbook(playbook)) if playbook.starts_with(spare_link::PLAYBOOK))
+        })
+    }
+
     /// Returns the nodes whose remedy is `action`.
     pub fn nodes(&self, action: Action) -> Vec<&str> {
         let selected = self.diagnoses.iter().filter(|problem| problem.action == action);
@@ -78,7 +91,9 @@ pub fn diagnose(cluster: &str, nodes: &[DesiredNode]) -> Diagnosis {
     for facts in nodes.iter().filter_map(DesiredNode::facts) {
         report_pmxcfs_first(&mut diagnosis, facts);
     }
-    diagnosis.diagnoses.sort_by_key(|problem| !["no-quorum", "two-quorate-parts"].contains(&problem.id));
+    diagnosis
+        .diagnoses
+        .sort_by_key(|problem| !["no-quorum", "forced-quorum", "two-quorate-parts"].contains(&problem.id));
     diagnosis
 }
 
@@ -142,10 +157,11 @@ fn find_problems(cluster_name: &str, nodes: &[DesiredNode]) -> Diagnosis {
     }
     let Some(cluster) = cluster else { return diagnosis };
     diagnosis.member = Some(cluster.reference.node.clone());
-    diagnosis.newest_conf = cluster.is_certain().then(|| cluster.conf.text.clone());
+    diagnosis.newest_conf =
+        (cluster.is_certain() && cluster.defects.is_empty()).then(|| cluster.conf.text.clone());
     duplicate_ids::check(&mut diagnosis, &cluster);
     non_members::check_outside_inventory(&mut diagnosis, &cluster);
-    configuration::check_loaded(&mut diagnosis, &cluster);
+    configuration::check(&mut diagnosis, &cluster);
     for facts in all_facts.iter().filter(|facts| facts.cluster_problem.is_none()) {
         match (cluster.conf.node(&facts.node), &facts.cluster) {
             (_, Some(own_conf)) if own_conf.name != cluster_name => {}
@@ -160,6 +176,7 @@ fn find_problems(cluster_name: &str, nodes: &[DesiredNode]) -> Diagnosis {
     }
     // The network is suspected last, when nothing else explains why nodes are apart.
     partitions::check(&mut diagnosis, &cluster);
+    configuration::check_harmless(&mut diagnosis, &cluster);
     diagnosis
 }
 

@@ -4,8 +4,8 @@
 use formats::facts::{ClusterNode, ClusterState, FORMER_NAME, NodeFacts};
 use formats::inventory::DesiredNode;
 
-use super::cluster::{Cluster, is_active, is_masked, online_ids};
-use super::{Action, Diagnosis, Problem, disarm_first};
+use super::cluster::{Cluster, has_left, is_active, is_masked, online_ids};
+use super::{Action, Diagnosis, Problem, disarm_first, lost_members};
 
 const STOP_COROSYNC: &str = "systemctl stop corosync";
 const QUORUM_FIRST: &str = "restore quorum first";
@@ -26,16 +26,20 @@ pub(super) fn report_unreachable(diagnosis: &mut Diagnosis, cluster: Option<&Clu
     advise_if_lost(diagnosis.add(Action::Manual, "unreachable", name, finding, hint), cluster);
 }
 
-/// Adds the step for a node that turns out to be permanently lost. Without quorum, that step belongs to `no-quorum`.
+/// Adds the step for a node that turns out to be permanently lost. Without a majority, that step belongs to `no-quorum` or
+/// `forced-quorum`.
 fn advise_if_lost(problem: &mut Problem, cluster: Option<&Cluster<'_>>) {
     match cluster {
         None => problem.hint.push_str(". If all members are lost, rebuild the cluster with sddc.pve.restore"),
         Some(cluster) if cluster.conf.node(&problem.node).is_none() => {
             problem.hint.push_str(". It is not a member, so you can also remove it from the inventory");
         }
-        Some(cluster) if cluster.has_quorum() => {
+        Some(cluster) if cluster.has_quorum() && !cluster.is_forced() => {
             problem.hint.push_str(". Only if it is permanently lost, remove it");
-            problem.run_playbook(format!("sddc.pve.remove -e pve_remove={}", problem.node));
+            problem.run_playbook(match lost_members::depends_on_device(cluster.conf) {
+                true => lost_members::command(&cluster.conf.offline()),
+                false => format!("sddc.pve.remove -e pve_remove={}", problem.node),
+            });
         }
         Some(_) => {}
     }
@@ -226,11 +230,7 @@ pub(super) fn report_half_member(
 fn advise_lowering_votes(problem: &mut Problem, cluster: &Cluster<'_>, facts: &NodeFacts) {
     let (online, missing): (Vec<&ClusterNode>, Vec<&ClusterNode>) =
         cluster.conf.nodes.iter().partition(|conf_node| cluster.is_online(&conf_node.name));
-    let has_left = |conf_node: &&ClusterNode| {
-        cluster
-            .facts(&conf_node.name)
-            .is_some_and(|facts| facts.cluster.is_none() && !is_active(facts, "corosync"))
-    };
+    let has_left = |conf_node: &&ClusterNode| cluster.facts(&conf_node.name).is_some_and(has_left);
     if cluster.has_quorum() || online.is_empty() || !missing.iter().all(has_left) {
         return;
     }

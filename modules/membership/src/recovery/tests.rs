@@ -399,7 +399,8 @@ fn joiner_with_a_duplicate_node_id_is_distinguished_from_the_original_owner() {
     let text = conf(2, &["pve1", "pve2"]).replace("nodeid: 2", "nodeid: 1");
     for (joiner, owner) in [("pve2", "pve1"), ("pve1", "pve2")] {
         let (mut owner_facts, mut joining) = (member(owner, &text, &[]), member(joiner, &text, &[]));
-        owner_facts.quorum = Some(Quorum { quorate: true, members: vec![1], ..Quorum::default() });
+        owner_facts.quorum =
+            Some(Quorum { quorate: true, expected_votes: 1, total_votes: 1, quorum: 1, members: vec![1] });
         (joining.quorum, joining.fingerprint, joining.state) = (None, None, ClusterState::NoQuorum);
         joining.services.get_mut("corosync").unwrap().active = "failed".into();
         let mut quorate = owner_facts.clone();

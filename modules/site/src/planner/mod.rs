@@ -35,7 +35,7 @@ pub(crate) fn plan(step: &mut Step<'_>) -> Result<Fields, Failure> {
         step.outcome.warnings.extend(pve_inventory_info::missing_members_problem(&nodes, cluster_name, &[]));
     }
     let (request, cluster_plan) = decide(step, &hosts, &nodes)?;
-    adopt_link_0(&mut nodes, &request, &cluster_plan);
+    adopt_links(&mut nodes, &request, &cluster_plan);
     spelling::refuse_permanent_mistakes(&hosts, &cluster_plan)?;
     obstacles::ensure_none(cluster_name, &hosts, &cluster_plan)?;
     // The diffs for importing guests are shown with the first plan only.
@@ -201,18 +201,19 @@ fn decide(
     }
 }
 
-/// Gives each node the address that the plan has selected for link 0 from `pve_links`. Later runs read that address from
-/// corosync.conf, and must arrive at the same firewall rules and known hosts.
-fn adopt_link_0(nodes: &mut [DesiredNode], request: &Request, cluster_plan: &ClusterPlan) {
-    if request.link_networks.iter().all(|(number, _)| *number != 0) {
-        return;
-    }
+/// Gives each node the link addresses that the plan has selected, so that the firewall admits them. Later runs read these
+/// addresses from corosync.conf, and must arrive at the same firewall rules and known hosts. A link above 0 that has a
+/// network in `pve_links` is admitted by that network instead.
+fn adopt_links(nodes: &mut [DesiredNode], request: &Request, cluster_plan: &ClusterPlan) {
+    let has_network =
+        |number: u8| number != 0 && request.link_networks.iter().any(|(other, _)| *other == number);
     for node in nodes {
-        let planned = cluster_plan.nodes.iter().find(|planned| planned.name == node.name);
-        let link = node.links.iter_mut().flatten().find(|link| link.number == 0);
-        if let Some((link, address)) = link.zip(planned.and_then(|planned| planned.addresses().remove(&0))) {
-            link.address = address;
-        }
+        let Some(planned) = cluster_plan.nodes.iter().find(|planned| planned.name == node.name) else {
+            continue;
+        };
+        let (specified, mut links) = (node.addresses(), planned.links());
+        links.retain(|link| specified.contains_key(&link.number) || !has_network(link.number));
+        node.links = Some(links);
     }
 }
 

@@ -66,7 +66,8 @@ pub fn run(node: &Node, args: Args, check_mode: bool) -> Result<Outcome, Failure
     }
     compare_views(node, &mut observations, &expected, Duration::from_secs(args.timeout))?;
 
-    let problems = causes::problems(&observations, &expected.ignore);
+    let mut problems = causes::problems(&observations, &expected.ignore);
+    causes::refer_to_recover(&mut problems, &membership::recovery::diagnose(&cluster, &nodes));
     let errors = problems.iter().filter(|problem| problem.severity == Severity::Error).count();
     let mut display_lines =
         causes::lines(&problems, observations.iter().filter(|node| node.facts.is_some()).count());

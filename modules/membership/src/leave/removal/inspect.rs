@@ -7,9 +7,11 @@ use anyhow::{Context, ensure};
 use formats::corosync_conf::ConfNode;
 use host::Node;
 use observe::membership_state::MembershipState;
-use tools::{cfgtool, lrm};
+use tools::{cfgtool, lrm, quorumtool};
 
+use super::roles::{self, Roles};
 use super::{Leftovers, Request, TOOL_TIMEOUT, leftovers};
+use crate::conf_guard;
 
 /// The SSH and API ports. A running host immediately either accepts or refuses a connection to them.
 const PROBED_PORTS: [u16; 2] = [22, 8006];
@@ -24,6 +26,8 @@ pub struct Facts {
     pub is_pending: bool,
     /// The membership and quorum state of the cluster.
     pub membership: MembershipState,
+    /// Whether quorum depends on lowered expected votes, even with the votes of the nodes that are verified to be stopped.
+    pub is_quorum_forced: bool,
     /// All known addresses of the node.
     pub addresses: Vec<String>,
     /// The links on which the node's corosync responds.
@@ -49,6 +53,8 @@ pub struct Facts {
     pub revokes_login_key: bool,
     /// The jobs that replicate guests to the node.
     pub replication_jobs: Vec<String>,
+    /// What HA and SDN expect of the node, unless it rejoins.
+    pub roles: Roles,
     /// Other nodes that were admitted but have never come online.
     pub other_pending_nodes: Vec<String>,
     /// The node's leftovers. If the node is still in corosync.conf, they are removed together with it.
@@ -81,7 +87,11 @@ pub fn inspect(node: &Node, request: &Request) -> anyhow::Result<Facts> {
     addresses.sort();
     addresses.dedup();
 
+    let running = quorumtool::query(node, TOOL_TIMEOUT)?.unwrap_or_default().quorum;
+    let mut stopped = request.also_stopped.clone();
+    stopped.extend(request.is_verified_stopped.then(|| name.clone()));
     let mut facts = Facts {
+        is_quorum_forced: conf_guard::is_quorum_forced(&conf, &running, &stopped),
         is_pending: conf_entry.is_some() && !is_online && !has_been_online(name),
         guests: observe::guests(node, name)?,
         replication_jobs: replication_jobs_targeting(
@@ -110,6 +120,9 @@ pub fn inspect(node: &Node, request: &Request) -> anyhow::Result<Facts> {
         // The state "unknown" in the HA manager's status does not mean that the node was fenced. It is set a minute
         // before fencing begins (PVE/HA/NodeStatus.pm).
         facts.is_ha_armed = lrm::is_armed(node, name, &manager)? || manager.is_fencing(name);
+        if !request.rejoins {
+            facts.roles = roles::find(node, name, &facts.addresses, membership.nodes.len() - 1)?;
+        }
         if !request.is_verified_stopped {
             facts.responding_addresses = responding_addresses(node, &facts.addresses);
         }

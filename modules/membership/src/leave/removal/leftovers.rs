@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use anyhow::{Context, ensure};
 use formats::known_hosts;
-use host::paths::NONCES;
+use host::paths::{MAINTENANCE, NONCES};
 use host::{Deadline, FileMode, Node};
 use operation::cluster_lock::ClusterLock;
 
@@ -30,8 +30,8 @@ const REPORTED_ONLY: [(&str, &[&str]); 3] = [
 pub struct Leftovers {
     /// The path of the node's directory in /etc/pve, and the names of its entries.
     pub directory: Option<(String, Vec<String>)>,
-    /// The path of the nonce file that the node wrote for the other members to read.
-    pub nonce: Option<String>,
+    /// The paths of this collection's records of the node: its nonce, and the record of its maintenance.
+    pub records: Vec<String>,
     /// Edits to the files that refer to the node.
     pub edits: Vec<Edit>,
     /// The node's SSH keys that are authorised for root.
@@ -71,7 +71,7 @@ impl Leftovers {
     pub fn paths(&self) -> Vec<&str> {
         let files = self.all_edits().map(|edit| edit.path.as_str());
         let directory = self.directory.as_ref().map(|(path, _)| path.as_str()).into_iter();
-        directory.chain(self.nonce.as_deref()).chain(files).collect()
+        directory.chain(self.records.iter().map(String::as_str)).chain(files).collect()
     }
 }
 
@@ -85,7 +85,10 @@ pub(super) fn find(node: &Node, request: &Request, addresses: &[String]) -> anyh
         let entries = node.list(&directory)?;
         leftovers.directory = Some((directory, entries));
     }
-    leftovers.nonce = Some(format!("{NONCES}/{name}")).filter(|path| node.exists(path));
+    // A node that rejoins keeps its maintenance, and its place in the configuration of the cluster.
+    let maintenance = (!request.rejoins).then(|| format!("{MAINTENANCE}/{name}.json"));
+    let records = [format!("{NONCES}/{name}")].into_iter().chain(maintenance);
+    leftovers.records = records.filter(|path| node.exists(path)).collect();
     let hosts: Vec<String> =
         std::iter::once(name).chain(addresses.iter().map(String::as_str)).map(str::to_owned).collect();
     for path in known_hosts::FILES {
@@ -94,6 +97,9 @@ pub(super) fn find(node: &Node, request: &Request, addresses: &[String]) -> anyh
         if !node.files().is_symlink(path) {
             leftovers.plan_edit(node, path, |content| known_hosts::remove_hosts(content, &hosts))?;
         }
+    }
+    if request.rejoins {
+        return Ok(leftovers);
     }
     for path in HA_FILES {
         let (mut sections, file) = (Vec::new(), path.rsplit('/').next().unwrap_or(path));
@@ -146,7 +152,7 @@ pub(super) fn clean(node: &Node, request: &Request, deadline: Deadline) -> anyho
     if let Some((path, _)) = &leftovers.directory {
         node.files().remove_dir_all(path).with_context(|| format!("cannot remove {path:?}"))?;
     }
-    if let Some(path) = &leftovers.nonce {
+    for path in &leftovers.records {
         node.remove(path)?;
     }
     let is_ha_file = |edit: &&Edit| HA_FILES.contains(&edit.path.as_str());

@@ -8,6 +8,7 @@ mod inspect;
 mod keys;
 mod leftovers;
 mod refusals;
+mod roles;
 
 use std::time::Duration;
 
@@ -123,6 +124,11 @@ fn run_phases(run: &mut Run<'_>, request: &Request) -> anyhow::Result<Value> {
         };
         Ok((path.clone(), path.unwrap_or_else(|| "no files to copy".to_owned())))
     })?;
+    if facts.roles.is_in_maintenance {
+        run.step("end its maintenance mode", |run| {
+            roles::end_maintenance(run.node, &request.name).map(|()| ((), "requested".to_owned()))
+        })?;
+    }
     if facts.conf_entry.is_some() {
         run.step(&format!("remove {} from the cluster", request.name), |run| delete_node(run, request))?;
     }

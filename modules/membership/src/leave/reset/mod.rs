@@ -259,6 +259,7 @@ fn remove_cluster_data(node: &Node, request: &Request) -> anyhow::Result<()> {
     node.remove(revoked_keys::RECORD_PATH)?;
     node.remove(paths::HA_DISARMED)?;
     node.remove(paths::QDEVICE_PAUSED)?;
+    node.remove(crate::qdevice::PAUSED_SECTION)?;
     retain_lines(node, SHARED_AUTHORIZED_KEYS, |line| {
         !is_other_nodes_key(line, others) && !root_keys::is_token(line)
     })?;

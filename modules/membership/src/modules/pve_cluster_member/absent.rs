@@ -65,8 +65,9 @@ pub(super) fn remove(node: &Node, check_mode: bool, args: &Args) -> Result<Outco
     let inspection = session.inspect("check whether the nodes can be removed", |node| {
         inspect_and_wait(node, args, &own_name, deadline)
     })?;
-    let Inspection { steps, findings: refusals, warnings, diffs, mut removed, clean, key_files, .. } =
+    let Inspection { steps, findings: mut refusals, warnings, diffs, mut removed, clean, key_files, .. } =
         inspection;
+    refusals.retain(|refusal| !(check_mode && args.foreseen.contains(&refusal.id)));
     if !refusals.is_empty() {
         let texts: Vec<String> = refusals.iter().map(Finding::to_string).collect();
         let ids: Vec<&str> = refusals.iter().map(|finding| finding.id.as_str()).collect();
@@ -185,7 +186,7 @@ fn inspect_all(
             inspection.findings.extend(check_was_never_member(&facts, &requested.name));
             continue;
         }
-        inspection.warnings.extend(facts.leftovers.warnings.iter().cloned());
+        inspection.warnings.extend(facts.leftovers.warnings.iter().chain(&facts.roles.warnings).cloned());
         if facts.conf_entry.is_some() {
             inspection.removed.push(requested.name.clone());
             facts.ceph_daemons = ceph_daemons.get(requested.name.as_str()).cloned().unwrap_or_default();

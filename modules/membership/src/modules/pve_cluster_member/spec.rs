@@ -58,6 +58,10 @@ pub struct Args {
     /// V(login-key): this task logged in with one of the node's SSH keys, which will no longer work afterwards.
     #[option(choices = IGNORABLE, default = [])]
     pub ignore: Vec<String>,
+    /// IDs of the refusals that the caller resolves before the removal, for example by separating the nodes. They are
+    /// not reported. Used only in check mode, with O(state=absent).
+    #[option(default = [])]
+    pub foreseen: Vec<String>,
     /// Fingerprints of root's SSH keys on the remaining members. O(state=absent) does not revoke them, even if a
     /// removed node has the same key.
     #[option(default = [], not_secret)]
@@ -196,10 +200,10 @@ const TABLE: Spec = Spec {
         "The module refuses a name, address or node ID that is already in use, and links that differ from the \
          cluster's. A duplicate node ID is accepted by C(pvecm), after which corosync does not start on either node.",
         "These checks can prevent a removal: V(own-node); V(node-online), because the node would come back with its \
-         old configuration; V(node-answers), unless O(nodes[].proven_stopped) is set; V(no-quorum); \
+         old configuration; V(node-answers), unless O(nodes[].proven_stopped) is set; V(no-quorum); V(forced-quorum); \
          V(quorum-forecast), for a node that is online; V(guests); V(ha-resources), if the HA manager has placed \
          resources on the node; V(ha-active), while the node may still be running them; V(ceph-services); \
-         V(replication); V(login-key); V(qdevice), as required by pvecm(1); and V(pending-admission), if another \
+         V(replication); V(exit-node); V(login-key); V(qdevice), as required by pvecm(1); and V(pending-admission), if another \
          node's admission is unfinished.",
         "If nothing responds at a node's addresses, the module waits for the cluster to notice that the node is \
          offline: up to 45 seconds for corosync, and up to O(timeout) for HA. A node can therefore be removed right \

@@ -22,7 +22,7 @@ pub(super) fn lines(args: &Args, diagnosis: &Diagnosis) -> Vec<String> {
             && args.attempted.iter().flatten().any(|line| *line == problem.to_string())
         {
             lines.push(
-                "    not repaired: the remedy had no effect. See the error below, or \"journalctl -b -p err\" on the node"
+                "    not repaired: the remedy had no effect, or was stopped by a failure. See the error below, or \"journalctl -b -p err\" on the node"
                     .to_owned(),
             );
             continue;

@@ -58,7 +58,7 @@ const TABLE: Spec = Spec {
                     Kind::Str,
                     &["V(unreachable), V(not-known), V(unknown-node), V(unfinished-operation), \
                          V(broken-configuration), V(other-cluster), V(address-not-local), V(remnants), \
-                         V(two-quorate-parts), V(no-quorum), V(duplicate-nodeid), V(renamed), V(removed), \
+                         V(two-quorate-parts), V(no-quorum), V(forced-quorum), V(duplicate-nodeid), V(renamed), V(removed), \
                          V(not-reloaded), V(half-member), V(authkey-differs), V(older-configuration), \
                          V(service-down), V(cut-off), V(old-address), V(incomplete-member), V(newer-configuration), \
                          V(stale-addresses) or V(corosync-only)."],

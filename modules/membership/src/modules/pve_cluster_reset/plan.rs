@@ -51,6 +51,7 @@ pub(super) fn plan(facts: &NodeFacts, dependents: &Dependents, args: &Args) -> R
         check_facts_complete(facts),
         check_cluster_name(facts, args),
         check_ha_inactive(facts, args),
+        check_tasks(dependents),
         check_guests(facts, args),
         check_not_renamed(facts, dependents, args),
         check_orphaned_guests(&facts.node, dependents, args),
@@ -109,6 +110,13 @@ fn check_ha_inactive(facts: &NodeFacts, args: &Args) -> Option<String> {
          pve_ha_disarm=true, or disarm HA first with pve_ha_disarm"
             .to_owned(),
     )
+}
+
+fn check_tasks(dependents: &Dependents) -> Option<String> {
+    let tasks = Vec::from_iter(dependents.tasks.iter().map(ToString::to_string)).join(" and ");
+    (!tasks.is_empty()).then(|| {
+        format!("it is busy with {tasks}, which would fail when pmxcfs stops: wait until that has finished")
+    })
 }
 
 fn check_guests(facts: &NodeFacts, args: &Args) -> Option<String> {
@@ -233,6 +241,13 @@ pub(super) fn warnings(dependents: &Dependents, args: &Args) -> Vec<String> {
             dependents.shared_storages.join(", ")
         ));
     }
+    if dependents.has_vnets && (args.scope == Scope::Cluster || !keeps_storages(args)) {
+        messages.push(
+            "the node keeps its own copy of the SDN configuration, with the tunnels and address ranges of the \
+             cluster's VNets: delete the VNets that it should not share, and apply SDN on it"
+                .to_owned(),
+        );
+    }
     if args.scope == Scope::Cluster && !dependents.ceph_daemons.is_empty() {
         messages.push(format!(
             "Ceph keeps running with {} on this node, and each node now has its own ceph.conf: form a cluster again \
@@ -266,11 +281,13 @@ fn check_other_members(facts: &NodeFacts, args: &Args) -> Option<String> {
             facts.node
         )),
         // Without quorum, no member could remove the node from corosync.conf.
+        Scope::Leaving if cluster.nodes.len() == 2 => {
+            (votes * 2 <= expected).then(|| crate::leave::pair_problem(&cluster.name))
+        }
         Scope::Leaving => (votes * 2 <= expected).then(|| {
             format!(
                 "{} would be left without quorum ({votes} of {expected} votes), and could not remove it from the \
-                 cluster: bring the other members online first\n  with two nodes, dissolve the cluster with \
-                 sddc.pve.reset",
+                 cluster: bring the other members online first",
                 names.join(", ")
             )
         }),

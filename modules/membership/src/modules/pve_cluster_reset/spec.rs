@@ -103,7 +103,8 @@ const TABLE: Spec = Spec {
          Ceph: the storages, C(ceph.conf) and the keys.",
         "Runs as a transient systemd unit with a journal in C(/var/lib/sddc-pve/operations). A reset is never rolled \
          back: the next run resumes an interrupted reset.",
-        "The reset is refused while HA is active, because the node would be fenced when it loses quorum.",
+        "The reset is refused while HA is active, because the node would be fenced when it loses quorum. It is also \
+         refused while a task such as a backup is running on a quorate node.",
     ],
     seealso: &[
         SeeAlso::Module("sddc.pve.pve_cluster_member", "Removes a node from its cluster."),

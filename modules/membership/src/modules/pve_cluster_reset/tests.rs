@@ -581,3 +581,12 @@ fn a_node_without_pmxcfs_gets_a_specific_remedy_and_can_be_reset_afterwards() {
     fake.machine().start("pve-cluster.service");
     assert!(result_msg().contains("can join again"));
 }
+
+#[test]
+fn reset_is_refused_while_a_task_is_running() {
+    let fake = member();
+    fake.machine().begin_task(7, "vzdump", "100");
+    let result = call(&fake, args());
+    assert!(result["msg"].to_string().contains("it is busy with the backup of guest 100"), "{result:?}");
+    assert!(fake.path("/etc/pve/corosync.conf").exists());
+}

@@ -83,6 +83,17 @@ pub(super) fn plan(args: &Args) -> anyhow::Result<Plan> {
         "{} cannot be reached, so nothing was changed",
         unreachable.join(", ")
     );
+    for node in args
+        .nodes
+        .iter()
+        .filter(|node| args.returns && node.votes.is_none() && leaving_names.contains(&node.name))
+    {
+        let (name, votes) = (&node.name, cluster.node(&node.name).map_or(1, |entry| entry.votes));
+        ensure!(
+            votes == 1,
+            "{name} has {votes} votes, but would rejoin with one, so nothing was changed: set its pve_votes in the inventory"
+        );
+    }
     // An unreachable node cannot separate itself, so its state as seen by the cluster still counts.
     let all_can_separate = unreachable.iter().all(|name| args.unknown.contains(name));
     // If the Ceph check is ignored, Ceph is left unchanged.
@@ -113,6 +124,12 @@ pub(super) fn plan(args: &Args) -> anyhow::Result<Plan> {
     let mut cleared_by_separation =
         if all_can_separate { CLEARED_BY_SEPARATION.to_vec() } else { Vec::new() };
     cleared_by_separation.extend(device.map(|_| "qdevice"));
+    // A node that has separated itself cannot be part of a second cluster.
+    let is_separated =
+        |name: &String| departures.iter().any(|entry| entry.name == *name && entry.host.is_some());
+    let offline = cluster.offline();
+    cleared_by_separation
+        .extend((!offline.is_empty() && offline.iter().all(is_separated)).then_some("forced-quorum"));
     let configured_names = cluster.nodes.iter().map(|node| node.name.clone());
     let staying = Vec::from_iter(configured_names.filter(|name| !leaving_names.contains(name)));
     let is_participating = |name: &&String| members.iter().any(|(node, _)| node.name == **name);

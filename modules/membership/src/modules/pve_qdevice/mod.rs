@@ -50,6 +50,7 @@ pub fn run(node: &Node, args: Args, check_mode: bool) -> Result<Outcome, Failure
             host: args.host.unwrap_or_default(),
             ca: args.ca,
             certificate: args.certificate,
+            paused_section: None,
         },
         requests: args.requests.unwrap_or_default(),
         members: args.members,
@@ -118,7 +119,10 @@ impl Run<'_> {
 
     fn set_up(&mut self) -> StateResult {
         let (node, deadline) = (self.node, self.deadline);
-        let request = self.request.clone();
+        let mut request = self.request.clone();
+        if node.exists(QDEVICE_PAUSED) {
+            request.paused_section = node.pmxcfs().read(qdevice::PAUSED_SECTION)?;
+        }
         let facts = qdevice::inspect(node, &request)?;
         self.ensure_all_members_included(&facts)?;
         let is_request = self.state == State::Requested;
@@ -181,7 +185,7 @@ impl Run<'_> {
         }
         let paused_host = facts.conf.qdevice_host().filter(|_| self.state == State::Paused);
         let actions = self.audited(|| {
-            paused_host.map_or(Ok(()), |host| qdevice::record_pause(node, host))?;
+            paused_host.map_or(Ok(()), |host| qdevice::record_pause(node, host, &facts.conf))?;
             qdevice::remove(node, &request, deadline)
         })?;
         let outcome = build_outcome("", &actions).diff(diff);
@@ -201,6 +205,7 @@ impl Run<'_> {
             return Ok(outcome);
         }
         if !self.check_mode {
+            self.node.remove(qdevice::PAUSED_SECTION)?;
             self.node.remove(QDEVICE_PAUSED)?;
         }
         Ok(Outcome { changed: true, ..outcome })

@@ -442,6 +442,8 @@ fn pause_is_recorded_until_the_device_is_restored_or_removed() {
     let paused =
         || observe::gather::gather(&fake.node(), Duration::from_secs(1)).cluster.unwrap().qdevice_paused;
     set_up(&fake, &host);
+    let edited = fake.machine().read(CONF).replace("tls: on", "tie_breaker: highest\n      tls: on");
+    fake.write(CONF, edited);
     for is_restored in [true, false] {
         assert_eq!(call(&fake, json!({"state": "paused"}))["changed"], true);
         assert_eq!(call(&fake, json!({"state": "paused"}))["changed"], false);
@@ -450,6 +452,9 @@ fn pause_is_recorded_until_the_device_is_restored_or_removed() {
             true => _ = set_up(&fake, &host),
             false => assert_eq!(call(&fake, json!({"state": "absent"}))["changed"], true),
         }
-        assert_eq!((paused(), fake.machine().read(CONF).contains("device")), (None, is_restored));
+        assert_eq!(
+            (paused(), fake.machine().read(CONF).contains("tie_breaker: highest")),
+            (None, is_restored)
+        );
     }
 }

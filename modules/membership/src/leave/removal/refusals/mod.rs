@@ -9,9 +9,12 @@ use std::time::Duration;
 
 use formats::check::Check;
 use formats::finding::Finding;
+use formats::votequorum;
 use tools::{ceph, lrm};
 
 use super::{Facts, Request};
+use crate::recovery::lost_members;
+use crate::{conf_guard, leave};
 
 /// IDs of the checks that a caller may ignore.
 pub const IGNORABLE: [&str; 4] = ["node-answers", "replication", "ceph-services", "login-key"];
@@ -39,6 +42,13 @@ pub const REFUSALS: &[Check] = &[
         "no-quorum",
         "The cluster has quorum.",
         "Bring the other members online. See [No quorum](trouble.md#no-quorum).",
+        (),
+    ),
+    Check::mandatory(
+        "forced-quorum",
+        "Quorum was not forced with C(pvecm expected), unless the members and the nodes that are verified to be stopped \
+         have a majority.",
+        "Bring the other members online. If they are permanently lost, see [No quorum](trouble.md#no-quorum).",
         (),
     ),
     Check::mandatory(
@@ -87,6 +97,12 @@ pub const REFUSALS: &[Check] = &[
         "Remove the jobs with `pvesr delete JOB`. Add `--force` if the node is offline.",
         (),
     ),
+    Check::mandatory(
+        "exit-node",
+        "A node that is online is not the only exit node of an EVPN zone.",
+        "Give the zone another exit node, and apply SDN.",
+        (),
+    ),
     Check::error(
         "login-key",
         "This run does not log in with one of the node's SSH keys, which the removal revokes on every \
@@ -97,8 +113,8 @@ pub const REFUSALS: &[Check] = &[
     Check::mandatory(
         "qdevice",
         "The cluster has no quorum device.",
-        "`remove` removes the device temporarily if the other nodes have a majority without it. Otherwise, first run \
-         `qdevice` with `pve_qdevice_state=absent`.",
+        "`remove` removes the device temporarily if the other nodes have a majority without it. Otherwise, bring \
+         the other members online, or see [No quorum](trouble.md#no-quorum) if they are permanently lost.",
         (),
     ),
     Check::mandatory(
@@ -118,8 +134,13 @@ pub const REFUSALS: &[Check] = &[
 
 /// Runs all checks and returns the findings, except those of ignorable checks that the request ignores.
 pub fn refusals(facts: &Facts, request: &Request) -> Vec<Finding> {
+    // The remedies of the other checks would lead back to this one.
+    if let Some(finding) = check_not_pair(facts, request) {
+        return vec![finding];
+    }
     let results = [
         check_not_own_node(request),
+        check_quorum_not_forced(facts),
         check_guests(facts, request),
         check_quorum(facts, request),
         check_quorum_without_node(facts, request),
@@ -129,8 +150,9 @@ pub fn refusals(facts: &Facts, request: &Request) -> Vec<Finding> {
         check_ha_inactive(facts, request),
         check_ceph_daemons(facts, request),
         check_replication(facts, request),
+        check_exit_node(facts, request),
         check_login_key(facts, request),
-        check_qdevice(facts),
+        check_qdevice(facts, request),
         check_pending_admissions(facts),
     ];
     let is_ignored =
@@ -227,10 +249,54 @@ fn check_quorum(facts: &Facts, request: &Request) -> Option<Finding> {
         "no-quorum",
         format!(
             "the cluster has no quorum ({online} of {expected} votes): bring the other members online\n  only if \
-             they are permanently lost, run sddc.pve.recover -e pve_recover=apply -e pve_gone={}",
-            facts.membership.offline_members().join(",")
+             they are permanently lost, run {}",
+            lost_members::command(&facts.membership.offline_members())
         ),
     )
+}
+
+fn check_quorum_not_forced(facts: &Facts) -> Option<Finding> {
+    let needs_quorum = facts.conf_entry.is_some() || facts.leftovers.any_in_pmxcfs();
+    (needs_quorum && facts.is_quorum_forced).then_some(())?;
+    refusal("forced-quorum", conf_guard::forced_quorum_problem(&facts.membership.offline_members()))
+}
+
+/// Whether the other online members have more than half of the nodes' votes.
+fn has_majority_without(facts: &Facts, name: &str) -> bool {
+    let others = facts.membership.online_nodes().into_iter().filter(|member| member.name != name);
+    2 * votequorum::votes(others) > facts.membership.votes().0
+}
+
+/// A working member cannot leave a cluster of two, even if `two_node` or a quorum device would preserve quorum.
+fn check_not_pair(facts: &Facts, request: &Request) -> Option<Finding> {
+    let (membership, name) = (&facts.membership, &request.name);
+    let is_pair = membership.nodes.len() == 2 && membership.online.len() == 2;
+    let is_other_member = membership.online.contains(name) && *name != request.own_name;
+    (is_pair && is_other_member && !has_majority_without(facts, name)).then_some(())?;
+    refusal(
+        "quorum-forecast",
+        format!(
+            "{}\n  or power \"{name}\" off permanently, and run {}",
+            leave::pair_problem(&request.cluster_name),
+            lost_members::command(std::slice::from_ref(name))
+        ),
+    )
+}
+
+/// Says how to proceed if the other online members have no majority without the node.
+fn majority_remedy(facts: &Facts, request: &Request) -> String {
+    let (offline, name) = (facts.membership.offline_members(), &request.name);
+    match offline.join(", ") {
+        names if offline.contains(name) => format!(
+            "bring {names} online\n  only if the loss is permanent, run {}",
+            lost_members::command(&offline)
+        ),
+        names if !offline.is_empty() => format!("bring {names} online first"),
+        _ => format!(
+            "power \"{name}\" off permanently, and run {}",
+            lost_members::command(std::slice::from_ref(name))
+        ),
+    }
 }
 
 /// An online node is separated before it is removed, so quorum must not depend on its vote.
@@ -244,9 +310,8 @@ fn check_quorum_without_node(facts: &Facts, request: &Request) -> Option<Finding
     refusal(
         "quorum-forecast",
         format!(
-            "removing \"{name}\" would break quorum ({remaining_votes} of {expected} votes left, {needed_votes} needed): start \
-             other members\n  with two nodes, dissolve the cluster with sddc.pve.reset\n  or power \"{name}\" \
-             off permanently, then run \"pvecm expected {remaining_votes}\" and \"pvecm delnode {name}\" here",
+            "removing \"{name}\" would break quorum ({remaining_votes} of {expected} votes left, {needed_votes} needed): {}",
+            majority_remedy(facts, request),
             name = request.name
         ),
     )
@@ -354,6 +419,19 @@ fn check_replication(facts: &Facts, request: &Request) -> Option<Finding> {
     )
 }
 
+/// The guests have already lost their way out if the node is offline.
+fn check_exit_node(facts: &Facts, request: &Request) -> Option<Finding> {
+    let (name, zones) = (&request.name, facts.roles.sole_exit_of.join(", "));
+    (!zones.is_empty() && facts.membership.online.contains(name)).then_some(())?;
+    refusal(
+        "exit-node",
+        format!(
+            "node \"{name}\" is the only exit node of an EVPN zone ({zones}), whose guests would be cut off: give the \
+             zone another exit node, and apply SDN"
+        ),
+    )
+}
+
 fn check_login_key(facts: &Facts, request: &Request) -> Option<Finding> {
     facts.revokes_login_key.then_some(())?;
     refusal(
@@ -366,14 +444,18 @@ fn check_login_key(facts: &Facts, request: &Request) -> Option<Finding> {
     )
 }
 
-fn check_qdevice(facts: &Facts) -> Option<Finding> {
+fn check_qdevice(facts: &Facts, request: &Request) -> Option<Finding> {
     (facts.conf_entry.is_some() && facts.membership.has_qdevice).then_some(())?;
-    refusal(
-        "qdevice",
-        "a quorum device is configured: use sddc.pve.remove, which removes it temporarily if the other nodes have a \
-         majority without it, or remove it first (sddc.pve.qdevice -e pve_qdevice_state=absent)"
-        .to_owned(),
-    )
+    let text = match has_majority_without(facts, &request.name) {
+        true => "a quorum device is configured: use sddc.pve.remove, which removes it temporarily, or remove it first \
+                 (sddc.pve.qdevice -e pve_qdevice_state=absent)"
+            .to_owned(),
+        false => format!(
+            "the quorum device must be removed first, but the other members need its vote: {}",
+            majority_remedy(facts, request)
+        ),
+    };
+    refusal("qdevice", text)
 }
 
 /// A node hangs if it starts with a corosync.conf older than the cluster's, so nothing is changed while a node may be

@@ -35,9 +35,10 @@ fn finding_ids(facts: &Facts, request: &Request) -> Vec<String> {
 fn each_check_has_an_id_and_only_some_can_be_ignored() {
     assert!(finding_ids(&facts(), &request()).is_empty());
     type Change = fn(&mut Facts);
-    let cases: [(&str, Change); 10] = [
+    let cases: [(&str, Change); 11] = [
         ("guests", |facts| facts.guests = vec![100]),
         ("no-quorum", |facts| facts.membership.is_quorate = false),
+        ("forced-quorum", |facts| facts.is_quorum_forced = true),
         ("node-online", |facts| facts.connected_links = vec![1]),
         ("node-answers", |facts| facts.responding_addresses = vec!["10.88.0.14 port 22".into()]),
         ("ha-resources", |facts| facts.ha_resources = vec!["vm:100".into()]),
@@ -64,6 +65,19 @@ fn an_online_node_also_fails_the_quorum_check_if_quorum_depends_on_it() {
     // Without pve4, only two of the four nodes would be online.
     facts.membership.online.remove("pve2");
     assert_eq!(finding_ids(&facts, &request()), ["quorum-forecast", "node-online"]);
+}
+
+#[test]
+fn a_member_of_a_pair_is_only_told_to_dissolve_the_cluster() {
+    for has_qdevice in [false, true] {
+        let (nodes, online) = ([1, 4].map(conf_node).into(), ["pve1", "pve4"].map(str::to_owned).into());
+        let membership = MembershipState { nodes, online, has_qdevice, ..facts().membership };
+        let findings = refusals(&Facts { membership, guests: vec![100], ..facts() }, &request());
+        let [finding] = &findings[..] else { panic!("{findings:?}") };
+        let advice = finding.finding.lines().next().unwrap();
+        assert!(advice.contains("sddc.pve.reset -e pve_reset_confirm=oracle"), "{finding}");
+        assert!(!finding.finding.contains("sddc.pve.remove"), "{finding}");
+    }
 }
 
 #[test]
@@ -94,7 +108,7 @@ fn quorum_is_not_required_if_there_is_nothing_to_remove() {
     let mut already_removed = facts();
     (already_removed.conf_entry, already_removed.membership.is_quorate) = (None, false);
     assert!(finding_ids(&already_removed, &request()).is_empty());
-    already_removed.leftovers.nonce = Some("/etc/pve/priv/sddc-pve-seen/pve4".into());
+    already_removed.leftovers.records = vec!["/etc/pve/priv/sddc-pve-seen/pve4".into()];
     assert_eq!(finding_ids(&already_removed, &request()), ["no-quorum"]);
 }
 

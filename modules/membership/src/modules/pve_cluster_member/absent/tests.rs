@@ -468,3 +468,49 @@ fn a_recorded_key_is_revoked_whatever_its_comment_unless_a_remaining_member_uses
         assert_eq!(fake.machine().read(KEYS).is_empty(), is_revoked, "{result:?}");
     }
 }
+
+const MAINTENANCE_RECORD: &str = "/etc/pve/priv/sddc-pve/maintenance/pve3.json";
+const END_MAINTENANCE: &str = "ha-manager crm-command node-maintenance disable pve3";
+
+fn member_with_maintenance() -> Fake {
+    let fake = member();
+    fake.write(MAINTENANCE_RECORD, "{}");
+    fake.write("/etc/pve/ha/manager_status", r#"{"node_request": {"pve3": {"maintenance": 1}}}"#);
+    fake.answer(END_MAINTENANCE, 0, "");
+    fake
+}
+
+#[test]
+fn maintenance_ends_with_the_removal() {
+    let fake = member_with_maintenance();
+    assert_eq!(call(&fake, args())["changed"], true);
+    assert!(!fake.path(MAINTENANCE_RECORD).exists() && fake.calls().contains(&END_MAINTENANCE.to_owned()));
+}
+
+#[test]
+fn node_that_rejoins_keeps_its_maintenance_and_its_place_in_ha_rules() {
+    let (fake, mut args) = (member_with_maintenance(), args());
+    args["nodes"][0]["rejoins"] = json!(true);
+    assert_eq!(call(&fake, args)["changed"], true);
+    assert!(fake.path(MAINTENANCE_RECORD).exists() && !fake.calls().contains(&END_MAINTENANCE.to_owned()));
+    assert_eq!(fake.machine().read("/etc/pve/ha/rules.cfg"), RULES);
+}
+
+#[test]
+fn sdn_and_ha_rules_that_need_the_node_are_reported() {
+    let fake = member();
+    let zones = "vxlan: vx\n\tpeers 10.88.0.11,10.88.0.13\n\nevpn: out\n\texitnodes pve3\n\nsimple: plain\n\tnodes pve1\n";
+    fake.write("/etc/pve/sdn/zones.cfg", zones);
+    fake.write(
+        "/etc/pve/ha/rules.cfg",
+        "resource-affinity: apart\n\taffinity negative\n\tresources vm:100,vm:101,vm:102\n",
+    );
+    let online = std::mem::take(&mut fake.machine().online);
+    assert_eq!(call(&fake, args())["refusals"], json!(["node-online", "exit-node"]));
+    fake.machine().online = online;
+    let warnings = call(&fake, args())["warnings"].to_string();
+    assert!(
+        warnings.contains("in vxlan vx, evpn out: remove") && warnings.contains("ignores the rule"),
+        "{warnings}"
+    );
+}
