@@ -6,6 +6,8 @@
 #   ansible-playbook -i hosts.ini sddc.pve.access -e pve_access_revoke=ansible
 - name: Find the nodes in the inventory
   ansible.builtin.import_playbook: nodes.yml
+  vars:
+    __pve_playbook: access
 
 - name: Create API tokens for tools
   hosts: "{{ __pve_group }}"

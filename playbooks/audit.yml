@@ -3,6 +3,8 @@
 #   ansible-playbook -i hosts.ini sddc.pve.audit [-e pve_audit_count=200]
 - name: Find the nodes in the inventory
   ansible.builtin.import_playbook: nodes.yml
+  vars:
+    __pve_playbook: audit
 
 - name: Show the audit logs of the nodes
   hosts: "{{ __pve_group }}"

@@ -4,6 +4,8 @@
 #   ansible-playbook -i hosts.ini sddc.pve.ceph [--check]
 - name: Find the nodes in the inventory
   ansible.builtin.import_playbook: nodes.yml
+  vars:
+    __pve_playbook: ceph
 
 - name: Set up Ceph
   hosts: "{{ __pve_group }}"

@@ -7,6 +7,8 @@
 # for 30 seconds. For the result of every check on every node, use report.yml.
 - name: Find the nodes in the inventory
   ansible.builtin.import_playbook: nodes.yml
+  vars:
+    __pve_playbook: check
 
 - name: Check the cluster
   hosts: "{{ __pve_group }}"

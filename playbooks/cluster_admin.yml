@@ -6,6 +6,8 @@
 #   ansible-playbook -i hosts.ini sddc.pve.site -e pve_join_method=ssh -e pve_join_ssh_user=clusteradmin
 - name: Find the nodes in the inventory
   ansible.builtin.import_playbook: nodes.yml
+  vars:
+    __pve_playbook: cluster_admin
 
 - name: Create or remove the user that admits nodes
   hosts: "{{ __pve_group }}"

@@ -4,6 +4,8 @@
 #   ansible-playbook -i hosts.ini sddc.pve.datacenter [--check --diff]
 - name: Find the nodes in the inventory
   ansible.builtin.import_playbook: nodes.yml
+  vars:
+    __pve_playbook: datacenter
 
 - name: Configure cluster-wide settings
   hosts: "{{ __pve_group }}"

@@ -7,6 +7,7 @@
   ansible.builtin.import_playbook: provision.yml
   vars:
     __pve_is_deploying: true
+    __pve_playbook: deploy
 
 - name: Form the cluster
   ansible.builtin.import_playbook: site.yml

@@ -4,6 +4,8 @@
 #   ansible-playbook -i hosts.ini sddc.pve.ha [--check --diff]
 - name: Find the nodes in the inventory
   ansible.builtin.import_playbook: nodes.yml
+  vars:
+    __pve_playbook: ha
 
 - name: Set up high availability
   hosts: "{{ __pve_group }}"

@@ -3,6 +3,8 @@
 #   ansible-playbook -i hosts.ini sddc.pve.links [--check --diff]
 - name: Find the nodes in the inventory
   ansible.builtin.import_playbook: nodes.yml
+  vars:
+    __pve_playbook: links
 
 - name: Change the corosync links of a Proxmox VE cluster
   hosts: "{{ __pve_group }}"

@@ -7,6 +7,8 @@
 # To shut them down instead, add -e pve_maintenance_shutdown=101,102.
 - name: Find the nodes in the inventory
   ansible.builtin.import_playbook: nodes.yml
+  vars:
+    __pve_playbook: maintenance
 
 - name: Start or end maintenance on a Proxmox VE node
   hosts: "{{ __pve_group }}"

@@ -6,6 +6,8 @@
 #   ansible-playbook -i hosts.ini sddc.pve.monitoring -e pve_monitoring_state=absent
 - name: Find the nodes in the inventory
   ansible.builtin.import_playbook: nodes.yml
+  vars:
+    __pve_playbook: monitoring
 
 # The checks of the monitoring hosts need the name of the cluster.
 - name: Inspect the nodes

@@ -4,6 +4,8 @@
 #   ansible-playbook -i hosts.ini sddc.pve.network [--check --diff]
 - name: Find the nodes in the inventory
   ansible.builtin.import_playbook: nodes.yml
+  vars:
+    __pve_playbook: network
 
 - name: Configure the node networks
   hosts: "{{ __pve_group }}"

@@ -1,6 +1,7 @@
 ---
 # The other playbooks import this one first. Without it, a run with a misspelt group or inventory would succeed without doing anything. It
 # also warns about misspelt variables, and rejects a value that -e has truncated at a space or a typo in pve_ignore_checks.
+# If __pve_playbook names the importing playbook, that playbook's cluster-wide settings must be the same on all nodes.
 - name: Find the nodes in the inventory
   # localhost makes the play run even if the inventory has no hosts.
   hosts: all,localhost

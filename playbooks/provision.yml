@@ -7,6 +7,8 @@
 #   ansible-playbook -i hosts.ini sddc.pve.provision [-e pve_reinstall=node1,node2] [--check]
 - name: Find the nodes in the inventory
   ansible.builtin.import_playbook: nodes.yml
+  vars:
+    __pve_playbook: provision
 
 - name: Install the nodes
   hosts: "{{ __pve_group }}"

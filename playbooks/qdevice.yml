@@ -5,6 +5,8 @@
 #   ansible-playbook -i hosts.ini sddc.pve.qdevice -e pve_qdevice_state=absent
 - name: Find the nodes in the inventory
   ansible.builtin.import_playbook: nodes.yml
+  vars:
+    __pve_playbook: qdevice
 
 - name: Set up or remove the quorum device of a Proxmox VE cluster
   hosts: "{{ __pve_group }}"

@@ -3,6 +3,8 @@
 #   ansible-playbook -i hosts.ini sddc.pve.readdress [--check --diff]
 - name: Find the nodes in the inventory
   ansible.builtin.import_playbook: nodes.yml
+  vars:
+    __pve_playbook: readdress
 
 - name: Change the management addresses of Proxmox VE cluster members
   hosts: "{{ __pve_group }}"

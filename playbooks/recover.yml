@@ -8,6 +8,8 @@
 # stopped, and issuing missing member certificates. All other remedies are printed for the administrator.
 - name: Find the nodes in the inventory
   ansible.builtin.import_playbook: nodes.yml
+  vars:
+    __pve_playbook: recover
 
 - name: Recover a Proxmox VE cluster
   hosts: "{{ __pve_group }}"

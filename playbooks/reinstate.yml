@@ -4,6 +4,8 @@
 #   ansible-playbook -i hosts.ini sddc.pve.reinstate -e pve_reinstate=node3 [--check]
 - name: Find the nodes in the inventory
   ansible.builtin.import_playbook: nodes.yml
+  vars:
+    __pve_playbook: reinstate
 
 - name: Join the reinstalled members
   hosts: "{{ __pve_group }}"

@@ -4,6 +4,8 @@
 #   ansible-playbook -i hosts.ini sddc.pve.rejoin -e pve_rejoin=node4 [--check --diff]
 - name: Find the nodes in the inventory
   ansible.builtin.import_playbook: nodes.yml
+  vars:
+    __pve_playbook: rejoin
 
 - name: Remove the nodes from their Proxmox VE cluster
   hosts: "{{ __pve_group }}"

@@ -4,6 +4,8 @@
 #   ansible-playbook -i hosts.ini sddc.pve.remove -e pve_remove=node4 [--check --diff]
 - name: Find the nodes in the inventory
   ansible.builtin.import_playbook: nodes.yml
+  vars:
+    __pve_playbook: remove
 
 - name: Remove nodes from a Proxmox VE cluster
   hosts: "{{ __pve_group }}"

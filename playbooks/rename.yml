@@ -3,6 +3,8 @@
 #   ansible-playbook -i hosts.ini sddc.pve.rename [--check --diff]
 - name: Find the nodes in the inventory
   ansible.builtin.import_playbook: nodes.yml
+  vars:
+    __pve_playbook: rename
 
 - name: Rename members of a Proxmox VE cluster
   hosts: "{{ __pve_group }}"

@@ -7,6 +7,8 @@
 # makes on the nodes is that each member writes under /etc/pve/priv/sddc-pve-seen, for the other members to read.
 - name: Find the nodes in the inventory
   ansible.builtin.import_playbook: nodes.yml
+  vars:
+    __pve_playbook: report
 
 - name: Write a cluster report
   hosts: "{{ __pve_group }}"

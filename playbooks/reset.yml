@@ -4,6 +4,8 @@
 # With --limit, only the selected nodes leave, and the remaining members remove them from the cluster.
 - name: Find the nodes in the inventory
   ansible.builtin.import_playbook: nodes.yml
+  vars:
+    __pve_playbook: reset
 
 - name: Dissolve a Proxmox VE cluster
   hosts: "{{ __pve_group }}"

@@ -3,6 +3,8 @@
 #   ansible-playbook -i hosts.ini sddc.pve.restore -e pve_archive=FILE [-e pve_restore_only=101] [--check --diff]
 - name: Find the nodes in the inventory
   ansible.builtin.import_playbook: nodes.yml
+  vars:
+    __pve_playbook: restore
 
 - name: Restore a Proxmox VE cluster from an archive
   hosts: "{{ __pve_group }}"

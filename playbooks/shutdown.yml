@@ -3,6 +3,8 @@
 #   ansible-playbook -i hosts.ini sddc.pve.shutdown [-e pve_shutdown_timeout=300] [--check]
 - name: Find the nodes in the inventory
   ansible.builtin.import_playbook: nodes.yml
+  vars:
+    __pve_playbook: shutdown
 
 - name: Shut down a Proxmox VE cluster
   hosts: "{{ __pve_group }}"

@@ -4,6 +4,8 @@
 #   ansible-playbook -i hosts.ini sddc.pve.site [--check --diff]
 - name: Find the nodes in the inventory
   ansible.builtin.import_playbook: nodes.yml
+  vars:
+    __pve_playbook: site
 
 - name: Form a Proxmox VE cluster
   hosts: "{{ __pve_group }}"

@@ -3,6 +3,8 @@
 #   ansible-playbook -i hosts.ini sddc.pve.start [-e pve_start_skip=101] [--check]
 - name: Find the nodes in the inventory
   ansible.builtin.import_playbook: nodes.yml
+  vars:
+    __pve_playbook: start
 
 - name: Start the guests of a Proxmox VE cluster
   hosts: "{{ __pve_group }}"

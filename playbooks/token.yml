@@ -9,6 +9,8 @@
 # controller with a web interface. If Ansible masks a part of the token, the token is also written to ~/sddc-join-ID.token.
 - name: Find the nodes in the inventory
   ansible.builtin.import_playbook: nodes.yml
+  vars:
+    __pve_playbook: token
 
 - name: Issue, list, revoke, prune or rotate join tokens
   hosts: "{{ pve_token_member | default(__pve_group ~ '[0]') }}"

@@ -4,6 +4,8 @@
 #   ansible-playbook -i hosts.ini sddc.pve.trust [--check --diff] [-e pve_trust_renew_days=90]
 - name: Find the nodes in the inventory
   ansible.builtin.import_playbook: nodes.yml
+  vars:
+    __pve_playbook: trust
 
 - name: Repair the host keys and certificates of a Proxmox VE cluster
   hosts: "{{ __pve_group }}"

@@ -5,6 +5,8 @@
 #   ansible-playbook -i hosts.ini sddc.pve.update
 - name: Find the nodes in the inventory
   ansible.builtin.import_playbook: nodes.yml
+  vars:
+    __pve_playbook: update
 
 - name: Update the nodes of a Proxmox VE cluster
   hosts: "{{ __pve_group }}"

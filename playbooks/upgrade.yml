@@ -6,6 +6,8 @@
 #   ansible-playbook -i hosts.ini sddc.pve.upgrade -e pve_upgrade_ceph=tentacle    # upgrades only Ceph, to this release
 - name: Find the nodes in the inventory
   ansible.builtin.import_playbook: nodes.yml
+  vars:
+    __pve_playbook: upgrade
 
 - name: Upgrade a Proxmox VE cluster to the next major release
   hosts: "{{ __pve_group }}"

@@ -16,7 +16,7 @@ from typing import TYPE_CHECKING, Any
 from ansible import context
 from ansible.errors import AnsibleConnectionFailure, AnsibleError
 from ansible.module_utils.common.arg_spec import ArgumentSpecValidator
-from ansible_collections.sddc.pve.plugins.plugin_utils import _ignore, _inventory, _summary
+from ansible_collections.sddc.pve.plugins.plugin_utils import _ignore, _inventory, _settings, _summary
 from ansible_collections.sddc.pve.plugins.plugin_utils._ansible_internals import untemplated_variables
 from ansible_collections.sddc.pve.plugins.plugin_utils._binary import BinaryAction, display
 from ansible_collections.sddc.pve.plugins.plugin_utils._screen import deduplicate_diffs
@@ -112,7 +112,7 @@ class ActionModule(BinaryAction):
         return latest if latest.get("failed") else deduplicate_diffs(first, self._task, args["host"])
 
     def _check_inventory(self, node_groups: list[str] | None, task_vars: dict[str, Any]) -> dict[str, Any]:
-        """Warn about misspelt variables. Fail on a truncated -e value, no nodes or an unknown check."""
+        """Warn about misspelt variables. Fail on any other mistake that the inventory alone shows."""
         groups = task_vars["groups"]
         hosts = (
             [host for group in (*node_groups, *OTHER_GROUPS) for host in groups.get(group, [])]
@@ -135,6 +135,9 @@ class ActionModule(BinaryAction):
                 _ignore.IgnoredChecks(task_vars, self._templar, node_groups[0])
             except AnsibleError as error:
                 refusal = error.message
+        if node_groups and not refusal and (playbook := task_vars.get("__pve_playbook")):
+            options = _settings.variables_of_playbook(playbook)
+            refusal = _settings.difference_error(options, node_groups[0], task_vars, self._templar)
         result = {"failed": True, "msg": refusal} if refusal else {"changed": False}
         return {**result, "warnings": _inventory.warnings(misses_by_host)}
 

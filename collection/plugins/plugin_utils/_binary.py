@@ -26,6 +26,7 @@ from ansible_collections.sddc.pve.plugins.plugin_utils._ansible_internals import
 )
 from ansible_collections.sddc.pve.plugins.plugin_utils._masking import save_messages
 from ansible_collections.sddc.pve.plugins.plugin_utils._screen import drop_large_fields, show, warn
+from ansible_collections.sddc.pve.plugins.plugin_utils._settings import check_role
 from ansible_collections.sddc.pve.plugins.plugin_utils._strategy import ensure_lockstep, supports_stdin
 from ansible_collections.sddc.pve.plugins.plugin_utils._summary import record
 
@@ -180,6 +181,7 @@ class BinaryAction(ModuleRunner):
         result: dict[str, Any] = super().run(tmp, task_vars)
         task_vars = task_vars or {}
         ensure_lockstep(self._task, task_vars)
+        check_role(self._task, task_vars, self._templar)
         try:
             result.update(self._run_module(task_vars))
         except AnsibleConnectionFailure as error:

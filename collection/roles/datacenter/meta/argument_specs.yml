@@ -18,6 +18,15 @@ argument_specs:
           - The mail is sent through C(pve_monitoring_smarthost), using C(pve_monitoring_sender), C(pve_monitoring_login) and
             C(pve_monitoring_password) from the C(sddc.pve.monitoring) role. If no smarthost is set, each node uses its local mail service.
           - Each node sends one test message when it is first configured and whenever these settings change.
+      pve_monitoring_smarthost: &mail
+        type: str
+        description: As in the P(sddc.pve.monitoring#role) role, for O(pve_notification_mail). Defaults to the monitoring host's value.
+      pve_monitoring_sender: *mail
+      pve_monitoring_login: *mail
+      pve_monitoring_password:
+        type: str
+        no_log: true
+        description: The password for O(pve_monitoring_login). Defaults to the monitoring host's value.
       pve_backup_storage:
         type: str
         default: ""
