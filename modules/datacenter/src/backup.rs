@@ -1,5 +1,5 @@
-//! Manages the job in jobs.cfg that backs up all guests. Other jobs are preserved, as are options that an administrator
-//! has added to this job, such as excluded guests.
+//! Manages the job in jobs.cfg that backs up all guests. Other jobs are preserved, as is what an administrator
+//! has changed in this job: further options, its selection of guests, and whether it is enabled.
 
 use std::collections::BTreeMap;
 
@@ -113,11 +113,14 @@ impl Config {
             Setting::Present(job) if self.settings() != self.desired_settings(job) => job,
             _ => return None,
         };
-        let description = format!("back up all guests to {} at {}", job.storage, job.schedule);
+        let guests = if self.selection().is_some() { "the selected" } else { "all" };
+        let description = format!("back up {guests} guests to {} at {}", job.storage, job.schedule);
         let change = match self.job {
             Some(_) => Change::new(description, "set", path),
             None => Change::new(description, "create", "/cluster/backup")
                 .with("id", JOB_ID)
+                .with("all", "1")
+                .with("enabled", "1")
                 .with("mode", "snapshot")
                 .with("compress", "zstd")
                 .with("notes-template", "{{guestname}}")
@@ -143,13 +146,30 @@ impl Config {
         (render(self.settings()), render(after))
     }
 
+    /// Returns warnings if an administrator has made the job back up fewer guests than it was created for.
+    pub(super) fn warnings(&self) -> Vec<String> {
+        let disabled = (self.value("enabled") == Some("0")).then(|| {
+            format!("the backup job {JOB_ID} is disabled, so it backs up no guests: enable it under Datacenter, Backup")
+        });
+        let selection = self.selection().map(|selection| {
+            format!("the backup job {JOB_ID} covers only {selection}: to cover all, edit it under Datacenter, Backup")
+        });
+        disabled.into_iter().chain(selection).collect()
+    }
+
+    /// Describes the guests of a job that does not cover all of them.
+    fn selection(&self) -> Option<String> {
+        let pool = self.value("pool").map(|pool| format!("the guests in pool {pool}"));
+        pool.or(self.value("vmid").map(|vmids| format!("the guests {vmids}")))
+    }
+
     fn value(&self, key: &str) -> Option<&str> {
         self.job.as_ref()?.value(key)
     }
 
     /// Returns the current values of the settings that a [`Job`] controls.
     fn settings(&self) -> BTreeMap<&'static str, String> {
-        let keys = ["all", "enabled", "prune-backups", "schedule", "storage"];
+        let keys = ["prune-backups", "schedule", "storage"];
         keys.into_iter().filter_map(|key| Some((key, self.value(key)?.to_owned()))).collect()
     }
 
@@ -158,8 +178,7 @@ impl Config {
             (!storages::controls_retention(&self.storages, &job.storage)).then_some(DEFAULT_RETENTION);
         let retention = if self.job.is_some() { self.value("prune-backups") } else { default_retention };
         let retention = job.retention.as_deref().or(retention).map(|retention| ("prune-backups", retention));
-        let settings =
-            [("all", "1"), ("enabled", "1"), ("schedule", &job.schedule), ("storage", &job.storage)];
+        let settings = [("schedule", job.schedule.as_str()), ("storage", &job.storage)];
         settings.into_iter().chain(retention).map(|(key, value)| (key, value.to_owned())).collect()
     }
 }

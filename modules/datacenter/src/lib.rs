@@ -74,6 +74,13 @@ impl Config {
             .collect()
     }
 
+    /// Returns warnings about the desired settings that an administrator has disabled or restricted. They stay that way.
+    pub fn warnings(&self, desired: &DesiredSettings) -> Vec<String> {
+        let mail = desired.mail.value().map(|_| self.mail.warnings());
+        let backup = desired.backup.value().map(|_| self.backup.warnings());
+        mail.into_iter().chain(backup).flatten().collect()
+    }
+
     /// Returns the name of each configuration file with its settings before and after the change, one per line. The
     /// password is omitted.
     pub fn diff(&self, desired: &DesiredSettings) -> [(String, (String, String)); 3] {

@@ -135,8 +135,20 @@ impl Config {
         (render(self.settings()), render(after))
     }
 
-    /// Returns the current values of the settings that a [`Route`] controls. `disable` is included because a disabled
-    /// target still delivers the test message but drops all others.
+    /// Returns a warning for each entry that an administrator has disabled. A disabled target still delivers the test
+    /// message, but drops all others.
+    pub(super) fn warnings(&self) -> Vec<String> {
+        let entries = [("target", &self.target), ("matcher", &self.matcher)].into_iter();
+        let warning = |(kind, section): (&str, &Option<Section>)| {
+            let id = &section.as_ref().filter(|section| is_disabled(section))?.id;
+            Some(format!(
+                "the notification {kind} {id} is disabled, so no mail is sent: enable it under Datacenter, Notifications"
+            ))
+        };
+        entries.filter_map(warning).collect()
+    }
+
+    /// Returns the current values of the settings that a [`Route`] controls.
     fn settings(&self) -> Vec<(&'static str, String)> {
         let Some(target) = &self.target else { return Vec::new() };
         let values_of = |key: &'static str| {
@@ -146,7 +158,6 @@ impl Config {
             .into_iter()
             .flat_map(values_of)
             .collect();
-        settings.extend(values_of("disable").filter(|_| is_disabled(target)));
         settings.sort();
         settings
     }
@@ -161,9 +172,7 @@ impl Config {
             format!("send Proxmox VE notifications to {} via {}", route.to.join(", "), route.server);
         let mut change = match self.target {
             None => Change::new(description, "create", ENDPOINTS).with("name", TARGET),
-            Some(_) => {
-                Change::new(description, "set", format!("{ENDPOINTS}/{TARGET}")).with("delete", "disable")
-            }
+            Some(_) => Change::new(description, "set", format!("{ENDPOINTS}/{TARGET}")),
         };
         if self.target.is_some() && route.login.is_none() {
             change = change.with("delete", "username").with("delete", "password");
@@ -186,11 +195,10 @@ impl Config {
             );
         };
         let targets = || matcher.value("target").unwrap_or_default().lines();
-        if !is_disabled(matcher) && targets().any(|target| target == TARGET) {
+        if targets().any(|target| target == TARGET) {
             return None;
         }
-        let change =
-            Change::new(description, "set", format!("{MATCHERS}/{MATCHER}")).with("delete", "disable");
+        let change = Change::new(description, "set", format!("{MATCHERS}/{MATCHER}"));
         let targets = targets().filter(|target| *target != TARGET).chain([TARGET]);
         Some(targets.fold(change, |change, target| change.with("target", target)))
     }

@@ -92,6 +92,7 @@ fn check_and_apply(
         );
     }
     steps.warnings.extend(warning_lines(&checks));
+    steps.warnings.extend(current.warnings(desired));
 
     let update = SettingsUpdate {
         operation: "datacenter",

@@ -34,7 +34,8 @@ pub struct Args {
     /// The storage to which the job C(sddc-nightly) backs up all guests. V(absent) removes the job but keeps existing
     /// backups.
     ///
-    /// Options that you add to the job, such as excluded guests, are preserved.
+    /// Options that you add to the job, such as excluded guests, are preserved. If you disable the job or select its
+    /// guests yourself, it stays that way, and the module warns.
     pub backup_storage: Option<String>,
     /// The schedule of the job in the nodes' time zone, such as V(sat 21:30).
     #[option(default = "02:00")]

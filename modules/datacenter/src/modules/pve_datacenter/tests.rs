@@ -239,7 +239,7 @@ fn job_has_no_retention_if_the_storage_or_backup_server_controls_it() {
 }
 
 #[test]
-fn manually_disabled_entries_are_enabled_and_manual_additions_are_preserved() {
+fn what_an_administrator_has_disabled_selected_or_added_is_preserved() {
     let fake = member();
     call(&fake, json!({}));
     edit_section(
@@ -247,7 +247,7 @@ fn manually_disabled_entries_are_enabled_and_manual_additions_are_preserved() {
         backup::JOBS_FILE,
         "vzdump: sddc-nightly",
         "set",
-        &[("enabled", "0"), ("exclude", "100")],
+        &[("enabled", "0"), ("delete", "all"), ("vmid", "100"), ("schedule", "03:00")],
     );
     edit_section(
         &mut fake.machine(),
@@ -263,12 +263,16 @@ fn manually_disabled_entries_are_enabled_and_manual_additions_are_preserved() {
         "set",
         &[("target", "chat"), ("match-severity", "error")],
     );
-    assert_eq!(call(&fake, json!({}))["did"].as_array().unwrap().len(), 3);
+    let result = call(&fake, json!({}));
+    assert_eq!(result["did"].as_array().unwrap().len(), 2);
+    for expected in ["sddc-mail is disabled", "sddc-nightly is disabled", "covers only the guests 100"] {
+        assert!(result["warnings"].to_string().contains(expected), "{result:?}");
+    }
     let [_, jobs, targets, _] = files(&fake);
-    assert!(jobs.contains("\tenabled 1\n") && jobs.contains("\texclude 100\n"), "{jobs}");
+    assert!(jobs.contains("\tenabled 0\n\tvmid 100\n") && !jobs.contains("\tall"), "{jobs}");
     assert!(
         targets.contains("\tmatch-severity error\n\ttarget chat\n\ttarget sddc-mail\n")
-            && !targets.contains("disable"),
+            && targets.contains("disable"),
         "{targets}"
     );
 }
