@@ -65,6 +65,8 @@ pub(super) struct RequiredStorage {
     pub contents: BTreeSet<String>,
     /// The paths of the storage's password and key files.
     pub secrets: Vec<String>,
+    /// Whether a path or another storage depends on the storage.
+    pub has_other_users: bool,
 }
 
 /// The working state while an import is collected from a node.
@@ -241,6 +243,7 @@ impl Reader {
                 section: section.text.to_owned(),
                 contents: BTreeSet::new(),
                 secrets: secrets.keys().cloned().collect(),
+                has_other_users: false,
             };
             let settings = properties::parse_section(section.text);
             self.import.storages.insert(id.to_owned(), storage);
@@ -249,9 +252,12 @@ impl Reader {
                 self.require(base, None);
             }
             self.add_paths(settings.get("path").map_or("", String::as_str), &format!("its storage {id}"));
+            // A mounted storage contains its own path.
+            self.import.storages.entry(id.to_owned()).and_modify(|storage| storage.has_other_users = false);
         }
         if let Some(storage) = self.import.storages.get_mut(id) {
             storage.contents.extend(content.map(str::to_owned));
+            storage.has_other_users |= content.is_none();
         }
     }
 

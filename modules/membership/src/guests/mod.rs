@@ -3,6 +3,7 @@
 //! The guests keep running. A join replaces only `/etc/pve`, so the guest configurations and everything they depend on
 //! are saved beforehand and written to the cluster afterwards. No disks are modified.
 
+mod aliases;
 mod cluster;
 mod definitions;
 pub(crate) mod firewall;

@@ -12,7 +12,7 @@ use formats::storages::{allows_content, generic_content};
 use super::import::RequiredStorage;
 use super::properties::{self, Difference, Properties};
 use super::secrets::{self, Scope};
-use super::{ClusterResources, GuestImport, jobs};
+use super::{ClusterResources, GuestImport, aliases, jobs};
 
 /// The definition of `local` that Proxmox VE assumes if `storage.cfg` has none (PVE/Storage/Plugin.pm, `parse_config`).
 const LOCAL: &str = "dir: local\n\tpath /var/lib/vz\n\tcontent backup,images,iso,rootdir,snippets,vztmpl\n\tprune-backups keep-all=1";
@@ -80,9 +80,10 @@ pub(super) fn add(
                 file.key
             ));
         }
+        let alias = aliases::warning(cluster, import, own_section, required);
         cluster.secrets.extend(own_secrets);
         cluster.storages = upsert(&cluster.storages, &with_value(own_section.text, "nodes", Some(name)));
-        return Ok(Vec::new());
+        return Ok(Vec::from_iter(alias));
     };
 
     let [own_properties, cluster_properties] =
@@ -144,7 +145,7 @@ fn describe_conflict(id: &str, settings: &[Difference<'_>], secrets: &[Differenc
 }
 
 /// Returns the cluster's section, extended with the joining node and the content types that its guests and jobs need.
-fn extended(
+pub(super) fn extended(
     existing: Section<'_>,
     own_section: Section<'_>,
     name: &str,
@@ -183,7 +184,7 @@ fn contents(storage: Section<'_>) -> Option<BTreeSet<&str>> {
 }
 
 /// Returns the properties to compare, with normalised values and without defaults.
-fn canonical(storage: Section<'_>, import: &GuestImport) -> Properties {
+pub(super) fn canonical(storage: Section<'_>, import: &GuestImport) -> Properties {
     let mut settings = properties::parse_section(storage.text);
     if storage.id == "local" {
         settings.entry("path".to_owned()).or_insert_with(|| "/var/lib/vz".to_owned());
@@ -232,6 +233,11 @@ fn describe(difference: &Difference<'_>) -> String {
         true => difference.describe(),
         false => difference.describe_key(),
     }
+}
+
+/// Returns whether a property says how a storage is used, rather than where its data is.
+pub(super) fn is_policy(key: &str) -> bool {
+    [TUNING, CREDENTIALS, OFF_BY_DEFAULT, ON_BY_DEFAULT, RETENTION].iter().any(|keys| contains_key(keys, key))
 }
 
 /// Returns whether a storage property is known not to contain a secret.

@@ -249,3 +249,90 @@ fn retention_falls_back_to_node_defaults_and_tuning_only_causes_a_warning() {
     assert_eq!(assess(&(local("") + "\tsparse 1\n"), &local(""), ""), (0, 1));
     assert_eq!(assess(&local(""), &(local("") + "\tmountpoint /srv\n"), ""), (1, 0));
 }
+
+/// Returns the warnings for a guest with a disk on the storage `nas`, in a cluster that has the storage `filer`.
+fn alias_warnings(own: &str, cluster: &str, config: &str) -> String {
+    let [own, cluster] = [("nas", own), ("filer", cluster)]
+        .map(|(id, text)| text.replacen(';', &format!(": {id};"), 1).replace("; ", "\n\t"));
+    let member = fake_node("pve1", &[], &[("storage.cfg", &cluster)]);
+    let config = format!("scsi0: nas:200/vm-200-disk-0.raw\n{config}");
+    let joiner = fake_node("pve2", &[(200, &config)], &[("storage.cfg", &own)]);
+    let import = GuestImport::read(&joiner.node(), "pve2", Scope::Local).unwrap();
+    let assessment = ClusterResources::read(&member.node(), Scope::Local).unwrap().add(&import);
+    assert_eq!(assessment.conflicts, [""; 0]);
+    assessment.warnings.join("\n")
+}
+
+#[test]
+fn one_storage_under_two_ids_is_named() {
+    const SAME: &str = "its storage nas is the cluster's storage filer";
+    const PERHAPS: &str = "its storage nas may be the cluster's storage filer";
+    for (own, cluster, expected) in [
+        ("dir; path /srv/a/", "dir; path /srv/a", SAME),
+        ("dir; path /srv/a", "dir; path /srv/b", ""),
+        ("dir; path /srv/a", "dir; path /srv/a; nodes pve1", ""),
+        ("dir; path /srv/a", "dir; path /srv/a; nodes pve1; shared 1", SAME),
+        ("dir; path /srv/a", "dir; path /srv/a; content-dirs images=vms", ""),
+        ("dir; path /var/lib/vz", "dir; path /srv/a", "its storage nas is the cluster's storage local"),
+        ("dir; path /mnt/pve/filer", "nfs; server a; export /x", SAME),
+        ("nfs; server A; export /x; options vers=3", "nfs; server a; export /x/", SAME),
+        ("nfs; server a; export /x", "nfs; server 192.0.2.1; export /x", PERHAPS),
+        ("nfs; server a; export /x", "nfs; server a; export /y", ""),
+        ("cifs; server a; share VMs; username b", "cifs; server a; share vms", SAME),
+        ("cifs; server a; share vms; subdir /b", "cifs; server a; share vms", ""),
+        ("lvm; vgname san", "lvm; vgname san; shared 1", SAME),
+        ("lvmthin; vgname pve; thinpool data", "lvmthin; vgname pve; thinpool data", SAME),
+        ("lvmthin; vgname pve; thinpool data", "lvmthin; vgname pve; thinpool fast", ""),
+        ("zfspool; pool tank; sparse 1", "zfspool; pool tank", SAME),
+        ("zfspool; pool tank/a", "zfspool; pool tank", ""),
+        ("rbd; monhost a b", "rbd; monhost b,c; pool rbd", SAME),
+        ("rbd; monhost a; pool vms", "rbd; pool vms", PERHAPS),
+        ("rbd; pool vms; namespace a", "rbd; pool vms", ""),
+        ("iscsi; portal a; target iqn.x", "iscsi; portal b; target iqn.x", SAME),
+        ("pbs; server a; datastore d; username u", "pbs; server a; datastore d; username u", SAME),
+        ("pbs; server a; datastore d; username u", "pbs; server a; datastore d; username v", ""),
+        ("drbd; resourcegroup a; bwlimit 5", "drbd; resourcegroup a", SAME),
+        ("drbd; resourcegroup a", "drbd; resourcegroup b", ""),
+    ] {
+        let warnings = alias_warnings(own, cluster, "");
+        assert_eq!(warnings.split(" under another ID").next(), Some(expected), "{own} | {cluster}");
+    }
+}
+
+#[test]
+fn merging_two_storages_has_only_the_steps_that_are_needed() {
+    let own = "nfs; server a; export /x; path /mnt/pve/nas";
+    let plain = alias_warnings(own, "nfs; server a; export /x", "");
+    assert!(plain.contains("1. shut down the guests that use nas\n  2. run \"grep"), "{plain}");
+    let cluster = "nfs; server a; export /x; nodes pve1; content iso";
+    let warnings = alias_warnings(own, cluster, "args: -drive file=/mnt/pve/nas/extra.raw\n");
+    for expected in ["pvesm set filer --nodes pve1,pve2 --content images,iso", "to a path in /mnt/pve/nas"] {
+        assert!(warnings.contains(expected), "{warnings}");
+    }
+}
+
+#[test]
+fn command_that_merges_two_storages_changes_only_references_to_the_storage() {
+    let files = [
+        (
+            "/etc/pve/nodes/pve2/qemu-server/200.conf",
+            "#see: n.s:a\nname: n.s\nscsi0: @:200/a.raw,size=1G\nscsi1: file=@:200/b.raw\nscsi2: nas:200/c.raw\n\
+             scsi3: n.s2:200/d.raw\ncicustom: user=@:snippets/u,meta=@:snippets/m\nvmstatestorage: @\n\n\
+             [old]\nvmstate: @:200/state.raw\n",
+        ),
+        (
+            "/etc/pve/jobs.cfg",
+            "vzdump: n.s\n\tcomment storage n.s\n\tfleecing storage=@,enabled=1\n\tstorage @\n",
+        ),
+        ("/etc/pve/vzdump.cron", "0 2 * * 6 root vzdump --storage @ --all 1\n"),
+        ("/etc/vzdump.conf", "storage: @\n"),
+    ];
+    let fake = fake_node("pve2", &[], &[]);
+    files.iter().for_each(|(path, text)| fake.write(path, text.replace('@', "n.s")));
+    let command = aliases::replace_command("n.s", "filer").replace(" /etc", " etc");
+    let status = std::process::Command::new("sh").args(["-c", &command]).current_dir(fake.path("/")).status();
+    assert!(status.unwrap().success());
+    for (path, text) in files {
+        assert_eq!(fake.machine().read(path), text.replace('@', "filer"));
+    }
+}
