@@ -3,6 +3,8 @@
 #   ansible-playbook -i hosts.ini sddc.pve.backup [-e pve_archive_dir=/srv/archives]
 - name: Find the nodes in the inventory
   ansible.builtin.import_playbook: nodes.yml
+  vars:
+    __pve_playbook: backup
 
 - name: Back up the configuration of a Proxmox VE cluster
   hosts: "{{ __pve_group }}"
@@ -18,5 +20,7 @@
         summary:
           changes: ["{{ __pve_backup.msg if ansible_check_mode else 'wrote ' ~ __pve_backup_file }}"]
           state: "{{ '' if ansible_check_mode else 'the archive contains ' ~ __pve_archive_opened.msg }}"
-          next: Keep a copy of the archive and its password outside the cluster.
+          next: >-
+            Keep a copy of the archive and its password outside the cluster. Guest disks need a backup job of their own: to create one,
+            set pve_backup_storage and run sddc.pve.datacenter.
       run_once: true

@@ -57,6 +57,8 @@ pub struct Manifest {
     pub pve_manager: String,
     /// Whether the archive includes files whose names begin with a dot. Release 1.1.0 omitted them.
     pub has_dot_files: bool,
+    /// What each file that could not be archived is, by the path that it would have in the archive.
+    pub omitted: BTreeMap<String, String>,
 }
 
 /// A decrypted archive. It contains the cluster's secret keys.
@@ -90,6 +92,7 @@ impl Manifest {
             node,
             pve_manager,
             has_dot_files: true,
+            omitted: BTreeMap::new(),
         }
     }
 }
@@ -145,8 +148,15 @@ impl Archive {
         Err(wrong_password)
     }
 
-    /// Returns a warning about missing files if the archive was created by an earlier release.
-    pub fn missing_files_warning(&self) -> Option<String> {
+    /// Returns warnings about the files of /etc/pve that the archive lacks.
+    pub fn missing_files_warnings(&self) -> Vec<String> {
+        let omitted = self.manifest.omitted.iter().filter(|(path, _)| path.starts_with(CLUSTER_FS_PATH));
+        let omitted =
+            omitted.map(|(path, reason)| format!("the archive does not contain {path:?}, {reason}"));
+        omitted.chain(self.dot_files_warning()).collect()
+    }
+
+    fn dot_files_warning(&self) -> Option<String> {
         let has_sdn = !self.text("etc/pve/sdn/zones.cfg").trim().is_empty();
         let sdn_advice = ". This includes the applied SDN configuration: after a full restore, review the pending SDN settings, \
              then run \"pvesh set /cluster/sdn\" before you start guests";
@@ -248,7 +258,7 @@ impl Archive {
         let Manifest { cluster, created, .. } = &self.manifest;
         let members = Vec::from_iter(self.conf()?.nodes().into_iter().map(|node| node.name)).join(", ");
         Ok(format!(
-            "cluster {cluster:?} as of {created}, with {members} and the configuration of {} guests",
+            "cluster {cluster:?} as of {created}, with {members} and the configuration of {} guests, but no guest disks",
             self.guests().len()
         ))
     }

@@ -3,18 +3,19 @@
 //! The archive contains the files in /etc/pve rather than the pmxcfs database. Files can be read without Proxmox VE,
 //! and a restored database would either be replaced by the database of a surviving member or overwrite a newer one.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use anyhow::{Context, ensure};
-use formats::base64;
 use formats::corosync_conf::AUTHKEY;
 use host::paths::NONCES;
 use host::{Deadline, Node, Progress};
 use operation::audit::format_utc;
 use operation::journal::unix_seconds;
-use tools::{member_ssh, names, packages};
+use tools::{names, packages};
 
 use crate::archive::{self, Archive, CLUSTER_FS_PATH, Entries, Manifest};
+use crate::member_files;
 
 /// Paths that are not archived, in addition to the HA status files. pmxcfs generates the first six and does not store
 /// them in its database (pve-cluster `src/pmxcfs/pmxcfs.c`). The rest are only meaningful to running processes.
@@ -30,54 +31,72 @@ const EXCLUDED_PATHS: [&str; 9] = [
     "/etc/pve/sdn/.lock",
     NONCES,
 ];
-/// Host configuration that helps to reinstall a member as it was. None of these files is restored: an old fstab, for
-/// example, would prevent a new installation from booting.
-const MEMBER_PATHS: [&str; 16] = [
-    "etc/hostname",
-    "etc/hosts",
-    "etc/resolv.conf",
-    "etc/network/interfaces",
-    "etc/network/interfaces.d",
-    "etc/systemd/network",
-    "usr/local/lib/systemd/network",
-    "etc/fstab",
-    "etc/vzdump.conf",
-    "etc/apt/sources.list",
-    "etc/apt/sources.list.d",
-    "etc/iscsi/initiatorname.iscsi",
-    "etc/multipath.conf",
-    "etc/modprobe.d",
-    "etc/kernel/cmdline",
-    "etc/default/grub",
-];
-const SSH_TIMEOUT: Duration = Duration::from_secs(30);
+/// The reason for leaving out a file of /etc/pve.
+const INVALID_NAME: &str = "a file or directory whose name is not valid UTF-8";
+/// The maximum number of omitted files that a warning lists.
+const MAX_LISTED: usize = 5;
 
-/// Creates the archive. Also returns a warning for each member whose own files could not be included.
+/// The content of /etc/pve.
+#[derive(Default)]
+pub struct ClusterFiles {
+    /// Everything that belongs in an archive.
+    pub entries: Entries,
+    /// The archive paths of the entries that cannot be read, because their names are not valid UTF-8.
+    invalid_names: Vec<String>,
+}
+
+/// Creates the archive. Also returns warnings about the files that could not be included.
 pub fn create_archive(
     node: &Node,
     cluster: &str,
     deadline: Deadline,
 ) -> anyhow::Result<(Archive, Vec<String>)> {
     let members = ensure_quorate(node, cluster)?;
-    let (mut member_entries, mut warnings) = (Entries::new(), Vec::new());
+    let (mut member_entries, mut omitted, mut warnings) = (Entries::new(), BTreeMap::new(), Vec::new());
     for name in members {
-        match member_files(node, &name) {
-            Ok(files) => member_entries
-                .extend(files.into_iter().map(|(path, content)| (format!("nodes/{name}/{path}"), content))),
-            Err(error) => warnings.push(format!(
-                "the archive does not contain the network and package settings of {name}: {error:#}"
-            )),
+        match member_files::read(node, &name) {
+            Ok(member) => {
+                warnings.extend(omission_warning(&name, &member.omitted));
+                let archived = |path: String| format!("nodes/{name}{path}");
+                member_entries
+                    .extend(member.files.into_iter().map(|(path, bytes)| (archived(path), Some(bytes))));
+                omitted.extend(member.omitted.into_iter().map(|(path, reason)| (archived(path), reason)));
+            }
+            Err(error) => {
+                warnings.push(format!(
+                    "the archive does not contain the network and package settings of {name}: {error:#}"
+                ));
+                omitted.insert(format!("nodes/{name}"), "a member whose files could not be read".to_owned());
+            }
         }
     }
-    let mut entries = consistent_snapshot(node, deadline)?;
+    let ClusterFiles { mut entries, invalid_names } = consistent_snapshot(node, deadline)?;
+    for path in invalid_names {
+        warnings.push(format!("the archive does not contain {path:?}, {INVALID_NAME}: rename it"));
+        omitted.insert(path, INVALID_NAME.to_owned());
+    }
     // If this node lost quorum while reading, it may have missed changes made by other members.
     ensure_quorate(node, cluster)?;
     let key = node.read_bytes(AUTHKEY)?.with_context(|| format!("{AUTHKEY} is missing on this member"))?;
     entries.insert(archive::AUTHKEY.to_owned(), Some(key));
     entries.extend(member_entries);
     let version = packages::pve_version(node)?.unwrap_or_default().manager;
-    let manifest = Manifest::new(cluster, format_utc(unix_seconds(node)), names::own_name(node)?, version);
+    let mut manifest =
+        Manifest::new(cluster, format_utc(unix_seconds(node)), names::own_name(node)?, version);
+    manifest.omitted = omitted;
     Ok((Archive { manifest, entries }, warnings))
+}
+
+/// Returns the warning about a member's omitted files. A masked file has no content that could be missed.
+fn omission_warning(name: &str, omitted: &BTreeMap<String, String>) -> Option<String> {
+    let reported = omitted.iter().filter(|(_, reason)| *reason != member_files::MASKED);
+    let mut lines = Vec::from_iter(reported.map(|(path, reason)| format!("{path:?} ({reason})")));
+    if lines.len() > MAX_LISTED {
+        let count = lines.drain(MAX_LISTED..).count();
+        lines.push(format!("and {count} more that its manifest.json lists"));
+    }
+    let lines = Some(lines.join(", ")).filter(|lines| !lines.is_empty())?;
+    Some(format!("the archive contains the settings of {name}, except for {lines}"))
 }
 
 /// Fails unless this node is a quorate member of the cluster. Returns the names of all members.
@@ -93,7 +112,7 @@ pub fn ensure_quorate(node: &Node, cluster: &str) -> anyhow::Result<Vec<String>>
 
 /// Reads /etc/pve until two consecutive reads are identical. In that case nothing changed between the end of the first
 /// read and the start of the second, so the result is a consistent snapshot.
-fn consistent_snapshot(node: &Node, deadline: Deadline) -> anyhow::Result<Entries> {
+fn consistent_snapshot(node: &Node, deadline: Deadline) -> anyhow::Result<ClusterFiles> {
     let mut latest = cluster_files(node)?;
     deadline.wait(
         node,
@@ -101,8 +120,9 @@ fn consistent_snapshot(node: &Node, deadline: Deadline) -> anyhow::Result<Entrie
         Duration::from_millis(200),
         || {
             let previous = std::mem::replace(&mut latest, cluster_files(node)?);
-            let mut paths = previous.keys().chain(latest.keys());
-            Ok(match paths.find(|path| previous.get(*path) != latest.get(*path)).cloned() {
+            let (before, after) = (&previous.entries, &latest.entries);
+            let mut paths = before.keys().chain(after.keys());
+            Ok(match paths.find(|path| before.get(*path) != after.get(*path)).cloned() {
                 Some(path) => Progress::Pending(format!("/{path} changed between the reads")),
                 None => Progress::Done(previous),
             })
@@ -111,8 +131,8 @@ fn consistent_snapshot(node: &Node, deadline: Deadline) -> anyhow::Result<Entrie
 }
 
 /// Reads everything in /etc/pve that belongs in an archive.
-pub fn cluster_files(node: &Node) -> anyhow::Result<Entries> {
-    let (mut entries, mut directories) = (Entries::new(), vec![format!("/{CLUSTER_FS_PATH}")]);
+pub fn cluster_files(node: &Node) -> anyhow::Result<ClusterFiles> {
+    let (mut files, mut directories) = (ClusterFiles::default(), vec![format!("/{CLUSTER_FS_PATH}")]);
     while let Some(directory) = directories.pop() {
         for name in node.pmxcfs().list(&directory)? {
             let path = format!("{directory}/{name}");
@@ -124,19 +144,16 @@ pub fn cluster_files(node: &Node) -> anyhow::Result<Entries> {
                 continue;
             }
             if node.files().is_dir(&path) {
-                entries.insert(path[1..].to_owned(), None);
+                files.entries.insert(path[1..].to_owned(), None);
                 directories.push(path);
             } else if let Some(content) = node.pmxcfs().read_bytes(&path)? {
-                entries.insert(path[1..].to_owned(), Some(content));
-            } else {
-                ensure!(
-                    !name.contains('\u{fffd}'),
-                    "cannot archive {path:?} because its name is not valid UTF-8: rename the file"
-                );
+                files.entries.insert(path[1..].to_owned(), Some(content));
+            } else if name.contains('\u{fffd}') {
+                files.invalid_names.push(path[1..].to_owned());
             }
         }
     }
-    Ok(entries)
+    Ok(files)
 }
 
 /// Whether the path is one of the status files that HA rewrites every few seconds, or its temporary file `NAME.tmp.PID`
@@ -151,16 +168,4 @@ fn is_ha_status(path: &str) -> bool {
         ["", "etc", "pve", "ha", "manager_status" | "crm_commands"]
             | ["", "etc", "pve", "nodes", _, "lrm_status"]
     )
-}
-
-fn member_files(node: &Node, name: &str) -> anyhow::Result<Entries> {
-    let tar_command =
-        ["tar", "--create", "--dereference", "--hard-dereference", "--ignore-failed-read", "--directory=/"];
-    let command = [&tar_command[..], &MEMBER_PATHS, &["2>/dev/null", "|", "base64", "--wrap=0"]].concat();
-    let output = member_ssh::run(node, name, &command, SSH_TIMEOUT)?;
-    ensure!(output.is_success(), "{}", output.stderr.trim());
-    // Only the last line is used, because .bashrc may print something first.
-    let tar = base64::decode(output.stdout.lines().last().unwrap_or_default())
-        .context("the node's output is not valid base64")?;
-    archive::unpack(&tar)
 }

@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 
 use formats::root_keys;
-use host::Node;
+use host::{FileKind, Node};
 use membership::member_keys;
 use tools::root_access::{self, Entry};
 
@@ -12,7 +12,11 @@ use tools::root_access::{self, Entry};
 pub fn local_public_keys(node: &Node) -> anyhow::Result<Vec<String>> {
     let mut keys = Vec::new();
     for name in node.list("/root/.ssh")?.iter().filter(|name| name.ends_with(".pub")) {
-        let text = node.read(&format!("/root/.ssh/{name}"))?.unwrap_or_default();
+        let path = format!("/root/.ssh/{name}");
+        if !node.files().metadata(&path).is_ok_and(|metadata| metadata.kind == FileKind::File) {
+            continue;
+        }
+        let text = node.read(&path)?.unwrap_or_default();
         keys.extend(root_keys::effective_lines(&text).iter().map(|line| line.key.to_owned()));
     }
     Ok(keys)

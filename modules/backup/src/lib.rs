@@ -11,10 +11,12 @@ mod capture;
 mod identity;
 mod keys;
 mod locks;
+mod member_files;
 pub mod modules;
 mod password;
 mod reinstate;
 mod restore;
 mod selective;
+mod subscription;
 #[cfg(test)]
 mod tests;

@@ -154,6 +154,9 @@ impl<'a> Plan<'a> {
             }
             None => {}
         }
+        self.warnings.extend(existing.is_none().then(|| {
+            format!("only the configuration of guest {vmid} is restored: if its disks were deleted, restore it from a backup")
+        }));
         self.warnings.extend(locks::warning(vmid, guest.directory, guest.config));
         let config = locks::without_backup_lock(guest.config);
         let differs =
@@ -286,6 +289,28 @@ impl<'a> Plan<'a> {
                  and copy the lines you need"
             );
         }
-        self.plan_write(path.to_owned(), content).map(drop)
+        ensure!(
+            path != "sdn/.running-config",
+            "{path} is written when the SDN configuration is applied: restore the .cfg files in sdn instead"
+        );
+        if self.plan_write(path.to_owned(), content)? {
+            self.warnings.extend(consequence(path));
+        }
+        Ok(())
+    }
+}
+
+/// Returns a warning if restoring a file affects running guests.
+fn consequence(path: &str) -> Option<String> {
+    match path.strip_suffix(".cfg")?.rsplit_once('/')?.0 {
+        // Every node commits the pending configuration when it boots (pve-manager `bin/pve-sdn-commit`).
+        "sdn" => Some(format!(
+            "{path} is restored as a pending change, which the next boot of any node applies: review and apply it now \
+             under Datacenter, SDN"
+        )),
+        "ha" => Some(format!(
+            "HA acts on the restored {path} within seconds, and may start, stop or migrate guests"
+        )),
+        _ => None,
     }
 }

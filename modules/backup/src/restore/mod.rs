@@ -108,7 +108,8 @@ impl Request {
     }
 
     fn write_files(&self, node: &Node) -> anyhow::Result<()> {
-        let existing_files = cluster_files(node)?.into_iter().filter(|(_, content)| content.is_some());
+        let existing_files =
+            cluster_files(node)?.entries.into_iter().filter(|(_, content)| content.is_some());
         for path in
             existing_files.map(|(path, _)| format!("/{path}")).filter(|path| !self.files.contains_key(path))
         {

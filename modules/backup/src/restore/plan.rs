@@ -12,7 +12,7 @@ use observe::membership_state::MembershipState;
 use tools::packages;
 
 use crate::archive::Archive;
-use crate::reinstate;
+use crate::{reinstate, subscription};
 
 /// The input for planning a full restore.
 pub struct Request<'a> {
@@ -87,6 +87,7 @@ pub fn plan(archive: &Archive, request: &Request<'_>) -> Result<Plan, Vec<String
             problems.extend(reinstate::join_problems(facts, &reinstate::links(&updated), major));
             warnings.extend(reinstate::outdated_warning(facts, &archive.manifest.pve_manager));
         }
+        warnings.extend(subscription::restore_warning(archive, &conf_node.name));
         conf.upsert_node(&updated);
     }
     if problems.is_empty() {

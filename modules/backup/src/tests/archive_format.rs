@@ -25,10 +25,16 @@ fn backup_archives_all_persistent_files_and_leaves_the_node_unchanged() {
     let before = state(&fake);
     let result = back_up(&fake, PASSWORD);
     assert_unchanged(&fake, &before);
-    assert_msg_contains(&result, "with pve1, pve2, pve3 and the configuration of 2 guests");
+    assert_msg_contains(
+        &result,
+        "with pve1, pve2, pve3 and the configuration of 2 guests, but no guest disks",
+    );
     assert_eq!(
         result["warnings"],
-        json!(["the archive does not contain the network and package settings of pve3: No route"])
+        json!([
+            "the archive contains the settings of pve2, except for \"/etc/fstab\" (an unreadable file)",
+            "the archive does not contain the network and package settings of pve3: No route"
+        ])
     );
     assert!(records(&fake).contains("backup") && !records(&fake).contains(PASSWORD));
 

@@ -1,6 +1,7 @@
 //! Shared fixtures for the backup and restore tests: a three-node cluster and its archive.
 
 mod archive_format;
+mod odd_files;
 mod reinstatement;
 mod restoring;
 mod round_trip;
@@ -61,7 +62,14 @@ fn member() -> Fake {
     }
     fake.on(|_, cmd| {
         let code = if cmd.line().contains("10.88.0.13") { 255 } else { 0 };
-        let stdout = format!("Welcome!\n{}", base64::encode(&tar(&[("etc/hostname", b"pve\n")])));
+        let output = match cmd.line().contains("-printf") {
+            true if cmd.line().contains("10.88.0.12") => {
+                b"l\x009\0/etc/modprobe.d/masked.conf\0/dev/null\0f\x001\0/etc/fstab\0\0".to_vec()
+            }
+            true => Vec::new(),
+            false => tar(&[("etc/hostname", b"pve\n")]),
+        };
+        let stdout = format!("Welcome!\n{}", base64::encode(&output));
         (cmd.program == "ssh").then(|| Ok(Output { code: Some(code), stdout, stderr: "No route".to_owned() }))
     });
     fake

@@ -205,3 +205,17 @@ fn recorded_key_of_a_former_installation_is_revoked_unless_another_member_uses_i
     run_step(&fake, json!({"step": "revoke", "names": ["pve2"], "root_keys": ["AAAAnew"]}));
     assert_eq!(fake.machine().read("/etc/pve/priv/authorized_keys"), remaining_keys);
 }
+
+#[test]
+fn subscription_is_mentioned_only_if_the_cluster_has_one() {
+    let fake = member();
+    fake.machine().online = Some(["pve1".to_owned(), "pve3".to_owned()].into());
+    fake.machine().start("pve-cluster.service");
+    let nodes = [inventory_entry(&fake), inventory_entry(&fresh_node(2))];
+    let args = json!({"cluster_name": "oracle", "step": "plan", "names": ["pve2"], "nodes": nodes});
+    let warnings =
+        || fields(run_module(run, &fake.node(), &invocation(&MODULE, args.clone())))["warnings"].to_string();
+    assert!(!warnings().contains("subscription"));
+    fake.write("/etc/subscription", "pve1c-0123456789\n");
+    assert!(warnings().contains("the subscription of pve2 is not restored"));
+}

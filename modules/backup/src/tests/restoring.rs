@@ -214,3 +214,13 @@ fn restore_warns_about_a_node_with_an_older_version_than_the_archive() {
         "{result:?}"
     );
 }
+
+#[test]
+fn restore_tells_where_an_archived_subscription_key_is() {
+    let (mut archive, fake) = (archive(), fresh_node(1));
+    archive.entries.insert("nodes/pve2/etc/subscription".to_owned(), Some(b"pve1c-0123456789\n".to_vec()));
+    let result = restore(&fake, &archive.to_encrypted(&password()).unwrap(), &inventory(&fake));
+    let warnings = result["warnings"].to_string();
+    assert!(warnings.contains("first line of nodes/pve2/etc/subscription"), "{warnings}");
+    assert!(!warnings.contains("pve1"), "{warnings}");
+}

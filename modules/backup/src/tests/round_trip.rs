@@ -2,8 +2,6 @@
 //! them automatically.
 
 use std::collections::BTreeMap;
-use std::ffi::OsStr;
-use std::os::unix::ffi::OsStrExt;
 
 use proptest::prelude::*;
 
@@ -54,13 +52,6 @@ proptest! {
             prop_assert!(expected.is_none() || restored.as_deref() == expected, "{}", path);
         }
     }
-}
-
-#[test]
-fn backup_fails_when_a_file_name_is_not_valid_utf8() {
-    let fake = member();
-    std::fs::write(fake.path("/etc/pve").join(OsStr::from_bytes(b"n\xe4me")), "x").unwrap();
-    assert_msg_contains(&back_up(&fake, PASSWORD), "its name is not valid UTF-8");
 }
 
 #[test]

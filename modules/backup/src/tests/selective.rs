@@ -110,3 +110,15 @@ fn replicated_guest_is_restored_on_the_node_that_last_had_it() {
         json!(["nodes/pve2/qemu-server/100.conf"])
     );
 }
+
+#[test]
+fn files_that_affect_running_guests_are_restored_with_a_warning() {
+    for (path, field, expected) in [
+        ("sdn/vnets.cfg", "warnings", "the next boot of any node applies"),
+        ("ha/resources.cfg", "warnings", "may start, stop or migrate guests"),
+        ("sdn/.running-config", "msg", "nothing was changed"),
+    ] {
+        let (_, result) = restore_over(path, &format!("/etc/pve/{path}"), "old\n", "new\n");
+        assert!(result[field].to_string().contains(expected), "{result:?}");
+    }
+}

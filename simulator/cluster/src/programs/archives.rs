@@ -1,4 +1,4 @@
-//! `tar` and `base64`.
+//! `tar`, `base64`, and `find` as it selects the files for an archive.
 
 use std::io;
 
@@ -15,17 +15,15 @@ pub fn run(process: &Process, program: &str, args: &[&str], input: &str) -> Ran 
         ("tar", ["--create", "--gzip", "--file", archive, "--directory", "/", directory]) => {
             process.write_in_place(archive, pack(process, &[directory])?).and_then(|()| print(""))
         }
-        (
-            "tar",
-            [
-                "--create",
-                "--dereference",
-                "--hard-dereference",
-                "--ignore-failed-read",
-                "--directory=/",
-                paths @ ..,
-            ],
-        ) => print(&String::from_utf8(pack(process, paths)?).map_err(io::Error::other)?),
+        // A simulated node has only small regular files, which are all packed. The listing would add nothing.
+        ("find", ["-H", .., "-printf", _]) => print(""),
+        ("find", ["-L", paths @ .., "-xtype", "l", "-prune", ",", "-type", "f", "-size", _, "-print0"]) => {
+            print(&Vec::from_iter(paths.iter().map(|path| path.trim_matches('/'))).join("\0"))
+        }
+        ("tar", ["--create", "--null", .., "--files-from=-"]) => {
+            let archive = pack(process, &Vec::from_iter(input.split('\0')))?;
+            print(&String::from_utf8(archive).map_err(io::Error::other)?)
+        }
         _ => Ok(None),
     }
 }

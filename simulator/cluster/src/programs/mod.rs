@@ -79,6 +79,7 @@ fn dispatch(process: &Process, cmd: &Cmd) -> Ran {
     }
     match cmd.program.as_str() {
         "base64" | "tar" => archives::run(process, &cmd.program, &args, cmd.input()),
+        "find" if matches!(args[..], ["-H" | "-L", ..]) => archives::run(process, "find", &args, ""),
         "corosync-cfgtool" | "corosync-cmapctl" | "corosync-cpgtool" | "corosync-quorumtool" => {
             corosync_tools::run(process, &cmd.program, &args)
         }

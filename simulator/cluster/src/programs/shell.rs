@@ -35,7 +35,7 @@ fn run_command(session: &Process, command: &str, input: &str, timeout: Duration)
         return Output { stderr: String::new(), ..run_command(session, command, input, timeout) };
     }
     // Every process of a simulation runs as root.
-    let mut words = command.trim_start_matches("sudo -n ").split_whitespace();
+    let mut words = command.trim_start_matches("sudo -n ").trim_start_matches("LC_ALL=C ").split_whitespace();
     let program = words.next().unwrap_or_default().trim_start_matches("/usr/sbin/");
     match (program, Vec::from_iter(words).as_slice()) {
         ("test", ["-e", first, "-o", "-e", second]) => {

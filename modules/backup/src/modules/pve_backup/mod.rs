@@ -32,7 +32,9 @@ fn back_up(node: &Node, args: &Args, check_mode: bool, steps: &mut Steps) -> any
     let cluster = &args.cluster_name;
     if check_mode {
         capture::ensure_quorate(node, cluster)?;
-        return Ok(Outcome::unchanged(format!("an archive of cluster {cluster:?} would be created")));
+        return Ok(Outcome::unchanged(format!(
+            "an archive of cluster {cluster:?} would be created, without guest disks"
+        )));
     }
     let deadline = Deadline::after(node, Duration::from_secs(args.timeout));
     let (archive, warnings) = steps.attempt(node, "read the cluster configuration", || {

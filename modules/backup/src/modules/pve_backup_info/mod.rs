@@ -18,7 +18,7 @@ pub fn run(node: &Node, args: Args, _check_mode: bool) -> Result<Outcome, Failur
     let mut steps = Steps::start(node);
     let result = steps.attempt(node, "open the archive", || {
         let (archive, password_warning) = Archive::open_encoded(&args.content, &args.password)?;
-        let warnings = password_warning.into_iter().chain(archive.missing_files_warning());
+        let warnings = password_warning.into_iter().chain(archive.missing_files_warnings());
         Ok(warnings
             .fold(Outcome::unchanged(archive.describe()?), Outcome::warn)
             .with("cluster", &archive.manifest.cluster)

@@ -16,10 +16,10 @@ use module_support::steps::Steps;
 use observe::gather::gather;
 use operation::cluster_lock::ClusterLock;
 use servicing::outage::{Hold, failback, hold_services, restored};
-use tools::{names, root_access, ssh_keys};
+use tools::{apt, names, root_access, ssh_keys};
 
-use crate::keys;
 use crate::reinstate::{self, Request};
+use crate::{keys, subscription};
 use spec::{Args, Step};
 
 /// The module's specification and entry point.
@@ -77,6 +77,10 @@ fn plan(node: &Node, args: &Args, steps: &mut Steps) -> anyhow::Result<Outcome> 
                 .filter(|_| !is_member && !is_restored)
                 .and_then(|facts| reinstate::outdated_warning(facts, version)),
         );
+        // All nodes of a cluster need a subscription if one of them has it.
+        if !is_member && !is_restored && apt::has_subscription(node)? {
+            steps.warnings.push(subscription::reinstate_warning(name));
+        }
         let guests = observe::guests(node, name)?.iter().map(u32::to_string).collect::<Vec<_>>();
         let mut workload =
             Vec::from_iter((!guests.is_empty()).then(|| format!("guests {}", guests.join(", "))));

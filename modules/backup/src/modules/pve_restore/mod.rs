@@ -44,7 +44,7 @@ pub fn run(node: &Node, mut args: Args, check_mode: bool) -> Result<Outcome, Fai
         let result = restore_items(node, &args, &archive, &items, check_mode, &mut steps);
         steps.finish(node, result)
     };
-    let warnings = password_warning.into_iter().chain(archive.missing_files_warning());
+    let warnings = password_warning.into_iter().chain(archive.missing_files_warnings());
     match result {
         Ok(outcome) => Ok(warnings.fold(outcome, Outcome::warn)),
         Err(failure) => Err(warnings.fold(failure, Failure::warn)),
