@@ -32,7 +32,7 @@ from ansible_collections.sddc.pve.plugins.plugin_utils._inventory import (
 
 PREFIX = "sddc.pve."
 INCLUDED_ROLE = re.compile(r"^[ -]*(?:role|name): sddc\.pve\.(\w+)$", re.MULTILINE)
-IMPORTED_PLAYBOOK = re.compile(r"import_playbook: (\w+)\.yml$", re.MULTILINE)
+IMPORTED_PLAYBOOK = re.compile(r"import_playbook: (\w+)")
 # The variables that specify a network, for which any address in that network may stand.
 NETWORK_VARIABLE = re.compile(r"pve_links|\w+_network")
 MAX_SHOWN_LENGTH = 40
@@ -165,12 +165,12 @@ def canonical(name: str, kind: str, value: Any) -> str:
         return ""
     if isinstance(value, Mapping):
         return json.dumps(sorted((str(key), canonical(name, "raw", item)) for key, item in value.items()))
+    if kind in ("list", "raw") and isinstance(value, str) and "," in value:
+        value = [item.strip() for item in value.split(",") if item.strip()]
     if isinstance(value, (list, tuple)):
         return ",".join(sorted(canonical(name, "raw", item) for item in value))
     if kind == "bool":
         return str(boolean(value, strict=False))
-    if kind in ("list", "raw") and "," in str(value):
-        return canonical(name, kind, [item.strip() for item in str(value).split(",") if item.strip()])
     if NETWORK_VARIABLE.fullmatch(name):
         with contextlib.suppress(ValueError):
             return str(ipaddress.ip_network(str(value), strict=False))

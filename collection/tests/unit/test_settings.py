@@ -11,7 +11,7 @@ import pytest
 import scripted_nodes
 import yaml
 from ansible_collections.sddc.pve.plugins.plugin_utils import _settings
-from ansible_collections.sddc.pve.plugins.plugin_utils._inventory import our_variables, options_of
+from ansible_collections.sddc.pve.plugins.plugin_utils._inventory import options_of, our_variables
 from scripted_nodes import COLLECTION, NODES, PLAYBOOKS, Run
 
 ROLES = sorted(path.name for path in (COLLECTION / "roles").iterdir())

@@ -24,6 +24,12 @@ qm set 900 --lock backup; typed '{} unlock {}' {}=qm {}=900; [ "$(grep -c ^lock:
 pct set 901 --lock backup; typed '{} unlock {}' {}=pct {}=901; [ "$(grep -c ^lock: /etc/pve/lxc/901.conf)" = 0 ]
 typed 'pvesm set STORAGE --nodes NODES' STORAGE=former NODES="$(hostname)"; grep -q "nodes $(hostname)" /etc/pve/storage.cfg
 
+# Merges two IDs of one storage. A unit test runs the complete sed script.
+pvesm add dir second --path /srv/typed --content iso
+typed 'pvesm set {}{}' {}=second {}=' --content images,rootdir'
+typed "grep -lsFw {} {} | xargs -r sed -Ei '{}'" {}=typed {}='/etc/pve/nodes/*/*/*.conf' {}='s/: typed:/: second:/'
+typed 'pvesm remove {}' {}=typed; [ -e "$(pvesm path "$(qm config 900 | sed -n 's/^scsi0: \([^,]*\).*/\1/p')")" ]
+
 printf 'local: 901-0\n\ttarget pve2\n\tdisable\n' >/etc/pve/replication.cfg
 typed 'pvesr list'; says 901-0
 typed 'pvesr delete JOB' JOB=901-0; grep -q remove_job /etc/pve/replication.cfg

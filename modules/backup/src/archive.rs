@@ -151,8 +151,9 @@ impl Archive {
     /// Returns warnings about the files of /etc/pve that the archive lacks.
     pub fn missing_files_warnings(&self) -> Vec<String> {
         let omitted = self.manifest.omitted.iter().filter(|(path, _)| path.starts_with(CLUSTER_FS_PATH));
-        let omitted =
-            omitted.map(|(path, reason)| format!("the archive does not contain {path:?}, {reason}"));
+        let omitted = omitted.map(|(path, reason)| {
+            format!("the archive does not contain \"/{}\", {reason}", path.escape_debug())
+        });
         omitted.chain(self.dot_files_warning()).collect()
     }
 

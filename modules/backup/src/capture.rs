@@ -32,7 +32,7 @@ const EXCLUDED_PATHS: [&str; 9] = [
     NONCES,
 ];
 /// The reason for leaving out a file of /etc/pve.
-const INVALID_NAME: &str = "a file or directory whose name is not valid UTF-8";
+const INVALID_NAME: &str = "a file whose name is not valid UTF-8 and must be changed";
 /// The maximum number of omitted files that a warning lists.
 const MAX_LISTED: usize = 5;
 
@@ -71,10 +71,7 @@ pub fn create_archive(
         }
     }
     let ClusterFiles { mut entries, invalid_names } = consistent_snapshot(node, deadline)?;
-    for path in invalid_names {
-        warnings.push(format!("the archive does not contain {path:?}, {INVALID_NAME}: rename it"));
-        omitted.insert(path, INVALID_NAME.to_owned());
-    }
+    omitted.extend(invalid_names.into_iter().map(|path| (path, INVALID_NAME.to_owned())));
     // If this node lost quorum while reading, it may have missed changes made by other members.
     ensure_quorate(node, cluster)?;
     let key = node.read_bytes(AUTHKEY)?.with_context(|| format!("{AUTHKEY} is missing on this member"))?;
@@ -84,7 +81,9 @@ pub fn create_archive(
     let mut manifest =
         Manifest::new(cluster, format_utc(unix_seconds(node)), names::own_name(node)?, version);
     manifest.omitted = omitted;
-    Ok((Archive { manifest, entries }, warnings))
+    let archive = Archive { manifest, entries };
+    warnings.extend(archive.missing_files_warnings());
+    Ok((archive, warnings))
 }
 
 /// Returns the warning about a member's omitted files. A masked file has no content that could be missed.

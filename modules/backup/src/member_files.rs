@@ -59,7 +59,7 @@ pub struct MemberFiles {
 /// Reads the settings of a member. Fails only if that member cannot be asked.
 pub fn read(node: &Node, name: &str) -> anyhow::Result<MemberFiles> {
     read_with(|command| {
-        let output = member_ssh::run(node, name, &[command, "| base64 --wrap=0"], SSH_TIMEOUT)?;
+        let output = member_ssh::run(node, name, &[command, "|", "base64", "--wrap=0"], SSH_TIMEOUT)?;
         ensure!(output.is_success(), "{}", output.stderr.trim());
         // Only the last line is used, because .bashrc may print something first.
         let stdout = base64::decode(output.stdout.rsplit('\n').next().unwrap_or_default());
@@ -70,7 +70,8 @@ pub fn read(node: &Node, name: &str) -> anyhow::Result<MemberFiles> {
 /// Reads the settings with a function that runs a shell command, and returns its output and its error messages.
 pub fn read_with(run: impl Fn(&str) -> anyhow::Result<(Vec<u8>, String)>) -> anyhow::Result<MemberFiles> {
     let paths = PATHS.map(|path| path.trim_end_matches('/')).join(" ");
-    let (listing, errors) = run(&format!(r"LC_ALL=C find -H {paths} -printf '%y\0%s\0%p\0%l\0'"))?;
+    let (listing, errors) =
+        run(&["LC_ALL=C", "find", "-H", &paths, "-printf", r"'%y\0%s\0%p\0%l\0'"].join(" "))?;
     // Following a link hangs if its target is on a file server that is down.
     let (tar, _) = run(&pack_command("-L")).or_else(|_| run(&pack_command("-P")))?;
     let mut member = MemberFiles { files: unpack(&tar)?, omitted: BTreeMap::new() };
@@ -113,10 +114,19 @@ impl MemberFiles {
 
 /// Returns the command that packs the small regular files. It does not enter a link to a directory below [`PATHS`].
 fn pack_command(link_option: &str) -> String {
-    let (paths, size) = (PATHS.join(" "), MAX_FILE_KIB + 1);
-    let find = format!("find {link_option} {paths} -xtype l -prune , -type f -size -{size}k -print0");
-    let tar = "tar --create --null --dereference --hard-dereference --ignore-failed-read --files-from=-";
-    format!("{find} 2>/dev/null | {tar} 2>/dev/null")
+    let (paths, size) = (PATHS.join(" "), format!("-{}k", MAX_FILE_KIB + 1));
+    let find =
+        ["find", link_option, &paths, "-xtype", "l", "-prune", ",", "-type", "f", "-size", &size, "-print0"];
+    let tar = [
+        "tar",
+        "--create",
+        "--null",
+        "--dereference",
+        "--hard-dereference",
+        "--ignore-failed-read",
+        "--files-from=-",
+    ];
+    format!("{} 2>/dev/null | {} 2>/dev/null", find.join(" "), tar.join(" "))
 }
 
 fn unpack(tar: &[u8]) -> anyhow::Result<BTreeMap<String, Vec<u8>>> {

@@ -208,8 +208,8 @@ pub fn storage_advice(name: &str, local_settings: &Settings, cluster: &Settings)
     };
     let (lost, new) = (only_in(local_settings, cluster), only_in(cluster, local_settings));
     let lost = (!lost.is_empty()).then(|| {
-        format!("The data on {lost} is preserved. Add each storage again under Datacenter, Storage, restricted to \
-             {name}.")
+        format!("The data on {lost} is preserved. Unless the cluster has a storage under another ID, add it again under \
+             Datacenter, Storage, restricted to {name}.")
     });
     let new = (!new.is_empty()).then(|| {
         format!(

@@ -166,6 +166,7 @@ fn restore(ctx: &ScenarioContext<'_>) -> Result<()> {
     let (before, old_key) =
         (ctx.sh(nodes[1], state_command)?, ctx.sh(nodes[2], "cut -d' ' -f2 /root/.ssh/id_rsa.pub")?);
     refused_backups(ctx)?;
+    ctx.sh(nodes[1], "mkdir -p /etc/modprobe.d && ln -s /dev/null /etc/modprobe.d/masked.conf")?;
     let file = back_up(ctx, ctx.play("backup.yml", "backup"))?;
     unpack_with_age(ctx, &file)?;
     let text = fs::read_to_string(ctx.dir().join("nodes/pve2/etc/hosts"))?
