@@ -22,11 +22,19 @@
         summary:
           changes: ["{{ 'nodes updated in this order: ' ~ __pve_update_plan.order | join(', ') if __pve_update_plan.order else '' }}"]
           next: >-
-            {{ 'To reboot ' ~ __pve_to_reboot | join(', ') ~ ', run sddc.pve.update without pve_update_reboot=never.' if __pve_to_reboot else '' }}
+            {{ ['Reboot ' ~ __pve_controller | join ~ ' yourself, or run sddc.pve.update from another host.' if __pve_controller else '',
+            'To reboot ' ~ __pve_others | join(', ') ~ ', run sddc.pve.update without pve_update_reboot=never.' if __pve_others else '',
+            'Still in maintenance, as before: ' ~ __pve_kept | join(', ') ~ '.' if __pve_kept else ''] | select | join(' ') }}
       vars:
-        __pve_not_rebooted: >-
-          {{ __pve_inventory.host_of | sddc.pve.collect(hostvars, '__pve_updates', only=['reboot', 'reboot_after']) | dict2items
-          | rejectattr('key', 'in', __pve_update_plan.may_reboot) }}
+        __pve_found_updates: >-
+          {{ __pve_inventory.host_of | sddc.pve.collect(hostvars, '__pve_updates',
+          only=['reboot', 'reboot_after', 'is_controller', 'stays_in_maintenance']) | dict2items }}
         __pve_to_reboot: >-
-          {{ (__pve_not_rebooted | selectattr('value.reboot') + __pve_not_rebooted | selectattr('value.reboot_after')) | map(attribute='key') | unique }}
+          {{ (__pve_found_updates | selectattr('value.reboot') + __pve_found_updates | selectattr('value.reboot_after'))
+          | map(attribute='key') | union(__pve_unexpected) | reject('in', __pve_update_plan.may_reboot) | sort }}
+        __pve_unexpected: >-
+          {{ __pve_inventory.host_of | sddc.pve.collect(hostvars, '__pve_reboot_due') | dict2items | selectattr('value') | map(attribute='key') }}
+        __pve_controller: "{{ __pve_found_updates | selectattr('value.is_controller') | map(attribute='key') | select('in', __pve_to_reboot) }}"
+        __pve_others: "{{ __pve_to_reboot | reject('in', __pve_controller) }}"
+        __pve_kept: "{{ __pve_found_updates | selectattr('value.stays_in_maintenance') | map(attribute='key') }}"
       run_once: true

@@ -24,5 +24,11 @@
           changes:
             - "{{ 'Ceph upgraded to release ' ~ (__pve_upgrade_plan.ceph | last).to if __pve_upgrade_plan.ceph else '' }}"
             - "{{ 'nodes upgraded in this order: ' ~ __pve_upgrade_plan.order | join(', ') if __pve_upgrade_plan.order else '' }}"
-          next: "{{ 'Run sddc.pve.upgrade for the remaining nodes.' if __pve_upgrade_plan.order and not __pve_upgrade_plan.is_last else '' }}"
+          next: >-
+            {{ ['Run sddc.pve.upgrade for the remaining nodes.' if __pve_upgrade_plan.order and not __pve_upgrade_plan.is_last else '',
+            'Still in maintenance, as before: ' ~ __pve_kept | join(', ') ~ '.' if __pve_kept else ''] | select | join(' ') }}
+      vars:
+        __pve_kept: >-
+          {{ __pve_inventory.host_of | sddc.pve.collect(hostvars, '__pve_readiness.stays_in_maintenance') | dict2items | selectattr('value')
+          | map(attribute='key') }}
       run_once: true

@@ -24,6 +24,7 @@ from ansible_collections.sddc.pve.plugins.plugin_utils._ansible_internals import
     has_forced_tty,
     has_posix_shell,
 )
+from ansible_collections.sddc.pve.plugins.plugin_utils._controller import controller_environment
 from ansible_collections.sddc.pve.plugins.plugin_utils._masking import save_messages
 from ansible_collections.sddc.pve.plugins.plugin_utils._screen import drop_large_fields, show, warn
 from ansible_collections.sddc.pve.plugins.plugin_utils._settings import check_role
@@ -182,6 +183,7 @@ class BinaryAction(ModuleRunner):
         task_vars = task_vars or {}
         ensure_lockstep(self._task, task_vars)
         check_role(self._task, task_vars, self._templar)
+        self._task.environment = [*(self._task.environment or []), controller_environment()]
         try:
             result.update(self._run_module(task_vars))
         except AnsibleConnectionFailure as error:

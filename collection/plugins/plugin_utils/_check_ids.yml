@@ -182,6 +182,7 @@ Taking a node out of service:
   processor-forecast: true
   release-forecast: true
   unknown-settings: true
+  pending-network: true
   guest-off: true
 Upgrade checks:
   release: false

@@ -7,6 +7,8 @@ typed 'ha-manager crm-command disarm-ha freeze'; await 'ha-manager status | grep
 typed 'ha-manager crm-command arm-ha'; await 'ha-manager status | grep -q "fencing armed"'
 typed 'ha-manager crm-command disarm-ha ignore'; await 'ha-manager status | grep -q disarmed'
 ha-manager crm-command arm-ha; await 'ha-manager status | grep -q "fencing armed"'
+ha-manager rules set resource-affinity apart --disable 1
+typed 'ha-manager rules set {} {} --delete disable' {}=resource-affinity {}=apart; [ "$(grep -c disable /etc/pve/ha/rules.cfg)" = 0 ]
 typed 'ha-manager rules remove NAME' NAME=apart; [ "$(grep -c apart /etc/pve/ha/rules.cfg)" = 0 ]
 typed 'ha-manager set SID --state ignored' SID=vm:100
 typed 'ha-manager set SID --state started' SID=vm:100; [ "$(grep -c 'state ignored' /etc/pve/ha/resources.cfg)" = 0 ]

@@ -184,6 +184,10 @@ fn plan_rule(plan: &mut Plan, desired: &DesiredRule, index: Option<usize>) {
     if let Some(comment) = comment.filter(|comment| !comment.is_empty()) {
         after.values.insert("comment".to_owned(), comment.to_owned());
     }
+    // Only the administrator disables a rule, and only the administrator enables it again.
+    if current.as_ref().is_some_and(|current| !current.is_enabled()) {
+        after.values.insert("disable".to_owned(), "1".to_owned());
+    }
     if current.as_ref().is_some_and(|current| is_same_rule(current, &after)) {
         return;
     }
@@ -231,8 +235,7 @@ fn is_same_rule(current: &Section, desired: &Section) -> bool {
     let resources = |rule: &Section| -> BTreeSet<String> {
         rule.list("resources").into_iter().map(str::to_owned).collect()
     };
-    current.is_enabled()
-        && resources(current) == resources(desired)
+    resources(current) == resources(desired)
         && current.nodes() == desired.nodes()
         && current.is_strict() == desired.is_strict()
         && current.is_negative() == desired.is_negative()
@@ -348,7 +351,7 @@ mod tests {
         assert_eq!(
             commands(&plan),
             [
-                "ha-manager rules set node-affinity near --comment mine --nodes pve1 --resources vm:100 --delete disable,strict"
+                "ha-manager rules set node-affinity near --comment mine --disable 1 --nodes pve1 --resources vm:100 --delete strict"
             ]
         );
     }

@@ -21,7 +21,7 @@
 
 - name: Check that Ansible is not running on a host that must reboot
   ansible.builtin.assert:
-    that: ansible_connection | default('ssh') != 'local'
+    that: not __pve_debian.is_controller
     fail_msg: "nothing was changed: Ansible is running on {{ inventory_hostname }}, which must reboot. Run the playbook from another host"
     quiet: true
   when: __pve_lacks_pve

@@ -11,6 +11,7 @@
     nodes: "{{ __pve_nodes_with_capacity }}"
     shutdown: "{{ pve_maintenance_shutdown }}"
     stays_on: "{{ __pve_stays_on | default(false) }}"
+    temporary: "{{ __pve_is_temporary }}"
     local_disks: "{{ pve_maintenance_local_disks }}"
     migrate_back: "{{ pve_maintenance_return }}"
     ignore: "{{ __pve_maintenance_ignored | default(__pve_serviced_ignored) }}"

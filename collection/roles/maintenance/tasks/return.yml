@@ -4,6 +4,7 @@
     cluster_name: "{{ cluster_name }}"
     node: "{{ __pve_serviced }}"
     state: absent
+    temporary: "{{ __pve_is_temporary }}"
     migrate_back: "{{ pve_maintenance_return }}"
     local_disks: "{{ pve_maintenance_local_disks }}"
     ignore: "{{ __pve_serviced_ignored }}"

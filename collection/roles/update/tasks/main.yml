@@ -43,7 +43,6 @@
     __pve_update_settings:
       name: "{{ __pve_name }}"
       reboot: "{{ pve_update_reboot == 'auto' }}"
-      is_controller: "{{ ansible_connection | default('ssh') == 'local' }}"
       ignore: "{{ query('sddc.pve.ignored', 'maintenance', pve_maintenance_ignore) }}"
 
 - name: Plan the order in which the nodes are updated

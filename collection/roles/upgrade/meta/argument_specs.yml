@@ -70,7 +70,7 @@ argument_specs:
         elements: str
         choices:
           [quorum-forecast, maintenance-forecast, ceph-forecast, memory-forecast, release-forecast, space-forecast, processor-forecast,
-           unknown-settings, tasks-running, guest-off]
+           unknown-settings, tasks-running, pending-network, guest-off]
         default: []
         description: IDs of the refusals to ignore, as in the C(maintenance) role.
       pve_maintenance_timeout:

@@ -26,6 +26,13 @@
   register: __pve_resumed
   any_errors_fatal: true
 
+- name: Check that Ansible is not running on a node that must reboot
+  ansible.builtin.assert:
+    that: not (__pve_resumed.is_controller and __pve_resumed.stage == 'installed')
+    fail_msg: the playbook is running on {{ __pve_name }}, which must be rebooted to finish its upgrade. Run it from another host
+    quiet: true
+  any_errors_fatal: true
+
 - name: Finish any node upgrade that an earlier run started
   ansible.builtin.include_tasks: finish.yml
   loop: "{{ __pve_upgrade_stages | dict2items | selectattr('value', 'in', ['installed', 'rebooted']) | map(attribute='key') | list }}"
@@ -48,6 +55,13 @@
   vars:
     __pve_requested_names: "{{ __pve_upgrade_requested }}"
 
+- name: Check that all nodes are still in the play
+  ansible.builtin.include_role:
+    name: sddc.pve.inventory
+    tasks_from: require_all
+  vars:
+    __pve_reason: An upgrade requires every node to be available
+
 - name: Gather each node's capacity for guests
   ansible.builtin.include_role:
     name: sddc.pve.inventory
@@ -68,18 +82,13 @@
   changed_when: ansible_check_mode and __pve_readiness.is_due | default(false)
   any_errors_fatal: true
 
-# A connection type that is set in the play or on the command line is not available through hostvars.
-- name: Record whether the playbook is running on a node
-  ansible.builtin.set_fact:
-    __pve_controller: "{{ __pve_name if ansible_connection | default('ssh') == 'local' else none }}"
-
 - name: Plan the upgrade
   sddc.pve.pve_upgrade_plan_info:
     to: "{{ pve_upgrade_to }}"
     ceph: "{{ __pve_upgrade_only_ceph or omit }}"
     nodes: "{{ __pve_host_of | sddc.pve.collect(hostvars, '__pve_readiness') }}"
     only: "{{ __pve_found.values() | list }}"
-    controllers: "{{ __pve_host_of | sddc.pve.collect(hostvars, '__pve_controller') | list }}"
+    controllers: "{{ __pve_controllers }}"
   run_once: true
   register: __pve_upgrade_plan
   any_errors_fatal: true

@@ -80,6 +80,8 @@ fn without_guests(ctx: &ScenarioContext<'_>, nodes: &[Node]) -> Result<()> {
     let args = ["-e", "pve_update_boot_timeout=60"];
     let run = ctx.play("update.yml", "stays-off").args(args).run()?;
     ensure_failed(&run, &["pve2 did not come back"])?;
+    let state = ["finished nodes: pve1", "pve2 is not finished", "not started: pve3"];
+    ensure!(state.iter().all(|line| run.output.contains(line)), "the state is not reported:\n{}", run.output);
     ctx.lab.set_stays_off(nodes[1], false)?;
     for node in [nodes[0], nodes[2]] {
         let quorum = ctx.sh(node, "corosync-quorumtool -s | grep Quorate:")?;
@@ -169,7 +171,7 @@ pub(super) fn ensure_available_during<T: Send>(
 }
 
 /// Verifies that a guest that cannot be moved blocks maintenance without any change, unless shutting it down is
-/// allowed.
+/// allowed, and that an update does not end the maintenance.
 pub fn maintenance(ctx: &ScenarioContext<'_>) -> Result<()> {
     let nodes = ctx.formed(3)?;
     start_guests(ctx, &nodes)?;
@@ -187,6 +189,15 @@ pub fn maintenance(ctx: &ScenarioContext<'_>) -> Result<()> {
     ensure!(run.is_success, "{}", run.messages());
     let guest_list = ctx.sh(nodes[2], "qm list; pct list")?;
     ensure!(!guest_list.contains("running"), "guests are still running on pve3: {guest_list}");
+    publish(ctx, &nodes[2..], "1")?;
+    publish(ctx, &nodes[2..], "2")?;
+    publish(ctx, &nodes[..2], "2")?;
+    ctx.play("update.yml", "update-in-maintenance").succeed()?;
+    ensure_version(ctx, &nodes, "2")?;
+    ctx.sh(
+        nodes[2],
+        "ha-manager status | grep -q 'lrm pve3 (maintenance' && ! (qm list; pct list) | grep -q running",
+    )?;
     let run = play("back", &["-e", "pve_maintenance_state=absent"])?;
     ensure!(run.is_success, "{}", run.messages());
     ctx.sh(nodes[2], "qm list | grep -q '102.*running' && pct list | grep -q '101 *running'")?;

@@ -161,3 +161,12 @@ pub const CHECKS: Ret =
         Ret::new("about", Kind::List, &["If the problem is caused entirely by other nodes, the names of those nodes."])
             .elements(Kind::Str),
     ]);
+
+/// The result field of modules whose caller reboots the host.
+pub const IS_CONTROLLER: Ret = Ret::new(
+    "is_controller",
+    Kind::Bool,
+    &[
+        "Whether Ansible runs on this host, regardless of the connection type. A reboot would then end the play.",
+    ],
+);

@@ -4,6 +4,7 @@
 #![cfg_attr(not(test), deny(clippy::disallowed_methods, clippy::disallowed_types))]
 
 pub mod clocks;
+pub mod controller;
 pub mod gather;
 pub mod membership_state;
 pub mod node_certificate;

@@ -102,6 +102,16 @@ impl ManagerStatus {
         nodes.filter(|(_, state)| *state == "maintenance").map(|(name, _)| name.as_str())
     }
 
+    /// Whether the node is in maintenance mode, or will enter it as soon as its LRM has seen the request.
+    pub fn is_maintenance_requested(&self, name: &str) -> bool {
+        self.0["node_request"][name]["maintenance"] == 1 || self.0["node_status"][name] == "maintenance"
+    }
+
+    /// Returns the node in maintenance mode that a resource has left, and to which it will return.
+    pub fn maintenance_node_of(&self, sid: &str) -> Option<&str> {
+        self.0["service_status"][sid]["maintenance_node"].as_str()
+    }
+
     /// Whether the node is currently being fenced.
     pub fn is_fencing(&self, name: &str) -> bool {
         self.0["node_status"][name] == "fence"

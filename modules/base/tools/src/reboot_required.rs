@@ -40,13 +40,21 @@ pub fn reasons(node: &Node) -> anyhow::Result<Vec<String>> {
 /// Returns the kernel that boots next: the pinned one, or otherwise the newest Proxmox VE kernel. Returns `None` if no
 /// Proxmox VE kernel is installed.
 pub fn next_kernel(node: &Node) -> anyhow::Result<Option<String>> {
+    next_kernel_with(node, &[])
+}
+
+/// Like [`next_kernel`], but after the kernels in `added` have been installed.
+pub fn next_kernel_with(node: &Node, added: &[&str]) -> anyhow::Result<Option<String>> {
     if let Some(pinned) = pinned_kernel(node)? {
         return Ok(Some(pinned));
     }
     let numbers = |version: &String| -> Vec<u64> {
         version.split(['.', '-']).filter_map(|component| component.parse().ok()).collect()
     };
-    Ok(kernels(node)?.into_iter().max_by_key(numbers))
+    Ok(kernels(node)?
+        .into_iter()
+        .chain(added.iter().map(|version| (*version).to_owned()))
+        .max_by_key(numbers))
 }
 
 /// Returns the pinned kernel, if it is installed.

@@ -85,8 +85,7 @@ fn rejection_reason(
     let uid_refusal = (candidate.guest.config.has_uid && drops_uid).then(|| {
         format!(
             "Proxmox VE refuses to migrate it to {node}, whose older version would drop the guest's unique ID: update \
-             {node} first. sddc.pve.update begins with such nodes, so you can run it with \
-             pve_ignore_checks={RELEASE_PRECHECK}"
+             {node} first, for example with sddc.pve.update"
         )
     });
     let copy_not_allowed = (!copy_sizes.is_empty() && !request.local_disks).then(|| {

@@ -11,7 +11,7 @@ use tools::{ceph, ha_manager, lrm};
 
 use super::inspect::{has_ha, running_guests, split_by_ha};
 use super::migration::{IncompatibleCpu, migrate};
-use super::power::shut_down_all;
+use super::power::{is_running, shut_down_all};
 use super::{MovedGuest, POLL_INTERVAL, Record, Request, TOOL_TIMEOUT, busy};
 
 /// Number of failed migrations of an HA guest after which the operation gives up.
@@ -21,8 +21,7 @@ pub(super) fn evacuate(run: &mut Run<'_>, request: &Request) -> anyhow::Result<V
     let own_name = &request.own;
     // The record is written before the first guest moves, so that a run after a crash knows where the guests are.
     run.step("write down where the guests go", |run| {
-        let mut record = Record::load(run.node, own_name)?.unwrap_or_default();
-        (record.version, record.is_in_service) = (1, false);
+        let mut record = temporary_record(run.node, own_name)?;
         record.moved.retain(|recorded| !request.moves.iter().any(|planned| planned.vmid == recorded.vmid));
         record.moved.extend(request.moves.iter().cloned());
         record.stopped.retain(|recorded| !request.stops.contains(recorded));
@@ -82,7 +81,28 @@ pub(super) fn evacuate(run: &mut Run<'_>, request: &Request) -> anyhow::Result<V
             Ok(((), "Ceph will not rebalance the node's data".to_owned()))
         })?;
     }
+    if !request.is_temporary {
+        Record::update(run.node, own_name, |record| *record = record.clone().into_permanent())?;
+    }
     Ok(json!({ "moved": moved, "stopped": request.stops, "report": request.report }))
+}
+
+/// Returns the record to which an evacuation adds its changes. It keeps the administrator's earlier maintenance apart,
+/// so that neither a rollback nor the end of an update reverts that maintenance.
+fn temporary_record(node: &Node, own_name: &str) -> anyhow::Result<Record> {
+    let mut record = match Record::load(node, own_name)? {
+        Some(record) if record.is_in_service => record,
+        Some(record) if record.is_temporary => return Ok(record),
+        earlier => Record { kept: earlier.map(Box::new), ..Record::default() },
+    };
+    record.kept_stopped.clear();
+    for guest in record.kept.iter().flat_map(|kept| &kept.stopped) {
+        if !is_running(node, own_name, guest.vmid)? {
+            record.kept_stopped.push(guest.clone());
+        }
+    }
+    let keeps_ha_maintenance = lrm::ManagerStatus::read(node)?.is_maintenance_requested(own_name);
+    Ok(Record { version: 1, is_in_service: false, is_temporary: true, keeps_ha_maintenance, ..record })
 }
 
 /// Migrates a guest to its planned target. If the target's CPU lacks features of the guest's CPU type, tries the

@@ -3,6 +3,7 @@
 use formats::guest_config::GuestConfig;
 use formats::ha_config::Section;
 use ha::eligibility::NodeCapabilities;
+use observe::controller::Controller;
 use observe::membership_state::MembershipState;
 use tools::guests::Kind;
 use tools::ha_manager::Status;
@@ -59,18 +60,17 @@ pub struct Facts {
     pub ceph_blockers: Vec<String>,
     /// Ceph daemon restarts that Proxmox VE is performing. Only gathered if this node has a Ceph daemon.
     pub ceph_restarts: Vec<String>,
-    /// IP and MAC address from which Ansible connects.
-    pub controller_addresses: Vec<String>,
+    /// Descriptions of the network changes that the next boot of this node would apply.
+    pub pending_network: Vec<String>,
+    /// IDs of the enabled backup jobs that run only on this node.
+    pub local_backup_jobs: Vec<String>,
+    /// The host on which Ansible runs.
+    pub controller: Controller,
 }
 
 impl Facts {
     /// Returns whether HA starts, stops and moves the guest.
     pub(super) fn is_managed(&self, guest: &Guest) -> bool {
         self.ha.as_ref().is_some_and(|ha| ha.manages(&guest.sid()))
-    }
-
-    /// Returns whether Ansible runs in the guest or connects through it.
-    pub(super) fn is_controller(&self, guest: &Guest) -> bool {
-        guest.config.addresses.iter().any(|address| self.controller_addresses.contains(address))
     }
 }

@@ -3,19 +3,22 @@
 use std::collections::BTreeSet;
 
 use anyhow::Context;
+use formats::ha_config;
 use formats::inventory::DesiredNode;
 use ha::eligibility::{self, NodeCapabilities};
 use host::{Deadline, Node, Progress};
+use observe::controller::Controller;
 use observe::membership_state::MembershipState;
 use observe::replicas;
-use operation::audit;
 use tools::guests::{self, Kind};
 use tools::{ceph, ha_manager, lrm, names, tasks};
 
 use super::{
-    Action, Facts, Guest, MovedGuest, POLL_INTERVAL, Record, Request, StoppedGuest, TOOL_TIMEOUT, record,
+    Action, Facts, Guest, MovedGuest, POLL_INTERVAL, Record, Request, StoppedGuest, TOOL_TIMEOUT,
+    pending_network, record,
 };
 
+const JOBS: &str = "/etc/pve/jobs.cfg";
 const RESOURCES: &str = "/etc/pve/ha/resources.cfg";
 
 /// Returns the names of the nodes that are out of service, according to either their maintenance record or HA's
@@ -24,6 +27,20 @@ pub fn out_of_service(node: &Node) -> anyhow::Result<BTreeSet<String>> {
     let mut names: BTreeSet<String> = record::out_of_service(node)?.into_iter().collect();
     names.extend(lrm::ManagerStatus::read(node)?.nodes_in_maintenance().map(str::to_owned));
     Ok(names)
+}
+
+/// Returns whether the administrator has taken a node out of service, so that an update or upgrade must not return it.
+pub fn stays_in_maintenance(node: &Node, name: &str) -> anyhow::Result<bool> {
+    Ok(match Record::load(node, name)? {
+        Some(record) if record.kept.is_some() => true,
+        Some(record) if !record.is_in_service => !record.is_temporary || record.keeps_ha_maintenance,
+        _ => lrm::ManagerStatus::read(node)?.is_maintenance_requested(name),
+    })
+}
+
+/// Returns whether an earlier run has left a node out of service, or has not migrated all of its guests back.
+pub fn is_interrupted(node: &Node, name: &str) -> anyhow::Result<bool> {
+    Ok(Record::load_for(node, name, true)?.is_some())
 }
 
 /// Gathers the facts for planning on this node. `nodes` reports the resources that the other nodes provide to guests.
@@ -44,7 +61,14 @@ pub fn gather_facts(node: &Node, nodes: &[DesiredNode], action: &Action) -> anyh
         local_guests.push(Guest { vmid, kind, config, machine_type, is_paused: paused.contains(&vmid) });
     }
     let mut capacities = eligibility::capacities(nodes);
+    let (mut pending_network, mut local_backup_jobs) = (Vec::new(), Vec::new());
     if matches!(action, Action::Evacuate) {
+        pending_network = pending_network::describe(node, &own_name)?;
+        let mut jobs = ha_config::parse(&node.pmxcfs().read_bytes(JOBS)?.unwrap_or_default());
+        jobs.retain(|job| {
+            job.kind == "vzdump" && job.value("node") == Some(&own_name) && job.value("enabled") != Some("0")
+        });
+        local_backup_jobs.extend(jobs.into_iter().map(|job| job.id));
         let stale = replicas::stale(node, &replicas::local(node, &own_name)?)?;
         capacities.entry(own_name.clone()).or_default().stale_replicas = stale;
     }
@@ -70,7 +94,9 @@ pub fn gather_facts(node: &Node, nodes: &[DesiredNode], action: &Action) -> anyh
         rules: ha::Config::read(node)?.placement(),
         capabilities: NodeCapabilities::read(node, capacities)?,
         tasks: tasks::running(node)?,
-        controller_addresses: controller_addresses(node)?,
+        controller: Controller::detect(node)?,
+        pending_network,
+        local_backup_jobs,
         ceph_blockers,
         ceph_restarts,
         own_name,
@@ -82,13 +108,14 @@ pub fn is_done(node: &Node, request: &Request, facts: &Facts) -> anyhow::Result<
     let is_in_ha_maintenance = facts.ha.as_ref().is_some_and(|ha| ha.is_in_maintenance(&facts.own_name));
     Ok(match &request.action {
         Action::Evacuate => {
-            let is_recorded =
-                Record::load(node, &facts.own_name)?.is_some_and(|record| !record.is_in_service);
+            let is_recorded = Record::load(node, &facts.own_name)?
+                .is_some_and(|record| !record.is_in_service && record.is_temporary == request.is_temporary);
             let is_empty = facts.guests.iter().all(|guest| request.remaining_guests.contains(&guest.vmid));
             is_recorded && is_empty && (facts.ha.is_none() || is_in_ha_maintenance)
         }
+        Action::Return { .. } if request.is_temporary => !is_interrupted(node, &facts.own_name)?,
         Action::Return { .. } => Record::load(node, &facts.own_name)?.is_none() && !is_in_ha_maintenance,
-        Action::MigrateBack { to } => guests_migrated_from(node, to, &facts.own_name)?.is_empty(),
+        Action::MigrateBack { to } => guests_migrated_from(node, to, request)?.is_empty(),
     })
 }
 
@@ -139,25 +166,12 @@ pub(super) fn split_by_ha(
 }
 
 /// Returns the guests that were migrated to this node for the maintenance of node `name` and are still here.
-pub fn guests_migrated_from(node: &Node, name: &str, own_name: &str) -> anyhow::Result<Vec<MovedGuest>> {
-    let local_guests = observe::guests(node, own_name)?;
-    let record = Record::load(node, name)?.unwrap_or_default();
+pub fn guests_migrated_from(node: &Node, name: &str, request: &Request) -> anyhow::Result<Vec<MovedGuest>> {
+    let local_guests = observe::guests(node, &request.own)?;
+    let record = Record::load_for(node, name, request.is_temporary)?.unwrap_or_default();
     Ok(record
         .moved
         .into_iter()
-        .filter(|guest| guest.to == own_name && local_guests.contains(&guest.vmid))
+        .filter(|guest| guest.to == request.own && local_guests.contains(&guest.vmid))
         .collect())
-}
-
-/// Returns the IP address from which Ansible connects, and the MAC address at which this node reaches it (proc(5),
-/// `net/arp`).
-fn controller_addresses(node: &Node) -> anyhow::Result<Vec<String>> {
-    let Some(connection) = audit::ssh_connection(node) else { return Ok(Vec::new()) };
-    let address = connection.split(' ').next().unwrap_or_default().to_lowercase();
-    let arp_table = node.read("/proc/net/arp")?.unwrap_or_default();
-    let neighbours = arp_table.lines().map(|line| line.split_whitespace().collect::<Vec<_>>());
-    let mac_addresses = neighbours.filter(|columns| columns.first() == Some(&address.as_str()));
-    let mac_addresses: Vec<String> =
-        mac_addresses.filter_map(|columns| Some(columns.get(3)?.to_lowercase())).collect();
-    Ok([address].into_iter().chain(mac_addresses).collect())
 }

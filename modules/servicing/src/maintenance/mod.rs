@@ -10,10 +10,12 @@ pub mod busy;
 mod destination;
 mod evacuation;
 mod facts;
+mod forecast;
 pub mod idle;
 mod inspect;
 mod migration;
 mod obstacles;
+pub mod pending_network;
 mod plan;
 mod power;
 mod prechecks;
@@ -30,6 +32,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use anyhow::Context;
+use host::Node;
 use operation::audit::Entry;
 use operation::{Operation, Run};
 use serde::{Deserialize, Serialize};
@@ -38,8 +41,12 @@ use serde_json::Value;
 pub use destination::RELEASE_PRECHECK;
 use evacuation::evacuate;
 pub use facts::{Facts, Guest};
+pub use forecast::assume_finished;
 pub(crate) use inspect::running_guests;
-pub use inspect::{ensure_empty, gather_facts, guests_migrated_from, is_done, out_of_service};
+pub use inspect::{
+    ensure_empty, gather_facts, guests_migrated_from, is_done, is_interrupted, out_of_service,
+    stays_in_maintenance,
+};
 pub use plan::{Plan, plan};
 pub(crate) use power::SHUTDOWN_TIMEOUT;
 pub use record::{MovedGuest, Record, StoppedGuest, all as in_maintenance};
@@ -69,6 +76,8 @@ pub struct Request {
     pub shut_down: Vec<u32>,
     /// Whether the node stays powered on for now, in which case the guests in `shut_down` can keep running.
     pub stays_on: bool,
+    /// Whether the node is out of service only for an update or upgrade, and then returns to its previous state.
+    pub is_temporary: bool,
     /// Whether disks on local storages may be copied.
     pub local_disks: bool,
     /// Whether the guests will be migrated back afterwards.
@@ -156,32 +165,40 @@ impl Operation for Request {
         stored_request(run)?.map(|request| run_phases(run, &request)).transpose()
     }
 
-    /// Returns the node to service after a failed evacuation, and restarts the guests that were shut down. Guests that
+    /// Returns the node to its previous state after a failed evacuation, and restarts the guests that were shut down. Guests that
     /// have already moved keep running on their new nodes.
     fn roll_back(run: &mut Run<'_>) -> anyhow::Result<bool> {
         let Some(request) = stored_request(run)?.filter(|request| request.action == Action::Evacuate) else {
             return Ok(false);
         };
         let own_name = &request.own;
-        if Record::load(run.node, own_name)?.is_none_or(|record| record.is_in_service) {
+        if Record::load_for(run.node, own_name, true)?.is_none_or(|record| record.is_in_service) {
             return Ok(false);
         }
-        return_to_service(run, &request, true, false)?;
-        let remaining_record = Record::load(run.node, own_name)?;
+        return_to_service(run, &Request { is_temporary: true, ..request.clone() }, true, false)?;
+        let remaining_record = Record::load_for(run.node, own_name, true)?;
         let migrated = remaining_record.iter().flat_map(|record| &record.moved);
         let migrated: Vec<String> = migrated.map(|guest| format!("{} on {}", guest.vmid, guest.to)).collect();
         let note = match migrated.is_empty() {
             true => String::new(),
             false => format!(
-                ". Guests that were already migrated keep running on their new nodes ({}): to migrate them back, run \
-                 sddc.pve.maintenance -e pve_maintenance={own_name} -e pve_maintenance_state=absent",
+                ". Guests that were already migrated keep running on their new nodes ({}): to migrate them back \
+                 and end any maintenance, run sddc.pve.maintenance -e pve_maintenance={own_name} -e pve_maintenance_state=absent",
                 migrated.join(", ")
             ),
         };
-        run.warn(format!("{own_name} is back in service{note}"));
+        run.warn(format!("{}{note}", describe_return(run.node, own_name)?));
         // The rollback is incomplete if guests are still on other nodes, or if a guest may still power off.
         Ok(remaining_record.is_none())
     }
+}
+
+/// Describes the state of a node after a temporary maintenance.
+pub fn describe_return(node: &Node, name: &str) -> anyhow::Result<String> {
+    Ok(match stays_in_maintenance(node, name)? {
+        true => format!("{name} stays in maintenance, as before"),
+        false => format!("{name} is back in service"),
+    })
 }
 
 fn stored_request(run: &Run<'_>) -> anyhow::Result<Option<Request>> {

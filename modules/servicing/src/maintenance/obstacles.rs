@@ -67,7 +67,7 @@ impl<'a> Candidate<'a> {
             .chain(&config.live_migration_blockers);
         let mut reasons: Vec<String> =
             node_bound.map(|device| format!("it uses {device} on this node")).collect();
-        if !self.is_vm() && self.facts.is_controller(self.guest) {
+        if !self.is_vm() && self.facts.controller.is_in(config) {
             reasons.push(
                 "this playbook runs in it or reaches the nodes through it, and a container is stopped during \
                  migration: run the playbook from another host"

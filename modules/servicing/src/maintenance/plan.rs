@@ -63,11 +63,46 @@ pub fn plan(facts: &Facts, request: &Request) -> Result<Plan, Vec<Finding>> {
             Ok(nodes) => plan
                 .add_move(&candidate, &nodes, &mut budget)
                 .filter(|_| !request.is_ignored(MEMORY_FORECAST)),
-            Err(reasons) => plan.add_stop(facts, request, guest, &reasons.join("; ")),
+            Err(mut reasons) => {
+                reasons.extend(excluded_targets(&candidate, &rules, request, &other_nodes, &budget));
+                plan.add_stop(facts, request, guest, &reasons.join("; "))
+            }
         };
         findings.extend(finding);
     }
+    if !request.is_temporary {
+        plan.warnings.extend(facts.pending_network.iter().cloned());
+    }
+    let has_migrations = !plan.moves.is_empty() || !plan.managed.is_empty();
+    plan.warnings.extend(facts.local_backup_jobs.iter().filter(|_| has_migrations).map(|id| {
+        format!(
+            "backup job {id} runs only on {own_name}, and skips its guests while they are on other nodes: if they stay \
+             there for long, add a job for them"
+        )
+    }));
     if findings.is_empty() { Ok(plan) } else { Err(findings) }
+}
+
+/// Describes the nodes in maintenance that could otherwise receive a guest for which there is no target.
+fn excluded_targets(
+    candidate: &Candidate<'_>,
+    rules: &RuleIndex<'_>,
+    request: &Request,
+    other_nodes: &[&str],
+    budget: &Budget,
+) -> Vec<String> {
+    let facts = candidate.facts;
+    let excluded = facts.out_of_service.iter().filter(|name| **name != facts.own_name);
+    let suitable = excluded.filter(|name| {
+        target_nodes(candidate, rules, request, &[other_nodes, &[name.as_str()]].concat(), budget).is_ok()
+    });
+    let describe = |name| {
+        format!(
+            "it could migrate if {name} were in service: run sddc.pve.maintenance -e pve_maintenance={name} -e \
+             pve_maintenance_state=absent"
+        )
+    };
+    suitable.map(describe).collect()
 }
 
 impl Plan {
@@ -130,7 +165,7 @@ impl Plan {
                  first release it from HA with \"ha-manager set {} --state ignored\"",
                 guest.sid()
             )
-        } else if facts.is_controller(guest) {
+        } else if facts.controller.is_in(&guest.config) {
             format!(
                 "{guest_name} cannot be shut down, because this playbook runs in it or reaches the nodes through it: run \
                  the playbook from another host"

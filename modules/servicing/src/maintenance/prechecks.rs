@@ -1,11 +1,12 @@
-//! Checks whether the cluster can operate without a node. Covers quorum, other nodes that are out of service, and Ceph,
-//! but not the node's guests. Performs no I/O.
+//! Checks whether the cluster can operate without a node. Covers quorum, other nodes that are out of service, Ceph and
+//! pending network changes, but not the node's guests. Performs no I/O.
 
 use formats::finding::Finding;
 
 use super::Request;
 use super::busy::TASKS_RUNNING;
 use super::facts::Facts;
+use super::pending_network::PENDING_NETWORK;
 
 /// Returns every reason why the node cannot be taken out of service. If the cluster has no quorum, only that is
 /// reported.
@@ -45,6 +46,9 @@ pub(super) fn refusals(facts: &Facts, request: &Request) -> Vec<Finding> {
     }
     if !request.is_ignored(TASKS_RUNNING) {
         findings.extend(facts.ceph_restarts.iter().map(|message| Finding::error(TASKS_RUNNING, message)));
+    }
+    if request.is_temporary && !request.is_ignored(PENDING_NETWORK) {
+        findings.extend(facts.pending_network.iter().map(|message| Finding::error(PENDING_NETWORK, message)));
     }
     if facts.ha.as_ref().is_some_and(|ha| ha.is_disarmed) {
         let message =

@@ -8,6 +8,9 @@ use host::{FileMode, Node};
 use serde::{Deserialize, Serialize};
 use tools::reboot_required;
 
+use super::{Record, StoppedGuest, running_guests};
+use crate::outage::selection::guests_started_at_boot;
+
 /// The dpkg status file, which dpkg rewrites on every package change.
 const DPKG_STATUS: &str = "/var/lib/dpkg/status";
 
@@ -57,6 +60,21 @@ pub fn current_reasons(node: &Node) -> anyhow::Result<Reasons> {
         .into_iter()
         .partition(|reason| was_rebooted && attempt.reasons.contains(reason));
     Ok(Reasons { pending, unresolved })
+}
+
+/// Returns a warning if a reboot would start guests that the administrator has stopped.
+pub fn onboot_warning(node: &Node, own_name: &str) -> anyhow::Result<Option<String>> {
+    let mut guests = guests_started_at_boot(node, own_name)?;
+    if guests.is_empty() {
+        return Ok(None);
+    }
+    let running = running_guests(node, own_name)?;
+    let recorded = Record::load_for(node, own_name, false)?.unwrap_or_default().stopped;
+    guests.retain(|guest| !running.contains(&(guest.vmid, guest.kind)) && !recorded.contains(guest));
+    let names = Vec::from_iter(guests.iter().map(StoppedGuest::display_name)).join(", ");
+    Ok((!guests.is_empty()).then(|| {
+        format!("a reboot of {own_name} starts guests that are now stopped ({names}): to prevent this, clear their option onboot")
+    }))
 }
 
 /// Records why the node is about to be rebooted.

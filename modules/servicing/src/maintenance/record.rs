@@ -1,5 +1,8 @@
 //! The cluster-wide record of a node in maintenance: which guests were migrated where, and which were shut down. It is
 //! stored in /etc/pve, because the nodes that host the guests in the meantime are the ones that migrate them back.
+//!
+//! An update or upgrade takes a node out of service only temporarily. Its record lists only its own changes, and contains
+//! the record of the administrator's maintenance, if there is one. That record takes its place again at the end.
 
 use std::collections::BTreeMap;
 
@@ -32,6 +35,14 @@ pub struct Record {
     /// Whether the node is back in service and only its guests remain to be migrated back.
     #[serde(rename = "is_back")]
     pub is_in_service: bool,
+    /// Whether the record belongs to an update or upgrade, or to an evacuation that may still be rolled back.
+    pub is_temporary: bool,
+    /// Whether the node was in HA maintenance mode before this temporary maintenance began.
+    pub keeps_ha_maintenance: bool,
+    /// The record of the maintenance in which the node was before this temporary one began.
+    pub kept: Option<Box<Record>>,
+    /// Guests that the kept maintenance has shut down, and that a reboot must not leave running.
+    pub kept_stopped: Vec<StoppedGuest>,
 }
 
 /// A guest that was migrated to another node.
@@ -73,6 +84,33 @@ impl Record {
         Ok(node.pmxcfs().read(&path(name))?.map(|text| serde_json::from_str(&text).unwrap_or_default()))
     }
 
+    /// Loads the part of a node's record that a request may revert. A temporary request must leave the administrator's
+    /// maintenance alone, whereas any other request covers all of the record.
+    pub(crate) fn load_for(node: &Node, name: &str, is_temporary: bool) -> anyhow::Result<Option<Self>> {
+        let record = Self::load(node, name)?;
+        Ok(match is_temporary {
+            true => record.filter(|record| record.is_temporary || record.is_in_service),
+            false => record.map(Self::into_permanent),
+        })
+    }
+
+    /// Merges the kept record into this one, and hands the result to the administrator.
+    pub(super) fn into_permanent(mut self) -> Self {
+        if let Some(mut kept) = self.kept.take() {
+            kept.moved.retain(|guest| self.moved.iter().all(|later| later.vmid != guest.vmid));
+            kept.stopped.retain(|guest| !self.stopped.contains(guest));
+            kept.ignore.retain(|id| !self.ignore.contains(id));
+            self.moved.extend(kept.moved);
+            self.stopped.extend(kept.stopped);
+            self.ignore.extend(kept.ignore);
+            self.shutdown_requests.extend(kept.shutdown_requests);
+            self.local_disks |= kept.local_disks;
+            self.has_set_noout |= kept.has_set_noout;
+            self.is_in_service = false;
+        }
+        Self { is_temporary: false, keeps_ha_maintenance: false, kept_stopped: Vec::new(), ..self }
+    }
+
     /// Saves this as the record of node `name`.
     pub fn save(&self, node: &Node, name: &str) -> anyhow::Result<()> {
         node.create_private_dir(MAINTENANCE)?;
@@ -86,18 +124,20 @@ impl Record {
         record.save(node, name)
     }
 
-    /// Saves the record, or removes it if no guests remain to be migrated back or started.
+    /// Saves the record, unless no guests remain to be migrated back or started. In that case the kept record, if
+    /// any, replaces it.
     pub(super) fn save_or_remove(&self, node: &Node, name: &str) -> anyhow::Result<()> {
-        match self.moved.is_empty() && self.stopped.is_empty() {
-            true => node.remove(&path(name)).map(drop),
-            false => self.save(node, name),
+        match (self.moved.is_empty() && self.stopped.is_empty(), &self.kept) {
+            (true, None) => node.remove(&path(name)).map(drop),
+            (true, Some(kept)) => kept.save(node, name),
+            (false, _) => self.save(node, name),
         }
     }
 }
 
 /// Returns the names of the nodes that are out of service and may be powered off.
 pub fn out_of_service(node: &Node) -> anyhow::Result<Vec<String>> {
-    names_matching(node, |record| !record.is_in_service)
+    names_matching(node, |record| !record.is_in_service || record.kept.is_some())
 }
 
 /// Returns the names of the nodes that have guests to be migrated back.

@@ -83,6 +83,12 @@ pub const REFUSALS: &[Check] = &[
         (),
     ),
     Check::error(
+        "pending-network",
+        "The reboot of an update would not apply pending changes to the node's network or to the SDN.",
+        "Apply or revert the changes in the web interface. `maintenance` and `shutdown` only warn about them, and `upgrade` reports them as `network-at-boot`.",
+        (),
+    ),
+    Check::error(
         "guest-off",
         "When the node returns to service, every guest that was shut down for the maintenance starts again.",
         "Fix the cause and run the playbook again. If you ignore this check, the guests stay stopped.",

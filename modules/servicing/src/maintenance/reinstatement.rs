@@ -13,8 +13,9 @@ use tools::{ceph, ha_manager};
 
 use super::inspect::{guests_migrated_from, has_ha, split_by_ha};
 use super::migration::migrate;
-use super::power::{is_running, start_all};
+use super::power::{is_running, shut_down_all, start_all};
 use super::{MovedGuest, POLL_INTERVAL, Record, Request, StoppedGuest, TOOL_TIMEOUT};
+use crate::outage::start::await_node;
 
 /// How long HA must be idle to count as stable. This is longer than one ten-second cycle of the HA manager.
 const HA_IDLE_PERIOD: Duration = Duration::from_secs(12);
@@ -45,7 +46,18 @@ pub(super) fn return_to_service(
     waits_for_ha: bool,
 ) -> anyhow::Result<Vec<MovedGuest>> {
     let own_name = &request.own;
-    let mut record = Record::load(run.node, own_name)?.unwrap_or_default();
+    let mut record = match Record::load_for(run.node, own_name, request.is_temporary)? {
+        None if request.is_temporary => return Ok(Vec::new()),
+        record => record.unwrap_or_default(),
+    };
+    if !record.kept_stopped.is_empty() {
+        // A reboot starts those that have `onboot` set.
+        await_node(run.node, run.deadline)?;
+        let local_guests = observe::guests(run.node, own_name)?;
+        record.stopped.retain(|guest| !record.kept_stopped.contains(guest));
+        record.kept_stopped.retain(|guest| local_guests.contains(&guest.vmid));
+        shut_down_all(run, own_name, &std::mem::take(&mut record.kept_stopped))?;
+    }
     let guests_by_node = observe::all_guests(run.node)?;
     let is_local = |vmid: u32| {
         guests_by_node
@@ -60,7 +72,9 @@ pub(super) fn return_to_service(
     let (managed, unmanaged) = split_by_ha(run.node, [to_start, interrupted].concat())?;
     // Unmanaged guests are started first, because HA takes minutes to move its guests back.
     let mut failed = start_all(run, own_name, &unmanaged)?;
-    if has_ha(run.node)? {
+    // If the node is already back in service, any maintenance mode is the administrator's.
+    let keeps_ha_maintenance = request.is_temporary && (record.keeps_ha_maintenance || record.is_in_service);
+    if !keeps_ha_maintenance && has_ha(run.node)? {
         run.step("give the node back to high availability", |run| {
             ha_manager::set_maintenance(run.node, own_name, false, TOOL_TIMEOUT)?;
             let description = format!("HA to end maintenance mode on {own_name} and move its guests back");
@@ -159,10 +173,10 @@ pub(super) fn migrate_guests_back(run: &mut Run<'_>, request: &Request, to: &str
     if !MembershipState::query(run.node, &conf)?.online.contains(to) {
         bail!("{to} is offline: its guests stay on this node until it is back online");
     }
-    let mut guests = guests_migrated_from(run.node, to, own_name)?;
+    let mut guests = guests_migrated_from(run.node, to, request)?;
     guests.retain(|guest| !request.remaining_guests.contains(&guest.vmid));
     let remove_from_record = |run: &Run<'_>, should_remove: &dyn Fn(&MovedGuest) -> bool| {
-        let Some(mut record) = Record::load(run.node, to)? else { return Ok(()) };
+        let Some(mut record) = Record::load_for(run.node, to, request.is_temporary)? else { return Ok(()) };
         record.moved.retain(|guest| !should_remove(guest));
         record.save_or_remove(run.node, to)
     };

@@ -169,6 +169,12 @@ fn node_in_maintenance_is_not_a_migration_target() {
     assert_eq!(describe_plan(&facts, &Request::default()), ["VM 1 migrates to pve2"]);
     facts.in_maintenance = vec!["pve2".to_owned()];
     assert!(describe_plan(&facts, &Request::default())[0].contains("(pve1 lacks storage half)"));
+    facts.out_of_service = vec!["pve2".to_owned()];
+    assert!(
+        describe_plan(&facts, &Request::default())
+            .concat()
+            .contains("it could migrate if pve2 were in service")
+    );
 }
 
 #[test]
@@ -441,7 +447,7 @@ fn container_migrates_to_a_node_that_has_its_id_ranges() {
 fn guest_that_hosts_the_controller_is_never_stopped() {
     let nic = "net0: name=eth0,bridge=vmbr0,hwaddr=BC:24:11:00:00:02,ip=dhcp\n";
     let mut facts = facts_with(container(1, &format!("rootfs: nas:1/a\n{nic}")), true);
-    facts.controller_addresses = vec!["10.0.0.5".to_owned(), "bc:24:11:00:00:02".to_owned()];
+    facts.controller.addresses = vec!["10.0.0.5".to_owned(), "bc:24:11:00:00:02".to_owned()];
     assert!(describe_plan(&facts, &Request::default())[0].contains("run the playbook from another host"));
     let request = Request { shut_down: vec![1], ..Request::default() };
     assert!(

@@ -10,7 +10,7 @@ use operation::{Operation, Run};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use tools::apt::{self, Change};
-use tools::{efi, grub, packages};
+use tools::{efi, grub, packages, reboot_required};
 
 use super::reboots::{self, Reasons};
 
@@ -70,6 +70,8 @@ pub struct PendingUpdates {
     pub reboot: Reasons,
     /// Reasons why the node will need a reboot after the update.
     pub reboot_after: Vec<String>,
+    /// The pinned kernel, if it keeps a kernel of this update from booting.
+    pub pinned_kernel: Option<String>,
     /// Packages that an earlier update left half-configured.
     pub unfinished: Vec<String>,
     /// Packages whose updates apt has kept back.
@@ -112,16 +114,21 @@ pub fn find_updates(node: &Node, timeout: Duration) -> anyhow::Result<PendingUpd
     {
         bail!("{problem}: {}", grub::INSTALL_DEVICE_REMEDY);
     }
-    let kernels = changes.iter().filter(|change| is_kernel(change));
-    let reboot_after: Vec<String> =
-        kernels.map(|change| format!("{} installs a new kernel", change.name)).collect();
-    if !reboot_after.is_empty() {
+    let kernels = Vec::from_iter(changes.iter().filter_map(new_kernel));
+    // A new kernel does not boot if another one is pinned or newer.
+    let next_kernel = reboot_required::next_kernel_with(node, &kernels)?;
+    let booted =
+        changes.iter().filter(|change| next_kernel.is_some() && new_kernel(change) == next_kernel.as_deref());
+    let reboot_after = booted.map(|change| format!("{} installs a new kernel", change.name)).collect();
+    let pinned_kernel = reboot_required::pinned_kernel(node)?.filter(|_| !kernels.is_empty());
+    if !kernels.is_empty() {
         ensure_space_for_kernel(node)?;
     }
     Ok(PendingUpdates {
         packages: changes,
         reboot: reboots::current_reasons(node)?,
         reboot_after,
+        pinned_kernel,
         unfinished,
         kept_back,
     })
@@ -197,11 +204,12 @@ fn release_change(changes: &[Change]) -> Option<String> {
     })
 }
 
-/// Returns whether the change installs a new kernel. Each kernel is a separate package, such as
+/// Returns the version of the kernel that the change installs. Each kernel is a separate package, such as
 /// `proxmox-kernel-6.17.2-1-pve-signed`.
-fn is_kernel(change: &Change) -> bool {
-    let suffix = change.name.strip_prefix("proxmox-kernel-").or(change.name.strip_prefix("pve-kernel-"));
-    change.from.is_none() && change.to.is_some() && suffix.is_some_and(|suffix| suffix.contains("-pve"))
+fn new_kernel(change: &Change) -> Option<&str> {
+    let suffix = change.name.strip_prefix("proxmox-kernel-").or(change.name.strip_prefix("pve-kernel-"))?;
+    let version = suffix.trim_end_matches("-signed");
+    (change.from.is_none() && change.to.is_some() && version.ends_with("-pve")).then_some(version)
 }
 
 operation::register!(Request);
@@ -278,6 +286,22 @@ mod tests {
         let updates = find_updates(&fake.node(), TOOL_TIMEOUT).unwrap();
         assert_eq!((updates.packages.len(), updates.reboot.pending.len()), (2, 0));
         assert_eq!(updates.reboot_after, ["proxmox-kernel-6.17.2-1-pve-signed installs a new kernel"]);
+    }
+
+    #[test]
+    fn new_kernel_requires_no_reboot_if_another_one_is_pinned_or_newer() {
+        let fake = node_with_updates("Inst proxmox-kernel-6.17.2-1-pve-signed (6.17.2-1 P [amd64])\n");
+        let forecast = || {
+            let updates = find_updates(&fake.node(), TOOL_TIMEOUT).unwrap();
+            (updates.reboot_after.len(), updates.pinned_kernel)
+        };
+        fake.write("/boot/vmlinuz-6.14.8-2-pve", "");
+        assert_eq!(forecast(), (1, None));
+        fake.write("/etc/kernel/proxmox-boot-pin", "6.14.8-2-pve\n");
+        assert_eq!(forecast(), (0, Some("6.14.8-2-pve".to_owned())));
+        fake.write("/etc/kernel/proxmox-boot-pin", "");
+        fake.write("/boot/vmlinuz-7.0.1-1-pve", "");
+        assert_eq!(forecast(), (0, None));
     }
 
     #[test]

@@ -23,6 +23,8 @@ const NO_START_DROP_IN: &str = "# sddc.pve.start starts the guests, and removes 
 
 /// Marks that a shutdown has stopped the scheduler in this boot. It is on a tmpfs, because the disk may be full.
 const SCHEDULER_STOPPED: &str = "/run/sddc-pve/scheduler-stopped";
+/// The content of that marker if the administrator had stopped the scheduler. A cancelled shutdown leaves it stopped.
+const ALREADY_STOPPED: &str = "already stopped\n";
 /// The guests that a shutdown could not save in the record, for example because the disk was full.
 const UNSAVED: &str = "/run/sddc-pve/unsaved-guests.json";
 
@@ -68,11 +70,25 @@ pub(super) fn is_lrm_held(node: &Node) -> bool {
 
 /// Stops the scheduler, so that no new jobs start and the running ones are terminated.
 pub(super) fn stop_scheduler(node: &Node) -> anyhow::Result<()> {
-    let marked = node
-        .create_private_dir(RUNTIME_DIR)
-        .and_then(|()| node.write(SCHEDULER_STOPPED, b"", FileMode::Private));
+    let marked = mark_scheduler(node);
     services::systemctl(node, &["stop", "--no-block", SCHEDULER], TOOL_TIMEOUT)?;
-    marked.map(drop)
+    marked
+}
+
+fn mark_scheduler(node: &Node) -> anyhow::Result<()> {
+    if has_stopped_scheduler(node) {
+        return Ok(());
+    }
+    // The scheduler is also inactive while it is held, and until the node has started its guests at boot.
+    let is_active = services::query(node, &[SCHEDULER], TOOL_TIMEOUT)?[SCHEDULER].is_active();
+    let was_stopped = !is_active && !is_holding(node) && !super::start::is_booting(node)?;
+    node.create_private_dir(RUNTIME_DIR)?;
+    node.write(
+        SCHEDULER_STOPPED,
+        if was_stopped { ALREADY_STOPPED } else { "" }.as_bytes(),
+        FileMode::Private,
+    )
+    .map(drop)
 }
 
 /// Returns whether a shutdown has stopped the scheduler, which may be all that it did before it was interrupted.
@@ -156,7 +172,9 @@ impl Hold {
             node.exists(&drop_in_path(unit)) || *unit == SCHEDULER && has_stopped_scheduler(node)
         };
         for unit in [SCHEDULER, LRM].into_iter().filter(is_stopped) {
-            if services::query(node, &[unit], TOOL_TIMEOUT)?[unit].is_enabled() {
+            let stays_stopped =
+                unit == SCHEDULER && node.read(SCHEDULER_STOPPED)?.as_deref() == Some(ALREADY_STOPPED);
+            if !stays_stopped && services::query(node, &[unit], TOOL_TIMEOUT)?[unit].is_enabled() {
                 services::systemctl(node, &["start", unit], 4 * TOOL_TIMEOUT)?;
             }
             has_changed |= node.remove(&drop_in_path(unit))?;

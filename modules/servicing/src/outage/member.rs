@@ -8,6 +8,7 @@ use anyhow::{Context, bail};
 use formats::ceph::parse_global;
 use formats::corosync_conf::{CorosyncConf, LOCAL_CONF};
 use host::{Cmd, Deadline, Node, Progress};
+use observe::controller::Controller;
 use tools::{ceph, guests, mounts, names, pmxcfs, services, tasks};
 
 use super::hold::{self, Hold};
@@ -81,13 +82,23 @@ pub fn obstacles(node: &Node) -> anyhow::Result<Vec<String>> {
     Ok(Vec::from_iter(reasons))
 }
 
-/// Returns a warning for each running guest with a lock that would prevent it from starting again.
-pub fn locked_guests(node: &Node, own_name: &str) -> anyhow::Result<Vec<String>> {
-    let mut lines = Vec::new();
+/// Returns a warning for each running guest with a lock that would prevent it from starting again, and one if the
+/// shutdown would stop the controller.
+pub fn warnings(node: &Node, own_name: &str) -> anyhow::Result<Vec<String>> {
+    let controller = Controller::detect(node)?;
+    let controller_warning = |name: &str| {
+        format!(
+            "this playbook depends on {name}, so its output may end early. The shutdown continues without it: see \
+             \"journalctl -u {}\" on the nodes afterwards",
+            operation::UNIT
+        )
+    };
+    let mut lines = Vec::from_iter(controller.is_this_node.then(|| controller_warning(own_name)));
     for (vmid, kind) in running_guests(node, own_name)? {
-        let lock = guests::config(node, own_name, kind, vmid)?.lock.filter(|lock| lock != "backup");
+        let config = guests::config(node, own_name, kind, vmid)?;
         let guest_name = StoppedGuest { vmid, kind }.display_name();
-        lines.extend(lock.map(|lock| {
+        lines.extend(controller.is_in(&config).then(|| controller_warning(&guest_name)));
+        lines.extend(config.lock.filter(|lock| lock != "backup").map(|lock| {
             format!("{guest_name} on {own_name} is locked ({lock}). It will be shut down like the other guests, but will not start \
                  again until it is unlocked")
         }));

@@ -159,7 +159,7 @@ impl Selection {
 }
 
 /// Returns the guests that pve-guests.service starts. It leaves HA guests to HA (PVE/API2/Nodes.pm, `startall`).
-pub(super) fn guests_started_at_boot(node: &Node, own_name: &str) -> anyhow::Result<Vec<StoppedGuest>> {
+pub(crate) fn guests_started_at_boot(node: &Node, own_name: &str) -> anyhow::Result<Vec<StoppedGuest>> {
     let (managed, mut started) = (resources::managed_guests(node)?, Vec::new());
     for guest in observe::all_guests(node)?.remove(own_name).unwrap_or_default() {
         let guest = StoppedGuest { vmid: guest.vmid, kind: Kind::from_vmlist(&guest.kind) };

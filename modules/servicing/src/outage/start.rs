@@ -150,7 +150,9 @@ impl Request {
     fn prepare(&self, run: &mut Run<'_>) -> anyhow::Result<()> {
         let node = run.node;
         // An aborted shutdown may have stopped pvestatd.
-        services::systemctl(node, &["start", "--no-block", "pvestatd"], TOOL_TIMEOUT)?;
+        if services::query(node, &["pvestatd"], TOOL_TIMEOUT)?["pvestatd"].is_enabled() {
+            services::systemctl(node, &["start", "--no-block", "pvestatd"], TOOL_TIMEOUT)?;
+        }
         observe::wait_until_writable(node, run.deadline.within(node, BOOT_TIMEOUT))?;
         Outage::record_start(node, &self.own, run.deadline)?;
         // A failure is only a warning, because guests that do not use a VNet can still start.

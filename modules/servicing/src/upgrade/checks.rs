@@ -135,7 +135,7 @@ const CHECKS: &[Check<CheckFn>] = &[
     Check::error(
         "network-at-boot",
         "The next boot will bring up the network configuration that is currently active.",
-        "Apply or revert pending changes under System → Network, or correct the line given in the message.",
+        "Apply or revert pending changes under System → Network and Datacenter → SDN, or correct the line given in the message.",
         keeps_network,
     ),
     Check::mandatory(
@@ -388,9 +388,10 @@ fn keeps_nic_names(subject: &Subject<'_>) -> anyhow::Result<Finding> {
 fn keeps_network(subject: &Subject<'_>) -> anyhow::Result<Finding> {
     const FILE: &str = "/etc/network/interfaces";
     let text = subject.node.read(FILE)?.unwrap_or_default();
-    if subject.node.read(&format!("{FILE}.new"))?.is_some_and(|staged| staged != text) {
-        let finding = format!("{FILE}.new has pending changes that the reboot would apply");
-        return Finding::failed(finding, "apply or revert them under System > Network in the web interface");
+    let pending =
+        maintenance::pending_network::describe(subject.node, &tools::names::own_name(subject.node)?)?;
+    if !pending.is_empty() {
+        return Finding::failed_if_any(&pending, "otherwise they take effect during the upgrade");
     }
     let blocks_boot = |line: &str| {
         line.trim().starts_with("post-up") && line.contains("restart frr") && !line.contains("is-active")
@@ -407,10 +408,11 @@ fn keeps_network(subject: &Subject<'_>) -> anyhow::Result<Finding> {
 fn can_enter_maintenance(subject: &Subject<'_>) -> anyhow::Result<Finding> {
     let mut facts =
         maintenance::gather_facts(subject.node, subject.parameters.nodes, &maintenance::Action::Evacuate)?;
-    // A node that is currently out of service is upgraded first, and will be back in service before this node is
-    // upgraded.
-    facts.in_maintenance.clear();
-    facts.out_of_service.clear();
+    // A node that an earlier run left out of service is finished first.
+    let mut earlier = maintenance::in_maintenance(subject.node)?;
+    earlier.retain(|name| *name != facts.own_name);
+    let migrates_back = subject.parameters.maintenance.migrates_back;
+    maintenance::assume_finished(subject.node, &mut facts, &earlier, migrates_back)?;
     match maintenance::plan(&facts, subject.parameters.maintenance) {
         Ok(plan) => Finding::passed(plan.report.join("; ")),
         Err(problems) => {

@@ -4,6 +4,7 @@
 use std::time::Duration;
 
 use host::{Deadline, Node, Progress};
+use tools::lrm::ManagerStatus;
 
 use super::record::Record;
 use super::releases::Release;
@@ -50,14 +51,18 @@ pub fn manual_steps_in_cluster(node: &Node, release: &Release) -> anyhow::Result
 
 /// Waits until the HA manager has converted its groups to rules. It does so once all nodes are online with the new
 /// release and none is in maintenance mode. Without HA resources, no manager is active (PVE/HA/Manager.pm,
-/// `try_persistent_group_migration`).
-pub fn wait_for_rules(node: &Node, release: &Release, deadline: Deadline) -> anyhow::Result<()> {
+/// `try_persistent_group_migration`). Returns a manual step if the administrator's maintenance delays the conversion.
+pub fn wait_for_rules(node: &Node, release: &Release, deadline: Deadline) -> anyhow::Result<Option<String>> {
     let description =
         "HA to convert its groups to rules (see the HA master's log for the cause of the delay)";
     deadline.wait(node, description, POLL_INTERVAL, || {
         let config = ha::Config::read(node)?;
+        let in_maintenance = Vec::from_iter(ManagerStatus::read(node)?.nodes_in_maintenance()).join(", ");
         Ok(match !release.converts_ha_groups || config.groups.is_empty() || config.resources.is_empty() {
-            true => Progress::Done(()),
+            true => Progress::Done(None),
+            false if !in_maintenance.is_empty() => Progress::Done(Some(format!(
+                "HA converts its groups to rules only after you have ended the maintenance of {in_maintenance}."
+            ))),
             false => Progress::Pending(format!(
                 "{} still contains {} group(s)",
                 ha::GROUPS_FILE,

@@ -81,6 +81,7 @@ def make_action(host, remote_tmp="~/.ansible/tmp", environment="", arguments=Non
                 check_mode=False,
                 diff=False,
                 delegate_to=None,
+                environment=None,
             )
             self._connection = SimpleNamespace(
                 has_pipelining=True,

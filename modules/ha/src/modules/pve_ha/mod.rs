@@ -76,6 +76,13 @@ fn check_and_apply(
     }
     steps.warnings.extend(warning_lines(&checks));
     steps.warnings.extend(refusals.iter().cloned());
+    let disabled = plan.after.rules.iter().filter(|rule| !rule.is_enabled());
+    for rule in disabled.filter(|rule| desired.rules.iter().any(|named| named.name == rule.id)) {
+        steps.warnings.push(format!(
+            "rule {} is disabled and stays so: to enable it, run \"ha-manager rules set {} {} --delete disable\"",
+            rule.id, rule.kind, rule.id
+        ));
+    }
     if !plan.steps.is_empty() && !check_mode {
         args.audit.ensure_writable(node)?;
         let result = steps.attempt(node, "apply the changes", || crate::apply(node, desired, deadline));

@@ -10,6 +10,7 @@ use host::Node;
 use module_support::comma_list;
 use module_support::session::Session;
 use module_support::shared_spec::SIDE_EFFECTS;
+use observe::controller::Controller;
 use operation::Operation;
 use preparation::prepare;
 use tools::names;
@@ -34,6 +35,7 @@ pub fn run(node: &Node, args: Args, check_mode: bool) -> Result<Outcome, Failure
     Ok(outcome
         .with("is_installed", matches!(stage, None | Some(Stage::Done)))
         .with("is_from_debian", stage.is_some())
+        .with("is_controller", Controller::detect(node)?.is_this_node)
         .with("is_member", node.exists("/etc/corosync/corosync.conf")))
 }
 

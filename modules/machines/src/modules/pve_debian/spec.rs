@@ -6,7 +6,8 @@ use ansible_module::{Kind, Options, Ret, SeeAlso, Spec};
 use module_support::audit::AuditPolicy;
 use module_support::limits;
 use module_support::shared_spec::{
-    ATTACHED, AUDIT, AUTHOR, CHECKS, CLUSTER_NAME, ELAPSED, MSG, OPERATION, STEPS, TIMEOUT_RANGE,
+    ATTACHED, AUDIT, AUTHOR, CHECKS, CLUSTER_NAME, ELAPSED, IS_CONTROLLER, MSG, OPERATION, STEPS,
+    TIMEOUT_RANGE,
 };
 use serde::Deserialize;
 
@@ -93,6 +94,7 @@ const TABLE: Spec = Spec {
             Kind::Bool,
             &["Whether Proxmox VE is being installed, or was installed, by this module."],
         ),
+        IS_CONTROLLER,
         Ret::new("is_member", Kind::Bool, &["Whether the node is a member of a cluster."]),
         Ret::new(
             "is_at_work",

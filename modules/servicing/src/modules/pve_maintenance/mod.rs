@@ -55,6 +55,7 @@ pub fn run(node: &Node, args: Args, check_mode: bool) -> Result<Outcome, Failure
         shut_down: args.shutdown.clone(),
         migrates_back: migrate_back,
         stays_on: args.stays_on,
+        is_temporary: args.temporary,
         local_disks: args.local_disks,
         ignore: args.ignore.clone(),
         ..Request::default()
@@ -74,7 +75,7 @@ pub fn run(node: &Node, args: Args, check_mode: bool) -> Result<Outcome, Failure
         }
         // Whatever was allowed for the outbound migration is also allowed for the migration back.
         if let Action::MigrateBack { to } = &action {
-            let record = Record::load(node, to)?.unwrap_or_default();
+            let record = Record::load_for(node, to, args.temporary)?.unwrap_or_default();
             request.local_disks |= record.local_disks;
             request.ignore.extend(record.ignore);
         }
@@ -83,8 +84,13 @@ pub fn run(node: &Node, args: Args, check_mode: bool) -> Result<Outcome, Failure
     if let Some(interim) = wait_for_tasks(&mut session, &args, &request, check_mode)? {
         return Ok(interim);
     }
-    let facts = session
-        .inspect("inspect the guests", |node| maintenance::gather_facts(node, &args.nodes, &action))?;
+    let facts = session.inspect("inspect the guests", |node| {
+        let mut facts = maintenance::gather_facts(node, &args.nodes, &action)?;
+        if check_mode {
+            maintenance::assume_finished(node, &mut facts, &args.after, migrate_back)?;
+        }
+        Ok(facts)
+    })?;
     // Plan even if the node is already out of service, because a caller that repeats the request is about to power it
     // off.
     let plan = plan(&mut session, &facts, &request)?;
@@ -98,6 +104,7 @@ pub fn run(node: &Node, args: Args, check_mode: bool) -> Result<Outcome, Failure
                 )
             }
             Action::Evacuate => format!("{own_name} is out of service: no guests are running on it"),
+            Action::Return { .. } if args.temporary => format!("{own_name} is in its previous state"),
             Action::Return { .. } => format!("{own_name} is in service"),
             Action::MigrateBack { to } => format!("{own_name} hosts no guests from {to}"),
         };
@@ -142,7 +149,7 @@ fn plan(session: &mut Session<'_>, facts: &Facts, request: &Request) -> Result<P
                 facts,
                 request,
                 to,
-                &maintenance::guests_migrated_from(node, to, own_name)?,
+                &maintenance::guests_migrated_from(node, to, request)?,
             ))
         }),
     }
@@ -163,7 +170,7 @@ fn wait_for_tasks(
     let (node, own_name) = (session.node, &request.own);
     let activities = session.inspect("list the running tasks", |node| match &request.action {
         Action::Return { .. } => Ok(Vec::new()),
-        Action::MigrateBack { to } if maintenance::guests_migrated_from(node, to, own_name)?.is_empty() => {
+        Action::MigrateBack { to } if maintenance::guests_migrated_from(node, to, request)?.is_empty() => {
             Ok(Vec::new())
         }
         _ => busy::activities(node, own_name),
@@ -235,6 +242,9 @@ fn follow(
     };
     let msg = match action {
         Action::Evacuate => format!("{own_name} is out of service"),
+        Action::Return { .. } if args.temporary => {
+            session.inspect("inspect the node", |node| maintenance::describe_return(node, own_name))?
+        }
         Action::Return { .. } => format!("{own_name} is back in service"),
         Action::MigrateBack { to } => format!("the guests were migrated back to {to}"),
     };

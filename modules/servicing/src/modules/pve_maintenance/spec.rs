@@ -36,6 +36,14 @@ pub struct Args {
     /// Run the module again without this option before you reboot the node.
     #[option(default = false)]
     pub stays_on: bool,
+    /// Whether the node is out of service only for the work of this play, such as an update. If so, O(state=absent)
+    /// reverts only what O(state=present) did with this option. A node that was already in maintenance stays in it.
+    #[option(default = false)]
+    pub temporary: bool,
+    /// In check mode, the nodes that are updated before this one. The prediction assumes that any temporary maintenance
+    /// of theirs has ended.
+    #[option(default = [], max_items = limits::NODES)]
+    pub after: Vec<String>,
     /// Whether disks on local storages may be copied to the target node. This takes time and uses space on the target.
     /// A container is stopped while its disks are copied.
     #[option(default = false)]
@@ -50,7 +58,8 @@ pub struct Args {
     /// IDs of the checks to ignore.
     #[option(choices = [
         "quorum-forecast", "maintenance-forecast", "ceph-forecast", "memory-forecast", "release-forecast",
-        "space-forecast", "processor-forecast", "unknown-settings", "tasks-running", "guest-off",
+        "space-forecast", "processor-forecast", "unknown-settings", "tasks-running", "pending-network",
+        "guest-off",
     ])]
     #[option(default = [])]
     pub ignore: Vec<String>,
@@ -106,7 +115,7 @@ const TABLE: Spec = Spec {
             Kind::List,
             &["Reasons why the request was refused, each with an ID: V(no-quorum), V(quorum-forecast), \
                  V(maintenance-forecast), V(ceph-forecast), V(ha-disarmed), V(guest-stays), V(memory-forecast), \
-                 V(tasks-running)."],
+                 V(tasks-running), V(pending-network)."],
         )
         .elements(Kind::Str)
         .returned("on refusal"),
@@ -133,7 +142,7 @@ const TABLE: Spec = Spec {
          is migrated to the suitable node with the most available memory. Containers are restarted on the target \
          node. Stopped guests stay where they are.",
         "Guests are shut down and started in the order given by their C(startup) option. A guest that does not shut \
-         down is never forced off. If a guest remains on the node, the node is returned to service and the next run \
+         down is never forced off. If a guest remains on the node, the node returns to its previous state and the next run \
          starts over.",
     ],
     seealso: &[SeeAlso::Module("sddc.pve.pve_cluster_info", "Gathers the facts for O(nodes[].info).")],

@@ -7,6 +7,7 @@ use serde_json::{Map, Value, json};
 
 use super::*;
 
+mod temporary;
 mod vms;
 
 const NAS: &str = "nfs: nas\n\tserver x\n\ndir: local\n\tpath /var/lib/vz\n";

@@ -13,7 +13,7 @@ use module_support::steps::Steps;
 use operation::Operation;
 use tools::names;
 
-use crate::maintenance::running_guests;
+use crate::maintenance::{pending_network, running_guests};
 use crate::outage::member;
 use crate::outage::shutdown::{self, Request};
 use spec::{Args, State};
@@ -51,10 +51,14 @@ fn prepare(node: &Node, args: &Args, check_mode: bool) -> anyhow::Result<Outcome
         "{own_name} is busy because {}: wait until that has finished; {FORCE_HINT}",
         obstacles.join(" and ")
     );
-    // A forced shutdown continues even if the guests' locks cannot be read.
-    let locked = member::locked_guests(node, &own_name)
+    // A forced shutdown continues even if the guests cannot be read.
+    let mut warnings = member::warnings(node, &own_name)
         .or_else(|error| if args.force { Ok(Vec::new()) } else { Err(error) })?;
-    let outcome = |msg: String| locked.iter().fold(Outcome::unchanged(msg), Outcome::warn);
+    // A forced shutdown has no time for the API.
+    if !args.force {
+        warnings.extend(pending_network::describe(node, &own_name)?);
+    }
+    let outcome = |msg: String| warnings.iter().fold(Outcome::unchanged(msg), Outcome::warn);
     if check_mode {
         let guests =
             Vec::from_iter(running_guests(node, &own_name)?.iter().map(|(vmid, _)| vmid.to_string()));

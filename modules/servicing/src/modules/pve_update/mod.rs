@@ -7,6 +7,7 @@ use std::time::Duration;
 use ansible_module::{Failure, Module, Outcome};
 use host::Node;
 use module_support::session::Session;
+use observe::controller::Controller;
 use operation::Operation;
 use serde_json::json;
 use tools::{ceph, efi};
@@ -37,9 +38,14 @@ pub fn run(node: &Node, args: Args, check_mode: bool) -> Result<Outcome, Failure
         crate::upgrade::ensure_not_in_progress(node)?;
         update::find_updates(node, timeout)
     })?;
-    let is_in_maintenance = session.inspect("check whether the node is in maintenance", |node| {
-        Ok(maintenance::in_maintenance(node)?.contains(&own_name))
-    })?;
+    let (is_interrupted, stays_in_maintenance) =
+        session.inspect("check whether the node is in maintenance", |node| {
+            Ok((
+                maintenance::is_interrupted(node, &own_name)?,
+                maintenance::stays_in_maintenance(node, &own_name)?,
+            ))
+        })?;
+    let is_controller = session.inspect("identify the controller", Controller::detect)?.is_this_node;
     let has_monitor = session.inspect("check for a Ceph monitor", |node| {
         Ok(ceph::local_daemons(node)?.iter().any(|daemon| daemon.starts_with("mon.")))
     })?;
@@ -48,6 +54,17 @@ pub fn run(node: &Node, args: Args, check_mode: bool) -> Result<Outcome, Failure
             "{own_name} was rebooted, but the reason for the reboot persists: {reason}. \"cat /proc/cmdline\" shows what \
              it booted. To change that, see \"Host Bootloader\" in the Proxmox VE manual"
         ));
+    }
+    if let Some(pinned) = updates.pinned_kernel.as_ref().filter(|_| is_read_only) {
+        session.warnings.push(format!(
+            "{own_name} gets a new kernel, but keeps booting {pinned}, which is pinned: to change that, see \"Host \
+             Bootloader\" in the Proxmox VE manual"
+        ));
+    }
+    if is_read_only && !(updates.reboot.pending.is_empty() && updates.reboot_after.is_empty()) {
+        let warning =
+            session.inspect("list the stopped guests", |node| reboots::onboot_warning(node, &own_name))?;
+        session.warnings.extend(warning);
     }
     if !updates.kept_back.is_empty() {
         session.warnings.push(format!(
@@ -71,7 +88,7 @@ pub fn run(node: &Node, args: Args, check_mode: bool) -> Result<Outcome, Failure
     let unfinished_operation = session.unfinished.take();
     let needs_update =
         !updates.packages.is_empty() || !updates.unfinished.is_empty() || unfinished_operation.is_some();
-    let is_due = needs_update || !updates.reboot.pending.is_empty() || is_in_maintenance;
+    let is_due = needs_update || !updates.reboot.pending.is_empty() || is_interrupted;
     let with_fields = |outcome: Outcome, updates: &PendingUpdates, reboot: &serde_json::Value| {
         // This is evaluated last, because the update may have installed GRUB.
         let boot_problems = update::boot_problems(node);
@@ -90,7 +107,10 @@ pub fn run(node: &Node, args: Args, check_mode: bool) -> Result<Outcome, Failure
             .with("unfinished", &updates.unfinished)
             .with("is_due", is_due)
             .with("has_monitor", has_monitor)
-            .with("is_in_maintenance", is_in_maintenance)
+            .with("is_in_maintenance", is_interrupted || stays_in_maintenance)
+            .with("is_interrupted", is_interrupted)
+            .with("stays_in_maintenance", stays_in_maintenance)
+            .with("is_controller", is_controller)
     };
     if args.state == State::Looked || !needs_update || check_mode {
         let msg = match (updates.packages.len(), unfinished_operation) {

@@ -5,7 +5,8 @@
 use ansible_module::{Choices, Kind, Options, Ret, SeeAlso, Spec};
 use module_support::audit::AuditPolicy;
 use module_support::shared_spec::{
-    ATTACHED, AUDIT, AUTHOR, CLUSTER_NAME, ELAPSED, LONG_TIMEOUT_RANGE, MSG, OPERATION, REQUIRES_ROOT, STEPS,
+    ATTACHED, AUDIT, AUTHOR, CLUSTER_NAME, ELAPSED, IS_CONTROLLER, LONG_TIMEOUT_RANGE, MSG, OPERATION,
+    REQUIRES_ROOT, STEPS,
 };
 use serde::Deserialize;
 
@@ -71,6 +72,22 @@ const TABLE: Spec = Spec {
     )
 };
 
+pub(crate) const IS_INTERRUPTED: Ret = Ret::new(
+    "is_interrupted",
+    Kind::Bool,
+    &[
+        "Whether an earlier update or upgrade has left the node out of service, or guests remain to be migrated back.",
+    ],
+);
+
+pub(crate) const STAYS_IN_MAINTENANCE: Ret = Ret::new(
+    "stays_in_maintenance",
+    Kind::Bool,
+    &[
+        "Whether an administrator has taken the node out of service. Updates and upgrades do not end that maintenance.",
+    ],
+);
+
 pub(crate) const RETURNS: &[Ret] = &[
     MSG,
     Ret::new(
@@ -102,7 +119,7 @@ pub(crate) const RETURNS: &[Ret] = &[
     Ret::new(
         "is_due",
         Kind::Bool,
-        &["Whether the node has pending updates, needs a reboot, or is still in maintenance."],
+        &["Whether the node has pending updates, needs a reboot, or has RV(is_interrupted) set."],
     ),
     Ret::new(
         "has_monitor",
@@ -110,6 +127,9 @@ pub(crate) const RETURNS: &[Ret] = &[
         &["Whether the node runs a Ceph monitor. Such nodes are updated first."],
     ),
     Ret::new("is_in_maintenance", Kind::Bool, &["Whether the node is out of service."]),
+    IS_INTERRUPTED,
+    STAYS_IN_MAINTENANCE,
+    IS_CONTROLLER,
     ATTACHED,
     OPERATION,
     STEPS,

@@ -7,6 +7,7 @@ use formats::guest_config;
 use serde::{Deserialize, Serialize};
 
 use super::spec::Args;
+use crate::maintenance::pending_network::PENDING_NETWORK;
 
 /// Maximum number of package names in a node's report line.
 const MAX_LISTED_PACKAGES: usize = 12;
@@ -31,7 +32,9 @@ pub(super) struct IgnoredChecks {
 #[serde(default)]
 struct Updates {
     is_due: Option<bool>,
-    is_in_maintenance: bool,
+    is_interrupted: bool,
+    stays_in_maintenance: bool,
+    is_controller: bool,
     has_monitor: bool,
     packages: Vec<Package>,
     unfinished: Vec<String>,
@@ -55,19 +58,21 @@ pub(super) fn plan(args: &Args) -> anyhow::Result<Plan> {
         };
         let updates = Updates::deserialize(result).with_context(invalid_result)?;
         let is_due = updates.is_due.with_context(invalid_result)?;
+        let is_controller = settings.is_controller || updates.is_controller;
         let will_reboot = settings.reboot && !updates.reboot_reasons().is_empty();
         ensure!(
-            !(will_reboot && settings.is_controller),
+            !(will_reboot && is_controller),
             "this playbook is running on {name}, which needs a reboot. Nothing was changed. Run the playbook from \
              another host, or use -e pve_update_reboot=never and reboot {name} yourself"
         );
         let needs_update = !updates.packages.is_empty() || !updates.unfinished.is_empty();
-        if is_due && (needs_update || updates.is_in_maintenance || settings.reboot) {
-            let rank = (!updates.is_in_maintenance, !updates.drops_guest_uids(), !updates.has_monitor);
+        if is_due && (needs_update || updates.is_interrupted || settings.reboot) {
+            let rank = (!updates.is_interrupted, !updates.drops_guest_uids(), !updates.has_monitor);
             due_nodes.push((rank, name.clone()));
         }
         ignore.insert(name.clone(), ignored_checks(&settings.ignore, will_reboot));
-        may_reboot.extend(settings.reboot.then(|| name.clone()));
+        // An update can require a reboot unexpectedly, which is left to the administrator on the controller.
+        may_reboot.extend((settings.reboot && !is_controller).then(|| name.clone()));
         report.push(format!("{name}: {}", updates.report_line(settings.reboot)));
     }
     due_nodes.sort_by_key(|(rank, _)| *rank);
@@ -75,12 +80,13 @@ pub(super) fn plan(args: &Args) -> anyhow::Result<Plan> {
 }
 
 fn ignored_checks(requested: &[String], will_reboot: bool) -> IgnoredChecks {
-    // A node that an earlier run left out of service is not powered off.
+    // Nodes that are out of service are not powered off: the validation before each reboot requires all members.
     let always_ignored =
         requested.iter().map(|id| id.trim()).filter(|id| !id.is_empty()).chain(["maintenance-forecast"]);
-    // It does not matter if quorum or Ceph depends on a node that stays powered on. Both are still checked before a
-    // reboot, because an update can require one unexpectedly.
-    let ignored_without_reboot = ["quorum-forecast", "ceph-forecast"].into_iter().filter(|_| !will_reboot);
+    // It does not matter if quorum or Ceph depends on a node that stays powered on, nor if it has pending network
+    // changes. These are still checked before a reboot, because an update can require one unexpectedly.
+    let ignored_without_reboot =
+        ["quorum-forecast", "ceph-forecast", PENDING_NETWORK].into_iter().filter(|_| !will_reboot);
     IgnoredChecks {
         packages: always_ignored.clone().chain(ignored_without_reboot).map(str::to_owned).collect(),
         reboot: always_ignored.map(str::to_owned).collect(),
@@ -115,8 +121,11 @@ impl Updates {
                 )
             }
         }];
-        if self.is_in_maintenance {
+        if self.is_interrupted {
             parts.push("left out of service by an earlier run".to_owned());
+        }
+        if self.stays_in_maintenance {
+            parts.push("stays in maintenance, and must stay online during the update".to_owned());
         }
         if !self.reboot_reasons().is_empty() {
             parts.push(format!(
@@ -140,7 +149,7 @@ mod tests {
             "e": {"is_due": true, "packages": [{"name": "apt"}, {"name": "bash"}]},
             "d": {"is_due": true, "reboot": ["a new kernel"]},
             "c": {"is_due": true, "has_monitor": true, "unfinished": ["ceph"]},
-            "b": {"is_due": true, "is_in_maintenance": true},
+            "b": {"is_due": true, "is_interrupted": true},
             "a": {"is_due": false, "has_monitor": true},
         });
         serde_json::from_value(
@@ -187,7 +196,10 @@ mod tests {
         let always_ignored = ["memory-forecast", "maintenance-forecast"];
         assert_eq!(ignore["d"].packages, always_ignored);
         assert_eq!(ignore["e"].reboot, always_ignored);
-        assert_eq!(ignore["e"].packages, [always_ignored, ["quorum-forecast", "ceph-forecast"]].concat());
+        assert_eq!(
+            ignore["e"].packages,
+            [&always_ignored[..], &["quorum-forecast", "ceph-forecast", PENDING_NETWORK]].concat()
+        );
     }
 
     #[test]
@@ -213,6 +225,13 @@ mod tests {
             plan_with_controller("d").unwrap_err().to_string().starts_with("this playbook is running on d,")
         );
         assert!(plan_with_controller("e").is_ok());
+        let plan_with_reported_controller = |name: &str| {
+            let mut args = args();
+            args.updates[name]["is_controller"] = json!(true);
+            plan(&args)
+        };
+        assert!(plan_with_reported_controller("d").is_err());
+        assert_eq!(plan_with_reported_controller("e").unwrap().may_reboot, ["d", "c", "b", "a"]);
     }
 
     #[test]

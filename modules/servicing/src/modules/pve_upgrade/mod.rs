@@ -9,6 +9,7 @@ use anyhow::ensure;
 use host::Node;
 use module_support::session::Session;
 use module_support::{comma_list, settings};
+use observe::controller::Controller;
 use operation::Operation;
 use tools::names;
 
@@ -80,7 +81,12 @@ pub fn run(node: &Node, args: Args, check_mode: bool) -> Result<Outcome, Failure
         }
     };
     let stage = session.inspect("read the resulting upgrade stage", upgrade::stage)?;
-    Ok(session.outcome(changed, msg).with("stage", stage).with("left", manual_steps))
+    let is_controller = session.inspect("identify the controller", Controller::detect)?.is_this_node;
+    Ok(session
+        .outcome(changed, msg)
+        .with("stage", stage)
+        .with("left", manual_steps)
+        .with("is_controller", is_controller))
 }
 
 /// Returns whether the node needs the upgrade, and fails if the upgrade must not begin now.
@@ -130,12 +136,16 @@ fn close_node_upgrade(
 
 fn complete_cluster_upgrade(session: &mut Session<'_>, release: &Release, check_mode: bool) -> StateResult {
     let deadline = session.deadline();
+    let mut manual_steps = Vec::new();
     if !check_mode {
-        session.inspect("wait for HA to convert its groups", |node| {
+        manual_steps.extend(session.inspect("wait for HA to convert its groups", |node| {
             finish::wait_for_rules(node, release, deadline)
-        })?;
+        })?);
     }
-    let manual_steps = session
-        .inspect("list the remaining manual steps", |node| finish::manual_steps_in_cluster(node, release))?;
+    manual_steps.extend(
+        session.inspect("list the remaining manual steps", |node| {
+            finish::manual_steps_in_cluster(node, release)
+        })?,
+    );
     Ok((false, format!("the cluster runs Proxmox VE {}", release.major), manual_steps))
 }

@@ -5,7 +5,8 @@
 use ansible_module::{Choices, Kind, Options, Ret, SeeAlso, Spec};
 use module_support::audit::AuditPolicy;
 use module_support::shared_spec::{
-    ATTACHED, AUDIT, AUTHOR, CLUSTER_NAME, ELAPSED, LONG_TIMEOUT_RANGE, MSG, OPERATION, REQUIRES_ROOT, STEPS,
+    ATTACHED, AUDIT, AUTHOR, CLUSTER_NAME, ELAPSED, IS_CONTROLLER, LONG_TIMEOUT_RANGE, MSG, OPERATION,
+    REQUIRES_ROOT, STEPS,
 };
 use serde::Deserialize;
 
@@ -69,6 +70,7 @@ const TABLE: Spec = Spec {
             &["The remaining manual steps: for this node with V(finished), and for the cluster with V(complete)."],
         )
         .elements(Kind::Str),
+        IS_CONTROLLER,
         ATTACHED,
         OPERATION,
         STEPS,

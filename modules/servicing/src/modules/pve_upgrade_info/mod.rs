@@ -48,7 +48,8 @@ fn inspect(node: &Node, args: Args, steps: &mut Steps) -> anyhow::Result<Outcome
         accepted.extend(ceph::checks::PAUSE_IDS.map(str::to_owned));
     }
     // The release pre-check does not apply, because guests are migrated back only after the node has been upgraded.
-    let ignore = [args.ignore, vec![RELEASE_PRECHECK.to_owned()]].concat();
+    // Nodes in maintenance are not powered off, because every member is validated before each reboot.
+    let ignore = [args.ignore, vec![RELEASE_PRECHECK.to_owned(), "maintenance-forecast".to_owned()]].concat();
     let maintenance_request = maintenance::Request {
         own: own_name.clone(),
         shut_down: args.shutdown,
@@ -85,6 +86,8 @@ fn inspect(node: &Node, args: Args, steps: &mut Steps) -> anyhow::Result<Outcome
         .with("is_due", is_due)
         .with("stage", stage)
         .with("is_in_maintenance", maintenance::out_of_service(node)?.contains(&own_name))
+        .with("is_interrupted", maintenance::is_interrupted(node, &own_name)?)
+        .with("stays_in_maintenance", maintenance::stays_in_maintenance(node, &own_name)?)
         .with("ceph_daemons", tools::ceph::local_daemons(node)?)
         .with("ceph_release", oldest)
         .with("ceph_newest", if oldest.is_some() { ceph::newest_release(node)? } else { None })

@@ -10,6 +10,8 @@ use module_support::shared_spec::{
 };
 use serde::Deserialize;
 
+use crate::modules::pve_update::spec::{IS_INTERRUPTED, STAYS_IN_MAINTENANCE};
+
 /// The module's validated arguments.
 #[derive(Clone, Deserialize, Options)]
 pub struct Args {
@@ -59,6 +61,8 @@ const TABLE: Spec = Spec {
         Ret::new("is_due", Kind::Bool, &["Whether the node needs the release and has not begun to install it."]),
         Ret::new("stage", Kind::Str, &["The stage of an upgrade in progress, as returned by M(sddc.pve.pve_upgrade)."]),
         Ret::new("is_in_maintenance", Kind::Bool, &["Whether the node is out of service."]),
+        IS_INTERRUPTED,
+        STAYS_IN_MAINTENANCE,
         Ret::new("ceph_daemons", Kind::List, &["The node's Ceph daemons."])
             .elements(Kind::Str)
             .sample(r#"["osd.0", "mon.node1"]"#),

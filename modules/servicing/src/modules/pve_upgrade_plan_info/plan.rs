@@ -38,6 +38,10 @@ struct NodeInfo {
     #[serde(default)]
     is_in_maintenance: bool,
     #[serde(default)]
+    is_interrupted: bool,
+    #[serde(default)]
+    stays_in_maintenance: bool,
+    #[serde(default)]
     ceph_daemons: Vec<String>,
     ceph_release: Option<u32>,
     ceph_newest: Option<u32>,
@@ -93,7 +97,9 @@ pub(super) fn plan(args: &Args) -> anyhow::Result<Plan> {
     let mut order: Vec<&str> =
         nodes.keys().copied().filter(|name| nodes[name].is_due && is_selected(name)).collect();
     // Nodes with a monitor are upgraded before the others, because the new release also includes a newer Ceph.
-    order.sort_by_key(|name| (!nodes[name].is_in_maintenance, !nodes[name].has_daemon("mon")));
+    order.sort_by_key(|name| {
+        (!nodes[name].is_interrupted, !nodes[name].is_in_maintenance, !nodes[name].has_daemon("mon"))
+    });
     let mut plan = Plan {
         is_last: nodes.iter().all(|(name, info)| !info.is_due || is_selected(name)),
         warnings: merge_lines(&nodes, warning_lines),
@@ -225,10 +231,10 @@ fn refusals(args: &Args, nodes: &Nodes<'_>, order: &[&str]) -> Vec<String> {
             "{name}: the playbook is running on {name}, which must be rebooted. Run it from another host"
         ));
     }
-    let out_of_service = nodes.iter().filter(|(name, info)| info.is_in_maintenance && **name != order[0]);
+    let out_of_service = nodes.iter().filter(|(name, info)| info.is_interrupted && **name != order[0]);
     for (name, _) in out_of_service.filter(|(_, info)| info.stage.is_none()) {
         lines.push(format!(
-            "{name}: the node is out of service. Return it to service with sddc.pve.maintenance first"
+            "{name}: an earlier run left the node out of service. Return it to service with sddc.pve.maintenance first"
         ));
     }
     lines.extend(acceptance_hint(nodes));
@@ -294,7 +300,8 @@ impl NodeInfo {
                     shown_ids.contains(&finding.id.as_str()) && !finding.finding.is_empty()
                 });
                 let parts: Vec<String> = details.map(|finding| format!("; {}", finding.finding)).collect();
-                format!("will be upgraded to Proxmox VE {to}{}", parts.concat())
+                let note = if self.stays_in_maintenance { "; stays in maintenance" } else { "" };
+                format!("will be upgraded to Proxmox VE {to}{}{note}", parts.concat())
             }
         }
     }
@@ -419,7 +426,8 @@ mod tests {
         let nodes = json!({
             "a": {"is_due": true, "checks": [failed("space", "failed"), failed("microcode", "ignored")]},
             "b": {"is_due": true, "checks": [failed("space", "failed"), failed("space", "failed"), failed("guests", "failed")]},
-            "c": {"is_due": false, "is_in_maintenance": true},
+            "c": {"is_due": false, "is_in_maintenance": true, "is_interrupted": true},
+            "d": {"is_due": false, "is_in_maintenance": true},
         });
         let plan = planned(&nodes, &["a"], &["a"]);
         assert_eq!(
@@ -428,7 +436,7 @@ mod tests {
                 "a, b: [ERROR space] bad",
                 "b: [ERROR guests] bad",
                 "a: the playbook is running on a, which must be rebooted. Run it from another host",
-                "c: the node is out of service. Return it to service with sddc.pve.maintenance first",
+                "c: an earlier run left the node out of service. Return it to service with sddc.pve.maintenance first",
                 "Resolve each finding, or accept those that you have reviewed: pve_ignore_checks=microcode,space",
             ]
         );

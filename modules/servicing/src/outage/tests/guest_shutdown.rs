@@ -108,6 +108,16 @@ fn scheduler_stops_before_the_guests_and_starts_after_them() {
 }
 
 #[test]
+fn cancelled_shutdown_does_not_start_a_scheduler_that_was_stopped() {
+    let fake = member();
+    tools::services::systemctl(&fake.node(), &["stop", "pvescheduler"], std::time::Duration::from_secs(1))
+        .unwrap();
+    shut_down(&fake, false);
+    start(&fake, &[]);
+    assert!(!fake.machine().is_active("pvescheduler.service"));
+}
+
+#[test]
 fn guests_shut_down_in_startup_order_across_nodes() {
     let fake = member();
     fake.write(CT_101, "startup: order=9\n");
