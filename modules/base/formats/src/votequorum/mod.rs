@@ -93,7 +93,7 @@ impl Options {
     }
 
     /// Returns whether corosync requires fewer votes for quorum than these options and nodes do, as it does after
-    /// `pvecm expected`. This lasts until a missing node returns or corosync reloads its configuration.
+    /// `pvecm expected`. This lasts until the missing nodes return or corosync reloads its configuration.
     pub fn is_lowered(&self, nodes: &[ConfNode], running: &Quorum) -> bool {
         let needed = self.quorum(nodes, running.members.len());
         // `last_man_standing` lowers the expected votes safely, but only a tie-breaker takes it down to a single vote.
