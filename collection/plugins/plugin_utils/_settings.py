@@ -136,7 +136,7 @@ class Values:
         A value that cannot be evaluated is left out. It may need a fact or a vault password that this run
         does not have, and a task that uses it reports the error.
         """
-        values = {}
+        values: dict[str, Any] = {}
         for host in hosts:
             with contextlib.suppress(AnsibleError):
                 host_vars = self._host_vars(host)

@@ -74,6 +74,7 @@ def action(host):
 def make_action(host, remote_tmp="~/.ansible/tmp", environment="", arguments=None):
     class Action(_binary.BinaryAction):
         def __init__(self):
+            self._templar = None
             self._task = SimpleNamespace(
                 args=arguments or {},
                 action="sddc.pve.pve_x",
