@@ -64,17 +64,22 @@ impl Change {
 
     /// Runs the call. Its output may contain a secret, and its exit code does not prove success.
     pub fn run(&self, node: &Node) -> anyhow::Result<Output> {
+        self.run_within(node, TIMEOUT)
+    }
+
+    /// Like [`Self::run`], for a call that may take longer than most.
+    pub fn run_within(&self, node: &Node, timeout: Duration) -> anyhow::Result<Output> {
         if let Some((edit, id)) = &self.direct_edit {
             edit(node, id).with_context(|| format!("cannot {}", self.description))?;
             return Ok(Output { code: Some(0), ..Output::default() });
         }
         let args = self.args.iter().map(String::as_str);
         let cmd = match &self.secret {
-            None => Cmd::new("env", [LOCALE, "pvesh"].into_iter().chain(args), TIMEOUT),
+            None => Cmd::new("env", [LOCALE, "pvesh"].into_iter().chain(args), timeout),
             Some((key, value)) => Cmd::new(
                 "env",
                 [LOCALE, "perl", "-e", PVESH_WITH_STDIN, "--"].into_iter().chain(args),
-                TIMEOUT,
+                timeout,
             )
             .stdin(format!("--{key}\0{}", value.expose_secret()).into()),
         };

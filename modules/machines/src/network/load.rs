@@ -25,7 +25,7 @@ pub(super) fn apply_staged(
     change: &Change,
     known_mismatches: &[String],
 ) -> anyhow::Result<()> {
-    let output = pvesh::Change::new("apply the network", "set", path).run(node)?;
+    let output = pvesh::Change::new("apply the network", "set", path).run_within(node, RELOAD_TIMEOUT)?;
     anyhow::ensure!(!node.exists(STAGED), "Proxmox VE did not apply the staged file: {}", output.tail());
     let after = Interfaces::parse(&change.edited)?;
     remove_obsolete(node, &Interfaces::parse(&change.text)?, &after)?;
