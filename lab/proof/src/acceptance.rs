@@ -70,6 +70,7 @@ mod trust;
 mod tutorial;
 mod update;
 mod upgrade;
+mod used_cluster;
 mod user_lab;
 mod vm_boot;
 mod votes;
@@ -392,6 +393,7 @@ const LISTS: &[&[Scenario]] = &[
     vm_boot::SCENARIOS,
     initial_setup::SCENARIOS,
     previews::SCENARIOS,
+    used_cluster::SCENARIOS,
     api_address::SCENARIOS,
     deploy::SCENARIOS,
     user_lab::SCENARIOS,

@@ -15,7 +15,7 @@ use crate::{stop_at_step, wait};
 
 /// Publishes version `$1` of a package in the node's local repository. Updating the package takes a few seconds and
 /// requests a reboot.
-const PUBLISH_SCRIPT: &str = r#"
+pub(super) const PUBLISH_SCRIPT: &str = r#"
     set -e
     package=/root/package; rm -rf "$package"; mkdir -p "$package/DEBIAN" /srv/repository
     printf 'Package: lab-sample\nVersion: %s\nArchitecture: all\nMaintainer: lab\nDescription: asks for a reboot\n' "$1" >"$package/DEBIAN/control"
