@@ -147,6 +147,11 @@ pub fn custom_certificate(node: &Node, name: &str, needed: &str) -> Option<Strin
     node.exists(&path).then(|| crate::mentions::left_to_administrator(&what))
 }
 
+/// Returns the row of the report for the certificate that [`renew_certificate`] replaces.
+pub fn renewed_certificate(name: &str) -> String {
+    crate::mentions::changed(&format!("/etc/pve/nodes/{name}/pve-ssl.pem, which pveproxy reloads"))
+}
+
 /// Renews this node's certificate if it no longer matches the node's name or address, and waits until the API serves it.
 pub fn renew_certificate(node: &Node, cluster_name: &str, deadline: Deadline) -> anyhow::Result<bool> {
     use membership::trust;

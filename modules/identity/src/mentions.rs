@@ -18,9 +18,10 @@ const LOCAL_PLACES: [&str; 7] = [
     "/var/lib/vz/snippets",
     "/var/spool/cron/crontabs",
 ];
-/// Paths that hold history or the current state, but no settings.
-const SKIPPED: [&str; 17] = [
+/// Paths that hold history or the current state, or that never refer to a node.
+const SKIPPED: [&str; 18] = [
     "/etc/.git",
+    "/etc/logrotate.d/sddc-pve",
     "/etc/lvm/archive",
     "/etc/lvm/backup",
     "/etc/pve",
@@ -60,6 +61,11 @@ pub struct Search<'a> {
 /// Returns a row of the report for a change of something that is not a line of text.
 pub fn changed(what: &str) -> String {
     format!("  {CHANGED}  {what}")
+}
+
+/// Returns the row of the report for the services that the run restarts on a node if they are running.
+pub fn restarted(services: &[&str]) -> String {
+    format!("  will restart     {}", services.join(", "))
 }
 
 /// Returns a row of the report for something that is not a line of text, and is left to the administrator.

@@ -102,7 +102,14 @@ pub fn inspect(
     };
     inspection.mentions = search.rows(node)?;
     if let Some(change) = own_move {
-        inspection.mentions.extend(members::custom_certificate(node, own_name, &change.to.ip.to_string()));
+        let custom = members::custom_certificate(node, own_name, &change.to.ip.to_string());
+        let mut effects = vec![
+            mentions::changed(&format!("{}, a copy of the previous file", network_files::BACKUP)),
+            mentions::restarted(&["pve-cluster", "pvefw-logger"]),
+        ];
+        effects.extend(custom.is_none().then(|| members::renewed_certificate(own_name)));
+        inspection.mentions.splice(..0, effects);
+        inspection.mentions.extend(custom);
         inspection.mentions.extend(servers_that_know(node, members, moves, change)?);
     }
     let rule_rows = snat_rules.iter().map(|rule| {

@@ -16,7 +16,7 @@ use tools::{calendar, ceph, names};
 use super::{Rename, Request, directory, files, follow, operation::renamed_conf};
 use crate::edit::{self, Preview};
 use crate::members::{self, Members};
-use crate::mentions::Search;
+use crate::mentions::{self, Search};
 use formats::text;
 
 const FABRICS: &str = "/etc/pve/sdn/fabrics.cfg";
@@ -162,6 +162,10 @@ pub fn preview(
     let moved =
         is_first.then_some(old_directory).into_iter().chain(follow::statistics_of(node, &rename.from)?);
     let mut rows = Vec::from_iter(moved.map(|path| format!("  will be moved    {path}")));
+    if is_own {
+        rows.push(members::renewed_certificate(&rename.from));
+        rows.push(mentions::restarted(&super::operation::restarted_services()));
+    }
     rows.extend(search.rows(node)?);
     rows.extend(members::custom_certificate(node, &rename.from, &rename.to).filter(|_| is_first));
     Ok((previews, rows))

@@ -41,6 +41,11 @@ const RESTARTED: [&str; 2] = ["pveproxy", "spiceproxy"];
 const FIREWALL: &str = "pve-firewall";
 const NFTABLES_FIREWALL: &str = "proxmox-firewall";
 
+/// Returns the services that the change restarts if they are running. The firewall restarts its logger when it reloads.
+pub(super) fn restarted_services() -> Vec<&'static str> {
+    [&["pve-cluster"], &STOPPED[..], &RESTARTED, &[NFTABLES_FIREWALL, "pvefw-logger", "postfix"]].concat()
+}
+
 /// A request to rename this node.
 #[derive(Clone, Debug, Deserialize, Serialize)]
 pub struct Request {

@@ -63,15 +63,16 @@ impl Announcements {
 /// Returns the facts that the nodes have lost or gained, as `POSITION -FACT` and `POSITION +FACT`. A fact that occurs
 /// more or less often than before is a difference too.
 ///
-/// `replacements` holds pairs of an old and a new name or address. A line of a file that only follows them is not a
-/// difference, but the file itself still is.
+/// `replacements` holds pairs of an old and a new name or address. A path or a line that only follows them is not a
+/// difference, but the changed content of a file still is.
 pub fn differences(before: &[String], after: &[String], replacements: &[(String, String)]) -> Vec<String> {
     let mut result = Vec::new();
     for (position, (before, after)) in (1..).zip(before.iter().zip(after)) {
         let mut counts: BTreeMap<String, i32> = BTreeMap::new();
         for (snapshot, step) in [(before, -1), (after, 1)] {
             for fact in snapshot.lines() {
-                let applicable = replacements.iter().filter(|_| fact.starts_with("line "));
+                let applicable =
+                    replacements.iter().filter(|_| fact.starts_with("line ") || fact.starts_with("file "));
                 let fact = applicable.fold(fact.to_owned(), |fact, (old, new)| fact.replace(new, old));
                 *counts.entry(fact).or_default() += step;
             }

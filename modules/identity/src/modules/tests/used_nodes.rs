@@ -37,6 +37,7 @@ fn preview_of_a_move_includes_snat_and_vxlan() {
     let shown = result.get("shown").and_then(Value::as_str).unwrap_or_else(|| panic!("{result:?}"));
     for row in [
         "will be changed  the SNAT rule for 10.50.0.0/24;",
+        "will restart     pve-cluster",
         "will be changed  /etc/network/interfaces.d/sdn, lines 5, 10\n",
         "will be changed  /etc/pve/sdn/.running-config, line 1\n",
         "will be changed  /etc/pve/sdn/zones.cfg, line 2\n",
