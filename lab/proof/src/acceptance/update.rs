@@ -24,7 +24,7 @@ pub(super) const PUBLISH_SCRIPT: &str = r#"
     file="/srv/repository/lab-sample_$1.deb"; dpkg-deb --build "$package" "$file" >/dev/null
     { cat "$package/DEBIAN/control"; echo "Filename: ./${file##*/}"; echo "Size: $(stat -c %s "$file")"; echo "SHA256: $(sha256sum "$file" | cut -d' ' -f1)"; } \
         >/srv/repository/Packages
-    rm -f /etc/apt/sources.list.d/*.sources
+    rm -f /etc/apt/sources.list /etc/apt/sources.list.d/*.sources
     echo 'deb [trusted=yes] file:/srv/repository ./' >/etc/apt/sources.list.d/lab.list
     dpkg -s lab-sample >/dev/null 2>&1 || dpkg --install "$file" >/dev/null
 "#;
