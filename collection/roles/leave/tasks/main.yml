@@ -63,7 +63,8 @@
   delegate_to: "{{ __pve_leave_member_host }}"
   run_once: true
   register: __pve_leave_check
-  changed_when: false
+  # A preview skips the removal itself, and Ansible shows a diff only for a change.
+  changed_when: ansible_check_mode and __pve_leave_check.changed
   # Nothing has been changed yet, so a failure on one node stops all nodes.
   any_errors_fatal: true
 

@@ -6,6 +6,7 @@ pub mod spec;
 use ansible_module::{Diff, Failure, Module, Outcome};
 use host::Node;
 use module_support::session::Session;
+use module_support::shared_spec::SIDE_EFFECTS;
 use operation::Operation;
 use serde_json::{Value, json};
 
@@ -14,6 +15,13 @@ use crate::leave::reset;
 use plan::Plan;
 pub use plan::REFUSALS;
 use spec::Args;
+
+/// What the separation changes besides corosync.conf and the storages.
+const SEPARATION_EFFECTS: &str = "\
+    /etc/pve/: loses the other nodes' directories and SSH keys, their HA resources, the HA rules and the join tokens\n\
+    /etc/pve/: gets a new CA, new ticket keys and a new pve-ssl.pem; the node keeps its custom certificate\n\
+    /etc/corosync/: is emptied, and corosync is stopped\n\
+    pve-cluster and the HA services are restarted, and pvedaemon and pveproxy are reloaded\n";
 
 /// Entry point and specification of the module.
 pub static MODULE: Module<Node> =
@@ -65,6 +73,7 @@ pub fn run(node: &Node, mut args: Args, check_mode: bool) -> Result<Outcome, Fai
     if let Some((before, after)) = storage_edit.map_err(|error| session.failure(error))? {
         diffs.push(Diff::text(&format!("storage.cfg of {name}"), before, after));
     }
+    diffs.push(Diff::text(SIDE_EFFECTS, "", SEPARATION_EFFECTS));
     if check_mode {
         let msg = format!("node {name:?} would leave cluster {cluster:?}");
         let result_fields =

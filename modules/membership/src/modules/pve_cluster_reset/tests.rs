@@ -108,6 +108,7 @@ fn check_mode_shows_what_would_be_removed_and_changes_nothing() {
     let before = read_tree(&fake.path("/"));
     let outcome = run_module(run, &fake.node(), &with_check_mode(invocation(&MODULE, args()), true)).unwrap();
     assert!(outcome.changed && outcome.diff[0].before.as_ref().unwrap().as_str().unwrap().contains("pve3"));
+    assert!(outcome.diff[1].after.as_ref().unwrap().as_str().unwrap().contains("gets a new CA"));
     assert_eq!(read_tree(&fake.path("/")), before);
 }
 
