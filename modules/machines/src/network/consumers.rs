@@ -80,7 +80,7 @@ pub fn address_problems(
 fn foreign_nat_rules(node: &Node) -> anyhow::Result<BTreeSet<String>> {
     let (own_rules, mut rules) = (snat::rules(node)?, BTreeSet::new());
     let is_own = |line: &str| {
-        let rule = snat::Rule::parse(&format!("post-up iptables -t nat {line}"));
+        let rule = snat::Rule::parse_arguments(line);
         rule.is_some_and(|rule| own_rules.contains(&rule))
     };
     for program in ["iptables-save", "ip6tables-save"] {

@@ -32,23 +32,13 @@ pub struct Rule {
 impl Rule {
     /// Parses a `post-up` or `post-down` line of the generated interfaces.
     pub fn parse(line: &str) -> Option<Self> {
-        match Vec::from_iter(line.split_whitespace())[..] {
-            [
-                _,
-                _,
-                "-t",
-                "nat",
-                _,
-                "POSTROUTING",
-                "-s",
-                subnet,
-                "-o",
-                interface,
-                "-j",
-                "SNAT",
-                "--to-source",
-                source,
-            ] => {
+        Self::parse_arguments(line.split_once("tables -t nat ")?.1)
+    }
+
+    /// Parses a rule as iptables-save prints it.
+    pub(super) fn parse_arguments(text: &str) -> Option<Self> {
+        match Vec::from_iter(text.split_whitespace())[..] {
+            [_, "POSTROUTING", "-s", subnet, "-o", interface, "-j", "SNAT", "--to-source", source] => {
                 let subnet = subnet.trim_matches('\'').to_owned();
                 Some(Self { subnet, interface: interface.to_owned(), source: source.parse().ok()? })
             }

@@ -1,6 +1,9 @@
 //! Finds network changes that the administrator has not applied, and that the next boot of this node would apply
 //! (pve-manager `pvenetcommit.service` and `pve-sdn-commit`).
 
+use std::collections::BTreeMap;
+
+use formats::ha_config;
 use formats::interfaces::{FILE, STAGED};
 use host::Node;
 use serde_json::Value;
@@ -31,11 +34,30 @@ pub fn describe(node: &Node, own_name: &str) -> anyhow::Result<Vec<String>> {
     Ok(messages)
 }
 
-/// Lists the SDN objects with pending changes. The API is slow, so it is asked only about files that were written after
-/// the configuration was last applied.
+/// Whether a section file says literally the same as its part of the applied configuration.
+fn is_same(file: &[u8], applied: &Value) -> bool {
+    let as_text = |value: &Value| value.as_str().map_or_else(|| value.to_string(), str::to_owned);
+    let settings = |object: &Value| {
+        let all = object.as_object().into_iter().flatten().filter(|(key, _)| *key != "type");
+        BTreeMap::from_iter(all.map(|(key, value)| (key.clone(), as_text(value))))
+    };
+    let objects = applied["ids"].as_object().into_iter().flatten();
+    BTreeMap::from_iter(objects.map(|(id, object)| (id.clone(), settings(object))))
+        == BTreeMap::from_iter(ha_config::parse(file).into_iter().map(|section| (section.id, section.values)))
+}
+
+/// Lists the SDN objects with pending changes. The API is slow, so it is asked only about files that may differ from the
+/// applied configuration.
 fn sdn_objects(node: &Node) -> anyhow::Result<Vec<String>> {
-    let modified = |path: &str| node.files().metadata(path).ok().map(|file| file.modified);
-    let is_edited = |name: &str| modified(&format!("/etc/pve/sdn/{name}.cfg")) > modified(sdn::APPLIED);
+    // Proxmox VE treats a damaged file as empty too.
+    let applied: Value =
+        serde_json::from_slice(&node.read_bytes(sdn::APPLIED)?.unwrap_or_default()).unwrap_or_default();
+    let mut edited = Vec::new();
+    for name in ["zones", "controllers", "vnets", "subnets", "fabrics"] {
+        let file = node.read_bytes(&format!("/etc/pve/sdn/{name}.cfg"))?.unwrap_or_default();
+        edited.extend((!is_same(&file, &applied[name])).then_some(name));
+    }
+    let is_edited = |name: &str| edited.contains(&name);
     let get = |path: &str| pvesh::get::<Value>(node, &format!("/cluster/sdn/{path}"), &["--pending", "1"]);
     let mut objects = Vec::new();
     let mut add = |list: &Value, kind: &str, key: &str| {
@@ -63,4 +85,18 @@ fn sdn_objects(node: &Node) -> anyhow::Result<Vec<String>> {
         add(&all["nodes"], "fabric node", "node_id");
     }
     Ok(objects)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn pending_changes_are_found_by_content_because_a_rename_rewrites_the_applied_file() {
+        let applied = serde_json::json!({"ids": {"v": {"type": "vnet", "zone": "vx", "tag": 7}}});
+        assert!(is_same(b"vnet: v\n\tzone vx\n\ttag 7\n", &applied) && is_same(b"", &Value::Null));
+        for file in ["", "vnet: v\n\tzone vx\n", "vnet: v\n\tzone vx\n\ttag 8\n"] {
+            assert!(!is_same(file.as_bytes(), &applied), "{file}");
+        }
+    }
 }
