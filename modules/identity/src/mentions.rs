@@ -193,6 +193,7 @@ mod tests {
         );
         fake.write("/etc/pve/priv/unknown.cfg", "oldhost");
         fake.write("/etc/lvm/archive/history", "oldhost");
+        fake.write("/etc/logrotate.d/sddc-pve", "oldhost");
         fake.write("/usr/local/bin/large", vec![0; MAX_FILE_SIZE as usize + 1]);
         let edits = [
             Edit::new("/etc/edited", |text| text.replace("key oldhost", "key newhost")),

@@ -244,6 +244,7 @@ fn quorum_device_is_recognised_as_complete() {
         host: "10.90.0.13".to_owned(),
         ca: Some(ca),
         certificate: None,
+        paused_section: None,
     };
     assert!(qdevice::inspect(&fake.node(), &request).unwrap().is_set_up(&request));
 }
