@@ -46,5 +46,7 @@
         summary:
           imports: [site]
           modules: [sddc.pve.pve_cluster_join, sddc.pve.pve_ceph, sddc.pve.pve_start]
-          changes: ["{{ __pve_reinstate_plan.msg if ansible_check_mode and __pve_reinstate_plan.joins else '' }}"]
+          changes:
+            - "{{ __pve_reinstate_plan.msg if ansible_check_mode and __pve_reinstate_plan.joins else '' }}"
+            - "{{ 'a real run also applies sddc.pve.site to all members, which this preview does not include' if ansible_check_mode else '' }}"
       run_once: true

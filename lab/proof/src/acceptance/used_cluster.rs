@@ -45,6 +45,8 @@ const STEPS: &[&str] = &[
     "monitoring",
     "backup",
     "restore",
+    // `reinstate` includes `site`, but cannot preview it.
+    "site",
     "reinstate",
     "maintenance",
     "update",
