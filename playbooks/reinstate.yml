@@ -46,7 +46,6 @@
         summary:
           imports: [site]
           modules: [sddc.pve.pve_cluster_join, sddc.pve.pve_ceph, sddc.pve.pve_start]
-          changes:
-            - "{{ __pve_reinstate_plan.msg if ansible_check_mode and __pve_reinstate_plan.joins else '' }}"
-            - "{{ 'a real run also applies sddc.pve.site to all members, which this preview does not include' if ansible_check_mode else '' }}"
+          changes: ["{{ __pve_reinstate_plan.msg if ansible_check_mode and __pve_reinstate_plan.joins else '' }}"]
+          next_after_check: Run the same command without --check. It also applies sddc.pve.site to all members, which is not previewed.
       run_once: true
