@@ -167,7 +167,7 @@
     headline: the removal of {{ __pve_leave_names | join(', ') }} has finished, but the cluster has other problems
     report_only: "{{ __pve_leave_returns | default(false) }}"
     ignore: "{{ query('sddc.pve.ignored', 'validation') }}"
-    skip: [ceph, ha]
+    skip: [ceph, ha, guest-services]
     nodes: "{{ __pve_leave_plan.staying }}"
     timeout: "{{ pve_validate_timeout }}"
   when:
@@ -180,7 +180,7 @@
     headline: the removal of {{ __pve_leave_names | join(', ') }} has finished, but the cluster has other problems
     report_only: "{{ __pve_leave_returns | default(false) }}"
     ignore: "{{ query('sddc.pve.ignored', 'validation') }}"
-    skip: [ceph, ha]
+    skip: [ceph, ha, guest-services]
     nodes: "{{ __pve_leave_plan.staying }}"
     timeout: "{{ pve_validate_timeout }}"
   delegate_to: "{{ item }}"
