@@ -213,7 +213,7 @@ pub fn storage_advice(name: &str, local_settings: &Settings, cluster: &Settings)
     });
     let new = (!new.is_empty()).then(|| {
         format!(
-            "{name} inherits the cluster's storages {new}. If it lacks the disks for one of them, restrict that storage \
+            "{name} inherits the cluster's storages {new}. If it lacks the disks for one that is enabled for it, restrict that storage \
              to the nodes that have the disks: \"pvesm set STORAGE --nodes NODES\"."
         )
     });

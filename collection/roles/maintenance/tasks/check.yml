@@ -11,7 +11,7 @@
     node: "{{ __pve_name }}"
     nodes: "{{ __pve_nodes_with_capacity }}"
     temporary: true
-    after: "{{ __pve_due_nodes[:__pve_due_nodes.index(__pve_name)] }}"
+    after: "{{ __pve_due_nodes[: __pve_due_nodes.index(__pve_name)] }}"
     shutdown: "{{ pve_maintenance_shutdown }}"
     local_disks: "{{ pve_maintenance_local_disks }}"
     migrate_back: "{{ pve_maintenance_return }}"

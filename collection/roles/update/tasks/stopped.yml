@@ -10,6 +10,6 @@
         {{ __pve_updating }} is not finished, and may be out of service{{ '; not started: ' ~ __pve_after | join(', ') if __pve_after else '' }}
       next: Correct the error above, and run sddc.pve.{{ __pve_playbook }} again with the same options. It finishes {{ __pve_updating }} first.
   vars:
-    __pve_before: "{{ __pve_order[:__pve_order.index(__pve_updating)] }}"
-    __pve_after: "{{ __pve_order[__pve_order.index(__pve_updating) + 1:] }}"
+    __pve_before: "{{ __pve_order[: __pve_order.index(__pve_updating)] }}"
+    __pve_after: "{{ __pve_order[__pve_order.index(__pve_updating) + 1 :] }}"
   run_once: true

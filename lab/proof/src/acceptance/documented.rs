@@ -214,6 +214,12 @@ const TROUBLESHOOTING_ROWS: &[(&str, &str, &[&str])] = &[
         "ansible-playbook -i hosts.ini sddc.pve.recover -e pve_recover=apply",
         &["recover", "member-absent"],
     ),
+    ("Somebody ran `pvecm expected`", "ansible-playbook -i hosts.ini sddc.pve.check", &["report"]),
+    (
+        "A guest does not start on one node, or a scheduled job does not run",
+        "ansible-playbook -i hosts.ini sddc.pve.check",
+        &["report"],
+    ),
     (
         "The HA guests of a failed node stay in the `freeze` state",
         "ansible-playbook -i hosts.ini sddc.pve.check",

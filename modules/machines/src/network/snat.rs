@@ -32,7 +32,7 @@ pub struct Rule {
 impl Rule {
     /// Parses a `post-up` or `post-down` line of the generated interfaces.
     pub fn parse(line: &str) -> Option<Self> {
-        Self::parse_arguments(line.split_once("tables -t nat ")?.1)
+        Self::parse_arguments(line.split_once(" nat ")?.1)
     }
 
     /// Parses a rule as iptables-save prints it.

@@ -203,7 +203,10 @@ fn join_is_refused_while_a_disk_move_is_running() {
     fake.machine().begin_task(7, "qmmove", "200");
     fake.machine().begin_task(8, "vncproxy", "200");
     let message = call(&fake, args.clone())["msg"].to_string();
-    assert!(message.contains("task qmmove 200 is running") && !message.contains("vncproxy"), "{message}");
+    assert!(
+        message.contains("busy with the disk move of guest 200") && !message.contains("vncproxy"),
+        "{message}"
+    );
     fake.machine().end_task(7);
     assert_eq!(call(&fake, args)["cluster"], "oracle");
 }

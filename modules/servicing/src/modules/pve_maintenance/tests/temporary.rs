@@ -89,7 +89,7 @@ fn forecast_assumes_that_an_earlier_node_has_got_its_guests_back() {
     let fake = member();
     fake.machine().put_guest(104, "lxc", "pve3", "rootfs: local:104/a\n");
     let forecast = |record: Value| {
-        fake.write("/etc/pve/priv/sddc-pve/maintenance/pve1.json", &record.to_string());
+        fake.write("/etc/pve/priv/sddc-pve/maintenance/pve1.json", record.to_string());
         let mut arguments = temporary("present");
         (arguments["after"], arguments["ignore"]) = (json!(["pve1"]), json!(["maintenance-forecast"]));
         fields(run_module(run, &fake.node(), &with_check_mode(invocation(&MODULE, arguments), true)))
