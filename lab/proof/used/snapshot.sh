@@ -46,7 +46,8 @@ dpkg-query --show --showformat='package ${Package} ${Version}\n'
 
 ip -oneline address show scope global | awk '{ print "address", $2, $4 }'
 ip -oneline link show | sed -En 's/^[0-9]+: ([^:@]+).* mtu ([0-9]+) qdisc [^ ]+ (master [^ ]+)?.*/link \1 \2 \3/p'
-ip route | sed 's/ linkdown//; s/^/route /'
+# A lab node gets its first default route from Docker, and the same route with other flags from ifupdown2.
+ip route | sed 's/ linkdown//; s/ proto kernel onlink//; s/^/route /'
 bridge fdb show | awk '$1 == "00:00:00:00:00:00" { print "tunnel", $3, $5 }'
 # The firewall generates its own chains from the files above, and SDN adds another copy of its rules at every reload.
 for table in filter nat raw; do iptables --wait -t $table -S | grep -v '^-[AN] \(PVEFW\|veth\|tap\)' | sort -u | sed "s/^/iptables $table /"; done

@@ -67,7 +67,8 @@ stage_cluster() {
     pveum user add ops@pve --comment 'by hand'
     pveum acl modify "/nodes/${names[1]}" --users ops@pve --roles PVEAuditor
     pvesh set /cluster/options --keyboard de
-    printf 'vzdump: own\n\tcomment by hand\n\tschedule yearly\n\tall 1\n\tnode %s\n\tstorage shared\n' "${names[1]}" >>/etc/pve/jobs.cfg
+    printf 'vzdump: own\n\tcomment by hand\n\tschedule %s\n\tall 1\n\tnode %s\n\tstorage shared\n' \
+        "$(date -u -d '+12 hours' +%H:%M)" "${names[1]}" >>/etc/pve/jobs.cfg
     mkdir -p /etc/pve/firewall /etc/pve/sdn
     cat >/etc/pve/firewall/cluster.fw <<END
 [OPTIONS]
