@@ -8,9 +8,9 @@ use std::time::Duration;
 
 use anyhow::Context;
 use formats::guest_config::{self, GuestConfig};
+pub use formats::guest_file::Kind;
 use formats::section_config::{decode, encode};
 use host::{Cmd, Deadline, FileMode, Node, Output, Progress};
-use serde::{Deserialize, Serialize};
 
 /// How long listing the guests is retried. `pct list` fails entirely while any one container is starting or stopping
 /// (`PVE/LXC/Command.pm`).
@@ -22,44 +22,6 @@ const CONNTRACK_HELPER: &str = "/usr/libexec/qemu-server/dbus-vmstate";
 /// Timeout for a short command, on this node or on another member.
 const COMMAND_TIMEOUT: Duration = Duration::from_secs(60);
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
-
-/// The type of a guest.
-#[derive(Clone, Copy, Debug, Default, Deserialize, Serialize, PartialEq, Eq)]
-#[serde(rename_all = "lowercase")]
-pub enum Kind {
-    /// A virtual machine.
-    #[default]
-    Qemu,
-    /// A container.
-    Lxc,
-}
-
-impl Kind {
-    /// Parses the guest type used in `.vmlist`.
-    pub fn from_vmlist(guest_type: &str) -> Self {
-        if guest_type == "lxc" { Self::Lxc } else { Self::Qemu }
-    }
-
-    /// The name of the directory that holds the configurations of this guest type.
-    pub fn directory(self) -> &'static str {
-        if self == Self::Lxc { "lxc" } else { "qemu-server" }
-    }
-
-    /// Returns the HA resource ID of a guest, such as `vm:100`.
-    pub fn sid(self, vmid: u32) -> String {
-        format!("{}:{vmid}", if self == Self::Lxc { "ct" } else { "vm" })
-    }
-
-    /// The name of this guest type in messages.
-    pub fn label(self) -> &'static str {
-        if self == Self::Lxc { "container" } else { "VM" }
-    }
-
-    /// The program that manages guests of this type.
-    pub fn program(self) -> &'static str {
-        if self == Self::Lxc { "pct" } else { "qm" }
-    }
-}
 
 /// Reads the configuration of a guest on the node `owner`.
 pub fn config(node: &Node, owner: &str, kind: Kind, vmid: u32) -> anyhow::Result<GuestConfig> {
