@@ -2,8 +2,8 @@
 """What a release offered is still there: modules, options, results, checks, playbooks, roles, variables,
 alerts and commands.
 
-``promises.json`` has what 1.2.0 and the builds before it offered. ``python test_promises.py COLLECTION``
-adds what the built collection of another release offers.
+``promises.json`` has what 1.2.0 and the builds before it offered, with one entry on each line.
+``python test_promises.py COLLECTION`` adds what the built collection of a later release offers.
 """
 
 import ast
@@ -21,10 +21,8 @@ PROMISES = HERE.with_name("promises.json")
 # What the later type takes in place of the former: everything that the former took.
 WIDER = {("int", "str")}
 KEPT = ("type", "elements", "default", "choices", "aliases")
-VARIABLE = re.compile(r"\b(?:pve_[a-z0-9_]+|cluster_name)\b")
-CHECK = re.compile(r"Check V\(([a-z0-9-]+)\) \(([a-z ,]+)\)\.")
-# The severity of a mandatory check, in the wording of 1.1.0 and of later releases.
-MANDATORY = ("error, guards data", "error, cannot be ignored")
+# A playbook has no argument specs: its variables are the names in its code that are not a module's or role's.
+PLAYBOOK_VARIABLE = re.compile(r"#.*|(?<![\w.])(pve_\w*[a-z0-9])\b")
 # docs/promises.md leaves it out.
 NOT_PROMISED = re.compile(r"pve_site\b")
 # What a person or sudoers gives the program `pve`, and words of its answer. None changes anything.
@@ -48,22 +46,30 @@ def offered(collection):
             for node in ast.parse(path.read_text()).body
             if isinstance(node, ast.Assign) and isinstance(node.value, ast.Constant)
         }
-        # The list of variables has every such word of the release's roles, also those that name a module.
-        found[f"variable {path.stem}"] = {}
-        documentation = yaml.safe_load(texts["DOCUMENTATION"])
-        options(found, path.stem, documentation.get("options", {}))
-        for name, severity in CHECK.findall("\n".join(documentation.get("notes", []))):
-            found[f"check {path.stem}.{name}"] = {"guards": severity in MANDATORY}
+        options(found, path.stem, yaml.safe_load(texts["DOCUMENTATION"]).get("options", {}))
         results(found, path.stem, yaml.safe_load(texts["RETURN"]))
+    declared = set()
     for path in sorted(collection.glob("roles/*/meta/argument_specs.yml")):
         for entry, spec in yaml.safe_load(path.read_text())["argument_specs"].items():
             options(found, f"role {path.parts[-3]}.{entry}", spec.get("options", {}))
+            declared.update(spec.get("options", {}))
     for path in sorted(collection.glob("playbooks/*.yml")):
         found[f"playbook {path.stem}"] = {}
-    files = [*collection.glob("playbooks/**/*"), *collection.glob("roles/**/*")]
-    for name in VARIABLE.findall("\n".join(path.read_text() for path in files if path.is_file())):
-        found[f"variable {name}"] = {}
-    return found | by_former_names(collection, found) | alerts(collection) | commands(collection)
+    for path in sorted(collection.glob("playbooks/**/*.yml")):
+        for name in set(PLAYBOOK_VARIABLE.findall(path.read_text())) - declared - found.keys() - {""}:
+            found[f"variable {name}"] = {}
+    found |= by_former_names(collection, found)
+    return found | checks(collection) | alerts(collection) | commands(collection)
+
+
+def checks(collection: Path) -> dict[str, dict[str, bool]]:
+    """The IDs of the checks, refusals and diagnoses in each table."""
+    tables = yaml.safe_load((collection / "plugins/plugin_utils/_check_ids.yml").read_text())
+    return {
+        f"check {title}: {name}": {"can_be_ignored": can_be_ignored}
+        for title, table in tables.items()
+        for name, can_be_ignored in table.items()
+    }
 
 
 def alerts(collection: Path) -> dict[str, dict[str, str]]:
@@ -99,8 +105,6 @@ def by_former_names(collection, found):
     names = {
         route["redirect"].rpartition(".")[2]: former for former, route in routing.get("modules", {}).items()
     }
-    # state=compared has the checks of this module.
-    names["pve_link_findings_info"] = "pve_link_probe"
     renamed = {
         re.sub(r"pve_\w+", lambda name: names.get(name[0], name[0]), key, count=1): key for key in found
     }
@@ -176,4 +180,6 @@ def test_a_broken_promise_is_found():
 
 if __name__ == "__main__":
     added = {name: kept for name, kept in offered(Path(sys.argv[1])).items() if not NOT_PROMISED.match(name)}
-    PROMISES.write_text(json.dumps(json.loads(PROMISES.read_text()) | added, indent=0, sort_keys=True) + "\n")
+    entries = sorted((json.loads(PROMISES.read_text()) | added).items())
+    lines = [f"{json.dumps(name)}: {json.dumps(kept, sort_keys=True)}" for name, kept in entries]
+    PROMISES.write_text("{\n" + ",\n".join(lines) + "\n}\n")
