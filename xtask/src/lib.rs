@@ -14,6 +14,7 @@ mod pages;
 pub mod project;
 pub mod reference;
 pub mod report;
+mod role_options;
 pub mod stage;
 pub mod tool;
 pub mod tree;

@@ -10,7 +10,7 @@ use anyhow::{Context, Result, bail, ensure};
 use crate::build::{Binary, NODE_PROGRAM, was_just_built};
 use crate::project::Project;
 use crate::tree::{Entry, Tree, list};
-use crate::{build, docs, licences, pages};
+use crate::{build, docs, licences, pages, role_options};
 
 /// The directory in the collection that holds the binaries, with one subdirectory per architecture.
 const BINARIES_DIR: &str = "plugins/plugin_utils/_bin";
@@ -115,6 +115,9 @@ fn collection_tree(
     let mut tree = Tree::default();
     tree.put_directory(Path::new(""), &project.path("collection"))?;
     tree.put_directory(Path::new("playbooks"), &project.path("playbooks"))?;
+    for (role, specs) in role_options::complete(&project.path("collection/roles"))? {
+        tree.put(format!("roles/{role}/{}", role_options::FILE), Entry::Text(specs));
+    }
     for file in FILES {
         tree.put_file(file, &project.path(file))?;
     }

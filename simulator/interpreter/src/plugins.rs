@@ -219,9 +219,12 @@ fn add_results(args: &mut Fields, names: &[Json], hosts: &[Value], scope: &Value
 fn role_variables(roles: &Json, scope: &Value) -> Result<Json, Stop> {
     let (mut found, mut is_name_unset) = (Fields::new(), false);
     for role in list(roles).iter().filter_map(Json::as_str) {
-        let specs = yaml(&role_directory(role).join("meta/argument_specs.yml"))?;
         let mut values = Fields::new();
-        for (name, option) in specs["argument_specs"]["main"]["options"].as_object().context("no options")? {
+        for (name, option) in options_of(role)?.as_object().context("no options")? {
+            let option = match option["declared_in"].as_str() {
+                Some(other) => &options_of(other)?[name],
+                None => option,
+            };
             let given = Some(scope.get_attr(name).map_err(|error: Error| anyhow::anyhow!(error))?);
             let given = given.filter(|value| !value.is_undefined() && !is_omit(value));
             is_name_unset |= name == "cluster_name" && given.is_none();
@@ -240,6 +243,10 @@ fn role_variables(roles: &Json, scope: &Value) -> Result<Json, Stop> {
     }
     found.extend(fields(json!({"misspelt": {}, "is_name_unset": is_name_unset})));
     Ok(found.into())
+}
+
+fn options_of(role: &str) -> anyhow::Result<&'static Json> {
+    Ok(&yaml(&role_directory(role).join("meta/argument_specs.yml"))?["argument_specs"]["main"]["options"])
 }
 
 fn convert(value: Json, kind: &Json, option: &Json) -> Option<Json> {

@@ -18,10 +18,10 @@ const ALERT_TESTS: [&str; 2] = ["tests/unit/test_alerts.py", "tests/unit/test_al
 
 /// Checks that role variables are declared and prefixed, and that their defaults are consistent.
 pub fn roles(project: &Project) -> Result<()> {
-    venv::ensure(project)?;
+    prepare(project)?;
     let mut findings = Vec::new();
     let mut count = 0;
-    for entry in fs::read_dir(project.path("collection/roles"))? {
+    for entry in fs::read_dir(project.staged().join("roles"))? {
         let path = entry?.path();
         let name = path.file_name().unwrap_or_default().to_string_lossy().into_owned();
         let role = Role {

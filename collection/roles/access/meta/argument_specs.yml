@@ -44,10 +44,4 @@ argument_specs:
         description: >-
           Host name or address of the API in the settings that are shown. Defaults to the cluster's API address if it has one, otherwise to
           the address of the first reachable node.
-      pve_audit:
-        type: str
-        choices: [required, best_effort]
-        default: required
-        description: >-
-          With V(required), a node is not changed if its audit log cannot be written, for example because the disk is full. With
-          V(best_effort), the change is made anyway and a warning is shown.
+      pve_audit: {declared_in: cluster}

@@ -16,10 +16,4 @@ argument_specs:
         type: str
         default: "."
         description: Directory on the controller to which the archive is written. Earlier archives are never removed.
-      pve_audit:
-        type: str
-        choices: [required, best_effort]
-        default: required
-        description: >-
-          With V(required), a node is not changed if its audit log cannot be written, for example because the disk is full. With
-          V(best_effort), the change is made anyway and a warning is shown.
+      pve_audit: {declared_in: cluster}

@@ -95,10 +95,4 @@ argument_specs:
         description: >-
           Timeout in seconds for installing the packages on one node, and for creating its OSDs. The timeout for a step of O(pve_ceph_keys)
           is four times as long.
-      pve_audit:
-        type: str
-        choices: [required, best_effort]
-        default: required
-        description: >-
-          With V(required), a node is not changed if its audit log cannot be written, for example because the disk is full. With
-          V(best_effort), the change is made anyway and a warning is shown.
+      pve_audit: {declared_in: cluster}

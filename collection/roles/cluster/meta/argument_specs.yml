@@ -88,13 +88,16 @@ argument_specs:
         default: false
         description: >-
           Whether HA may be disarmed with M(sddc.pve.pve_ha_disarm) while quorum is at risk, for example when the second node joins, when
-          the quorum device is removed for a join, or when an interrupted join is rolled back. While HA is disarmed, it does not restart
-          guests on other nodes. If this is false, these operations are refused while HA is active.
+          the quorum device is removed for a join, when an interrupted join is rolled back, when nodes are removed, or when the cluster is
+          dissolved. While HA is disarmed, it does not restart guests on other nodes. If this is false, these operations are refused while
+          HA is active.
       pve_bridges:
         type: list
         elements: str
         default: [vmbr0]
-        description: Bridges that must be up on every node.
+        description: >-
+          Bridges that must be up on every node. If a Debian host would otherwise have no bridge after the installation of Proxmox VE, the
+          first bridge in this list is created on the interface that leads to its gateway.
       pve_ports:
         type: list
         elements: int
@@ -121,9 +124,9 @@ argument_specs:
         type: bool
         default: true
         description:
-          - Whether the nodes measure the corosync links between them before the cluster is formed or extended. See
-            M(sddc.pve.pve_link_probe). If a link is blocked in one direction, is too slow, loses packets or has a lower MTU than its
-            interfaces, the role reports the link and changes nothing.
+          - Whether the nodes measure the corosync links between them before the cluster is formed or extended, and before a new link is
+            added. See M(sddc.pve.pve_link_probe). If a link is blocked in one direction, is too slow, loses packets or has a lower MTU than
+            its interfaces, the role reports the link and stops.
           - The links are not measured in check mode, because the nodes would have to listen for each other's probes.
       pve_probe_count:
         type: int
@@ -173,31 +176,22 @@ argument_specs:
       pve_validate_timeout:
         type: int
         default: 60
-        description: Timeout in seconds for the cluster to become healthy after a change. If nothing was changed, it is limited to 10 seconds.
+        description: >-
+          Timeout in seconds for the cluster to become healthy after a change, or after a node has returned. If the C(cluster) role has
+          changed nothing, it waits for at most 10 seconds.
       pve_validate_stable_for:
         type: int
         default: 6
         description: >-
           Number of seconds for which the cluster must stay healthy once it has become healthy, because corosync can take five seconds to
-          detect a lost member. It is limited to one second less than O(pve_validate_timeout). If nothing was changed, this wait is skipped.
+          detect a lost member. The C(cluster) role limits it to one second less than O(pve_validate_timeout), and skips this wait if it has
+          changed nothing.
   trust:
     short_description: Repair host keys and certificates of a Proxmox VE cluster
     description:
       - Runs only the repair that C(pve_trust) enables, for example after a node has been reinstalled. Requires the facts from
         M(sddc.pve.pve_cluster_info) for every node, which C(sddc.pve.trust) gathers.
     options:
-      pve_audit:
-        type: str
-        choices: [required, best_effort]
-        default: required
-        description: >-
-          With V(required), a node is not changed if its audit log cannot be written, for example because the disk is full. With
-          V(best_effort), the change is made anyway and a warning is shown.
-      pve_trust_renew_days:
-        type: int
-        default: 30
-        description: A member's certificate is renewed if it expires within this number of days.
-      pve_trust_timeout:
-        type: int
-        default: 120
-        description: Timeout in seconds for repairing one member. Members are repaired one at a time.
+      pve_audit: {declared_in: cluster}
+      pve_trust_renew_days: {declared_in: cluster}
+      pve_trust_timeout: {declared_in: cluster}

@@ -56,10 +56,4 @@ argument_specs:
         choices: [migration-network, mail-server, backup-schedule, backup-storage, backup-shared, address-ceph, address-certificate]
         default: []
         description: IDs of the checks that are allowed to fail.
-      pve_audit:
-        type: str
-        choices: [required, best_effort]
-        default: required
-        description: >-
-          With V(required), a node is not changed if its audit log cannot be written, for example because the disk is full. With
-          V(best_effort), the change is made anyway and a warning is shown.
+      pve_audit: {declared_in: cluster}

@@ -20,9 +20,7 @@ argument_specs:
         type: str
         no_log: false
         description: SHA-256 checksum of the signing key. Set it if you sign the mirror yourself.
-      pve_install_domain:
-        type: str
-        description: DNS domain of the nodes. Defaults to the domain part of each node's inventory name.
+      pve_install_domain: {declared_in: provision}
       pve_convert:
         type: list
         elements: str
@@ -44,24 +42,7 @@ argument_specs:
         description: >-
           Number of seconds within which Ansible must reconnect after the packages are installed and after each boot. Otherwise the host
           rolls back.
-      pve_install_boot_timeout:
-        type: int
-        default: 900
-        description: Timeout in seconds for a host to come back up after a reboot. O(pve_debian_undo_after) is added to it.
-      pve_networks:
-        type: list
-        elements: dict
-        default: []
-        description: Network interfaces of the nodes. See the C(sddc.pve.network) role.
-      pve_bridges:
-        type: list
-        elements: str
-        default: [vmbr0]
-        description: If a host would otherwise have no bridge, the first bridge in this list is created on the interface that leads to its gateway.
-      pve_audit:
-        type: str
-        choices: [required, best_effort]
-        default: required
-        description: >-
-          With V(required), a host is not changed if its audit log cannot be written, for example because the disk is full. With
-          V(best_effort), the change is made anyway and a warning is shown.
+      pve_install_boot_timeout: {declared_in: provision}
+      pve_networks: {declared_in: network}
+      pve_bridges: {declared_in: cluster}
+      pve_audit: {declared_in: cluster}

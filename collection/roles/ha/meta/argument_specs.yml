@@ -37,10 +37,4 @@ argument_specs:
         type: int
         default: 300
         description: Timeout in seconds for applying all changes.
-      pve_audit:
-        type: str
-        choices: [required, best_effort]
-        default: required
-        description: >-
-          With V(required), a node is not changed if its audit log cannot be written, for example because the disk is full. With
-          V(best_effort), the change is made anyway and a warning is shown.
+      pve_audit: {declared_in: cluster}

@@ -38,20 +38,6 @@ argument_specs:
         type: int
         default: 180
         description: Timeout in seconds for separating a node, and for removing it.
-      pve_ha_disarm:
-        type: bool
-        default: false
-        description: >-
-          Whether HA may be disarmed with M(sddc.pve.pve_ha_disarm) while nodes are removed. While HA is disarmed, it does not restart
-          guests on other nodes. If this is false, the removal is refused while HA is active.
-      pve_audit:
-        type: str
-        choices: [required, best_effort]
-        default: required
-        description: >-
-          With V(required), a node is not changed if its audit log cannot be written, for example because the disk is full. With
-          V(best_effort), the change is made anyway and a warning is shown.
-      pve_validate_timeout:
-        type: int
-        default: 60
-        description: Timeout in seconds for the remaining cluster to become healthy.
+      pve_ha_disarm: {declared_in: cluster}
+      pve_audit: {declared_in: cluster}
+      pve_validate_timeout: {declared_in: cluster}

@@ -29,8 +29,8 @@ argument_specs:
         type: bool
         default: true
         description: >-
-          Whether migrated guests are moved back with O(pve_maintenance_state=absent). HA moves the guests that it manages back regardless
-          of this setting.
+          Whether migrated guests are moved back when their node returns to service. HA moves the guests that it manages back regardless of
+          this setting.
       pve_maintenance_ignore:
         type: list
         elements: str
@@ -51,10 +51,4 @@ argument_specs:
         type: int
         default: 3600
         description: Timeout in seconds for a node's backups and other tasks to finish, and for a migration that makes no progress.
-      pve_audit:
-        type: str
-        choices: [required, best_effort]
-        default: required
-        description: >-
-          With V(required), a node is not changed if its audit log cannot be written, for example because the disk is full. With
-          V(best_effort), the change is made anyway and a warning is shown.
+      pve_audit: {declared_in: cluster}

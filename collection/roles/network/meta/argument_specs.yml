@@ -18,10 +18,4 @@ argument_specs:
         type: int
         default: 45
         description: Number of seconds within which a node must apply the change and accept a new connection. Otherwise it rolls back.
-      pve_audit:
-        type: str
-        choices: [required, best_effort]
-        default: required
-        description: >-
-          With V(required), a host is not changed if its audit log cannot be written, for example because the disk is full. With
-          V(best_effort), the change is made anyway and a warning is shown.
+      pve_audit: {declared_in: cluster}

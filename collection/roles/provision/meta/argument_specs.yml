@@ -144,23 +144,13 @@ argument_specs:
       pve_install_boot_timeout:
         type: int
         default: 900
-        description: Timeout in seconds for the node's API to respond, counted from the end of the installation.
+        description: >-
+          Timeout in seconds for a node's API to respond, counted from the end of the installation. For a Debian host, it is the timeout for
+          coming back up after a reboot, and C(pve_debian_undo_after) is added to it.
       pve_known_hosts:
         type: path
         default: ~/.ssh/known_hosts
         description: File on the controller to which the host keys of the new nodes are added. Your SSH client should read the same file.
-      pve_networks:
-        type: list
-        elements: dict
-        default: []
-        description: Network interfaces to configure on the installed nodes. See the C(sddc.pve.network) role.
-      pve_post_install_script:
-        type: path
-        description: Your own script to run once on every node. See the C(sddc.pve.node_prepare) role.
-      pve_audit:
-        type: str
-        choices: [required, best_effort]
-        default: required
-        description: >-
-          With V(required), a host is not changed if its audit log cannot be written, for example because the disk is full. With
-          V(best_effort), the change is made anyway and a warning is shown.
+      pve_networks: {declared_in: network}
+      pve_post_install_script: {declared_in: node_prepare}
+      pve_audit: {declared_in: cluster}

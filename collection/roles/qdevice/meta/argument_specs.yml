@@ -35,14 +35,5 @@ argument_specs:
         type: int
         default: 180
         description: Timeout in seconds for each step on a host.
-      pve_audit:
-        type: str
-        choices: [required, best_effort]
-        default: required
-        description: >-
-          With V(required), a node is not changed if its audit log cannot be written, for example because the disk is full. With
-          V(best_effort), the change is made anyway and a warning is shown.
-      pve_validate_timeout:
-        type: int
-        default: 60
-        description: Timeout in seconds for the cluster to become healthy.
+      pve_audit: {declared_in: cluster}
+      pve_validate_timeout: {declared_in: cluster}

@@ -14,26 +14,8 @@ argument_specs:
       pve_new_gateway:
         type: str
         description: The new default gateway of the members that move. It is required if the present gateway is not in the new network.
-      pve_network_undo_after:
-        type: int
-        default: 45
-        description: Number of seconds within which a node must apply the change and accept a new connection. Otherwise it rolls back.
-      pve_links_timeout:
-        type: int
-        default: 300
-        description: Timeout in seconds for moving the corosync links. If it expires, the links are rolled back.
-      pve_probe:
-        type: bool
-        default: true
-        description: Whether new links are measured before they are added to corosync.
-      pve_audit:
-        type: str
-        choices: [required, best_effort]
-        default: required
-        description: >-
-          With V(required), a node is not changed if its audit log cannot be written, for example because the disk is full. With
-          V(best_effort), the change is made anyway and a warning is shown.
-      pve_validate_timeout:
-        type: int
-        default: 60
-        description: Timeout in seconds for the cluster to become healthy.
+      pve_network_undo_after: {declared_in: network}
+      pve_links_timeout: {declared_in: links}
+      pve_probe: {declared_in: cluster}
+      pve_audit: {declared_in: cluster}
+      pve_validate_timeout: {declared_in: cluster}

@@ -20,17 +20,13 @@ argument_specs:
         type: list
         elements: str
         default: []
-        description: >-
-          Members that are permanently lost and without which the remaining members have no quorum. With O(pve_recover=apply), they are
-          removed from the cluster and nothing else is repaired. The removal is refused if any of them responds.
+        description:
+          - Members that are permanently lost, as a list or separated by commas.
+          - For the C(recover) role, these are the members without which the remaining members have no quorum. With C(pve_recover=apply),
+            they are removed from the cluster and nothing else is repaired. The removal is refused if any of them responds.
+          - For the C(restore) role, these are the members in the archive that will not be restored.
       pve_recover_timeout:
         type: int
         default: 180
         description: Timeout in seconds for applying the remedies on one node.
-      pve_audit:
-        type: str
-        choices: [required, best_effort]
-        default: required
-        description: >-
-          With V(required), a node is not changed if its audit log cannot be written, for example because the disk is full. With
-          V(best_effort), the change is made anyway and a warning is shown.
+      pve_audit: {declared_in: cluster}

@@ -11,15 +11,5 @@ argument_specs:
         elements: str
         default: []
         description: The members that were reinstalled with the same names and addresses, as a list or separated by commas.
-      pve_ceph_repository:
-        type: str
-        choices: [auto, enterprise, no-subscription, test, manual]
-        default: auto
-        description: Repository for the Ceph packages, as in the P(sddc.pve.ceph#role) role.
-      pve_audit:
-        type: str
-        choices: [required, best_effort]
-        default: required
-        description: >-
-          With V(required), a node is not changed if its audit log cannot be written, for example because the disk is full. With
-          V(best_effort), the change is made anyway and a warning is shown.
+      pve_ceph_repository: {declared_in: ceph}
+      pve_audit: {declared_in: cluster}

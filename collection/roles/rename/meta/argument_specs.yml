@@ -9,14 +9,5 @@ argument_specs:
       pve_new_name:
         type: str
         description: The new name of a member, without a domain. Set it for each host that is renamed.
-      pve_audit:
-        type: str
-        choices: [required, best_effort]
-        default: required
-        description: >-
-          With V(required), a node is not changed if its audit log cannot be written, for example because the disk is full. With
-          V(best_effort), the change is made anyway and a warning is shown.
-      pve_validate_timeout:
-        type: int
-        default: 60
-        description: Timeout in seconds for the cluster to become healthy.
+      pve_audit: {declared_in: cluster}
+      pve_validate_timeout: {declared_in: cluster}

@@ -32,16 +32,5 @@ argument_specs:
         type: int
         default: 180
         description: Timeout in seconds for resetting one node.
-      pve_ha_disarm:
-        type: bool
-        default: false
-        description: >-
-          Whether HA may be disarmed with M(sddc.pve.pve_ha_disarm) while the cluster is dissolved. While HA is disarmed, it does not
-          restart guests on other nodes. If this is false, the reset is refused while HA is active.
-      pve_audit:
-        type: str
-        choices: [required, best_effort]
-        default: required
-        description: >-
-          With V(required), HA is not disarmed on a node whose audit log cannot be written, for example because the disk is full. With
-          V(best_effort), HA is disarmed anyway and a warning is shown.
+      pve_ha_disarm: {declared_in: cluster}
+      pve_audit: {declared_in: cluster}
