@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use anyhow::{Context, ensure};
 use formats::corosync_conf::AUTHKEY;
-use host::paths::NONCES;
+use formats::etc_pve::{self, Kind};
 use host::{Deadline, Node, Progress};
 use operation::audit::format_utc;
 use operation::journal::unix_seconds;
@@ -17,20 +17,6 @@ use tools::{names, packages};
 use crate::archive::{self, Archive, CLUSTER_FS_PATH, Entries, Manifest};
 use crate::member_files;
 
-/// Paths that are not archived, in addition to the HA status files. pmxcfs generates the first six and does not store
-/// them in its database (pve-cluster `src/pmxcfs/pmxcfs.c`). The rest are only meaningful to running processes.
-/// docs/stored-formats.md has the same list.
-const EXCLUDED_PATHS: [&str; 9] = [
-    "/etc/pve/.clusterlog",
-    "/etc/pve/.debug",
-    "/etc/pve/.members",
-    "/etc/pve/.rrd",
-    "/etc/pve/.version",
-    "/etc/pve/.vmlist",
-    "/etc/pve/priv/lock",
-    "/etc/pve/sdn/.lock",
-    NONCES,
-];
 /// The reason for leaving out a file of /etc/pve.
 const INVALID_NAME: &str = "a file whose name is not valid UTF-8 and must be changed";
 /// The maximum number of omitted files that a warning lists.
@@ -135,11 +121,8 @@ pub fn cluster_files(node: &Node) -> anyhow::Result<ClusterFiles> {
     while let Some(directory) = directories.pop() {
         for name in node.pmxcfs().list(&directory)? {
             let path = format!("{directory}/{name}");
-            // pmxcfs does not store symbolic links. The four links that it shows are generated.
-            if EXCLUDED_PATHS.contains(&path.as_str())
-                || is_ha_status(&path)
-                || node.files().is_symlink(&path)
-            {
+            // These have no meaning without the running cluster. docs/stored-formats.md lists them.
+            if matches!(etc_pve::kind(&path), Some(Kind::Generated | Kind::Lock | Kind::Status)) {
                 continue;
             }
             if node.files().is_dir(&path) {
@@ -153,18 +136,4 @@ pub fn cluster_files(node: &Node) -> anyhow::Result<ClusterFiles> {
         }
     }
     Ok(files)
-}
-
-/// Whether the path is one of the status files that HA rewrites every few seconds, or its temporary file `NAME.tmp.PID`
-/// (PVE/File.pm, `file_set_contents`).
-fn is_ha_status(path: &str) -> bool {
-    let path = path
-        .rsplit_once(".tmp.")
-        .filter(|(_, pid)| pid.parse::<u32>().is_ok())
-        .map_or(path, |(path, _)| path);
-    matches!(
-        Vec::from_iter(path.split('/'))[..],
-        ["", "etc", "pve", "ha", "manager_status" | "crm_commands"]
-            | ["", "etc", "pve", "nodes", _, "lrm_status"]
-    )
 }

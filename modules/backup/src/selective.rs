@@ -5,8 +5,10 @@ use std::time::Duration;
 
 use anyhow::{Context, bail, ensure};
 use formats::corosync_conf::AUTHKEY;
+use formats::etc_pve::Kind::{Certificate, Collection, GuestConfig, HostKey, Identity, Membership};
+use formats::etc_pve::{self, Subject};
 use formats::section_config::{self, decode, encode};
-use formats::{certificate, replication};
+use formats::{certificate, replication, root_keys};
 use host::{Deadline, FileMode, Node};
 use operation::cluster_lock::ClusterLock;
 use operation::journal::unix_seconds;
@@ -18,19 +20,6 @@ use crate::{identity, locks};
 
 const REPLACED_DIR: &str = "/var/lib/sddc-pve/replaced";
 const STORAGE_CONFIG: &str = "storage.cfg";
-/// Path prefixes of the files that members use to identify each other. Restoring an old version would split or lock up
-/// the cluster.
-const CLUSTER_IDENTITY_PREFIXES: [&str; 8] = [
-    "cluster-id",
-    "corosync.conf",
-    "pve-root-ca.",
-    "priv/pve-root-ca.",
-    "authkey.pub",
-    "priv/authkey.key",
-    "priv/known_hosts",
-    "priv/sddc-pve",
-];
-const NODE_IDENTITY_FILES: [&str; 3] = ["pve-ssl.pem", "pve-ssl.key", "ssh_known_hosts"];
 
 /// A file that differs from the archive.
 pub struct FileChange {
@@ -122,6 +111,25 @@ impl<'a> Plan<'a> {
         Ok(differs)
     }
 
+    /// Plans the restore of the files that are named after a guest or a storage, apart from a guest's configuration. If the
+    /// archive lacks one that exists now, a warning says that it remains in `state`.
+    fn plan_files_of(&mut self, subject: Subject, id: &str, state: &str) -> anyhow::Result<()> {
+        let belongs = |path: &str| {
+            etc_pve::owner(path, subject) == Some(id) && etc_pve::kind(path) != Some(GuestConfig)
+        };
+        for path in observe::etc_pve::files(self.node)?.iter().filter(|path| belongs(path)) {
+            if self.archive.file(&path[1..]).is_none() {
+                self.warnings.push(format!("{path} is not in the archive and remains {state}"));
+            }
+        }
+        for (path, content) in self.archive.entries.iter().filter(|(path, _)| belongs(&format!("/{path}"))) {
+            if let Some(content) = content {
+                self.plan_write(path[CLUSTER_FS_PATH.len() + 1..].to_owned(), content)?;
+            }
+        }
+        Ok(())
+    }
+
     /// Plans the restore of a guest. An existing guest is restored on its current node, because pmxcfs does not allow
     /// duplicate IDs.
     fn plan_guest(&mut self, vmid: u32) -> anyhow::Result<()> {
@@ -144,16 +152,7 @@ impl<'a> Plan<'a> {
             None => &own_name,
         };
         // The firewall rules are written first, so that the guest never runs without them.
-        let rules_path = format!("firewall/{vmid}.fw");
-        match self.archived_file(&rules_path) {
-            Some(content) => _ = self.plan_write(rules_path, content)?,
-            None if node.pmxcfs().exists(&format!("/{CLUSTER_FS_PATH}/{rules_path}"))? => {
-                self.warnings.push(format!(
-                    "/etc/pve/{rules_path} is not in the archive and remains in effect for guest {vmid}"
-                ));
-            }
-            None => {}
-        }
+        self.plan_files_of(Subject::Guest, &vmid.to_string(), &format!("in effect for guest {vmid}"))?;
         self.warnings.extend(existing.is_none().then(|| {
             format!("only the configuration of guest {vmid} is restored: if its disks were deleted, restore it from a backup")
         }));
@@ -208,40 +207,12 @@ impl<'a> Plan<'a> {
         Ok(existing)
     }
 
-    /// Plans the restore of a storage, including its password or key (PVE/Storage: `priv/storage/ID.*`,
-    /// `priv/ceph/ID.*`).
+    /// Plans the restore of a storage, including its password or key.
     fn plan_storage(&mut self, id: &str) -> anyhow::Result<()> {
         let archived_config = decode(self.archived_file(STORAGE_CONFIG).unwrap_or_default());
         let section = section_config::find(&archived_config, id)
             .with_context(|| format!("the archive does not contain storage {id:?}"))?;
-        let belongs_to_storage = |file: &str| {
-            file.strip_prefix(id)
-                .is_some_and(|suffix| suffix == ".master.pem" || suffix.rfind('.') == Some(0))
-        };
-        for directory in ["priv/storage", "priv/ceph"] {
-            for file in self
-                .node
-                .pmxcfs()
-                .list(&format!("/{CLUSTER_FS_PATH}/{directory}"))?
-                .iter()
-                .filter(|file| belongs_to_storage(file))
-            {
-                let path = format!("{directory}/{file}");
-                self.warnings.extend(
-                    self.archived_file(&path)
-                        .is_none()
-                        .then(|| format!("/etc/pve/{path} is not in the archive and remains in use")),
-                );
-            }
-            for (path, content) in &self.archive.entries {
-                let file = path
-                    .strip_prefix(&format!("{CLUSTER_FS_PATH}/{directory}/"))
-                    .filter(|file| belongs_to_storage(file));
-                if let Some((file, content)) = file.zip(content.as_deref()) {
-                    self.plan_write(format!("{directory}/{file}"), content)?;
-                }
-            }
-        }
+        self.plan_files_of(Subject::Storage, id, "in use")?;
         let current_config = match self.writes.iter().find(|write| write.path == STORAGE_CONFIG) {
             Some(write) => decode(&write.after),
             None => decode(
@@ -268,26 +239,25 @@ impl<'a> Plan<'a> {
             format!("the archive does not contain the file /etc/pve/{path}: specify a guest ID, storage:NAME, or a file \
                  in /etc/pve")
         })?;
-        let is_identity_file = CLUSTER_IDENTITY_PREFIXES.iter().any(|prefix| path.starts_with(prefix))
-            || NODE_IDENTITY_FILES.iter().any(|suffix| path.ends_with(suffix));
-        ensure!(
-            !is_identity_file,
-            "{path} is essential to cluster membership and cannot be restored into a running cluster"
-        );
-        let is_guest =
-            path.starts_with("nodes/") && (path.contains("/qemu-server/") || path.contains("/lxc/"));
-        ensure!(!is_guest, "specify the guest by its ID, not by the path {path}");
-        if let Some(Ok(vmid)) =
-            path.strip_prefix("firewall/").and_then(|file| file.strip_suffix(".fw")).map(str::parse)
-        {
-            self.find_matching_guest(vmid)?;
-        }
-        // The keys with which root logs in may have changed since the archive was created.
-        if path == "priv/authorized_keys" {
-            bail!(
+        let absolute_path = format!("/{CLUSTER_FS_PATH}/{path}");
+        match etc_pve::kind(&absolute_path) {
+            // The keys with which root logs in may have changed since the archive was created.
+            _ if absolute_path == root_keys::SHARED => bail!(
                 "restoring {path} would authorise old keys and lock out current ones: decrypt the archive with age \
                  and copy the lines you need"
-            );
+            ),
+            // This key only protects the sessions of the web interface.
+            _ if path == "pve-www.key" => {}
+            Some(Identity | Membership | Collection | Certificate | HostKey) => {
+                bail!(
+                    "{path} is essential to cluster membership and cannot be restored into a running cluster"
+                )
+            }
+            Some(GuestConfig) => bail!("specify the guest by its ID, not by the path {path}"),
+            _ => {}
+        }
+        if let Some(Ok(vmid)) = etc_pve::owner(&absolute_path, Subject::Guest).map(str::parse) {
+            self.find_matching_guest(vmid)?;
         }
         ensure!(
             path != "sdn/.running-config",

@@ -1,10 +1,10 @@
 //! An edit of one file, which can be previewed and applied. Applying it twice has the same effect as applying it once.
 
-use formats::section_config::encode;
+use formats::encoding::{decode, encode};
+use formats::etc_pve::{self, Subject};
 use host::{Deadline, FileMode, Node};
 use operation::Run;
 use operation::cluster_lock::ClusterLock;
-use serde_json::Value;
 
 /// How many characters of an SSH key a diff shows.
 const KEY_START_LENGTH: usize = 12;
@@ -28,10 +28,10 @@ pub fn is_shared(path: &str) -> bool {
     path.starts_with("/etc/pve/")
 }
 
-/// Reads a file in any encoding, with one character for each byte.
+/// Reads a file in any encoding.
 pub fn read(node: &Node, path: &str) -> anyhow::Result<Option<String>> {
     let bytes = if is_shared(path) { node.pmxcfs().read_bytes(path) } else { node.read_bytes(path) }?;
-    Ok(bytes.map(|bytes| bytes.into_iter().map(char::from).collect()))
+    Ok(bytes.as_deref().map(decode))
 }
 
 /// Writes a file in /etc/pve, where the path determines the permissions.
@@ -42,27 +42,12 @@ pub fn write_shared(node: &Node, path: &str, content: &[u8]) -> anyhow::Result<(
 
 impl<'a> Edit<'a> {
     pub fn new(path: impl Into<String>, rewrite: impl Fn(&str) -> String + 'a) -> Self {
-        Self { path: path.into(), lock: None, rewrite: Box::new(rewrite) }
-    }
-
-    /// Returns an edit of a JSON file. A damaged file stays as it is, and the search for mentions reports it.
-    pub fn json(path: &str, change: impl Fn(&mut Value) + 'a) -> Self {
-        Self::new(path, move |text| {
-            let Ok(before) = serde_json::from_str::<Value>(text) else { return text.to_owned() };
-            let mut after = before.clone();
-            change(&mut after);
-            if after == before { text.to_owned() } else { after.to_string() }
-        })
+        let path = path.into();
+        Self { lock: etc_pve::lock(&path), path, rewrite: Box::new(rewrite) }
     }
 
     pub fn with_lock(self, name: impl Into<String>) -> Self {
         Self { lock: Some(name.into()), ..self }
-    }
-
-    /// Uses the lock that Proxmox VE derives from the file's name (PVE/Cluster.pm, `cfs_lock_file`).
-    pub fn with_file_lock(self) -> Self {
-        let name = self.path.trim_start_matches("/etc/pve/").replace(['.', '/'], "_");
-        self.with_lock(format!("file-{name}"))
     }
 
     /// Returns the change, if there is one. A symbolic link is followed, unless it leads from a local file into /etc/pve,
@@ -105,6 +90,19 @@ impl<'a> Edit<'a> {
         }
         Ok(true)
     }
+}
+
+/// Returns an edit of each file in /etc/pve that can have this subject. `change` returns the new value of a mention.
+pub fn of_mentions<'a>(
+    node: &Node,
+    subject: Subject,
+    change: impl Fn(&str) -> Option<String> + Copy + 'a,
+) -> anyhow::Result<Vec<Edit<'a>>> {
+    let paths =
+        observe::etc_pve::files(node)?.into_iter().filter(|path| etc_pve::can_mention(path, &[subject]));
+    let edit =
+        |path: String| Edit::new(path.clone(), move |text| etc_pve::replace(&path, text, subject, change));
+    Ok(paths.map(edit).collect())
 }
 
 /// Applies several edits, and returns the paths of the files that changed.

@@ -6,6 +6,7 @@
 #![cfg_attr(not(test), deny(clippy::disallowed_methods, clippy::disallowed_types))]
 
 mod address;
+mod admin_user;
 mod edit;
 mod members;
 mod mentions;

@@ -3,13 +3,14 @@
 
 use std::collections::BTreeSet;
 
+use formats::etc_pve;
 use host::{FileKind, Node};
 
 use crate::edit::{self, Preview};
-use crate::record;
+use crate::{admin_user, record};
 
 /// The places on a node in which administrators and packages keep settings and scripts.
-const LOCAL_PLACES: [&str; 7] = [
+const LOCAL_PLACES: [&str; 8] = [
     "/etc",
     "/root/.ssh",
     "/usr/local/bin",
@@ -17,21 +18,15 @@ const LOCAL_PLACES: [&str; 7] = [
     "/var/lib/pve-manager",
     "/var/lib/vz/snippets",
     "/var/spool/cron/crontabs",
+    admin_user::SSH_DIRECTORY,
 ];
 /// Paths that hold history or the current state, or that never refer to a node.
-const SKIPPED: [&str; 18] = [
+const SKIPPED: [&str; 11] = [
     "/etc/.git",
     "/etc/logrotate.d/sddc-pve",
     "/etc/lvm/archive",
     "/etc/lvm/backup",
     "/etc/pve",
-    "/etc/pve/.clusterlog",
-    "/etc/pve/.debug",
-    "/etc/pve/.members",
-    "/etc/pve/.rrd",
-    "/etc/pve/.version",
-    "/etc/pve/.vmlist",
-    "/etc/pve/priv/lock",
     "/var/lib/pve-manager/apl-info",
     "/var/lib/pve-manager/pkgupdates",
     host::paths::HA_DISARMED,
@@ -78,39 +73,35 @@ impl Search<'_> {
     pub fn rows(&self, node: &Node) -> anyhow::Result<Vec<String>> {
         let mut rows = Vec::new();
         for place in LOCAL_PLACES.into_iter().filter(|place| node.exists(place)) {
-            self.search_directory(node, place, &node.list(place)?, &mut rows)?;
+            self.search(node, &entries(node, place)?, &mut rows)?;
         }
         if self.includes_shared {
-            self.search_directory(node, "/etc/pve", &node.pmxcfs().list("/etc/pve")?, &mut rows)?;
+            let files = observe::etc_pve::files(node)?;
+            self.search(node, &files, &mut rows)?;
+            rows.extend(etc_pve::list_unknown(&files).map(|list| format!("  not known        {list}")));
         }
         rows.sort_by_key(|row| !row.trim_start().starts_with(CHANGED));
         Ok(rows)
     }
 
-    fn search_directory(
-        &self,
-        node: &Node,
-        directory: &str,
-        names: &[String],
-        rows: &mut Vec<String>,
-    ) -> anyhow::Result<()> {
-        for path in names.iter().map(|name| format!("{directory}/{name}")) {
+    fn search(&self, node: &Node, paths: &[String], rows: &mut Vec<String>) -> anyhow::Result<()> {
+        for path in paths {
             if SKIPPED.contains(&path.as_str()) || path.starts_with(HOST_KEYS) {
                 continue;
             }
-            let metadata = match node.files().symlink_metadata(&path) {
+            let metadata = match node.files().symlink_metadata(path) {
                 Ok(metadata) => metadata,
                 // Another program has replaced a temporary file.
                 Err(error) if error.kind() == std::io::ErrorKind::NotFound => continue,
                 Err(error) => anyhow::bail!("cannot search {path:?}: {error}"),
             };
             match metadata.kind {
-                FileKind::Directory => self.search_directory(node, &path, &node.list(&path)?, rows)?,
+                FileKind::Directory => self.search(node, &entries(node, path)?, rows)?,
                 FileKind::File if metadata.len > MAX_FILE_SIZE => {
                     rows.push(format!("  not searched     {}, which is too large", path.escape_debug()));
                 }
                 FileKind::File => {
-                    rows.extend(self.rows_of(&path, &edit::read(node, &path)?.unwrap_or_default()))
+                    rows.extend(self.rows_of(path, &edit::read(node, path)?.unwrap_or_default()))
                 }
                 FileKind::Symlink | FileKind::Other => {}
             }
@@ -155,6 +146,10 @@ impl Search<'_> {
         }
         rows
     }
+}
+
+fn entries(node: &Node, directory: &str) -> anyhow::Result<Vec<String>> {
+    Ok(node.list(directory)?.iter().map(|name| format!("{directory}/{name}")).collect())
 }
 
 /// Returns the number of words that two lines share.
@@ -214,6 +209,7 @@ mod tests {
             "  yours to check   /etc/shortened, line 2 (after the run, line 1)",
             "  not searched     /usr/local/bin/large, which is too large",
             "  yours to check   /etc/pve/priv/unknown.cfg, line 1",
+            "  not known        /etc/pve/priv/unknown.cfg",
         ];
         assert_eq!(search.rows(&fake.node()).unwrap(), expected);
         assert_eq!(Search { includes_shared: false, ..search }.rows(&fake.node()).unwrap(), expected[..7]);

@@ -1,51 +1,19 @@
 //! Accounts for every file in a node's /etc/pve before the node joins a cluster. Proxmox VE replaces the whole
 //! directory with the cluster's, so each file is either kept (`own_files`), imported with the guests, regenerated
-//! (`REGENERATED`), identical in the cluster, or reported as lost.
+//! (`is_regenerated`), identical in the cluster, or reported as lost.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use formats::{certificate, ha_config};
+use formats::etc_pve::{self, Kind};
+use formats::{certificate, ha_config, root_keys};
 use host::Node;
 
 use crate::guests::firewall;
 
 /// Directory to which the pmxcfs database is copied before a join replaces it.
 pub const BACKUP_DIR: &str = "/var/lib/pve-cluster/backup";
-/// Files in a node's directory that concern only that node.
-const OWN_FILES: [&str; 4] = ["pveproxy-ssl.key", "pveproxy-ssl.pem", "host.fw", "config"];
 /// Files whose entries are compared and reported individually.
 const ITEMISED_FILES: [&str; 5] = ["storage.cfg", "jobs.cfg", "user.cfg", "datacenter.cfg", "vzdump.cron"];
-/// Files and directories that contain no user data. docs/joining.md has the same list.
-const REGENERATED: [&str; 22] = [
-    // pmxcfs generates these on each read.
-    ".clusterlog",
-    ".debug",
-    ".members",
-    ".rrd",
-    ".version",
-    ".vmlist",
-    // The cluster has its own ID, CA and ticket keys.
-    "cluster-id",
-    "authkey.pub",
-    "authkey.pub.old",
-    "pve-root-ca.pem",
-    "pve-www.key",
-    "priv/authkey.key",
-    "priv/authkey.key.old",
-    "priv/pve-root-ca.key",
-    "priv/pve-root-ca.srl",
-    // The join keeps these keys in /root/.ssh/authorized_keys2.
-    "priv/authorized_keys",
-    // Runtime state of Proxmox VE and of this collection.
-    "ha/crm_commands",
-    "ha/manager_status",
-    "priv/lock",
-    "priv/sddc-pve",
-    "priv/sddc-pve-seen",
-    "sdn/.lock",
-];
-/// Files in a node's directory that contain no user data.
-const REGENERATED_PER_NODE: [&str; 4] = ["pve-ssl.key", "pve-ssl.pem", "ssh_known_hosts", "lrm_status"];
 /// Prefixes of the lines that Proxmox VE writes into every `vzdump.cron`.
 const CRON_HEADER: [&str; 4] =
     ["# cluster wide vzdump cron schedule", "# Automatically generated", "# Atomatically generated", "PATH="];
@@ -70,8 +38,8 @@ pub type Settings = BTreeMap<String, Option<String>>;
 pub type References = BTreeMap<String, BTreeSet<String>>;
 
 /// Returns the paths of the files that the node `name` keeps when it joins.
-pub fn own_files(name: &str) -> [String; 4] {
-    OWN_FILES.map(|file| format!("/etc/pve/nodes/{name}/{file}"))
+pub fn own_files(name: &str) -> Vec<String> {
+    etc_pve::node_files(name, Kind::NodeSettings)
 }
 
 /// Returns all settings in /etc/pve, for use in a plan. Files may contain secrets, so they have no digest and always
@@ -85,7 +53,15 @@ pub fn settings(node: &Node) -> anyhow::Result<Settings> {
 /// Like [`settings`], but includes the digests of files. These digests must not leave the node.
 pub fn settings_with_digests(node: &Node) -> anyhow::Result<Settings> {
     let mut settings = itemised_settings(node)?;
-    collect_files(node, "", &own_files(&tools::names::own_name(node)?), &mut settings)?;
+    let kept_files = own_files(&tools::names::own_name(node)?);
+    for path in observe::etc_pve::files(node)? {
+        let file = path.trim_start_matches("/etc/pve/");
+        if ITEMISED_FILES.contains(&file) || kept_files.contains(&path) || is_regenerated(&path) {
+            continue;
+        }
+        let content = node.pmxcfs().read_bytes(&path)?.filter(|content| !is_blank(file, content));
+        settings.extend(content.map(|content| (format!("file {path}"), Some(certificate::digest(&content)))));
+    }
     Ok(settings)
 }
 
@@ -100,7 +76,9 @@ pub fn common_settings(node: &Node) -> anyhow::Result<Settings> {
 /// Returns the ACME account and plugins that the node's `config` uses (PVE/NodeConfig.pm, `get_acme_conf`), and the
 /// datacenter firewall objects that its `host.fw` uses.
 pub fn references(node: &Node) -> anyhow::Result<References> {
-    let [_, _, firewall_path, config_path] = own_files(&tools::names::own_name(node)?);
+    let name = tools::names::own_name(node)?;
+    let [firewall_path, config_path] =
+        ["host.fw", "config"].map(|file| format!("/etc/pve/nodes/{name}/{file}"));
     let mut references = References::new();
     let mut add = |path: &str, object_name: String| {
         _ = references.entry(path.to_owned()).or_default().insert(object_name)
@@ -306,44 +284,14 @@ fn itemised_settings(node: &Node) -> anyhow::Result<Settings> {
     Ok(texts.into_iter().map(|(name, text)| (name.clone(), digest(&name, text))).collect())
 }
 
-fn collect_files(
-    node: &Node,
-    dir: &str,
-    kept_files: &[String],
-    settings: &mut Settings,
-) -> anyhow::Result<()> {
-    for name in node.pmxcfs().list(&format!("/etc/pve/{dir}"))? {
-        let (relative, path) = (format!("{dir}{name}"), format!("/etc/pve/{dir}{name}"));
-        if ITEMISED_FILES.contains(&relative.as_str())
-            || kept_files.contains(&path)
-            || is_regenerated(&relative)
-        {
-            continue;
-        }
-        // The only symbolic links are those that pmxcfs generates.
-        match node.files().symlink_metadata(&path) {
-            Ok(meta) if meta.kind == host::FileKind::Directory => {
-                collect_files(node, &format!("{relative}/"), kept_files, settings)?
-            }
-            Ok(meta) if meta.kind == host::FileKind::Symlink => {}
-            _ => {
-                let content =
-                    node.pmxcfs().read_bytes(&path)?.filter(|content| !is_blank(&relative, content));
-                settings.extend(
-                    content.map(|content| (format!("file {path}"), Some(certificate::digest(&content)))),
-                );
-            }
-        }
-    }
-    Ok(())
-}
-
-fn is_regenerated(file: &str) -> bool {
-    match Vec::from_iter(file.split('/'))[..] {
-        // The HA services replace their status every few seconds, through a temporary file.
-        ["nodes", _, name] => REGENERATED_PER_NODE.contains(&name) || name.starts_with("lrm_status.tmp."),
-        _ => REGENERATED.contains(&file),
-    }
+/// Whether a file has no user data, because the cluster has its own or generates it. docs/joining.md lists these files.
+fn is_regenerated(path: &str) -> bool {
+    // The join keeps root's keys in /root/.ssh/authorized_keys2.
+    path == root_keys::SHARED
+        || matches!(
+            etc_pve::kind(path),
+            Some(Kind::Status | Kind::Collection | Kind::Identity | Kind::Certificate | Kind::HostKey)
+        )
 }
 
 /// Whether a Proxmox VE file with this content is equivalent to a missing file.

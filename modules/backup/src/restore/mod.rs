@@ -13,6 +13,7 @@ use std::time::Duration;
 use anyhow::{Context, ensure};
 use formats::base64;
 use formats::corosync_conf::{AUTHKEY, LOCAL_CONF, SHARED_CONF};
+use formats::etc_pve::{self, Kind};
 use formats::pmxcfs;
 use host::paths::{HA_DISARMED, OUTAGE, QDEVICE_PAUSED};
 use host::{Cmd, FileMode, Node, Progress};
@@ -28,9 +29,6 @@ use crate::capture::cluster_files;
 use crate::locks;
 
 const SERVICE_TIMEOUT: Duration = Duration::from_secs(120);
-/// Files from a node's previous installation, which are not restored. Without its certificate, the cluster treats a
-/// node as not yet joined.
-const NODE_IDENTITY_FILES: [&str; 3] = ["pve-ssl.pem", "pve-ssl.key", "ssh_known_hosts"];
 /// Markers of work that was in progress in the archived cluster, which are not restored.
 const IN_PROGRESS_MARKERS: [&str; 3] = [HA_DISARMED, OUTAGE, QDEVICE_PAUSED];
 
@@ -73,12 +71,19 @@ pub type Files = BTreeMap<String, Option<Vec<u8>>>;
 pub fn files_to_restore(archive: &Archive, lost_nodes: &[&String]) -> (Files, Vec<String>) {
     let (mut files, mut warnings) = (Files::new(), Vec::new());
     for (path, content) in archive.entries.iter().filter(|(path, _)| path.starts_with("etc/pve/")) {
-        let is_identity_file = matches!(Vec::from_iter(path.split('/'))[..], [_, _, "nodes", _, name] if NODE_IDENTITY_FILES.contains(&name));
         let path = format!("/{path}");
+        // These belong to a node's previous installation. Without its certificate, a node counts as not yet joined.
+        let is_identity_file = matches!(etc_pve::kind(&path), Some(Kind::Certificate | Kind::HostKey));
         if !is_identity_file && path != SHARED_CONF && !IN_PROGRESS_MARKERS.contains(&path.as_str()) {
             files.insert(path, content.clone());
         }
     }
+    let paths = files.iter().filter(|(_, content)| content.is_some()).map(|(path, _)| path);
+    warnings.extend(etc_pve::list_unknown(paths).map(|list| {
+        format!(
+            "this collection does not know {list}: check that these files still apply to the restored cluster"
+        )
+    }));
     for (vmid, guest) in archive.guests() {
         let path = format!("/etc/pve/nodes/{}/{}/{vmid}.conf", guest.node, guest.directory);
         files.entry(path).and_modify(|content| *content = Some(locks::without_backup_lock(guest.config)));

@@ -224,3 +224,12 @@ fn restore_tells_where_an_archived_subscription_key_is() {
     assert!(warnings.contains("first line of nodes/pve2/etc/subscription"), "{warnings}");
     assert!(!warnings.contains("pve1"), "{warnings}");
 }
+
+#[test]
+fn unknown_file_is_restored_and_reported() {
+    let mut archive = archive();
+    archive.entries.insert("etc/pve/ha/future.cfg".to_owned(), Some(b"pve2".to_vec()));
+    let (files, warnings) = crate::restore::files_to_restore(&archive, &[]);
+    assert!(warnings.concat().contains("does not know /etc/pve/ha/future.cfg: check"), "{warnings:?}");
+    assert!(files.contains_key("/etc/pve/ha/future.cfg"));
+}

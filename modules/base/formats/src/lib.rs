@@ -14,6 +14,7 @@ pub mod check;
 pub mod corosync_conf;
 pub mod dates;
 pub mod encoding;
+pub mod etc_pve;
 pub mod excerpts;
 pub mod facts;
 pub mod finding;

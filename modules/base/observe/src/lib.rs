@@ -5,6 +5,7 @@
 
 pub mod clocks;
 pub mod controller;
+pub mod etc_pve;
 pub mod gather;
 pub mod membership_state;
 pub mod node_certificate;

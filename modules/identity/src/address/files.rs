@@ -2,39 +2,32 @@
 
 use std::collections::BTreeSet;
 
+use formats::etc_pve::{self, Subject};
 use formats::facts::NodeFacts;
 use formats::known_hosts;
+use host::Node;
 use ipnet::IpNet;
 
-use super::{Move, translate, vxlan};
-use crate::edit::Edit;
+use super::{Move, translate};
+use crate::admin_user;
+use crate::edit::{self, Edit};
 use formats::text;
 
 pub const PROXY_SETTINGS: &str = "/etc/default/pveproxy";
 pub const DATACENTER: &str = "/etc/pve/datacenter.cfg";
 
 /// Returns the edits of the node's own files and of those in /etc/pve.
-pub fn edits(moves: &[Move]) -> Vec<Edit<'_>> {
-    let paths = ["/etc/hosts", "/etc/issue", PROXY_SETTINGS].into_iter().chain(known_hosts::FILES);
+pub fn edits<'a>(node: &Node, moves: &'a [Move]) -> anyhow::Result<Vec<Edit<'a>>> {
+    let paths =
+        ["/etc/hosts", "/etc/issue", PROXY_SETTINGS, admin_user::KNOWN_HOSTS, admin_user::AUTHORIZED_KEYS];
     // A new address may already have lines of its own.
     let edit =
         |path| Edit::new(path, |text| text::keep_only_translations(text, |line| translate(moves, line)));
-    let datacenter = Edit::new(DATACENTER, |text| {
-        text::replace_lines(text, |line| {
-            let network = transfer_network(line)?;
-            match new_network(moves, network) {
-                Some(new) => Some(line.replace(&network.to_string(), &new.to_string())),
-                None => Some(translate(moves, line)),
-            }
-        })
-    });
-    paths.map(edit).chain(vxlan::shared_edits(moves)).chain([datacenter.with_file_lock()]).collect()
-}
-
-/// Returns the network in a line of `datacenter.cfg` that configures migration or replication.
-fn transfer_network(line: &str) -> Option<IpNet> {
-    let value = line.strip_prefix("migration:").or(line.strip_prefix("replication:"))?;
-    value.split(',').find_map(|property| property.trim().strip_prefix("network=")?.parse().ok())
+    let settings = edit::of_mentions(node, Subject::Address, move |value| {
+        let network = value.parse().ok().and_then(|network| new_network(moves, network));
+        Some(network.map_or_else(|| translate(moves, value), |network| network.to_string()))
+    })?;
+    Ok(paths.into_iter().chain(known_hosts::FILES).map(edit).chain(settings).collect())
 }
 
 fn leaving(moves: &[Move], network: IpNet) -> impl Iterator<Item = &Move> {
@@ -62,7 +55,8 @@ pub fn transfer_network_problem<'f>(
         leaving(moves, *network).next().is_some()
             && !new_network(moves, *network).is_some_and(|new| members.clone().all(|facts| is_in(facts, new)))
     };
-    let network = datacenter.lines().filter_map(transfer_network).find(is_broken)?;
+    let mentions = etc_pve::mentions(DATACENTER, datacenter, &[Subject::Address]);
+    let network = mentions.iter().filter_map(|mention| mention.value.parse().ok()).find(is_broken)?;
     Some(format!(
         "{DATACENTER} uses {network} for migration or replication, and the members would no longer share a network for \
          that: move all of them to the same network in one run, or remove that setting"
@@ -95,7 +89,24 @@ mod tests {
 
         let fake = Fake::standalone("pve1", "10.0.0.11");
         fake.write(DATACENTER, SETTINGS);
-        let preview = edits(&moves).last().unwrap().preview(&fake.node()).unwrap().unwrap();
+        let preview =
+            edits(&fake.node(), &moves).unwrap().pop().unwrap().preview(&fake.node()).unwrap().unwrap();
         assert_eq!(preview.after, SETTINGS.replace("10.0.0.12/24", "10.9.0.0/24"));
+    }
+
+    #[test]
+    fn dedicated_user_knows_and_accepts_the_new_address() {
+        let (fake, moves) =
+            (Fake::standalone("pve1", "10.0.0.11"), [example("pve2", "10.0.0.12/24", "10.9.0.12/24")]);
+        let files = [
+            (admin_user::KNOWN_HOSTS, "pve2,@,10.5.0.12 ssh-rsa AAAA\n"),
+            (admin_user::AUTHORIZED_KEYS, "restrict,from=\"@,10.5.0.12\" ssh-rsa AAAA admin from pve2\n"),
+        ];
+        files.iter().for_each(|(path, text)| fake.write(path, text.replace('@', "10.0.0.12")));
+        let previews = edit::preview_all(&fake.node(), &edits(&fake.node(), &moves).unwrap()).unwrap();
+        for (path, text) in files {
+            let preview = previews.iter().find(|preview| preview.path == path).unwrap();
+            assert_eq!(preview.after, text.replace('@', "10.9.0.12"));
+        }
     }
 }

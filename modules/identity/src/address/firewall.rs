@@ -4,6 +4,7 @@
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 
+use formats::etc_pve::{self, Syntax};
 use host::Node;
 use tools::pve_firewall;
 
@@ -22,25 +23,14 @@ pub enum Stage {
     OldOnly,
 }
 
-/// Returns an edit for each firewall file (PVE/Firewall.pm, `lock_clusterfw_conf` and its siblings).
+/// Returns an edit for each firewall file.
 pub fn edits<'a>(node: &Node, moves: &'a [Move], stage: Stage) -> anyhow::Result<Vec<Edit<'a>>> {
-    let edit = |path: String, lock: String| {
+    let edit = |path: String| {
         let is_cluster_wide = path == pve_firewall::PATH;
         Edit::new(path, move |text| rewrite(text, moves, stage, is_cluster_wide))
-            .with_lock(format!("firewall-{lock}"))
     };
-    let mut edits = Vec::new();
-    for (directory, kind) in [("/etc/pve/firewall", "vm"), ("/etc/pve/sdn/firewall", "vnet")] {
-        for id in node.pmxcfs().list(directory)?.iter().filter_map(|file| file.strip_suffix(".fw")) {
-            let path = format!("{directory}/{id}.fw");
-            let lock = if path == pve_firewall::PATH { id.to_owned() } else { format!("{kind}-{id}") };
-            edits.push(edit(path, lock));
-        }
-    }
-    for name in node.pmxcfs().list("/etc/pve/nodes")? {
-        edits.push(edit(format!("/etc/pve/nodes/{name}/host.fw"), format!("host-{name}")));
-    }
-    Ok(edits)
+    let paths = observe::etc_pve::files(node)?.into_iter();
+    Ok(paths.filter(|path| etc_pve::syntax(path) == Syntax::Firewall).map(edit).collect())
 }
 
 fn rewrite(text: &str, moves: &[Move], stage: Stage, is_cluster_wide: bool) -> String {

@@ -51,7 +51,7 @@ pub fn inspect(
     let (own_move, is_first) =
         (moves.iter().find(|change| change.node == own_name), members.is_first(own_name));
     let snat_rules = own_move.map(|change| moved_snat_rules(node, change)).transpose()?.unwrap_or_default();
-    let mut edits = files::edits(moves);
+    let mut edits = files::edits(node, moves)?;
     edits.extend(firewall::edits(node, moves, Stage::NewOnly)?);
     edits.retain(|edit| is_first || !edit::is_shared(&edit.path));
     edits.push(Edit::new(sdn::GENERATED, |text| {

@@ -77,7 +77,7 @@ pub fn switch(
         let activities = members::activities(node, own_name, "")?;
         ensure!(activities.is_empty(), "{}", activities.join("; "));
     }
-    let mut edits = files::edits(moves);
+    let mut edits = files::edits(node, moves)?;
     edits.push(Edit::new(sdn::GENERATED, |text| vxlan::with_new_peers(text, moves)));
     let mut changed = edit::apply_all(node, &edits, deadline)?;
     changed.extend(redirect_tunnels(node, own_name, moves)?);

@@ -12,12 +12,10 @@ use formats::interfaces::Interfaces;
 use formats::text::{self, replace_lines};
 use host::{Cmd, Node};
 use serde::Deserialize;
-use serde_json::Value;
 use tools::packet_filter::{Decision, Filter, Packet};
-use tools::sdn::{self, APPLIED, GENERATED};
+use tools::sdn::{self, GENERATED};
 
 use super::{Move, translate};
-use crate::edit::Edit;
 
 const TIMEOUT: Duration = Duration::from_secs(20);
 const REMOTE: &str = "vxlan_remoteip ";
@@ -31,24 +29,6 @@ struct Entry {
     mac: String,
     ifname: String,
     dst: Option<IpAddr>,
-}
-
-/// Returns the edits of the pending and the applied configuration.
-pub fn shared_edits(moves: &[Move]) -> [Edit<'_>; 2] {
-    let pending = Edit::new("/etc/pve/sdn/zones.cfg", |text| {
-        replace_lines(text, |line| {
-            (line.split_whitespace().next()? == "peers").then(|| translate(moves, line))
-        })
-    });
-    let applied = Edit::json(APPLIED, |config| {
-        let zones = config.pointer_mut("/zones/ids").and_then(Value::as_object_mut);
-        for zone in zones.into_iter().flat_map(|zones| zones.values_mut()) {
-            if let Some(Value::String(peers)) = zone.get_mut("peers") {
-                *peers = translate(moves, peers);
-            }
-        }
-    });
-    [pending, applied].map(|edit| edit.with_lock("domain-sdn"))
 }
 
 /// Returns the interfaces that this node has generated, with the new addresses of its peers.

@@ -2,19 +2,18 @@
 //! are moved one by one. Files that this code does not know move too.
 
 use anyhow::{Context, ensure};
+use formats::etc_pve::{self, Kind};
 use host::Node;
 
 use super::Rename;
 use crate::edit;
 
-/// The state of the local HA resource manager, which writes it again under the new name.
-const LRM_STATUS: &str = "lrm_status";
-
 pub fn path_of(name: &str) -> String {
     format!("/etc/pve/nodes/{name}")
 }
 
-/// Lists everything below a directory by its relative path. A directory precedes its content, and ends with a slash.
+/// Lists everything below a directory by its relative path, except the status that HA writes again under the new name. A
+/// directory precedes its content, and ends with a slash.
 fn entries(node: &Node, directory: &str) -> anyhow::Result<Vec<String>> {
     let mut found = Vec::new();
     for name in node.pmxcfs().list(directory)? {
@@ -22,7 +21,7 @@ fn entries(node: &Node, directory: &str) -> anyhow::Result<Vec<String>> {
         if node.files().is_dir(&path) {
             found.push(format!("{name}/"));
             found.extend(entries(node, &path)?.iter().map(|entry| format!("{name}/{entry}")));
-        } else if name != LRM_STATUS {
+        } else if etc_pve::kind(&path) != Some(Kind::Status) {
             found.push(name);
         }
     }
@@ -30,9 +29,8 @@ fn entries(node: &Node, directory: &str) -> anyhow::Result<Vec<String>> {
 }
 
 /// Whether an entry is the configuration of a guest. pmxcfs allows only one such file for each guest ID.
-fn is_guest(entry: &str) -> bool {
-    let id = entry.split_once('/').and_then(|(_, file)| file.strip_suffix(".conf"));
-    id.is_some_and(|id| id.parse::<u32>().is_ok())
+fn is_guest(directory: &str, entry: &str) -> bool {
+    etc_pve::kind(&format!("{directory}/{entry}")) == Some(Kind::GuestConfig)
 }
 
 impl Rename {
@@ -40,7 +38,7 @@ impl Rename {
     pub(super) fn copy_settings(&self, node: &Node) -> anyhow::Result<()> {
         let (old, new) = (path_of(&self.from), path_of(&self.to));
         node.create_public_dir(&new)?;
-        for entry in entries(node, &old)?.iter().filter(|entry| !is_guest(entry)) {
+        for entry in entries(node, &old)?.iter().filter(|entry| !is_guest(&old, entry)) {
             match entry.strip_suffix('/') {
                 Some(directory) => node.create_public_dir(&format!("{new}/{directory}"))?,
                 None => {
@@ -66,7 +64,7 @@ impl Rename {
                 node.files()
                     .rename(&source, &target)
                     .with_context(|| format!("cannot move {source} to {target}"))?;
-                count += usize::from(is_guest(&entry));
+                count += usize::from(is_guest(&old, &entry));
             }
         }
         Ok(count)
@@ -76,7 +74,7 @@ impl Rename {
 /// Removes the directory of a name, which must have no guests.
 pub fn remove(node: &Node, name: &str) -> anyhow::Result<()> {
     let path = path_of(name);
-    let guests = Vec::from_iter(entries(node, &path)?.into_iter().filter(|entry| is_guest(entry)));
+    let guests = Vec::from_iter(entries(node, &path)?.into_iter().filter(|entry| is_guest(&path, entry)));
     ensure!(guests.is_empty(), "{path} still has guests ({}): run this again", guests.join(", "));
     node.remove_tree(&path).with_context(|| format!("cannot remove {path}"))?;
     node.remove(&format!("{}/{name}", host::paths::NONCES)).map(drop)

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use formats::corosync_conf::{LOCAL_CONF, SHARED_CONF};
+use formats::etc_pve::Subject;
 use formats::storages::{self, Server};
 use formats::{dates, ha_config, hosts_file};
 use ha::disarm;
@@ -18,8 +19,6 @@ use crate::edit::{self, Preview};
 use crate::members::{self, Members};
 use crate::mentions::{self, Search};
 use formats::text;
-
-const FABRICS: &str = "/etc/pve/sdn/fabrics.cfg";
 
 /// Returns the reasons to refuse a change that has not begun.
 pub fn problems(
@@ -89,7 +88,17 @@ pub fn due_jobs(node: &Node, own_name: &str) -> anyhow::Result<Vec<String>> {
             && job.value("node").is_none_or(|name| name == own_name);
         let Some(schedule) = job.value("schedule").filter(|_| is_skipped) else { continue };
         // The scheduler starts a job up to a minute late.
-        let next = calendar::nth_event_after(node, schedule, 1, &[now - 60])?.pop().flatten();
+        let next = match calendar::nth_event_after(node, schedule, 1, &[now - 60]) {
+            Ok(mut events) => events.pop().flatten(),
+            Err(error) => {
+                problems.push(format!(
+                    "the schedule {schedule:?} of the backup job {} cannot be evaluated ({error:#}): correct it in \
+                     /etc/pve/jobs.cfg, or disable the job",
+                    job.id
+                ));
+                continue;
+            }
+        };
         problems.extend(next.filter(|next| *next <= now + super::TIMEOUT).map(|next| {
             format!(
                 "the backup job {} is due at {}, and would be skipped while {own_name} is renamed: run this again when \
@@ -120,10 +129,14 @@ fn cluster_problems(node: &Node, Rename { from, to, .. }: &Rename) -> anyhow::Re
         ));
     }
     problems.extend(disarm::is_needed(node).err().map(|error| format!("{error:#}")));
-    if text::has_name(&edit::read(node, FABRICS)?.unwrap_or_default(), from) {
-        problems.push(format!(
-            "{FABRICS} has {from} in an SDN fabric: remove it from the fabric, and add it again afterwards"
-        ));
+    for path in observe::etc_pve::files(node)? {
+        let mentions = observe::etc_pve::mentions(node, &path, &[Subject::BoundNode])?;
+        problems.extend(mentions.iter().filter(|mention| mention.value == *from).map(|mention| {
+            format!(
+                "{} in {path} is bound to the name {from}: remove the node there, and add it again afterwards",
+                mention.entry
+            )
+        }));
     }
     Ok(problems)
 }
@@ -140,7 +153,7 @@ pub fn preview(
     let mut edits = rename.member_edits();
     edits.extend(is_own.then(|| rename.own_edits()).into_iter().flatten());
     if is_first {
-        edits.extend(rename.shared_edits());
+        edits.extend(rename.shared_edits(node)?);
         edits.push(rename.host_names(&format!("{old_directory}/ssh_known_hosts")));
     }
     let mut previews = edit::preview_all(node, &edits)?;

@@ -130,7 +130,7 @@ impl Request {
             let known_hosts =
                 rename.host_names(&format!("{}/ssh_known_hosts", directory::path_of(&rename.to)));
             rename
-                .shared_edits()
+                .shared_edits(node)?
                 .iter()
                 .chain([&known_hosts])
                 .try_for_each(|edit| edit.apply_for(run).map(drop))

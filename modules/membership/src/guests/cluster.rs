@@ -3,13 +3,13 @@
 
 use std::collections::BTreeMap;
 
-use formats::section_config::sections;
+use formats::etc_pve::{self, Mention, Subject};
 use host::Node;
 use serde::{Deserialize, Serialize};
 
 use super::id_policy::IdPolicy;
 use super::leases::{self, IPAM, MAC_CACHE};
-use super::properties::{self, Properties};
+use super::properties::Properties;
 use super::secrets::{self, Scope};
 use super::{CRON, GuestImport, JOBS, STORAGES, definitions, jobs, read, storages};
 
@@ -21,7 +21,7 @@ pub struct ClusterResources {
     /// HA resources, replication jobs and firewall files that refer to unused guest IDs. They would apply to a new
     /// guest with that ID.
     pub(super) orphans: BTreeMap<u32, Vec<String>>,
-    /// Permissions and pool memberships that refer to unused guest IDs.
+    /// Permissions, pool memberships and HA rules that refer to unused guest IDs.
     pub(super) grants: BTreeMap<u32, Vec<String>>,
     /// The restrictions on the IDs of new guests, if the cluster enforces any.
     pub(super) id_policy: Option<IdPolicy>,
@@ -60,9 +60,10 @@ impl ClusterResources {
             guests.extend(node_guests.into_iter().map(|guest| (guest.vmid, name.clone())));
         }
         let definitions = definitions::read_all(node, scope)?.into_iter();
+        let [orphans, grants] = guest_settings(node)?.map(|settings| by_unused_id(settings, &guests));
         Ok(Self {
-            orphans: by_unused_id(guest_settings(node)?, &guests),
-            grants: by_unused_id(grants(&read(node, "/etc/pve/user.cfg")?), &guests),
+            orphans,
+            grants,
             guests,
             id_policy: IdPolicy::read(node)?,
             storages: storages::for_scope(&read(node, STORAGES)?, scope),
@@ -148,36 +149,25 @@ impl ClusterResources {
 }
 
 /// Returns the settings that refer to a guest ID but are stored outside the guest's configuration, as pairs of ID and
-/// description.
-fn guest_settings(node: &Node) -> anyhow::Result<Vec<(String, String)>> {
-    let mut entries = Vec::new();
-    for resource in formats::ha_config::parse(read(node, "/etc/pve/ha/resources.cfg")?.as_bytes()) {
-        entries.push((resource.id.clone(), format!("the HA resource {}:{}", resource.kind, resource.id)));
+/// description: first those that exist only for that guest, and then those that list it.
+fn guest_settings(node: &Node) -> anyhow::Result<[Vec<(String, String)>; 2]> {
+    let (mut own, mut listing) = (Vec::new(), Vec::new());
+    // `jobs` determines what the cluster's backup jobs mean for the guests.
+    for path in observe::etc_pve::files(node)?.iter().filter(|path| ![JOBS, CRON].contains(&path.as_str())) {
+        let owner = etc_pve::owner(path, Subject::Guest)
+            .filter(|_| etc_pve::kind(path) != Some(etc_pve::Kind::GuestConfig));
+        own.extend(owner.map(|vmid| (vmid.to_owned(), format!("the file {path}"))));
+        for Mention { entry, value } in observe::etc_pve::mentions(node, path, &[Subject::Guest])? {
+            let (kind, id) = entry.split_once(' ').unwrap_or_default();
+            match path.as_str() {
+                "/etc/pve/ha/resources.cfg" => own.push((value, format!("the HA resource {kind}:{id}"))),
+                formats::replication::JOBS => own.push((value, format!("the replication job {id}"))),
+                "/etc/pve/user.cfg" => listing.push((value, entry)),
+                _ => listing.push((value, format!("{entry} in {path}"))),
+            }
+        }
     }
-    for job in sections(&read(node, "/etc/pve/replication.cfg")?) {
-        let vmid = job.id.split('-').next().unwrap_or_default();
-        entries.push((vmid.to_owned(), format!("the replication job {}", job.id)));
-    }
-    for file in node.pmxcfs().list("/etc/pve/firewall")? {
-        let description = format!("the file /etc/pve/firewall/{file}");
-        entries.extend(file.strip_suffix(".fw").map(|vmid| (vmid.to_owned(), description)));
-    }
-    Ok(entries)
-}
-
-/// Returns the permissions and pool memberships in `user.cfg`, as pairs of guest ID and description.
-fn grants(user_config: &str) -> Vec<(String, String)> {
-    let mut entries = Vec::new();
-    for line in user_config.lines() {
-        let (ids, description) = match Vec::from_iter(line.split(':'))[..] {
-            ["acl", _, paths, grantee, ..] => (paths, format!("permission for {grantee}")),
-            ["pool", pool, _, ids, ..] => (ids, format!("pool {pool}")),
-            _ => continue,
-        };
-        let ids = properties::items(ids).map(|id| id.trim_start_matches("/vms/").to_owned());
-        entries.extend(ids.map(|id| (id, description.clone())));
-    }
-    entries
+    Ok([own, listing])
 }
 
 fn by_unused_id(

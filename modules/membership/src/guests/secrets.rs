@@ -3,15 +3,15 @@
 use std::collections::BTreeMap;
 
 use formats::base64;
+use formats::etc_pve::{self, Kind, Subject};
 use formats::section_config::Section;
 use hmac::{Hmac, Mac};
 use host::Node;
 use secrecy::{ExposeSecret, SecretString};
 use sha2::Sha256;
 
-const PRIVATE: &str = "/etc/pve/priv/";
-/// The directories in which storage plugins keep passwords and keys (PVE/Storage, PVE/CephConfig.pm).
-const DIRECTORIES: [&str; 4] = ["", "storage/", "ceph/", "zfs/"];
+/// The directory of the SSH keys for ZFS over iSCSI, which are named after a portal instead of a storage.
+const PORTAL_KEYS: &str = "/etc/pve/priv/zfs/";
 
 /// Where the collected data will be used. This determines the key with which secrets are hashed.
 #[derive(Clone, Copy)]
@@ -40,29 +40,21 @@ impl Scope<'_> {
 /// Returns the digest of each file that may hold a storage secret, by path.
 pub(super) fn digests(node: &Node, scope: Scope<'_>) -> anyhow::Result<BTreeMap<String, String>> {
     let mut digests = BTreeMap::new();
-    for directory in DIRECTORIES {
-        for name in node.pmxcfs().list(&format!("{PRIVATE}{directory}"))? {
-            let path = format!("{PRIVATE}{directory}{name}");
-            if (!directory.is_empty() || name.ends_with(".cred"))
-                && node.files().is_file(&path)
-                && let Some(content) = node.pmxcfs().read_bytes(&path)?.map(zeroize::Zeroizing::new)
-            {
-                digests.insert(path, scope.digest(&content));
-            }
+    for path in observe::etc_pve::files(node)? {
+        if etc_pve::kind(&path) == Some(Kind::StorageSecret)
+            && let Some(content) = node.pmxcfs().read_bytes(&path)?.map(zeroize::Zeroizing::new)
+        {
+            digests.insert(path, scope.digest(&content));
         }
     }
     Ok(digests)
 }
 
-/// Returns whether a file holds a secret for this storage. Any extension is accepted, because third-party plugins use
-/// their own. A storage ID may contain dots.
+/// Returns whether a file holds a secret for this storage.
 pub(super) fn belongs_to(path: &str, storage: Section<'_>) -> bool {
-    let file = path.strip_prefix(PRIVATE).unwrap_or(path);
-    if let Some(key) = file.strip_prefix("zfs/") {
+    if let Some(key) = path.strip_prefix(PORTAL_KEYS) {
         let portal = key.trim_end_matches(".pub").strip_suffix("_id_rsa");
         return storage.kind == "zfs" && portal.is_some() && portal == storage.value("portal");
     }
-    let name = file.rsplit('/').next().unwrap_or(file);
-    let id = name.strip_suffix(".master.pem").or_else(|| Some(name.rsplit_once('.')?.0));
-    id == Some(storage.id)
+    etc_pve::owner(path, Subject::Storage) == Some(storage.id)
 }

@@ -7,22 +7,20 @@
 use std::collections::BTreeMap;
 
 use anyhow::{Context, ensure};
-use formats::base64;
+use formats::{base64, etc_pve};
 use host::{FileMode, Node};
 use operation::Run;
 use operation::cluster_lock::ClusterLock;
 use serde::{Deserialize, Serialize};
 use tools::guests::Kind;
 
-use super::{CRON, ClusterResources, GuestImport, JOBS, Scope, restart};
+use super::leases::{IPAM, MAC_CACHE};
+use super::{CRON, ClusterResources, GuestImport, JOBS, STORAGES, Scope, restart};
 use crate::local_config::{self, BACKUP_DIR, References, Settings};
 
 const PATH: &str = "/var/lib/sddc-pve/guests.json";
 /// A marker under /run. Its absence shows that the node has rebooted since the import was staged.
 const BOOT_MARKER: &str = "/run/sddc-pve/guests-staged";
-/// The Proxmox VE locks for the files that an import edits, apart from `storage.cfg` (PVE/Cluster.pm, `cfs_lock_file`).
-const LOCKS: [&str; 4] =
-    ["file-jobs_cfg", "file-vzdump_cron", "file-sdn_pve-ipam-state_json", "file-sdn_mac-cache_json"];
 /// The journal mark of a join that has started to write its guests to the cluster. From then on, a rollback would leave
 /// the guests in two places.
 pub(crate) const IMPORT_STARTED: &str = "guests";
@@ -182,11 +180,12 @@ pub(crate) fn import(run: &mut Run<'_>) -> anyhow::Result<()> {
     run.step("bring the guests into the cluster", |run| {
         let (node, deadline, name) = (run.node, run.deadline, staged.import.node.clone());
         observe::wait_until_writable(node, deadline)?;
-        // This lock also serialises the imports of nodes that join in the same batch.
-        let _lock = ClusterLock::acquire_for(run, "file-storage_cfg", deadline)?;
         let has_leases = !staged.import.leases.is_empty() || !staged.import.cached_macs.is_empty();
-        let locks = LOCKS.iter().filter(|lock| has_leases || !lock.contains("sdn"));
-        let _locks = locks.map(|lock| ClusterLock::acquire(node, lock, deadline)).collect::<anyhow::Result<Vec<_>>>()?;
+        let paths = [STORAGES, JOBS, CRON].into_iter().chain([IPAM, MAC_CACHE].into_iter().filter(|_| has_leases));
+        let mut locks = paths.filter_map(etc_pve::lock);
+        // The first lock also serialises the imports of nodes that join in the same batch.
+        let _lock = locks.next().map(|lock| ClusterLock::acquire_for(run, &lock, deadline)).transpose()?;
+        let _locks = locks.map(|lock| ClusterLock::acquire(node, &lock, deadline)).collect::<anyhow::Result<Vec<_>>>()?;
         let before = ClusterResources::read(node, Scope::Local)?;
         let after = staged.merge(run, &before)?;
 

@@ -236,7 +236,8 @@ impl Operation for Request {
                 snapshot.take(&ACCESS_FILES)?;
                 snapshot.take(&SYSTEM_FILES)?;
                 snapshot.take(&[PVE_KEYS])?;
-                snapshot.take(&local_config::own_files(&self.node).each_ref().map(String::as_str))?;
+                snapshot
+                    .take(&Vec::from_iter(local_config::own_files(&self.node).iter().map(String::as_str)))?;
                 Ok(((), "corosync, sshd and root SSH files".to_owned()))
             })?;
             run.step("keep root's keys on this node", |run| {

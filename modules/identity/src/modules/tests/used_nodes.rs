@@ -127,6 +127,17 @@ fn name_by_which_a_storage_is_reached_is_not_changed() {
 }
 
 #[test]
+fn node_of_an_sdn_fabric_is_not_renamed() {
+    let cluster = Cluster::new();
+    cluster.first.write("/etc/pve/sdn/fabrics.cfg", "ospf_node: mesh_pve2\n\tip 10.5.0.2\n");
+    assert_refused(
+        &cluster.rename(json!({"pve2": "pve9"})),
+        "ospf_node mesh_pve2 in /etc/pve/sdn/fabrics.cfg is bound",
+    );
+    assert_eq!(cluster.rename(json!({"pve1": "pve9"}))["is_due"], true);
+}
+
+#[test]
 fn any_task_and_a_running_replication_prevent_a_new_name() {
     let cluster = Cluster::new();
     cluster.first.machine().begin_task(7, "qmshutdown", "100");
@@ -157,6 +168,10 @@ fn backup_that_the_scheduler_would_skip_prevents_a_new_name() {
         cluster.rename(json!({"pve1": "pve9"}))
     };
     assert_refused(&rename_with("300"), "the backup job nightly is due at");
+    assert_refused(
+        &rename_with("soon"),
+        "the schedule \"soon\" of the backup job nightly cannot be evaluated",
+    );
     for settings in ["3600", "300\n\trepeat-missed 1", "300\n\tenabled 0", "300\n\tnode pve2"] {
         assert_eq!(rename_with(settings)["is_due"], true, "{settings}");
     }

@@ -121,7 +121,7 @@ pub fn inspect(node: &Node, request: &Request) -> anyhow::Result<Facts> {
         // before fencing begins (PVE/HA/NodeStatus.pm).
         facts.is_ha_armed = lrm::is_armed(node, name, &manager)? || manager.is_fencing(name);
         if !request.rejoins {
-            facts.roles = roles::find(node, name, &facts.addresses, membership.nodes.len() - 1)?;
+            facts.roles = roles::find(node, name, membership.nodes.len() - 1)?;
         }
         if !request.is_verified_stopped {
             facts.responding_addresses = responding_addresses(node, &facts.addresses);

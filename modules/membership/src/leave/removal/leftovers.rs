@@ -1,10 +1,13 @@
 //! Finds and removes what a node leaves behind on a member and in /etc/pve: its directory, its root key, its host keys,
 //! and its name in HA rules and groups. Only exact matches are removed, and the rest of each file is preserved.
 
+use std::net::IpAddr;
 use std::time::Duration;
 
 use anyhow::{Context, ensure};
-use formats::known_hosts;
+use formats::etc_pve::{self, Kind, Subject, Syntax};
+use formats::section_file::{Dialect, SectionFile};
+use formats::{known_hosts, list, text};
 use host::paths::{MAINTENANCE, NONCES};
 use host::{Deadline, FileMode, Node};
 use operation::cluster_lock::ClusterLock;
@@ -12,18 +15,6 @@ use operation::cluster_lock::ClusterLock;
 use super::{NodeKeys, Request, keys};
 use crate::credential::authorized_keys;
 use crate::revoked_keys;
-
-/// The HA files that contain node lists: rules since PVE 9, groups in earlier releases.
-const HA_FILES: [&str; 2] = ["/etc/pve/ha/rules.cfg", "/etc/pve/ha/groups.cfg"];
-/// The lock that Proxmox VE holds while it changes the HA files (PVE/HA/Config.pm, `cfs_lock_domain`).
-const HA_LOCK: &str = "domain-ha";
-/// Files that may refer to a node for reasons that only the administrator knows, each with the keys that hold node
-/// names. Such references are reported, but not removed.
-const REPORTED_ONLY: [(&str, &[&str]); 3] = [
-    ("/etc/pve/storage.cfg", &["nodes"]),
-    ("/etc/pve/jobs.cfg", &["node"]),
-    ("/etc/pve/replication.cfg", &["target", "source"]),
-];
 
 /// The files and entries that a node has left behind.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -101,25 +92,55 @@ pub(super) fn find(node: &Node, request: &Request, addresses: &[String]) -> anyh
     if request.rejoins {
         return Ok(leftovers);
     }
-    for path in HA_FILES {
+    let files = observe::etc_pve::files(node)?;
+    for path in &files {
+        if etc_pve::kind(path) != Some(Kind::Placement) {
+            leftovers.warnings.extend(reference_warning(node, path, name, addresses)?);
+            continue;
+        }
         let (mut sections, file) = (Vec::new(), path.rsplit('/').next().unwrap_or(path));
         leftovers.plan_edit(node, path, |content| {
-            let text = String::from_utf8_lossy(content);
-            let (after, sole_node_sections) = without_node(&text, name);
-            sections = sole_node_sections;
-            (after != text).then(|| after.into_bytes())
+            let after;
+            (after, sections) = without_node(path, content, name);
+            (after != content).then_some(after)
         })?;
         leftovers.warnings.extend(sections.iter().map(|section| {
             format!("{file}: {section:?} lists no node other than {name:?} and is left unchanged: edit or remove it")
         }));
     }
-    for (path, keys) in REPORTED_ONLY {
-        let text = node.read(path)?.unwrap_or_default();
-        if text.lines().any(|line| refers_to(line, keys, name)) {
-            leftovers.warnings.push(format!("{path} refers to {name:?} and is left unchanged"));
-        }
-    }
+    leftovers.warnings.extend(etc_pve::list_unknown(&files).map(|list| {
+        format!("this collection does not know {list}: check these files for references to a removed node")
+    }));
     Ok(leftovers)
+}
+
+/// Returns a warning if a file refers to the node. Only the administrator knows what should take the node's place.
+fn reference_warning(
+    node: &Node,
+    path: &str,
+    name: &str,
+    addresses: &[String],
+) -> anyhow::Result<Option<String>> {
+    // The applied SDN configuration is a copy of files that are reported themselves.
+    if etc_pve::syntax(path) == Syntax::AppliedSdn {
+        return Ok(None);
+    }
+    let subjects = [Subject::Node, Subject::BoundNode, Subject::Address, Subject::Host];
+    let is_node = |value: &str| {
+        let is_own = |found: IpAddr| addresses.iter().any(|address| address.parse() == Ok(found));
+        // A network may be written with the address of any host in it.
+        value == name || !value.contains('/') && text::addresses(value).iter().any(|it| is_own(it.addr()))
+    };
+    let mentions = observe::etc_pve::mentions(node, path, &subjects)?.into_iter();
+    let mut entries = Vec::from_iter(mentions.filter(|it| is_node(&it.value)).map(|it| it.entry));
+    entries.dedup();
+    let apply = if path.starts_with("/etc/pve/sdn/") { ", and apply SDN" } else { "" };
+    Ok((!entries.is_empty()).then(|| {
+        format!(
+            "{path} still refers to {name:?} or its address in {}: remove the node there{apply}",
+            entries.join(", ")
+        )
+    }))
 }
 
 impl Leftovers {
@@ -155,16 +176,15 @@ pub(super) fn clean(node: &Node, request: &Request, deadline: Deadline) -> anyho
     for path in &leftovers.records {
         node.remove(path)?;
     }
-    let is_ha_file = |edit: &&Edit| HA_FILES.contains(&edit.path.as_str());
-    for edit in leftovers.edits.iter().filter(|edit| !is_ha_file(edit)) {
-        apply_edit(node, edit)?;
-    }
-    if leftovers.edits.iter().any(|edit| is_ha_file(&edit)) {
-        let lock = ClusterLock::acquire(node, HA_LOCK, deadline.within(node, Duration::from_secs(30)))?;
-        for edit in find(node, request, &request.addresses)?.edits.iter().filter(is_ha_file) {
+    for edit in &leftovers.edits {
+        let Some(lock) = etc_pve::lock(&edit.path) else {
             apply_edit(node, edit)?;
-        }
-        drop(lock);
+            continue;
+        };
+        let _lock = ClusterLock::acquire(node, &lock, deadline.within(node, Duration::from_secs(30)))?;
+        // The file may have changed while this process waited for the lock.
+        let current = find(node, request, &request.addresses)?.edits;
+        current.iter().filter(|other| other.path == edit.path).try_for_each(|edit| apply_edit(node, edit))?;
     }
     ensure!(
         revocation.remaining.is_empty(),
@@ -186,68 +206,41 @@ fn apply_edit(node: &Node, edit: &Edit) -> anyhow::Result<()> {
 /// Removes a node from the node lists (`nodes pve1:2,pve2`) of a section file. Also returns the headings of the
 /// sections that list no other node. These are left unchanged, because only the administrator can decide what an empty
 /// list should mean.
-fn without_node(text: &str, name: &str) -> (String, Vec<String>) {
-    let (mut after, mut sole_node_sections, mut heading) =
-        (String::with_capacity(text.len()), Vec::new(), "");
-    for line in text.split_inclusive('\n') {
-        if !line.starts_with([' ', '\t']) {
-            heading = line.trim();
-        }
-        match parse_node_list(line, &["nodes"]) {
-            Some(nodes) if nodes.iter().any(|node| is_entry_for(node, name)) => {
-                let others: Vec<&str> =
-                    nodes.iter().copied().filter(|node| !is_entry_for(node, name)).collect();
-                if others.is_empty() {
-                    sole_node_sections.push(heading.to_owned());
-                    after.push_str(line);
-                    continue;
+fn without_node(path: &str, content: &[u8], name: &str) -> (Vec<u8>, Vec<String>) {
+    let (mut file, mut sole_node_sections) =
+        (SectionFile::from_bytes(Dialect::of(path), content), Vec::new());
+    let keep_other = |entry: &str| (entry.split(':').next() != Some(name)).then(|| entry.to_owned());
+    for section in file.sections_mut() {
+        let heading = format!("{}: {}", section.kind, section.id);
+        for key in etc_pve::keys(path, Subject::Node) {
+            section.edit(key, |nodes| {
+                let others = list::edit(nodes, keep_other);
+                if others.is_empty() && !nodes.is_empty() {
+                    sole_node_sections.push(heading.clone());
+                    return Some(nodes.to_owned());
                 }
-                let indent = &line[..line.len() - line.trim_start().len()];
-                let line_ending = if line.ends_with('\n') { "\n" } else { "" };
-                after.push_str(&format!("{indent}nodes {}{line_ending}", others.join(",")));
-            }
-            _ => after.push_str(line),
+                Some(others)
+            });
         }
     }
-    (after, sole_node_sections)
-}
-
-fn refers_to(line: &str, keys: &[&str], name: &str) -> bool {
-    parse_node_list(line, keys).is_some_and(|nodes| nodes.iter().any(|node| is_entry_for(node, name)))
-}
-
-/// Returns the nodes listed on a property line, if its key is one of `keys`.
-fn parse_node_list<'a>(line: &'a str, keys: &[&str]) -> Option<Vec<&'a str>> {
-    let (key, value) = line.strip_prefix([' ', '\t'])?.trim().split_once(' ')?;
-    keys.contains(&key).then(|| value.split(',').map(str::trim).collect())
-}
-
-/// Whether a list entry refers to the node `name`. The entry may include a priority, as in `pve1:2`.
-fn is_entry_for(entry: &str, name: &str) -> bool {
-    entry.split(':').next() == Some(name)
+    (file.to_bytes(), sole_node_sections)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    const RULES: &str = "node-affinity: near\n\tresources vm:100\n\tnodes pve1:2,pve4:1\n\tstrict 0\n\nnode-affinity: only\n\t\
+    const RULES: &str = "node-affinity: near\n\tresources vm:100\n\tnodes\tpve1:2;pve4:1\n\tstrict 0\n\nnode-affinity: only\n\t\
                          resources vm:101\n\tnodes pve4\n\nresource-affinity: together\n\tresources vm:100,vm:101\n\tcomment \
                          nodes pve4\n";
 
     #[test]
     fn a_node_is_removed_only_from_lists_that_contain_other_nodes() {
-        let (after, sole_node_sections) = without_node(RULES, "pve4");
-        assert_eq!(after, RULES.replace("pve1:2,pve4:1", "pve1:2"));
-        assert_eq!(sole_node_sections, ["node-affinity: only"]);
-        assert_eq!(without_node(RULES, "pve"), (RULES.to_owned(), Vec::new()));
-    }
-
-    #[test]
-    fn references_to_a_node_are_matched_by_key_and_exact_name() {
-        assert!(refers_to("\tnodes pve1,pve4\n", &["nodes"], "pve4"));
-        for line in ["\tnodes pve41\n", "\tcontent pve4\n", "nodes: pve4\n", ""] {
-            assert!(!refers_to(line, &["nodes"], "pve4"), "{line}");
-        }
+        let without = |name| without_node("/etc/pve/ha/rules.cfg", RULES.as_bytes(), name);
+        assert_eq!(
+            without("pve4"),
+            (RULES.replace(";pve4:1", "").into(), vec!["node-affinity: only".to_owned()])
+        );
+        assert_eq!(without("pve"), (RULES.into(), Vec::new()));
     }
 }

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use formats::network::addresses_equal;
-use formats::{ha_config, section_config};
+use formats::ha_config;
+use formats::section_file::{Dialect, SectionFile};
 use host::{Cmd, Node};
 use serde_json::Value;
 
@@ -20,8 +20,8 @@ pub struct Roles {
     pub warnings: Vec<String>,
 }
 
-/// Finds the roles of the node `name`, which has these addresses and leaves `remaining` members behind.
-pub(super) fn find(node: &Node, name: &str, addresses: &[String], remaining: usize) -> anyhow::Result<Roles> {
+/// Finds the roles of the node `name`, which leaves `remaining` members behind.
+pub(super) fn find(node: &Node, name: &str, remaining: usize) -> anyhow::Result<Roles> {
     let read =
         |file: &str| anyhow::Ok(node.pmxcfs().read_bytes(&format!("/etc/pve/{file}"))?.unwrap_or_default());
     // The HA manager keeps this request for a later node of the same name (PVE/HA/Manager.pm, `node_request`).
@@ -43,28 +43,9 @@ pub(super) fn find(node: &Node, name: &str, addresses: &[String], remaining: usi
             ));
         }
     }
-    let is_node =
-        |entry: &&str| *entry == name || addresses.iter().any(|address| addresses_equal(address, entry));
-    let mut referring = Vec::new();
-    for file in ["sdn/zones.cfg", "sdn/controllers.cfg"] {
-        let text = section_config::decode(&read(file)?);
-        for section in section_config::sections(&text) {
-            let list = |key: &str| {
-                let entries = section.value(key).unwrap_or_default().split([',', ';', ' ']);
-                Vec::from_iter(entries.filter(|entry| !entry.is_empty()))
-            };
-            roles.sole_exit_of.extend((list("exitnodes") == [name]).then(|| section.id.to_owned()));
-            if ["node", "nodes", "exitnodes", "peers"].iter().any(|key| list(key).iter().any(is_node)) {
-                referring.push(format!("{} {}", section.kind, section.id));
-            }
-        }
-    }
-    if !referring.is_empty() {
-        roles.warnings.push(format!(
-            "the SDN configuration refers to {name:?} or its address in {}: remove the node there, and apply SDN",
-            referring.join(", ")
-        ));
-    }
+    let zones = SectionFile::from_bytes(Dialect::Sdn, &read("sdn/zones.cfg")?);
+    let depending = zones.sections().filter(|zone| zone.list("exitnodes") == [name]);
+    roles.sole_exit_of = depending.map(|zone| zone.id.clone()).collect();
     Ok(roles)
 }
 

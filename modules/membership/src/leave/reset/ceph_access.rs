@@ -1,25 +1,19 @@
 //! Removes a leaving node's access to the Ceph cluster. The other nodes continue to use it, and without shared
 //! locks the two sides would overwrite each other's disks.
 
+use formats::etc_pve::{self, Kind};
 use formats::storages::LocalCeph;
 use host::{FileMode, Node};
 use tools::ceph;
 use tools::mounts::mounted;
 
-use super::shared_storages::STORAGE_CFG;
+use super::shared_storages::{STORAGE_CFG, remove_secrets};
 
 const ADMIN_KEYRING: &str = "/etc/pve/priv/ceph.client.admin.keyring";
 /// The node's local keyrings: the copy of the admin keyring that `pveceph init` creates, and the keyring for creating
 /// OSDs.
 const LOCAL_KEYRINGS: [&str; 2] =
     ["/etc/ceph/ceph.client.admin.keyring", "/var/lib/ceph/bootstrap-osd/ceph.keyring"];
-/// The Ceph files in /etc/pve, apart from the storage keys.
-const FILES: [&str; 4] = [
-    ADMIN_KEYRING,
-    "/etc/pve/priv/ceph.mon.keyring",
-    "/etc/pve/ceph/ceph.client.crash.keyring",
-    "/etc/pve/ceph.conf",
-];
 
 /// Returns the mount points of the cluster's CephFS storages.
 pub(super) fn mounts(node: &Node) -> anyhow::Result<Vec<String>> {
@@ -33,11 +27,7 @@ pub(super) fn remove(node: &Node) -> anyhow::Result<()> {
     let text = node.read(STORAGE_CFG)?.unwrap_or_default();
     let monitors = ceph::monitors(node)?;
     let local_ceph = LocalCeph { monitors: &monitors };
-    for id in local_ceph.storages(&text) {
-        for extension in ["keyring", "secret"] {
-            node.remove(&format!("/etc/pve/priv/ceph/{id}.{extension}"))?;
-        }
-    }
+    remove_secrets(node, &local_ceph.storages(&text))?;
     let updated_text = local_ceph.without(&text);
     if updated_text != text {
         node.write(STORAGE_CFG, updated_text.as_bytes(), FileMode::Public)?;
@@ -49,5 +39,8 @@ pub(super) fn remove(node: &Node) -> anyhow::Result<()> {
         node.remove(local_admin_path)?;
     }
     node.remove(bootstrap_path)?;
-    FILES.into_iter().try_for_each(|path| node.remove(path).map(drop))
+    let mut files = observe::etc_pve::files(node)?;
+    files.retain(|path| etc_pve::kind(path) == Some(Kind::Ceph));
+    files.sort_by_key(|path| path == ceph::CONF);
+    files.iter().try_for_each(|path| node.remove(path).map(drop))
 }

@@ -2,20 +2,13 @@
 //! become master, consider the other nodes failed, mark them as fenced in its own status, and send mail about it
 //! (PVE/HA/Manager.pm).
 
+use formats::section_file::{Dialect, SectionFile};
 use host::{FileMode, Node};
 use operation::Run;
 use tools::{lrm, services};
 
 const UNIT: &str = "pve-ha-crm";
 const RESOURCES: &str = "/etc/pve/ha/resources.cfg";
-/// The files that refer to the old cluster's nodes: the manager's status, its command queue, and the placement rules
-/// and groups.
-const CLUSTER_FILES: [&str; 4] = [
-    "/etc/pve/ha/manager_status",
-    "/etc/pve/ha/crm_commands",
-    "/etc/pve/ha/rules.cfg",
-    "/etc/pve/ha/groups.cfg",
-];
 
 /// Stops the HA manager if it is the master, so that another node takes over immediately. A master that simply
 /// disappears holds its lock for two minutes. A master also has the old cluster's state in memory, and would write it
@@ -37,50 +30,36 @@ pub(super) fn start(run: &Run<'_>) -> anyhow::Result<()> {
     }
 }
 
-/// Removes the cluster's HA files, keeping only the resources of guests that stay on this node.
-pub(super) fn remove_cluster_state(node: &Node, own_name: &str) -> anyhow::Result<()> {
-    for path in CLUSTER_FILES {
-        node.remove(path)?;
-    }
-    let Some(text) = node.read(RESOURCES)? else { return Ok(()) };
-    let is_local_guest = |id: &str| {
-        ["qemu-server", "lxc"]
-            .iter()
-            .any(|dir| node.exists(&format!("/etc/pve/nodes/{own_name}/{dir}/{id}.conf")))
-    };
-    let retained = local_resources(&text, is_local_guest);
-    match (retained == text, retained.is_empty()) {
+/// Keeps only the resources of these guests, without their `group` property, because the groups are removed.
+pub(super) fn retain_resources(node: &Node, guests: &[&str]) -> anyhow::Result<()> {
+    let Some(before) = node.read_bytes(RESOURCES)? else { return Ok(()) };
+    let mut resources = SectionFile::from_bytes(Dialect::HaResources, &before);
+    resources.retain(|resource| guests.contains(&resource.id.as_str()));
+    resources.sections_mut().for_each(|resource| resource.remove("group"));
+    let after = resources.to_bytes();
+    match (after == before, resources.sections().count()) {
         (true, _) => Ok(()),
-        (_, true) => node.remove(RESOURCES).map(drop),
-        _ => node.write(RESOURCES, retained.as_bytes(), FileMode::Private).map(drop),
+        (_, 0) => node.remove(RESOURCES).map(drop),
+        _ => node.write(RESOURCES, &after, FileMode::Private).map(drop),
     }
-}
-
-/// Returns the sections (such as `vm: 100`) of the guests on this node, without their `group` property, because the
-/// groups are removed.
-fn local_resources(text: &str, is_local_guest: impl Fn(&str) -> bool) -> String {
-    let (mut retained, mut keep_section) = (String::new(), false);
-    for line in text.split_inclusive('\n') {
-        let is_property = line.starts_with([' ', '\t']);
-        if !is_property && let Some((_, id)) = line.split_once(": ") {
-            keep_section = is_local_guest(id.trim());
-        }
-        if keep_section && !(is_property && line.trim().starts_with("group ")) {
-            retained.push_str(line);
-        }
-    }
-    retained
 }
 
 #[cfg(test)]
 mod tests {
+    use fake::Fake;
+
     use super::*;
 
     #[test]
     fn only_the_resources_of_local_guests_are_kept() {
-        let text = "vm: 100\n\tgroup near\n\tstate started\n\nct: 101\n\tstate started\n\nvm: 102\n\n";
-        let retained = local_resources(text, |id| ["100", "102"].contains(&id));
-        assert_eq!(retained, "vm: 100\n\tstate started\n\nvm: 102\n\n");
-        assert_eq!(local_resources(text, |_| false), "");
+        let fake = Fake::standalone("pve1", "10.0.0.1");
+        fake.write(
+            RESOURCES,
+            "vm: 100\n\tgroup\tnear\n\tstate started\n\nct:101\n\tstate started\n\nvm: 102\n\n",
+        );
+        retain_resources(&fake.node(), &["100", "102"]).unwrap();
+        assert_eq!(fake.machine().read(RESOURCES), "vm: 100\n\tstate started\n\nvm: 102\n\n");
+        retain_resources(&fake.node(), &[]).unwrap();
+        assert!(!fake.node().exists(RESOURCES));
     }
 }

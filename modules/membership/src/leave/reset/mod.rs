@@ -11,6 +11,7 @@ pub mod shared_storages;
 use std::time::Duration;
 
 use anyhow::{Context, ensure};
+use formats::etc_pve::{self, Kind, Subject};
 use formats::facts::ClusterState;
 use formats::root_keys;
 use host::paths::{self, NONCES};
@@ -35,20 +36,6 @@ const SEPARATING_MARK: &str = "separating";
 const MOUNTS_MARK: &str = "cephfs";
 const SHARED_AUTHORIZED_KEYS: &str = "/etc/pve/priv/authorized_keys";
 const KNOWN_HOSTS: &str = "/etc/pve/priv/known_hosts";
-/// The files that make up the cluster's identity. `pvecm updatecerts` regenerates each of them
-/// (`PVE/Cluster/Setup.pm`). If they were kept, the next join would treat them as this node's own, and two clusters
-/// with the same CA cannot be told apart.
-const IDENTITY_FILES: [&str; 9] = [
-    formats::pmxcfs::CLUSTER_ID,
-    "/etc/pve/pve-root-ca.pem",
-    "/etc/pve/priv/pve-root-ca.key",
-    "/etc/pve/priv/pve-root-ca.srl",
-    "/etc/pve/authkey.pub",
-    "/etc/pve/authkey.pub.old",
-    "/etc/pve/priv/authkey.key",
-    "/etc/pve/priv/authkey.key.old",
-    "/etc/pve/pve-www.key",
-];
 /// Timeout for each short command that inspects the node's state.
 const TOOL_TIMEOUT: Duration = Duration::from_secs(10);
 
@@ -242,14 +229,15 @@ fn remove_cluster_data(node: &Node, request: &Request) -> anyhow::Result<()> {
         }
         remove_tree(node, &format!("/etc/pve/nodes/{name}"))?;
     }
-    high_availability::remove_cluster_state(node, own_name)?;
+    let files = observe::etc_pve::files(node)?;
+    let configs = files.iter().filter(|path| etc_pve::kind(path) == Some(Kind::GuestConfig));
+    let guests = Vec::from_iter(configs.filter_map(|path| etc_pve::owner(path, Subject::Guest)));
+    high_availability::retain_resources(node, &guests)?;
     shared_storages::remove(node, &request.storages)?;
     if request.leaves_ceph {
         ceph_access::remove(node)?;
     }
-    let certificate_paths =
-        ["pve-ssl.pem", "pve-ssl.key"].map(|file| format!("/etc/pve/nodes/{own_name}/{file}"));
-    for path in IDENTITY_FILES.into_iter().chain(certificate_paths.iter().map(String::as_str)) {
+    for path in files.iter().filter(|path| belongs_to_cluster(path)) {
         node.remove(path)?;
     }
     // A join token from the old cluster would grant access to a new cluster with the same name.
@@ -265,6 +253,29 @@ fn remove_cluster_data(node: &Node, request: &Request) -> anyhow::Result<()> {
     })?;
     retain_lines(node, KNOWN_HOSTS, |line| !is_other_nodes_host_key(line, others))?;
     Ok(())
+}
+
+/// Whether a file is wrong outside the cluster. If the node kept the cluster's identity, the next join would treat it as
+/// the node's own, and two clusters with the same CA cannot be told apart.
+fn belongs_to_cluster(path: &str) -> bool {
+    match etc_pve::kind(path) {
+        Some(Kind::Identity | Kind::Certificate | Kind::Placement) => true,
+        Some(Kind::Status) => etc_pve::owner(path, Subject::Node).is_none(),
+        _ => false,
+    }
+}
+
+/// Returns a warning about the files that a reset keeps without knowing what they are.
+pub fn unknown_files_warning(node: &Node) -> anyhow::Result<Option<String>> {
+    let (mut files, own_name) = (observe::etc_pve::files(node)?, names::own_name(node)?);
+    let own_directory = format!("/etc/pve/nodes/{own_name}/");
+    files.retain(|path| !path.starts_with("/etc/pve/nodes/") || path.starts_with(&own_directory));
+    Ok(etc_pve::list_unknown(&files).map(|list| {
+        format!(
+            "{own_name} keeps {list}, which this collection does not know: check these files for the former cluster's \
+             settings and secrets"
+        )
+    }))
 }
 
 /// Moves the guests that are stored under a former name of this node to its current name.

@@ -218,7 +218,7 @@ const TABLE: Spec = Spec {
          on the line. Their fingerprints are recorded in C(/etc/pve/priv/sddc-pve/revoked-keys), so that the other \
          members can identify them later.",
         "An HA rule or group that lists no other node is left unchanged, with a warning. So are references to the \
-         node in C(storage.cfg), C(jobs.cfg) and C(replication.cfg).",
+         node in other files, such as C(storage.cfg) and C(jobs.cfg).",
         "A node that was admitted in a batch is only removed if every other node that was admitted but never came \
          online is also verified to be stopped. A node that starts with an outdated corosync.conf hangs.",
         "Removing the second node from a cluster without quorum requires C(pvecm expected 1). The module runs it \

@@ -67,6 +67,8 @@ pub fn run(node: &Node, mut args: Args, check_mode: bool) -> Result<Outcome, Fai
         return Ok(with_result(session.outcome(session.attached.is_some(), msg), &result_fields));
     };
     session.warnings.extend(plan::warnings(&dependents, &args));
+    let unknown_files = reset::unknown_files_warning(node).map_err(|error| session.failure(error))?;
+    session.warnings.extend(unknown_files);
     let before = session.facts.cluster.as_ref().map_or(String::new(), |cluster| cluster.text.clone());
     let mut diffs = vec![Diff::text("/etc/pve/corosync.conf", before, "")];
     let storage_edit = reset::shared_storages::plan_edit(node, &request.storages);

@@ -534,6 +534,16 @@ fn a_leaving_node_loses_its_access_to_the_clusters_ceph() {
     }
 }
 
+#[test]
+fn unknown_file_is_kept_and_reported() {
+    let fake = member();
+    fake.write("/etc/pve/ha/future.cfg", "pve2");
+    fake.write("/etc/pve/nodes/pve2/notes", "");
+    let warnings = call(&fake, json!({"confirm": "oracle", "scope": "leaving"}))["warnings"].to_string();
+    assert!(warnings.contains("pve1 keeps /etc/pve/ha/future.cfg, which"), "{warnings}");
+    assert_eq!(fake.machine().read("/etc/pve/ha/future.cfg"), "pve2");
+}
+
 /// Otherwise the node's HA manager would consider the other nodes failed, and send mail saying that it has fenced them.
 #[test]
 fn ha_keeps_only_the_resources_of_guests_that_stay_on_the_node() {

@@ -316,6 +316,8 @@ fn pending_changes_are_checked_and_snapshots_are_reported() {
 fn cluster_leftovers_for_the_same_guest_id_are_refused() {
     assert_refused(&[("ha/resources.cfg", "vm: 200\n\tstate stopped\n")], &[], &["HA resource vm:200"]);
     assert_refused(&[("replication.cfg", "local: 200-0\n\ttarget pve1\n")], &[], &["replication job 200-0"]);
+    let (_, output) = assert_joins(&[("ha/rules.cfg", "node-affinity: near\n\tresources vm:200\n")], &[]);
+    assert!(output.contains("node-affinity near in /etc/pve/ha/rules.cfg will apply"), "{output}");
     assert_refused(&[("firewall/200.fw", "[OPTIONS]\nenable: 1\n")], &[], &["/etc/pve/firewall/200.fw"]);
 }
 

@@ -497,6 +497,27 @@ fn node_that_rejoins_keeps_its_maintenance_and_its_place_in_ha_rules() {
 }
 
 #[test]
+fn references_and_unknown_files_are_reported_but_not_changed() {
+    let fake = member();
+    let files = [
+        ("replication.cfg", "local: 100-0\n\ttarget pve1\n\tsource\tpve3\n", "in local 100-0: remove"),
+        (
+            "storage.cfg",
+            "nfs: far\n\tserver 10.88.0.130\n\nnfs: own\n\tserver 10.88.0.13\n",
+            "address in nfs own: remove",
+        ),
+        ("mapping/usb.cfg", "key\n\tmap id=1:2,node=pve3\n", "in key: remove"),
+        ("ha/future.cfg", "", "does not know /etc/pve/ha/future.cfg: check"),
+    ];
+    files.iter().for_each(|(file, text, _)| fake.write(&format!("/etc/pve/{file}"), text));
+    let warnings = call(&fake, args())["warnings"].to_string();
+    for (file, text, warning) in files {
+        assert!(warnings.contains(warning), "{warnings}");
+        assert_eq!(fake.machine().read(&format!("/etc/pve/{file}")), text);
+    }
+}
+
+#[test]
 fn sdn_and_ha_rules_that_need_the_node_are_reported() {
     let fake = member();
     let zones = "vxlan: vx\n\tpeers 10.88.0.11,10.88.0.13\n\nevpn: out\n\texitnodes pve3\n\nsimple: plain\n\tnodes pve1\n";
