@@ -49,7 +49,10 @@ impl Visitor<'_> {
             Syntax::Records => replace_lines(text, |line| Some(self.record(line, &fields))),
             Syntax::Commands => {
                 let mut numbers = 1..;
-                replace_lines(text, |line| Some(self.command(numbers.next()?, line, &fields)))
+                replace_lines(text, |line| {
+                    let number = numbers.next()?;
+                    (!line.trim_start().starts_with('#')).then(|| self.command(number, line, &fields))
+                })
             }
             Syntax::AppliedSdn => self.applied_sdn(text).unwrap_or_else(|| text.to_owned()),
             Syntax::Firewall | Syntax::Other => text.to_owned(),

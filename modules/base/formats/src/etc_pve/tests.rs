@@ -97,7 +97,8 @@ fn guests_and_storages_are_found_with_their_entries() {
         ["pool web: 100", "pool web: 101", "permission for ann@pve: 102"]
     );
     assert_eq!(found("user.cfg", users, Subject::Storage), ["pool web: nas", "permission for ann@pve: san"]);
-    let cron = "PATH=x\n0 2 * * 6 root vzdump 100 101 --fleecing 'enabled=1,storage=fast' --storage nas\n";
+    let cron =
+        "# vzdump jobs\n0 2 * * 6 root vzdump 100 101 --fleecing 'enabled=1,storage=fast' --storage nas\n";
     assert_eq!(found("vzdump.cron", cron, Subject::Guest), ["line 2: 100", "line 2: 101"]);
     assert_eq!(found("vzdump.cron", cron, Subject::Storage), ["line 2: fast", "line 2: nas"]);
     assert_eq!(found("replication.cfg", "local: 100-1\n", Subject::Guest), ["local 100-1: 100"]);
