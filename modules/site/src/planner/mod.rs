@@ -10,6 +10,7 @@ mod preview;
 mod spelling;
 
 use ansible_module::{Diff, Failure, Options, Outcome};
+use formats::corosync_conf::LinkAddress;
 use formats::inventory::{DesiredNode, NodeWithFacts};
 use membership::modules::{pve_cluster_plan_info, pve_inventory_info};
 use membership::plan::{Plan as ClusterPlan, Request};
@@ -35,7 +36,7 @@ pub(crate) fn plan(step: &mut Step<'_>) -> Result<Fields, Failure> {
         step.outcome.warnings.extend(pve_inventory_info::missing_members_problem(&nodes, cluster_name, &[]));
     }
     let (request, cluster_plan) = decide(step, &hosts, &nodes)?;
-    adopt_links(&mut nodes, &request, &cluster_plan);
+    adopt_links(&mut nodes, &hosts, &cluster_plan);
     spelling::refuse_permanent_mistakes(&hosts, &cluster_plan)?;
     obstacles::ensure_none(cluster_name, &hosts, &cluster_plan)?;
     // The diffs for importing guests are shown with the first plan only.
@@ -201,17 +202,30 @@ fn decide(
     }
 }
 
-/// Gives each node the link addresses that the plan has selected, so that the firewall admits them. Later runs read these
-/// addresses from corosync.conf, and must arrive at the same firewall rules and known hosts. A link above 0 that has a
-/// network in `pve_links` is admitted by that network instead.
-fn adopt_links(nodes: &mut [DesiredNode], request: &Request, cluster_plan: &ClusterPlan) {
+/// Gives each node the link addresses that the plan has selected or, without a plan, that corosync.conf has for it. Every
+/// run must arrive at the same firewall rules and known hosts. A link above 0 that has a network in `pve_links` is admitted
+/// by that network instead.
+fn adopt_links(nodes: &mut [DesiredNode], hosts: &[Host], cluster_plan: &ClusterPlan) {
+    let networks = hosts.first().and_then(|host| host.variables.inventory.pve_links.as_ref());
     let has_network =
-        |number: u8| number != 0 && request.link_networks.iter().any(|(other, _)| *other == number);
+        |number: u8| number != 0 && networks.is_some_and(|all| all.contains_key(&number.to_string()));
+    let cluster = hosts.iter().find_map(|host| host.inspection.facts.cluster.as_ref());
     for node in nodes {
-        let Some(planned) = cluster_plan.nodes.iter().find(|planned| planned.name == node.name) else {
-            continue;
+        let specified = node.addresses();
+        let planned = cluster_plan.nodes.iter().find(|planned| planned.name == node.name);
+        let mut links = match (planned, cluster.and_then(|cluster| cluster.node(&node.name))) {
+            (Some(planned), _) => planned.links(),
+            (None, Some(member)) => {
+                let further = member.links.iter().filter(|(number, _)| !specified.contains_key(number));
+                let further = further.map(|(number, address)| LinkAddress {
+                    number: *number,
+                    address: address.clone(),
+                    priority: None,
+                });
+                node.links().into_iter().chain(further).collect()
+            }
+            (None, None) => continue,
         };
-        let (specified, mut links) = (node.addresses(), planned.links());
         links.retain(|link| specified.contains_key(&link.number) || !has_network(link.number));
         node.links = Some(links);
     }

@@ -46,6 +46,15 @@ fn new_node_is_prepared_with_its_address_in_the_network_of_link_0() {
 }
 
 #[test]
+fn member_is_prepared_with_its_configured_links_also_without_the_cluster_role() {
+    let mut run = TestRun::with_existing_cluster(1);
+    run.host("pve1").1.as_object_mut().unwrap().remove("cluster");
+    let node: Value =
+        serde_json::from_str(run.plan_after("inspect_node")["nodes"][0].as_str().unwrap()).unwrap();
+    assert_eq!(node["links"][1]["address"], "10.89.0.11");
+}
+
+#[test]
 fn member_that_leaves_before_the_lock_stops_the_run() {
     let mut run = TestRun::with_existing_cluster(2);
     run.run_to_evaluation();

@@ -22,6 +22,9 @@ pub mod trial;
 
 use std::time::Duration;
 
+use anyhow::Context;
+use formats::corosync_conf::{CorosyncConf, LOCAL_CONF};
+use formats::network::Network;
 use host::{Cmd, Deadline, FileMode, Node, Progress, RunError};
 use operation::cluster_lock::ClusterLock;
 use tools::pve_firewall::{self, LOAD_TIMEOUT};
@@ -85,14 +88,14 @@ enum Backend {
 
 /// Determines the changes needed to open the ports, without writing anything. `sources` holds the addresses, names and
 /// networks of the group's nodes. Networks get access to the corosync ports only, because they may also contain other
-/// hosts.
+/// hosts. The addresses that corosync uses stay open even if `sources` lacks them.
 pub fn inspect(
     node: &Node,
     ports: &Ports,
     sources: &[String],
     timeout: Duration,
 ) -> anyhow::Result<FirewallPlan> {
-    let group = rule::sources(node, sources, timeout)?;
+    let group = rule::sources(node, &[sources, &links_in_use(node, sources)?].concat(), timeout)?;
     let backend = if pve_firewall::is_enabled(node)? { Backend::PveFirewall } else { Backend::Chain };
     let unit = node.read(UNIT_FILE)?.unwrap_or_default();
     let external =
@@ -139,6 +142,19 @@ pub fn inspect(
         });
     }
     Ok(FirewallPlan { changes, rules, backend, is_loaded, is_stuck, is_postponed })
+}
+
+/// Returns the link addresses in this node's corosync.conf, except those above link 0 that a network in `sources` admits.
+/// An inventory need not specify links, or list every member.
+fn links_in_use(node: &Node, sources: &[String]) -> anyhow::Result<Vec<String>> {
+    let Some(text) = node.read(LOCAL_CONF)? else { return Ok(Vec::new()) };
+    let conf = CorosyncConf::parse(&text).with_context(|| format!("cannot read {LOCAL_CONF}"))?;
+    let networks = Vec::from_iter(sources.iter().filter_map(|source| source.parse::<Network>().ok()));
+    let is_needed = |(number, address): &(u8, String)| {
+        *number == 0 || !networks.iter().any(|network| network.contains(address))
+    };
+    let links = conf.nodes().into_iter().flat_map(|member| member.links);
+    Ok(links.filter(is_needed).map(|(_, address)| address).collect())
 }
 
 impl FirewallPlan {

@@ -101,6 +101,20 @@ fn node_without_pve_firewall_gets_the_chain() {
 }
 
 #[test]
+fn links_that_the_inventory_does_not_specify_stay_open() {
+    let conf = fake::golden::file_in("12-three-nodes/pve1-files/corosync-conf-pve");
+    let fake = Fake::member("pve1", "10.88.0.11", &conf);
+    let corosync_sources = |sources: &[&str]| {
+        let plan = inspect(&fake.node(), &ports(), &strings(sources), TIMEOUT).unwrap();
+        let rule = plan.changes[0].after.lines().find(|line| line.contains("5404:5412")).unwrap();
+        rule.split(' ').nth(4).unwrap().to_owned()
+    };
+    let members = "10.88.0.11,10.88.0.12,10.88.0.13";
+    assert_eq!(corosync_sources(&["10.88.0.11"]), format!("{members},10.89.0.11,10.89.0.12,10.89.0.13"));
+    assert_eq!(corosync_sources(&["10.88.0.11", "10.89.0.0/24"]), format!("{members},10.89.0.0/24"));
+}
+
+#[test]
 fn node_with_pve_firewall_has_no_separate_chain() {
     let fake = Fake::standalone("pve1", "10.88.0.11");
     let node = fake.node();
