@@ -142,9 +142,9 @@ pub(super) fn ensure_storages_reachable(node: &Node, own_name: &str, change: &Ch
     Ok(())
 }
 
-/// Refuses to remove the last gateway of an address family for which SDN translates a subnet. Proxmox VE would drop the
-/// whole VNet at the next reload.
-pub(super) fn ensure_snat_has_route(node: &Node, change: &Change) -> anyhow::Result<()> {
+/// Refuses a change that the SNAT of an SDN subnet cannot follow. Without a gateway, Proxmox VE would drop the whole VNet
+/// at the next reload. Without conntrack, the kernel would keep translating open connections to a removed address.
+pub(super) fn ensure_snat_can_follow(node: &Node, change: &Change) -> anyhow::Result<()> {
     for snat::Rule { subnet, source, .. } in snat::rules(node)? {
         let family = formats::interfaces::family(source);
         let has_route = |(name, iface): (&String, &Interface)| {
@@ -153,6 +153,14 @@ pub(super) fn ensure_snat_has_route(node: &Node, change: &Change) -> anyhow::Res
         ensure!(
             !change.before.by_name.iter().any(has_route) || change.after.by_name.iter().any(has_route),
             "the SNAT of the SDN subnet {subnet} needs a default route: keep a gateway"
+        );
+        let [had_source, has_source] = change.addresses().map(|all| all.iter().any(|it| it.addr() == source));
+        ensure!(
+            !had_source
+                || has_source
+                || tools::packages::missing(node, &["conntrack".to_owned()])?.is_empty(),
+            "the open connections of the SDN subnet {subnet} would stay translated to {source}: install the package \
+             conntrack on this node"
         );
     }
     Ok(())

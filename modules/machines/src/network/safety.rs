@@ -57,7 +57,7 @@ pub(super) fn ensure_safe(node: &Node, change: &Change, links: &[Link]) -> anyho
     }
     ensure_default_routes_kept(node, change, links)?;
     consumers::ensure_vlans_kept(node, &node_name, change)?;
-    consumers::ensure_snat_has_route(node, change)?;
+    consumers::ensure_snat_can_follow(node, change)?;
     consumers::ensure_storages_reachable(node, &node_name, change)
 }
 

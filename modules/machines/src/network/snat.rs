@@ -131,7 +131,7 @@ fn forget_connections(node: &Node, source: IpAddr) -> anyhow::Result<()> {
         ["-D", "--src-nat", "--reply-dst", &source.to_string()],
         TIMEOUT,
     )) {
-        // Only Proxmox VE 9 always has this program.
+        // Only Proxmox VE 9 always has this program. Without it, the plan does not remove the address.
         Err(RunError::NotFound { .. }) => return Ok(()),
         output => output?,
     };

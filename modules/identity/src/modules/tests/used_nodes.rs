@@ -25,6 +25,11 @@ const SDN: [(&str, &str); 3] = [
 fn with_sdn() -> Cluster {
     let cluster = Cluster::new();
     SDN.iter().for_each(|(path, text)| cluster.first.write(path, text.replace('@', "10.88.0.12")));
+    let packages = cluster.first.machine().read("/var/lib/dpkg/status");
+    cluster.first.write(
+        "/var/lib/dpkg/status",
+        packages + "Package: conntrack\nStatus: install ok installed\nVersion: 1.4\n\n",
+    );
     cluster
         .first
         .write("/etc/network/interfaces", format!("{INTERFACES}source /etc/network/interfaces.d/*\n"));

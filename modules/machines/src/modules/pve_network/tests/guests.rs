@@ -104,6 +104,7 @@ fn change_that_would_cut_guests_off_is_refused() {
             "in /etc/network/interfaces.d/own of pve1 depends on 10.89.0.11",
         ),
         (GENERATED, &generated(OLD_RULE), json!({"name": "vmbr0", "gateway": ""}), "needs a default route"),
+        (GENERATED, &generated(NEW_RULE), moved(), "install the package conntrack"),
         (
             GUEST,
             "net0: virtio=BC:24:11:00:00:01,bridge=vmbr1,trunks=30;20\n",
