@@ -119,6 +119,15 @@ fn drop_in_path(unit: &str) -> String {
     format!("/etc/systemd/system/{unit}.service.d/sddc-pve-held.conf")
 }
 
+/// Removes a drop-in, and its directory unless that holds another one. Returns whether the drop-in existed.
+fn remove_drop_in(node: &Node, path: &str) -> anyhow::Result<bool> {
+    let (has_existed, (directory, _)) = (node.remove(path)?, path.rsplit_once('/').unwrap_or_default());
+    if has_existed && node.list(directory)?.is_empty() {
+        node.files().remove_dir(directory).with_context(|| format!("cannot remove {directory}"))?;
+    }
+    Ok(has_existed)
+}
+
 /// Prevents a unit from starting while the guests are held. The unit's condition tests for the guests' drop-in, so the
 /// hold ends no matter which release of this collection removes that file.
 fn hold_service(node: &Node, unit: &str) -> anyhow::Result<()> {
@@ -167,7 +176,7 @@ impl Hold {
 
     /// Lets the next boot start guests as usual. Only the guests in `unstarted` stay on record.
     pub(super) fn release(node: &Node, unstarted: Vec<StoppedGuest>) -> anyhow::Result<()> {
-        let mut has_changed = node.remove(DROP_IN)?;
+        let mut has_changed = remove_drop_in(node, DROP_IN)?;
         let is_stopped = |unit: &&str| {
             node.exists(&drop_in_path(unit)) || *unit == SCHEDULER && has_stopped_scheduler(node)
         };
@@ -177,7 +186,7 @@ impl Hold {
             if !stays_stopped && services::query(node, &[unit], TOOL_TIMEOUT)?[unit].is_enabled() {
                 services::systemctl(node, &["start", unit], 4 * TOOL_TIMEOUT)?;
             }
-            has_changed |= node.remove(&drop_in_path(unit))?;
+            has_changed |= remove_drop_in(node, &drop_in_path(unit))?;
         }
         node.remove(SCHEDULER_STOPPED)?;
         if has_changed {
