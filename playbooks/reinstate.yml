@@ -26,7 +26,8 @@
   vars:
     __pve_is_reinstating: true
     __pve_validation_headline: the reinstalled nodes are members again, but the cluster has other problems
-  when: not ansible_check_mode
+  # Before a join, only the preparation of the nodes can be previewed, which the role has done.
+  when: not (ansible_check_mode and __pve_reinstate_plan.joins | default({}) | length > 0)
 
 - name: Return the members to service
   hosts: "{{ __pve_group }}"
@@ -47,5 +48,7 @@
           imports: [site]
           modules: [sddc.pve.pve_cluster_join, sddc.pve.pve_ceph, sddc.pve.pve_start]
           changes: ["{{ __pve_reinstate_plan.msg if ansible_check_mode and __pve_reinstate_plan.joins else '' }}"]
-          next_after_check: Run the same command without --check. It also applies sddc.pve.site to all members, which is not previewed.
+          next_after_check: >-
+            Run the same command without --check.{{ ' After the join, it renews the certificates and host keys of members that need it.'
+            if __pve_reinstate_plan.joins else '' }}
       run_once: true

@@ -35,4 +35,9 @@
         summary:
           imports: [site]
           modules: [sddc.pve.pve_cluster_member, sddc.pve.pve_cluster_join]
+          changes:
+            - >-
+              {{ __pve_leave_plan.turns | map(attribute='name') | join(', ')
+              ~ " would join again after the removal, and get the cluster's /etc/pve and /etc/corosync"
+              if ansible_check_mode and __pve_leave_plan.turns | default([]) else '' }}
       run_once: true

@@ -1,8 +1,4 @@
 ---
-- name: Prepare the nodes
-  ansible.builtin.include_role:
-    name: sddc.pve.node_prepare
-
 - name: Create a join request
   sddc.pve.pve_cluster_join:
     cluster_name: "{{ cluster_name }}"

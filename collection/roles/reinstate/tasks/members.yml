@@ -53,6 +53,11 @@
   run_once: true
   any_errors_fatal: true
 
+- name: Prepare the nodes
+  ansible.builtin.include_role:
+    name: sddc.pve.node_prepare
+  when: __pve_reinstate_plan.joins | length > 0
+
 - name: Join the nodes
   ansible.builtin.include_tasks: join.yml
   when: __pve_reinstate_plan.joins | length > 0 and not ansible_check_mode

@@ -31,7 +31,7 @@ pub const PORT: u16 = 5403;
 /// The systemd unit of the daemon that runs on each member.
 pub const UNIT: &str = "corosync-qdevice";
 /// The directory with a member's quorum device files. `pvecm qdevice remove` also deletes it.
-const CONFIG_DIR: &str = "/etc/corosync/qdevice";
+pub(crate) const CONFIG_DIR: &str = "/etc/corosync/qdevice";
 /// The `device` section of a paused device, which may have settings of the administrator.
 pub(crate) const PAUSED_SECTION: &str = "/etc/pve/priv/sddc-pve/qdevice-paused-section";
 const TOOL_TIMEOUT: Duration = Duration::from_secs(10);

@@ -210,8 +210,11 @@ fn issue_token(node: &Node, check_mode: bool, args: &Args, steps: &mut Steps) ->
     anyhow::ensure!(problems.is_empty(), "cannot issue a {kind_name}: {}", problems.join("; "));
     let recipient = allowed_node.as_ref().map_or("any node".to_owned(), |name| format!("node {name:?}"));
     if check_mode {
-        return Ok(Outcome::new(true, format!("a {kind_name} for {recipient} would be issued"))
-            .with("revoked", &args.replaces));
+        let (keys, records) = (formats::root_keys::SHARED, host::paths::TOKENS);
+        let msg = format!(
+            "a {kind_name} for {recipient} would be issued, with a restricted entry in {keys} and a record in {records}"
+        );
+        return Ok(Outcome::new(true, msg).with("revoked", &args.replaces));
     }
     let issued = steps.attempt(node, "issue a key", || issue::token(node, &options))?;
     let audit_operation = if options.for_pvecm { "issue_ssh_key" } else { "issue_token" };

@@ -14,7 +14,7 @@ use serde_json::{Map, Value};
 use tools::names;
 
 use crate::conf_guard;
-use crate::qdevice::{self, Facts, Request, qnetd};
+use crate::qdevice::{self, CONFIG_DIR, Facts, Request, UNIT, qnetd};
 use spec::{Args, State};
 
 /// The module's specification and entry point.
@@ -78,7 +78,7 @@ pub fn run(node: &Node, args: Args, check_mode: bool) -> Result<Outcome, Failure
         if check_mode && args.will_install && refusal_ids == ["not-installed"] {
             return Ok(build_outcome(
                 "",
-                &["the package would be installed and the device would be set up".to_owned()],
+                &[format!("the package would be installed and {}", would_set_up())],
             ));
         }
         Err(Failure::new(format!("{error:#}"))
@@ -152,7 +152,7 @@ impl Run<'_> {
             }
             (true, true) => return Ok(build_outcome("", &["a certificate would be requested".to_owned()])),
             (false, true) => {
-                return Ok(build_outcome("", &["the device would be set up".to_owned()]).diff(diff));
+                return Ok(build_outcome("", &[would_set_up()]).diff(diff));
             }
             (_, false) => {}
         }
@@ -181,7 +181,9 @@ impl Run<'_> {
         self.refuse(refusals)?;
         let diff = diff(&facts, &request);
         if self.check_mode {
-            return Ok(build_outcome("", &["the device would be removed".to_owned()]).diff(diff));
+            let action =
+                format!("the device would be removed, with {CONFIG_DIR}, and {UNIT} would be disabled");
+            return Ok(build_outcome("", &[action]).diff(diff));
         }
         let paused_host = facts.conf.qdevice_host().filter(|_| self.state == State::Paused);
         let actions = self.audited(|| {
@@ -265,6 +267,10 @@ impl Run<'_> {
 fn build_outcome(unchanged_msg: &str, actions: &[String]) -> Outcome {
     let msg = if actions.is_empty() { unchanged_msg.to_owned() } else { actions.join("; ") };
     Outcome::new(!actions.is_empty(), msg).with("done", actions)
+}
+
+fn would_set_up() -> String {
+    format!("the device would be set up, with certificates in {CONFIG_DIR}, and {UNIT} would be enabled")
 }
 
 fn diff(facts: &Facts, request: &Request) -> Diff {
