@@ -37,10 +37,12 @@ if os.path.exists("/etc/pve/ha/manager_status"):
         print("ha resource", resource, service["state"], "on", service["node"])
 END
 
-# Login sessions have units of their own. The invocation ID changes when a service is restarted.
+# Login sessions have units of their own. The invocation ID changes when a service is restarted. An inactive unit is listed only
+# while a timer is about to start it.
 systemctl list-units --plain --no-legend --type=service,socket,timer | awk '$1 !~ /^user(-runtime-dir)?@/ { print $1 }' |
     xargs -d '\n' systemctl show --property=Id,ActiveState,InvocationID |
     awk -v RS= -F '[\n=]' '{ for (i = 1; i < NF; i += 2) unit[$i] = $(i + 1)
+        if (unit["ActiveState"] == "inactive") next
         print "unit", unit["Id"], unit["ActiveState"]; print "start", unit["Id"], unit["InvocationID"] }'
 dpkg-query --show --showformat='package ${Package} ${Version}\n'
 

@@ -79,7 +79,7 @@ $(printf '%s\n' "${addresses[@]}")
 
 [RULES]
 IN ACCEPT -p icmp # by hand
-IN ACCEPT -p tcp -dport 22 # by hand
+IN ACCEPT -p tcp -dport 22,5403 # by hand
 IN ACCEPT -source +tunnels -p udp -dport 4789 # by hand
 END
     if is_emulated; then
@@ -144,6 +144,17 @@ maintenance() {
     until has_state '(online|maintenance)'; do sleep 0.5; done
     ha-manager crm-command node-maintenance "$1" "$node"
     until has_state $state; do sleep 0.5; done
+}
+
+# Disarms HA in the way that a refusal advises, or arms it again.
+disarm() {
+    ha-manager crm-command disarm-ha freeze
+    until ha-manager status | grep -q '^fencing disarmed'; do sleep 0.5; done
+}
+arm() {
+    grep -qs '"disarm"' /etc/pve/ha/manager_status || return 0
+    ha-manager crm-command arm-ha
+    while grep -q '"disarm"' /etc/pve/ha/manager_status; do sleep 0.5; done
 }
 
 # Gives a playbook something to do. Runs on the second node.

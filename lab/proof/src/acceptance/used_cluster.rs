@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 use super::context::{QUICK_ARGS, ScenarioContext};
 use super::play::Run;
 use super::recommended_commands::NODE_PACKAGES;
-use super::{Scenario, disaster_recovery, update};
+use super::{Scenario, ceph, disaster_recovery, update};
 use crate::lab::{LINKS, Node};
 use crate::wait;
 use cluster::Cluster;
@@ -24,6 +24,11 @@ pub(super) const SCENARIOS: &[Scenario] = &[
         name: "used-cluster",
         description: "on a cluster with SDN, the firewall, HA and hand-edited files, playbooks change only what they preview",
         run: in_lab,
+    },
+    Scenario {
+        name: "used-ceph",
+        description: "on the same kind of cluster, setting up and removing Ceph changes only what ceph.yml previews",
+        run: with_disks,
     },
     Scenario {
         name: "used-proxmox",
@@ -45,8 +50,6 @@ const STEPS: &[&str] = &[
     "monitoring",
     "backup",
     "restore",
-    // `reinstate` includes `site`, but cannot preview it.
-    "site",
     "reinstate",
     "maintenance",
     "update",
@@ -54,6 +57,8 @@ const STEPS: &[&str] = &[
     "shutdown",
     "rejoin",
     "remove",
+    "token",
+    "qdevice",
     "site",
     "readdress",
     "rename",
@@ -66,10 +71,19 @@ const STAGED: &str = "/root/used-cluster";
 fn in_lab(ctx: &ScenarioContext<'_>) -> Result<()> {
     let nodes = ctx.formed(3)?;
     ctx.lab.provide_packages(&nodes, &NODE_PACKAGES)?;
+    run_in_lab(ctx, &nodes, STEPS)
+}
+
+fn with_disks(ctx: &ScenarioContext<'_>) -> Result<()> {
+    let (ctx, nodes) = ceph::form_with_disk_count(ctx, 3, 1)?;
+    run_in_lab(&ctx, &nodes, &["ceph"])
+}
+
+fn run_in_lab(ctx: &ScenarioContext<'_>, nodes: &[Node], steps: &[&str]) -> Result<()> {
     let destinations = nodes.iter().map(|node| format!(" root@{}", node.address(LINKS[0])));
     let key = ctx.project.lab().join("id_ed25519");
     let ssh_args = format!("-oIdentityFile={}{}", key.display(), String::from_iter(destinations));
-    Test::run_all(ctx, &ssh_args, &nodes)?;
+    Test::run_all(ctx, &ssh_args, nodes, steps)?;
     ctx.lab.down(false)
 }
 
@@ -77,7 +91,7 @@ fn on_real_nodes(ctx: &ScenarioContext<'_>) -> Result<()> {
     let ssh_args = env::var("SDDC_PVE_GENUINE_CLUSTER").map_err(|_| {
         CannotRun("set SDDC_PVE_GENUINE_CLUSTER to the ssh arguments for three disposable nodes".into())
     })?;
-    Test::run_all(ctx, &ssh_args, &[])
+    Test::run_all(ctx, &ssh_args, &[], STEPS)
 }
 
 struct Test<'a> {
@@ -88,11 +102,16 @@ struct Test<'a> {
 }
 
 impl<'a> Test<'a> {
-    fn run_all(ctx: &'a ScenarioContext<'a>, ssh_args: &str, lab_nodes: &'a [Node]) -> Result<()> {
-        let selection = env::var("SDDC_PVE_PLAYBOOKS").unwrap_or_else(|_| STEPS.join(","));
+    fn run_all(
+        ctx: &'a ScenarioContext<'a>,
+        ssh_args: &str,
+        lab_nodes: &'a [Node],
+        steps: &[&str],
+    ) -> Result<()> {
+        let selection = env::var("SDDC_PVE_PLAYBOOKS").unwrap_or_else(|_| steps.join(","));
         let mut test = Test { cluster: Cluster::connect(ctx, ssh_args)?, lab_nodes, problems: Vec::new() };
         for name in selection.split(',') {
-            ensure!(STEPS.contains(&name), "unknown playbook {name:?}: choose from {}", STEPS.join(","));
+            ensure!(steps.contains(&name), "unknown playbook {name:?}: choose from {}", steps.join(","));
         }
         if test.cluster.sh(0, &format!("test -e {STAGED}")).is_err() {
             test.stage().context("cannot stage the cluster")?;
@@ -130,7 +149,7 @@ impl<'a> Test<'a> {
     /// Gives the playbook something to do, and compares its run with its preview.
     fn step(&mut self, playbook: &str) -> Result<()> {
         let ctx = self.cluster.ctx;
-        self.cluster.stage(0, "maintenance enable")?;
+        self.cluster.stage(0, "arm; maintenance enable")?;
         self.cluster.stage(1, &format!("prepare {playbook}"))?;
         let [second, third] = [1, 2].map(|index| self.cluster.members[index].name.clone());
         let address = self.cluster.members[1].address.clone();
@@ -168,6 +187,16 @@ impl<'a> Test<'a> {
             "shutdown" => self.cluster.on_all("touch /run/same-boot").map(|_| json!({}))?,
             "rejoin" => json!({"pve_rejoin": third}),
             "remove" => json!({"pve_remove": third}),
+            "ceph" => {
+                let names = self.cluster.members.iter().map(|member| &member.name);
+                let disks = self.lab_nodes.iter().map(|node| [ceph::disk(*node, 1)]);
+                json!({"pve_ceph_osds": Value::from_iter(names.zip(disks))})
+            }
+            "token" => json!({"pve_token": "issue", "pve_token_node": third}),
+            "qdevice" => {
+                self.cluster.members[2].is_qnetd_host = true;
+                json!({})
+            }
             "readdress" => {
                 let new = format!("{network}.{}", (host.parse::<u16>()? + 100) % 250);
                 self.cluster.members[1].variables = format!("pve_new_address={new}");
@@ -188,10 +217,16 @@ impl<'a> Test<'a> {
             _ => json!({}),
         };
         self.compare(playbook, playbook, variables, &replacements)?;
-        if playbook == "maintenance" {
-            let variables = json!({"pve_maintenance": second, "pve_maintenance_state": "absent"});
-            self.compare(playbook, "maintenance-end", variables, &[])?;
+        let reversal = match playbook {
+            "maintenance" => Some(json!({"pve_maintenance": second, "pve_maintenance_state": "absent"})),
+            "ceph" => Some(json!({"pve_ceph_destroy": self.cluster.sh(0, "ceph fsid")?.trim()})),
+            "qdevice" => Some(json!({"pve_qdevice_state": "absent"})),
+            _ => None,
+        };
+        if let Some(variables) = reversal {
+            self.compare(playbook, &format!("{playbook}-end"), variables, &[])?;
         }
+        self.cluster.members[2].is_qnetd_host = false;
         self.cluster.members.iter_mut().for_each(|member| member.variables.clear());
         self.cluster.identify()
     }
@@ -204,7 +239,8 @@ impl<'a> Test<'a> {
         mut variables: Value,
         replacements: &[(String, String)],
     ) -> Result<()> {
-        let mut advice = vec!["pve_ha_disarm", "pve_backup_keep", "pve_reset_guests", "maintenance"];
+        let mut advice =
+            vec!["pve_ha_disarm", "disarm-ha", "pve_backup_keep", "pve_reset_guests", "maintenance"];
         let mut label = label.to_owned();
         loop {
             let before = self.cluster.snapshot()?;
@@ -230,6 +266,7 @@ impl<'a> Test<'a> {
             let index = advice.iter().position(|words| message.contains(words));
             match advice.remove(index.with_context(|| format!("no advice to follow in: {message}"))?) {
                 "pve_ha_disarm" => variables["pve_ha_disarm"] = json!(true),
+                "disarm-ha" => self.cluster.stage(0, "disarm")?,
                 "pve_backup_keep" => variables["pve_backup_keep"] = json!("keep-all=1"),
                 "pve_reset_guests" => variables["pve_reset_guests"] = json!([100, 101, 102]),
                 _ => self.cluster.stage(0, "maintenance disable")?,

@@ -19,6 +19,8 @@ pub struct Member {
     pub links: Vec<String>,
     /// Further host variables for the next run, in the syntax of the inventory.
     pub variables: String,
+    /// Whether the inventory lists the node as the QNetd host instead of as a member. Only the last node can be.
+    pub is_qnetd_host: bool,
 }
 
 pub struct Cluster<'a> {
@@ -106,8 +108,10 @@ impl<'a> Cluster<'a> {
         let script = self.file("snapshot.sh")?;
         wait::until_ok("the nodes are at rest", || {
             let snapshots = self.on_all(&script)?;
+            let at_rest =
+                if snapshots[0].contains("\nha disarmed\n") { " freeze on " } else { " started on " };
             let is_moving = |fact: &&str| {
-                fact.starts_with("ha resource") && !fact.contains(" started on ")
+                fact.starts_with("ha resource") && !fact.contains(at_rest)
                     || fact.starts_with("unit") && fact.ends_with("ing")
             };
             let moving =
@@ -119,13 +123,14 @@ impl<'a> Cluster<'a> {
     /// Writes the inventory, and returns its path.
     pub fn inventory(&self) -> Result<PathBuf> {
         let mut text = "[proxmox_nodes]\n".to_owned();
-        for Member { name, address, links, variables } in &self.members {
+        for Member { name, address, links, variables, is_qnetd_host } in &self.members {
+            text += if *is_qnetd_host { "[qnetd]\n" } else { "" };
             let links = links.iter().enumerate().map(|(number, link)| format!(" pve_link{number}={link}"));
             text += &format!("{name} ansible_host={address}{} {variables}\n", String::from_iter(links));
         }
         let dir = self.ctx.dir();
         text += &format!(
-            "[proxmox_nodes:vars]\nansible_user=root\nansible_ssh_common_args=\"{}\"\nansible_control_path_dir={}\n",
+            "[all:vars]\nansible_user=root\nansible_ssh_common_args=\"{}\"\nansible_control_path_dir={}\n",
             self.ssh_options,
             dir.display()
         );
