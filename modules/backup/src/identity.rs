@@ -2,14 +2,16 @@
 //! deleted guest for the next new one.
 
 use formats::guest_config;
+use formats::guest_file::Kind;
 
 /// Returns the reason why the current guest is not the archived one, or `None` if they are the same guest.
-pub fn difference(archived: &[u8], current: &[u8]) -> Option<&'static str> {
-    let [archived, current] = [archived, current].map(String::from_utf8_lossy);
-    if let Some((archived_uuid, current_uuid)) = uuid(&archived).zip(uuid(&current)) {
+pub fn difference(kind: Kind, archived: &[u8], current: &[u8]) -> Option<&'static str> {
+    let [archived, current] =
+        [archived, current].map(|bytes| guest_config::parse(kind, &String::from_utf8_lossy(bytes)));
+    if let Some((archived_uuid, current_uuid)) = archived.uuid.as_ref().zip(current.uuid.as_ref()) {
         return (!archived_uuid.eq_ignore_ascii_case(current_uuid)).then_some("its UUID differs");
     }
-    let (archived, current) = (guest_config::parse(&archived), guest_config::parse(&current));
+
     let macs = |addresses: Vec<String>| {
         Vec::from_iter(
             addresses.into_iter().filter(|address| address.len() == 17 && address.matches(':').count() == 5),
@@ -23,13 +25,4 @@ pub fn difference(archived: &[u8], current: &[u8]) -> Option<&'static str> {
             .then_some("its MAC addresses differ"),
         true => (archived.name != current.name && !is_empty).then_some("its name differs"),
     }
-}
-
-fn uuid(config: &str) -> Option<&str> {
-    let mut current_section = config.lines().take_while(|line| !line.starts_with('['));
-    current_section
-        .find_map(|line| line.strip_prefix("smbios1:"))?
-        .trim()
-        .split(',')
-        .find_map(|property| property.strip_prefix("uuid="))
 }

@@ -7,7 +7,7 @@ use anyhow::{Context, bail, ensure};
 use formats::corosync_conf::AUTHKEY;
 use formats::etc_pve::Kind::{Certificate, Collection, GuestConfig, HostKey, Identity, Membership};
 use formats::etc_pve::{self, Subject};
-use formats::section_config::{self, decode, encode};
+use formats::section_file::{Dialect, SectionFile};
 use formats::{certificate, replication, root_keys};
 use host::{Deadline, FileMode, Node};
 use operation::cluster_lock::ClusterLock;
@@ -156,8 +156,9 @@ impl<'a> Plan<'a> {
         self.warnings.extend(existing.is_none().then(|| {
             format!("only the configuration of guest {vmid} is restored: if its disks were deleted, restore it from a backup")
         }));
-        self.warnings.extend(locks::warning(vmid, guest.directory, guest.config));
-        let config = locks::without_backup_lock(guest.config);
+        let kind = Kind::from_directory(guest.directory);
+        self.warnings.extend(locks::warning(vmid, kind, guest.config));
+        let config = locks::without_backup_lock(kind, guest.config);
         let differs =
             self.plan_write(format!("nodes/{target_node}/{}/{vmid}.conf", guest.directory), &config)?;
         if let Some((name, kind)) = existing.as_ref().filter(|_| differs) {
@@ -196,9 +197,11 @@ impl<'a> Plan<'a> {
             kind.label()
         );
         let path = format!("/{CLUSTER_FS_PATH}/nodes/{name}/{}/{vmid}.conf", kind.directory());
-        if let Some(reason) =
-            identity::difference(archived.config, &self.node.pmxcfs().read_bytes(&path)?.unwrap_or_default())
-        {
+        if let Some(reason) = identity::difference(
+            kind,
+            archived.config,
+            &self.node.pmxcfs().read_bytes(&path)?.unwrap_or_default(),
+        ) {
             bail!(
                 "ID {vmid} now belongs to a different guest: {reason}. Restore the archived guest from its backup under \
                  an unused ID. If it is in fact the same guest, move {path} out of /etc/pve and run this again"
@@ -209,27 +212,20 @@ impl<'a> Plan<'a> {
 
     /// Plans the restore of a storage, including its password or key.
     fn plan_storage(&mut self, id: &str) -> anyhow::Result<()> {
-        let archived_config = decode(self.archived_file(STORAGE_CONFIG).unwrap_or_default());
-        let section = section_config::find(&archived_config, id)
+        let archived_config =
+            SectionFile::from_bytes(Dialect::Storage, self.archived_file(STORAGE_CONFIG).unwrap_or_default());
+        let section = archived_config
+            .get(id)
             .with_context(|| format!("the archive does not contain storage {id:?}"))?;
         self.plan_files_of(Subject::Storage, id, "in use")?;
-        let current_config = match self.writes.iter().find(|write| write.path == STORAGE_CONFIG) {
-            Some(write) => decode(&write.after),
-            None => decode(
-                &self
-                    .node
-                    .pmxcfs()
-                    .read_bytes(&format!("/{CLUSTER_FS_PATH}/{STORAGE_CONFIG}"))?
-                    .unwrap_or_default(),
-            ),
+        let content = match self.writes.iter().find(|write| write.path == STORAGE_CONFIG) {
+            Some(write) => write.after.clone(),
+            None => self.node.pmxcfs().read_bytes(formats::storages::PATH)?.unwrap_or_default(),
         };
-        if section_config::find(&current_config, id)
-            .is_none_or(|current_section| current_section.text.trim() != section.text.trim())
-        {
-            self.plan_write(
-                STORAGE_CONFIG.to_owned(),
-                &encode(&section_config::upsert(&current_config, section.text)),
-            )?;
+        let mut config = SectionFile::from_bytes(Dialect::Storage, &content);
+        if config.get(id).is_none_or(|current| current.to_string().trim() != section.to_string().trim()) {
+            config.upsert(section.clone());
+            self.plan_write(STORAGE_CONFIG.to_owned(), &config.to_bytes())?;
         }
         Ok(())
     }

@@ -136,7 +136,7 @@ fn apply_step(run: &mut Run<'_>, request: &Request, step: &Step) -> anyhow::Resu
         Step::Storage(name) => {
             let args = ["add", "rbd", name, "--pool", name, "--content", "images,rootdir", "--krbd", "0"];
             let output = run.node.run(&Cmd::new("pvesm", args, LIST_TIMEOUT))?;
-            let storage_config = run.node.pmxcfs().read("/etc/pve/storage.cfg")?.unwrap_or_default();
+            let storage_config = observe::storage_list(run.node)?;
             let local_ceph = LocalCeph { monitors: &ceph::monitors(run.node)? };
             ensure!(
                 local_ceph.has_pool(&storage_config, name),
@@ -173,7 +173,7 @@ fn apply_step(run: &mut Run<'_>, request: &Request, step: &Step) -> anyhow::Resu
             )?;
             let args = ["add", "cephfs", name, "--fs-name", name, "--content", "backup,iso,vztmpl"];
             let output = run.node.run(&Cmd::new("pvesm", args, LIST_TIMEOUT))?;
-            let storage_config = run.node.pmxcfs().read("/etc/pve/storage.cfg")?.unwrap_or_default();
+            let storage_config = observe::storage_list(run.node)?;
             let local_ceph = LocalCeph { monitors: &ceph::monitors(run.node)? };
             ensure!(
                 local_ceph.has_filesystem(&storage_config, name),

@@ -7,6 +7,7 @@ use std::time::Duration;
 use anyhow::ensure;
 use formats::ceph::Disk;
 use formats::guest_config;
+use formats::guest_file::GuestFile;
 use formats::storages::LocalCeph;
 use host::{Cmd, Node};
 use operation::Run;
@@ -21,7 +22,6 @@ use super::step_log::StepLog;
 use super::{Service, ceph_json, firewall, keys, last_lines, leave, osds, pveceph, run_ceph};
 
 const LIST_TIMEOUT: Duration = Duration::from_secs(60);
-const STORAGE_CONFIG: &str = "/etc/pve/storage.cfg";
 /// The keyring that a node uses to create OSDs. `pveceph` fetches it only if it is missing, so a leftover keyring would
 /// be used for the next Ceph cluster.
 const BOOTSTRAP_KEYRING: &str = "/var/lib/ceph/bootstrap-osd/ceph.keyring";
@@ -90,7 +90,10 @@ pub fn problems(node: &Node, request: &Request) -> anyhow::Result<Vec<String>> {
         for kind in [Kind::Qemu, Kind::Lxc] {
             let directory = format!("/etc/pve/nodes/{host}/{}", kind.directory());
             for file in node.pmxcfs().list(&directory)? {
-                let config = node.pmxcfs().read(&format!("{directory}/{file}"))?.unwrap_or_default();
+                let config = GuestFile::parse(
+                    kind,
+                    &node.pmxcfs().read(&format!("{directory}/{file}"))?.unwrap_or_default(),
+                );
                 if storage_ids.iter().any(|id| guest_config::uses_storage(&config, id)) {
                     guests.push(file.trim_end_matches(".conf").to_owned());
                 }
@@ -122,7 +125,7 @@ fn external_hosts(node: &Node, nodes: &[String]) -> anyhow::Result<Vec<String>> 
 /// Returns the IDs of the storages backed by this Ceph cluster.
 fn storages(node: &Node) -> anyhow::Result<Vec<String>> {
     let local_ceph = LocalCeph { monitors: &ceph::monitors(node)? };
-    Ok(local_ceph.storages(&node.pmxcfs().read(STORAGE_CONFIG)?.unwrap_or_default()))
+    Ok(local_ceph.storages(&observe::storage_list(node)?))
 }
 
 /// Returns the paths of this node's disks that hold OSDs or OSD databases.

@@ -176,7 +176,7 @@ pub(super) fn pools(node: &Node, request: &Request) -> anyhow::Result<Vec<Step>>
     let has_monitors = conf(node)?.is_some_and(|conf| !conf.monitors.is_empty());
     let ceph_json = |args: &[&str]| if has_monitors { ceph_json(node, args) } else { Ok(json!([])) };
     let (pools, mut steps) = (ceph_json(&["osd", "pool", "ls", "detail"])?, Vec::new());
-    let storage_config = node.pmxcfs().read("/etc/pve/storage.cfg")?.unwrap_or_default();
+    let storage_config = observe::storage_list(node)?;
     let monitors = ceph::monitors(node)?;
     let local_ceph = LocalCeph { monitors: &monitors };
     for requested in &request.pools {

@@ -4,16 +4,14 @@
 use std::collections::BTreeMap;
 
 use anyhow::{Context, ensure};
-use formats::ha_config::{self, Section};
-use formats::storages;
+use formats::jobs::{BackupJob, Selection};
+use formats::storages::Storages;
 use host::Node;
 use serde::Deserialize;
 use tools::pvesh::{self, Change};
 
 use super::Setting;
 
-/// The file that defines all scheduled jobs of the cluster.
-pub const JOBS_FILE: &str = "/etc/pve/jobs.cfg";
 /// The ID of the managed job. Without a fixed ID, each run would add another job.
 const JOB_ID: &str = "sddc-nightly";
 /// The retention policy for a new job if none is specified and the storage does not control retention itself.
@@ -56,12 +54,6 @@ pub fn normalise_retention(input: &str) -> anyhow::Result<String> {
     Ok(Vec::from_iter(counts.iter().map(|(period, count)| format!("keep-{period}={count}"))).join(","))
 }
 
-/// Reads all backup jobs of the cluster.
-pub(super) fn jobs(node: &Node) -> anyhow::Result<Vec<Section>> {
-    let sections = ha_config::parse(&node.pmxcfs().read_bytes(JOBS_FILE)?.unwrap_or_default());
-    Ok(sections.into_iter().filter(|section| section.kind == "vzdump").collect())
-}
-
 /// A backup on a storage.
 #[derive(Clone, Copy, Debug, Deserialize)]
 pub(super) struct Backup {
@@ -81,15 +73,14 @@ pub(super) fn list_backups(node: &Node, node_name: &str, storage: &str) -> anyho
 /// The current state of the managed job.
 #[derive(Clone, Debug)]
 pub(super) struct Config {
-    job: Option<Section>,
-    /// The content of `storage.cfg`.
-    storages: String,
+    job: Option<BackupJob>,
+    storages: Storages,
 }
 
 impl Config {
     pub(super) fn read(node: &Node) -> anyhow::Result<Self> {
         Ok(Self {
-            job: jobs(node)?.into_iter().find(|job| job.id == JOB_ID),
+            job: observe::backup_jobs(node)?.into_iter().find(|job| job.id == JOB_ID),
             storages: observe::storage_list(node)?,
         })
     }
@@ -101,7 +92,7 @@ impl Config {
 
     /// Returns whether the job already writes to this storage.
     pub(super) fn uses(&self, storage: &str) -> bool {
-        self.value("storage") == Some(storage)
+        self.job.as_ref().is_some_and(|job| job.storage.as_deref() == Some(storage))
     }
 
     pub(super) fn plan(&self, desired: &Setting<Job>) -> Option<Change> {
@@ -148,7 +139,7 @@ impl Config {
 
     /// Returns warnings if an administrator has made the job back up fewer guests than it was created for.
     pub(super) fn warnings(&self) -> Vec<String> {
-        let disabled = (self.value("enabled") == Some("0")).then(|| {
+        let disabled = self.job.as_ref().is_some_and(|job| !job.is_enabled).then(|| {
             format!("the backup job {JOB_ID} is disabled, so it backs up no guests: enable it under Datacenter, Backup")
         });
         let selection = self.selection().map(|selection| {
@@ -159,24 +150,28 @@ impl Config {
 
     /// Describes the guests of a job that does not cover all of them.
     fn selection(&self) -> Option<String> {
-        let pool = self.value("pool").map(|pool| format!("the guests in pool {pool}"));
-        pool.or(self.value("vmid").map(|vmids| format!("the guests {vmids}")))
-    }
-
-    fn value(&self, key: &str) -> Option<&str> {
-        self.job.as_ref()?.value(key)
+        match &self.job.as_ref()?.selection {
+            Selection::Pool(pool) => Some(format!("the guests in pool {pool}")),
+            Selection::Guests(ids) if ids.is_empty() => Some("an empty selection".to_owned()),
+            Selection::Guests(ids) => {
+                Some(format!("the guests {}", Vec::from_iter(ids.iter().map(u32::to_string)).join(",")))
+            }
+            Selection::AllExcept(_) => None,
+        }
     }
 
     /// Returns the current values of the settings that a [`Job`] controls.
     fn settings(&self) -> BTreeMap<&'static str, String> {
-        let keys = ["prune-backups", "schedule", "storage"];
-        keys.into_iter().filter_map(|key| Some((key, self.value(key)?.to_owned()))).collect()
+        let Some(job) = &self.job else { return BTreeMap::new() };
+        let values =
+            [("prune-backups", &job.retention), ("schedule", &job.schedule), ("storage", &job.storage)];
+        values.into_iter().filter_map(|(key, value)| Some((key, value.clone()?))).collect()
     }
 
     fn desired_settings(&self, job: &Job) -> BTreeMap<&'static str, String> {
         let default_retention =
-            (!storages::controls_retention(&self.storages, &job.storage)).then_some(DEFAULT_RETENTION);
-        let retention = if self.job.is_some() { self.value("prune-backups") } else { default_retention };
+            (!self.storages.controls_retention(&job.storage)).then_some(DEFAULT_RETENTION);
+        let retention = self.job.as_ref().map_or(default_retention, |current| current.retention.as_deref());
         let retention = job.retention.as_deref().or(retention).map(|retention| ("prune-backups", retention));
         let settings = [("schedule", job.schedule.as_str()), ("storage", &job.storage)];
         settings.into_iter().chain(retention).map(|(key, value)| (key, value.to_owned())).collect()

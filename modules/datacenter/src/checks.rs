@@ -8,7 +8,6 @@ use formats::check::Check;
 use formats::facts::{Address, NodeFacts};
 use formats::finding::Finding;
 use formats::network::Network;
-use formats::storages;
 use host::Node;
 use observe::storage_list;
 use tools::{calendar, names, network};
@@ -169,13 +168,12 @@ fn backup_schedule(&Subject { node, desired, .. }: &Subject<'_>) -> anyhow::Resu
 fn backup_storage(&Subject { node, own_name, desired, .. }: &Subject<'_>) -> anyhow::Result<Finding> {
     let Some(job) = desired.backup.value() else { return Finding::skipped(NOT_REQUESTED) };
     let (storage_config, id) = (storage_list(node)?, job.storage.as_str());
-    let usable = storages::used_by(&storage_config, own_name).into_iter().map(|(id, _)| id);
-    let usable: Vec<String> =
-        usable.filter(|id| storages::accepts_content(&storage_config, id, "backup")).collect();
+    let usable = storage_config.used_by(own_name).map(|storage| storage.id.clone());
+    let usable = Vec::from_iter(usable.filter(|id| storage_config.accepts_content(id, "backup")));
     let message = match id {
         _ if usable.iter().any(|usable_id| usable_id == id) => return Finding::passed(""),
-        _ if !storages::is_defined(&storage_config, id) => format!("storage {id:?} does not exist"),
-        _ if !storages::accepts_content(&storage_config, id, "backup") => {
+        _ if storage_config.get(id).is_none() => format!("storage {id:?} does not exist"),
+        _ if !storage_config.accepts_content(id, "backup") => {
             format!("storage {id} does not allow backups")
         }
         _ => format!("storage {id} is not enabled on {own_name}"),
@@ -187,7 +185,7 @@ fn backup_storage(&Subject { node, own_name, desired, .. }: &Subject<'_>) -> any
 
 fn backup_shared(&Subject { node, own_name, desired, .. }: &Subject<'_>) -> anyhow::Result<Finding> {
     let Some(job) = desired.backup.value() else { return Finding::skipped(NOT_REQUESTED) };
-    if storages::used_by(&storage_list(node)?, own_name).contains(&(job.storage.clone(), false)) {
+    if storage_list(node)?.is_shared(&job.storage, own_name) == Some(false) {
         let message = format!(
             "storage {} is not shared, so if a node is lost, the backups of its guests may be lost too",
             job.storage
@@ -210,10 +208,11 @@ fn existing_backups_preserved(
     }
     // Proxmox VE prunes per guest, regardless of which job created a backup, and a job's retention policy takes
     // precedence over the storage's.
-    let other_job =
-        backup::jobs(node)?.into_iter().find(|other_job| other_job.value("storage").unwrap_or("local") == id);
+    let other_job = observe::backup_jobs(node)?
+        .into_iter()
+        .find(|other_job| other_job.storage.as_deref().unwrap_or("local") == id);
     let job_has_retention = current.backup.has_retention(job);
-    let reason = match (other_job, storages::retention(&storage_list(node)?, id)) {
+    let reason = match (other_job, storage_list(node)?.retention(id)) {
         (Some(other_job), storage_retention) if job_has_retention || storage_retention.is_some() => {
             format!("is also used by backup job {}", other_job.id)
         }

@@ -90,7 +90,7 @@ impl Config {
                 format!("{}, {}", mail::NOTIFICATIONS_FILE, mail::PASSWORDS_FILE),
                 self.mail.diff(&desired.mail),
             ),
-            (backup::JOBS_FILE.to_owned(), self.backup.diff(&desired.backup)),
+            (formats::jobs::PATH.to_owned(), self.backup.diff(&desired.backup)),
         ]
     }
 }

@@ -4,7 +4,7 @@
 
 use anyhow::{Context, ensure};
 use formats::certificate::digest;
-use formats::ha_config::{self, Section};
+use formats::section_file::{Dialect, Section, SectionFile};
 use host::{FileMode, Node};
 use secrecy::{ExposeSecret, SecretString};
 use serde::Deserialize;
@@ -88,16 +88,17 @@ pub(super) struct Config {
 impl Config {
     pub(super) fn read(node: &Node) -> anyhow::Result<Self> {
         let find = |path: &str, kind: &str, id: &str| {
-            let sections = ha_config::parse_with_lists(&node.pmxcfs().read_bytes(path)?.unwrap_or_default());
-            anyhow::Ok(sections.into_iter().find(|section| section.kind == kind && section.id == id))
+            let file = SectionFile::from_bytes(
+                Dialect::Strict,
+                &node.pmxcfs().read_bytes(path)?.unwrap_or_default(),
+            );
+            anyhow::Ok(file.into_sections().find(|section| section.kind == kind && section.id == id))
         };
         let password_section = find(PASSWORDS_FILE, "smtp", TARGET)?;
         Ok(Self {
             target: find(NOTIFICATIONS_FILE, "smtp", TARGET)?,
             matcher: find(NOTIFICATIONS_FILE, "matcher", MATCHER)?,
-            password: password_section
-                .and_then(|mut section| section.values.remove("password"))
-                .map(SecretString::from),
+            password: password_section.and_then(|section| section.value("password").map(SecretString::from)),
         })
     }
 
@@ -140,7 +141,7 @@ impl Config {
     pub(super) fn warnings(&self) -> Vec<String> {
         let entries = [("target", &self.target), ("matcher", &self.matcher)].into_iter();
         let warning = |(kind, section): (&str, &Option<Section>)| {
-            let id = &section.as_ref().filter(|section| is_disabled(section))?.id;
+            let id = &section.as_ref().filter(|section| section.is_on("disable"))?.id;
             Some(format!(
                 "the notification {kind} {id} is disabled, so no mail is sent: enable it under Datacenter, Notifications"
             ))
@@ -151,9 +152,7 @@ impl Config {
     /// Returns the current values of the settings that a [`Route`] controls.
     fn settings(&self) -> Vec<(&'static str, String)> {
         let Some(target) = &self.target else { return Vec::new() };
-        let values_of = |key: &'static str| {
-            target.value(key).unwrap_or_default().lines().map(move |value| (key, value.to_owned()))
-        };
+        let values_of = |key: &'static str| target.values(key).map(move |value| (key, value.to_owned()));
         let mut settings: Vec<_> = ["from-address", "mailto", "mode", "port", "server", "username"]
             .into_iter()
             .flat_map(values_of)
@@ -194,7 +193,7 @@ impl Config {
                 Change::new(description, "create", MATCHERS).with("name", MATCHER).with("target", TARGET),
             );
         };
-        let targets = || matcher.value("target").unwrap_or_default().lines();
+        let targets = || matcher.values("target");
         if targets().any(|target| target == TARGET) {
             return None;
         }
@@ -202,10 +201,6 @@ impl Config {
         let targets = targets().filter(|target| *target != TARGET).chain([TARGET]);
         Some(targets.fold(change, |change, target| change.with("target", target)))
     }
-}
-
-fn is_disabled(section: &Section) -> bool {
-    matches!(section.value("disable"), Some("1" | "true" | "yes" | "on"))
 }
 
 /// Sends the Proxmox VE test message from this node, unless the node has already sent one with the same settings.

@@ -3,6 +3,7 @@
 
 use formats::network::Network;
 use formats::pmxcfs::DATACENTER;
+use formats::{boolean, options_file, property_string};
 use host::Node;
 use tools::pvesh::Change;
 
@@ -24,20 +25,15 @@ pub(super) struct Config {
 
 impl Config {
     pub(super) fn read(node: &Node) -> anyhow::Result<Self> {
-        let text =
-            String::from_utf8_lossy(&node.pmxcfs().read_bytes(DATACENTER)?.unwrap_or_default()).into_owned();
-        let line =
-            |key: &str| text.lines().find_map(|line| line.strip_prefix(key)).unwrap_or_default().trim();
-        let kind = if line("migration_unsecure:") == "1" { "insecure" } else { "secure" };
-        let mut config = Self { kind: kind.to_owned(), network: None };
-        for property in line("migration:").split(',').filter(|property| !property.is_empty()) {
-            match property.split_once('=').unwrap_or(("type", property)) {
-                ("network", network) => config.network = Some(network.to_owned()),
-                ("type", kind) => kind.clone_into(&mut config.kind),
-                _ => {}
-            }
-        }
-        Ok(config)
+        let text = node.pmxcfs().read(DATACENTER)?.unwrap_or_default();
+        let migration = options_file::value(&text, "migration").unwrap_or_default();
+        let is_insecure =
+            options_file::value(&text, "migration_unsecure").and_then(boolean::parse) == Some(true);
+        let default_kind = if is_insecure { "insecure" } else { "secure" };
+        Ok(Self {
+            kind: property_string::get_default(migration, "type").unwrap_or(default_kind).to_owned(),
+            network: property_string::get(migration, "network").map(str::to_owned),
+        })
     }
 
     pub(super) fn plan(&self, desired: &Setting<Network>) -> Option<Change> {

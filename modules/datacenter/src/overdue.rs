@@ -5,11 +5,11 @@ use std::collections::BTreeMap;
 use std::time::UNIX_EPOCH;
 
 use formats::check::Check;
+use formats::dates;
 use formats::facts::NodeFacts;
 use formats::finding::Finding;
-use formats::ha_config::Section;
+use formats::jobs::{BackupJob, Selection};
 use formats::user_config::UserConfig;
-use formats::{dates, storages};
 use host::Node;
 use observe::storage_list;
 use tools::{calendar, tasks};
@@ -35,7 +35,7 @@ pub const CHECK: Check = Check::warning(
 pub fn check_guests(node: &Node, facts: &NodeFacts) -> Option<anyhow::Result<Finding>> {
     let (jobs, other_jobs): (Vec<_>, Vec<_>) = match jobs_with_guests(node, facts) {
         Ok(jobs) => {
-            jobs.into_iter().partition(|(job, _)| job.value("node").is_none_or(|name| name == facts.node))
+            jobs.into_iter().partition(|(job, _)| job.node.as_deref().is_none_or(|name| name == facts.node))
         }
         Err(error) => return Some(Err(error)),
     };
@@ -50,7 +50,7 @@ pub fn check_guests(node: &Node, facts: &NodeFacts) -> Option<anyhow::Result<Fin
     if jobs.is_empty() {
         return None;
     }
-    for (job, guests) in jobs.iter().filter(|(job, _)| job.value("storage").is_some()) {
+    for (job, guests) in jobs.iter().filter(|(job, _)| job.storage.is_some()) {
         let problem = describe_missed_backups(node, facts, job, guests);
         problems.extend(
             problem.unwrap_or_else(|error| {
@@ -65,12 +65,12 @@ pub fn check_guests(node: &Node, facts: &NodeFacts) -> Option<anyhow::Result<Fin
 
 /// Describes a job that is restricted to another node, if it was meant for guests of this node that no other job
 /// covers. Proxmox VE skips such guests without a message.
-fn describe_misplaced(facts: &NodeFacts, job: &Section, guests: &[u32], covered: &[u32]) -> Option<String> {
-    let name = job.value("node")?;
+fn describe_misplaced(facts: &NodeFacts, job: &BackupJob, guests: &[u32], covered: &[u32]) -> Option<String> {
+    let name = job.node.as_deref()?;
     let is_member = facts.cluster.as_ref().is_some_and(|cluster| cluster.node(name).is_some());
     let missed = Vec::from_iter(guests.iter().filter(|vmid| !covered.contains(vmid)).map(u32::to_string));
     // A job for all guests or for a pool is often restricted to a member on purpose.
-    (!missed.is_empty() && (!is_member || job.value("vmid").is_some())).then(|| {
+    (!missed.is_empty() && (!is_member || matches!(job.selection, Selection::Guests(_)))).then(|| {
         let note = if is_member { "" } else { ", which is not a member" };
         format!(
             "backup job {} runs only on {name}{note}, so it skips {} on {}",
@@ -83,31 +83,19 @@ fn describe_misplaced(facts: &NodeFacts, job: &Section, guests: &[u32], covered:
 
 /// Returns the enabled jobs that select guests on this node, each with those guests (PVE/VZDump.pm,
 /// `get_included_guests`). A job may be restricted to another node.
-fn jobs_with_guests(node: &Node, facts: &NodeFacts) -> anyhow::Result<Vec<(Section, Vec<u32>)>> {
+fn jobs_with_guests(node: &Node, facts: &NodeFacts) -> anyhow::Result<Vec<(BackupJob, Vec<u32>)>> {
     let mut covering_jobs = Vec::new();
-    for job in backup::jobs(node)? {
-        if job.value("enabled") == Some("0") {
-            continue;
+    for job in observe::backup_jobs(node)?.into_iter().filter(|job| job.is_enabled) {
+        let mut pools = BTreeMap::new();
+        if matches!(job.selection, Selection::Pool(_)) {
+            pools = UserConfig::parse(&node.read(access::USERS_FILE)?.unwrap_or_default()).pools;
         }
-        let pool = match job.value("pool") {
-            Some(pool) => {
-                let users = node.read_bytes(access::USERS_FILE)?.unwrap_or_default();
-                Some(
-                    UserConfig::parse(&String::from_utf8_lossy(&users))
-                        .pools
-                        .remove(pool)
-                        .unwrap_or_default(),
-                )
+        let is_covered = |vmid: &u32| match &job.selection {
+            Selection::Pool(pool) => {
+                pools.get(pool).is_some_and(|members| members.contains(&vmid.to_string()))
             }
-            None => None,
-        };
-        let is_covered = |vmid: &u32| {
-            let vmid = vmid.to_string();
-            match &pool {
-                Some(pool) => pool.contains(&vmid),
-                None if job.value("vmid").is_some() => job.list("vmid").contains(&&*vmid),
-                None => job.value("all") == Some("1") && !job.list("exclude").contains(&&*vmid),
-            }
+            Selection::Guests(ids) => ids.contains(vmid),
+            Selection::AllExcept(ids) => !ids.contains(vmid),
         };
         let guests: Vec<u32> = facts.guests.iter().map(|guest| guest.vmid).filter(is_covered).collect();
         if !guests.is_empty() {
@@ -121,10 +109,10 @@ fn jobs_with_guests(node: &Node, facts: &NodeFacts) -> anyhow::Result<Vec<(Secti
 fn describe_missed_backups(
     node: &Node,
     facts: &NodeFacts,
-    job: &Section,
+    job: &BackupJob,
     guests: &[u32],
 ) -> anyhow::Result<Option<String>> {
-    let [storage, schedule] = ["storage", "schedule"].map(|key| job.value(key).unwrap_or_default());
+    let [storage, schedule] = [&job.storage, &job.schedule].map(|value| value.as_deref().unwrap_or_default());
     // Listing a storage that does not respond would take until the timeout.
     let is_active = facts.storages.as_ref().is_none_or(|active| active.contains_key(storage));
     anyhow::ensure!(is_active, "storage {storage} is not active on {}", facts.node);
@@ -133,8 +121,7 @@ fn describe_missed_backups(
     // If the storage is not shared, the backups of a migrated guest remain on the node where it ran before.
     let storage_config = storage_list(node)?;
     for other_node in facts.pmxcfs.online.iter().filter(|name| **name != facts.node) {
-        let has_local_storage =
-            storages::used_by(&storage_config, other_node).contains(&(storage.to_owned(), false));
+        let has_local_storage = storage_config.is_shared(storage, other_node) == Some(false);
         if !overdue_by_guest.is_empty() && has_local_storage {
             backups.extend(backup::list_backups(node, other_node, storage)?);
             overdue_by_guest = overdue_guests(node, schedule, guests, &backups)?;

@@ -392,7 +392,7 @@ mod tests {
     use formats::check::Selection;
     use formats::corosync_conf::{ConfNode, LinkAddress, NewCluster};
     use formats::finding::Status;
-    use formats::ha_config::parse;
+    use formats::ha_config;
     use observe::gather::gather;
 
     use super::*;
@@ -431,8 +431,11 @@ mod tests {
     fn run_checks(fake: &Fake, rules: &str) -> Vec<Finding> {
         let node = fake.node();
         let facts = gather(&node, TIMEOUT);
-        let config =
-            Config { resources: parse(b"vm: 100\n\n"), rules: parse(rules.as_bytes()), ..Config::default() };
+        let config = Config {
+            resources: ha_config::resources(b"vm: 100\n\n"),
+            rules: ha_config::rules(rules.as_bytes()),
+            ..Config::default()
+        };
         let capacity = |(name, memory): (&str, u64)| {
             (name.to_owned(), NodeCapacity { memory: Some(memory), ..NodeCapacity::default() })
         };

@@ -7,16 +7,17 @@ use formats::capacity::NodeCapacity;
 use formats::guest_config::{GuestConfig, IdMap, Volume};
 use formats::inventory::DesiredNode;
 use formats::mappings::Mappings;
+use formats::processor;
 use formats::replication::{self, Job};
-use formats::{processor, storages};
+use formats::storages::Storages;
 use host::Node;
 use tools::guests::Kind;
 
 /// What each node can offer to guests, according to the cluster configuration and the node's own facts.
 #[derive(Clone, Debug, Default)]
 pub struct NodeCapabilities {
-    /// The content of `storage.cfg`.
-    pub storages: String,
+    /// The storages.
+    pub storages: Storages,
     /// The replication jobs.
     pub jobs: Vec<Job>,
     /// The resource mappings, which give a device or directory the same name on all nodes.
@@ -59,8 +60,10 @@ impl NodeCapabilities {
         let config = guest.config;
         // A storage that is missing on the guest's current node as well prevents migration to any node, so it is not
         // reported here.
-        let used_storages =
-            config.used_storages().into_iter().filter(|id| self.is_shared(id, guest.current_node).is_some());
+        let used_storages = config
+            .used_storages()
+            .into_iter()
+            .filter(|id| self.storages.is_shared(id, guest.current_node).is_some());
         let mut missing: Vec<String> =
             used_storages.filter_map(|id| self.missing_storage(id, node)).collect();
         let devices = config.devices.iter().filter(|device| {
@@ -114,20 +117,12 @@ impl NodeCapabilities {
         Some(format!("replication job {} {problem}", job.id))
     }
 
-    /// Returns whether a storage is shared, or `None` if it is not enabled on `node`.
-    pub fn is_shared(&self, id: &str, node: &str) -> Option<bool> {
-        storages::used_by(&self.storages, node)
-            .into_iter()
-            .find(|(storage_id, _)| storage_id == id)
-            .map(|(_, is_shared)| is_shared)
-    }
-
     /// Returns whether `node` has the device under the same mapping name or path.
     pub fn has_device(&self, device: &str, node: &str) -> bool {
         let path = device.strip_prefix("lxc.mount.entry: ").or_else(|| device.strip_prefix("args: "));
         match self.mappings.for_device(device) {
             Some(mapped) => mapped.is_available_on(node),
-            None => path.is_some_and(|path| storages::is_shared_path(&self.storages, node, path)),
+            None => path.is_some_and(|path| self.storages.is_shared_path(node, path)),
         }
     }
 
@@ -153,7 +148,7 @@ impl NodeCapabilities {
     }
 
     fn missing_storage(&self, id: &str, node: &str) -> Option<String> {
-        if self.is_shared(id, node).is_none() {
+        if self.storages.is_shared(id, node).is_none() {
             return Some(format!("storage {id}"));
         }
         let active = self.capacities.get(node)?.storages.as_ref()?;
@@ -162,7 +157,7 @@ impl NodeCapabilities {
 
     fn missing_volume(&self, guest: HostedGuest<'_>, volume: &Volume, node: &str) -> Option<String> {
         let name = format!("{} on {}", volume.key, volume.storage);
-        let Some(is_shared) = self.is_shared(&volume.storage, node) else { return Some(name) };
+        let Some(is_shared) = self.storages.is_shared(&volume.storage, node) else { return Some(name) };
         if self.missing_storage(&volume.storage, node).is_some() {
             return Some(format!("{name} (the storage is not active on that node)"));
         }
@@ -179,7 +174,7 @@ impl NodeCapabilities {
         let storage = volume.split(':').next().unwrap_or_default();
         let local_snippets = self.capacities.get(node).and_then(|capacity| capacity.snippets.as_ref());
         self.missing_storage(storage, node).is_none()
-            && (self.is_shared(storage, node) == Some(true)
+            && (self.storages.is_shared(storage, node) == Some(true)
                 || local_snippets.is_none_or(|files| files.iter().any(|file| file == volume)))
     }
 
@@ -226,21 +221,20 @@ mod tests {
     fn capabilities() -> NodeCapabilities {
         let storages = "dir: local\n\tpath /a\n\nzfspool: tank\n\tpool tank\n\nnfs: nas\n\tserver x\n\nnfs: near\n\tserver x\n\tnodes \
                         pve1\n";
-        let mappings = Mappings {
-            pci: "gpu\n\tmap id=10de:2204,node=pve1,path=0000:01:00.0\n\tmap id=10de:2204,node=pve2,path=0000:02:00.0\n\nnic\n\tmap \
-             id=8086:1,node=pve1,path=0000:03:00.0\n"
-                .into(),
-            directory: "data\n\tmap node=pve2,path=/srv\n".into(),
-            ..Mappings::default()
-        };
+        let mappings = Mappings::parse(
+            "gpu\n\tmap id=10de:2204,node=pve1,path=0000:01:00.0\n\tmap id=10de:2204,node=pve2,path=0000:02:00.0\n\nnic\n\tmap \
+             id=8086:1,node=pve1,path=0000:03:00.0\n",
+            "",
+            "data\n\tmap node=pve2,path=/srv\n",
+        );
         let jobs =
             replication::jobs(b"local: 100-0\n\ttarget pve2\n\nlocal: 101-0\n\tdisable\n\ttarget pve2\n");
-        NodeCapabilities { storages: storages.to_owned(), jobs, mappings, capacities: BTreeMap::new() }
+        NodeCapabilities { storages: Storages::parse(storages), jobs, mappings, capacities: BTreeMap::new() }
     }
 
     fn missing(capabilities: &NodeCapabilities, vmid: u32, config: &str) -> Vec<String> {
         capabilities.missing_for_recovery(
-            HostedGuest { vmid, kind: Kind::Qemu, config: &parse(config), current_node: "pve1" },
+            HostedGuest { vmid, kind: Kind::Qemu, config: &parse(Kind::Qemu, config), current_node: "pve1" },
             "pve2",
         )
     }

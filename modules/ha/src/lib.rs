@@ -17,6 +17,7 @@ use std::time::Duration;
 
 use anyhow::ensure;
 use formats::ha_config::{self, DesiredResource, DesiredRule, Section};
+use formats::pmxcfs::{DATACENTER, datacenter_property};
 use host::Node;
 
 pub use apply::apply;
@@ -48,18 +49,13 @@ pub struct Config {
 impl Config {
     /// Reads the configuration from `/etc/pve`.
     pub fn read(node: &Node) -> anyhow::Result<Self> {
-        let sections =
-            |path| anyhow::Ok(ha_config::parse(&node.pmxcfs().read_bytes(path)?.unwrap_or_default()));
-        let options = node.pmxcfs().read(formats::pmxcfs::DATACENTER)?.unwrap_or_default();
-        let policy = options.lines().find_map(|line| line.strip_prefix("ha:")).and_then(|line| {
-            line.split(',')
-                .find_map(|property| property.trim().strip_prefix("shutdown_policy=").map(str::to_owned))
-        });
+        let read = |path| anyhow::Ok(node.pmxcfs().read_bytes(path)?.unwrap_or_default());
+        let options = node.pmxcfs().read(DATACENTER)?.unwrap_or_default();
         Ok(Self {
-            resources: sections(RESOURCES_FILE)?,
-            rules: sections(RULES_FILE)?,
-            groups: sections(GROUPS_FILE)?,
-            shutdown_policy: policy,
+            resources: ha_config::resources(&read(RESOURCES_FILE)?),
+            rules: ha_config::rules(&read(RULES_FILE)?),
+            groups: ha_config::rules(&read(GROUPS_FILE)?),
+            shutdown_policy: datacenter_property(&options, "ha", "shutdown_policy").map(str::to_owned),
         })
     }
 

@@ -266,15 +266,17 @@ fn plan_resource_removal(plan: &mut Plan, sids: &[&str]) {
 
 #[cfg(test)]
 mod tests {
-    use formats::ha_config::{parse, render};
+    use formats::ha_config::{self, render};
     use serde_json::{Value, json};
 
     use super::*;
 
     fn current() -> Config {
         Config {
-            resources: parse(b"vm: 100\n\tcomment old\n\tmax_restart 2\n\tstate stopped\n\nct: 101\n\n"),
-            rules: parse(b"node-affinity: near\n\tnodes pve1:2,pve2\n\tresources vm:100\n\n"),
+            resources: ha_config::resources(
+                b"vm: 100\n\tcomment old\n\tmax_restart 2\n\tstate stopped\n\nct: 101\n\n",
+            ),
+            rules: ha_config::rules(b"node-affinity: near\n\tnodes pve1:2,pve2\n\tresources vm:100\n\n"),
             ..Config::default()
         }
     }
@@ -345,7 +347,7 @@ mod tests {
     #[test]
     fn updating_a_rule_replaces_its_settings_and_enables_it() {
         let mut current = current();
-        current.rules = parse(b"node-affinity: near\n\tcomment mine\n\tdisable\n\tnodes pve1\n\tresources vm:100\n\tstrict 1\n\n");
+        current.rules = ha_config::rules(b"node-affinity: near\n\tcomment mine\n\tdisable\n\tnodes pve1\n\tresources vm:100\n\tstrict 1\n\n");
         let rule = json!([{"name": "near", "resources": ["vm:100"], "nodes": ["pve1"]}]);
         let plan = plan(&current, &desired(&json!([]), &rule));
         assert_eq!(

@@ -125,7 +125,7 @@ fn conflicts(config: &Config, rules: &[&Section], cluster: &Cluster) -> Vec<Stri
 
 #[cfg(test)]
 mod tests {
-    use formats::ha_config::parse;
+    use formats::ha_config;
 
     use super::*;
 
@@ -137,8 +137,11 @@ mod tests {
         };
         let resources = "vm: 100\n\nvm: 101\n\nvm: 102\n\nvm: 103\n\n";
         let orphan = if rules.is_empty() { "vm: 104\n\n" } else { "" };
-        let resources = parse(format!("{resources}{orphan}").as_bytes());
-        problems(&Config { resources, rules: parse(rules.as_bytes()), ..Config::default() }, &cluster)
+        let resources = ha_config::resources(format!("{resources}{orphan}").as_bytes());
+        problems(
+            &Config { resources, rules: ha_config::rules(rules.as_bytes()), ..Config::default() },
+            &cluster,
+        )
     }
 
     #[test]
@@ -159,16 +162,20 @@ mod tests {
         let cases = [
             (String::new(), "guest vm:104 does not exist: ID 104 belongs to ct:104"),
             (
-                "node-affinity: a\n\tnodes pve1\n\tresources vm:100,vm:9\n".into(),
+                "node-affinity: one\n\tnodes pve1\n\tresources vm:100,vm:9\n".into(),
                 "refers to vm:9, which is not an HA resource",
             ),
             (
-                "node-affinity: a\n\tnodes pve9\n\tresources vm:100\n".into(),
+                "node-affinity: one\n\tnodes pve9\n\tresources vm:100\n".into(),
                 "refers to pve9, which is not in the cluster",
             ),
-            ("resource-affinity: a\n\taffinity positive\n\tresources vm:100\n".into(), "needs at least two"),
             (
-                "resource-affinity: a\n\taffinity negative\n\tresources vm:100,vm:101,vm:102,vm:103\n".into(),
+                "resource-affinity: one\n\taffinity positive\n\tresources vm:100\n".into(),
+                "needs at least two",
+            ),
+            (
+                "resource-affinity: one\n\taffinity negative\n\tresources vm:100,vm:101,vm:102,vm:103\n"
+                    .into(),
                 "4 resources apart, but the cluster has only 3 nodes",
             ),
             (

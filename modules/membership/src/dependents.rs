@@ -4,8 +4,10 @@
 use std::collections::BTreeMap;
 
 use formats::facts::{ClusterNode, ClusterState, NodeFacts};
-use formats::storages::{self, LocalCeph};
-use formats::{guest_config, section_config};
+use formats::guest_config;
+use formats::guest_file::{GuestFile, Kind};
+use formats::section_file::{Dialect, SectionFile};
+use formats::storages::LocalCeph;
 use host::Node;
 use tools::ceph;
 use tools::tasks::{self, Task};
@@ -58,22 +60,22 @@ pub fn find(node: &Node, facts: &NodeFacts, others_stay: bool) -> anyhow::Result
     }
     if cluster.nodes.iter().any(|entry| entry.name != facts.node) {
         let vnets = node.pmxcfs().read_bytes("/etc/pve/sdn/vnets.cfg")?.unwrap_or_default();
-        dependents.has_vnets = section_config::sections(&section_config::decode(&vnets)).next().is_some();
+        dependents.has_vnets = SectionFile::from_bytes(Dialect::Plain, &vnets).sections().next().is_some();
         dependents.ceph_daemons = ceph::local_daemons(node)?;
-        let mut storages = node.pmxcfs().read("/etc/pve/storage.cfg")?.unwrap_or_default();
+        let storages = observe::storage_list(node)?;
+        dependents.shared_storages = storages.to_remove_on_leave(&facts.node);
         // A node with guests keeps its access to Ceph, because their disks may be stored there.
         if others_stay
             && dependents.ceph_daemons.is_empty()
             && facts.guests.is_empty()
             && ceph::is_used(node)?
         {
-            let local_ceph = LocalCeph { monitors: &ceph::monitors(node)? };
-            dependents.ceph_access = Some(local_ceph.storages(&storages));
-            storages = local_ceph.without(&storages);
+            let on_ceph = LocalCeph { monitors: &ceph::monitors(node)? }.storages(&storages);
+            dependents.shared_storages.retain(|id| !on_ceph.contains(id));
+            dependents.ceph_access = Some(on_ceph);
         }
-        dependents.shared_storages = storages::to_remove_on_leave(&storages, &facts.node);
         for guest in &facts.guests {
-            let configuration = read_guest_config(node, guest.vmid)?;
+            let Some(configuration) = read_guest_config(node, guest.vmid)? else { continue };
             let has_disk = |storage: &&String| guest_config::has_disk_on(&configuration, storage);
             let used_storages: Vec<String> =
                 dependents.shared_storages.iter().filter(has_disk).cloned().collect();
@@ -86,15 +88,17 @@ pub fn find(node: &Node, facts: &NodeFacts, others_stay: bool) -> anyhow::Result
 }
 
 /// Reads the configuration of a guest, whichever node directory it is stored in.
-fn read_guest_config(node: &Node, vmid: u32) -> anyhow::Result<String> {
+fn read_guest_config(node: &Node, vmid: u32) -> anyhow::Result<Option<GuestFile>> {
     for name in node.pmxcfs().list("/etc/pve/nodes")? {
-        for kind in ["qemu-server", "lxc"] {
-            if let Some(text) = node.pmxcfs().read(&format!("/etc/pve/nodes/{name}/{kind}/{vmid}.conf"))? {
-                return Ok(text);
+        for kind in [Kind::Qemu, Kind::Lxc] {
+            if let Some(text) =
+                node.pmxcfs().read(&format!("/etc/pve/nodes/{name}/{}/{vmid}.conf", kind.directory()))?
+            {
+                return Ok(Some(GuestFile::parse(kind, &text)));
             }
         }
     }
-    Ok(String::new())
+    Ok(None)
 }
 
 /// Whether a node in the node list is running. A node that is being separated at the same time is no longer a member,

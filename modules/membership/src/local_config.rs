@@ -5,7 +5,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use formats::etc_pve::{self, Kind};
-use formats::{certificate, ha_config, root_keys};
+use formats::section_file::{Dialect, Section, SectionFile};
+use formats::{certificate, options_file, property_string, root_keys};
 use host::Node;
 
 use crate::guests::firewall;
@@ -87,16 +88,15 @@ pub fn references(node: &Node) -> anyhow::Result<References> {
         add(tools::pve_firewall::PATH, object);
     }
     let config = read_text(node, &config_path)?;
-    let acme_lines = Vec::from_iter(config.lines().filter(|line| line.starts_with("acme")));
-    let option_values = |option: &'static str| {
-        let parts = acme_lines.iter().flat_map(|line| line.split([':', ',']));
-        parts.filter_map(move |part| part.trim().strip_prefix(option))
-    };
-    if acme_lines.iter().any(|line| line.starts_with("acmedomain") || line.contains("domains=")) {
-        let account = option_values("account=").next().unwrap_or("default");
+    let settings = options_file::settings(&config);
+    let acme = |property| property_string::get(settings.get("acme")?, property);
+    let domains = Vec::from_iter(settings.iter().filter(|(key, _)| key.starts_with("acmedomain")));
+    if !domains.is_empty() || acme("domains").is_some() {
+        let account = acme("account").unwrap_or("default");
         add(&format!("{ACME}/{account}"), format!("the ACME account {account}"));
     }
-    for plugin in option_values("plugin=").filter(|plugin| *plugin != "standalone") {
+    let plugins = domains.iter().filter_map(|(_, domain)| property_string::get(domain, "plugin"));
+    for plugin in plugins.filter(|plugin| *plugin != "standalone") {
         add(&format!("{ACME}/plugins.cfg"), format!("the ACME plugin {plugin}"));
     }
     Ok(references)
@@ -226,7 +226,23 @@ fn itemised_settings(node: &Node) -> anyhow::Result<Settings> {
     for file in ITEMISED_FILES {
         let path = format!("/etc/pve/{file}");
         let (text, unrecognised_key) = (read_text(node, &path)?, format!("text in {path}"));
-        let mut is_in_section = false;
+        if let Some(kind) = [("storage.cfg", "storage"), ("jobs.cfg", "job")]
+            .iter()
+            .find_map(|(name, kind)| (*name == file).then_some(kind))
+        {
+            let sections = SectionFile::parse(Dialect::of(file), &text);
+            sections.ignored_lines().into_iter().for_each(|line| add(unrecognised_key.clone(), line));
+            for section in sections.sections() {
+                let name = format!("{kind} {}", section.id);
+                if *kind == "storage"
+                    && !section.settings().all(|(key, value)| crate::guests::is_public(key, value))
+                {
+                    secret_storages.insert(name.clone());
+                }
+                add(name, &canonical_text(section));
+            }
+            continue;
+        }
         for (index, line) in text.lines().enumerate().filter(|(_, line)| !line.trim().is_empty()) {
             let is_comment = line.trim_start().starts_with('#');
             match (file, &Vec::from_iter(line.trim().split(':'))[..]) {
@@ -234,9 +250,10 @@ fn itemised_settings(node: &Node) -> anyhow::Result<Settings> {
                 ("datacenter.cfg", _) if is_comment => add("setting notes".to_owned(), line),
                 _ if is_comment => add(unrecognised_key.clone(), line),
                 ("vzdump.cron", _) if line.contains("vzdump") => add(cron_job(index + 1), line),
-                ("datacenter.cfg", [key, value @ ..]) if !value.is_empty() => {
-                    add(format!("setting {}", key.trim()), value.join(":").trim());
-                }
+                ("datacenter.cfg", _) => match options_file::setting(line) {
+                    Some((key, value)) => add(format!("setting {key}"), value),
+                    None => add(unrecognised_key.clone(), line),
+                },
                 // This user exists in every cluster, so only its details can be lost.
                 ("user.cfg", ["user", "root@pam", _, _, first_name, last_name, mail, rest @ ..]) => {
                     let details = [*first_name, *last_name, &rest.concat()].concat();
@@ -251,37 +268,27 @@ fn itemised_settings(node: &Node) -> anyhow::Result<Settings> {
                 ("user.cfg", [kind @ ("user" | "token" | "group" | "pool" | "role"), name, ..]) => {
                     add(format!("{kind} {name}"), line);
                 }
-                ("storage.cfg" | "jobs.cfg", _) if is_in_section && line.starts_with([' ', '\t']) => {}
-                ("storage.cfg" | "jobs.cfg", [_, _, ..]) if !line.starts_with([' ', '\t']) => {
-                    is_in_section = true
-                }
                 _ => add(unrecognised_key.clone(), line),
             }
-        }
-        let kind = match file {
-            "storage.cfg" => "storage",
-            "jobs.cfg" => "job",
-            _ => continue,
-        };
-        for mut section in ha_config::parse_with_lists(text.as_bytes()) {
-            if kind == "storage"
-                && !section.values.iter().all(|(key, value)| crate::guests::is_public(key, value))
-            {
-                secret_storages.insert(format!("{kind} {}", section.id));
-            }
-            // Proxmox VE writes list values in arbitrary order.
-            for value in section.values.values_mut() {
-                let mut parts: Vec<&str> = value.split(',').collect();
-                parts.sort_unstable();
-                *value = parts.join(",");
-            }
-            add(format!("{kind} {}", section.id), &format!("{section:?}"));
         }
     }
     let digest = |name: &String, text: String| {
         (!secret_storages.contains(name)).then(|| certificate::digest(text.as_bytes()))
     };
     Ok(texts.into_iter().map(|(name, text)| (name.clone(), digest(&name, text))).collect())
+}
+
+/// Returns the text from which a section's digest is computed. An interrupted join of an earlier release has stored such
+/// digests, so the form must not change.
+fn canonical_text(section: &Section) -> String {
+    let mut values = section.to_map();
+    // Proxmox VE writes list values in arbitrary order.
+    for value in values.values_mut() {
+        let mut parts: Vec<&str> = value.split(',').collect();
+        parts.sort_unstable();
+        *value = parts.join(",");
+    }
+    format!("Section {{ kind: {:?}, id: {:?}, values: {values:?} }}", section.kind, section.id)
 }
 
 /// Whether a file has no user data, because the cluster has its own or generates it. docs/joining.md lists these files.

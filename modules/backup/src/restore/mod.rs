@@ -14,6 +14,7 @@ use anyhow::{Context, ensure};
 use formats::base64;
 use formats::corosync_conf::{AUTHKEY, LOCAL_CONF, SHARED_CONF};
 use formats::etc_pve::{self, Kind};
+use formats::guest_file;
 use formats::pmxcfs;
 use host::paths::{HA_DISARMED, OUTAGE, QDEVICE_PAUSED};
 use host::{Cmd, FileMode, Node, Progress};
@@ -86,8 +87,11 @@ pub fn files_to_restore(archive: &Archive, lost_nodes: &[&String]) -> (Files, Ve
     }));
     for (vmid, guest) in archive.guests() {
         let path = format!("/etc/pve/nodes/{}/{}/{vmid}.conf", guest.node, guest.directory);
-        files.entry(path).and_modify(|content| *content = Some(locks::without_backup_lock(guest.config)));
-        warnings.extend(locks::warning(vmid, guest.directory, guest.config));
+        let kind = guest_file::Kind::from_directory(guest.directory);
+        files
+            .entry(path)
+            .and_modify(|content| *content = Some(locks::without_backup_lock(kind, guest.config)));
+        warnings.extend(locks::warning(vmid, kind, guest.config));
     }
     warnings.extend(restored::hold_back(&mut files));
     let orphaned =

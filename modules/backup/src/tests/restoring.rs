@@ -143,7 +143,7 @@ fn cluster_is_restored_without_a_lost_member_and_with_new_addresses() {
     assert!(result["warnings"].to_string().contains("pve3's guests remain in /etc/pve/nodes/pve3"));
     assert_eq!(
         fake.machine().read(&format!("{HELD_HA}/resources.cfg")),
-        "vm: 100\n\nct: 101\n\tstate ignored\n\n"
+        "vm: 100\n\nct: 101\n\tstate ignored\n"
     );
 }
 
@@ -153,7 +153,8 @@ fn selective_restore_writes_only_the_requested_items() {
     let (text, items) = (archive_text(&fake), json!({"only": ["100,storage:far"]}));
     let guest = "/etc/pve/nodes/pve1/qemu-server/100.conf";
     fake.write(guest, "name: web\n");
-    fake.write("/etc/pve/storage.cfg", "nfs: later\n\tserver 10.0.0.8\n");
+    // A line with only whitespace does not end a section.
+    fake.write("/etc/pve/storage.cfg", "nfs: later\n\t\n\tserver 10.0.0.8\n");
     for path in ["firewall/100.fw", "priv/storage/far.pw", "priv/storage/far.away.pw"] {
         std::fs::remove_file(fake.path(&format!("/etc/pve/{path}"))).unwrap();
     }
@@ -172,7 +173,7 @@ fn selective_restore_writes_only_the_requested_items() {
     assert_eq!(fake.machine().read(guest), GUEST);
     assert_eq!(
         fake.machine().read("/etc/pve/storage.cfg").trim(),
-        "nfs: later\n\tserver 10.0.0.8\n\npbs: far\n\tserver 10.0.0.9"
+        "nfs: later\n\t\n\tserver 10.0.0.8\n\npbs: far\n\tserver 10.0.0.9"
     );
     assert!(
         read_tree(&fake.path("/var/lib/sddc-pve/replaced")).values().any(|content| content == b"name: web\n")

@@ -75,7 +75,7 @@ fn restored_cluster_runs_no_jobs_and_has_no_backup_locks() {
         ("vzdump.cron", "0 2 * * * root vzdump --all\n"),
         (
             "replication.cfg",
-            "local: 100-0\n\ttarget pve2\n \nlocal: 100-1\n\tdisable 0\n\nlocal: 101-0\n\tremove_job full\n\nlocal: 101-1\n\tdisable\n",
+            "local: 100-0\n\ttarget pve2\n\nlocal: 100-1\n\tdisable 0\n\nlocal: 101-0\n\tremove_job full\n\nlocal: 101-1\n\tdisable\n",
         ),
         ("nodes/pve1/qemu-server/100.conf", "lock: backup\nname: web\n\n[old]\nlock: backup\n"),
         ("nodes/pve3/lxc/101.conf", "lock: rollback\n"),
@@ -88,7 +88,7 @@ fn restored_cluster_runs_no_jobs_and_has_no_backup_locks() {
     assert_eq!(read("priv/sddc-pve/held-jobs/jobs.cfg"), "vzdump: nightly\n\tprune-backups keep-last=1\n");
     assert_eq!(
         read("replication.cfg"),
-        "local: 100-0\n\ttarget pve2\n\tdisable 1\n\nlocal: 100-1\n\tdisable 1\n\nlocal: 101-0\n\tdisable 1\n\nlocal: 101-1\n\tdisable 1\n\n"
+        "local: 100-0\n\ttarget pve2\n\tdisable 1\n\nlocal: 100-1\n\tdisable 1\n\nlocal: 101-0\n\tdisable 1\n\nlocal: 101-1\n\tdisable 1\n"
     );
     assert_eq!(fake.node().list("/etc/pve/priv/sddc-pve/held-replication").unwrap(), ["100-0", "100-1"]);
     assert_eq!(read("nodes/pve1/qemu-server/100.conf"), "name: web\n\n[old]\nlock: backup\n");

@@ -1,8 +1,11 @@
-//! Parses the parts of a guest configuration (qm.conf(5), pct.conf(5)) that determine whether and where the guest can
+//! Interprets the parts of a guest configuration (qm.conf(5), pct.conf(5)) that determine whether and where the guest can
 //! be migrated.
 
 use std::collections::BTreeSet;
 use std::path::Path;
+
+use crate::guest_file::{GuestFile, Heading, Kind, Part, without_number};
+use crate::property_string::{self, flag, get, get_default};
 
 /// The requirements that a guest places on its node.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -11,6 +14,10 @@ pub struct GuestConfig {
     pub name: Option<String>,
     /// Whether the guest has the unique ID that Proxmox VE 9.3 stores in `meta`.
     pub has_uid: bool,
+    /// The UUID in a virtual machine's SMBIOS data.
+    pub uuid: Option<String>,
+    /// Whether the guest is a template, which cannot start.
+    pub is_template: bool,
     /// The memory in MiB.
     pub memory: u64,
     /// The lock that currently prevents Proxmox VE from changing the guest, such as `backup`.
@@ -78,10 +85,18 @@ pub struct Startup {
 }
 
 impl Startup {
-    fn parse(value: &str) -> Self {
-        let number = |name| option(value, name)?.parse().ok();
-        let order = number("order").or_else(|| value.split(',').find_map(|part| part.parse().ok()));
-        Self { order, up: number("up").unwrap_or(0), down: number("down") }
+    fn parse(value: &str) -> Option<Self> {
+        let mut startup = Self::default();
+        for (key, number) in property_string::parts(value) {
+            let number = number.parse().ok()?;
+            match key {
+                "" | "order" => startup.order = Some(number),
+                "up" => startup.up = number,
+                "down" => startup.down = Some(number),
+                _ => return None,
+            }
+        }
+        Some(startup)
     }
 
     /// Returns the position in the startup order. Guests without one start last and shut down first.
@@ -162,7 +177,7 @@ const NODE_INDEPENDENT_KEYS: &[&str] = &[
     "ciupgrade ciuser cmode console cpulimit cpuunits debug description entrypoint env features freeze",
     "hotplug ipconfig keephugepages keyboard localtime machine migrate_downtime migrate_speed",
     "nameserver numa ostype parent protection reboot rng running-nets-host-mtu runningcpu",
-    "runningmachine scsihw searchdomain serial shares smbios smp snaptime spice_enhancements sshkeys",
+    "runningmachine scsihw searchdomain serial shares smp snaptime spice_enhancements sshkeys",
     "startdate swap tablet tags tdf template timezone tty unprivileged usb vcpus vmgenid vmstate",
     "vmstatestorage watchdog",
 ];
@@ -191,93 +206,78 @@ const RUNTIME_DIRS: [&str; 3] = ["/run", "/var/run", "/tmp"];
 const LOCAL_QEMU_DEVICES: [&str; 4] = ["vfio-pci", "usb-host", "vhost-user", "ivshmem"];
 
 /// Parses a guest configuration.
-pub fn parse(text: &str) -> GuestConfig {
-    let mut config = GuestConfig { memory: DEFAULT_MEMORY, cpus: 1, ..GuestConfig::default() };
-    let (mut section, mut is_emulated) = (Some(ConfigSection::Current), false);
-    for line in text.lines().filter(|line| !line.starts_with('#')) {
-        if line.starts_with('[') {
-            section = match line.trim() {
-                "[PENDING]" => Some(ConfigSection::Pending),
-                special if special.starts_with("[special:") => None,
-                _ => Some(ConfigSection::Snapshot),
-            };
-            continue;
-        }
-        if line.starts_with("lxc.") {
-            if section == Some(ConfigSection::Current) {
-                parse_lxc_line(&mut config, line);
-            }
-            continue;
-        }
-        let (Some((key, value)), Some(section)) = (line.split_once(':'), section) else { continue };
-        // `cdrom` is an alias for `ide2` (PVE/QemuServer.pm, `parse_vm_config`).
-        let key = if key.trim() == "cdrom" { "ide2" } else { key.trim() };
-        let value = value.trim();
-        let kind = key.trim_end_matches(|character: char| character.is_ascii_digit());
-        let section = if kind == "unused" && section == ConfigSection::Current {
-            ConfigSection::Unused
-        } else {
-            section
+pub fn parse(kind: Kind, text: &str) -> GuestConfig {
+    let file = GuestFile::parse(kind, text);
+    let mut config = interpret(file.current());
+    for part in file.parts() {
+        let section = match part.heading {
+            Heading::Pending => ConfigSection::Pending,
+            Heading::Snapshot(_) => ConfigSection::Snapshot,
+            Heading::Current | Heading::Special => continue,
         };
-        if section != ConfigSection::Current {
-            if DISK_KEYS.contains(&kind) || kind == "vmstate" {
-                match parse_volume(key, value) {
-                    Some(volume) => config.inactive_volumes.push(Volume { section, ..volume }),
-                    // Proxmox VE does not check these for containers (PVE/LXC/Migrate.pm, `test_mp`).
-                    None if !["mp", "rootfs"].contains(&kind) && is_local(value) => {
-                        config.inactive_paths.push((section, format!("{key}: {}", path(value))));
-                    }
-                    None => {}
-                }
-            }
-            continue;
+        for (key, value) in part.settings().filter(|(key, _)| holds_volume(key)) {
+            add_inactive_disk(&mut config, section, key, value);
         }
-        let first = value.split(',').next().unwrap_or_default();
+    }
+    config
+}
+
+/// Interprets one part of a configuration, as if it were in effect.
+pub fn interpret(part: &Part) -> GuestConfig {
+    let mut config = GuestConfig {
+        memory: DEFAULT_MEMORY,
+        cpus: 1,
+        lock: part.value("lock").map(str::to_owned),
+        starts_on_boot: part.flag("onboot") == Some(true),
+        is_template: part.flag("template") == Some(true),
+        ..GuestConfig::default()
+    };
+    for (key, value) in part.settings().filter(|(_, value)| !value.is_empty()) {
+        let kind = without_number(key);
         match kind {
             "name" | "hostname" => config.name = Some(value.to_owned()),
             "memory" => {
-                let number = first.strip_prefix("current=").unwrap_or(first);
-                config.memory = number.parse().unwrap_or(DEFAULT_MEMORY);
+                config.memory = get_default(value, "current")
+                    .and_then(|number| number.parse().ok())
+                    .unwrap_or(DEFAULT_MEMORY);
             }
-            "meta" => config.has_uid = option(value, "uid").is_some(),
-            "lock" => config.lock = Some(value.to_owned()),
+            "meta" => config.has_uid = get(value, "uid").is_some(),
+            "smbios" => config.uuid = get(value, "uuid").map(str::to_owned),
             "net" => {
-                config.bridges.extend(option(value, "bridge").map(str::to_owned));
-                let vlans = ["tag", "trunks"].map(|key| option(value, "bridge").zip(option(value, key)));
+                config.bridges.extend(get(value, "bridge").map(str::to_owned));
+                let vlans = ["tag", "trunks"].map(|key| get(value, "bridge").zip(get(value, key)));
                 config
                     .vlans
                     .extend(vlans.into_iter().flatten().map(|(bridge, ids)| (bridge.into(), ids.into())));
                 config.addresses.extend(nic_addresses(value));
-                config.has_firewall |= option(value, "firewall") == Some("1");
+                config.has_firewall |= flag(value, "firewall") == Some(true);
             }
-            "cpu" => {
-                let model = option(value, "cputype").or(value.split(',').find(|part| !part.contains('=')));
-                model.unwrap_or_default().clone_into(&mut config.cpu_type);
-            }
-            "kvm" => is_emulated = value == "0",
+            "cpu" if part.flag("kvm") == Some(false) => {}
+            "cpu" => get_default(value, "cputype").unwrap_or_default().clone_into(&mut config.cpu_type),
             "hugepages" => config.has_huge_pages = true,
-            "onboot" => config.starts_on_boot = ["1", "on", "yes", "true"].contains(&value),
-            "startup" => config.startup = Startup::parse(value),
+            "startup" => config.startup = Startup::parse(value).unwrap_or_default(),
             "cicustom" => {
-                let files = value.split(',').filter_map(|part| Some(part.split_once('=')?.1.to_owned()));
-                config.snippets.extend(files);
+                config.snippets.extend(property_string::parts(value).map(|(_, file)| file.to_owned()))
             }
             "sockets" | "cores" => config.cpus = config.cpus.saturating_mul(value.parse().unwrap_or(1)),
             "args" => config
                 .devices
                 .extend(local_resources_in_args(value).map(|resource| format!("args: {resource}"))),
             "hookscript" => config.hook_script = Some(value.to_owned()),
-            "vga" => config.has_vnc_clipboard = option(value, "clipboard") == Some("vnc"),
+            "vga" => config.has_vnc_clipboard = get(value, "clipboard") == Some("vnc"),
             "ivshmem" | "amd-sev" | "intel-tdx" => {
                 config.live_migration_blockers.push(format!("{key}: {value}"))
             }
+            "unused" => add_inactive_disk(&mut config, ConfigSection::Unused, key, value),
+            _ if key.starts_with("lxc.") => add_lxc_setting(&mut config, key, value),
             _ if DISK_KEYS.contains(&kind) => add_disk(&mut config, key, value),
-            "dev" if exists_on_every_node(first.strip_prefix("path=").unwrap_or(first)) => {}
+            "dev" if get_default(value, "path").is_some_and(exists_on_every_node) => {}
             "hostpci" | "virtiofs" | "dev" | "parallel" => config.devices.push(format!("{key}: {value}")),
-            "usb" if !first.strip_prefix("host=").unwrap_or(first).eq_ignore_ascii_case("spice") => {
+            "usb" if !get_default(value, "host").is_some_and(|host| host.eq_ignore_ascii_case("spice")) => {
                 config.devices.push(format!("{key}: {value}"))
             }
-            "serial" if first.starts_with('/') => config.devices.push(format!("{key}: {value}")),
+            "serial" if value.starts_with('/') => config.devices.push(format!("{key}: {value}")),
+            "kvm" | "lock" | "onboot" => {}
             _ if NODE_INDEPENDENT_KEYS
                 .iter()
                 .flat_map(|keys| keys.split(' '))
@@ -285,9 +285,7 @@ pub fn parse(text: &str) -> GuestConfig {
             _ => config.unknown_keys.push(key.to_owned()),
         }
     }
-    if is_emulated {
-        config.cpu_type.clear();
-    }
+
     config
 }
 
@@ -295,11 +293,8 @@ fn exists_on_every_node(path: &str) -> bool {
     UNIVERSAL_PATHS.iter().any(|prefix| Path::new(path).starts_with(prefix))
 }
 
-/// Parses a low-level LXC setting (lxc.container.conf(5)), which uses either a colon or an equals sign.
-fn parse_lxc_line(config: &mut GuestConfig, line: &str) {
-    let end = line.find([':', '=', ' ', '\t']).unwrap_or(line.len());
-    let (key, value) = line.split_at(end);
-    let value = value.trim_start_matches([':', '=', ' ', '\t']);
+/// Adds a low-level LXC setting (lxc.container.conf(5)).
+fn add_lxc_setting(config: &mut GuestConfig, key: &str, value: &str) {
     let path = value.split_whitespace().next().unwrap_or_default();
     let refers_to_node_path =
         key == "lxc.mount.entry" || key.starts_with("lxc.hook.") || key == "lxc.include";
@@ -325,8 +320,7 @@ fn parse_id_map(value: &str) -> Option<IdMap> {
 /// Extracts the MAC and IP addresses from a NIC definition such as `virtio=BC:24:11:00:00:01,bridge=vmbr0` or
 /// `name=eth0,bridge=vmbr0,hwaddr=BC:24:11:00:00:02,ip=10.0.0.5/24`.
 fn nic_addresses(nic: &str) -> impl Iterator<Item = String> {
-    nic.split(',').filter_map(|part| {
-        let (key, value) = part.split_once('=')?;
+    property_string::parts(nic).filter_map(|(key, value)| {
         let is_mac = value.len() == 17 && value.matches(':').count() == 5;
         let address = value.split('/').next().unwrap_or_default();
         (is_mac || (["ip", "ip6"].contains(&key) && address.contains(['.', ':'])))
@@ -345,52 +339,47 @@ fn local_resources_in_args(args: &str) -> impl Iterator<Item = &str> {
     })
 }
 
-/// Returns whether a guest configuration refers to a storage in any way, including unused volumes and snapshots.
-pub fn uses_storage(text: &str, storage: &str) -> bool {
-    let values = text.lines().filter(|line| !line.starts_with('#')).filter_map(|line| line.split_once(':'));
-    values.map(|(_, value)| path(value.trim())).any(|path| {
-        path.strip_prefix(storage).is_some_and(|rest| rest.starts_with(':')) && !path.starts_with('/')
-    })
+/// Returns whether a guest configuration refers to a storage in any way, including unused volumes, snapshots, and lines
+/// that Proxmox VE ignores because of a mistake.
+pub fn uses_storage(file: &GuestFile, storage: &str) -> bool {
+    let values = file.parts().flat_map(Part::all_settings).map(|(_, value)| path(value));
+    values.filter_map(|path| path.split_once(':')).any(|(id, _)| id == storage)
 }
 
-/// Returns whether a guest has a disk on a storage, including unused disks and disks that exist only in a snapshot. CD
-/// images do not count.
-pub fn has_disk_on(text: &str, storage: &str) -> bool {
-    let lines = text.lines().filter(|line| !line.starts_with('#')).filter_map(|line| line.split_once(':'));
-    let disks = lines.filter(|(key, _)| {
-        let kind = key.trim_end_matches(|character: char| character.is_ascii_digit());
-        DISK_KEYS.contains(&kind) || kind == "vmstate"
-    });
+/// Like [`uses_storage`], but only for disks. CD images do not count.
+pub fn has_disk_on(file: &GuestFile, storage: &str) -> bool {
+    let disks = file.parts().flat_map(Part::all_settings).filter(|(key, _)| holds_volume(key));
     disks
-        .filter_map(|(key, value)| parse_volume(key, value.trim()))
+        .filter_map(|(key, value)| parse_volume(key, value))
         .any(|volume| volume.storage == storage && !volume.is_image && !volume.is_regenerated)
 }
 
-fn option<'v>(value: &'v str, name: &str) -> Option<&'v str> {
-    value.split(',').find_map(|part| part.strip_prefix(name).and_then(|rest| rest.strip_prefix('=')))
+fn holds_volume(key: &str) -> bool {
+    key == "vmstate" || DISK_KEYS.contains(&without_number(key))
 }
 
-/// Returns the volume ID or path at the start of a disk definition.
+/// Returns the volume ID or path of a disk definition.
 fn path(value: &str) -> &str {
-    let first = value.split(',').next().unwrap_or_default();
-    first.strip_prefix("file=").or(first.strip_prefix("volume=")).unwrap_or(first)
+    property_string::parts(value)
+        .find(|(key, _)| ["", "file", "volume"].contains(key))
+        .map_or("", |(_, path)| path)
 }
 
 fn parse_volume(key: &str, value: &str) -> Option<Volume> {
     let path = path(value);
     let (storage, _) = path.split_once(':').filter(|_| !path.starts_with('/'))?;
-    let (is_cd, is_regenerated) = (option(value, "media") == Some("cdrom"), is_cloud_init(path));
+    let (is_cd, is_regenerated) = (get(value, "media") == Some("cdrom"), is_cloud_init(path));
     Some(Volume {
         key: key.to_owned(),
         storage: storage.to_owned(),
         name: volume_name(path).to_owned(),
-        size: option(value, "size").and_then(parse_size_mib).unwrap_or(0),
+        size: get(value, "size").and_then(parse_size_mib).unwrap_or(0),
         section: ConfigSection::Current,
         is_regenerated,
         is_image: is_cd && !is_regenerated,
         is_linked_clone: is_linked_clone(path),
         owner: owner(path),
-        is_replicated: !is_cd && option(value, "replicate") != Some("0"),
+        is_replicated: !is_cd && flag(value, "replicate") != Some(false),
     })
 }
 
@@ -410,8 +399,9 @@ fn is_cloud_init(path: &str) -> bool {
     name == "cloudinit" || number.is_some_and(|number| number.parse::<u32>().is_ok())
 }
 
-/// Converts a size such as `32G`, `1.5T` or a number of bytes to MiB (PVE/JSONSchema.pm, `parse_size`).
+/// Converts a size such as `32G`, `1.5TiB` or a number of bytes to MiB (PVE/JSONSchema.pm, `parse_size`).
 fn parse_size_mib(size: &str) -> Option<u64> {
+    let size = size.strip_suffix("iB").unwrap_or(size);
     let unit = ['K', 'M', 'G', 'T'].into_iter().zip(1..).find(|(suffix, _)| size.ends_with(*suffix));
     let (number, power) = unit.map_or((size, 0), |(suffix, power)| (size.trim_end_matches(suffix), power));
     Some((number.parse::<f64>().ok()? * 1024_f64.powi(power - 2)).ceil() as u64)
@@ -440,7 +430,18 @@ fn owner(path: &str) -> Option<u32> {
 
 /// Returns whether a disk definition refers to a file, disk or drive on the node that is not marked as shared.
 fn is_local(value: &str) -> bool {
-    path(value) != "none" && option(value, "shared") != Some("1")
+    path(value) != "none" && flag(value, "shared") != Some(true)
+}
+
+fn add_inactive_disk(config: &mut GuestConfig, section: ConfigSection, key: &str, value: &str) {
+    match parse_volume(key, value) {
+        Some(volume) => config.inactive_volumes.push(Volume { section, ..volume }),
+        // Proxmox VE does not check these for containers (PVE/LXC/Migrate.pm, `test_mp`).
+        None if !["mp", "rootfs"].contains(&without_number(key)) && is_local(value) => {
+            config.inactive_paths.push((section, format!("{key}: {}", path(value))));
+        }
+        None => {}
+    }
 }
 
 fn add_disk(config: &mut GuestConfig, key: &str, value: &str) {
@@ -461,15 +462,43 @@ fn add_disk(config: &mut GuestConfig, key: &str, value: &str) {
 mod tests {
     use super::*;
 
+    fn vm(text: &str) -> GuestConfig {
+        parse(Kind::Qemu, text)
+    }
+
+    fn container(text: &str) -> GuestConfig {
+        parse(Kind::Lxc, text)
+    }
+
+    #[test]
+    fn pending_changes_of_a_container_are_not_a_snapshot() {
+        let config =
+            container("rootfs: tank:subvol-100-disk-0\n\n[pve:pending]\nmp0: tank:subvol-100-disk-1,mp=/b\n");
+        assert_eq!(
+            Vec::from_iter(config.inactive_volumes.iter().map(|volume| volume.section)),
+            [ConfigSection::Pending]
+        );
+    }
+
+    #[test]
+    fn volume_of_a_disk_may_follow_its_options() {
+        let config = vm("scsi0: size=1GiB,replicate=no,file=tank:vm-100-disk-0\nscsi1: shared=on,/dev/sdb\n");
+        let disk = &config.volumes[0];
+        assert_eq!(
+            (&*disk.storage, disk.size, disk.is_replicated, config.devices.len()),
+            ("tank", 1024, false, 0)
+        );
+    }
+
     #[test]
     fn disks_count_as_being_on_a_storage_but_cd_images_do_not() {
         let text = "#scsi9: far:x\nide0: far:vm-100-cloudinit,media=cdrom\nide2: far:iso/a.iso,media=cdrom\nname: far\nscsi1: \
                     nas:100/b.raw,size=4G\nunused0: old:100/c.raw\n\n[before]\nvmstate: san:state\n";
         assert_eq!(
-            ["far", "nas", "old", "san", "na"].map(|id| has_disk_on(text, id)),
+            ["far", "nas", "old", "san", "na"].map(|id| has_disk_on(&GuestFile::parse(Kind::Qemu, text), id)),
             [false, true, true, true, false]
         );
-        assert!(has_disk_on("rootfs: files:101/a.raw,size=8G\n", "files"));
+        assert!(has_disk_on(&GuestFile::parse(Kind::Qemu, "rootfs: files:101/a.raw,size=8G\n"), "files"));
     }
 
     #[test]
@@ -479,7 +508,7 @@ mod tests {
                     virtio=BC:24:11:00:00:01,bridge=vmbr1,firewall=1\nscsi0: nas:100/vm-100-disk-0.qcow2,size=8G\nscsi1: \
                     nas:100/vm-100-disk-1.qcow2\nserial0: socket\nunused0: local-lvm:vm-100-disk-3\nusb0: spice\nusb1: \
                     host=1-2\nvirtio0: /dev/disk/by-id/x\n\n[before]\nhostpci1: 0000:02:00.0\nmemory: 1\n";
-        let config = parse(text);
+        let config = vm(text);
         assert_eq!((config.name.as_deref(), config.memory), (Some("web"), 4096));
         assert_eq!(config.storages, ["local-lvm", "nas"]);
         let volumes: Vec<_> = config
@@ -510,7 +539,7 @@ mod tests {
     fn unused_and_snapshot_volumes_are_included() {
         let text = "ide2: none,media=cdrom\nscsi0: tank:vm-100-disk-0,replicate=0\nunused0: old:vm-100-disk-9\n\n[clean]\nide2: \
                     local:iso/debian.iso,media=cdrom\nscsi0: tank:vm-100-disk-0\nvmstate: far:vm-100-state-clean\n";
-        let config = parse(text);
+        let config = vm(text);
         assert!(config.image_storages.is_empty() && !config.volumes[0].is_replicated);
         let inactive: Vec<_> = config
             .inactive_volumes
@@ -527,21 +556,24 @@ mod tests {
             ]
         );
         for storage in ["tank", "old", "local", "far"] {
-            assert!(uses_storage(text, storage), "{storage}");
+            assert!(uses_storage(&GuestFile::parse(Kind::Qemu, text), storage), "{storage}");
         }
-        assert!(!uses_storage(text, "tan") && !uses_storage("#x: tank:y\nmp0: /tank:a,mp=/b\n", "tank"));
+        assert!(
+            !uses_storage(&GuestFile::parse(Kind::Qemu, text), "tan")
+                && !uses_storage(&GuestFile::parse(Kind::Qemu, "#x: tank:y\nmp0: /tank:a,mp=/b\n"), "tank")
+        );
     }
 
     #[test]
     fn device_that_every_node_has_does_not_tie_a_container_to_its_node() {
         let config =
-            parse("dev0: /dev/net/tun\ndev1: path=/dev/fuse,mode=0666\ndev2: /dev/dri/card0,gid=44\n");
+            container("dev0: /dev/net/tun\ndev1: path=/dev/fuse,mode=0666\ndev2: /dev/dri/card0,gid=44\n");
         assert_eq!(config.devices, ["dev2: /dev/dri/card0,gid=44"]);
     }
 
     #[test]
     fn lxc_mount_entries_count_as_local_devices() {
-        let config = parse(
+        let config = container(
             "rootfs: nas:110/vm-110-disk-0.raw,size=4G\nlxc.cgroup2.devices.allow: c 188:* rwm\nlxc.mount.entry: /dev/ttyUSB0 \
              dev/ttyUSB0 none bind,create=file\nlxc.mount.entry = /srv/films films none bind,optional\nlxc.mount.entry: /dev/net/tun \
              dev/net/tun none bind,create=file\nlxc.mount.entry: tmpfs tmp tmpfs defaults\nlxc.apparmor.profile: unconfined\n\n\
@@ -552,7 +584,7 @@ mod tests {
 
     #[test]
     fn settings_that_restrict_live_migration_are_parsed() {
-        let config = parse(
+        let config = vm(
             "hookscript: local:snippets/gpu.sh\nivshmem: size=32,name=looking-glass\nscsi0: tank:base-9-disk-0/vm-112-disk-0\nscsi1: \
              local:9/base-9-disk-0.qcow2/112/vm-112-disk-1.qcow2\nscsi2: local:112/vm-112-disk-2.qcow2\nvga: qxl,clipboard=vnc\n\n\
              [special:cloudinit]\nide2: far:x\n\n[PENDING]\nscsi3: late:vm-112-disk-3\n",
@@ -573,7 +605,7 @@ mod tests {
 
     #[test]
     fn local_drives_in_snapshots_and_pending_changes_are_included() {
-        let config = parse(
+        let config = vm(
             "cdrom: cdrom\nscsi0: nas:1/a\n\n[PENDING]\nscsi1: /dev/sdb\n\n[clean]\nide2: cdrom,media=cdrom\nide3: \
              none,media=cdrom\nscsi2: /dev/sdc,shared=1\nmp0: /srv,mp=/srv\n",
         );
@@ -588,7 +620,7 @@ mod tests {
 
     #[test]
     fn local_devices_and_files_are_found_in_qemu_arguments() {
-        let devices = |args: &str| parse(&format!("args: {args}\n")).devices;
+        let devices = |args: &str| vm(&format!("args: {args}\n")).devices;
         assert_eq!(devices("-device vfio-pci,host=01:00.0"), ["args: vfio-pci"]);
         assert_eq!(
             devices("-fw_cfg name=opt/com.coreos/config,file=/var/lib/vz/snippets/a.ign"),
@@ -617,24 +649,24 @@ mod tests {
 
     #[test]
     fn cpu_settings_addresses_and_id_maps_are_parsed() {
-        let vm = parse(
+        let machine = vm(
             "cpu: host,flags=+aes\nnet0: virtio=BC:24:11:00:00:01,bridge=vmbr0\nusb0: host=spice,usb3=1\n",
         );
-        assert!(vm.cpu_type == "host" && vm.devices.is_empty());
-        assert_eq!((vm.cpus, parse("cores: 8\nsockets: 2\n").cpus), (1, 16));
-        assert_eq!(vm.addresses, ["bc:24:11:00:00:01"]);
-        assert_eq!(parse("cpu: flags=+aes,cputype=EPYC\n").cpu_type, "EPYC");
-        assert_eq!(parse("cpu: x86-64-v4\nkvm: 0\n").cpu_type, "");
-        let container = parse(
+        assert!(machine.cpu_type == "host" && machine.devices.is_empty());
+        assert_eq!((machine.cpus, vm("cores: 8\nsockets: 2\n").cpus), (1, 16));
+        assert_eq!(machine.addresses, ["bc:24:11:00:00:01"]);
+        assert_eq!(vm("cpu: flags=+aes,cputype=EPYC\n").cpu_type, "EPYC");
+        assert_eq!(vm("cpu: x86-64-v4\nkvm: 0\n").cpu_type, "");
+        let config = container(
             "net0: name=eth0,hwaddr=BC:24:11:00:00:02,ip=10.0.0.5/24,ip6=auto\nlxc.idmap: u 1000 1000 1\n",
         );
-        assert_eq!(container.addresses, ["bc:24:11:00:00:02", "10.0.0.5"]);
-        assert_eq!(container.id_maps, [IdMap { kind: 'u', first_id: 1000, count: 1 }]);
+        assert_eq!(config.addresses, ["bc:24:11:00:00:02", "10.0.0.5"]);
+        assert_eq!(config.id_maps, [IdMap { kind: 'u', first_id: 1000, count: 1 }]);
     }
 
     #[test]
     fn only_the_built_in_cloud_init_drive_is_regenerated() {
-        let config = parse(
+        let config = vm(
             "ide0: local:iso/cloudinit-seed.iso,media=cdrom\nide2: nas:1/vm-1-cloudinit.qcow2,media=cdrom\n",
         );
         assert_eq!(Vec::from_iter(config.volumes.iter().map(|volume| volume.is_regenerated)), [false, true]);
@@ -642,7 +674,7 @@ mod tests {
 
     #[test]
     fn sizes_snippets_startup_order_and_unknown_keys_are_parsed() {
-        let config = parse(
+        let config = vm(
             "cicustom: user=local:snippets/a.yml,network=nas:snippets/b.yml\nefidisk0: a:b,size=528K\nipconfig0: ip=dhcp\nscsi0: \
              a:c,size=1.5G\nserial0: socket\nsmbios1: uuid=1\nstartup: 2,down=600\nwarp0: 9\n",
         );
@@ -656,7 +688,7 @@ mod tests {
     fn requirements_of_a_container_are_parsed() {
         let text = "arch: amd64\nhostname: ct100\nlock: backup\nmp0: /srv/data,mp=/data\nmp1: /mnt/nas,mp=/nas,shared=1\nnet0: \
                     name=eth0,bridge=vmbr0\nrootfs: shared:100/vm-100-disk-0.raw,size=1G\n";
-        let config = parse(text);
+        let config = container(text);
         assert_eq!((config.memory, config.lock.as_deref()), (512, Some("backup")));
         assert_eq!(
             (config.storages, config.devices),

@@ -233,11 +233,13 @@ fn setting(kind: Kind, line: &str) -> Option<(&str, &str)> {
         |character| matches!(character, 'a'..='z' | '_') || (character == '-' && kind == Kind::Qemu);
     let is_key = name.starts_with(|first: char| first.is_ascii_lowercase()) && name.chars().all(is_allowed);
     let value = rest.trim_matches(is_space);
-    // Mere whitespace counts as a value, but a virtual machine accepts it only for free text. Of such settings, only a
-    // lock has an effect then.
+    // Mere whitespace counts as a value. Of the settings that matter here, a virtual machine accepts it only for two.
     let has_value = match kind {
         Kind::Lxc => !rest.is_empty(),
-        Kind::Qemu => !value.is_empty() || (key == "lock" && !rest.is_empty() && !rest.ends_with('\r')),
+        Kind::Qemu => {
+            !value.is_empty()
+                || (["lock", "startup"].contains(&key) && !rest.is_empty() && !rest.ends_with('\r'))
+        }
     };
     (is_key && has_value).then_some((key, value))
 }

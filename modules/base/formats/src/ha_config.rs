@@ -1,5 +1,4 @@
-//! The HA configuration in /etc/pve/ha: resources and rules as stored in section files (PVE/SectionConfig.pm), and
-//! their desired state.
+//! The HA configuration in /etc/pve/ha: resources, rules and groups, and their desired state.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write;
@@ -8,14 +7,20 @@ use anyhow::{Context, ensure};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-/// A section of a configuration file, such as an HA resource or rule.
+use crate::section_file::{self, Dialect, SectionFile};
+use crate::{encoding, list};
+
+/// The boolean settings of resources, rules and groups.
+const FLAGS: [&str; 6] = ["auto-rebalance", "disable", "failback", "nofailback", "restricted", "strict"];
+
+/// An HA resource, rule or group.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Section {
     /// `vm`, `ct`, `node-affinity` or `resource-affinity`.
     pub kind: String,
     /// The guest ID or the rule name.
     pub id: String,
-    /// The settings. Comments are decoded to the text that the user entered.
+    /// The settings. Booleans are `1` or `0`, and comments are decoded to the text that the user entered.
     pub values: BTreeMap<String, String>,
 }
 
@@ -30,6 +35,11 @@ impl Section {
         self.values.get(key).map(String::as_str)
     }
 
+    /// Returns the value of a boolean setting.
+    pub fn flag(&self, key: &str) -> Option<bool> {
+        crate::boolean::parse(self.value(key)?)
+    }
+
     /// Returns the requested state of a resource. `enabled` is a legacy alias for `started`.
     pub fn state(&self) -> &str {
         self.value("state").filter(|state| *state != "enabled").unwrap_or("started")
@@ -42,12 +52,12 @@ impl Section {
 
     /// Returns whether the rule is enabled.
     pub fn is_enabled(&self) -> bool {
-        self.value("disable").is_none_or(|flag| flag == "0")
+        self.flag("disable") != Some(true)
     }
 
     /// Returns whether a node affinity rule restricts its resources to the nodes that it selects.
     pub fn is_strict(&self) -> bool {
-        self.value("strict") == Some("1")
+        self.flag("strict") == Some(true)
     }
 
     /// Returns whether the rule is negative: its resources avoid either the listed nodes or each other.
@@ -79,8 +89,7 @@ impl Section {
 
     /// Splits a list-valued setting, such as the `resources` of a rule, into its items.
     pub fn list(&self, key: &str) -> Vec<&str> {
-        let items = self.value(key).unwrap_or_default().split([',', ';', ' ']);
-        items.map(str::trim).filter(|item| !item.is_empty()).collect()
+        list::items(self.value(key).unwrap_or_default()).collect()
     }
 
     /// Returns the nodes of a rule with their priorities.
@@ -98,47 +107,43 @@ fn parse_node(item: &str) -> Option<(&str, u32)> {
     }
 }
 
-/// Parses `resources.cfg`, `rules.cfg` or another section file, such as `jobs.cfg`.
-pub fn parse(bytes: &[u8]) -> Vec<Section> {
-    parse_sections(bytes, false)
+/// Parses `resources.cfg`.
+pub fn resources(bytes: &[u8]) -> Vec<Section> {
+    SectionFile::from_bytes(Dialect::HaResources, bytes).into_sections().map(interpret).collect()
 }
 
-/// Parses a file that stores lists as repeated keys, such as `notifications.cfg`. The values of a repeated key are
-/// joined with newlines.
-pub fn parse_with_lists(bytes: &[u8]) -> Vec<Section> {
-    parse_sections(bytes, true)
+/// Parses `rules.cfg` or `groups.cfg`.
+pub fn rules(bytes: &[u8]) -> Vec<Section> {
+    SectionFile::from_bytes(Dialect::HaRules, bytes).into_sections().map(interpret).collect()
 }
 
-fn parse_sections(bytes: &[u8], has_lists: bool) -> Vec<Section> {
-    let mut sections: Vec<Section> = Vec::new();
-    for line in bytes.split(|byte| *byte == b'\n') {
-        let text = decode_line(line);
-        if text.trim().is_empty() || text.trim_start().starts_with('#') {
-            continue;
-        }
-        if !text.starts_with([' ', '\t']) {
-            if let Some((kind, id)) = text.split_once(':') {
-                let (kind, id) = (kind.to_lowercase(), id.trim().to_owned());
-                sections.push(Section { kind, id, values: BTreeMap::new() });
+fn interpret(section: section_file::Section) -> Section {
+    let setting = |(key, value): (String, String)| {
+        let value = match key.as_str() {
+            flag if FLAGS.contains(&flag) => u8::from(section.flag(flag)?).to_string(),
+            "comment" => {
+                let comment = decode_comment(&encoding::encode(section.value(&key)?));
+                if section.kind.ends_with("affinity") { percent_decode(&comment) } else { comment }
             }
-            continue;
-        }
-        let Some(section) = sections.last_mut() else { continue };
-        let (key, value) = text.trim().split_once([' ', '\t']).unwrap_or((text.trim(), "1"));
-        let is_escaped = key == "comment" && section.kind.ends_with("affinity");
-        let value = if is_escaped { percent_decode(value.trim()) } else { value.trim().to_owned() };
-        let previous = section.value(key).filter(|_| has_lists).map(|previous| format!("{previous}\n"));
-        section.values.insert(key.to_owned(), previous.unwrap_or_default() + &value);
-    }
-    sections
+
+            "affinity" | "group" | "max_relocate" | "max_restart" | "nodes" | "resources" | "state" => {
+                section.value(&key)?.to_owned()
+            }
+            // A later release may add booleans, so an unknown key without a value is kept.
+            _ => value,
+        };
+        Some((key, value))
+    };
+    let values = section.to_map().into_iter().filter_map(setting).collect();
+    Section { kind: section.kind, id: section.id, values }
 }
 
-/// Decodes a line to the text that was originally entered. Proxmox VE writes a comment in Latin-1 if all its characters
+/// Decodes a comment to the text that was originally entered. Proxmox VE writes a comment in Latin-1 if all its characters
 /// fit, and otherwise in UTF-8. The next time it rewrites the file, it misreads that UTF-8 as Latin-1 (PVE/File.pm,
 /// `file_set_contents`).
-fn decode_line(line: &[u8]) -> String {
+fn decode_comment(stored: &[u8]) -> String {
     let from_latin1 = |bytes: &[u8]| bytes.iter().map(|byte| char::from(*byte)).collect::<String>();
-    let mut text = String::from_utf8(line.to_vec()).unwrap_or_else(|_| from_latin1(line));
+    let mut text = String::from_utf8(stored.to_vec()).unwrap_or_else(|_| from_latin1(stored));
     while !text.is_ascii() {
         let bytes: Option<Vec<u8>> = text.chars().map(|character| u8::try_from(character).ok()).collect();
         let Some(inner) = bytes.and_then(|bytes| String::from_utf8(bytes).ok()) else { break };
@@ -250,7 +255,7 @@ pub fn groups_to_rules(groups: &[Section], resources: &[Section]) -> Vec<Section
     let rule = |group: &Section| {
         let members = resources.iter().filter(|resource| resource.value("group") == Some(&group.id));
         let members: Vec<String> = members.map(Section::sid).collect();
-        let strict = if group.value("restricted").is_some_and(|flag| flag != "0") { "1" } else { "0" };
+        let strict = if group.flag("restricted") == Some(true) { "1" } else { "0" };
         let values = [
             ("nodes", group.value("nodes").unwrap_or_default().to_owned()),
             ("resources", members.join(",")),
@@ -451,7 +456,8 @@ mod tests {
     #[test]
     fn candidates_are_the_online_nodes_with_the_highest_priority() {
         let rule = "node-affinity: one\n\tnodes pve1:2,pve2:2,pve3\n\tresources vm:100\n";
-        let (non_strict, strict) = (parse(rule.as_bytes()), parse(format!("{rule}\tstrict 1\n").as_bytes()));
+        let (non_strict, strict) =
+            (super::rules(rule.as_bytes()), super::rules(format!("{rule}\tstrict 1\n").as_bytes()));
         assert_eq!(
             candidate_nodes(&non_strict, "vm:100", &["pve1", "pve2", "pve3", "pve4"]),
             ["pve1", "pve2"]
@@ -465,7 +471,8 @@ mod tests {
     #[test]
     fn negative_node_affinity_lists_the_nodes_to_avoid() {
         let rule = "node-affinity: one\n\taffinity negative\n\tnodes pve1\n\tresources vm:100,vm:101\n";
-        let (non_strict, strict) = (parse(rule.as_bytes()), parse(format!("{rule}\tstrict 1\n").as_bytes()));
+        let (non_strict, strict) =
+            (super::rules(rule.as_bytes()), super::rules(format!("{rule}\tstrict 1\n").as_bytes()));
         assert_eq!(candidate_nodes(&non_strict, "vm:100", &["pve1", "pve2", "pve3"]), ["pve2", "pve3"]);
         assert_eq!(candidate_nodes(&non_strict, "vm:100", &["pve1"]), ["pve1"]);
         assert!(
@@ -474,29 +481,32 @@ mod tests {
         );
         assert!(separated_from(&non_strict, "vm:100").is_empty());
         assert_eq!(
-            RuleIndex::new(&parse(rule.replace("negative", "positive").as_bytes())).colocated("vm:100").len(),
+            RuleIndex::new(&super::rules(rule.replace("negative", "positive").as_bytes()))
+                .colocated("vm:100")
+                .len(),
             1
         );
     }
 
     #[test]
     fn unrecognised_rule_types_and_settings_are_reported() {
-        let unknown = |text: &str| parse(text.as_bytes())[0].unrecognised();
-        assert_eq!(unknown("node-affinity: a\n\taffinity negative\n\tnodes pve1\n\tstrict 1\n"), None);
-        assert_eq!(unknown("rack-affinity: a\n").unwrap(), "the type rack-affinity");
-        assert_eq!(unknown("resource-affinity: a\n\tstrict 0\n").unwrap(), "the setting strict 0");
-        assert_eq!(unknown("rack-affinity: a\n\tdisable\n"), None);
+        let unknown = |text: &str| super::rules(text.as_bytes())[0].unrecognised();
+        assert_eq!(unknown("node-affinity: ra\n\taffinity negative\n\tnodes pve1\n\tstrict 1\n"), None);
+        assert_eq!(unknown("rack-affinity: ra\n").unwrap(), "the type rack-affinity");
+        assert_eq!(unknown("resource-affinity: ra\n\tstrict 0\n").unwrap(), "the setting strict 0");
+        assert_eq!(unknown("rack-affinity: ra\n\tdisable\n"), None);
     }
 
     #[test]
     fn files_written_by_proxmox_ve_are_parsed() {
         // As written by pve-ha-manager 5.2.0.
         let text = "node-affinity: prefer-pve1\n\tcomment near%3A the %C3%BCbrige\n\tdisable\n\tnodes pve1:2,pve2:1\n\tresources ct:100\n\n";
-        let rules = parse(text.as_bytes());
+        let rules = super::rules(text.as_bytes());
         assert_eq!(rules[0].value("comment"), Some("near: the übrige"));
         assert_eq!(rules[0].nodes(), BTreeMap::from([("pve1", 2), ("pve2", 1)]));
         assert!(!rules[0].is_enabled());
-        let resources = parse(b"ct: 100\n\tcomment hello\n\tmax_restart 2\n\tstate enabled\n\nvm: 7\n\n");
+        let resources =
+            resources(b"ct: 100\n\tcomment hello\n\tmax_restart 2\n\tstate enabled\n\nvm: 107\n\n");
         assert_eq!((resources[0].sid().as_str(), resources[0].state()), ("ct:100", "started"));
         assert_eq!(render(&resources[..1]), "ct: 100\n\tcomment hello\n\tmax_restart 2\n\tstate enabled\n\n");
         assert!(resources[1].is_recoverable() && resources[1].values.is_empty());
@@ -506,7 +516,7 @@ mod tests {
     fn comment_is_restored_regardless_of_its_stored_encoding() {
         let comment = |bytes: &[u8]| {
             let text = [b"vm: 100\n\tcomment ", bytes, b"\n"].concat();
-            parse(&text)[0].value("comment").unwrap().to_owned()
+            resources(&text)[0].value("comment").unwrap().to_owned()
         };
         assert_eq!(comment(b"f\xfcr"), "für");
         assert_eq!(comment("für – uns".as_bytes()), "für – uns");
@@ -517,11 +527,11 @@ mod tests {
 
     #[test]
     fn strict_rules_apply_to_all_colocated_resources() {
-        let text = "node-affinity: a\n\tnodes pve1,pve2:1\n\tresources vm:100\n\tstrict 1\n\n\
-                    resource-affinity: b\n\taffinity positive\n\tresources vm:100,vm:101\n\n\
-                    node-affinity: c\n\tdisable\n\tnodes pve3\n\tresources vm:102\n\tstrict 1\n\n\
-                    node-affinity: d\n\tnodes pve3\n\tresources vm:102\n\n";
-        let rules = parse(text.as_bytes());
+        let text = "node-affinity: ra\n\tnodes pve1,pve2:1\n\tresources vm:100\n\tstrict 1\n\n\
+                    resource-affinity: rb\n\taffinity positive\n\tresources vm:100,vm:101\n\n\
+                    node-affinity: rc\n\tdisable\n\tnodes pve3\n\tresources vm:102\n\tstrict 1\n\n\
+                    node-affinity: rd\n\tnodes pve3\n\tresources vm:102\n\n";
+        let rules = super::rules(text.as_bytes());
         assert!(
             RuleIndex::new(&rules).may_run("vm:100", "pve2")
                 && !RuleIndex::new(&rules).may_run("vm:100", "pve3")
@@ -532,8 +542,9 @@ mod tests {
 
     #[test]
     fn version_8_groups_are_applied_as_rules() {
-        let groups = parse(b"group: san\n\tnodes pve1,pve2:1\n\trestricted 1\n\ngroup: any\n\tnodes pve1\n");
-        let resources = parse(b"vm: 100\n\tgroup san\n\nvm: 101\n\tgroup any\n\nct: 102\n");
+        let groups =
+            super::rules(b"group: san\n\tnodes pve1,pve2:1\n\trestricted 1\n\ngroup: any\n\tnodes pve1\n");
+        let resources = resources(b"vm: 100\n\tgroup san\n\nvm: 101\n\tgroup any\n\nct: 102\n");
         let rules = groups_to_rules(&groups, &resources);
         assert!(
             RuleIndex::new(&rules).may_run("vm:100", "pve2")

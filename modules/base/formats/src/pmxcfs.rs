@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use serde::Deserialize;
 
 use crate::facts::Guest;
+use crate::{boolean, options_file, property_string};
 
 /// The file that holds the cluster-wide settings.
 pub const DATACENTER: &str = "/etc/pve/datacenter.cfg";
@@ -71,14 +72,19 @@ impl Members {
 
 /// Returns a property of a setting in `datacenter.cfg`, such as `upper` in `next-id: lower=200,upper=300`.
 pub fn datacenter_property<'t>(text: &'t str, setting: &str, property: &str) -> Option<&'t str> {
-    let value = text.lines().rev().find_map(|line| line.strip_prefix(setting)?.strip_prefix(':'))?;
-    value.split(',').find_map(|part| part.trim().strip_prefix(property)?.strip_prefix('='))
+    property_string::get(options_file::value(text, setting)?, property)
 }
 
-/// Returns whether a boolean property of a setting in `datacenter.cfg` is on (PVE/JSONSchema.pm, `parse_boolean`).
+/// Returns whether a boolean property of a setting in `datacenter.cfg` is on.
 pub fn is_datacenter_property_on(text: &str, setting: &str, property: &str) -> bool {
-    datacenter_property(text, setting, property)
-        .is_some_and(|value| ["1", "on", "yes", "true"].iter().any(|on| value.eq_ignore_ascii_case(on)))
+    datacenter_property(text, setting, property).and_then(boolean::parse) == Some(true)
+}
+
+/// Returns the networks that `datacenter.cfg` sets for migration and for replication.
+pub fn transfer_networks(text: &str) -> impl Iterator<Item = &str> {
+    ["migration", "replication"]
+        .into_iter()
+        .filter_map(|setting| datacenter_property(text, setting, "network"))
 }
 
 /// Parses `/etc/pve/.vmlist` and groups the guests by the directory in /etc/pve/nodes that holds their configuration.

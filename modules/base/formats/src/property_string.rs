@@ -13,10 +13,11 @@ pub fn parts(text: &str) -> impl Iterator<Item = (&str, &str)> {
 
 /// Returns whether the syntax is valid. Proxmox VE rejects the whole string otherwise, even for a space after a comma.
 pub fn is_valid(text: &str) -> bool {
+    let is_allowed = |character: char| character.is_ascii_alphanumeric() || "-_.".contains(character);
     let mut keys = BTreeSet::new();
     raw_parts(text).all(|part| {
         let (key, value) = split(part);
-        !part.starts_with('=') && !value.is_empty() && !key.contains(is_space) && keys.insert(key)
+        !part.starts_with('=') && !value.is_empty() && key.chars().all(is_allowed) && keys.insert(key)
     })
 }
 

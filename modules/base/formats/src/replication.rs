@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use serde::Deserialize;
 
-use crate::ha_config;
+use crate::section_file::{Dialect, Section, SectionFile};
 
 /// The file that defines the cluster's replication jobs.
 pub const JOBS: &str = "/etc/pve/replication.cfg";
@@ -31,17 +31,26 @@ pub struct Job {
 
 /// Parses the jobs in `replication.cfg`.
 pub fn jobs(bytes: &[u8]) -> Vec<Job> {
-    let job = |section: ha_config::Section| {
+    let job = |section: &Section| {
         Some(Job {
             vmid: section.id.split('-').next()?.parse().ok()?,
             target: section.value("target")?.to_owned(),
             source: section.value("source").map(str::to_owned),
             schedule: section.value("schedule").unwrap_or("*/15").to_owned(),
-            is_enabled: section.is_enabled() && section.value("remove_job").is_none(),
-            id: section.id,
+            is_enabled: !section.is_on("disable") && section.value("remove_job").is_none(),
+            id: section.id.clone(),
         })
     };
-    ha_config::parse(bytes).into_iter().filter_map(job).collect()
+    let file = SectionFile::from_bytes(Dialect::Replication, bytes);
+    let mut jobs = Vec::from_iter(file.sections().filter(|section| section.kind == "local").filter_map(job));
+    // Of several jobs with the same guest and target, Proxmox VE keeps the one whose ID sorts first.
+    let mut first_ids = BTreeMap::new();
+    for job in &jobs {
+        let id = first_ids.entry((job.vmid, job.target.clone())).or_insert_with(|| job.id.clone());
+        *id = job.id.clone().min(id.clone());
+    }
+    jobs.retain(|job| first_ids[&(job.vmid, job.target.clone())] == job.id);
+    jobs
 }
 
 /// Returns the enabled job that replicates a guest's disks to `node`.

@@ -106,18 +106,22 @@ impl Dialect {
     fn identify(self, kind: &str, id: &str) -> Option<(String, String)> {
         let kind =
             if matches!(self, Self::Plain | Self::Strict) { kind.to_owned() } else { kind.to_lowercase() };
+        let mut id = id.to_owned();
         let is_valid = match self {
             Self::Plain | Self::Sdn | Self::Strict => true,
-            Self::Storage => is_name(id, "-_.") && id.ends_with(|last: char| last.is_ascii_alphanumeric()),
-            Self::HaResources => id.len() > 1 && !id.starts_with('0') && is_number(id),
-            Self::HaRules | Self::Mapping => is_config_id(id),
-            Self::Realms => is_name(id, "-_."),
+            Self::Storage => is_name(&id, "-_.") && id.ends_with(|last: char| last.is_ascii_alphanumeric()),
+            Self::HaResources => id.len() > 1 && !id.starts_with('0') && is_number(&id),
+            Self::HaRules | Self::Mapping => is_config_id(&id),
+            Self::Realms => is_name(&id, "-_."),
             Self::Replication => {
-                let (guest, number) = replication_id(id).filter(|(guest, _)| *guest >= 100)?;
-                return Some((kind, format!("{guest}-{number}")));
+                let (guest, number) = replication_id(&id)?;
+                id = format!("{guest}-{number}");
+                guest >= 100
             }
         };
-        is_valid.then(|| (kind, id.to_owned()))
+        // No plugin has a type with a capital letter, or with the byte order mark that some editors put before it.
+        let is_type = kind.bytes().all(|byte| byte.is_ascii() && !byte.is_ascii_uppercase());
+        (is_valid && is_type).then(|| (kind, id))
     }
 
     /// Returns whether a line ends a section. Perl tests whether the line is false, so whitespace does not end it.
@@ -387,4 +391,25 @@ fn replication_id(id: &str) -> Option<(u64, u64)> {
 
 fn is_number(text: &str) -> bool {
     text.bytes().all(|byte| byte.is_ascii_digit())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn strict_dialect_ends_a_section_at_whitespace_and_accepts_any_boolean() {
+        let text = "smtp: one\n\tmailto a\n\tmailto b\n\tdisable true\n \r\nmatcher: two\r\n\ttarget one\r\n";
+        let file = SectionFile::parse(Dialect::of("priv/notifications.cfg"), text);
+        let target = file.get("one").unwrap();
+        assert_eq!((target.to_map()["mailto"].as_str(), target.is_on("disable")), ("a\nb", true));
+        assert_eq!(file.get("two").unwrap().value("target"), Some("one"));
+    }
+
+    #[test]
+    fn lines_that_belong_to_no_section_are_listed() {
+        let text = "# note\ndir: usb\n\tpath /a\nshared 1\n \n\n\tnodes pve1\ndir: 1st\n\tpath /b\n";
+        let file = SectionFile::parse(Dialect::Storage, text);
+        assert_eq!(file.ignored_lines(), ["# note", "shared 1", "\tnodes pve1", "dir: 1st", "\tpath /b"]);
+    }
 }

@@ -1,11 +1,20 @@
-//! Queries and edits `storage.cfg`, in particular the storages that the nodes of a cluster share.
+//! The storages in `storage.cfg`, in particular the storages that the nodes of a cluster share.
 //!
 //! Proxmox VE keeps the locks for shared storages in the cluster's /etc/pve, so a node that has left the cluster would
 //! write to them without coordinating with the others (pvecm(1), "Remove a Cluster Node").
 
+use std::collections::BTreeSet;
+use std::ops::Deref;
 use std::path::Path;
 
-use crate::section_config::{Section, sections};
+use crate::list;
+use crate::section_file::{Dialect, Section, SectionFile};
+
+/// The file that defines the cluster's storages.
+pub const PATH: &str = "/etc/pve/storage.cfg";
+const LOCAL_PATH: &str = "/var/lib/vz";
+/// The definition of `local` that Proxmox VE assumes if the file has no valid one (PVE/Storage/Plugin.pm, `parse_config`).
+const LOCAL: &str = "dir: local\n\tpath /var/lib/vz\n\tcontent backup,images,iso,rootdir,snippets,vztmpl\n\tprune-backups keep-all=1\n";
 
 /// The storage types that are always shared (PVE/Storage/Plugin.pm, `@SHARED_STORAGE`), including those of earlier
 /// versions.
@@ -14,80 +23,6 @@ const SHARED_TYPES: [&str; 11] =
 
 /// The storage types that Proxmox VE mounts itself (`activate_storage` in their plugins in PVE/Storage).
 const MOUNTED_TYPES: [&str; 4] = ["nfs", "cifs", "cephfs", "glusterfs"];
-
-/// Returns the IDs of the shared storages that a node uses.
-pub fn shared(text: &str, node: &str) -> Vec<String> {
-    used_by(text, node).into_iter().filter(|(_, is_shared)| *is_shared).map(|(id, _)| id).collect()
-}
-
-/// Returns the ID of every storage that a node uses, together with whether it is shared.
-pub fn used_by(text: &str, node: &str) -> Vec<(String, bool)> {
-    let used = sections(text).filter(|section| section.is_used_by(node));
-    used.map(|section| (section.id.to_owned(), section.is_shared())).collect()
-}
-
-/// Returns the IDs of the storages that a node must stop using once it has left the cluster: the shared storages and
-/// those built on them. Storages that are restricted to this node or disabled are excluded, because no other node uses
-/// them.
-pub fn to_remove_on_leave(text: &str, node: &str) -> Vec<String> {
-    let is_used = |section: &Section<'_>| !section.is_set("disable") && !section.is_only_for(node);
-    let shared = sections(text).filter(|section| section.is_shared() && is_used(section));
-    let shared: Vec<&str> = shared.map(|section| section.id).collect();
-    // LVM on an iSCSI LUN specifies the LUN as `base`, in the form STORAGE:VOLUME.
-    let is_on_shared = |section: &Section<'_>| {
-        section
-            .value("base")
-            .and_then(|base| base.split(':').next())
-            .is_some_and(|base| shared.contains(&base))
-    };
-    let removed = sections(text).filter(|section| shared.contains(&section.id) || is_on_shared(section));
-    removed.map(|section| section.id.to_owned()).collect()
-}
-
-/// Returns the file's text without the given storages.
-pub fn without(text: &str, ids: &[String]) -> String {
-    let is_kept =
-        |block: &&str| Section::parse(block).is_none_or(|section| !ids.iter().any(|id| id == section.id));
-    join_sections(text.split("\n\n").filter(is_kept))
-}
-
-/// Returns the mount points of the given storages. Proxmox VE mounts only network file systems.
-pub fn mounts(text: &str, ids: &[String]) -> Vec<String> {
-    let mounted = sections(text).filter(|section| MOUNTED_TYPES.contains(&section.kind));
-    let selected = mounted.filter(|section| ids.iter().any(|id| id == section.id));
-    selected
-        .map(|section| {
-            section.value("path").map_or_else(|| format!("/mnt/pve/{}", section.id), str::to_owned)
-        })
-        .collect()
-}
-
-/// Returns whether `path` is on a shared storage that Proxmox VE mounts on `node`.
-pub fn is_shared_path(text: &str, node: &str, path: &str) -> bool {
-    mounts(text, &shared(text, node)).iter().any(|mount| Path::new(path).starts_with(mount))
-}
-
-/// Returns whether a storage preserves a container's snapshots during a migration (PVE/LXC/Migrate.pm).
-pub fn migrates_snapshots(text: &str, id: &str) -> bool {
-    sections(text).any(|section| section.id == id && ["zfspool", "btrfs"].contains(&section.kind))
-}
-
-/// Returns whether a storage is defined, even if it is disabled.
-pub fn is_defined(text: &str, id: &str) -> bool {
-    sections(text).any(|section| section.id == id)
-}
-
-/// Returns the storage's backup retention, if set. It applies to backup jobs that have no retention of their own.
-pub fn retention<'t>(text: &'t str, id: &str) -> Option<&'t str> {
-    sections(text).find(|section| section.id == id)?.value("prune-backups")
-}
-
-/// Returns whether backup retention should be left to the storage. This is the case if the storage has a retention
-/// setting, or if it is a Proxmox Backup Server, whose credentials often do not permit deleting backups. A job that
-/// tried to prune would then fail on every run (PVE/Storage/PBSPlugin.pm, `prune_backups`).
-pub fn controls_retention(text: &str, id: &str) -> bool {
-    retention(text, id).is_some() || sections(text).any(|section| section.id == id && section.kind == "pbs")
-}
 
 /// The content type of a virtual machine's disks.
 pub const VM_DISK: &str = "vm-vol";
@@ -111,121 +46,13 @@ pub fn allows_content<'c>(configured: impl IntoIterator<Item = &'c str>, content
     configured.into_iter().any(|item| item == content || item == generic_content(content))
 }
 
-/// Returns whether a storage accepts a content type, such as `backup`.
-pub fn accepts_content(text: &str, id: &str, content: &str) -> bool {
-    let section = sections(text).find(|section| section.id == id);
-    let contents = section.and_then(|section| section.value("content"));
-    contents.is_none_or(|contents| allows_content(contents.split(',').map(str::trim), content))
-}
+/// The storages of a cluster.
+#[derive(Clone, Debug, Default)]
+pub struct Storages(Vec<Storage>);
 
-/// Returns the ID and snippets directory of each of a node's local storages. Hook scripts are stored in that directory.
-pub fn local_snippet_dirs(text: &str, node: &str) -> Vec<(String, String)> {
-    let local_storages = sections(text).filter(|section| {
-        ["dir", "btrfs"].contains(&section.kind) && !section.is_shared() && section.is_used_by(node)
-    });
-    let snippet_dir = |section: Section<'_>| {
-        let directories = section.value("content-dirs").unwrap_or_default().split(',');
-        let configured =
-            directories.filter_map(|directory| directory.trim().strip_prefix("snippets=")).next();
-        let directory =
-            format!("{}/{}", section.value("path")?.trim_end_matches('/'), configured.unwrap_or("snippets"));
-        Some((section.id.to_owned(), directory))
-    };
-    local_storages.filter_map(snippet_dir).collect()
-}
-
-impl<'t> Section<'t> {
-    /// Returns whether all nodes see the same content on this storage.
-    pub fn is_shared(&self) -> bool {
-        SHARED_TYPES.contains(&self.kind) || self.is_set("shared")
-    }
-
-    /// Returns the nodes that this storage is restricted to, or `None` if it is unrestricted.
-    pub fn nodes(&self) -> Option<impl Iterator<Item = &'t str>> {
-        self.value("nodes").map(|nodes| nodes.split(',').map(str::trim))
-    }
-
-    fn is_used_by(&self, node: &str) -> bool {
-        self.nodes().is_none_or(|mut nodes| nodes.any(|name| name == node)) && !self.is_set("disable")
-    }
-
-    fn is_only_for(&self, node: &str) -> bool {
-        self.nodes().is_some_and(|mut nodes| nodes.all(|name| name == node))
-    }
-}
-
-fn join_sections<'t>(blocks: impl Iterator<Item = &'t str>) -> String {
-    let joined = blocks.collect::<Vec<_>>().join("\n\n");
-    if joined.is_empty() || joined.ends_with('\n') { joined } else { joined + "\n" }
-}
-
-/// The cluster's own Ceph, identified by its monitor addresses. A storage that lists these monitors explicitly still
-/// belongs to it (PVE/Storage/RBDPlugin.pm: `monhost` is optional).
-#[derive(Clone, Copy, Debug)]
-pub struct LocalCeph<'m> {
-    /// The value of `mon_host` in its ceph.conf.
-    pub monitors: &'m [String],
-}
-
-impl LocalCeph<'_> {
-    /// Returns the storage ID and the tokenised lines of a section if the storage is on this Ceph cluster.
-    fn parse_section<'t>(&self, section: &'t str) -> Option<(&'t str, Vec<Vec<&'t str>>)> {
-        let lines = section.lines().filter(|line| !line.trim().is_empty() && !line.starts_with('#'));
-        let tokens: Vec<Vec<&str>> = lines.map(|line| line.split_whitespace().collect()).collect();
-        let ["rbd:" | "cephfs:", id] = tokens.first()?[..] else { return None };
-        let monitor_hosts: Vec<String> = tokens
-            .iter()
-            .filter(|line| line[0] == "monhost")
-            .flat_map(|line| &line[1..])
-            .flat_map(|entry| entry.split([',', ';']))
-            .flat_map(monitor_address)
-            .collect();
-        let local_monitors: Vec<String> =
-            self.monitors.iter().flat_map(|entry| monitor_address(entry)).collect();
-        (monitor_hosts.is_empty() || monitor_hosts.iter().any(|address| local_monitors.contains(address)))
-            .then_some((id, tokens))
-    }
-
-    /// Returns the IDs of the storages on this Ceph cluster.
-    pub fn storages(&self, text: &str) -> Vec<String> {
-        text.split("\n\n")
-            .filter_map(|section| self.parse_section(section))
-            .map(|(id, _)| id.to_owned())
-            .collect()
-    }
-
-    /// Returns the mount points of the CephFS storages on this Ceph cluster (PVE/Storage/CephFSPlugin.pm).
-    pub fn mounts(&self, text: &str) -> Vec<String> {
-        let sections = text.split("\n\n").filter_map(|section| self.parse_section(section));
-        let mount = |(id, tokens): (&str, Vec<Vec<&str>>)| {
-            let path =
-                tokens.iter().find_map(|line| if let ["path", path] = line[..] { Some(path) } else { None });
-            path.map_or_else(|| format!("/mnt/pve/{id}"), str::to_owned)
-        };
-        sections.filter(|(_, tokens)| tokens[0][0] == "cephfs:").map(mount).collect()
-    }
-
-    /// Returns the file's text without the storages on this Ceph cluster.
-    pub fn without(&self, text: &str) -> String {
-        join_sections(text.split("\n\n").filter(|section| self.parse_section(section).is_none()))
-    }
-
-    /// Returns whether a CephFS storage uses the file system `name`. A storage without `fs-name` is assumed to use the
-    /// only file system.
-    pub fn has_filesystem(&self, text: &str, name: &str) -> bool {
-        text.split("\n\n").filter_map(|section| self.parse_section(section)).any(|(_, tokens)| {
-            let fs_name = tokens.iter().find(|line| line[0] == "fs-name").and_then(|line| line.get(1));
-            tokens[0][0] == "cephfs:" && fs_name.is_none_or(|fs_name| *fs_name == name)
-        })
-    }
-
-    /// Returns whether an RBD storage uses `pool` on this Ceph cluster.
-    pub fn has_pool(&self, text: &str, pool: &str) -> bool {
-        text.split("\n\n")
-            .filter_map(|section| self.parse_section(section))
-            .any(|(_, tokens)| tokens[0][0] == "rbd:" && tokens.iter().any(|line| line[..] == ["pool", pool]))
-    }
-}
+/// The definition of a storage.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Storage(pub Section);
 
 /// A host that serves a storage.
 pub struct Server {
@@ -237,25 +64,245 @@ pub struct Server {
     pub has_block_devices: bool,
 }
 
-/// Returns the servers of all enabled storages.
-pub fn servers(text: &str) -> Vec<Server> {
-    let mut servers = Vec::new();
-    for section in sections(text).filter(|section| !section.is_set("disable")) {
-        for key in ["server", "server2", "portal", "monhost"] {
-            let hosts = section
-                .value(key)
-                .unwrap_or_default()
-                .split([',', ';', ' ', '\t'])
-                .filter_map(monitor_address);
-            let has_block_devices = !key.starts_with("server");
-            servers.extend(hosts.map(|host| Server {
-                storage: section.id.to_owned(),
-                host,
-                has_block_devices,
-            }));
+/// The cluster's own Ceph, identified by its monitor addresses. A storage that lists these monitors explicitly still
+/// belongs to it (PVE/Storage/RBDPlugin.pm: `monhost` is optional).
+#[derive(Clone, Copy, Debug)]
+pub struct LocalCeph<'m> {
+    /// The value of `mon_host` in its ceph.conf.
+    pub monitors: &'m [String],
+}
+
+/// Returns the file's text without the given storages.
+pub fn without(text: &str, ids: &[String]) -> String {
+    let mut file = SectionFile::parse(Dialect::Storage, text);
+    file.retain(|section| !ids.contains(&section.id));
+    file.to_string()
+}
+
+impl Storages {
+    /// Parses the file. The storage `local` always exists, on every node and with the same path.
+    pub fn parse(text: &str) -> Self {
+        let mut storages =
+            Vec::from_iter(SectionFile::parse(Dialect::Storage, text).into_sections().map(Storage));
+        storages.retain(|storage| {
+            storage.id != "local" || (storage.kind == "dir" && storage.value("path") == Some(LOCAL_PATH))
+        });
+        match storages.iter_mut().find(|storage| storage.id == "local") {
+            Some(local) => local.0.remove("nodes"),
+            None => drop(storages.splice(..0, Storage::parse(LOCAL))),
         }
+        Self(storages)
     }
-    servers
+
+    /// Returns all storages, including the disabled ones.
+    pub fn iter(&self) -> impl Iterator<Item = &Storage> {
+        self.0.iter()
+    }
+
+    /// Returns a storage, even if it is disabled.
+    pub fn get(&self, id: &str) -> Option<&Storage> {
+        self.iter().find(|storage| storage.id == id)
+    }
+
+    /// Returns the storages that are enabled for a node.
+    pub fn used_by(&self, node: &str) -> impl Iterator<Item = &Storage> {
+        self.iter().filter(move |storage| storage.is_used_by(node))
+    }
+
+    /// Returns whether a storage is shared, or `None` if it is not enabled for the node.
+    pub fn is_shared(&self, id: &str, node: &str) -> Option<bool> {
+        self.get(id).filter(|storage| storage.is_used_by(node)).map(Storage::is_shared)
+    }
+
+    /// Returns the IDs of the shared storages that a node uses.
+    pub fn shared(&self, node: &str) -> Vec<String> {
+        ids(self.used_by(node).filter(|storage| storage.is_shared()))
+    }
+
+    /// Returns the IDs of the storages that a node must stop using once it has left the cluster: the shared storages and
+    /// those built on them. Storages that are restricted to this node or disabled are excluded, because no other node uses
+    /// them.
+    pub fn to_remove_on_leave(&self, node: &str) -> Vec<String> {
+        let is_used_by_others = |storage: &Storage| {
+            storage.is_shared()
+                && storage.is_enabled()
+                && storage.nodes().is_none_or(|nodes| nodes.iter().any(|name| *name != node))
+        };
+        let base = |storage: &Storage| self.get(storage.base()?);
+        ids(self
+            .iter()
+            .filter(|storage| is_used_by_others(storage) || base(storage).is_some_and(is_used_by_others)))
+    }
+
+    /// Returns the mount points of the given storages.
+    pub fn mounts(&self, ids: &[String]) -> Vec<String> {
+        self.iter().filter(|storage| ids.contains(&storage.id)).filter_map(Storage::mount_point).collect()
+    }
+
+    /// Returns whether `path` is on a shared storage that Proxmox VE mounts on `node`.
+    pub fn is_shared_path(&self, node: &str, path: &str) -> bool {
+        self.mounts(&self.shared(node)).iter().any(|mount| Path::new(path).starts_with(mount))
+    }
+
+    /// Returns whether a storage preserves a container's snapshots during a migration (PVE/LXC/Migrate.pm).
+    pub fn migrates_snapshots(&self, id: &str) -> bool {
+        self.get(id).is_some_and(|storage| ["zfspool", "btrfs"].contains(&&*storage.kind))
+    }
+
+    /// Returns the storage's backup retention, if set. It applies to backup jobs that have no retention of their own.
+    pub fn retention(&self, id: &str) -> Option<&str> {
+        self.get(id)?.value("prune-backups")
+    }
+
+    /// Returns whether backup retention should be left to the storage. This is the case if the storage has a retention
+    /// setting, or if it is a Proxmox Backup Server, whose credentials often do not permit deleting backups. A job that
+    /// tried to prune would then fail on every run (PVE/Storage/PBSPlugin.pm, `prune_backups`).
+    pub fn controls_retention(&self, id: &str) -> bool {
+        self.retention(id).is_some() || self.get(id).is_some_and(|storage| storage.kind == "pbs")
+    }
+
+    /// Returns whether a storage accepts a content type, such as `backup`, or its content types are unknown.
+    pub fn accepts_content(&self, id: &str, content: &str) -> bool {
+        self.get(id).and_then(Storage::contents).is_none_or(|contents| allows_content(contents, content))
+    }
+
+    /// Returns the ID and snippets directory of each of a node's local storages. Hook scripts are stored in that directory.
+    pub fn local_snippet_dirs(&self, node: &str) -> Vec<(String, String)> {
+        let snippet_dir = |storage: &Storage| {
+            let configured =
+                storage.list("content-dirs").into_iter().filter_map(|entry| entry.strip_prefix("snippets="));
+            let name = configured.last().unwrap_or("snippets");
+            Some((storage.id.clone(), format!("{}/{name}", storage.path()?.trim_end_matches('/'))))
+        };
+        let is_local =
+            |storage: &&Storage| ["dir", "btrfs"].contains(&&*storage.kind) && !storage.is_shared();
+        self.used_by(node).filter(is_local).filter_map(snippet_dir).collect()
+    }
+
+    /// Returns the servers of all enabled storages.
+    pub fn servers(&self) -> Vec<Server> {
+        let mut servers = Vec::new();
+        for storage in self.iter().filter(|storage| storage.is_enabled()) {
+            for key in ["server", "server2", "portal", "monhost"] {
+                let has_block_devices = !key.starts_with("server");
+                let hosts = storage.list(key).into_iter().filter_map(monitor_address);
+                servers.extend(hosts.map(|host| Server {
+                    storage: storage.id.clone(),
+                    host,
+                    has_block_devices,
+                }));
+            }
+        }
+        servers
+    }
+}
+
+impl Storage {
+    /// Parses the text of a single section.
+    pub fn parse(text: &str) -> Option<Self> {
+        Section::parse(Dialect::Storage, text).map(Self)
+    }
+
+    /// Returns whether the storage is enabled.
+    pub fn is_enabled(&self) -> bool {
+        !self.is_on("disable")
+    }
+
+    /// Returns whether all nodes see the same content on this storage.
+    pub fn is_shared(&self) -> bool {
+        self.is_always_shared() || self.is_on("shared")
+    }
+
+    /// Returns whether every storage of this type is shared.
+    pub fn is_always_shared(&self) -> bool {
+        SHARED_TYPES.contains(&&*self.kind)
+    }
+
+    /// Returns the nodes that this storage is restricted to, or `None` if it is unrestricted.
+    pub fn nodes(&self) -> Option<Vec<&str>> {
+        self.names("nodes")
+    }
+
+    /// Returns the configured content types, or the default for the storage type (`plugindata` in each plugin). Returns
+    /// `None` for a third-party plugin, whose default is unknown.
+    pub fn contents(&self) -> Option<BTreeSet<&str>> {
+        let default = match self.kind.as_str() {
+            "dir" | "btrfs" | "lvmthin" | "zfspool" => Some(vec!["images", "rootdir"]),
+            "pbs" | "cephfs" => Some(vec!["backup"]),
+            "nfs" | "cifs" | "lvm" | "rbd" | "zfs" | "iscsi" | "iscsidirect" => Some(vec!["images"]),
+            _ => None,
+        };
+        Some(self.names("content").or(default)?.into_iter().filter(|content| *content != "none").collect())
+    }
+
+    /// Returns the ID of the storage that this one is built on. LVM on an iSCSI LUN specifies the LUN as `base`.
+    pub fn base(&self) -> Option<&str> {
+        Some(self.value("base")?.split_once(':')?.0)
+    }
+
+    /// Returns the directory in which the storage keeps its files, if it has one.
+    pub fn path(&self) -> Option<String> {
+        let default = || MOUNTED_TYPES.contains(&&*self.kind).then(|| format!("/mnt/pve/{}", self.id));
+        self.value("path").map(str::to_owned).or_else(default)
+    }
+
+    /// Returns where Proxmox VE mounts the storage. It mounts only network file systems.
+    pub fn mount_point(&self) -> Option<String> {
+        self.path().filter(|_| MOUNTED_TYPES.contains(&&*self.kind))
+    }
+
+    fn is_used_by(&self, node: &str) -> bool {
+        self.is_enabled() && self.nodes().is_none_or(|nodes| nodes.contains(&node))
+    }
+
+    /// Returns a list of names. Proxmox VE ignores a line with anything else in it, such as a trailing comment.
+    fn names(&self, key: &str) -> Option<Vec<&str>> {
+        let is_name =
+            |item: &&str| item.chars().all(|character| character.is_ascii_alphanumeric() || character == '-');
+        self.values(key)
+            .map(|value| Vec::from_iter(list::items(value)))
+            .find(|items| items.iter().all(is_name))
+    }
+}
+
+impl Deref for Storage {
+    type Target = Section;
+
+    fn deref(&self) -> &Section {
+        &self.0
+    }
+}
+
+impl LocalCeph<'_> {
+    /// Returns the IDs of the storages on this Ceph cluster.
+    pub fn storages(&self, storages: &Storages) -> Vec<String> {
+        ids(self.of_type(storages, &["rbd", "cephfs"]))
+    }
+
+    /// Returns whether a CephFS storage uses the file system `name`. A storage without `fs-name` is assumed to use the
+    /// only file system.
+    pub fn has_filesystem(&self, storages: &Storages, name: &str) -> bool {
+        self.of_type(storages, &["cephfs"])
+            .any(|storage| storage.value("fs-name").is_none_or(|fs_name| fs_name == name))
+    }
+
+    /// Returns whether an RBD storage uses `pool` on this Ceph cluster.
+    pub fn has_pool(&self, storages: &Storages, pool: &str) -> bool {
+        self.of_type(storages, &["rbd"]).any(|storage| storage.value("pool").unwrap_or("rbd") == pool)
+    }
+
+    fn of_type<'s>(&self, storages: &'s Storages, types: &[&str]) -> impl Iterator<Item = &'s Storage> {
+        let local_monitors = Vec::from_iter(self.monitors.iter().filter_map(|entry| monitor_address(entry)));
+        storages.iter().filter(move |storage| {
+            let hosts = Vec::from_iter(storage.list("monhost").into_iter().filter_map(monitor_address));
+            types.contains(&&*storage.kind)
+                && (hosts.is_empty() || hosts.iter().any(|host| local_monitors.contains(host)))
+        })
+    }
+}
+
+fn ids<'s>(storages: impl Iterator<Item = &'s Storage>) -> Vec<String> {
+    storages.map(|storage| storage.id.clone()).collect()
 }
 
 /// Extracts the host from a monitor address, which may have a protocol prefix, a port and a numeric suffix, as in
@@ -280,9 +327,19 @@ mod tests {
         let text = "dir: local\n\tpath /var/lib/vz\n\tcontent iso\n\nnfs: nas\n\tserver 10.88.0.9\n\texport /a\n\nlvm: san\n\tvgname \
                     vg\n\tshared 1\n\nlvm: own\n\tvgname vg2\n\tshared 0\n\nnfs: off\n\tdisable\n\texport /b\n\npbs: backup\n\tserver \
                     x\n\tnodes pve1,pve2\n";
-        assert_eq!(shared(text, "pve1"), ["nas", "san", "backup"]);
-        assert_eq!(shared(text, "pve3"), ["nas", "san"]);
-        assert!(shared("", "pve1").is_empty());
+        assert_eq!(Storages::parse(text).shared("pve1"), ["nas", "san", "backup"]);
+        assert_eq!(Storages::parse(text).shared("pve3"), ["nas", "san"]);
+        assert!(Storages::parse("").shared("pve1").is_empty());
+    }
+
+    #[test]
+    fn lists_may_be_separated_by_spaces_or_semicolons() {
+        let storages = Storages::parse("nfs: nas\n\tnodes pve1 pve2;pve3\n\tcontent iso;backup images\n");
+        assert_eq!(
+            ["pve2", "pve3", "pve4"].map(|node| storages.is_shared("nas", node)),
+            [Some(true), Some(true), None]
+        );
+        assert!(storages.accepts_content("nas", "backup") && !storages.accepts_content("nas", "rootdir"));
     }
 
     #[test]
@@ -290,23 +347,27 @@ mod tests {
         let text = "nfs: nas\n\tserver x\n\tnodes pve1,pve2\n\ndir: local\n\tpath /var/lib/vz/\n\ndir: usb\n\tpath /mnt/usb\n\tcontent-dirs \
                     iso=x,snippets=hooks\n\tnodes pve2\n\ndir: all\n\tpath /srv\n\tshared 1\n\nzfspool: tank\n\tpool tank\n";
         assert!(
-            is_shared_path(text, "pve1", "/mnt/pve/nas/films")
-                && !is_shared_path(text, "pve3", "/mnt/pve/nas/films")
+            Storages::parse(text).is_shared_path("pve1", "/mnt/pve/nas/films")
+                && !Storages::parse(text).is_shared_path("pve3", "/mnt/pve/nas/films")
         );
         assert!(
-            !is_shared_path(text, "pve1", "/mnt/pve/nas2") && !is_shared_path(text, "pve1", "/var/lib/vz/x")
+            !Storages::parse(text).is_shared_path("pve1", "/mnt/pve/nas2")
+                && !Storages::parse(text).is_shared_path("pve1", "/var/lib/vz/x")
         );
         let local = ("local".to_owned(), "/var/lib/vz/snippets".to_owned());
-        assert_eq!(local_snippet_dirs(text, "pve1"), std::slice::from_ref(&local));
+        assert_eq!(Storages::parse(text).local_snippet_dirs("pve1"), std::slice::from_ref(&local));
         assert_eq!(
-            local_snippet_dirs(text, "pve2"),
+            Storages::parse(text).local_snippet_dirs("pve2"),
             [local, ("usb".to_owned(), "/mnt/usb/hooks".to_owned())]
         );
         assert!(
-            accepts_content("dir: a\n\tcontent iso, images\n", "a", "images")
-                && !accepts_content("dir: a\n\tcontent iso\n", "a", "images")
+            Storages::parse("dir: aa\n\tcontent iso, images\n").accepts_content("aa", "images")
+                && !Storages::parse("dir: aa\n\tcontent iso\n").accepts_content("aa", "images")
         );
-        assert!(migrates_snapshots(text, "tank") && !migrates_snapshots(text, "local"));
+        assert!(
+            Storages::parse(text).migrates_snapshots("tank")
+                && !Storages::parse(text).migrates_snapshots("local")
+        );
     }
 
     const STORAGE_CFG: &str = "dir: local\n\tpath /var/lib/vz\n\nnfs: nas\n\tserver 10.88.0.9\n\texport /a\n\niscsi: san\n\tportal \
@@ -315,13 +376,13 @@ mod tests {
 
     #[test]
     fn leaving_node_drops_shared_storages_and_keeps_its_own() {
-        let removed = to_remove_on_leave(STORAGE_CFG, "pve4");
+        let removed = Storages::parse(STORAGE_CFG).to_remove_on_leave("pve4");
         assert_eq!(removed, ["nas", "san", "luns", "files", "backup"]);
         assert_eq!(
             without(STORAGE_CFG, &removed),
-            "dir: local\n\tpath /var/lib/vz\n\nnfs: own\n\tnodes pve4\n\nnfs: off\n\tdisable\n"
+            "dir: local\n\tpath /var/lib/vz\n\nnfs: own\n\tnodes pve4\n\nnfs: off\n\tdisable\n\n"
         );
-        assert_eq!(mounts(STORAGE_CFG, &removed), ["/mnt/pve/nas", "/srv/files"]);
+        assert_eq!(Storages::parse(STORAGE_CFG).mounts(&removed), ["/mnt/pve/nas", "/srv/files"]);
         assert_eq!(without(STORAGE_CFG, &[]), STORAGE_CFG);
     }
 
@@ -330,16 +391,21 @@ mod tests {
         let text = "dir: local\n\tpath /a\n\nrbd: far\n\tmonhost 10.0.0.1\n\tpool vm\n\nrbd: vm2\n\tcontent images\n\tpool vm2\n\ncephfs: \
                     files\n\tpath /mnt\n";
         let ceph = LocalCeph { monitors: &["10.88.0.11".to_owned()] };
-        assert_eq!(ceph.storages(text), ["vm2", "files"]);
-        assert!(ceph.has_pool(text, "vm2") && !ceph.has_pool(text, "vm") && !ceph.has_pool("", "vm"));
-        assert_eq!(ceph.mounts(text), ["/mnt"]);
+        assert_eq!(ceph.storages(&Storages::parse(text)), ["vm2", "files"]);
         assert!(
-            ceph.has_filesystem(text, "files") && !ceph.has_filesystem("cephfs: a\n\tfs-name two\n", "files")
+            ceph.has_pool(&Storages::parse(text), "vm2")
+                && !ceph.has_pool(&Storages::parse(text), "vm")
+                && !ceph.has_pool(&Storages::parse(""), "vm")
         );
-        assert_eq!(ceph.mounts("cephfs: files\n\tcontent iso\n"), ["/mnt/pve/files"]);
-        let remaining = "dir: local\n\tpath /a\n\nrbd: far\n\tmonhost 10.0.0.1\n\tpool vm\n";
-        assert_eq!(ceph.without(text), remaining);
-        assert_eq!((ceph.without(remaining), ceph.without("")), (remaining.to_owned(), String::new()));
+        assert_eq!(Storages::parse(text).mounts(&["files".to_owned()]), ["/mnt"]);
+        assert!(
+            ceph.has_filesystem(&Storages::parse(text), "files")
+                && !ceph.has_filesystem(&Storages::parse("cephfs: aa\n\tfs-name two\n"), "files")
+        );
+        assert_eq!(
+            Storages::parse("cephfs: files\n\tcontent iso\n").mounts(&["files".to_owned()]),
+            ["/mnt/pve/files"]
+        );
     }
 
     #[test]
@@ -350,11 +416,13 @@ mod tests {
         for hosts in ["10.0.0.1", "10.0.0.9 10.0.0.1:6789", "10.0.0.9;10.0.0.1", "[FD00::1]:6789", "fd00::1"]
         {
             assert_eq!(
-                ceph.storages(&format!("rbd: vm\n\tmonhost {hosts}\n\tpool rbd\n")),
+                ceph.storages(&Storages::parse(&format!("rbd: vm\n\tmonhost {hosts}\n\tpool rbd\n"))),
                 ["vm"],
                 "{hosts}"
             );
         }
-        assert!(ceph.storages("rbd: vm\n\tmonhost 10.0.0.10 fd00::11\n\tpool rbd\n").is_empty());
+        assert!(
+            ceph.storages(&Storages::parse("rbd: vm\n\tmonhost 10.0.0.10 fd00::11\n\tpool rbd\n")).is_empty()
+        );
     }
 }

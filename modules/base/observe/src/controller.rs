@@ -90,7 +90,12 @@ mod tests {
             "10.88.0.5 4711 10.88.0.11 22",
         )
         .unwrap();
-        let is_in = |nic: &str| controller.is_in(&guest_config::parse(&format!("net0: name=eth0,{nic}\n")));
+        let is_in = |nic: &str| {
+            controller.is_in(&guest_config::parse(
+                formats::guest_file::Kind::Lxc,
+                &format!("net0: name=eth0,{nic}\n"),
+            ))
+        };
         assert!(
             is_in("hwaddr=BC:24:11:00:00:01")
                 && is_in("hwaddr=BC:24:11:00:00:05")

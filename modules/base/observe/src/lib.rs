@@ -20,7 +20,9 @@ use anyhow::{Context, ensure};
 use formats::certificate;
 use formats::corosync_conf::{CorosyncConf, LOCAL_CONF, SHARED_CONF};
 use formats::facts::{Guest, Quorum};
+use formats::jobs::{self, BackupJob};
 use formats::mappings::Mappings;
+use formats::storages::{self, Storages};
 use host::https::Fingerprint;
 use host::{Deadline, Node, Progress, explain_write_error};
 use serde::{Deserialize, Serialize};
@@ -74,12 +76,14 @@ fn parse_conf(text: Option<String>) -> anyhow::Result<Option<CorosyncConf>> {
         .transpose()
 }
 
-/// Returns the content of `storage.cfg`, adding the `local` storage if it is missing. Proxmox VE provides that storage
-/// even if the file does not list it (PVE/Storage/Plugin.pm, `parse_config`).
-pub fn storage_list(node: &Node) -> anyhow::Result<String> {
-    let config = node.pmxcfs().read("/etc/pve/storage.cfg")?.unwrap_or_default();
-    let has_local = formats::storages::is_defined(&config, "local");
-    Ok(if has_local { config } else { format!("dir: local\n\tpath /var/lib/vz\n\n{config}") })
+/// Reads the cluster's storages.
+pub fn storage_list(node: &Node) -> anyhow::Result<Storages> {
+    Ok(Storages::parse(&node.pmxcfs().read(storages::PATH)?.unwrap_or_default()))
+}
+
+/// Reads the cluster's backup jobs.
+pub fn backup_jobs(node: &Node) -> anyhow::Result<Vec<BackupJob>> {
+    Ok(jobs::backup_jobs(&node.pmxcfs().read_bytes(jobs::PATH)?.unwrap_or_default()))
 }
 
 /// Waits until corosync and pmxcfs on this node are in the cluster and quorate, and all `peers` are online.
@@ -271,7 +275,7 @@ pub fn mappings(node: &Node) -> anyhow::Result<Mappings> {
     let read = |file: &str| {
         node.pmxcfs().read(&format!("/etc/pve/mapping/{file}")).map(|text| text.unwrap_or_default())
     };
-    Ok(Mappings { pci: read("pci.cfg")?, usb: read("usb.cfg")?, directory: read("directory.cfg")? })
+    Ok(Mappings::parse(&read("pci.cfg")?, &read("usb.cfg")?, &read("directory.cfg")?))
 }
 
 #[cfg(test)]

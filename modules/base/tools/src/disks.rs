@@ -11,6 +11,7 @@ use std::time::Duration;
 
 use anyhow::{Context, ensure};
 use formats::ceph::{Disk, DiskProblem};
+use formats::storages::{self, Storages};
 use host::{Access, File};
 use host::{Cmd, Node};
 use serde_json::Value;
@@ -223,12 +224,10 @@ fn active_use(node: &Node, disk: &Disk) -> anyhow::Result<Option<String>> {
             groups.extend(group.split_once('-').map(|(group, _)| group.replace('/', "-")));
         }
     }
-    let storages = node.pmxcfs().read("/etc/pve/storage.cfg")?.unwrap_or_default();
-    let mut storage_groups = storages.lines().filter_map(|line| line.trim().strip_prefix("vgname "));
-    if let Some(group) =
-        storage_groups.find(|group| groups.iter().any(|used_group| used_group == group.trim()))
-    {
-        return Ok(Some(format!("it holds a Proxmox VE storage, in volume group {}", group.trim())));
+    let storages = Storages::parse(&node.pmxcfs().read(storages::PATH)?.unwrap_or_default());
+    let mut storage_groups = storages.iter().filter_map(|storage| storage.value("vgname"));
+    if let Some(group) = storage_groups.find(|group| groups.iter().any(|used_group| used_group == group)) {
+        return Ok(Some(format!("it holds a Proxmox VE storage, in volume group {group}")));
     }
     let opened = node.files().open(&disk.device, Access::ReadDevice);
     let is_held = opened.is_err_and(|error| error.kind() == ErrorKind::ResourceBusy);

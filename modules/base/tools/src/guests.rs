@@ -8,8 +8,8 @@ use std::time::Duration;
 
 use anyhow::Context;
 use formats::guest_config::{self, GuestConfig};
+use formats::guest_file::GuestFile;
 pub use formats::guest_file::Kind;
-use formats::section_config::{decode, encode};
 use host::{Cmd, Deadline, FileMode, Node, Output, Progress};
 
 /// How long listing the guests is retried. `pct list` fails entirely while any one container is starting or stopping
@@ -27,7 +27,7 @@ const POLL_INTERVAL: Duration = Duration::from_secs(1);
 pub fn config(node: &Node, owner: &str, kind: Kind, vmid: u32) -> anyhow::Result<GuestConfig> {
     let bytes =
         node.pmxcfs().read_bytes(&format!("/etc/pve/nodes/{owner}/{}/{vmid}.conf", kind.directory()))?;
-    Ok(guest_config::parse(&String::from_utf8_lossy(&bytes.unwrap_or_default())))
+    Ok(guest_config::parse(kind, &String::from_utf8_lossy(&bytes.unwrap_or_default())))
 }
 
 /// Sets `onboot: 0` for a guest on this node that would start at boot. The file is edited directly, under Proxmox VE's
@@ -46,11 +46,10 @@ pub fn disable_on_boot(node: &Node, kind: Kind, vmid: u32) -> anyhow::Result<()>
     node.create_public_dir(&directory)?;
     let _lock = node.lock(&lock, Deadline::after(node, COMMAND_TIMEOUT))?;
     let path = format!("/etc/pve/nodes/{own_name}/{}/{vmid}.conf", kind.directory());
-    let text = decode(&node.pmxcfs().read_bytes(&path)?.with_context(|| format!("{path} no longer exists"))?);
-    let (current, snapshots) = text.split_at(text.find("\n[").map_or(text.len(), |end| end + 1));
-    let lines = current.lines().map(|line| if line.starts_with("onboot:") { "onboot: 0" } else { line });
-    let text = lines.flat_map(|line| [line, "\n"]).collect::<String>() + snapshots;
-    node.write(&path, &encode(&text), FileMode::Private).map(drop)
+    let bytes = node.pmxcfs().read_bytes(&path)?.with_context(|| format!("{path} no longer exists"))?;
+    let mut file = GuestFile::from_bytes(kind, &bytes);
+    file.current_mut().set("onboot", "0");
+    node.write(&path, &file.to_bytes(), FileMode::Private).map(drop)
 }
 
 /// Lists the virtual machines on this node that are paused, with their memory allocated and their CPUs halted. `qm

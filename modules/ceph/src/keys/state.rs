@@ -2,7 +2,7 @@
 //! secrets from Ceph.
 
 use anyhow::{Context, anyhow};
-use formats::section_config::sections;
+use formats::storages::Storages;
 use host::Node;
 use serde_json::Value;
 
@@ -52,8 +52,7 @@ impl Keys {
         let Some(ticket_cipher) = monitor_map["auth_service_cipher"]["name"].as_str() else {
             return Ok(None);
         };
-        let (journal, users) =
-            (journal(node)?, users(&node.pmxcfs().read("/etc/pve/storage.cfg")?.unwrap_or_default()));
+        let (journal, users) = (journal(node)?, users(&observe::storage_list(node)?));
         let is_unconfirmed = |name: &&String| journal["client_refresh"][name]["cleared"].is_null();
         let mut keys = Self {
             has_old_daemon_keys: ticket_cipher == OLD_KEY_TYPE,
@@ -115,9 +114,10 @@ fn journal(node: &Node) -> anyhow::Result<Value> {
 
 /// Returns the admin user and the users of the storages backed by this cluster's own Ceph. Storages with `monhost` are
 /// skipped, as they are by the migration tool.
-fn users(storage_config: &str) -> Vec<String> {
-    let local_storages = sections(storage_config)
-        .filter(|section| ["rbd", "cephfs"].contains(&section.kind) && section.value("monhost").is_none());
+fn users(storages: &Storages) -> Vec<String> {
+    let local_storages = storages
+        .iter()
+        .filter(|section| ["rbd", "cephfs"].contains(&&*section.kind) && section.value("monhost").is_none());
     let configured_users =
         local_storages.filter_map(|section| section.value("username")).map(|name| format!("client.{name}"));
     configured_users.chain([ADMIN_CLIENT.to_owned()]).collect()

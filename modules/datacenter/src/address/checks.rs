@@ -9,7 +9,7 @@ use formats::check::Check;
 use formats::facts::{Address, NodeFacts};
 use formats::finding::Finding;
 use formats::network::Network;
-use formats::pmxcfs::DATACENTER;
+use formats::pmxcfs::{DATACENTER, transfer_networks};
 use host::{Cmd, Deadline, Node, Progress};
 use serde_json::Value;
 use tools::keepalived::{self, Instance};
@@ -160,14 +160,8 @@ fn address_unused(&Subject { node, address, .. }: &Subject<'_>) -> anyhow::Resul
 }
 
 fn outside_migration_network(&Subject { node, address, migration }: &Subject<'_>) -> anyhow::Result<Finding> {
-    let options =
-        String::from_utf8_lossy(&node.pmxcfs().read_bytes(DATACENTER)?.unwrap_or_default()).into_owned();
-    let lines = options
-        .lines()
-        .filter_map(|line| line.strip_prefix("migration:").or(line.strip_prefix("replication:")));
-    let configured = lines
-        .flat_map(|line| line.split(','))
-        .filter_map(|property| property.trim().strip_prefix("network=")?.parse().ok());
+    let options = node.pmxcfs().read(DATACENTER)?.unwrap_or_default();
+    let configured = transfer_networks(&options).filter_map(|network| network.parse().ok());
     outside(address, configured.chain(migration), "migration or replication")
 }
 

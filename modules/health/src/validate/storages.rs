@@ -8,7 +8,7 @@ use anyhow::{bail, ensure};
 use formats::capacity::StorageSpace;
 use formats::check::Check;
 use formats::finding::Finding;
-use formats::storages::{LocalCeph, used_by};
+use formats::storages::LocalCeph;
 use host::{Cmd, Node, RunError};
 
 /// The ID, description and remedy of the storage check.
@@ -49,7 +49,7 @@ impl StorageStates {
     /// has just found active, and `local`, which is a directory of the node itself. A healthy node then runs no program.
     pub(super) fn query(node: &Node, tests_all: bool) -> anyhow::Result<Self> {
         let (own_name, config) = (tools::names::own_name(node)?, observe::storage_list(node)?);
-        let mut ids = Vec::from_iter(used_by(&config, &own_name).into_iter().map(|(id, _)| id));
+        let mut ids = Vec::from_iter(config.used_by(&own_name).map(|storage| storage.id.clone()));
         if !tests_all {
             let published = node.pmxcfs().read(PUBLISHED_STATUS)?.unwrap_or_default();
             let now = node.now().duration_since(UNIX_EPOCH)?.as_secs();

@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use formats::corosync_conf::{LOCAL_CONF, SHARED_CONF};
 use formats::etc_pve::Subject;
-use formats::storages::{self, Server};
-use formats::{dates, ha_config, hosts_file};
+use formats::storages::Server;
+use formats::{dates, hosts_file};
 use ha::disarm;
 use host::Node;
 use host::paths::MAINTENANCE;
@@ -74,19 +74,17 @@ fn storage_problems(node: &Node, rename: &Rename) -> anyhow::Result<Vec<String>>
             "the storage {storage} depends on the name {host}: disable it, or define it with the IP address, first"
         )
     };
-    Ok(storages::servers(&observe::storage_list(node)?).into_iter().filter(is_lost).map(problem).collect())
+    Ok(observe::storage_list(node)?.servers().into_iter().filter(is_lost).map(problem).collect())
 }
 
 /// Returns a problem for each job that falls due before the change must have ended. When pvescheduler starts, it skips
 /// what it has missed, without a task or a notification (pve-manager `PVE/Jobs.pm`, `run_jobs`).
 pub fn due_jobs(node: &Node, own_name: &str) -> anyhow::Result<Vec<String>> {
     let (mut problems, now) = (Vec::new(), unix_seconds(node));
-    for job in ha_config::parse(&node.pmxcfs().read_bytes("/etc/pve/jobs.cfg")?.unwrap_or_default()) {
-        let is_skipped = job.kind == "vzdump"
-            && job.value("enabled") != Some("0")
-            && job.value("repeat-missed") != Some("1")
-            && job.value("node").is_none_or(|name| name == own_name);
-        let Some(schedule) = job.value("schedule").filter(|_| is_skipped) else { continue };
+    for job in observe::backup_jobs(node)? {
+        let is_skipped =
+            job.is_enabled && !job.repeats_missed && job.node.as_ref().is_none_or(|name| name == own_name);
+        let Some(schedule) = job.schedule.as_ref().filter(|_| is_skipped) else { continue };
         // The scheduler starts a job up to a minute late.
         let next = match calendar::nth_event_after(node, schedule, 1, &[now - 60]) {
             Ok(mut events) => events.pop().flatten(),

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use anyhow::{bail, ensure};
 use formats::interfaces::{FILE, Interface, Interfaces};
-use formats::{storages, text};
+use formats::text;
 use host::{Cmd, Node, RunError};
 use ipnet::IpNet;
 use serde_json::Value;
@@ -38,7 +38,7 @@ pub fn address_problems(
         let used = addresses.iter().find(|address| found.contains(&IpNet::from(**address)));
         problems.extend(used.map(|address| format!("{user} depends on {address}: {remedy} first")));
     };
-    for server in storages::servers(&observe::storage_list(node)?) {
+    for server in observe::storage_list(node)?.servers() {
         let user = format!("the storage {}", server.storage);
         report(&server.host, &user, "disable it, or define it with an address that stays,");
     }
@@ -112,9 +112,13 @@ pub(super) fn ensure_storages_reachable(node: &Node, own_name: &str, change: &Ch
     let mut servers =
         Vec::from_iter(mounts.map(|(server, path)| (server, format!("from which {path} is mounted"))));
     let config = observe::storage_list(node)?;
-    let used = storages::used_by(&config, own_name);
-    for server in storages::servers(&config).into_iter().filter(|server| server.has_block_devices) {
-        let address = server.host.parse().ok().filter(|_| used.iter().any(|(id, _)| *id == server.storage));
+
+    for server in config.servers().into_iter().filter(|server| server.has_block_devices) {
+        let address = server
+            .host
+            .parse()
+            .ok()
+            .filter(|_| config.used_by(own_name).any(|used| used.id == server.storage));
         servers
             .extend(address.map(|address| (address, format!("which serves the storage {}", server.storage))));
     }

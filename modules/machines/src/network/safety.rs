@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use anyhow::{bail, ensure};
 use formats::interfaces::{self, Interface, Interfaces, STAGED};
+use formats::pmxcfs::{DATACENTER, transfer_networks};
 use host::Node;
 use ipnet::IpNet;
 use observe::gather::is_ha_active;
@@ -202,9 +203,10 @@ fn ensure_networks_kept(node: &Node, change: &Change) -> anyhow::Result<()> {
         anyhow::Ok(fields.filter_map(|field| field.parse().ok()).collect::<Vec<IpNet>>())
     };
     let [old_addresses, new_addresses] = change.addresses();
+    let options = node.pmxcfs().read(DATACENTER)?.unwrap_or_default();
     let mut needed = vec![(
         "is used for guest migration",
-        networks("/etc/pve/datacenter.cfg", &["migration:", "replication:"])?,
+        transfer_networks(&options).filter_map(|network| network.parse().ok()).collect(),
     )];
     if !node.list("/var/lib/ceph/osd")?.is_empty() {
         needed

@@ -6,6 +6,7 @@
 use std::time::Duration;
 
 use anyhow::{Context, bail, ensure};
+use formats::section_file::{Dialect, SectionFile};
 use host::{Cmd, Node};
 use secrecy::SecretString;
 use sha2::{Digest, Sha256};
@@ -49,22 +50,9 @@ pub fn mint(node: &Node) -> anyhow::Result<Ticket> {
 /// (/etc/pve/priv/tfa.cfg), and the one that its realm requires of all users (`tfa` in /etc/pve/domains.cfg).
 pub fn second_factors(node: &Node) -> anyhow::Result<Vec<String>> {
     let mut factors = root_factors(node)?;
-    let realms = node.read("/etc/pve/domains.cfg")?.unwrap_or_default();
-    factors.extend(is_required_by_pam(&realms).then(|| "realm pam".to_owned()));
+    let realms = SectionFile::parse(Dialect::Realms, &node.read("/etc/pve/domains.cfg")?.unwrap_or_default());
+    factors.extend(realms.get("pam").and_then(|realm| realm.value("tfa")).map(|_| "realm pam".to_owned()));
     Ok(factors)
-}
-
-/// Returns whether the `pam` realm has the `tfa` option. In Proxmox VE's configuration files, a section starts with
-/// `type: name` and has one option per indented line.
-fn is_required_by_pam(realms: &str) -> bool {
-    let mut is_pam = false;
-    realms.lines().filter(|line| !line.starts_with('#')).any(|line| {
-        if !line.starts_with(char::is_whitespace) {
-            is_pam = line.split_once(':').is_some_and(|(_, name)| name.trim() == "pam");
-            return false;
-        }
-        is_pam && line.split_whitespace().next() == Some("tfa")
-    })
 }
 
 fn root_factors(node: &Node) -> anyhow::Result<Vec<String>> {
@@ -87,7 +75,11 @@ mod tests {
             let (pam, pve) = if realm == "pam" { (option, "") } else { ("", option) };
             format!("pam: pam\n\tcomment Linux PAM\n#\n{pam}\npve: pve\n\tcomment tfa\n{pve}")
         };
-        let is_required = super::is_required_by_pam;
+        let is_required = |text: &str| {
+            let fake = fake::Fake::standalone("pve1", "10.88.0.11");
+            fake.write("/etc/pve/domains.cfg", text);
+            super::second_factors(&fake.node()).unwrap() == ["realm pam"]
+        };
         assert!(is_required(&realms("\ttfa type=oath,digits=6\n", "pam")));
         assert!(!is_required(&realms("\ttfa type=oath,digits=6\n", "pve")));
         assert!(!is_required(&realms("", "pam")) && !is_required(""));

@@ -5,8 +5,8 @@
 
 use std::collections::BTreeMap;
 
-use formats::section_config::{Section, sections};
-use formats::storages::{self as storage_cfg, CONTAINER_VOLUME, VM_DISK, VM_STATE};
+use formats::list;
+use formats::storages::{CONTAINER_VOLUME, Storage, Storages, VM_DISK, VM_STATE};
 
 use super::import::RequiredStorage;
 use super::properties::{self, Properties};
@@ -37,28 +37,23 @@ const LOCATIONS: [(&str, &[&str], &str); 15] = [
 pub(super) fn warning(
     cluster: &ClusterResources,
     import: &GuestImport,
-    own: Section<'_>,
+    own: &Storage,
     required: &RequiredStorage,
 ) -> Option<String> {
-    let local = storages::section(&cluster.storages, "local");
-    let candidates = sections(&cluster.storages).chain(local).filter(|other| {
+    let cluster_storages = Storages::parse(&cluster.storages);
+    let candidates = cluster_storages.iter().filter(|other| {
         // The same path or pool on another node is a different storage, unless it is shared.
         let is_on_node = other.nodes().is_none_or(|nodes| nodes.into_iter().any(|name| name == import.node));
         let is_reachable = other.is_shared() || own.is_shared() || is_on_node;
         let needs_own_id =
-            own.kind == "pbs" && credentials(own, &import.secrets) != credentials(*other, &cluster.secrets);
-        let has_valid_ids = is_valid_id(own.id) && is_valid_id(other.id);
-        is_reachable
-            && has_valid_ids
-            && !needs_own_id
-            && !other.is_set("disable")
-            && !import.storages.contains_key(other.id)
+            own.kind == "pbs" && credentials(own, &import.secrets) != credentials(other, &cluster.secrets);
+        is_reachable && !needs_own_id && other.is_enabled() && !import.storages.contains_key(&other.id)
     });
     let (other, doubt) = candidates
         .filter_map(|other| Some((other, same_location(own, other, import)?)))
         .min_by_key(|(_, doubt)| doubt.is_some())?;
 
-    let (id, other_id) = (own.id, other.id);
+    let (id, other_id) = (&own.id, &other.id);
     let has_disks =
         [VM_DISK, VM_STATE, CONTAINER_VOLUME].iter().any(|content| required.contents.contains(*content));
     let risk = match has_disks {
@@ -79,7 +74,7 @@ pub(super) fn warning(
 }
 
 /// Returns `None` if the storages hold different data. Otherwise returns the names of their servers if these differ.
-fn same_location(own: Section<'_>, other: Section<'_>, import: &GuestImport) -> Option<Option<String>> {
+fn same_location(own: &Storage, other: &Storage, import: &GuestImport) -> Option<Option<String>> {
     let [own_values, other_values] = [own, other].map(|storage| storages::canonical(storage, import));
     let is_equal = |key: &str| match (key, own_values.get(key).zip(other_values.get(key))) {
         ("share", Some((own_share, other_share))) => own_share.eq_ignore_ascii_case(other_share),
@@ -88,7 +83,7 @@ fn same_location(own: Section<'_>, other: Section<'_>, import: &GuestImport) -> 
     if own.kind != other.kind {
         // A directory storage can point to the place where Proxmox VE mounts another storage.
         let is_same_directory = directory(own).is_some_and(|path| Some(path) == directory(other));
-        let has_directory_storage = [own.kind, other.kind].contains(&"dir");
+        let has_directory_storage = own.kind == "dir" || other.kind == "dir";
         return (has_directory_storage && is_same_directory && is_equal("content-dirs")).then_some(None);
     }
     let Some((_, keys, server)) = LOCATIONS.iter().find(|(kind, ..)| *kind == own.kind) else {
@@ -98,7 +93,7 @@ fn same_location(own: Section<'_>, other: Section<'_>, import: &GuestImport) -> 
     let [own_server, other_server] = [&own_values, &other_values]
         .map(|values| values.get(*server).map_or("the cluster's Ceph", String::as_str));
     let has_common_server =
-        properties::items(own_server).any(|name| properties::items(other_server).any(|other| other == name));
+        list::items(own_server).any(|name| list::items(other_server).any(|other| other == name));
     keys.iter()
         .all(|key| is_equal(key))
         .then(|| (!has_common_server).then(|| format!("{own_server} and {other_server}")))
@@ -107,20 +102,20 @@ fn same_location(own: Section<'_>, other: Section<'_>, import: &GuestImport) -> 
 /// Returns the steps that make everything use the cluster's ID.
 fn merge_steps(
     import: &GuestImport,
-    own: Section<'_>,
-    other: Section<'_>,
+    own: &Storage,
+    other: &Storage,
     required: &RequiredStorage,
 ) -> Vec<String> {
-    let (id, other_id, mut steps) = (own.id, other.id, Vec::new());
+    let (id, other_id, mut steps) = (&own.id, &other.id, Vec::new());
     let extended = storages::extended(other, own, &import.node, &required.contents);
     let changed_option = |key: &str| {
-        let value = Section::parse(&extended)?.value(key).filter(|value| Some(*value) != other.value(key))?;
-        Some(format!(" --{key} {}", Vec::from_iter(properties::items(value)).join(",")))
+        let value = extended.value(key).filter(|value| Some(*value) != other.value(key))?;
+        Some(format!(" --{key} {}", Vec::from_iter(list::items(value)).join(",")))
     };
     let options = String::from_iter(["nodes", "content"].into_iter().filter_map(changed_option));
     steps.extend((!options.is_empty()).then(|| format!("run \"pvesm set {other_id}{options}\"")));
-    let [own_retention, other_retention] = [own, other]
-        .map(|storage| jobs::retention(&[&properties::parse_section(storage.text), &import.vzdump_defaults]));
+    let [own_retention, other_retention] =
+        [own, other].map(|storage| jobs::retention(&[&storages::settings(storage), &import.vzdump_defaults]));
     if required.contents.contains("backup") && own_retention != other_retention {
         steps.push(format!(
             "give each backup job that uses {id} a retention of its own, because {other_id} has {other_retention} \
@@ -155,23 +150,15 @@ pub(super) fn replace_command(id: &str, new_id: &str) -> String {
 }
 
 /// Returns the directory in which a storage keeps its files, if it has one.
-fn directory(storage: Section<'_>) -> Option<String> {
-    let mount = storage_cfg::mounts(storage.text, &[storage.id.to_owned()]).pop();
-    let path = mount.or(storage.value("path").map(str::to_owned));
-    path.map(|path| path.trim_end_matches('/').to_owned())
+fn directory(storage: &Storage) -> Option<String> {
+    storage.path().map(|path| path.trim_end_matches('/').to_owned())
 }
 
 /// Returns the user name, and the digests of the password and keys by file extension. A second ID is the only way to use
 /// a backup server with other credentials.
-fn credentials(storage: Section<'_>, digests: &BTreeMap<String, String>) -> Properties {
+fn credentials(storage: &Storage, digests: &BTreeMap<String, String>) -> Properties {
     let files = digests.iter().filter(|(path, _)| secrets::belongs_to(path, storage));
     let files = files.map(|(path, digest)| (path.rsplit('.').next().unwrap_or_default(), digest.as_str()));
     let values = files.chain(storage.value("username").map(|name| ("username", name)));
     values.map(|(key, value)| (key.to_owned(), value.to_owned())).collect()
-}
-
-/// Whether Proxmox VE accepts the ID (PVE/JSONSchema.pm, `parse_id`). Such an ID needs no quotes in a command.
-fn is_valid_id(id: &str) -> bool {
-    id.starts_with(|first: char| first.is_ascii_alphabetic())
-        && id.chars().all(|character| character.is_ascii_alphanumeric() || "-_.".contains(character))
 }

@@ -3,7 +3,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use formats::section_config::sections;
+use formats::section_file::{Dialect, Section, SectionFile};
+use formats::{guest_file, list, property_string};
 use host::Node;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -79,11 +80,11 @@ pub(super) struct Dependency {
 pub(super) fn read_all(node: &Node, scope: Scope<'_>) -> anyhow::Result<Definitions> {
     let mut definitions = firewall::definitions(&read(node, pve_firewall::PATH)?);
     for (_, kind, path) in MAPPINGS {
-        add_mappings(&mut definitions, kind, &read(node, path)?);
+        add_mappings(&mut definitions, kind, &sections(node, path)?);
     }
-    for model in sections(&read(node, "/etc/pve/virtual-guest/cpu-models.conf")?) {
+    for model in sections(node, "/etc/pve/virtual-guest/cpu-models.conf")? {
         let definition = definitions.entry(format!("the CPU model custom-{}", model.id)).or_default();
-        definition.properties = canonical(properties::parse_section(model.text), scope);
+        definition.properties = canonical(settings(&model), scope);
     }
     add_sdn(&mut definitions, node, scope)?;
     Ok(definitions)
@@ -92,17 +93,17 @@ pub(super) fn read_all(node: &Node, scope: Scope<'_>) -> anyhow::Result<Definiti
 /// Returns the names of the objects that one section of a guest's configuration refers to.
 pub(super) fn references<'c>(settings: impl Iterator<Item = (&'c str, &'c str)>) -> BTreeSet<String> {
     let referenced_name = |(key, value): (&str, &str)| {
-        let option = |name: &str| properties::option(value, name);
-        let unnamed_value = value.split(',').find(|part| !part.contains('='));
-        let key = key.trim_end_matches(|character: char| character.is_ascii_digit());
+        let option = |name: &str| property_string::get(value, name);
+        let key = guest_file::without_number(key);
         let mapping = || Some(MAPPINGS.iter().find(|(mapping_key, ..)| *mapping_key == key)?.1);
         let (kind, id) = match key {
             "net" => ("the VNet", option("bridge")?),
-            raw if raw.starts_with("lxc.net.") && raw.ends_with(".link") => ("the VNet", value.trim()),
-            "cpu" => {
-                ("the CPU model", option("cputype").or(unnamed_value).filter(|id| id.starts_with("custom-"))?)
-            }
-            "virtiofs" => (mapping()?, option("dirid").or(unnamed_value)?),
+            raw if raw.starts_with("lxc.net.") && raw.ends_with(".link") => ("the VNet", value),
+            "cpu" => (
+                "the CPU model",
+                property_string::get_default(value, "cputype").filter(|id| id.starts_with("custom-"))?,
+            ),
+            "virtiofs" => (mapping()?, property_string::get_default(value, "dirid")?),
             _ => (mapping()?, option("mapping")?),
         };
         Some(format!("{kind} {id}"))
@@ -170,7 +171,7 @@ fn difference(name: &str, own_definition: &Properties, cluster: &Properties, nod
     }
     // A guest does not start in a zone that excludes its node (PVE/Network/SDN/Zones.pm, `tap_plug`).
     let mut node_lists = cluster.iter().filter(|(key, _)| is_node_list(key));
-    node_lists.any(|(_, nodes)| !properties::items(nodes).any(|name| name == node)).then(|| {
+    node_lists.any(|(_, nodes)| !list::items(nodes).any(|name| name == node)).then(|| {
         format!(
             "which the cluster restricts to other nodes: add {node} to the zone's nodes in the cluster's \
              /etc/pve/sdn/zones.cfg and apply the SDN configuration"
@@ -178,31 +179,26 @@ fn difference(name: &str, own_definition: &Properties, cluster: &Properties, nod
     })
 }
 
-/// Adds the mappings defined in one file. A mapping's heading is its bare name. Each node's entries become the property
-/// `map NODE`.
-fn add_mappings(definitions: &mut Definitions, kind: &str, file: &str) {
-    let mut name = String::new();
-    for line in file.lines() {
-        if line.starts_with(|character: char| character.is_alphanumeric() || character == '_') {
-            name = format!("{kind} {}", line.trim());
-            definitions.entry(name.clone()).or_default();
+fn sections(node: &Node, path: &str) -> anyhow::Result<Vec<Section>> {
+    Ok(SectionFile::parse(Dialect::of(path), &read(node, path)?).into_sections().collect())
+}
+
+fn settings(section: &Section) -> Properties {
+    properties::of(section, |key| DEFAULTS.contains(&(key, "0")))
+}
+
+/// Adds the mappings defined in one file. Each node's entries become the property `map NODE`.
+fn add_mappings(definitions: &mut Definitions, kind: &str, mappings: &[Section]) {
+    for mapping in mappings {
+        let mut compared = settings(mapping);
+        compared.retain(|key, value| key != "map" && is_compared(key, value));
+        for entry in mapping.values("map") {
+            let Some(node) = property_string::get(entry, "node") else { continue };
+            let parts = property_string::parts(entry).filter(|(key, _)| !["", "description"].contains(key));
+            let parts = BTreeSet::from_iter(parts.map(|(key, value)| format!("{key}={value}")));
+            properties::append(&mut compared, &format!("map {node}"), &Vec::from_iter(parts).join(","));
         }
-        let (Some((key, value)), Some(mapping)) = (properties::entry(line), definitions.get_mut(&name))
-        else {
-            continue;
-        };
-        if key == "map" {
-            let parts =
-                value.split(',').filter(|part| part.contains('=') && !part.starts_with("description="));
-            let key = format!("map {}", properties::option(value, "node").unwrap_or_default());
-            properties::append(
-                &mut mapping.properties,
-                &key,
-                &Vec::from_iter(BTreeSet::from_iter(parts)).join(","),
-            );
-        } else if is_compared(key, value) {
-            properties::append(&mut mapping.properties, key, value);
-        }
+        definitions.entry(format!("{kind} {}", mapping.id)).or_default().properties = compared;
     }
 }
 
@@ -213,11 +209,11 @@ fn add_sdn(definitions: &mut Definitions, node: &Node, scope: Scope<'_>) -> anyh
         serde_json::from_str(&read(node, "/etc/pve/sdn/.running-config")?).unwrap_or_default();
     let own_name = tools::names::own_name(node)?;
     for (file, kind, _) in SDN {
-        let text = read(node, &format!("/etc/pve/sdn/{file}.cfg"))?;
-        let pending = sections(&text).map(|section| {
-            let mut settings = properties::parse_section(section.text);
-            settings.insert("type".to_owned(), section.kind.to_owned());
-            (section.id, settings, "")
+        let pending = sections(node, &format!("/etc/pve/sdn/{file}.cfg"))?;
+        let pending = pending.iter().map(|section| {
+            let mut settings = settings(section);
+            settings.insert("type".to_owned(), section.kind.clone());
+            (section.id.as_str(), settings, "")
         });
         let applied = running[file]["ids"].as_object().into_iter().flatten().map(|(id, settings)| {
             let settings = settings.as_object().into_iter().flatten().filter(|(_, value)| !value.is_null());

@@ -4,8 +4,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use formats::guest_config::{self, Volume};
-use formats::section_config::sections;
-use formats::storages::{CONTAINER_VOLUME, VM_DISK, VM_STATE};
+use formats::guest_file::{GuestFile, Heading, Part};
+use formats::storages::{CONTAINER_VOLUME, Storage, Storages, VM_DISK, VM_STATE};
 use host::Node;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -13,7 +13,7 @@ use tools::guests::Kind;
 
 use super::definitions::{self, Definitions, Dependency};
 use super::leases::{self, Lease};
-use super::properties::{self, Properties};
+use super::properties::Properties;
 use super::secrets::{self, Scope};
 use super::{STORAGES, firewall, jobs, obstacles, read, storages};
 use crate::local_config::{self, Settings};
@@ -72,7 +72,7 @@ pub(super) struct RequiredStorage {
 /// The working state while an import is collected from a node.
 struct Reader {
     import: GuestImport,
-    storage_list: String,
+    storage_list: Storages,
     secrets: BTreeMap<String, String>,
     definitions: Definitions,
     macs: BTreeSet<String>,
@@ -91,7 +91,7 @@ impl GuestImport {
                 vzdump_defaults: jobs::defaults(&defaults),
                 ..Self::default()
             },
-            storage_list: storages::for_scope(&read(node, STORAGES)?, scope),
+            storage_list: Storages::parse(&storages::for_scope(&read(node, STORAGES)?, scope)),
             secrets: secrets::digests(node, scope)?,
             definitions: definitions::read_all(node, scope)?,
             macs: BTreeSet::new(),
@@ -143,19 +143,21 @@ impl Reader {
         tasks: &[tools::tasks::Task],
     ) -> anyhow::Result<()> {
         let path = format!("/etc/pve/nodes/{}/{}/{vmid}.conf", self.import.node, kind.directory());
-        let (text, referrer) = (read(node, &path)?, format!("its guest {vmid}"));
-        let lock = guest_config::parse(&text).lock;
-        self.import.problems.extend(lock.and_then(|lock| obstacles::lock_obstacle(vmid, kind, &lock, tasks)));
-        for (heading, section) in config_sections(&text) {
-            let names = definitions::references(settings(section));
-            match heading {
-                "" | "PENDING" | "pve:pending" => self.depend_on(names, &referrer, false),
-                special if special.starts_with("special:") => continue,
+        let (file, referrer) = (GuestFile::parse(kind, &read(node, &path)?), format!("its guest {vmid}"));
+        let lock = file.current().value("lock");
+        self.import.problems.extend(lock.and_then(|lock| obstacles::lock_obstacle(vmid, kind, lock, tasks)));
+        for part in file.parts() {
+            let names = definitions::references(part.settings());
+            match &part.heading {
+                Heading::Current | Heading::Pending => self.depend_on(names, &referrer, false),
+                Heading::Special => continue,
                 // A snapshot cannot be edited and matters only after a rollback, so a mismatch is only a warning.
-                snapshot => self.depend_on(names, &format!("the snapshot {snapshot} of {referrer}"), true),
+                Heading::Snapshot(snapshot) => {
+                    self.depend_on(names, &format!("the snapshot {snapshot} of {referrer}"), true)
+                }
             }
-            self.add_volumes(kind, section);
-            self.add_paths(section, &referrer);
+            self.add_volumes(kind, part);
+            part.settings().for_each(|(_, value)| self.add_paths(value, &referrer));
         }
         let firewall_path = format!("/etc/pve/firewall/{vmid}.fw");
         let rules = read(node, &firewall_path)?;
@@ -170,8 +172,8 @@ impl Reader {
     }
 
     /// Adds the storages and MAC addresses that one section of a guest's configuration uses.
-    fn add_volumes(&mut self, kind: Kind, section: &str) {
-        let config = guest_config::parse(section);
+    fn add_volumes(&mut self, kind: Kind, part: &Part) {
+        let config = guest_config::interpret(part);
         let disk_content = if kind == Kind::Lxc { CONTAINER_VOLUME } else { VM_DISK };
         for Volume { storage, is_image, .. } in config.volumes.iter().chain(&config.inactive_volumes) {
             self.require(storage, Some(if *is_image { "iso" } else { disk_content }));
@@ -180,7 +182,7 @@ impl Reader {
         for file in config.snippets.iter().chain(&config.hook_script) {
             self.require(&storage_of(file), Some("snippets"));
         }
-        for (_, value) in settings(section).filter(|(key, _)| ["vmstate", "vmstatestorage"].contains(key)) {
+        for (_, value) in part.settings().filter(|(key, _)| ["vmstate", "vmstatestorage"].contains(key)) {
             self.require(&storage_of(value), Some(VM_STATE));
         }
         self.macs.extend(config.addresses);
@@ -221,12 +223,11 @@ impl Reader {
                      files there afterwards"
                 ));
             }
-            let ids = sections(&self.storage_list).map(|storage| storage.id.to_owned());
-            let contains_path = |id: &String| {
-                let mounts = formats::storages::mounts(&self.storage_list, std::slice::from_ref(id));
-                mounts.iter().any(|mount| path.starts_with(mount))
-            };
-            for id in Vec::from_iter(ids.filter(contains_path)) {
+            let contains_path =
+                |storage: &&Storage| storage.mount_point().is_some_and(|mount| path.starts_with(mount));
+            for id in Vec::from_iter(
+                self.storage_list.iter().filter(contains_path).map(|storage| storage.id.clone()),
+            ) {
                 self.require(&id, None);
             }
         }
@@ -236,22 +237,22 @@ impl Reader {
     fn require(&mut self, id: &str, content: Option<&str>) {
         if !self.import.storages.contains_key(id) {
             // A guest may still refer to an image on a storage that has been removed.
-            let Some(section) = storages::section(&self.storage_list, id) else { return };
+            let Some(section) = self.storage_list.get(id).cloned() else { return };
             let mut secrets = self.secrets.clone();
-            secrets.retain(|path, _| secrets::belongs_to(path, section));
+            secrets.retain(|path, _| secrets::belongs_to(path, &section));
             let storage = RequiredStorage {
-                section: section.text.to_owned(),
+                section: section.to_string(),
                 contents: BTreeSet::new(),
                 secrets: secrets.keys().cloned().collect(),
                 has_other_users: false,
             };
-            let settings = properties::parse_section(section.text);
+
             self.import.storages.insert(id.to_owned(), storage);
             self.import.secrets.extend(secrets);
-            if let Some((base, _)) = settings.get("base").and_then(|volume| volume.split_once(':')) {
+            if let Some(base) = section.base() {
                 self.require(base, None);
             }
-            self.add_paths(settings.get("path").map_or("", String::as_str), &format!("its storage {id}"));
+            self.add_paths(section.value("path").unwrap_or_default(), &format!("its storage {id}"));
             // A mounted storage contains its own path.
             self.import.storages.entry(id.to_owned()).and_modify(|storage| storage.has_other_users = false);
         }
@@ -286,26 +287,4 @@ impl Reader {
                 .insert(name, Dependency { referrer: referrer.to_owned(), definition, is_advisory });
         }
     }
-}
-
-/// Splits a guest's configuration into pairs of heading and section: the current settings (with an empty heading),
-/// pending changes, and snapshots.
-fn config_sections(text: &str) -> Vec<(&str, &str)> {
-    let (mut parts, mut heading, mut start, mut end) = (Vec::new(), "", 0, 0);
-    for line in text.split_inclusive('\n') {
-        if line.starts_with('[') {
-            parts.push((heading, &text[start..end]));
-            (heading, start) = (line.trim().trim_matches(['[', ']']), end + line.len());
-        }
-        end += line.len();
-    }
-    parts.push((heading, &text[start..]));
-    parts
-}
-
-fn settings(section: &str) -> impl Iterator<Item = (&str, &str)> {
-    section
-        .lines()
-        .filter_map(|line| line.split_once([':', '=']))
-        .map(|(key, value)| (key.trim(), value.trim()))
 }

@@ -3,8 +3,11 @@
 
 use std::collections::BTreeSet;
 
-use formats::section_config::{find, sections, upsert, with_value};
+use formats::jobs::BACKUP;
+use formats::section_file::{Dialect, Section, SectionFile};
+use formats::storages::Storages;
 use formats::user_config::UserConfig;
+use formats::{list, options_file, property_string};
 use host::Node;
 
 use super::properties::{self, Properties};
@@ -18,9 +21,8 @@ const KEEP_ALL: &str = "keep-all=1";
 /// `read_vzdump_defaults`).
 pub(super) fn defaults(text: &str) -> Properties {
     let keys = ["storage", "dumpdir", "fleecing", "prune-backups", "maxfiles", "remove"];
-    let entries = text.lines().filter_map(|line| line.split_once(':'));
-    let relevant = entries.filter(|(key, _)| keys.contains(&key.trim()));
-    relevant.map(|(key, value)| (key.trim().to_owned(), value.trim().to_owned())).collect()
+    let relevant = options_file::settings(text).into_iter().filter(|(key, _)| keys.contains(key));
+    relevant.map(|(key, value)| (key.to_owned(), value.to_owned())).collect()
 }
 
 /// Returns the retention policy in canonical form, taken from the first source (job, storage, defaults) that sets one.
@@ -30,14 +32,14 @@ pub(super) fn retention(sources: &[&Properties]) -> String {
         source.get("prune-backups").cloned().or_else(legacy)
     };
     let sorted = properties::sorted(&sources.iter().find_map(retention_of).unwrap_or_default());
-    let rules = sorted.split(',').filter(|rule| !rule.ends_with("=0") && !rule.starts_with("keep-all"));
+    let rules = list::items(&sorted).filter(|rule| !rule.ends_with("=0") && !rule.starts_with("keep-all"));
     Some(Vec::from_iter(rules).join(",")).filter(|rules| !rules.is_empty()).unwrap_or(KEEP_ALL.to_owned())
 }
 
 /// Returns the storages that a job uses, each with the content type it needs.
 pub(super) fn storages_of(job: &Properties, defaults: &Properties) -> Vec<(String, &'static str)> {
     let fleecing = job.get("fleecing").or(defaults.get("fleecing"));
-    let fleecing = fleecing.and_then(|value| properties::option(value, "storage"));
+    let fleecing = fleecing.and_then(|value| property_string::get(value, "storage"));
     let entries = [(target_storage(job, defaults), "backup"), (fleecing, formats::storages::VM_DISK)];
     entries.into_iter().filter_map(|(id, content)| Some((id?.to_owned(), content))).collect()
 }
@@ -53,7 +55,7 @@ pub(super) fn collect(node: &Node, import: &mut GuestImport) -> anyhow::Result<V
         let ids = match job.get("pool") {
             _ if covers_all_guests(job) => return None,
             Some(pool) => Vec::from_iter(pools.get(pool).into_iter().flatten().map(String::as_str)),
-            None => properties::items(job.get("vmid")?).collect(),
+            None => list::items(job.get("vmid")?).collect(),
         };
         Some(Vec::from_iter(ids.into_iter().filter(|id| own_guests.contains(*id))).join(","))
     };
@@ -62,17 +64,20 @@ pub(super) fn collect(node: &Node, import: &mut GuestImport) -> anyhow::Result<V
             && selection(job).is_none_or(|ids| !ids.is_empty())
     };
     let mut collected = Vec::new();
-    for section in sections(&read(node, JOBS)?).filter(|section| section.kind == "vzdump") {
-        let job = properties::parse_section(section.text);
+    let file = SectionFile::parse(Dialect::Plain, &read(node, JOBS)?);
+    for mut section in file.into_sections().filter(|section| section.kind == BACKUP) {
+        let job = settings(&section);
         if !applies_to_node(&job) {
             continue;
         }
-        let text = match selection(&job) {
-            Some(ids) if job.get("vmid") == Some(&ids) => section.text.trim_matches('\n').to_owned(),
-            Some(ids) => with_value(&with_value(section.text, "pool", None), "vmid", Some(&ids)),
-            None => with_value(section.text, "node", Some(&import.node)),
-        };
-        import.jobs.insert(section.id.to_owned(), text);
+        match selection(&job) {
+            Some(ids) => {
+                section.remove("pool");
+                section.set("vmid", &ids);
+            }
+            None => section.set("node", &import.node),
+        }
+        import.jobs.insert(section.id.clone(), section.to_string());
         collected.push(job);
     }
     for (index, line) in read(node, CRON)?.lines().enumerate() {
@@ -99,25 +104,24 @@ pub(super) fn add(cluster: &mut ClusterResources, import: &GuestImport, conflict
     let must_disable = |job: &Properties| {
         storages_of(job, &import.vzdump_defaults).iter().any(|(id, _)| conflicting.contains(&id.as_str()))
     };
-    let mut disabled = Vec::new();
-    for (id, text) in &import.jobs {
-        let job = properties::parse_section(text);
+    let (mut file, mut disabled) = (SectionFile::parse(Dialect::Plain, &cluster.jobs), Vec::new());
+    for mut section in imported(import) {
+        let (id, job) = (&section.id, settings(&section));
         let renamed = format!("{id}-{}", import.node);
         let mut ids =
             [id.clone(), renamed.clone()].into_iter().chain((2_u32..).map(|n| format!("{renamed}-{n}")));
-        let is_usable = |id: &String| {
-            find(&cluster.jobs, id)
-                .is_none_or(|other| is_same_job(&properties::parse_section(other.text), &job))
-        };
+        let is_usable = |id: &String| file.get(id).is_none_or(|other| is_same_job(&settings(other), &job));
         let new_id = ids.find(is_usable).expect("a finite file cannot contain every candidate ID");
-        let text = text.replacen(&format!("vzdump: {id}"), &format!("vzdump: {new_id}"), 1);
+        section.rename(&new_id);
         if must_disable(&job) {
-            cluster.jobs = upsert(&cluster.jobs, &with_value(&text, "enabled", Some("0")));
+            section.set("enabled", "0");
+            file.upsert(section);
             disabled.push(new_id);
-        } else if find(&cluster.jobs, &new_id).is_none() {
-            cluster.jobs = upsert(&cluster.jobs, &text);
+        } else if file.get(&new_id).is_none() {
+            file.upsert(section);
         }
     }
+    cluster.jobs = file.to_string();
     for line in &import.cron {
         if cluster.cron.lines().any(|other| other.trim_start_matches('#') == line) {
             continue;
@@ -132,9 +136,11 @@ pub(super) fn add(cluster: &mut ClusterResources, import: &GuestImport, conflict
 
 /// Returns a warning for each cluster job that will also cover the node's guests and prune their backups.
 pub(super) fn pruning_warnings(cluster: &ClusterResources, import: &GuestImport) -> Vec<String> {
-    let own_jobs = Vec::from_iter(import.jobs.values().map(|text| properties::parse_section(text)));
-    let cluster_jobs = sections(&cluster.jobs).filter(|section| section.kind == "vzdump");
-    let cluster_jobs = cluster_jobs.map(|section| (section.id, properties::parse_section(section.text)));
+    let own_jobs = Vec::from_iter(imported(import).map(|section| settings(&section)));
+    let (file, cluster_storages) =
+        (SectionFile::parse(Dialect::Plain, &cluster.jobs), Storages::parse(&cluster.storages));
+    let cluster_jobs = file.sections().filter(|section| section.kind == BACKUP);
+    let cluster_jobs = cluster_jobs.map(|section| (section.id.as_str(), settings(section)));
     let cron = cluster.cron.lines().filter(|line| !import.cron.iter().any(|own_line| own_line == line));
     let jobs = cluster_jobs.chain(cron.filter_map(|line| Some(("in vzdump.cron", parse_cron_line(line)?))));
     let warning = |(name, job): (&str, Properties)| {
@@ -143,7 +149,7 @@ pub(super) fn pruning_warnings(cluster: &ClusterResources, import: &GuestImport)
             job.get(key).or(defaults.get(key)).is_some_and(|value| properties::boolean(value) == "0")
         };
         let lists_guest = |key: &str, vmid: &u32| {
-            job.get(key).is_some_and(|list| properties::items(list).any(|id| id == vmid.to_string()))
+            job.get(key).is_some_and(|ids| list::items(ids).any(|id| id == vmid.to_string()))
         };
         let covers = |vmid: &u32| {
             lists_guest("vmid", vmid) || covers_all_guests(&job) && !lists_guest("exclude", vmid)
@@ -152,8 +158,7 @@ pub(super) fn pruning_warnings(cluster: &ClusterResources, import: &GuestImport)
             && import.guests.keys().any(covers)
             && !own_jobs.iter().any(|own_job| is_same_job(own_job, &job));
         let id = target_storage(&job, defaults);
-        let storage = id.and_then(|id| storages::section(&cluster.storages, id));
-        let storage = storage.map(|section| properties::parse_section(section.text)).unwrap_or_default();
+        let storage = id.and_then(|id| cluster_storages.get(id)).map(storages::settings).unwrap_or_default();
         let retention = retention(&[&job, &storage, defaults]);
         (applies && !is_off("enabled") && !is_off("remove") && retention != KEEP_ALL).then(|| {
             format!(
@@ -164,6 +169,14 @@ pub(super) fn pruning_warnings(cluster: &ClusterResources, import: &GuestImport)
         })
     };
     jobs.filter_map(warning).collect()
+}
+
+fn imported(import: &GuestImport) -> impl Iterator<Item = Section> {
+    import.jobs.values().filter_map(|text| Section::parse(Dialect::Plain, text))
+}
+
+fn settings(job: &Section) -> Properties {
+    properties::of(job, |key| ["all", "enabled", "remove"].contains(&key))
 }
 
 /// Returns the storage that a job writes to, or `None` if it writes to a directory (PVE/VZDump.pm, `new`).

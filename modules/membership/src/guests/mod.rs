@@ -23,14 +23,14 @@ pub use import::GuestImport;
 pub use secrets::Scope;
 pub(crate) use storages::is_public;
 
-const STORAGES: &str = "/etc/pve/storage.cfg";
-const JOBS: &str = "/etc/pve/jobs.cfg";
+const STORAGES: &str = formats::storages::PATH;
+const JOBS: &str = formats::jobs::PATH;
 /// The file that holds backup jobs in Proxmox VE 6 and earlier.
 const CRON: &str = "/etc/pve/vzdump.cron";
 
 /// Reads a file in `/etc/pve`. Returns an empty string if the file does not exist.
 fn read(node: &host::Node, path: &str) -> anyhow::Result<String> {
-    Ok(node.pmxcfs().read(path)?.unwrap_or_default())
+    Ok(formats::encoding::decode(&node.pmxcfs().read_bytes(path)?.unwrap_or_default()))
 }
 
 #[cfg(test)]

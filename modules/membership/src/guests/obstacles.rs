@@ -10,7 +10,7 @@ pub(super) fn node_obstacles(node: &Node, name: &str, tasks: &[Task]) -> anyhow:
         tasks.iter().map(|task| format!("it is busy with {task}: wait until that has finished")),
     );
     let resources = node.pmxcfs().read_bytes("/etc/pve/ha/resources.cfg")?.unwrap_or_default();
-    if !formats::ha_config::parse(&resources).is_empty() || observe::gather::is_ha_active(node, name)? {
+    if !formats::ha_config::resources(&resources).is_empty() || observe::gather::is_ha_active(node, name)? {
         obstacles.push(
             "it uses HA, whose watchdog could reset the node during the join: remove the HA resources, wait until \
              the HA manager is idle, and add them again in the cluster (sddc.pve.ha)"

@@ -2,6 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use formats::list;
+use formats::section_file::Section;
+
 /// The property values of one object, by key.
 pub(super) type Properties = BTreeMap<String, String>;
 
@@ -51,17 +54,15 @@ pub(super) fn summary(descriptions: &[String]) -> String {
     }
 }
 
-/// Parses a line within a section into key and value. A key without a value is an enabled flag (PVE/SectionConfig.pm).
-pub(super) fn entry(line: &str) -> Option<(&str, &str)> {
-    let line = line.strip_prefix([' ', '\t'])?.trim();
-    let (key, value) = line.split_once([' ', '\t']).unwrap_or((line, "1"));
-    (!key.is_empty() && !key.starts_with('#')).then_some((key, value.trim()))
-}
-
-/// Parses the properties of a section.
-pub(super) fn parse_section(section: &str) -> Properties {
+/// Returns the properties of a section. The given keys are booleans, which Proxmox VE ignores unless they are valid.
+pub(super) fn of(section: &Section, is_boolean: impl Fn(&str) -> bool) -> Properties {
     let mut properties = Properties::new();
-    section.lines().filter_map(entry).for_each(|(key, value)| append(&mut properties, key, value));
+    for (key, values) in section.to_map() {
+        match is_boolean(&key) {
+            true => properties.extend(section.flag(&key).map(|flag| (key, u8::from(flag).to_string()))),
+            false => values.lines().for_each(|value| append(&mut properties, &key, value)),
+        }
+    }
     properties
 }
 
@@ -74,27 +75,12 @@ pub(super) fn append(properties: &mut Properties, key: &str, value: &str) {
     properties.insert(key.to_owned(), joined);
 }
 
-/// Splits a list at any of the separators that Proxmox VE accepts.
-pub(super) fn items(list: &str) -> impl Iterator<Item = &str> {
-    list.split([',', ';', ' ', '\t']).filter(|item| !item.is_empty())
-}
-
 /// Sorts and deduplicates a list whose order is irrelevant.
-pub(super) fn sorted(list: &str) -> String {
-    Vec::from_iter(BTreeSet::from_iter(items(list))).join(",")
+pub(super) fn sorted(text: &str) -> String {
+    Vec::from_iter(BTreeSet::from_iter(list::items(text))).join(",")
 }
 
-/// Normalises any spelling of a boolean to `1` or `0` (PVE/JSONSchema.pm, `parse_boolean`). Other values are returned
-/// unchanged.
+/// Normalises any spelling of a boolean to `1` or `0`. Other values are returned unchanged.
 pub(super) fn boolean(value: &str) -> &str {
-    match value.to_lowercase().as_str() {
-        "on" | "yes" | "true" => "1",
-        "off" | "no" | "false" => "0",
-        _ => value,
-    }
-}
-
-/// Returns the value of an option in a property string, such as `storage` in `enabled=1,storage=fast`.
-pub(super) fn option<'v>(value: &'v str, name: &str) -> Option<&'v str> {
-    value.split(',').find_map(|part| part.trim().strip_prefix(name)?.strip_prefix('='))
+    formats::boolean::parse(value).map_or(value, |is_on| if is_on { "1" } else { "0" })
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use formats::base64;
 use formats::etc_pve::{self, Kind, Subject};
-use formats::section_config::Section;
+use formats::storages::Storage;
 use hmac::{Hmac, Mac};
 use host::Node;
 use secrecy::{ExposeSecret, SecretString};
@@ -51,10 +51,10 @@ pub(super) fn digests(node: &Node, scope: Scope<'_>) -> anyhow::Result<BTreeMap<
 }
 
 /// Returns whether a file holds a secret for this storage.
-pub(super) fn belongs_to(path: &str, storage: Section<'_>) -> bool {
+pub(super) fn belongs_to(path: &str, storage: &Storage) -> bool {
     if let Some(key) = path.strip_prefix(PORTAL_KEYS) {
         let portal = key.trim_end_matches(".pub").strip_suffix("_id_rsa");
         return storage.kind == "zfs" && portal.is_some() && portal == storage.value("portal");
     }
-    etc_pve::owner(path, Subject::Storage) == Some(storage.id)
+    etc_pve::owner(path, Subject::Storage) == Some(storage.id.as_str())
 }

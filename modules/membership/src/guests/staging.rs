@@ -196,7 +196,7 @@ pub(crate) fn import(run: &mut Run<'_>) -> anyhow::Result<()> {
         // Storages and leases are written before the guests that need them, and jobs are written last.
         let changed = after.files().into_iter().filter(|file| !before.files().contains(file));
         let (jobs, other_files): (Vec<_>, Vec<_>) = changed.partition(|(path, _)| [JOBS, CRON].contains(path));
-        other_files.iter().try_for_each(|(path, text)| write(node, path, text.as_bytes()))?;
+        other_files.iter().try_for_each(|(path, text)| write(node, path, &formats::encoding::encode(text)))?;
         for (vmid, files) in &staged.import.guests {
             match before.guests.get(vmid) {
                 None => files.iter().try_for_each(|path| staged.restore(node, path))?,
@@ -207,7 +207,7 @@ pub(crate) fn import(run: &mut Run<'_>) -> anyhow::Result<()> {
                 )),
             }
         }
-        jobs.iter().try_for_each(|(path, text)| write(node, path, text.as_bytes()))?;
+        jobs.iter().try_for_each(|(path, text)| write(node, path, &formats::encoding::encode(text)))?;
         for path in local_config::own_files(&name).iter().filter(|path| staged.files.contains_key(*path)) {
             staged.restore(node, path)?;
         }

@@ -6,16 +6,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use formats::section_config::{Section, find, upsert, with_value};
-use formats::storages::{allows_content, generic_content};
+use formats::section_file::{self, Dialect, SectionFile};
+use formats::storages::{Storage, Storages, allows_content, generic_content};
 
 use super::import::RequiredStorage;
 use super::properties::{self, Difference, Properties};
 use super::secrets::{self, Scope};
 use super::{ClusterResources, GuestImport, aliases, jobs};
 
-/// The definition of `local` that Proxmox VE assumes if `storage.cfg` has none (PVE/Storage/Plugin.pm, `parse_config`).
-const LOCAL: &str = "dir: local\n\tpath /var/lib/vz\n\tcontent backup,images,iso,rootdir,snippets,vztmpl\n\tprune-backups keep-all=1";
 /// Properties that affect only speed, limits or the layout of new volumes.
 const TUNING: &str = "blocksize bwlimit format max-protected-backups nocow preallocation saferemove-stepsize \
                       saferemove_throughput sparse";
@@ -34,11 +32,6 @@ const OFF_BY_DEFAULT: &str = "disable fuse is_mountpoint krbd nocow nowritecache
                               snapshot-as-volume-chain sparse tagged_only";
 const ON_BY_DEFAULT: &str = "create-base-path create-subdirs mkdir";
 const RETENTION: &str = "prune-backups";
-
-/// Finds the section for a storage, including the implicit `local`.
-pub(super) fn section<'t>(storage_cfg: &'t str, id: &str) -> Option<Section<'t>> {
-    find(storage_cfg, id).or(Section::parse(LOCAL).filter(|local| local.id == id))
-}
 
 /// Prepares `storage.cfg` for use in `scope`. For a plan, values that may be secret are replaced with digests.
 pub(super) fn for_scope(storage_cfg: &str, scope: Scope<'_>) -> String {
@@ -62,15 +55,16 @@ pub(super) fn add(
     import: &GuestImport,
     required: &RequiredStorage,
 ) -> Result<Vec<String>, String> {
-    let Some(own_section) = Section::parse(&required.section) else { return Ok(Vec::new()) };
-    let (id, name) = (own_section.id, import.node.as_str());
+    let Some(own_section) = &Storage::parse(&required.section) else { return Ok(Vec::new()) };
+    let (id, name) = (own_section.id.as_str(), import.node.as_str());
     let secrets_in = |digests: &BTreeMap<String, String>| {
         let storage_secrets = digests.iter().filter(|(path, _)| secrets::belongs_to(path, own_section));
         Properties::from_iter(storage_secrets.map(|(path, digest)| (path.clone(), digest.clone())))
     };
     let (own_secrets, cluster_secrets) = (secrets_in(&import.secrets), secrets_in(&cluster.secrets));
     let secret_differences = properties::differences(&own_secrets, &cluster_secrets);
-    let Some(existing) = section(&cluster.storages, id) else {
+    let cluster_storages = Storages::parse(&cluster.storages);
+    let Some(existing) = cluster_storages.get(id) else {
         // Proxmox VE uses a key file whenever it exists, regardless of the storage's settings
         // (PVE/Storage/PBSPlugin.pm).
         if let Some(file) = secret_differences.iter().find(|file| file.cluster.is_some()) {
@@ -82,14 +76,16 @@ pub(super) fn add(
         }
         let alias = aliases::warning(cluster, import, own_section, required);
         cluster.secrets.extend(own_secrets);
-        cluster.storages = upsert(&cluster.storages, &with_value(own_section.text, "nodes", Some(name)));
+        let mut restricted = own_section.clone();
+        restricted.0.set("nodes", name);
+        upsert(cluster, restricted);
         return Ok(Vec::from_iter(alias));
     };
 
     let [own_properties, cluster_properties] =
         [own_section, existing].map(|section| canonical(section, import));
     let holds_backups = required.contents.contains("backup")
-        || contents(own_section).is_none_or(|contents| contents.contains("backup"));
+        || own_section.contents().is_none_or(|contents| contents.contains("backup"));
     let (tuning, conflicts): (Vec<_>, Vec<_>) =
         properties::differences(&own_properties, &cluster_properties).into_iter().partition(|difference| {
             contains_key(TUNING, difference.key) || difference.key == RETENTION && !holds_backups
@@ -106,8 +102,7 @@ pub(super) fn add(
             Vec::from_iter(tuning.iter().map(describe)).join("; ")
         ));
     }
-    if let (Some(before), Some(after)) = (contents(own_section), Section::parse(&extended).and_then(contents))
-    {
+    if let (Some(before), Some(after)) = (own_section.contents(), extended.contents()) {
         let missing = before.into_iter().filter(|content| !allows_content(after.iter().copied(), content));
         let missing = Vec::from_iter(missing).join(", ");
         warnings.extend((!missing.is_empty()).then(|| {
@@ -117,10 +112,16 @@ pub(super) fn add(
             )
         }));
     }
-    if extended != existing.text {
-        cluster.storages = upsert(&cluster.storages, &extended);
+    if extended != *existing {
+        upsert(cluster, extended);
     }
     Ok(warnings)
+}
+
+fn upsert(cluster: &mut ClusterResources, storage: Storage) {
+    let mut file = SectionFile::parse(Dialect::Storage, &cluster.storages);
+    file.upsert(storage.0);
+    cluster.storages = file.to_string();
 }
 
 fn describe_conflict(id: &str, settings: &[Difference<'_>], secrets: &[Difference<'_>]) -> String {
@@ -146,56 +147,49 @@ fn describe_conflict(id: &str, settings: &[Difference<'_>], secrets: &[Differenc
 
 /// Returns the cluster's section, extended with the joining node and the content types that its guests and jobs need.
 pub(super) fn extended(
-    existing: Section<'_>,
-    own_section: Section<'_>,
+    existing: &Storage,
+    own_section: &Storage,
     name: &str,
     required: &BTreeSet<String>,
-) -> String {
-    let mut text = existing.text.to_owned();
-    if let Some(nodes) = existing.nodes().map(Vec::from_iter).filter(|nodes| !nodes.contains(&name)) {
-        text = with_value(&text, "nodes", Some(&format!("{},{name}", nodes.join(","))));
+) -> Storage {
+    let mut storage = existing.clone();
+    if let Some(nodes) = existing.nodes().filter(|nodes| !nodes.contains(&name)) {
+        storage.0.set("nodes", &[&nodes[..], &[name]].concat().join(","));
     }
     let has_content_setting = existing.value("content").or(own_section.value("content")).is_some();
-    let Some(mut contents) = contents(existing).filter(|_| has_content_setting) else { return text };
+    let Some(mut contents) = existing.contents().filter(|_| has_content_setting) else { return storage };
     let missing = required.iter().filter(|content| !allows_content(contents.iter().copied(), content));
     let missing = Vec::from_iter(missing.map(String::as_str));
     if missing.is_empty() {
-        return text;
+        return storage;
     }
     // Only a storage that already has a specific type shows that all members know these types.
     let is_restricted = contents.iter().any(|content| generic_content(content) != *content);
     contents.extend(
         missing.into_iter().map(|content| if is_restricted { content } else { generic_content(content) }),
     );
-    with_value(&text, "content", Some(&Vec::from_iter(contents).join(",")))
+    storage.0.set("content", &Vec::from_iter(contents).join(","));
+    storage
 }
 
-/// Returns the configured content types, or the default for the storage type (`plugindata` in each plugin). Returns
-/// `None` for a third-party plugin, whose default is unknown.
-fn contents(storage: Section<'_>) -> Option<BTreeSet<&str>> {
-    let default = match storage.kind {
-        "dir" | "btrfs" | "lvmthin" | "zfspool" => Some("images,rootdir"),
-        "pbs" | "cephfs" => Some("backup"),
-        "nfs" | "cifs" | "lvm" | "rbd" | "zfs" | "iscsi" | "iscsidirect" => Some("images"),
-        _ => None,
-    };
-    let list = storage.value("content").or(default)?;
-    Some(properties::items(list).filter(|content| *content != "none").collect())
+/// Returns the properties of a storage.
+pub(super) fn settings(storage: &Storage) -> Properties {
+    // `is_mountpoint` may also be a path.
+    properties::of(storage, |key| is_switch(key) && key != "is_mountpoint")
+}
+
+fn is_switch(key: &str) -> bool {
+    contains_key(OFF_BY_DEFAULT, key) || contains_key(ON_BY_DEFAULT, key)
 }
 
 /// Returns the properties to compare, with normalised values and without defaults.
-pub(super) fn canonical(storage: Section<'_>, import: &GuestImport) -> Properties {
-    let mut settings = properties::parse_section(storage.text);
-    if storage.id == "local" {
-        settings.entry("path".to_owned()).or_insert_with(|| "/var/lib/vz".to_owned());
-    }
+pub(super) fn canonical(storage: &Storage, import: &GuestImport) -> Properties {
+    let mut settings = settings(storage);
     let retention = jobs::retention(&[&settings, &import.vzdump_defaults]);
     settings.retain(|key, value| {
         *value = match key.as_str() {
             key if contains_key(LISTS, key) => properties::sorted(value),
-            key if contains_key(OFF_BY_DEFAULT, key) || contains_key(ON_BY_DEFAULT, key) => {
-                properties::boolean(value).to_owned()
-            }
+            key if is_switch(key) => properties::boolean(value).to_owned(),
             "path" | "mountpoint" | "export" | "subdir" if value.len() > 1 => {
                 value.trim_end_matches('/').to_owned()
             }
@@ -204,14 +198,14 @@ pub(super) fn canonical(storage: Section<'_>, import: &GuestImport) -> Propertie
         };
         !contains_key("nodes content maxfiles", key) && !is_default(storage, key, value)
     });
-    settings.extend([("type".to_owned(), storage.kind.to_owned()), (RETENTION.to_owned(), retention)]);
+    settings.extend([("type".to_owned(), storage.kind.clone()), (RETENTION.to_owned(), retention)]);
     settings
 }
 
-fn is_default(storage: Section<'_>, key: &str, value: &str) -> bool {
-    match (storage.kind, key) {
+fn is_default(storage: &Storage, key: &str, value: &str) -> bool {
+    match (storage.kind.as_str(), key) {
         // Some storage types are always shared, which makes the flag redundant.
-        (_, "shared") => value == "0" || Section { text: "", ..storage }.is_shared(),
+        (_, "shared") => value == "0" || storage.is_always_shared(),
         (_, key) if contains_key(OFF_BY_DEFAULT, key) => value == "0",
         (_, key) if contains_key(ON_BY_DEFAULT, key) => value == "1",
         ("nfs" | "cifs" | "cephfs", "path") => value == format!("/mnt/pve/{}", storage.id),
@@ -249,9 +243,11 @@ pub(crate) fn is_public(key: &str, value: &str) -> bool {
 }
 
 fn replace_secrets(storage_cfg: &str, replacement: impl Fn(&str) -> String) -> String {
-    let redact_line = |line: &str| match properties::entry(line) {
+    let redact_line = |line: &str| match section_file::setting(line) {
         _ if line.trim_start().starts_with('#') => "# (hidden)".to_owned(),
         Some((key, value)) if !is_public(key, value) => format!("\t{key} {}", replacement(value)),
+        // Proxmox VE ignores an indented line with a carriage return in its value, but the value may still be secret.
+        None if line.trim().contains('\r') => "# (hidden)".to_owned(),
         _ => line.to_owned(),
     };
     Vec::from_iter(storage_cfg.split('\n').map(redact_line)).join("\n")

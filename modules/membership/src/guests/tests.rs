@@ -40,8 +40,7 @@ fn required_storages_are_added_for_the_node_and_matching_ones_are_extended() {
     assert_eq!(conflicts, "");
     assert_eq!(
         resources.storages,
-        "dir: local\n\tpath /var/lib/vz\n\tcontent backup,images,iso\n\nzfspool: tank\n\tpool tank\n\tmountpoint /tank\n\tnodes \
-         pve1,pve2\n\nlvmthin: fast\n\tvgname a\n\tnodes pve2\n\ndir: states\n\tpath /s\n\tnodes pve2\n\n"
+        "dir: local\n\tpath /var/lib/vz\n\tcontent backup,images,iso\n\nzfspool: tank\n\tpool tank\n\tnodes pve1,pve2\n\tmountpoint /tank\n\nlvmthin: fast\n\tvgname a\n\tnodes pve2\n\ndir: states\n\tpath /s\n\tnodes pve2\n\n"
     );
     assert_eq!(import_into(&[], config, &[]).0.storages, "");
 }

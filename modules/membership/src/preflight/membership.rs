@@ -4,6 +4,7 @@
 use formats::corosync_conf::{AUTHKEY, AUTHKEY_SIZES};
 use formats::finding::Finding;
 use formats::inventory::node_name;
+use formats::replication;
 use observe::node_certificate;
 
 use super::{Context, Purpose};
@@ -96,9 +97,8 @@ pub(super) fn has_joining_nodes(context: &Context<'_>) -> bool {
 }
 
 pub(super) fn no_replication(context: &Context<'_>) -> anyhow::Result<Finding> {
-    let text = context.node.read("/etc/pve/replication.cfg")?.unwrap_or_default();
-    let is_heading = |line: &&str| !line.starts_with(char::is_whitespace) && line.contains(": ");
-    let jobs: Vec<&str> = text.lines().filter(is_heading).collect();
+    let jobs = replication::jobs(&context.node.read_bytes(replication::JOBS)?.unwrap_or_default());
+    let jobs = Vec::from_iter(jobs.into_iter().map(|job| format!("local: {}", job.id)));
     match (jobs.is_empty(), context.purpose) {
         (true, _) => Finding::passed("no replication jobs"),
         (false, Purpose::Join) => Finding::failed(

@@ -3,7 +3,6 @@
 use std::collections::BTreeSet;
 
 use anyhow::Context;
-use formats::ha_config;
 use formats::inventory::DesiredNode;
 use ha::eligibility::{self, NodeCapabilities};
 use host::{Deadline, Node, Progress};
@@ -18,7 +17,6 @@ use super::{
     pending_network, record,
 };
 
-const JOBS: &str = "/etc/pve/jobs.cfg";
 const RESOURCES: &str = "/etc/pve/ha/resources.cfg";
 
 /// Returns the names of the nodes that are out of service, according to either their maintenance record or HA's
@@ -64,10 +62,8 @@ pub fn gather_facts(node: &Node, nodes: &[DesiredNode], action: &Action) -> anyh
     let (mut pending_network, mut local_backup_jobs) = (Vec::new(), Vec::new());
     if matches!(action, Action::Evacuate) {
         pending_network = pending_network::describe(node, &own_name)?;
-        let mut jobs = ha_config::parse(&node.pmxcfs().read_bytes(JOBS)?.unwrap_or_default());
-        jobs.retain(|job| {
-            job.kind == "vzdump" && job.value("node") == Some(&own_name) && job.value("enabled") != Some("0")
-        });
+        let mut jobs = observe::backup_jobs(node)?;
+        jobs.retain(|job| job.is_enabled && job.node.as_ref() == Some(&own_name));
         local_backup_jobs.extend(jobs.into_iter().map(|job| job.id));
         let stale = replicas::stale(node, &replicas::local(node, &own_name)?)?;
         capacities.entry(own_name.clone()).or_default().stale_replicas = stale;

@@ -25,7 +25,12 @@ pub(super) struct Candidate<'a> {
 
 impl<'a> Candidate<'a> {
     pub(super) fn new(facts: &'a Facts, guest: &'a Guest) -> Self {
-        let storages = storages::used_by(&facts.capabilities.storages, &facts.own_name).into_iter().collect();
+        let storages = facts
+            .capabilities
+            .storages
+            .used_by(&facts.own_name)
+            .map(|storage| (storage.id.clone(), storage.is_shared()))
+            .collect();
         Self { facts, guest, storages }
     }
 
@@ -77,7 +82,7 @@ impl<'a> Candidate<'a> {
         // Proxmox VE requires the storage to be enabled on the source node too (PVE/Storage.pm,
         // `storage_check_enabled`).
         let unavailable = config.used_storages().into_iter().filter(|id| !self.storages.contains_key(*id));
-        reasons.extend(unavailable.map(|id| match storages::is_defined(&self.facts.capabilities.storages, id) {
+        reasons.extend(unavailable.map(|id| match self.facts.capabilities.storages.get(id).is_some() {
             true => format!("it uses storage {id}, which is disabled or restricted to other nodes: enable the storage (pvesm set \
                  {id} --disable 0)"),
             false => format!("it uses storage {id}, which does not exist: remove that disk or image from the guest's hardware"),
@@ -102,8 +107,7 @@ impl<'a> Candidate<'a> {
         );
         reasons.extend(self.clipboard_obstacle());
         let content = if self.is_vm() { storages::VM_DISK } else { storages::CONTAINER_VOLUME };
-        let rejects_content =
-            |id: &&String| !storages::accepts_content(&self.facts.capabilities.storages, id, content);
+        let rejects_content = |id: &&String| !self.facts.capabilities.storages.accepts_content(id, content);
         reasons.extend(config.storages.iter().filter(rejects_content).map(|id| {
             format!(
                 "its disks are on {id}, which no longer allows that content type: add {} to the storage's \
@@ -213,7 +217,7 @@ impl<'a> Candidate<'a> {
             true => {
                 !(self.is_replicated() && disk.is_replicated) && disk.key != "vmstate" && !disk.is_regenerated
             }
-            false => !storages::migrates_snapshots(&self.facts.capabilities.storages, &disk.storage),
+            false => !self.facts.capabilities.storages.migrates_snapshots(&disk.storage),
         }
     }
 

@@ -3,8 +3,8 @@
 
 use std::collections::BTreeMap;
 
-use formats::ha_config;
 use formats::interfaces::{FILE, STAGED};
+use formats::section_file::{Dialect, SectionFile};
 use host::Node;
 use serde_json::Value;
 use tools::{pvesh, sdn};
@@ -35,7 +35,7 @@ pub fn describe(node: &Node, own_name: &str) -> anyhow::Result<Vec<String>> {
 }
 
 /// Whether a section file says literally the same as its part of the applied configuration.
-fn is_same(file: &[u8], applied: &Value) -> bool {
+fn is_same(file: &SectionFile, applied: &Value) -> bool {
     let as_text = |value: &Value| value.as_str().map_or_else(|| value.to_string(), str::to_owned);
     let settings = |object: &Value| {
         let all = object.as_object().into_iter().flatten().filter(|(key, _)| *key != "type");
@@ -43,7 +43,7 @@ fn is_same(file: &[u8], applied: &Value) -> bool {
     };
     let objects = applied["ids"].as_object().into_iter().flatten();
     BTreeMap::from_iter(objects.map(|(id, object)| (id.clone(), settings(object))))
-        == BTreeMap::from_iter(ha_config::parse(file).into_iter().map(|section| (section.id, section.values)))
+        == BTreeMap::from_iter(file.sections().map(|section| (section.id.clone(), section.to_map())))
 }
 
 /// Lists the SDN objects with pending changes. The API is slow, so it is asked only about files that may differ from the
@@ -54,7 +54,8 @@ fn sdn_objects(node: &Node) -> anyhow::Result<Vec<String>> {
         serde_json::from_slice(&node.read_bytes(sdn::APPLIED)?.unwrap_or_default()).unwrap_or_default();
     let mut edited = Vec::new();
     for name in ["zones", "controllers", "vnets", "subnets", "fabrics"] {
-        let file = node.read_bytes(&format!("/etc/pve/sdn/{name}.cfg"))?.unwrap_or_default();
+        let path = format!("/etc/pve/sdn/{name}.cfg");
+        let file = SectionFile::from_bytes(Dialect::of(&path), &node.read_bytes(&path)?.unwrap_or_default());
         edited.extend((!is_same(&file, &applied[name])).then_some(name));
     }
     let is_edited = |name: &str| edited.contains(&name);
@@ -94,9 +95,11 @@ mod tests {
     #[test]
     fn pending_changes_are_found_by_content_because_a_rename_rewrites_the_applied_file() {
         let applied = serde_json::json!({"ids": {"v": {"type": "vnet", "zone": "vx", "tag": 7}}});
-        assert!(is_same(b"vnet: v\n\tzone vx\n\ttag 7\n", &applied) && is_same(b"", &Value::Null));
+        let is_same =
+            |text: &str, applied: &Value| is_same(&SectionFile::parse(Dialect::Plain, text), applied);
+        assert!(is_same("vnet: v\n\tzone vx\n\ttag 7\n", &applied) && is_same("", &Value::Null));
         for file in ["", "vnet: v\n\tzone vx\n", "vnet: v\n\tzone vx\n\ttag 8\n"] {
-            assert!(!is_same(file.as_bytes(), &applied), "{file}");
+            assert!(!is_same(file, &applied), "{file}");
         }
     }
 }

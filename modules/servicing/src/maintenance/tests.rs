@@ -4,8 +4,10 @@ use fake::golden;
 use formats::capacity::{NodeCapacity, StorageSpace};
 use formats::corosync_conf::CorosyncConf;
 use formats::guest_config;
-use formats::ha_config::parse;
-use formats::replication::jobs;
+use formats::ha_config::rules;
+use formats::mappings::Mappings;
+use formats::replication::Job;
+use formats::storages::Storages;
 use observe::membership_state::MembershipState;
 use tools::guests::Kind;
 use tools::ha_manager::Status;
@@ -13,11 +15,23 @@ use tools::ha_manager::Status;
 use super::facts::{Facts, Guest};
 use super::{MovedGuest, Request, plan, plan_return};
 
-const STORAGES: &str =
-    "dir: local\n\tpath /var/lib/vz\n\nnfs: nas\n\tserver x\n\nnfs: half\n\tserver x\n\tnodes pve2,pve3\n";
+const STORAGES: &str = "dir: local\n\tpath /var/lib/vz\n\nnfs: nas\n\tserver x\n\tcontent images,rootdir\n\nnfs: half\n\tserver x\n\tcontent images,rootdir\n\tnodes pve2,pve3\n";
 
 fn guest(vmid: u32, config: &str) -> Guest {
-    Guest { vmid, config: guest_config::parse(config), ..Guest::default() }
+    let syntax = if config.contains("rootfs") || config.contains("lxc.") { Kind::Lxc } else { Kind::Qemu };
+    Guest { vmid, config: guest_config::parse(syntax, config), ..Guest::default() }
+}
+
+/// Returns the jobs that replicate guest 1 to these nodes.
+fn jobs_to(targets: &[&str]) -> Vec<Job> {
+    let job = |(number, target): (usize, &&str)| Job {
+        id: format!("1-{number}"),
+        vmid: 1,
+        target: (*target).to_owned(),
+        is_enabled: true,
+        ..Job::default()
+    };
+    targets.iter().enumerate().map(job).collect()
 }
 
 /// Returns the facts for pve3, which runs these guests in a three-node cluster.
@@ -27,7 +41,7 @@ fn facts(guests: Vec<Guest>) -> Facts {
     membership.is_quorate = true;
     membership.online = ["pve1", "pve2", "pve3"].map(str::to_owned).into();
     let mut facts = Facts { own_name: "pve3".to_owned(), guests, membership, ..Facts::default() };
-    STORAGES.clone_into(&mut facts.capabilities.storages);
+    facts.capabilities.storages = Storages::parse(STORAGES);
     capacity_of(&mut facts, "pve1").memory = Some(4096);
     capacity_of(&mut facts, "pve2").memory = Some(3000);
     facts
@@ -146,9 +160,9 @@ fn replicated_guest_migrates_to_its_replication_target() {
     let mut facts =
         facts(vec![guest(1, "memory: 64\nscsi0: nas:1/a\nide0: local:1/vm-1-cloudinit,media=cdrom")]);
     assert_eq!(describe_plan(&facts, &Request::default()), ["VM 1 migrates to pve1"]);
-    facts.capabilities.jobs = jobs(b"local: 1-0\n\ttarget pve2\n");
+    facts.capabilities.jobs = jobs_to(&["pve2"]);
     assert_eq!(describe_plan(&facts, &Request::default()), ["VM 1 migrates to pve2"]);
-    facts.capabilities.jobs = jobs(b"local: 1-0\n\ttarget pve9\n");
+    facts.capabilities.jobs = jobs_to(&["pve9"]);
     assert!(
         describe_plan(&facts, &Request::default())[0].contains("it is not replicated to any online node")
     );
@@ -183,15 +197,15 @@ fn ha_moves_its_guests_if_its_rules_allow_a_target() {
     let service = ("pve3".to_owned(), "started".to_owned());
     facts.ha = Some(Status { services: [("vm:100".to_owned(), service)].into(), ..Status::default() });
     let preference_rule = "node-affinity: one\n\tnodes pve3:2\n\tresources vm:100\n";
-    facts.rules = parse(preference_rule.as_bytes());
+    facts.rules = rules(preference_rule.as_bytes());
     assert_eq!(describe_plan(&facts, &Request::default()), ["VM 100 is moved by HA"]);
     let strict_rules = format!(
         "{preference_rule}\tstrict 1\n\nnode-affinity: two\n\tnodes pve1\n\tresources vm:9\n\tstrict 1\n"
     );
-    facts.rules = parse(strict_rules.as_bytes());
+    facts.rules = rules(strict_rules.as_bytes());
     assert!(describe_plan(&facts, &Request::default())[0].contains("the HA rules do not allow it to run"));
     // Once vm:7 and vm:8 are placed, every other node runs a resource from which vm:100 must be kept apart.
-    facts.rules = parse(b"resource-affinity: apart\n\taffinity negative\n\tresources vm:100,vm:7,vm:8\n");
+    facts.rules = rules(b"resource-affinity: apart\n\taffinity negative\n\tresources vm:100,vm:7,vm:8\n");
     assert_eq!(describe_plan(&facts, &Request::default()), ["VM 100 is moved by HA"]);
     let services = &mut facts.ha.as_mut().unwrap().services;
     for (sid, node) in [("vm:7", "pve1"), ("vm:8", "pve2")] {
@@ -229,15 +243,17 @@ fn container(vmid: u32, config: &str) -> Guest {
 fn facts_with(guest: Guest, is_managed: bool) -> Facts {
     let sid = guest.sid();
     let mut facts = facts(vec![guest]);
-    facts.capabilities.storages.push_str("\nlvmthin: thin\n\tvgname pve\n\nzfspool: tank\n\tpool tank\n\nnfs: disks\n\tserver x\n\tcontent images\n");
+    facts.capabilities.storages = Storages::parse(&format!(
+        "{STORAGES}\nlvmthin: thin\n\tvgname pve\n\nzfspool: tank\n\tpool tank\n\nnfs: disks\n\tserver x\n\tcontent images\n\nnfs: off\n\tserver x\n\tdisable\n"
+    ));
     let service = ("pve3".to_owned(), "started".to_owned());
     facts.ha = is_managed.then(|| Status { services: [(sid, service)].into(), ..Status::default() });
     for (name, interfaces, snippets) in [("pve1", "lo vmbr0", "local:snippets/a.sh"), ("pve2", "vmbr0", "")] {
         let capacity = capacity_of(&mut facts, name);
         (capacity.interfaces, capacity.snippets) = (word_list(interfaces), word_list(snippets));
     }
-    facts.capabilities.mappings.pci =
-        "gpu\n\tlive-migration-capable 1\n\tmap id=1,node=pve1\n\tmap id=1,node=pve2\n\nnic\n\tmap id=2,node=pve1\n".into();
+    let pci = "gpu\n\tlive-migration-capable 1\n\tmap id=1,node=pve1\n\tmap id=1,node=pve2\n\nnic\n\tmap id=2,node=pve1\n";
+    facts.capabilities.mappings = Mappings::parse(pci, "", "");
     facts
 }
 
@@ -330,7 +346,7 @@ fn local_disks_are_only_copied_with_permission() {
     let request = Request { local_disks: true, ..Request::default() };
     assert_eq!(describe_plan(&facts, &request), ["VM 1 is moved by HA"]);
     // If the target has a replica, only the changes since the last replication are copied.
-    facts.capabilities.jobs = jobs(b"local: 1-0\n\ttarget pve2\n");
+    facts.capabilities.jobs = jobs_to(&["pve2"]);
     for request in [&request, &Request::default()] {
         let refusal = describe_plan(&facts, request).concat();
         assert!(
@@ -338,7 +354,7 @@ fn local_disks_are_only_copied_with_permission() {
             "{refusal}"
         );
     }
-    facts.rules = parse(b"node-affinity: one\n\tnodes pve2\n\tresources vm:1\n");
+    facts.rules = rules(b"node-affinity: one\n\tnodes pve2\n\tresources vm:1\n");
     assert_eq!(describe_plan(&facts, &Request::default()), ["VM 1 is moved by HA"]);
     facts.ha = None;
     assert_eq!(describe_plan(&facts, &Request::default()), ["VM 1 migrates to pve2"]);
@@ -380,8 +396,7 @@ fn problems_that_the_proxmox_ve_disk_scan_would_find_are_reported_up_front() {
         ("args: -drive file=/srv/a.img\n", "it uses args: /srv/a.img on this node"),
     ] {
         for is_managed in [false, true] {
-            let mut facts = facts_with(guest(1, config), is_managed);
-            facts.capabilities.storages.push_str("\nnfs: off\n\tserver x\n\tdisable\n");
+            let facts = facts_with(guest(1, config), is_managed);
             let message = describe_plan(&facts, &request).join("\n");
             assert!(message.contains(expected) && !message.contains("lacks"), "{config}: {message}");
         }
@@ -549,7 +564,7 @@ fn vm_prefers_a_node_with_its_snippets_and_otherwise_gets_a_warning() {
 #[test]
 fn target_of_a_failing_replication_job_is_rejected() {
     let mut facts = facts_with(guest(1, "scsi0: tank:vm-1-disk-0\n"), false);
-    facts.capabilities.jobs = jobs(b"local: 1-0\n\ttarget pve1\n\nlocal: 1-1\n\tdisable 0\n\ttarget pve2\n");
+    facts.capabilities.jobs = jobs_to(&["pve1", "pve2"]);
     capacity_of(&mut facts, "pve3").stale_replicas.insert("1-0".to_owned(), "fails".to_owned());
     assert_eq!(describe_plan(&facts, &Request::default()), ["VM 1 migrates to pve2"]);
     facts.capabilities.jobs.pop();
@@ -563,9 +578,9 @@ fn target_of_a_failing_replication_job_is_rejected() {
 fn negative_node_affinity_is_honoured_and_unknown_settings_are_refused() {
     let mut facts = facts_with(guest(1, "hookscript: local:snippets/a.sh\n"), true);
     facts.rules =
-        parse(b"node-affinity: away\n\taffinity negative\n\tnodes pve2\n\tresources vm:1\n\tstrict 1\n");
+        rules(b"node-affinity: away\n\taffinity negative\n\tnodes pve2\n\tresources vm:1\n\tstrict 1\n");
     assert_eq!(describe_plan(&facts, &Request::default()), ["VM 1 is moved by HA"]);
-    facts.rules.extend(parse(b"rack-affinity: racks\n\tresources vm:1\n"));
+    facts.rules.extend(rules(b"rack-affinity: racks\n\tresources vm:1\n"));
     assert!(
         describe_plan(&facts, &Request::default())[0]
             .contains("its HA rule racks has the type rack-affinity")
@@ -603,7 +618,8 @@ fn disks_on_a_storage_with_specific_content_types_can_migrate() {
     let container = Guest { kind: Kind::Lxc, ..guest(2, "rootfs: nas:2/a") };
     let mut facts = facts(vec![guest(1, "scsi0: nas:1/a"), container]);
     let mut refusals = |content: &str| {
-        facts.capabilities.storages = format!("nfs: nas\n\tserver x\n\tcontent {content}\n");
+        facts.capabilities.storages =
+            Storages::parse(&format!("nfs: nas\n\tserver x\n\tcontent {content}\n"));
         let lines = describe_plan(&facts, &Request::default()).join("\n");
         ["images", "rootdir"].map(|content| lines.contains(&format!("add {content} to the storage's")))
     };

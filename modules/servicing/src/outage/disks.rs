@@ -4,7 +4,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use formats::guest_config::{Volume, volume_name};
-use formats::storages;
 use host::Node;
 use serde::Deserialize;
 use tools::{guests, pvesh, pvesm};
@@ -29,10 +28,8 @@ pub(super) fn guests_with_missing_disks(
     if candidates.is_empty() {
         return Ok(Vec::new());
     }
-    let (active, shared) = (
-        pvesm::active(node, STORAGE_STATUS_TIMEOUT)?,
-        storages::shared(&observe::storage_list(node)?, own_name),
-    );
+    let (active, shared) =
+        (pvesm::active(node, STORAGE_STATUS_TIMEOUT)?, observe::storage_list(node)?.shared(own_name));
     let mut content: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
     let mut problem_with = |Volume { storage, name, .. }: &Volume| -> anyhow::Result<Option<String>> {
         if !active.contains_key(storage) {

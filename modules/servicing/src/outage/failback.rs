@@ -53,12 +53,11 @@ pub fn resources_failing_back(node: &Node, name: &str) -> anyhow::Result<Failbac
         if !can_move || !preferred.contains(&name) || preferred.iter().any(runs_on) {
             continue;
         }
-        let forbids_failback =
-            |section: &Section| section.value("nofailback").is_some_and(|value| value != "0");
+        let forbids_failback = |section: &Section| section.flag("nofailback") == Some(true);
         match resource.value("group") {
             Some(id) if config.groups.iter().any(|group| group.id == id && forbids_failback(group)) => {}
             Some(_) => resources.in_groups.push(sid),
-            None if resource.value("failback") == Some("0") && !held.contains(&sid) => {}
+            None if resource.flag("failback") == Some(false) && !held.contains(&sid) => {}
             None => _ = resources.suspendable.insert(sid),
         }
     }

@@ -7,7 +7,6 @@ use std::time::Duration;
 
 use anyhow::{Context, ensure};
 use formats::replication::{self, Job};
-use formats::section_config;
 use host::{Cmd, Node};
 use tools::member_ssh;
 
@@ -61,7 +60,7 @@ pub(super) fn compare(node: &Node, own_name: &str, guests: &[u32]) -> anyhow::Re
         job.target = job.source.clone().unwrap_or_else(|| own_name.to_owned());
     }
     let storages = observe::storage_list(node)?;
-    let pools = section_config::sections(&storages).filter(|storage| storage.kind == "zfspool");
+    let pools = storages.iter().filter(|storage| storage.kind == "zfspool");
     let pools = BTreeSet::from_iter(pools.filter_map(|storage| storage.value("pool")));
     if jobs.is_empty() && pools.is_empty() {
         return Ok(Comparison::default());

@@ -6,7 +6,8 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use anyhow::Context;
-use formats::section_config::{self, decode, encode};
+use formats::encoding::{decode, encode};
+use formats::section_file::{Dialect, Section, SectionFile};
 use formats::{ha_config, replication};
 use host::paths::HELD_HA;
 use host::{Deadline, FileMode, Node};
@@ -27,7 +28,7 @@ const LOCK_TIMEOUT: Duration = Duration::from_secs(135);
 const FILES: [(&str, &str, &str); 4] = [
     (ha::RULES_FILE, HELD_HA, "domain-ha"),
     (ha::RESOURCES_FILE, HELD_HA, "domain-ha"),
-    ("/etc/pve/jobs.cfg", HELD_JOBS, "file-jobs_cfg"),
+    (formats::jobs::PATH, HELD_JOBS, "file-jobs_cfg"),
     (CRON, HELD_JOBS, "file-vzdump_cron"),
 ];
 
@@ -50,23 +51,23 @@ pub fn hold_back(files: &mut BTreeMap<String, Option<Vec<u8>>>) -> Vec<String> {
         files.insert(held_file, Some(merge(path, &earlier, &content)));
     }
     let Some(Some(content)) = files.get(replication::JOBS).cloned() else { return Vec::new() };
-    let (original, mut notes) = (decode(&content), Vec::new());
-    let (mut text, mut disabled) = (original.clone(), Vec::new());
-    for job in section_config::sections(&original) {
+    let mut file = SectionFile::from_bytes(Dialect::Replication, &content);
+    let (mut notes, mut disabled) = (Vec::new(), Vec::new());
+    for job in file.sections_mut() {
         // A job that is marked for removal runs even if it is disabled, and deletes the copy on its target.
         if job.value("remove_job").is_some() {
             notes.push(format!(
                 "replication job {0} was being removed and is restored as disabled: run \"pvesr delete {0}\"",
                 job.id
             ));
-        } else if !job.is_set("disable") {
+        } else if !job.is_on("disable") {
             files.insert(format!("{HELD_REPLICATION}/{}", job.id), Some(Vec::new()));
-            disabled.push(job.id);
+            disabled.push(job.id.clone());
         }
-        let section = section_config::with_value(job.text, "remove_job", None);
-        text = section_config::upsert(&text, &section_config::with_value(&section, "disable", Some("1")));
+        job.remove("remove_job");
+        job.set("disable", "1");
     }
-    files.insert(replication::JOBS.to_owned(), Some(encode(&text)));
+    files.insert(replication::JOBS.to_owned(), Some(file.to_bytes()));
     if !disabled.is_empty() {
         notes.push(format!(
             "the replication jobs {} are restored as disabled, because a guest may have moved after the archive was \
@@ -82,17 +83,14 @@ pub fn hold_back(files: &mut BTreeMap<String, Option<Vec<u8>>>) -> Vec<String> {
 /// their disks.
 pub fn ignore_resources(files: &mut BTreeMap<String, Option<Vec<u8>>>, guests: &[u32]) -> Option<String> {
     let content = files.get_mut(&held_path(ha::RESOURCES_FILE, HELD_HA))?.as_mut()?;
-    let (mut text, mut ignored) = (decode(content), Vec::new());
-    for vmid in guests.iter().map(u32::to_string) {
-        if let Some(resource) = section_config::find(&text, &vmid) {
+    let (mut file, mut ignored) = (SectionFile::from_bytes(Dialect::HaResources, content), Vec::new());
+    for vmid in guests {
+        if let Some(resource) = file.get_mut(&vmid.to_string()) {
             ignored.push(format!("{}:{vmid}", resource.kind));
-            text = section_config::upsert(
-                &text,
-                &section_config::with_value(resource.text, "state", Some("ignored")),
-            );
-            *content = encode(&text);
+            resource.set("state", "ignored");
         }
     }
+    *content = file.to_bytes();
     (!ignored.is_empty()).then(|| {
         format!("the HA resources {} are restored in the state \"ignored\", because their node no longer exists: set \
              their state again after you have moved them", ignored.join(", "))
@@ -105,17 +103,17 @@ fn merge(path: &str, held: &[u8], current: &[u8]) -> Vec<u8> {
     if held.is_empty() || held == current {
         return current.to_vec();
     }
-    let (held, current) = (decode(held), decode(current));
-    encode(&match path {
-        CRON => {
-            let added = current
-                .lines()
-                .filter(|line| line.contains(" root ") && !held.lines().any(|held_line| held_line == *line));
-            held.lines().chain(added).flat_map(|line| [line, "\n"]).collect()
-        }
-        _ => section_config::sections(&current)
-            .fold(held, |text, section| section_config::upsert(&text, section.text)),
-    })
+    if path == CRON {
+        let (held, current) = (decode(held), decode(current));
+        let added = current
+            .lines()
+            .filter(|line| line.contains(" root ") && !held.lines().any(|held_line| held_line == *line));
+        return encode(&String::from_iter(held.lines().chain(added).flat_map(|line| [line, "\n"])));
+    }
+    let [mut merged, current] =
+        [held, current].map(|bytes| SectionFile::from_bytes(Dialect::of(path), bytes));
+    current.into_sections().for_each(|section| merged.upsert(section));
+    merged.to_bytes()
 }
 
 /// Returns whether the cluster was restored and has not been released yet.
@@ -125,42 +123,34 @@ pub fn is_held(node: &Node) -> anyhow::Result<bool> {
 
 /// Returns the HA resources that are held back.
 pub(super) fn resources(node: &Node) -> anyhow::Result<Vec<ha_config::Section>> {
-    Ok(ha_config::parse(
+    Ok(ha_config::resources(
         &node.pmxcfs().read_bytes(&held_path(ha::RESOURCES_FILE, HELD_HA))?.unwrap_or_default(),
     ))
 }
 
 /// Sets the request state of an HA resource that is held back.
 pub(super) fn set_state(node: &Node, vmid: u32, state: &str) -> anyhow::Result<()> {
-    set_value(
-        node,
-        &held_path(ha::RESOURCES_FILE, HELD_HA),
-        "domain-ha",
-        &vmid.to_string(),
-        "state",
-        Some(state),
-    )
+    let path = held_path(ha::RESOURCES_FILE, HELD_HA);
+    edit_section(node, &path, "domain-ha", &vmid.to_string(), |resource| resource.set("state", state))
 }
 
 /// Enables a replication job, as `pvesr enable` does.
 pub(super) fn enable_replication(node: &Node, id: &str) -> anyhow::Result<()> {
-    set_value(node, replication::JOBS, "file-replication_cfg", id, "disable", None)
+    edit_section(node, replication::JOBS, "file-replication_cfg", id, |job| job.remove("disable"))
 }
 
-fn set_value(
+fn edit_section(
     node: &Node,
     path: &str,
     lock: &str,
     id: &str,
-    key: &str,
-    value: Option<&str>,
+    change: impl FnOnce(&mut Section),
 ) -> anyhow::Result<()> {
     let _lock = ClusterLock::acquire(node, lock, Deadline::after(node, LOCK_TIMEOUT))?;
-    let text = decode(&node.pmxcfs().read_bytes(path)?.unwrap_or_default());
-    let section = section_config::find(&text, id)
-        .with_context(|| format!("{path} has no entry {id}: run the playbook again"))?;
-    let text = section_config::upsert(&text, &section_config::with_value(section.text, key, value));
-    node.write(path, &encode(&text), FileMode::Private).map(drop)
+    let mut file =
+        SectionFile::from_bytes(Dialect::of(path), &node.pmxcfs().read_bytes(path)?.unwrap_or_default());
+    change(file.get_mut(id).with_context(|| format!("{path} has no entry {id}: run the playbook again"))?);
+    node.write(path, &file.to_bytes(), FileMode::Private).map(drop)
 }
 
 /// Moves the held files back into place, keeping anything that has been configured since the restore.

@@ -4,7 +4,6 @@
 
 use std::collections::BTreeSet;
 
-use formats::guest_config;
 use formats::replication::Job;
 use host::Node;
 use tools::guests::{self, Kind};
@@ -172,8 +171,6 @@ pub(crate) fn guests_started_at_boot(node: &Node, own_name: &str) -> anyhow::Res
 
 /// A template keeps the `onboot` setting of the guest that it was made from, but cannot start.
 fn starts_on_boot(node: &Node, own_name: &str, guest: &StoppedGuest) -> anyhow::Result<bool> {
-    let path = format!("/etc/pve/nodes/{own_name}/{}/{}.conf", guest.kind.directory(), guest.vmid);
-    let bytes = node.pmxcfs().read_bytes(&path)?.unwrap_or_default();
-    let text = String::from_utf8_lossy(&bytes);
-    Ok(guest_config::parse(&text).starts_on_boot && text.lines().all(|line| line != "template: 1"))
+    let config = guests::config(node, own_name, guest.kind, guest.vmid)?;
+    Ok(config.starts_on_boot && !config.is_template)
 }

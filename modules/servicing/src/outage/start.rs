@@ -6,7 +6,6 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use anyhow::{bail, ensure};
-use formats::storages;
 use host::paths::{OUTAGE, RUNTIME_DIR};
 use host::{Deadline, FileMode, Node, Progress};
 use operation::audit::Entry;
@@ -251,7 +250,7 @@ fn missing_storage(
             needed.extend(guests::config(node, name, Kind::from_vmlist(&guest.kind), guest.vmid)?.storages);
         }
     }
-    let shared = storages::shared(&observe::storage_list(node)?, own_name);
+    let shared = observe::storage_list(node)?.shared(own_name);
     needed.retain(|storage| shared.contains(storage));
     if !needed.is_empty() {
         let active = pvesm::active(node, STORAGE_STATUS_TIMEOUT)?;

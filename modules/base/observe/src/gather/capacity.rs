@@ -3,7 +3,6 @@
 
 use std::time::Duration;
 
-use formats::storages;
 use host::{Cmd, Node};
 
 /// Name prefixes of the interfaces created for guests. Each is followed by a number (PVE/Network.pm).
@@ -130,7 +129,7 @@ pub(super) fn hook_scripts(
     if !node.exists("/etc/pve/storage.cfg") {
         return Ok(None);
     }
-    let mut directories = storages::local_snippet_dirs(&crate::storage_list(node)?, name);
+    let mut directories = crate::storage_list(node)?.local_snippet_dirs(name);
     directories.retain(|(_, directory)| directory.starts_with('/'));
     if directories.is_empty() {
         return Ok(Some(Vec::new()));

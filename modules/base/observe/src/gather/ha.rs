@@ -1,24 +1,16 @@
 //! Gathers the HA facts of a node: whether losing quorum would fence it, and which resources are configured.
 
 use formats::facts::Ha;
+use formats::ha_config;
 use host::Node;
 use tools::lrm::{self, ManagerStatus};
 
 pub(super) fn read(node: &Node, name: &str) -> anyhow::Result<Ha> {
-    let resources = node.pmxcfs().read("/etc/pve/ha/resources.cfg")?.unwrap_or_default();
+    let resources = node.pmxcfs().read_bytes("/etc/pve/ha/resources.cfg")?.unwrap_or_default();
     Ok(Ha {
         active: lrm::is_armed(node, name, &ManagerStatus::read(node)?)?,
-        resources: sections(&resources),
+        resources: ha_config::resources(&resources).iter().map(ha_config::Section::sid).collect(),
     })
-}
-
-/// Returns the section headings of a configuration file, converting `vm: 100` to `vm:100`.
-fn sections(text: &str) -> Vec<String> {
-    let headings =
-        text.lines().filter(|line| !line.starts_with(char::is_whitespace) && !line.starts_with('#'));
-    headings
-        .filter_map(|line| line.split_once(": ").map(|(kind, id)| format!("{kind}:{}", id.trim())))
-        .collect()
 }
 
 #[cfg(test)]
@@ -42,6 +34,8 @@ mod tests {
     #[test]
     fn resources_are_parsed_from_the_section_headings() {
         let text = "vm: 100\n\tstate started\n\tcomment a: b\n\nct: 101\n\tgroup all\n";
-        assert_eq!(sections(text), ["vm:100", "ct:101"]);
+        let fake = Fake::standalone("pve1", "10.88.0.11");
+        fake.write("/etc/pve/ha/resources.cfg", text);
+        assert_eq!(read(&fake.node(), "pve1").unwrap().resources, ["vm:100", "ct:101"]);
     }
 }

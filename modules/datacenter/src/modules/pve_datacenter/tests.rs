@@ -47,7 +47,7 @@ fn pvesh(machine: &mut Machine, args: &[&str]) -> Result<String, &'static str> {
     match args[1].split('/').collect::<Vec<_>>()[1..] {
         ["cluster", "options"] => machine.write(DATACENTER, format!("migration: {}\n", value("migration"))),
         ["cluster", "backup", ..] => {
-            edit_section(machine, backup::JOBS_FILE, "vzdump: sddc-nightly", args[0], &pairs)
+            edit_section(machine, formats::jobs::PATH, "vzdump: sddc-nightly", args[0], &pairs)
         }
         ["cluster", _, "matchers", ..] => {
             edit_section(machine, mail::NOTIFICATIONS_FILE, "matcher: sddc-all", args[0], &pairs)
@@ -83,7 +83,8 @@ fn calendar(args: &[&str]) -> Result<String, &'static str> {
 fn member() -> Fake {
     let fake =
         Fake::member("pve1", "10.88.0.11", &golden::file_in("12-three-nodes/pve1-files/corosync-conf-pve"));
-    let storages = "nfs: nas\n\tcontent backup\n\nnfs: gone\n\tcontent backup\n\nnfs: far\n\tnodes pve2\n\nlvm: disks\n\tcontent images\n";
+    let storages = "dir: local\n\tpath /var/lib/vz\n\tcontent backup\n\nnfs: nas\n\tcontent backup\n\nnfs: \
+                    gone\n\tcontent backup\n\nnfs: far\n\tcontent backup\n\tnodes pve2\n\nlvm: disks\n\tcontent images\n";
     fake.write("/etc/pve/storage.cfg", storages);
     fake.write(DATACENTER, "migration: insecure\n");
     fake.machine().ports.insert("10.88.0.25:587".parse().unwrap(), Port::Open);
@@ -122,7 +123,7 @@ fn call(fake: &Fake, overrides: Value) -> Map<String, Value> {
 }
 
 fn files(fake: &Fake) -> [String; 4] {
-    [DATACENTER, backup::JOBS_FILE, mail::NOTIFICATIONS_FILE, mail::PASSWORDS_FILE]
+    [DATACENTER, formats::jobs::PATH, mail::NOTIFICATIONS_FILE, mail::PASSWORDS_FILE]
         .map(|path| fake.machine().read(path))
 }
 
@@ -212,14 +213,14 @@ fn existing_backups_are_pruned_only_with_an_explicit_retention() {
     let result = call(&fake, json!({"backup_storage": "local", "backup_keep": "last=3"}));
     assert!(result["warnings"][0].as_str().unwrap().starts_with("[backup-shared]"), "{result:?}");
     call(&fake, json!({"backup_storage": "local", "backup_schedule": "03:00"}));
-    let jobs = fake.machine().read(backup::JOBS_FILE);
+    let jobs = fake.machine().read(formats::jobs::PATH);
     assert!(jobs.contains("\tprune-backups keep-last=3\n") && jobs.contains("\tschedule 03:00\n"), "{jobs}");
 }
 
 #[test]
 fn backups_of_another_job_are_pruned_only_with_an_explicit_retention() {
     let fake = member();
-    fake.write(backup::JOBS_FILE, "vzdump: monthly\n\tstorage local\n");
+    fake.write(formats::jobs::PATH, "vzdump: monthly\n\tstorage local\n");
     let refused = call(&fake, json!({"backup_storage": "local"}));
     assert!(refused["msg"].to_string().contains("is also used by backup job monthly"), "{refused:?}");
     assert_eq!(call(&fake, json!({"backup_storage": "local", "backup_keep": "monthly=12"}))["changed"], true);
@@ -227,13 +228,12 @@ fn backups_of_another_job_are_pruned_only_with_an_explicit_retention() {
 
 #[test]
 fn job_has_no_retention_if_the_storage_or_backup_server_controls_it() {
-    for storage in
-        ["dir: local\n\tpath /var/lib/vz\n\tprune-backups keep-monthly=12\n", "pbs: local\n\tserver x\n"]
+    for storage in ["nfs: nas\n\tcontent backup\n\tprune-backups keep-monthly=12\n", "pbs: nas\n\tserver x\n"]
     {
         let fake = member();
         fake.write("/etc/pve/storage.cfg", storage);
-        let result = call(&fake, json!({"backup_storage": "local"}));
-        let jobs = fake.machine().read(backup::JOBS_FILE);
+        let result = call(&fake, json!({"backup_storage": "nas"}));
+        let jobs = fake.machine().read(formats::jobs::PATH);
         assert!(jobs.contains("sddc-nightly") && !jobs.contains("prune-backups"), "{result:?}: {jobs}");
     }
 }
@@ -244,7 +244,7 @@ fn what_an_administrator_has_disabled_selected_or_added_is_preserved() {
     call(&fake, json!({}));
     edit_section(
         &mut fake.machine(),
-        backup::JOBS_FILE,
+        formats::jobs::PATH,
         "vzdump: sddc-nightly",
         "set",
         &[("enabled", "0"), ("delete", "all"), ("vmid", "100"), ("schedule", "03:00")],
@@ -343,7 +343,10 @@ fn rerun_after_a_kill_at_any_command_matches_an_uninterrupted_run() {
 fn overdue_finding(job: &str, backups: &[(&str, u32, u64)], tasks: &str) -> Option<String> {
     let fake = member();
     (100..104).for_each(|vmid| fake.machine().put_guest(vmid, "lxc", "pve1", "memory: 64\n"));
-    fake.write(backup::JOBS_FILE, format!("vzdump: j\n\tschedule 00:00\n\t{}\n", job.replace(", ", "\n\t")));
+    fake.write(
+        formats::jobs::PATH,
+        format!("vzdump: j\n\tschedule 00:00\n\t{}\n", job.replace(", ", "\n\t")),
+    );
     fake.write("/etc/pve/user.cfg", "pool:web::101::\n");
     fake.write("/var/log/pve/tasks/active", tasks);
     fake.machine().begin_process(1);

@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use fake::fixtures::{assert_unchanged, killed_at, state, with_check_mode};
 use fake::harness::{fields, invocation, run_module};
 use fake::{Fake, Machine, golden};
-use formats::ha_config::{Section, parse};
+use formats::ha_config::{self, Section};
 use host::Output;
 use serde_json::{Map, Value, json};
 
@@ -30,6 +30,7 @@ fn emulate_command(machine: &mut Machine, args: &[&str]) {
         ["ha-manager", "remove", sid] => (crate::RESOURCES_FILE, "", sid.split_once(':').unwrap().1, None),
         other => panic!("{other:?}"),
     };
+    let parse = if path == crate::RULES_FILE { ha_config::rules } else { ha_config::resources };
     let mut sections = parse(machine.read(path).as_bytes());
     let existing = sections.iter().position(|section| section.id == id).map(|index| sections.remove(index));
     if let Some(options) = options {

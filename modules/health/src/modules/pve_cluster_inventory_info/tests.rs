@@ -49,10 +49,14 @@ fn inventory_contains_nodes_links_quorum_device_and_ha_rules() {
 #[test]
 fn jinja_expression_from_a_node_is_not_written_to_the_inventory() {
     let fake = Fake::member("pve1", "10.88.0.11", &conf_with_second_node());
-    fake.write("/etc/pve/ha/resources.cfg", "vm: {{lookup('pipe','id')}}\n");
+    fake.write("/etc/pve/ha/resources.cfg", "vm: 100\n");
+    fake.write(
+        "/etc/pve/ha/rules.cfg",
+        "node-affinity: near\n\tnodes pve1\n\tresources {{lookup('pipe','id')}}\n",
+    );
     let result = call(&fake);
     assert!(!result["inventory"].to_string().contains("lookup"), "{result:?}");
-    assert!(result["warnings"].to_string().contains("pve_ha_resources was omitted"));
+    assert!(result["warnings"].to_string().contains("pve_ha_rules was omitted"));
 }
 
 #[test]

@@ -94,10 +94,11 @@ pub fn inspect(node: &Node, request: &Request) -> anyhow::Result<Facts> {
         is_quorum_forced: conf_guard::is_quorum_forced(&conf, &running, &stopped),
         is_pending: conf_entry.is_some() && !is_online && !has_been_online(name),
         guests: observe::guests(node, name)?,
-        replication_jobs: replication_jobs_targeting(
-            &node.pmxcfs().read("/etc/pve/replication.cfg")?.unwrap_or_default(),
-            name,
-        ),
+        replication_jobs: observe::replicas::jobs(node)?
+            .into_iter()
+            .filter(|job| job.target == *name)
+            .map(|job| job.id)
+            .collect(),
         leftovers: leftovers::find(node, request, &addresses)?,
         addresses,
         ..Facts::default()
@@ -132,26 +133,6 @@ pub fn inspect(node: &Node, request: &Request) -> anyhow::Result<Facts> {
     Ok(facts)
 }
 
-/// Returns the IDs of the jobs in replication.cfg whose target is the node `name`.
-fn replication_jobs_targeting(text: &str, name: &str) -> Vec<String> {
-    let (mut jobs, mut job) = (Vec::new(), "");
-    for line in text.lines() {
-        match line.strip_prefix([' ', '\t']) {
-            None => job = line.split_once(": ").map_or("", |(_, id)| id.trim()),
-            Some(property) => {
-                if property
-                    .trim()
-                    .split_once(' ')
-                    .is_some_and(|(key, value)| key == "target" && value.trim() == name)
-                {
-                    jobs.push(job.to_owned());
-                }
-            }
-        }
-    }
-    jobs
-}
-
 /// Returns the addresses at which a host responds, each with the port. A refused connection counts as a response.
 pub fn responding_addresses(node: &Node, addresses: &[String]) -> Vec<String> {
     let ips = addresses.iter().filter_map(|address| address.parse::<IpAddr>().ok());
@@ -164,16 +145,4 @@ pub fn responding_addresses(node: &Node, addresses: &[String]) -> Vec<String> {
         responding.extend(PROBED_PORTS.iter().find(responds).map(|port| format!("{address} port {port}")));
     }
     responding
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn replication_jobs_are_matched_by_their_target() {
-        let text = "local: 100-0\n\ttarget pve2\n\tschedule */15\n\nlocal: 101-0\n\ttarget pve21\n\tcomment target pve2\n";
-        assert_eq!(replication_jobs_targeting(text, "pve2"), ["100-0"]);
-        assert!(replication_jobs_targeting(text, "pve3").is_empty());
-    }
 }

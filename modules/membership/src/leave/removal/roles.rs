@@ -33,7 +33,7 @@ pub(super) fn find(node: &Node, name: &str, remaining: usize) -> anyhow::Result<
     roles.warnings.extend(
         roles.is_in_maintenance.then(|| format!("the HA maintenance mode of {name:?} ends with its removal")),
     );
-    for rule in ha_config::parse(&read("ha/rules.cfg")?) {
+    for rule in ha_config::rules(&read("ha/rules.cfg")?) {
         // PVE/HA/Rules/ResourceAffinity.pm, `check_negative_resource_affinity_resources_count`.
         if rule.is_negative() && rule.is_enabled() && rule.list("resources").len() > remaining {
             roles.warnings.push(format!(

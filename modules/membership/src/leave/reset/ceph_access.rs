@@ -1,13 +1,14 @@
 //! Removes a leaving node's access to the Ceph cluster. The other nodes continue to use it, and without shared
 //! locks the two sides would overwrite each other's disks.
 
+use formats::encoding::{decode, encode};
 use formats::etc_pve::{self, Kind};
-use formats::storages::LocalCeph;
+use formats::storages::{self, LocalCeph, Storages};
 use host::{FileMode, Node};
 use tools::ceph;
 use tools::mounts::mounted;
 
-use super::shared_storages::{STORAGE_CFG, remove_secrets};
+use super::shared_storages::remove_secrets;
 
 const ADMIN_KEYRING: &str = "/etc/pve/priv/ceph.client.admin.keyring";
 /// The node's local keyrings: the copy of the admin keyring that `pveceph init` creates, and the keyring for creating
@@ -18,19 +19,18 @@ const LOCAL_KEYRINGS: [&str; 2] =
 /// Returns the mount points of the cluster's CephFS storages.
 pub(super) fn mounts(node: &Node) -> anyhow::Result<Vec<String>> {
     let local_ceph = LocalCeph { monitors: &ceph::monitors(node)? };
-    mounted(node, local_ceph.mounts(&node.read(STORAGE_CFG)?.unwrap_or_default()))
+    let storages = Storages::parse(&node.read(storages::PATH)?.unwrap_or_default());
+    mounted(node, storages.mounts(&local_ceph.storages(&storages)))
 }
 
 /// Removes the Ceph storages, keys and configuration. The configuration is removed last, so that an interrupted run can
 /// be repeated.
 pub(super) fn remove(node: &Node) -> anyhow::Result<()> {
-    let text = node.read(STORAGE_CFG)?.unwrap_or_default();
-    let monitors = ceph::monitors(node)?;
-    let local_ceph = LocalCeph { monitors: &monitors };
-    remove_secrets(node, &local_ceph.storages(&text))?;
-    let updated_text = local_ceph.without(&text);
-    if updated_text != text {
-        node.write(STORAGE_CFG, updated_text.as_bytes(), FileMode::Public)?;
+    let text = decode(&node.read_bytes(storages::PATH)?.unwrap_or_default());
+    let ids = LocalCeph { monitors: &ceph::monitors(node)? }.storages(&Storages::parse(&text));
+    remove_secrets(node, &ids)?;
+    if !ids.is_empty() {
+        node.write(storages::PATH, &encode(&storages::without(&text, &ids)), FileMode::Public)?;
     }
     // The keyring in /etc/ceph may belong to a different Ceph cluster.
     let admin_keyring = node.read(ADMIN_KEYRING)?;

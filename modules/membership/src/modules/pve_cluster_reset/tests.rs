@@ -437,7 +437,7 @@ fn a_leaving_node_loses_the_storages_that_the_others_continue_to_use() {
     );
     let result = call(&fake, leaving);
     assert_eq!(result["changed"], true, "{result:?}");
-    assert_eq!(fake.machine().read("/etc/pve/storage.cfg"), "dir: local\n\tpath /var/lib/vz\n");
+    assert_eq!(fake.machine().read("/etc/pve/storage.cfg"), "dir: local\n\tpath /var/lib/vz\n\n");
     assert!(!fake.node().exists("/etc/pve/priv/storage/backup.pw"));
     // The storage is unmounted only after Proxmox VE can no longer remount it. A mount that hangs is detached.
     let calls = fake.calls();

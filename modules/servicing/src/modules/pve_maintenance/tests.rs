@@ -10,7 +10,7 @@ use super::*;
 mod temporary;
 mod vms;
 
-const NAS: &str = "nfs: nas\n\tserver x\n\ndir: local\n\tpath /var/lib/vz\n";
+const NAS: &str = "nfs: nas\n\tserver x\n\tcontent images,rootdir\n\ndir: local\n\tpath /var/lib/vz\n";
 
 /// Returns pve3 with a VM, a container and an HA-managed VM.
 fn member() -> Fake {

@@ -19,7 +19,7 @@ fn restored(zfs_on_pve2: String) -> Fake {
     fake.write(&format!("{HELD}/held-jobs/vzdump.cron"), "PATH=/bin\n0 2 * * * root vzdump --all\n");
     fake.write(&format!("{HELD}/held-replication/100-0"), "");
     fake.write(REPLICATION, DISABLED);
-    fake.write("/etc/pve/storage.cfg", "zfspool: local\n\tpool tank\n\nzfspool: second\n\tpool other\n");
+    fake.write("/etc/pve/storage.cfg", "zfspool: first\n\tpool tank\n\nzfspool: second\n\tpool other\n");
     fake.answer("pvesm status", 0, "local zfspool active 9 9 9 1%\n");
     let content = r#"[{"volid": "local:100/vm-100-disk-0.raw"}]"#;
     fake.answer("pvesh get /nodes/pve1/storage/local/content --output-format json", 0, content);
@@ -74,7 +74,7 @@ fn last_member_releases_jobs_and_ha_and_keeps_entries_added_since_the_restore() 
     );
 
     start(&fake, &[]);
-    assert_eq!(fake.machine().read(ha::RESOURCES_FILE), "vm: 100\n\nvm: 102\n\tstate stopped\n\n");
+    assert_eq!(fake.machine().read(ha::RESOURCES_FILE), "vm: 100\n\nvm: 102\n\tstate stopped\n");
     let jobs = std::fs::read(fake.path("/etc/pve/jobs.cfg")).unwrap();
     assert_eq!(jobs, b"vzdump: nightly\n\tcomment n\xe4chtlich\n\nvzdump: added\n\tall 1\n\n");
     assert!(fake.machine().read("/etc/pve/vzdump.cron").contains("root vzdump --all"));

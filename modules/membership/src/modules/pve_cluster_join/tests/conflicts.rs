@@ -6,16 +6,18 @@ use super::*;
 type Files<'a> = &'a [(&'a str, &'a str)];
 
 const VM: &str = "nodes/pve2/qemu-server/200.conf";
+const CT: &str = "nodes/pve2/lxc/200.conf";
 const PBS: &str = "pbs: pbs\n\tserver s\n\tdatastore d\n\tusername a@pbs\n";
 const JOB_TO_PBS: (&str, &str) = ("jobs.cfg", "vzdump: night\n\tall 1\n\tstorage pbs\n");
 const VNET: (&str, &str) = ("sdn/vnets.cfg", "vnet: lan\n\tzone z\n\ttag 10\n");
 const ZONE: (&str, &str) = ("sdn/zones.cfg", "vlan: z\n\tbridge vmbr0\n\tipam pve\n\tdhcp dnsmasq\n");
 const ON_VNET: (&str, &str) = (VM, "net0: virtio=BC:24:11:00:00:02,bridge=lan\n");
 
-/// Returns a standalone node with VM 200 and the given files under /etc/pve, and the arguments for its join.
+/// Returns a standalone node with guest 200 and the given files under /etc/pve, and the arguments for its join.
 fn prepare_join(cluster_files: Files<'_>, own_files: Files<'_>) -> (Fake, Value) {
     let fake = joiner();
-    fake.machine().put_guest(200, "qemu", "pve2", "name: a\n");
+    let kind = if own_files.iter().any(|(file, _)| *file == CT) { "lxc" } else { "qemu" };
+    fake.machine().put_guest(200, kind, "pve2", "name: a\n");
     own_files.iter().for_each(|(file, text)| fake.write(&format!("/etc/pve/{file}"), text));
     for (file, text) in cluster_files {
         fake.machine().cluster_files.insert(format!("/etc/pve/{file}"), text.as_bytes().to_vec());
@@ -79,8 +81,8 @@ fn half_imported(cluster_files: Files<'_>, own_files: Files<'_>) -> Fake {
 #[test]
 fn recovery_succeeds_if_a_join_that_is_still_running_rolls_back() {
     let (fake, args) = prepare_join(
-        &[("storage.cfg", "dir: a\n\tpath /a\n")],
-        &[("storage.cfg", "dir: a\n\tpath /b\n"), (VM, "scsi0: a:200/a.raw\n")],
+        &[("storage.cfg", "dir: usb\n\tpath /a\n")],
+        &[("storage.cfg", "dir: usb\n\tpath /b\n"), (VM, "scsi0: usb:200/a.raw\n")],
     );
     let failed = call(&fake, args);
     assert_eq!(failed["rolled_back"], true, "{failed:?}");
@@ -98,7 +100,7 @@ fn recovery_succeeds_if_a_join_that_is_still_running_rolls_back() {
     });
     let result = recover(&fake);
     assert_eq!((result.get("failed"), &result["stopped"]), (None, &json!(true)), "{result:?}");
-    assert_contains_all(&warnings(&result), &["an earlier join has failed", "storage a"]);
+    assert_contains_all(&warnings(&result), &["an earlier join has failed", "storage usb"]);
 }
 
 #[test]
@@ -155,7 +157,7 @@ fn default_installations_join_without_a_warning() {
     let cluster = "dir: local\n\tpath /var/lib/vz\n\tcontent iso,vztmpl,backup\n\nlvmthin: local-lvm\n\tthinpool data\n\t\
                    vgname pve\n\tcontent rootdir,images\n\tnodes pve1\n\npbs: pbs\n\tserver s\n\tdatastore d\n\tusername a@pbs\n";
     let own_config = format!(
-        "dir: local\n\tcontent backup,iso,vztmpl\n\tpath /var/lib/vz/\n\tshared 0\n\tprune-backups keep-all=1\n\nlvmthin: \
+        "dir: local\n\tcontent backup,iso,vztmpl\n\tpath /var/lib/vz\n\tshared 0\n\tprune-backups keep-all=1\n\nlvmthin: \
          local-lvm\n\tvgname pve\n\tthinpool data\n\tcontent images,rootdir\n\n{PBS}\tport 8007\n\tcontent backup\n"
     );
     let vm = "scsi0: local-lvm:vm-200-disk-0\nide2: local:iso/a.iso,media=cdrom\nnet0: virtio,bridge=vmbr0\n";
@@ -528,13 +530,14 @@ fn built_in_ipam_matches_whether_or_not_it_is_configured_explicitly() {
 #[test]
 fn raw_and_pending_network_devices_need_their_vnet() {
     for config in ["lxc.net.0.link: lan\n", "[pve:pending]\nnet0: name=eth0,bridge=lan\n"] {
-        assert_refused(&[], &[VNET, ZONE, (VM, config)], &["the VNet lan"]);
+        assert_refused(&[], &[VNET, ZONE, (CT, config)], &["the VNet lan"]);
     }
 }
 
 #[test]
 fn storage_with_a_password_has_no_digest_in_the_plan() {
-    let (fake, _) = prepare_join(&[], &[("storage.cfg", "plugin: san\n\tpassword p\n\ndir: d\n\tpath /d\n")]);
+    let (fake, _) =
+        prepare_join(&[], &[("storage.cfg", "plugin: san\n\tpassword p\n\ndir: usb\n\tpath /d\n")]);
     let settings = crate::local_config::settings(&fake.node()).unwrap();
-    assert!(settings["storage san"].is_none() && settings["storage d"].is_some());
+    assert!(settings["storage san"].is_none() && settings["storage usb"].is_some());
 }

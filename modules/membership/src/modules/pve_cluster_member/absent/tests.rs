@@ -212,8 +212,9 @@ fn refusals_report_their_ids_and_change_nothing() {
     };
     // "unknown" means that the HA manager cannot see the node, not that the node was fenced.
     assert_refused(&place_resource, json!(["ha-resources", "ha-active"]));
-    let job = "local: 100-0\n\ttarget pve3\n";
-    assert_refused(&|fake| fake.write("/etc/pve/replication.cfg", job), json!(["replication"]));
+    for job in ["local: 100-0\n\ttarget pve3\n", "local:100-0\n\ttarget\tpve3\n"] {
+        assert_refused(&|fake| fake.write("/etc/pve/replication.cfg", job), json!(["replication"]));
+    }
 }
 
 /// corosync considers the node online until the token times out.
