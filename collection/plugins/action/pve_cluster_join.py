@@ -1,7 +1,7 @@
 # Copyright: the sddc.pve contributors
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""Avoids duplicate join output in the role `cluster`. Other plays get the module's result unchanged."""
+"""Adds the planned arguments and avoids duplicate output in the role `cluster`, but not in other plays."""
 
 from __future__ import annotations
 
@@ -18,6 +18,10 @@ class ActionModule(BinaryAction):
 
     def _run_module(self, task_vars: dict[str, Any]) -> dict[str, Any]:
         """Run the module, deferring the reason for a failure to the task that reports the rollback."""
+        if planned := task_vars.get("__pve_join_args"):
+            # These come from a member, which must not set Ansible's internal arguments.
+            options = self._templar.template(planned).items()
+            self._task.args.update({name: value for name, value in options if not name.startswith("_")})
         result = super()._run_module(task_vars)
         if not task_vars.get("__pve_batch"):
             return result

@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
-use ansible_module::{Kind, Opt, Ret};
+use ansible_module::{Kind, Opt};
 use anyhow::{Context, Result, ensure};
 use lab_nodes::access::Access;
 use lab_nodes::engine::{self, Engine};
@@ -30,8 +30,6 @@ pub const DIRECTORY: Opt = Opt::new(
     &["The directory in which the lab stores its SSH key and the nodes' disks. Defaults to \
          C(~/.ansible/sddc-pve-lab) with O(number) appended. A directory that contains other files is refused."],
 );
-pub const MSG: Ret = Ret::new("msg", Kind::Str, &["A summary of the current state or of the changes."]);
-pub const AUTHOR: &[&str] = &["The sddc.pve contributors (@sddc-pve)"];
 pub const REQUIREMENTS: &[&str] = &[
     "Runs on the controller (C(delegate_to: localhost)), which needs Linux on x86-64, an SSH client, and Docker \
      Engine or Podman.",

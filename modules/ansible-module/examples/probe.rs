@@ -4,8 +4,10 @@
 use std::sync::{Arc, Barrier};
 
 use ansible_module::{
-    Diff, Failure, Invocation, Kind, Module, Opt, Outcome, Relations, Ret, Spec, interrupt, redact,
+    Diff, Failure, Invocation, Kind, Module, ModuleResult, Opt, Outcome, Relations, Returns, Spec, interrupt,
+    redact,
 };
+use serde_json::{Map, Value};
 
 static OPTIONS: &[Opt] = &[
     Opt::new("action", Kind::Str, &["The action to perform."])
@@ -27,26 +29,38 @@ static SPEC: Spec = Spec {
     supports_check_mode: true,
     supports_diff: true,
     examples: "- name: Probe the protocol\n  example.test.probe:\n    action: ok\n",
-    returns: &[Ret::new("text", Kind::Str, &["The value of O(text)."])
-        .returned("success")
-        .sample("\"hello\"")],
-    author: &["Example Author (@example)"],
+
     ..Spec::new("probe", "Probe the protocol", &["Performs the requested action."])
 };
 
 static NO_CHECK_MODE_SPEC: Spec =
     Spec::new("blind", "Run without check mode support", &["Always returns the same result."]);
 
-fn probe(call: &Invocation) -> Result<Outcome, Failure> {
+#[derive(Default, Returns)]
+struct Output {
+    /// The value of O(text).
+    #[result(returned = "success", sample = "hello")]
+    text: Option<Value>,
+    /// The validated arguments.
+    #[result(returned = "success")]
+    params: Option<Map<String, Value>>,
+    /// Why the action failed.
+    #[result(returned = "on failure")]
+    reason: Option<&'static str>,
+}
+
+fn probe(call: &Invocation) -> ModuleResult<Output> {
     if let Some(secret) = call.params["found"].as_str() {
         redact::add(secret);
     }
-    let outcome = Outcome::unchanged("done").with("text", &call.params["text"]).with("params", &call.params);
+    let (text, params) = (Some(call.params["text"].clone()), Some(call.params.clone()));
+    let outcome = Outcome::unchanged("done").returning(Output { text, params, reason: None });
     match call.params["action"].as_str().unwrap_or_default() {
         "change" => Ok(Outcome { changed: true, ..outcome }
             .diff(Diff::text("/some/file", "old\n", "new\n"))
             .warn("a warning")),
-        "fail" => Err(Failure::new("the action failed: try again").with("reason", "because")),
+        "fail" => Err(Failure::new("the action failed: try again")
+            .returning(Output { reason: Some("because"), ..Output::default() })),
         "panic" => panic!("a bug involving {}", call.params["token"]),
         "wait" => {
             eprintln!("started");
@@ -85,8 +99,8 @@ fn probe(call: &Invocation) -> Result<Outcome, Failure> {
 }
 
 fn main() {
-    static PROBE: Module = Module { spec: &SPEC, run: |(), call| probe(call) };
-    static NO_CHECK_MODE: Module =
+    static PROBE: Module<(), Output> = Module { spec: &SPEC, run: |(), call| probe(call) };
+    static NO_CHECK_MODE: Module<(), ()> =
         Module { spec: &NO_CHECK_MODE_SPEC, run: |(), _| Ok(Outcome::unchanged("blind")) };
     ansible_module::main(&[&PROBE, &NO_CHECK_MODE], &())
 }

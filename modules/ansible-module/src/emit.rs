@@ -7,7 +7,7 @@ use std::io::Write;
 
 use serde_json::{Map, Value};
 
-use crate::{redact, shorten};
+use crate::{outcome, redact, shorten};
 
 /// Redacts and prints the result, then exits with status 1 if `failed` is set and 0 otherwise.
 ///
@@ -26,11 +26,7 @@ pub fn finish(result: Map<String, Value>) -> ! {
 
 /// Prints a failed result that has only a message, and exits.
 pub fn fail(msg: String) -> ! {
-    let mut result = Map::new();
-    result.insert("changed".to_owned(), Value::Bool(false));
-    result.insert("failed".to_owned(), Value::Bool(true));
-    result.insert("msg".to_owned(), Value::String(msg));
-    finish(result)
+    finish(outcome::failed(msg, Map::new()))
 }
 
 fn print_once(line: &[u8], code: i32) -> ! {

@@ -6,9 +6,9 @@ use std::path::Path;
 
 use serde_json::{Map, Value};
 
-use crate::invocation::{Invocation, Module};
+use crate::invocation::{AnyModule, Invocation};
 use crate::manual::Spec;
-use crate::outcome::{Failure, Fields};
+use crate::outcome::{Reply, failed};
 use crate::validate::{Checked, Class, validate};
 use crate::{emit, help, input, interrupt, journal, redact};
 
@@ -23,7 +23,7 @@ use crate::{emit, help, input, interrupt, journal, redact};
 /// ```
 ///
 /// A program that has its own subcommands must handle them before calling this function.
-pub fn main<C>(modules: &[&'static Module<C>], context: &C) -> ! {
+pub fn main<C>(modules: &[&dyn AnyModule<C>], context: &C) -> ! {
     interrupt::install();
     let mut args = std::env::args_os().map(|arg| arg.to_string_lossy().into_owned());
     let program = args.next().unwrap_or_default();
@@ -41,7 +41,7 @@ pub fn main<C>(modules: &[&'static Module<C>], context: &C) -> ! {
         None | Some("--help" | "-h") => print_and_exit(&help::text(&program, modules, selected_module)),
         Some("--version") => print_and_exit(&format!("{program} {}\n", env!("CARGO_PKG_VERSION"))),
         Some("--argspec") => match selected_module {
-            Some(module) => print_and_exit(&format!("{:#}\n", crate::argspec::argument_spec(module.spec))),
+            Some(module) => print_and_exit(&format!("{:#}\n", crate::argspec::argument_spec(module.spec()))),
             None => emit::fail(format!("--argspec requires a module name: {}", available_modules(modules))),
         },
         Some(option) if option.starts_with("--") => {
@@ -51,7 +51,7 @@ pub fn main<C>(modules: &[&'static Module<C>], context: &C) -> ! {
             emit::fail(format!("there is no module {arg:?}: {}", available_modules(modules)))
         }
         Some(source) => {
-            let raw = input::read(source).unwrap_or_else(|failure| emit::finish(failure.into_fields().map));
+            let raw = input::read(source).unwrap_or_else(|error| emit::fail(error.to_string()));
             emit::finish(execute(modules, selected_module, executable_name, raw, context, prepare_process))
         }
     }
@@ -69,43 +69,43 @@ fn print_and_exit(text: &str) -> ! {
     std::process::exit(0)
 }
 
-fn find<C>(modules: &[&'static Module<C>], name: &str) -> Option<&'static Module<C>> {
+fn find<'a, C>(modules: &[&'a dyn AnyModule<C>], name: &str) -> Option<&'a dyn AnyModule<C>> {
     let short_name = name.rsplit('.').next().unwrap_or(name);
     modules
         .iter()
-        .find(|module| module.spec.name == short_name || module.spec.former_name == Some(short_name))
+        .find(|module| module.spec().name == short_name || module.spec().former_name == Some(short_name))
         .copied()
 }
 
 /// Returns whether the module has this option. A default that is set for all modules is dropped for the modules that
 /// lack the option. If no module has the option, its name is treated as misspelt.
-fn has_option<C>(module: &Module<C>, name: &str) -> bool {
-    module.spec.options.iter().any(|option| option.name == name)
+fn has_option<C>(module: &dyn AnyModule<C>, name: &str) -> bool {
+    module.spec().options.iter().any(|option| option.name == name)
 }
 
-fn available_modules<C>(modules: &[&Module<C>]) -> String {
-    let names: Vec<&str> = modules.iter().map(|module| module.spec.name).collect();
+fn available_modules<C>(modules: &[&dyn AnyModule<C>]) -> String {
+    let names: Vec<&str> = modules.iter().map(|module| module.spec().name).collect();
     format!("the available modules are {}", names.join(", "))
 }
 
 /// Runs one module with arguments that the program built from its own command line, or reports the error from building
 /// them.
-pub fn main_with<C>(module: &'static Module<C>, context: &C, args: Result<Map<String, Value>, String>) -> ! {
+pub fn main_with<C>(module: &dyn AnyModule<C>, context: &C, args: Result<Map<String, Value>, String>) -> ! {
     interrupt::install();
     let raw = args.unwrap_or_else(|msg| emit::fail(msg));
-    emit::finish(execute(&[module], Some(module), module.spec.name, raw, context, prepare_process))
+    emit::finish(execute(&[module], Some(module), module.spec().name, raw, context, prepare_process))
 }
 
 /// Runs the module that `_ansible_module_name` names, and returns its result. Unlike [`main`], this has no effect on the
 /// current process: it does not log, print, redact or exit.
-pub fn call<C>(modules: &[&'static Module<C>], context: &C, args: Map<String, Value>) -> Map<String, Value> {
+pub fn call<C>(modules: &[&dyn AnyModule<C>], context: &C, args: Map<String, Value>) -> Map<String, Value> {
     execute(modules, None, "", args, context, |_, _| Vec::new())
 }
 
 /// Validates the arguments and runs the module. `before_run` may return warnings.
-fn execute<C>(
-    modules: &[&'static Module<C>],
-    selected_module: Option<&'static Module<C>>,
+fn execute<'a, C>(
+    modules: &[&'a dyn AnyModule<C>],
+    selected_module: Option<&'a dyn AnyModule<C>>,
     executable_name: &str,
     mut raw: Map<String, Value>,
     context: &C,
@@ -113,24 +113,22 @@ fn execute<C>(
 ) -> Map<String, Value> {
     let mut invocation = match Invocation::from_raw(&mut raw) {
         Ok(invocation) => invocation,
-        Err(failure) => return failure.into_fields().map,
+        Err(error) => return failed(error.to_string(), Map::new()),
     };
     let requested =
         if invocation.module_name.is_empty() { None } else { find(modules, &invocation.module_name) };
     let Some(module) = requested.or(selected_module) else {
         let name = if invocation.module_name.is_empty() { executable_name } else { &invocation.module_name };
-        return Failure::new(format!("unknown module {name:?}: {}", available_modules(modules)))
-            .into_fields()
-            .map;
+        return failed(format!("unknown module {name:?}: {}", available_modules(modules)), Map::new());
     };
     if invocation.module_name.is_empty() {
-        module.spec.name.clone_into(&mut invocation.module_name);
+        module.spec().name.clone_into(&mut invocation.module_name);
     }
-    let spec = module.spec;
+    let spec = module.spec();
     raw.retain(|name, _| {
         !invocation.group_defaults.contains(name)
             || has_option(module, name)
-            || !modules.iter().any(|other| has_option(other, name))
+            || !modules.iter().any(|other| has_option(*other, name))
     });
     let checked = validate(spec.options, &spec.relations, raw);
     checked.secrets.iter().for_each(|secret| redact::add(secret));
@@ -141,26 +139,23 @@ fn execute<C>(
     let first_problem = problems
         .into_iter()
         .find(|problem| !(problem.class == Class::Unsupported && invocation.ignore_unknown_opts));
-    let mut fields = if let Some(problem) = first_problem {
+    let mut reply = if let Some(problem) = first_problem {
         let msg = match problem.class {
             Class::Unsupported => {
                 format!("Unsupported parameters for ({}) module: {}", invocation.module_name, problem.msg)
             }
             _ => problem.msg,
         };
-        Failure::new(msg).into_fields()
+        Reply { map: failed(msg, Map::new()), warnings: Vec::new() }
     } else if invocation.check_mode && !spec.supports_check_mode {
         skipped(&invocation.module_name)
     } else {
         (invocation.params, invocation.given) = (params, given);
         warnings.extend(before_run(&invocation, spec));
-        match (module.run)(context, &invocation) {
-            Ok(outcome) => outcome.into_fields(invocation.diff_mode),
-            Err(failure) => failure.into_fields(),
-        }
+        module.call(context, &invocation)
     };
-    warnings.append(&mut fields.warnings);
-    let mut result = fields.map;
+    warnings.append(&mut reply.warnings);
+    let mut result = reply.map;
     if !warnings.is_empty() {
         result.insert("warnings".to_owned(), warnings.into());
     }
@@ -185,13 +180,13 @@ fn leave_unreadable_directory() {
     }
 }
 
-fn skipped(name: &str) -> Fields {
+fn skipped(name: &str) -> Reply {
     let mut map = Map::new();
     map.insert("skipped".to_owned(), Value::Bool(true));
     map.insert("changed".to_owned(), Value::Bool(false));
     let msg = format!("remote module ({name}) does not support check mode");
     map.insert("msg".to_owned(), Value::String(msg));
-    Fields { map, warnings: Vec::new() }
+    Reply { map, warnings: Vec::new() }
 }
 
 /// Returns the arguments to report under `invocation`. The values of unknown options are masked, because such an option

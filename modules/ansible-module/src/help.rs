@@ -1,17 +1,21 @@
 //! Generates the short `--help` text from a module's spec.
 
-use crate::invocation::Module;
+use crate::invocation::AnyModule;
 use crate::spec::{DefaultValue, Opt};
 
 /// Returns the help for the selected module, or for the whole program if no module is selected.
-pub fn text<C>(program: &str, modules: &[&Module<C>], selected_module: Option<&Module<C>>) -> String {
+pub fn text<C>(
+    program: &str,
+    modules: &[&dyn AnyModule<C>],
+    selected_module: Option<&dyn AnyModule<C>>,
+) -> String {
     match selected_module {
         Some(module) => module_help(module),
         None => program_help(program, modules),
     }
 }
 
-fn program_help<C>(program: &str, modules: &[&Module<C>]) -> String {
+fn program_help<C>(program: &str, modules: &[&dyn AnyModule<C>]) -> String {
     let mut text = format!(
         "Usage: {program} MODULE FILE|-   run a module with the JSON arguments in FILE or on standard input\n\
          \x20      {program} MODULE --help   list the module's options\n\
@@ -19,13 +23,13 @@ fn program_help<C>(program: &str, modules: &[&Module<C>]) -> String {
          \x20      {program} --version\n\nModules:\n"
     );
     for module in modules {
-        text.push_str(&format!("  {:28} {}\n", module.spec.name, strip_markup(&module.spec.summary())));
+        text.push_str(&format!("  {:28} {}\n", module.spec().name, strip_markup(&module.spec().summary())));
     }
     text
 }
 
-fn module_help<C>(module: &Module<C>) -> String {
-    let spec = module.spec;
+fn module_help<C>(module: &dyn AnyModule<C>) -> String {
+    let spec = module.spec();
     let mut text = format!("{}: {}\n\n", spec.name, strip_markup(&spec.summary()));
     for paragraph in spec.description {
         text.push_str(&format!("{}\n", strip_markup(paragraph)));

@@ -6,10 +6,9 @@
 use std::fs::File;
 use std::io::Read;
 
+use anyhow::anyhow;
 use serde_json::{Map, Value};
 use zeroize::Zeroizing;
-
-use crate::outcome::Failure;
 
 /// Maximum size of a task's arguments as JSON: larger than any reasonable input, but small enough to fit in memory.
 pub const MAX_INPUT_BYTES: u64 = 32 * 1024 * 1024;
@@ -18,7 +17,7 @@ pub const MAX_INPUT_BYTES: u64 = 32 * 1024 * 1024;
 pub const MAX_INPUT_VALUES: usize = 1_000_000;
 
 /// Reads the arguments from the file `source`, or from standard input if `source` is `-`.
-pub fn read(source: &str) -> Result<Map<String, Value>, Failure> {
+pub fn read(source: &str) -> anyhow::Result<Map<String, Value>> {
     let mut bytes = Zeroizing::new(Vec::new());
     let read_result = if source == "-" {
         std::io::stdin().lock().take(MAX_INPUT_BYTES + 1).read_to_end(&mut bytes)
@@ -26,15 +25,13 @@ pub fn read(source: &str) -> Result<Map<String, Value>, Failure> {
         File::open(source).and_then(|file| file.take(MAX_INPUT_BYTES + 1).read_to_end(&mut bytes))
     };
     let origin = if source == "-" { "standard input".to_owned() } else { format!("file {source:?}") };
-    read_result
-        .map_err(|error| Failure::new(format!("cannot read the module arguments from {origin}: {error}")))?;
+    read_result.map_err(|error| anyhow!("cannot read the module arguments from {origin}: {error}"))?;
     parse(&bytes, &origin)
 }
 
 /// Parses the arguments. `origin` describes where they came from, for error messages.
-pub fn parse(bytes: &[u8], origin: &str) -> Result<Map<String, Value>, Failure> {
-    let fail =
-        |reason: &str| Failure::new(format!("cannot parse the module arguments from {origin}: {reason}"));
+pub fn parse(bytes: &[u8], origin: &str) -> anyhow::Result<Map<String, Value>> {
+    let fail = |reason: &str| anyhow!("cannot parse the module arguments from {origin}: {reason}");
     if bytes.len() as u64 > MAX_INPUT_BYTES {
         return Err(fail(&format!("the input is larger than {} MiB: pass less data", MAX_INPUT_BYTES >> 20)));
     }
@@ -96,7 +93,7 @@ mod tests {
         let many_values = "0,".repeat(MAX_INPUT_VALUES);
         let failure =
             parse(format!(r#"{{"a": "\\", "b": [{many_values}0]}}"#).as_bytes(), "here").unwrap_err();
-        assert!(failure.msg.ends_with("more than 1000000 values: pass less data"), "{}", failure.msg);
+        assert!(failure.to_string().ends_with("more than 1000000 values: pass less data"), "{failure}");
         assert_eq!(parse(format!(r#"{{"a": "\"{many_values}"}}"#).as_bytes(), "here").unwrap().len(), 1);
     }
 }

@@ -4,22 +4,51 @@
 
 use std::path::PathBuf;
 
+use anyhow::{anyhow, bail};
+use result_docs::Field;
 use serde_json::{Map, Value};
 
 use crate::manual::Spec;
 use crate::options::Options;
-use crate::outcome::{Failure, Outcome};
+use crate::outcome::{ModuleResult, Reply};
 use crate::redact;
+use crate::returns::{self, Returns};
 use crate::spec::{Kind, Opt, Relations};
 use crate::validate::{Class, boolean, typed_literal, validate};
 
-/// One module of a multi-call binary. The binary passes it a `Context`, through which it accesses the machine.
-#[derive(Debug)]
-pub struct Module<Context = ()> {
+/// One module of a multi-call binary. The binary passes it a `Context`, through which it accesses the machine. `R`
+/// defines the fields that it can return, and their documentation.
+pub struct Module<Context, R: Returns> {
     /// The module's options and documentation.
     pub spec: &'static Spec,
     /// The function that runs the module with validated arguments.
-    pub run: fn(&Context, &Invocation) -> Result<Outcome, Failure>,
+    pub run: fn(&Context, &Invocation) -> ModuleResult<R>,
+}
+
+/// A [`Module`] with any type of result, for lists of modules.
+pub trait AnyModule<Context>: Sync {
+    /// Returns the module's options and documentation.
+    fn spec(&self) -> &'static Spec;
+
+    /// Returns the documentation of the result. It is empty without the `docs` feature, like [`Spec::strip_docs`].
+    fn returns(&self) -> Vec<Field>;
+
+    /// Runs the module with validated arguments.
+    fn call(&self, context: &Context, invocation: &Invocation) -> Reply;
+}
+
+impl<Context, R: Returns> AnyModule<Context> for Module<Context, R> {
+    fn spec(&self) -> &'static Spec {
+        self.spec
+    }
+
+    fn returns(&self) -> Vec<Field> {
+        if cfg!(feature = "docs") { returns::documentation::<R>() } else { Vec::new() }
+    }
+
+    fn call(&self, context: &Context, invocation: &Invocation) -> Reply {
+        Reply::new((self.run)(context, invocation), invocation.diff_mode)
+    }
 }
 
 /// The arguments and settings of a single module run.
@@ -65,7 +94,7 @@ impl Invocation {
     ///
     /// # Errors
     /// Fails if the type does not match the spec. That is a bug in the module and is reported as an internal error.
-    pub fn args<T: Options>(&self) -> Result<T, Failure> {
+    pub fn args<T: Options>(&self) -> anyhow::Result<T> {
         deserialize_args(&self.module_name, &self.params, &self.given)
     }
 
@@ -77,7 +106,7 @@ impl Invocation {
     ///
     /// # Errors
     /// Fails if a value in `module_defaults` is invalid.
-    pub fn defaults<T: Options>(&self, spec: &Spec) -> Result<T, Failure> {
+    pub fn defaults<T: Options>(&self, spec: &Spec) -> anyhow::Result<T> {
         let mut args = self.with_defaults(spec, Map::new());
         for option in spec.options.iter().filter(|option| option.required) {
             args.entry(option.name).or_insert_with(|| placeholder_value(option));
@@ -87,7 +116,7 @@ impl Invocation {
         let args = deserialize_args(spec.name, &checked.params, &checked.given);
         match checked.problems.first() {
             Some(problem) if problem.class != Class::Range || args.is_err() => {
-                Err(Failure::new(format!("{}: {}", spec.name, problem.msg)))
+                bail!("{}: {}", spec.name, problem.msg)
             }
             _ => args,
         }
@@ -103,7 +132,7 @@ impl Invocation {
     }
 
     /// Builds an invocation from the `_ansible_*` arguments and removes them from `raw`.
-    pub(crate) fn from_raw(raw: &mut Map<String, Value>) -> Result<Invocation, Failure> {
+    pub(crate) fn from_raw(raw: &mut Map<String, Value>) -> anyhow::Result<Invocation> {
         let mut internal = Map::new();
         for (key, value) in std::mem::take(raw) {
             match key.strip_prefix("_ansible_") {
@@ -113,9 +142,7 @@ impl Invocation {
         }
         let flag = |name: &str, default: bool| match internal.get(name) {
             None | Some(Value::Null) => Ok(default),
-            Some(value) => {
-                boolean(value).map_err(|reason| Failure::new(format!("argument _ansible_{name}: {reason}")))
-            }
+            Some(value) => boolean(value).map_err(|reason| anyhow!("argument _ansible_{name}: {reason}")),
         };
         let text = |name: &str| internal.get(name).and_then(Value::as_str).map(str::to_owned);
         let group_defaults = internal.get("defaults_of_groups").and_then(Value::as_array);
@@ -149,12 +176,12 @@ fn deserialize_args<T: Options>(
     module: &str,
     params: &Map<String, Value>,
     given: &[String],
-) -> Result<T, Failure> {
+) -> anyhow::Result<T> {
     let mut args = T::deserialize(params).map_err(|error| {
-        Failure::new(format!(
+        anyhow!(
             "internal error in {module}: the validated arguments do not match the module's argument type: {error}: \
              please report it"
-        ))
+        )
     })?;
     args.note_given(given);
     Ok(args)
@@ -192,7 +219,7 @@ mod tests {
         size: OrDefault<u8>,
     }
 
-    fn defaults(module_defaults: Value) -> Result<Args, Failure> {
+    fn defaults(module_defaults: Value) -> anyhow::Result<Args> {
         let outer = Invocation { module_defaults, ..Invocation::default() };
         outer.defaults(&Spec { options: Args::OPTIONS, ..Spec::new("inner", "", &[]) })
     }
@@ -208,15 +235,18 @@ mod tests {
     #[test]
     fn out_of_range_module_default_is_rejected_unless_the_caller_replaces_it() {
         let args = defaults(json!({ "*": { "timeout": 61 } })).unwrap();
-        assert_eq!(args.check_ranges().unwrap_err().msg, "option \"timeout\" is 61: it must be from 1 to 60");
+        assert_eq!(
+            args.check_ranges().unwrap_err().to_string(),
+            "option \"timeout\" is 61: it must be from 1 to 60"
+        );
         assert!(Args { timeout: 60.into(), ..args }.check_ranges().is_ok());
-        let msg = defaults(json!({ "*": { "timeout": -1 } })).unwrap_err().msg;
+        let msg = defaults(json!({ "*": { "timeout": -1 } })).unwrap_err().to_string();
         assert_eq!(msg, "inner: option \"timeout\" is -1: it must be from 1 to 60");
     }
 
     #[test]
     fn module_defaults_are_validated_against_the_spec() {
-        let msg = defaults(json!({ "inner": { "size": "large" } })).unwrap_err().msg;
+        let msg = defaults(json!({ "inner": { "size": "large" } })).unwrap_err().to_string();
         assert!(msg.starts_with("inner: argument 'size' is of type str"), "{msg}");
     }
 }

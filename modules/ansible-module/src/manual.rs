@@ -1,76 +1,8 @@
-//! The `Spec` of a module and the parts of it other than options: return values, attributes and references.
+//! The `Spec` of a module and the parts of it other than options: attributes and references.
 //!
 //! These types are plain data. Rendering and argument validation are implemented elsewhere.
 
-use crate::spec::{Kind, Opt, Relations};
-
-/// The documentation of a value that a module returns.
-#[derive(Clone, Copy, Debug)]
-pub struct Ret {
-    /// The key in the result.
-    pub name: &'static str,
-    /// The type of the value.
-    pub kind: Kind,
-    /// The element type, if the value is a list.
-    pub elements: Option<Kind>,
-    /// The description, with one paragraph per entry.
-    pub description: &'static [&'static str],
-    /// When the value is returned, such as `always` or `on failure`.
-    pub returned: &'static str,
-    /// An example, as JSON text.
-    pub sample: Option<&'static str>,
-    /// The fields of a mapping, or of each mapping in a list.
-    pub contains: &'static [Ret],
-    /// The collection version that added the value, if it differs from the module's.
-    pub version_added: Option<&'static str>,
-}
-
-impl Ret {
-    /// Creates a value that is always returned.
-    #[must_use]
-    pub const fn new(name: &'static str, kind: Kind, description: &'static [&'static str]) -> Ret {
-        Ret {
-            name,
-            kind,
-            elements: None,
-            description,
-            returned: "always",
-            sample: None,
-            contains: &[],
-            version_added: None,
-        }
-    }
-
-    /// Sets the condition under which the value is returned.
-    #[must_use]
-    pub const fn returned(self, returned: &'static str) -> Ret {
-        Ret { returned, ..self }
-    }
-
-    /// Sets the element type of a list.
-    #[must_use]
-    pub const fn elements(self, kind: Kind) -> Ret {
-        Ret { elements: Some(kind), ..self }
-    }
-
-    /// Sets an example, as JSON text.
-    #[must_use]
-    pub const fn sample(self, json: &'static str) -> Ret {
-        Ret { sample: Some(json), ..self }
-    }
-
-    /// Sets the fields of a mapping, or of each mapping in a list.
-    #[must_use]
-    pub const fn contains(self, contains: &'static [Ret]) -> Ret {
-        Ret { contains, ..self }
-    }
-
-    /// Sets the collection version that added the value.
-    #[must_use]
-    pub const fn version_added(self, version: &'static str) -> Ret {
-        Ret { version_added: Some(version), ..self }
-    }
-}
+use crate::spec::{Opt, Relations};
 
 /// The level at which a module supports a feature.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -146,16 +78,14 @@ pub struct Spec {
     pub attributes: &'static [Attribute],
     /// Example tasks, as YAML.
     pub examples: &'static str,
-    /// The values that the module returns.
-    pub returns: &'static [Ret],
+
     /// The entries of the documentation's "Notes" section.
     pub notes: &'static [&'static str],
     /// References to related documentation.
     pub seealso: &'static [SeeAlso],
     /// The requirements that the host must meet.
     pub requirements: &'static [&'static str],
-    /// The authors, each as `Name (@handle)`.
-    pub author: &'static [&'static str],
+
     /// The collection version that added the module.
     pub version_added: &'static str,
 }
@@ -182,11 +112,11 @@ impl Spec {
             platforms: "debian",
             attributes: &[],
             examples: "",
-            returns: &[],
+
             notes: &[],
             seealso: &[],
             requirements: &[],
-            author: &[],
+
             version_added: "0.1.0",
         }
     }
@@ -198,7 +128,7 @@ impl Spec {
     }
 
     /// Removes the fields that only appear in documentation files, unless the `docs` feature is enabled. Otherwise
-    /// examples, return values and notes would be copied to every host needlessly.
+    /// examples and notes would be copied to every host needlessly.
     #[must_use]
     pub const fn strip_docs(self) -> Spec {
         if cfg!(feature = "docs") {
@@ -208,11 +138,11 @@ impl Spec {
             check_mode_details: &[],
             attributes: &[],
             examples: "",
-            returns: &[],
+
             notes: &[],
             seealso: &[],
             requirements: &[],
-            author: &[],
+
             ..self
         }
     }

@@ -3,10 +3,9 @@
 use std::collections::BTreeMap;
 
 use serde::de::DeserializeOwned;
-use serde::{Deserialize, Deserializer};
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use serde_json::{Map, Value};
 
-use crate::outcome::Failure;
 use crate::spec::{Kind, Opt};
 use crate::validate::out_of_range;
 
@@ -69,9 +68,9 @@ pub trait Options: OptionType + DeserializeOwned {
     ///
     /// # Errors
     /// Fails if a number is out of range, with the same message as argument validation.
-    fn check_ranges(&self) -> Result<(), Failure> {
+    fn check_ranges(&self) -> anyhow::Result<()> {
         let problem = self.numbers().as_object().and_then(|numbers| out_of_range(Self::OPTIONS, numbers));
-        problem.map_or(Ok(()), |problem| Err(Failure::new(problem)))
+        problem.map_or(Ok(()), |problem| Err(anyhow::Error::msg(problem)))
     }
 }
 
@@ -117,6 +116,13 @@ impl<T> From<T> for OrDefault<T> {
 impl<'de, T: Deserialize<'de>> Deserialize<'de> for OrDefault<T> {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         T::deserialize(deserializer).map(Self::from)
+    }
+}
+
+impl<T: Serialize> Serialize for OrDefault<T> {
+    /// A value that was not given is null, like any other omitted option.
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        self.is_given.then_some(&self.value).serialize(serializer)
     }
 }
 
@@ -174,17 +180,6 @@ impl<T: OptionType> OptionType for OrDefault<T> {
 
     fn numbers(&self) -> Value {
         self.value.numbers()
-    }
-}
-
-/// Items used by the derived code.
-#[doc(hidden)]
-pub mod derived {
-    pub use serde_json::{Value, json};
-
-    #[must_use]
-    pub fn mapping(fields: Vec<(&str, Value)>) -> Value {
-        fields.into_iter().collect()
     }
 }
 

@@ -2,8 +2,15 @@
 //!
 //! This file defines the structure of a result. Output is handled elsewhere.
 
-use serde::Serialize;
+use std::fmt;
+
 use serde_json::{Map, Value};
+
+use crate::derived::{merge, to_value};
+use crate::returns::Returns;
+
+/// The result of a module whose own fields are those of `R`.
+pub type ModuleResult<R> = Result<Outcome<R>, Failure<R>>;
 
 /// A description of a change, shown with `--diff`.
 #[derive(Clone, Debug, Default)]
@@ -67,8 +74,7 @@ impl Diff {
 }
 
 /// The result of a successful run.
-#[derive(Clone, Debug, Default)]
-pub struct Outcome {
+pub struct Outcome<R: Returns> {
     /// Whether anything changed or, in check mode, would change.
     pub changed: bool,
     /// A one-sentence summary of what happened.
@@ -77,144 +83,154 @@ pub struct Outcome {
     pub diff: Vec<Diff>,
     /// The warnings to show to the user.
     pub warnings: Vec<String>,
-    /// Additional result fields.
-    pub data: Map<String, Value>,
+    /// The module's own fields, or `None` if it returns none of them.
+    pub output: Option<R>,
+    /// The fields that many modules share.
+    pub shared: Option<R::Shared>,
 }
 
-impl Outcome {
+impl<R: Returns> Outcome<R> {
     /// Creates an outcome with the given `changed` flag, which usually comes from the plan.
     #[must_use]
-    pub fn new(changed: bool, msg: impl Into<String>) -> Outcome {
-        Outcome { changed, msg: msg.into(), ..Outcome::default() }
+    pub fn new(changed: bool, msg: impl Into<String>) -> Self {
+        Self { changed, msg: msg.into(), diff: Vec::new(), warnings: Vec::new(), output: None, shared: None }
     }
 
     /// Creates an outcome that reports a change.
     #[must_use]
-    pub fn changed(msg: impl Into<String>) -> Outcome {
-        Outcome::new(true, msg)
+    pub fn changed(msg: impl Into<String>) -> Self {
+        Self::new(true, msg)
     }
 
     /// Creates an outcome that reports no change.
     #[must_use]
-    pub fn unchanged(msg: impl Into<String>) -> Outcome {
-        Outcome::new(false, msg)
+    pub fn unchanged(msg: impl Into<String>) -> Self {
+        Self::new(false, msg)
     }
 
-    /// Adds a result field. A value that cannot be serialised as JSON is replaced with an error message.
+    /// Sets the module's own fields.
     #[must_use]
-    pub fn with(mut self, key: &str, value: impl Serialize) -> Outcome {
-        self.data.insert(key.to_owned(), to_value(value));
-        self
-    }
-
-    /// Adds every field of a struct to the result.
-    #[must_use]
-    pub fn with_fields(mut self, fields: impl Serialize) -> Outcome {
-        match to_value(fields) {
-            Value::Object(map) => self.data.extend(map),
-            other => {
-                self.data.insert("data".to_owned(), other);
-            }
-        }
-        self
+    pub fn returning(self, output: R) -> Self {
+        Self { output: Some(output), ..self }
     }
 
     /// Adds a diff. An outcome can have several.
     #[must_use]
-    pub fn diff(mut self, diff: Diff) -> Outcome {
+    pub fn diff(mut self, diff: Diff) -> Self {
         self.diff.push(diff);
         self
     }
 
     /// Adds a warning for the user.
     #[must_use]
-    pub fn warn(mut self, warning: impl Into<String>) -> Outcome {
+    pub fn warn(mut self, warning: impl Into<String>) -> Self {
         self.warnings.push(warning.into());
         self
     }
 
-    pub(crate) fn into_fields(self, diff_mode: bool) -> Fields {
-        let mut map = Map::new();
-        map.insert("changed".to_owned(), Value::Bool(self.changed));
-        map.insert("msg".to_owned(), Value::String(self.msg));
-        map.extend(self.data);
-        if diff_mode && !self.diff.is_empty() {
-            let mut diffs: Vec<Value> = self.diff.into_iter().map(Diff::into_value).collect();
-            let diff = if diffs.len() == 1 { diffs.swap_remove(0) } else { Value::Array(diffs) };
-            map.insert("diff".to_owned(), diff);
-        }
-        Fields { map, warnings: self.warnings }
+    /// Returns the module's own and the shared fields as JSON.
+    pub fn fields(&self) -> Map<String, Value> {
+        merge(&mut [(None, Some(to_value(&self.output))), (None, Some(to_value(&self.shared)))])
     }
 }
 
 /// The result of a failed run.
-#[derive(Clone, Debug, Default)]
-pub struct Failure {
+pub struct Failure<R: Returns> {
     /// The error message, which states what went wrong, where, and how to fix it.
     pub msg: String,
-    /// Additional result fields.
-    pub data: Map<String, Value>,
     /// The warnings to show to the user.
     pub warnings: Vec<String>,
+    /// The module's own fields, or `None` if it returns none of them.
+    pub output: Option<Box<R>>,
+    /// The fields that many modules share.
+    pub shared: Option<Box<R::Shared>>,
 }
 
-impl Failure {
+impl<R: Returns> Failure<R> {
     /// Creates a failure. The message should state what went wrong, where, and how to fix it.
     #[must_use]
-    pub fn new(msg: impl Into<String>) -> Failure {
-        Failure { msg: msg.into(), ..Failure::default() }
+    pub fn new(msg: impl Into<String>) -> Self {
+        Self { msg: msg.into(), warnings: Vec::new(), output: None, shared: None }
     }
 
-    /// Adds a result field.
+    /// Sets the module's own fields.
     #[must_use]
-    pub fn with(mut self, key: &str, value: impl Serialize) -> Failure {
-        self.data.insert(key.to_owned(), to_value(value));
-        self
-    }
-
-    /// Adds every field of a struct to the result.
-    #[must_use]
-    pub fn with_fields(mut self, fields: impl Serialize) -> Failure {
-        match to_value(fields) {
-            Value::Object(map) => self.data.extend(map),
-            other => {
-                self.data.insert("data".to_owned(), other);
-            }
-        }
-        self
+    pub fn returning(self, output: R) -> Self {
+        Self { output: Some(Box::new(output)), ..self }
     }
 
     /// Adds a warning for the user.
     #[must_use]
-    pub fn warn(mut self, warning: impl Into<String>) -> Failure {
+    pub fn warn(mut self, warning: impl Into<String>) -> Self {
         self.warnings.push(warning.into());
         self
     }
 
-    pub(crate) fn into_fields(self) -> Fields {
-        let mut map = Map::new();
-        map.insert("changed".to_owned(), Value::Bool(false));
-        map.extend(self.data);
-        map.insert("failed".to_owned(), Value::Bool(true));
-        map.insert("msg".to_owned(), Value::String(self.msg));
-        Fields { map, warnings: self.warnings }
+    /// Returns the module's own and the shared fields as JSON.
+    pub fn fields(&self) -> Map<String, Value> {
+        merge(&mut [(None, Some(to_value(&self.output))), (None, Some(to_value(&self.shared)))])
     }
 }
 
-impl<E: Into<anyhow::Error>> From<E> for Failure {
+impl<R: Returns, E: Into<anyhow::Error>> From<E> for Failure<R> {
     /// Uses the whole chain of causes, joined with `: `, as the message.
-    fn from(error: E) -> Failure {
-        Failure::new(format!("{:#}", error.into()))
+    fn from(error: E) -> Self {
+        Self::new(format!("{:#}", error.into()))
     }
 }
 
-/// The fields of a result, before the entry point adds its own warnings.
-pub(crate) struct Fields {
-    pub map: Map<String, Value>,
-    pub warnings: Vec<String>,
+impl<R: Returns> fmt::Debug for Outcome<R> {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(formatter, "{:?}", (self.changed, &self.msg, &self.diff, &self.warnings, self.fields()))
+    }
 }
 
-fn to_value(value: impl Serialize) -> Value {
-    serde_json::to_value(value)
-        .unwrap_or_else(|error| Value::String(format!("cannot serialise the value as JSON: {error}")))
+impl<R: Returns> fmt::Debug for Failure<R> {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(formatter, "{:?}", (&self.msg, &self.warnings, self.fields()))
+    }
+}
+
+/// A result as JSON, before the entry point adds its own warnings.
+pub struct Reply {
+    pub(crate) map: Map<String, Value>,
+    pub(crate) warnings: Vec<String>,
+}
+
+impl Reply {
+    pub(crate) fn new<R: Returns>(result: ModuleResult<R>, diff_mode: bool) -> Reply {
+        match result {
+            Ok(outcome) => {
+                let fields = outcome.fields();
+                let diffs = if diff_mode { outcome.diff } else { Vec::new() };
+                Reply {
+                    map: succeeded(outcome.changed, outcome.msg, fields, diffs),
+                    warnings: outcome.warnings,
+                }
+            }
+            Err(failure) => {
+                let fields = failure.fields();
+                Reply { map: failed(failure.msg, fields), warnings: failure.warnings }
+            }
+        }
+    }
+}
+
+fn succeeded(changed: bool, msg: String, fields: Map<String, Value>, diffs: Vec<Diff>) -> Map<String, Value> {
+    let mut map = Map::from_iter([("changed".to_owned(), changed.into()), ("msg".to_owned(), msg.into())]);
+    map.extend(fields);
+    if !diffs.is_empty() {
+        let mut diffs: Vec<Value> = diffs.into_iter().map(Diff::into_value).collect();
+        let diff = if diffs.len() == 1 { diffs.swap_remove(0) } else { Value::Array(diffs) };
+        map.insert("diff".to_owned(), diff);
+    }
+    map
+}
+
+/// Returns the JSON of a failed run.
+pub(crate) fn failed(msg: String, fields: Map<String, Value>) -> Map<String, Value> {
+    let mut map = Map::from_iter([("changed".to_owned(), false.into())]);
+    map.extend(fields);
+    map.extend([("failed".to_owned(), true.into()), ("msg".to_owned(), msg.into())]);
+    map
 }

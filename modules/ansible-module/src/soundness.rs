@@ -3,16 +3,18 @@
 //! The entry point trusts the spec, so a default of the wrong type would only be noticed when a user omits the option.
 //! Every module's tests should assert that `defects` finds nothing.
 
+use result_docs::Field;
+
 use crate::convert::convert;
 use crate::journal::looks_secret;
-use crate::manual::{Ret, Spec};
+use crate::manual::Spec;
 use crate::python::equal;
 use crate::spec::{DefaultValue, Kind, Opt, Relations};
 use crate::validate::{default_value, out_of_range, typed_literal};
 
-/// Returns the mistakes in a spec, each with its location. The list is empty if the spec is valid.
+/// Returns the mistakes in the spec and the result of a module, each with its location.
 #[must_use]
-pub fn defects(spec: &Spec) -> Vec<String> {
+pub fn defects(spec: &Spec, result: &[Field]) -> Vec<String> {
     let mut defects = Vec::new();
     if spec.description.is_empty() || spec.short_description.ends_with('.') {
         defects.push(
@@ -20,12 +22,12 @@ pub fn defects(spec: &Spec) -> Vec<String> {
                 .to_owned(),
         );
     }
-    if spec.author.is_empty() || spec.examples.trim().is_empty() {
-        defects.push("the module needs an author and examples".to_owned());
+    if spec.examples.trim().is_empty() {
+        defects.push("the module needs examples".to_owned());
     }
     options(spec.options, "", &mut defects);
     relations(&spec.relations, spec.options, &mut defects);
-    returns(spec.returns, "", &mut defects);
+    returns(result, "", &mut defects);
     defects
 }
 
@@ -123,28 +125,24 @@ fn relations(relations: &Relations, table: &[Opt], defects: &mut Vec<String>) {
     }
 }
 
-fn returns(table: &[Ret], prefix: &str, defects: &mut Vec<String>) {
-    for ret in table {
-        let location = format!("result {prefix}{}", ret.name);
-        if ret.description.is_empty() {
-            defects.push(format!("{location}: no description"));
+fn returns(fields: &[Field], prefix: &str, defects: &mut Vec<String>) {
+    let mut names = Vec::new();
+    for (name, Field { kind, sample, contains, .. }) in Field::by_name(fields) {
+        let location = format!("result {prefix}{name}");
+        if names.contains(&name) {
+            defects.push(format!("{location}: duplicate name"));
         }
-        if (ret.kind == Kind::List) != ret.elements.is_some() {
-            defects.push(format!("{location}: elements must be set for a list, and only for a list"));
-        }
-        if let Some(sample) = ret.sample {
+        names.push(name);
+        if let Some(sample) = sample.filter(|_| kind != Kind::Str) {
             let value = serde_json::from_str::<serde_json::Value>(sample);
-            let is_valid = value.is_ok_and(|value| {
-                convert(ret.kind, &value).is_ok_and(|converted| equal(&converted, &value))
-            });
-            if !is_valid {
-                defects.push(format!(
-                    "{location}: the sample {sample} is not JSON of type {}",
-                    ret.kind.as_str()
-                ));
+            if !value
+                .is_ok_and(|value| convert(kind, &value).is_ok_and(|converted| equal(&converted, &value)))
+            {
+                defects
+                    .push(format!("{location}: the sample {sample} is not JSON of type {}", kind.as_str()));
             }
         }
-        returns(ret.contains, &format!("{prefix}{}.", ret.name), defects);
+        returns(contains, &format!("{prefix}{name}."), defects);
     }
 }
 
@@ -173,13 +171,14 @@ mod tests {
                 required_if: &[RequiredIf { option: "mode", value: "z", requires: &["gone"], any: false }],
                 ..Relations::NONE
             },
-            returns: &[Ret::new("n", Kind::Int, &["x"]).sample("\"a\"")],
+
             examples: "- name: x",
-            author: &["Example (@example)"],
+
             ..Spec::new("m", "Short", &["Long."])
         };
+        let field = Field { name: Some("n"), ..Field::of::<u32>() };
         assert_eq!(
-            defects(&SPEC),
+            defects(&SPEC, &[Field { sample: Some("\"a\""), ..field }, field]),
             [
                 "option name: a required option cannot have a default",
                 "option count: the default is not a valid int: \"'many'\" cannot be converted to an int",
@@ -196,6 +195,7 @@ mod tests {
                 "relations of mode: \"z\" is not among the choices",
                 "relations: there is no option gone",
                 "result n: the sample \"a\" is not JSON of type int",
+                "result n: duplicate name",
             ]
         );
     }

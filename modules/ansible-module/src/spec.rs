@@ -6,40 +6,7 @@
 
 use std::ops::RangeInclusive;
 
-/// The type of an option, as specified by `type:` and `elements:` in an Ansible argument spec.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Kind {
-    /// A string. Any other value is converted as by Python's `str`.
-    Str,
-    /// An integer that fits in 64 bits.
-    Int,
-    /// A floating-point number.
-    Float,
-    /// A boolean, or one of the strings that Ansible accepts as a boolean.
-    Bool,
-    /// A list, or a comma-separated string.
-    List,
-    /// A mapping, or a string that contains one as JSON, as a Python literal or as `key=value` pairs.
-    Dict,
-    /// Any value, passed through unchanged.
-    Raw,
-}
-
-impl Kind {
-    /// Returns Ansible's name for the type.
-    #[must_use]
-    pub const fn as_str(self) -> &'static str {
-        match self {
-            Kind::Str => "str",
-            Kind::Int => "int",
-            Kind::Float => "float",
-            Kind::Bool => "bool",
-            Kind::List => "list",
-            Kind::Dict => "dict",
-            Kind::Raw => "raw",
-        }
-    }
-}
+pub use result_docs::Kind;
 
 /// The default value of an option, as written in the spec.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -100,7 +100,7 @@ fn validation_error(mut args: Value) -> Option<String> {
     let checked = validate(Args::OPTIONS, &Relations::NONE, args.as_object().cloned().unwrap_or_default());
     let error = checked.problems.first().map(|problem| problem.msg.clone());
     let typed = Args::deserialize(&checked.params).expect("the arguments should match their type");
-    assert_eq!(typed.check_ranges().err().map(|failure| failure.msg), error);
+    assert_eq!(typed.check_ranges().err().map(|error| error.to_string()), error);
     error
 }
 
@@ -128,7 +128,7 @@ fn range_check_accepts_valid_missing_and_undeclared_numbers() {
 #[test]
 fn documentation_states_ranges_and_whether_a_module_is_internal() {
     let spec = Spec { options: Args::OPTIONS, is_internal: true, ..Spec::new("m", "Plan it", &["Plans."]) };
-    let page = ansible_module::docs::documentation(&spec);
+    let page = ansible_module::docs::documentation(&spec, "");
     assert_eq!(page["options"]["count"]["description"], json!(["How many. Range: 1 to 9."]));
     assert_eq!(page["short_description"], "Internal: Plan it");
     let notice =
@@ -143,7 +143,7 @@ fn range_that_is_only_the_limit_of_the_type_is_not_documented() {
         Opt::new("timeout", Kind::Int, &["Seconds."]).range(0..=u32::MAX as i64),
         Opt::new("id", Kind::Int, &["The ID."]).range(1..=u32::MAX as i64),
     ];
-    let page = ansible_module::docs::documentation(&Spec { options: OPTIONS, ..Spec::new("m", "", &[]) });
+    let page = ansible_module::docs::documentation(&Spec { options: OPTIONS, ..Spec::new("m", "", &[]) }, "");
     assert_eq!(page["options"]["timeout"]["description"], json!(["Seconds."]));
     assert_eq!(page["options"]["id"]["description"], json!(["The ID. Range: 1 to 4294967295."]));
 }

@@ -11,6 +11,7 @@ use formats::facts::NodeFacts;
 use formats::finding::{Finding, Severity, Status};
 use host::pmxcfs_group;
 use membership::recovery::Diagnosis;
+use result_docs::Documented;
 use serde::Serialize;
 
 use crate::ignoring::{CLUSTER_WIDE_CHECKS, CRITICAL, NODE_OFF, PRESENCE_CHECKS};
@@ -30,11 +31,13 @@ pub struct NodeObservation {
 }
 
 /// A problem in the cluster. It is reported once, however many nodes see it.
-#[derive(Clone, Debug, Serialize, PartialEq, Eq)]
+#[derive(Clone, Debug, Serialize, Documented, PartialEq, Eq)]
 pub struct Problem {
-    /// The ID of the check that found the problem. This may be one of [`CHECKS`].
+    /// The ID of the check that found the problem. Problems that no single node can detect have the ID V(node-off),
+    /// V(node-unreachable) or V(not-proven).
     pub id: String,
-    /// How serious the problem is.
+    /// V(error), V(warning) or V(info).
+    #[result(kind = Str)]
     pub severity: Severity,
     /// A description of the problem.
     pub finding: String,
@@ -42,8 +45,9 @@ pub struct Problem {
     pub hint: String,
     /// The nodes that reported the problem.
     pub seen_by: Vec<String>,
-    /// The problems that are only consequences of this one.
+    /// The consequences of this problem, in the same format.
     #[serde(rename = "follows")]
+    #[result(kind = Dict)]
     pub consequences: Vec<Problem>,
     /// The nodes that the problem is attributed to.
     #[serde(skip)]

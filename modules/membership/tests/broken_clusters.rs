@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use ansible_module::Module;
+use ansible_module::AnyModule;
 use fake::fixtures::{assert_unchanged, state, with_check_mode};
 use fake::harness::{fields, invocation, run_module};
 use fake::{Fake, golden};
@@ -58,7 +58,7 @@ fn entry(fake: &Fake) -> Value {
 }
 
 fn arguments(
-    module: &'static Module<host::Node>,
+    module: &dyn AnyModule<host::Node>,
     mut args: Value,
     check_mode: bool,
 ) -> ansible_module::Invocation {

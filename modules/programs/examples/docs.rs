@@ -9,13 +9,17 @@ use formats::finding::Severity;
 use programs::checks::{self, Table};
 use serde_json::{Value, json};
 
+const AUTHOR: &str = "The sddc.pve contributors (@sddc-pve)";
+
 fn main() {
     let mut files: BTreeMap<&str, String> = BTreeMap::new();
     let mut renamed = BTreeMap::new();
     let product_modules = [&programs::modules(), machines::modules::ON_INSTALLERS].concat();
-    let lab_specs = lab_modules::MODULES.iter().map(|module| module.spec);
-    for spec in product_modules.iter().map(|module| module.spec).chain(lab_specs) {
-        files.insert(spec.name, ansible_module::docs::module_py(&with_checks(spec)));
+    let lab_modules = lab_modules::MODULES.iter().map(|module| (module.spec(), module.returns()));
+    for (spec, returns) in
+        product_modules.iter().map(|module| (module.spec(), module.returns())).chain(lab_modules)
+    {
+        files.insert(spec.name, ansible_module::docs::module_py(&with_checks(spec), &returns, AUTHOR));
         renamed.extend(spec.former_name.map(|former| (former, spec.name)));
     }
     let tables: Vec<Value> = checks::by_playbook().iter().map(as_json).collect();

@@ -8,7 +8,7 @@ use std::io::Write as _;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use ansible_module::{Failure, Invocation, Module, Options, Outcome};
+use ansible_module::{AnyModule, Invocation, Module, ModuleResult, Outcome, Returns};
 use anyhow::{Context, Result};
 use fake::{Fake, golden};
 use formats::base64;
@@ -18,22 +18,24 @@ use formats::facts::{HostKey, NodeFacts};
 use formats::finding::Finding;
 use health::modules::pve_cluster_validate;
 use health::validate::View;
-use membership::modules::pve_cluster_member::spec::NodeArgs;
-use membership::modules::{pve_cluster_create, pve_cluster_join, pve_preflight};
+use membership::modules::pve_cluster_join::spec::JoinRequest;
+use membership::modules::pve_cluster_member::spec::{Admission, NodeArgs};
+use membership::modules::{pve_cluster_create, pve_cluster_join, pve_cluster_member, pve_preflight};
 use observe::gather::gather;
 use preparation::link_probe::{Endpoint, Listener, Path, ProbeCount, RoundTrip, Row};
+use preparation::modules::{pve_link_probe, pve_link_probe_info};
 use serde_json::{Map, Value, json};
-use site::{Call, Caller};
+use site::{Arguments, Call, Caller};
 
-static MODULES: &[&Module] = &[
+static MODULES: &[&dyn AnyModule<()>] = &[
     &Module {
         spec: &site::SPEC,
         run: |(), call| run_and_log(call, |host| site::run(&host.fresh_fake()?.node(), call, host)),
     },
-    &Module { spec: pve_preflight::MODULE.spec, run: |(), call| task(call, Call::Preflight) },
-    &Module { spec: pve_cluster_create::MODULE.spec, run: |(), call| task(call, Call::Create) },
-    &Module { spec: pve_cluster_join::MODULE.spec, run: |(), call| task(call, Call::Join) },
-    &Module { spec: pve_cluster_validate::MODULE.spec, run: |(), call| task(call, Call::Validate) },
+    &Module { spec: pve_preflight::MODULE.spec, run: task::<pve_preflight::spec::Args> },
+    &Module { spec: pve_cluster_create::MODULE.spec, run: task::<pve_cluster_create::spec::Args> },
+    &Module { spec: pve_cluster_join::MODULE.spec, run: task::<pve_cluster_join::spec::Args> },
+    &Module { spec: pve_cluster_validate::MODULE.spec, run: task::<pve_cluster_validate::spec::Args> },
 ];
 const PROBE_COUNT: u32 = 20;
 
@@ -50,21 +52,21 @@ struct Host {
     state_dir: PathBuf,
 }
 
-fn task<Args: Options>(call: &Invocation, to_call: fn(Args) -> Call) -> Result<Outcome, Failure> {
-    run_and_log(call, |host| host.call(to_call(call.args()?), call.check_mode))
+fn task<Args: Arguments>((): &(), call: &Invocation) -> ModuleResult<Args::Output> {
+    run_and_log(call, |host| call.args::<Args>()?.call(host, call.check_mode))
 }
 
 /// Runs a call on the host given in the inventory's `ansible_target_log_info`, and logs its data size and CPU time.
-fn run_and_log(
+fn run_and_log<R: Returns>(
     call: &Invocation,
-    run: impl FnOnce(&mut Host) -> Result<Outcome, Failure>,
-) -> Result<Outcome, Failure> {
+    run: impl FnOnce(&mut Host) -> ModuleResult<R>,
+) -> ModuleResult<R> {
     let state_dir = std::env::var_os("SIMULATED").context("SIMULATED is not set")?.into();
     let mut host =
         Host { name: call.target_log_info.clone().context("ansible_target_log_info is not set")?, state_dir };
     let result = run(&mut host);
     let result_size =
-        result.as_ref().map_or_else(|failure| size(&failure.data), |outcome| size(&outcome.data));
+        result.as_ref().map_or_else(|failure| size(&failure.fields()), |outcome| size(&outcome.fields()));
     let mut calls =
         File::options().create(true).append(true).open(host.state_dir.join("calls")).context("calls")?;
     let line = format!("{} {}\n", size(&call.params) + result_size, cpu_ticks()?);
@@ -97,47 +99,78 @@ impl Caller for Host {
     }
 
     /// Returns the result that the module would produce on a real node.
-    fn call(&mut self, call: Call, check_mode: bool) -> Result<Outcome, Failure> {
-        let (module, state) = match &call {
-            Call::Prepare(_) => ("pve_node_prepare", String::new()),
-            Call::Responder(args) => ("pve_link_probe", format!("{:?}", args.state)),
-            Call::Measure(_) => ("pve_link_probe_info", String::new()),
-            Call::EvaluateLinks(_) => ("pve_link_findings_info", String::new()),
-            Call::Create(args) => ("pve_cluster_create", format!("{:?}", args.state)),
-            Call::Member(args) => ("pve_cluster_member", format!("{:?}", args.state)),
-            Call::Join(args) => ("pve_cluster_join", format!("{:?}", args.state)),
-            _ => ("", String::new()),
-        };
-        let (state, unchanged) = (state.to_lowercase(), Outcome::unchanged("simulated"));
-        let call_name = format!("{} {module} {state}", self.name);
-        if self.state_dir.join(call_name.trim_end()).exists() {
-            return Err(Failure::new(format!("simulated failure of {}", call_name.trim_end())));
+    fn call(&mut self, call: Call<'_>, check_mode: bool) {
+        let name = |state: &dyn std::fmt::Debug| format!("{state:?}").to_lowercase();
+        match call {
+            Call::Prepare(_, result) => *result = self.simulate("pve_node_prepare", "", |_| Ok(unchanged())),
+            Call::Preflight(_, result) => {
+                let output = pve_preflight::spec::Output { checks: passed_checks(), ..Default::default() };
+                *result = Ok(unchanged().returning(output));
+            }
+            Call::Responder(args, result) => {
+                *result = self.simulate("pve_link_probe", &name(&args.state), |state| {
+                    let senders = if state == "listening" { Vec::new() } else { self.peers()? };
+                    let listener = Some(Some(self.listener(&senders)?));
+                    Ok(unchanged().returning(pve_link_probe::spec::Output { listener, ..Default::default() }))
+                });
+            }
+            Call::Measure(_, result) => {
+                *result = self.simulate("pve_link_probe_info", "", |_| {
+                    Ok(unchanged()
+                        .returning(pve_link_probe_info::spec::Output { row: Some(self.probe_row()?) }))
+                });
+            }
+            Call::EvaluateLinks(args, result) => {
+                let fake =
+                    self.simulate_failure("pve_link_findings_info", "").and_then(|()| self.fresh_fake());
+                *result = fake.map_err(Into::into).and_then(|fake| args.call(&mut &fake.node(), check_mode));
+            }
+            Call::Create(args, result) => {
+                *result = self.simulate("pve_cluster_create", &name(&args.state), |state| {
+                    if state != "present" {
+                        return self.write(&format!("claims/{}", self.name), state).map(|()| unchanged());
+                    }
+                    self.write("corosync.conf", &golden::file_in("05-single-node/files/corosync-conf-pve"))?;
+                    self.become_member()
+                });
+            }
+            Call::Member(args, result) => {
+                *result = self.simulate("pve_cluster_member", &name(&args.state), |state| match state {
+                    "present" => self.admit(&args.nodes),
+                    _ => Ok(unchanged()),
+                });
+            }
+            Call::Join(args, result) => {
+                let request =
+                    JoinRequest { name: self.name.clone(), public_key: "k".repeat(44), address: None };
+                let output =
+                    pve_cluster_join::spec::Output { join_request: Some(request), ..Default::default() };
+                *result = self.simulate("pve_cluster_join", &name(&args.state), |state| match state {
+                    "requested" => Ok(unchanged().returning(output)),
+                    "present" => self.become_member(),
+                    _ => Ok(unchanged()),
+                });
+            }
+            Call::Validate(_, result) => {
+                *result = self.simulate("pve_cluster_validate", "", |_| {
+                    let fake = self.fake()?;
+                    let view = View::from_facts(&fake.node(), &self.facts_of(&fake)?, "oracle")?;
+                    Ok(unchanged().returning(pve_cluster_validate::spec::Output {
+                        view: view.into(),
+                        ..Default::default()
+                    }))
+                });
+            }
+            Call::Credential(_, result) => *result = Ok(unchanged()),
+            Call::Disarm(_, result) => *result = Ok(unchanged()),
+            Call::Recover(_, result) => *result = Ok(unchanged()),
+            Call::Trust(_, result) => *result = Ok(unchanged()),
         }
-        Ok(match (call, state.as_str()) {
-            (call @ Call::EvaluateLinks(_), _) => return (&self.fresh_fake()?.node()).call(call, check_mode),
-            (Call::Preflight(_), _) => unchanged.with("checks", passed_checks()),
-            (Call::Responder(_), "listening") => unchanged.with("listener", self.listener(&[])?),
-            (Call::Responder(_), _) => unchanged.with("listener", self.listener(&self.peers()?)?),
-            (Call::Measure(_), _) => unchanged.with("row", self.probe_row()?),
-            (Call::Create(_), "present") => {
-                self.write("corosync.conf", &golden::file_in("05-single-node/files/corosync-conf-pve"))?;
-                self.become_member()?
-            }
-            (Call::Create(_), state) => {
-                self.write(&format!("claims/{}", self.name), state).map(|()| unchanged)?
-            }
-            (Call::Member(args), "present") => self.admit(&args.nodes)?,
-            (Call::Join(_), "requested") => {
-                unchanged.with("join_request", json!({ "public_key": "k".repeat(44) }))
-            }
-            (Call::Join(_), "present") => self.become_member()?,
-            (Call::Validate(_), _) => {
-                let fake = self.fake()?;
-                unchanged.with("view", View::from_facts(&fake.node(), &self.facts_of(&fake)?, "oracle")?)
-            }
-            _ => unchanged,
-        })
     }
+}
+
+fn unchanged<R: Returns>() -> Outcome<R> {
+    Outcome::unchanged("simulated")
 }
 
 /// Returns a passed finding for every preflight check, so that the result is as large as on a real node.
@@ -149,6 +182,26 @@ fn passed_checks() -> Vec<Finding> {
 }
 
 impl Host {
+    /// Runs `work` with the state, unless this call is set to fail.
+    fn simulate<R: Returns>(
+        &self,
+        module: &str,
+        state: &str,
+        work: impl FnOnce(&str) -> Result<Outcome<R>>,
+    ) -> ModuleResult<R> {
+        Ok(self.simulate_failure(module, state).and_then(|()| work(state))?)
+    }
+
+    fn simulate_failure(&self, module: &str, state: &str) -> Result<()> {
+        let name = format!("{} {module} {state}", self.name);
+        anyhow::ensure!(
+            !self.state_dir.join(name.trim_end()).exists(),
+            "simulated failure of {}",
+            name.trim_end()
+        );
+        Ok(())
+    }
+
     fn fresh_fake(&self) -> Result<Fake> {
         Ok(Fake::standalone(&self.name, &address(&self.name)?))
     }
@@ -171,13 +224,13 @@ impl Host {
         Ok(self.list_dir("nodes")?.into_iter().filter(|name| *name != self.name).collect())
     }
 
-    fn become_member(&self) -> Result<Outcome> {
+    fn become_member<R: Returns>(&self) -> Result<Outcome<R>> {
         anyhow::ensure!(self.conf()?.node(&self.name).is_some(), "{} was not admitted", self.name);
         self.write(&format!("members/{}", self.name), "")?;
         Ok(Outcome::changed("simulated"))
     }
 
-    fn admit(&self, nodes: &[NodeArgs]) -> Result<Outcome> {
+    fn admit(&self, nodes: &[NodeArgs]) -> Result<Outcome<pve_cluster_member::spec::Output>> {
         let mut conf = self.conf()?;
         let names: Vec<&str> = nodes.iter().map(|node| node.name.as_str()).collect();
         for name in &names {
@@ -187,8 +240,10 @@ impl Host {
         conf.increment_version();
         self.write("corosync.conf", &conf.render())?;
         let join_data = base64::encode(conf.render().as_bytes());
-        let join_data: Value = names.into_iter().map(|name| (name, join_data.clone())).collect();
-        Ok(Outcome::changed("simulated").with("join_material", join_data))
+        let join_material = names.into_iter().map(|name| (name.to_owned(), json!(join_data))).collect();
+        let admission = Some(Admission { join_material, ..Admission::default() });
+        Ok(Outcome::changed("simulated")
+            .returning(pve_cluster_member::spec::Output { admission, ..Default::default() }))
     }
 
     fn fake(&self) -> Result<Fake> {
@@ -223,17 +278,17 @@ impl Host {
         Ok(NodeFacts { host_keys, ..gather(&fake.node(), Duration::from_secs(1)) })
     }
 
-    fn listener(&self, senders: &[String]) -> Result<Value> {
+    fn listener(&self, senders: &[String]) -> Result<Listener> {
         let links =
             vec![Endpoint { number: 0, address: address(&self.name)?, port: 5405, is_fallback_port: false }];
         let counts = senders
             .iter()
             .map(|node| ProbeCount { node: node.clone(), link: 0, count: PROBE_COUNT })
             .collect();
-        Ok(Listener { node: self.name.clone(), links, probe_counts: counts }.to_json())
+        Ok(Listener { node: self.name.clone(), links, probe_counts: counts })
     }
 
-    fn probe_row(&self) -> Result<Value> {
+    fn probe_row(&self) -> Result<Row> {
         let path = |to: String| -> Result<Path> {
             Ok(Path {
                 address: address(&to)?,
@@ -248,6 +303,6 @@ impl Host {
             })
         };
         let paths = self.peers()?.into_iter().map(path).collect::<Result<_>>()?;
-        Ok(Row { node: self.name.clone(), paths, corosync: None }.to_json())
+        Ok(Row { node: self.name.clone(), paths, corosync: None })
     }
 }

@@ -5,7 +5,7 @@
 use std::fs;
 use std::time::Duration;
 
-use ansible_module::{Failure, Module, Options, Outcome};
+use ansible_module::{Module, ModuleResult, Options, Returns};
 use anyhow::{Context, Result, bail, ensure};
 use fake::fixtures::with_check_mode;
 use fake::harness::{fields, invocation, run_module};
@@ -40,9 +40,9 @@ fn main() -> Result<()> {
     Ok(())
 }
 
-fn timed<A: Options>(
-    module: &Module<host::Node>,
-    run: fn(&Node, A, bool) -> Result<Outcome, Failure>,
+fn timed<A: Options, R: Returns>(
+    module: &Module<host::Node, R>,
+    run: fn(&Node, A, bool) -> ModuleResult<R>,
     fake: &Fake,
     args: &Value,
 ) -> Result<Duration> {

@@ -5,10 +5,10 @@
 pub mod checks;
 pub mod commands;
 
-use ansible_module::Module;
+use ansible_module::AnyModule;
 
 /// Returns the modules of the `pve` binary, in the order in which `--help` lists them.
-pub fn modules() -> Vec<&'static Module<host::Node>> {
+pub fn modules() -> Vec<&'static dyn AnyModule<host::Node>> {
     [
         membership::modules::ON_NODES,
         preparation::modules::ON_NODES,

@@ -118,7 +118,7 @@ fn documented_ignorable_refusals_match_the_code() {
     let removal_ids = BTreeSet::from(membership::leave::removal::IGNORABLE);
     assert_eq!(ignorable(membership::leave::removal::REFUSALS), removal_ids);
 
-    let page = ansible_module::docs::documentation(servicing::modules::pve_maintenance::MODULE.spec);
+    let page = ansible_module::docs::documentation(servicing::modules::pve_maintenance::MODULE.spec, "");
     let choices = page["options"]["ignore"]["choices"].as_array().expect("a list of choices");
     let choices: BTreeSet<&str> = choices.iter().filter_map(|choice| choice.as_str()).collect();
     assert_eq!(ignorable(servicing::maintenance::REFUSALS), choices);

@@ -2,27 +2,33 @@
 
 use ansible_module::docs::documentation;
 use ansible_module::validate::{Class, validate};
-use ansible_module::{Kind, ListLimit, MAX_INPUT_BYTES, MAX_INPUT_VALUES, Spec, soundness};
+use ansible_module::{Field, Kind, ListLimit, MAX_INPUT_BYTES, MAX_INPUT_VALUES, Spec, soundness};
 use module_support::limits;
 use serde_json::{Map, Value};
 
-fn all_specs() -> Vec<&'static Spec> {
+fn all_modules() -> Vec<(&'static Spec, Vec<Field>)> {
     let product_modules = [&programs::modules(), machines::modules::ON_INSTALLERS].concat();
-    let lab_specs = lab_modules::MODULES.iter().map(|module| module.spec);
-    product_modules.iter().map(|module| module.spec).chain(lab_specs).collect()
+    let lab_modules = lab_modules::MODULES.iter().map(|module| (module.spec(), module.returns()));
+    product_modules.iter().map(|module| (module.spec(), module.returns())).chain(lab_modules).collect()
+}
+
+fn all_specs() -> Vec<&'static Spec> {
+    all_modules().into_iter().map(|(spec, _)| spec).collect()
 }
 
 #[test]
-fn option_tables_have_no_defects() {
-    for spec in all_specs() {
-        assert_eq!(soundness::defects(spec), [""; 0], "{}", spec.name);
+fn options_and_results_have_no_defects() {
+    for (spec, returns) in all_modules() {
+        assert_eq!(soundness::defects(spec, &returns), [""; 0], "{}", spec.name);
     }
 }
 
 #[test]
 fn modules_used_only_by_roles_are_marked_as_internal() {
     let is_marked = |spec: &&Spec| {
-        documentation(spec)["short_description"].as_str().is_some_and(|text| text.starts_with("Internal: "))
+        documentation(spec, "")["short_description"]
+            .as_str()
+            .is_some_and(|text| text.starts_with("Internal: "))
     };
     let mut internal: Vec<&str> = all_specs().into_iter().filter(is_marked).map(|spec| spec.name).collect();
     internal.sort_unstable();
@@ -54,7 +60,7 @@ fn list_options_enforce_the_documented_limits() {
         assert!(page.contains(&format!("| {maximum} | |")), "{maximum}");
     }
     for spec in
-        [&programs::modules(), machines::modules::ON_INSTALLERS].concat().iter().map(|module| module.spec)
+        [&programs::modules(), machines::modules::ON_INSTALLERS].concat().iter().map(|module| module.spec())
     {
         for option in spec.options.iter().filter(|option| option.kind == Kind::List) {
             let is_about_hosts =

@@ -6,4 +6,5 @@
 pub mod maintenance;
 pub mod modules;
 pub mod outage;
+mod resumable;
 pub mod upgrade;

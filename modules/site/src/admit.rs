@@ -3,19 +3,20 @@
 
 use std::collections::BTreeMap;
 
-use ansible_module::Failure;
-use formats::corosync_conf::LinkAddress;
+use ansible_module::Returns;
 use host::Node;
 use membership::conf_guard;
 use membership::credential::Kind;
-use membership::modules::pve_cluster_member;
+use membership::modules::pve_cluster_join::spec::{Args as JoinArgs, Method as JoinMethod};
 use membership::modules::pve_cluster_member::spec::NodeArgs;
-use membership::modules::{pve_cluster_join, pve_join_credential};
+use membership::modules::{pve_cluster_join, pve_cluster_member, pve_join_credential};
 use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
 
-use super::fields::{Fields, fields, read, share};
+use super::fields::{Failure, Fields, fields, share};
 use super::plan::{HostPlan, Key, Method};
-use super::step::Step;
+use super::spec::Output;
+use super::step::{Step, output_of};
 use super::{lock, resume};
 
 /// The result of admitting one node on the member.
@@ -29,59 +30,44 @@ pub(crate) struct Admission {
     pub is_refused: bool,
 }
 
-/// The join arguments that do not come directly from a role variable.
-#[derive(Default, Serialize)]
-struct JoinArgs {
-    method: Method,
-    links: Vec<LinkAddress>,
-    nodeid: Option<u32>,
-    votes: Option<u32>,
-    material: Option<String>,
-    peer: Option<String>,
-    fingerprint: Option<String>,
-    host_keys: Option<Vec<String>>,
-    credential: Option<String>,
-    ssh_key: Option<String>,
-    with_guests: bool,
-    wait_for_api: bool,
-}
-
-/// The result of the admission step, as the role reads it. All fields identify nodes by their inventory host name.
-#[derive(Default, Serialize)]
-struct AdmissionResult {
-    /// The hosts that join in this batch, with their join arguments.
+/// The result of the admission step, as the role reads it.
+#[derive(Default, Returns)]
+pub struct Admitted {
+    /// For each host that joins in this batch, the arguments of M(sddc.pve.pve_cluster_join) that the plan determines.
     join_args: BTreeMap<String, Fields>,
     /// The hosts whose admission failed. Their join is not started.
     failed_admissions: Vec<String>,
-    shared_data: BTreeMap<String, Admission>,
 }
 
-impl AdmissionResult {
+/// The admissions of one batch, by inventory host name.
+struct Batch {
+    /// The arguments of a join for which the plan determines nothing.
+    defaults: JoinArgs,
+    admitted: Admitted,
+    admissions: BTreeMap<String, Admission>,
+}
+
+impl Batch {
     fn add(&mut self, host_plan: &HostPlan, join_args: JoinArgs, admission: Admission) {
         // If the admission was refused, another controller may have made the node a member in the meantime.
         if admission.failure.is_some() && !admission.is_refused {
-            self.failed_admissions.push(host_plan.host.clone());
+            self.admitted.failed_admissions.push(host_plan.host.clone());
         } else if host_plan.join.as_ref().is_some_and(|join| join.is_attempted) {
             // The next batch only requires these nodes to be members. The validation waits for all APIs concurrently.
-            let wait_for_api = join_args.method != Method::Brokered;
-            let join_args = JoinArgs { wait_for_api, with_guests: host_plan.with_guests, ..join_args };
-            self.join_args.insert(host_plan.host.clone(), fields(join_args));
+            let wait_for_api = !matches!(join_args.method.value, JoinMethod::Brokered);
+            let mut join_args =
+                fields(JoinArgs { wait_for_api, with_guests: host_plan.with_guests, ..join_args });
+            // The role's task sets the other options.
+            let defaults = fields(&self.defaults);
+            join_args.retain(|name, value| defaults.get(name) != Some(value));
+            self.admitted.join_args.insert(host_plan.host.clone(), join_args);
         }
-        self.shared_data.insert(host_plan.host.clone(), admission);
+        self.admissions.insert(host_plan.host.clone(), admission);
     }
 }
 
 /// Generates the key of a joining node. An existing key is kept if it is recent enough.
 pub(crate) fn generate_key(step: &mut Step<'_>, host_plan: &HostPlan) -> Result<Option<Key>, Failure> {
-    #[derive(Deserialize)]
-    struct RequestResult {
-        join_request: JoinRequest,
-    }
-    #[derive(Deserialize)]
-    struct JoinRequest {
-        public_key: String,
-    }
-
     if !host_plan.join.as_ref().is_some_and(|join| join.needs_key) {
         return Ok(None);
     }
@@ -91,13 +77,16 @@ pub(crate) fn generate_key(step: &mut Step<'_>, host_plan: &HostPlan) -> Result<
         audit: host_plan.variables()?.pve_audit,
         ..step.defaults()?
     });
-    let key = requested.and_then(|outcome| Ok(read::<RequestResult>(&outcome.data)?.join_request.public_key));
+    let key = requested.and_then(output_of).and_then(|output| {
+        let request = output.join_request.ok_or_else(|| Failure::new("the node has returned no key"))?;
+        Ok(request.public_key)
+    });
     Ok(Some(key.map_err(|failure| failure.msg)))
 }
 
 /// Renews the node's lock and key, which would otherwise expire in a run with many batches. Runs on every node before
 /// each batch except the first.
-pub(crate) fn renew(step: &mut Step<'_>) -> Result<Fields, Failure> {
+pub(crate) fn renew(step: &mut Step<'_>) -> Result<Output, Failure> {
     let host_plan = step.host_plan()?;
     lock::renew(step, host_plan);
     Ok(share(generate_key(step, host_plan)?))
@@ -105,10 +94,12 @@ pub(crate) fn renew(step: &mut Step<'_>) -> Result<Fields, Failure> {
 
 /// Admits the current batch. Runs on the member. An error that concerns one node fails that node's join, and the node
 /// then verifies that its corosync is stopped.
-pub(crate) fn admit(node: &Node, step: &mut Step<'_>) -> Result<Fields, Failure> {
+pub(crate) fn admit(node: &Node, step: &mut Step<'_>) -> Result<Output, Failure> {
     lock::confirm_on_member(step)?;
     resume::disarm(step)?;
-    let (mut admitted, mut new_nodes) = (AdmissionResult::default(), Vec::new());
+    let mut batch =
+        Batch { defaults: step.defaults()?, admitted: Admitted::default(), admissions: BTreeMap::new() };
+    let mut new_nodes = Vec::new();
     for host_plan in current_batch(step)? {
         let Some(join) = &host_plan.join else { continue };
         let method = host_plan.variables()?.pve_join_method;
@@ -137,48 +128,46 @@ pub(crate) fn admit(node: &Node, step: &mut Step<'_>) -> Result<Fields, Failure>
         };
         match prepared {
             Ok((join_args, credential)) => {
-                admitted.add(host_plan, join_args, Admission { credential, ..Admission::default() })
+                batch.add(host_plan, join_args, Admission { credential, ..Admission::default() })
             }
-            Err(failure) => admitted.add(
+            Err(failure) => batch.add(
                 host_plan,
-                JoinArgs::default(),
+                brokered_args(step, host_plan)?,
                 Admission { failure: Some(failure.msg), ..Admission::default() },
             ),
         }
     }
-    add_to_node_list(step, new_nodes, &mut admitted)?;
-    Ok(fields(admitted))
+    add_to_node_list(step, new_nodes, &mut batch)?;
+    Ok(Output {
+        admitted: Some(batch.admitted),
+        shared_data: Some(json!(batch.admissions)),
+        ..Output::default()
+    })
 }
 
 /// Adds all nodes to the node list in one change, so that they all receive the same, complete corosync.conf.
 fn add_to_node_list(
     step: &mut Step<'_>,
     new_nodes: Vec<(&HostPlan, NodeArgs)>,
-    admitted: &mut AdmissionResult,
+    batch: &mut Batch,
 ) -> Result<(), Failure> {
-    #[derive(Deserialize)]
-    struct MemberResult {
-        #[serde(default)]
-        join_material: BTreeMap<String, String>,
-    }
-
     let (host_plans, nodes): (Vec<&HostPlan>, Vec<NodeArgs>) = new_nodes.into_iter().unzip();
     let Some(first) = host_plans.first() else { return Ok(()) };
-    let (mut material, admission) =
-        match step.apply(member_args(step, first, pve_cluster_member::spec::State::Present, nodes)?) {
-            Ok(result) => (read::<MemberResult>(&result)?.join_material, Admission::default()),
-            Err(failure) => {
-                let is_refused = !failure.data.contains_key("operation");
-                (BTreeMap::new(), Admission { failure: Some(failure.msg), is_refused, credential: None })
-            }
-        };
+    let args = member_args(step, first, pve_cluster_member::spec::State::Present, nodes)?;
+    let (join_data, admission) = match step.try_apply(args) {
+        Ok(outcome) => {
+            let admission = outcome.output.and_then(|output| output.admission);
+            (admission.unwrap_or_default().join_material, Admission::default())
+        }
+        Err(failure) => {
+            let is_refused = failure.shared.is_none_or(|shared| shared.operation.is_none());
+            (Fields::new(), Admission { failure: Some(failure.msg), is_refused, credential: None })
+        }
+    };
     for host_plan in host_plans {
-        let join_args = JoinArgs {
-            links: host_plan.links(),
-            material: material.remove(&host_plan.node.name),
-            ..JoinArgs::default()
-        };
-        admitted.add(host_plan, join_args, admission.clone());
+        let material = join_data.get(&host_plan.node.name).and_then(Value::as_str).map(str::to_owned);
+        let join_args = JoinArgs { material, ..brokered_args(step, host_plan)? };
+        batch.add(host_plan, join_args, admission.clone());
     }
     Ok(())
 }
@@ -191,39 +180,30 @@ fn prepare_join(
     host_plan: &HostPlan,
     public_key: Option<String>,
 ) -> Result<(JoinArgs, Option<String>), Failure> {
-    #[derive(Default, Deserialize)]
-    struct CredentialResult {
-        credential: Option<String>,
-        id: Option<String>,
-    }
-
     let (plan, variables) = (step.plan()?, host_plan.variables()?);
     let peer = plan.primary().map(|primary| primary.node.address.clone());
-    let node_args = JoinArgs {
-        links: host_plan.links(),
-        nodeid: host_plan.node.nodeid,
-        votes: host_plan.node.votes,
-        ..JoinArgs::default()
+    let brokered = brokered_args(step, host_plan)?;
+    let node_args =
+        JoinArgs { nodeid: host_plan.node.nodeid, votes: host_plan.node.votes, ..brokered.clone() };
+    let api_args = |method: JoinMethod, step: &mut Step<'_>| JoinArgs {
+        method: method.into(),
+        peer: peer.clone(),
+        fingerprint: variables.pve_join_fingerprint.clone().or_else(|| step.facts().fingerprint),
+        ..node_args.clone()
     };
     let join_args = match variables.pve_join_method {
-        Method::Brokered => JoinArgs { links: host_plan.links(), ..JoinArgs::default() },
-        Method::Token => JoinArgs { method: Method::Token, ..node_args },
+        Method::Brokered => brokered,
+        Method::Token => JoinArgs { method: JoinMethod::Token.into(), ..node_args },
+        Method::Ticket => api_args(JoinMethod::Ticket, step),
+        Method::Api => api_args(JoinMethod::Api, step),
+        Method::Expect | Method::Auto => api_args(JoinMethod::Expect, step),
         Method::Ssh => {
             let member_host_keys = || {
                 step.facts().host_keys.iter().map(|key| format!("{} {}", key.algorithm, key.key)).collect()
             };
             let host_keys = Some(variables.pve_join_host_keys.clone().unwrap_or_else(member_host_keys));
             let ssh_key = (variables.pve_join_ssh_user != "root").then(|| variables.pve_join_ssh_key.clone());
-            JoinArgs { method: Method::Ssh, peer, host_keys, ssh_key, ..node_args }
-        }
-        method => {
-            let fingerprint = variables.pve_join_fingerprint.clone().or_else(|| step.facts().fingerprint);
-            JoinArgs {
-                method: if method == Method::Auto { Method::Expect } else { method },
-                peer,
-                fingerprint,
-                ..node_args
-            }
+            JoinArgs { method: JoinMethod::Ssh.into(), peer, host_keys, ssh_key, ..node_args }
         }
     };
     let Some(kind) =
@@ -252,8 +232,12 @@ fn prepare_join(
         audit: variables.pve_audit,
         ..step.defaults()?
     })?;
-    let CredentialResult { credential, id } = read(&issued)?;
+    let pve_join_credential::spec::Output { credential, id, .. } = issued.output.unwrap_or_default();
     Ok((JoinArgs { credential, ..join_args }, id))
+}
+
+fn brokered_args(step: &Step<'_>, host_plan: &HostPlan) -> Result<JoinArgs, Failure> {
+    Ok(JoinArgs { method: JoinMethod::Brokered.into(), links: Some(host_plan.links()), ..step.defaults()? })
 }
 
 /// Builds the `pve_cluster_member` arguments for a set of nodes, using the variables in `host_plan`, which is the plan

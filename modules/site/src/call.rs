@@ -1,13 +1,14 @@
-//! The modules that steps call, each with its own argument type. Tests and the simulation of large clusters substitute
-//! their own implementations.
+//! The modules that steps call, each with its own types for arguments and result. Tests and the simulation of large
+//! clusters substitute their own implementations.
 
 use std::time::Duration;
 
-use ansible_module::{Failure, Options, Outcome};
+use ansible_module::{Failure, ModuleResult, Options, Returns};
 use formats::facts::NodeFacts;
 use ha::modules::pve_ha_disarm;
 use health::modules::pve_cluster_validate;
 use host::Node;
+use membership::modules::pve_preflight::spec as preflight;
 use membership::modules::{
     pve_cluster_create, pve_cluster_join, pve_cluster_member, pve_cluster_recover, pve_cluster_trust,
     pve_join_credential, pve_preflight,
@@ -25,8 +26,8 @@ pub trait Caller {
     /// Gathers the node's current facts.
     fn facts(&mut self) -> NodeFacts;
 
-    /// Runs a module, optionally in check mode.
-    fn call(&mut self, call: Call, check_mode: bool) -> Result<Outcome, Failure>;
+    /// Runs a module, optionally in check mode, and stores its result in the call.
+    fn call(&mut self, call: Call<'_>, check_mode: bool);
 
     /// Returns the node's current revision.
     fn revision(&mut self) -> Revision {
@@ -34,37 +35,58 @@ pub trait Caller {
     }
 
     /// Runs `pve_preflight` with facts that have just been gathered.
-    fn check(&mut self, args: pve_preflight::spec::Args, _facts: &NodeFacts) -> Result<Outcome, Failure> {
-        self.call(args.into(), false)
+    fn check(&mut self, args: preflight::Args, _facts: &NodeFacts) -> ModuleResult<preflight::Output> {
+        args.call(self, false)
     }
 }
 
 /// The arguments of a module that steps call.
-pub(crate) trait Arguments: Options + Into<Call> {
+pub trait Arguments: Options {
+    /// The module's result.
+    type Output: Returns;
+
+    /// Returns the module's specification.
     fn spec() -> &'static ansible_module::Spec;
+
+    /// Runs the module through `caller`.
+    fn call(self, caller: &mut (impl Caller + ?Sized), check_mode: bool) -> ModuleResult<Self::Output>;
 }
 
 macro_rules! calls {
-    ($($name:ident($module:ident),)*) => {
-        /// A module call with its arguments.
-        #[derive(Clone)]
-        pub enum Call {
-            $(#[doc = concat!("`", stringify!($module), "`.")] $name($module::spec::Args),)*
+    ($($name:ident($module:ident) $(=> $requirement:ident)?,)*) => {
+        /// A module call, with its arguments and the place for its result.
+        pub enum Call<'a> {
+            $(
+                #[doc = concat!("`", stringify!($module), "`.")]
+                $name($module::spec::Args, &'a mut ModuleResult<$module::spec::Output>),
+            )*
         }
 
         $(
-            impl From<$module::spec::Args> for Call {
-                fn from(args: $module::spec::Args) -> Self {
-                    Self::$name(args)
-                }
-            }
-
             impl Arguments for $module::spec::Args {
+                type Output = $module::spec::Output;
+
                 fn spec() -> &'static ansible_module::Spec {
                     $module::MODULE.spec
                 }
+
+                fn call(self, caller: &mut (impl Caller + ?Sized), check_mode: bool) -> ModuleResult<Self::Output> {
+                    let mut result = Err(Failure::new(concat!(stringify!($module), " was not run")));
+                    caller.call(Call::$name(self, &mut result), check_mode);
+                    result
+                }
             }
         )*
+
+        fn run(node: &Node, call: Call<'_>, check_mode: bool) {
+            match call {
+                $(Call::$name(args, result) => {
+                    let run = || $module::run(node, args, check_mode);
+                    $(let run = || $requirement(node, run);)?
+                    *result = run();
+                })*
+            }
+        }
     };
 }
 
@@ -74,14 +96,14 @@ calls! {
     Responder(pve_link_probe),
     Measure(pve_link_probe_info),
     EvaluateLinks(pve_link_findings_info),
-    Create(pve_cluster_create),
-    Member(pve_cluster_member),
-    Credential(pve_join_credential),
-    Join(pve_cluster_join),
-    Disarm(pve_ha_disarm),
-    Recover(pve_cluster_recover),
-    Trust(pve_cluster_trust),
-    Validate(pve_cluster_validate),
+    Create(pve_cluster_create) => with_proxmox,
+    Member(pve_cluster_member) => with_proxmox,
+    Credential(pve_join_credential) => with_proxmox,
+    Join(pve_cluster_join) => with_proxmox,
+    Disarm(pve_ha_disarm) => with_proxmox,
+    Recover(pve_cluster_recover) => with_proxmox,
+    Trust(pve_cluster_trust) => with_proxmox,
+    Validate(pve_cluster_validate) => with_proxmox,
 }
 
 impl Caller for &Node {
@@ -93,25 +115,11 @@ impl Caller for &Node {
         Revision::read(self)
     }
 
-    fn check(&mut self, args: pve_preflight::spec::Args, facts: &NodeFacts) -> Result<Outcome, Failure> {
+    fn check(&mut self, args: preflight::Args, facts: &NodeFacts) -> ModuleResult<preflight::Output> {
         pve_preflight::check(self, args, facts, Steps::start(self))
     }
 
-    fn call(&mut self, call: Call, check_mode: bool) -> Result<Outcome, Failure> {
-        match call {
-            Call::Prepare(args) => pve_node_prepare::run(self, args, check_mode),
-            Call::Preflight(args) => pve_preflight::run(self, args, check_mode),
-            Call::Responder(args) => pve_link_probe::run(self, args, check_mode),
-            Call::Measure(args) => pve_link_probe_info::run(self, args, check_mode),
-            Call::EvaluateLinks(args) => pve_link_findings_info::run(self, args, check_mode),
-            Call::Create(args) => with_proxmox(self, || pve_cluster_create::run(self, args, check_mode)),
-            Call::Member(args) => with_proxmox(self, || pve_cluster_member::run(self, args, check_mode)),
-            Call::Credential(args) => with_proxmox(self, || pve_join_credential::run(self, args, check_mode)),
-            Call::Join(args) => with_proxmox(self, || pve_cluster_join::run(self, args, check_mode)),
-            Call::Disarm(args) => with_proxmox(self, || pve_ha_disarm::run(self, args, check_mode)),
-            Call::Recover(args) => with_proxmox(self, || pve_cluster_recover::run(self, args, check_mode)),
-            Call::Trust(args) => with_proxmox(self, || pve_cluster_trust::run(self, args, check_mode)),
-            Call::Validate(args) => with_proxmox(self, || pve_cluster_validate::run(self, args, check_mode)),
-        }
+    fn call(&mut self, call: Call<'_>, check_mode: bool) {
+        run(self, call, check_mode);
     }
 }

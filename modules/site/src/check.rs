@@ -1,17 +1,17 @@
 //! Evaluates the preflight checks of all nodes together. The role runs `pve_preflight`, and the plan determines which
 //! checks are allowed to fail until the nodes are prepared.
 
-use ansible_module::{Failure, Options};
+use ansible_module::Options;
 use formats::facts::NodeFacts;
 use formats::finding::{Finding, Severity, Status, warning_lines};
 use host::Node;
 use membership::modules::pve_preflight;
-use serde::Deserialize;
 
-use super::fields::{Fields, read};
+use super::fields::{Failure, forward_failure};
 use super::password::{self, PasswordTest};
 use super::plan::{HostPlan, Phase, Plan};
-use super::step::Step;
+use super::spec::Output;
+use super::step::{Step, output_of};
 use super::{lock, prepare};
 
 /// The checks that fail if a node's own ports are closed. In that case the other nodes cannot reach it either.
@@ -20,7 +20,7 @@ const REACHABILITY_CHECKS: [&str; 2] = ["peer-ports-reachable", "links-connected
 
 /// Runs the tests that `pve_preflight` does not cover: the package sources and the join password. A problem with the
 /// sources fails this node. The result of the password test is evaluated together with the checks.
-pub(crate) fn test_sources_and_password(node: &Node, step: &mut Step<'_>) -> Result<Fields, Failure> {
+pub(crate) fn test_sources_and_password(node: &Node, step: &mut Step<'_>) -> Result<Output, Failure> {
     prepare::test_sources(step)?;
     let password_test = password::test_login(node, step)?;
     Ok(step.share(password_test))
@@ -28,7 +28,7 @@ pub(crate) fn test_sources_and_password(node: &Node, step: &mut Step<'_>) -> Res
 
 /// Fails if a check failed on any node. Otherwise records which checks must be repeated, and locks the first node.
 /// Concurrent controllers detect each other through that lock.
-pub(crate) fn evaluate(step: &mut Step<'_>) -> Result<Fields, Failure> {
+pub(crate) fn evaluate(step: &mut Step<'_>) -> Result<Output, Failure> {
     let current_plan = step.plan()?;
     let mut plan = current_plan.clone();
     let (mut unmet_by_host, mut login_error) = (Vec::new(), None);
@@ -56,7 +56,7 @@ pub(crate) fn evaluate(step: &mut Step<'_>) -> Result<Fields, Failure> {
         lock::acquire(step, first)?;
     }
     step.add_message("all nodes passed the checks");
-    plan.into_fields(step.args.run_id.as_deref())
+    plan.into_output(step.args.run_id.as_deref())
 }
 
 /// Repeats, on a prepared node, the checks that did not pass. Repeats all checks if another controller has changed the
@@ -67,11 +67,6 @@ pub(crate) fn recheck(
     facts: &NodeFacts,
     is_outdated: bool,
 ) -> Result<Vec<Finding>, Failure> {
-    #[derive(Deserialize)]
-    struct PreflightResult {
-        checks: Vec<Finding>,
-    }
-
     let Some(check) = host_plan.check.as_ref().filter(|_| !step.check_mode) else { return Ok(Vec::new()) };
     let (plan, variables) = (step.plan()?, host_plan.variables()?);
     let peers =
@@ -96,9 +91,9 @@ pub(crate) fn recheck(
         ..step.defaults()?
     };
     args.check_ranges()?;
-    let outcome = step.caller.check(args, facts)?;
+    let outcome = step.caller.check(args, facts).map_err(forward_failure)?;
     step.add_message(outcome.msg.lines().next().unwrap_or_default());
-    let PreflightResult { checks } = read(&outcome.data)?;
+    let checks = output_of(outcome)?.checks;
     step.outcome.warnings.extend(warning_lines(&checks));
     Ok(unmet(checks))
 }
@@ -151,5 +146,5 @@ pub(crate) fn ensure_passed(
 /// Builds the failure for a refused run. The reasons are printed once, above the failure message.
 pub(crate) fn refusal(cluster_name: &str, reasons: &[String]) -> Failure {
     Failure::new(format!("cluster {cluster_name} was not formed: see the reasons above"))
-        .with("shown", reasons.join("\n"))
+        .returning(Output { shown: Some(reasons.join("\n")), ..Output::default() })
 }

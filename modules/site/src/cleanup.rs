@@ -1,17 +1,17 @@
 //! The steps after a batch of joins. A node whose join failed is brought into a known state, and the member cleans up.
 //! The failure is recorded in the plan, and the other nodes continue.
 
-use ansible_module::Failure;
 use membership::credential::Kind;
-use membership::modules::pve_cluster_member;
+use membership::modules::pve_cluster_join::spec::CorosyncState;
 use membership::modules::pve_cluster_member::spec::NodeArgs;
-use membership::modules::pve_join_credential;
+use membership::modules::{pve_cluster_member, pve_join_credential};
 use serde::{Deserialize, Serialize};
 
 use super::admit::{self, Admission};
-use super::fields::{Fields, read, share};
+use super::fields::{Failure, forward, share};
 use super::plan::{HostPlan, Plan};
 use super::resume;
+use super::spec::Output;
 use super::step::Step;
 
 /// The data that a node shares after its join has failed.
@@ -23,7 +23,6 @@ struct FailedJoin {
 
 /// The state of a node after a failed join, as reported by `pve_cluster_join`.
 #[derive(Default, Deserialize, Serialize)]
-#[serde(default)]
 struct StateAfterFailure {
     /// Whether the node's corosync is stopped. The member needs to know this if the cluster lost quorum because of the
     /// admission.
@@ -35,26 +34,30 @@ struct StateAfterFailure {
 
 /// Recovers a node that was not admitted or whose join failed. If the join process was killed, corosync may still be
 /// running.
-pub(crate) fn recover_failed_join(step: &mut Step<'_>) -> Result<Fields, Failure> {
+pub(crate) fn recover_failed_join(step: &mut Step<'_>) -> Result<Output, Failure> {
     let host_plan = step.host_plan()?;
     let join_error = step.registered(&host_plan.host)?.and_then(|join| join.reason());
     let reason = admission_of(step, host_plan)
         .and_then(|admission| admission.failure.clone())
         .or(join_error)
         .unwrap_or_default();
-    let state_after_failure = match resume::recover_join(step, host_plan) {
+    let output = match step.try_apply(resume::recovery_args(step, host_plan)?) {
         // The recovery completed the join after all.
-        Ok(result) if result.contains_key("operation") => return Ok(result),
-        Ok(result) => result,
+        Ok(outcome) if outcome.shared.as_ref().is_some_and(|shared| shared.operation.is_some()) => {
+            return Ok(forward(outcome));
+        }
+        Ok(outcome) => outcome.output,
         // The recovery error is dropped, because the reason for the failed join is more informative.
-        Err(error) => error.data,
+        Err(failure) => failure.output.map(|output| *output),
     };
-    Ok(share(FailedJoin { reason, state_after_failure: read(&state_after_failure)? }))
+    let CorosyncState { stopped, nodes_before, .. } =
+        output.and_then(|output| output.corosync).unwrap_or_default();
+    Ok(share(FailedJoin { reason, state_after_failure: StateAfterFailure { stopped, nodes_before } }))
 }
 
 /// Removes nodes that did not join from the node list, revokes credentials, and returns the plan for the rest of the
 /// run. Runs on the member.
-pub(crate) fn finish_batch(step: &mut Step<'_>) -> Result<Fields, Failure> {
+pub(crate) fn finish_batch(step: &mut Step<'_>) -> Result<Output, Failure> {
     let (current_plan, batch) = (step.plan()?, admit::current_batch(step)?);
     let mut plan = current_plan.clone();
     let (mut unreachable, mut failed) = (Vec::new(), Vec::new());
@@ -110,7 +113,7 @@ pub(crate) fn finish_batch(step: &mut Step<'_>) -> Result<Fields, Failure> {
         ));
     }
     if problems.is_empty() {
-        return plan.into_fields(step.args.run_id.as_deref());
+        return plan.into_output(step.args.run_id.as_deref());
     }
     // Fail here, because any problem that the other members would report is a consequence of these nodes and is less
     // informative.
@@ -179,9 +182,8 @@ fn remove_from_node_list(step: &mut Step<'_>, failed: &[(&HostPlan, FailedJoin)]
     Ok(match step.query(pve_cluster_member::spec::Args { only_pending: true, ..args }) {
         Err(failure) => failure.msg,
         Ok(outcome) => {
-            let text = outcome.msg.clone();
-            step.merge(outcome);
-            text
+            step.merge(&outcome);
+            outcome.msg
         }
     })
 }

@@ -1,6 +1,5 @@
 //! Gathers the input for the plan: the facts of a node and the variables of its host.
 
-use ansible_module::Failure;
 use formats::excerpts::PublicFacts;
 use formats::facts::{ClusterState, NodeFacts};
 use formats::finding::Finding;
@@ -10,9 +9,10 @@ use membership::local_config::{self, References, Settings};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
-use super::fields::{Fields, share};
+use super::fields::{Failure, Fields, share};
 use super::plan::{Key, Variables};
 use super::probe::{self, ProbeData};
+use super::spec::Output;
 use super::step::Step;
 use super::{admit, check, lock};
 
@@ -46,14 +46,14 @@ pub(crate) struct Inspection {
 }
 
 /// Inspects the node before it is locked.
-pub(crate) fn inspect_node(node: &Node, step: &mut Step<'_>) -> Result<Fields, Failure> {
+pub(crate) fn inspect_node(node: &Node, step: &mut Step<'_>) -> Result<Output, Failure> {
     let facts = step.facts();
     complete(node, step, facts, Inspection::default())
 }
 
 /// Inspects the node again while it is locked. Also collects what the link responder received, repeats the checks that
 /// did not pass, and generates a key if the node is joining.
-pub(crate) fn inspect_again(node: &Node, step: &mut Step<'_>) -> Result<Fields, Failure> {
+pub(crate) fn inspect_again(node: &Node, step: &mut Step<'_>) -> Result<Output, Failure> {
     let host_plan = step.host_plan()?;
     // The responder must stop first, because it occupies the corosync ports that the checks test.
     let probe_data = probe::stop(step)?;
@@ -74,7 +74,7 @@ fn complete(
     step: &mut Step<'_>,
     facts: NodeFacts,
     partial: Inspection,
-) -> Result<Fields, Failure> {
+) -> Result<Output, Failure> {
     let args = step.args;
     step.add_message(&health::modules::pve_cluster_info::summary(&facts));
     // The facts are returned for later plays.
@@ -88,7 +88,7 @@ fn complete(
     let key = args.key.clone().unwrap_or_default();
     let (scope, is_standalone) =
         (Scope::Shared(&key), facts.state == ClusterState::Standalone && facts.pmxcfs.mounted);
-    let mut result = share(Inspection {
+    let shared = share(Inspection {
         import: has_guests.then(|| GuestImport::read(node, &facts.node, scope)).transpose()?,
         resources: (any_joins_with_guests && facts.pmxcfs.mounted)
             .then(|| ClusterResources::read(node, scope))
@@ -107,6 +107,5 @@ fn complete(
         is_script_due: args.script_marker.as_ref().is_some_and(|marker| !node.exists(marker)),
         ..partial
     });
-    result.insert("info".to_owned(), info);
-    Ok(result)
+    Ok(Output { info: Some(info), ..shared })
 }

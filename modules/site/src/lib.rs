@@ -22,20 +22,20 @@ mod step;
 mod summary;
 mod validate;
 
-use ansible_module::{Failure, Invocation, Module, Outcome};
+use ansible_module::{Failure, Invocation, Module, ModuleResult};
 use host::Node;
 
-pub use call::{Call, Caller};
-pub use spec::SPEC;
+pub use call::{Arguments, Call, Caller};
 use spec::{Args, StepName};
+pub use spec::{Output, SPEC};
 use step::Step;
 
 /// The module's specification and entry point.
-pub static MODULE: Module<Node> =
+pub static MODULE: Module<Node, Output> =
     Module { spec: &SPEC, run: |node, invocation| run(node, invocation, &mut &*node) };
 
 /// Runs one step on a node. `caller` runs the modules that the step calls.
-pub fn run(node: &Node, invocation: &Invocation, caller: &mut dyn Caller) -> Result<Outcome, Failure> {
+pub fn run(node: &Node, invocation: &Invocation, caller: &mut dyn Caller) -> ModuleResult<Output> {
     let args: Args = invocation.args()?;
     let mut step = Step::new(&args, invocation, caller);
     let result = match args.step {

@@ -1,18 +1,18 @@
 //! Locks the nodes for one run. A second controller that forms the same cluster at the same time would also find no
 //! cluster, and would create its own. Only the controller that has locked all nodes continues.
 
-use ansible_module::Failure;
 use host::Node;
 use membership::modules::pve_cluster_create::spec::{Args, State};
 
-use super::fields::Fields;
+use super::fields::Failure;
 use super::password::{self, PasswordTest};
 use super::plan::HostPlan;
+use super::spec::Output;
 use super::step::Step;
 use super::{probe, resume};
 
 /// Locks this node, and starts the link probe's responder.
-pub(crate) fn lock_node(node: &Node, step: &mut Step<'_>) -> Result<Fields, Failure> {
+pub(crate) fn lock_node(node: &Node, step: &mut Step<'_>) -> Result<Output, Failure> {
     let host_plan = step.host_plan()?;
     // The password is only tested here if the member's API was unreachable before the nodes were prepared.
     if let PasswordTest::Refused(reason) = password::test_login(node, step)? {
@@ -48,7 +48,7 @@ pub(crate) fn confirm_on_member(step: &mut Step<'_>) -> Result<(), Failure> {
 }
 
 /// Cleans up and unlocks this node, whatever the outcome of the run. Fails if the node did not join.
-pub(crate) fn unlock_node(step: &mut Step<'_>) -> Result<Fields, Failure> {
+pub(crate) fn unlock_node(step: &mut Step<'_>) -> Result<Output, Failure> {
     let host_plan = step.host_plan()?;
     // Each clean-up action is attempted even if another one fails.
     let stopped = probe::stop_listening(step);
@@ -57,7 +57,7 @@ pub(crate) fn unlock_node(step: &mut Step<'_>) -> Result<Fields, Failure> {
     if let Some(failure) = host_plan.failure() {
         return Err(Failure::new(failure));
     }
-    armed.and(stopped).and(released).map(|()| Fields::new())
+    armed.and(stopped).and(released).map(|()| Output::default())
 }
 
 fn set_state(step: &mut Step<'_>, host_plan: &HostPlan, state: State) -> Result<(), Failure> {

@@ -3,12 +3,12 @@
 
 use std::time::Duration;
 
-use ansible_module::Failure;
 use host::Node;
 use host::https::HttpsError;
 use serde::{Deserialize, Serialize};
 use tools::api::{self, Peer};
 
+use super::fields::Failure;
 use super::step::Step;
 
 /// Timeout for connecting to the member's API. Ports that are still closed may drop the connection without a response.

@@ -1,11 +1,10 @@
 //! Prepares a node before the cluster changes, as specified by the variables of the `node_prepare` role.
 
-use ansible_module::Failure;
 use preparation::modules::pve_node_prepare::spec::{Args, TimeService};
-use serde::Deserialize;
 
-use super::fields::{Fields, read};
+use super::fields::{Failure, forward};
 use super::plan::Preparation;
+use super::spec::Output;
 use super::step::Step;
 
 /// The maximum number of reconnection attempts. If a connection only succeeds after the node has reverted
@@ -14,19 +13,14 @@ const MAX_RECONNECTS: u32 = 2;
 
 /// Makes any preparatory changes that the node still needs. New firewall rules only become permanent once a new
 /// connection has succeeded, so the step asks the controller to reconnect.
-pub(crate) fn prepare(step: &mut Step<'_>) -> Result<Fields, Failure> {
-    #[derive(Deserialize)]
-    struct PrepareResult {
-        #[serde(default)]
-        on_trial: String,
-    }
-
+pub(crate) fn prepare(step: &mut Step<'_>) -> Result<Output, Failure> {
     let (host_plan, reconnect_count) = (step.host_plan()?, step.args.reconnect_count);
-    let Some(preparation) = &host_plan.preparation else { return Ok(Fields::new()) };
+    let Some(preparation) = &host_plan.preparation else { return Ok(Output::default()) };
     let args =
         if reconnect_count == 0 { full_args(step, preparation)? } else { firewall_args(step, preparation)? };
-    let mut result = step.apply(args)?;
-    let PrepareResult { on_trial: blocked_traffic } = read(&result)?;
+    let outcome = step.apply(args)?;
+    let blocked_traffic = outcome.output.as_ref().map(|output| output.on_trial.clone()).unwrap_or_default();
+    let result = forward(outcome);
     if blocked_traffic.is_empty() {
         return Ok(result);
     }
@@ -39,8 +33,7 @@ pub(crate) fn prepare(step: &mut Step<'_>) -> Result<Fields, Failure> {
     if reconnect_count >= MAX_RECONNECTS {
         return Err(Failure::new(format!("{blocked_message}\n  the old connection is still in use")));
     }
-    result.insert("reconnect_failure_msg".to_owned(), blocked_message.into());
-    Ok(result)
+    Ok(Output { reconnect_failure_msg: Some(blocked_message), ..result })
 }
 
 /// Tests new package sources in check mode. A node without a subscription refuses the enterprise repository, and in

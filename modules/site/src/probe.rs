@@ -1,16 +1,16 @@
 //! The steps of the corosync link probe. The responders are stopped when the probe finishes, so none of these steps
 //! counts as a change.
 
-use ansible_module::Failure;
-use preparation::modules::pve_link_probe;
+use ansible_module::Outcome;
 use preparation::modules::pve_link_probe::spec::State;
-use preparation::modules::{pve_link_findings_info, pve_link_probe_info};
+use preparation::modules::{pve_link_findings_info, pve_link_probe, pve_link_probe_info};
 use serde::{Deserialize, Serialize};
-use serde_json::Value;
+use serde_json::{Value, json};
 
-use super::fields::{Fields, read, share};
+use super::fields::{Failure, share};
 use super::plan::Plan;
-use super::step::Step;
+use super::spec::Output;
+use super::step::{Step, output_of};
 
 /// The probe data that a node has collected so far, in the fields that the probe modules return and accept.
 #[derive(Clone, Default, Deserialize, Serialize)]
@@ -41,11 +41,11 @@ pub(crate) fn listen(step: &mut Step<'_>) -> Result<ProbeData, Failure> {
         lifetime: host_plan.variables()?.pve_probe_lifetime,
         ..step.defaults()?
     })?;
-    Ok(ProbeData { is_outdated, ..read(&listening.data)? })
+    Ok(ProbeData { is_outdated, listener: listener_of(listening), row: Value::Null })
 }
 
 /// Measures every link to every node that has a responder, if this node has one too.
-pub(crate) fn measure(step: &mut Step<'_>) -> Result<Fields, Failure> {
+pub(crate) fn measure(step: &mut Step<'_>) -> Result<Output, Failure> {
     let (plan, host_plan) = (step.plan()?, step.host_plan()?);
     let mut probe_data: Vec<ProbeData> = Vec::new();
     for host in &plan.hosts {
@@ -68,22 +68,24 @@ pub(crate) fn measure(step: &mut Step<'_>) -> Result<Fields, Failure> {
         loss_limit: variables.pve_probe_loss_limit,
         ..step.defaults()?
     })?;
-    Ok(share(ProbeData { is_outdated, ..read(&measured)? }))
+    Ok(share(ProbeData { is_outdated, listener: Value::Null, row: json!(output_of(measured)?.row) }))
 }
 
 /// Stops the responder and collects what it received, which complements the measurements of the sending nodes.
 pub(crate) fn stop(step: &mut Step<'_>) -> Result<ProbeData, Failure> {
     let measured = step.shared(&step.host_plan()?.host)?.unwrap_or_default();
-    Ok(ProbeData { listener: stop_listening(step)?.listener, ..measured })
+    Ok(ProbeData { listener: stop_listening(step)?, ..measured })
 }
 
-pub(crate) fn stop_listening(step: &mut Step<'_>) -> Result<ProbeData, Failure> {
-    match step.plan()?.probes_links {
-        true => {
-            read(&step.query(pve_link_probe::spec::Args { state: State::Absent, ..step.defaults()? })?.data)
-        }
-        false => Ok(ProbeData::default()),
+pub(crate) fn stop_listening(step: &mut Step<'_>) -> Result<Value, Failure> {
+    if !step.plan()?.probes_links {
+        return Ok(Value::Null);
     }
+    step.query(pve_link_probe::spec::Args { state: State::Absent, ..step.defaults()? }).map(listener_of)
+}
+
+fn listener_of(outcome: Outcome<pve_link_probe::spec::Output>) -> Value {
+    json!(outcome.output.and_then(|output| output.listener))
 }
 
 /// Fails if the links are unsuitable for corosync. Otherwise returns the table of measurements, which is empty if
@@ -93,11 +95,6 @@ pub(crate) fn evaluate(
     plan: &Plan,
     probe_data: &[&ProbeData],
 ) -> Result<Vec<String>, Failure> {
-    #[derive(Deserialize)]
-    struct FindingsResult {
-        report: Vec<String>,
-    }
-
     let Some(first) = plan.first().filter(|_| probe_data.iter().any(|host_data| !host_data.row.is_null()))
     else {
         return Ok(Vec::new());
@@ -110,5 +107,5 @@ pub(crate) fn evaluate(
         loss_limit: variables.pve_probe_loss_limit,
         ignore: variables.pve_probe_ignore.clone(),
     })?;
-    Ok(read::<FindingsResult>(&evaluated.data)?.report)
+    Ok(output_of(evaluated)?.report)
 }

@@ -2,18 +2,20 @@
 
 use std::collections::BTreeMap;
 
-use ansible_module::{Choices, Kind, Options, Ret, SeeAlso, Spec};
+use ansible_module::{Choices, Options, Returns, SeeAlso, Spec};
 use formats::excerpts::{ComparedFacts, PublicFacts};
 use formats::inventory::NodeWithFacts;
+use health::validate::View;
 use host::SecretString;
 use membership::modules::pve_inventory_info::spec::HostEntry;
 use module_support::limits;
-use module_support::shared_spec::{AUTHOR, MSG, REQUIRES_ROOT};
+use module_support::shared_spec::REQUIRES_ROOT;
 use serde::Deserialize;
 use serde_json::{Map, Value};
 
-use super::admit::Admission;
-use super::plan::Plan;
+use super::admit::{Admission, Admitted};
+use super::fields::Forwarded;
+use super::plan::{Plan, Tasks};
 
 /// The name of a step.
 #[derive(Clone, Copy, Deserialize, Choices)]
@@ -123,23 +125,51 @@ pub(crate) struct Args {
     pub reconnect_count: u32,
 }
 
-/// The module's options and documentation.
-pub static SPEC: Spec = TABLE.strip_docs();
+/// The module's result.
+#[derive(Default, Returns)]
+pub struct Output {
+    /// The plan as the roles read it.
+    #[result(flatten, returned = "with a plan")]
+    pub tasks: Option<Tasks>,
+    /// The joins of one batch.
+    #[result(flatten, returned = "by the V(admit_batch) step")]
+    pub admitted: Option<Admitted>,
+    /// The data that the next step needs from this host. Large values are encoded as JSON.
+    #[result(returned = "by steps that gather data")]
+    pub shared_data: Option<Value>,
+    /// The facts of the node that later plays need.
+    #[result(kind = Dict, returned = "by the steps that inspect a node")]
+    pub info: Option<Value>,
+    /// The same as RV(sddc.pve.pve_cluster_validate#module:view).
+    #[result(kind = Dict, returned = "by the V(maintain_member) step, if the member is healthy")]
+    pub view: Option<Option<View>>,
+    /// Whether every member has shared its view of the cluster.
+    #[result(returned = "by the V(compare_views) step")]
+    pub has_all_views: Option<bool>,
+    /// The message to fail with if no new connection can be made.
+    #[result(returned = "when the controller must run the step again over a new connection")]
+    pub reconnect_failure_msg: Option<String>,
+    /// The lines to display to the user.
+    #[result(returned = "by the V(compute_plan), V(summarise_run) and V(show_summary) steps")]
+    pub shown: Option<String>,
+    /// The fields of the module that the step has called.
+    #[result(flatten)]
+    pub forwarded: Option<Forwarded>,
+}
 
-const TABLE: Spec = Spec {
+/// The module's options and documentation.
+pub static SPEC: Spec = Spec {
     is_internal: true,
     options: Args::OPTIONS,
     supports_check_mode: true,
     check_mode_details: &["The plan contains only what can be predicted, and no step changes anything."],
     supports_diff: true,
     examples: EXAMPLES,
-    returns: RETURNS,
     notes: &[REQUIRES_ROOT],
     seealso: &[SeeAlso::Module(
         "sddc.pve.pve_cluster_plan_info",
         "Decides which node creates the cluster and which nodes join it.",
     )],
-    author: AUTHOR,
     ..Spec::new(
         "pve_site",
         "Run one step of the cluster and node_prepare roles",
@@ -152,54 +182,16 @@ const TABLE: Spec = Spec {
              space, or if O(node_groups) leaves no node to work on.",
             "The other playbooks that change something end with the V(show_summary) step, which does not connect \
              to any host either. It summarises what the modules have reported during the playbook.",
+            "A step that calls another module may also return the result fields of that module.",
             "This module is only for these two roles and the collection's playbooks. Its options and results may \
              change in any release. In your own roles, use the other modules.",
         ],
     )
-};
+}
+.strip_docs();
 
 const EXAMPLES: &str = r#"- name: Gather the facts of the nodes for a plan
   sddc.pve.pve_site:
     step: inspect_node
   register: inspection
 "#;
-
-const RETURNS: &[Ret] = &[
-    Ret::new("full_plan", Kind::Str, &["The plan, as JSON."])
-        .returned("by steps that create or change the plan"),
-    Ret::new(
-        "plan_by_host",
-        Kind::Dict,
-        &["For each host, the part of the plan that its steps need, as JSON."],
-    )
-    .returned("with a plan"),
-    Ret::new("nodes", Kind::List, &["Each node with its names, addresses and host keys, as JSON."])
-        .elements(Kind::Str)
-        .returned("with a plan"),
-    Ret::new("peers", Kind::List, &["Each node with the facts that checks compare between nodes, as JSON."])
-        .elements(Kind::Str)
-        .returned("with a plan"),
-    Ret::new(
-        "phase",
-        Kind::Str,
-        &["The next phase, which is V(recover_operations), V(prepare_nodes), V(restore_qdevice), \
-           V(form_cluster) or V(maintain_cluster)."],
-    )
-    .returned("with a plan"),
-    Ret::new("cluster_name", Kind::Str, &["The name of the cluster."]).returned("with a plan"),
-    Ret::new("hosts_by_step", Kind::Dict, &["The hosts on which each step runs."]).returned("with a plan"),
-    Ret::new("batches", Kind::List, &["The same as RV(sddc.pve.pve_cluster_plan_info#module:waves)."])
-        .elements(Kind::List)
-        .returned("with a plan"),
-    Ret::new(
-        "shared_data",
-        Kind::Raw,
-        &["The data that the next step needs from this host. Large values are encoded as JSON."],
-    )
-    .returned("by steps that gather data"),
-    Ret::new("has_all_views", Kind::Bool, &["Whether every member has shared its view of the cluster."])
-        .returned("by the V(compare_views) step"),
-    Ret::new("shown", Kind::Str, &["The lines to display to the user."])
-        .returned("by the V(compute_plan), V(summarise_run) and V(show_summary) steps"),
-    MSG,
-];

@@ -1,7 +1,7 @@
 //! The context of one step on one node. The context calls modules, and merges their changes, messages and warnings into
 //! one result.
 
-use ansible_module::{Failure, Invocation, Outcome};
+use ansible_module::{Invocation, ModuleResult, Outcome, Returns};
 use formats::facts::NodeFacts;
 use formats::finding::Finding;
 use formats::inventory::DesiredNode;
@@ -11,9 +11,9 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use super::call::{Arguments, Caller};
-use super::fields::{Fields, fields, parse_failure, read, share};
+use super::fields::{Failure, Fields, forward_failure, parse_failure, share};
 use super::plan::{HostPlan, Plan};
-use super::spec::Args;
+use super::spec::{Args, Output};
 
 /// The result that a host registered in the preceding tasks, limited to the fields that steps read.
 #[derive(Default, Deserialize)]
@@ -56,14 +56,14 @@ pub(crate) struct Step<'a> {
     pub args: &'a Args,
     pub check_mode: bool,
     /// The changes, messages and warnings collected so far.
-    pub outcome: Outcome,
+    pub outcome: Outcome<Output>,
     invocation: &'a Invocation,
     pub caller: &'a mut dyn Caller,
 }
 
 impl<'a> Step<'a> {
     pub fn new(args: &'a Args, invocation: &'a Invocation, caller: &'a mut dyn Caller) -> Self {
-        Self { args, check_mode: invocation.check_mode, outcome: Outcome::default(), invocation, caller }
+        Self { args, check_mode: invocation.check_mode, outcome: Outcome::unchanged(""), invocation, caller }
     }
 
     pub fn plan(&self) -> Result<&'a Plan, Failure> {
@@ -107,7 +107,8 @@ impl<'a> Step<'a> {
         let Some(host_view) = self.registered(host)?.and_then(|registered| registered.view) else {
             return Ok(None);
         };
-        read(&self.args.common_view.clone().into_iter().flatten().chain(host_view).collect()).map(Some)
+        let view: Fields = self.args.common_view.clone().into_iter().flatten().chain(host_view).collect();
+        View::deserialize(&view).map(Some).map_err(|error| parse_failure("a module result", &error))
     }
 
     /// Gathers this node's current facts. Problems in gathering them become warnings.
@@ -120,38 +121,44 @@ impl<'a> Step<'a> {
     /// Returns a module's default arguments, including the user's `module_defaults`. They apply wherever the plan sets
     /// no value.
     pub fn defaults<A: Arguments>(&self) -> Result<A, Failure> {
-        self.invocation.defaults(A::spec())
+        Ok(self.invocation.defaults(A::spec())?)
     }
 
     /// Calls a module that only reads, or whose changes are reverted by the end of the run. Only its warnings are added
     /// to the step's result.
-    pub fn query(&mut self, args: impl Arguments) -> Result<Outcome, Failure> {
-        self.call(args, self.check_mode)
+    pub fn query<A: Arguments>(&mut self, args: A) -> Result<Outcome<A::Output>, Failure> {
+        self.call(args, self.check_mode).map_err(forward_failure)
     }
 
     /// Calls a module in check mode to find out what it would change.
-    pub fn preview(&mut self, args: impl Arguments) -> Result<Outcome, Failure> {
-        self.call(args, true)
+    pub fn preview<A: Arguments>(&mut self, args: A) -> Result<Outcome<A::Output>, Failure> {
+        self.call(args, true).map_err(forward_failure)
     }
 
-    /// Calls a module, adds its changes and message to the step's result, and returns its fields.
-    pub fn apply(&mut self, args: impl Arguments) -> Result<Fields, Failure> {
-        let outcome = self.query(args)?;
-        Ok(self.merge(outcome))
+    /// Calls a module, and adds its changes and message to the step's result.
+    pub fn apply<A: Arguments>(&mut self, args: A) -> Result<Outcome<A::Output>, Failure> {
+        self.try_apply(args).map_err(forward_failure)
     }
 
-    /// Adds a module's changes and message to the step's result, and returns the module's fields.
-    pub fn merge(&mut self, outcome: Outcome) -> Fields {
+    /// Like [`Step::apply`], for a step that reads the fields of the module's failure.
+    pub fn try_apply<A: Arguments>(&mut self, args: A) -> ModuleResult<A::Output> {
+        self.call(args, self.check_mode).inspect(|outcome| self.merge(outcome))
+    }
+
+    /// Adds a module's changes and message to the step's result.
+    pub fn merge<R: Returns>(&mut self, outcome: &Outcome<R>) {
         self.outcome.changed |= outcome.changed;
-        self.outcome.diff.extend(outcome.diff);
+        self.outcome.diff.extend_from_slice(&outcome.diff);
         self.add_message(&outcome.msg);
-        outcome.data
     }
 
     /// Like [`share`], but shares structured data instead of one string if the step has a password. The data is wrapped
     /// in a one-element list, because it may itself be a string.
-    pub fn share(&self, value: impl Serialize) -> Fields {
-        if self.args.password.is_some() { fields(json!({ "shared_data": [value] })) } else { share(value) }
+    pub fn share(&self, value: impl Serialize) -> Output {
+        match self.args.password {
+            Some(_) => Output { shared_data: Some(json!([value])), ..Output::default() },
+            None => share(value),
+        }
     }
 
     pub fn add_message(&mut self, text: &str) {
@@ -160,21 +167,25 @@ impl<'a> Step<'a> {
     }
 
     /// Builds the step's final result, including the collected warnings.
-    pub fn finish(self, result: Result<Fields, Failure>) -> Result<Outcome, Failure> {
+    pub fn finish(self, result: Result<Output, Failure>) -> ModuleResult<Output> {
         match result {
-            Ok(fields) => Ok(self.outcome.with_fields(fields)),
+            Ok(output) => Ok(self.outcome.returning(output)),
             Err(failure) => Err(self.outcome.warnings.into_iter().fold(failure, Failure::warn)),
         }
     }
 
-    fn call<A: Arguments>(&mut self, args: A, check_mode: bool) -> Result<Outcome, Failure> {
-        args.check_ranges()
-            .map_err(|failure| Failure::new(format!("{}: {}", A::spec().name, failure.msg)))?;
-        let mut result = self.caller.call(args.into(), check_mode);
+    fn call<A: Arguments>(&mut self, args: A, check_mode: bool) -> ModuleResult<A::Output> {
+        args.check_ranges().map_err(|error| error.context(A::spec().name))?;
+        let mut result = args.call(self.caller, check_mode);
         self.outcome.warnings.append(match &mut result {
             Ok(outcome) => &mut outcome.warnings,
             Err(failure) => &mut failure.warnings,
         });
         result
     }
+}
+
+/// Returns the fields of a module that always returns them on success.
+pub(crate) fn output_of<R: Returns>(outcome: Outcome<R>) -> Result<R, Failure> {
+    outcome.output.ok_or_else(|| Failure::new("a module has returned no result: please report this as a bug"))
 }

@@ -3,16 +3,15 @@
 
 use std::net::{IpAddr, SocketAddr};
 
-use ansible_module::Failure;
 use formats::corosync_conf::CorosyncConf;
 use formats::facts::{ClusterConfig, ClusterState, NodeFacts};
 use membership::plan::Votes;
 use observe::membership_state::MembershipState;
-use serde_json::json;
 use tools::api;
 
-use super::fields::{Fields, fields};
+use super::fields::Failure;
 use super::plan::{Phase, Plan};
+use super::spec::Output;
 use super::step::Step;
 use super::validate::Verification;
 
@@ -21,7 +20,7 @@ const DIAGNOSE_ADVICE: &str =
     "Run sddc.pve.check to find the causes. Correct them, then run sddc.pve.site again.";
 
 /// Builds the summary. Runs once, on a member if any is still in the play.
-pub(crate) fn summarise(step: &mut Step<'_>) -> Result<Fields, Failure> {
+pub(crate) fn summarise(step: &mut Step<'_>) -> Result<Output, Failure> {
     let plan = step.plan()?;
     let (headline, mut rows, advice) = if step.check_mode && plan.phase == Phase::FormCluster {
         prediction(step, plan)?
@@ -39,7 +38,7 @@ pub(crate) fn summarise(step: &mut Step<'_>) -> Result<Fields, Failure> {
     step.add_message(&headline);
     let rows = rows.iter().map(|(label, text)| format!("  {:15} {text}", format!("{label}:")));
     let lines: Vec<String> = [headline].into_iter().chain(rows).collect();
-    Ok(fields(json!({ "shown": lines.join("\n") })))
+    Ok(Output { shown: Some(lines.join("\n")), ..Output::default() })
 }
 
 type Rows = Vec<(&'static str, String)>;

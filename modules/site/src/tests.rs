@@ -5,17 +5,25 @@ mod joins;
 mod plans;
 mod screen;
 
+use std::any::Any;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use ansible_module::{Failure, Outcome};
+use ansible_module::{Failure, ModuleResult, Outcome, Returns};
 use fake::harness::{fields, invocation};
 use fake::{Fake, golden};
 use formats::facts::NodeFacts;
 use formats::finding::Finding;
+use health::modules::pve_cluster_validate::spec as validation;
 use health::validate::View;
-use membership::modules::pve_cluster_member::spec::NodeArgs;
+use membership::modules::pve_cluster_join::spec as join;
+use membership::modules::pve_cluster_member::spec as member;
+use membership::modules::pve_join_credential::spec as credential;
+use membership::modules::pve_preflight::spec as preflight;
+use module_support::session::SessionOutput;
 use observe::gather::gather;
+use preparation::link_probe::{Listener, Row};
+use preparation::modules::{pve_link_findings_info, pve_link_probe, pve_link_probe_info};
 use serde_json::{Value, json};
 
 use super::fields::Fields;
@@ -23,7 +31,23 @@ use super::*;
 
 /// A recorded module call: the host, the module name without `pve_`, and the arguments.
 type RecordedCall = (String, &'static str, Value);
-type ModuleStub = Box<dyn Fn(&str, &str, &Value) -> Option<Result<Outcome, Failure>>>;
+type ModuleStub = Box<dyn Fn(&str, &str, &Value) -> Option<Reply>>;
+
+/// What a stubbed module returns.
+enum Reply {
+    Changes,
+    Fails(String),
+    /// The `ModuleResult` of that particular module.
+    Exactly(Box<dyn Any>),
+}
+
+fn fails(msg: &str) -> Reply {
+    Reply::Fails(msg.to_owned())
+}
+
+fn exactly<R: Returns + 'static>(result: ModuleResult<R>) -> Reply {
+    Reply::Exactly(Box::new(result))
+}
 
 /// A simulated controller and its hosts.
 struct TestRun {
@@ -73,59 +97,19 @@ fn facts(fake: &Fake) -> Value {
     json!(gather(&fake.node(), Duration::from_secs(1)))
 }
 
-/// Returns the result that a module gives when everything succeeds.
-fn success(host: &str, module: &str, args: &Value) -> Outcome {
-    let outcome = Outcome::unchanged(format!("{module} is done"));
-    match (module, args["state"].as_str()) {
-        ("preflight", _) => outcome.with("checks", json!([])),
-        ("link_probe", Some("listening" | "absent")) => outcome.with("listener", json!({ "node": host })),
-        ("link_probe", Some("probed")) => outcome.with("row", json!({ "node": host })),
-        ("link_probe", _) => outcome.with("report", ["the table of links"]),
-        ("cluster_join", Some("requested")) => {
-            outcome.with("join_request", json!({ "public_key": format!("key of {host}") }))
-        }
-        ("cluster_join", Some("recovered")) => outcome.with("stopped", true),
-        ("cluster_member", Some("present")) => {
-            let names = args["nodes"].as_array().unwrap().iter().map(|node| node["name"].as_str().unwrap());
-            outcome.with("join_material", names.map(|name| (name, format!("for {name}"))).collect::<Value>())
-        }
-        ("join_credential", None) => outcome.with("credential", "sealed").with("id", "id1"),
-        ("cluster_validate", _) => outcome.with("view", View { node: host.to_owned(), ..View::default() }),
-        _ => outcome,
-    }
+fn view_of(host: &str) -> Option<validation::Output> {
+    let view = Some(View { node: host.to_owned(), ..View::default() });
+    Some(validation::Output { view, ..Default::default() })
 }
 
-/// Returns the module name of a call and the arguments that tests inspect. The default state `present` is recorded as
-/// null, except for `cluster_member`.
-fn record(call: Call) -> (&'static str, Value) {
-    let state_name = |state: &dyn std::fmt::Debug| {
-        Some(format!("{state:?}").to_lowercase()).filter(|name| name != "present")
-    };
-    match call {
-        Call::Prepare(args) => ("node_prepare", json!({ "hosts": args.hosts, "host_keys": args.host_keys })),
-        Call::Preflight(args) => ("preflight", json!({ "only": args.only, "ignore": args.ignore })),
-        Call::Responder(args) => ("link_probe", json!({ "state": state_name(&args.state) })),
-        Call::Measure(args) => ("link_probe", json!({ "state": "probed", "listeners": args.listeners })),
-        Call::EvaluateLinks(args) => ("link_probe", json!({ "state": "compared", "rows": args.rows })),
-        Call::Create(args) => ("cluster_create", json!({ "state": state_name(&args.state) })),
-        Call::Member(args) => {
-            let node = |node: &NodeArgs| json!({ "name": node.name, "public_key": node.public_key, "proven_stopped": node.proven_stopped });
-            let state = state_name(&args.state).unwrap_or("present".to_owned());
-            (
-                "cluster_member",
-                json!({ "state": state, "nodes": Vec::from_iter(args.nodes.iter().map(node)) }),
-            )
-        }
-        Call::Credential(args) => (
-            "join_credential",
-            json!({ "state": state_name(&args.state), "type": args.r#type, "id": args.id }),
-        ),
-        Call::Join(args) => ("cluster_join", json!({ "state": state_name(&args.state) })),
-        Call::Disarm(args) => ("ha_disarm", json!({ "state": state_name(&args.state) })),
-        Call::Recover(_) => ("cluster_recover", json!({})),
-        Call::Trust(_) => ("cluster_trust", json!({})),
-        Call::Validate(args) => ("cluster_validate", json!({ "views": args.views, "timeout": args.timeout })),
-    }
+fn join_request(public_key: String) -> join::Output {
+    let join_request = Some(join::JoinRequest { name: String::new(), public_key, address: None });
+    join::Output { join_request, ..Default::default() }
+}
+
+/// Returns the name of a state. The default state `present` is recorded as null.
+fn state_name(state: impl std::fmt::Debug) -> Option<String> {
+    Some(format!("{state:?}").to_lowercase()).filter(|name| name != "present")
 }
 
 /// The module caller for one host of a run.
@@ -136,9 +120,74 @@ impl Caller for HostCaller<'_> {
         serde_json::from_value(self.0.hosts[self.1].0.clone()).unwrap()
     }
 
-    fn call(&mut self, call: Call, _: bool) -> Result<Outcome, Failure> {
-        let (module, args) = record(call);
-        self.0.call(self.1, module, args)
+    /// Records the arguments that tests inspect, and returns what each module does when everything succeeds.
+    fn call(&mut self, call: Call<'_>, _: bool) {
+        let (run, host, node) = (&mut *self.0, self.1, self.1.to_owned());
+        let state = |name: Option<String>| json!({ "state": name });
+        match call {
+            Call::Prepare(args, result) => {
+                let args = json!({ "hosts": args.hosts, "host_keys": args.host_keys });
+                *result = run.call(host, "node_prepare", args, None);
+            }
+            Call::Preflight(args, result) => {
+                let args = json!({ "only": args.only, "ignore": args.ignore });
+                *result = run.call(host, "preflight", args, Some(Default::default()));
+            }
+            Call::Responder(args, result) => {
+                let listener = Some(Some(Listener { node, ..Listener::default() }));
+                let output = pve_link_probe::spec::Output { listener, ..Default::default() };
+                *result = run.call(host, "link_probe", state(state_name(args.state)), Some(output));
+            }
+            Call::Measure(args, result) => {
+                let output = pve_link_probe_info::spec::Output { row: Some(Row { node, ..Row::default() }) };
+                let args = json!({ "state": "probed", "listeners": args.listeners });
+                *result = run.call(host, "link_probe", args, Some(output));
+            }
+            Call::EvaluateLinks(args, result) => {
+                let report = vec!["the table of links".to_owned()];
+                let output = pve_link_findings_info::spec::Output { report, ..Default::default() };
+                let args = json!({ "state": "compared", "rows": args.rows });
+                *result = run.call(host, "link_probe", args, Some(output));
+            }
+            Call::Member(args, result) => {
+                let node = |node: &member::NodeArgs| json!({ "name": node.name, "public_key": node.public_key, "proven_stopped": node.proven_stopped });
+                let join_data =
+                    |node: &member::NodeArgs| (node.name.clone(), json!(format!("for {}", node.name)));
+                let join_material = args.nodes.iter().map(join_data).collect();
+                let admission = Some(member::Admission { join_material, ..Default::default() });
+                let state = state_name(args.state).unwrap_or("present".to_owned());
+                let args = json!({ "state": state, "nodes": Vec::from_iter(args.nodes.iter().map(node)) });
+                *result = run.call(
+                    host,
+                    "cluster_member",
+                    args,
+                    Some(member::Output { admission, ..Default::default() }),
+                );
+            }
+            Call::Credential(args, result) => {
+                let (credential, id) = (Some("sealed".to_owned()), Some("id1".to_owned()));
+                let output = credential::Output { credential, id, ..Default::default() };
+                let args = json!({ "state": state_name(args.state), "type": args.r#type, "id": args.id });
+                *result = run.call(host, "join_credential", args, Some(output));
+            }
+            Call::Join(args, result) => {
+                let corosync = Some(join::CorosyncState { stopped: true, ..Default::default() });
+                let output = join::Output { corosync, ..join_request(format!("key of {host}")) };
+                *result = run.call(host, "cluster_join", state(state_name(args.state)), Some(output));
+            }
+            Call::Validate(args, result) => {
+                let args = json!({ "views": args.views, "timeout": args.timeout });
+                *result = run.call(host, "cluster_validate", args, view_of(host));
+            }
+            Call::Create(args, result) => {
+                *result = run.call(host, "cluster_create", state(state_name(args.state)), None)
+            }
+            Call::Disarm(args, result) => {
+                *result = run.call(host, "ha_disarm", state(state_name(args.state)), None)
+            }
+            Call::Recover(_, result) => *result = run.call(host, "cluster_recover", json!({}), None),
+            Call::Trust(_, result) => *result = run.call(host, "cluster_trust", json!({}), None),
+        }
     }
 }
 
@@ -187,9 +236,22 @@ impl TestRun {
         self
     }
 
-    fn call(&mut self, host: &str, module: &'static str, args: Value) -> Result<Outcome, Failure> {
+    fn call<R: Returns + 'static>(
+        &mut self,
+        host: &str,
+        module: &'static str,
+        args: Value,
+        output: Option<R>,
+    ) -> ModuleResult<R> {
         self.calls.push((host.to_owned(), module, args.clone()));
-        (self.stub)(host, module, &args).unwrap_or_else(|| Ok(success(host, module, &args)))
+        match (self.stub)(host, module, &args) {
+            None => Ok(Outcome { output, ..Outcome::unchanged(format!("{module} is done")) }),
+            Some(Reply::Changes) => Ok(Outcome::changed("to do")),
+            Some(Reply::Fails(msg)) => Err(Failure::new(msg)),
+            Some(Reply::Exactly(result)) => {
+                *result.downcast().expect("the stub has the module's result type")
+            }
+        }
     }
 
     /// Runs one step on one host.
@@ -235,19 +297,26 @@ impl TestRun {
     }
 
     /// Runs a public module on the hosts that have an entry in `args`.
-    fn run_module(&mut self, module: &'static str, args: &Value) -> Value {
+    fn run_module<R: Returns + 'static>(
+        &mut self,
+        module: &'static str,
+        args: &Value,
+        output: fn(&str) -> Option<R>,
+    ) -> Value {
         self.run_task(|run, host| match args.get(host) {
-            Some(args) => fields(run.call(host, module, args.clone())).into(),
+            Some(args) => fields(run.call(host, module, args.clone(), output(host))).into(),
             None => json!({ "skipped": true }),
         })
     }
 
     fn check(&mut self) {
-        self.run_module("preflight", &self.plan["preflight_args"].clone());
+        self.run_module("preflight", &self.plan["preflight_args"].clone(), |_| {
+            Some(preflight::Output::default())
+        });
     }
 
     fn validate(&mut self) {
-        self.run_module("cluster_validate", &self.plan["validation_timing"].clone());
+        self.run_module("cluster_validate", &self.plan["validation_timing"].clone(), view_of);
     }
 
     /// Runs a step on the first host, and keeps the plan if the step returns one.
@@ -290,9 +359,10 @@ impl TestRun {
 }
 
 /// Returns a preflight result in which the given check fails.
-fn failing(id: &str) -> Option<Result<Outcome, Failure>> {
+fn failing(id: &str) -> Option<Reply> {
     let check = Finding { hint: "correct it".to_owned(), ..Finding::error(id, "it is wrong") };
-    Some(Ok(Outcome::unchanged("not ready").with("checks", [check])))
+    let output = preflight::Output { checks: vec![check], ..Default::default() };
+    Some(exactly(Ok(Outcome::unchanged("not ready").returning(output))))
 }
 
 fn hosts_of(by_host: &Value) -> Vec<&str> {

@@ -1,14 +1,13 @@
 //! The steps around the role's `pve_cluster_validate` task. They repair a member's keys and certificates, and check
 //! that all members have the same view of the cluster.
 
-use ansible_module::Failure;
 use health::modules::pve_cluster_validate;
 use membership::modules::pve_cluster_trust;
 use serde::{Deserialize, Serialize};
-use serde_json::json;
 
-use super::fields::{Fields, fields, share};
+use super::fields::{Failure, forward, share};
 use super::prepare;
+use super::spec::Output;
 use super::step::Step;
 
 /// The checks that are skipped during the comparison. Every member has just run them, and the views of other members do
@@ -48,7 +47,7 @@ impl Verification {
 
 /// The fast path for a healthy member, in a single step. Prepares the node, and shares its view if there was nothing to
 /// change, repair or wait for. Otherwise the role takes the slow path, which makes the changes and reports them.
-pub(crate) fn try_fast_path(step: &mut Step<'_>) -> Result<Fields, Failure> {
+pub(crate) fn try_fast_path(step: &mut Step<'_>) -> Result<Output, Failure> {
     let mut result = prepare::prepare(step)?;
     if step.outcome.changed || step.args.reconnect_count > 0 {
         return Ok(result);
@@ -63,24 +62,25 @@ pub(crate) fn try_fast_path(step: &mut Step<'_>) -> Result<Fields, Failure> {
             ..validate_args(step)?
         })
     {
-        let unusable = outcome.data.get("view").and_then(|view| view["unusable"].as_array());
+        let view = outcome.output.as_ref().and_then(|output| output.view.as_ref());
         // The cause may be on another member that is being repaired right now, so the slow path checks again.
-        if unusable.is_some_and(|ids| !ids.is_empty()) {
+        if view.is_some_and(|view| !view.unusable.is_empty()) {
             step.outcome.warnings.truncate(warning_count);
         } else {
-            result.extend(step.merge(outcome).into_iter().filter(|(field, _)| field == "view"));
+            step.merge(&outcome);
+            result.view = outcome.output.map(|output| output.view);
         }
     }
     Ok(result)
 }
 
 /// Repairs this member's host keys, root keys and certificate.
-pub(crate) fn repair_trust(step: &mut Step<'_>) -> Result<Fields, Failure> {
-    trust_args(step)?.map_or(Ok(Fields::new()), |args| step.apply(args))
+pub(crate) fn repair_trust(step: &mut Step<'_>) -> Result<Output, Failure> {
+    trust_args(step)?.map_or(Ok(Output::default()), |args| step.apply(args).map(forward))
 }
 
 /// Compares the views of all members. Runs on every member, because each must be able to read what the others wrote.
-pub(crate) fn compare(step: &mut Step<'_>) -> Result<Fields, Failure> {
+pub(crate) fn compare(step: &mut Step<'_>) -> Result<Output, Failure> {
     let (plan, host_plan) = (step.plan()?, step.host_plan()?);
     let (mut views, mut has_view) = (Vec::new(), false);
     for host in &plan.hosts {
@@ -90,10 +90,9 @@ pub(crate) fn compare(step: &mut Step<'_>) -> Result<Fields, Failure> {
     }
     let shared_view_count = views.len();
     let is_unusable = step.view_of(&host_plan.host)?.is_some_and(|view| !view.unusable.is_empty());
-    let result = |verification: Option<Verification>| {
-        let mut result = fields(json!({ "has_all_views": shared_view_count == plan.validated_host_count }));
-        result.extend(share(if is_unusable { Some(Verification::Unusable) } else { verification }));
-        result
+    let result = |verification: Option<Verification>| Output {
+        has_all_views: Some(shared_view_count == plan.validated_host_count),
+        ..share(if is_unusable { Some(Verification::Unusable) } else { verification })
     };
     // With --limit, only some members have shared a view, and each of those has been validated.
     if views.len() < plan.expected_members.iter().filter(|name| !plan.absent.contains(name)).count() {

@@ -11,6 +11,7 @@ use crate::template::{evaluate, get, is_omit, items, render, to_json};
 use crate::{Fields, Reply, Stop, fields, is_set, unsupported};
 
 const SITE: &str = "sddc.pve.pve_site";
+const JOIN: &str = "sddc.pve.pve_cluster_join";
 pub const PING: &str = "ansible.legacy.ping";
 /// The plugin tries once a second, for the default duration of the trial and a margin.
 const NETWORK_ATTEMPTS: u64 = 135;
@@ -62,6 +63,10 @@ impl Action {
         if task.action == SITE {
             args.extend(run.clone());
             add_site_arguments(&mut args, scope)?;
+        }
+        let planned = get(scope, "__pve_join_args");
+        if task.action == JOIN && planned.is_true() {
+            args.extend(fields(to_json(&planned)?));
         }
         for name in ["check_mode", "no_log", "diff"] {
             let value = task.keyword(name).map(|source| render(source, scope)).transpose()?;
@@ -146,7 +151,7 @@ impl Action {
         if !is_set(&result, "failed") {
             return Progress::Returned(result);
         }
-        if task.action == "sddc.pve.pve_cluster_join" && get(scope, "__pve_batch").is_true() {
+        if task.action == JOIN && get(scope, "__pve_batch").is_true() {
             let cause = result.insert("msg".into(), DEFERRED.into());
             result.entry("cause").or_insert(cause.into());
         }

@@ -24,7 +24,7 @@ impl Hosts for Observed {
                 "with_guests": false})),
             "hosts_by_step": {"test_sources_and_password": [], "prepare_node": ["b"], "create_cluster": ["a"]},
             "create_args": {"links": [], "claim": "x"}, "batches": [["b"], ["c"]], "has_failed_join": false,
-            "join_args": {"b": {"method": "brokered", "links": [], "with_guests": false, "wait_for_api": false}},
+            "join_args": {"b": {"method": "brokered"}},
             "needs_password": [], "failed_admissions": [],
             "shared_data": {"x": 1}, "members": [], "absent": [], "skipped_validation_checks": [],
             "validation_timing": each(json!({"stable_for": 1, "timeout": 2})),

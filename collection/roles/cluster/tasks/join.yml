@@ -21,25 +21,12 @@
 - name: Join the cluster
   sddc.pve.pve_cluster_join:
     cluster_name: "{{ cluster_name }}"
-    method: "{{ __pve_join_args.method }}"
-    links: "{{ __pve_join_args.links }}"
-    nodeid: "{{ __pve_join_args.nodeid | default(omit) }}"
-    votes: "{{ __pve_join_args.votes | default(omit) }}"
-    with_guests: "{{ __pve_join_args.with_guests }}"
-    # The join data and the credential that the member has encrypted for this node.
-    material: "{{ __pve_join_args.material | default(omit) }}"
-    credential: "{{ __pve_join_args.credential | default(omit) }}"
-    # These options are for the methods in which the node contacts the member directly.
-    peer: "{{ __pve_join_args.peer | default(omit) }}"
-    fingerprint: "{{ __pve_join_args.fingerprint | default(omit) }}"
-    host_keys: "{{ __pve_join_args.host_keys | default(omit) }}"
     ssh_user: "{{ pve_join_ssh_user }}"
-    ssh_key: "{{ __pve_join_args.ssh_key | default(omit) }}"
     password: "{{ pve_join_password if inventory_hostname in __pve_plan.needs_password else omit }}"
-    wait_for_api: "{{ __pve_join_args.wait_for_api }}"
     audit: "{{ pve_audit }}"
     timeout: "{{ pve_join_timeout }}"
   vars:
+    # The action plugin adds these arguments: the method, the links, and what the member has issued for this node.
     __pve_join_args: "{{ __pve_admission.join_args[inventory_hostname] }}"
   when: inventory_hostname in __pve_admission.join_args
   no_log: "{{ inventory_hostname in __pve_plan.needs_password }}"

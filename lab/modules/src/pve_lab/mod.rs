@@ -16,13 +16,13 @@ use lab_nodes::{Fault, Lab, engine, lock, privileges};
 
 use crate::selection::{self, absolute};
 use plan::{Change, ExistingNode};
-use spec::Args;
+use spec::{Args, Output};
 
 /// The `pve_lab` module.
-pub static MODULE: Module =
+pub static MODULE: Module<(), Output> =
     Module { spec: &spec::SPEC, run: |(), call| Ok(run(&call.args()?, call.check_mode)?) };
 
-fn run(args: &Args, check_mode: bool) -> Result<Outcome> {
+fn run(args: &Args, check_mode: bool) -> Result<Outcome<Output>> {
     let directory = selection::select(args.number, &args.engine, args.directory.as_deref())?;
     let inventory = args.inventory.as_deref().map(absolute).transpose()?;
     let existing_inventory = inventory.as_deref().map(read_lab_inventory).transpose()?.flatten();
@@ -44,7 +44,7 @@ fn start(
     directory: &Path,
     inventory: Option<&Path>,
     existing_inventory: Option<String>,
-) -> Result<Outcome> {
+) -> Result<Outcome<Output>> {
     let Args { nodes: count, disks, .. } = *args;
     let recipe = Recipe {
         packages: args.packages.clone(),
@@ -87,7 +87,7 @@ fn start(
         }
     }
     let outcome = outcome(check_mode, &changes, "the lab is running")
-        .with("inventory", inventory.unwrap_or(lab.inventory()));
+        .returning(Output { inventory: inventory.unwrap_or(lab.inventory()).to_owned() });
     let warning = |node: Node| {
         format!(
             "{node} has different packages or was built from another release: take the lab down and start it again \
@@ -113,7 +113,12 @@ fn gather(lab: &Lab<'_>) -> Result<Vec<ExistingNode>> {
     Lab::nodes()?.into_iter().map(inspect_node).collect()
 }
 
-fn remove(check_mode: bool, is_forced: bool, directory: &Path, inventory: Option<&Path>) -> Result<Outcome> {
+fn remove(
+    check_mode: bool,
+    is_forced: bool,
+    directory: &Path,
+    inventory: Option<&Path>,
+) -> Result<Outcome<Output>> {
     let lab = Lab::at(directory, selection::recipe());
     if !is_forced {
         lab.check_ownership()?;
@@ -132,7 +137,7 @@ fn remove(check_mode: bool, is_forced: bool, directory: &Path, inventory: Option
     Ok(outcome(check_mode, &changes, "there is no lab"))
 }
 
-fn outcome(check_mode: bool, changes: &[Change], unchanged_msg: &str) -> Outcome {
+fn outcome(check_mode: bool, changes: &[Change], unchanged_msg: &str) -> Outcome<Output> {
     if changes.is_empty() {
         Outcome::unchanged(unchanged_msg)
     } else {

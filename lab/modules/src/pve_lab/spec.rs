@@ -2,10 +2,12 @@
 
 #![allow(missing_docs, reason = "shared options and choices are documented in the option descriptions")]
 
-use ansible_module::{Kind, Options, Ret, SeeAlso, Spec};
+use std::path::PathBuf;
+
+use ansible_module::{Options, Returns, SeeAlso, Spec};
 use serde::Deserialize;
 
-use crate::selection::{AUTHOR, DIRECTORY, ENGINE, MSG, NUMBER, REQUIREMENTS};
+use crate::selection::{DIRECTORY, ENGINE, NUMBER, REQUIREMENTS};
 
 /// The validated module arguments.
 #[derive(Clone, Deserialize, Options)]
@@ -50,24 +52,21 @@ pub struct Args {
     pub directory: Option<String>,
 }
 
-/// The module specification.
-pub static SPEC: Spec = TABLE.strip_docs();
+/// The module's result.
+#[derive(Returns)]
+pub struct Output {
+    /// The path of the inventory. The nodes are in the group C(proxmox_nodes).
+    #[result(kind = Str, returned = "when O(state=present)")]
+    pub inventory: PathBuf,
+}
 
-const TABLE: Spec = Spec {
+/// The module specification.
+pub static SPEC: Spec = Spec {
     options: Args::OPTIONS,
     supports_check_mode: true,
     check_mode_details: &["Reports the changes that would be made."],
     platforms: "posix",
     examples: EXAMPLES,
-    returns: &[
-        MSG,
-        Ret::new(
-            "inventory",
-            Kind::Str,
-            &["The path of the inventory. The nodes are in the group C(proxmox_nodes)."],
-        )
-        .returned("when O(state=present)"),
-    ],
     notes: &[
         "systemd, sshd, corosync and Ceph are real. The Proxmox VE layer is emulated, and any call that the emulator \
          does not model fails.",
@@ -77,7 +76,6 @@ const TABLE: Spec = Spec {
     ],
     seealso: &[SeeAlso::Module("sddc.pve.pve_lab_fault", "Injects a fault into a lab node.")],
     requirements: REQUIREMENTS,
-    author: AUTHOR,
     version_added: "1.0.0",
     ..Spec::new(
         "pve_lab",
@@ -87,7 +85,8 @@ const TABLE: Spec = Spec {
              and writes an inventory.",
         ],
     )
-};
+}
+.strip_docs();
 
 const EXAMPLES: &str = r#"- name: Start a three-node cluster
   sddc.pve.pve_lab:

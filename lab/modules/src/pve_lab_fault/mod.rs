@@ -11,10 +11,10 @@ use crate::selection;
 use spec::Args;
 
 /// The `pve_lab_fault` module.
-pub static MODULE: Module =
+pub static MODULE: Module<(), ()> =
     Module { spec: &spec::SPEC, run: |(), call| Ok(run(&call.args()?, call.check_mode)?) };
 
-fn run(args: &Args, check_mode: bool) -> Result<Outcome> {
+fn run(args: &Args, check_mode: bool) -> Result<Outcome<()>> {
     let (node, fault): (Node, Fault) = (args.node.parse()?, fault_from_args(args)?);
     let directory = selection::select(args.number, &args.engine, args.directory.as_deref())
         .context("this module must run on the lab host: use delegate_to: localhost")?;

@@ -5,7 +5,7 @@
 use ansible_module::{Options, SeeAlso, Spec};
 use serde::Deserialize;
 
-use crate::selection::{AUTHOR, DIRECTORY, ENGINE, MSG, NUMBER, REQUIREMENTS};
+use crate::selection::{DIRECTORY, ENGINE, NUMBER, REQUIREMENTS};
 
 /// The validated module arguments.
 #[derive(Clone, Deserialize, Options)]
@@ -40,15 +40,12 @@ pub struct Args {
 }
 
 /// The module specification.
-pub static SPEC: Spec = TABLE.strip_docs();
-
-const TABLE: Spec = Spec {
+pub static SPEC: Spec = Spec {
     options: Args::OPTIONS,
     supports_check_mode: true,
     check_mode_details: &["Reports whether the node has the fault."],
     platforms: "posix",
     examples: EXAMPLES,
-    returns: &[MSG],
     notes: &[
         "The task does not wait for the other nodes to detect the fault.",
         "Rebooting the node clears V(cable_out) and V(disk_full).",
@@ -58,7 +55,6 @@ const TABLE: Spec = Spec {
     ],
     seealso: &[SeeAlso::Module("sddc.pve.pve_lab", "Starts the lab.")],
     requirements: REQUIREMENTS,
-    author: AUTHOR,
     version_added: "1.0.0",
     ..Spec::new(
         "pve_lab_fault",
@@ -68,7 +64,8 @@ const TABLE: Spec = Spec {
              cannot reach any other host.",
         ],
     )
-};
+}
+.strip_docs();
 
 const EXAMPLES: &str = r"- name: Cut the power to pve3
   sddc.pve.pve_lab_fault:

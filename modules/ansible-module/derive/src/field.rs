@@ -123,7 +123,7 @@ impl<'a> Field<'a> {
 }
 
 /// Returns `(true, T)` if the type is `wrapper<T>`, and otherwise `false` with the unchanged type.
-fn unwrap_type<'a>(outer: &'a Type, wrapper: &str) -> (bool, &'a Type) {
+pub fn unwrap_type<'a>(outer: &'a Type, wrapper: &str) -> (bool, &'a Type) {
     if let Type::Path(path) = outer
         && let Some(segment) = path.path.segments.last().filter(|segment| segment.ident == wrapper)
         && let PathArguments::AngleBracketed(arguments) = &segment.arguments
@@ -135,7 +135,7 @@ fn unwrap_type<'a>(outer: &'a Type, wrapper: &str) -> (bool, &'a Type) {
 }
 
 /// Converts a literal to JSON text. Numbers, booleans, strings and lists of them have the same syntax in Rust and JSON.
-fn json(value: &Expr) -> String {
+pub fn json(value: &Expr) -> String {
     match value {
         Expr::Array(list) => format!("[{}]", list.elems.iter().map(json).collect::<Vec<_>>().join(", ")),
         other => other.to_token_stream().to_string(),
@@ -143,7 +143,7 @@ fn json(value: &Expr) -> String {
 }
 
 /// Splits the doc comment into paragraphs at empty lines.
-fn paragraphs(attributes: &[Attribute]) -> Vec<String> {
+pub fn paragraphs(attributes: &[Attribute]) -> Vec<String> {
     let comments = attributes.iter().filter(|attribute| attribute.path().is_ident("doc"));
     let lines: Vec<String> = comments
         .filter_map(|comment| {

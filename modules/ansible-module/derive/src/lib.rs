@@ -1,7 +1,8 @@
-//! Implements `#[derive(Options)]` and `#[derive(Choices)]`. Their usage is documented on the `Options` trait in
-//! `ansible-module`.
+//! Implements the derive macros for options and results. Their usage is documented on the traits `Options` and `Returns`
+//! in `ansible-module`, and `Documented` in `result-docs`.
 
 mod field;
+mod result;
 
 use proc_macro::TokenStream;
 use quote::quote;
@@ -19,6 +20,22 @@ pub fn options(input: TokenStream) -> TokenStream {
 #[proc_macro_derive(Choices)]
 pub fn choices(input: TokenStream) -> TokenStream {
     expand_choices(&parse_macro_input!(input as DeriveInput)).unwrap_or_else(Error::into_compile_error).into()
+}
+
+/// Derives the documentation of a struct that serde serialises.
+#[proc_macro_derive(Documented, attributes(result))]
+pub fn documented(input: TokenStream) -> TokenStream {
+    result::documented(&parse_macro_input!(input as DeriveInput))
+        .unwrap_or_else(Error::into_compile_error)
+        .into()
+}
+
+/// Derives both the documentation and the JSON of a module's result.
+#[proc_macro_derive(Returns, attributes(result))]
+pub fn returns(input: TokenStream) -> TokenStream {
+    result::returns(&parse_macro_input!(input as DeriveInput))
+        .unwrap_or_else(Error::into_compile_error)
+        .into()
 }
 
 fn expand_options(input: &DeriveInput) -> syn::Result<proc_macro2::TokenStream> {

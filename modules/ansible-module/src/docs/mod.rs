@@ -5,11 +5,12 @@
 
 mod yaml;
 
+use result_docs::Field;
 use serde_json::{Map, Value, json};
 
 use crate::argspec::shared_attributes;
-use crate::manual::{Ret, SeeAlso, Spec, Support};
-use crate::spec::Opt;
+use crate::manual::{SeeAlso, Spec, Support};
+use crate::spec::{Kind, Opt};
 
 const HEADER: &str = "\
 #!/usr/bin/python
@@ -28,11 +29,11 @@ const INTERNAL_NOTICE: &str =
 
 /// Returns the content of `plugins/modules/NAME.py`, which contains only `DOCUMENTATION`, `EXAMPLES` and `RETURN`.
 #[must_use]
-pub fn module_py(spec: &Spec) -> String {
+pub fn module_py(spec: &Spec, result: &[Field], author: &str) -> String {
     let sections = [
-        ("DOCUMENTATION", yaml::document(&documentation(spec))),
+        ("DOCUMENTATION", yaml::document(&documentation(spec, author))),
         ("EXAMPLES", spec.examples.trim_matches('\n').to_owned() + "\n"),
-        ("RETURN", yaml::document(&returns(spec.returns))),
+        ("RETURN", yaml::document(&returns(result))),
     ];
     let mut text = HEADER.to_owned();
     for (name, body) in sections {
@@ -42,9 +43,9 @@ pub fn module_py(spec: &Spec) -> String {
     text
 }
 
-/// Returns the fields of `DOCUMENTATION`.
+/// Returns the fields of `DOCUMENTATION`. `author` has the form `Name (@handle)`.
 #[must_use]
-pub fn documentation(spec: &Spec) -> Value {
+pub fn documentation(spec: &Spec, author: &str) -> Value {
     let mut map = Map::new();
     let mut set = |key: &str, value: Value| map.insert(key.to_owned(), value);
     set("module", spec.name.into());
@@ -52,7 +53,7 @@ pub fn documentation(spec: &Spec) -> Value {
     set("version_added", spec.version_added.into());
     let internal = spec.is_internal.then_some(INTERNAL_NOTICE);
     set("description", internal.iter().chain(spec.description).copied().collect());
-    set("author", spec.author.into());
+    set("author", json!([author]));
     if !spec.requirements.is_empty() {
         set("requirements", spec.requirements.into());
     }
@@ -138,27 +139,28 @@ fn option(opt: &Opt) -> Value {
 
 /// Returns the fields of `RETURN`.
 #[must_use]
-pub fn returns(returns: &[Ret]) -> Value {
-    Value::Object(returns.iter().map(|ret| (ret.name.to_owned(), return_value(ret))).collect())
+pub fn returns(fields: &[Field]) -> Value {
+    Field::by_name(fields).into_iter().map(|(name, field)| (name, return_value(&field))).collect()
 }
 
-fn return_value(ret: &Ret) -> Value {
+fn return_value(field: &Field) -> Value {
     let mut map = Map::new();
     let mut set = |key: &str, value: Value| map.insert(key.to_owned(), value);
-    set("description", ret.description.into());
-    set("returned", ret.returned.into());
-    set("type", ret.kind.as_str().into());
-    if let Some(kind) = ret.elements {
+    set("description", field.description.into());
+    set("returned", field.returned.unwrap_or("always").into());
+    set("type", field.kind.as_str().into());
+    if let Some(kind) = field.elements {
         set("elements", kind.as_str().into());
     }
-    if let Some(version) = ret.version_added {
+    if let Some(version) = field.version_added {
         set("version_added", version.into());
     }
-    if let Some(sample) = ret.sample {
-        set("sample", serde_json::from_str(sample).unwrap_or_else(|_| sample.into()));
+    if let Some(sample) = field.sample {
+        let json = serde_json::from_str(sample).ok().filter(|_| field.kind != Kind::Str);
+        set("sample", json.unwrap_or_else(|| sample.into()));
     }
-    if !ret.contains.is_empty() {
-        set("contains", returns(ret.contains));
+    if !field.contains.is_empty() {
+        set("contains", returns(field.contains));
     }
     Value::Object(map)
 }

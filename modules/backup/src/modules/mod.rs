@@ -1,6 +1,6 @@
 //! The Ansible modules in this crate, one per directory.
 
-use ansible_module::{Kind, Module, Opt};
+use ansible_module::{AnyModule, Kind, Opt};
 
 pub mod pve_backup;
 pub mod pve_backup_info;
@@ -8,7 +8,7 @@ pub mod pve_reinstate;
 pub mod pve_restore;
 
 /// The modules that the `pve` binary provides on nodes.
-pub static ON_NODES: &[&Module<host::Node>] =
+pub static ON_NODES: &[&dyn AnyModule<host::Node>] =
     &[&pve_backup::MODULE, &pve_backup_info::MODULE, &pve_restore::MODULE, &pve_reinstate::MODULE];
 
 const CONTENT: Opt = Opt::new(

@@ -7,7 +7,7 @@ use std::path::PathBuf;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Once};
 
-use ansible_module::{Failure, Invocation, Outcome};
+use ansible_module::{Invocation, ModuleResult, Returns};
 use formats::base64;
 use formats::corosync_conf::{ConfNode, CorosyncConf};
 use host::Node;
@@ -94,10 +94,10 @@ pub fn records(fake: &Fake) -> String {
 
 /// Runs a module and kills it just before its `number`th command, not counting read-only ones. Returns `None` if the
 /// module was killed, or its result if it finished first.
-pub fn killed_at(
+pub fn killed_at<R: Returns>(
     fake: &Fake,
     number: usize,
-    run: impl FnOnce(&Node) -> Result<Outcome, Failure>,
+    run: impl FnOnce(&Node) -> ModuleResult<R>,
 ) -> Option<Map<String, Value>> {
     static SILENCE_KILL_PANICS: Once = Once::new();
     SILENCE_KILL_PANICS.call_once(|| {

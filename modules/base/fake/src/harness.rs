@@ -1,28 +1,28 @@
 //! Runs modules in tests. Arguments are validated against the module's spec, as they are by the real entry point.
 
 use ansible_module::validate::{Class, out_of_range, validate};
-use ansible_module::{Failure, Invocation, Module, Options, Outcome};
+use ansible_module::{AnyModule, Failure, Invocation, ModuleResult, Options, Returns};
 use host::Node;
 use serde_json::{Map, Value};
 
 /// Builds an invocation with these arguments. Out-of-range numbers are accepted here and reported by [`run_module`].
-pub fn invocation(module: &Module<Node>, args: Value) -> Invocation {
+pub fn invocation(module: &dyn AnyModule<Node>, args: Value) -> Invocation {
     let Value::Object(args) = args else { panic!("the arguments must be a JSON object") };
-    let checked = validate(module.spec.options, &module.spec.relations, args);
+    let checked = validate(module.spec().options, &module.spec().relations, args);
     assert!(checked.problems.iter().all(|problem| problem.class == Class::Range), "{:?}", checked.problems);
     let mut call = Invocation::default();
-    call.module_name = format!("sddc.pve.{}", module.spec.name);
+    call.module_name = format!("sddc.pve.{}", module.spec().name);
     (call.params, call.given) = (checked.params, checked.given);
     call
 }
 
 /// Runs a module's function. If a number is out of range, returns the same failure as the entry point without running
 /// the function.
-pub fn run_module<A: Options>(
-    run: fn(&Node, A, bool) -> Result<Outcome, Failure>,
+pub fn run_module<A: Options, R: Returns>(
+    run: fn(&Node, A, bool) -> ModuleResult<R>,
     node: &Node,
     call: &Invocation,
-) -> Result<Outcome, Failure> {
+) -> ModuleResult<R> {
     match out_of_range(A::OPTIONS, &call.params) {
         Some(problem) => Err(Failure::new(problem)),
         None => run(node, call.args()?, call.check_mode),
@@ -30,11 +30,11 @@ pub fn run_module<A: Options>(
 }
 
 /// Returns the result fields that Ansible would receive. A failure includes `failed`.
-pub fn fields(result: Result<Outcome, Failure>) -> Map<String, Value> {
+pub fn fields<R: Returns>(result: ModuleResult<R>) -> Map<String, Value> {
     let mut fields = Map::new();
-    let (flag, msg, data, warnings) = match result {
-        Ok(outcome) => (("changed", outcome.changed), outcome.msg, outcome.data, outcome.warnings),
-        Err(failure) => (("failed", true), failure.msg, failure.data, failure.warnings),
+    let (flag, data, msg, warnings) = match result {
+        Ok(outcome) => (("changed", outcome.changed), outcome.fields(), outcome.msg, outcome.warnings),
+        Err(failure) => (("failed", true), failure.fields(), failure.msg, failure.warnings),
     };
     fields.insert(flag.0.to_owned(), flag.1.into());
     fields.insert("msg".to_owned(), msg.into());

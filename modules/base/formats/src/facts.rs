@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 
+use result_docs::Documented;
 use serde::{Deserialize, Serialize};
 
 use crate::capacity::StorageSpace;
@@ -14,97 +15,156 @@ use crate::network::addresses_equal;
 /// All facts gathered from one node.
 ///
 /// Deserialisation is lenient, because the facts may come from a node with an older or newer version of this type.
-#[derive(Clone, Debug, Default, Deserialize, Serialize, PartialEq)]
+#[derive(Clone, Debug, Default, Deserialize, Serialize, Documented, PartialEq)]
 #[serde(default)]
 pub struct NodeFacts {
-    /// The node name: the host name up to the first dot, as in Proxmox VE (`PVE::INotify::nodename`).
+    /// The node name. As in Proxmox VE, this is the host name up to the first dot.
+    #[result(sample = "pve1")]
     pub node: String,
-    /// The host name reported by the kernel.
+    /// The host name that the kernel reports.
+    #[result(sample = "pve1")]
     pub hostname: String,
-    /// The content of /etc/machine-id.
+    /// The contents of C(/etc/machine-id).
     pub machine_id: Option<String>,
-    /// The installed versions, or `None` if Proxmox VE is not installed.
+    /// The installed versions, or C(null) if Proxmox VE is not installed.
     pub version: Option<PveVersion>,
-    /// A summary of the node's cluster membership.
+    /// V(not_installed), V(standalone), V(remnants) (not in a cluster, but with leftovers from one), V(member) (both
+    /// corosync and pmxcfs have quorum) or V(no_quorum) (in a cluster, but without quorum or with corosync or pmxcfs
+    /// down).
+    #[result(kind = Str, sample = "member")]
     pub state: ClusterState,
     /// The addresses of all interfaces except loopback.
+    #[result(kind = Dict, sample = r#"[{"interface": "vmbr0", "address": "10.10.1.21", "prefix": 24}]"#)]
     pub addresses: Vec<Address>,
     /// The routable addresses on the loopback interface.
     pub loopback_addresses: Vec<String>,
-    /// The addresses that the node's own name resolves to.
+    /// The addresses that the node resolves its own name to.
+    #[result(sample = ["10.10.1.21"])]
     pub name_addresses: Vec<String>,
-    /// The address at which other nodes reach this node, as far as can be determined locally.
+    /// The address at which other hosts can reach the node, as far as the node can tell. This is the address that its
+    /// name resolves to, failing that the address on which the connection arrived, and failing that the address of the
+    /// default route. C(null) if the node has none.
+    #[result(sample = "10.10.1.21")]
     pub address: Option<String>,
-    /// This node's copy of the cluster configuration, or `None` if the node is not in a cluster.
+    /// The cluster configuration, or C(null) if the node is not in a cluster.
     pub cluster: Option<ClusterConfig>,
-    /// The reason why the cluster configuration cannot be read. It is also listed in `problems`.
+    /// Why RV(info.cluster) could not be read, or C(null) if it could. The reason also appears in RV(info.problems).
     pub cluster_problem: Option<String>,
-    /// The quorum status, or `None` if corosync does not respond.
+    /// The vote counts, or C(null) if corosync does not respond.
+    #[result(kind = Dict)]
+    #[result(
+        sample = r#"{"quorate": true, "expected_votes": 3, "total_votes": 3, "quorum": 2, "members": [1, 2, 3]}"#
+    )]
     pub quorum: Option<Quorum>,
-    /// The corosync links as seen from this node.
+    /// The corosync links as this node sees them. C(latency) is the round-trip time in microseconds. It is C(null)
+    /// without O(link_latency) and for a link that is down.
+    #[result(kind = Dict)]
+    #[result(sample = r#"[{"number": 0, "address": "10.10.1.21",
+                     "peers": [{"nodeid": 2, "connected": true, "status": "connected", "latency": 412}]}]"#)]
     pub links: Vec<Link>,
-    /// The state of pmxcfs: whether it is mounted and writable, and which nodes are online (`/etc/pve/.members`).
+    /// The state of the cluster file system: whether it is mounted, whether it has quorum, the nodes on which it is
+    /// online, the address that it announces for this node, and any files that block its mount point while it is
+    /// unmounted.
+    #[result(kind = Dict)]
+    #[result(
+        sample = r#"{"mounted": true, "quorate": true, "online": ["pve1", "pve2"], "address": "10.10.1.21", "in_the_way": []}"#
+    )]
     pub pmxcfs: Pmxcfs,
-    /// The SHA-256 fingerprint of the certificate that the API serves: `pveproxy-ssl.pem` if it exists, otherwise
-    /// `pve-ssl.pem`.
+    /// The SHA-256 fingerprint of the certificate that the API serves: C(pveproxy-ssl.pem) if it exists, otherwise
+    /// C(pve-ssl.pem).
     pub fingerprint: Option<String>,
-    /// The SHA-256 fingerprint of `/etc/pve/pve-root-ca.pem`.
+    /// The SHA-256 fingerprint of C(/etc/pve/pve-root-ca.pem), which is the same on all members of a cluster.
     pub ca_fingerprint: Option<String>,
-    /// The SHA-256 digest of the CA's public key. It identifies the CA, because a renewal changes only the fingerprint.
+    /// The SHA-256 digest of the cluster CA's public key, in hexadecimal. Unlike the fingerprint, it stays the same
+    /// when Proxmox VE renews the CA certificate.
     pub ca_key_digest: Option<String>,
-    /// The certificates of this node and of the cluster CA. They are only reported and never compared between nodes, so
-    /// they are not deserialised.
+    /// This node's certificates and the cluster CA certificate, each with its fingerprint and its expiry time in UTC:
+    /// C(pveproxy-ssl.pem) (which the API serves if it exists), C(pve-ssl.pem) and C(pve-root-ca.pem).
+    // They are only reported, and never compared between nodes.
     #[serde(skip_deserializing)]
+    #[result(kind = Dict)]
+    #[result(
+        sample = r#"[{"file": "pve-ssl.pem", "fingerprint": "9A:0B:…", "ends": "2028-11-22T15:00:00Z"}]"#
+    )]
     pub certificates: Vec<Certificate>,
-    /// The public SSH host keys.
+    /// The public SSH host keys and their fingerprints.
     #[serde(deserialize_with = "host_key::deserialize_valid")]
+    #[result(kind = Dict)]
+    #[result(sample = r#"[{"algorithm": "ssh-ed25519", "key": "AAAAC3…", "fingerprint": "SHA256:lWpe…"}]"#)]
     pub host_keys: Vec<HostKey>,
-    /// The keys that the shared authorized_keys restricts to a forced command, as a map from fingerprint to line
-    /// number.
+    /// The keys in C(/etc/pve/priv/authorized_keys) that are restricted to a forced command, as a mapping from
+    /// fingerprint to line number. Keys that belong to tokens or cloud-init are excluded.
+    #[result(sample = r#"{"SHA256:lWpe…": 3}"#)]
     pub forced_keys: BTreeMap<String, u32>,
-    /// The fingerprints of the SSH keys that root uses to log in from this node.
+    /// The fingerprints of C(/root/.ssh/id_rsa.pub) and of any other keys in that directory that root generated on this
+    /// node.
+    #[result(sample = ["SHA256:lWpe…"])]
     pub root_keys: Vec<String>,
-    /// The reason why root@pam cannot log in to the API, or `None` if it can.
+    /// Why root@pam cannot log in to the API, or C(null) if it can.
+    #[result(sample = "root@pam is disabled")]
     pub root_pam_problem: Option<String>,
-    /// The guests configured on this node.
+    /// The guests on this node.
+    #[result(kind = Dict, sample = r#"[{"vmid": 100, "kind": "qemu"}]"#)]
     pub guests: Vec<Guest>,
-    /// The memory still available to guests in MiB, or `None` if the node does not report it.
+    /// The memory that is still available for guests, in MiB.
+    #[result(sample = 24576)]
     pub memory_available: Option<u64>,
-    /// The free huge pages in MiB, which are not included in `memory_available`.
+    /// The free huge pages in MiB, in addition to the available memory.
+    #[result(sample = 0)]
     pub huge_pages: u64,
-    /// The active storages, or `None` if they were not requested.
+    /// The active storages with their sizes in MiB, or C(null) without O(storages).
+    #[result(sample = r#"{"local": {"total": 96189, "free": 87342}}"#)]
     pub storages: Option<BTreeMap<String, StorageSpace>>,
-    /// The replication jobs of this node's guests whose replicas are unreliable, each with the reason. `None` if they
-    /// were not requested.
+    /// The replication jobs of this node's guests whose replicas are unreliable, each with the reason. C(null) without
+    /// O(storages).
+    #[result(sample = r#"{"100-0": "has not created a replica yet"}"#)]
     pub stale_replicas: Option<BTreeMap<String, String>>,
-    /// The network interfaces that guests can be attached to, or `None` if the node does not report them.
+    /// The network interfaces that guests can be attached to.
+    #[result(sample = ["eno1", "lo", "vmbr0"])]
     pub interfaces: Option<Vec<String>>,
-    /// The hook scripts and other snippets on local storages, such as `local:snippets/start.sh`, or `None` if the node
-    /// does not report them.
+    /// The hook scripts and other snippets on storages that are not shared with other nodes.
+    #[result(sample = ["local:snippets/start.sh"])]
     pub hook_scripts: Option<Vec<String>>,
-    /// The CPU vendor followed by the CPU flags that are relevant to software, or `None` if the node does not report
-    /// them.
+    /// The CPU vendor, and the CPU flags for instruction set extensions that software may depend on.
+    #[result(sample = ["GenuineIntel", "aes", "avx2"])]
     pub processor: Option<Vec<String>>,
-    /// The number of CPUs, or `None` if the node does not report it.
+    /// The number of CPUs.
+    #[result(sample = 32)]
     pub cpus: Option<u32>,
-    /// The ID ranges that root may assign to containers, such as `u:100000:65536`, or `None` if the node does not
-    /// report them.
+    /// The ID ranges that root may assign to containers, according to C(/etc/subuid) and C(/etc/subgid).
+    #[result(sample = ["u:100000:65536", "g:100000:65536"])]
     pub id_ranges: Option<Vec<String>>,
-    /// The HA state of this node.
+    /// The HA state. C(active) indicates whether losing quorum would fence this node, which is the case while its local
+    /// resource manager holds the watchdog. C(resources) lists the HA resources that are configured in the cluster.
+    #[result(kind = Dict, sample = r#"{"active": false, "resources": []}"#)]
     pub ha: Ha,
-    /// The size of the corosync key in bytes, or `None` if the key is missing.
+    /// The size of C(/etc/corosync/authkey), which is the same on all members, or C(null) if the file is missing.
+    #[result(sample = 256)]
     pub authkey_bytes: Option<u64>,
-    /// The systemd units that this collection depends on.
+    /// The state of the systemd units for Proxmox VE, corosync, SSH and time synchronisation. C(enabled) is empty if
+    /// the unit is not installed.
+    #[result(sample = r#"{"corosync": {"active": "active", "enabled": "enabled"}}"#)]
     pub services: BTreeMap<String, Service>,
-    /// Leftovers from an earlier cluster or from an unfinished join.
+    /// Leftovers from an earlier cluster or an unfinished join: V(corosync-conf), V(authkey), V(pmxcfs-corosync-conf),
+    /// V(foreign-nodes), V(former-name) (a directory under a former name that holds guests of this node), V(not-listed)
+    /// or V(unfinished-operation).
     #[serde(rename = "remnants")]
+    #[result(kind = Dict)]
+    #[result(sample = r#"[{"id": "authkey", "path": "/etc/corosync/authkey",
+                         "detail": "the key of a cluster this node is not in"}]"#)]
     pub leftovers: Vec<Leftover>,
-    /// An unfinished operation of this collection, which is either still running or was killed.
+    /// An unfinished operation of this collection, which is either still running or was killed. C(null) if there is
+    /// none.
+    #[result(kind = Dict)]
+    #[result(
+        sample = r#"{"id": "1795359600-123-join-7", "kind": "join", "target": "pve2 into \"sddc-cluster\""}"#
+    )]
     pub operation: Option<UnfinishedOperation>,
-    /// A message for each fact that could not be read, with the reason. Empty on a healthy node.
+    /// The facts that could not be read, each with the reason. The list is empty on a healthy node.
     pub problems: Vec<String>,
-    /// The facts that a program failed to report, for example on a busy node, each with the reason. No conclusion may
-    /// be drawn from their absence.
+    /// The facts that a command or pmxcfs did not return, for example on a busy node, each with the reason. Do not draw
+    /// conclusions from the absence of these facts.
+    #[result(sample = r#"{"quorum": "\"corosync-quorumtool -s\" did not finish within 10 s"}"#)]
     pub unknown: BTreeMap<String, String>,
 }
 
@@ -127,15 +187,19 @@ pub enum ClusterState {
 }
 
 /// The installed versions of the Proxmox VE packages.
-#[derive(Clone, Debug, Default, Deserialize, Serialize, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, Deserialize, Serialize, Documented, PartialEq, Eq)]
 pub struct PveVersion {
-    /// The version of pve-manager, such as `9.1.10`.
+    /// The version of pve-manager.
+    #[result(sample = "9.1.10")]
     pub manager: String,
     /// The major version of pve-manager.
+    #[result(sample = 9)]
     pub major: u32,
     /// The version of pve-cluster.
+    #[result(sample = "9.1.6")]
     pub pve_cluster: Option<String>,
     /// The version of corosync.
+    #[result(sample = "3.1.10-pve3")]
     pub corosync: Option<String>,
 }
 
@@ -161,58 +225,62 @@ pub struct Address {
 }
 
 /// A summary of the cluster's corosync.conf.
-#[derive(Clone, Debug, Default, Deserialize, Serialize, PartialEq)]
+#[derive(Clone, Debug, Default, Deserialize, Serialize, Documented, PartialEq)]
 #[serde(default)]
 pub struct ClusterConfig {
     /// The cluster name.
+    #[result(sample = "sddc-cluster")]
     pub name: String,
-    /// The value of `totem.config_version`.
+    /// The value of C(totem.config_version) in corosync.conf.
+    #[result(sample = 3)]
     pub config_version: u64,
-    /// The SHA-256 digest of the file.
+    /// The SHA-256 hash of corosync.conf in the format that Proxmox VE writes.
     pub digest: String,
-    /// The nodes, sorted by node ID.
+    /// The configured nodes, sorted by node ID.
     pub nodes: Vec<ClusterNode>,
     /// Whether a quorum device is configured.
     pub qdevice: bool,
-    /// The host that the quorum device connects to.
+    /// The QNetd host of the quorum device, or C(null) if there is none.
     pub qdevice_host: Option<String>,
-    /// The votes that the quorum device casts for this node's partition, or `None` if corosync reports none.
+    /// The votes that the quorum device casts for this node's partition, or C(null) if corosync reports none.
     pub qdevice_votes: Option<u32>,
-    /// The host of a quorum device that was removed temporarily while nodes join or leave, and has not been restored
-    /// yet.
+    /// The QNetd host of a quorum device that was removed temporarily while nodes join or leave, and has not been
+    /// restored yet. Otherwise C(null).
     pub qdevice_paused: Option<String>,
-    /// The content of the file. It contains no secrets, because corosync keeps its key in a separate file.
+    /// The contents of corosync.conf, which holds no secrets.
     pub text: String,
 }
 
 /// A node in the cluster's node list.
-#[derive(Clone, Debug, Default, Deserialize, Serialize, PartialEq)]
+#[derive(Clone, Debug, Default, Deserialize, Serialize, Documented, PartialEq)]
 pub struct ClusterNode {
     /// The node name.
     pub name: String,
-    /// The corosync node ID.
+    /// The corosync node ID. IDs are not necessarily consecutive.
     pub nodeid: u32,
-    /// The node's votes.
+    /// The number of votes that the node has.
     pub votes: u32,
     /// The node's address on each link.
+    #[result(sample = r#"{"0": "10.10.1.21"}"#)]
     pub links: BTreeMap<u8, String>,
-    /// Whether the node is in the current corosync membership, or `None` if corosync does not respond.
+    /// Whether the node is in the corosync membership, or C(null) if corosync does not respond.
     pub online: Option<bool>,
-    /// The config version that corosync is using on the node, or `None` if the node is not in the membership.
+    /// The configuration version that the node's corosync is running with, or C(null) if the node is not in the
+    /// membership.
     pub config_version: Option<u64>,
-    /// Whether the cluster has a certificate for the node. If not, the node has not finished joining.
+    /// Whether the cluster has a certificate for the node. If not, the node's join is unfinished.
     #[serde(default)]
     pub has_certificate: bool,
     /// The address that the node's name resolves to, as announced by its pmxcfs or, failing that, as listed in
-    /// /etc/hosts.
+    /// C(/etc/hosts).
     #[serde(default)]
     pub address: Option<String>,
     /// Whether the node is in the corosync membership but not online in pmxcfs. Such a node votes, but does not receive
-    /// changes to /etc/pve.
+    /// changes to C(/etc/pve).
     #[serde(default)]
     pub lacks_pmxcfs: bool,
     /// The addresses that the local corosync still uses for the node, on the links where corosync.conf has different
-    /// ones. corosync rejects every reload until they match.
+    /// ones.
     #[serde(default)]
     pub stale_links: BTreeMap<u8, String>,
 }

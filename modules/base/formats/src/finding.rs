@@ -2,23 +2,27 @@
 
 use std::fmt::Write;
 
+use result_docs::Documented;
 use serde::{Deserialize, Serialize};
 
 /// The result of a check. It is serialised as an entry in a module's `checks`.
-#[derive(Clone, Debug, Deserialize, Serialize, PartialEq, Eq, thiserror::Error)]
+#[derive(Clone, Debug, Deserialize, Serialize, Documented, PartialEq, Eq, thiserror::Error)]
 #[error("[{id}] {finding}")]
 pub struct Finding {
-    /// The stable check ID, in kebab case.
+    /// Stable ID of the check.
     pub id: String,
-    /// How serious a failure is.
+    /// V(error), V(warning) or V(info).
+    #[result(kind = Str)]
     pub severity: Severity,
-    /// The outcome of the check.
+    /// V(passed), V(failed), V(ignored) (the check failed, but the task is set to ignore it), V(could_not_check) (the
+    /// required data could not be read) or V(skipped) (the check does not apply).
+    #[result(kind = Str)]
     pub status: Status,
-    /// A description of what was found.
+    /// A one-sentence description of what the check found.
     pub finding: String,
-    /// The remedy.
+    /// How to fix the problem. Empty if no action is needed.
     pub hint: String,
-    /// The other nodes that cause the problem, if they are its only cause.
+    /// If the problem is caused entirely by other nodes, the names of those nodes.
     #[serde(default)]
     #[serde(rename = "about")]
     pub caused_by: Vec<String>,

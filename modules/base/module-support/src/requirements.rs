@@ -1,44 +1,52 @@
 //! Checks that the host meets a module's requirements before the module does anything. A third-party role may call the
 //! module without running our checks first.
 
-use ansible_module::{Failure, Invocation, Options, Outcome};
+use ansible_module::{Invocation, ModuleResult, Options, Returns};
+use anyhow::bail;
 use host::Node;
 use tools::packages::{self, SUPPORTED_MAJORS};
 
 /// The entry point of a module that runs on a node. It takes the node, the arguments, and whether check mode is
 /// enabled.
-pub type Run<A> = fn(&Node, A, bool) -> Result<Outcome, Failure>;
+pub type Run<A, R> = fn(&Node, A, bool) -> ModuleResult<R>;
 
 /// Runs a module that requires Proxmox VE on this host.
-pub fn on_proxmox<A: Options>(node: &Node, invocation: &Invocation, run: Run<A>) -> Result<Outcome, Failure> {
+pub fn on_proxmox<A: Options, R: Returns>(
+    node: &Node,
+    invocation: &Invocation,
+    run: Run<A, R>,
+) -> ModuleResult<R> {
     with_proxmox(node, || run(node, invocation.args()?, invocation.check_mode))
 }
 
 /// Runs `work` if Proxmox VE is installed on this node, and adds a warning if its version is unsupported.
-pub fn with_proxmox(
-    node: &Node,
-    work: impl FnOnce() -> Result<Outcome, Failure>,
-) -> Result<Outcome, Failure> {
+pub fn with_proxmox<R: Returns>(node: &Node, work: impl FnOnce() -> ModuleResult<R>) -> ModuleResult<R> {
+    let warning = version_warning(node)?;
+    let mut result = work();
+    match &mut result {
+        Ok(outcome) => outcome.warnings.extend(warning),
+        Err(failure) => failure.warnings.extend(warning),
+    }
+    result
+}
+
+/// An unsupported version only causes a warning, because users can choose to ignore the pve-version-supported check.
+fn version_warning(node: &Node) -> anyhow::Result<Option<String>> {
     let requirement =
         format!("this module needs Proxmox VE {} to {}", SUPPORTED_MAJORS.start(), SUPPORTED_MAJORS.end());
-    match packages::unpacked_version(node, "pve-manager")? {
-        None => Err(Failure::new(format!(
+    let Some(version) = packages::unpacked_version(node, "pve-manager")? else {
+        bail!(
             "Proxmox VE is not installed on this host: {requirement}. Run the module on a Proxmox VE node, or install \
              Proxmox VE with sddc.pve.provision"
-        ))),
-        Some(version) if packages::major(&version).is_some_and(|major| SUPPORTED_MAJORS.contains(&major)) => {
-            work()
-        }
-        // This is only a warning, because users can choose to ignore the pve-version-supported check.
-        Some(version) => {
-            let warning = format!("{requirement}, but this host has version {version}");
-            work().map(|outcome| outcome.warn(&warning)).map_err(|failure| failure.warn(&warning))
-        }
-    }
+        );
+    };
+    let is_supported = packages::major(&version).is_some_and(|major| SUPPORTED_MAJORS.contains(&major));
+    Ok((!is_supported).then(|| format!("{requirement}, but this host has version {version}")))
 }
 
 #[cfg(test)]
 mod tests {
+    use ansible_module::Outcome;
     use fake::Fake;
     use fake::harness::fields;
     use serde_json::{Map, Value, json};
@@ -51,7 +59,7 @@ mod tests {
             "Package: apt\nStatus: install ok installed\nVersion: 3\n\nPackage: pve-manager\nStatus: {status}\nVersion: {version}\n"
         );
         fake.write("/var/lib/dpkg/status", text);
-        fields(with_proxmox(&fake.node(), || Ok(Outcome::unchanged("ran"))))
+        fields(with_proxmox(&fake.node(), || Ok(Outcome::<()>::unchanged("ran"))))
     }
 
     #[test]

@@ -1,25 +1,56 @@
 //! The common flow of modules that run operations: recovering an unfinished operation, gathering facts, and building
 //! the outcome or failure, including the list of steps.
 
+use std::marker::PhantomData;
 use std::time::Duration;
 
-use ansible_module::{Failure, Outcome};
+use ansible_module::{Failure, Outcome, Returns};
 use formats::corosync_conf::LinkAddress;
 use formats::facts::NodeFacts;
 use host::{Deadline, Node, Progress};
 use observe::gather::gather;
+use operation::journal::Step;
 use operation::{Failed, PreviousOperation, Report, State};
-use serde_json::{Value, json};
+use serde_json::Value;
 use tools::names;
 
 use crate::audit::{self, AuditPolicy, Entry};
-use crate::steps::Steps;
+use crate::steps::{Steps, Timing};
 
 /// Timeout for each program that is run to gather facts.
 const TOOL_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// One run of a module on a node.
-pub struct Session<'a> {
+/// The result fields that a [`Session`] adds.
+#[derive(Default, Returns)]
+pub struct SessionOutput {
+    /// Whether an earlier run had already started the same operation, and this run waited for it to finish.
+    #[result(returned = "on success, if the task is one that may run an operation")]
+    pub attached: Option<bool>,
+    /// ID of the operation's journal in C(/var/lib/sddc-pve/operations).
+    #[result(returned = "when an operation fails, or when this run attached to one")]
+    pub operation: Option<String>,
+    /// Whether the operation was rolled back, so that the previous state is restored.
+    #[result(returned = "when an operation fails")]
+    pub rolled_back: Option<bool>,
+    /// The reason why the join failed. This is RV(msg) without the part about the node's entry in the cluster.
+    #[result(returned = "when a join fails and the cluster may still list this node")]
+    pub cause: Option<String>,
+    /// The reasons for the refusal.
+    #[result(returned = "on refusal")]
+    pub faults: Option<Vec<String>>,
+    /// The steps, including those of the operation.
+    #[result(flatten)]
+    pub timing: Timing,
+}
+
+impl From<Timing> for SessionOutput {
+    fn from(timing: Timing) -> Self {
+        Self { timing, ..Self::default() }
+    }
+}
+
+/// One run of a module on a node. `R` is the module's result.
+pub struct Session<'a, R> {
     /// The node on which the module runs.
     pub node: &'a Node,
     /// The facts gathered at the start of the session.
@@ -35,12 +66,13 @@ pub struct Session<'a> {
     /// The audit entry to write if the attempt is refused. `None` in check mode.
     attempt: Option<Entry>,
     steps: Steps,
-    operation_steps: Vec<Value>,
+    operation_steps: Vec<Step>,
     timeout: Duration,
     deadline: Deadline,
+    result: PhantomData<fn() -> R>,
 }
 
-impl<'a> Session<'a> {
+impl<'a, R: Returns<Shared = SessionOutput>> Session<'a, R> {
     /// Waits for an unfinished operation or recovers it, then gathers facts. The `target` closure is passed the node
     /// name, because the operation's target may depend on it.
     pub fn begin(
@@ -49,7 +81,7 @@ impl<'a> Session<'a> {
         check_mode: bool,
         kind: &str,
         target: impl FnOnce(&str) -> String,
-    ) -> Result<Self, Failure> {
+    ) -> Result<Self, Failure<R>> {
         let mut session = Self::follow_only(node, timeout);
         let timeout = session.timeout;
         session.attempt = (!check_mode).then(|| Entry { operation: kind.to_owned(), ..Entry::default() });
@@ -85,6 +117,7 @@ impl<'a> Session<'a> {
             operation_steps: Vec::new(),
             timeout,
             deadline: Deadline::after(node, timeout),
+            result: PhantomData,
         }
     }
 
@@ -107,13 +140,13 @@ impl<'a> Session<'a> {
         &mut self,
         name: &'static str,
         step: impl FnOnce(&Node) -> anyhow::Result<T>,
-    ) -> Result<T, Failure> {
+    ) -> Result<T, Failure<R>> {
         let node = self.node;
         self.steps.attempt(node, name, || step(node)).map_err(|error| self.audit_refusal(error))
     }
 
     /// Runs an operation within the remaining time.
-    pub fn perform(&mut self, operation: impl operation::Operation) -> Result<Value, Failure> {
+    pub fn perform(&mut self, operation: impl operation::Operation) -> Result<Value, Failure<R>> {
         self.prepare_operation()?;
         let remaining = self.deadline.remaining(self.node).max(Duration::from_secs(1));
         let report =
@@ -122,13 +155,13 @@ impl<'a> Session<'a> {
     }
 
     /// Starts an operation with the full timeout, and returns its ID.
-    pub fn start(&mut self, operation: impl operation::Operation) -> Result<String, Failure> {
+    pub fn start(&mut self, operation: impl operation::Operation) -> Result<String, Failure<R>> {
         self.prepare_operation()?;
         operation::begin(self.node, operation, self.timeout).map_err(|error| self.failure(error))
     }
 
     /// Returns the result of an operation if it finishes within `timeout`, or otherwise its current step.
-    pub fn follow(&mut self, id: &str, timeout: Duration) -> Result<Progress<Value>, Failure> {
+    pub fn follow(&mut self, id: &str, timeout: Duration) -> Result<Progress<Value>, Failure<R>> {
         Ok(match operation::follow(self.node, id, timeout).map_err(|error| self.failure(error))? {
             Progress::Done(report) => Progress::Done(self.merge_report(report)),
             Progress::Pending(step) => Progress::Pending(step),
@@ -136,14 +169,14 @@ impl<'a> Session<'a> {
     }
 
     /// Checks that the audit log is writable. From here on, the operation writes its own audit entry.
-    fn prepare_operation(&mut self) -> Result<(), Failure> {
+    fn prepare_operation(&mut self) -> Result<(), Failure<R>> {
         self.audit.ensure_writable(self.node).map_err(|error| self.failure(error))?;
         self.attempt = None;
         Ok(())
     }
 
     fn merge_report(&mut self, report: Report) -> Value {
-        self.operation_steps.extend(report.steps.iter().map(|step| json!(step)));
+        self.operation_steps.extend(report.steps);
         self.warnings.extend(report.warnings);
         report.result
     }
@@ -159,17 +192,15 @@ impl<'a> Session<'a> {
     }
 
     /// Builds a failure that lists all problems and the steps so far.
-    pub fn refusal(&mut self, summary: &str, problems: &[String]) -> Failure {
-        let text = match problems {
-            [problem] => format!("{summary}: {problem}"),
-            _ => format!("{summary}:\n- {}", problems.join("\n- ")),
-        };
-        self.audit_refusal(anyhow::anyhow!(text)).with("faults", problems)
+    pub fn refusal(&mut self, summary: &str, problems: &[String]) -> Failure<R> {
+        let mut failure = self.audit_refusal(refusal_error(summary, problems));
+        failure.shared.get_or_insert_default().faults = Some(problems.to_vec());
+        failure
     }
 
     /// Writes an audit entry for an attempt that was refused before anything changed, for example because of a wrong
     /// password, and builds the failure. The entry omits the reason, because that is free text.
-    fn audit_refusal(&mut self, error: anyhow::Error) -> Failure {
+    fn audit_refusal(&mut self, error: anyhow::Error) -> Failure<R> {
         if let Some(attempt) = self.attempt.clone() {
             let duration = self.steps.elapsed(self.node);
             let entry = Entry { result: "refused".to_owned(), duration, ..attempt };
@@ -179,47 +210,53 @@ impl<'a> Session<'a> {
     }
 
     /// Builds a failure that includes the operation's steps and the state that it left behind.
-    pub fn failure(&self, error: anyhow::Error) -> Failure {
-        let mut steps = self.all_steps();
-        let mut failure = Failure::new(format!("{error:#}"));
+    pub fn failure(&self, error: anyhow::Error) -> Failure<R> {
+        let (mut shared, mut warnings) = (self.shared(), Vec::new());
         if let Some(failed) = error.downcast_ref::<Failed>() {
-            let journal = &failed.journal;
-            steps.extend(journal.steps.iter().map(|step| json!(step)));
-            failure = failure
-                .with("operation", &journal.id)
-                .with("rolled_back", journal.state == State::RolledBack);
-            if journal.remote_leftovers().is_some() {
-                failure = failure.with("cause", failed.cause());
-            }
-            failure = journal.warnings.iter().fold(failure, Failure::warn);
+            shared.add_failure(failed);
+            warnings.clone_from(&failed.journal.warnings);
         }
-        let failure = failure.with("steps", steps).with("elapsed", self.steps.elapsed(self.node));
-        self.warnings.iter().fold(failure, Failure::warn)
+        warnings.extend_from_slice(&self.warnings);
+        Failure { warnings, shared: Some(Box::new(shared)), ..error.into() }
     }
 
     /// Builds the outcome, including the steps and warnings of this run.
-    pub fn outcome(&self, changed: bool, msg: impl Into<String>) -> Outcome {
-        let mut steps = self.all_steps();
-        let mut outcome = Outcome::new(changed, msg);
+    pub fn outcome(&self, changed: bool, msg: impl Into<String>) -> Outcome<R> {
+        let mut shared = SessionOutput { attached: Some(false), ..self.shared() };
         if let Some(report) = &self.attached {
-            steps.extend(report.steps.iter().map(|step| json!(step)));
-            outcome = outcome.with("operation", &report.id);
+            shared.timing.steps.extend_from_slice(&report.steps);
+            (shared.operation, shared.attached) = (Some(report.id.clone()), Some(report.attached));
         }
-        let outcome = outcome
-            .with("attached", self.attached.as_ref().is_some_and(|report| report.attached))
-            .with("steps", steps)
-            .with("elapsed", self.steps.elapsed(self.node));
-        self.warnings.iter().fold(outcome, Outcome::warn)
+        Outcome { warnings: self.warnings.clone(), shared: Some(shared), ..Outcome::new(changed, msg) }
     }
 
-    fn all_steps(&self) -> Vec<Value> {
-        self.steps
-            .recorded()
-            .iter()
-            .map(|step| json!(step))
-            .chain(self.operation_steps.iter().cloned())
-            .collect()
+    fn shared(&self) -> SessionOutput {
+        let mut timing = self.steps.timing(self.node);
+        timing.steps.extend_from_slice(&self.operation_steps);
+        timing.into()
     }
+}
+
+impl SessionOutput {
+    fn add_failure(&mut self, failed: &Failed) {
+        let journal = &failed.journal;
+        self.timing.steps.extend_from_slice(&journal.steps);
+        self.operation = Some(journal.id.clone());
+        self.rolled_back = Some(journal.state == State::RolledBack);
+        self.cause = journal.remote_leftovers().map(|_| failed.cause());
+    }
+}
+
+fn refusal_error(summary: &str, problems: &[String]) -> anyhow::Error {
+    match problems {
+        [problem] => anyhow::anyhow!("{summary}: {problem}"),
+        _ => anyhow::anyhow!("{summary}:\n- {}", problems.join("\n- ")),
+    }
+}
+
+/// Returns the strings in a list that an operation has stored in its journal.
+pub fn strings(list: &Value) -> Vec<String> {
+    list.as_array().into_iter().flatten().filter_map(Value::as_str).map(str::to_owned).collect()
 }
 
 /// Returns the address to which the node's name resolves.

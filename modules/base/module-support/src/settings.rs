@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use ansible_module::Outcome;
+use ansible_module::{Outcome, Returns};
 use anyhow::ensure;
 use host::{Deadline, Node};
 use tools::names;
@@ -72,12 +72,12 @@ impl SettingsUpdate<'_> {
 
     /// Builds the outcome from the descriptions of the changes. `unchanged_msg` is the message to use if there are
     /// none.
-    pub fn outcome(&self, descriptions: &[String], unchanged_msg: &str) -> Outcome {
+    pub fn outcome<R: Returns>(&self, descriptions: &[String], unchanged_msg: &str) -> Outcome<R> {
         let msg = match (descriptions.is_empty(), self.check_mode) {
             (true, _) => unchanged_msg.to_owned(),
             (_, true) => format!("a real run would {}", descriptions.join("; ")),
             (_, false) => format!("done: {}", descriptions.join("; ")),
         };
-        Outcome::new(!descriptions.is_empty(), msg).with("did", descriptions)
+        Outcome::new(!descriptions.is_empty(), msg)
     }
 }

@@ -1,11 +1,8 @@
-//! Option and return value definitions shared by several modules, so that a name has the same meaning everywhere.
+//! Option definitions shared by several modules, so that a name has the same meaning everywhere.
 
 use std::ops::RangeInclusive;
 
-use ansible_module::{Kind, Opt, Ret};
-
-/// The author of the modules.
-pub const AUTHOR: &[&str] = &["The sddc.pve contributors (@sddc-pve)"];
+use ansible_module::{Kind, Opt};
 
 /// The requirement of every module that reads or changes a node.
 pub const REQUIRES_ROOT: &str =
@@ -89,48 +86,6 @@ pub const NODE: [Opt; 8] = [
     ),
 ];
 
-/// The `msg` return value: a summary of the run.
-pub const MSG: Ret = Ret::new("msg", Kind::Str, &["A one-sentence summary of what was found or done."]);
-
-/// The `elapsed` return value: the run time of the module.
-pub const ELAPSED: Ret =
-    Ret::new("elapsed", Kind::Float, &["Run time of the module on the node, in seconds."]).sample("0.041");
-
-/// The `steps` return value: the steps of an operation.
-pub const STEPS: Ret = Ret::new("steps", Kind::List, &["The steps of the operation, in order."])
-    .elements(Kind::Dict)
-    .contains(&[
-        Ret::new("name", Kind::Str, &["Name of the step."]),
-        Ret::new("status", Kind::Str, &["V(ok), V(failed) or V(skipped)."]),
-        Ret::new("elapsed", Kind::Float, &["Duration of the step, in seconds."]),
-        Ret::new("detail", Kind::Str, &["What the step found. Empty if there is nothing to report."]),
-    ])
-    .sample(r#"[{"name": "gather facts", "status": "ok", "elapsed": 0.039, "detail": ""}]"#);
-
-/// The `members` return value: the nodes that are online.
-pub const MEMBERS: Ret =
-    Ret::new("members", Kind::List, &["Names of the nodes that are online, as seen from this node."])
-        .elements(Kind::Str)
-        .sample(r#"["pve1", "pve2"]"#);
-
-/// The `config_version` return value: the version of corosync.conf.
-pub const CONFIG_VERSION: Ret =
-    Ret::new("config_version", Kind::Int, &["The C(config_version) of corosync.conf."]).sample("3");
-
-/// The `fingerprint` return value: the fingerprint of the API certificate.
-pub const FINGERPRINT: Ret = Ret::new(
-    "fingerprint",
-    Kind::Str,
-    &["SHA-256 fingerprint of the certificate that the node's API serves."],
-);
-
-/// The `attached` return value: whether an earlier run started the operation.
-pub const ATTACHED: Ret = Ret::new(
-    "attached",
-    Kind::Bool,
-    &["Whether an earlier run had already started the same operation, and this run waited for it to finish."],
-);
-
 /// The `audit` option: what to do if the audit log cannot be written.
 pub const AUDIT: Opt = Opt::new(
     "audit",
@@ -139,34 +94,3 @@ pub const AUDIT: Opt = Opt::new(
          for example because the disk is full. With V(best_effort), the change is made anyway, with a warning."],
 )
 .default_text("required");
-
-/// The `operation` return value: the ID of an operation.
-pub const OPERATION: Ret =
-    Ret::new("operation", Kind::Str, &["ID of the operation's journal in C(/var/lib/sddc-pve/operations)."])
-        .returned("when an operation fails, or when this run attached to one");
-
-/// The `checks` return value: the result of each check.
-pub const CHECKS: Ret =
-    Ret::new("checks", Kind::List, &["The result of every check."]).elements(Kind::Dict).contains(&[
-        Ret::new("id", Kind::Str, &["Stable ID of the check."]),
-        Ret::new("severity", Kind::Str, &["V(error), V(warning) or V(info)."]),
-        Ret::new(
-            "status",
-            Kind::Str,
-            &["V(passed), V(failed), V(ignored) (the check failed, but the task is set to ignore it), \
-                 V(could_not_check) (the required data could not be read) or V(skipped) (the check does not apply)."],
-        ),
-        Ret::new("finding", Kind::Str, &["A one-sentence description of what the check found."]),
-        Ret::new("hint", Kind::Str, &["How to fix the problem. Empty if no action is needed."]),
-        Ret::new("about", Kind::List, &["If the problem is caused entirely by other nodes, the names of those nodes."])
-            .elements(Kind::Str),
-    ]);
-
-/// The result field of modules whose caller reboots the host.
-pub const IS_CONTROLLER: Ret = Ret::new(
-    "is_controller",
-    Kind::Bool,
-    &[
-        "Whether Ansible runs on this host, regardless of the connection type. A reboot would then end the play.",
-    ],
-);

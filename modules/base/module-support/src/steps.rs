@@ -2,21 +2,22 @@
 
 use std::time::Duration;
 
-use ansible_module::{Failure, Outcome};
+use ansible_module::{Failure, ModuleResult, Outcome, Returns};
 use host::Node;
-use serde::Serialize;
+use operation::journal::Step;
 
-/// The record of one step.
-#[derive(Clone, Debug, Serialize)]
-pub struct Step {
-    /// The name of the step.
-    pub name: String,
-    /// `ok`, `failed` or `skipped`.
-    pub status: &'static str,
-    /// The duration, in seconds.
+/// The result of work that fails with only a message.
+pub type WorkResult<R> = anyhow::Result<Outcome<R>>;
+
+/// The result fields that [`Steps::finish`] adds.
+#[derive(Clone, Default, Returns)]
+pub struct Timing {
+    /// The steps of the operation, in order.
+    #[result(sample = r#"[{"name": "gather facts", "status": "ok", "elapsed": 0.039, "detail": ""}]"#)]
+    pub steps: Vec<Step>,
+    /// Run time of the module on the node, in seconds.
+    #[result(sample = 0.041)]
     pub elapsed: f64,
-    /// What the step found, or its error.
-    pub detail: String,
 }
 
 /// The steps of one run, in order.
@@ -32,6 +33,16 @@ impl Steps {
     /// Creates an empty list and starts timing the run.
     pub fn start(node: &Node) -> Self {
         Self { started: node.monotonic(), recorded: Vec::new(), warnings: Vec::new() }
+    }
+
+    /// Runs `work`, and adds the steps that it records to its result.
+    pub fn record<R: Returns<Shared: From<Timing>>, E: Into<Failure<R>>>(
+        node: &Node,
+        work: impl FnOnce(&mut Self) -> Result<Outcome<R>, E>,
+    ) -> ModuleResult<R> {
+        let mut steps = Self::start(node);
+        let result = work(&mut steps);
+        steps.finish(node, result)
     }
 
     /// Runs and records a step that cannot fail.
@@ -63,33 +74,34 @@ impl Steps {
         seconds(node.monotonic().saturating_sub(self.started))
     }
 
-    /// Returns the steps recorded so far.
-    pub fn recorded(&self) -> &[Step] {
-        &self.recorded
+    /// Returns the steps and the elapsed time so far.
+    pub fn timing(&self, node: &Node) -> Timing {
+        Timing { steps: self.recorded.clone(), elapsed: self.elapsed(node) }
     }
 
     /// Adds the steps, elapsed time and warnings to the result of the run.
-    pub fn finish(
+    pub fn finish<R: Returns<Shared: From<Timing>>>(
         &self,
         node: &Node,
-        result: Result<Outcome, impl Into<Failure>>,
-    ) -> Result<Outcome, Failure> {
-        let elapsed = self.elapsed(node);
+        result: Result<Outcome<R>, impl Into<Failure<R>>>,
+    ) -> ModuleResult<R> {
+        let shared = self.timing(node).into();
         match result {
-            Ok(outcome) => {
-                let outcome = outcome.with("steps", &self.recorded).with("elapsed", elapsed);
-                Ok(self.warnings.iter().fold(outcome, Outcome::warn))
+            Ok(mut outcome) => {
+                outcome.warnings.extend_from_slice(&self.warnings);
+                Ok(Outcome { shared: Some(shared), ..outcome })
             }
             Err(error) => {
-                let failure = error.into().with("steps", &self.recorded).with("elapsed", elapsed);
-                Err(self.warnings.iter().fold(failure, Failure::warn))
+                let mut failure = error.into();
+                failure.warnings.extend_from_slice(&self.warnings);
+                Err(Failure { shared: Some(Box::new(shared)), ..failure })
             }
         }
     }
 
-    fn push(&mut self, node: &Node, name: &str, status: &'static str, started: Duration, detail: String) {
+    fn push(&mut self, node: &Node, name: &str, status: &str, started: Duration, detail: String) {
         let elapsed = seconds(node.monotonic().saturating_sub(started));
-        self.recorded.push(Step { name: name.to_owned(), status, elapsed, detail });
+        self.recorded.push(Step { name: name.to_owned(), status: status.to_owned(), elapsed, detail });
     }
 }
 

@@ -7,6 +7,7 @@ use std::time::UNIX_EPOCH;
 
 use anyhow::Context;
 use host::{FileMode, Node};
+use result_docs::Documented;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
@@ -95,16 +96,16 @@ impl State {
 }
 
 /// A step of an operation.
-#[derive(Clone, Debug, Default, Deserialize, Serialize, PartialEq)]
+#[derive(Clone, Debug, Default, Deserialize, Serialize, Documented, PartialEq)]
 #[serde(default)]
 pub struct Step {
-    /// The name of the step.
+    /// Name of the step.
     pub name: String,
-    /// `running`, `ok` or `failed`.
+    /// V(ok), V(failed) or, for a step that has not ended, V(running).
     pub status: String,
-    /// The duration, in seconds.
+    /// Duration of the step, in seconds.
     pub elapsed: f64,
-    /// What the step observed, or its error.
+    /// What the step found. Empty if there is nothing to report.
     pub detail: String,
 }
 

@@ -14,6 +14,7 @@ use formats::ceph::{CephFacts, DesiredOsd, DesiredPool, Status};
 use formats::check::{self, Check, Selection};
 use formats::finding::Finding;
 use formats::network::Network;
+use result_docs::Documented;
 use serde::Serialize;
 use tools::ceph;
 
@@ -69,52 +70,68 @@ pub struct DesiredState {
 }
 
 /// The planned changes and the results of the checks.
-#[derive(Clone, Debug, Default, Serialize)]
+#[derive(Clone, Debug, Default, Serialize, Documented)]
 pub struct Plan {
-    /// The result of each check.
+    /// The result of every check.
     pub checks: Vec<Finding>,
-    /// The public network, used by monitors and clients.
+    /// Public network, used by monitors and clients.
+    #[result(sample = "10.10.3.0/24")]
     pub network: String,
-    /// The network for traffic between OSDs.
+    /// Network for traffic between OSDs.
+    #[result(sample = "10.10.4.0/24")]
     pub cluster_network: String,
-    /// The nodes on which packages are missing.
+    /// Nodes on which packages are missing.
+    #[result(sample = [])]
     pub install: Vec<String>,
-    /// The release to install on those nodes. `None` if no node has Ceph yet and Proxmox VE chooses the release.
+    /// Release to install on those nodes, or C(null) if no node has Ceph yet and Proxmox VE chooses.
+    #[result(sample = "squid")]
     pub release: Option<String>,
-    /// The networks for which the Proxmox VE firewall needs a rule.
+    /// Networks from which the Proxmox VE firewall blocks Ceph traffic.
     #[serde(rename = "let_in")]
+    #[result(sample = [])]
     pub networks_to_allow: Vec<String>,
-    /// The node that gets the first monitor, if there is no monitor yet.
+    /// The node that gets the first monitor, or C(null) if a monitor already exists.
     #[serde(rename = "first")]
+    #[result(sample = "node1")]
     pub first_monitor_host: Option<String>,
-    /// The daemons, other than OSDs, that each node should run afterwards.
+    /// Daemons other than OSDs that each node should run.
+    #[result(sample = r#"{"node1": ["mon", "mgr"]}"#)]
     pub services: BTreeMap<String, Vec<Service>>,
-    /// The nodes that get new OSDs.
+    /// Nodes that get new OSDs.
+    #[result(sample = ["node1"])]
     pub osd_hosts: Vec<String>,
-    /// The disks that get new OSDs, by node.
+    /// Disks that get new OSDs, by node, in the format that M(sddc.pve.pve_ceph) accepts.
+    #[result(sample = r#"{"node1": [{"device": "/dev/disk/by-id/ata-Maker_Disk_S1"}]}"#)]
     pub osds: BTreeMap<String, Vec<DesiredOsd>>,
-    /// Whether the nodes must create their OSDs one at a time. Ceph gives the lowest free ID in the cluster to the
-    /// first request, but the IDs of replaced OSDs must stay with their nodes.
+    /// Whether the nodes must create their OSDs one at a time, because some OSDs replace others.
+    // Ceph gives the lowest free ID in the cluster to the first request.
     #[serde(rename = "osds_in_turn")]
     pub create_osds_sequentially: bool,
-    /// The OSDs and daemons to remove from each node.
+    /// What to remove from each node, in the format that M(sddc.pve.pve_ceph_leave) accepts: C(osds), C(services) and
+    /// C(successor).
+    #[result(sample = r#"{"node4": {"osds": [3], "services": ["mon"], "successor": "none"}}"#)]
     pub leaving: BTreeMap<String, Leaving>,
-    /// The permanently lost nodes that still have entries in Ceph.
+    /// Lost nodes that still have entries in Ceph.
+    #[result(sample = [])]
     pub lost: Vec<String>,
-    /// The nodes and OSDs to be drained or replaced that an earlier run has already removed.
+    /// Names in O(drain) that an earlier run has already removed.
     #[serde(rename = "unknown")]
+    #[result(sample = [])]
     pub already_removed: Vec<String>,
-    /// Whether there are no OSDs and none were requested.
+    /// Whether there are no OSDs and no disks were specified.
     #[serde(rename = "is_without_disks")]
     pub has_no_disks: bool,
-    /// The pools that have more replicas than there are nodes with OSDs. The caller should not wait for them.
+    /// Pools that have more replicas than there are nodes with OSDs.
+    #[result(sample = [])]
     pub undersized_pools: Vec<String>,
-    /// The validation checks that cannot pass with so few nodes, unless they are told about `undersized_pools`.
+    /// Checks of M(sddc.pve.pve_cluster_validate) that cannot pass with so few nodes.
     #[serde(rename = "out_of_reach")]
+    #[result(sample = [])]
     pub unsatisfiable_checks: Vec<&'static str>,
-    /// A one-line description of each planned change.
+    /// A description of each planned change.
     pub steps: Vec<String>,
-    /// A listing of each node's usable disks, with the reasons why the other disks cannot be used.
+    /// The usable disks of each node, ready to copy into the inventory, and the reasons why the other disks cannot be
+    /// used.
     pub disks: Vec<String>,
 }
 

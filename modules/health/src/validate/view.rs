@@ -9,6 +9,7 @@ use formats::certificate;
 use formats::facts::NodeFacts;
 use host::paths::{NONCES, RUNTIME_DIR};
 use host::{Deadline, FileKind, FileMode, FileSystem, Lock, Node};
+use result_docs::Documented;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 
@@ -31,36 +32,38 @@ const NONCES_KEPT: usize = 8;
 const WRITE_LOCK: &str = "/run/sddc-pve/validation.lock";
 
 /// The state of the cluster as one member sees it.
-#[derive(Clone, Debug, Default, Deserialize, Serialize, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, Deserialize, Serialize, Documented, PartialEq, Eq)]
 #[serde(default)]
 pub struct View {
-    /// The name of the member that this view comes from.
+    /// The member that this view comes from.
     pub node: String,
-    /// The name of the cluster.
+    /// The cluster name.
     pub cluster: String,
-    /// The `config_version` of corosync.conf.
+    /// The configuration version of corosync.conf.
     pub config_version: u64,
-    /// SHA-256 of corosync.conf.
+    /// The SHA-256 hash of corosync.conf.
     pub digest: String,
-    /// The names of the nodes in the corosync membership.
+    /// The nodes in the corosync membership.
     pub members: Vec<String>,
-    /// Address of each node on each link.
+    /// The address of each node on each link.
     #[serde(rename = "rings")]
     pub link_addresses: BTreeMap<String, BTreeMap<u8, String>>,
-    /// Fingerprint of the cluster CA.
+    /// The SHA-256 fingerprint of the cluster CA.
     pub ca_fingerprint: Option<String>,
-    /// Fingerprint of each node's own certificate.
+    /// The SHA-256 fingerprint of each node's certificate.
     pub fingerprints: BTreeMap<String, Option<String>>,
-    /// SHA-256 of the contents of /etc/pve, excluding volatile files.
+    /// The SHA-256 hash of the contents of C(/etc/pve).
     pub pve_digest: String,
-    /// The value that the node wrote to /etc/pve for the other members to read back.
+    /// The value that the node wrote for the other members to read, or C(null) in check mode.
     pub nonce: Option<String>,
-    /// Memory that is still available for guests, in MiB. This differs between nodes.
+    /// The memory that is still available for guests on the node, in MiB.
     pub memory_available: Option<u64>,
-    /// The node's capacity for guests, if the cluster has HA resources. This differs between nodes.
+    /// The node's capacity for guests, or C(null) if the cluster has no HA resources.
     #[serde(rename = "room")]
+    #[result(kind = Dict)]
     pub capacity: Option<NodeCapacity>,
-    /// The IDs of the failed checks that are errors in a report, but were tolerated. This differs between nodes.
+    /// The IDs of the failed checks that do not prevent changes to the cluster, such as an unusable storage. They are
+    /// only warnings, because O(report_only) is not set.
     pub unusable: Vec<String>,
 }
 

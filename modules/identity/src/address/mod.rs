@@ -3,7 +3,7 @@
 mod files;
 pub mod firewall;
 pub mod inspect;
-mod interfaces;
+pub mod interfaces;
 pub mod plan;
 pub mod steps;
 mod vxlan;
@@ -12,10 +12,9 @@ use std::collections::BTreeMap;
 use std::net::IpAddr;
 
 use formats::corosync_conf::LinkAddress;
+use formats::text;
 use ipnet::IpNet;
 use serde::{Deserialize, Serialize};
-
-use formats::text;
 
 /// The record of the moves that have begun. This is a stored format.
 #[derive(Debug, Default, Deserialize, Serialize, PartialEq, Eq)]

@@ -6,6 +6,7 @@ use anyhow::ensure;
 use formats::facts::HostKey;
 use host::{Cmd, Node};
 use operation::Run;
+use result_docs::Documented;
 use secrecy::{ExposeSecret, SecretString};
 use serde::Serialize;
 use tools::{names, ssh_keys, sshd};
@@ -66,23 +67,23 @@ impl Issued<'_> {
 }
 
 /// A token as it appears in listings, without its secret.
-#[derive(Clone, Debug, Serialize)]
+#[derive(Clone, Debug, Serialize, Documented)]
 pub struct TokenInfo {
-    /// The token ID.
+    /// ID of the token.
     pub id: String,
-    /// The only node that may use the token, if it is restricted to one.
+    /// The only node that may use the token, or null if any node may use it.
     pub node: Option<String>,
-    /// When the token was issued, in UTC.
+    /// Time at which the token was issued, in UTC.
     pub issued: String,
-    /// When the token expires, in UTC.
+    /// Time at which the token expires, in UTC.
     pub expires: String,
-    /// The member that issued the token.
+    /// Member that issued the token.
     pub issued_on: String,
-    /// `unspent`, `spent`, `half_spent` or `expired`.
+    /// V(unspent), V(spent), V(half_spent) (the member was interrupted while accepting the token) or V(expired).
     pub state: &'static str,
-    /// The node that used the token.
+    /// Node that used the token.
     pub spent_by: Option<String>,
-    /// Whether the token's key is in the cluster-wide `authorized_keys` file.
+    /// Whether the token's key is authorised for SSH on the members.
     pub is_authorised: bool,
 }
 

@@ -1,6 +1,6 @@
 //! The Ansible modules of this crate, each in its own directory.
 
-use ansible_module::Module;
+use ansible_module::AnyModule;
 
 pub mod pve_cluster_create;
 pub mod pve_cluster_join;
@@ -20,7 +20,7 @@ pub mod pve_qdevice;
 pub mod pve_reset_plan_info;
 
 /// The modules that the `pve` binary provides on nodes.
-pub static ON_NODES: &[&Module<host::Node>] = &[
+pub static ON_NODES: &[&dyn AnyModule<host::Node>] = &[
     &pve_preflight::MODULE,
     &pve_cluster_create::MODULE,
     &pve_cluster_join::MODULE,

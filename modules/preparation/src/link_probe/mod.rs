@@ -19,6 +19,8 @@ pub mod unit;
 use std::net::IpAddr;
 
 use anyhow::Context;
+use result_docs::Documented;
+use serde::{Deserialize, Serialize};
 
 /// The corosync port of link 0. Each further link uses the next port: knet adds the link number to mcastport
 /// (corosync.conf(5)).
@@ -28,7 +30,7 @@ pub const FIRST_PORT: u16 = 5405;
 const LAST_PORT: u16 = 5412;
 
 /// The address and port on which a responder listens for one link.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct Endpoint {
     /// Link number.
     pub number: u8,
@@ -38,22 +40,27 @@ pub struct Endpoint {
     pub port: u16,
     /// Whether `port` is the fallback port, because another program (usually corosync itself) is using the corosync
     /// port.
+    #[serde(rename = "is_beside")]
     pub is_fallback_port: bool,
 }
 
 /// The state of a responder: where it listens and which probes it has received so far.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Documented)]
 pub struct Listener {
-    /// Name of the node that runs the responder.
+    /// Name of the node.
     pub node: String,
-    /// One endpoint per link.
+    /// The C(number), C(address) and C(port) of each link. C(is_beside) is V(true) if a fallback port is used because
+    /// another program is using the corosync port.
+    #[result(kind = Dict)]
     pub links: Vec<Endpoint>,
-    /// The probes received, counted per sender and link.
+    /// The C(count) of probes received from each C(node) on each C(link).
+    #[serde(rename = "heard")]
+    #[result(kind = Dict)]
     pub probe_counts: Vec<ProbeCount>,
 }
 
 /// The number of probes received from one node on one link.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct ProbeCount {
     /// Name of the sending node.
     pub node: String,
@@ -64,18 +71,20 @@ pub struct ProbeCount {
 }
 
 /// The measurements taken by one node, which form its row of the mesh.
-#[derive(Clone, Debug, Default, PartialEq)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Documented)]
 pub struct Row {
     /// Name of the node that took the measurements.
     pub node: String,
-    /// One path per other node and link.
+    /// One entry for each other node on each link.
     pub paths: Vec<Path>,
-    /// The link status reported by corosync, if it is running.
+    /// If corosync is running, one entry per C(link) with the number of C(connected) nodes and the total number of
+    /// other C(nodes). Otherwise C(null).
+    #[result(kind = Dict)]
     pub corosync: Option<Vec<CorosyncLink>>,
 }
 
 /// The status of one link as reported by corosync.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct CorosyncLink {
     /// Link number.
     pub link: u8,
@@ -86,7 +95,7 @@ pub struct CorosyncLink {
 }
 
 /// The measurements from one node to another on one link.
-#[derive(Clone, Debug, Default, PartialEq)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Documented)]
 pub struct Path {
     /// Link number.
     pub link: u8,
@@ -94,9 +103,10 @@ pub struct Path {
     pub to: String,
     /// Address of the target node.
     pub address: String,
-    /// UDP port of the target's responder.
+    /// UDP port of the target node.
     pub port: u16,
-    /// Whether `port` is the fallback port rather than the corosync port.
+    /// Whether a fallback port was used instead of the corosync port.
+    #[serde(rename = "is_beside")]
     pub is_fallback_port: bool,
     /// Number of probes sent.
     pub sent: u32,
@@ -104,20 +114,26 @@ pub struct Path {
     pub answered: u32,
     /// Percentage of probes that got no reply.
     pub loss: f64,
-    /// Round-trip times, or `None` if no reply arrived.
+    /// The round-trip times C(fastest), C(median), C(p99) and C(jitter), in milliseconds. Jitter is the mean difference
+    /// between consecutive round-trip times. C(null) if no reply arrived.
+    #[result(kind = Dict)]
     pub round_trip: Option<RoundTrip>,
-    /// Size of the largest packet that arrived unfragmented, in bytes including headers, or `None` if none did.
+    /// Size in bytes of the largest packet that got through.
     pub path_mtu: Option<u32>,
-    /// MTU of the sending interface.
+    /// MTU of the sending interface, in bytes.
     pub interface_mtu: Option<u32>,
-    /// Why no reply arrived, as far as the sending node can tell.
+    /// Why no reply arrived, as far as this node can tell: V(not_local), V(no_route), V(filtered_here), V(refused),
+    /// V(absent) (no host responds at the address), V(dropped) (the host is up) or V(unknown).
+    #[serde(rename = "silence")]
+    #[result(kind = Str)]
     pub silence_reason: Option<SilenceReason>,
-    /// The rating according to the network requirements of Proxmox VE.
+    /// The rating of the path: V(good), V(fair), V(bad) or V(silent).
+    #[result(kind = Str)]
     pub grade: Grade,
 }
 
 /// Round-trip time statistics, in milliseconds.
-#[derive(Clone, Copy, Debug, Default, PartialEq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Serialize)]
 pub struct RoundTrip {
     /// The minimum.
     pub fastest: f64,
@@ -130,18 +146,21 @@ pub struct RoundTrip {
 }
 
 /// The reason why no reply arrived on a path.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, Serialize)]
+#[serde(rename_all = "snake_case")]
 pub enum SilenceReason {
     /// The link address is not configured on the sending node.
     NotLocal,
     /// The sending node has no route to the target.
     NoRoute,
     /// The sending node's own firewall blocks the probe.
+    #[serde(rename = "filtered_here")]
     FilteredLocally,
     /// The target or a device on the path reported that the port is closed. A firewall that rejects packets has the
     /// same effect.
     Refused,
     /// No host on the target network responds at the address.
+    #[serde(rename = "absent")]
     HostUnreachable,
     /// The host responds to other traffic, so it is up, but the probe or the reply is dropped.
     Dropped,
@@ -151,7 +170,8 @@ pub enum SilenceReason {
 
 /// The rating of a path, ordered from best to worst. Proxmox VE requires a latency below 5 ms and considers more than
 /// 10 ms unlikely to work.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[serde(rename_all = "snake_case")]
 pub enum Grade {
     /// The median is below 5 ms and no packet was lost.
     Good,
@@ -175,30 +195,6 @@ pub struct Limits {
 
 /// Latency in milliseconds below which a path is good (pvecm(1), "Network Requirements").
 const GOOD_LATENCY_MS: f64 = 5.0;
-
-impl SilenceReason {
-    const ALL: [Self; 7] = [
-        Self::NotLocal,
-        Self::NoRoute,
-        Self::FilteredLocally,
-        Self::Refused,
-        Self::HostUnreachable,
-        Self::Dropped,
-        Self::Unknown,
-    ];
-
-    fn as_str(self) -> &'static str {
-        match self {
-            Self::NotLocal => "not_local",
-            Self::NoRoute => "no_route",
-            Self::FilteredLocally => "filtered_here",
-            Self::Refused => "refused",
-            Self::HostUnreachable => "absent",
-            Self::Dropped => "dropped",
-            Self::Unknown => "unknown",
-        }
-    }
-}
 
 impl Grade {
     fn as_str(self) -> &'static str {

@@ -1,25 +1,13 @@
-//! Converts rows and listeners to and from JSON, so that they can be passed between nodes. Parsing is manual and
+//! Parses the rows and listeners that are passed between nodes as JSON. Parsing is manual and
 //! lenient: missing fields get default values. Deserialisers derived by serde would take ten times as much space in the
 //! binary.
 
-use serde_json::{Value, json};
+use serde::Deserialize;
+use serde_json::Value;
 
 use super::{CorosyncLink, Endpoint, Listener, Path, ProbeCount, RoundTrip, Row, SilenceReason};
 
 impl Listener {
-    /// Converts the listener to JSON.
-    pub fn to_json(&self) -> Value {
-        let endpoints = self.links.iter().map(|endpoint| {
-            json!({"number": endpoint.number, "address": endpoint.address, "port": endpoint.port, "is_beside": endpoint.is_fallback_port})
-        });
-        let counts = self
-            .probe_counts
-            .iter()
-            .map(|entry| json!({"node": entry.node, "link": entry.link, "count": entry.count}));
-        let (endpoints, counts) = (endpoints.collect::<Value>(), counts.collect::<Value>());
-        json!({"node": self.node, "links": endpoints, "heard": counts})
-    }
-
     /// Parses a listener from JSON. Returns `None` if the node name is missing.
     pub fn from_json(value: &Value) -> Option<Self> {
         let links = list(&value["links"], |endpoint| Endpoint {
@@ -39,18 +27,6 @@ impl Listener {
 }
 
 impl Row {
-    /// Converts the row to JSON.
-    pub fn to_json(&self) -> Value {
-        let corosync = self.corosync.as_ref().map(|links| {
-            let links = links.iter();
-            links
-                .map(|link| json!({"link": link.link, "connected": link.connected, "nodes": link.nodes}))
-                .collect::<Value>()
-        });
-        let paths = self.paths.iter().map(Path::to_json).collect::<Value>();
-        json!({"node": self.node, "paths": paths, "corosync": corosync})
-    }
-
     /// Parses a row from JSON. Returns `None` if the node name is missing.
     pub fn from_json(value: &Value) -> Option<Self> {
         let corosync = value["corosync"].is_array().then(|| {
@@ -66,18 +42,6 @@ impl Row {
 }
 
 impl Path {
-    fn to_json(&self) -> Value {
-        let round_trip = self.round_trip.map(|round_trip_times| {
-            json!({"fastest": round_trip_times.fastest, "median": round_trip_times.median, "p99": round_trip_times.p99, "jitter": round_trip_times.jitter})
-        });
-        json!({
-            "link": self.link, "to": self.to, "address": self.address, "port": self.port, "is_beside": self.is_fallback_port,
-            "sent": self.sent, "answered": self.answered, "loss": self.loss, "round_trip": round_trip,
-            "path_mtu": self.path_mtu, "interface_mtu": self.interface_mtu,
-            "silence": self.silence_reason.map(SilenceReason::as_str), "grade": self.grade.as_str(),
-        })
-    }
-
     /// Parses a path from JSON. The grade is not read, because the consumer computes it again.
     fn from_json(value: &Value) -> Self {
         let round_trip_times = &value["round_trip"];
@@ -89,7 +53,7 @@ impl Path {
             jitter: millis("jitter"),
         });
         let mtu = |key: &str| Some(number(&value[key])).filter(|mtu| *mtu > 0);
-        let reason = SilenceReason::ALL.into_iter().find(|reason| value["silence"] == reason.as_str());
+        let reason = SilenceReason::deserialize(&value["silence"]).ok();
         Self {
             link: number(&value["link"]) as u8,
             to: text(&value["to"]),
@@ -122,6 +86,8 @@ fn number(value: &Value) -> u32 {
 
 #[cfg(test)]
 mod tests {
+    use serde_json::json;
+
     use super::*;
 
     #[test]
@@ -129,9 +95,9 @@ mod tests {
         let endpoint = Endpoint { number: 1, address: "fd00::1".into(), port: 5411, is_fallback_port: true };
         let count = ProbeCount { node: "pve2".into(), link: 1, count: 7 };
         let listener = Listener { node: "pve1".into(), links: vec![endpoint], probe_counts: vec![count] };
-        assert_eq!(Listener::from_json(&listener.to_json()), Some(listener));
+        assert_eq!(Listener::from_json(&json!(listener)), Some(listener));
         let round_trip_times = RoundTrip { fastest: 0.25, median: 1.0, p99: 2.5, jitter: 0.125 };
-        let paths = SilenceReason::ALL.into_iter().map(|reason| Path {
+        let paths = [SilenceReason::NoRoute, SilenceReason::HostUnreachable].into_iter().map(|reason| Path {
             link: 7,
             to: "pve2".into(),
             address: "10.0.0.1".into(),
@@ -148,7 +114,7 @@ mod tests {
         });
         let corosync = Some(vec![CorosyncLink { link: 0, connected: 1, nodes: 2 }]);
         let row = Row { node: "pve1".into(), paths: paths.collect(), corosync };
-        assert_eq!(Row::from_json(&row.to_json()), Some(row));
+        assert_eq!(Row::from_json(&json!(row)), Some(row));
     }
 
     #[test]

@@ -161,7 +161,7 @@ pub fn run(node: &Node) -> anyhow::Result<()> {
     match responder::listen(node, &settings.links) {
         Ok(bound_sockets) => {
             responder::serve(node, &settings.node, settings.key, bound_sockets, deadline, |listener| {
-                write_state(node, &listener.to_json())
+                write_state(node, &serde_json::json!(listener))
             })
         }
         Err(error) => write_state(node, &json!({"error": format!("{error:#}")})),

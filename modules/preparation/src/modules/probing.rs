@@ -1,6 +1,6 @@
-//! Options, return values and argument parsing shared by the three link probe modules.
+//! Options and argument parsing shared by the three link probe modules.
 
-use ansible_module::{Kind, Opt, Ret};
+use ansible_module::{Kind, Opt};
 use host::Node;
 use module_support::shared_spec::TIMEOUT_RANGE;
 use serde_json::Value;
@@ -62,37 +62,6 @@ pub(super) const TIMEOUT: Opt = Opt::new(
 )
 .default("30")
 .range(TIMEOUT_RANGE);
-
-pub(super) const ROW: Ret = Ret::new("row", Kind::Dict, &["The measurements taken by this node."]).contains(&[
-    Ret::new("node", Kind::Str, &["Name of the node that took the measurements."]),
-    Ret::new("paths", Kind::List, &["One entry for each other node on each link."]).elements(Kind::Dict).contains(&[
-        Ret::new("link", Kind::Int, &["Link number."]),
-        Ret::new("to", Kind::Str, &["Name of the target node."]),
-        Ret::new("address", Kind::Str, &["Address of the target node."]),
-        Ret::new("port", Kind::Int, &["UDP port of the target node."]),
-        Ret::new("is_beside", Kind::Bool, &["Whether a fallback port was used instead of the corosync port."]),
-        Ret::new("sent", Kind::Int, &["Number of probes sent."]),
-        Ret::new("answered", Kind::Int, &["Number of replies received."]),
-        Ret::new("loss", Kind::Float, &["Percentage of probes that got no reply."]),
-        Ret::new("round_trip", Kind::Dict, &["The round-trip times C(fastest), C(median), C(p99) and C(jitter), in milliseconds. Jitter is the mean \
-             difference between consecutive round-trip times. C(null) if no reply arrived."]),
-        Ret::new("path_mtu", Kind::Int, &["Size in bytes of the largest packet that got through."]),
-        Ret::new("interface_mtu", Kind::Int, &["MTU of the sending interface, in bytes."]),
-        Ret::new("silence", Kind::Str, &["Why no reply arrived, as far as this node can tell: V(not_local), V(no_route), V(filtered_here), \
-             V(refused), V(absent) (no host responds at the address), V(dropped) (the host is up) or V(unknown)."]),
-        Ret::new("grade", Kind::Str, &["The rating of the path: V(good), V(fair), V(bad) or V(silent)."]),
-    ]),
-    Ret::new("corosync", Kind::List, &["If corosync is running, one entry per C(link) with the number of C(connected) nodes and the total number of \
-         other C(nodes). Otherwise C(null)."]).elements(Kind::Dict),
-]);
-
-pub(super) const OK: Ret = Ret::new("ok", Kind::Bool, &["Whether every link is fit for corosync."]);
-pub(super) const REPORT: Ret = Ret::new(
-    "report",
-    Kind::List,
-    &["The lines of a table that shows the worst values for each node and link."],
-)
-.elements(Kind::Str);
 
 pub(super) fn own_name(node: &Node, specified_name: Option<String>) -> anyhow::Result<String> {
     specified_name.map_or_else(|| names::own_name(node), Ok)

@@ -5,7 +5,6 @@ use std::time::Duration;
 
 use anyhow::{Context, bail, ensure};
 use host::{Cmd, Node};
-use operation::audit::Entry;
 use operation::{Operation, Run};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
@@ -13,9 +12,8 @@ use tools::apt::{self, Change};
 use tools::{efi, grub, packages, reboot_required};
 
 use super::reboots::{self, Reasons};
+use crate::resumable::resumable;
 
-/// Name of the journal mark that stores the request.
-const MARK: &str = "update";
 const TOOL_TIMEOUT: Duration = Duration::from_secs(60);
 /// Packages that a Proxmox VE node cannot work without. apt proposes to remove them if a repository is missing.
 const ESSENTIAL_PACKAGES: [&str; 9] = [
@@ -215,25 +213,11 @@ fn new_kernel(change: &Change) -> Option<&str> {
 operation::register!(Request);
 
 impl Operation for Request {
-    const KIND: &'static str = "update";
-    const RESUMES_AFTER_CRASH: bool = true;
-
-    fn target(&self) -> String {
-        target(&self.own)
-    }
-
-    fn audit_entry(&self) -> Entry {
-        Entry::for_cluster(&self.cluster_name, vec![self.own.clone()])
-    }
-
-    fn run(self, run: &mut Run<'_>) -> anyhow::Result<Value> {
-        run.mark(MARK, &serde_json::to_string(&self)?)?;
-        run_phases(run)
-    }
+    resumable!(kind: "update", target: target, run: |run, _| run_phases(run));
 
     /// Resumes an interrupted update.
     fn finish(run: &mut Run<'_>) -> anyhow::Result<Option<Value>> {
-        if run.mark_value(MARK).is_none() {
+        if run.mark_value(Self::KIND).is_none() {
             return Ok(None);
         }
         run_phases(run).map(Some)

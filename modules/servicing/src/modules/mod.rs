@@ -1,6 +1,6 @@
 //! The Ansible modules of this crate, each in its own directory.
 
-use ansible_module::Module;
+use ansible_module::AnyModule;
 
 pub mod pve_maintenance;
 pub mod pve_shutdown;
@@ -14,7 +14,7 @@ pub mod pve_upgrade_info;
 pub mod pve_upgrade_plan_info;
 
 /// The modules that this crate contributes to the `pve` binary, which runs on nodes.
-pub static ON_NODES: &[&Module<host::Node>] = &[
+pub static ON_NODES: &[&dyn AnyModule<host::Node>] = &[
     &pve_maintenance::MODULE,
     &pve_update::MODULE,
     &pve_update_info::MODULE,

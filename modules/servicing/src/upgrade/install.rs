@@ -5,7 +5,6 @@ use anyhow::{Context, ensure};
 use formats::check::Check;
 use formats::finding::{Finding, fatal_lines};
 use host::{Cmd, Node};
-use operation::audit::Entry;
 use operation::{Operation, Run};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -18,9 +17,8 @@ use super::record::{Record, Stage};
 use super::releases::{self, Release};
 use super::{TOOL_TIMEOUT, ceph, checklist, conffiles, sources};
 use crate::maintenance::update;
+use crate::resumable::resumable;
 
-/// The journal mark that stores the request.
-const MARK: &str = "upgrade";
 /// The ID of the check that fails if a copy of GRUB is still outdated before the reboot.
 pub(super) const OLD_LOADER: &str = "old-efi-loader";
 
@@ -55,30 +53,7 @@ pub fn target(own_name: &str) -> String {
 operation::register!(Request);
 
 impl Operation for Request {
-    const KIND: &'static str = "upgrade";
-    const RESUMES_AFTER_CRASH: bool = true;
-
-    fn target(&self) -> String {
-        target(&self.own)
-    }
-
-    fn audit_entry(&self) -> Entry {
-        Entry::for_cluster(&self.cluster_name, vec![self.own.clone()])
-    }
-
-    fn run(self, run: &mut Run<'_>) -> anyhow::Result<Value> {
-        run.mark(MARK, &serde_json::to_string(&self)?)?;
-        let release = releases::find(self.to)?;
-        let mut record = match Record::load(run.node)? {
-            Some(record) => record,
-            None => Record { to: self.to, sources: sources::read(run.node)?, ..Record::default() },
-        };
-        record.accepted = self.accepted;
-        if record.stage == Stage::Fetching {
-            prepare(run, release, &mut record)?;
-        }
-        install(run, release, &mut record)
-    }
+    resumable!(kind: "upgrade", target: target, run: upgrade);
 
     /// Resumes the upgrade if dpkg had already started. Otherwise the upgrade is rolled back, so that the cluster is
     /// checked again before the point of no return.
@@ -103,6 +78,19 @@ impl Operation for Request {
         }
         Ok(true)
     }
+}
+
+fn upgrade(run: &mut Run<'_>, request: &Request) -> anyhow::Result<Value> {
+    let release = releases::find(request.to)?;
+    let mut record = match Record::load(run.node)? {
+        Some(record) => record,
+        None => Record { to: request.to, sources: sources::read(run.node)?, ..Record::default() },
+    };
+    record.accepted = request.accepted.clone();
+    if record.stage == Stage::Fetching {
+        prepare(run, release, &mut record)?;
+    }
+    install(run, release, &mut record)
 }
 
 /// Returns the reasons why these changes would not result in a complete installation of the release.

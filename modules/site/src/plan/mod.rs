@@ -6,7 +6,6 @@ mod variables;
 
 use std::net::IpAddr;
 
-use ansible_module::Failure;
 use formats::corosync_conf::LinkAddress;
 use formats::excerpts::{ComparedFacts, PublicFacts};
 use formats::facts::{ClusterState, NodeFacts};
@@ -17,7 +16,9 @@ use membership::preflight::Purpose;
 use observe::gather::Revision;
 use serde::{Deserialize, Serialize};
 
+use crate::fields::Failure;
 use crate::inspect::Inspection;
+pub(crate) use tasks::Tasks;
 pub(crate) use variables::{Cluster, Method, Prepare, Variables};
 
 /// The public key that a node generated for its join, or the reason why key generation failed.

@@ -1,10 +1,10 @@
 //! Finds the members whose address changes, for the preview. This module performs no I/O.
 
-use ansible_module::Failure;
 use formats::inventory::DesiredNode;
 use preparation::prepare::AddressChange;
 
 use super::hosts::Host;
+use crate::fields::Failure;
 
 /// Returns one line for each member that is about to announce a new address. Fails if a member cannot do so safely.
 pub(super) fn assess(hosts: &[Host], nodes: &[DesiredNode]) -> Result<Vec<String>, Failure> {

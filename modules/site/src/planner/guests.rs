@@ -1,11 +1,12 @@
 //! Checks whether the guests of the joining nodes conflict with the cluster or with each other. This module performs no
 //! I/O.
 
-use ansible_module::{Diff, Failure};
+use ansible_module::Diff;
 use membership::plan::Plan as ClusterPlan;
 
 use super::hosts::Host;
 use crate::check;
+use crate::fields::Failure;
 use crate::plan::Method;
 
 /// Returns the changes to the cluster's files and the warnings for the preview. The error lists every conflict.

@@ -1,9 +1,9 @@
 //! Combines the inventory hosts with the facts and variables that each has shared. This module performs no I/O.
 
-use ansible_module::Failure;
 use formats::inventory::{DesiredNode, hosts};
 use membership::modules::pve_inventory_info;
 
+use crate::fields::Failure;
 use crate::inspect::Inspection;
 use crate::plan::Variables;
 use crate::step::Step;

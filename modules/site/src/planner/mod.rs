@@ -9,15 +9,16 @@ mod obstacles;
 mod preview;
 mod spelling;
 
-use ansible_module::{Diff, Failure, Options, Outcome};
+use ansible_module::{Diff, Options, Outcome};
 use formats::corosync_conf::LinkAddress;
 use formats::inventory::{DesiredNode, NodeWithFacts};
 use membership::modules::{pve_cluster_plan_info, pve_inventory_info};
 use membership::plan::{Plan as ClusterPlan, Request};
 use membership::side_effects;
 
-use super::fields::Fields;
+use super::fields::Failure;
 use super::plan::{Cluster, HostPlan, Method, Phase, Plan, UnfinishedOperation};
+use super::spec::Output;
 use super::step::Step;
 use super::{check, probe};
 use host_plan::Context;
@@ -25,7 +26,7 @@ use hosts::Host;
 
 /// Creates the plan, continuing from this run's previous plan if there is one. If the nodes are locked, also evaluates
 /// the checks and measurements made under the lock.
-pub(crate) fn plan(step: &mut Step<'_>) -> Result<Fields, Failure> {
+pub(crate) fn plan(step: &mut Step<'_>) -> Result<Output, Failure> {
     let previous = step.args.plan.as_ref();
     let (hosts, mut nodes) = hosts::read(step)?;
     let first = hosts
@@ -155,9 +156,8 @@ pub(crate) fn plan(step: &mut Step<'_>) -> Result<Fields, Failure> {
         primary: cluster_plan.primary,
         batches: cluster_plan.batches,
     };
-    let mut result = plan.into_fields(step.args.run_id.as_deref())?;
-    result.extend((!shown.is_empty()).then(|| ("shown".to_owned(), shown.join("\n").into())));
-    Ok(result)
+    let shown = (!shown.is_empty()).then(|| shown.join("\n"));
+    Ok(Output { shown, ..plan.into_output(step.args.run_id.as_deref())? })
 }
 
 /// Decides how the cluster changes. The result is empty if only the `node_prepare` role is running.
@@ -195,7 +195,7 @@ fn decide(
     let cluster_plan = membership::plan::plan(&request);
     let outcome = pve_cluster_plan_info::outcome(&request, &cluster_plan, step.check_mode);
     // Check mode reports the predicted changes with the first plan only.
-    step.merge(if step.args.plan.is_none() { outcome } else { Outcome::unchanged(outcome.msg) });
+    step.merge(&if step.args.plan.is_none() { outcome } else { Outcome::unchanged(outcome.msg) });
     match hosts::group_by_reason(cluster_plan.refusals()).as_slice() {
         [] => Ok((request, cluster_plan)),
         reasons => Err(check::refusal(&inventory.cluster_name, reasons)),

@@ -1,12 +1,12 @@
 //! Refuses joins that are already known not to have the planned result, for reasons that depend on the run as a whole.
 //! The preflight checks cover the reasons that one node can detect by itself. This module performs no I/O.
 
-use ansible_module::Failure;
 use formats::corosync_conf::CorosyncConf;
 use membership::plan::Plan as ClusterPlan;
 
 use super::hosts::Host;
 use crate::check;
+use crate::fields::Failure;
 
 /// Fails with every reason why the planned joins cannot succeed.
 pub(super) fn ensure_none(

@@ -1,10 +1,10 @@
 //! Decides which misspelt variables stop a run: those that would leave a permanent mistake in the cluster. The
 //! controller finds the misspellings and has already warned about all of them. This module performs no I/O.
 
-use ansible_module::Failure;
 use membership::plan::Plan as ClusterPlan;
 
 use super::hosts::Host;
+use crate::fields::Failure;
 
 /// The variables whose values are fixed when the cluster is created.
 const CLUSTER_VARIABLES: [&str; 2] = ["cluster_name", "pve_token_coefficient"];

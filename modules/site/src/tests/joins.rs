@@ -11,7 +11,7 @@ fn run_batch(run: &mut TestRun, names: &[&str]) -> Value {
     run.admitted = run.run_on_host("pve1", "admit_batch", json!({ "batch": names }));
     let (admitted, extra_args) =
         (run.admitted.clone(), json!({ "batch": names, "admissions": run.admitted["shared_data"] }));
-    let joined = run.run_module("cluster_join", &admitted["join_args"]);
+    let joined = run.run_module("cluster_join", &admitted["join_args"], |_| None::<()>);
     run.run_task(|run, host| {
         match joined[host]["failed"] == true
             || admitted["failed_admissions"].as_array().unwrap().contains(&json!(host))
@@ -21,6 +21,10 @@ fn run_batch(run: &mut TestRun, names: &[&str]) -> Value {
         }
     });
     run.run_once("finish_batch", extra_args)
+}
+
+fn with_operation() -> SessionOutput {
+    SessionOutput { operation: Some("1".to_owned()), ..SessionOutput::default() }
 }
 
 fn is_join(module: &str, args: &Value) -> bool {
@@ -49,8 +53,7 @@ fn no_node_is_admitted_after_another_controller_has_taken_an_expired_lock() {
         let mut run = TestRun::fresh(2).with_variable("pve_join_method", json!(method));
         run.run_to_locked_plan();
         run.results.clear();
-        run.stub =
-            Box::new(|_, _, args| (args["state"] == "locked").then(|| Err(Failure::new("it is locked"))));
+        run.stub = Box::new(|_, _, args| (args["state"] == "locked").then(|| fails("it is locked")));
         let result = run.run_on_host("pve1", "admit_batch", json!({ "batch": ["pve2"] }));
         assert_eq!(result["msg"], "pve1 cannot admit further nodes: it is locked");
         assert_eq!(run.calls_to("cluster_member", Some("present")), []);
@@ -108,9 +111,8 @@ fn user_supplied_fingerprint_takes_precedence_over_the_reported_one() {
 fn node_that_was_not_rolled_back_stays_in_the_node_list() {
     let mut run = TestRun::fresh(2);
     run.run_to_locked_plan();
-    run.stub = Box::new(|host, module, _| {
-        (host == "pve2" && module == "cluster_join").then(|| Err(Failure::new("no quorum")))
-    });
+    run.stub =
+        Box::new(|host, module, _| (host == "pve2" && module == "cluster_join").then(|| fails("no quorum")));
     let result = run_batch(&mut run, &["pve2"]);
     let message = result["msg"].as_str().unwrap();
     assert!(
@@ -125,7 +127,7 @@ fn failed_join_is_rolled_back_and_the_other_nodes_are_validated() {
     let mut run = TestRun::fresh(3);
     run.run_to_locked_plan();
     run.stub = Box::new(|host, module, args| {
-        (host == "pve3" && is_join(module, args)).then(|| Err(Failure::new("no corosync")))
+        (host == "pve3" && is_join(module, args)).then(|| fails("no corosync"))
     });
     let plan = run_batch(&mut run, &["pve2", "pve3"]);
     assert_eq!(
@@ -153,8 +155,8 @@ fn reason_for_a_failed_join_is_shown_once_even_if_the_member_fails_too() {
         let mut run = TestRun::fresh(2).with_variable("pve_join_method", json!("auto"));
         run.run_to_locked_plan();
         run.stub = Box::new(move |_, module, args| match is_join(module, args) {
-            true => Some(Err(Failure::new("no corosync"))),
-            false => (args["id"] == "id1" && !is_revoked).then(|| Err(Failure::new("not revoked"))),
+            true => Some(fails("no corosync")),
+            false => (args["id"] == "id1" && !is_revoked).then(|| fails("not revoked")),
         });
         let results = [run_batch(&mut run, &["pve2"]), run.run_on_host("pve2", "unlock_node", json!({}))];
         let has_reason = results.map(|result| result["msg"].to_string().contains("no corosync"));
@@ -167,8 +169,11 @@ fn join_completed_by_recovery_does_not_count_as_failed() {
     let mut run = TestRun::fresh(2);
     run.run_to_locked_plan();
     run.stub = Box::new(|_, module, args| match args["state"].as_str() {
-        Some("recovered") => Some(Ok(Outcome::changed("finished").with("operation", "1"))),
-        _ => is_join(module, args).then(|| Err(Failure::new("its process was killed"))),
+        Some("recovered") => Some(exactly::<join::Output>(Ok(Outcome {
+            shared: Some(with_operation()),
+            ..Outcome::changed("finished")
+        }))),
+        _ => is_join(module, args).then(|| fails("its process was killed")),
     });
     assert_eq!(run_batch(&mut run, &["pve2"])["has_failed_join"], false);
 }
@@ -178,7 +183,7 @@ fn node_that_the_member_refused_is_not_removed_from_the_node_list() {
     let mut run = TestRun::fresh(2);
     run.run_to_locked_plan();
     run.stub = Box::new(|_, module, args| {
-        (module == "cluster_member" || is_join(module, args)).then(|| Err(Failure::new(module)))
+        (module == "cluster_member" || is_join(module, args)).then(|| fails(module))
     });
     run_batch(&mut run, &["pve2"]);
     assert_eq!(run.calls_to("cluster_member", Some("absent")), []);
@@ -192,7 +197,12 @@ fn node_that_the_member_refused_is_not_removed_from_the_node_list() {
 fn node_that_was_not_admitted_does_not_join_and_is_verified_as_stopped() {
     let mut run = TestRun::fresh(2);
     run.run_to_locked_plan();
-    let failure = || Err(Failure::new("no lock").with("operation", "1"));
+    let failure = || {
+        exactly::<member::Output>(Err(Failure {
+            shared: Some(Box::new(with_operation())),
+            ..Failure::new("no lock")
+        }))
+    };
     run.stub = Box::new(move |_, _, args| (args["state"] == "present").then(failure));
     run_batch(&mut run, &["pve2"]);
     assert_eq!(
@@ -226,7 +236,7 @@ fn failed_revocation_fails_the_run_only_for_a_temporary_password() {
     for (method, is_failure) in [("auto", true), ("token", false)] {
         let mut run = TestRun::fresh(2).with_variable("pve_join_method", json!(method));
         run.run_to_locked_plan();
-        run.stub = Box::new(|_, _, args| (args["id"] == "id1").then(|| Err(Failure::new("not revoked"))));
+        run.stub = Box::new(|_, _, args| (args["id"] == "id1").then(|| fails("not revoked")));
         assert_eq!(run_batch(&mut run, &["pve2"])["failed"] == true, is_failure, "{method}");
     }
 }
@@ -235,7 +245,7 @@ fn failed_revocation_fails_the_run_only_for_a_temporary_password() {
 fn nodes_in_later_batches_stay_locked_and_are_admitted_with_their_latest_key() {
     let mut run = TestRun::fresh(5);
     run.run_to_locked_plan();
-    let renewed = || Ok(Outcome::unchanged("").with("join_request", json!({ "public_key": "a newer key" })));
+    let renewed = || exactly(Ok(Outcome::unchanged("").returning(join_request("a newer key".to_owned()))));
     run.stub = Box::new(move |_, _, args| (args["state"] == "requested").then(renewed));
     run_batch(&mut run, &["pve2", "pve3"]);
     run.calls.clear();

@@ -94,7 +94,7 @@ fn reinstatement_neither_checks_for_held_guests_nor_previews_an_unchanged_cluste
 
 #[test]
 fn only_a_healthy_member_takes_the_fast_path() {
-    let run_maintain_step = |stubbed_module: &'static str, response: fn() -> Result<Outcome, Failure>| {
+    let run_maintain_step = |stubbed_module: &'static str, response: fn() -> Reply| {
         let mut run = TestRun::with_existing_cluster(1);
         run.plan_after("inspect_node");
         run.stub = Box::new(move |_, module, _| (module == stubbed_module).then(response));
@@ -103,7 +103,7 @@ fn only_a_healthy_member_takes_the_fast_path() {
         let modules: Vec<&str> = run.calls.iter().map(|(_, module, _)| *module).collect();
         (result["changed"].as_bool(), has_all_views.as_bool(), modules.join(" "))
     };
-    let (changed, failed) = (|| Ok(Outcome::changed("to do")), || Err(Failure::new("wrong")));
+    let (changed, failed) = (|| Reply::Changes, || fails("wrong"));
     let all_modules = "node_prepare cluster_trust cluster_validate";
     assert_eq!(
         run_maintain_step("", changed),
@@ -292,9 +292,10 @@ fn links_are_measured_under_the_lock_and_shown_with_the_plan() {
     let locked: Vec<&str> =
         run.calls_to("cluster_create", Some("locked")).iter().map(|(host, _)| *host).collect();
     assert_eq!(locked, ["pve1", "pve1", "pve2", "pve1", "pve2"]);
-    let both_nodes = json!([{ "node": "pve1" }, { "node": "pve2" }]);
-    assert_eq!(run.calls_to("link_probe", Some("probed"))[1].1["listeners"], both_nodes);
-    assert_eq!(run.calls_to("link_probe", Some("compared"))[0].1["rows"], both_nodes);
+    let listeners = ["pve1", "pve2"].map(|node| json!({ "node": node, "links": [], "heard": [] }));
+    let rows = ["pve1", "pve2"].map(|node| json!({ "node": node, "paths": [], "corosync": null }));
+    assert_eq!(run.calls_to("link_probe", Some("probed"))[1].1["listeners"], json!(listeners));
+    assert_eq!(run.calls_to("link_probe", Some("compared"))[0].1["rows"], json!(rows));
     let shown = plan["shown"].as_str().unwrap();
     assert!(shown.starts_with("pve1  create") && shown.ends_with("the table of links"), "{shown}");
 }
@@ -335,7 +336,9 @@ fn new_firewall_rules_request_at_most_two_new_connections() {
     let mut run = TestRun::fresh(1);
     run.plan_after("inspect_node");
     run.stub = Box::new(|_, _, _| {
-        Some(Ok(Outcome::changed("supplied").with("on_trial", "TCP port 22 from 10.88.0.1")))
+        let on_trial = "TCP port 22 from 10.88.0.1".to_owned();
+        let output = preparation::modules::pve_node_prepare::spec::Output { on_trial, ..Default::default() };
+        Some(exactly(Ok(Outcome::changed("supplied").returning(output))))
     });
     for reconnect_count in [0, 1] {
         let result = run.run_on_host("pve1", "prepare_node", json!({ "reconnect_count": reconnect_count }));

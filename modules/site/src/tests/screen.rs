@@ -128,6 +128,10 @@ fn root_login_is_not_suggested_when_it_is_disabled() {
     assert!(!text.contains("as root") && text.contains("root@pam is disabled"), "{text}");
 }
 
+fn validation_fails() -> super::Reply {
+    exactly(Err(Failure::new("no quorum").returning(validation::Output::default())))
+}
+
 #[test]
 fn summary_explains_why_the_cluster_is_not_healthy() {
     let assert_headline = |run_steps: fn(&mut TestRun), text: &str| {
@@ -147,17 +151,14 @@ fn summary_explains_why_the_cluster_is_not_healthy() {
     assert_headline(
         |run| {
             let fails = |host: &str, args: &Value| host == "pve3" && args["views"].is_array();
-            run.stub = Box::new(move |host, _, args| {
-                fails(host, args).then(|| Err(Failure::new("apart").with("looks", 1)))
-            });
+            run.stub = Box::new(move |host, _, args| fails(host, args).then(|| validation_fails()));
             run_validation(run);
         },
         "is not healthy: validation failed on pve3",
     );
     assert_headline(
         |run| {
-            let failure = || Err(Failure::new("no quorum").with("looks", 3));
-            run.stub = Box::new(move |host, _, _| (host == "pve2").then(failure));
+            run.stub = Box::new(move |host, _, _| (host == "pve2").then(validation_fails));
             run.validate();
         },
         "is not healthy: validation failed on pve2",
@@ -173,7 +174,7 @@ fn summary_explains_why_the_cluster_is_not_healthy() {
         |run| {
             let mut plan: plan::Plan = serde_json::from_str(run.plan["full_plan"].as_str().unwrap()).unwrap();
             plan.record_failed_join("pve3", "it failed".to_owned());
-            run.plan = plan.into_fields(None).unwrap().into();
+            run.plan = json!(plan.into_output(None).unwrap());
             run_validation(run);
         },
         "is not complete: pve3 did not join",

@@ -4,29 +4,27 @@ pub mod spec;
 
 use std::time::Duration;
 
-use ansible_module::{Failure, Module, Outcome};
+use ansible_module::{Module, ModuleResult, Outcome};
 use anyhow::ensure;
 use host::{Deadline, Node};
 use module_support::audit::Entry;
-use module_support::steps::Steps;
+use module_support::steps::{Steps, WorkResult};
 use tools::names;
 
 use crate::archive::Archive;
 use crate::{capture, password};
-use spec::Args;
+use spec::{Args, Output};
 
 /// The module's specification and entry point.
-pub static MODULE: Module<Node> =
+pub static MODULE: Module<Node, Output> =
     Module { spec: &spec::SPEC, run: |node, call| module_support::requirements::on_proxmox(node, call, run) };
 
 /// Runs the module with validated arguments.
-pub fn run(node: &Node, args: Args, check_mode: bool) -> Result<Outcome, Failure> {
-    let mut steps = Steps::start(node);
-    let result = back_up(node, &args, check_mode, &mut steps);
-    steps.finish(node, result)
+pub fn run(node: &Node, args: Args, check_mode: bool) -> ModuleResult<Output> {
+    Steps::record(node, |steps| back_up(node, &args, check_mode, steps))
 }
 
-fn back_up(node: &Node, args: &Args, check_mode: bool, steps: &mut Steps) -> anyhow::Result<Outcome> {
+fn back_up(node: &Node, args: &Args, check_mode: bool, steps: &mut Steps) -> WorkResult<Output> {
     names::ensure_root(node)?;
     password::ensure_usable(&args.password)?;
     let cluster = &args.cluster_name;
@@ -57,5 +55,5 @@ fn back_up(node: &Node, args: &Args, check_mode: bool, steps: &mut Steps) -> any
     };
     args.audit.record_result(node, entry, Ok(()), &mut steps.warnings)?;
     let name = format!("{cluster}-{}.tar.gz.age", archive.manifest.created.replace(['-', ':'], ""));
-    Ok(Outcome::unchanged(archive.describe()?).with("content", content).with("name", name))
+    Ok(Outcome::unchanged(archive.describe()?).returning(Output { content, name }))
 }

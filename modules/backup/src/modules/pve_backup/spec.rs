@@ -2,12 +2,11 @@
 
 #![allow(missing_docs, reason = "shared options and choices are documented in the option descriptions")]
 
-use ansible_module::{Kind, Options, Ret, SeeAlso, Spec};
+use ansible_module::{Options, Returns, SeeAlso, Spec};
 use host::SecretString;
 use module_support::audit::AuditPolicy;
-use module_support::shared_spec::{
-    AUDIT, AUTHOR, CLUSTER_NAME, ELAPSED, MSG, REQUIRES_ROOT, STEPS, TIMEOUT_RANGE,
-};
+use module_support::shared_spec::{AUDIT, CLUSTER_NAME, REQUIRES_ROOT, TIMEOUT_RANGE};
+use module_support::steps::Timing;
 use serde::Deserialize;
 
 /// The validated module arguments.
@@ -27,30 +26,25 @@ pub struct Args {
     pub timeout: u64,
 }
 
-/// The module's options and documentation.
-pub static SPEC: Spec = TABLE.strip_docs();
+/// The module's result.
+#[derive(Returns)]
+#[result(shared = Timing)]
+pub struct Output {
+    /// The archive, as text to be written to a file.
+    #[result(returned = "except in check mode")]
+    pub content: String,
+    /// A suggested file name, which contains the cluster name and the time.
+    #[result(returned = "except in check mode", sample = "sddc-cluster-20261229T101500Z.tar.gz.age")]
+    pub name: String,
+}
 
-const TABLE: Spec = Spec {
+/// The module's options and documentation.
+pub static SPEC: Spec = Spec {
     options: Args::OPTIONS,
     supports_check_mode: true,
     examples: EXAMPLES,
     check_mode_details: &[
         "Checks the password and that the node has quorum, but does not return an archive.",
-    ],
-    supports_diff: false,
-    returns: &[
-        MSG,
-        Ret::new("content", Kind::Str, &["The archive, as text to be written to a file."])
-            .returned("except in check mode"),
-        Ret::new(
-            "name",
-            Kind::Str,
-            &["A suggested file name, which contains the cluster name and the time."],
-        )
-        .returned("except in check mode")
-        .sample(r#""sddc-cluster-20261229T101500Z.tar.gz.age""#),
-        STEPS,
-        ELAPSED,
     ],
     notes: &[
         "Run this module on one member that has quorum. It changes nothing on that member except the audit log.",
@@ -60,7 +54,6 @@ const TABLE: Spec = Spec {
     ],
     seealso: &[SeeAlso::Module("sddc.pve.pve_backup_info", "Lists the contents of an archive.")],
     requirements: &[REQUIRES_ROOT],
-    author: AUTHOR,
     version_added: "1.1.0",
     ..Spec::new(
         "pve_backup",
@@ -70,7 +63,8 @@ const TABLE: Spec = Spec {
              each member.",
         ],
     )
-};
+}
+.strip_docs();
 
 const EXAMPLES: &str = r#"- name: Create an archive
   sddc.pve.pve_backup:

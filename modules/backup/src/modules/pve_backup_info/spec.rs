@@ -2,9 +2,9 @@
 
 #![allow(missing_docs, reason = "shared options and choices are documented in the option descriptions")]
 
-use ansible_module::{Kind, Options, Ret, SeeAlso, Spec};
+use ansible_module::{Options, Returns, SeeAlso, Spec};
 use host::SecretString;
-use module_support::shared_spec::{AUTHOR, ELAPSED, MSG, STEPS};
+use module_support::steps::Timing;
 use serde::Deserialize;
 
 use crate::modules::CONTENT;
@@ -19,40 +19,38 @@ pub struct Args {
     pub password: SecretString,
 }
 
-/// The module's options and documentation.
-pub static SPEC: Spec = TABLE.strip_docs();
+/// The module's result.
+#[derive(Returns)]
+#[result(shared = Timing)]
+pub struct Output {
+    /// The name of the archived cluster.
+    pub cluster: String,
+    /// When the archive was created, in UTC.
+    #[result(sample = "2026-12-29T10:15:00Z")]
+    pub created: String,
+    /// The Proxmox VE version of the member on which the archive was created.
+    pub pve_manager: String,
+    /// The names of the nodes in the archived cluster's node list.
+    pub members: Vec<String>,
+    /// The IDs of the archived guests.
+    pub guests: Vec<u32>,
+}
 
-const TABLE: Spec = Spec {
+/// The module's options and documentation.
+pub static SPEC: Spec = Spec {
     options: Args::OPTIONS,
     supports_check_mode: true,
     examples: EXAMPLES,
     check_mode_details: &["The module never changes anything."],
-    supports_diff: false,
-    returns: &[
-        MSG,
-        Ret::new("cluster", Kind::Str, &["The name of the archived cluster."]),
-        Ret::new("created", Kind::Str, &["When the archive was created, in UTC."])
-            .sample(r#""2026-12-29T10:15:00Z""#),
-        Ret::new(
-            "pve_manager",
-            Kind::Str,
-            &["The Proxmox VE version of the member on which the archive was created."],
-        ),
-        Ret::new("members", Kind::List, &["The names of the nodes in the archived cluster's node list."])
-            .elements(Kind::Str),
-        Ret::new("guests", Kind::List, &["The IDs of the archived guests."]).elements(Kind::Int),
-        STEPS,
-        ELAPSED,
-    ],
     seealso: &[SeeAlso::Module("sddc.pve.pve_backup", "Creates an archive.")],
-    author: AUTHOR,
     version_added: "1.1.0",
     ..Spec::new(
         "pve_backup_info",
         "Open an archive of a Proxmox VE cluster and report its contents",
         &["Fails if the archive is damaged or the password is wrong. This module can run on any host."],
     )
-};
+}
+.strip_docs();
 
 const EXAMPLES: &str = r#"- name: Read an archive on the controller
   ansible.builtin.slurp:

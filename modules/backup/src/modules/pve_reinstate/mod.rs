@@ -5,14 +5,14 @@ pub mod spec;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use ansible_module::{Failure, Module, Outcome};
+use ansible_module::{Module, ModuleResult, Outcome};
 use anyhow::{Context, ensure};
 use formats::inventory::DesiredNode;
 use host::{Deadline, Node};
 use membership::credential::authorized_keys;
 use membership::revoked_keys;
 use module_support::audit::Entry;
-use module_support::steps::Steps;
+use module_support::steps::{Steps, WorkResult};
 use observe::gather::gather;
 use operation::cluster_lock::ClusterLock;
 use servicing::outage::{Hold, failback, hold_services, restored};
@@ -20,10 +20,10 @@ use tools::{apt, names, root_access, ssh_keys};
 
 use crate::reinstate::{self, Request};
 use crate::{keys, subscription};
-use spec::{Args, Step};
+use spec::{Args, Output, Step};
 
 /// The module's specification and entry point.
-pub static MODULE: Module<Node> =
+pub static MODULE: Module<Node, Output> =
     Module { spec: &spec::SPEC, run: |node, call| module_support::requirements::on_proxmox(node, call, run) };
 
 const TOOL_TIMEOUT: Duration = Duration::from_secs(10);
@@ -31,16 +31,16 @@ const TOOL_TIMEOUT: Duration = Duration::from_secs(10);
 const LOCK_TIMEOUT: Duration = Duration::from_secs(135);
 
 /// Runs the module with validated arguments.
-pub fn run(node: &Node, args: Args, check_mode: bool) -> Result<Outcome, Failure> {
+pub fn run(node: &Node, args: Args, check_mode: bool) -> ModuleResult<Output> {
     names::ensure_root(node)?;
-    let mut steps = Steps::start(node);
-    let result = ensure_cluster(node, &args.cluster_name).and_then(|()| match args.step {
-        Step::Plan => plan(node, &args, &mut steps),
-        Step::Hold => hold(node, check_mode),
-        Step::Failback => hold_failback(node, &args.names, check_mode, &mut steps),
-        Step::Revoke => revoke(node, &args, check_mode, &mut steps),
-    });
-    steps.finish(node, result)
+    Steps::record(node, |steps| {
+        ensure_cluster(node, &args.cluster_name).and_then(|()| match args.step {
+            Step::Plan => plan(node, &args, steps),
+            Step::Hold => hold(node, check_mode),
+            Step::Failback => hold_failback(node, &args.names, check_mode, steps),
+            Step::Revoke => revoke(node, &args, check_mode, steps),
+        })
+    })
 }
 
 fn ensure_cluster(node: &Node, expected_name: &str) -> anyhow::Result<()> {
@@ -53,12 +53,12 @@ fn ensure_cluster(node: &Node, expected_name: &str) -> anyhow::Result<()> {
     Ok(())
 }
 
-fn plan(node: &Node, args: &Args, steps: &mut Steps) -> anyhow::Result<Outcome> {
+fn plan(node: &Node, args: &Args, steps: &mut Steps) -> WorkResult<Output> {
     let facts = gather(node, TOOL_TIMEOUT);
     let request = Request { nodes: &args.nodes, names: &args.names, forks: args.forks };
     let joins = reinstate::plan(&facts, &observe::known_node_names(node)?, &request)
         .map_err(|problems| anyhow::anyhow!("nothing was changed:\n- {}", problems.join("\n- ")))?;
-    let (mut lines, mut releases) = (Vec::new(), BTreeMap::<&String, &str>::new());
+    let (mut lines, mut releases) = (Vec::new(), BTreeMap::new());
     let is_in_run =
         |name: &String| args.nodes.iter().any(|node| node.name == *name && node.facts().is_some());
     let conf = observe::shared_conf(node)?.unwrap_or_default();
@@ -89,7 +89,7 @@ fn plan(node: &Node, args: &Args, steps: &mut Steps) -> anyhow::Result<Outcome> 
             Ok(None) => {}
             Ok(Some((daemons, release))) => {
                 workload.push(daemons.join(", "));
-                releases.insert(name, release);
+                releases.insert(name.clone(), release);
             }
             Err(error) => {
                 steps.warnings.push(format!("no Ceph daemons will be recreated on {name}: {error:#}"))
@@ -105,12 +105,14 @@ fn plan(node: &Node, args: &Args, steps: &mut Steps) -> anyhow::Result<Outcome> 
             format!("{name} will be reinstated{workload_note}: {changes}")
         });
     }
-    Ok(Outcome::unchanged(lines.join("; "))
-        .with("joins", BTreeMap::from_iter(joins.iter().map(|join| (&join.name, join))))
-        .with("ceph", releases)
-        .with("is_restored", is_restored)
-        .with("known_keys", keys::stale_keys(node, &[&args.names[..], &args.gone].concat(), &[])?)
-        .with("has_device", facts.cluster.is_some_and(|cluster| cluster.qdevice)))
+    let plan = spec::Plan {
+        joins: joins.into_iter().map(|join| (join.name.clone(), join)).collect(),
+        ceph: releases,
+        has_device: facts.cluster.is_some_and(|cluster| cluster.qdevice),
+        is_restored,
+        known_keys: keys::stale_keys(node, &[&args.names[..], &args.gone].concat(), &[])?,
+    };
+    Ok(Outcome::unchanged(lines.join("; ")).returning(Output { plan: Some(plan), root_keys: None }))
 }
 
 /// Returns the Ceph daemons that a node had and the Ceph release of the monitors, or `None` if the node had no daemons.
@@ -128,7 +130,7 @@ fn daemons(node: &Node, name: &str) -> anyhow::Result<Option<(Vec<String>, &'sta
 
 /// Prevents guests from starting on a reinstalled node. This does not apply to a node that was reinstated earlier,
 /// because its guests are either running or were stopped deliberately.
-fn hold(node: &Node, check_mode: bool) -> anyhow::Result<Outcome> {
+fn hold(node: &Node, check_mode: bool) -> WorkResult<Output> {
     let (own_names, current_keys) = ([names::own_name(node)?], keys::local_public_keys(node)?);
     let is_standalone = observe::shared_conf(node)?.is_none();
     let is_new = is_standalone || !keys::stale_keys(node, &own_names, &current_keys)?.is_empty();
@@ -145,17 +147,12 @@ fn hold(node: &Node, check_mode: bool) -> anyhow::Result<Outcome> {
     } else {
         "this node has already been reinstated"
     };
-    Ok(Outcome::new(needs_hold, msg).with("root_keys", current_keys))
+    Ok(Outcome::new(needs_hold, msg).returning(Output { plan: None, root_keys: Some(current_keys) }))
 }
 
 /// Disables failback for the HA resources that would move to these nodes. Does nothing without quorum, because in that
 /// case HA has not recovered any resource that could move back.
-fn hold_failback(
-    node: &Node,
-    names: &[String],
-    check_mode: bool,
-    steps: &mut Steps,
-) -> anyhow::Result<Outcome> {
+fn hold_failback(node: &Node, names: &[String], check_mode: bool, steps: &mut Steps) -> WorkResult<Output> {
     let (is_quorate, mut lines) = (observe::is_pmxcfs_quorate(node)?, Vec::new());
     for name in names.iter().filter(|_| is_quorate) {
         let returning = failback::resources_failing_back(node, name)?;
@@ -180,7 +177,7 @@ fn hold_failback(
     })
 }
 
-fn revoke(node: &Node, args: &Args, check_mode: bool, steps: &mut Steps) -> anyhow::Result<Outcome> {
+fn revoke(node: &Node, args: &Args, check_mode: bool, steps: &mut Steps) -> WorkResult<Output> {
     ensure!(
         !args.root_keys.is_empty(),
         "the option \"root_keys\" is empty, so the current keys would be revoked too"

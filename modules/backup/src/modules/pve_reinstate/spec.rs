@@ -2,14 +2,18 @@
 
 #![allow(missing_docs, reason = "shared options and choices are documented in the option descriptions")]
 
-use ansible_module::{Choices, Kind, Options, Ret, SeeAlso, Spec};
+use std::collections::BTreeMap;
+
+use ansible_module::{Choices, Options, Returns, SeeAlso, Spec};
 use formats::inventory::DesiredNode;
 use module_support::audit::AuditPolicy;
 use module_support::limits;
-use module_support::shared_spec::{AUDIT, AUTHOR, CLUSTER_NAME, ELAPSED, MSG, NODE, REQUIRES_ROOT, STEPS};
+use module_support::shared_spec::{AUDIT, CLUSTER_NAME, NODE, REQUIRES_ROOT};
+use module_support::steps::Timing;
 use serde::Deserialize;
 
 use crate::modules::FORKS;
+use crate::reinstate::Join;
 
 /// The validated module arguments.
 #[derive(Clone, Deserialize, Options)]
@@ -52,50 +56,41 @@ pub enum Step {
     Revoke,
 }
 
-/// The module's options and documentation.
-pub static SPEC: Spec = TABLE.strip_docs();
+/// The module's result.
+#[derive(Returns)]
+#[result(shared = Timing)]
+pub struct Output {
+    #[result(flatten, returned = "with O(step=plan)")]
+    pub plan: Option<Plan>,
+    /// The public keys of root on this node.
+    #[result(returned = "with O(step=hold)")]
+    pub root_keys: Option<Vec<String>>,
+}
 
-const TABLE: Spec = Spec {
+/// The result of the step `plan`.
+#[derive(Returns)]
+pub struct Plan {
+    /// The nodes that have yet to join, by name, in the form that M(sddc.pve.pve_cluster_member) accepts.
+    pub joins: BTreeMap<String, Join>,
+    /// The Ceph release for each node that had Ceph daemons, by node name.
+    pub ceph: BTreeMap<String, &'static str>,
+    /// Whether the cluster has a quorum device.
+    pub has_device: bool,
+    /// Whether the cluster was restored from an archive and its guests have not been started since.
+    pub is_restored: bool,
+    /// The public keys that the cluster authorises under the names of these nodes.
+    pub known_keys: Vec<String>,
+}
+
+/// The module's options and documentation.
+pub static SPEC: Spec = Spec {
     is_internal: true,
     options: Args::OPTIONS,
     supports_check_mode: true,
     examples: EXAMPLES,
     check_mode_details: &["Reports what would change."],
-    supports_diff: false,
-    returns: &[
-        MSG,
-        Ret::new(
-            "joins",
-            Kind::Dict,
-            &["The nodes that have yet to join, by name, in the form that M(sddc.pve.pve_cluster_member) accepts."],
-        )
-        .returned("with O(step=plan)"),
-        Ret::new("ceph", Kind::Dict, &["The Ceph release for each node that had Ceph daemons, by node name."])
-            .returned("with O(step=plan)"),
-        Ret::new("has_device", Kind::Bool, &["Whether the cluster has a quorum device."])
-            .returned("with O(step=plan)"),
-        Ret::new(
-            "is_restored",
-            Kind::Bool,
-            &["Whether the cluster was restored from an archive and its guests have not been started since."],
-        )
-        .returned("with O(step=plan)"),
-        Ret::new(
-            "known_keys",
-            Kind::List,
-            &["The public keys that the cluster authorises under the names of these nodes."],
-        )
-        .elements(Kind::Str)
-        .returned("with O(step=plan)"),
-        Ret::new("root_keys", Kind::List, &["The public keys of root on this node."])
-            .elements(Kind::Str)
-            .returned("with O(step=hold)"),
-        STEPS,
-        ELAPSED,
-    ],
     seealso: &[SeeAlso::Module("sddc.pve.pve_start", "Starts the guests that were prevented from starting.")],
     requirements: &[REQUIRES_ROOT],
-    author: AUTHOR,
     version_added: "1.1.0",
     ..Spec::new(
         "pve_reinstate",
@@ -105,7 +100,8 @@ const TABLE: Spec = Spec {
              member stays in the cluster's node list throughout.",
         ],
     )
-};
+}
+.strip_docs();
 
 const EXAMPLES: &str = r#"- name: Prevent the guests of a reinstalled node from starting
   sddc.pve.pve_reinstate:

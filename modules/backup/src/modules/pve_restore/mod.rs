@@ -5,7 +5,7 @@ pub mod spec;
 
 use std::time::Duration;
 
-use ansible_module::{Diff, Failure, Module, Outcome};
+use ansible_module::{Diff, Failure, Module, ModuleResult, Outcome};
 use formats::certificate;
 use formats::corosync_conf::{CorosyncConf, SHARED_CONF};
 use host::{Deadline, Node};
@@ -13,21 +13,21 @@ use membership::leave::removal::responding_addresses;
 use module_support::audit::Entry;
 use module_support::comma_list;
 use module_support::session::Session;
-use module_support::steps::Steps;
+use module_support::steps::{Steps, WorkResult};
 use operation::Operation;
 use tools::names;
 
 use crate::archive::Archive;
 use crate::restore::{self, Request, plan};
 use crate::{capture, selective};
-use spec::Args;
+use spec::{Args, Output};
 
 /// The module's specification and entry point.
-pub static MODULE: Module<Node> =
+pub static MODULE: Module<Node, Output> =
     Module { spec: &spec::SPEC, run: |node, call| module_support::requirements::on_proxmox(node, call, run) };
 
 /// Runs the module with validated arguments.
-pub fn run(node: &Node, mut args: Args, check_mode: bool) -> Result<Outcome, Failure> {
+pub fn run(node: &Node, mut args: Args, check_mode: bool) -> ModuleResult<Output> {
     names::ensure_root(node)?;
     let refusal = |error: anyhow::Error| error.context("nothing was changed");
     let (archive, password_warning) =
@@ -40,9 +40,7 @@ pub fn run(node: &Node, mut args: Args, check_mode: bool) -> Result<Outcome, Fai
     let result = if items.is_empty() {
         restore_cluster(node, &args, &archive, check_mode)
     } else {
-        let mut steps = Steps::start(node);
-        let result = restore_items(node, &args, &archive, &items, check_mode, &mut steps);
-        steps.finish(node, result)
+        Steps::record(node, |steps| restore_items(node, &args, &archive, &items, check_mode, steps))
     };
     let warnings = password_warning.into_iter().chain(archive.missing_files_warnings());
     match result {
@@ -51,12 +49,7 @@ pub fn run(node: &Node, mut args: Args, check_mode: bool) -> Result<Outcome, Fai
     }
 }
 
-fn restore_cluster(
-    node: &Node,
-    args: &Args,
-    archive: &Archive,
-    check_mode: bool,
-) -> Result<Outcome, Failure> {
+fn restore_cluster(node: &Node, args: &Args, archive: &Archive, check_mode: bool) -> ModuleResult<Output> {
     let cluster = &args.cluster_name;
     let mut session =
         Session::begin(node, args.timeout, check_mode, Request::KIND, |_| restore::target(cluster))?;
@@ -67,6 +60,11 @@ fn restore_cluster(
     let archived_members = members(&archive.conf()?);
     let lost_nodes = |conf: &CorosyncConf| {
         Vec::from_iter(archived_members.iter().filter(|name| conf.node(name).is_none()))
+    };
+    let output = |conf: &CorosyncConf| Output {
+        members: Some(members(conf)),
+        gone: Some(lost_nodes(conf).into_iter().cloned().collect()),
+        files: None,
     };
     let has_begun = restore::has_begun(node, &digest)?;
     let description = archive.describe()?;
@@ -80,7 +78,7 @@ fn restore_cluster(
         Some(conf) if restore::is_member(node)? => {
             let outcome =
                 session.outcome(session.attached.is_some(), format!("{own_name} has restored {description}"));
-            return Ok(outcome.with("members", members(&conf)).with("gone", lost_nodes(&conf)));
+            return Ok(outcome.returning(output(&conf)));
         }
         Some(conf) => conf,
         None => {
@@ -106,11 +104,7 @@ fn restore_cluster(
     }
     let msg =
         format!("{own_name} {} {description}", if check_mode { "would restore" } else { "has restored" });
-    Ok(session
-        .outcome(true, msg)
-        .with("members", members(&conf))
-        .with("gone", lost_nodes(&conf))
-        .diff(Diff::text(SHARED_CONF, "", conf.render())))
+    Ok(session.outcome(true, msg).returning(output(&conf)).diff(Diff::text(SHARED_CONF, "", conf.render())))
 }
 
 /// Fails if a host responds at the address of a former member. That member would have the same corosync key, and its
@@ -133,19 +127,20 @@ fn restore_items(
     items: &[String],
     check_mode: bool,
     steps: &mut Steps,
-) -> anyhow::Result<Outcome> {
+) -> WorkResult<Output> {
     let planned =
         capture::ensure_quorate(node, &args.cluster_name).and_then(|_| selective::plan(node, archive, items));
     let (writes, warnings) = planned.map_err(|error| error.context("nothing was changed"))?;
     steps.warnings.extend(warnings);
-    let files = Vec::from_iter(writes.iter().map(|write| write.path.as_str()));
+    let files = Vec::from_iter(writes.iter().map(|write| write.path.clone()));
+    let output = Output { files: Some(files.clone()), ..Output::default() };
     let created = &archive.manifest.created;
     if writes.is_empty() {
         return Ok(Outcome::unchanged(format!(
             "{}: already identical to the archive of {created}",
             items.join(", ")
         ))
-        .with("files", files));
+        .returning(output));
     }
     let mut msg = format!(
         "{}: {} from the archive of {created}",
@@ -167,7 +162,7 @@ fn restore_items(
                 &format!("; copies of the replaced files are in {backup_dir} on {}", names::own_name(node)?);
         }
     }
-    Ok(writes.iter().map(diff).fold(Outcome::changed(msg).with("files", &files), Outcome::diff))
+    Ok(writes.iter().map(diff).fold(Outcome::changed(msg).returning(output), Outcome::diff))
 }
 
 /// Builds the diff for one file. Content is only shown for guest, storage and firewall configurations, because other

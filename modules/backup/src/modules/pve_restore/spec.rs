@@ -2,14 +2,13 @@
 
 #![allow(missing_docs, reason = "shared options and choices are documented in the option descriptions")]
 
-use ansible_module::{Kind, Options, Ret, SeeAlso, Spec};
+use ansible_module::{Options, Returns, SeeAlso, Spec};
 use formats::inventory::DesiredNode;
 use host::SecretString;
 use module_support::audit::AuditPolicy;
 use module_support::limits;
-use module_support::shared_spec::{
-    ATTACHED, AUDIT, AUTHOR, ELAPSED, MSG, NODE, OPERATION, REQUIRES_ROOT, STEPS, TIMEOUT_RANGE,
-};
+use module_support::session::SessionOutput;
+use module_support::shared_spec::{AUDIT, NODE, REQUIRES_ROOT, TIMEOUT_RANGE};
 use serde::Deserialize;
 
 use crate::modules::{CONTENT, FORKS};
@@ -45,10 +44,23 @@ pub struct Args {
     pub timeout: u64,
 }
 
-/// The module's options and documentation.
-pub static SPEC: Spec = TABLE.strip_docs();
+/// The module's result.
+#[derive(Default, Returns)]
+#[result(shared = SessionOutput)]
+pub struct Output {
+    /// The names of the nodes in the restored cluster's node list.
+    #[result(returned = "without O(only)")]
+    pub members: Option<Vec<String>>,
+    /// The names of the archived members that are not part of the restored cluster.
+    #[result(returned = "without O(only)")]
+    pub gone: Option<Vec<String>>,
+    /// The files in C(/etc/pve) that differed from the archive.
+    #[result(returned = "with O(only)")]
+    pub files: Option<Vec<String>>,
+}
 
-const TABLE: Spec = Spec {
+/// The module's options and documentation.
+pub static SPEC: Spec = Spec {
     is_internal: true,
     options: Args::OPTIONS,
     supports_check_mode: true,
@@ -57,26 +69,6 @@ const TABLE: Spec = Spec {
         "Opens the archive, performs the same checks as a real run, and reports what would be written.",
     ],
     supports_diff: true,
-    returns: &[
-        MSG,
-        Ret::new("members", Kind::List, &["The names of the nodes in the restored cluster's node list."])
-            .elements(Kind::Str)
-            .returned("without O(only)"),
-        Ret::new(
-            "gone",
-            Kind::List,
-            &["The names of the archived members that are not part of the restored cluster."],
-        )
-        .elements(Kind::Str)
-        .returned("without O(only)"),
-        Ret::new("files", Kind::List, &["The files in C(/etc/pve) that differed from the archive."])
-            .elements(Kind::Str)
-            .returned("with O(only)"),
-        ATTACHED,
-        OPERATION,
-        STEPS,
-        ELAPSED,
-    ],
     notes: &[
         "The P(sddc.pve.restore#role) role also joins the other nodes. Guests, scheduled jobs and replication do not \
          run until you use M(sddc.pve.pve_start).",
@@ -85,7 +77,6 @@ const TABLE: Spec = Spec {
     ],
     seealso: &[SeeAlso::Module("sddc.pve.pve_backup", "Creates an archive.")],
     requirements: &[REQUIRES_ROOT],
-    author: AUTHOR,
     version_added: "1.1.0",
     ..Spec::new(
         "pve_restore",
@@ -95,7 +86,8 @@ const TABLE: Spec = Spec {
              cluster on a freshly installed node. The module refuses to do so while a former member is reachable.",
         ],
     )
-};
+}
+.strip_docs();
 
 const EXAMPLES: &str = r#"- name: Read an archive on the controller
   ansible.builtin.slurp:

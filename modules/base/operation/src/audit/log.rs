@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use anyhow::Context;
 use host::{Cmd, Node};
+use result_docs::Documented;
 use serde::Serialize;
 use serde_json::Value;
 
@@ -15,19 +16,20 @@ const DIR: &str = "/var/log";
 const TIMEOUT: Duration = Duration::from_secs(20);
 
 /// The content of an audit log and the result of verifying it.
-#[derive(Clone, Debug, Default, Serialize, PartialEq)]
+#[derive(Clone, Debug, Default, Serialize, Documented, PartialEq)]
 pub struct AuditLog {
-    /// Whether verification found no problems.
+    /// Whether the log is intact: no line was modified or removed, and each line chains to the previous one.
     pub ok: bool,
-    /// The log files, oldest first.
+    /// The audit log files, oldest first.
     pub files: Vec<String>,
-    /// The total number of lines.
+    /// The total number of lines in all files.
     pub lines: usize,
-    /// Whether the log starts with the first line ever written. If not, older lines were rotated out.
+    /// Whether the log goes back to the first operation. If not, older lines were rotated out.
     pub is_complete: bool,
-    /// The problems found, each with its file and line.
+    /// The problems that were found, each with its file and line.
     pub findings: Vec<String>,
-    /// The entries, oldest first.
+    /// The most recent entries, in chronological order.
+    #[result(like = Vec<super::Line>)]
     pub entries: Vec<Value>,
 }
 

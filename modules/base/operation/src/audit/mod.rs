@@ -11,6 +11,7 @@ use std::time::{Duration, UNIX_EPOCH};
 use anyhow::Context;
 pub use formats::dates::format_utc;
 use host::{Access, Cmd, Deadline, File, Node};
+use result_docs::Documented;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 
@@ -23,26 +24,27 @@ const PROBE: (&str, [u8; 8192]) = ("/var/log/.pve-cluster-audit.probe", [b' '; 8
 const INITIAL_HASH: &str = "0000000000000000000000000000000000000000000000000000000000000000";
 
 /// The audit record of one finished operation.
-#[derive(Clone, Debug, Default, Deserialize, Serialize, PartialEq)]
+#[derive(Clone, Debug, Default, Deserialize, Serialize, Documented, PartialEq)]
 pub struct Entry {
-    /// The name of the node.
+    /// The node on which the operation ran.
     pub node: String,
-    /// The name of the cluster.
+    /// The cluster name.
     pub cluster: String,
-    /// The kind of operation, such as `create`, `admit`, `withdraw`, `remove`, `join` or `reset`.
+    /// The kind of operation, such as V(join) or V(issue_token).
     pub operation: String,
-    /// The method used, such as `brokered`.
+    /// The method that was used, such as V(brokered).
     pub method: Option<String>,
-    /// The ID of the credential used, never the credential itself.
+    /// The ID of the credential that was used, never the credential itself.
     pub credential: Option<String>,
-    /// The nodes that the operation affected.
+    /// The nodes affected by the operation.
     pub subjects: Vec<String>,
-    /// The caller who requested the operation.
+    /// The user, the sudo user and the controller's address.
     #[serde(rename = "who")]
+    #[result(kind = Dict)]
     pub caller: Origin,
-    /// `succeeded`, `failed`, `rolled_back` or `refused`.
+    /// V(succeeded), V(failed), V(rolled_back) or V(refused).
     pub result: String,
-    /// The duration, in seconds.
+    /// The duration in seconds.
     pub duration: f64,
     /// The ID of the operation's journal.
     pub id: Option<String>,
@@ -66,11 +68,13 @@ pub struct Origin {
     pub controller: Option<String>,
 }
 
-#[derive(Serialize)]
+#[derive(Serialize, Documented)]
 struct Line {
+    /// The time at which the operation finished, in UTC.
     time: String,
     #[serde(flatten)]
     entry: Entry,
+    /// The hash of the previous line.
     previous: String,
 }
 

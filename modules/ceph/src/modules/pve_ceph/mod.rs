@@ -2,23 +2,22 @@
 
 pub mod spec;
 
-use ansible_module::{Failure, Module, Outcome};
+use ansible_module::{Failure, Module, ModuleResult};
 use host::Node;
-use module_support::session::Session;
+use module_support::session::{Session, strings};
 use operation::Operation;
-use serde_json::{Value, json};
 use tools::ceph;
 
 use crate::modules::pve_ceph_plan_info::disks;
 use crate::{Change, Request, Service, Step, keys, reinstall};
-use spec::Args;
+use spec::{Args, Output};
 
 /// The specification and entry point of the module.
-pub static MODULE: Module<Node> =
+pub static MODULE: Module<Node, Output> =
     Module { spec: &spec::SPEC, run: |node, call| module_support::requirements::on_proxmox(node, call, run) };
 
 /// Runs the module with validated arguments.
-pub fn run(node: &Node, args: Args, check_mode: bool) -> Result<Outcome, Failure> {
+pub fn run(node: &Node, args: Args, check_mode: bool) -> ModuleResult<Output> {
     if let Some(problem) = args.pools.iter().find_map(formats::ceph::DesiredPool::problem) {
         return Err(Failure::new(problem));
     }
@@ -71,21 +70,20 @@ pub fn run(node: &Node, args: Args, check_mode: bool) -> Result<Outcome, Failure
                 session.attached.is_some(),
                 format!("Ceph on {own_name} is already configured as requested"),
             )
-            .with("did", json!([])));
+            .returning(Output { did: Vec::new() }));
     }
     if check_mode {
         return Ok(session
             .outcome(true, format!("{own_name} would {}", step_names.join(", ")))
-            .with("did", step_names));
+            .returning(Output { did: step_names }));
     }
     let result = session.perform(Change::Create(request))?;
     session.warnings.extend(restore_warnings()?);
     // Which daemons can be restored is known only once the packages are installed.
-    let completed: Vec<&str> =
-        result["did"].as_array().into_iter().flatten().filter_map(Value::as_str).collect();
+    let did = strings(&result["did"]);
     Ok(session
-        .outcome(true, format!("completed on {own_name}: {}", completed.join(", ")))
-        .with("did", &result["did"]))
+        .outcome(true, format!("completed on {own_name}: {}", did.join(", ")))
+        .returning(Output { did }))
 }
 
 #[cfg(test)]

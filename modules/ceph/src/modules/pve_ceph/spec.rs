@@ -2,12 +2,11 @@
 
 #![allow(missing_docs, reason = "shared options and choices are documented in the option descriptions")]
 
-use ansible_module::{Kind, Options, Ret, SeeAlso, Spec};
+use ansible_module::{Options, Returns, SeeAlso, Spec};
 use formats::ceph::DesiredPool;
 use module_support::audit::AuditPolicy;
-use module_support::shared_spec::{
-    ATTACHED, AUDIT, AUTHOR, CLUSTER_NAME, ELAPSED, MSG, OPERATION, REQUIRES_ROOT, STEPS, TIMEOUT_RANGE,
-};
+use module_support::session::SessionOutput;
+use module_support::shared_spec::{AUDIT, CLUSTER_NAME, REQUIRES_ROOT, TIMEOUT_RANGE};
 use serde::Deserialize;
 use serde_json::Value;
 
@@ -61,25 +60,21 @@ pub struct Args {
     pub timeout: u64,
 }
 
-/// The specification of the module.
-pub static SPEC: Spec = TABLE.strip_docs();
+/// The module's result.
+#[derive(Returns)]
+#[result(shared = SessionOutput)]
+pub struct Output {
+    /// The names of the completed steps.
+    #[result(sample = ["make a monitor", "make an OSD of /dev/disk/by-id/ata-Maker_Disk_S1"])]
+    pub did: Vec<String>,
+}
 
-const TABLE: Spec = Spec {
+/// The specification of the module.
+pub static SPEC: Spec = Spec {
     options: Args::OPTIONS,
     supports_check_mode: true,
     check_mode_details: &["Reports what is missing."],
-    supports_diff: false,
     examples: EXAMPLES,
-    returns: &[
-        MSG,
-        Ret::new("did", Kind::List, &["The names of the completed steps."])
-            .elements(Kind::Str)
-            .sample(r#"["make a monitor", "make an OSD of /dev/disk/by-id/ata-Maker_Disk_S1"]"#),
-        ATTACHED,
-        OPERATION,
-        STEPS,
-        ELAPSED,
-    ],
     notes: &[
         "The module only creates what is missing and never removes anything. It verifies each step against the state \
          of Ceph instead of relying on the exit status of C(pveceph).",
@@ -93,7 +88,6 @@ const TABLE: Spec = Spec {
         SeeAlso::Module("sddc.pve.pve_ceph_info", "Lists the usable disks."),
     ],
     requirements: &[REQUIRES_ROOT],
-    author: AUTHOR,
     ..Spec::new(
         "pve_ceph",
         "Set up Ceph on a Proxmox VE node",
@@ -102,7 +96,8 @@ const TABLE: Spec = Spec {
              and CephFS.",
         ],
     )
-};
+}
+.strip_docs();
 
 const EXAMPLES: &str = r#"- name: Create a monitor and a manager on each node, one node at a time
   sddc.pve.pve_ceph:

@@ -4,20 +4,20 @@ pub mod spec;
 
 use std::time::Duration;
 
-use ansible_module::{Failure, Module, Outcome};
+use ansible_module::{Failure, Module, ModuleResult, Outcome};
 use formats::ceph::CephFacts;
 use host::Node;
 use module_support::steps::Steps;
 
 use crate::facts;
-use spec::Args;
+use spec::{Args, Output};
 
 /// The specification and entry point of the module.
-pub static MODULE: Module<Node> =
+pub static MODULE: Module<Node, Output> =
     Module { spec: &spec::SPEC, run: |node, call| run(node, call.args()?, call.check_mode) };
 
 /// Runs the module with validated arguments.
-pub fn run(node: &Node, args: Args, _check_mode: bool) -> Result<Outcome, Failure> {
+pub fn run(node: &Node, args: Args, _check_mode: bool) -> ModuleResult<Output> {
     let mut steps = Steps::start(node);
     let timeout = Duration::from_secs(args.timeout);
     let facts: CephFacts =
@@ -29,7 +29,7 @@ pub fn run(node: &Node, args: Args, _check_mode: bool) -> Result<Outcome, Failur
         (Some(version), daemons) => format!("Ceph {version} with {}", daemons.join(", ")),
     };
     let msg = format!("{}: {summary}; {empty_count} of {} disks are empty", facts.node, facts.disks.len());
-    steps.finish(node, Ok::<_, Failure>(Outcome::unchanged(msg).with("ceph", facts)))
+    steps.finish(node, Ok::<_, Failure<Output>>(Outcome::unchanged(msg).returning(Output { ceph: facts })))
 }
 
 #[cfg(test)]

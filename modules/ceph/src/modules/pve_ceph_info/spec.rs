@@ -1,7 +1,9 @@
 //! The options and documentation of `pve_ceph_info`.
 
-use ansible_module::{Kind, Options, Ret, SeeAlso, Spec};
-use module_support::shared_spec::{AUTHOR, ELAPSED, MSG, REQUIRES_ROOT, STEPS, TIMEOUT_RANGE};
+use ansible_module::{Options, Returns, SeeAlso, Spec};
+use formats::ceph::CephFacts;
+use module_support::shared_spec::{REQUIRES_ROOT, TIMEOUT_RANGE};
+use module_support::steps::Timing;
 use serde::Deserialize;
 
 /// The validated arguments of the module.
@@ -13,32 +15,27 @@ pub struct Args {
     pub timeout: u64,
 }
 
-/// The specification of the module.
-pub static SPEC: Spec = TABLE.strip_docs();
+/// The module's result.
+#[derive(Returns)]
+#[result(shared = Timing)]
+pub struct Output {
+    /// The facts that M(sddc.pve.pve_ceph_plan_info) takes as input: C(version), C(missing) packages, C(conf),
+    /// C(daemons), C(addresses), C(clock_offset), C(memory), C(disks), C(status) and C(pools).
+    ///
+    /// Each disk has C(path) (its persistent name), C(device), C(size), C(kind), C(model), C(osds) and C(fault).
+    /// C(fault) is the reason why the disk cannot be used, or C(null) if the disk is empty.
+    ///
+    /// C(fault_kind) classifies C(fault) as V(in_use), V(unreadable), V(unused_lvm), V(unused_data) or V(unknown_data).
+    #[result(kind = Dict)]
+    pub ceph: CephFacts,
+}
 
-const TABLE: Spec = Spec {
+/// The specification of the module.
+pub static SPEC: Spec = Spec {
     options: Args::OPTIONS,
     supports_check_mode: true,
     check_mode_details: &["The module never changes anything."],
-    supports_diff: false,
     examples: "- name: List the node's Ceph daemons and disks\n  sddc.pve.pve_ceph_info:\n  register: node\n",
-    returns: &[
-        MSG,
-        Ret::new(
-            "ceph",
-            Kind::Dict,
-            &[
-                "The facts that M(sddc.pve.pve_ceph_plan_info) takes as input: C(version), C(missing) packages, \
-                 C(conf), C(daemons), C(addresses), C(clock_offset), C(memory), C(disks), C(status) and C(pools).",
-                "Each disk has C(path) (its persistent name), C(device), C(size), C(kind), C(model), C(osds) and \
-                 C(fault). C(fault) is the reason why the disk cannot be used, or C(null) if the disk is empty.",
-                "C(fault_kind) classifies C(fault) as V(in_use), V(unreadable), V(unused_lvm), V(unused_data) or \
-                 V(unknown_data).",
-            ],
-        ),
-        STEPS,
-        ELAPSED,
-    ],
     notes: &[
         "A disk counts as empty if Proxmox VE reports it as unused, no guest configuration refers to it, it has no \
          signature, and its first 200 MiB and last MiB contain only zeros. Proxmox VE itself treats any disk without \
@@ -49,7 +46,6 @@ const TABLE: Spec = Spec {
         "Computes a plan from the facts that this module returns.",
     )],
     requirements: &[REQUIRES_ROOT],
-    author: AUTHOR,
     ..Spec::new(
         "pve_ceph_info",
         "List the Ceph daemons and disks of a Proxmox VE node",
@@ -58,4 +54,5 @@ const TABLE: Spec = Spec {
              can hold an OSD.",
         ],
     )
-};
+}
+.strip_docs();

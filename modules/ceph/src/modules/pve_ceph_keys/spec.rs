@@ -2,11 +2,10 @@
 
 #![allow(missing_docs, reason = "shared options and choices are documented in the option descriptions")]
 
-use ansible_module::{Kind, Options, Ret, SeeAlso, Spec};
+use ansible_module::{Options, Returns, SeeAlso, Spec};
 use module_support::audit::AuditPolicy;
-use module_support::shared_spec::{
-    ATTACHED, AUDIT, AUTHOR, CLUSTER_NAME, ELAPSED, LONG_TIMEOUT_RANGE, MSG, OPERATION, REQUIRES_ROOT, STEPS,
-};
+use module_support::session::SessionOutput;
+use module_support::shared_spec::{AUDIT, CLUSTER_NAME, LONG_TIMEOUT_RANGE, REQUIRES_ROOT};
 use serde::Deserialize;
 
 use crate::keys::Step;
@@ -36,29 +35,23 @@ pub struct Args {
     pub timeout: u64,
 }
 
-/// The specification of the module.
-pub static SPEC: Spec = TABLE.strip_docs();
+/// The module's result.
+#[derive(Default, Returns)]
+#[result(shared = SessionOutput)]
+pub struct Output {
+    /// Instructions for what to do next.
+    pub next: Vec<String>,
+}
 
-const TABLE: Spec = Spec {
+/// The specification of the module.
+pub static SPEC: Spec = Spec {
     options: Args::OPTIONS,
     supports_check_mode: true,
     check_mode_details: &[
         "Reports the remaining actions. The Proxmox migration tool is not run, so check mode cannot predict whether \
          the tool would refuse.",
     ],
-    supports_diff: false,
     examples: EXAMPLES,
-    returns: &[
-        MSG,
-        Ret::new("next", Kind::List, &["Instructions for what to do next."]).elements(Kind::Str),
-        Ret::new("faults", Kind::List, &["The reasons why the step cannot run."])
-            .elements(Kind::Str)
-            .returned("on refusal"),
-        ATTACHED,
-        OPERATION,
-        STEPS,
-        ELAPSED,
-    ],
     notes: &[
         "Run the module on one node that has Ceph. Each step is refused until the previous one is complete.",
     ],
@@ -67,7 +60,6 @@ const TABLE: Spec = Spec {
         "Detects old keys with its C(ceph-keys) check.",
     )],
     requirements: &[REQUIRES_ROOT],
-    author: AUTHOR,
     version_added: "1.1.0",
     ..Spec::new(
         "pve_ceph_keys",
@@ -77,7 +69,8 @@ const TABLE: Spec = Spec {
              the result in Ceph. Requires pve-manager 9.2.19, and Ceph 19.2.6 or 20.2.4.",
         ],
     )
-};
+}
+.strip_docs();
 
 const EXAMPLES: &str = r#"- name: Replace the keys of the Ceph daemons
   sddc.pve.pve_ceph_keys:

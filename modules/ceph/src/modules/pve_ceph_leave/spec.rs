@@ -2,11 +2,10 @@
 
 #![allow(missing_docs, reason = "shared options and choices are documented in the option descriptions")]
 
-use ansible_module::{Kind, Options, Ret, SeeAlso, Spec};
+use ansible_module::{Options, Returns, SeeAlso, Spec};
 use module_support::audit::AuditPolicy;
-use module_support::shared_spec::{
-    ATTACHED, AUDIT, AUTHOR, CLUSTER_NAME, ELAPSED, MSG, OPERATION, REQUIRES_ROOT, STEPS, TIMEOUT_RANGE,
-};
+use module_support::session::SessionOutput;
+use module_support::shared_spec::{AUDIT, CLUSTER_NAME, REQUIRES_ROOT, TIMEOUT_RANGE};
 use serde::Deserialize;
 
 use crate::Service;
@@ -55,38 +54,29 @@ pub struct Args {
     pub timeout: u64,
 }
 
-/// The specification of the module.
-pub static SPEC: Spec = TABLE.strip_docs();
+/// The module's result.
+#[derive(Default, Returns)]
+#[result(shared = SessionOutput)]
+pub struct Output {
+    /// Whether everything that was specified has been removed from the node.
+    #[result(returned = "success")]
+    pub is_done: Option<bool>,
+    /// The names of the completed steps.
+    #[result(returned = "on success, except in check mode with an unfinished operation")]
+    #[result(sample = ["mark osd.3 out", "destroy osd.3"])]
+    pub did: Option<Vec<String>>,
+    /// The reasons for the refusal, each with a check ID: V(ceph-node), V(ceph-flags), V(ceph-hosts), V(ceph-space),
+    /// V(ceph-data), V(ceph-fsid), V(ceph-nodes), V(ceph-guests).
+    #[result(returned = "on refusal")]
+    pub refusals: Option<Vec<String>>,
+}
 
-const TABLE: Spec = Spec {
+/// The specification of the module.
+pub static SPEC: Spec = Spec {
     options: Args::OPTIONS,
     supports_check_mode: true,
     check_mode_details: &["Reports what would be removed, and fails if the removal would be refused."],
-    supports_diff: false,
     examples: EXAMPLES,
-    returns: &[
-        MSG,
-        Ret::new(
-            "is_done",
-            Kind::Bool,
-            &["Whether everything that was specified has been removed from the node."],
-        ),
-        Ret::new("did", Kind::List, &["The names of the completed steps."])
-            .elements(Kind::Str)
-            .sample(r#"["mark osd.3 out", "destroy osd.3"]"#),
-        Ret::new(
-            "refusals",
-            Kind::List,
-            &["The reasons for the refusal, each with a check ID: V(ceph-node), V(ceph-flags), V(ceph-hosts), \
-             V(ceph-space), V(ceph-data), V(ceph-fsid), V(ceph-nodes), V(ceph-guests)."],
-        )
-        .elements(Kind::Str)
-        .returned("on refusal"),
-        ATTACHED,
-        OPERATION,
-        STEPS,
-        ELAPSED,
-    ],
     notes: &[
         "Ceph decides whether an OSD can be destroyed (C(ceph osd safe-to-destroy)). The module checks this again \
          immediately before it destroys the OSD.",
@@ -96,7 +86,6 @@ const TABLE: Spec = Spec {
         SeeAlso::Module("sddc.pve.pve_ceph", "Creates an OSD on the replacement disk."),
     ],
     requirements: &[REQUIRES_ROOT],
-    author: AUTHOR,
     ..Spec::new(
         "pve_ceph_leave",
         "Remove OSDs and daemons of a Proxmox VE node from Ceph",
@@ -105,7 +94,8 @@ const TABLE: Spec = Spec {
              server of a node.",
         ],
     )
-};
+}
+.strip_docs();
 
 const EXAMPLES: &str = r#"- name: Remove the OSDs, the manager and the monitor (repeat until is_done is true)
   sddc.pve.pve_ceph_leave:

@@ -9,7 +9,7 @@ use fake::fixtures::{assert_unchanged, killed_at, state, with_check_mode};
 use fake::harness::{fields, invocation, run_module};
 use fake::{Fake, Machine, golden};
 use host::Output;
-use serde_json::{Map, json};
+use serde_json::{Map, Value, json};
 
 use super::*;
 

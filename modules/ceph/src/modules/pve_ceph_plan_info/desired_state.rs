@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use ansible_module::Failure;
+use anyhow::{Context, anyhow, bail};
 use formats::ceph::DesiredPool;
 use formats::network::Network;
 use module_support::comma_list;
@@ -13,12 +13,12 @@ use super::spec::{self, PlannedNode};
 use crate::plan::{DesiredState, Host};
 
 impl TryFrom<spec::Args> for DesiredState {
-    type Error = Failure;
+    type Error = anyhow::Error;
 
-    fn try_from(args: spec::Args) -> Result<Self, Failure> {
+    fn try_from(args: spec::Args) -> anyhow::Result<Self> {
         let parse_networks = |name: &str, text: Option<String>| {
             let parsed = Network::parse_list(&text.unwrap_or_default());
-            parsed.map_err(|error: anyhow::Error| Failure::new(format!("option {name:?}: {error:#}")))
+            parsed.with_context(|| format!("option {name:?}"))
         };
         let mut hosts = Vec::new();
         let inventory_disks = args.disks.unwrap_or_default();
@@ -26,8 +26,7 @@ impl TryFrom<spec::Args> for DesiredState {
         for node in args.nodes {
             let osds = spec::disks(&disks_of(&node, &inventory_disks), &node.name)?;
             let facts = node.ceph.map(serde_json::from_value).transpose();
-            let facts = facts
-                .map_err(|error| Failure::new(format!("invalid Ceph facts for {}: {error}", node.name)))?;
+            let facts = facts.with_context(|| format!("invalid Ceph facts for {}", node.name))?;
             hosts.push(Host { name: node.name, address: node.address, facts, osds });
         }
         let aliases = args.aliases.unwrap_or_default();
@@ -42,15 +41,13 @@ impl TryFrom<spec::Args> for DesiredState {
             if let Some(unknown) =
                 names.iter().flatten().find(|name| !hosts.iter().any(|host| host.name == **name))
             {
-                return Err(Failure::new(format!(
-                    "option {option:?} lists {unknown:?}, which is not in the inventory"
-                )));
+                bail!("option {option:?} lists {unknown:?}, which is not in the inventory");
             }
         }
         let mut pools = args.pools;
         pools.extend(args.default_pool.and_then(|name| default_pool(name, &hosts)));
         if let Some(problem) = pools.iter().find_map(DesiredPool::problem) {
-            return Err(Failure::new(problem));
+            bail!(problem);
         }
         Ok(Self {
             hosts,
@@ -92,7 +89,7 @@ fn disks_of(node: &PlannedNode, inventory_disks: &BTreeMap<String, Value>) -> Ve
 fn ensure_known_nodes(
     inventory_disks: &BTreeMap<String, Value>,
     nodes: &[PlannedNode],
-) -> Result<(), Failure> {
+) -> anyhow::Result<()> {
     let is_known =
         |name: &str| nodes.iter().any(|node| node.name == name || node.host.as_deref() == Some(name));
     let listed_names = inventory_disks
@@ -105,11 +102,11 @@ fn ensure_known_nodes(
         return Ok(());
     }
     let names: Vec<&str> = nodes.iter().map(|node| node.name.as_str()).collect();
-    Err(Failure::new(format!(
+    Err(anyhow!(
         "pve_ceph_osds lists {}, but there is no such node: the nodes are {}",
         Vec::from_iter(unknown).join(", "),
         names.join(", ")
-    )))
+    ))
 }
 
 /// Returns the default pool, unless Ceph has only other pools. Such a cluster was set up by other means and is assumed

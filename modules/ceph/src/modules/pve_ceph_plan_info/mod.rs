@@ -5,45 +5,37 @@ mod desired_state;
 mod removal_order;
 pub mod spec;
 
-use ansible_module::{Failure, Module, Outcome};
+use ansible_module::{Failure, Module, ModuleResult, Outcome};
 use formats::finding::{fatal_lines, warning_lines};
 use host::Node;
 use module_support::steps::Steps;
-use serde_json::{Map, Value, json};
 
 use crate::plan::{DesiredState, plan};
 use removal_order::RemovalOrder;
-
-use spec::Args;
+use spec::{Args, Output, Planned};
 
 /// The specification and entry point of the module.
-pub static MODULE: Module<Node> =
+pub static MODULE: Module<Node, Output> =
     Module { spec: &spec::SPEC, run: |node, call| run(node, call.args()?, call.check_mode) };
 
 /// Runs the module with validated arguments.
-pub fn run(node: &Node, args: Args, check_mode: bool) -> Result<Outcome, Failure> {
+pub fn run(node: &Node, args: Args, check_mode: bool) -> ModuleResult<Output> {
     let steps = Steps::start(node);
     let (fail_on_refuse, state) = (args.fail_on_refuse, args.state);
     let desired = DesiredState::try_from(args)?;
     if state == spec::State::Absent {
-        return Ok(Outcome::unchanged("nodes with a monitor are removed last")
-            .with("removal", removal_order::destroy_order(&desired.hosts)));
+        return Ok(Outcome::unchanged("nodes with a monitor are removed last").returning(Output {
+            removal: Some(removal_order::destroy_order(&desired.hosts)),
+            ..Output::default()
+        }));
     }
     let plan = plan(&desired);
     let refusals = fatal_lines(&plan.checks);
-    let Value::Object(mut fields) = json!(plan) else {
-        return Err(Failure::new("the plan is not a mapping"));
-    };
-    fields.extend(Map::from_iter([
-        ("refusals".to_owned(), json!(refusals)),
-        ("pools".to_owned(), json!(desired.pools)),
-        ("elapsed".to_owned(), json!(steps.elapsed(node))),
-    ]));
-    let with_warnings =
-        |warnings: Vec<String>, outcome: Outcome| warnings.into_iter().fold(outcome, Outcome::warn);
+    let elapsed = steps.elapsed(node);
     if !refusals.is_empty() && fail_on_refuse {
         let msg = format!("nothing was changed: Ceph cannot be set up\n{}", refusals.join("\n"));
-        return Err(Failure::new(msg).with_fields(fields));
+        let planned = Some(Planned { plan, pools: desired.pools, refusals, elapsed });
+        return Err(Failure::new(msg).returning(Output { planned, ..Output::default() }));
     }
     let msg = match (refusals.len(), plan.steps.as_slice()) {
         (1.., _) => format!("Ceph cannot be set up: {} checks failed", refusals.len()),
@@ -57,12 +49,14 @@ pub fn run(node: &Node, args: Args, check_mode: bool) -> Result<Outcome, Failure
             "{name} has already been removed from Ceph: delete it from pve_ceph_drain or pve_ceph_replace"
         )
     });
-    Ok(with_warnings(
-        warning_lines(&plan.checks).into_iter().chain(already_removed_warnings).collect(),
-        Outcome::new(is_changed, msg)
-            .with_fields(fields)
-            .with_fields(RemovalOrder::new(&desired.hosts, &plan)),
-    ))
+    let warnings = warning_lines(&plan.checks).into_iter().chain(already_removed_warnings).collect();
+    let order = Some(RemovalOrder::new(&desired.hosts, &plan));
+    let planned = Some(Planned { plan, pools: desired.pools, refusals, elapsed });
+    Ok(Outcome { warnings, ..Outcome::new(is_changed, msg) }.returning(Output {
+        planned,
+        order,
+        removal: None,
+    }))
 }
 
 pub(crate) use spec::{OSDS, POOL, disks};
@@ -71,6 +65,7 @@ pub(crate) use spec::{OSDS, POOL, disks};
 mod tests {
     use fake::Fake;
     use fake::harness::{fields, invocation, run_module};
+    use serde_json::{Map, Value, json};
 
     use super::*;
 

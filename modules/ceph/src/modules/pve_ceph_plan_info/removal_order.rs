@@ -1,29 +1,34 @@
 //! Determines the order in which Ceph components are removed from the nodes.
 
-use serde::Serialize;
+use ansible_module::Returns;
 
 use crate::plan::{Host, Plan, Successor};
 
 /// The result fields that tell the role when to run each node's removals.
-#[derive(Debug, Default, Serialize)]
-pub(super) struct RemovalOrder<'a> {
-    /// The nodes whose OSDs are removed before anything is set up, because the new disk reuses the ID of the old OSD.
-    replaced: Vec<&'a str>,
-    /// The nodes whose OSDs are removed last, when everything else has been set up and can take over the data.
-    drained: Vec<&'a str>,
-    /// The OSDs whose replacement disk has not been added yet.
-    waiting: Vec<String>,
-    with_monitor: Vec<&'a str>,
+#[derive(Default, Returns)]
+pub struct RemovalOrder {
+    /// Nodes whose entries in RV(leaving) are removed before anything is set up.
+    #[result(sample = [])]
+    pub replaced: Vec<String>,
+    /// Nodes whose entries in RV(leaving) are removed after everything else is set up.
+    #[result(sample = [])]
+    pub drained: Vec<String>,
+    /// OSDs whose replacement disk has not been added yet.
+    #[result(sample = ["osd.3"])]
+    pub waiting: Vec<String>,
+    /// Nodes that currently have a monitor.
+    #[result(sample = ["node1"])]
+    pub with_monitor: Vec<String>,
 }
 
-impl<'a> RemovalOrder<'a> {
-    pub(super) fn new(hosts: &'a [Host], plan: &'a Plan) -> Self {
-        let with_monitor = hosts.iter().filter(|host| has_monitor(host)).map(|host| host.name.as_str());
+impl RemovalOrder {
+    pub(super) fn new(hosts: &[Host], plan: &Plan) -> Self {
+        let with_monitor = hosts.iter().filter(|host| has_monitor(host)).map(|host| host.name.clone());
         let mut order = Self { with_monitor: with_monitor.collect(), ..Self::default() };
         for (name, leaving) in &plan.leaving {
             match leaving.successor {
-                Successor::None | Successor::Existing => order.drained.push(name),
-                Successor::Now | Successor::Later => order.replaced.push(name),
+                Successor::None | Successor::Existing => order.drained.push(name.clone()),
+                Successor::Now | Successor::Later => order.replaced.push(name.clone()),
             }
             if leaving.successor == Successor::Later {
                 order.waiting.extend(leaving.osds.iter().map(|id| format!("osd.{id}")));
@@ -35,10 +40,10 @@ impl<'a> RemovalOrder<'a> {
 
 /// Returns the order in which to destroy Ceph on the nodes. Nodes with a monitor come last, because monitors are needed
 /// until the last OSD is removed.
-pub(super) fn destroy_order(hosts: &[Host]) -> Vec<&str> {
+pub(super) fn destroy_order(hosts: &[Host]) -> Vec<String> {
     let mut hosts: Vec<&Host> = hosts.iter().collect();
     hosts.sort_by_key(|host| has_monitor(host));
-    hosts.into_iter().map(|host| host.name.as_str()).collect()
+    hosts.into_iter().map(|host| host.name.clone()).collect()
 }
 
 fn has_monitor(host: &Host) -> bool {

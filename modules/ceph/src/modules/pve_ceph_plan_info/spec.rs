@@ -5,12 +5,15 @@
 
 use std::collections::BTreeMap;
 
-use ansible_module::{Choices, Failure, Kind, Opt, Options, Ret, SeeAlso, Spec};
+use ansible_module::{Choices, Kind, Opt, Options, Returns, SeeAlso, Spec};
+use anyhow::Context;
 use formats::ceph::{DesiredOsd, DesiredPool};
 use module_support::limits;
-use module_support::shared_spec::{AUTHOR, ELAPSED, MSG};
 use serde::Deserialize;
 use serde_json::Value;
+
+use super::removal_order::RemovalOrder;
+use crate::plan::Plan;
 
 /// The validated arguments of the module.
 #[derive(Clone, Deserialize, Options)]
@@ -97,9 +100,9 @@ pub struct PlannedNode {
 }
 
 /// Parses the disks that the user specified for a node.
-pub(crate) fn disks(specified: &[Value], node: &str) -> Result<Vec<DesiredOsd>, Failure> {
+pub(crate) fn disks(specified: &[Value], node: &str) -> anyhow::Result<Vec<DesiredOsd>> {
     let disks: anyhow::Result<Vec<DesiredOsd>> = specified.iter().map(DesiredOsd::parse).collect();
-    disks.map_err(|error| Failure::new(format!("invalid disks for {node}: {error:#}")))
+    disks.with_context(|| format!("invalid disks for {node}"))
 }
 
 /// The option that lists the OSD disks of a node.
@@ -147,73 +150,59 @@ pub(crate) const POOL: &[Opt] = &[
         .default("true"),
 ];
 
-/// The specification of the module.
-pub static SPEC: Spec = TABLE.strip_docs();
+/// The module's result.
+#[derive(Default, Returns)]
+pub struct Output {
+    #[result(flatten, returned = "with O(state=present)")]
+    pub planned: Option<Planned>,
+    #[result(flatten, returned = "on success, with O(state=present)")]
+    pub order: Option<RemovalOrder>,
+    /// All nodes in the order in which Ceph is removed from them.
+    #[result(returned = "with O(state=absent)")]
+    pub removal: Option<Vec<String>>,
+}
 
-const TABLE: Spec = Spec {
+/// The plan, which is also returned if it is refused.
+#[derive(Returns)]
+pub struct Planned {
+    #[result(flatten)]
+    pub plan: Plan,
+    /// Pools, in the format that M(sddc.pve.pve_ceph) accepts.
+    #[result(kind = Dict)]
+    pub pools: Vec<DesiredPool>,
+    /// The problems that prevent the changes, each with its remedy.
+    #[result(sample = [])]
+    pub refusals: Vec<String>,
+    /// Run time of the module on the node, in seconds.
+    #[result(sample = 0.041)]
+    pub elapsed: f64,
+}
+
+/// The specification of the module.
+pub static SPEC: Spec = Spec {
     is_internal: true,
     options: Args::OPTIONS,
     supports_check_mode: true,
-    check_mode_details: &["The module never changes anything. In check mode, C(changed) shows whether any changes are planned."],
-    supports_diff: false,
-    examples: EXAMPLES,
-    returns: &[
-        MSG,
-        Ret::new("steps", Kind::List, &["A description of each planned change."]).elements(Kind::Str),
-        Ret::new("disks", Kind::List, &["The usable disks of each node, ready to copy into the inventory, and the reasons why the other disks \
-             cannot be used."])
-            .elements(Kind::Str),
-        Ret::new("services", Kind::Dict, &["Daemons other than OSDs that each node should run."])
-            .sample(r#"{"node1": ["mon", "mgr"]}"#),
-        Ret::new("first", Kind::Str, &["The node that gets the first monitor, or C(null) if a monitor already exists."]).sample("\"node1\""),
-        Ret::new("install", Kind::List, &["Nodes on which packages are missing."]).elements(Kind::Str).sample("[]"),
-        Ret::new("release", Kind::Str, &["Release to install on those nodes, or C(null) if no node has Ceph yet and Proxmox VE chooses."])
-            .sample("\"squid\""),
-        Ret::new("osds_in_turn", Kind::Bool, &["Whether the nodes must create their OSDs one at a time, because some OSDs replace others."]),
-        Ret::new("osd_hosts", Kind::List, &["Nodes that get new OSDs."]).elements(Kind::Str).sample(r#"["node1"]"#),
-        Ret::new("osds", Kind::Dict, &["Disks that get new OSDs, by node, in the format that M(sddc.pve.pve_ceph) accepts."])
-            .sample(r#"{"node1": [{"device": "/dev/disk/by-id/ata-Maker_Disk_S1"}]}"#),
-        Ret::new("leaving", Kind::Dict, &["What to remove from each node, in the format that M(sddc.pve.pve_ceph_leave) accepts: C(osds), \
-             C(services) and C(successor)."])
-            .sample(r#"{"node4": {"osds": [3], "services": ["mon"], "successor": "none"}}"#),
-        Ret::new("replaced", Kind::List, &["Nodes whose entries in RV(leaving) are removed before anything is set up."]).elements(Kind::Str).sample("[]"),
-        Ret::new("drained", Kind::List, &["Nodes whose entries in RV(leaving) are removed after everything else is set up."]).elements(Kind::Str).sample("[]"),
-        Ret::new("waiting", Kind::List, &["OSDs whose replacement disk has not been added yet."]).elements(Kind::Str).sample(r#"["osd.3"]"#),
-        Ret::new("with_monitor", Kind::List, &["Nodes that currently have a monitor."]).elements(Kind::Str).sample(r#"["node1"]"#),
-        Ret::new("pools", Kind::List, &["Pools, in the format that M(sddc.pve.pve_ceph) accepts."]).elements(Kind::Dict),
-        Ret::new("removal", Kind::List, &["All nodes in the order in which Ceph is removed from them."])
-            .elements(Kind::Str)
-            .returned("with O(state=absent)"),
-        Ret::new("lost", Kind::List, &["Lost nodes that still have entries in Ceph."]).elements(Kind::Str).sample("[]"),
-        Ret::new("unknown", Kind::List, &["Names in O(drain) that an earlier run has already removed."]).elements(Kind::Str).sample("[]"),
-        Ret::new("let_in", Kind::List, &["Networks from which the Proxmox VE firewall blocks Ceph traffic."]).elements(Kind::Str).sample("[]"),
-        Ret::new("out_of_reach", Kind::List, &["Checks of M(sddc.pve.pve_cluster_validate) that cannot pass with so few nodes."])
-            .elements(Kind::Str)
-            .sample("[]"),
-        Ret::new("undersized_pools", Kind::List, &["Pools that have more replicas than there are nodes with OSDs."])
-            .elements(Kind::Str)
-            .sample("[]"),
-        Ret::new("is_without_disks", Kind::Bool, &["Whether there are no OSDs and no disks were specified."]),
-        Ret::new("network", Kind::Str, &["Public network, used by monitors and clients."]).sample("\"10.10.3.0/24\""),
-        Ret::new("cluster_network", Kind::Str, &["Network for traffic between OSDs."]).sample("\"10.10.4.0/24\""),
-        Ret::new("checks", Kind::List, &["The result of every check."]).elements(Kind::Dict),
-        Ret::new("refusals", Kind::List, &["The problems that prevent the changes, each with its remedy."]).elements(Kind::Str).sample("[]"),
-        ELAPSED,
+    check_mode_details: &[
+        "The module never changes anything. In check mode, C(changed) shows whether any changes are planned.",
     ],
+    examples: EXAMPLES,
     notes: &["The module only uses its arguments, so it can run once on any host of the play."],
     seealso: &[
         SeeAlso::Module("sddc.pve.pve_ceph_info", "Gathers the facts for O(nodes[].ceph)."),
         SeeAlso::Module("sddc.pve.pve_ceph", "Applies the plan."),
     ],
-    author: AUTHOR,
     former_name: Some("pve_ceph_plan"),
     ..Spec::new(
         "pve_ceph_plan_info",
         "Plan Ceph on the nodes of a Proxmox VE cluster",
-        &["Reports the planned changes for each node and any problems that prevent them, before anything is \
-             changed."],
+        &[
+            "Reports the planned changes for each node and any problems that prevent them, before anything is \
+             changed.",
+        ],
     )
-};
+}
+.strip_docs();
 
 const EXAMPLES: &str = r#"- name: Gather the Ceph facts of the node
   sddc.pve.pve_ceph_info:

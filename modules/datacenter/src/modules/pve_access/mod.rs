@@ -7,34 +7,32 @@ use std::collections::BTreeSet;
 use std::fmt::Write;
 use std::time::Duration;
 
-use ansible_module::{Diff, Failure, Module, Outcome};
+use ansible_module::{Diff, Module, ModuleResult};
 use anyhow::Context;
 use formats::facts::version_numbers;
 use host::Node;
 use module_support::comma_list;
 use module_support::settings::{self, SettingsUpdate};
-use module_support::steps::Steps;
+use module_support::steps::{Steps, WorkResult};
 use observe::gather::gather;
 use operation::journal::unix_seconds;
 use tools::{keepalived, names};
 
 use crate::access::{self, Config, DesiredLogins};
 use crate::address::certificate;
-use spec::Args;
+use spec::{Args, Output};
 use usage::SnippetContext;
 
 /// The module's specification and entry point.
-pub static MODULE: Module<Node> =
+pub static MODULE: Module<Node, Output> =
     Module { spec: &spec::SPEC, run: |node, call| module_support::requirements::on_proxmox(node, call, run) };
 
 /// Runs the module with validated arguments.
-pub fn run(node: &Node, args: Args, check_mode: bool) -> Result<Outcome, Failure> {
-    let mut steps = Steps::start(node);
-    let result = plan_and_apply(node, check_mode, &args, &mut steps);
-    steps.finish(node, result)
+pub fn run(node: &Node, args: Args, check_mode: bool) -> ModuleResult<Output> {
+    Steps::record(node, |steps| plan_and_apply(node, check_mode, &args, steps))
 }
 
-fn plan_and_apply(node: &Node, check_mode: bool, args: &Args, steps: &mut Steps) -> anyhow::Result<Outcome> {
+fn plan_and_apply(node: &Node, check_mode: bool, args: &Args, steps: &mut Steps) -> WorkResult<Output> {
     settings::ensure_member(node, &args.cluster_name)?;
     let revoked = comma_list::split(&args.revoke);
     let active_logins: Vec<_> =
@@ -87,11 +85,13 @@ fn plan_and_apply(node: &Node, check_mode: bool, args: &Args, steps: &mut Steps)
     };
     let usage: Vec<String> =
         active_logins.iter().map(|tool_login| usage::snippet(tool_login, &context)).collect();
-    let names: Vec<&str> = desired.logins.iter().map(|login| login.name.as_str()).collect();
-    let outcome = update.outcome(&changes, "the logins are up to date");
-    let outcome =
-        outcome.with("names", names).with("revoked", &desired.revoked).with("usage", usage.join("\n"));
-    Ok(if changes.is_empty() { outcome } else { outcome.diff(diff(&before, &desired)) })
+    let outcome = update.outcome(&changes, "the logins are up to date").returning(Output {
+        did: changes,
+        names: desired.logins.iter().map(|login| login.name.clone()).collect(),
+        revoked: desired.revoked.clone(),
+        usage: usage.join("\n"),
+    });
+    Ok(if outcome.changed { outcome.diff(diff(&before, &desired)) } else { outcome })
 }
 
 /// Returns a warning if the CA certificate has no key usage extension. A CA created before pve-cluster 9.1.2 lacks this

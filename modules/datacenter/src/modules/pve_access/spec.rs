@@ -2,11 +2,10 @@
 
 #![allow(missing_docs, reason = "shared options and choices are documented in the option descriptions")]
 
-use ansible_module::{Kind, Opt, Options, Ret, SeeAlso, Spec};
+use ansible_module::{Kind, Opt, Options, Returns, SeeAlso, Spec};
 use module_support::audit::AuditPolicy;
-use module_support::shared_spec::{
-    AUDIT, AUTHOR, CLUSTER_NAME, ELAPSED, MSG, REQUIRES_ROOT, STEPS, TIMEOUT_RANGE,
-};
+use module_support::shared_spec::{AUDIT, CLUSTER_NAME, REQUIRES_ROOT, TIMEOUT_RANGE};
+use module_support::steps::Timing;
 use serde::Deserialize;
 
 use crate::access::Login;
@@ -60,8 +59,20 @@ pub struct ToolLogin {
     pub tool: Option<Tool>,
 }
 
-/// The module specification.
-pub static SPEC: Spec = TABLE.strip_docs();
+/// The module's result.
+#[derive(Returns)]
+#[result(shared = Timing)]
+pub struct Output {
+    /// The changes that were made or, in check mode, would be made.
+    #[result(sample = ["create role sddc-ansible", "create user ansible@pve"])]
+    pub did: Vec<String>,
+    /// The names of the logins in O(logins), except those that were revoked.
+    pub names: Vec<String>,
+    /// The login names specified in O(revoke).
+    pub revoked: Vec<String>,
+    /// Configuration snippets that make each tool use its login. They contain no secrets.
+    pub usage: String,
+}
 
 const LOGIN: &[Opt] = &[
     Opt::new("name", Kind::Str, &["The name of the login. The module creates the user C(NAME@pve), the role C(sddc-NAME) and the API token \
@@ -91,31 +102,12 @@ const LOGIN: &[Opt] = &[
         .choices(&["ansible", "opentofu", "packer"]),
 ];
 
-const TABLE: Spec = Spec {
+/// The module specification.
+pub static SPEC: Spec = Spec {
     options: Args::OPTIONS,
     supports_check_mode: true,
     supports_diff: true,
     examples: EXAMPLES,
-    returns: &[
-        MSG,
-        Ret::new("did", Kind::List, &["The changes that were made or, in check mode, would be made."])
-            .elements(Kind::Str)
-            .sample(r#"["create role sddc-ansible", "create user ansible@pve"]"#),
-        Ret::new(
-            "names",
-            Kind::List,
-            &["The names of the logins in O(logins), except those that were revoked."],
-        )
-        .elements(Kind::Str),
-        Ret::new("revoked", Kind::List, &["The login names specified in O(revoke)."]).elements(Kind::Str),
-        Ret::new(
-            "usage",
-            Kind::Str,
-            &["Configuration snippets that make each tool use its login. They contain no secrets."],
-        ),
-        STEPS,
-        ELAPSED,
-    ],
     notes: &[
         "Logins that are not specified are left unchanged. A user that this module did not create is never changed.",
         "Permissions that were granted to a login manually are preserved, and cause a warning.",
@@ -134,14 +126,14 @@ const TABLE: Spec = Spec {
         ),
     ],
     requirements: &[REQUIRES_ROOT],
-    author: AUTHOR,
     ..Spec::new(
         "pve_access",
         "Manage logins for tools that use the API of a Proxmox VE cluster",
         &["For each tool, creates a user without a password, a role with only the privileges that the tool \
              requires, and an API token."],
     )
-};
+}
+.strip_docs();
 
 const EXAMPLES: &str = r#"- name: Allow Ansible to add storages and OpenTofu to create guests
   sddc.pve.pve_access:

@@ -2,9 +2,10 @@
 
 #![allow(missing_docs, reason = "shared options and choices are documented in the option descriptions")]
 
-use ansible_module::{Kind, Options, Ret, SeeAlso, Spec};
-use module_support::shared_spec::{AUTHOR, CLUSTER_NAME, MSG, REQUIRES_ROOT};
+use ansible_module::{Options, Returns, SeeAlso, Spec};
+use module_support::shared_spec::{CLUSTER_NAME, REQUIRES_ROOT};
 use serde::Deserialize;
+use serde_json::{Map, Value};
 
 /// The validated module arguments.
 #[derive(Clone, Deserialize, Options)]
@@ -16,28 +17,29 @@ pub struct Args {
     pub secrets_of: Vec<String>,
 }
 
-/// The module specification.
-pub static SPEC: Spec = TABLE.strip_docs();
+/// The module's result.
+#[derive(Returns)]
+pub struct Output {
+    /// The names of all managed logins in the cluster.
+    #[result(sample = ["ansible"])]
+    pub names: Vec<String>,
+    /// The token secret of each login in O(secrets_of), by login name.
+    pub secrets: Map<String, Value>,
+    /// The cluster's CA certificate, in PEM format.
+    pub authority: String,
+}
 
-const TABLE: Spec = Spec {
+/// The module specification.
+pub static SPEC: Spec = Spec {
     options: Args::OPTIONS,
     supports_check_mode: true,
     examples: EXAMPLES,
-    returns: &[
-        MSG,
-        Ret::new("names", Kind::List, &["The names of all managed logins in the cluster."])
-            .elements(Kind::Str)
-            .sample(r#"["ansible"]"#),
-        Ret::new("secrets", Kind::Dict, &["The token secret of each login in O(secrets_of), by login name."]),
-        Ret::new("authority", Kind::Str, &["The cluster's CA certificate, in PEM format."]),
-    ],
     notes: &[
         "Proxmox VE stores the secrets in C(/etc/pve/priv/token.cfg), which only root can read. The secrets of other \
          users are never returned.",
     ],
     seealso: &[SeeAlso::Module("sddc.pve.pve_access", "Creates, rotates and revokes logins.")],
     requirements: &[REQUIRES_ROOT],
-    author: AUTHOR,
     ..Spec::new(
         "pve_access_info",
         "List the tool logins of a Proxmox VE cluster",
@@ -46,7 +48,8 @@ const TABLE: Spec = Spec {
              token secrets.",
         ],
     )
-};
+}
+.strip_docs();
 
 const EXAMPLES: &str = r#"- name: List the logins and get the cluster's CA certificate
   sddc.pve.pve_access_info:

@@ -5,7 +5,7 @@ pub mod spec;
 use std::net::Ipv4Addr;
 use std::time::Duration;
 
-use ansible_module::{Diff, Failure, Module, Outcome};
+use ansible_module::{Diff, Failure, Module, ModuleResult, Outcome};
 use anyhow::{Context, ensure};
 use formats::check::Selection;
 use formats::facts::NodeFacts;
@@ -13,20 +13,20 @@ use formats::finding::{fatal_lines, warning_lines};
 use host::{Deadline, Node};
 use module_support::audit::Entry;
 use module_support::shared_spec::SIDE_EFFECTS;
-use module_support::steps::Steps;
+use module_support::steps::{Steps, WorkResult};
 use module_support::{comma_list, settings};
 use preparation::prepare::packages;
 use tools::{names, pve_firewall};
 
 use crate::address::{self, checks, firewall};
-use spec::Args;
+use spec::{Args, Output};
 
 /// The module's specification and entry point.
-pub static MODULE: Module<Node> =
+pub static MODULE: Module<Node, Output> =
     Module { spec: &spec::SPEC, run: |node, call| module_support::requirements::on_proxmox(node, call, run) };
 
 /// Runs the module with validated arguments.
-pub fn run(node: &Node, args: Args, check_mode: bool) -> Result<Outcome, Failure> {
+pub fn run(node: &Node, args: Args, check_mode: bool) -> ModuleResult<Output> {
     let mut steps = Steps::start(node);
     let deadline = Deadline::after(node, Duration::from_secs(args.timeout));
     let result = match args.address.trim() {
@@ -57,7 +57,7 @@ fn remove(
     args: &Args,
     deadline: Deadline,
     steps: &mut Steps,
-) -> anyhow::Result<Outcome> {
+) -> WorkResult<Output> {
     names::ensure_root(node)?;
     let (is_installed, new_firewall_file) =
         (address::is_installed(node), firewall::content_without_rules(node)?);
@@ -85,7 +85,11 @@ fn remove(
 }
 
 /// Adds any firewall rule changes to the diff.
-fn with_firewall_diff(node: &Node, outcome: Outcome, new_content: Option<String>) -> anyhow::Result<Outcome> {
+fn with_firewall_diff(
+    node: &Node,
+    outcome: Outcome<Output>,
+    new_content: Option<String>,
+) -> WorkResult<Output> {
     let before = node.read(pve_firewall::PATH)?.unwrap_or_default();
     Ok(match new_content.filter(|after| *after != before) {
         Some(after) => outcome.diff(Diff::text(pve_firewall::PATH, before, after)),
@@ -96,10 +100,10 @@ fn with_firewall_diff(node: &Node, outcome: Outcome, new_content: Option<String>
 /// Adds the changed files and a note about the API certificate to the diff.
 fn with_file_diffs(
     node: &Node,
-    mut outcome: Outcome,
+    mut outcome: Outcome<Output>,
     files: Vec<(String, String)>,
     certificate_note: &str,
-) -> anyhow::Result<Outcome> {
+) -> WorkResult<Output> {
     for (path, text) in files {
         let before = node.read(&path)?.unwrap_or_default();
         if before != text {
@@ -121,7 +125,7 @@ fn set_up(
     address: Ipv4Addr,
     deadline: Deadline,
     steps: &mut Steps,
-) -> Result<Outcome, Failure> {
+) -> ModuleResult<Output> {
     let cluster = &args.cluster_name;
     settings::ensure_member(node, cluster)?;
     let instance = checks::instance(address, &names::own_name(node)?, &members(node, args)?)?;
@@ -133,9 +137,8 @@ fn set_up(
         steps.run(node, "run the checks", || Selection::ignoring(&ignore).run(checks::CHECKS, &subject));
     let refusals = fatal_lines(&findings);
     if !refusals.is_empty() {
-        return Err(
-            Failure::new(format!("nothing was changed\n{}", refusals.join("\n"))).with("checks", findings)
-        );
+        let failure = Failure::new(format!("nothing was changed\n{}", refusals.join("\n")));
+        return Err(failure.returning(Output { holder: None, checks: findings }));
     }
     steps.warnings.extend(warning_lines(&findings));
 
@@ -144,8 +147,7 @@ fn set_up(
     let needs_firewall_rules = new_firewall_file.is_some();
     let is_changed = !is_set_up || needs_firewall_rules;
     let outcome =
-        Outcome::new(is_changed, format!("this node is configured for the cluster address {address}"))
-            .with("checks", findings);
+        Outcome::new(is_changed, format!("this node is configured for the cluster address {address}"));
     let mut outcome = with_firewall_diff(node, outcome, new_firewall_file)?;
     let missing = tools::packages::missing(node, &["keepalived".to_owned()])?;
     if !is_set_up {
@@ -162,10 +164,7 @@ fn set_up(
             outcome = outcome.diff(Diff::text("packages", "", missing.join("\n") + "\n"));
         }
     }
-    if check_mode {
-        return Ok(outcome);
-    }
-    if is_changed {
+    if is_changed && !check_mode {
         audited(node, args, steps, || {
             // Open the firewall first, so that keepalived receives the other nodes' advertisements as soon as it
             // starts.
@@ -179,14 +178,14 @@ fn set_up(
             Ok(())
         })?;
     }
-    if args.wait {
+    let mut holder = None;
+    if args.wait && !check_mode {
         let deadline = deadline.within(node, Duration::from_secs(60));
-        outcome = outcome.with(
-            "holder",
+        holder = Some(
             steps.attempt(node, "wait for the API", || address::wait_for_holder(node, address, deadline))?,
         );
     }
-    Ok(outcome)
+    Ok(outcome.returning(Output { holder, checks: findings }))
 }
 
 /// Returns the facts of all members. Fails if the facts of any member are missing, because a member that is omitted

@@ -2,13 +2,13 @@
 
 #![allow(missing_docs, reason = "shared options and choices are documented in the option descriptions")]
 
-use ansible_module::{Kind, Options, Ret, SeeAlso, Spec};
+use ansible_module::{Options, Returns, SeeAlso, Spec};
+use formats::finding::Finding;
 use formats::inventory::DesiredNode;
 use module_support::audit::AuditPolicy;
 use module_support::limits;
-use module_support::shared_spec::{
-    AUDIT, AUTHOR, CHECKS, CLUSTER_NAME, ELAPSED, MSG, NODE, REQUIRES_ROOT, STEPS, TIMEOUT_RANGE,
-};
+use module_support::shared_spec::{AUDIT, CLUSTER_NAME, NODE, REQUIRES_ROOT, TIMEOUT_RANGE};
+use module_support::steps::Timing;
 use serde::Deserialize;
 
 /// The validated module arguments.
@@ -36,26 +36,24 @@ pub struct Args {
     pub timeout: u64,
 }
 
-/// The module specification.
-pub static SPEC: Spec = TABLE.strip_docs();
+/// The module's result.
+#[derive(Returns)]
+#[result(shared = Timing)]
+pub struct Output {
+    /// The member that responds when this node connects to the address. It must be the same on all nodes.
+    #[result(returned = "with O(wait)")]
+    pub holder: Option<String>,
+    /// The result of every check.
+    #[result(returned = "unless O(address=absent)")]
+    pub checks: Vec<Finding>,
+}
 
-const TABLE: Spec = Spec {
+/// The module specification.
+pub static SPEC: Spec = Spec {
     options: Args::OPTIONS,
     supports_check_mode: true,
     supports_diff: true,
     examples: EXAMPLES,
-    returns: &[
-        MSG,
-        Ret::new(
-            "holder",
-            Kind::Str,
-            &["The member that responds when this node connects to the address. It must be the same on all nodes."],
-        )
-        .returned("with O(wait)"),
-        CHECKS.returned("unless O(address=absent)"),
-        STEPS,
-        ELAPSED,
-    ],
     notes: &[
         "keepalived assigns the address to one member that has quorum and whose API responds, and moves the address \
          within seconds if that member no longer qualifies. The nodes send VRRP (IP protocol 112) only to each other.",
@@ -74,7 +72,6 @@ const TABLE: Spec = Spec {
         "The daemon that moves the address between nodes.",
     )],
     requirements: &[REQUIRES_ROOT],
-    author: AUTHOR,
     ..Spec::new(
         "pve_api_address",
         "Manage a virtual IP address for the API of a Proxmox VE cluster",
@@ -83,7 +80,8 @@ const TABLE: Spec = Spec {
              and changes nothing if a check fails.",
         ],
     )
-};
+}
+.strip_docs();
 
 const EXAMPLES: &str = r#"- name: Remove the cluster address (see the role sddc.pve.datacenter for how to set it up)
   sddc.pve.pve_api_address:

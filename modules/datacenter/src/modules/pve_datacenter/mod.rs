@@ -3,7 +3,7 @@
 
 pub mod spec;
 
-use ansible_module::{Diff, Failure, Module, Outcome};
+use ansible_module::{Diff, Failure, Module, ModuleResult};
 use formats::check::Selection;
 use formats::facts::NodeFacts;
 use formats::finding::{fatal_lines, warning_lines};
@@ -15,18 +15,16 @@ use tools::names;
 
 use crate::checks::{CHECKS, Subject};
 use crate::{Config, DesiredSettings, Setting, backup, mail};
-use spec::Args;
+use spec::{Args, Output};
 
 /// The module's specification and entry point.
-pub static MODULE: Module<Node> =
+pub static MODULE: Module<Node, Output> =
     Module { spec: &spec::SPEC, run: |node, call| module_support::requirements::on_proxmox(node, call, run) };
 
 /// Runs the module with validated arguments.
-pub fn run(node: &Node, args: Args, check_mode: bool) -> Result<Outcome, Failure> {
+pub fn run(node: &Node, args: Args, check_mode: bool) -> ModuleResult<Output> {
     let desired = desired_settings(&args)?;
-    let mut steps = Steps::start(node);
-    let result = check_and_apply(node, check_mode, &args, &desired, &mut steps);
-    steps.finish(node, result)
+    Steps::record(node, |steps| check_and_apply(node, check_mode, &args, &desired, steps))
 }
 
 fn desired_settings(args: &Args) -> anyhow::Result<DesiredSettings> {
@@ -68,7 +66,7 @@ fn check_and_apply(
     args: &Args,
     desired: &DesiredSettings,
     steps: &mut Steps,
-) -> Result<Outcome, Failure> {
+) -> ModuleResult<Output> {
     settings::ensure_member(node, &args.cluster_name)?;
     let (own_name, current) = (names::own_name(node)?, Config::read(node)?);
     let other_members: Vec<NodeFacts> = args
@@ -87,9 +85,8 @@ fn check_and_apply(
     });
     let refusals = fatal_lines(&checks);
     if !refusals.is_empty() {
-        return Err(
-            Failure::new(format!("nothing was changed\n{}", refusals.join("\n"))).with("checks", checks)
-        );
+        let failure = Failure::new(format!("nothing was changed\n{}", refusals.join("\n")));
+        return Err(failure.returning(Output { did: None, checks }));
     }
     steps.warnings.extend(warning_lines(&checks));
     steps.warnings.extend(current.warnings(desired));
@@ -106,7 +103,9 @@ fn check_and_apply(
     if should_test && steps.attempt(node, "send a test message", || mail::test_once(node))? {
         changes.push(format!("send a test message from {own_name}"));
     }
-    let outcome = update.outcome(&changes, "the cluster settings are up to date").with("checks", checks);
+    let outcome = update
+        .outcome(&changes, "the cluster settings are up to date")
+        .returning(Output { did: Some(changes), checks });
     let changed = current.diff(desired).into_iter().filter(|(_, (before, after))| before != after);
     Ok(changed.fold(outcome, |outcome, (file, (before, after))| {
         outcome.diff(Diff::text(&format!("settings in {file}"), before, after))

@@ -2,13 +2,13 @@
 
 #![allow(missing_docs, reason = "shared options and choices are documented in the option descriptions")]
 
-use ansible_module::{Kind, Opt, Options, Ret, SeeAlso, Spec};
+use ansible_module::{Kind, Opt, Options, Returns, SeeAlso, Spec};
+use formats::finding::Finding;
 use formats::inventory::DesiredNode;
 use module_support::audit::AuditPolicy;
 use module_support::limits;
-use module_support::shared_spec::{
-    AUDIT, AUTHOR, CHECKS, CLUSTER_NAME, ELAPSED, MSG, NODE, PORTS, REQUIRES_ROOT, STEPS, TIMEOUT_RANGE,
-};
+use module_support::shared_spec::{AUDIT, CLUSTER_NAME, NODE, PORTS, REQUIRES_ROOT, TIMEOUT_RANGE};
+use module_support::steps::Timing;
 use serde::Deserialize;
 use serde_json::Value;
 
@@ -61,8 +61,17 @@ pub struct Args {
     pub timeout: u64,
 }
 
-/// The module specification.
-pub static SPEC: Spec = TABLE.strip_docs();
+/// The module's result.
+#[derive(Returns)]
+#[result(shared = Timing)]
+pub struct Output {
+    /// The changes that were made or, in check mode, would be made.
+    #[result(returned = "success")]
+    #[result(sample = ["migrate guests over 10.10.2.0/24", "back up all guests to nas at 02:00"])]
+    pub did: Option<Vec<String>>,
+    /// The result of every check.
+    pub checks: Vec<Finding>,
+}
 
 const MAIL: &[Opt] = &[
     Opt::new("to", Kind::List, &["The recipient addresses."]).elements(Kind::Str).default("[]"),
@@ -84,21 +93,13 @@ const MAIL: &[Opt] = &[
         .default_text("present"),
 ];
 
-const TABLE: Spec = Spec {
+/// The module specification.
+pub static SPEC: Spec = Spec {
     options: Args::OPTIONS,
     supports_check_mode: true,
     check_mode_details: &["Runs all checks and reports what would be changed. Does not send mail."],
     supports_diff: true,
     examples: EXAMPLES,
-    returns: &[
-        MSG,
-        Ret::new("did", Kind::List, &["The changes that were made or, in check mode, would be made."])
-            .elements(Kind::Str)
-            .sample(r#"["migrate guests over 10.10.2.0/24", "back up all guests to nas at 02:00"]"#),
-        CHECKS,
-        STEPS,
-        ELAPSED,
-    ],
     notes: &[
         "Settings that are not specified are left unchanged.",
         "The checks apply only to the node that runs the module. Run it in check mode on every member first, as the \
@@ -106,7 +107,6 @@ const TABLE: Spec = Spec {
     ],
     seealso: &[SeeAlso::Module("sddc.pve.pve_cluster_validate", "Reports guests without a recent backup.")],
     requirements: &[REQUIRES_ROOT],
-    author: AUTHOR,
     ..Spec::new(
         "pve_datacenter",
         "Configure the migration network, email notifications and nightly backup of a Proxmox VE cluster",
@@ -115,7 +115,8 @@ const TABLE: Spec = Spec {
              check fails.",
         ],
     )
-};
+}
+.strip_docs();
 
 const EXAMPLES: &str = r#"- name: Back up all guests every night and email the result
   sddc.pve.pve_datacenter:

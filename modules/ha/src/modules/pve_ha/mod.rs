@@ -5,7 +5,7 @@ pub mod spec;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use ansible_module::{Diff, Failure, Module, Outcome};
+use ansible_module::{Diff, Failure, Module, ModuleResult, Outcome};
 use anyhow::{bail, ensure};
 use formats::check::Selection;
 use formats::finding::{Finding, fatal_lines, warning_lines};
@@ -18,17 +18,17 @@ use tools::names;
 
 use crate::checks::{CHECKS, CLUSTER_CHECKS, Subject};
 use crate::{Config, DesiredConfig, Plan, eligibility};
-use spec::Args;
+use spec::{Args, Output};
 
 /// The module's specification and entry point.
-pub static MODULE: Module<Node> =
+pub static MODULE: Module<Node, Output> =
     Module { spec: &spec::SPEC, run: |node, call| module_support::requirements::on_proxmox(node, call, run) };
 
 /// Timeout for each command that runs while the node is inspected.
 const COMMAND_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Runs the module with validated arguments.
-pub fn run(node: &Node, args: Args, check_mode: bool) -> Result<Outcome, Failure> {
+pub fn run(node: &Node, args: Args, check_mode: bool) -> ModuleResult<Output> {
     let resources: anyhow::Result<Vec<DesiredResource>> =
         args.resources.iter().map(DesiredResource::parse).collect();
     let desired = DesiredConfig {
@@ -37,9 +37,7 @@ pub fn run(node: &Node, args: Args, check_mode: bool) -> Result<Outcome, Failure
         shutdown_policy: args.shutdown_policy.clone(),
     };
     desired.validate()?;
-    let mut steps = Steps::start(node);
-    let result = check_and_apply(node, check_mode, &args, &desired, &mut steps);
-    steps.finish(node, result)
+    Steps::record(node, |steps| check_and_apply(node, check_mode, &args, &desired, steps))
 }
 
 fn check_and_apply(
@@ -48,7 +46,7 @@ fn check_and_apply(
     args: &Args,
     desired: &DesiredConfig,
     steps: &mut Steps,
-) -> Result<Outcome, Failure> {
+) -> ModuleResult<Output> {
     names::ensure_root(node)?;
     let deadline = Deadline::after(node, Duration::from_secs(args.timeout));
     let current = steps.attempt(node, "read the HA configuration", || Config::read(node))?;
@@ -67,12 +65,12 @@ fn check_and_apply(
         ensure_negative_node_affinity_supported(node, args)?;
     }
     let checks = steps.attempt(node, "run the checks", || run_checks(node, args, &plan))?;
-    let changes: Vec<&str> = plan.steps.iter().map(|step| step.description.as_str()).collect();
+    let changes: Vec<String> = plan.steps.iter().map(|step| step.description.clone()).collect();
     let refusals = fatal_lines(&checks);
     // Failed checks do not block changes that only remove resources and rules or scale HA back.
     if plan.extends_ha() && !refusals.is_empty() {
         let message = format!("nothing was changed: HA would not work\n{}", refusals.join("\n"));
-        return Err(Failure::new(message).with("checks", &checks).with("refusals", refusals));
+        return Err(Failure::new(message).returning(Output { did: None, extends: None, checks, refusals }));
     }
     steps.warnings.extend(warning_lines(&checks));
     steps.warnings.extend(refusals.iter().cloned());
@@ -89,7 +87,7 @@ fn check_and_apply(
         let entry = Entry {
             cluster: args.cluster_name.clone(),
             operation: "high_availability".to_owned(),
-            subjects: changes.iter().map(|change| (*change).to_owned()).collect(),
+            subjects: changes.clone(),
             duration: steps.elapsed(node),
             ..Entry::default()
         };
@@ -102,8 +100,7 @@ fn check_and_apply(
     };
     let outcome = Outcome::new(!changes.is_empty(), msg);
     let outcome = diffs(&current, &plan.after).into_iter().fold(outcome, Outcome::diff);
-    let outcome = outcome.with("did", &changes).with("extends", plan.extends_ha());
-    Ok(outcome.with("checks", checks).with("refusals", refusals))
+    Ok(outcome.returning(Output { did: Some(changes), extends: Some(plan.extends_ha()), checks, refusals }))
 }
 
 /// Fails unless all nodes support negative node affinity. An older manager would treat the nodes to avoid as the

@@ -2,14 +2,14 @@
 
 #![allow(missing_docs, reason = "shared options and choices are documented in the option descriptions")]
 
-use ansible_module::{Kind, Opt, Options, Ret, SeeAlso, Spec};
+use ansible_module::{Kind, Opt, Options, Returns, SeeAlso, Spec};
+use formats::finding::Finding;
 use formats::ha_config::DesiredRule;
 use formats::inventory::DesiredNode;
 use module_support::audit::AuditPolicy;
 use module_support::limits;
-use module_support::shared_spec::{
-    AUDIT, AUTHOR, CHECKS, CLUSTER_NAME, ELAPSED, MSG, NODE, REQUIRES_ROOT, STEPS, TIMEOUT_RANGE,
-};
+use module_support::shared_spec::{AUDIT, CLUSTER_NAME, NODE, REQUIRES_ROOT, TIMEOUT_RANGE};
+use module_support::steps::Timing;
 use serde::Deserialize;
 use serde_json::Value;
 
@@ -50,8 +50,25 @@ pub struct Args {
     pub timeout: u64,
 }
 
-/// The module specification.
-pub static SPEC: Spec = TABLE.strip_docs();
+/// The module's result.
+#[derive(Returns)]
+#[result(shared = Timing)]
+pub struct Output {
+    /// The changes that were made, or would be made in check mode, one per line.
+    #[result(returned = "success")]
+    #[result(
+        sample = r#"["add vm:100 with max_restart 2", "add rule near: vm:100 preferably on node1:2, node2"]"#
+    )]
+    pub did: Option<Vec<String>>,
+    /// Whether a change gives HA another guest to recover, or adds or alters a rule.
+    #[result(returned = "success")]
+    pub extends: Option<bool>,
+    /// The result of every check.
+    pub checks: Vec<Finding>,
+    /// The problems that prevent HA from working, each with its remedy.
+    #[result(sample = [])]
+    pub refusals: Vec<String>,
+}
 
 const RULE: &[Opt] = &[
     Opt::new("name", Kind::Str, &["The name of the rule."]).required(),
@@ -73,37 +90,13 @@ const RULE: &[Opt] = &[
     Opt::new("state", Kind::Str, &["Whether the rule should exist."]).default_text("present").choices(&["present", "absent"]),
 ];
 
-const TABLE: Spec = Spec {
+/// The module specification.
+pub static SPEC: Spec = Spec {
     options: Args::OPTIONS,
     supports_check_mode: true,
     check_mode_details: &["Runs all checks and reports what would be changed."],
     supports_diff: true,
     examples: EXAMPLES,
-    returns: &[
-        MSG,
-        Ret::new(
-            "did",
-            Kind::List,
-            &["The changes that were made, or would be made in check mode, one per line."],
-        )
-        .elements(Kind::Str)
-        .sample(r#"["add vm:100 with max_restart 2", "add rule near: vm:100 preferably on node1:2, node2"]"#),
-        Ret::new(
-            "extends",
-            Kind::Bool,
-            &["Whether a change gives HA another guest to recover, or adds or alters a rule."],
-        ),
-        CHECKS,
-        Ret::new(
-            "refusals",
-            Kind::List,
-            &["The problems that prevent HA from working, each with its remedy."],
-        )
-        .elements(Kind::Str)
-        .sample("[]"),
-        STEPS,
-        ELAPSED,
-    ],
     notes: &[
         "Resources and rules that are not specified are left unchanged.",
         "A node with active resources fences itself when it loses quorum, so nothing is enabled if a check fails. If \
@@ -121,7 +114,6 @@ const TABLE: Spec = Spec {
         ),
     ],
     requirements: &[REQUIRES_ROOT],
-    author: AUTHOR,
     ..Spec::new(
         "pve_ha",
         "Manage high availability for guests of a Proxmox VE cluster",
@@ -131,7 +123,8 @@ const TABLE: Spec = Spec {
             "Checks whether HA would work before applying the changes, and changes nothing if a check fails.",
         ],
     )
-};
+}
+.strip_docs();
 
 const EXAMPLES: &str = r#"- name: Recover guests on another node if their node fails
   sddc.pve.pve_ha:

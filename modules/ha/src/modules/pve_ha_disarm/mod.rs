@@ -4,28 +4,26 @@ pub mod spec;
 
 use std::time::Duration;
 
-use ansible_module::{Failure, Module, Outcome};
+use ansible_module::{Module, ModuleResult, Outcome};
 use anyhow::ensure;
 use host::{Deadline, Node};
 use module_support::audit::Entry;
-use module_support::steps::Steps;
+use module_support::steps::{Steps, WorkResult};
 use tools::names;
 
 use crate::disarm::{self, Disarmed};
-use spec::{Args, State};
+use spec::{Args, Output, State};
 
 /// The module's specification and entry point.
-pub static MODULE: Module<Node> =
+pub static MODULE: Module<Node, Output> =
     Module { spec: &spec::SPEC, run: |node, call| module_support::requirements::on_proxmox(node, call, run) };
 
 /// Runs the module with validated arguments.
-pub fn run(node: &Node, args: Args, check_mode: bool) -> Result<Outcome, Failure> {
-    let mut steps = Steps::start(node);
-    let result = match args.state {
-        State::Present => disarm_ha(node, check_mode, &args, &mut steps),
-        State::Absent => rearm_ha(node, check_mode, &args, &mut steps),
-    };
-    steps.finish(node, result)
+pub fn run(node: &Node, args: Args, check_mode: bool) -> ModuleResult<Output> {
+    Steps::record(node, |steps| match args.state {
+        State::Present => disarm_ha(node, check_mode, &args, steps),
+        State::Absent => rearm_ha(node, check_mode, &args, steps),
+    })
 }
 
 fn audit_entry(args: &Args, operation: &str, duration: f64) -> Entry {
@@ -37,7 +35,7 @@ fn audit_entry(args: &Args, operation: &str, duration: f64) -> Entry {
     }
 }
 
-fn disarm_ha(node: &Node, check_mode: bool, args: &Args, steps: &mut Steps) -> anyhow::Result<Outcome> {
+fn disarm_ha(node: &Node, check_mode: bool, args: &Args, steps: &mut Steps) -> WorkResult<Output> {
     names::ensure_root(node)?;
     // An interrupted reset leaves pmxcfs stopped. This task must not fail in that case, because the next task finishes
     // the reset.
@@ -46,7 +44,7 @@ fn disarm_ha(node: &Node, check_mode: bool, args: &Args, steps: &mut Steps) -> a
     let conf = if is_leaving { None } else { observe::shared_conf(node)? };
     let Some(conf) = conf else {
         return Ok(Outcome::unchanged("this node is not in a cluster, so it cannot lose quorum")
-            .with("disarmed", false));
+            .returning(Output { disarmed: false }));
     };
     let cluster = conf.cluster_name().unwrap_or_default();
     ensure!(
@@ -60,7 +58,7 @@ fn disarm_ha(node: &Node, check_mode: bool, args: &Args, steps: &mut Steps) -> a
             true => "HA would be disarmed",
             false => "no node would fence itself if quorum were lost",
         };
-        return Ok(Outcome::new(is_needed, message).with("disarmed", false));
+        return Ok(Outcome::new(is_needed, message).returning(Output { disarmed: false }));
     }
     args.audit.ensure_writable(node)?;
     let deadline = Deadline::after(node, Duration::from_secs(args.timeout));
@@ -68,16 +66,16 @@ fn disarm_ha(node: &Node, check_mode: bool, args: &Args, steps: &mut Steps) -> a
     let outcome = match result {
         Ok(Disarmed::NotNeeded) => {
             let message = "no node would fence itself if quorum were lost";
-            return Ok(Outcome::unchanged(message).with("disarmed", false));
+            return Ok(Outcome::unchanged(message).returning(Output { disarmed: false }));
         }
         Ok(Disarmed::Externally) => {
             let message =
                 "HA was already disarmed outside this collection and will not be rearmed automatically";
-            return Ok(Outcome::unchanged(message).with("disarmed", true));
+            return Ok(Outcome::unchanged(message).returning(Output { disarmed: true }));
         }
         Ok(Disarmed::ByCollection) => {
             let message = format!("HA is disarmed for at most {} s", args.lifetime);
-            Ok(Outcome::changed(message).with("disarmed", true))
+            Ok(Outcome::changed(message).returning(Output { disarmed: true }))
         }
         Err(error) => Err(error),
     };
@@ -85,13 +83,13 @@ fn disarm_ha(node: &Node, check_mode: bool, args: &Args, steps: &mut Steps) -> a
     args.audit.record_result(node, entry, outcome, &mut steps.warnings)
 }
 
-fn rearm_ha(node: &Node, check_mode: bool, args: &Args, steps: &mut Steps) -> anyhow::Result<Outcome> {
+fn rearm_ha(node: &Node, check_mode: bool, args: &Args, steps: &mut Steps) -> WorkResult<Output> {
     names::ensure_root(node)?;
     if check_mode {
         let is_pending = disarm::is_rearm_pending(node);
         let message =
             if is_pending { "HA would be rearmed" } else { "HA has not been disarmed by this collection" };
-        return Ok(Outcome::new(is_pending, message).with("disarmed", is_pending));
+        return Ok(Outcome::new(is_pending, message).returning(Output { disarmed: is_pending }));
     }
     let deadline = Deadline::after(node, Duration::from_secs(args.timeout));
     // The audit log is not checked first, because an unwritable log is no reason to leave HA disarmed.
@@ -102,14 +100,15 @@ fn rearm_ha(node: &Node, check_mode: bool, args: &Args, steps: &mut Steps) -> an
         .unwrap_or_else(|error| Some(format!("cannot check for frozen HA resources: {error:#}")));
     steps.warnings.extend(frozen);
     if !has_armed {
-        return Ok(Outcome::unchanged("HA has not been disarmed by this collection").with("disarmed", false));
+        return Ok(Outcome::unchanged("HA has not been disarmed by this collection")
+            .returning(Output { disarmed: false }));
     }
     let entry = Entry {
         result: "succeeded".to_owned(),
         ..audit_entry(args, "arm_high_availability", steps.elapsed(node))
     };
     module_support::audit::record_or_warn(node, entry, &mut steps.warnings);
-    Ok(Outcome::changed("HA has been rearmed").with("disarmed", false))
+    Ok(Outcome::changed("HA has been rearmed").returning(Output { disarmed: false }))
 }
 
 #[cfg(test)]

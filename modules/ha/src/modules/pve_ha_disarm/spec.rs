@@ -2,11 +2,10 @@
 
 #![allow(missing_docs, reason = "shared options and choices are documented in the option descriptions")]
 
-use ansible_module::{Choices, Kind, Options, Ret, SeeAlso, Spec};
+use ansible_module::{Choices, Options, Returns, SeeAlso, Spec};
 use module_support::audit::AuditPolicy;
-use module_support::shared_spec::{
-    AUDIT, AUTHOR, CLUSTER_NAME, ELAPSED, MSG, REQUIRES_ROOT, STEPS, TIMEOUT_RANGE,
-};
+use module_support::shared_spec::{AUDIT, CLUSTER_NAME, REQUIRES_ROOT, TIMEOUT_RANGE};
+use module_support::steps::Timing;
 use serde::Deserialize;
 
 /// The validated module arguments.
@@ -36,21 +35,20 @@ pub enum State {
     Absent,
 }
 
-/// The module specification.
-pub static SPEC: Spec = TABLE.strip_docs();
+/// The module's result.
+#[derive(Returns)]
+#[result(shared = Timing)]
+pub struct Output {
+    /// Whether HA is disarmed after the task.
+    pub disarmed: bool,
+}
 
-const TABLE: Spec = Spec {
+/// The module specification.
+pub static SPEC: Spec = Spec {
     options: Args::OPTIONS,
     supports_check_mode: true,
     check_mode_details: &["Reports whether HA would be disarmed or rearmed."],
-    supports_diff: false,
     examples: EXAMPLES,
-    returns: &[
-        MSG,
-        Ret::new("disarmed", Kind::Bool, &["Whether HA is disarmed after the task."]),
-        STEPS,
-        ELAPSED,
-    ],
     notes: &[
         "While HA is disarmed, guests keep running on their nodes, and no guest is recovered on another node \
          (C(ha-manager crm-command disarm-ha freeze)).",
@@ -72,7 +70,6 @@ const TABLE: Spec = Spec {
         ),
     ],
     requirements: &[REQUIRES_ROOT],
-    author: AUTHOR,
     ..Spec::new(
         "pve_ha_disarm",
         "Temporarily disarm high availability in a Proxmox VE cluster",
@@ -81,7 +78,8 @@ const TABLE: Spec = Spec {
              that no node fences itself, and rearms HA afterwards.",
         ],
     )
-};
+}
+.strip_docs();
 
 const EXAMPLES: &str = r"- name: Disarm high availability
   sddc.pve.pve_ha_disarm:

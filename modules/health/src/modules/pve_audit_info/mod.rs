@@ -2,34 +2,27 @@
 
 pub mod spec;
 
-use ansible_module::{Failure, Module, Outcome};
+use ansible_module::{Module, ModuleResult, Outcome};
 use host::Node;
 use module_support::steps::Steps;
 use operation::audit::log;
 use tools::names;
 
-use spec::Args;
+use spec::{Args, Output};
 
 /// The module's specification and entry point.
-pub static MODULE: Module<Node> =
+pub static MODULE: Module<Node, Output> =
     Module { spec: &spec::SPEC, run: |node, call| run(node, call.args()?, call.check_mode) };
 
 /// Runs the module with validated arguments.
-pub fn run(node: &Node, args: Args, _check_mode: bool) -> Result<Outcome, Failure> {
+pub fn run(node: &Node, args: Args, _check_mode: bool) -> ModuleResult<Output> {
     let steps = Steps::start(node);
     names::ensure_root(node)?;
     let mut audit_log = log::read(node)?;
     let msg = summary(&audit_log);
     let surplus = audit_log.entries.len().saturating_sub(args.count);
     audit_log.entries.drain(..surplus);
-    Ok(Outcome::unchanged(msg)
-        .with("ok", audit_log.ok)
-        .with("lines", audit_log.lines)
-        .with("is_complete", audit_log.is_complete)
-        .with("findings", audit_log.findings)
-        .with("files", audit_log.files)
-        .with("entries", audit_log.entries)
-        .with("elapsed", steps.elapsed(node)))
+    Ok(Outcome::unchanged(msg).returning(Output { log: audit_log, elapsed: steps.elapsed(node) }))
 }
 
 /// Implements `pve audit verify`. Prints the result and returns whether the audit log is intact.

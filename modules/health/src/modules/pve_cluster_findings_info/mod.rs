@@ -5,7 +5,7 @@ pub mod spec;
 
 use std::time::Duration;
 
-use ansible_module::{Failure, Module, Outcome};
+use ansible_module::{Failure, Module, ModuleResult, Outcome};
 use formats::check;
 use formats::facts::NodeFacts;
 use formats::finding::{Finding, Severity};
@@ -19,14 +19,14 @@ use tools::names;
 use crate::causes::{self, NodeObservation};
 use crate::ignoring::CLUSTER_WIDE_CHECKS;
 use crate::validate::{self, Expected, View};
-use spec::{Args, HostReport};
+use spec::{Args, HostReport, Output, Report};
 
 /// The module's specification and entry point.
-pub static MODULE: Module<Node> =
+pub static MODULE: Module<Node, Output> =
     Module { spec: &spec::SPEC, run: |node, call| run(node, call.args()?, call.check_mode) };
 
 /// Runs the module with validated arguments.
-pub fn run(node: &Node, args: Args, check_mode: bool) -> Result<Outcome, Failure> {
+pub fn run(node: &Node, args: Args, check_mode: bool) -> ModuleResult<Output> {
     let hosts = pve_inventory_info::hosts(args.hosts)?;
     let cluster = args
         .cluster_name
@@ -74,7 +74,9 @@ pub fn run(node: &Node, args: Args, check_mode: bool) -> Result<Outcome, Failure
     if errors > 0 && !args.report_only {
         let count = if errors == 1 { "1 problem".to_owned() } else { format!("{errors} problems") };
         let msg = format!("{cluster} is not healthy: {count}, see above");
-        return Err(Failure::new(msg).with("shown", display_lines.join("\n")));
+        return Err(
+            Failure::new(msg).returning(Output { report: None, shown: Some(display_lines.join("\n")) })
+        );
     }
     let size = describe_size(&observations);
     let msg = match (errors, causes::describe_unresponsive(&observations)) {
@@ -83,11 +85,15 @@ pub fn run(node: &Node, args: Args, check_mode: bool) -> Result<Outcome, Failure
         _ => format!("{cluster} is not healthy"),
     };
     display_lines.push(msg.clone());
-    let outcome = Outcome::unchanged(msg).with("ok", errors == 0).with("findings", &problems);
-    let outcome =
-        outcome.with("checks", checks_by_node(&observations)).with("passed", passing_nodes(&observations));
-    let outcome = outcome.with_fields(pve_inventory_info::result_fields(&hosts, &nodes));
-    Ok(if args.report_only { outcome } else { outcome.with("shown", display_lines.join("\n")) })
+    let report = Report {
+        ok: errors == 0,
+        findings: problems,
+        checks: checks_by_node(&observations),
+        passed: passing_nodes(&observations),
+        nodes: pve_inventory_info::node_fields(&hosts, &nodes),
+    };
+    let shown = (!args.report_only).then(|| display_lines.join("\n"));
+    Ok(Outcome::unchanged(msg).returning(Output { report: Some(report), shown }))
 }
 
 /// Combines a host's inventory entry with the result of its own validation.
@@ -153,10 +159,10 @@ fn checks_by_node(observations: &[NodeObservation]) -> Map<String, Value> {
 }
 
 /// Returns the nodes that responded and had no failed checks other than warnings.
-fn passing_nodes(observations: &[NodeObservation]) -> Vec<&str> {
+fn passing_nodes(observations: &[NodeObservation]) -> Vec<String> {
     let has_passed =
         |node: &&NodeObservation| node.facts.is_some() && !node.checks.iter().any(Finding::is_fatal);
-    observations.iter().filter(has_passed).map(|node| node.node.as_str()).collect()
+    observations.iter().filter(has_passed).map(|node| node.node.clone()).collect()
 }
 
 #[cfg(test)]

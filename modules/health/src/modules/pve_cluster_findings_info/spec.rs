@@ -4,13 +4,15 @@
 
 use std::collections::BTreeMap;
 
-use ansible_module::{Kind, Options, Ret, SeeAlso, Spec};
+use ansible_module::{Options, Returns, SeeAlso, Spec};
 use formats::finding::Finding;
-use membership::modules::pve_inventory_info::spec::HostEntry;
+use membership::modules::pve_inventory_info::spec::{HostEntry, Nodes};
 use module_support::limits;
-use module_support::shared_spec::{AUTHOR, MSG, REQUIRES_ROOT, TIMEOUT_RANGE};
+use module_support::shared_spec::{REQUIRES_ROOT, TIMEOUT_RANGE};
 use serde::Deserialize;
+use serde_json::{Map, Value};
 
+use crate::causes::Problem;
 use crate::validate::View;
 
 /// The validated module arguments.
@@ -49,54 +51,43 @@ pub struct HostReport {
     pub msg: String,
 }
 
-/// The module specification.
-pub static SPEC: Spec = TABLE.strip_docs();
+/// The module's result.
+#[derive(Returns)]
+pub struct Output {
+    #[result(flatten, returned = "success")]
+    pub report: Option<Report>,
+    /// The text that is displayed on the screen.
+    #[result(returned = "unless O(report_only) is set")]
+    pub shown: Option<String>,
+}
 
-const TABLE: Spec = Spec {
+/// The findings of all nodes.
+#[derive(Returns)]
+pub struct Report {
+    /// Whether no errors were found. Warnings do not count.
+    pub ok: bool,
+    /// The root causes, each listed once, with errors before warnings.
+    pub findings: Vec<Problem>,
+    /// The results of all checks, keyed by node name.
+    pub checks: Map<String, Value>,
+    /// The nodes that responded and had no failed checks other than warnings.
+    pub passed: Vec<String>,
+    #[result(flatten)]
+    pub nodes: Nodes,
+}
+
+/// The module specification.
+pub static SPEC: Spec = Spec {
     is_internal: true,
     options: Args::OPTIONS,
     supports_check_mode: true,
     check_mode_details: &["The module is read-only, so it behaves the same in check mode."],
     examples: EXAMPLES,
-    returns: &[
-        Ret::new("ok", Kind::Bool, &["Whether no errors were found. Warnings do not count."]),
-        Ret::new(
-            "findings",
-            Kind::List,
-            &["The root causes, each listed once, with errors before warnings."],
-        )
-        .elements(Kind::Dict)
-        .contains(&[
-            Ret::new(
-                "id",
-                Kind::Str,
-                &["The ID of the check that found the problem. Problems that no single node can detect have the ID \
-                     V(node-off), V(node-unreachable) or V(not-proven)."],
-            ),
-            Ret::new("severity", Kind::Str, &["V(error), V(warning) or V(info)."]),
-            Ret::new("finding", Kind::Str, &["A description of the problem."]),
-            Ret::new("hint", Kind::Str, &["The suggested remedy."]),
-            Ret::new("seen_by", Kind::List, &["The nodes that reported the problem."]).elements(Kind::Str),
-            Ret::new("follows", Kind::List, &["The consequences of this problem, in the same format."])
-                .elements(Kind::Dict),
-        ]),
-        Ret::new("checks", Kind::Dict, &["The results of all checks, keyed by node name."]),
-        Ret::new("passed", Kind::List, &["The nodes that responded and had no failed checks other than warnings."]).elements(Kind::Str),
-        Ret::new("shown", Kind::Str, &["The text that is displayed on the screen."]),
-        Ret::new("nodes", Kind::List, &["The same as in the result of M(sddc.pve.pve_inventory_info)."]).elements(Kind::Dict),
-        Ret::new("node_of", Kind::Dict, &["The same as in the result of M(sddc.pve.pve_inventory_info)."]),
-        Ret::new("name_of", Kind::Dict, &["The same as in the result of M(sddc.pve.pve_inventory_info)."]),
-        Ret::new("host_of", Kind::Dict, &["The same as in the result of M(sddc.pve.pve_inventory_info)."]),
-        MSG,
-    ],
     notes: &[
         "If the task fails, the problems are displayed above the failure, and the result contains only C(msg).",
     ],
-    seealso: &[
-        SeeAlso::Module("sddc.pve.pve_cluster_validate", "Runs the checks on each member."),
-    ],
+    seealso: &[SeeAlso::Module("sddc.pve.pve_cluster_validate", "Runs the checks on each member.")],
     requirements: &[REQUIRES_ROOT],
-    author: AUTHOR,
     former_name: Some("pve_cluster_findings"),
     ..Spec::new(
         "pve_cluster_findings_info",
@@ -107,7 +98,8 @@ const TABLE: Spec = Spec {
              finding instead of one for each of its links, monitors and disks.",
         ],
     )
-};
+}
+.strip_docs();
 
 const EXAMPLES: &str = r#"- name: Check the cluster from every node
   sddc.pve.pve_cluster_validate:

@@ -4,20 +4,20 @@ pub mod spec;
 
 use std::time::Duration;
 
-use ansible_module::{Failure, Module, Outcome};
+use ansible_module::{Failure, Module, ModuleResult, Outcome};
 use formats::facts::{ClusterState, NodeFacts};
 use host::Node;
 use module_support::steps::Steps;
 use observe::gather::{add_latencies, add_storages, gather};
 
-use spec::Args;
+use spec::{Args, Output};
 
 /// The module's specification and entry point.
-pub static MODULE: Module<Node> =
+pub static MODULE: Module<Node, Output> =
     Module { spec: &spec::SPEC, run: |node, call| run(node, call.args()?, call.check_mode) };
 
 /// Runs the module with validated arguments.
-pub fn run(node: &Node, args: Args, _check_mode: bool) -> Result<Outcome, Failure> {
+pub fn run(node: &Node, args: Args, _check_mode: bool) -> ModuleResult<Output> {
     let mut steps = Steps::start(node);
     let timeout = Duration::from_secs(args.timeout);
     let mut info = steps.run(node, "gather facts", || gather(node, timeout));
@@ -27,9 +27,9 @@ pub fn run(node: &Node, args: Args, _check_mode: bool) -> Result<Outcome, Failur
     if args.storages {
         steps.run(node, "query the storages and replicas", || add_storages(node, &mut info, timeout));
     }
-    let result: Result<Outcome, Failure> = Ok(Outcome::unchanged(summary(&info)).with("info", &info));
-    steps.warnings = info.problems;
-    steps.finish(node, result)
+    steps.warnings.clone_from(&info.problems);
+    steps
+        .finish(node, Ok::<_, Failure<Output>>(Outcome::unchanged(summary(&info)).returning(Output { info })))
 }
 
 /// Describes the node's cluster state in one sentence.
@@ -71,30 +71,6 @@ mod tests {
         let result = fields(run_module(run, &fake.node(), &invocation(&MODULE, json!({}))));
         assert_eq!(result["msg"], "node \"pve1\" is a member of \"oracle\" and has quorum");
         assert_eq!(result["info"]["cluster"]["nodes"][2]["links"]["0"], "10.88.0.13");
-    }
-
-    #[test]
-    fn documented_facts_match_the_returned_facts() {
-        let conf = golden::file_in("12-three-nodes/pve1-files/corosync-conf-pve");
-        let fake = Fake::member("pve1", "10.88.0.11", &conf);
-        let result = fields(run_module(run, &fake.node(), &invocation(&MODULE, json!({}))));
-        let info = MODULE.spec.returns.iter().find(|ret| ret.name == "info").unwrap();
-        assert_documented("info", &result["info"], info);
-    }
-
-    fn assert_documented(path: &str, value: &serde_json::Value, ret: &ansible_module::Ret) {
-        if ret.contains.is_empty() {
-            return;
-        }
-        let value = value.get(0).unwrap_or(value);
-        let mut keys: Vec<&str> = value.as_object().unwrap().keys().map(String::as_str).collect();
-        let mut documented: Vec<&str> = ret.contains.iter().map(|ret| ret.name).collect();
-        keys.sort_unstable();
-        documented.sort_unstable();
-        assert_eq!(keys, documented, "{path}");
-        for ret in ret.contains {
-            assert_documented(&format!("{path}.{}", ret.name), &value[ret.name], ret);
-        }
     }
 
     #[test]

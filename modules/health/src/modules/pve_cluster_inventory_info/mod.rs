@@ -6,7 +6,7 @@ mod writer;
 use std::net::IpAddr;
 use std::time::Duration;
 
-use ansible_module::{Failure, Module, Outcome};
+use ansible_module::{Module, ModuleResult, Outcome};
 use anyhow::Context;
 use formats::corosync_conf::CorosyncConf;
 use formats::facts::ClusterConfig;
@@ -15,17 +15,17 @@ use observe::gather::gather;
 use serde_json::{Map, Value, json};
 use tools::{disks, names};
 
-use spec::Args;
+use spec::{Args, Output};
 use writer::InventoryWriter;
 
 const PYTHON: (&str, &str) = ("ansible_python_interpreter", "/usr/bin/python3");
 
 /// The module's specification and entry point.
-pub static MODULE: Module<Node> =
+pub static MODULE: Module<Node, Output> =
     Module { spec: &spec::SPEC, run: |node, call| module_support::requirements::on_proxmox(node, call, run) };
 
 /// Runs the module with validated arguments.
-pub fn run(node: &Node, args: Args, _check_mode: bool) -> Result<Outcome, Failure> {
+pub fn run(node: &Node, args: Args, _check_mode: bool) -> ModuleResult<Output> {
     names::ensure_root(node)?;
     let timeout = Duration::from_secs(args.timeout);
     let facts = gather(node, timeout);
@@ -55,10 +55,8 @@ pub fn run(node: &Node, args: Args, _check_mode: bool) -> Result<Outcome, Failur
     }
     describe_ha(&ha::Config::read(node)?, &mut writer);
     let msg = format!("cluster {} has {} nodes", cluster.name, cluster.nodes.len());
-    Ok(writer
-        .omissions
-        .iter()
-        .fold(Outcome::unchanged(msg).with("inventory", &writer.content), Outcome::warn))
+    let outcome = Outcome::unchanged(msg).returning(Output { inventory: writer.content });
+    Ok(Outcome { warnings: writer.omissions, ..outcome })
 }
 
 fn describe_nodes(

@@ -1,7 +1,7 @@
 //! The options, return values and documentation of `pve_cluster_inventory_info`.
 
-use ansible_module::{Kind, Options, Ret, SeeAlso, Spec};
-use module_support::shared_spec::{AUTHOR, MSG, PORTS, REQUIRES_ROOT, TIMEOUT_RANGE};
+use ansible_module::{Options, Returns, SeeAlso, Spec};
+use module_support::shared_spec::{PORTS, REQUIRES_ROOT, TIMEOUT_RANGE};
 use serde::Deserialize;
 
 /// The validated module arguments.
@@ -18,22 +18,25 @@ pub struct Args {
     pub timeout: u64,
 }
 
-/// The module specification.
-pub static SPEC: Spec = TABLE.strip_docs();
+/// The module's result.
+#[derive(Returns)]
+pub struct Output {
+    /// The inventory in INI format.
+    pub inventory: String,
+}
 
-const TABLE: Spec = Spec {
+/// The module specification.
+pub static SPEC: Spec = Spec {
     options: Args::OPTIONS,
     supports_check_mode: true,
     check_mode_details: &["The module is read-only, so it behaves the same in check mode."],
     examples: EXAMPLES,
-    returns: &[MSG, Ret::new("inventory", Kind::Str, &["The inventory in INI format."])],
     notes: &[
         "Anything that cannot be expressed in the inventory is omitted with a warning. The playbooks keep whatever \
          the inventory does not mention.",
     ],
     seealso: &[SeeAlso::Module("sddc.pve.pve_cluster_info", "Reports the facts of one node.")],
     requirements: &[REQUIRES_ROOT],
-    author: AUTHOR,
     version_added: "1.1.0",
     ..Spec::new(
         "pve_cluster_inventory_info",
@@ -43,7 +46,8 @@ const TABLE: Spec = Spec {
              regardless of how the cluster was created.",
         ],
     )
-};
+}
+.strip_docs();
 
 const EXAMPLES: &str = r"- name: Generate an inventory from the cluster
   sddc.pve.pve_cluster_inventory_info:

@@ -6,25 +6,25 @@ pub mod spec;
 
 use std::time::Duration;
 
-use ansible_module::{Failure, Module, Outcome};
+use ansible_module::{Failure, Module, ModuleResult, Outcome};
 use formats::check::{self, Selection};
 use formats::corosync_conf::{CorosyncConf, LOCAL_CONF, SHARED_CONF};
 use formats::finding::{Status, fatal_lines, warning_lines};
 use host::{Deadline, Node};
-use module_support::steps::Steps;
+use module_support::steps::{Steps, Timing};
 use observe::gather::add_latencies;
 use serde::Deserialize;
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use crate::causes;
 use crate::validate::{self, Expected, Inspection, View, WaitResult};
-use spec::Args;
+use spec::{Args, Output};
 
 /// Timeout for the additional queries of link latencies and storages.
 const QUERY_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The module's specification and entry point.
-pub static MODULE: Module<Node> = Module {
+pub static MODULE: Module<Node, Output> = Module {
     spec: &spec::SPEC,
     run: |node, call| {
         validate_views(&call.params["views"])?;
@@ -37,7 +37,7 @@ pub static MODULE: Module<Node> = Module {
 };
 
 /// Runs the module with validated arguments.
-pub fn run(node: &Node, mut args: Args, check_mode: bool) -> Result<Outcome, Failure> {
+pub fn run(node: &Node, mut args: Args, check_mode: bool) -> ModuleResult<Output> {
     if args.stable_for >= args.timeout {
         return Err(Failure::new(format!(
             "option \"stable_for\" ({}) must be less than \"timeout\" ({})",
@@ -114,11 +114,6 @@ pub fn run(node: &Node, mut args: Args, check_mode: bool) -> Result<Outcome, Fai
         steps.warnings.push(format!("check mode: the cluster does not include {} yet", unjoined.join(", ")));
     }
     let is_complete = ok && unjoined.is_empty();
-    let mut fields =
-        json!({ "view": inspection.view, "checks": inspection.checks, "looks": attempts, "ok": is_complete });
-    if is_report_only {
-        fields["info"] = json!(inspection.facts);
-    }
     let (cluster, own_name, elapsed) = (&expected.cluster_name, &inspection.facts.node, steps.elapsed(node));
     let unverified_msg = format!(
         "cluster {cluster:?} is currently healthy, but did not stay healthy for {} s within the timeout of {timeout} \
@@ -133,24 +128,25 @@ pub fn run(node: &Node, mut args: Args, check_mode: bool) -> Result<Outcome, Fai
         inspection.checks.len(),
         fatal.join("\n")
     );
-    let result = match (ok, is_unverified) {
-        (true, _) => Ok(Outcome::unchanged(summary(&inspection)).with_fields(fields)),
+    let msg = match (ok, is_unverified) {
+        (true, _) => summary(&inspection),
         // The node is in no cluster, and none was specified.
-        (false, _) if is_report_only && cluster.is_empty() => {
-            Ok(Outcome::unchanged(fatal.join("\n")).with_fields(fields))
-        }
-        (false, _) if is_report_only => {
-            let msg = if is_unverified { unverified_msg } else { failed_msg };
-            Ok(Outcome::unchanged(msg).with_fields(fields))
-        }
-        (false, true) => Err(Failure::new(format!("{headline}{unverified_msg}")).with_fields(fields)),
-        (false, false) => Err(Failure::new(format!("{headline}{failed_msg}")).with_fields(fields)),
+        (false, _) if is_report_only && cluster.is_empty() => fatal.join("\n"),
+        (false, true) => unverified_msg,
+        (false, false) => failed_msg,
+    };
+    let Inspection { view, checks, facts, .. } = inspection;
+    let output =
+        Output { view, checks, ok: is_complete, info: is_report_only.then_some(facts), looks: attempts };
+    let result = match ok || is_report_only {
+        true => Ok(Outcome::unchanged(msg).returning(output)),
+        false => Err(Failure::new(format!("{headline}{msg}")).returning(output)),
     };
     steps.finish(node, result)
 }
 
 /// Validates the elements of the option `views`. They are declared as raw so that an element can be null.
-fn validate_views(views: &Value) -> Result<(), Failure> {
+fn validate_views(views: &Value) -> Result<(), Failure<Output>> {
     let is_view = |view: &Value| view.is_null() || view.is_object() && View::deserialize(view).is_ok();
     match views.as_array().into_iter().flatten().position(|view| !is_view(view)) {
         None => Ok(()),
@@ -162,10 +158,11 @@ fn validate_views(views: &Value) -> Result<(), Failure> {
     }
 }
 
-fn not_validated() -> Outcome {
+fn not_validated() -> Outcome<Output> {
     let text = "check mode: this node is not in a cluster yet, so nothing was validated";
-    let fields = json!({ "view": null, "checks": [], "looks": 0, "ok": false, "steps": [], "elapsed": 0 });
-    Outcome::unchanged(text).with_fields(fields).warn(text)
+    Outcome { shared: Some(Timing::default()), ..Outcome::unchanged(text) }
+        .returning(Output::default())
+        .warn(text)
 }
 
 fn summary(inspection: &Inspection) -> String {

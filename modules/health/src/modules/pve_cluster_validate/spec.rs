@@ -1,8 +1,11 @@
 //! The options, return values and documentation of `pve_cluster_validate`.
 
-use ansible_module::{Kind, Options, Relations, Ret, SeeAlso, Spec};
+use ansible_module::{Options, Relations, Returns, SeeAlso, Spec};
+use formats::facts::NodeFacts;
+use formats::finding::Finding;
 use module_support::limits;
-use module_support::shared_spec::{AUTHOR, CHECKS, ELAPSED, MSG, REQUIRES_ROOT, STEPS, TIMEOUT_RANGE};
+use module_support::shared_spec::{REQUIRES_ROOT, TIMEOUT_RANGE};
+use module_support::steps::Timing;
 use serde::Deserialize;
 
 use crate::validate::{Expected, View, expand_groups};
@@ -88,10 +91,27 @@ impl From<Args> for Expected {
     }
 }
 
-/// The module specification.
-pub static SPEC: Spec = TABLE.strip_docs();
+/// The module's result.
+#[derive(Default, Returns)]
+#[result(shared = Timing)]
+pub struct Output {
+    /// This member's view of the cluster, for comparison with the others. C(null) if the node is not in a cluster with
+    /// the expected name.
+    pub view: Option<View>,
+    /// The result of every check.
+    pub checks: Vec<Finding>,
+    /// Whether every check passed.
+    pub ok: bool,
+    /// The node's facts as returned by M(sddc.pve.pve_cluster_info), including the round-trip times of the links.
+    #[result(kind = Dict, returned = "with O(report_only)")]
+    pub info: Option<NodeFacts>,
+    /// The number of attempts.
+    #[result(sample = 1)]
+    pub looks: u32,
+}
 
-const TABLE: Spec = Spec {
+/// The module specification.
+pub static SPEC: Spec = Spec {
     options: Args::OPTIONS,
     relations: Relations { mutually_exclusive: &[&["nodes", "count"]], ..Relations::NONE },
     supports_check_mode: true,
@@ -104,7 +124,6 @@ const TABLE: Spec = Spec {
          RV(ok=false). This does not apply with O(report_only).",
     ],
     examples: EXAMPLES,
-    returns: RETURNS,
     notes: &[
         "If O(views) is given, the module compares the configuration, members, addresses, CA, certificates and the \
          contents of C(/etc/pve). Files that change automatically are excluded: C(lrm_status), C(manager_status), \
@@ -121,7 +140,6 @@ const TABLE: Spec = Spec {
         SeeAlso::Module("sddc.pve.pve_preflight", "Checks a node before it joins."),
     ],
     requirements: &[REQUIRES_ROOT],
-    author: AUTHOR,
     ..Spec::new(
         "pve_cluster_validate",
         "Verify that a Proxmox VE cluster is healthy",
@@ -132,7 +150,8 @@ const TABLE: Spec = Spec {
              that each of them returned.",
         ],
     )
-};
+}
+.strip_docs();
 
 const EXAMPLES: &str = r#"- name: Check the cluster that this node is in
   sddc.pve.pve_cluster_validate:
@@ -157,51 +176,3 @@ const EXAMPLES: &str = r#"- name: Check the cluster that this node is in
     links: [0, 1]
     stable_for: 10
 "#;
-
-const RETURNS: &[Ret] = &[
-    Ret::new(
-        "view",
-        Kind::Dict,
-        &["This member's view of the cluster, for comparison with the others. C(null) if the node is not in a \
-             cluster with the expected name."],
-    )
-    .returned("always")
-    .contains(&[
-        Ret::new("node", Kind::Str, &["The member that this view comes from."]),
-        Ret::new("cluster", Kind::Str, &["The cluster name."]),
-        Ret::new("config_version", Kind::Int, &["The configuration version of corosync.conf."]),
-        Ret::new("digest", Kind::Str, &["The SHA-256 hash of corosync.conf."]),
-        Ret::new("members", Kind::List, &["The nodes in the corosync membership."]).elements(Kind::Str),
-        Ret::new("rings", Kind::Dict, &["The address of each node on each link."]),
-        Ret::new(
-            "ca_fingerprint",
-            Kind::Str,
-            &["The SHA-256 fingerprint of the cluster CA."],
-        ),
-        Ret::new("fingerprints", Kind::Dict, &["The SHA-256 fingerprint of each node's certificate."]),
-        Ret::new("pve_digest", Kind::Str, &["The SHA-256 hash of the contents of C(/etc/pve)."]),
-        Ret::new("nonce", Kind::Str, &["The value that the node wrote for the other members to read, or C(null) in check mode."]),
-        Ret::new("room", Kind::Dict, &["The node's capacity for guests, or C(null) if the cluster has no HA resources."]),
-        Ret::new("memory_available", Kind::Int, &["The memory that is still available for guests on the node, in MiB."]),
-        Ret::new(
-            "unusable",
-            Kind::List,
-            &["The IDs of the failed checks that do not prevent changes to the cluster, such as an unusable storage. \
-                 They are only warnings, because O(report_only) is not set."],
-        )
-        .elements(Kind::Str),
-    ]),
-    CHECKS,
-    Ret::new("ok", Kind::Bool, &["Whether every check passed."]),
-    Ret::new(
-        "info",
-        Kind::Dict,
-        &["The node's facts as returned by M(sddc.pve.pve_cluster_info), including the round-trip times of the \
-             links."],
-    )
-    .returned("with O(report_only)"),
-    Ret::new("looks", Kind::Int, &["The number of attempts."]).sample("1"),
-    MSG,
-    ELAPSED,
-    STEPS,
-];

@@ -4,28 +4,28 @@ pub mod spec;
 
 use std::net::IpAddr;
 
-use ansible_module::{Diff, Failure, Module, Outcome};
+use ansible_module::{Diff, Failure, Module, ModuleResult, Outcome};
 use host::Node;
 use ipnet::IpNet;
 use module_support::shared_spec::SIDE_EFFECTS;
 use module_support::steps::Steps;
 
 use crate::monitor;
-use spec::{Args, State};
+use spec::{Args, Output, State};
 
 /// The module's specification and entry point.
-pub static MODULE: Module<Node> =
+pub static MODULE: Module<Node, Output> =
     Module { spec: &spec::SPEC, run: |node, call| run(node, call.args()?, call.check_mode) };
 
 /// Runs the module with validated arguments.
-pub fn run(node: &Node, args: Args, check_mode: bool) -> Result<Outcome, Failure> {
+pub fn run(node: &Node, args: Args, check_mode: bool) -> ModuleResult<Output> {
     let interval = args.interval;
     let clients = args
         .clients
         .iter()
         .flatten()
         .map(|text| parse_client(text))
-        .collect::<Result<Vec<IpNet>, Failure>>()?;
+        .collect::<Result<Vec<IpNet>, Failure<Output>>>()?;
     // The entries become part of a unit file.
     let is_plain = |entry: &str| entry.chars().all(|c| c.is_ascii_alphanumeric() || "-_.:".contains(c));
     if let Some(entry) = args.ignore.iter().find(|entry| !is_plain(entry)) {
@@ -72,7 +72,7 @@ pub fn run(node: &Node, args: Args, check_mode: bool) -> Result<Outcome, Failure
     }
     let ceph_port = (is_requested && has_manager).then_some(monitor::ceph::PORT);
     let mut outcome =
-        Outcome::new(!is_current, msg).with("file", monitor::METRICS_FILE).with("ceph_port", ceph_port);
+        Outcome::new(!is_current, msg).returning(Output { file: monitor::METRICS_FILE, ceph_port });
     let describe = |paths: Vec<String>, is_written: bool| {
         format!("{}: {}\n", paths.join(", "), if is_written { "written" } else { "removed" })
     };
@@ -89,10 +89,10 @@ pub fn run(node: &Node, args: Args, check_mode: bool) -> Result<Outcome, Failure
             outcome = outcome.diff(Diff::text(header, "", text));
         }
     }
-    steps.finish(node, Ok::<_, Failure>(outcome))
+    steps.finish(node, Ok::<_, Failure<Output>>(outcome))
 }
 
-fn parse_client(text: &str) -> Result<IpNet, Failure> {
+fn parse_client(text: &str) -> Result<IpNet, Failure<Output>> {
     let address = text.parse::<IpAddr>().map(IpNet::from);
     address.or_else(|_| text.parse()).map_err(|_| {
         Failure::new(format!(

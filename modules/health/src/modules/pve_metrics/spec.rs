@@ -2,8 +2,9 @@
 
 #![allow(missing_docs, reason = "shared options and choices are documented in the option descriptions")]
 
-use ansible_module::{Choices, Kind, Options, Ret, Spec};
-use module_support::shared_spec::{AUTHOR, ELAPSED, MSG, REQUIRES_ROOT, STEPS};
+use ansible_module::{Choices, Options, Returns, Spec};
+use module_support::shared_spec::REQUIRES_ROOT;
+use module_support::steps::Timing;
 use serde::Deserialize;
 
 /// The validated module arguments.
@@ -30,28 +31,25 @@ pub enum State {
     Absent,
 }
 
-/// The module specification.
-pub static SPEC: Spec = TABLE.strip_docs();
+/// The module's result.
+#[derive(Returns)]
+#[result(shared = Timing)]
+pub struct Output {
+    /// The path of the metrics file.
+    #[result(sample = "/var/lib/prometheus/node-exporter/sddc_pve.prom")]
+    pub file: &'static str,
+    /// The port of Ceph's own exporter, if the node has a Ceph manager.
+    #[result(sample = 9283)]
+    pub ceph_port: Option<u16>,
+}
 
-const TABLE: Spec = Spec {
+/// The module specification.
+pub static SPEC: Spec = Spec {
     options: Args::OPTIONS,
     supports_check_mode: true,
     check_mode_details: &["Reports the files that would change, and the commands that would configure Ceph."],
     supports_diff: true,
     examples: EXAMPLES,
-    returns: &[
-        MSG,
-        Ret::new("file", Kind::Str, &["The path of the metrics file."])
-            .sample("\"/var/lib/prometheus/node-exporter/sddc_pve.prom\""),
-        Ret::new(
-            "ceph_port",
-            Kind::Int,
-            &["The port of Ceph's own exporter, if the node has a Ceph manager."],
-        )
-        .sample("9283"),
-        STEPS,
-        ELAPSED,
-    ],
     notes: &[
         "A systemd timer periodically runs the collection's C(pve) binary. This requires no API user, secret or \
          additional port, because Debian's C(prometheus-node-exporter) serves the file together with its own metrics.",
@@ -61,7 +59,6 @@ const TABLE: Spec = Spec {
          address of each manager's node. An exporter that was already enabled is left unchanged.",
     ],
     requirements: &[REQUIRES_ROOT],
-    author: AUTHOR,
     ..Spec::new(
         "pve_metrics",
         "Export the state of a Proxmox VE cluster from a node to Prometheus",
@@ -69,7 +66,8 @@ const TABLE: Spec = Spec {
             "Writes the node's view of its cluster to a file for Debian's node exporter, every minute by default.",
         ],
     )
-};
+}
+.strip_docs();
 
 const EXAMPLES: &str = r#"- name: Install the exporter
   ansible.builtin.apt:

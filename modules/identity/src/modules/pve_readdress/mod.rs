@@ -6,36 +6,34 @@ use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::time::Duration;
 
-use ansible_module::{Failure, Module, Outcome};
+use ansible_module::{Module, ModuleResult, Outcome};
 use host::{Deadline, Node};
 use membership::modules::pve_inventory_info;
 use module_support::audit::Entry;
-use module_support::steps::Steps;
+use module_support::steps::{Steps, WorkResult};
 use serde_json::json;
 use tools::{names, pve_firewall};
 
-use super::{changes, refusal, requested, with_preview};
+use super::{Pending, Target, Verdict, changes, diff, refusal, requested};
 use crate::address::{Move, Record, firewall, inspect, plan, steps as move_steps};
 use crate::edit;
 use crate::members::Members;
 use crate::record::{self, ADDRESS_CHANGES, NAME_CHANGES};
-use spec::{Args, Step};
+use spec::{Args, Moves, Output, Step};
 
 /// Allows for a cluster lock that a killed process has left, which expires after 120 s.
 const TIMEOUT: Duration = Duration::from_secs(300);
 
 /// The module's specification and entry point.
-pub static MODULE: Module<Node> =
+pub static MODULE: Module<Node, Output> =
     Module { spec: &spec::SPEC, run: |node, call| module_support::requirements::on_proxmox(node, call, run) };
 
 /// Runs the module with validated arguments.
-pub fn run(node: &Node, args: Args, check_mode: bool) -> Result<Outcome, Failure> {
-    let mut steps = Steps::start(node);
-    let result = run_step(node, &args, check_mode, &mut steps);
-    steps.finish(node, result)
+pub fn run(node: &Node, args: Args, check_mode: bool) -> ModuleResult<Output> {
+    Steps::record(node, |steps| run_step(node, &args, check_mode, steps))
 }
 
-fn run_step(node: &Node, args: &Args, check_mode: bool, steps: &mut Steps) -> Result<Outcome, Failure> {
+fn run_step(node: &Node, args: &Args, check_mode: bool, steps: &mut Steps) -> WorkResult<Output> {
     names::ensure_root(node)?;
     let (own_name, begun) = (names::own_name(node)?, record::read::<Record>(node, ADDRESS_CHANGES)?);
     let recorded = begun.moves.as_slice();
@@ -71,10 +69,11 @@ fn run_step(node: &Node, args: &Args, check_mode: bool, steps: &mut Steps) -> Re
             change("begin", &record.moves, &|| move_steps::begin(node, &record, deadline))
         }
         Step::Describe => Ok(Outcome::unchanged(move_steps::describe_progress(node, &own_name, recorded)?)),
-        _ if recorded.is_empty() => Err(Failure::new("no address change has begun: run sddc.pve.readdress")),
+        _ if recorded.is_empty() => anyhow::bail!("no address change has begun: run sddc.pve.readdress"),
         Step::Verify => {
             move_steps::verify(node, &own_name, recorded, gateway)?;
-            Ok(Outcome::unchanged("the new addresses work").with("is_verified", true))
+            Ok(Outcome::unchanged("the new addresses work")
+                .returning(Output { is_verified: Some(true), ..Output::default() }))
         }
         Step::Switch => change("switch", recorded, &|| {
             move_steps::switch(node, &args.cluster_name, &own_name, recorded, deadline)
@@ -92,7 +91,7 @@ fn inspect_node(
     begun: &Record,
     gateway: Option<IpAddr>,
     check_mode: bool,
-) -> Result<Outcome, Failure> {
+) -> WorkResult<Output> {
     let (requested, recorded) = (requested(args.addresses.as_ref()), begun.moves.as_slice());
     let members =
         Members::find(&pve_inventory_info::hosts(args.hosts.clone())?, &args.cluster_name, own_name)
@@ -117,9 +116,8 @@ fn inspect_node(
         );
     }
     if moves.is_empty() {
-        return Ok(Outcome::unchanged("all members have their requested addresses")
-            .with("is_due", false)
-            .with("advice", advice));
+        let output = Output { verdict: Some(Verdict { is_due: false, advice }), ..Output::default() };
+        return Ok(Outcome::unchanged("all members have their requested addresses").returning(output));
     }
     let inspection = inspect::inspect(node, own_name, &members, &moves, gateway)?;
     if !inspection.problems.is_empty() {
@@ -136,21 +134,26 @@ fn inspect_node(
     let nodes = plan::nodes_after(&members, &plan::original_links(&members, begun)?, &moves);
     let as_target = |ip: IpAddr| if ip.is_ipv6() { format!("\"[{ip}]:") } else { format!("\"{ip}:") };
     let previews = if check_mode { inspection.previews.as_slice() } else { &[] };
-    Ok(with_preview(Outcome::new(check_mode, msg), previews, &shown).with_fields(json!({
-        "is_due": true,
-        "change": own_move.map(|change| format!("the address {} for {own_name}", change.to.cidr())),
-        "is_resuming": !recorded.is_empty(),
-        "is_cancellable": plan::is_cancellable(&members, &moves),
-        "is_connected_to_old_address": own_move.is_some_and(|change| Some(change.from.ip) == local_address),
-        "interfaces": inspection.stages,
-        "has_tunnels": inspection.has_tunnels,
-        "link_hosts": Vec::from_iter(nodes.iter().map(|node| json!({"host": node.name, "links": node.links}))),
-        "nodes": nodes,
-        "current_nodes": plan::nodes_after(&members, &plan::current_links(&members)?, &[]),
-        "old_addresses": Vec::from_iter(moves.iter().map(|change| change.from.ip)),
-        "targets": Vec::from_iter(moves.iter().map(|it| json!({"old": as_target(it.from.ip), "new": as_target(it.to.ip)}))),
-        "advice": advice,
-    })))
+    let target = |it: &Move| Target { old: as_target(it.from.ip), new: as_target(it.to.ip) };
+    let moves = Moves {
+        pending: Pending {
+            is_resuming: !recorded.is_empty(),
+            targets: moves.iter().map(target).collect(),
+            shown: shown.join("\n"),
+        },
+        change: own_move.map(|change| format!("the address {} for {own_name}", change.to.cidr())),
+        is_cancellable: plan::is_cancellable(&members, &moves),
+        is_connected_to_old_address: own_move.is_some_and(|change| Some(change.from.ip) == local_address),
+        interfaces: inspection.stages,
+        has_tunnels: inspection.has_tunnels,
+        link_hosts: nodes.iter().map(|node| json!({"host": node.name, "links": node.links})).collect(),
+        nodes,
+        old_addresses: moves.iter().map(|change| change.from.ip).collect(),
+        current_nodes: plan::nodes_after(&members, &plan::current_links(&members)?, &[]),
+    };
+    let output =
+        Output { verdict: Some(Verdict { is_due: true, advice }), moves: Some(moves), is_verified: None };
+    Ok(previews.iter().map(diff).fold(Outcome::new(check_mode, msg).returning(output), Outcome::diff))
 }
 
 /// Returns what the administrator has to change once the members have moved.

@@ -3,16 +3,20 @@
 #![allow(missing_docs, reason = "shared options and choices are documented in the option descriptions")]
 
 use std::collections::BTreeMap;
+use std::net::IpAddr;
 
-use ansible_module::{Choices, Kind, Options, Ret, SeeAlso, Spec};
+use ansible_module::{Choices, Options, Returns, SeeAlso, Spec};
+use formats::inventory::DesiredNode;
 use membership::modules::pve_inventory_info::spec::HostEntry;
 use module_support::audit::AuditPolicy;
 use module_support::limits;
-use module_support::shared_spec::{AUDIT, AUTHOR, CLUSTER_NAME, ELAPSED, MSG, REQUIRES_ROOT, STEPS};
+use module_support::shared_spec::{AUDIT, CLUSTER_NAME, REQUIRES_ROOT};
+use module_support::steps::Timing;
 use serde::Deserialize;
 use serde_json::Value;
 
-use crate::modules::{ADVICE, CHANGE, IS_DUE, IS_RESUMING, TARGETS};
+use crate::address::interfaces::Stages;
+use crate::modules::{Pending, Verdict};
 
 /// The validated module arguments.
 #[derive(Clone, Deserialize, Options)]
@@ -49,61 +53,68 @@ pub enum Step {
     Describe,
 }
 
+/// The module's result.
+#[derive(Default, Returns)]
+#[result(shared = Timing)]
+pub struct Output {
+    #[result(flatten, returned = "with O(step=inspect)")]
+    pub verdict: Option<Verdict>,
+    #[result(flatten, returned = "with O(step=inspect), if RV(is_due) is true")]
+    pub moves: Option<Moves>,
+    /// Whether the new addresses work.
+    #[result(returned = "with O(step=verify)")]
+    pub is_verified: Option<bool>,
+}
+
+/// The result fields that describe the moves.
+#[derive(Returns)]
+pub struct Moves {
+    #[result(flatten)]
+    pub pending: Pending,
+    /// What happens to this node, for the summary. C(null) if it keeps its address.
+    pub change: Option<String>,
+    /// Whether nothing depends on the new addresses yet.
+    pub is_cancellable: bool,
+    /// Whether the controller is connected to the address that this node gives up.
+    pub is_connected_to_old_address: bool,
+    /// The interfaces of this node for M(sddc.pve.pve_network), with C(both) addresses, C(new_only) and C(old_only).
+    #[result(kind = Dict)]
+    pub interfaces: Stages,
+    /// Whether this node has VXLAN tunnels.
+    pub has_tunnels: bool,
+    /// The members with their future addresses and links.
+    #[result(kind = Dict)]
+    pub nodes: Vec<DesiredNode>,
+    /// The members with their future links, for M(sddc.pve.pve_cluster_links).
+    #[result(kind = Dict)]
+    pub link_hosts: Vec<Value>,
+    /// The addresses that are given up.
+    pub old_addresses: Vec<IpAddr>,
+    /// The members with their present addresses and links.
+    #[result(kind = Dict)]
+    pub current_nodes: Vec<DesiredNode>,
+}
+
 /// The module's options and documentation.
-pub static SPEC: Spec = TABLE.strip_docs();
-
-const INSPECT: &str = "with O(step=inspect)";
-
-const TABLE: Spec = Spec {
+pub static SPEC: Spec = Spec {
     is_internal: true,
     options: Args::OPTIONS,
     supports_check_mode: true,
     check_mode_details: &["O(step=inspect) reports what would change. The other steps do nothing."],
     supports_diff: true,
     examples: EXAMPLES,
-    returns: &[
-        MSG,
-        IS_DUE,
-        IS_RESUMING,
-        Ret::new("is_cancellable", Kind::Bool, &["Whether nothing depends on the new addresses yet."]).returned(INSPECT),
-        Ret::new(
-            "is_connected_to_old_address",
-            Kind::Bool,
-            &["Whether the controller is connected to the address that this node gives up."],
-        )
-        .returned(INSPECT),
-        Ret::new(
-            "interfaces",
-            Kind::Dict,
-            &["The interfaces of this node for M(sddc.pve.pve_network), with C(both) addresses, C(new_only) and C(old_only)."],
-        )
-        .returned(INSPECT),
-        Ret::new("has_tunnels", Kind::Bool, &["Whether this node has VXLAN tunnels."]).returned(INSPECT),
-        Ret::new("nodes", Kind::List, &["The members with their future addresses and links."]).elements(Kind::Dict).returned(INSPECT),
-        Ret::new("link_hosts", Kind::List, &["The members with their future links, for M(sddc.pve.pve_cluster_links)."])
-            .elements(Kind::Dict)
-            .returned(INSPECT),
-        Ret::new("old_addresses", Kind::List, &["The addresses that are given up."]).elements(Kind::Str).returned(INSPECT),
-        Ret::new("current_nodes", Kind::List, &["The members with their present addresses and links."])
-            .elements(Kind::Dict)
-            .returned(INSPECT),
-        Ret::new("is_verified", Kind::Bool, &["Whether the new addresses work."]).returned("with O(step=verify)"),
-        CHANGE,
-        TARGETS,
-        ADVICE,
-        STEPS,
-        ELAPSED,
-    ],
     seealso: &[SeeAlso::Module("sddc.pve.pve_network", "Adds the new address and removes the old one.")],
     requirements: &[REQUIRES_ROOT],
-    author: AUTHOR,
     version_added: "1.2.0",
     ..Spec::new(
         "pve_readdress",
         "Run one step of changing the management addresses of Proxmox VE cluster members",
-        &["The P(sddc.pve.readdress#role) role runs these steps around M(sddc.pve.pve_network) and M(sddc.pve.pve_cluster_links)."],
+        &[
+            "The P(sddc.pve.readdress#role) role runs these steps around M(sddc.pve.pve_network) and M(sddc.pve.pve_cluster_links).",
+        ],
     )
-};
+}
+.strip_docs();
 
 const EXAMPLES: &str = r"- name: Test the new addresses
   sddc.pve.pve_readdress:

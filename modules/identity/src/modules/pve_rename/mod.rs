@@ -4,42 +4,41 @@ pub mod spec;
 
 use std::time::Duration;
 
-use ansible_module::{Failure, Module, Outcome};
+use ansible_module::{Failure, Module, ModuleResult, Outcome};
 use formats::inventory::is_node_name;
 use host::{Deadline, Node};
 use membership::modules::pve_inventory_info;
 use module_support::audit::Entry;
 use module_support::session::Session;
-use module_support::steps::Steps;
+use module_support::steps::{Steps, WorkResult};
 use operation::Operation;
-use serde_json::json;
 use tools::names;
 
-use super::{changes, refusal, requested, with_preview};
+use super::{Pending, Target, Verdict, changes, diff, refusal, requested};
 use crate::members::{self, Members};
 use crate::name::{Rename, Request, TIMEOUT, follow, inspect, plan, running_services};
 use crate::record::{self, ADDRESS_CHANGES, NAME_CHANGES};
-use spec::{Args, Step};
+use spec::{Args, Output, Step};
 
 /// The module's specification and entry point.
-pub static MODULE: Module<Node> =
+pub static MODULE: Module<Node, Output> =
     Module { spec: &spec::SPEC, run: |node, call| module_support::requirements::on_proxmox(node, call, run) };
 
 /// Runs the module with validated arguments.
-pub fn run(node: &Node, args: Args, check_mode: bool) -> Result<Outcome, Failure> {
+pub fn run(node: &Node, args: Args, check_mode: bool) -> ModuleResult<Output> {
     let mut steps = Steps::start(node);
     names::ensure_root(node)?;
     let result = match args.step {
         Step::Inspect => inspect_node(node, &args, check_mode),
         _ if check_mode => Ok(Outcome::unchanged("this step does nothing in check mode")),
         Step::Rename => return rename_node(node, &args),
-        Step::Follow => follow_renames(node, &args, &mut steps).map_err(Failure::from),
-        Step::Finish => finish(node).map_err(Failure::from),
+        Step::Follow => follow_renames(node, &args, &mut steps),
+        Step::Finish => finish(node),
     };
     steps.finish(node, result)
 }
 
-fn inspect_node(node: &Node, args: &Args, check_mode: bool) -> Result<Outcome, Failure> {
+fn inspect_node(node: &Node, args: &Args, check_mode: bool) -> WorkResult<Output> {
     let (own_name, requested) = (names::own_name(node)?, requested(args.names.as_ref()));
     let members =
         Members::find(&pve_inventory_info::hosts(args.hosts.clone())?, &args.cluster_name, &own_name)
@@ -87,20 +86,22 @@ fn inspect_node(node: &Node, args: &Args, check_mode: bool) -> Result<Outcome, F
         };
     let as_label = |name: &str| format!("\"node\": \"{name}\"");
     let own_rename = renames.iter().find(|rename| [&rename.from, &rename.to].contains(&&own_name));
-    let outcome = with_preview(Outcome::new(check_mode && !renames.is_empty(), msg), &previews, &shown).with_fields(json!({
-        "is_due": !renames.is_empty(),
-        "is_resuming": !recorded.is_empty() || members.list.iter().any(|member| member.facts.operation.is_some()),
-        "targets": Vec::from_iter(renames.iter().map(|it| json!({"old": as_label(&it.from), "new": as_label(&it.to)}))),
-        "advice": advice,
-    }));
-    Ok(own_rename.into_iter().fold(outcome, |outcome, rename| {
-        outcome
-            .with("new_name", &rename.to)
-            .with("change", format!("the name {} for {}", rename.to, rename.from))
-    }))
+    let is_busy = members.list.iter().any(|member| member.facts.operation.is_some());
+    let target = |it: &Rename| Target { old: as_label(&it.from), new: as_label(&it.to) };
+    let outcome = Outcome::new(check_mode && !renames.is_empty(), msg).returning(Output {
+        verdict: Verdict { is_due: !renames.is_empty(), advice },
+        pending: Pending {
+            is_resuming: !recorded.is_empty() || is_busy,
+            targets: renames.iter().map(target).collect(),
+            shown: shown.join("\n"),
+        },
+        new_name: own_rename.map(|rename| rename.to.clone()),
+        change: own_rename.map(|rename| format!("the name {} for {}", rename.to, rename.from)),
+    });
+    Ok(previews.iter().map(diff).fold(outcome, Outcome::diff))
 }
 
-fn rename_node(node: &Node, args: &Args) -> Result<Outcome, Failure> {
+fn rename_node(node: &Node, args: &Args) -> ModuleResult<Output> {
     let name = args.name.as_ref().filter(|name| is_node_name(name));
     let to = name.ok_or_else(|| Failure::new("this step requires a node name in the option \"name\""))?;
     let mut session = Session::begin(node, TIMEOUT, false, Request::KIND, |_| Request::target_for(to))?;
@@ -143,7 +144,7 @@ fn applied_renames(node: &Node) -> anyhow::Result<Vec<Rename>> {
     }
 }
 
-fn follow_renames(node: &Node, args: &Args, steps: &mut Steps) -> anyhow::Result<Outcome> {
+fn follow_renames(node: &Node, args: &Args, steps: &mut Steps) -> WorkResult<Output> {
     args.audit.ensure_writable(node)?;
     let (deadline, mut changed) = (Deadline::after(node, Duration::from_secs(60)), Vec::new());
     for rename in applied_renames(node)? {
@@ -159,7 +160,7 @@ fn follow_renames(node: &Node, args: &Args, steps: &mut Steps) -> anyhow::Result
     Ok(changes(&changed))
 }
 
-fn finish(node: &Node) -> anyhow::Result<Outcome> {
+fn finish(node: &Node) -> WorkResult<Output> {
     applied_renames(node)?;
     let is_removed = record::write(node, NAME_CHANGES, &Vec::<Rename>::new())?;
     Ok(changes(is_removed.then(|| NAME_CHANGES.to_owned()).as_slice()))

@@ -4,17 +4,16 @@
 
 use std::collections::BTreeMap;
 
-use ansible_module::{Choices, Kind, Options, Ret, Spec};
+use ansible_module::{Choices, Options, Returns, Spec};
 use membership::modules::pve_inventory_info::spec::HostEntry;
 use module_support::audit::AuditPolicy;
 use module_support::limits;
-use module_support::shared_spec::{
-    ATTACHED, AUDIT, AUTHOR, CLUSTER_NAME, ELAPSED, MSG, OPERATION, REQUIRES_ROOT, STEPS,
-};
+use module_support::session::SessionOutput;
+use module_support::shared_spec::{AUDIT, CLUSTER_NAME, REQUIRES_ROOT};
 use serde::Deserialize;
 use serde_json::Value;
 
-use crate::modules::{ADVICE, CHANGE, IS_DUE, IS_RESUMING, TARGETS};
+use crate::modules::{Pending, Verdict};
 
 /// The validated module arguments.
 #[derive(Clone, Deserialize, Options)]
@@ -45,41 +44,39 @@ pub enum Step {
     Finish,
 }
 
-/// The module's options and documentation.
-pub static SPEC: Spec = TABLE.strip_docs();
+/// The module's result.
+#[derive(Returns)]
+#[result(shared = SessionOutput)]
+pub struct Output {
+    #[result(flatten, returned = "with O(step=inspect)")]
+    pub verdict: Verdict,
+    #[result(flatten, returned = "with O(step=inspect)")]
+    pub pending: Pending,
+    /// The new name of this node.
+    #[result(returned = "with O(step=inspect), if this node is renamed")]
+    pub new_name: Option<String>,
+    /// What happens to this node, for the summary.
+    #[result(returned = "with O(step=inspect), if this node is changed")]
+    pub change: Option<String>,
+}
 
-const TABLE: Spec = Spec {
+/// The module's options and documentation.
+pub static SPEC: Spec = Spec {
     is_internal: true,
     options: Args::OPTIONS,
     supports_check_mode: true,
     check_mode_details: &["O(step=inspect) reports what would change. The other steps do nothing."],
     supports_diff: true,
     examples: EXAMPLES,
-    returns: &[
-        MSG,
-        IS_DUE,
-        IS_RESUMING,
-        Ret::new("new_name", Kind::Str, &["The new name of this node."])
-            .returned("with O(step=inspect), if this node is renamed"),
-        CHANGE,
-        TARGETS,
-        ADVICE,
-        ATTACHED.returned("with O(step=rename)"),
-        OPERATION,
-        Ret::new("rolled_back", Kind::Bool, &["Whether the previous name was restored."])
-            .returned("when O(step=rename) fails"),
-        STEPS,
-        ELAPSED,
-    ],
     requirements: &[REQUIRES_ROOT],
-    author: AUTHOR,
     version_added: "1.2.0",
     ..Spec::new(
         "pve_rename",
         "Run one step of renaming members of a Proxmox VE cluster",
         &["The P(sddc.pve.rename#role) role runs these steps."],
     )
-};
+}
+.strip_docs();
 
 const EXAMPLES: &str = r"- name: Change this member's files and statistics
   sddc.pve.pve_rename:

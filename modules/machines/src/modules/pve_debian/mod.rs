@@ -2,7 +2,7 @@
 
 pub mod spec;
 
-use ansible_module::{Diff, Failure, Module, Outcome};
+use ansible_module::{Diff, Module, ModuleResult, Outcome};
 use formats::check::Selection;
 use formats::finding::{fatal_lines, warning_lines};
 use formats::interfaces::FILE;
@@ -10,6 +10,7 @@ use host::Node;
 use module_support::comma_list;
 use module_support::session::Session;
 use module_support::shared_spec::SIDE_EFFECTS;
+use module_support::steps::WorkResult;
 use observe::controller::Controller;
 use operation::Operation;
 use preparation::prepare;
@@ -17,30 +18,33 @@ use tools::names;
 
 use crate::debian::checks::{CHECKS, Subject};
 use crate::debian::{self, Request, Stage, Usage, boot, preview};
-use spec::Args;
+use spec::{Args, HostState, Output};
 
 /// The specification and entry point of `pve_debian`.
-pub static MODULE: Module<Node> =
+pub static MODULE: Module<Node, Output> =
     Module { spec: &spec::SPEC, run: |node, call| run(node, call.args()?, call.check_mode) };
 
 /// Runs the module with validated arguments.
-pub fn run(node: &Node, args: Args, check_mode: bool) -> Result<Outcome, Failure> {
+pub fn run(node: &Node, args: Args, check_mode: bool) -> ModuleResult<Output> {
     names::ensure_root(node)?;
-    let outcome = match debian::next_stage(node)? {
+    let mut outcome = match debian::next_stage(node)? {
         _ if args.confirm && !check_mode => confirm(node)?,
-        None | Some(Stage::Done) => Outcome::unchanged("Proxmox VE is installed").with("reboot", false),
+        None | Some(Stage::Done) => Outcome::unchanged("Proxmox VE is installed")
+            .returning(Output { reboot: Some(false), ..Output::default() }),
         Some(_) => install(node, check_mode, args)?,
     };
     let stage = debian::next_stage(node)?;
-    Ok(outcome
-        .with("is_installed", matches!(stage, None | Some(Stage::Done)))
-        .with("is_from_debian", stage.is_some())
-        .with("is_controller", Controller::detect(node)?.is_this_node)
-        .with("is_member", node.exists("/etc/corosync/corosync.conf")))
+    outcome.output.get_or_insert_default().host = Some(HostState {
+        is_installed: matches!(stage, None | Some(Stage::Done)),
+        is_from_debian: stage.is_some(),
+        is_controller: Controller::detect(node)?.is_this_node,
+        is_member: node.exists("/etc/corosync/corosync.conf"),
+    });
+    Ok(outcome)
 }
 
 /// Confirms that a new connection can reach the host. Fails if the host has already rolled back.
-fn confirm(node: &Node) -> anyhow::Result<Outcome> {
+fn confirm(node: &Node) -> WorkResult<Output> {
     let is_installing = boot::record_connection(node)?;
     let is_reboot_due = !is_installing && boot::confirm_reboot(node)?;
     let msg = if is_installing {
@@ -48,10 +52,11 @@ fn confirm(node: &Node) -> anyhow::Result<Outcome> {
     } else {
         "a new connection reached the host"
     };
-    Ok(Outcome::unchanged(msg).with("reboot", is_reboot_due).with("is_at_work", is_installing))
+    let output = Output { reboot: Some(is_reboot_due), is_at_work: Some(is_installing), ..Output::default() };
+    Ok(Outcome::unchanged(msg).returning(output))
 }
 
-fn install(node: &Node, check_mode: bool, args: Args) -> Result<Outcome, Failure> {
+fn install(node: &Node, check_mode: bool, args: Args) -> ModuleResult<Output> {
     let request = args.request();
     request.ensure_no_credentials()?;
     // The connection is recorded first, because it may be lost while waiting for a running stage.
@@ -92,12 +97,12 @@ fn install(node: &Node, check_mode: bool, args: Args) -> Result<Outcome, Failure
         }
         if is_reboot_due { "reboot the host, then run this again" } else { "Proxmox VE is installed" }
     };
-    let outcome = session.outcome(true, msg).with_fields(report.data).with("reboot", is_reboot_due);
-    Ok(report.diff.into_iter().fold(outcome, Outcome::diff))
+    let output = Output { reboot: Some(is_reboot_due), ..report.output.unwrap_or_default() };
+    Ok(Outcome { diff: report.diff, ..session.outcome(true, msg) }.returning(output))
 }
 
 /// Runs the checks. Returns their results and the services and data found, or an error that lists all failed checks.
-fn run_checks(session: &mut Session<'_>, args: &Args, check_mode: bool) -> Result<Outcome, Failure> {
+fn run_checks(session: &mut Session<'_, Output>, args: &Args, check_mode: bool) -> ModuleResult<Output> {
     let usage = session.inspect("inspect services and data", Usage::inspect)?;
     let request = args.request();
     let subject =
@@ -109,15 +114,12 @@ fn run_checks(session: &mut Session<'_>, args: &Args, check_mode: bool) -> Resul
     })?;
     session.warnings.extend(warning_lines(&checks));
     let problems = fatal_lines(&checks);
+    let output = Output { checks: Some(checks), ..Output::default() };
     if !problems.is_empty() {
-        return Err(session
-            .refusal("cannot install Proxmox VE on this host", &problems)
-            .with("checks", checks));
+        return Err(session.refusal("cannot install Proxmox VE on this host", &problems).returning(output));
     }
-    let mut report = Outcome::changed("")
-        .with("checks", checks)
-        .with("services", usage.services())
-        .with("data", &usage.data);
+    let output = Output { services: Some(usage.services()), data: Some(usage.data.clone()), ..output };
+    let mut report = Outcome::changed("").returning(output);
     if !check_mode {
         return Ok(report);
     }

@@ -2,13 +2,12 @@
 
 #![allow(missing_docs, reason = "shared options and choices are documented by the option descriptions")]
 
-use ansible_module::{Kind, Options, Ret, SeeAlso, Spec};
+use ansible_module::{Options, Returns, SeeAlso, Spec};
+use formats::finding::Finding;
 use module_support::audit::AuditPolicy;
 use module_support::limits;
-use module_support::shared_spec::{
-    ATTACHED, AUDIT, AUTHOR, CHECKS, CLUSTER_NAME, ELAPSED, IS_CONTROLLER, MSG, OPERATION, STEPS,
-    TIMEOUT_RANGE,
-};
+use module_support::session::SessionOutput;
+use module_support::shared_spec::{AUDIT, CLUSTER_NAME, TIMEOUT_RANGE};
 use serde::Deserialize;
 
 use crate::debian::Request;
@@ -70,13 +69,47 @@ impl Args {
     }
 }
 
-/// The module specification.
-pub static SPEC: Spec = TABLE.strip_docs();
+/// The module's result.
+#[derive(Default, Returns)]
+#[result(shared = SessionOutput, returned = UNTIL_INSTALLED)]
+pub struct Output {
+    /// Whether the host must be rebooted now and the module run again.
+    #[result(returned = "success")]
+    pub reboot: Option<bool>,
+    #[result(flatten, returned = "success")]
+    pub host: Option<HostState>,
+    /// Whether packages are still being installed, in which case the confirmation must be repeated.
+    #[result(returned = "with O(confirm)")]
+    pub is_at_work: Option<bool>,
+    /// The result of every check.
+    #[result(returned = BEFORE_FIRST_REBOOT)]
+    pub checks: Option<Vec<Finding>>,
+    /// The services running on the host, with their ports. The installation keeps them.
+    #[result(returned = BEFORE_FIRST_REBOOT, sample = ["nginx (80, 443)"])]
+    pub services: Option<Vec<String>>,
+    /// The common data directories that contain data. The installation keeps the data.
+    #[result(returned = BEFORE_FIRST_REBOOT, sample = ["/home", "/srv"])]
+    pub data: Option<Vec<String>>,
+}
+
+/// The state of the host after the task.
+#[derive(Returns)]
+pub struct HostState {
+    /// Whether the installation is complete.
+    pub is_installed: bool,
+    /// Whether Proxmox VE is being installed, or was installed, by this module.
+    pub is_from_debian: bool,
+    /// Whether Ansible runs on this host, regardless of the connection type. A reboot would then end the play.
+    pub is_controller: bool,
+    /// Whether the node is a member of a cluster.
+    pub is_member: bool,
+}
 
 const BEFORE_FIRST_REBOOT: &str = "before the first reboot";
 const UNTIL_INSTALLED: &str = "until Proxmox VE is installed";
 
-const TABLE: Spec = Spec {
+/// The module specification.
+pub static SPEC: Spec = Spec {
     options: Args::OPTIONS,
     supports_check_mode: true,
     check_mode_details: &[
@@ -85,45 +118,6 @@ const TABLE: Spec = Spec {
     ],
     supports_diff: true,
     examples: EXAMPLES,
-    returns: &[
-        MSG,
-        Ret::new("reboot", Kind::Bool, &["Whether the host must be rebooted now and the module run again."]),
-        Ret::new("is_installed", Kind::Bool, &["Whether the installation is complete."]),
-        Ret::new(
-            "is_from_debian",
-            Kind::Bool,
-            &["Whether Proxmox VE is being installed, or was installed, by this module."],
-        ),
-        IS_CONTROLLER,
-        Ret::new("is_member", Kind::Bool, &["Whether the node is a member of a cluster."]),
-        Ret::new(
-            "is_at_work",
-            Kind::Bool,
-            &["Whether packages are still being installed, in which case the confirmation must be repeated."],
-        )
-        .returned("with O(confirm)"),
-        CHECKS.returned(BEFORE_FIRST_REBOOT),
-        Ret::new(
-            "services",
-            Kind::List,
-            &["The services running on the host, with their ports. The installation keeps them."],
-        )
-        .elements(Kind::Str)
-        .returned(BEFORE_FIRST_REBOOT)
-        .sample(r#"["nginx (80, 443)"]"#),
-        Ret::new(
-            "data",
-            Kind::List,
-            &["The common data directories that contain data. The installation keeps the data."],
-        )
-        .elements(Kind::Str)
-        .returned(BEFORE_FIRST_REBOOT)
-        .sample(r#"["/home", "/srv"]"#),
-        ATTACHED.returned(UNTIL_INSTALLED),
-        OPERATION,
-        STEPS.returned(UNTIL_INSTALLED),
-        ELAPSED.returned(UNTIL_INSTALLED),
-    ],
     notes: &[
         "The installation takes three calls with reboots between them, which the role C(sddc.pve.debian) performs. \
          Each call keeps running if the connection is lost, and the next call resumes an interrupted one.",
@@ -139,7 +133,6 @@ const TABLE: Spec = Spec {
     requirements: &[
         "Must run as root (C(become: true)) on Debian 12 or 13. Python is not required on the host.",
     ],
-    author: AUTHOR,
     ..Spec::new(
         "pve_debian",
         "Install Proxmox VE on a Debian host",
@@ -148,7 +141,8 @@ const TABLE: Spec = Spec {
              guide. The module does not reboot the host.",
         ],
     )
-};
+}
+.strip_docs();
 
 const EXAMPLES: &str = r#"- name: Install Proxmox VE up to the next required reboot
   sddc.pve.pve_debian:

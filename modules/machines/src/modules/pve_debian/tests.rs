@@ -317,7 +317,7 @@ fn check_mode_shows_the_bridge_and_changes_nothing() {
     let args = json!({"cluster_name": "oracle", "name": "pve1.example.com", "first_bridge": "vmbr0", "ignore": ["debian-unused"]});
     let predicted = run_module(run, &fake.node(), &with_check_mode(invocation(&MODULE, args), true)).unwrap();
     assert!(predicted.changed && format!("{:?}", predicted.diff).contains("bridge-ports eno1"));
-    assert_eq!(predicted.data["data"], json!(["/srv"]));
+    assert_eq!(predicted.fields()["data"], json!(["/srv"]));
     assert_unchanged(&fake, &before);
 }
 

@@ -2,40 +2,39 @@
 
 pub mod spec;
 
-use ansible_module::{Diff, Failure, Module, Outcome};
+use ansible_module::{Diff, Module, ModuleResult, Outcome};
 use formats::interfaces::FILE;
 use host::Node;
 use module_support::audit::Entry;
 use module_support::shared_spec::SIDE_EFFECTS;
-use module_support::steps::Steps;
+use module_support::steps::{Steps, WorkResult};
 use tools::names;
 
 use crate::network::trial::{self, TrialStatus};
 use crate::network::{self, Change};
-use spec::Args;
 pub(crate) use spec::INTERFACE;
+use spec::{Args, Output};
 
 /// The specification and entry point of `pve_network`.
-pub static MODULE: Module<Node> =
+pub static MODULE: Module<Node, Output> =
     Module { spec: &spec::SPEC, run: |node, call| module_support::requirements::on_proxmox(node, call, run) };
 
 /// Runs the module with validated arguments.
-pub fn run(node: &Node, mut args: Args, check_mode: bool) -> Result<Outcome, Failure> {
+pub fn run(node: &Node, mut args: Args, check_mode: bool) -> ModuleResult<Output> {
     if args.cluster_name.is_empty() {
         args.cluster_name = observe::own_cluster_name(node).unwrap_or_default();
     }
-    let mut steps = Steps::start(node);
-    let result = configure(node, check_mode, &args, &mut steps);
-    steps.finish(node, result)
+    Steps::record(node, |steps| configure(node, check_mode, &args, steps))
 }
 
-fn configure(node: &Node, check_mode: bool, args: &Args, steps: &mut Steps) -> anyhow::Result<Outcome> {
+fn configure(node: &Node, check_mode: bool, args: &Args, steps: &mut Steps) -> WorkResult<Output> {
     names::ensure_root(node)?;
     let plan_change = || network::prepare(node, &args.interfaces, args.first_bridge.as_deref());
     if check_mode {
         let change = plan_change()?;
         let is_due = !change.changed_names.is_empty() || trial::is_pending(node)?;
-        return Ok(outcome(&change, "would configure", change.edited.clone()).with("is_due", is_due));
+        let output = Output { on_trial: 0, is_due: Some(is_due) };
+        return Ok(outcome(&change, "would configure", change.edited.clone()).returning(output));
     }
     let _lock = trial::lock(node)?;
     let is_confirmed = match trial::resolve_pending(node, &args.attempt)? {
@@ -51,7 +50,9 @@ fn configure(node: &Node, check_mode: bool, args: &Args, steps: &mut Steps) -> a
     let change = plan_change()?;
     if change.changed_names.is_empty() {
         return Ok(match is_confirmed {
-            true => Outcome::changed("a new connection confirmed the network change").with("on_trial", 0),
+            true => {
+                Outcome::changed("a new connection confirmed the network change").returning(Output::default())
+            }
             false => outcome(&change, "", String::new()),
         });
     }
@@ -71,20 +72,20 @@ fn configure(node: &Node, check_mode: bool, args: &Args, steps: &mut Steps) -> a
     Ok(if is_on_trial { on_trial(outcome, args) } else { outcome })
 }
 
-fn outcome(change: &Change, verb: &str, after: String) -> Outcome {
+fn outcome(change: &Change, verb: &str, after: String) -> Outcome<Output> {
     let outcome = match change.changed_names.is_empty() {
         true => Outcome::unchanged("the network configuration is up to date"),
         false => Outcome::changed(format!("{verb} {}", change.subjects().join(", ")))
             .diff(Diff::text(FILE, &change.text, after))
             .diff(Diff::text(SIDE_EFFECTS, "", network::side_effects())),
     };
-    outcome.with("on_trial", 0)
+    outcome.returning(Output::default())
 }
 
 /// Marks the outcome as on trial. Adds a warning unless an attempt ID is given, which means that the collection's
 /// action plugin reconnects automatically.
-fn on_trial(outcome: Outcome, args: &Args) -> Outcome {
-    let outcome = outcome.with("on_trial", args.undo_after);
+fn on_trial(outcome: Outcome<Output>, args: &Args) -> Outcome<Output> {
+    let outcome = outcome.returning(Output { on_trial: args.undo_after, is_due: None });
     if !args.attempt.is_empty() {
         return outcome;
     }

@@ -2,10 +2,11 @@
 
 #![allow(missing_docs, reason = "shared options and choices are documented by the option descriptions")]
 
-use ansible_module::{Kind, Opt, Options, Ret, SeeAlso, Spec};
+use ansible_module::{Kind, Opt, Options, Returns, SeeAlso, Spec};
 use module_support::audit::AuditPolicy;
 use module_support::limits;
-use module_support::shared_spec::{AUDIT, AUTHOR, ELAPSED, MSG, REQUIRES_ROOT, STEPS};
+use module_support::shared_spec::{AUDIT, REQUIRES_ROOT};
+use module_support::steps::Timing;
 use serde::Deserialize;
 
 use crate::network::DesiredInterface;
@@ -33,8 +34,18 @@ pub struct Args {
     pub audit: AuditPolicy,
 }
 
-/// The module specification.
-pub static SPEC: Spec = TABLE.strip_docs();
+/// The module's result.
+#[derive(Default, Returns)]
+#[result(shared = Timing)]
+pub struct Output {
+    /// The number of seconds within which the node rolls back the change unless it is confirmed. 0 once the change is
+    /// permanent.
+    pub on_trial: u64,
+    /// Whether a normal run would have work to do, either applying a change or resolving an earlier one that is
+    /// awaiting confirmation.
+    #[result(returned = "in check mode")]
+    pub is_due: Option<bool>,
+}
 
 const ROUTE: &[Opt] = &[
     Opt::new("to", Kind::Str, &["The destination network, such as V(10.20.0.0/16), or a single address."])
@@ -97,30 +108,13 @@ pub(crate) const INTERFACE: &[Opt] = &[
          or bond inherits the MTU of its NICs by default."]).range(576..=65520),
 ];
 
-const TABLE: Spec = Spec {
+/// The module specification.
+pub static SPEC: Spec = Spec {
     options: Args::OPTIONS,
     supports_check_mode: true,
     check_mode_details: &["Reports which interfaces would change and shows the resulting file."],
     supports_diff: true,
     examples: EXAMPLES,
-    returns: &[
-        MSG,
-        Ret::new(
-            "on_trial",
-            Kind::Int,
-            &["The number of seconds within which the node rolls back the change unless it is confirmed. 0 once \
-                 the change is permanent."],
-        ),
-        Ret::new(
-            "is_due",
-            Kind::Bool,
-            &["Whether a normal run would have work to do, either applying a change or resolving an earlier one \
-                 that is awaiting confirmation."],
-        )
-        .returned("in check mode"),
-        STEPS,
-        ELAPSED,
-    ],
     notes: &[
         "When a NIC becomes a port or slave, its addresses, gateways and routes move to the topmost interface. When \
          an address moves to another interface on the same NICs, the gateways and routes move with it. Several \
@@ -140,7 +134,6 @@ const TABLE: Spec = Spec {
         "Checks that bridges are up and that bonds are suitable for corosync.",
     )],
     requirements: &[REQUIRES_ROOT],
-    author: AUTHOR,
     ..Spec::new(
         "pve_network",
         "Manage bonds, VLANs, bridges, addresses and routes of a Proxmox VE node",
@@ -149,7 +142,8 @@ const TABLE: Spec = Spec {
              VE API.",
         ],
     )
-};
+}
+.strip_docs();
 
 const EXAMPLES: &str = r#"- name: Add a second bridge for guests and a second corosync network
   sddc.pve.pve_network:

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
-use ansible_module::{Failure, Module, Outcome};
+use ansible_module::{Failure, Module, ModuleResult, Outcome};
 use anyhow::ensure;
 use host::Node;
 use host::https::Fingerprint;
@@ -23,26 +23,26 @@ use crate::provision::desired::{DesiredNode, ReportTarget};
 use crate::provision::job::{self, InstallJob, Phase, Timeouts, normalise_identifiers};
 use crate::provision::plan::{Plan, plan};
 use crate::provision::unit::{self, Settings};
-use spec::{Args, State};
+use spec::{Args, Output, State};
 
 /// Entry point and specification of the module.
-pub static MODULE: Module<Node> =
+pub static MODULE: Module<Node, Output> =
     Module { spec: &spec::SPEC, run: |node, call| run(node, call.args()?, call.check_mode) };
 
 /// The ports that are probed to detect a running machine: SSH and the API.
 const PROBED_PORTS: [u16; 2] = [22, 8006];
 
 /// Runs the module with validated arguments.
-pub fn run(node: &Node, args: Args, check_mode: bool) -> Result<Outcome, Failure> {
-    let mut steps = Steps::start(node);
-    let result = names::ensure_root(node).map_err(Failure::from).and_then(|()| match args.state {
-        State::Present => arm(node, check_mode, &args, &mut steps),
-        State::Absent => remove(node, check_mode, &args, &mut steps),
-    });
-    steps.finish(node, result)
+pub fn run(node: &Node, args: Args, check_mode: bool) -> ModuleResult<Output> {
+    Steps::record(node, |steps| {
+        names::ensure_root(node).map_err(Failure::from).and_then(|()| match args.state {
+            State::Present => arm(node, check_mode, &args, steps),
+            State::Absent => remove(node, check_mode, &args, steps),
+        })
+    })
 }
 
-fn remove(node: &Node, check_mode: bool, args: &Args, steps: &mut Steps) -> Result<Outcome, Failure> {
+fn remove(node: &Node, check_mode: bool, args: &Args, steps: &mut Steps) -> ModuleResult<Output> {
     let exists = unit::exists(node);
     let jobs = unit::jobs(node)?;
     let now = job::now(node);
@@ -77,7 +77,7 @@ fn audit_entry(node: &Node, args: &Args, operation: &str, subjects: Vec<String>,
     Entry { cluster, operation, subjects, duration: steps.elapsed(node), ..Entry::default() }
 }
 
-fn arm(node: &Node, check_mode: bool, args: &Args, steps: &mut Steps) -> Result<Outcome, Failure> {
+fn arm(node: &Node, check_mode: bool, args: &Args, steps: &mut Steps) -> ModuleResult<Output> {
     let saved_settings = steps.attempt(node, "read the current state", || unit::load_settings(node))?;
     let running = steps.run(node, "check which machines are running", || running_machines(node, args));
     let make_plan = |jobs: &[InstallJob]| {
@@ -154,19 +154,16 @@ fn arm(node: &Node, check_mode: bool, args: &Args, steps: &mut Steps) -> Result<
             armed.join(", ")
         ),
     };
-    let outcome = Outcome::new(is_changed, msg);
-    let outcome = outcome
-        .with("armed", &planned.to_arm)
-        .with("running", &planned.running)
-        .with("installed", &planned.installed)
-        .with("disarmed", &disarmed);
-    // A certificate generated in check mode is discarded, so it must not be used to prepare a medium.
-    let outcome = match is_new && check_mode {
-        true => outcome,
-        false => outcome.with("prepare", prepare_command(args, &server, fingerprint)),
-    };
     let host = server.rsplit_once(':').map_or(server.as_str(), |(host, _)| host);
-    Ok(outcome.with("url", format!("http://{host}:{}", args.http_port)))
+    Ok(Outcome::new(is_changed, msg).returning(Output {
+        armed: planned.to_arm,
+        running: planned.running,
+        installed: planned.installed,
+        disarmed,
+        // A certificate generated in check mode is discarded, so it must not be used to prepare a medium.
+        prepare: (!(is_new && check_mode)).then(|| prepare_command(args, &server, fingerprint)),
+        url: format!("http://{host}:{}", args.http_port),
+    }))
 }
 
 /// Returns the nodes that an earlier run armed and that are no longer listed in `reinstall`. They are disarmed, because

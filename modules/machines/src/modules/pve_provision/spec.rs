@@ -2,10 +2,11 @@
 
 #![allow(missing_docs, reason = "shared options and choices are documented in the option descriptions")]
 
-use ansible_module::{Choices, Kind, Opt, Options, Ret, SeeAlso, Spec};
+use ansible_module::{Choices, Kind, Opt, Options, Returns, SeeAlso, Spec};
 use module_support::audit::AuditPolicy;
 use module_support::limits;
-use module_support::shared_spec::{AUDIT, AUTHOR, CLUSTER_NAME, ELAPSED, MSG, PORTS, STEPS, TIMEOUT_RANGE};
+use module_support::shared_spec::{AUDIT, CLUSTER_NAME, PORTS, TIMEOUT_RANGE};
+use module_support::steps::Timing;
 use serde::Deserialize;
 
 use crate::provision::desired::DesiredNode;
@@ -67,8 +68,33 @@ pub enum State {
     Absent,
 }
 
-/// Specification of the module.
-pub static SPEC: Spec = TABLE.strip_docs();
+/// The module's result.
+#[derive(Returns)]
+#[result(shared = Timing)]
+pub struct Output {
+    /// Nodes that were armed, so that their machines receive an answer file. Start these machines.
+    #[result(returned = "with O(state=present)", sample = ["node1"])]
+    pub armed: Vec<String>,
+    /// Nodes whose installation is in progress. Do not interrupt them.
+    #[result(returned = "with O(state=present)", sample = [])]
+    pub running: Vec<String>,
+    /// Nodes that an earlier run installed.
+    #[result(returned = "with O(state=present)", sample = [])]
+    pub installed: Vec<String>,
+    /// Nodes that an earlier run armed and that were still waiting for the installer. They are no longer listed for
+    /// reinstallation, so they will not be installed.
+    #[result(returned = "with O(state=present)", sample = [])]
+    pub disarmed: Vec<String>,
+    /// The command that prepares the installation medium. Run it on this host with your ISO.
+    #[result(
+        returned = "except in check mode before the service exists, because the command contains its certificate \
+                 fingerprint"
+    )]
+    pub prepare: Option<String>,
+    /// Base URL of C(/api/status) and C(/boot/MAC).
+    #[result(returned = "with O(state=present)", sample = "http://10.10.1.10:8080")]
+    pub url: String,
+}
 
 const NODE: &[Opt] = &[
     Opt::new("name", Kind::Str, &["Name of the node."]).required(),
@@ -165,32 +191,12 @@ const NODE: &[Opt] = &[
     Opt::new("password", Kind::Str, &["Root password. Used if O(nodes[].password_hash) is not set."]).no_log(),
 ];
 
-const TABLE: Spec = Spec {
+/// Specification of the module.
+pub static SPEC: Spec = Spec {
     options: Args::OPTIONS,
     supports_check_mode: true,
     check_mode_details: &["Runs all checks and reports which nodes would be installed."],
-    supports_diff: false,
     examples: EXAMPLES,
-    returns: &[
-        MSG,
-        Ret::new("armed", Kind::List, &["Nodes that were armed, so that their machines receive an answer file. Start these machines."]).elements(Kind::Str).sample(r#"["node1"]"#),
-        Ret::new("running", Kind::List, &["Nodes whose installation is in progress. Do not interrupt them."]).elements(Kind::Str).sample("[]"),
-        Ret::new("installed", Kind::List, &["Nodes that an earlier run installed."]).elements(Kind::Str).sample("[]"),
-        Ret::new(
-            "disarmed",
-            Kind::List,
-            &["Nodes that an earlier run armed and that were still waiting for the installer. They are no longer \
-                 listed for reinstallation, so they will not be installed."],
-        )
-        .elements(Kind::Str)
-        .sample("[]"),
-        Ret::new("prepare", Kind::Str, &["The command that prepares the installation medium. Run it on this host with your ISO."])
-            .returned("except in check mode before the service exists, because the command contains its certificate \
-                 fingerprint"),
-        Ret::new("url", Kind::Str, &["Base URL of C(/api/status) and C(/boot/MAC)."]).sample(r#""http://10.10.1.10:8080""#),
-        STEPS,
-        ELAPSED,
-    ],
     notes: &[
         "The module refuses a node that is a cluster member, has guests or runs Ceph. It also refuses a node that \
          responds but cannot be inspected.",
@@ -209,9 +215,10 @@ const TABLE: Spec = Spec {
             "How the installer obtains its answer file.",
         ),
     ],
-    requirements: &["Runs as root (C(become: true)) on any Debian host with systemd and tzdata. The host needs neither Proxmox \
-         VE nor Python."],
-    author: AUTHOR,
+    requirements: &[
+        "Runs as root (C(become: true)) on any Debian host with systemd and tzdata. The host needs neither Proxmox \
+         VE nor Python.",
+    ],
     ..Spec::new(
         "pve_provision",
         "Install Proxmox VE on bare-metal machines",
@@ -222,7 +229,8 @@ const TABLE: Spec = Spec {
              that would not work.",
         ],
     )
-};
+}
+.strip_docs();
 
 const EXAMPLES: &str = r#"- name: Check whether the node is empty
   sddc.pve.pve_cluster_info:

@@ -65,7 +65,7 @@ fn requested_nodes_are_armed_and_their_secrets_stay_out_of_the_result() {
     assert_unchanged(&fake, &before);
     assert!(!unit::exists(&fake.node()));
     // A medium prepared for a certificate from check mode would not work with the real service.
-    assert!(!predicted.data.contains_key("prepare"));
+    assert!(!predicted.fields().contains_key("prepare"));
 
     let result = call(&fake, default_args());
     assert_eq!(

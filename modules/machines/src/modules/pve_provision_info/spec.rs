@@ -1,9 +1,12 @@
 //! Options and documentation of `pve_provision_info`.
 
-use ansible_module::{Kind, Options, Ret, SeeAlso, Spec};
+use ansible_module::{Options, Returns, SeeAlso, Spec};
 use module_support::limits;
-use module_support::shared_spec::{AUTHOR, ELAPSED, MSG, STEPS, TIMEOUT_RANGE};
+use module_support::shared_spec::TIMEOUT_RANGE;
+use module_support::steps::Timing;
 use serde::Deserialize;
+
+use crate::provision::job::Phase;
 
 /// Validated module arguments.
 #[derive(Clone, Deserialize, Options)]
@@ -23,39 +26,45 @@ pub struct Args {
     pub timeout: u64,
 }
 
-/// Specification of the module.
-pub static SPEC: Spec = TABLE.strip_docs();
+/// The module's result.
+#[derive(Default, Returns)]
+#[result(shared = Timing)]
+pub struct Output {
+    /// The progress of each node.
+    pub nodes: Vec<NodeProgress>,
+    /// The progress as text, one line per node.
+    pub lines: Vec<String>,
+    /// Whether all nodes are V(ready) or V(failed).
+    #[result(sample = false)]
+    pub is_over: bool,
+}
 
-const TABLE: Spec = Spec {
+/// The progress of one installation.
+#[derive(Returns)]
+pub struct NodeProgress {
+    /// Name of the node.
+    pub name: String,
+    /// V(waiting), V(installing), V(ready) or V(failed).
+    #[result(kind = Str)]
+    pub status: Phase,
+    /// What the installation is waiting for, and the most recent event.
+    pub detail: String,
+    /// IP address of the node.
+    pub address: String,
+    /// SSH host keys that the machine reported.
+    pub host_keys: Vec<String>,
+    /// Whether the machine has reported a finished installation. The node may not have booted yet.
+    pub is_installed: bool,
+}
+
+/// Specification of the module.
+pub static SPEC: Spec = Spec {
     options: Args::OPTIONS,
     supports_check_mode: true,
     check_mode_details: &["Changes nothing in either mode."],
-    supports_diff: false,
     examples: "- name: Read the progress of the installation\n  sddc.pve.pve_provision_info:\n  delegate_to: deploy1\n  run_once: true\n  register: progress\n",
-    returns: &[
-        MSG,
-        Ret::new("nodes", Kind::List, &["The progress of each node."]).elements(Kind::Dict).contains(&[
-            Ret::new("name", Kind::Str, &["Name of the node."]),
-            Ret::new("status", Kind::Str, &["V(waiting), V(installing), V(ready) or V(failed)."]),
-            Ret::new("detail", Kind::Str, &["What the installation is waiting for, and the most recent event."]),
-            Ret::new("address", Kind::Str, &["IP address of the node."]),
-            Ret::new("host_keys", Kind::List, &["SSH host keys that the machine reported."])
-                .elements(Kind::Str),
-            Ret::new(
-                "is_installed",
-                Kind::Bool,
-                &["Whether the machine has reported a finished installation. The node may not have booted yet."],
-            ),
-        ]),
-        Ret::new("lines", Kind::List, &["The progress as text, one line per node."]).elements(Kind::Str),
-        Ret::new("is_over", Kind::Bool, &["Whether all nodes are V(ready) or V(failed)."]).sample("false"),
-        STEPS,
-        ELAPSED,
-    ],
-    notes: &[],
     seealso: &[SeeAlso::Module("sddc.pve.pve_provision", "Installs nodes.")],
     requirements: &["Runs as root (C(become: true)) on the same host as M(sddc.pve.pve_provision)."],
-    author: AUTHOR,
     ..Spec::new(
         "pve_provision_info",
         "Report the progress of node installations",
@@ -64,4 +73,5 @@ const TABLE: Spec = Spec {
              waits for a change.",
         ],
     )
-};
+}
+.strip_docs();

@@ -12,6 +12,7 @@ use host::paths::{RUNTIME_DIR, STATE_DIR};
 use host::{Cmd, Deadline, FileMode, Node};
 use operation::Deferred;
 use operation::audit::{self, Entry, format_utc};
+use result_docs::Documented;
 use secrecy::SecretString;
 use serde::{Deserialize, Serialize};
 use tools::names;
@@ -82,11 +83,11 @@ pub enum RestoreOutcome {
 }
 
 /// The current temporary password as it appears in listings, without the secret.
-#[derive(Clone, Debug, Serialize)]
+#[derive(Clone, Debug, Serialize, Documented)]
 pub struct PasswordInfo {
-    /// The ID of the password.
+    /// ID of the temporary password.
     pub id: String,
-    /// When the password expires, in UTC.
+    /// Time at which the temporary password expires, in UTC.
     pub expires: String,
     /// The expiry time, as a Unix timestamp.
     #[serde(skip)]

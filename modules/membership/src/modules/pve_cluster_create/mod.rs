@@ -3,25 +3,25 @@
 mod plan;
 pub mod spec;
 
-use ansible_module::{Diff, Failure, Module, Outcome};
+use ansible_module::{Diff, Failure, Module, ModuleResult, Outcome};
 use host::Node;
-use module_support::session::{Session, own_address};
+use module_support::session::{Session, SessionOutput, own_address};
 use module_support::shared_spec::SIDE_EFFECTS;
+use module_support::steps::WorkResult;
 use operation::Operation;
-use serde_json::{Value, json};
 use tools::names;
 
 use crate::create::Request;
 use crate::{node_lock, side_effects};
 use plan::Plan;
-use spec::{Args, State};
+use spec::{Args, Membership, Output, Present, State};
 
 /// The module's specification and entry point.
-pub static MODULE: Module<Node> =
+pub static MODULE: Module<Node, Output> =
     Module { spec: &spec::SPEC, run: |node, call| module_support::requirements::on_proxmox(node, call, run) };
 
 /// Runs the module with validated arguments.
-pub fn run(node: &Node, args: Args, check_mode: bool) -> Result<Outcome, Failure> {
+pub fn run(node: &Node, args: Args, check_mode: bool) -> ModuleResult<Output> {
     if args.state != State::Present {
         return update_lock(node, check_mode, &args).map_err(lock_failure);
     }
@@ -37,21 +37,19 @@ pub fn run(node: &Node, args: Args, check_mode: bool) -> Result<Outcome, Failure
     let context = format!("node {name:?} cannot create cluster {cluster_name:?}");
     let plan = plan::plan(&session.facts, &args).map_err(|problems| session.refusal(&context, &problems))?;
     let address = own_address(&session.facts);
-    let outcome: Result<Outcome, Failure> = match plan {
+    let is_predicted = check_mode && matches!(plan, Plan::Create { .. });
+    let (outcome, membership) = match plan {
         Plan::AlreadyExists { differences } => {
             let changed = session.attached.is_some();
             session.warnings.extend(differences);
             let msg = format!("node {name:?} is a quorate member of cluster {cluster_name:?}");
-            Ok(with_cluster(session.outcome(changed, msg), &existing_cluster(&session)))
+            (session.outcome(changed, msg), Membership::from(&session.facts))
         }
         Plan::Create { preview, .. } if check_mode => {
             let msg = format!("node {name:?} would create cluster {cluster_name:?}");
             let outcome = session.outcome(true, msg).diff(Diff::text("/etc/pve/corosync.conf", "", preview));
-            let fingerprint = &session.facts.fingerprint;
-            Ok(with_cluster(
-                outcome,
-                &json!({ "cluster": cluster_name, "members": [name], "fingerprint": fingerprint }),
-            ))
+            let fingerprint = session.facts.fingerprint.clone();
+            (outcome, Membership { members: vec![name.clone()], config_version: None, fingerprint })
         }
         Plan::Create { request, .. } => {
             node_lock::check(node, args.claim.as_deref()).map_err(lock_failure)?;
@@ -59,10 +57,12 @@ pub fn run(node: &Node, args: Args, check_mode: bool) -> Result<Outcome, Failure
             let conf = node.read(formats::corosync_conf::SHARED_CONF)?.unwrap_or_default();
             let msg = format!("node {name:?} created cluster {cluster_name:?}");
             let outcome = session.outcome(true, msg).diff(Diff::text("/etc/pve/corosync.conf", "", conf));
-            Ok(with_cluster(outcome, &result))
+            (outcome, serde_json::from_value(result)?)
         }
     };
-    let outcome = outcome?.with("address", address);
+    let present =
+        Present { node: (!is_predicted).then_some(name), cluster: cluster_name, address, membership };
+    let outcome = outcome.returning(Output { present: Some(present), claimed_by_another: None });
     Ok(if outcome.diff.is_empty() {
         outcome
     } else {
@@ -72,7 +72,7 @@ pub fn run(node: &Node, args: Args, check_mode: bool) -> Result<Outcome, Failure
 
 /// Takes or releases the lock that a controller holds while it creates a cluster or changes its members. The lock is
 /// stored under /run, so this does not count as a change.
-fn update_lock(node: &Node, check_mode: bool, args: &Args) -> anyhow::Result<Outcome> {
+fn update_lock(node: &Node, check_mode: bool, args: &Args) -> WorkResult<Output> {
     names::ensure_root(node)?;
     let owner = args.claim.as_deref().unwrap_or_default();
     match args.state {
@@ -80,14 +80,17 @@ fn update_lock(node: &Node, check_mode: bool, args: &Args) -> anyhow::Result<Out
         State::Locked => node_lock::acquire(node, owner, args.lifetime)?,
         _ => node_lock::release(node, owner)?,
     }
-    Ok(Outcome::unchanged("nothing on this node has changed").with("steps", [0; 0]).with("elapsed", 0))
+    Ok(Outcome {
+        shared: Some(SessionOutput::default()),
+        ..Outcome::unchanged("nothing on this node has changed")
+    })
 }
 
 /// Converts an error into a failure that tells the caller whether to retry. Retrying only helps if another controller
 /// holds the lock.
-fn lock_failure(error: anyhow::Error) -> Failure {
+fn lock_failure(error: anyhow::Error) -> Failure<Output> {
     let is_locked = error.is::<node_lock::AlreadyLocked>();
-    Failure::from(error).with("claimed_by_another", is_locked)
+    Failure::from(error).returning(Output { present: None, claimed_by_another: Some(is_locked) })
 }
 
 fn request_target(cluster_name: &str, own_name: &str) -> String {
@@ -100,22 +103,6 @@ fn request_target(cluster_name: &str, own_name: &str) -> String {
         token_coefficient: None,
     };
     request.target()
-}
-
-fn existing_cluster(session: &Session<'_>) -> Value {
-    let cluster = session.facts.cluster.as_ref();
-    json!({
-        "cluster": cluster.map(|cluster| &cluster.name),
-        "config_version": cluster.map(|cluster| cluster.config_version),
-        "members": session.facts.pmxcfs.online,
-        "fingerprint": session.facts.fingerprint,
-        "node": session.facts.node,
-    })
-}
-
-fn with_cluster(outcome: Outcome, result: &Value) -> Outcome {
-    let keys = ["node", "cluster", "config_version", "members", "fingerprint"];
-    keys.into_iter().fold(outcome, |outcome, key| outcome.with(key, &result[key]))
 }
 
 #[cfg(test)]

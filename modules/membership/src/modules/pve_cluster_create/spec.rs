@@ -2,13 +2,12 @@
 
 #![allow(missing_docs, reason = "shared options and choices are documented in the option descriptions")]
 
-use ansible_module::{Choices, Kind, Options, Ret, SeeAlso, Spec};
+use ansible_module::{Choices, Options, Returns, SeeAlso, Spec};
 use formats::corosync_conf::LinkAddress;
+use formats::facts::NodeFacts;
 use module_support::audit::AuditPolicy;
-use module_support::shared_spec::{
-    ATTACHED, AUDIT, AUTHOR, CLUSTER_NAME, CONFIG_VERSION, ELAPSED, FINGERPRINT, LINK, MEMBERS, MSG,
-    NODE_IDS, OPERATION, REQUIRES_ROOT, STEPS, TIMEOUT_RANGE, VOTES,
-};
+use module_support::session::SessionOutput;
+use module_support::shared_spec::{AUDIT, CLUSTER_NAME, LINK, NODE_IDS, REQUIRES_ROOT, TIMEOUT_RANGE, VOTES};
 use serde::Deserialize;
 
 /// The validated module arguments.
@@ -65,34 +64,62 @@ pub enum State {
     Unlocked,
 }
 
-/// The module specification.
-pub static SPEC: Spec = TABLE.strip_docs();
+/// The module's result.
+#[derive(Default, Returns)]
+#[result(shared = SessionOutput)]
+pub struct Output {
+    #[result(flatten, returned = "with O(state=present)")]
+    pub present: Option<Present>,
+    /// Whether the module failed because another controller holds the lock on this node. If so, try again later.
+    #[result(returned = "when the lock cannot be taken, or prevents the cluster from being created")]
+    pub claimed_by_another: Option<bool>,
+}
 
-const TABLE: Spec = Spec {
+/// The cluster that was created or found.
+#[derive(Returns)]
+pub struct Present {
+    /// Name of this node, or C(null) in check mode if the cluster does not exist yet.
+    pub node: Option<String>,
+    /// Name of the cluster.
+    #[result(sample = "sddc-cluster")]
+    pub cluster: String,
+    /// The address that the node's name resolves to, for use as O(sddc.pve.pve_cluster_join#module:peer).
+    #[result(sample = "10.10.1.21")]
+    pub address: String,
+    #[result(flatten)]
+    pub membership: Membership,
+}
+
+/// The cluster as a member sees it. The operations that create and join a cluster store the same fields.
+#[derive(Deserialize, Returns)]
+pub struct Membership {
+    /// Names of the nodes that are online, as seen from this node.
+    #[result(sample = ["pve1", "pve2"])]
+    pub members: Vec<String>,
+    /// The C(config_version) of corosync.conf.
+    #[result(sample = 3)]
+    pub config_version: Option<u64>,
+    /// SHA-256 fingerprint of the certificate that the node's API serves.
+    pub fingerprint: Option<String>,
+}
+
+impl From<&NodeFacts> for Membership {
+    fn from(facts: &NodeFacts) -> Self {
+        Self {
+            members: facts.pmxcfs.online.clone(),
+            config_version: facts.cluster.as_ref().map(|cluster| cluster.config_version),
+            fingerprint: facts.fingerprint.clone(),
+        }
+    }
+}
+
+/// The module specification.
+pub static SPEC: Spec = Spec {
     options: Args::OPTIONS,
     supports_check_mode: true,
     check_mode_details: &["Runs all read-only checks and shows the corosync.conf that would be created."],
     supports_diff: true,
     examples: EXAMPLES,
-    returns: &[
-        MSG,
-        CLUSTER,
-        MEMBERS,
-        CONFIG_VERSION,
-        FINGERPRINT,
-        Ret::new(
-            "address",
-            Kind::Str,
-            &["The address that the node's name resolves to, for use as O(sddc.pve.pve_cluster_join#module:peer)."],
-        )
-        .returned("with O(state=present)")
-        .sample(r#""10.10.1.21""#),
-        CLAIMED_BY_ANOTHER,
-        ATTACHED,
-        OPERATION,
-        STEPS,
-        ELAPSED,
-    ],
     notes: &[
         "C(pvecm create) exits with 0 on several failures, such as a link address that is not local. The module \
          therefore determines success from the state of corosync, /etc/pve and the API.",
@@ -112,7 +139,6 @@ const TABLE: Spec = Spec {
         ),
     ],
     requirements: &[REQUIRES_ROOT],
-    author: AUTHOR,
     ..Spec::new(
         "pve_cluster_create",
         "Create a Proxmox VE cluster on its first node",
@@ -123,16 +149,8 @@ const TABLE: Spec = Spec {
              warnings. A node that is in another cluster is refused.",
         ],
     )
-};
-
-const CLUSTER: Ret = Ret::new("cluster", Kind::Str, &["Name of the cluster."]).sample("\"sddc-cluster\"");
-
-const CLAIMED_BY_ANOTHER: Ret = Ret::new(
-    "claimed_by_another",
-    Kind::Bool,
-    &["Whether the module failed because another controller holds the lock on this node. If so, try again later."],
-)
-.returned("when the lock cannot be taken, or prevents the cluster from being created");
+}
+.strip_docs();
 
 const EXAMPLES: &str = r"- name: Create the cluster on the first node
   sddc.pve.pve_cluster_create:

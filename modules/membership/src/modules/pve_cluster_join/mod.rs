@@ -5,30 +5,31 @@ mod precheck;
 pub mod spec;
 pub mod token_file;
 
-use ansible_module::{Diff, Failure, Module, Outcome};
+use ansible_module::{Diff, Failure, Module, ModuleResult, Outcome};
 use formats::facts::ClusterState;
 use host::Node;
 use module_support::audit::AuditPolicy;
-use module_support::session::{Session, links_or_default};
+use module_support::session::{Session, SessionOutput, links_or_default};
 use module_support::shared_spec::SIDE_EFFECTS;
 use operation::Operation;
-use serde_json::{Value, json};
+use serde_json::json;
 use tools::names;
 
 use crate::credential::seal;
 use crate::guests::{GuestImport, Scope, staging};
 use crate::join::{self, JoinMethod, Request, is_complete, teardown_status};
 use crate::local_config::{self, BACKUP_DIR, References, Settings};
+use crate::modules::pve_cluster_create::spec::Membership;
 use crate::side_effects;
 use plan::Plan;
-use spec::{Args, Method, State};
+use spec::{Args, CorosyncState, JoinRequest, Method, Output, State};
 
 /// The module's specification and entry point.
-pub static MODULE: Module<Node> =
+pub static MODULE: Module<Node, Output> =
     Module { spec: &spec::SPEC, run: |node, call| module_support::requirements::on_proxmox(node, call, run) };
 
 /// Runs the module with arguments that have already been validated.
-pub fn run(node: &Node, mut args: Args, check_mode: bool) -> Result<Outcome, Failure> {
+pub fn run(node: &Node, mut args: Args, check_mode: bool) -> ModuleResult<Output> {
     if !args.method.is_given && args.material.is_none() {
         args.method.value = args.implied_method();
     }
@@ -41,7 +42,7 @@ pub fn run(node: &Node, mut args: Args, check_mode: bool) -> Result<Outcome, Fai
 
 /// Generates a key for this join. The key is stored under /run and is valid for one hour, so it does not count as a
 /// change.
-fn request(node: &Node, check_mode: bool, audit: AuditPolicy) -> Result<Outcome, Failure> {
+fn request(node: &Node, check_mode: bool, audit: AuditPolicy) -> ModuleResult<Output> {
     names::ensure_root(node)?;
     let name = names::own_name(node)?;
     if !check_mode {
@@ -49,22 +50,21 @@ fn request(node: &Node, check_mode: bool, audit: AuditPolicy) -> Result<Outcome,
         audit.ensure_writable(node)?;
     }
     let request = if check_mode { seal::sample_request(node, &name) } else { seal::request(node, &name)? };
-    let mut request = json!(request);
     // If the name does not resolve, the join reports that later.
-    if let Ok(address) = names::own_address(node) {
-        request["address"] = json!(address);
-    }
+    let address = names::own_address(node).ok();
+    let join_request = Some(JoinRequest { name: request.name, public_key: request.public_key, address });
     let msg = format!("node {name:?} has a key for receiving join data");
-    Ok(Outcome::unchanged(msg).with("join_request", request).with("steps", [0; 0]).with("elapsed", 0))
+    let outcome = Outcome::unchanged(msg).returning(Output { join_request, ..Output::default() });
+    Ok(Outcome { shared: Some(SessionOutput::default()), ..outcome })
 }
 
 /// Resumes or rolls back an interrupted join, so that the play continues with a node in a known state.
-fn recover(node: &Node, check_mode: bool, args: &Args) -> Result<Outcome, Failure> {
+fn recover(node: &Node, check_mode: bool, args: &Args) -> ModuleResult<Output> {
     let target = |own_name: &str| join::target(own_name, &args.cluster_name);
-    let begin = || Session::begin(node, args.timeout, check_mode, Request::KIND, target);
+    let begin = || Session::<Output>::begin(node, args.timeout, check_mode, Request::KIND, target);
     let started = match begin() {
         // The join was still running, and has rolled itself back. That leaves the node in a known state too.
-        Err(failure) if failure.data.get("rolled_back") == Some(&json!(true)) => {
+        Err(failure) if failure.shared.as_ref().is_some_and(|shared| shared.rolled_back == Some(true)) => {
             begin().map(|mut session| {
                 session.warnings.push(format!("an earlier join has failed: {}", failure.msg));
                 session.warnings.extend(failure.warnings);
@@ -101,11 +101,15 @@ fn recover(node: &Node, check_mode: bool, args: &Args) -> Result<Outcome, Failur
         Some(cluster) => format!("no unfinished join: node {name:?} is in cluster {cluster:?}"),
         None => format!("no unfinished join: node {name:?} is not in a cluster"),
     };
-    let outcome = session.outcome(changed, msg).with("node", name).with("cluster", cluster);
-    Ok(corosync_state(node, name).into_iter().fold(outcome, |outcome, (key, value)| outcome.with(key, value)))
+    Ok(session.outcome(changed, msg).returning(Output {
+        node: Some(name.clone()),
+        cluster: Some(cluster.cloned()),
+        corosync: Some(corosync_state(node, name)),
+        ..Output::default()
+    }))
 }
 
-fn join(node: &Node, check_mode: bool, args: Args) -> Result<Outcome, Failure> {
+fn join(node: &Node, check_mode: bool, args: Args) -> ModuleResult<Output> {
     let cluster = args.cluster_name.clone();
     let target = |own_name: &str| join::target(own_name, &cluster);
     let mut session = Session::begin(node, args.timeout, check_mode, Request::KIND, target)?;
@@ -121,10 +125,16 @@ fn join(node: &Node, check_mode: bool, args: Args) -> Result<Outcome, Failure> {
     let with_guests = args.with_guests && !session.facts.guests.is_empty();
     let plan = plan::plan(&session.facts, &cluster, &links, is_complete(node, &name), with_guests)
         .map_err(|problems| session.refusal(&summary, &problems))?;
+    let as_member = |membership| Output {
+        node: Some(name.clone()),
+        cluster: Some(Some(cluster.clone())),
+        membership: Some(membership),
+        ..Output::default()
+    };
     if plan == Plan::Unchanged {
         let msg = format!("node {name:?} is a member of cluster {cluster:?}");
-        let observed = observed_membership(&session);
-        return Ok(with_membership(session.outcome(session.attached.is_some(), msg), &observed));
+        let output = as_member(Membership::from(&session.facts));
+        return Ok(session.outcome(session.attached.is_some(), msg).returning(output));
     }
     let import = match plan == Plan::Join && with_guests {
         true => guest_import(&mut session, &args, &summary)
@@ -133,7 +143,7 @@ fn join(node: &Node, check_mode: bool, args: Args) -> Result<Outcome, Failure> {
     };
     let (method, preview) = match plan {
         Plan::Finish => (Some(JoinMethod::Finish), precheck::Preview::default()),
-        _ => precheck::check(&mut session, check_mode, args, &mut links, &summary)
+        _ => precheck::check(&mut session, check_mode, &args, &mut links, &summary)
             .map_err(|failure| with_corosync_state(node, &name, failure))?,
     };
     let (own_settings, references) = match plan {
@@ -143,7 +153,7 @@ fn join(node: &Node, check_mode: bool, args: Args) -> Result<Outcome, Failure> {
             local_config::references(node)?,
         ),
     };
-    let with_diffs = |outcome: Outcome| match outcome.diff(preview.diff(&name, &cluster)) {
+    let with_diffs = |outcome: Outcome<Output>| match outcome.diff(preview.diff(&name, &cluster)) {
         outcome if plan == Plan::Finish => outcome,
         outcome => outcome.diff(Diff::text(SIDE_EFFECTS, "", side_effects::ON_JOIN.concat())),
     };
@@ -162,7 +172,8 @@ fn join(node: &Node, check_mode: bool, args: Args) -> Result<Outcome, Failure> {
                 Vec::from_iter([headline].into_iter().chain(consequences).chain(import.warnings)).join("; ")
             }
         };
-        return Ok(with_diffs(session.outcome(true, msg)).with("cluster", cluster));
+        let outcome = with_diffs(session.outcome(true, msg));
+        return Ok(outcome.returning(Output { cluster: Some(Some(cluster)), ..Output::default() }));
     };
     let request = Request {
         cluster_name: cluster.clone(),
@@ -187,11 +198,15 @@ fn join(node: &Node, check_mode: bool, args: Args) -> Result<Outcome, Failure> {
     if import.guests.is_empty() {
         session.warnings.extend(local_config::post_join_warnings(node, &name, &own_settings, &references));
     }
-    Ok(with_membership(with_diffs(session.outcome(true, msg)), &result))
+    Ok(with_diffs(session.outcome(true, msg)).returning(as_member(serde_json::from_value(result)?)))
 }
 
 /// Determines what is imported with the node's guests. Fails if the node's own state prevents the import.
-fn guest_import(session: &mut Session<'_>, args: &Args, summary: &str) -> Result<GuestImport, Failure> {
+fn guest_import(
+    session: &mut Session<'_, Output>,
+    args: &Args,
+    summary: &str,
+) -> Result<GuestImport, Failure<Output>> {
     let name = session.facts.node.clone();
     let mut import = session.inspect("determine what to import with the guests", |node| {
         GuestImport::read(node, &name, Scope::Local)
@@ -202,36 +217,17 @@ fn guest_import(session: &mut Session<'_>, args: &Args, summary: &str) -> Result
     if import.problems.is_empty() { Ok(import) } else { Err(session.refusal(summary, &import.problems)) }
 }
 
-fn with_corosync_state(node: &Node, name: &str, failure: Failure) -> Failure {
-    corosync_state(node, name).into_iter().fold(failure, |failure, (key, value)| failure.with(key, value))
+fn with_corosync_state(node: &Node, name: &str, failure: Failure<Output>) -> Failure<Output> {
+    failure.returning(Output { corosync: Some(corosync_state(node, name)), ..Output::default() })
 }
 
-/// Returns the result fields that describe corosync's state after a join, for the task that has to remove the node from
-/// the cluster's node list.
-fn corosync_state(node: &Node, name: &str) -> Vec<(&'static str, Value)> {
-    let nodes_before_field = join::nodes_before(node, name).map(|count| ("nodes_before", json!(count)));
-    let evidence = teardown_status(node, name).ok();
-    let is_stopped = evidence
+fn corosync_state(node: &Node, name: &str) -> CorosyncState {
+    let nodes_before = join::nodes_before(node, name);
+    let stopped_proof = teardown_status(node, name).ok();
+    let stopped = stopped_proof
         .as_ref()
         .is_some_and(|evidence| evidence.is_corosync_stopped && evidence.is_configuration_gone);
-    let evidence_field = evidence.map(|evidence| ("stopped_proof", json!(evidence)));
-    nodes_before_field.into_iter().chain([("stopped", json!(is_stopped))]).chain(evidence_field).collect()
-}
-
-fn observed_membership(session: &Session<'_>) -> Value {
-    let cluster = session.facts.cluster.as_ref();
-    json!({
-        "node": session.facts.node,
-        "cluster": cluster.map(|cluster| &cluster.name),
-        "config_version": cluster.map(|cluster| cluster.config_version),
-        "members": session.facts.pmxcfs.online,
-        "fingerprint": session.facts.fingerprint,
-    })
-}
-
-fn with_membership(outcome: Outcome, result: &Value) -> Outcome {
-    let keys = ["node", "cluster", "config_version", "members", "fingerprint"];
-    keys.into_iter().fold(outcome, |outcome, key| outcome.with(key, &result[key]))
+    CorosyncState { stopped, stopped_proof, nodes_before }
 }
 
 impl precheck::Preview {

@@ -2,18 +2,21 @@
 
 #![allow(missing_docs, reason = "shared options and choices are documented in the option descriptions")]
 
-use ansible_module::{Choices, Kind, Options, OrDefault, Relations, RequiredIf, Ret, SeeAlso, Spec};
+use std::net::IpAddr;
+
+use ansible_module::{Choices, Options, OrDefault, Relations, RequiredIf, Returns, SeeAlso, Spec};
 use formats::corosync_conf::LinkAddress;
 use host::SecretString;
 use module_support::audit::AuditPolicy;
-use module_support::shared_spec::{
-    ATTACHED, AUDIT, AUTHOR, CLUSTER_NAME, CONFIG_VERSION, ELAPSED, FINGERPRINT, LINK, MEMBERS, MSG,
-    NODE_IDS, OPERATION, REQUIRES_ROOT, STEPS, TIMEOUT_RANGE, VOTES,
-};
+use module_support::session::SessionOutput;
+use module_support::shared_spec::{AUDIT, CLUSTER_NAME, LINK, NODE_IDS, REQUIRES_ROOT, TIMEOUT_RANGE, VOTES};
 use serde::{Deserialize, Serialize};
 
-/// The module's validated arguments.
-#[derive(Clone, Deserialize, Options)]
+use crate::join::StoppedEvidence;
+use crate::modules::pve_cluster_create::spec::Membership;
+
+/// The module's validated arguments. `site` serialises them, without the secrets, for the role's task.
+#[derive(Clone, Deserialize, Serialize, Options)]
 pub struct Args {
     #[option(like = CLUSTER_NAME)]
     pub cluster_name: String,
@@ -68,6 +71,7 @@ pub struct Args {
     /// Password of C(root@pam) on O(peer). O(method=api) and O(method=expect) require either this option or
     /// O(credential), except in check mode.
     #[option(kind = Str, no_log)]
+    #[serde(skip_serializing)]
     pub password: Option<SecretString>,
     /// The value of RV(sddc.pve.pve_join_credential#module:credential), encrypted for the key in this node's
     /// RV(ignore:join_request). Required for O(method=ticket) and for O(method=ssh) as root, except in check mode. For
@@ -78,6 +82,7 @@ pub struct Args {
     /// O(credential), except in check mode. Line breaks, quotes and a label picked up by copying and pasting are
     /// ignored.
     #[option(kind = Str, no_log)]
+    #[serde(skip_serializing)]
     pub token: Option<SecretString>,
     /// The accepted SSH host keys of O(peer), in the format of C(ssh-keyscan), C(known_hosts) or a C(.pub) file. They
     /// are also returned in RV(sddc.pve.pve_cluster_info#module:info). Any other host key is rejected before anything
@@ -137,7 +142,7 @@ impl Args {
 }
 
 /// The desired state of the node.
-#[derive(Clone, Copy, Debug, Deserialize, Choices)]
+#[derive(Clone, Copy, Debug, Deserialize, Choices, Serialize)]
 #[serde(rename_all = "lowercase")]
 pub enum State {
     Present,
@@ -158,20 +163,59 @@ pub enum Method {
     Ssh,
 }
 
-/// The module's specification.
-pub static SPEC: Spec = TABLE.strip_docs();
+/// The module's result.
+#[derive(Default, Returns)]
+#[result(shared = SessionOutput)]
+pub struct Output {
+    /// The data that a member needs to admit this node. Pass it as an element of
+    /// O(sddc.pve.pve_cluster_member#module:nodes).
+    #[result(returned = "with O(state=requested)")]
+    pub join_request: Option<JoinRequest>,
+    /// Name of this node.
+    #[result(returned = "with O(state=present) and V(recovered)")]
+    pub node: Option<String>,
+    /// Name of the cluster, or null if the node is not in a cluster.
+    #[result(returned = "with O(state=present) and V(recovered)")]
+    pub cluster: Option<Option<String>>,
+    #[result(flatten, returned = "with O(state=present), except for a join in check mode")]
+    pub membership: Option<Membership>,
+    #[result(flatten, returned = "when the join fails, and with O(state=recovered)")]
+    pub corosync: Option<CorosyncState>,
+}
 
-const TABLE: Spec = Spec {
+/// The result of the state `requested`.
+#[derive(Returns)]
+pub struct JoinRequest {
+    /// Name of this node.
+    pub name: String,
+    /// X25519 public key, encoded in base64.
+    pub public_key: String,
+    /// The address that the node's name resolves to.
+    #[result(returned = "if the name resolves")]
+    pub address: Option<IpAddr>,
+}
+
+/// The state of corosync after a join, for the task that has to remove the node from the cluster's node list.
+#[derive(Default, Returns)]
+pub struct CorosyncState {
+    /// Whether corosync is stopped on this node and has no configuration to start with. If so, a member may remove the
+    /// node from the cluster.
+    pub stopped: bool,
+    /// The observations on which RV(stopped) is based.
+    #[result(kind = Dict, returned = "with RV(stopped), if the state could be read")]
+    pub stopped_proof: Option<StoppedEvidence>,
+    /// Number of nodes that the cluster had before the join.
+    #[result(returned = "when the join fails, and with O(state=recovered) after a failed join")]
+    pub nodes_before: Option<usize>,
+}
+
+/// The module's specification.
+pub static SPEC: Spec = Spec {
     options: Args::OPTIONS,
     relations: Relations {
         mutually_exclusive: &[&["password", "credential"], &["token", "credential"], &["password", "token"]],
         required_if: &[
-            RequiredIf {
-                option: "method",
-                value: "api",
-                requires: &["peer", "fingerprint"],
-                any: false,
-            },
+            RequiredIf { option: "method", value: "api", requires: &["peer", "fingerprint"], any: false },
             RequiredIf { option: "method", value: "expect", requires: &["peer", "fingerprint"], any: false },
             RequiredIf { option: "method", value: "ticket", requires: &["peer", "fingerprint"], any: false },
             RequiredIf { option: "method", value: "ssh", requires: &["peer", "host_keys"], any: false },
@@ -186,37 +230,6 @@ const TABLE: Spec = Spec {
     ],
     supports_diff: true,
     examples: EXAMPLES,
-    returns: &[
-        MSG,
-        JOIN_REQUEST,
-        Ret::new("node", Kind::Str, &["Name of this node."]).returned("with O(state=present) and V(recovered)"),
-        Ret::new("cluster", Kind::Str, &["Name of the cluster, or null if the node is not in a cluster."])
-            .returned("with O(state=present) and V(recovered)"),
-        MEMBERS,
-        CONFIG_VERSION,
-        FINGERPRINT,
-        ATTACHED,
-        OPERATION,
-        Ret::new("rolled_back", Kind::Bool, &["Whether this node was restored to its previous state."]).returned("when the join fails"),
-        Ret::new(
-            "cause",
-            Kind::Str,
-            &["The reason why the join failed. This is RV(msg) without the part about the node's entry in the \
-                 cluster."],
-        )
-        .returned("when the join fails and the cluster may still list this node"),
-        Ret::new(
-            "stopped",
-            Kind::Bool,
-            &["Whether corosync is stopped on this node and has no configuration to start with. If so, a member \
-                 may remove the node from the cluster."],
-        )
-        .returned("when the join fails, and with O(state=recovered)"),
-        Ret::new("nodes_before", Kind::Int, &["Number of nodes that the cluster had before the join."])
-            .returned("when the join fails, and with O(state=recovered) after a failed join"),
-        STEPS,
-        ELAPSED,
-    ],
     notes: &[
         "The module can run on any number of nodes concurrently, because the joins are serialised. During a join \
          through the API, the joining node holds a lock in the form of an empty group C(sddc-pve-join-N) in the \
@@ -237,13 +250,19 @@ const TABLE: Spec = Spec {
          therefore determines success from the node's state afterwards.",
     ],
     seealso: &[
-        SeeAlso::Module("sddc.pve.pve_cluster_member", "Admits this node on a member and returns the join data."),
+        SeeAlso::Module(
+            "sddc.pve.pve_cluster_member",
+            "Admits this node on a member and returns the join data.",
+        ),
         SeeAlso::Module("sddc.pve.pve_join_credential", "Issues tickets, tokens and keys on a member."),
         SeeAlso::Module("sddc.pve.pve_cluster_validate", "Checks the cluster from every member afterwards."),
-        SeeAlso::Link("pvecm(1)", "https://pve.proxmox.com/pve-docs/pvecm.1.html", "The Proxmox VE cluster manager."),
+        SeeAlso::Link(
+            "pvecm(1)",
+            "https://pve.proxmox.com/pve-docs/pvecm.1.html",
+            "The Proxmox VE cluster manager.",
+        ),
     ],
     requirements: &[REQUIRES_ROOT],
-    author: AUTHOR,
     ..Spec::new(
         "pve_cluster_join",
         "Join a node to a Proxmox VE cluster",
@@ -255,21 +274,8 @@ const TABLE: Spec = Spec {
              certificate, the module completes it.",
         ],
     )
-};
-
-const JOIN_REQUEST: Ret = Ret::new(
-    "join_request",
-    Kind::Dict,
-    &["The data that a member needs to admit this node. Pass it as an element of \
-         O(sddc.pve.pve_cluster_member#module:nodes)."],
-)
-.returned("with O(state=requested)")
-.contains(&[
-    Ret::new("name", Kind::Str, &["Name of this node."]),
-    Ret::new("public_key", Kind::Str, &["X25519 public key, encoded in base64."]),
-    Ret::new("address", Kind::Str, &["The address that the node's name resolves to."])
-        .returned("if the name resolves"),
-]);
+}
+.strip_docs();
 
 const EXAMPLES: &str = r#"- name: Join all new nodes with root's password, one at a time
   sddc.pve.pve_cluster_join:

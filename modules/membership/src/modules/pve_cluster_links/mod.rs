@@ -2,12 +2,11 @@
 
 pub mod spec;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
-use ansible_module::{Diff, Failure, Module, Outcome};
+use ansible_module::{Diff, Module, ModuleResult};
 use anyhow::ensure;
-use formats::corosync_conf::LinkAddress;
-use formats::corosync_conf::{ClusterLink, Links, SHARED_CONF};
+use formats::corosync_conf::{ClusterLink, LinkAddress, Links, SHARED_CONF};
 use formats::inventory::{DesiredNode, hosts};
 use host::Node;
 use module_support::audit::Entry;
@@ -18,14 +17,14 @@ use super::pve_inventory_info;
 use crate::links::reconnect::{self, Reconnection};
 use crate::links::{self, Change, LinkStatus, Request};
 use crate::{plan, recovery};
-use spec::Args;
+use spec::{Args, Output};
 
 /// The module's specification and entry point.
-pub static MODULE: Module<Node> =
+pub static MODULE: Module<Node, Output> =
     Module { spec: &spec::SPEC, run: |node, call| module_support::requirements::on_proxmox(node, call, run) };
 
 /// Runs the module with validated arguments.
-pub fn run(node: &Node, args: Args, check_mode: bool) -> Result<Outcome, Failure> {
+pub fn run(node: &Node, args: Args, check_mode: bool) -> ModuleResult<Output> {
     let (cluster_name, networks) = (args.cluster_name, plan::links::parse_networks(args.link_networks)?);
     let entries = pve_inventory_info::hosts(args.hosts)?;
     // Only explicit settings may move a link, so the defaults for a joining node are discarded.
@@ -99,21 +98,19 @@ pub fn run(node: &Node, args: Args, check_mode: bool) -> Result<Outcome, Failure
     for (number, failure) in status.failures.iter().filter(|(number, _)| down.contains(number)) {
         session.warnings.push(format!("link {number} is down ({failure}): repair its network"));
     }
-    let outcome = session.outcome(has_changes || has_recovered, msg);
-    let outcome = with_link_results(outcome, status.running.links.values().chain(desired.values()), &changes)
-        .with("expected_links", expected)
-        .with("reconnects", false)
-        .with("is_due", check_mode && (has_changes || has_recovered));
+    let links = status.running.links.values().chain(desired.values());
+    let output = output(links, &changes, check_mode && (has_changes || has_recovered), Some(expected));
+    let outcome = session.outcome(has_changes || has_recovered, msg).returning(output);
     Ok(if has_changes { outcome.diff(diff(&status, &desired, changes.len().max(1))) } else { outcome })
 }
 
 /// Gives this member the corosync.conf that reconnects the cluster.
 fn add_without_quorum(
-    session: &mut Session<'_>,
+    session: &mut Session<'_, Output>,
     cluster_name: &str,
     plan: &Reconnection,
     check_mode: bool,
-) -> Result<Outcome, Failure> {
+) -> ModuleResult<Output> {
     let (node, before, after) = (session.node, plan.before.render(), plan.after.render());
     let steps = Vec::from_iter(plan.changes.iter().map(Change::to_string)).join(", ");
     let msg = if check_mode {
@@ -147,33 +144,36 @@ fn add_without_quorum(
             .map_err(|error| session.failure(error))?;
         format!("the links of {cluster_name:?} were changed: {steps}")
     };
-    Ok(with_link_results(session.outcome(true, msg), plan.after.cluster_links().values(), &plan.changes)
-        .with("reconnects", true)
-        .with("is_due", check_mode)
-        .diff(Diff::text(SHARED_CONF, before, after)))
+    let output = output(plan.after.cluster_links().values(), &plan.changes, check_mode, None);
+    Ok(session.outcome(true, msg).returning(output).diff(Diff::text(SHARED_CONF, before, after)))
 }
 
-fn with_link_results<'a>(
-    outcome: Outcome,
+/// Builds the result. No links are expected to work if the members are being reconnected.
+fn output<'a>(
     links: impl Iterator<Item = &'a ClusterLink>,
     changes: &[Change],
-) -> Outcome {
-    let mut new_links = BTreeMap::<&String, Vec<LinkAddress>>::new();
+    is_due: bool,
+    expected_links: Option<Vec<u8>>,
+) -> Output {
+    let mut new_links = BTreeMap::<String, Vec<LinkAddress>>::new();
     for change in changes {
         let Change::Add(number, link) = change else { continue };
         for (name, address) in &link.addresses {
-            new_links.entry(name).or_default().push(LinkAddress {
+            new_links.entry(name.clone()).or_default().push(LinkAddress {
                 number: *number,
                 address: address.clone(),
                 priority: None,
             });
         }
     }
-    let addresses = links.flat_map(|link| link.addresses.values());
-    outcome
-        .with("changes", Vec::from_iter(changes.iter().map(Change::to_string)))
-        .with("new_links", new_links)
-        .with("addresses", BTreeSet::from_iter(addresses))
+    Output {
+        changes: changes.iter().map(Change::to_string).collect(),
+        is_due,
+        new_links,
+        addresses: links.flat_map(|link| link.addresses.values()).cloned().collect(),
+        reconnects: expected_links.is_none(),
+        expected_links,
+    }
 }
 
 fn diff(status: &LinkStatus, desired: &Links, write_count: usize) -> Diff {

@@ -2,12 +2,14 @@
 
 #![allow(missing_docs, reason = "shared options and choices are documented in the option descriptions")]
 
-use ansible_module::{Kind, Options, Ret, SeeAlso, Spec};
+use std::collections::{BTreeMap, BTreeSet};
+
+use ansible_module::{Options, Returns, SeeAlso, Spec};
+use formats::corosync_conf::LinkAddress;
 use module_support::audit::AuditPolicy;
 use module_support::limits;
-use module_support::shared_spec::{
-    ATTACHED, AUDIT, AUTHOR, CLUSTER_NAME, ELAPSED, MSG, OPERATION, REQUIRES_ROOT, STEPS, TIMEOUT_RANGE,
-};
+use module_support::session::SessionOutput;
+use module_support::shared_spec::{AUDIT, CLUSTER_NAME, REQUIRES_ROOT, TIMEOUT_RANGE};
 use serde::Deserialize;
 use serde_json::{Map, Value};
 
@@ -38,10 +40,30 @@ pub struct Args {
     pub timeout: u64,
 }
 
-/// The module specification.
-pub static SPEC: Spec = TABLE.strip_docs();
+/// The module's result.
+#[derive(Returns)]
+#[result(shared = SessionOutput)]
+pub struct Output {
+    /// The changes to corosync.conf, in order.
+    #[result(sample = ["remove link 0", "add link 0"])]
+    pub changes: Vec<String>,
+    /// Whether changes are still pending, which is only the case in check mode.
+    pub is_due: bool,
+    /// The links that are added to each member, including temporary ones, in the format that M(sddc.pve.pve_link_probe)
+    /// accepts.
+    #[result(sample = r#"{"node1": [{"number": 0, "address": "10.10.3.21"}]}"#)]
+    pub new_links: BTreeMap<String, Vec<LinkAddress>>,
+    /// All addresses of the previous and the new links.
+    pub addresses: BTreeSet<String>,
+    /// Whether the members are not connected, so that O(reconnect) takes effect.
+    pub reconnects: bool,
+    /// The numbers of the links that work after the change. This excludes a link that is down and is not moved.
+    #[result(returned = "unless RV(reconnects) is true")]
+    pub expected_links: Option<Vec<u8>>,
+}
 
-const TABLE: Spec = Spec {
+/// The module specification.
+pub static SPEC: Spec = Spec {
     options: Args::OPTIONS,
     supports_check_mode: true,
     check_mode_details: &[
@@ -49,45 +71,6 @@ const TABLE: Spec = Spec {
     ],
     supports_diff: true,
     examples: EXAMPLES,
-    returns: &[
-        MSG,
-        Ret::new("changes", Kind::List, &["The changes to corosync.conf, in order."])
-            .elements(Kind::Str)
-            .sample(r#"["remove link 0", "add link 0"]"#),
-        Ret::new(
-            "is_due",
-            Kind::Bool,
-            &["Whether changes are still pending, which is only the case in check mode."],
-        ),
-        Ret::new(
-            "new_links",
-            Kind::Dict,
-            &["The links that are added to each member, including temporary ones, in the format that \
-                 M(sddc.pve.pve_link_probe) accepts."],
-        )
-        .sample(r#"{"node1": [{"number": 0, "address": "10.10.3.21"}]}"#),
-        Ret::new("addresses", Kind::List, &["All addresses of the previous and the new links."])
-            .elements(Kind::Str),
-        Ret::new(
-            "reconnects",
-            Kind::Bool,
-            &["Whether the members are not connected, so that O(reconnect) takes effect."],
-        ),
-        Ret::new(
-            "expected_links",
-            Kind::List,
-            &["The numbers of the links that work after the change. This excludes a link that is \
-             down and is not moved."],
-        )
-        .elements(Kind::Int)
-        .returned("unless RV(reconnects) is true"),
-        ATTACHED,
-        OPERATION,
-        Ret::new("rolled_back", Kind::Bool, &["Whether the previous links were restored."])
-            .returned("when a change fails"),
-        STEPS,
-        ELAPSED,
-    ],
     notes: &[
         "Run this module on one member. It queries the other members over the SSH access that Proxmox VE sets up \
          between them.",
@@ -98,7 +81,6 @@ const TABLE: Spec = Spec {
     ],
     seealso: &[SeeAlso::Module("sddc.pve.pve_network", "Configures the addresses on the nodes.")],
     requirements: &[REQUIRES_ROOT],
-    author: AUTHOR,
     version_added: "1.1.0",
     ..Spec::new(
         "pve_cluster_links",
@@ -110,7 +92,8 @@ const TABLE: Spec = Spec {
              it again. If it is the only link, a temporary link carries the traffic in the meantime.",
         ],
     )
-};
+}
+.strip_docs();
 
 const EXAMPLES: &str = r"- name: Add a second link
   sddc.pve.pve_cluster_links:

@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use ansible_module::{Diff, Failure, Outcome};
+use ansible_module::{Diff, Failure, ModuleResult, Outcome};
 use formats::corosync_conf::CorosyncConf;
 use formats::finding::Finding;
 use formats::inventory::is_node_name;
@@ -14,7 +14,7 @@ use module_support::session::Session;
 use operation::{Journal, Operation};
 use tools::{ceph, root_access, ssh_keys};
 
-use super::spec::{Args, NodeArgs};
+use super::spec::{Args, NodeArgs, Output, Removal};
 use crate::leave::removal::{self, Facts, Leftovers};
 use crate::leave::withdrawal;
 
@@ -33,7 +33,7 @@ enum Step {
 
 /// Removes the requested nodes from corosync.conf, and their leftovers from this member. If any node is refused, none
 /// is removed.
-pub(super) fn remove(node: &Node, check_mode: bool, args: &Args) -> Result<Outcome, Failure> {
+pub(super) fn remove(node: &Node, check_mode: bool, args: &Args) -> ModuleResult<Output> {
     let Some(first) = args.nodes.first() else { return Ok(Outcome::unchanged("no node was specified")) };
     // The name becomes part of a path that is deleted.
     if let Some(requested) = args.nodes.iter().find(|requested| !is_node_name(&requested.name)) {
@@ -70,9 +70,9 @@ pub(super) fn remove(node: &Node, check_mode: bool, args: &Args) -> Result<Outco
     refusals.retain(|refusal| !(check_mode && args.foreseen.contains(&refusal.id)));
     if !refusals.is_empty() {
         let texts: Vec<String> = refusals.iter().map(Finding::to_string).collect();
-        let ids: Vec<&str> = refusals.iter().map(|finding| finding.id.as_str()).collect();
+        let refusals = Some(refusals.into_iter().map(|finding| finding.id).collect());
         let context = format!("member {own_name:?} cannot remove {} from {cluster:?}", names.join(", "));
-        return Err(session.refusal(&context, &texts).with("refusals", ids));
+        return Err(session.refusal(&context, &texts).returning(Output { refusals, ..Output::default() }));
     }
 
     let has_work = !steps.is_empty();
@@ -106,8 +106,8 @@ pub(super) fn remove(node: &Node, check_mode: bool, args: &Args) -> Result<Outco
         outcome = outcome.diff(super::conf_diff(before, after));
     }
     outcome = diffs.into_iter().fold(outcome, Outcome::diff);
-    let outcome = outcome.with("removed", removed).with("clean", clean).with("key_files", key_files);
-    Ok(outcome.with("copies", backup_paths).with("config_version", version))
+    let removal = Some(Removal { removed, clean, copies: backup_paths, key_files });
+    Ok(outcome.returning(Output { removal, config_version: Some(version), ..Output::default() }))
 }
 
 /// The combined result of inspecting all requested nodes.

@@ -4,7 +4,7 @@ mod absent;
 mod plan;
 pub mod spec;
 
-use ansible_module::{Diff, Failure, Module, Outcome};
+use ansible_module::{Diff, Module, ModuleResult};
 use host::Node;
 use module_support::session::Session;
 use operation::Operation;
@@ -13,14 +13,14 @@ use serde_json::{Map, Value};
 use crate::admission::{self, Request};
 use crate::credential::seal;
 use crate::newer_release;
-use spec::{Args, State};
+use spec::{Admission, Args, Output, State};
 
 /// Entry point and specification of the module.
-pub static MODULE: Module<Node> =
+pub static MODULE: Module<Node, Output> =
     Module { spec: &spec::SPEC, run: |node, call| module_support::requirements::on_proxmox(node, call, run) };
 
 /// Runs the module with validated arguments.
-pub fn run(node: &Node, args: Args, check_mode: bool) -> Result<Outcome, Failure> {
+pub fn run(node: &Node, args: Args, check_mode: bool) -> ModuleResult<Output> {
     for key in args.nodes.iter().filter_map(|requested| requested.public_key.as_ref()) {
         seal::parse_public_key(key)?;
     }
@@ -30,7 +30,7 @@ pub fn run(node: &Node, args: Args, check_mode: bool) -> Result<Outcome, Failure
     }
 }
 
-fn admit(node: &Node, check_mode: bool, args: &Args) -> Result<Outcome, Failure> {
+fn admit(node: &Node, check_mode: bool, args: &Args) -> ModuleResult<Output> {
     let nodes = args.nodes.iter().map(spec::NodeArgs::to_new_node).collect();
     let for_pvecm = args.state == State::Prepared;
     let request = Request { cluster_name: args.cluster_name.clone(), nodes, requester_key: None, for_pvecm };
@@ -71,7 +71,7 @@ fn admit(node: &Node, check_mode: bool, args: &Args) -> Result<Outcome, Failure>
         let outcome = session.outcome(needs_admission, msg);
         let outcome =
             if needs_admission { outcome.diff(conf_diff(plan.before, plan.after)) } else { outcome };
-        return Ok(with_decision(outcome, &decision, Map::new()));
+        return Ok(outcome.returning(output(decision, Map::new())));
     }
     if needs_admission {
         session.perform(request)?;
@@ -98,21 +98,22 @@ fn admit(node: &Node, check_mode: bool, args: &Args) -> Result<Outcome, Failure>
         let after = after.map(|conf| conf.render()).unwrap_or_default();
         outcome = outcome.diff(conf_diff(plan.before, after));
     }
-    Ok(with_decision(outcome, &decision, join_data).with("config_version", version))
+    Ok(outcome.returning(Output { config_version: Some(version), ..output(decision, join_data) }))
 }
 
 fn conf_diff(before: String, after: String) -> Diff {
     Diff::text("/etc/pve/corosync.conf", before, after)
 }
 
-fn with_decision(outcome: Outcome, decision: &admission::Decision, join_data: Map<String, Value>) -> Outcome {
-    let admitted: Vec<&String> = decision.to_admit.iter().map(|new_node| &new_node.name).collect();
-    outcome
-        .with("admitted", admitted)
-        .with("pending", &decision.pending)
-        .with("online", &decision.online)
-        .with("absent", &decision.offline_members)
-        .with("join_material", join_data)
+fn output(decision: admission::Decision, join_material: Map<String, Value>) -> Output {
+    let admission = Admission {
+        join_material,
+        admitted: decision.to_admit.into_iter().map(|new_node| new_node.name).collect(),
+        pending: decision.pending,
+        online: decision.online,
+        absent: decision.offline_members,
+    };
+    Output { admission: Some(admission), ..Output::default() }
 }
 
 /// Summarises a decision. `verbs` holds the verb for the admitted nodes, and the verb for the removed quorum options.

@@ -2,17 +2,16 @@
 
 #![allow(missing_docs, reason = "shared options and choices are documented in the option descriptions")]
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
-use ansible_module::{Choices, Kind, Options, Ret, SeeAlso, Spec};
+use ansible_module::{Choices, Options, Returns, SeeAlso, Spec};
 use formats::corosync_conf::{LinkAddress, by_number};
 use module_support::audit::AuditPolicy;
 use module_support::limits;
-use module_support::shared_spec::{
-    ATTACHED, AUDIT, AUTHOR, CLUSTER_NAME, CONFIG_VERSION, ELAPSED, LINK, MSG, NODE_IDS, OPERATION,
-    REQUIRES_ROOT, STEPS, TIMEOUT_RANGE, VOTES,
-};
+use module_support::session::SessionOutput;
+use module_support::shared_spec::{AUDIT, CLUSTER_NAME, LINK, NODE_IDS, REQUIRES_ROOT, TIMEOUT_RANGE, VOTES};
 use serde::Deserialize;
+use serde_json::{Map, Value};
 
 use crate::admission::NewNode;
 use crate::leave::removal::IGNORABLE;
@@ -131,64 +130,61 @@ impl NodeArgs {
     }
 }
 
-/// The module's specification, from which its documentation is generated.
-pub static SPEC: Spec = TABLE.strip_docs();
+/// The module's result.
+#[derive(Default, Returns)]
+#[result(shared = SessionOutput)]
+pub struct Output {
+    #[result(flatten, returned = "unless O(state=absent)")]
+    pub admission: Option<Admission>,
+    #[result(flatten, returned = "with O(state=absent)")]
+    pub removal: Option<Removal>,
+    /// IDs of the checks that prevented the removal.
+    #[result(returned = "when O(state=absent) is refused", sample = ["guests", "node-online"])]
+    pub refusals: Option<Vec<String>>,
+    /// The C(config_version) of corosync.conf.
+    #[result(returned = "on success, except for an admission in check mode", sample = 3)]
+    pub config_version: Option<Option<u64>>,
+}
 
-const TABLE: Spec = Spec {
+/// The result of an admission.
+#[derive(Default, Returns)]
+pub struct Admission {
+    /// The join data for each node with O(nodes[].public_key), encrypted with that key. It contains the corosync
+    /// authkey, but only the node that generated the key can decrypt it, and only once.
+    #[result(returned = "unless O(state=absent), but it is empty in check mode")]
+    pub join_material: Map<String, Value>,
+    /// Nodes that this run added to corosync.conf.
+    pub admitted: Vec<String>,
+    /// Nodes that were already in corosync.conf and are not online.
+    pub pending: Vec<String>,
+    /// Nodes that are already members.
+    pub online: Vec<String>,
+    /// Members that are offline during the admission. They come back with an outdated corosync.conf, cannot reconnect,
+    /// and disrupt the other members until C(sddc.pve.site) or C(sddc.pve.recover) gives them the new file.
+    pub absent: Vec<String>,
+}
+
+/// The result of a removal.
+#[derive(Returns)]
+pub struct Removal {
+    /// Nodes that this run removed from the cluster.
+    pub removed: Vec<String>,
+    /// Nodes that were not in corosync.conf and had no leftovers.
+    pub clean: Vec<String>,
+    /// Paths, on this member, of the backup copies of the removed directories. Only root can read them. They contain
+    /// the nodes' private keys and the guest configurations. The ten newest copies are kept.
+    pub copies: Vec<String>,
+    /// Files on this member that authorised a key of one of the nodes when the task started.
+    pub key_files: BTreeSet<String>,
+}
+
+/// The module's specification, from which its documentation is generated.
+pub static SPEC: Spec = Spec {
     options: Args::OPTIONS,
     supports_check_mode: true,
-    check_mode_details: &[
-        "Runs all checks and shows the resulting corosync.conf. No join data is returned.",
-    ],
+    check_mode_details: &["Runs all checks and shows the resulting corosync.conf. No join data is returned."],
     supports_diff: true,
     examples: EXAMPLES,
-    returns: &[
-        MSG,
-        Ret::new(
-            "join_material",
-            Kind::Dict,
-            &["The join data for each node with O(nodes[].public_key), encrypted with that key. It contains the \
-                 corosync authkey, but only the node that generated the key can decrypt it, and only once."],
-        )
-        .returned("with O(state=present), not in check mode"),
-        Ret::new("admitted", Kind::List, &["Nodes that this run added to corosync.conf."]).elements(Kind::Str),
-        Ret::new("pending", Kind::List, &["Nodes that were already in corosync.conf and are not online."]).elements(Kind::Str),
-        Ret::new("online", Kind::List, &["Nodes that are already members."]).elements(Kind::Str),
-        Ret::new(
-            "absent",
-            Kind::List,
-            &["Members that are offline during the admission. They come back with an outdated corosync.conf, \
-                 cannot reconnect, and disrupt the other members until C(sddc.pve.site) or C(sddc.pve.recover) gives \
-                 them the new file."],
-        )
-        .elements(Kind::Str),
-        Ret::new("removed", Kind::List, &["Nodes that this run removed from the cluster."])
-            .elements(Kind::Str)
-            .returned("with O(state=absent)"),
-        Ret::new("clean", Kind::List, &["Nodes that were not in corosync.conf and had no leftovers."])
-            .elements(Kind::Str)
-            .returned("with O(state=absent)"),
-        Ret::new(
-            "copies",
-            Kind::List,
-            &["Paths, on this member, of the backup copies of the removed directories. Only root can read them. \
-                 They contain the nodes' private keys and the guest configurations. The ten newest copies are kept."],
-        )
-        .elements(Kind::Str)
-        .returned("with O(state=absent)"),
-        Ret::new("key_files", Kind::List, &["Files on this member that authorised a key of one of the nodes when the task started."])
-            .elements(Kind::Str)
-            .returned("with O(state=absent)"),
-        Ret::new("refusals", Kind::List, &["IDs of the checks that prevented the removal."])
-            .elements(Kind::Str)
-            .returned("when O(state=absent) is refused")
-            .sample(r#"["guests", "node-online"]"#),
-        CONFIG_VERSION,
-        ATTACHED,
-        OPERATION,
-        STEPS,
-        ELAPSED,
-    ],
     notes: &[
         "An admission is refused if the cluster would lose quorum until the new nodes are online. With E expected \
          and O online votes, at most 2 * O - E - 1 votes are admitted at a time. A single-node cluster can admit two \
@@ -228,10 +224,13 @@ const TABLE: Spec = Spec {
     ],
     seealso: &[
         SeeAlso::Module("sddc.pve.pve_cluster_join", "Generates the key and consumes the join data."),
-        SeeAlso::Link("pvecm(1)", "https://pve.proxmox.com/pve-docs/pvecm.1.html", "Quorum and removal of nodes."),
+        SeeAlso::Link(
+            "pvecm(1)",
+            "https://pve.proxmox.com/pve-docs/pvecm.1.html",
+            "Quorum and removal of nodes.",
+        ),
     ],
     requirements: &[REQUIRES_ROOT],
-    author: AUTHOR,
     ..Spec::new(
         "pve_cluster_member",
         "Admit nodes to a Proxmox VE cluster from one of its members",
@@ -242,7 +241,8 @@ const TABLE: Spec = Spec {
              is online, and nothing is changed. This allows an interrupted join to start again.",
         ],
     )
-};
+}
+.strip_docs();
 
 const EXAMPLES: &str = r#"- name: Request a key from the joining node
   sddc.pve.pve_cluster_join:

@@ -3,65 +3,61 @@
 
 pub mod spec;
 
-use ansible_module::{Diff, Failure, Module, Outcome};
+use ansible_module::{Diff, Failure, Module, ModuleResult, Outcome};
 use host::Node;
 use module_support::steps::Steps;
-use serde_json::{Map, Value, json};
+use serde_json::json;
 
 use crate::plan::{self, Action, Decision, Plan, Request, Votes};
-use spec::Args;
+use spec::{Args, Output};
 
 /// The module's specification and entry point.
-pub static MODULE: Module<Node> =
+pub static MODULE: Module<Node, Output> =
     Module { spec: &spec::SPEC, run: |node, call| run(node, call.args()?, call.check_mode) };
 
 /// Runs the module with validated arguments.
-pub fn run(node: &Node, args: Args, check_mode: bool) -> Result<Outcome, Failure> {
+pub fn run(node: &Node, args: Args, check_mode: bool) -> ModuleResult<Output> {
     let steps = Steps::start(node);
     let fail_on_refuse = args.fail_on_refuse;
     let request = Request::try_from(args)?;
     let plan = plan::plan(&request);
-    let mut fields = fields(&request, &plan);
-    fields.insert("elapsed".to_owned(), json!(steps.elapsed(node)));
 
     let refusals = plan.refusals();
     if fail_on_refuse && !refusals.is_empty() {
         let reasons: Vec<String> =
             refusals.iter().map(|(name, reason)| format!("{name}: {reason}")).collect();
         let msg = format!("cannot form cluster {}\n{}", request.cluster_name, reasons.join("\n"));
-        return Err(Failure::new(msg).with_fields(fields));
+        return Err(Failure::new(msg).returning(output(&request, plan, steps.elapsed(node))));
     }
-    Ok(outcome(&request, &plan, check_mode).with_fields(fields))
+    Ok(outcome(&request, &plan, check_mode).returning(output(&request, plan, steps.elapsed(node))))
 }
 
 /// Returns a one-sentence summary of the plan with its diffs. This module never changes anything, but Ansible shows
 /// diffs only for changed tasks. In check mode, `changed` therefore reports whether the play would change anything.
-pub fn outcome(request: &Request, plan: &Plan, check_mode: bool) -> Outcome {
+pub fn outcome(request: &Request, plan: &Plan, check_mode: bool) -> Outcome<Output> {
     let outcome = Outcome::new(check_mode && plan.has_work(), summary(request, plan));
     diffs(request, plan).into_iter().fold(outcome, Outcome::diff)
 }
 
-fn fields(request: &Request, plan: &Plan) -> Map<String, Value> {
-    let decisions: Map<String, Value> =
-        plan.decisions.iter().map(|(name, decision)| (name.clone(), json!(decision))).collect();
-    let fields = json!({
-        "plan": decisions,
-        "primary": plan.primary,
-        "joins": plan.joins,
-        "waves": plan.batches,
-        "nodes": plan.nodes,
-        "peers": plan::peers(request, plan),
-        "members": plan.members,
-        "absent": plan.offline_members,
-        "behind": plan.outdated_members,
-        "disarms_ha": plan.disarms_ha,
-        "outgrown": plan.incompatible_options,
-        "forecast": plan.forecast,
-        "notes": plan.notes,
-        "config_version": plan.config_version,
-        "report": plan::lines(plan),
-    });
-    fields.as_object().cloned().unwrap_or_default()
+fn output(request: &Request, plan: Plan, elapsed: f64) -> Output {
+    Output {
+        plan: plan.decisions.iter().map(|(name, decision)| (name.clone(), json!(decision))).collect(),
+        peers: plan::peers(request, &plan),
+        report: plan::lines(&plan),
+        primary: plan.primary,
+        joins: plan.joins,
+        waves: plan.batches,
+        nodes: plan.nodes,
+        members: plan.members,
+        absent: plan.offline_members,
+        behind: plan.outdated_members,
+        disarms_ha: plan.disarms_ha,
+        outgrown: plan.incompatible_options,
+        forecast: plan.forecast,
+        notes: plan.notes,
+        config_version: plan.config_version,
+        elapsed,
+    }
 }
 
 fn summary(request: &Request, plan: &Plan) -> String {
@@ -147,6 +143,7 @@ mod tests {
     use fake::harness::{self, invocation, run_module};
     use fake::{Fake, golden};
     use observe::gather::gather;
+    use serde_json::Value;
 
     use super::*;
 
@@ -249,7 +246,7 @@ mod tests {
         assert_eq!((outcome.changed, outcome.diff.len()), (false, 0));
         assert_eq!(outcome.msg, "cluster \"oracle\" needs no changes: pve1");
         assert_eq!(
-            (&outcome.data["members"], &outcome.data["config_version"]),
+            (&outcome.fields()["members"], &outcome.fields()["config_version"]),
             (&json!(["pve1"]), &json!(1))
         );
     }

@@ -2,14 +2,15 @@
 
 #![allow(missing_docs, reason = "shared options and choices are documented in the option descriptions")]
 
-use ansible_module::{Failure, Kind, Options, Ret, SeeAlso, Spec};
-use formats::inventory::DesiredNode;
+use ansible_module::{Options, Returns, SeeAlso, Spec};
+use formats::excerpts::ComparedFacts;
+use formats::inventory::{DesiredNode, NodeWithFacts};
 use module_support::limits;
-use module_support::shared_spec::{AUTHOR, CLUSTER_NAME, ELAPSED, MSG, NODE};
+use module_support::shared_spec::{CLUSTER_NAME, NODE};
 use serde::Deserialize;
 use serde_json::{Map, Value};
 
-use crate::plan::{Request, links};
+use crate::plan::{Forecast, Request, links};
 
 /// The validated module arguments.
 #[derive(Clone, Deserialize, Options)]
@@ -52,9 +53,9 @@ pub struct Args {
 }
 
 impl TryFrom<Args> for Request {
-    type Error = Failure;
+    type Error = anyhow::Error;
 
-    fn try_from(args: Args) -> Result<Self, Failure> {
+    fn try_from(args: Args) -> anyhow::Result<Self> {
         Ok(Self {
             cluster_name: args.cluster_name,
             nodes: args.nodes,
@@ -69,10 +70,75 @@ impl TryFrom<Args> for Request {
     }
 }
 
-/// The module specification.
-pub static SPEC: Spec = TABLE.strip_docs();
+/// The module's result.
+#[derive(Returns)]
+pub struct Output {
+    /// The decision for each node. C(action) is V(create), V(join), V(none) or V(refuse).
+    #[result(
+        sample = r#"{"node1": {"action": "create", "reason": "no cluster exists yet: will create it"}}"#
+    )]
+    pub plan: Map<String, Value>,
+    /// The node that creates the cluster or admits the other nodes, or C(null) if no node can.
+    #[result(sample = "node1")]
+    pub primary: Option<String>,
+    /// The joining nodes, in join order. Nodes with an unfinished admission come first, followed by those that request
+    /// a specific node ID.
+    #[result(sample = ["node2", "node3", "node4", "node5"])]
+    pub joins: Vec<String>,
+    /// The joining nodes, grouped into batches. The nodes of a batch are admitted together, receive the same
+    /// corosync.conf that lists all of them, and are started together before the next batch begins.
+    #[result(sample = [["node2"], ["node3"], ["node4", "node5"]])]
+    pub waves: Vec<Vec<String>>,
+    /// The nodes in O(nodes) without their facts, with the links that were chosen from O(link_networks).
+    #[result(kind = Dict)]
+    #[result(
+        sample = r#"[{"name": "node1", "address": "10.10.1.21", "links": [{"number": 0, "address": "10.10.1.21"}]}]"#
+    )]
+    pub nodes: Vec<DesiredNode>,
+    /// The same nodes with the facts that M(sddc.pve.pve_preflight) compares between nodes, for use as
+    /// O(sddc.pve.pve_preflight#module:nodes).
+    #[result(kind = Dict)]
+    pub peers: Vec<NodeWithFacts<ComparedFacts>>,
+    /// The members that are currently online, including those that are not in O(nodes).
+    #[result(sample = [])]
+    pub members: Vec<String>,
+    /// The members that are offline.
+    #[result(sample = [])]
+    pub absent: Vec<String>,
+    /// The members that were offline while corosync.conf changed and cannot rejoin with the outdated file. To give them
+    /// the current file, run M(sddc.pve.pve_cluster_recover) with O(sddc.pve.pve_cluster_recover#module:apply=true) on
+    /// each of them.
+    #[result(sample = [])]
+    pub behind: Vec<String>,
+    /// Whether HA is active and must be disarmed with M(sddc.pve.pve_ha_disarm) until the nodes have joined.
+    pub disarms_ha: bool,
+    /// The lines of C(quorum { }) in corosync.conf that must be removed before the nodes join.
+    /// M(sddc.pve.pve_cluster_member) removes them when it admits a node. For nodes that join with C(pvecm add), use
+    /// O(sddc.pve.pve_cluster_member#module:state=prepared) to remove them.
+    #[result(sample = ["two_node: 1"])]
+    pub outgrown: Vec<String>,
+    /// The votes before and after the creation of the cluster and each batch, and whether the cluster stays quorate
+    /// from the admission until the new nodes are online. C(tolerated_failures) is the number of nodes that can fail,
+    /// regardless of which nodes they are.
+    #[result(kind = Dict)]
+    #[result(sample = r#"[{"nodes": ["node2"], "action": "join", "quorate_meanwhile": false,
+                 "before": {"online_votes": 1, "expected_votes": 1, "quorum": 1, "tolerated_failures": 0},
+                 "after": {"online_votes": 2, "expected_votes": 2, "quorum": 2, "tolerated_failures": 0}}]"#)]
+    pub forecast: Vec<Forecast>,
+    /// Notes and advice that do not block the plan.
+    pub notes: Vec<String>,
+    /// The cluster's current C(totem.config_version), or 0 if there is no cluster.
+    #[result(sample = 0)]
+    pub config_version: u64,
+    /// The plan as lines of text.
+    pub report: Vec<String>,
+    /// Run time of the module on the node, in seconds.
+    #[result(sample = 0.041)]
+    pub elapsed: f64,
+}
 
-const TABLE: Spec = Spec {
+/// The module specification.
+pub static SPEC: Spec = Spec {
     is_internal: true,
     options: Args::OPTIONS,
     supports_check_mode: true,
@@ -82,7 +148,6 @@ const TABLE: Spec = Spec {
     ],
     supports_diff: true,
     examples: EXAMPLES,
-    returns: RETURNS,
     notes: &[
         "The result depends only on the arguments, so the module needs to run only once, on any host of the play.",
         "V(create) is planned only if the facts of B(every) node in O(nodes) were gathered and none of them is a \
@@ -98,7 +163,6 @@ const TABLE: Spec = Spec {
         SeeAlso::Module("sddc.pve.pve_cluster_create", "Creates the cluster on the primary."),
         SeeAlso::Module("sddc.pve.pve_cluster_join", "Joins a node to the cluster."),
     ],
-    author: AUTHOR,
     former_name: Some("pve_cluster_plan"),
     ..Spec::new(
         "pve_cluster_plan_info",
@@ -117,7 +181,8 @@ const TABLE: Spec = Spec {
              gives advice, and shows the resulting corosync.conf.",
         ],
     )
-};
+}
+.strip_docs();
 
 const EXAMPLES: &str = r#"- name: Gather the facts of all nodes
   sddc.pve.pve_cluster_info:
@@ -141,58 +206,3 @@ const EXAMPLES: &str = r#"- name: Gather the facts of all nodes
     var: cluster.report
   run_once: true
 "#;
-
-const RETURNS: &[Ret] = &[
-    Ret::new("plan", Kind::Dict, &["The decision for each node. C(action) is V(create), V(join), V(none) or V(refuse)."])
-        .sample(r#"{"node1": {"action": "create", "reason": "no cluster exists yet: will create it"}}"#),
-    Ret::new("primary", Kind::Str, &["The node that creates the cluster or admits the other nodes, or C(null) if no node can."])
-        .sample("\"node1\""),
-    Ret::new("joins", Kind::List, &["The joining nodes, in join order. Nodes with an unfinished admission come first, followed by those that \
-         request a specific node ID."])
-        .elements(Kind::Str)
-        .sample(r#"["node2", "node3", "node4", "node5"]"#),
-    Ret::new("waves", Kind::List, &["The joining nodes, grouped into batches. The nodes of a batch are admitted together, receive the same \
-         corosync.conf that lists all of them, and are started together before the next batch begins."])
-        .elements(Kind::List)
-        .sample(r#"[["node2"], ["node3"], ["node4", "node5"]]"#),
-    Ret::new("nodes", Kind::List, &["The nodes in O(nodes) without their facts, with the links that were chosen from O(link_networks)."])
-        .elements(Kind::Dict)
-        .sample(r#"[{"name": "node1", "address": "10.10.1.21", "links": [{"number": 0, "address": "10.10.1.21"}]}]"#),
-    Ret::new("peers", Kind::List, &["The same nodes with the facts that M(sddc.pve.pve_preflight) compares between nodes, for use as \
-         O(sddc.pve.pve_preflight#module:nodes)."])
-        .elements(Kind::Dict),
-    Ret::new("members", Kind::List, &["The members that are currently online, including those that are not in O(nodes)."])
-        .elements(Kind::Str)
-        .sample("[]"),
-    Ret::new("absent", Kind::List, &["The members that are offline."]).elements(Kind::Str).sample("[]"),
-    Ret::new("behind", Kind::List, &["The members that were offline while corosync.conf changed and cannot rejoin with the outdated file. To give \
-         them the current file, run M(sddc.pve.pve_cluster_recover) with \
-         O(sddc.pve.pve_cluster_recover#module:apply=true) on each of them."])
-        .elements(Kind::Str)
-        .sample("[]"),
-    Ret::new(
-        "disarms_ha",
-        Kind::Bool,
-        &["Whether HA is active and must be disarmed with M(sddc.pve.pve_ha_disarm) until the nodes have joined."],
-    ),
-    Ret::new("outgrown", Kind::List, &["The lines of C(quorum { }) in corosync.conf that must be removed before the nodes join. \
-         M(sddc.pve.pve_cluster_member) removes them when it admits a node. For nodes that join with C(pvecm add), \
-         use O(sddc.pve.pve_cluster_member#module:state=prepared) to remove them."])
-        .elements(Kind::Str)
-        .sample(r#"["two_node: 1"]"#),
-    Ret::new("forecast", Kind::List, &["The votes before and after the creation of the cluster and each batch, and whether the cluster stays \
-         quorate from the admission until the new nodes are online. C(tolerated_failures) is the number of nodes that \
-         can fail, regardless of which nodes they are."])
-        .elements(Kind::Dict)
-        .sample(
-            r#"[{"nodes": ["node2"], "action": "join", "quorate_meanwhile": false,
-                 "before": {"online_votes": 1, "expected_votes": 1, "quorum": 1, "tolerated_failures": 0},
-                 "after": {"online_votes": 2, "expected_votes": 2, "quorum": 2, "tolerated_failures": 0}}]"#,
-        ),
-    Ret::new("notes", Kind::List, &["Notes and advice that do not block the plan."])
-        .elements(Kind::Str),
-    Ret::new("config_version", Kind::Int, &["The cluster's current C(totem.config_version), or 0 if there is no cluster."]).sample("0"),
-    Ret::new("report", Kind::List, &["The plan as lines of text."]).elements(Kind::Str),
-    MSG,
-    ELAPSED,
-];

@@ -4,30 +4,28 @@ pub mod spec;
 
 use std::time::Duration;
 
-use ansible_module::{Diff, Failure, Module, Outcome};
+use ansible_module::{Diff, Module, ModuleResult, Outcome};
 use anyhow::ensure;
 use formats::corosync_conf::SHARED_CONF;
 use host::{Deadline, Node};
 use module_support::audit::Entry;
 use module_support::comma_list;
-use module_support::steps::Steps;
+use module_support::steps::{Steps, WorkResult};
 use tools::names;
 
 use crate::recovery::lost_members::{self, Plan};
-use spec::Args;
+use spec::{Args, Output};
 
 /// The module's specification and entry point.
-pub static MODULE: Module<Node> =
+pub static MODULE: Module<Node, Output> =
     Module { spec: &spec::SPEC, run: |node, call| module_support::requirements::on_proxmox(node, call, run) };
 
 /// Runs the module with validated arguments.
-pub fn run(node: &Node, args: Args, check_mode: bool) -> Result<Outcome, Failure> {
-    let mut steps = Steps::start(node);
-    let result = restore_quorum(node, &args, check_mode, &mut steps);
-    steps.finish(node, result)
+pub fn run(node: &Node, args: Args, check_mode: bool) -> ModuleResult<Output> {
+    Steps::record(node, |steps| restore_quorum(node, &args, check_mode, steps))
 }
 
-fn restore_quorum(node: &Node, args: &Args, check_mode: bool, steps: &mut Steps) -> anyhow::Result<Outcome> {
+fn restore_quorum(node: &Node, args: &Args, check_mode: bool, steps: &mut Steps) -> WorkResult<Output> {
     names::ensure_root(node)?;
     let (cluster, lost_names) = (&args.cluster_name, comma_list::split(&args.gone));
     let refusal_message =
@@ -38,12 +36,13 @@ fn restore_quorum(node: &Node, args: &Args, check_mode: bool, steps: &mut Steps)
     let survivors = Vec::from_iter(plan.after.nodes().into_iter().map(|member| member.name));
     let description = format!("{cluster:?} consists of {}", survivors.join(", "));
     if !survivors.contains(&own_facts.node) || !plan.has_changes(node)? {
-        return Ok(Outcome::unchanged(description).with("survivors", survivors));
+        return Ok(Outcome::unchanged(description).returning(Output { survivors }));
     }
     let reachable = plan.still_reachable(node, &args.nodes);
     ensure!(reachable.is_empty(), refusal_message(reachable));
     let diff = Diff::text(SHARED_CONF, plan.before.render(), plan.after.render());
-    let outcome = |msg: String| Outcome::changed(msg).with("survivors", &survivors).diff(diff);
+    let outcome =
+        |msg: String| Outcome::changed(msg).returning(Output { survivors: survivors.clone() }).diff(diff);
     if check_mode {
         return Ok(outcome(format!(
             "{} would continue without {}",

@@ -2,13 +2,12 @@
 
 #![allow(missing_docs, reason = "shared options and choices are documented in the option descriptions")]
 
-use ansible_module::{Kind, Options, Ret, SeeAlso, Spec};
+use ansible_module::{Options, Returns, SeeAlso, Spec};
 use formats::inventory::DesiredNode;
 use module_support::audit::AuditPolicy;
 use module_support::limits;
-use module_support::shared_spec::{
-    AUDIT, AUTHOR, CLUSTER_NAME, ELAPSED, MSG, NODE, REQUIRES_ROOT, STEPS, TIMEOUT_RANGE,
-};
+use module_support::shared_spec::{AUDIT, CLUSTER_NAME, NODE, REQUIRES_ROOT, TIMEOUT_RANGE};
+use module_support::steps::Timing;
 use serde::Deserialize;
 
 /// The validated module arguments.
@@ -28,22 +27,21 @@ pub struct Args {
     pub timeout: u64,
 }
 
-/// The module specification.
-pub static SPEC: Spec = TABLE.strip_docs();
+/// The module's result.
+#[derive(Returns)]
+#[result(shared = Timing)]
+pub struct Output {
+    /// The names of the nodes that remain in corosync.conf.
+    pub survivors: Vec<String>,
+}
 
-const TABLE: Spec = Spec {
+/// The module specification.
+pub static SPEC: Spec = Spec {
     options: Args::OPTIONS,
     supports_check_mode: true,
     check_mode_details: &["Runs the same checks as a real run and shows the resulting corosync.conf."],
     supports_diff: true,
     examples: EXAMPLES,
-    returns: &[
-        MSG,
-        Ret::new("survivors", Kind::List, &["The names of the nodes that remain in corosync.conf."])
-            .elements(Kind::Str),
-        STEPS,
-        ELAPSED,
-    ],
     notes: &[
         "Run this module on every surviving member, first in check mode. Each survivor tries to connect to the \
          addresses of the lost members.",
@@ -57,7 +55,6 @@ const TABLE: Spec = Spec {
         "Removes a node from a cluster that has quorum.",
     )],
     requirements: &[REQUIRES_ROOT],
-    author: AUTHOR,
     version_added: "1.1.0",
     ..Spec::new(
         "pve_cluster_quorum",
@@ -67,7 +64,8 @@ const TABLE: Spec = Spec {
              proceed if any of the lost members responds, or if any other member is unreachable.",
         ],
     )
-};
+}
+.strip_docs();
 
 const EXAMPLES: &str = r#"- name: Gather the facts of the survivor
   sddc.pve.pve_cluster_info:

@@ -3,20 +3,19 @@
 mod report;
 pub mod spec;
 
-use std::collections::BTreeSet;
 use std::time::Duration;
 
-use ansible_module::{Failure, Module, Outcome};
+use ansible_module::{Failure, Module, ModuleResult, Outcome};
 use host::{Deadline, Node};
 use module_support::audit::{AuditPolicy, Entry};
 use module_support::steps::Steps;
 use tools::names;
 
 use crate::recovery::{self, Action, Problem};
-use spec::Args;
+use spec::{Args, Diagnosis, Output};
 
 /// The module's specification and entry point.
-pub static MODULE: Module<Node> =
+pub static MODULE: Module<Node, Output> =
     Module { spec: &spec::SPEC, run: |node, call| module_support::requirements::on_proxmox(node, call, run) };
 
 /// The remedies that this module applies on the affected node itself.
@@ -31,7 +30,7 @@ const LOCAL_ACTIONS: [Action; 7] = [
 ];
 
 /// Runs the module with validated arguments.
-pub fn run(node: &Node, args: Args, check_mode: bool) -> Result<Outcome, Failure> {
+pub fn run(node: &Node, args: Args, check_mode: bool) -> ModuleResult<Output> {
     let mut steps = Steps::start(node);
     let deadline = Deadline::after(node, Duration::from_secs(args.timeout));
     let diagnosis = recovery::diagnose(&args.cluster_name, &args.nodes);
@@ -77,27 +76,27 @@ pub fn run(node: &Node, args: Args, check_mode: bool) -> Result<Outcome, Failure
         (count, ..) => format!("{count} problem(s) found in {:?}", args.cluster_name),
     };
     let report = report::lines(&args, &diagnosis);
-    let fields = serde_json::json!({
-        "diagnoses": diagnosis.diagnoses.iter().map(problem_to_json).collect::<Vec<_>>(),
-        "shown": if args.show { report.join("\n") } else { String::new() },
-        "report": report,
-        "apply_on": LOCAL_ACTIONS.iter().flat_map(|action| diagnosis.nodes(*action)).collect::<BTreeSet<_>>(),
-        "withdraw": diagnosis.nodes(Action::Withdraw),
-        "mend": diagnosis.nodes(Action::Repair),
-        "member": diagnosis.member,
-        "applied": applied,
-    });
+    let nodes_with = |action| diagnosis.nodes(action).into_iter().map(str::to_owned);
+    let output = Output {
+        diagnoses: diagnosis.diagnoses.iter().map(describe).collect(),
+        shown: if args.show { report.join("\n") } else { String::new() },
+        report,
+        apply_on: LOCAL_ACTIONS.into_iter().flat_map(nodes_with).collect(),
+        withdraw: nodes_with(Action::Withdraw).collect(),
+        mend: nodes_with(Action::Repair).collect(),
+        member: diagnosis.member.clone(),
+        applied,
+    };
     let result = match failed.is_empty() {
-        true => Ok(Outcome::new(!applied.is_empty(), msg).with_fields(fields)),
-        false => Err(Failure::new(msg).with_fields(fields)),
+        true => Ok(Outcome::new(!output.applied.is_empty(), msg).returning(output)),
+        false => Err(Failure::new(msg).returning(output)),
     };
     steps.finish(node, result)
 }
 
-/// Converts a problem into an entry of the `diagnoses` return value.
-fn problem_to_json(problem: &Problem) -> serde_json::Value {
-    let Problem { id, node, finding, action, .. } = problem;
-    serde_json::json!({"id": id, "node": node, "finding": finding, "remedy": problem.remedy(), "action": action})
+fn describe(problem: &Problem) -> Diagnosis {
+    let Problem { id, node, finding, action, .. } = problem.clone();
+    Diagnosis { id, node, finding, remedy: problem.remedy(), action }
 }
 
 #[cfg(test)]

@@ -2,14 +2,17 @@
 
 #![allow(missing_docs, reason = "shared options and choices are documented in the option descriptions")]
 
-use ansible_module::{Kind, Options, Ret, SeeAlso, Spec};
+use std::collections::BTreeSet;
+
+use ansible_module::{Options, Returns, SeeAlso, Spec};
 use formats::inventory::DesiredNode;
 use module_support::audit::AuditPolicy;
 use module_support::limits;
-use module_support::shared_spec::{
-    AUDIT, AUTHOR, CLUSTER_NAME, ELAPSED, MSG, NODE, REQUIRES_ROOT, STEPS, TIMEOUT_RANGE,
-};
+use module_support::shared_spec::{AUDIT, CLUSTER_NAME, NODE, REQUIRES_ROOT, TIMEOUT_RANGE};
+use module_support::steps::Timing;
 use serde::Deserialize;
+
+use crate::recovery::Action;
 
 /// The validated module arguments.
 #[derive(Clone, Deserialize, Options)]
@@ -39,54 +42,58 @@ pub struct Args {
     pub timeout: u64,
 }
 
-/// The module specification.
-pub static SPEC: Spec = TABLE.strip_docs();
+/// The module's result.
+#[derive(Returns)]
+#[result(shared = Timing)]
+pub struct Output {
+    /// The problems found in the cluster, in the order in which they should be repaired.
+    pub diagnoses: Vec<Diagnosis>,
+    /// The diagnosis as lines of text: a table of the members that each node is connected to, followed by each problem
+    /// and its remedy.
+    pub report: Vec<String>,
+    /// The text that is displayed on the screen, if O(show) is enabled.
+    pub shown: String,
+    /// The nodes on which O(apply) has remedies to apply.
+    pub apply_on: BTreeSet<String>,
+    /// The nodes that never came online and should be removed.
+    pub withdraw: Vec<String>,
+    /// The members that have no certificate.
+    pub mend: Vec<String>,
+    /// The member whose configuration is authoritative, or C(null) if there is none.
+    pub member: Option<String>,
+    /// The remedies that were applied on this node.
+    pub applied: Vec<String>,
+}
 
-const TABLE: Spec = Spec {
+/// A problem with its remedy.
+#[derive(Returns)]
+pub struct Diagnosis {
+    /// V(unreachable), V(not-known), V(unknown-node), V(unfinished-operation), V(broken-configuration),
+    /// V(other-cluster), V(address-not-local), V(remnants), V(two-quorate-parts), V(no-quorum), V(forced-quorum),
+    /// V(duplicate-nodeid), V(renamed), V(removed), V(not-reloaded), V(half-member), V(authkey-differs),
+    /// V(older-configuration), V(service-down), V(cut-off), V(old-address), V(incomplete-member),
+    /// V(newer-configuration), V(stale-addresses) or V(corosync-only).
+    pub id: &'static str,
+    /// The affected node. Empty if the problem concerns the whole cluster.
+    pub node: String,
+    /// A description of the problem.
+    pub finding: String,
+    /// How to fix the problem.
+    pub remedy: String,
+    /// How the remedy is applied. This module applies V(settle), V(adopt), V(share_config), V(reload), V(start),
+    /// V(restart) and V(restart_corosync) on the affected node. M(sddc.pve.pve_cluster_trust) applies V(mend) on the
+    /// affected node, and M(sddc.pve.pve_cluster_member) applies V(withdraw) on a member. V(person) requires a decision
+    /// by the administrator.
+    #[result(kind = Str)]
+    pub action: Action,
+}
+
+/// The module specification.
+pub static SPEC: Spec = Spec {
     options: Args::OPTIONS,
     supports_check_mode: true,
     check_mode_details: &["Reports which remedies would be applied on this node."],
-    supports_diff: false,
     examples: EXAMPLES,
-    returns: &[
-        MSG,
-        Ret::new("diagnoses", Kind::List, &["The problems found in the cluster, in the order in which they should be repaired."])
-            .elements(Kind::Dict)
-            .contains(&[
-                Ret::new(
-                    "id",
-                    Kind::Str,
-                    &["V(unreachable), V(not-known), V(unknown-node), V(unfinished-operation), \
-                         V(broken-configuration), V(other-cluster), V(address-not-local), V(remnants), \
-                         V(two-quorate-parts), V(no-quorum), V(forced-quorum), V(duplicate-nodeid), V(renamed), V(removed), \
-                         V(not-reloaded), V(half-member), V(authkey-differs), V(older-configuration), \
-                         V(service-down), V(cut-off), V(old-address), V(incomplete-member), V(newer-configuration), \
-                         V(stale-addresses) or V(corosync-only)."],
-                ),
-                Ret::new("node", Kind::Str, &["The affected node. Empty if the problem concerns the whole cluster."]),
-                Ret::new("finding", Kind::Str, &["A description of the problem."]),
-                Ret::new("remedy", Kind::Str, &["How to fix the problem."]),
-                Ret::new(
-                    "action",
-                    Kind::Str,
-                    &["How the remedy is applied. This module applies V(settle), V(adopt), V(share_config), \
-                         V(reload), V(start), V(restart) and V(restart_corosync) on the affected node. M(sddc.pve.pve_cluster_trust) applies V(mend) on the \
-                         affected node, and M(sddc.pve.pve_cluster_member) applies V(withdraw) on a member. V(person) \
-                         requires a decision by the administrator."],
-                ),
-            ]),
-        Ret::new("report", Kind::List, &["The diagnosis as lines of text: a table of the members that each node is connected to, followed by each \
-             problem and its remedy."])
-            .elements(Kind::Str),
-        Ret::new("shown", Kind::Str, &["The text that is displayed on the screen, if O(show) is enabled."]),
-        Ret::new("apply_on", Kind::List, &["The nodes on which O(apply) has remedies to apply."]).elements(Kind::Str),
-        Ret::new("withdraw", Kind::List, &["The nodes that never came online and should be removed."]).elements(Kind::Str),
-        Ret::new("mend", Kind::List, &["The members that have no certificate."]).elements(Kind::Str),
-        Ret::new("member", Kind::Str, &["The member whose configuration is authoritative, or C(null) if there is none."]),
-        Ret::new("applied", Kind::List, &["The remedies that were applied on this node."]).elements(Kind::Str),
-        STEPS,
-        ELAPSED,
-    ],
     notes: &[
         "The configuration of a quorate member is authoritative. If no member is quorate, a newer corosync.conf is \
          only distributed if every node in it has responded. Otherwise the unreachable nodes may be the working \
@@ -101,7 +108,6 @@ const TABLE: Spec = Spec {
         SeeAlso::Module("sddc.pve.pve_cluster_validate", "Verifies that the cluster is healthy again."),
     ],
     requirements: &[REQUIRES_ROOT],
-    author: AUTHOR,
     ..Spec::new(
         "pve_cluster_recover",
         "Diagnose a broken Proxmox VE cluster and apply safe remedies",
@@ -114,7 +120,8 @@ const TABLE: Spec = Spec {
              commands to run.",
         ],
     )
-};
+}
+.strip_docs();
 
 const EXAMPLES: &str = r#"- name: Gather the facts of all nodes
   sddc.pve.pve_cluster_info:

@@ -3,18 +3,17 @@
 mod plan;
 pub mod spec;
 
-use ansible_module::{Diff, Failure, Module, Outcome};
+use ansible_module::{Diff, Module, ModuleResult, Outcome};
 use host::Node;
 use module_support::session::Session;
 use module_support::shared_spec::SIDE_EFFECTS;
 use operation::Operation;
-use serde_json::{Value, json};
 
 use crate::dependents;
 use crate::leave::reset;
 use plan::Plan;
 pub use plan::REFUSALS;
-use spec::Args;
+use spec::{Args, Output};
 
 /// What the separation changes besides corosync.conf and the storages.
 const SEPARATION_EFFECTS: &str = "\
@@ -24,11 +23,11 @@ const SEPARATION_EFFECTS: &str = "\
     pve-cluster and the HA services are restarted, and pvedaemon and pveproxy are reloaded\n";
 
 /// Entry point and specification of the module.
-pub static MODULE: Module<Node> =
+pub static MODULE: Module<Node, Output> =
     Module { spec: &spec::SPEC, run: |node, call| module_support::requirements::on_proxmox(node, call, run) };
 
 /// Runs the module with validated arguments.
-pub fn run(node: &Node, mut args: Args, check_mode: bool) -> Result<Outcome, Failure> {
+pub fn run(node: &Node, mut args: Args, check_mode: bool) -> ModuleResult<Output> {
     // Check mode may assume that HA will be disarmed first. A real separation must not.
     args.ignore.retain(|id| check_mode || id != "ha-active");
     let cluster = args.confirm.clone();
@@ -36,8 +35,9 @@ pub fn run(node: &Node, mut args: Args, check_mode: bool) -> Result<Outcome, Fai
     let mut session = Session::begin(node, args.timeout, check_mode, reset::Request::KIND, target)?;
     let name = session.facts.node.clone();
     if let Some(text) = session.unfinished.take() {
-        let result_fields = json!({ "node": name, "members": plan::online_members(&session.facts) });
-        return Ok(with_result(session.outcome(true, text), &result_fields));
+        let output =
+            Output { node: name, members: Some(plan::online_members(&session.facts)), ..Output::default() };
+        return Ok(session.outcome(true, text).returning(output));
     }
     let context = format!("node {name:?} cannot be reset");
     let others_stay = args.scope == spec::Scope::Leaving;
@@ -62,9 +62,10 @@ pub fn run(node: &Node, mut args: Args, check_mode: bool) -> Result<Outcome, Fai
         Plan::Unchanged => None,
     };
     let Some(request) = failed_request.or(planned_request) else {
-        let result_fields = json!({ "node": name, "fingerprint": session.facts.fingerprint });
         let msg = format!("node {name:?} is not in a cluster and has no leftovers from one");
-        return Ok(with_result(session.outcome(session.attached.is_some(), msg), &result_fields));
+        let output =
+            Output { node: name, fingerprint: session.facts.fingerprint.clone(), ..Output::default() };
+        return Ok(session.outcome(session.attached.is_some(), msg).returning(output));
     };
     session.warnings.extend(plan::warnings(&dependents, &args));
     let unknown_files = reset::unknown_files_warning(node).map_err(|error| session.failure(error))?;
@@ -78,24 +79,13 @@ pub fn run(node: &Node, mut args: Args, check_mode: bool) -> Result<Outcome, Fai
     diffs.push(Diff::text(SIDE_EFFECTS, "", SEPARATION_EFFECTS));
     if check_mode {
         let msg = format!("node {name:?} would leave cluster {cluster:?}");
-        let result_fields =
-            json!({ "node": name, "cluster": cluster, "members": plan::online_members(&session.facts) });
-        return Ok(with_result(with_diffs(session.outcome(true, msg), diffs), &result_fields));
+        let members = Some(plan::online_members(&session.facts));
+        let output = Output { node: name, cluster: Some(cluster), members, ..Output::default() };
+        return Ok(Outcome { diff: diffs, ..session.outcome(true, msg) }.returning(output));
     }
     let result = session.perform(request)?;
     let msg = format!("node {name:?} left cluster {cluster:?} and can join again");
-    Ok(with_result(with_diffs(session.outcome(true, msg), diffs), &result))
-}
-
-fn with_diffs(outcome: Outcome, diffs: Vec<Diff>) -> Outcome {
-    diffs.into_iter().fold(outcome, Outcome::diff)
-}
-
-fn with_result(outcome: Outcome, result: &Value) -> Outcome {
-    let keys = ["node", "cluster", "members", "copy", "fingerprint"];
-    keys.into_iter()
-        .filter(|key| !result[*key].is_null())
-        .fold(outcome, |outcome, key| outcome.with(key, &result[key]))
+    Ok(Outcome { diff: diffs, ..session.outcome(true, msg) }.returning(serde_json::from_value(result)?))
 }
 
 #[cfg(test)]

@@ -2,11 +2,10 @@
 
 #![allow(missing_docs, reason = "shared options and choices are documented in the option descriptions")]
 
-use ansible_module::{Choices, Kind, Options, Ret, SeeAlso, Spec};
+use ansible_module::{Choices, Options, Returns, SeeAlso, Spec};
 use module_support::limits;
-use module_support::shared_spec::{
-    ATTACHED, AUTHOR, ELAPSED, FINGERPRINT, MSG, OPERATION, REQUIRES_ROOT, STEPS, TIMEOUT_RANGE,
-};
+use module_support::session::SessionOutput;
+use module_support::shared_spec::{REQUIRES_ROOT, TIMEOUT_RANGE};
 use serde::Deserialize;
 
 /// The validated module arguments.
@@ -59,36 +58,34 @@ pub enum Scope {
     Cluster,
 }
 
-/// The module's specification, from which its documentation is generated.
-pub static SPEC: Spec = TABLE.strip_docs();
+/// The module's result. The operation stores the same fields.
+#[derive(Default, Deserialize, Returns)]
+#[result(shared = SessionOutput)]
+pub struct Output {
+    /// Name of this node.
+    pub node: String,
+    /// Name of the cluster that the node left.
+    #[result(returned = "when the node left a cluster")]
+    pub cluster: Option<String>,
+    /// Members that are online, including this node.
+    #[result(returned = "in check mode, on a member", sample = ["node1", "node2"])]
+    pub members: Option<Vec<String>>,
+    /// Path, on this node, of a backup copy of /etc/pve from before the reset. Only root can read it. It contains the
+    /// cluster's keys. The ten newest copies are kept.
+    #[result(returned = "when the node left a cluster")]
+    pub copy: Option<String>,
+    /// SHA-256 fingerprint of the certificate that the node's API serves.
+    #[result(returned = "when the node is not in a cluster afterwards")]
+    pub fingerprint: Option<String>,
+}
 
-const TABLE: Spec = Spec {
+/// The module's specification, from which its documentation is generated.
+pub static SPEC: Spec = Spec {
     options: Args::OPTIONS,
     supports_check_mode: true,
     check_mode_details: &["Runs all checks, and shows the configuration that would be removed."],
     supports_diff: true,
     examples: EXAMPLES,
-    returns: &[
-        MSG,
-        Ret::new("node", Kind::Str, &["Name of this node."]),
-        Ret::new("cluster", Kind::Str, &["Name of the cluster that the node left."]).returned("when the node left a cluster"),
-        Ret::new("members", Kind::List, &["Members that are online, including this node."])
-            .elements(Kind::Str)
-            .sample(r#"["node1", "node2"]"#)
-            .returned("in check mode, on a member"),
-        Ret::new(
-            "copy",
-            Kind::Str,
-            &["Path, on this node, of a backup copy of /etc/pve from before the reset. Only root can read it. It \
-                 contains the cluster's keys. The ten newest copies are kept."],
-        )
-        .returned("when the node left a cluster"),
-        FINGERPRINT,
-        ATTACHED,
-        OPERATION,
-        STEPS,
-        ELAPSED,
-    ],
     notes: &[
         "Follows the procedure in pvecm(1) for separating a node without reinstalling, and removes what that \
          procedure leaves behind: the cluster's CA and keys, and the files, SSH keys and host keys of the other \
@@ -109,10 +106,13 @@ const TABLE: Spec = Spec {
     seealso: &[
         SeeAlso::Module("sddc.pve.pve_cluster_member", "Removes a node from its cluster."),
         SeeAlso::Module("sddc.pve.pve_cluster_join", "Makes the node a member again."),
-        SeeAlso::Link("pvecm(1)", "https://pve.proxmox.com/pve-docs/pvecm.1.html", "Separate a node without reinstalling."),
+        SeeAlso::Link(
+            "pvecm(1)",
+            "https://pve.proxmox.com/pve-docs/pvecm.1.html",
+            "Separate a node without reinstalling.",
+        ),
     ],
     requirements: &[REQUIRES_ROOT],
-    author: AUTHOR,
     ..Spec::new(
         "pve_cluster_reset",
         "Separate a Proxmox VE node from its cluster",
@@ -122,7 +122,8 @@ const TABLE: Spec = Spec {
             "A node that is not in a cluster and has no leftovers from one is not changed.",
         ],
     )
-};
+}
+.strip_docs();
 
 const EXAMPLES: &str = r"- name: Dissolve the whole cluster
   sddc.pve.pve_cluster_reset:

@@ -4,21 +4,21 @@ pub mod spec;
 
 use std::time::Duration;
 
-use ansible_module::{Diff, Failure, Module, Outcome};
+use ansible_module::{Diff, Module, ModuleResult, Outcome};
 use host::{Deadline, Node};
 use module_support::audit::{AuditPolicy, Entry};
-use module_support::steps::Steps;
+use module_support::steps::{Steps, WorkResult};
 use tools::names;
 
 use crate::trust::{self, Facts, Plan, Request};
-use spec::Args;
+use spec::{Args, Output};
 
 /// The module's specification and entry point.
-pub static MODULE: Module<Node> =
+pub static MODULE: Module<Node, Output> =
     Module { spec: &spec::SPEC, run: |node, call| module_support::requirements::on_proxmox(node, call, run) };
 
 /// Runs the module with validated arguments.
-pub fn run(node: &Node, args: Args, check_mode: bool) -> Result<Outcome, Failure> {
+pub fn run(node: &Node, args: Args, check_mode: bool) -> ModuleResult<Output> {
     let mut steps = Steps::start(node);
     let deadline = Deadline::after(node, Duration::from_secs(args.timeout));
     let audit = args.audit;
@@ -34,7 +34,7 @@ fn check_and_repair(
     audit: AuditPolicy,
     deadline: Deadline,
     steps: &mut Steps,
-) -> anyhow::Result<Outcome> {
+) -> WorkResult<Output> {
     names::ensure_root(node)?;
     let facts = steps.attempt(node, "check host keys, root's keys and the certificate", || {
         trust::inspect(node, request, deadline)
@@ -60,10 +60,11 @@ fn check_and_repair(
         (true, true) => format!("would be repaired: {}", descriptions.join("; ")),
         (true, false) => format!("repaired: {}", descriptions.join("; ")),
     };
-    let outcome = Outcome::new(changed, msg)
-        .with("mended", &descriptions)
-        .with("unverified", &facts.unverified)
-        .with("notes", &plan.notes);
+    let outcome = Outcome::new(changed, msg).returning(Output {
+        mended: descriptions,
+        notes: plan.notes.clone(),
+        unverified: facts.unverified.clone(),
+    });
     let outcome = diffs(&facts, &plan).into_iter().fold(outcome, Outcome::diff);
     Ok(plan.notes.iter().fold(outcome, Outcome::warn))
 }

@@ -2,13 +2,12 @@
 
 #![allow(missing_docs, reason = "shared options and choices are documented in the option descriptions")]
 
-use ansible_module::{Kind, Options, Ret, SeeAlso, Spec};
+use ansible_module::{Options, Returns, SeeAlso, Spec};
 use formats::inventory::DesiredNode;
 use module_support::audit::AuditPolicy;
 use module_support::limits;
-use module_support::shared_spec::{
-    AUDIT, AUTHOR, CLUSTER_NAME, ELAPSED, MSG, NODE, REQUIRES_ROOT, STEPS, TIMEOUT_RANGE,
-};
+use module_support::shared_spec::{AUDIT, CLUSTER_NAME, NODE, REQUIRES_ROOT, TIMEOUT_RANGE};
+use module_support::steps::Timing;
 use serde::Deserialize;
 
 use crate::trust::Request;
@@ -39,31 +38,27 @@ impl From<Args> for Request {
     }
 }
 
-/// The module specification.
-pub static SPEC: Spec = TABLE.strip_docs();
+/// The module's result.
+#[derive(Returns)]
+#[result(shared = Timing)]
+pub struct Output {
+    /// The problems that were repaired, or would be repaired in check mode.
+    #[result(sample = ["/root/.ssh/known_hosts line 3: wrong ssh-ed25519 key for pve2"])]
+    pub mended: Vec<String>,
+    /// Problems that the module does not repair and that you should review, such as keys of nodes that have left the
+    /// cluster. Each is also reported as a warning.
+    pub notes: Vec<String>,
+    /// The members whose host keys were not given.
+    pub unverified: Vec<String>,
+}
 
-const TABLE: Spec = Spec {
+/// The module specification.
+pub static SPEC: Spec = Spec {
     options: Args::OPTIONS,
     supports_check_mode: true,
     supports_diff: true,
     check_mode_details: &["Reports what would be repaired and shows the diff. Does not take the lock."],
     examples: EXAMPLES,
-    returns: &[
-        MSG,
-        Ret::new("mended", Kind::List, &["The problems that were repaired, or would be repaired in check mode."])
-            .elements(Kind::Str)
-            .sample(r#"["/root/.ssh/known_hosts line 3: wrong ssh-ed25519 key for pve2"]"#),
-        Ret::new(
-            "notes",
-            Kind::List,
-            &["Problems that the module does not repair and that you should review, such as keys of nodes that \
-                 have left the cluster. Each is also reported as a warning."],
-        )
-        .elements(Kind::Str),
-        Ret::new("unverified", Kind::List, &["The members whose host keys were not given."]).elements(Kind::Str),
-        STEPS,
-        ELAPSED,
-    ],
     notes: &[
         "B(Known hosts:) The module checks C(/etc/pve/priv/known_hosts), C(ssh_known_hosts) and C(ssh_known_hosts2) \
          in C(/etc/ssh), C(known_hosts) and C(known_hosts2) in C(/root/.ssh), and \
@@ -91,7 +86,6 @@ const TABLE: Spec = Spec {
         SeeAlso::Module("sddc.pve.pve_cluster_validate", "Reports wrong certificates and keys."),
     ],
     requirements: &[REQUIRES_ROOT],
-    author: AUTHOR,
     ..Spec::new(
         "pve_cluster_trust",
         "Repair host keys, root's keys and the certificate on a Proxmox VE cluster member",
@@ -104,7 +98,8 @@ const TABLE: Spec = Spec {
              key can be revoked when the node is lost or reinstalled.",
         ],
     )
-};
+}
+.strip_docs();
 
 const EXAMPLES: &str = r#"- name: Gather the facts of the nodes
   sddc.pve.pve_cluster_info:

@@ -4,7 +4,7 @@ pub mod spec;
 
 use std::net::IpAddr;
 
-use ansible_module::{Failure, Module, Outcome};
+use ansible_module::{Failure, Module, ModuleResult, Outcome};
 use formats::corosync_conf::ConfNode;
 use formats::facts::{ClusterState, NodeFacts};
 use formats::inventory::hosts::{self, Host};
@@ -13,14 +13,14 @@ use host::Node;
 use module_support::steps::Steps;
 use serde_json::{Map, Value, json};
 
-use spec::Args;
+use spec::{Args, Nodes, Output};
 
 /// The module's specification and entry point.
-pub static MODULE: Module<Node> =
+pub static MODULE: Module<Node, Output> =
     Module { spec: &spec::SPEC, run: |node, call| run(node, call.args()?, call.check_mode) };
 
 /// Runs the module with validated arguments.
-pub fn run(node: &Node, args: Args, _check_mode: bool) -> Result<Outcome, Failure> {
+pub fn run(node: &Node, args: Args, _check_mode: bool) -> ModuleResult<Output> {
     let steps = Steps::start(node);
     let hosts = hosts(args.hosts)?;
     let cluster_name = match (args.cluster_name, hosts::different_clusters(&hosts)) {
@@ -60,18 +60,20 @@ pub fn run(node: &Node, args: Args, _check_mode: bool) -> Result<Outcome, Failur
     if let Some(problem) = missing.as_ref().filter(|_| args.must_be_complete) {
         return Err(Failure::new(format!("nothing was changed, because {problem}")));
     }
+    let output = Output {
+        nodes: node_fields(&hosts, &nodes),
+        cluster_name,
+        found,
+        unknown,
+        elapsed: steps.elapsed(node),
+    };
     Ok(missing
         .into_iter()
-        .fold(Outcome::unchanged(format!("{} nodes", nodes.len())), Outcome::warn)
-        .with_fields(result_fields(&hosts, &nodes))
-        .with("cluster_name", cluster_name)
-        .with("found", found)
-        .with("unknown", unknown)
-        .with("elapsed", steps.elapsed(node)))
+        .fold(Outcome::unchanged(format!("{} nodes", nodes.len())).returning(output), Outcome::warn))
 }
 
 /// Converts the host arguments to hosts. Fails if a node ID, a number of votes or a link is invalid.
-pub fn hosts(entries: Vec<spec::HostEntry>) -> Result<Vec<Host>, Failure> {
+pub fn hosts(entries: Vec<spec::HostEntry>) -> anyhow::Result<Vec<Host>> {
     let (mut hosts, mut problems) = (Vec::new(), Vec::new());
     for entry in entries {
         match Host::try_from(entry) {
@@ -79,11 +81,12 @@ pub fn hosts(entries: Vec<spec::HostEntry>) -> Result<Vec<Host>, Failure> {
             Err(problem) => problems.push(problem),
         }
     }
-    if problems.is_empty() { Ok(hosts) } else { Err(Failure::new(problems.join("; "))) }
+    anyhow::ensure!(problems.is_empty(), problems.join("; "));
+    Ok(hosts)
 }
 
 /// Returns the result fields that list the nodes and map between hosts and nodes.
-pub fn result_fields(hosts: &[Host], nodes: &[DesiredNode]) -> Value {
+pub fn node_fields(hosts: &[Host], nodes: &[DesiredNode]) -> Nodes {
     // Not every module accepts the inventory host name as part of a node, so it is returned separately.
     let without_host: Vec<DesiredNode> =
         nodes.iter().map(|node| DesiredNode { host: None, ..node.clone() }).collect();
@@ -93,7 +96,7 @@ pub fn result_fields(hosts: &[Host], nodes: &[DesiredNode]) -> Value {
         pairs().map(|(host, node)| (host.host.clone(), node.name.clone().into())).collect();
     let host_of: Map<String, Value> =
         pairs().rev().map(|(host, node)| (node.name.clone(), host.host.clone().into())).collect();
-    json!({ "nodes": without_host, "node_of": node_of, "name_of": name_of, "host_of": host_of })
+    Nodes { nodes: without_host, node_of, name_of, host_of }
 }
 
 /// Whether the node is in the middle of a rename to `name`, which corosync.conf gets before the host does.

@@ -2,13 +2,15 @@
 
 #![allow(missing_docs, reason = "shared options and choices are documented in the option descriptions")]
 
-use ansible_module::{Kind, Options, Ret, SeeAlso, Spec};
+use ansible_module::{Options, Returns, SeeAlso, Spec};
 use formats::corosync_conf::LinkAddress;
 use formats::facts::NodeFacts;
+use formats::inventory::DesiredNode;
 use formats::inventory::hosts::Host;
 use module_support::limits;
-use module_support::shared_spec::{AUTHOR, ELAPSED, LINK, MSG};
+use module_support::shared_spec::LINK;
 use serde::Deserialize;
+use serde_json::{Map, Value};
 
 /// The validated module arguments.
 #[derive(Clone, Deserialize, Options)]
@@ -97,29 +99,50 @@ impl TryFrom<HostEntry> for Host {
     }
 }
 
-/// The module specification.
-pub static SPEC: Spec = TABLE.strip_docs();
+/// The module's result.
+#[derive(Returns)]
+pub struct Output {
+    #[result(flatten)]
+    pub nodes: Nodes,
+    /// The name of the cluster. It is empty if none was specified and no host is in a cluster.
+    pub cluster_name: String,
+    /// The node name for each entry in O(find).
+    #[result(sample = r#"{"NODE1": "node1"}"#)]
+    pub found: Map<String, Value>,
+    /// The names in O(find) that match no node, each with a message that lists the known nodes.
+    #[result(sample = r#"{"node9": "there is no node \"node9\": the nodes are node1, node2"}"#)]
+    pub unknown: Map<String, Value>,
+    /// Run time of the module on the node, in seconds.
+    #[result(sample = 0.041)]
+    pub elapsed: f64,
+}
 
-const TABLE: Spec = Spec {
+/// The result fields that list the nodes and map between hosts and nodes.
+#[derive(Returns)]
+pub struct Nodes {
+    /// The nodes, in the format of O(sddc.pve.pve_cluster_plan_info#module:nodes).
+    #[result(kind = Dict)]
+    #[result(
+        sample = r#"[{"name": "node1", "address": "10.10.1.21", "links": [{"number": 0, "address": "10.10.1.21"}]}]"#
+    )]
+    pub nodes: Vec<DesiredNode>,
+    /// The node for each host, in the format of RV(nodes) with an additional C(host) field.
+    pub node_of: Map<String, Value>,
+    /// The node name for each host.
+    #[result(sample = r#"{"node1.example.com": "node1"}"#)]
+    pub name_of: Map<String, Value>,
+    /// The host for each node name.
+    #[result(sample = r#"{"node1": "node1.example.com"}"#)]
+    pub host_of: Map<String, Value>,
+}
+
+/// The module specification.
+pub static SPEC: Spec = Spec {
     is_internal: true,
     options: Args::OPTIONS,
     supports_check_mode: true,
     check_mode_details: &["The module is read-only, so it behaves the same in check mode."],
     examples: EXAMPLES,
-    returns: &[
-        Ret::new("nodes", Kind::List, &["The nodes, in the format of O(sddc.pve.pve_cluster_plan_info#module:nodes)."])
-            .elements(Kind::Dict)
-            .sample(r#"[{"name": "node1", "address": "10.10.1.21", "links": [{"number": 0, "address": "10.10.1.21"}]}]"#),
-        Ret::new("cluster_name", Kind::Str, &["The name of the cluster. It is empty if none was specified and no host is in a cluster."]),
-        Ret::new("node_of", Kind::Dict, &["The node for each host, in the format of RV(nodes) with an additional C(host) field."]),
-        Ret::new("name_of", Kind::Dict, &["The node name for each host."]).sample(r#"{"node1.example.com": "node1"}"#),
-        Ret::new("host_of", Kind::Dict, &["The host for each node name."]).sample(r#"{"node1": "node1.example.com"}"#),
-        Ret::new("found", Kind::Dict, &["The node name for each entry in O(find)."]).sample(r#"{"NODE1": "node1"}"#),
-        Ret::new("unknown", Kind::Dict, &["The names in O(find) that match no node, each with a message that lists the known nodes."])
-            .sample(r#"{"node9": "there is no node \"node9\": the nodes are node1, node2"}"#),
-        MSG,
-        ELAPSED,
-    ],
     notes: &[
         "The result depends only on the arguments, so the module needs to run only once, on any host of the play.",
         "Values that are missing from the inventory are taken from the node: its name if the host is specified by \
@@ -130,7 +153,6 @@ const TABLE: Spec = Spec {
         SeeAlso::Module("sddc.pve.pve_cluster_info", "Gathers the facts for O(hosts[].info)."),
         SeeAlso::Module("sddc.pve.pve_cluster_plan_info", "Plans the action for each of the returned nodes."),
     ],
-    author: AUTHOR,
     former_name: Some("pve_inventory"),
     ..Spec::new(
         "pve_inventory_info",
@@ -140,7 +162,8 @@ const TABLE: Spec = Spec {
              an address and links.",
         ],
     )
-};
+}
+.strip_docs();
 
 const EXAMPLES: &str = r#"- name: Gather the facts of all nodes
   sddc.pve.pve_cluster_info:

@@ -4,21 +4,21 @@ pub mod spec;
 
 use std::time::Duration;
 
-use ansible_module::{Failure, Module, Outcome};
+use ansible_module::{Failure, Module, ModuleResult, Outcome};
 use formats::corosync_conf::LOCAL_CONF;
 use formats::dates::format_utc;
 use host::{ExposeSecret, Node, SecretString};
 use module_support::audit::{self, AuditPolicy, Entry};
-use module_support::steps::Steps;
+use module_support::steps::{Steps, WorkResult};
 use tools::{names, quorumtool};
 
 use crate::credential::issue::{self, TokenOptions};
 use crate::credential::password::{self, RestoreOutcome};
 use crate::credential::{Handover, Kind, registry, seal, ticket, unix_time};
-use spec::{Args, State};
+use spec::{Args, Output, State};
 
 /// The module's specification and entry point.
-pub static MODULE: Module<Node> =
+pub static MODULE: Module<Node, Output> =
     Module { spec: &spec::SPEC, run: |node, call| module_support::requirements::on_proxmox(node, call, run) };
 
 /// The permitted lifetimes of a token, in seconds.
@@ -29,7 +29,7 @@ const PASSWORD_TTL_RANGE: std::ops::RangeInclusive<u64> = 60..=3600;
 const DEFAULT_PASSWORD_TTL: u64 = 900;
 
 /// Runs the module. The arguments have already been checked against the specification.
-pub fn run(node: &Node, mut args: Args, check_mode: bool) -> Result<Outcome, Failure> {
+pub fn run(node: &Node, mut args: Args, check_mode: bool) -> ModuleResult<Output> {
     validate_args(&args)?;
     if args.cluster_name.is_empty() {
         args.cluster_name = observe::own_cluster_name(node)
@@ -45,7 +45,7 @@ pub fn run(node: &Node, mut args: Args, check_mode: bool) -> Result<Outcome, Fai
         let warning = format!("check mode: this node is not in cluster {:?} yet", args.cluster_name);
         let outcome = Outcome::new(true, format!("a {} would be issued", args.r#type.as_str()));
         steps.warnings.push(warning);
-        return steps.finish(node, Ok::<_, Failure>(outcome));
+        return steps.finish(node, Ok::<_, Failure<Output>>(outcome));
     }
     let mut is_any_revoked = false;
     let outcome = steps
@@ -97,7 +97,7 @@ fn revoke_leftovers(node: &Node, args: &Args, steps: &mut Steps) -> bool {
     is_any_revoked
 }
 
-fn validate_args(args: &Args) -> Result<(), Failure> {
+fn validate_args(args: &Args) -> Result<(), Failure<Output>> {
     if let Some(key) = &args.public_key {
         seal::parse_public_key(key)?;
     }
@@ -179,7 +179,7 @@ fn parse_node_name(input: &str) -> anyhow::Result<String> {
     Ok(name.to_owned())
 }
 
-fn issue_token(node: &Node, check_mode: bool, args: &Args, steps: &mut Steps) -> anyhow::Result<Outcome> {
+fn issue_token(node: &Node, check_mode: bool, args: &Args, steps: &mut Steps) -> WorkResult<Output> {
     steps.attempt(node, "check that the tokens to replace exist", || {
         ensure_tokens_exist(node, &args.replaces)
     })?;
@@ -214,21 +214,22 @@ fn issue_token(node: &Node, check_mode: bool, args: &Args, steps: &mut Steps) ->
         let msg = format!(
             "a {kind_name} for {recipient} would be issued, with a restricted entry in {keys} and a record in {records}"
         );
-        return Ok(Outcome::new(true, msg).with("revoked", &args.replaces));
+        return Ok(Outcome::new(true, msg).returning(only_revoked(args.replaces.clone())));
     }
     let issued = steps.attempt(node, "issue a key", || issue::token(node, &options))?;
     let audit_operation = if options.for_pvecm { "issue_ssh_key" } else { "issue_token" };
     let outcome = record(node, args, steps, audit_operation, &issued.id).and_then(|()| {
         let expires = format_utc(issued.expires);
         let msg = format!("issued {kind_name} {} for {recipient}, valid until {expires}", issued.id);
-        let outcome = Outcome::new(true, msg).with("id", &issued.id).with("expires", expires);
-        Ok(match &args.public_key {
-            Some(key) => outcome.with(
-                "credential",
-                encrypt_credential(node, args, key, &issued.id, &issued.text, issued.expires)?,
-            ),
-            None => outcome.with("join_string", issued.text.expose_secret()),
-        })
+        let mut output = Output { id: Some(issued.id.clone()), expires: Some(expires), ..Output::default() };
+        match &args.public_key {
+            Some(key) => {
+                output.credential =
+                    Some(encrypt_credential(node, args, key, &issued.id, &issued.text, issued.expires)?)
+            }
+            None => output.join_string = Some(issued.text.expose_secret().to_owned()),
+        }
+        Ok((msg, output))
     });
     // The replaced tokens are revoked last, so that they remain valid if the rotation fails.
     let outcome = outcome.and_then(|outcome| {
@@ -237,10 +238,10 @@ fn issue_token(node: &Node, check_mode: bool, args: &Args, steps: &mut Steps) ->
         Ok((outcome, revoked))
     });
     match outcome {
-        Ok((outcome, revoked)) => {
+        Ok(((msg, output), revoked)) => {
             record_completed(node, args, steps, "revoke_token", &revoked);
             issued.mark_delivered()?;
-            Ok(outcome.with("revoked", revoked))
+            Ok(Outcome::changed(msg).returning(Output { revoked: Some(revoked), ..output }))
         }
         Err(error) => {
             let id = issued.id.clone();
@@ -270,7 +271,7 @@ fn ensure_tokens_exist(node: &Node, ids: &[String]) -> anyhow::Result<()> {
     Ok(())
 }
 
-fn issue_ticket(node: &Node, check_mode: bool, args: &Args, steps: &mut Steps) -> anyhow::Result<Outcome> {
+fn issue_ticket(node: &Node, check_mode: bool, args: &Args, steps: &mut Steps) -> WorkResult<Output> {
     let (name, key) =
         (args.node.as_deref().unwrap_or_default(), args.public_key.as_deref().unwrap_or_default());
     if check_mode {
@@ -282,10 +283,7 @@ fn issue_ticket(node: &Node, check_mode: bool, args: &Args, steps: &mut Steps) -
     let credential = encrypt_credential(node, args, key, &new_ticket.id, &new_ticket.text, expires)?;
     let expires = format_utc(expires);
     let msg = format!("issued ticket {} for node {name:?}, valid until {expires}", new_ticket.id);
-    Ok(Outcome::new(true, msg)
-        .with("id", new_ticket.id)
-        .with("expires", expires)
-        .with("credential", credential))
+    Ok(Outcome::new(true, msg).returning(encrypted(new_ticket.id, expires, credential)))
 }
 
 fn encrypt_credential(
@@ -300,7 +298,7 @@ fn encrypt_credential(
     Handover::new(node, id, args.r#type, &args.cluster_name, name, secret, expires).seal(node, key)
 }
 
-fn issue_password(node: &Node, check_mode: bool, args: &Args, steps: &mut Steps) -> anyhow::Result<Outcome> {
+fn issue_password(node: &Node, check_mode: bool, args: &Args, steps: &mut Steps) -> WorkResult<Output> {
     let name = args.node.as_deref().unwrap_or_default();
     let key = args.public_key.as_deref().unwrap_or_default();
     let problems =
@@ -322,10 +320,10 @@ fn issue_password(node: &Node, check_mode: bool, args: &Args, steps: &mut Steps)
     let expires = format_utc(issued.expires);
     let msg =
         format!("set temporary root password {} for joining node {name:?}, valid until {expires}", issued.id);
-    Ok(Outcome::new(true, msg).with("id", issued.id).with("expires", expires).with("credential", credential?))
+    Ok(Outcome::new(true, msg).returning(encrypted(issued.id, expires, credential?)))
 }
 
-fn revoke_password(node: &Node, check_mode: bool, args: &Args, steps: &mut Steps) -> anyhow::Result<Outcome> {
+fn revoke_password(node: &Node, check_mode: bool, args: &Args, steps: &mut Steps) -> WorkResult<Output> {
     let Some(current) = password::current(node)? else {
         let has_leftovers = password::has_leftovers(node);
         if has_leftovers && !check_mode {
@@ -354,7 +352,7 @@ fn revoke_password(node: &Node, check_mode: bool, args: &Args, steps: &mut Steps
     let restore_outcome = steps.attempt(node, "restore root's password", || password::restore(node))?;
     record_completed(node, args, steps, "revoke_temporary_password", std::slice::from_ref(&current.id));
     let outcome = Outcome::new(true, format!("temporary password {} revoked", current.id))
-        .with("revoked", [&current.id]);
+        .returning(only_revoked(vec![current.id]));
     Ok(match restore_outcome {
         RestoreOutcome::ChangeKept => outcome
             .warn("root's password was changed after the temporary one was set, so the change was kept"),
@@ -369,16 +367,16 @@ fn remove_tokens(
     steps: &mut Steps,
     ids: &[String],
     verb: &'static str,
-) -> anyhow::Result<Outcome> {
+) -> WorkResult<Output> {
     let tokens = issue::list(node)?;
-    let existing: Vec<&String> =
-        ids.iter().filter(|id| tokens.iter().any(|token| token.id == **id)).collect();
+    let existing: Vec<String> =
+        ids.iter().filter(|id| tokens.iter().any(|token| token.id == **id)).cloned().collect();
     if check_mode || existing.is_empty() {
         let msg = match existing.is_empty() {
             true => format!("there is no token to be {verb}"),
             false => format!("{} token(s) would be {verb}", existing.len()),
         };
-        return Ok(Outcome::new(!existing.is_empty(), msg).with("revoked", existing));
+        return Ok(Outcome::new(!existing.is_empty(), msg).returning(only_revoked(existing)));
     }
     let revoked = steps.attempt(node, "remove tokens", || issue::revoke(node, ids))?;
     record_completed(
@@ -388,7 +386,16 @@ fn remove_tokens(
         if verb == "pruned" { "prune_token" } else { "revoke_token" },
         &revoked,
     );
-    Ok(Outcome::new(!revoked.is_empty(), format!("{verb}: {}", revoked.join(", "))).with("revoked", revoked))
+    Ok(Outcome::new(!revoked.is_empty(), format!("{verb}: {}", revoked.join(", ")))
+        .returning(only_revoked(revoked)))
+}
+
+fn encrypted(id: String, expires: String, credential: String) -> Output {
+    Output { id: Some(id), expires: Some(expires), credential: Some(credential), ..Output::default() }
+}
+
+fn only_revoked(ids: Vec<String>) -> Output {
+    Output { revoked: Some(ids), ..Output::default() }
 }
 
 /// Returns the audit policy. An unwritable audit log never prevents a credential from being revoked.

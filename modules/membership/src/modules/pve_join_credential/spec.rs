@@ -2,9 +2,10 @@
 
 #![allow(missing_docs, reason = "shared options and choices are documented in the option descriptions")]
 
-use ansible_module::{Choices, Kind, Options, Relations, Ret, SeeAlso, Spec};
+use ansible_module::{Choices, Options, Relations, Returns, SeeAlso, Spec};
 use module_support::audit::AuditPolicy;
-use module_support::shared_spec::{AUDIT, AUTHOR, ELAPSED, MSG, REQUIRES_ROOT, STEPS};
+use module_support::shared_spec::{AUDIT, REQUIRES_ROOT};
+use module_support::steps::Timing;
 use serde::Deserialize;
 
 use crate::credential;
@@ -71,44 +72,36 @@ pub enum State {
     Pruned,
 }
 
-/// The module's specification.
-pub static SPEC: Spec = TABLE.strip_docs();
+/// The module's result.
+#[derive(Default, Returns)]
+#[result(shared = Timing)]
+pub struct Output {
+    /// ID that identifies the credential in listings and in the audit log. It is not a secret.
+    #[result(returned = "when a credential was issued", sample = "k3x9mqp2ab")]
+    pub id: Option<String>,
+    /// Time at which the credential expires, in UTC.
+    #[result(returned = "when a credential was issued", sample = "2026-11-23T15:00:00Z")]
+    pub expires: Option<String>,
+    /// The credential, encrypted for O(public_key). Only the joining node can use it, as
+    /// O(sddc.pve.pve_cluster_join#module:credential).
+    #[result(returned = "with O(public_key), except in check mode")]
+    pub credential: Option<String>,
+    /// The complete token, which contains its secret, the members' addresses and host keys, the cluster name and the
+    /// expiry time. B(This value is secret:) set C(no_log: true) on the task.
+    #[result(returned = "for O(type=token) without O(public_key), except in check mode")]
+    pub join_string: Option<String>,
+    /// IDs of the tokens that were revoked or pruned.
+    #[result(returned = "when tokens or keys are issued, revoked or pruned, and when a password is revoked")]
+    pub revoked: Option<Vec<String>>,
+}
 
-const TABLE: Spec = Spec {
+/// The module's specification.
+pub static SPEC: Spec = Spec {
     options: Args::OPTIONS,
-    relations: Relations {
-        required_by: &[("public_key", &["node"])],
-        ..Relations::NONE
-    },
+    relations: Relations { required_by: &[("public_key", &["node"])], ..Relations::NONE },
     supports_check_mode: true,
     check_mode_details: &["Reports what would be issued or revoked. No credential is returned."],
     examples: EXAMPLES,
-    returns: &[
-        MSG,
-        Ret::new("id", Kind::Str, &["ID that identifies the credential in listings and in the audit log. It is not a secret."])
-            .returned("when a credential was issued")
-            .sample(r#""k3x9mqp2ab""#),
-        Ret::new("expires", Kind::Str, &["Time at which the credential expires, in UTC."])
-            .returned("when a credential was issued")
-            .sample(r#""2026-11-23T15:00:00Z""#),
-        Ret::new(
-            "credential",
-            Kind::Str,
-            &["The credential, encrypted for O(public_key). Only the joining node can use it, as \
-                 O(sddc.pve.pve_cluster_join#module:credential)."],
-        )
-        .returned("with O(public_key), except in check mode"),
-        Ret::new(
-            "join_string",
-            Kind::Str,
-            &["The complete token, which contains its secret, the members' addresses and host keys, the cluster \
-                 name and the expiry time. B(This value is secret:) set C(no_log: true) on the task."],
-        )
-        .returned("for O(type=token) without O(public_key), except in check mode"),
-        Ret::new("revoked", Kind::List, &["IDs of the tokens that were revoked or pruned."]).elements(Kind::Str),
-        STEPS,
-        ELAPSED,
-    ],
     notes: &[
         "A token is registered, without its secret, in C(/etc/pve/priv/sddc-pve), which root can read on every \
          member. If several nodes use a token concurrently, exactly one succeeds. Until the token expires, that node \
@@ -127,7 +120,6 @@ const TABLE: Spec = Spec {
         SeeAlso::Module("sddc.pve.pve_cluster_join", "Uses the credential to join a node to the cluster."),
     ],
     requirements: &[REQUIRES_ROOT],
-    author: AUTHOR,
     ..Spec::new(
         "pve_join_credential",
         "Issue, revoke and prune credentials for joining a Proxmox VE cluster",
@@ -137,7 +129,8 @@ const TABLE: Spec = Spec {
             "Also revokes tokens and cleans up expired ones.",
         ],
     )
-};
+}
+.strip_docs();
 
 const EXAMPLES: &str = r#"- name: Issue a token that is valid for one hour and for one node
   sddc.pve.pve_join_credential:

@@ -4,30 +4,30 @@
 mod plan;
 pub mod spec;
 
-use ansible_module::{Failure, Module, Outcome};
+use ansible_module::{Module, ModuleResult, Outcome};
 
-use spec::Args;
+use spec::{Args, Output};
 
 pub(crate) use plan::disarm_duration;
 
 /// Entry point and specification of the module.
-pub static MODULE: Module<host::Node> = Module { spec: &spec::SPEC, run: |_, call| run(call.args()?) };
+pub static MODULE: Module<host::Node, Output> =
+    Module { spec: &spec::SPEC, run: |_, call| run(call.args()?) };
 
 /// Runs the module with validated arguments.
-pub fn run(args: Args) -> Result<Outcome, Failure> {
+pub fn run(args: Args) -> ModuleResult<Output> {
     let plan = plan::plan(&args)?;
     let names: Vec<&str> = plan.departures.iter().map(|departure| departure.name.as_str()).collect();
-    let outcome =
-        Outcome::unchanged(format!("nodes leave in this order: {}", names.join(", "))).with_fields(&plan);
-    if args.returns || plan.unreachable_members.is_empty() {
-        return Ok(outcome);
+    let mut outcome = Outcome::unchanged(format!("nodes leave in this order: {}", names.join(", ")));
+    if !args.returns && !plan.unreachable_members.is_empty() {
+        outcome = outcome.warn(format!(
+            "root's local key files were not checked on {}, so the removed nodes may still be able to log in there. Once \
+             every member is online and in the inventory, run sddc.pve.remove -e pve_remove={} again, without --limit",
+            plan.unreachable_members.join(", "),
+            names.join(",")
+        ));
     }
-    Ok(outcome.warn(format!(
-        "root's local key files were not checked on {}, so the removed nodes may still be able to log in there. Once \
-         every member is online and in the inventory, run sddc.pve.remove -e pve_remove={} again, without --limit",
-        plan.unreachable_members.join(", "),
-        names.join(",")
-    )))
+    Ok(outcome.returning(Output { plan }))
 }
 
 #[cfg(test)]

@@ -6,6 +6,7 @@ use anyhow::{Context, ensure};
 use formats::facts::{ClusterConfig, ClusterNode, ClusterState};
 use formats::inventory::DesiredNode;
 use module_support::comma_list;
+use result_docs::Documented;
 use serde::Serialize;
 use serde_json::{Value, json};
 
@@ -24,37 +25,53 @@ const DISARM_MARGIN_SECONDS: u64 = 120;
 const MAX_DISARM_SECONDS: u64 = 3600;
 
 /// The fields of the module's result.
-#[derive(Debug, Serialize)]
-pub(super) struct Plan {
+#[derive(Debug, Serialize, Documented)]
+pub struct Plan {
+    /// The nodes that leave, in order.
     #[serde(rename = "turns")]
     pub(super) departures: Vec<Departure>,
+    /// Hosts that separate themselves.
     separated: Vec<String>,
+    /// Hosts of the remaining quorate members. The first one removes the nodes.
     members: Vec<String>,
+    /// Nodes that remain in the cluster, including those that did not respond.
     staying: Vec<String>,
+    /// Fingerprints of root's SSH keys on the remaining nodes.
     member_keys: BTreeSet<String>,
     /// Remaining nodes that do not take part in this run.
     #[serde(skip)]
     pub(super) unreachable_members: Vec<String>,
+    /// Nodes that M(sddc.pve.pve_ceph_leave) removes from Ceph.
     lost: Vec<String>,
-    /// Whether only working members leave. Any other removal is a repair, which an unhealthy cluster must not prevent.
+    /// Whether only working members leave. Otherwise the removal is a repair.
     is_optional: bool,
+    /// Removal checks that no longer apply after the separation.
     #[serde(rename = "foreseen")]
     cleared_by_separation: Vec<&'static str>,
+    /// Checks that M(sddc.pve.pve_cluster_member) ignores.
     removal_ignores: Vec<String>,
+    /// Checks that M(sddc.pve.pve_cluster_reset) ignores.
     separation_ignores: Vec<&'static str>,
+    /// If a quorum device is removed first, V(returns) when it is set up again afterwards and V(goes) when it is not.
+    /// Otherwise C(null).
+    #[result(kind = Str)]
     device: Option<DeviceOutcome>,
+    /// Whether HA is disarmed first.
     disarm: bool,
+    /// Maximum time for which HA is disarmed, in seconds.
     #[serde(rename = "lifetime")]
     disarm_seconds: u64,
 }
 
 /// A node that leaves the cluster.
-#[derive(Debug, Serialize)]
+#[derive(Debug, Serialize, Documented)]
 pub(super) struct Departure {
+    /// Node name.
     pub(super) name: String,
-    /// The node's inventory host, if it responded.
+    /// The node's inventory host, or C(null) if it did not respond.
     host: Option<String>,
-    /// The node in the format that `pve_cluster_member` expects.
+    /// The node in the format that M(sddc.pve.pve_cluster_member) expects.
+    #[result(kind = Dict)]
     node: Value,
 }
 

@@ -2,11 +2,13 @@
 
 #![allow(missing_docs, reason = "shared options and choices are documented in the option descriptions")]
 
-use ansible_module::{Kind, Options, Ret, SeeAlso, Spec};
+use ansible_module::{Options, Returns, SeeAlso, Spec};
 use formats::inventory::DesiredNode;
 use module_support::limits;
-use module_support::shared_spec::{AUTHOR, CLUSTER_NAME, MSG, NODE, TIMEOUT_RANGE};
+use module_support::shared_spec::{CLUSTER_NAME, NODE, TIMEOUT_RANGE};
 use serde::Deserialize;
+
+use super::plan::Plan;
 
 /// The validated module arguments.
 #[derive(Clone, Deserialize, Options)]
@@ -38,59 +40,24 @@ pub struct Args {
     pub timeout: u64,
 }
 
-/// The module's specification, from which its documentation is generated.
-pub static SPEC: Spec = TABLE.strip_docs();
-
-const fn string_list(name: &'static str, description: &'static [&'static str]) -> Ret {
-    Ret::new(name, Kind::List, description).elements(Kind::Str)
+/// The module's result.
+#[derive(Returns)]
+pub struct Output {
+    #[result(flatten)]
+    pub plan: Plan,
 }
 
-const TABLE: Spec = Spec {
+/// The module's specification, from which its documentation is generated.
+pub static SPEC: Spec = Spec {
     is_internal: true,
     options: Args::OPTIONS,
     supports_check_mode: true,
     check_mode_details: &["The module never changes anything."],
     examples: EXAMPLES,
-    returns: &[
-        MSG,
-        Ret::new("turns", Kind::List, &["The nodes that leave, in order."]).elements(Kind::Dict).contains(&[
-            Ret::new("name", Kind::Str, &["Node name."]),
-            Ret::new("host", Kind::Str, &["The node's inventory host, or C(null) if it did not respond."]),
-            Ret::new(
-                "node",
-                Kind::Dict,
-                &["The node in the format that M(sddc.pve.pve_cluster_member) expects."],
-            ),
-        ]),
-        string_list("separated", &["Hosts that separate themselves."]),
-        string_list("members", &["Hosts of the remaining quorate members. The first one removes the nodes."]),
-        string_list("staying", &["Nodes that remain in the cluster, including those that did not respond."]),
-        string_list("member_keys", &["Fingerprints of root's SSH keys on the remaining nodes."]),
-        string_list("lost", &["Nodes that M(sddc.pve.pve_ceph_leave) removes from Ceph."]),
-        Ret::new(
-            "is_optional",
-            Kind::Bool,
-            &["Whether only working members leave. Otherwise the removal is a repair."],
-        ),
-        string_list("foreseen", &["Removal checks that no longer apply after the separation."]),
-        string_list("removal_ignores", &["Checks that M(sddc.pve.pve_cluster_member) ignores."]),
-        string_list("separation_ignores", &["Checks that M(sddc.pve.pve_cluster_reset) ignores."]),
-        Ret::new(
-            "device",
-            Kind::Str,
-            &[
-                "If a quorum device is removed first, V(returns) when it is set up again afterwards and V(goes) when \
-                 it is not. Otherwise C(null).",
-            ],
-        ),
-        Ret::new("disarm", Kind::Bool, &["Whether HA is disarmed first."]),
-        Ret::new("lifetime", Kind::Int, &["Maximum time for which HA is disarmed, in seconds."]),
-    ],
     seealso: &[
         SeeAlso::Module("sddc.pve.pve_cluster_reset", "Separates a node."),
         SeeAlso::Module("sddc.pve.pve_cluster_member", "Removes a node from the cluster."),
     ],
-    author: AUTHOR,
     former_name: Some("pve_leave_plan"),
     ..Spec::new(
         "pve_leave_plan_info",
@@ -100,7 +67,8 @@ const TABLE: Spec = Spec {
              remains.",
         ],
     )
-};
+}
+.strip_docs();
 
 const EXAMPLES: &str = r#"- name: Plan the removal of a node that is offline
   sddc.pve.pve_leave_plan_info:

@@ -5,30 +5,29 @@ pub mod spec;
 
 use std::time::Duration;
 
-use ansible_module::{Failure, Module, Outcome};
+use ansible_module::{Failure, Module, ModuleResult, Outcome};
 use formats::facts::NodeFacts;
 use formats::finding::{Finding, Status, fatal_lines, warning_lines};
 use host::Node;
 use module_support::steps::Steps;
 use observe::gather::gather;
-use serde_json::json;
 
 use crate::preflight::{self, Purpose, Requirements};
-use spec::Args;
+use spec::{Args, Output};
 
 /// The module's specification and entry point.
-pub static MODULE: Module<Node> =
+pub static MODULE: Module<Node, Output> =
     Module { spec: &spec::SPEC, run: |node, call| run(node, call.args()?, call.check_mode) };
 
 /// Runs the module with validated arguments.
-pub fn run(node: &Node, args: Args, _check_mode: bool) -> Result<Outcome, Failure> {
+pub fn run(node: &Node, args: Args, _check_mode: bool) -> ModuleResult<Output> {
     let mut steps = Steps::start(node);
     let facts = steps.run(node, "gather facts", || gather(node, Duration::from_secs(args.timeout)));
     check(node, args, &facts, steps)
 }
 
 /// Runs the checks on facts that have just been gathered.
-pub fn check(node: &Node, mut args: Args, facts: &NodeFacts, mut steps: Steps) -> Result<Outcome, Failure> {
+pub fn check(node: &Node, mut args: Args, facts: &NodeFacts, mut steps: Steps) -> ModuleResult<Output> {
     let timeout = Duration::from_secs(args.timeout);
     let purpose = purpose(args.purpose.value, facts, &args.cluster_name);
     let is_report_only = args.report_only;
@@ -50,11 +49,10 @@ pub fn check(node: &Node, mut args: Args, facts: &NodeFacts, mut steps: Steps) -
     if !is_report_only {
         steps.warnings = warning_lines(&checks);
     }
-    let fields =
-        json!({ "checks": checks, "ok": ok, "is_member": is_member(facts, &requirements.cluster_name) });
+    let output = Output { checks, ok, is_member: is_member(facts, &requirements.cluster_name) };
     let result = match ok || is_report_only {
-        true => Ok(Outcome::unchanged(msg).with_fields(fields)),
-        false => Err(Failure::new(msg).with_fields(fields)),
+        true => Ok(Outcome::unchanged(msg).returning(output)),
+        false => Err(Failure::new(msg).returning(output)),
     };
     steps.finish(node, result)
 }

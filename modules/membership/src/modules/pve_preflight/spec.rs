@@ -2,12 +2,12 @@
 
 #![allow(missing_docs, reason = "shared options and choices are documented in the option descriptions")]
 
-use ansible_module::{Kind, Opt, Options, OrDefault, Ret, SeeAlso, Spec};
+use ansible_module::{Kind, Opt, Options, OrDefault, Returns, SeeAlso, Spec};
+use formats::finding::Finding;
 use formats::inventory::DesiredNode;
 use module_support::limits;
-use module_support::shared_spec::{
-    AUTHOR, CHECKS, CLUSTER_NAME, ELAPSED, MSG, NODE, PORTS, REQUIRES_ROOT, STEPS, TIMEOUT_RANGE,
-};
+use module_support::shared_spec::{CLUSTER_NAME, NODE, PORTS, REQUIRES_ROOT, TIMEOUT_RANGE};
+use module_support::steps::Timing;
 use serde::{Deserialize, Deserializer};
 
 use crate::preflight::{Purpose, RequiredFile, Requirements};
@@ -96,8 +96,17 @@ fn purpose<'de, D: Deserializer<'de>>(deserializer: D) -> Result<OrDefault<Purpo
     .into())
 }
 
-/// The module specification.
-pub static SPEC: Spec = TABLE.strip_docs();
+/// The module's result.
+#[derive(Default, Returns)]
+#[result(shared = Timing)]
+pub struct Output {
+    /// The result of every check.
+    pub checks: Vec<Finding>,
+    /// V(false) if a check of severity V(error) failed and was not ignored, otherwise V(true).
+    pub ok: bool,
+    /// Whether the node is already a member of O(cluster_name).
+    pub is_member: bool,
+}
 
 const FILE: &[Opt] = &[
     Opt::new("path", Kind::Str, &["The path of the file."]).required(),
@@ -105,23 +114,12 @@ const FILE: &[Opt] = &[
         .required(),
 ];
 
-const TABLE: Spec = Spec {
+/// The module specification.
+pub static SPEC: Spec = Spec {
     options: Args::OPTIONS,
     supports_check_mode: true,
     check_mode_details: &["The module is read-only, so it behaves the same in check mode."],
     examples: EXAMPLES,
-    returns: &[
-        CHECKS,
-        Ret::new(
-            "ok",
-            Kind::Bool,
-            &["V(false) if a check of severity V(error) failed and was not ignored, otherwise V(true)."],
-        ),
-        Ret::new("is_member", Kind::Bool, &["Whether the node is already a member of O(cluster_name)."]),
-        MSG,
-        ELAPSED,
-        STEPS,
-    ],
     notes: NOTES,
     seealso: &[
         SeeAlso::Module(
@@ -131,7 +129,6 @@ const TABLE: Spec = Spec {
         SeeAlso::Module("sddc.pve.pve_cluster_info", "Returns the facts that the checks evaluate."),
     ],
     requirements: &[REQUIRES_ROOT],
-    author: AUTHOR,
     former_name: Some("pve_preflight_info"),
     ..Spec::new(
         "pve_preflight",
@@ -146,7 +143,8 @@ const TABLE: Spec = Spec {
             "A node that is already in O(cluster_name) is checked as a member, regardless of O(purpose).",
         ],
     )
-};
+}
+.strip_docs();
 
 /// The node options that other modules use, except that the address is optional.
 const NAMED_NODE: &[Opt] = &{

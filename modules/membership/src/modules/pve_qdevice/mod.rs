@@ -4,25 +4,22 @@ pub mod spec;
 
 use std::time::Duration;
 
-use ansible_module::{Diff, Failure, Module, Outcome};
+use ansible_module::{Diff, Failure, Module, ModuleResult, Outcome};
 use formats::finding::Finding;
 use host::paths::QDEVICE_PAUSED;
 use host::{Deadline, Node};
 use module_support::audit::{self, AuditPolicy, Entry};
-use module_support::steps::Steps;
+use module_support::steps::{Steps, WorkResult};
 use serde_json::{Map, Value};
 use tools::names;
 
 use crate::conf_guard;
 use crate::qdevice::{self, CONFIG_DIR, Facts, Request, UNIT, qnetd};
-use spec::{Args, State};
+use spec::{Args, Output, State};
 
 /// The module's specification and entry point.
-pub static MODULE: Module<Node> =
+pub static MODULE: Module<Node, Output> =
     Module { spec: &spec::SPEC, run: |node, call| run(node, call.args()?, call.check_mode) };
-
-/// The result of handling one `state`.
-type StateResult = anyhow::Result<Outcome>;
 
 /// The arguments and state of one module run.
 struct Run<'a> {
@@ -41,7 +38,7 @@ struct Run<'a> {
 }
 
 /// Runs the module with validated arguments.
-pub fn run(node: &Node, args: Args, check_mode: bool) -> Result<Outcome, Failure> {
+pub fn run(node: &Node, args: Args, check_mode: bool) -> ModuleResult<Output> {
     let mut run = Run {
         node,
         state: args.state,
@@ -73,24 +70,24 @@ pub fn run(node: &Node, args: Args, check_mode: bool) -> Result<Outcome, Failure
         }
     });
     let result = result.or_else(|error| {
-        let refusal_ids: Vec<&str> =
-            run.refusals.iter().chain(error.downcast_ref()).map(|refusal| refusal.id.as_str()).collect();
+        let refusal_ids: Vec<String> =
+            run.refusals.iter().chain(error.downcast_ref()).map(|refusal| refusal.id.clone()).collect();
         if check_mode && args.will_install && refusal_ids == ["not-installed"] {
             return Ok(build_outcome(
                 "",
                 &[format!("the package would be installed and {}", would_set_up())],
             ));
         }
-        Err(Failure::new(format!("{error:#}"))
-            .with("faults", run.refusal_messages())
-            .with("refusals", refusal_ids))
+        let output =
+            Output { faults: Some(run.refusal_messages()), refusals: Some(refusal_ids), ..Output::default() };
+        Err(Failure::from(error).returning(output))
     });
     steps.warnings = run.warnings;
     steps.finish(node, result)
 }
 
 impl Run<'_> {
-    fn serve(&mut self) -> StateResult {
+    fn serve(&mut self) -> WorkResult<Output> {
         let (node, deadline) = (self.node, self.deadline);
         let (cluster, requests) = (self.request.cluster_name.clone(), std::mem::take(&mut self.requests));
         let serve = |check_mode: bool| qnetd::serve(node, &cluster, &requests, check_mode, deadline);
@@ -99,15 +96,13 @@ impl Run<'_> {
             let has_changes = !setup.actions.is_empty();
             setup = if has_changes { self.audited(|| serve(false))? } else { serve(false)? };
         }
-        let outcome = build_outcome("QNetd is already running on this host", &setup.actions)
-            .with("certificates", Value::Object(setup.certificates));
-        Ok(match setup.ca {
-            Some(pem) => outcome.with("ca", Value::String(pem)),
-            None => outcome,
-        })
+        let mut outcome = build_outcome("QNetd is already running on this host", &setup.actions);
+        let output = outcome.output.get_or_insert_default();
+        (output.certificates, output.ca) = (Some(setup.certificates), setup.ca);
+        Ok(outcome)
     }
 
-    fn remove_certificate(&mut self) -> StateResult {
+    fn remove_certificate(&mut self) -> WorkResult<Output> {
         let (node, cluster) = (self.node, self.request.cluster_name.clone());
         let exists = qnetd::remove_certificate(node, &cluster, true)?;
         if exists && !self.check_mode {
@@ -117,7 +112,7 @@ impl Run<'_> {
         Ok(build_outcome("this host has no certificate for the cluster", if exists { &actions } else { &[] }))
     }
 
-    fn set_up(&mut self) -> StateResult {
+    fn set_up(&mut self) -> WorkResult<Output> {
         let (node, deadline) = (self.node, self.deadline);
         let mut request = self.request.clone();
         if node.exists(QDEVICE_PAUSED) {
@@ -159,14 +154,15 @@ impl Run<'_> {
         if is_request {
             let signing_request =
                 self.audited(|| qdevice::request_certificate(node, &request, &facts, deadline))?;
-            return Ok(build_outcome("", &["key and certificate request created".to_owned()])
-                .with("request", signing_request));
+            let mut outcome = build_outcome("", &["key and certificate request created".to_owned()]);
+            outcome.output.get_or_insert_default().request = Some(signing_request);
+            return Ok(outcome);
         }
         let actions = self.audited(|| qdevice::set_up(node, &request, &facts, deadline))?;
         Ok(build_outcome("", &actions).diff(diff))
     }
 
-    fn remove(&mut self) -> StateResult {
+    fn remove(&mut self) -> WorkResult<Output> {
         let (node, deadline) = (self.node, self.deadline);
         // The device is removed regardless of its host.
         let request = Request { cluster_name: self.request.cluster_name.clone(), ..Request::default() };
@@ -202,7 +198,7 @@ impl Run<'_> {
         })
     }
 
-    fn end_pause(&self, outcome: Outcome) -> StateResult {
+    fn end_pause(&self, outcome: Outcome<Output>) -> WorkResult<Output> {
         if !self.node.exists(QDEVICE_PAUSED) {
             return Ok(outcome);
         }
@@ -264,9 +260,10 @@ impl Run<'_> {
 }
 
 /// Builds the outcome from the actions taken, or with `unchanged_msg` if there were none.
-fn build_outcome(unchanged_msg: &str, actions: &[String]) -> Outcome {
+fn build_outcome(unchanged_msg: &str, actions: &[String]) -> Outcome<Output> {
     let msg = if actions.is_empty() { unchanged_msg.to_owned() } else { actions.join("; ") };
-    Outcome::new(!actions.is_empty(), msg).with("done", actions)
+    Outcome::new(!actions.is_empty(), msg)
+        .returning(Output { done: Some(actions.to_vec()), ..Output::default() })
 }
 
 fn would_set_up() -> String {

@@ -2,9 +2,10 @@
 
 #![allow(missing_docs, reason = "shared options and choices are documented in the option descriptions")]
 
-use ansible_module::{Choices, Kind, Options, Relations, RequiredIf, Ret, SeeAlso, Spec};
+use ansible_module::{Choices, Options, Relations, RequiredIf, Returns, SeeAlso, Spec};
 use module_support::audit::AuditPolicy;
-use module_support::shared_spec::{AUDIT, AUTHOR, CLUSTER_NAME, ELAPSED, MSG, STEPS, TIMEOUT_RANGE};
+use module_support::shared_spec::{AUDIT, CLUSTER_NAME, TIMEOUT_RANGE};
+use module_support::steps::Timing;
 use serde::Deserialize;
 use serde_json::{Map, Value};
 
@@ -81,10 +82,35 @@ impl State {
     }
 }
 
-/// The module specification.
-pub static SPEC: Spec = TABLE.strip_docs();
+/// The module's result.
+#[derive(Default, Returns)]
+#[result(shared = Timing)]
+pub struct Output {
+    /// The CA certificate of the QNetd host, in PEM format.
+    #[result(returned = "with O(state=serving), except in check mode on a host that has no CA yet")]
+    pub ca: Option<String>,
+    /// The certificate request for the QNetd host to sign. The private key never leaves this member.
+    #[result(returned = "with O(state=requested), if this member has no certificate")]
+    pub request: Option<String>,
+    /// The signed certificates, with the same keys as O(requests).
+    #[result(returned = "with O(state=serving)")]
+    pub certificates: Option<Map<String, Value>>,
+    /// The actions that were taken, or would be taken in check mode.
+    #[result(returned = "success")]
+    #[result(
+        sample = r#"["device at 10.10.1.30 added to corosync.conf", "corosync-qdevice enabled and started"]"#
+    )]
+    pub done: Option<Vec<String>>,
+    /// The reasons for the refusal, each with its ID.
+    #[result(returned = "on failure")]
+    pub faults: Option<Vec<String>>,
+    /// The IDs of the checks that failed.
+    #[result(returned = "on failure", sample = ["not-installed"])]
+    pub refusals: Option<Vec<String>>,
+}
 
-const TABLE: Spec = Spec {
+/// The module specification.
+pub static SPEC: Spec = Spec {
     is_internal: true,
     options: Args::OPTIONS,
     relations: Relations {
@@ -100,31 +126,6 @@ const TABLE: Spec = Spec {
     ],
     supports_diff: true,
     examples: EXAMPLES,
-    returns: &[
-        MSG,
-        Ret::new("ca", Kind::Str, &["The CA certificate of the QNetd host, in PEM format."])
-            .returned("with O(state=serving), except in check mode on a host that has no CA yet"),
-        Ret::new(
-            "request",
-            Kind::Str,
-            &["The certificate request for the QNetd host to sign. The private key never leaves this member."],
-        )
-        .returned("with O(state=requested), if this member has no certificate"),
-        Ret::new("certificates", Kind::Dict, &["The signed certificates, with the same keys as O(requests)."])
-            .returned("with O(state=serving)"),
-        Ret::new("done", Kind::List, &["The actions that were taken, or would be taken in check mode."])
-            .elements(Kind::Str)
-            .sample(r#"["device at 10.10.1.30 added to corosync.conf", "corosync-qdevice enabled and started"]"#),
-        Ret::new("faults", Kind::List, &["The reasons for the refusal, each with its ID."])
-            .elements(Kind::Str)
-            .returned("when refused"),
-        Ret::new("refusals", Kind::List, &["The IDs of the checks that failed."])
-            .elements(Kind::Str)
-            .returned("when refused")
-            .sample(r#"["not-installed"]"#),
-        STEPS,
-        ELAPSED,
-    ],
     notes: &[
         "On a member, the module refuses the setup without changing anything for these reasons: V(odd-votes), which \
          includes a single node; V(nodes-offline); V(no-quorum); V(other-device), if the cluster has a device on \
@@ -156,7 +157,6 @@ const TABLE: Spec = Spec {
          corosync-qdevice on every member.",
         "Every member must be able to reach TCP port 5403 on the QNetd host.",
     ],
-    author: AUTHOR,
     ..Spec::new(
         "pve_qdevice",
         "Set up or remove the quorum device of a Proxmox VE cluster",
@@ -167,7 +167,8 @@ const TABLE: Spec = Spec {
              P(sddc.pve.qdevice#role) runs the steps in the right order.",
         ],
     )
-};
+}
+.strip_docs();
 
 const EXAMPLES: &str = r#"# The role sddc.pve.qdevice runs these tasks in this order.
 - name: Set up the QNetd host (run on that host, or use delegate_to)

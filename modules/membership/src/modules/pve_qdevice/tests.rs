@@ -384,7 +384,7 @@ fn try_set_up(fake: &Fake, host: &Fake) -> Option<()> {
     let try_call = |fake: &Fake, args: Value| {
         run_module(run, &fake.node(), &invocation(&MODULE, with_cluster(args)))
             .ok()
-            .map(|outcome| outcome.data)
+            .map(|outcome| outcome.fields())
     };
     let serving = try_call(host, json!({"state": "serving"}))?;
     let requested = try_call(fake, json!({"state": "requested", "host": HOST, "ca": serving["ca"]}))?;
@@ -399,7 +399,7 @@ fn try_set_up(fake: &Fake, host: &Fake) -> Option<()> {
 fn finishes_before_kill(fake: &Fake, number: usize, work: impl FnOnce()) -> bool {
     killed_at(fake, number, |_| {
         work();
-        Ok(Outcome::new(false, ""))
+        Ok(Outcome::<()>::new(false, ""))
     })
     .is_some()
 }

@@ -5,16 +5,17 @@ pub mod spec;
 
 use std::collections::BTreeSet;
 
-use ansible_module::{Failure, Module, Outcome};
+use ansible_module::{Failure, Module, ModuleResult, Outcome};
 
 use crate::modules::pve_leave_plan_info::disarm_duration;
-use spec::Args;
+use spec::{Args, Output};
 
 /// Entry point and specification of the module.
-pub static MODULE: Module<host::Node> = Module { spec: &spec::SPEC, run: |_, call| run(call.args()?) };
+pub static MODULE: Module<host::Node, Output> =
+    Module { spec: &spec::SPEC, run: |_, call| run(call.args()?) };
 
 /// Runs the module with validated arguments.
-pub fn run(args: Args) -> Result<Outcome, Failure> {
+pub fn run(args: Args) -> ModuleResult<Output> {
     let is_reset = |name: &str| args.looks.iter().any(|result| result.node.as_deref() == Some(name));
     let online = args.looks.iter().flat_map(|result| &result.members).map(String::as_str);
     let left_behind: BTreeSet<&str> = online.filter(|name| !is_reset(name)).collect();
@@ -28,7 +29,7 @@ pub fn run(args: Args) -> Result<Outcome, Failure> {
     }
     let batches = args.looks.len().div_ceil(args.forks.max(1)) as u64;
     Ok(Outcome::unchanged("no member is left behind")
-        .with("lifetime", disarm_duration(args.timeout * batches)))
+        .returning(Output { lifetime: disarm_duration(args.timeout * batches) }))
 }
 
 #[cfg(test)]

@@ -2,9 +2,9 @@
 
 #![allow(missing_docs, reason = "shared options and choices are documented in the option descriptions")]
 
-use ansible_module::{Kind, Options, Ret, SeeAlso, Spec};
+use ansible_module::{Options, Returns, SeeAlso, Spec};
 use module_support::limits;
-use module_support::shared_spec::{AUTHOR, MSG, TIMEOUT_RANGE};
+use module_support::shared_spec::TIMEOUT_RANGE;
 use serde::Deserialize;
 
 /// The validated module arguments.
@@ -31,25 +31,29 @@ pub struct CheckResult {
     pub members: Vec<String>,
 }
 
-/// The module's specification, from which its documentation is generated.
-pub static SPEC: Spec = TABLE.strip_docs();
+/// The module's result.
+#[derive(Returns)]
+pub struct Output {
+    /// Maximum time for which HA is disarmed, in seconds.
+    pub lifetime: u64,
+}
 
-const TABLE: Spec = Spec {
+/// The module's specification, from which its documentation is generated.
+pub static SPEC: Spec = Spec {
     is_internal: true,
     options: Args::OPTIONS,
     supports_check_mode: true,
     check_mode_details: &["The module never changes anything."],
     examples: EXAMPLES,
-    returns: &[MSG, Ret::new("lifetime", Kind::Int, &["Maximum time for which HA is disarmed, in seconds."])],
     seealso: &[SeeAlso::Module("sddc.pve.pve_cluster_reset", "Separates a node.")],
-    author: AUTHOR,
     former_name: Some("pve_reset_plan"),
     ..Spec::new(
         "pve_reset_plan_info",
         "Plan the reset of a whole Proxmox VE cluster",
         &["Fails if an online member would be left behind without quorum."],
     )
-};
+}
+.strip_docs();
 
 const EXAMPLES: &str = r#"- name: Plan from the check mode results of sddc.pve.pve_cluster_reset on each node
   sddc.pve.pve_reset_plan_info:

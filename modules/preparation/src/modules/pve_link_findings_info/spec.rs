@@ -2,13 +2,14 @@
 
 #![allow(missing_docs, reason = "shared options and choices are documented in the option descriptions")]
 
-use ansible_module::{Options, SeeAlso, Spec};
+use ansible_module::{Options, Returns, SeeAlso, Spec};
+use formats::finding::Finding;
 use module_support::limits;
-use module_support::shared_spec::{AUTHOR, CHECKS, ELAPSED, MSG, STEPS};
+use module_support::steps::Timing;
 use serde::Deserialize;
 use serde_json::Value;
 
-use crate::modules::probing::{IGNORE, LATENCY_LIMIT, LOSS_LIMIT, OK, REPORT};
+use crate::modules::probing::{IGNORE, LATENCY_LIMIT, LOSS_LIMIT};
 
 /// The validated arguments. `rows` and `listeners` are parsed separately.
 #[derive(Clone, Deserialize, Options)]
@@ -28,21 +29,29 @@ pub struct Args {
     pub ignore: Vec<String>,
 }
 
-/// The module specification.
-pub static SPEC: Spec = TABLE.strip_docs();
+/// The module's result.
+#[derive(Default, Returns)]
+#[result(shared = Timing)]
+pub struct Output {
+    /// The result of every check.
+    pub checks: Vec<Finding>,
+    /// Whether every link is fit for corosync.
+    pub ok: bool,
+    /// The lines of a table that shows the worst values for each node and link.
+    pub report: Vec<String>,
+}
 
-const TABLE: Spec = Spec {
+/// The module specification.
+pub static SPEC: Spec = Spec {
     is_internal: true,
     options: Args::OPTIONS,
     supports_check_mode: true,
     check_mode_details: &["Succeeds if nothing was measured."],
     examples: EXAMPLES,
-    returns: &[CHECKS, OK, REPORT, MSG, ELAPSED, STEPS],
     seealso: &[SeeAlso::Module(
         "sddc.pve.pve_link_probe",
         "Starts the responders. Its documentation has an example of the whole procedure.",
     )],
-    author: AUTHOR,
     version_added: "1.0.0",
     ..Spec::new(
         "pve_link_findings_info",
@@ -52,7 +61,8 @@ const TABLE: Spec = Spec {
              single host.",
         ],
     )
-};
+}
+.strip_docs();
 
 const EXAMPLES: &str = r#"- name: Fail if a link is not fit for corosync
   sddc.pve.pve_link_findings_info:

@@ -4,33 +4,57 @@ pub mod spec;
 
 use std::time::Duration;
 
-use ansible_module::{Failure, Module, Outcome};
+use ansible_module::{Failure, Module, ModuleResult, Outcome, Returns};
 use host::{Deadline, Node};
-use module_support::steps::Steps;
-use serde_json::Value;
+use module_support::steps::{Steps, Timing, WorkResult};
 use tools::names;
 
 use crate::link_probe::datagram::Key;
-use crate::link_probe::unit;
+use crate::link_probe::{Listener, unit};
 use crate::modules::probing::own_name;
 use crate::modules::{pve_link_findings_info, pve_link_probe_info};
-use spec::{Args, State};
+use spec::{Args, Output, State};
 
 /// The module's specification and entry point.
-pub static MODULE: Module<Node> =
+pub static MODULE: Module<Node, Output> =
     Module { spec: &spec::SPEC, run: |node, call| run(node, call.args()?, call.check_mode) };
 
 /// Runs the module with validated arguments.
-pub fn run(node: &Node, args: Args, check_mode: bool) -> Result<Outcome, Failure> {
+pub fn run(node: &Node, args: Args, check_mode: bool) -> ModuleResult<Output> {
     let mut steps = Steps::start(node);
     let deadline = Deadline::after(node, Duration::from_secs(args.timeout));
     let result = match args.state {
         State::Listening => start_responder(node, args, check_mode, deadline, &mut steps),
-        State::Probed => return pve_link_probe_info::run(node, args.into(), check_mode),
+        State::Probed => {
+            let result = pve_link_probe_info::run(node, args.into(), check_mode);
+            return embed(result, |probed| Output { probed: Some(probed), ..Output::default() });
+        }
         State::Absent => stop_responder(node, check_mode, deadline, &mut steps),
-        State::Compared => return pve_link_findings_info::run(node, args.into(), check_mode),
+        State::Compared => {
+            let result = pve_link_findings_info::run(node, args.into(), check_mode);
+            return embed(result, |compared| Output { compared: Some(compared), ..Output::default() });
+        }
     };
     steps.finish(node, result)
+}
+
+/// Returns the result of another module as a part of this module's result.
+fn embed<R: Returns<Shared = Timing>>(
+    result: ModuleResult<R>,
+    wrap: fn(R) -> Output,
+) -> ModuleResult<Output> {
+    match result {
+        Ok(Outcome { changed, msg, diff, warnings, output, shared }) => {
+            Ok(Outcome { changed, msg, diff, warnings, output: output.map(wrap), shared })
+        }
+        Err(Failure { msg, warnings, output, shared }) => {
+            Err(Failure { msg, warnings, output: output.map(|output| Box::new(wrap(*output))), shared })
+        }
+    }
+}
+
+fn output(listener: Option<Listener>) -> Output {
+    Output { listener: Some(listener), ..Output::default() }
 }
 
 fn start_responder(
@@ -39,7 +63,7 @@ fn start_responder(
     check_mode: bool,
     deadline: Deadline,
     steps: &mut Steps,
-) -> anyhow::Result<Outcome> {
+) -> WorkResult<Output> {
     names::ensure_root(node)?;
     let node_name = own_name(node, args.node)?;
     let key = Key::new(args.key.unwrap_or_default())?;
@@ -50,7 +74,7 @@ fn start_responder(
     );
     if check_mode {
         let message = format!("{node_name} would listen on {} link(s) for {} s", links.len(), args.lifetime);
-        return Ok(Outcome::new(true, message).with("listener", Value::Null));
+        return Ok(Outcome::new(true, message).returning(output(None)));
     }
     let _lock = if args.replace { None } else { Some(unit::lock(node, deadline)?) };
     if !args.replace && unit::is_running(node) {
@@ -76,7 +100,7 @@ fn start_responder(
     };
     let msg =
         format!("{node_name} is listening for {} s on {}{fallback_note}", args.lifetime, ports.join(", "));
-    Ok(Outcome::new(true, msg).with("listener", listener.to_json()))
+    Ok(Outcome::new(true, msg).returning(output(Some(listener))))
 }
 
 fn stop_responder(
@@ -84,7 +108,7 @@ fn stop_responder(
     check_mode: bool,
     deadline: Deadline,
     steps: &mut Steps,
-) -> anyhow::Result<Outcome> {
+) -> WorkResult<Output> {
     names::ensure_root(node)?;
     let changed = unit::is_present(node);
     let msg = match (changed, check_mode) {
@@ -96,7 +120,7 @@ fn stop_responder(
         true => steps.attempt(node, "stop the responder", || unit::stop(node, deadline))?,
         false => None,
     };
-    Ok(Outcome::new(changed, msg).with("listener", listener.map(|listener| listener.to_json())))
+    Ok(Outcome::new(changed, msg).returning(output(listener)))
 }
 
 impl From<Args> for pve_link_probe_info::spec::Args {

@@ -2,17 +2,18 @@
 
 #![allow(missing_docs, reason = "shared options and choices are documented in the option descriptions")]
 
-use ansible_module::{Choices, Kind, Options, Relations, RequiredIf, Ret, SeeAlso, Spec};
+use ansible_module::{Choices, Options, Relations, RequiredIf, Returns, SeeAlso, Spec};
 use formats::corosync_conf::LinkAddress;
 use host::SecretString;
 use module_support::limits;
-use module_support::shared_spec::{AUTHOR, CHECKS, ELAPSED, LINK, MSG, REQUIRES_ROOT, STEPS};
+use module_support::shared_spec::{LINK, REQUIRES_ROOT};
+use module_support::steps::Timing;
 use serde::Deserialize;
 use serde_json::Value;
 
-use crate::modules::probing::{
-    COUNT, IGNORE, KEY, LATENCY_LIMIT, LOSS_LIMIT, NODE, OK, REPORT, ROW, TIMEOUT,
-};
+use crate::link_probe::Listener;
+use crate::modules::probing::{COUNT, IGNORE, KEY, LATENCY_LIMIT, LOSS_LIMIT, NODE, TIMEOUT};
+use crate::modules::{pve_link_findings_info, pve_link_probe_info};
 
 /// The action selected by the `state` option.
 #[derive(Clone, Copy, Debug, Deserialize, Choices, PartialEq, Eq)]
@@ -72,10 +73,26 @@ pub struct Args {
     pub timeout: u64,
 }
 
-/// The module specification.
-pub static SPEC: Spec = TABLE.strip_docs();
+/// The module's result.
+#[derive(Default, Returns)]
+#[result(shared = Timing)]
+pub struct Output {
+    /// The addresses and ports on which this node listens. With V(absent), the final state of the responder including
+    /// the probes that it received, or C(null).
+    #[result(returned = "with O(state=listening) and O(state=absent)")]
+    #[result(
+        sample = r#"{"node": "node1", "links": [{"number": 0, "address": "10.10.1.21", "port": 5405, "is_beside": false}],
+                "heard": [{"node": "node2", "link": 0, "count": 20}]}"#
+    )]
+    pub listener: Option<Option<Listener>>,
+    #[result(flatten, returned = "with O(state=probed)")]
+    pub probed: Option<pve_link_probe_info::spec::Output>,
+    #[result(flatten, returned = "with O(state=compared)")]
+    pub compared: Option<pve_link_findings_info::spec::Output>,
+}
 
-const TABLE: Spec = Spec {
+/// The module specification.
+pub static SPEC: Spec = Spec {
     is_internal: true,
     options: Args::OPTIONS,
     relations: Relations {
@@ -92,14 +109,12 @@ const TABLE: Spec = Spec {
          measures nothing and RV(row) is C(null). V(compared) only evaluates its input.",
     ],
     examples: EXAMPLES,
-    returns: RETURNS,
     notes: NOTES,
     seealso: &[
         SeeAlso::Module("sddc.pve.pve_preflight", "Runs the checks that do not require another node."),
         SeeAlso::Module("sddc.pve.pve_cluster_validate", "Checks the links once corosync is running."),
     ],
     requirements: &[REQUIRES_ROOT],
-    author: AUTHOR,
     ..Spec::new(
         "pve_link_probe",
         "Measure the corosync links between nodes before the cluster is created",
@@ -111,7 +126,8 @@ const TABLE: Spec = Spec {
              M(sddc.pve.pve_link_findings_info) then evaluates the results of all nodes.",
         ],
     )
-};
+}
+.strip_docs();
 
 const NOTES: &[&str] = &[
     "The responder binds only to the link addresses and never shares a port. If corosync or another program is using \
@@ -164,27 +180,3 @@ const EXAMPLES: &str = r#"- name: Generate a key for this run
     var: mesh.report
   run_once: true
 "#;
-
-const RETURNS: &[Ret] = &[
-    Ret::new("listener", Kind::Dict, &["The addresses and ports on which this node listens. With V(absent), the final state of the responder \
-         including the probes that it received, or C(null)."])
-        .returned("with O(state=listening) and O(state=absent)")
-        .contains(&[
-            Ret::new("node", Kind::Str, &["Name of the node."]),
-            Ret::new("links", Kind::List, &["The C(number), C(address) and C(port) of each link. C(is_beside) is V(true) if a fallback port is \
-                 used because another program is using the corosync port."])
-                .elements(Kind::Dict),
-            Ret::new("heard", Kind::List, &["The C(count) of probes received from each C(node) on each C(link)."]).elements(Kind::Dict),
-        ])
-        .sample(
-            r#"{"node": "node1", "links": [{"number": 0, "address": "10.10.1.21", "port": 5405, "is_beside": false}],
-                "heard": [{"node": "node2", "link": 0, "count": 20}]}"#,
-        ),
-    ROW.returned("with O(state=probed)"),
-    Ret { returned: "with O(state=compared)", ..CHECKS },
-    OK.returned("with O(state=compared)"),
-    REPORT.returned("with O(state=compared)"),
-    MSG,
-    ELAPSED,
-    STEPS,
-];

@@ -2,14 +2,16 @@
 
 #![allow(missing_docs, reason = "shared options and choices are documented in the option descriptions")]
 
-use ansible_module::{Options, SeeAlso, Spec};
+use ansible_module::{Options, Returns, SeeAlso, Spec};
 use host::SecretString;
 use module_support::limits;
-use module_support::shared_spec::{AUTHOR, ELAPSED, MSG, REQUIRES_ROOT, STEPS};
+use module_support::shared_spec::REQUIRES_ROOT;
+use module_support::steps::Timing;
 use serde::Deserialize;
 use serde_json::Value;
 
-use crate::modules::probing::{COUNT, KEY, LATENCY_LIMIT, LOSS_LIMIT, NODE, ROW, TIMEOUT};
+use crate::link_probe::Row;
+use crate::modules::probing::{COUNT, KEY, LATENCY_LIMIT, LOSS_LIMIT, NODE, TIMEOUT};
 
 /// The validated arguments. `listeners` is parsed separately.
 #[derive(Clone, Deserialize, Options)]
@@ -32,22 +34,26 @@ pub struct Args {
     pub timeout: u64,
 }
 
-/// The module specification.
-pub static SPEC: Spec = TABLE.strip_docs();
+/// The module's result.
+#[derive(Returns)]
+#[result(shared = Timing)]
+pub struct Output {
+    /// The measurements taken by this node.
+    pub row: Option<Row>,
+}
 
-const TABLE: Spec = Spec {
+/// The module specification.
+pub static SPEC: Spec = Spec {
     is_internal: true,
     options: Args::OPTIONS,
     supports_check_mode: true,
     check_mode_details: &["If there are no responders, nothing is measured and RV(row) is C(null)."],
     examples: EXAMPLES,
-    returns: &[ROW, MSG, ELAPSED, STEPS],
     seealso: &[SeeAlso::Module(
         "sddc.pve.pve_link_probe",
         "Starts the responders. Its documentation has an example of the whole procedure.",
     )],
     requirements: &[REQUIRES_ROOT],
-    author: AUTHOR,
     version_added: "1.0.0",
     ..Spec::new(
         "pve_link_probe_info",
@@ -57,7 +63,8 @@ const TABLE: Spec = Spec {
              single node cannot locate a problem. Use M(sddc.pve.pve_link_findings_info) to evaluate them.",
         ],
     )
-};
+}
+.strip_docs();
 
 const EXAMPLES: &str = r#"- name: Measure the links to all listening nodes
   sddc.pve.pve_link_probe_info:

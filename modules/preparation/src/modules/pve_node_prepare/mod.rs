@@ -5,35 +5,28 @@ pub mod spec;
 
 use std::time::Duration;
 
-use ansible_module::{Diff, Failure, Module, Outcome};
+use ansible_module::{Diff, Module, ModuleResult, Outcome};
 use host::{Deadline, Node};
-use module_support::steps::Steps;
+use module_support::steps::{Steps, WorkResult};
 use tools::names;
 
 use crate::prepare::firewall::{self, FirewallPlan};
 use crate::prepare::{self, Plan, Request};
-use spec::Args;
+use spec::{Args, Output};
 
 /// The module's specification and entry point.
-pub static MODULE: Module<Node> =
+pub static MODULE: Module<Node, Output> =
     Module { spec: &spec::SPEC, run: |node, call| run(node, call.args()?, call.check_mode) };
 
 /// Timeout for each external command during the inspection.
 const COMMAND_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Runs the module with validated arguments.
-pub fn run(node: &Node, args: Args, check_mode: bool) -> Result<Outcome, Failure> {
-    let mut steps = Steps::start(node);
-    let result = inspect_and_apply(node, check_mode, args, &mut steps);
-    steps.finish(node, result)
+pub fn run(node: &Node, args: Args, check_mode: bool) -> ModuleResult<Output> {
+    Steps::record(node, |steps| inspect_and_apply(node, check_mode, args, steps))
 }
 
-fn inspect_and_apply(
-    node: &Node,
-    check_mode: bool,
-    args: Args,
-    steps: &mut Steps,
-) -> anyhow::Result<Outcome> {
+fn inspect_and_apply(node: &Node, check_mode: bool, args: Args, steps: &mut Steps) -> WorkResult<Output> {
     names::ensure_root(node)?;
     let deadline = Deadline::after(node, Duration::from_secs(args.timeout));
     let ports = args.ports();
@@ -72,10 +65,7 @@ fn inspect_and_apply(
     let required_connection =
         if check_mode { None } else { firewall::trial::confirm(node)? }.unwrap_or_default();
     outcome = diffs(&plan, firewall_plan.as_ref()).into_iter().fold(outcome, Outcome::diff);
-    Ok(outcome
-        .with("supplied", pending_items)
-        .with("is_script_due", is_script_due)
-        .with("on_trial", required_connection))
+    Ok(outcome.returning(Output { supplied: pending_items, is_script_due, on_trial: required_connection }))
 }
 
 /// Lists the items that have to be installed or configured.

@@ -2,12 +2,11 @@
 
 #![allow(missing_docs, reason = "shared options and choices are documented in the option descriptions")]
 
-use ansible_module::{Choices, Kind, Options, Ret, SeeAlso, Spec};
+use ansible_module::{Choices, Options, Returns, SeeAlso, Spec};
 use formats::inventory::DesiredNode;
 use module_support::limits;
-use module_support::shared_spec::{
-    AUTHOR, CLUSTER_NAME, ELAPSED, MSG, NODE, REQUIRES_ROOT, STEPS, TIMEOUT_RANGE,
-};
+use module_support::shared_spec::{CLUSTER_NAME, NODE, REQUIRES_ROOT, TIMEOUT_RANGE};
+use module_support::steps::Timing;
 use serde::{Deserialize, Serialize};
 
 use crate::prepare::firewall::Ports;
@@ -142,31 +141,29 @@ impl From<Args> for Request {
     }
 }
 
-/// The module specification.
-pub static SPEC: Spec = TABLE.strip_docs();
+/// The module's result.
+#[derive(Default, Returns)]
+#[result(shared = Timing)]
+pub struct Output {
+    /// The items that were installed or configured, or that would be in check mode.
+    #[result(sample = ["/etc/hosts", "open ports"])]
+    pub supplied: Vec<String>,
+    /// Whether O(script_mark) is set and the file does not exist.
+    #[result(sample = false)]
+    pub is_script_due: bool,
+    /// The new connection that must succeed to prevent a rollback of the firewall rules. Empty if no rules are awaiting
+    /// confirmation.
+    #[result(sample = "TCP port 22 from 10.10.1.5")]
+    pub on_trial: String,
+}
 
-const TABLE: Spec = Spec {
+/// The module specification.
+pub static SPEC: Spec = Spec {
     options: Args::OPTIONS,
     supports_check_mode: true,
     supports_diff: true,
     check_mode_details: &["Reports what would be changed and shows the diff."],
     examples: EXAMPLES,
-    returns: &[
-        MSG,
-        Ret::new("supplied", Kind::List, &["The items that were installed or configured, or that would be in check mode."])
-            .elements(Kind::Str)
-            .sample(r#"["/etc/hosts", "open ports"]"#),
-        Ret::new("is_script_due", Kind::Bool, &["Whether O(script_mark) is set and the file does not exist."]).sample("false"),
-        Ret::new(
-            "on_trial",
-            Kind::Str,
-            &["The new connection that must succeed to prevent a rollback of the firewall rules. Empty if no rules \
-                 are awaiting confirmation."],
-        )
-        .sample(r#""TCP port 22 from 10.10.1.5""#),
-        STEPS,
-        ELAPSED,
-    ],
     notes: &[
         "Nothing is changed if O(nodes) does not match the actual nodes: if it specifies a name, address or link \
          that a node does not have, lists the same node twice, or does not include the current host.",
@@ -176,7 +173,6 @@ const TABLE: Spec = Spec {
         SeeAlso::Module("sddc.pve.pve_preflight", "Checks a node without changing it."),
     ],
     requirements: &[REQUIRES_ROOT],
-    author: AUTHOR,
     ..Spec::new(
         "pve_node_prepare",
         "Prepare a Proxmox VE node for cluster membership",
@@ -186,7 +182,8 @@ const TABLE: Spec = Spec {
             "Inspects everything first and then changes only what is necessary.",
         ],
     )
-};
+}
+.strip_docs();
 
 const EXAMPLES: &str = r#"- name: Prepare a node
   sddc.pve.pve_node_prepare:

@@ -4,28 +4,27 @@ pub mod spec;
 
 use std::time::Duration;
 
-use ansible_module::{Failure, Module, Outcome};
+use ansible_module::{Failure, Module, ModuleResult, Outcome};
 use host::deadline::Expired;
 use host::{Deadline, Node, Progress};
-use module_support::session::Session;
+use module_support::session::{Session, strings};
 use operation::Operation;
 use operation::journal::unix_seconds;
-use serde_json::json;
 use tools::names;
 
 use crate::maintenance::busy::{self, TASKS_RUNNING};
 use crate::maintenance::{self, Action, Facts, Plan, Record, Request};
-use spec::{Args, Resume, State};
+use spec::{Args, Output, Resume, State};
 
 /// Interval between checks for running tasks, such as backups, which take minutes.
 const POLL_INTERVAL: Duration = Duration::from_secs(2);
 
 /// Entry point and specification of the module.
-pub static MODULE: Module<Node> =
+pub static MODULE: Module<Node, Output> =
     Module { spec: &spec::SPEC, run: |node, call| module_support::requirements::on_proxmox(node, call, run) };
 
 /// Runs the module with validated arguments.
-pub fn run(node: &Node, args: Args, check_mode: bool) -> Result<Outcome, Failure> {
+pub fn run(node: &Node, args: Args, check_mode: bool) -> ModuleResult<Output> {
     let own_name = names::own_name(node).map_err(|error| Failure::new(format!("{error:#}")))?;
     let migrate_back = args.migrate_back.given_or(args.bring_home);
     let action = match (args.state, own_name == args.node) {
@@ -108,7 +107,9 @@ pub fn run(node: &Node, args: Args, check_mode: bool) -> Result<Outcome, Failure
             Action::Return { .. } => format!("{own_name} is in service"),
             Action::MigrateBack { to } => format!("{own_name} hosts no guests from {to}"),
         };
-        return Ok(session.outcome(session.attached.is_some(), msg).with("report", json!([])));
+        return Ok(session
+            .outcome(session.attached.is_some(), msg)
+            .returning(Output { report: Some(Vec::new()), ..Output::default() }));
     }
     if check_mode && !plan.obstacles.is_empty() {
         return Err(session.failure(anyhow::anyhow!(maintenance::cannot_return_message(&plan.obstacles))));
@@ -119,7 +120,9 @@ pub fn run(node: &Node, args: Args, check_mode: bool) -> Result<Outcome, Failure
             Action::Return { .. } => format!("{own_name} would be returned to service"),
             Action::MigrateBack { to } => format!("the guests would be migrated back to {to}"),
         };
-        return Ok(session.outcome(true, prediction).with("report", plan.report));
+        return Ok(session
+            .outcome(true, prediction)
+            .returning(Output { report: Some(plan.report), ..Output::default() }));
     }
     let id = session.start(Request {
         moves: plan.moves,
@@ -133,7 +136,11 @@ pub fn run(node: &Node, args: Args, check_mode: bool) -> Result<Outcome, Failure
     follow(session, &args, &own_name, &action, &id)
 }
 
-fn plan(session: &mut Session<'_>, facts: &Facts, request: &Request) -> Result<Plan, Failure> {
+fn plan(
+    session: &mut Session<'_, Output>,
+    facts: &Facts,
+    request: &Request,
+) -> Result<Plan, Failure<Output>> {
     let own_name = &facts.own_name;
     match &request.action {
         Action::Evacuate => maintenance::plan(facts, request).map_err(|refusals| {
@@ -155,18 +162,20 @@ fn plan(session: &mut Session<'_>, facts: &Facts, request: &Request) -> Result<P
     }
 }
 
-fn refusal(session: &mut Session<'_>, summary: &str, refusals: Vec<String>) -> Failure {
-    session.refusal(&format!("nothing was changed: {summary}"), &refusals).with("refusals", refusals)
+fn refusal(session: &mut Session<'_, Output>, summary: &str, refusals: Vec<String>) -> Failure<Output> {
+    session
+        .refusal(&format!("nothing was changed: {summary}"), &refusals)
+        .returning(Output { refusals: Some(refusals), ..Output::default() })
 }
 
 /// Waits for backups and other tasks before guests leave this node. Returns an interim result if the tasks are still
 /// running when the next progress report is due.
 fn wait_for_tasks(
-    session: &mut Session<'_>,
+    session: &mut Session<'_, Output>,
     args: &Args,
     request: &Request,
     check_mode: bool,
-) -> Result<Option<Outcome>, Failure> {
+) -> Result<Option<Outcome<Output>>, Failure<Output>> {
     let (node, own_name) = (session.node, &request.own);
     let activities = session.inspect("list the running tasks", |node| match &request.action {
         Action::Return { .. } => Ok(Vec::new()),
@@ -225,12 +234,12 @@ fn wait_for_tasks(
 
 /// Waits for the operation and returns its result, or an interim result if it is still running.
 fn follow(
-    mut session: Session<'_>,
+    mut session: Session<'_, Output>,
     args: &Args,
     own_name: &str,
     action: &Action,
     id: &str,
-) -> Result<Outcome, Failure> {
+) -> ModuleResult<Output> {
     let result = match session.follow(id, interim_interval(args))? {
         Progress::Done(result) => result,
         Progress::Pending(step) => {
@@ -248,12 +257,16 @@ fn follow(
         Action::Return { .. } => format!("{own_name} is back in service"),
         Action::MigrateBack { to } => format!("the guests were migrated back to {to}"),
     };
-    let outcome = session.outcome(true, msg).with("report", result.get("report").unwrap_or(&json!([])));
-    Ok(outcome.with("moved", &result["moved"]).with("stopped", &result["stopped"]))
+    Ok(session.outcome(true, msg).returning(Output {
+        report: Some(strings(&result["report"])),
+        moved: result["moved"].as_array().cloned(),
+        stopped: result["stopped"].as_array().cloned(),
+        ..Output::default()
+    }))
 }
 
-fn interim(session: &Session<'_>, message: &str, resume: Resume) -> Outcome {
-    session.outcome(false, message).with("resume", resume)
+fn interim(session: &Session<'_, Output>, message: &str, resume: Resume) -> Outcome<Output> {
+    session.outcome(false, message).returning(Output { resume: Some(resume), ..Output::default() })
 }
 
 fn interim_interval(args: &Args) -> Duration {

@@ -2,15 +2,14 @@
 
 #![allow(missing_docs, reason = "shared options and choices are documented in the option descriptions")]
 
-use ansible_module::{Choices, Kind, Options, OrDefault, Ret, SeeAlso, Spec};
+use ansible_module::{Choices, Options, OrDefault, Returns, SeeAlso, Spec};
 use formats::inventory::DesiredNode;
 use module_support::audit::AuditPolicy;
 use module_support::limits;
-use module_support::shared_spec::{
-    ATTACHED, AUDIT, AUTHOR, CLUSTER_NAME, ELAPSED, LONG_TIMEOUT_RANGE, MSG, NODE, OPERATION, REQUIRES_ROOT,
-    STEPS,
-};
+use module_support::session::SessionOutput;
+use module_support::shared_spec::{AUDIT, CLUSTER_NAME, LONG_TIMEOUT_RANGE, NODE, REQUIRES_ROOT};
 use serde::{Deserialize, Serialize};
+use serde_json::Value;
 
 /// Validated module arguments.
 #[derive(Clone, Deserialize, Options)]
@@ -94,47 +93,37 @@ pub enum State {
     Absent,
 }
 
-/// Specification of the module.
-pub static SPEC: Spec = TABLE.strip_docs();
+/// The module's result.
+#[derive(Default, Returns)]
+#[result(shared = SessionOutput)]
+pub struct Output {
+    /// What happens to each guest, one line per guest.
+    #[result(returned = "on success, except in an interim result")]
+    #[result(sample = ["VM 100 (web) migrates to node1", "container 101 (dns) is moved by HA"])]
+    pub report: Option<Vec<String>>,
+    /// Reasons why the request was refused, each with an ID: V(no-quorum), V(quorum-forecast), V(maintenance-forecast),
+    /// V(ceph-forecast), V(ha-disarmed), V(guest-stays), V(memory-forecast), V(tasks-running), V(pending-network).
+    #[result(returned = "on refusal")]
+    pub refusals: Option<Vec<String>>,
+    /// Guests that were migrated or remain to be migrated back, each with C(vmid), C(kind) and C(to).
+    #[result(kind = Dict)]
+    #[result(returned = "when the operation has finished")]
+    #[result(sample = r#"[{"vmid": 100, "kind": "qemu", "to": "node1"}]"#)]
+    pub moved: Option<Vec<Value>>,
+    /// Guests that were shut down, each with C(vmid) and C(kind).
+    #[result(kind = Dict, returned = "when the operation has finished")]
+    pub stopped: Option<Vec<Value>>,
+    /// Internal: the value of O(resume) for the next call.
+    #[result(kind = Dict, returned = "in an interim result")]
+    pub resume: Option<Resume>,
+}
 
-const TABLE: Spec = Spec {
+/// Specification of the module.
+pub static SPEC: Spec = Spec {
     options: Args::OPTIONS,
     supports_check_mode: true,
     check_mode_details: &["Reports what would happen to each guest."],
-    supports_diff: false,
     examples: EXAMPLES,
-    returns: &[
-        MSG,
-        Ret::new("report", Kind::List, &["What happens to each guest, one line per guest."])
-            .elements(Kind::Str)
-            .sample(
-                r#"["VM 100 (web) migrates to node1", "container 101 (dns) is moved by HA"]"#,
-            ),
-        Ret::new(
-            "refusals",
-            Kind::List,
-            &["Reasons why the request was refused, each with an ID: V(no-quorum), V(quorum-forecast), \
-                 V(maintenance-forecast), V(ceph-forecast), V(ha-disarmed), V(guest-stays), V(memory-forecast), \
-                 V(tasks-running), V(pending-network)."],
-        )
-        .elements(Kind::Str)
-        .returned("on refusal"),
-        Ret::new(
-            "moved",
-            Kind::List,
-            &["Guests that were migrated or remain to be migrated back, each with C(vmid), C(kind) and C(to)."],
-        )
-        .elements(Kind::Dict)
-        .sample(r#"[{"vmid": 100, "kind": "qemu", "to": "node1"}]"#),
-        Ret::new("stopped", Kind::List, &["Guests that were shut down, each with C(vmid) and C(kind)."])
-            .elements(Kind::Dict),
-        Ret::new("resume", Kind::Dict, &["Internal: the value of O(resume) for the next call."])
-            .returned("in an interim result"),
-        ATTACHED,
-        OPERATION,
-        STEPS,
-        ELAPSED,
-    ],
     notes: &[
         "If a guest cannot be migrated and is not listed in O(shutdown), the module changes nothing. It reports all \
          such guests, each with the reason.",
@@ -147,7 +136,6 @@ const TABLE: Spec = Spec {
     ],
     seealso: &[SeeAlso::Module("sddc.pve.pve_cluster_info", "Gathers the facts for O(nodes[].info).")],
     requirements: &[REQUIRES_ROOT],
-    author: AUTHOR,
     ..Spec::new(
         "pve_maintenance",
         "Take a Proxmox VE node out of service or return it to service",
@@ -156,7 +144,8 @@ const TABLE: Spec = Spec {
              afterwards.",
         ],
     )
-};
+}
+.strip_docs();
 
 const EXAMPLES: &str = r#"- name: Take a node out of service
   sddc.pve.pve_maintenance:

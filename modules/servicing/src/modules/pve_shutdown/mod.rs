@@ -4,28 +4,28 @@ pub mod spec;
 
 use std::time::Duration;
 
-use ansible_module::{Failure, Module, Outcome};
+use ansible_module::{Module, ModuleResult, Outcome};
 use anyhow::ensure;
 use host::paths::RUNTIME_DIR;
 use host::{Deadline, Node};
-use module_support::session::Session;
-use module_support::steps::Steps;
+use module_support::session::{Session, strings};
+use module_support::steps::{Steps, WorkResult};
 use operation::Operation;
 use tools::names;
 
 use crate::maintenance::{pending_network, running_guests};
 use crate::outage::member;
 use crate::outage::shutdown::{self, Request};
-use spec::{Args, State};
+use spec::{Args, Output, State};
 
 /// The module's specification and entry point.
-pub static MODULE: Module<Node> =
+pub static MODULE: Module<Node, Output> =
     Module { spec: &spec::SPEC, run: |node, call| module_support::requirements::on_proxmox(node, call, run) };
 
 const FORCE_HINT: &str = "to continue anyway, set the option \"force\" (pve_shutdown_force=true)";
 
 /// Runs the module with validated arguments.
-pub fn run(node: &Node, args: Args, check_mode: bool) -> Result<Outcome, Failure> {
+pub fn run(node: &Node, args: Args, check_mode: bool) -> ModuleResult<Output> {
     names::ensure_root(node)?;
     ensure_cluster(node, &args.cluster_name)?;
     match args.state {
@@ -43,7 +43,7 @@ fn ensure_cluster(node: &Node, expected: &str) -> anyhow::Result<()> {
     Ok(())
 }
 
-fn prepare(node: &Node, args: &Args, check_mode: bool) -> anyhow::Result<Outcome> {
+fn prepare(node: &Node, args: &Args, check_mode: bool) -> WorkResult<Output> {
     let own_name = names::own_name(node)?;
     let obstacles = if args.force { Vec::new() } else { member::obstacles(node)? };
     ensure!(
@@ -73,7 +73,7 @@ fn prepare(node: &Node, args: &Args, check_mode: bool) -> anyhow::Result<Outcome
     )))
 }
 
-fn shut_down_cluster(node: &Node, args: Args, check_mode: bool) -> Result<Outcome, Failure> {
+fn shut_down_cluster(node: &Node, args: Args, check_mode: bool) -> ModuleResult<Output> {
     let cluster = args.cluster_name;
     let _report_lock = (!check_mode).then(|| {
         // If an earlier run still holds the lock, the node waits for that run before it powers off.
@@ -106,5 +106,5 @@ fn shut_down_cluster(node: &Node, args: Args, check_mode: bool) -> Result<Outcom
     let msg = format!(
         "the nodes of {cluster:?} are powering off. They will start the same guests at their next boot"
     );
-    Ok(session.outcome(true, msg).with("members", &result["members"]))
+    Ok(session.outcome(true, msg).returning(Output { members: strings(&result["members"]) }))
 }

@@ -2,11 +2,10 @@
 
 #![allow(missing_docs, reason = "shared options and choices are documented in the option descriptions")]
 
-use ansible_module::{Choices, Kind, Options, Ret, SeeAlso, Spec};
+use ansible_module::{Choices, Options, Returns, SeeAlso, Spec};
 use module_support::audit::AuditPolicy;
-use module_support::shared_spec::{
-    ATTACHED, AUDIT, AUTHOR, CLUSTER_NAME, ELAPSED, MSG, OPERATION, REQUIRES_ROOT, STEPS,
-};
+use module_support::session::SessionOutput;
+use module_support::shared_spec::{AUDIT, CLUSTER_NAME, REQUIRES_ROOT};
 use serde::Deserialize;
 
 /// The module's validated arguments.
@@ -36,27 +35,23 @@ pub enum State {
     Off,
 }
 
-/// The module's specification.
-pub static SPEC: Spec = TABLE.strip_docs();
+/// The module's result.
+#[derive(Returns)]
+#[result(shared = SessionOutput)]
+pub struct Output {
+    /// Names of the nodes that are powering off.
+    #[result(returned = "with O(state=off), except in check mode")]
+    pub members: Vec<String>,
+}
 
-const TABLE: Spec = Spec {
+/// The module's specification.
+pub static SPEC: Spec = Spec {
     options: Args::OPTIONS,
     supports_check_mode: true,
     check_mode_details: &[
         "Fails in the same cases as a real run. With O(state=ready), lists the guests that are running on this node.",
     ],
-    supports_diff: false,
     examples: EXAMPLES,
-    returns: &[
-        MSG,
-        Ret::new("members", Kind::List, &["Names of the nodes that are powering off."])
-            .elements(Kind::Str)
-            .returned("with O(state=off), except in check mode"),
-        ATTACHED,
-        OPERATION,
-        STEPS,
-        ELAPSED,
-    ],
     notes: &[
         "The shutdown continues even if the controller is one of the guests. The module returns when the nodes begin \
          to power off.",
@@ -66,7 +61,6 @@ const TABLE: Spec = Spec {
     ],
     seealso: &[SeeAlso::Module("sddc.pve.pve_start", "Starts the guests again.")],
     requirements: &[REQUIRES_ROOT],
-    author: AUTHOR,
     version_added: "1.1.0",
     ..Spec::new(
         "pve_shutdown",
@@ -76,7 +70,8 @@ const TABLE: Spec = Spec {
              Nodes with a Ceph monitor are powered off last.",
         ],
     )
-};
+}
+.strip_docs();
 
 const EXAMPLES: &str = r"- name: Prepare every member
   sddc.pve.pve_shutdown:

@@ -4,25 +4,25 @@ pub mod spec;
 
 use std::time::Duration;
 
-use ansible_module::{Failure, Module, Outcome};
+use ansible_module::{Module, ModuleResult, Outcome};
 use anyhow::{Context, ensure};
 use host::{Deadline, Node};
 use module_support::comma_list;
 use module_support::session::Session;
-use module_support::steps::Steps;
+use module_support::steps::{Steps, WorkResult};
 use tools::{names, sdn};
 
 use crate::maintenance::running_guests;
 use crate::outage::selection::Selection;
 use crate::outage::start::{self, Request, START_TIMEOUT};
-use spec::Args;
+use spec::{Args, Output};
 
 /// The module's specification and entry point.
-pub static MODULE: Module<Node> =
+pub static MODULE: Module<Node, Output> =
     Module { spec: &spec::SPEC, run: |node, call| module_support::requirements::on_proxmox(node, call, run) };
 
 /// Runs the module with validated arguments.
-pub fn run(node: &Node, args: Args, check_mode: bool) -> Result<Outcome, Failure> {
+pub fn run(node: &Node, args: Args, check_mode: bool) -> ModuleResult<Output> {
     names::ensure_root(node)?;
     let parse_id = |value: &String| value.parse().with_context(|| format!("{value:?} is not a guest ID"));
     let skip = comma_list::split(&args.skip).iter().map(parse_id).collect::<anyhow::Result<Vec<u32>>>()?;
@@ -34,9 +34,10 @@ pub fn run(node: &Node, args: Args, check_mode: bool) -> Result<Outcome, Failure
     ensure_cluster(node, &args.cluster_name)?;
     if !args.wait && !check_mode {
         let mut steps = Steps::start(node);
-        let background_result = start_in_background(node, &args, &own_name, &skip, &mut steps)
-            .map(|outcome| outcome.with("started", [0; 0]).with("attached", false));
-        return steps.finish(node, background_result);
+        let result = start_in_background(node, &args, &own_name, &skip, &mut steps);
+        let mut outcome = steps.finish(node, result)?.returning(Output::default());
+        outcome.shared.get_or_insert_default().attached = Some(false);
+        return Ok(outcome);
     }
     let deadline = Deadline::after(node, timeout);
     let missing = if will_start { start::await_cluster(node, deadline)? } else { Vec::new() };
@@ -59,7 +60,7 @@ pub fn run(node: &Node, args: Args, check_mode: bool) -> Result<Outcome, Failure
     if !start::is_due(node, true)? {
         let outcome =
             session.outcome(session.attached.is_some(), format!("{own_name} has no guests left to start"));
-        return Ok(outcome.with("started", [0; 0]));
+        return Ok(outcome.returning(Output::default()));
     }
     let selection =
         session.inspect("select the guests", |node| Selection::compute(node, &own_name, &skip))?;
@@ -71,7 +72,7 @@ pub fn run(node: &Node, args: Args, check_mode: bool) -> Result<Outcome, Failure
             "{own_name} would {sdn_note}start {}",
             format_ids(selection.guests.iter().map(|guest| guest.vmid))
         );
-        return Ok(session.outcome(true, msg).with("started", [0; 0]));
+        return Ok(session.outcome(true, msg).returning(Output::default()));
     }
     args.audit
         .ensure_writable(node)
@@ -90,7 +91,7 @@ pub fn run(node: &Node, args: Args, check_mode: bool) -> Result<Outcome, Failure
         true => format!("{own_name} has no guests left to start{waiting}"),
         false => format!("{own_name} has started {}{waiting}", format_ids(started.iter().copied())),
     };
-    Ok(session.outcome(true, msg).with("started", started))
+    Ok(session.outcome(true, msg).returning(Output { started }))
 }
 
 /// Selects the guests and lets the node's boot unit start them in the background.
@@ -100,7 +101,7 @@ fn start_in_background(
     own_name: &str,
     skip: &[u32],
     steps: &mut Steps,
-) -> anyhow::Result<Outcome> {
+) -> WorkResult<Output> {
     if !start::is_due(node, true)? {
         return Ok(Outcome::unchanged(format!("{own_name} has no guests left to start")));
     }

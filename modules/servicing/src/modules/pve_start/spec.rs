@@ -2,11 +2,10 @@
 
 #![allow(missing_docs, reason = "shared options and choices are documented in the option descriptions")]
 
-use ansible_module::{Kind, Options, Ret, SeeAlso, Spec};
+use ansible_module::{Options, Returns, SeeAlso, Spec};
 use module_support::audit::AuditPolicy;
-use module_support::shared_spec::{
-    ATTACHED, AUDIT, AUTHOR, CLUSTER_NAME, ELAPSED, MSG, OPERATION, REQUIRES_ROOT, STEPS, TIMEOUT_RANGE,
-};
+use module_support::session::SessionOutput;
+use module_support::shared_spec::{AUDIT, CLUSTER_NAME, REQUIRES_ROOT, TIMEOUT_RANGE};
 use serde::Deserialize;
 
 /// The module's validated arguments.
@@ -30,25 +29,22 @@ pub struct Args {
     pub timeout: u64,
 }
 
-/// The module's specification.
-pub static SPEC: Spec = TABLE.strip_docs();
+/// The module's result.
+#[derive(Default, Returns)]
+#[result(shared = SessionOutput)]
+pub struct Output {
+    /// IDs of the guests that this run started.
+    pub started: Vec<u32>,
+}
 
-const TABLE: Spec = Spec {
+/// The module's specification.
+pub static SPEC: Spec = Spec {
     options: Args::OPTIONS,
     supports_check_mode: true,
     check_mode_details: &[
         "Lists the guests that would be started and those with a missing disk. Does not wait for anything.",
     ],
-    supports_diff: false,
     examples: EXAMPLES,
-    returns: &[
-        MSG,
-        Ret::new("started", Kind::List, &["IDs of the guests that this run started."]).elements(Kind::Int),
-        ATTACHED,
-        OPERATION,
-        STEPS,
-        ELAPSED,
-    ],
     notes: &[
         "Run the module on every member. A node without held guests is not changed.",
         "The module fails unless all the guests are running at the end. HA is armed only when no member has an HA \
@@ -58,7 +54,6 @@ const TABLE: Spec = Spec {
     ],
     seealso: &[SeeAlso::Module("sddc.pve.pve_shutdown", "Shuts the cluster down.")],
     requirements: &[REQUIRES_ROOT],
-    author: AUTHOR,
     version_added: "1.1.0",
     ..Spec::new(
         "pve_start",
@@ -71,7 +66,8 @@ const TABLE: Spec = Spec {
             "After a restore, also releases HA, the scheduled jobs, and each replication job whose target has no newer copy.",
         ],
     )
-};
+}
+.strip_docs();
 
 const EXAMPLES: &str = r"- name: Wait until the nodes have booted
   ansible.builtin.wait_for_connection:

@@ -4,24 +4,23 @@ pub mod spec;
 
 use std::time::Duration;
 
-use ansible_module::{Failure, Module, Outcome};
+use ansible_module::{Module, ModuleResult, Outcome};
 use host::Node;
-use module_support::session::Session;
+use module_support::session::{Session, strings};
 use observe::controller::Controller;
 use operation::Operation;
-use serde_json::json;
 use tools::{ceph, efi};
 
 use crate::maintenance::update::{self, PendingUpdates, Request};
 use crate::maintenance::{self, idle, reboots};
-use spec::{Args, State};
+use spec::{Args, Output, ServiceState, State};
 
 /// Entry point and specification of the module.
-pub static MODULE: Module<Node> =
+pub static MODULE: Module<Node, Output> =
     Module { spec: &spec::SPEC, run: |node, call| module_support::requirements::on_proxmox(node, call, run) };
 
 /// Runs the module with validated arguments.
-pub fn run(node: &Node, args: Args, check_mode: bool) -> Result<Outcome, Failure> {
+pub fn run(node: &Node, args: Args, check_mode: bool) -> ModuleResult<Output> {
     // A read-only call neither waits for nor recovers an earlier operation.
     let is_read_only = check_mode || args.state == State::Looked;
     let mut session = Session::begin(node, args.timeout, is_read_only, Request::KIND, update::target)?;
@@ -34,7 +33,7 @@ pub fn run(node: &Node, args: Args, check_mode: bool) -> Result<Outcome, Failure
         return Ok(session.outcome(false, "HA and Ceph are idle"));
     }
     let timeout = Duration::from_secs(args.timeout);
-    let updates = session.inspect("check for updates", |node| {
+    let mut updates = session.inspect("check for updates", |node| {
         crate::upgrade::ensure_not_in_progress(node)?;
         update::find_updates(node, timeout)
     })?;
@@ -89,7 +88,7 @@ pub fn run(node: &Node, args: Args, check_mode: bool) -> Result<Outcome, Failure
     let needs_update =
         !updates.packages.is_empty() || !updates.unfinished.is_empty() || unfinished_operation.is_some();
     let is_due = needs_update || !updates.reboot.pending.is_empty() || is_interrupted;
-    let with_fields = |outcome: Outcome, updates: &PendingUpdates, reboot: &serde_json::Value| {
+    let complete = |outcome: Outcome<Output>, updates: PendingUpdates| {
         // This is evaluated last, because the update may have installed GRUB.
         let boot_problems = update::boot_problems(node);
         let outcome = match boot_problems.is_empty() {
@@ -99,18 +98,18 @@ pub fn run(node: &Node, args: Args, check_mode: bool) -> Result<Outcome, Failure
                 boot_problems.join("; ")
             )),
         };
-        outcome
-            .with("boot_problems", boot_problems)
-            .with("packages", json!(updates.packages))
-            .with("reboot", reboot)
-            .with("reboot_after", &updates.reboot_after)
-            .with("unfinished", &updates.unfinished)
-            .with("is_due", is_due)
-            .with("has_monitor", has_monitor)
-            .with("is_in_maintenance", is_interrupted || stays_in_maintenance)
-            .with("is_interrupted", is_interrupted)
-            .with("stays_in_maintenance", stays_in_maintenance)
-            .with("is_controller", is_controller)
+        let is_in_maintenance = is_interrupted || stays_in_maintenance;
+        outcome.returning(Output {
+            packages: updates.packages,
+            reboot: updates.reboot.pending,
+            reboot_after: updates.reboot_after,
+            boot_problems,
+            unfinished: updates.unfinished,
+            is_due,
+            has_monitor,
+            is_controller,
+            service: ServiceState { is_in_maintenance, is_interrupted, stays_in_maintenance },
+        })
     };
     if args.state == State::Looked || !needs_update || check_mode {
         let msg = match (updates.packages.len(), unfinished_operation) {
@@ -127,11 +126,11 @@ pub fn run(node: &Node, args: Args, check_mode: bool) -> Result<Outcome, Failure
             })?;
         }
         let is_changed = args.state == State::Present && (needs_update || session.attached.is_some());
-        return Ok(with_fields(session.outcome(is_changed, msg), &updates, &json!(updates.reboot.pending)));
+        return Ok(complete(session.outcome(is_changed, msg), updates));
     }
     let request = Request { cluster_name: args.cluster_name, own: own_name.clone() };
-    let result = session.perform(request)?;
-    Ok(with_fields(session.outcome(true, format!("{own_name} was updated")), &updates, &result["reboot"]))
+    updates.reboot.pending = strings(&session.perform(request)?["reboot"]);
+    Ok(complete(session.outcome(true, format!("{own_name} was updated")), updates))
 }
 
 #[cfg(test)]
@@ -140,6 +139,7 @@ mod tests {
     use fake::{Fake, golden};
     use host::Output;
     use serde_json::Value;
+    use serde_json::json;
 
     use super::*;
     use crate::modules::pve_update_info;

@@ -2,13 +2,12 @@
 
 #![allow(missing_docs, reason = "shared options and choices are documented in the option descriptions")]
 
-use ansible_module::{Choices, Kind, Options, Ret, SeeAlso, Spec};
+use ansible_module::{Choices, Options, Returns, SeeAlso, Spec};
 use module_support::audit::AuditPolicy;
-use module_support::shared_spec::{
-    ATTACHED, AUDIT, AUTHOR, CLUSTER_NAME, ELAPSED, IS_CONTROLLER, LONG_TIMEOUT_RANGE, MSG, OPERATION,
-    REQUIRES_ROOT, STEPS,
-};
+use module_support::session::SessionOutput;
+use module_support::shared_spec::{AUDIT, CLUSTER_NAME, LONG_TIMEOUT_RANGE, REQUIRES_ROOT};
 use serde::Deserialize;
+use tools::apt::Change;
 
 /// Validated module arguments.
 #[derive(Clone, Deserialize, Options)]
@@ -38,16 +37,51 @@ pub enum State {
     Idle,
 }
 
-/// Specification of the module.
-pub static SPEC: Spec = TABLE.strip_docs();
+/// The module's result.
+#[derive(Returns)]
+#[result(shared = SessionOutput)]
+pub struct Output {
+    /// Packages that would change, each with C(name), C(from) and C(to). A version is C(null) if the package is not
+    /// installed before or after the update.
+    #[result(kind = Dict, sample = r#"[{"name": "pve-manager", "from": "9.1.9", "to": "9.1.10"}]"#)]
+    pub packages: Vec<Change>,
+    /// Reasons to reboot the node in its current state.
+    #[result(sample = ["kernel 6.17.2-1-pve is installed, 6.14.8-2-pve runs"])]
+    pub reboot: Vec<String>,
+    /// Reasons why the node will need a reboot after the update, as far as they are known in advance.
+    pub reboot_after: Vec<String>,
+    /// Reasons why the node may not boot: GRUB was installed since the last boot, but an EFI partition still has
+    /// another version.
+    pub boot_problems: Vec<String>,
+    /// Packages that an earlier update left half-configured.
+    pub unfinished: Vec<String>,
+    /// Whether the node has pending updates, needs a reboot, or has RV(is_interrupted) set.
+    pub is_due: bool,
+    /// Whether the node runs a Ceph monitor. Such nodes are updated first.
+    pub has_monitor: bool,
+    /// Whether Ansible runs on this host, regardless of the connection type. A reboot would then end the play.
+    pub is_controller: bool,
+    #[result(flatten)]
+    pub service: ServiceState,
+}
 
-const TABLE: Spec = Spec {
+/// The result fields that say whether the node is out of service, and why.
+#[derive(Returns)]
+pub struct ServiceState {
+    /// Whether the node is out of service.
+    pub is_in_maintenance: bool,
+    /// Whether an earlier update or upgrade has left the node out of service, or guests remain to be migrated back.
+    pub is_interrupted: bool,
+    /// Whether an administrator has taken the node out of service. Updates and upgrades do not end that maintenance.
+    pub stays_in_maintenance: bool,
+}
+
+/// Specification of the module.
+pub static SPEC: Spec = Spec {
     options: Args::OPTIONS,
     supports_check_mode: true,
     check_mode_details: &["Reports which packages have updates. This requires refreshing the package lists."],
-    supports_diff: false,
     examples: EXAMPLES,
-    returns: RETURNS,
     notes: &[
         "The update runs detached from the SSH connection. If it is interrupted, the next run resumes it. \
          Configuration files that you have modified are kept.",
@@ -61,7 +95,6 @@ const TABLE: Spec = Spec {
         "Takes the node out of service before the update.",
     )],
     requirements: &[REQUIRES_ROOT],
-    author: AUTHOR,
     ..Spec::new(
         "pve_update",
         "Update the packages of a Proxmox VE node",
@@ -70,71 +103,8 @@ const TABLE: Spec = Spec {
              a service requires a reboot. Does not reboot the node.",
         ],
     )
-};
-
-pub(crate) const IS_INTERRUPTED: Ret = Ret::new(
-    "is_interrupted",
-    Kind::Bool,
-    &[
-        "Whether an earlier update or upgrade has left the node out of service, or guests remain to be migrated back.",
-    ],
-);
-
-pub(crate) const STAYS_IN_MAINTENANCE: Ret = Ret::new(
-    "stays_in_maintenance",
-    Kind::Bool,
-    &[
-        "Whether an administrator has taken the node out of service. Updates and upgrades do not end that maintenance.",
-    ],
-);
-
-pub(crate) const RETURNS: &[Ret] = &[
-    MSG,
-    Ret::new(
-        "packages",
-        Kind::List,
-        &["Packages that would change, each with C(name), C(from) and C(to). A version is C(null) if the package \
-             is not installed before or after the update."],
-    )
-    .elements(Kind::Dict)
-    .sample(r#"[{"name": "pve-manager", "from": "9.1.9", "to": "9.1.10"}]"#),
-    Ret::new("reboot", Kind::List, &["Reasons to reboot the node in its current state."])
-        .elements(Kind::Str)
-        .sample(r#"["kernel 6.17.2-1-pve is installed, 6.14.8-2-pve runs"]"#),
-    Ret::new(
-        "reboot_after",
-        Kind::List,
-        &["Reasons why the node will need a reboot after the update, as far as they are known in advance."],
-    )
-    .elements(Kind::Str),
-    Ret::new(
-        "boot_problems",
-        Kind::List,
-        &["Reasons why the node may not boot: GRUB was installed since the last boot, but an EFI partition still \
-             has another version."],
-    )
-    .elements(Kind::Str),
-    Ret::new("unfinished", Kind::List, &["Packages that an earlier update left half-configured."])
-        .elements(Kind::Str),
-    Ret::new(
-        "is_due",
-        Kind::Bool,
-        &["Whether the node has pending updates, needs a reboot, or has RV(is_interrupted) set."],
-    ),
-    Ret::new(
-        "has_monitor",
-        Kind::Bool,
-        &["Whether the node runs a Ceph monitor. Such nodes are updated first."],
-    ),
-    Ret::new("is_in_maintenance", Kind::Bool, &["Whether the node is out of service."]),
-    IS_INTERRUPTED,
-    STAYS_IN_MAINTENANCE,
-    IS_CONTROLLER,
-    ATTACHED,
-    OPERATION,
-    STEPS,
-    ELAPSED,
-];
+}
+.strip_docs();
 
 const EXAMPLES: &str = r#"- name: Update the node
   sddc.pve.pve_update:

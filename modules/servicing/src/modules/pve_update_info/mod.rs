@@ -2,20 +2,20 @@
 
 pub mod spec;
 
-use ansible_module::{Failure, Module, Outcome};
+use ansible_module::{Module, ModuleResult};
 use host::Node;
 use module_support::audit::AuditPolicy;
 
 use crate::modules::pve_update;
-use pve_update::spec::State;
+use pve_update::spec::{Output, State};
 use spec::Args;
 
 /// Entry point and specification of the module.
-pub static MODULE: Module<Node> =
+pub static MODULE: Module<Node, Output> =
     Module { spec: &spec::SPEC, run: |node, call| module_support::requirements::on_proxmox(node, call, run) };
 
 /// Runs the module with validated arguments.
-pub fn run(node: &Node, args: Args, check_mode: bool) -> Result<Outcome, Failure> {
+pub fn run(node: &Node, args: Args, check_mode: bool) -> ModuleResult<Output> {
     let Args { cluster_name, timeout } = args;
     let update_args =
         pve_update::spec::Args { cluster_name, state: State::Looked, audit: AuditPolicy::Required, timeout };

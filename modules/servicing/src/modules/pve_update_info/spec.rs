@@ -3,10 +3,8 @@
 #![allow(missing_docs, reason = "shared options and choices are documented in the option descriptions")]
 
 use ansible_module::{Options, SeeAlso, Spec};
-use module_support::shared_spec::{AUTHOR, CLUSTER_NAME, REQUIRES_ROOT, TIMEOUT_RANGE};
+use module_support::shared_spec::{CLUSTER_NAME, REQUIRES_ROOT, TIMEOUT_RANGE};
 use serde::Deserialize;
-
-use crate::modules::pve_update::spec::RETURNS;
 
 /// Validated module arguments.
 #[derive(Clone, Deserialize, Options)]
@@ -19,17 +17,13 @@ pub struct Args {
 }
 
 /// Specification of the module.
-pub static SPEC: Spec = TABLE.strip_docs();
-
-const TABLE: Spec = Spec {
+pub static SPEC: Spec = Spec {
     options: Args::OPTIONS,
     supports_check_mode: true,
     examples: EXAMPLES,
-    returns: RETURNS,
     notes: &["Refreshes apt's package lists, even in check mode."],
     seealso: &[SeeAlso::Module("sddc.pve.pve_update", "Installs the updates.")],
     requirements: &[REQUIRES_ROOT],
-    author: AUTHOR,
     version_added: "1.0.0",
     ..Spec::new(
         "pve_update_info",
@@ -39,7 +33,8 @@ const TABLE: Spec = Spec {
              reboot.",
         ],
     )
-};
+}
+.strip_docs();
 
 const EXAMPLES: &str = r#"- name: Check for updates
   sddc.pve.pve_update_info:

@@ -4,23 +4,20 @@
 mod plan;
 pub mod spec;
 
-use ansible_module::{Failure, Module, Outcome};
+use ansible_module::{Module, ModuleResult, Outcome};
 
-use spec::Args;
+use spec::{Args, Output};
 
 /// Entry point and specification of the module.
-pub static MODULE: Module<host::Node> = Module { spec: &spec::SPEC, run: |_, call| run(call.args()?) };
+pub static MODULE: Module<host::Node, Output> =
+    Module { spec: &spec::SPEC, run: |_, call| run(call.args()?) };
 
 /// Runs the module with validated arguments.
-pub fn run(args: Args) -> Result<Outcome, Failure> {
+pub fn run(args: Args) -> ModuleResult<Output> {
     let plan = plan::plan(&args)?;
     let msg = match plan.order.as_slice() {
         [] => "no node needs to be updated".to_owned(),
         order => format!("nodes will be updated in this order: {}", order.join(", ")),
     };
-    Ok(Outcome::new(false, msg)
-        .with("order", plan.order)
-        .with("ignore", plan.ignore)
-        .with("may_reboot", plan.may_reboot)
-        .with("report", plan.report))
+    Ok(Outcome::unchanged(msg).returning(plan))
 }

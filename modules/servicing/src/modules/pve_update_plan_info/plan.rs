@@ -6,23 +6,15 @@ use anyhow::{Context, ensure};
 use formats::guest_config;
 use serde::{Deserialize, Serialize};
 
-use super::spec::Args;
+use super::spec::{Args, Output};
 use crate::maintenance::pending_network::PENDING_NETWORK;
 
 /// Maximum number of package names in a node's report line.
 const MAX_LISTED_PACKAGES: usize = 12;
 
-#[derive(Debug)]
-pub(super) struct Plan {
-    pub(super) order: Vec<String>,
-    pub(super) ignore: BTreeMap<String, IgnoredChecks>,
-    pub(super) may_reboot: Vec<String>,
-    pub(super) report: Vec<String>,
-}
-
 /// Maintenance checks to ignore before the package update and before the reboot.
 #[derive(Debug, Serialize)]
-pub(super) struct IgnoredChecks {
+pub struct IgnoredChecks {
     packages: Vec<String>,
     reboot: Vec<String>,
 }
@@ -48,7 +40,7 @@ struct Package {
     from: Option<String>,
 }
 
-pub(super) fn plan(args: &Args) -> anyhow::Result<Plan> {
+pub(super) fn plan(args: &Args) -> anyhow::Result<Output> {
     let (mut due_nodes, mut ignore, mut report) = (Vec::new(), BTreeMap::new(), Vec::new());
     let mut may_reboot = Vec::new();
     for (name, result) in &args.updates {
@@ -76,7 +68,7 @@ pub(super) fn plan(args: &Args) -> anyhow::Result<Plan> {
         report.push(format!("{name}: {}", updates.report_line(settings.reboot)));
     }
     due_nodes.sort_by_key(|(rank, _)| *rank);
-    Ok(Plan { order: due_nodes.into_iter().map(|(_, name)| name).collect(), ignore, may_reboot, report })
+    Ok(Output { order: due_nodes.into_iter().map(|(_, name)| name).collect(), ignore, may_reboot, report })
 }
 
 fn ignored_checks(requested: &[String], will_reboot: bool) -> IgnoredChecks {

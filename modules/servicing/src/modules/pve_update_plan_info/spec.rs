@@ -1,9 +1,12 @@
 //! Options and documentation of `pve_update_plan_info`.
 
-use ansible_module::{Kind, Options, Ret, SeeAlso, Spec};
-use module_support::shared_spec::{AUTHOR, MSG};
+use std::collections::BTreeMap;
+
+use ansible_module::{Options, Returns, SeeAlso, Spec};
 use serde::Deserialize;
 use serde_json::{Map, Value};
+
+use super::plan::IgnoredChecks;
 
 /// Validated module arguments.
 #[derive(Clone, Deserialize, Options)]
@@ -52,34 +55,29 @@ impl Args {
     }
 }
 
-/// Specification of the module.
-pub static SPEC: Spec = TABLE.strip_docs();
+/// The module's result.
+#[derive(Debug, Returns)]
+pub struct Output {
+    /// The nodes that need work, in the order in which they are updated.
+    #[result(sample = ["node2", "node1"])]
+    pub order: Vec<String>,
+    /// For each node, the checks that M(sddc.pve.pve_maintenance) ignores before the package update (C(packages)) and
+    /// before the reboot (C(reboot)).
+    pub ignore: BTreeMap<String, IgnoredChecks>,
+    /// Nodes that are rebooted if their update requires it.
+    pub may_reboot: Vec<String>,
+    /// The planned actions, one line per node.
+    pub report: Vec<String>,
+}
 
-const TABLE: Spec = Spec {
+/// Specification of the module.
+pub static SPEC: Spec = Spec {
     is_internal: true,
     options: Args::OPTIONS,
     supports_check_mode: true,
     check_mode_details: &["Changes nothing in either mode."],
     examples: EXAMPLES,
-    returns: &[
-        MSG,
-        Ret::new("order", Kind::List, &["The nodes that need work, in the order in which they are updated."])
-            .elements(Kind::Str)
-            .sample(r#"["node2", "node1"]"#),
-        Ret::new(
-            "ignore",
-            Kind::Dict,
-            &[
-                "For each node, the checks that M(sddc.pve.pve_maintenance) ignores before the package update \
-                 (C(packages)) and before the reboot (C(reboot)).",
-            ],
-        ),
-        Ret::new("may_reboot", Kind::List, &["Nodes that are rebooted if their update requires it."])
-            .elements(Kind::Str),
-        Ret::new("report", Kind::List, &["The planned actions, one line per node."]).elements(Kind::Str),
-    ],
     seealso: &[SeeAlso::Module("sddc.pve.pve_update", "Finds and installs updates.")],
-    author: AUTHOR,
     former_name: Some("pve_update_plan"),
     ..Spec::new(
         "pve_update_plan_info",
@@ -90,7 +88,8 @@ const TABLE: Spec = Spec {
              before them, because Proxmox VE does not migrate a guest with a unique ID to an older node.",
         ],
     )
-};
+}
+.strip_docs();
 
 const EXAMPLES: &str = r#"- name: Plan the update from each node's sddc.pve.pve_update result
   sddc.pve.pve_update_plan_info:

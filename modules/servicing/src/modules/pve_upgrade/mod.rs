@@ -4,7 +4,7 @@ pub mod spec;
 #[cfg(test)]
 mod tests;
 
-use ansible_module::{Failure, Module, Outcome};
+use ansible_module::{Failure, Module, ModuleResult};
 use anyhow::ensure;
 use host::Node;
 use module_support::session::Session;
@@ -17,17 +17,17 @@ use crate::maintenance;
 use crate::upgrade::install::{self, Request};
 use crate::upgrade::releases::{self, Release};
 use crate::upgrade::{self, Stage, ceph, checks, finish};
-use spec::{Args, State};
+use spec::{Args, Output, State};
 
 /// The module's specification and entry point.
-pub static MODULE: Module<Node> =
+pub static MODULE: Module<Node, Output> =
     Module { spec: &spec::SPEC, run: |node, call| module_support::requirements::on_proxmox(node, call, run) };
 
 /// The kinds of operation that an upgrade consists of.
 const KINDS: [&str; 3] = [Request::KIND, ceph::Request::KIND, maintenance::Request::KIND];
 
 /// Runs the module with validated arguments.
-pub fn run(node: &Node, args: Args, check_mode: bool) -> Result<Outcome, Failure> {
+pub fn run(node: &Node, args: Args, check_mode: bool) -> ModuleResult<Output> {
     let release = releases::find(args.to)?;
     let accepted = comma_list::split(&args.accept);
     checks::ensure_known(release, &accepted)?;
@@ -82,11 +82,7 @@ pub fn run(node: &Node, args: Args, check_mode: bool) -> Result<Outcome, Failure
     };
     let stage = session.inspect("read the resulting upgrade stage", upgrade::stage)?;
     let is_controller = session.inspect("identify the controller", Controller::detect)?.is_this_node;
-    Ok(session
-        .outcome(changed, msg)
-        .with("stage", stage)
-        .with("left", manual_steps)
-        .with("is_controller", is_controller))
+    Ok(session.outcome(changed, msg).returning(Output { stage, left: manual_steps, is_controller }))
 }
 
 /// Returns whether the node needs the upgrade, and fails if the upgrade must not begin now.
@@ -115,10 +111,10 @@ fn may_begin(node: &Node, args: &Args, check_mode: bool) -> anyhow::Result<bool>
     Ok(true)
 }
 
-type StateResult = Result<(bool, String, Vec<String>), Failure>;
+type StateResult = Result<(bool, String, Vec<String>), Failure<Output>>;
 
 fn close_node_upgrade(
-    session: &mut Session<'_>,
+    session: &mut Session<'_, Output>,
     release: &Release,
     stage: Option<Stage>,
     check_mode: bool,
@@ -134,7 +130,11 @@ fn close_node_upgrade(
     Ok((stage.is_some(), format!("manual steps remaining: {}", manual_steps.len()), manual_steps))
 }
 
-fn complete_cluster_upgrade(session: &mut Session<'_>, release: &Release, check_mode: bool) -> StateResult {
+fn complete_cluster_upgrade(
+    session: &mut Session<'_, Output>,
+    release: &Release,
+    check_mode: bool,
+) -> StateResult {
     let deadline = session.deadline();
     let mut manual_steps = Vec::new();
     if !check_mode {

@@ -2,13 +2,13 @@
 
 #![allow(missing_docs, reason = "shared options and choices are documented in the option descriptions")]
 
-use ansible_module::{Choices, Kind, Options, Ret, SeeAlso, Spec};
+use ansible_module::{Choices, Options, Returns, SeeAlso, Spec};
 use module_support::audit::AuditPolicy;
-use module_support::shared_spec::{
-    ATTACHED, AUDIT, AUTHOR, CLUSTER_NAME, ELAPSED, IS_CONTROLLER, LONG_TIMEOUT_RANGE, MSG, OPERATION,
-    REQUIRES_ROOT, STEPS,
-};
+use module_support::session::SessionOutput;
+use module_support::shared_spec::{AUDIT, CLUSTER_NAME, LONG_TIMEOUT_RANGE, REQUIRES_ROOT};
 use serde::Deserialize;
+
+use crate::upgrade::Stage;
 
 /// The module's validated arguments.
 #[derive(Clone, Deserialize, Options)]
@@ -45,37 +45,26 @@ pub enum State {
     Complete,
 }
 
-/// The module's specification.
-pub static SPEC: Spec = TABLE.strip_docs();
+/// The module's result.
+#[derive(Returns)]
+#[result(shared = SessionOutput)]
+pub struct Output {
+    /// The stage of the upgrade: V(fetching), V(installing), V(installed) (a reboot is required) or V(rebooted).
+    /// C(null) if no upgrade is in progress.
+    #[result(kind = Str)]
+    pub stage: Option<Stage>,
+    /// The remaining manual steps: for this node with V(finished), and for the cluster with V(complete).
+    pub left: Vec<String>,
+    /// Whether Ansible runs on this host, regardless of the connection type. A reboot would then end the play.
+    pub is_controller: bool,
+}
 
-const TABLE: Spec = Spec {
+/// The module's specification.
+pub static SPEC: Spec = Spec {
     options: Args::OPTIONS,
     supports_check_mode: true,
     check_mode_details: &["Reports whether there is anything to install."],
-    supports_diff: false,
     examples: EXAMPLES,
-    returns: &[
-        MSG,
-        Ret::new(
-            "stage",
-            Kind::Str,
-            &[
-                "The stage of the upgrade: V(fetching), V(installing), V(installed) (a reboot is required) or \
-                 V(rebooted). C(null) if no upgrade is in progress.",
-            ],
-        ),
-        Ret::new(
-            "left",
-            Kind::List,
-            &["The remaining manual steps: for this node with V(finished), and for the cluster with V(complete)."],
-        )
-        .elements(Kind::Str),
-        IS_CONTROLLER,
-        ATTACHED,
-        OPERATION,
-        STEPS,
-        ELAPSED,
-    ],
     notes: &[
         "The upgrade runs detached from the SSH connection. Until all packages have been downloaded, a failure \
          restores the old package sources. Once dpkg has started, the upgrade cannot be rolled back, and the next run \
@@ -91,7 +80,6 @@ const TABLE: Spec = Spec {
         SeeAlso::Module("sddc.pve.pve_maintenance", "Takes the node out of service beforehand."),
     ],
     requirements: &[REQUIRES_ROOT],
-    author: AUTHOR,
     ..Spec::new(
         "pve_upgrade",
         "Install the next major release of Proxmox VE on a node",
@@ -100,7 +88,8 @@ const TABLE: Spec = Spec {
              reboot the node.",
         ],
     )
-};
+}
+.strip_docs();
 
 const EXAMPLES: &str = r#"- name: Upgrade a node that is out of service
   sddc.pve.pve_upgrade:

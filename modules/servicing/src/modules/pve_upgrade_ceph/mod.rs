@@ -4,21 +4,21 @@ pub mod spec;
 #[cfg(test)]
 mod tests;
 
-use ansible_module::{Failure, Module, Outcome};
+use ansible_module::{Module, ModuleResult};
 use host::Node;
 use module_support::session::Session;
 use module_support::settings;
 use operation::Operation;
 
 use crate::upgrade::ceph::{self, Part, Request};
-use spec::Args;
+use spec::{Args, Output};
 
 /// The module's specification and entry point.
-pub static MODULE: Module<Node> =
+pub static MODULE: Module<Node, Output> =
     Module { spec: &spec::SPEC, run: |node, call| module_support::requirements::on_proxmox(node, call, run) };
 
 /// Runs the module with validated arguments.
-pub fn run(node: &Node, args: Args, check_mode: bool) -> Result<Outcome, Failure> {
+pub fn run(node: &Node, args: Args, check_mode: bool) -> ModuleResult<Output> {
     let Args { cluster_name, to, part, may_pause, audit, timeout } = args;
     let mut session = Session::begin(node, timeout, check_mode, Request::KIND, ceph::target)?;
     session.audit = audit;
@@ -48,5 +48,5 @@ pub fn run(node: &Node, args: Args, check_mode: bool) -> Result<Outcome, Failure
     } else {
         Vec::new()
     };
-    Ok(session.outcome(changed, msg).with("left", manual_steps))
+    Ok(session.outcome(changed, msg).returning(Output { left: manual_steps }))
 }

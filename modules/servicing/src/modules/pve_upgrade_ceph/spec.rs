@@ -2,11 +2,10 @@
 
 #![allow(missing_docs, reason = "shared options and choices are documented in the option descriptions")]
 
-use ansible_module::{Kind, Options, Ret, SeeAlso, Spec};
+use ansible_module::{Options, Returns, SeeAlso, Spec};
 use module_support::audit::AuditPolicy;
-use module_support::shared_spec::{
-    ATTACHED, AUDIT, AUTHOR, CLUSTER_NAME, ELAPSED, LONG_TIMEOUT_RANGE, MSG, OPERATION, REQUIRES_ROOT, STEPS,
-};
+use module_support::session::SessionOutput;
+use module_support::shared_spec::{AUDIT, CLUSTER_NAME, LONG_TIMEOUT_RANGE, REQUIRES_ROOT};
 use serde::Deserialize;
 
 use crate::upgrade::ceph::Part;
@@ -37,24 +36,21 @@ pub struct Args {
     pub timeout: u64,
 }
 
-/// The module's specification.
-pub static SPEC: Spec = TABLE.strip_docs();
+/// The module's result.
+#[derive(Returns)]
+#[result(shared = SessionOutput)]
+pub struct Output {
+    /// The manual steps that remain after V(require).
+    pub left: Vec<String>,
+}
 
-const TABLE: Spec = Spec {
+/// The module's specification.
+pub static SPEC: Spec = Spec {
     is_internal: true,
     options: Args::OPTIONS,
     supports_check_mode: true,
     check_mode_details: &["Reports whether there is anything to do."],
-    supports_diff: false,
     examples: EXAMPLES,
-    returns: &[
-        MSG,
-        Ret::new("left", Kind::List, &["The manual steps that remain after V(require)."]).elements(Kind::Str),
-        ATTACHED,
-        OPERATION,
-        STEPS,
-        ELAPSED,
-    ],
     notes: &[
         "The upgrade cannot be rolled back once a monitor has restarted.",
         "C(noout) is set for the node while its OSDs restart. From the restart of the first metadata server until \
@@ -62,7 +58,6 @@ const TABLE: Spec = Spec {
     ],
     seealso: &[SeeAlso::Module("sddc.pve.pve_upgrade_plan_info", "Lists the steps for all nodes.")],
     requirements: &[REQUIRES_ROOT],
-    author: AUTHOR,
     ..Spec::new(
         "pve_upgrade_ceph",
         "Perform one step of a Ceph upgrade on a node",
@@ -71,7 +66,8 @@ const TABLE: Spec = Spec {
              has recovered.",
         ],
     )
-};
+}
+.strip_docs();
 
 const EXAMPLES: &str = r#"- name: Restart the monitors with Squid, one at a time
   sddc.pve.pve_upgrade_ceph:

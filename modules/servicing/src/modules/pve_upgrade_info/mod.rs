@@ -4,29 +4,28 @@ pub mod spec;
 
 use std::time::Duration;
 
-use ansible_module::{Failure, Module, Outcome};
+use ansible_module::{Module, ModuleResult, Outcome};
 use host::Node;
-use module_support::steps::Steps;
+use module_support::steps::{Steps, WorkResult};
 use module_support::{comma_list, settings};
 use tools::names;
 
 use crate::maintenance::{self, RELEASE_PRECHECK};
+use crate::modules::pve_update::spec::ServiceState;
 use crate::upgrade::checks::{self, Parameters};
 use crate::upgrade::{self, Stage, ceph, releases};
-use spec::Args;
+use spec::{Args, Output};
 
 /// The module's specification and entry point.
-pub static MODULE: Module<Node> =
+pub static MODULE: Module<Node, Output> =
     Module { spec: &spec::SPEC, run: |node, call| module_support::requirements::on_proxmox(node, call, run) };
 
 /// Runs the module with validated arguments.
-pub fn run(node: &Node, args: Args, _check_mode: bool) -> Result<Outcome, Failure> {
-    let mut steps = Steps::start(node);
-    let result = inspect(node, args, &mut steps);
-    steps.finish(node, result)
+pub fn run(node: &Node, args: Args, _check_mode: bool) -> ModuleResult<Output> {
+    Steps::record(node, |steps| inspect(node, args, steps))
 }
 
-fn inspect(node: &Node, args: Args, steps: &mut Steps) -> anyhow::Result<Outcome> {
+fn inspect(node: &Node, args: Args, steps: &mut Steps) -> WorkResult<Output> {
     let release = releases::find(args.to)?;
     let only_ceph =
         args.ceph.as_deref().map(ceph::releases::find_by_name).transpose()?.map(|release| release.number);
@@ -82,14 +81,17 @@ fn inspect(node: &Node, args: Args, steps: &mut Steps) -> anyhow::Result<Outcome
         _ if only_ceph.is_some() && oldest.is_none() => format!("{own_name} does not use Ceph"),
         _ => format!("{own_name} already has {target}"),
     };
-    Ok(Outcome::unchanged(msg)
-        .with("is_due", is_due)
-        .with("stage", stage)
-        .with("is_in_maintenance", maintenance::out_of_service(node)?.contains(&own_name))
-        .with("is_interrupted", maintenance::is_interrupted(node, &own_name)?)
-        .with("stays_in_maintenance", maintenance::stays_in_maintenance(node, &own_name)?)
-        .with("ceph_daemons", tools::ceph::local_daemons(node)?)
-        .with("ceph_release", oldest)
-        .with("ceph_newest", if oldest.is_some() { ceph::newest_release(node)? } else { None })
-        .with("checks", findings))
+    Ok(Outcome::unchanged(msg).returning(Output {
+        is_due,
+        stage,
+        service: ServiceState {
+            is_in_maintenance: maintenance::out_of_service(node)?.contains(&own_name),
+            is_interrupted: maintenance::is_interrupted(node, &own_name)?,
+            stays_in_maintenance: maintenance::stays_in_maintenance(node, &own_name)?,
+        },
+        ceph_daemons: tools::ceph::local_daemons(node)?,
+        ceph_release: oldest,
+        ceph_newest: if oldest.is_some() { ceph::newest_release(node)? } else { None },
+        checks: findings,
+    }))
 }

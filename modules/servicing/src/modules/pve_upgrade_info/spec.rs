@@ -2,15 +2,16 @@
 
 #![allow(missing_docs, reason = "shared options and choices are documented in the option descriptions")]
 
-use ansible_module::{Kind, Options, OrDefault, Ret, SeeAlso, Spec};
+use ansible_module::{Options, OrDefault, Returns, SeeAlso, Spec};
+use formats::finding::Finding;
 use formats::inventory::DesiredNode;
 use module_support::limits;
-use module_support::shared_spec::{
-    AUTHOR, CHECKS, CLUSTER_NAME, ELAPSED, LONG_TIMEOUT_RANGE, MSG, NODE, REQUIRES_ROOT, STEPS,
-};
+use module_support::shared_spec::{CLUSTER_NAME, LONG_TIMEOUT_RANGE, NODE, REQUIRES_ROOT};
+use module_support::steps::Timing;
 use serde::Deserialize;
 
-use crate::modules::pve_update::spec::{IS_INTERRUPTED, STAYS_IN_MAINTENANCE};
+use crate::modules::pve_update::spec::ServiceState;
+use crate::upgrade::Stage;
 
 /// The module's validated arguments.
 #[derive(Clone, Deserialize, Options)]
@@ -48,41 +49,39 @@ pub struct Args {
     pub timeout: u64,
 }
 
-/// The module's specification.
-pub static SPEC: Spec = TABLE.strip_docs();
+/// The module's result.
+#[derive(Returns)]
+#[result(shared = Timing)]
+pub struct Output {
+    /// Whether the node needs the release and has not begun to install it.
+    pub is_due: bool,
+    /// The stage of an upgrade in progress, as returned by M(sddc.pve.pve_upgrade).
+    #[result(kind = Str)]
+    pub stage: Option<Stage>,
+    #[result(flatten)]
+    pub service: ServiceState,
+    /// The node's Ceph daemons.
+    #[result(sample = ["osd.0", "mon.node1"])]
+    pub ceph_daemons: Vec<String>,
+    /// The oldest release that Ceph runs or still accepts. C(null) if the node is not due for an upgrade or has no
+    /// daemon.
+    ///
+    /// With O(ceph), a node that has a Ceph package source but no daemon reports the release of its packages.
+    #[result(sample = 18)]
+    pub ceph_release: Option<u32>,
+    /// The newest release that Ceph runs, or that a daemon on this node would start with.
+    #[result(sample = 19)]
+    pub ceph_newest: Option<u32>,
+    /// The result of every check.
+    pub checks: Vec<Finding>,
+}
 
-const TABLE: Spec = Spec {
+/// The module's specification.
+pub static SPEC: Spec = Spec {
     options: Args::OPTIONS,
     supports_check_mode: true,
     check_mode_details: &["Behaves the same in check mode."],
     examples: EXAMPLES,
-    returns: &[
-        MSG,
-        Ret::new("is_due", Kind::Bool, &["Whether the node needs the release and has not begun to install it."]),
-        Ret::new("stage", Kind::Str, &["The stage of an upgrade in progress, as returned by M(sddc.pve.pve_upgrade)."]),
-        Ret::new("is_in_maintenance", Kind::Bool, &["Whether the node is out of service."]),
-        IS_INTERRUPTED,
-        STAYS_IN_MAINTENANCE,
-        Ret::new("ceph_daemons", Kind::List, &["The node's Ceph daemons."])
-            .elements(Kind::Str)
-            .sample(r#"["osd.0", "mon.node1"]"#),
-        Ret::new(
-            "ceph_release",
-            Kind::Int,
-            &[
-                "The oldest release that Ceph runs or still accepts. C(null) if the node is not due for an upgrade \
-                 or has no daemon.",
-                "With O(ceph), a node that has a Ceph package source but no daemon reports the release of its \
-                 packages.",
-            ],
-        )
-        .sample("18"),
-        Ret::new("ceph_newest", Kind::Int, &["The newest release that Ceph runs, or that a daemon on this node would start with."])
-            .sample("19"),
-        CHECKS,
-        STEPS,
-        ELAPSED,
-    ],
     notes: &[
         "A finding does not fail the task. M(sddc.pve.pve_upgrade_plan_info) reports the findings of all nodes \
          together.",
@@ -92,14 +91,16 @@ const TABLE: Spec = Spec {
     ],
     seealso: &[SeeAlso::Module("sddc.pve.pve_upgrade", "Installs the release.")],
     requirements: &[REQUIRES_ROOT],
-    author: AUTHOR,
     ..Spec::new(
         "pve_upgrade_info",
         "Check a node for the next major release of Proxmox VE or Ceph",
-        &["Runs the Proxmox upgrade checklist and additional checks, and simulates the upgrade with APT and the \
-             new package sources."],
+        &[
+            "Runs the Proxmox upgrade checklist and additional checks, and simulates the upgrade with APT and the \
+             new package sources.",
+        ],
     )
-};
+}
+.strip_docs();
 
 const EXAMPLES: &str = r#"- name: Check each node for Proxmox VE 9
   sddc.pve.pve_upgrade_info:

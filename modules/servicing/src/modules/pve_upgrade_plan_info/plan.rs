@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use anyhow::{Context, bail, ensure};
 use formats::finding::{Finding, Status, fatal_lines, warning_lines};
 use module_support::comma_list;
+use result_docs::Documented;
 use serde::{Deserialize, Serialize};
 
 use super::spec::Args;
@@ -12,13 +13,21 @@ use crate::upgrade::ceph::releases::display_name;
 use crate::upgrade::ceph::{self, DAEMONS, Part};
 use crate::upgrade::{Stage, checks, releases};
 
-#[derive(Debug, Default)]
-pub(super) struct Plan {
+#[derive(Debug, Default, Serialize, Documented)]
+pub struct Plan {
+    #[serde(skip)]
     pub(super) refusals: Vec<String>,
+    #[serde(skip)]
     pub(super) warnings: Vec<String>,
+    /// The calls of M(sddc.pve.pve_upgrade_ceph) to make, in order, each with C(node), C(to) and C(part).
+    #[result(kind = Dict, sample = r#"[{"node": "node1", "to": 19, "part": "packages"}]"#)]
     pub(super) ceph: Vec<CephStep>,
+    /// The nodes to upgrade, in order.
+    #[result(sample = ["node2", "node1"])]
     pub(super) order: Vec<String>,
+    /// Whether all nodes will have the release after this run.
     pub(super) is_last: bool,
+    /// A description of the plan, with a line for Ceph and for each node.
     pub(super) report: Vec<String>,
 }
 

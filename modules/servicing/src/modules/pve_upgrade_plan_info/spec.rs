@@ -1,9 +1,10 @@
 //! The options and documentation of `pve_upgrade_plan_info`.
 
-use ansible_module::{Kind, Options, Ret, SeeAlso, Spec};
-use module_support::shared_spec::{AUTHOR, MSG};
+use ansible_module::{Options, Returns, SeeAlso, Spec};
 use serde::Deserialize;
 use serde_json::{Map, Value};
+
+use super::plan::Plan;
 
 /// The module's validated arguments.
 #[derive(Clone, Deserialize, Options)]
@@ -22,36 +23,25 @@ pub struct Args {
     pub controllers: Vec<String>,
 }
 
-/// The module's specification.
-pub static SPEC: Spec = TABLE.strip_docs();
+/// The module's result.
+#[derive(Returns)]
+pub struct Output {
+    /// The plan, unless it is refused.
+    #[result(flatten, returned = "success")]
+    pub plan: Option<Plan>,
+    /// Everything that prevents the upgrade, with the affected nodes.
+    #[result(returned = "on refusal")]
+    pub refusals: Option<Vec<String>>,
+}
 
-const TABLE: Spec = Spec {
+/// The module's specification.
+pub static SPEC: Spec = Spec {
     is_internal: true,
     options: Args::OPTIONS,
     supports_check_mode: true,
     check_mode_details: &["Changes nothing in either mode."],
     examples: EXAMPLES,
-    returns: &[
-        MSG,
-        Ret::new(
-            "ceph",
-            Kind::List,
-            &["The calls of M(sddc.pve.pve_upgrade_ceph) to make, in order, each with C(node), C(to) and C(part)."],
-        )
-        .elements(Kind::Dict)
-        .sample(r#"[{"node": "node1", "to": 19, "part": "packages"}]"#),
-        Ret::new("order", Kind::List, &["The nodes to upgrade, in order."])
-            .elements(Kind::Str)
-            .sample(r#"["node2", "node1"]"#),
-        Ret::new("is_last", Kind::Bool, &["Whether all nodes will have the release after this run."]),
-        Ret::new("report", Kind::List, &["A description of the plan, with a line for Ceph and for each node."])
-            .elements(Kind::Str),
-        Ret::new("refusals", Kind::List, &["Everything that prevents the upgrade, with the affected nodes."])
-            .elements(Kind::Str)
-            .returned("on refusal"),
-    ],
     seealso: &[SeeAlso::Module("sddc.pve.pve_upgrade_info", "Checks a node.")],
-    author: AUTHOR,
     former_name: Some("pve_upgrade_plan"),
     ..Spec::new(
         "pve_upgrade_plan_info",
@@ -61,7 +51,8 @@ const TABLE: Spec = Spec {
              a node that is out of service, then the nodes with a Ceph monitor, and then the remaining nodes.",
         ],
     )
-};
+}
+.strip_docs();
 
 const EXAMPLES: &str = r#"- name: Plan the upgrade from each node's result of sddc.pve.pve_upgrade_info
   sddc.pve.pve_upgrade_plan_info:

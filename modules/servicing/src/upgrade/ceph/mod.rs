@@ -15,7 +15,6 @@ use ::ceph::release;
 use anyhow::{Context, ensure};
 use host::paths::CEPH_UPGRADE;
 use host::{FileMode, Node, Progress};
-use operation::audit::Entry;
 use operation::{Operation, Run};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -25,6 +24,7 @@ use tools::{ceph, packages, services};
 use super::dist_upgrade::{install_remaining, version_mismatch};
 use super::sources;
 use crate::maintenance::update;
+use crate::resumable::resumable;
 use inspect::{filesystems, oldest_of, query_json, release_of, required_osd_release};
 pub use inspect::{
     has_daemons, has_source, installed_release, newest_release, oldest_release, unpacked_release,
@@ -37,8 +37,6 @@ const DAEMON_PACKAGES: [&str; 5] = ["ceph-mon", "ceph-mgr", "ceph-osd", "ceph-md
 /// The Proxmox VE services that have the Ceph library loaded.
 const CLIENT_UNITS: [&str; 3] = ["pvedaemon.service", "pveproxy.service", "pvestatd.service"];
 const CONFIRM_FLAG: &str = "--yes-i-really-mean-it";
-/// The journal mark that stores the request.
-const MARK: &str = "ceph_upgrade";
 const POLL_INTERVAL: Duration = Duration::from_secs(2);
 /// How long Ceph must stay healthy after OSDs have restarted. OSDs report their placement groups every five seconds,
 /// and until then Ceph still shows its previous health.
@@ -182,26 +180,12 @@ impl Request {
 operation::register!(Request);
 
 impl Operation for Request {
-    const KIND: &'static str = "ceph_upgrade";
-    const RESUMES_AFTER_CRASH: bool = true;
-
-    fn target(&self) -> String {
-        target(&self.own)
-    }
-
-    fn audit_entry(&self) -> Entry {
-        Entry::for_cluster(&self.cluster_name, vec![self.own.clone()])
-    }
-
-    fn run(self, run: &mut Run<'_>) -> anyhow::Result<Value> {
-        run.mark(MARK, &serde_json::to_string(&self)?)?;
-        run_part(run, &self)
-    }
+    resumable!(kind: "ceph_upgrade", target: target, run: run_part);
 
     fn finish(run: &mut Run<'_>) -> anyhow::Result<Option<Value>> {
         let parse =
             |text| serde_json::from_str(text).context("cannot parse the journal mark \"ceph_upgrade\"");
-        let request: Option<Self> = run.mark_value(MARK).map(parse).transpose()?;
+        let request: Option<Self> = run.mark_value(Self::KIND).map(parse).transpose()?;
         request.map(|request| run_part(run, &request)).transpose()
     }
 }
