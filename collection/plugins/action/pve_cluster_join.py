@@ -19,9 +19,10 @@ class ActionModule(BinaryAction):
     def _run_module(self, task_vars: dict[str, Any]) -> dict[str, Any]:
         """Run the module, deferring the reason for a failure to the task that reports the rollback."""
         if planned := task_vars.get("__pve_join_args"):
-            # These come from a member, which must not set Ansible's internal arguments.
-            options = self._templar.template(planned).items()
-            self._task.args.update({name: value for name, value in options if not name.startswith("_")})
+            # These come from a member, which must not set internal arguments or replace those of the task.
+            for name, value in self._templar.template(planned).items():
+                if not name.startswith("_"):
+                    self._task.args.setdefault(name, value)
         result = super()._run_module(task_vars)
         if not task_vars.get("__pve_batch"):
             return result
