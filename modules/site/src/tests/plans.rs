@@ -48,6 +48,7 @@ fn new_node_is_prepared_with_its_address_in_the_network_of_link_0() {
 #[test]
 fn member_is_prepared_with_its_configured_links_also_without_the_cluster_role() {
     let mut run = TestRun::with_existing_cluster(1);
+    run.host("pve1").0["cluster"]["nodes"][0]["links"]["1"] = json!("10.89.0.11");
     run.host("pve1").1.as_object_mut().unwrap().remove("cluster");
     let node: Value =
         serde_json::from_str(run.plan_after("inspect_node")["nodes"][0].as_str().unwrap()).unwrap();

@@ -32,12 +32,14 @@ fn files_mean_the_same_as_to_proxmox_ve() {
     assert_eq!(compared.len(), inputs::FILES.len(), "the recording covers only {compared:?}");
 }
 
+/// Also writes the inputs for `record.pl` if `INPUTS` names a file.
 #[test]
-#[ignore = "writes the inputs for record.pl to the file $INPUTS"]
-fn write_inputs() {
-    let lines = inputs::generate(2000)
-        .into_iter()
-        .map(|(file, text)| format!("{}\n", json!({"file": file, "text": text})));
-    std::fs::write(std::env::var("INPUTS").expect("INPUTS is set"), String::from_iter(lines))
-        .expect("a writable file");
+fn generated_inputs_cover_every_file() {
+    let generated = inputs::generate(2000);
+    let files = std::collections::BTreeSet::from_iter(generated.iter().map(|(file, _)| file));
+    assert_eq!(files.len(), inputs::FILES.len());
+    if let Ok(path) = std::env::var("INPUTS") {
+        let lines = generated.iter().map(|(file, text)| format!("{}\n", json!({"file": file, "text": text})));
+        std::fs::write(path, String::from_iter(lines)).expect("a writable file");
+    }
 }

@@ -103,6 +103,7 @@ fn node_without_pve_firewall_gets_the_chain() {
 #[test]
 fn links_that_the_inventory_does_not_specify_stay_open() {
     let conf = fake::golden::file_in("12-three-nodes/pve1-files/corosync-conf-pve");
+    let conf = conf.replace("ring0_addr: 10.88.0.12", "ring0_addr: 10.88.0.12\n    ring1_addr: 10.89.0.12");
     let fake = Fake::member("pve1", "10.88.0.11", &conf);
     let corosync_sources = |sources: &[&str]| {
         let plan = inspect(&fake.node(), &ports(), &strings(sources), TIMEOUT).unwrap();
@@ -110,7 +111,7 @@ fn links_that_the_inventory_does_not_specify_stay_open() {
         rule.split(' ').nth(4).unwrap().to_owned()
     };
     let members = "10.88.0.11,10.88.0.12,10.88.0.13";
-    assert_eq!(corosync_sources(&["10.88.0.11"]), format!("{members},10.89.0.11,10.89.0.12,10.89.0.13"));
+    assert_eq!(corosync_sources(&["10.88.0.11"]), format!("{members},10.89.0.12"));
     assert_eq!(corosync_sources(&["10.88.0.11", "10.89.0.0/24"]), format!("{members},10.89.0.0/24"));
 }
 
