@@ -155,10 +155,8 @@ impl Caller for Host {
                 *result = self.simulate("pve_cluster_validate", "", |_| {
                     let fake = self.fake()?;
                     let view = View::from_facts(&fake.node(), &self.facts_of(&fake)?, "oracle")?;
-                    Ok(unchanged().returning(pve_cluster_validate::spec::Output {
-                        view: view.into(),
-                        ..Default::default()
-                    }))
+                    Ok(unchanged()
+                        .returning(pve_cluster_validate::spec::Output { view, ..Default::default() }))
                 });
             }
             Call::Credential(_, result) => *result = Ok(unchanged()),

@@ -78,6 +78,7 @@ macro_rules! calls {
             }
         )*
 
+        #[allow(clippy::redundant_closure_call, reason = "only some modules have a requirement that wraps the closure")]
         fn run(node: &Node, call: Call<'_>, check_mode: bool) {
             match call {
                 $(Call::$name(args, result) => {

@@ -121,7 +121,7 @@ impl Dialect {
         };
         // No plugin has a type with a capital letter, or with the byte order mark that some editors put before it.
         let is_type = kind.bytes().all(|byte| byte.is_ascii() && !byte.is_ascii_uppercase());
-        (is_valid && is_type).then(|| (kind, id))
+        (is_valid && is_type).then_some((kind, id))
     }
 
     /// Returns whether a line ends a section. Perl tests whether the line is false, so whitespace does not end it.

@@ -169,9 +169,9 @@ impl Storages {
     /// Returns the ID and snippets directory of each of a node's local storages. Hook scripts are stored in that directory.
     pub fn local_snippet_dirs(&self, node: &str) -> Vec<(String, String)> {
         let snippet_dir = |storage: &Storage| {
-            let configured =
+            let mut configured =
                 storage.list("content-dirs").into_iter().filter_map(|entry| entry.strip_prefix("snippets="));
-            let name = configured.last().unwrap_or("snippets");
+            let name = configured.next_back().unwrap_or("snippets");
             Some((storage.id.clone(), format!("{}/{name}", storage.path()?.trim_end_matches('/'))))
         };
         let is_local =

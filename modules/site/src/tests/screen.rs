@@ -151,7 +151,7 @@ fn summary_explains_why_the_cluster_is_not_healthy() {
     assert_headline(
         |run| {
             let fails = |host: &str, args: &Value| host == "pve3" && args["views"].is_array();
-            run.stub = Box::new(move |host, _, args| fails(host, args).then(|| validation_fails()));
+            run.stub = Box::new(move |host, _, args| fails(host, args).then(validation_fails));
             run_validation(run);
         },
         "is not healthy: validation failed on pve3",
