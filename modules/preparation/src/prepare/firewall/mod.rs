@@ -22,8 +22,8 @@ pub mod trial;
 
 use std::time::Duration;
 
-use anyhow::Context;
-use formats::corosync_conf::{CorosyncConf, LOCAL_CONF};
+use anyhow::anyhow;
+use formats::corosync_conf::{CorosyncConf, LOCAL_CONF, SHARED_CONF};
 use formats::network::Network;
 use host::{Cmd, Deadline, FileMode, Node, Progress, RunError};
 use operation::cluster_lock::ClusterLock;
@@ -128,7 +128,7 @@ pub fn inspect(
     // Nodes that join to restore quorum are not blocked in the meantime, because pve-firewall automatically allows
     // corosync traffic between the configured nodes.
     let is_postponed = changes.iter().any(|change| change.path == pve_firewall::PATH)
-        && node.exists(formats::corosync_conf::SHARED_CONF)
+        && node.exists(SHARED_CONF)
         && tools::pmxcfs::members_if_mounted(node)?
             .is_some_and(|members| members.is_quorate() == Some(false));
     if is_postponed {
@@ -148,7 +148,16 @@ pub fn inspect(
 /// An inventory need not specify links, or list every member.
 fn links_in_use(node: &Node, sources: &[String]) -> anyhow::Result<Vec<String>> {
     let Some(text) = node.read(LOCAL_CONF)? else { return Ok(Vec::new()) };
-    let conf = CorosyncConf::parse(&text).with_context(|| format!("cannot read {LOCAL_CONF}"))?;
+    let shared_text = node.read(SHARED_CONF)?;
+    // The file is left over from a former cluster.
+    if shared_text.is_none() && node.exists(host::pmxcfs::MEMBERS) {
+        return Ok(Vec::new());
+    }
+    let conf = CorosyncConf::parse(&text)
+        .or_else(|error| shared_text.and_then(|text| CorosyncConf::parse(&text).ok()).ok_or(error))
+        .map_err(|error| {
+            anyhow!("cannot read the link addresses from {LOCAL_CONF} ({error}): run sddc.pve.recover")
+        })?;
     let networks = Vec::from_iter(sources.iter().filter_map(|source| source.parse::<Network>().ok()));
     let is_needed = |(number, address): &(u8, String)| {
         *number == 0 || !networks.iter().any(|network| network.contains(address))

@@ -116,6 +116,23 @@ fn links_that_the_inventory_does_not_specify_stay_open() {
 }
 
 #[test]
+fn damaged_corosync_conf_is_replaced_by_the_shared_copy_or_refused() {
+    let conf = fake::golden::file_in("12-three-nodes/pve1-files/corosync-conf-pve");
+    let fake = Fake::member("pve1", "10.88.0.11", &conf);
+    fake.write(LOCAL_CONF, "totem {\n");
+    assert_eq!(links_in_use(&fake.node(), &[]).unwrap(), ["10.88.0.11", "10.88.0.12", "10.88.0.13"]);
+    fake.write(SHARED_CONF, "totem {\n");
+    assert!(links_in_use(&fake.node(), &[]).unwrap_err().to_string().ends_with("run sddc.pve.recover"));
+}
+
+#[test]
+fn members_of_a_former_cluster_get_no_access() {
+    let fake = Fake::standalone("pve1", "10.88.0.11");
+    fake.write(LOCAL_CONF, fake::golden::file_in("12-three-nodes/pve1-files/corosync-conf-pve"));
+    assert_eq!(links_in_use(&fake.node(), &[]).unwrap(), [""; 0]);
+}
+
+#[test]
 fn node_with_pve_firewall_has_no_separate_chain() {
     let fake = Fake::standalone("pve1", "10.88.0.11");
     let node = fake.node();
