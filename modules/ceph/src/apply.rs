@@ -4,6 +4,7 @@
 use std::time::Duration;
 
 use anyhow::ensure;
+use formats::apt_sources;
 use formats::ceph::{DesiredOsd, DesiredPool, Disk, Status};
 use formats::storages::LocalCeph;
 use host::{Cmd, Node, Progress, SecretString};
@@ -203,6 +204,7 @@ fn create_daemon(run: &Run<'_>, kind: &str) -> anyhow::Result<String> {
 fn install(run: &mut Run<'_>, request: &Request) -> anyhow::Result<String> {
     let requested_repository = request.repository.as_deref().unwrap_or_default();
     let repository = match requested_repository {
+        "auto" if has_own_source(run.node)? => "manual",
         "auto" if apt::has_subscription(run.node)? => "enterprise",
         "auto" => "no-subscription",
         other => other,
@@ -241,6 +243,19 @@ fn install(run: &mut Run<'_>, request: &Request) -> anyhow::Result<String> {
         );
     }
     Ok(version)
+}
+
+/// Returns whether the administrator has entered a mirror in the file that `pveceph install` replaces, unless its
+/// repository is `manual` (PVE/CLI/pveceph.pm).
+fn has_own_source(node: &Node) -> anyhow::Result<bool> {
+    let is_mirror = |uri: &String| !apt_sources::host_of(uri).ends_with(".proxmox.com");
+    for path in ["/etc/apt/sources.list.d/ceph.sources", "/etc/apt/sources.list.d/ceph.list"] {
+        let sources = apt_sources::parse(path, &node.read(path)?.unwrap_or_default());
+        if sources.iter().any(|source| source.is_enabled && source.uris.iter().any(is_mirror)) {
+            return Ok(true);
+        }
+    }
+    Ok(false)
 }
 
 fn add_osd(run: &mut Run<'_>, request: &Request, osd: &DesiredOsd, disk: &Disk) -> anyhow::Result<String> {

@@ -2,19 +2,20 @@
 //! operation runs on one node at a time, and the last node purges the cluster-wide configuration.
 
 use std::collections::BTreeSet;
+use std::path::Path;
 use std::time::Duration;
 
 use anyhow::ensure;
 use formats::ceph::Disk;
 use formats::guest_config;
 use formats::guest_file::GuestFile;
-use formats::storages::LocalCeph;
+use formats::storages::{LocalCeph, monitor_address};
 use host::{Cmd, Node};
 use operation::Run;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use tools::guests::Kind;
-use tools::{ceph, disks, mounts};
+use tools::{ceph, disks, mounts, names};
 
 use super::facts::{conf, status};
 use super::reservation::CONFIRM_FLAG;
@@ -75,7 +76,13 @@ pub fn problems(node: &Node, request: &Request) -> anyhow::Result<Vec<String>> {
             conf.fsid, request.fsid
         ));
     }
-    let (storage_ids, nodes) = (storages(node)?, node.pmxcfs().list("/etc/pve/nodes")?);
+    let (mut storage_ids, nodes) = (storages(node)?, node.pmxcfs().list("/etc/pve/nodes")?);
+    let all_storages = observe::storage_list(node)?;
+    let mount_points = all_storages.mounts(&storage_ids);
+    let is_on_ceph = |path: String| mount_points.iter().any(|mount| Path::new(&path).starts_with(mount));
+    let directories = all_storages.iter().filter(|storage| storage.kind == "dir");
+    let directories = directories.filter(|storage| storage.path().is_some_and(is_on_ceph));
+    storage_ids.extend(directories.map(|storage| storage.id.clone()));
     // If Ceph is shared with other hosts, this cluster must not destroy its pools.
     let external = external_hosts(node, &nodes)?;
     if !external.is_empty() {
@@ -94,7 +101,9 @@ pub fn problems(node: &Node, request: &Request) -> anyhow::Result<Vec<String>> {
                     kind,
                     &node.pmxcfs().read(&format!("{directory}/{file}"))?.unwrap_or_default(),
                 );
-                if storage_ids.iter().any(|id| guest_config::uses_storage(&config, id)) {
+                if storage_ids.iter().any(|id| guest_config::uses_storage(&config, id))
+                    || mount_points.iter().any(|mount| guest_config::uses_directory(&config, mount))
+                {
                     guests.push(file.trim_end_matches(".conf").to_owned());
                 }
             }
@@ -102,13 +111,41 @@ pub fn problems(node: &Node, request: &Request) -> anyhow::Result<Vec<String>> {
     }
     if !guests.is_empty() {
         problems.push(format!(
-            "[ceph-guests] these guests have disks or images on {}, including unused disks and snapshots: {}. Move \
-             or delete the disks and images, or remove the guests first",
+            "[ceph-guests] these guests have disks, images or bind mounts on {}, including unused disks and snapshots: {}. Move \
+             or delete those, or remove the guests first",
             storage_ids.join(", "),
             guests.join(", ")
         ));
     }
+    for job in observe::backup_jobs(node)?.iter().filter(|job| job.is_enabled) {
+        if let Some(storage) = job.storage.as_ref().filter(|id| storage_ids.contains(id)) {
+            problems.push(format!(
+                "[ceph-guests] the backup job {} writes to {storage}, whose backups would be destroyed. Copy those \
+                 that you need, and disable the job or give it another storage",
+                job.id
+            ));
+        }
+    }
     Ok(problems)
+}
+
+/// Describes what destroying Ceph removes, for the preview.
+pub fn describe(node: &Node, request: &Request) -> anyhow::Result<String> {
+    let or_none = |items: &[String]| if items.is_empty() { "none".to_owned() } else { items.join(", ") };
+    Ok(format!(
+        "every pool and CephFS, with all data and backups on them\n\
+         storages in /etc/pve/storage.cfg, with their keys in /etc/pve/priv/ceph and their permissions: {}\n\
+         daemons, with their units and their directories in /var/lib/ceph: {}\n\
+         disks that are wiped: {}\n\
+         the collection's rules for Ceph in {}\n\
+         {}\n\
+         The Ceph packages, their package source and their logs are kept.\n",
+        or_none(&storages(node)?),
+        or_none(&ceph::local_daemons(node)?),
+        or_none(&request.disks),
+        tools::pve_firewall::PATH,
+        CLUSTER_FILES.join(", ")
+    ))
 }
 
 /// Returns the hosts that have monitors or OSDs but are not members of the cluster.
@@ -124,8 +161,28 @@ fn external_hosts(node: &Node, nodes: &[String]) -> anyhow::Result<Vec<String>> 
 
 /// Returns the IDs of the storages backed by this Ceph cluster.
 fn storages(node: &Node) -> anyhow::Result<Vec<String>> {
-    let local_ceph = LocalCeph { monitors: &ceph::monitors(node)? };
-    Ok(local_ceph.storages(&observe::storage_list(node)?))
+    let (storages, mut monitors) = (observe::storage_list(node)?, ceph::monitors(node)?);
+    let addresses = Vec::from_iter(monitors.iter().filter_map(|entry| monitor_address(entry)));
+    // A storage may name the monitors instead of giving their addresses (PVE/Storage/RBDPlugin.pm, `monhost`).
+    let hosts = storages.iter().flat_map(|storage| storage.list("monhost")).filter_map(monitor_address);
+    for name in hosts.filter(|host| host.parse::<std::net::IpAddr>().is_err()) {
+        if names::resolve(node, &name, LIST_TIMEOUT)?.iter().any(|address| addresses.contains(address)) {
+            monitors.push(name);
+        }
+    }
+    Ok(LocalCeph { monitors: &monitors }.storages(&storages))
+}
+
+/// Returns the mount points of this Ceph cluster, once its storages have been removed. A FUSE mount does not show its
+/// cluster, so it is left out if a remaining storage uses it, or if fstab mounts it with another configuration file.
+fn mount_points(node: &Node, fsid: &str) -> anyhow::Result<Vec<String>> {
+    let (storages, fstab) = (observe::storage_list(node)?, node.read("/etc/fstab")?.unwrap_or_default());
+    let external_lines = fstab.lines().filter(|line| line.contains("fuse.ceph") && line.contains("conf="));
+    let mut external = Vec::from_iter(storages.iter().filter_map(|storage| storage.mount_point()));
+    external.extend(external_lines.filter_map(|line| line.split_whitespace().nth(1)).map(str::to_owned));
+    let mut mounted = mounts::ceph_mounts(node, fsid, &ceph::monitors(node)?)?;
+    mounted.retain(|path| !external.contains(path));
+    Ok(mounted)
 }
 
 /// Returns the paths of this node's disks that hold OSDs or OSD databases.
@@ -143,7 +200,7 @@ pub(super) fn execute(run: &mut Run<'_>, request: &Request) -> anyhow::Result<Va
     for id in storages(run.node)? {
         log.step(run, format!("remove storage {id}"), |run| remove_storage(run, &id))?;
     }
-    let mounted = mounts::ceph_mounts(run.node, &request.fsid, &ceph::monitors(run.node)?)?;
+    let mounted = mount_points(run.node, &request.fsid)?;
     if !mounted.is_empty() {
         log.step(run, format!("unmount {}", mounted.join(", ")), |run| {
             let busy = mounts::unmount(run.node, mounted.iter().map(String::as_str)).join(", ");
@@ -285,4 +342,20 @@ fn purge(run: &mut Run<'_>, had_last_monitor: bool) -> anyhow::Result<String> {
     }
     firewall::close(run)?;
     Ok(String::new())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn fuse_mounts_of_other_ceph_clusters_stay_mounted() {
+        let (fake, _) = fake::ceph::member(20);
+        fake.write("/etc/pve/storage.cfg", "cephfs: far\n\tmonhost 10.99.0.1\n\tfuse 1\n");
+        fake.write("/etc/fstab", "none /srv/far fuse.ceph ceph.id=a,ceph.conf=/etc/ceph/far.conf 0 0\n");
+        let mounts = ["/mnt/pve/own", "/mnt/pve/far", "/srv/far"]
+            .map(|path| format!("ceph-fuse {path} fuse.ceph-fuse rw 0 0\n"));
+        fake.write("/proc/mounts", mounts.concat());
+        assert_eq!(mount_points(&fake.node(), "1").unwrap(), ["/mnt/pve/own"]);
+    }
 }

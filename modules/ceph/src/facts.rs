@@ -15,6 +15,8 @@ use super::{CONF, ceph_json, config_keys, firewall, keys, osds};
 /// VE node has it.
 const PACKAGES: [&str; 5] = ["ceph-mon", "ceph-mgr", "ceph-osd", "ceph-mds", "ceph-volume"];
 
+const LOCAL_CONF: &str = "/etc/ceph/ceph.conf";
+
 /// Gathers all Ceph facts. `timeout` applies to each command. Listing the disks involves reading from them.
 pub fn gather(node: &Node, timeout: Duration) -> anyhow::Result<CephFacts> {
     let own_name = names::own_name(node)?;
@@ -35,6 +37,7 @@ pub fn gather(node: &Node, timeout: Duration) -> anyhow::Result<CephFacts> {
     Ok(CephFacts {
         internal_replicas: internal_pools.into_iter().map(replicas_across_nodes).collect(),
         default_replicas: node.pmxcfs().read(CONF)?.and_then(|text| default_pool_size(&text)),
+        has_foreign_conf: node.exists(LOCAL_CONF) && !node.files().is_symlink(LOCAL_CONF),
         staged_keys: keys::staged(node)?,
         pools: pools.iter().map(|pool| pool.name.clone()).collect(),
         replicas: pools

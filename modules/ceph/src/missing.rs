@@ -179,6 +179,14 @@ pub(super) fn pools(node: &Node, request: &Request) -> anyhow::Result<Vec<Step>>
     let storage_config = observe::storage_list(node)?;
     let monitors = ceph::monitors(node)?;
     let local_ceph = LocalCeph { monitors: &monitors };
+    let ensure_free = |name: &str, is_own: bool| {
+        let remedy = "choose another name for the pool or file system";
+        anyhow::ensure!(
+            is_own || storage_config.get(name).is_none(),
+            "another storage is already named {name}: {remedy}"
+        );
+        Ok(())
+    };
     for requested in &request.pools {
         let existing =
             pools.as_array().into_iter().flatten().find(|pool| pool["pool_name"] == requested.name.as_str());
@@ -186,6 +194,10 @@ pub(super) fn pools(node: &Node, request: &Request) -> anyhow::Result<Vec<Step>>
             ensure_single_replica_allowed(node, &requested.name, existing)?;
         }
         let Some(pool) = existing else {
+            ensure_free(
+                &requested.name,
+                !requested.storage || local_ceph.has_pool(&storage_config, &requested.name),
+            )?;
             steps.push(Step::Pool(requested.clone()));
             continue;
         };
@@ -203,6 +215,7 @@ pub(super) fn pools(node: &Node, request: &Request) -> anyhow::Result<Vec<Step>>
     if let Some(name) = &request.filesystem {
         let existing = ceph_json(&["fs", "ls"])?;
         if !existing.as_array().into_iter().flatten().any(|filesystem| filesystem["name"] == name.as_str()) {
+            ensure_free(name, local_ceph.has_filesystem(&storage_config, name))?;
             steps.push(Step::Filesystem(name.clone()));
         } else if !local_ceph.has_filesystem(&storage_config, name) {
             // Proxmox VE adds the storage last, and skips it if the metadata server is slow to start.

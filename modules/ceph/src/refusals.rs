@@ -53,9 +53,9 @@ pub const REFUSALS: &[Check] = &[
     ),
     Check::mandatory(
         "ceph-guests",
-        "When all of Ceph is removed, no guest has a disk or an image on it, including unused disks and \
-         snapshots.",
-        "Move or delete the disks and images, or remove the guests.",
+        "When all of Ceph is removed, no guest has a disk, an image or a bind mount on it, including unused \
+         disks and snapshots, and no backup job writes to it.",
+        "Move or delete those, or remove the guests. Copy the backups that you need, and change the job.",
         (),
     ),
 ];

@@ -37,8 +37,9 @@ pub(super) fn in_use<'f>(nodes: impl Iterator<Item = &'f CephFacts>) -> Option<u
 /// Returns the release name to pass to `pveceph install`, if any, or the reason why the requested release cannot be
 /// used.
 pub(super) fn choose(requested: Option<&str>, existing: Option<u32>) -> Result<Option<String>, String> {
+    let names = RELEASE_NAMES.map(|(_, name)| name).join(", ");
     let requested = requested
-        .map(|text| number(text).ok_or_else(|| format!("{text:?} is not a Ceph release")))
+        .map(|text| number(text).ok_or_else(|| format!("{text:?} is not a Ceph release ({names})")))
         .transpose()?;
     let label = |number: u32| name(number).map_or_else(|| format!("release {number}"), str::to_owned);
     match (requested, existing) {

@@ -75,8 +75,8 @@ argument_specs:
         choices: [auto, enterprise, no-subscription, test, manual]
         default: auto
         description: >-
-          Repository for the Ceph packages. V(auto) selects V(enterprise) on a node with a subscription and V(no-subscription) otherwise.
-          V(manual) uses the apt sources that are already configured.
+          Repository for the Ceph packages. V(auto) selects V(enterprise) on a node with a subscription and V(no-subscription) otherwise,
+          but V(manual) if C(ceph.sources) names a mirror. V(manual) uses the apt sources that are already configured.
       pve_ceph_version:
         type: str
         description: >-

@@ -27,6 +27,18 @@
     - not (__pve_ceph_plan.leaving or __pve_ceph_plan.lost or __pve_ceph_plan.waiting)
   any_errors_fatal: true
 
+- name: Check the names of the pools and the file system before Ceph is first set up
+  sddc.pve.pve_ceph: &pools
+    cluster_name: "{{ cluster_name }}"
+    pools: "{{ __pve_ceph_plan.pools }}"
+    filesystem: "{{ pve_ceph_filesystem | default(omit) }}"
+    audit: "{{ pve_audit }}"
+  check_mode: true
+  changed_when: false
+  run_once: true
+  when: not ansible_check_mode and __pve_ceph_plan.first is not none
+  any_errors_fatal: true
+
 - name: Remove lost nodes from Ceph
   sddc.pve.pve_ceph_leave:
     cluster_name: "{{ cluster_name }}"
@@ -49,13 +61,12 @@
   when: not ansible_check_mode and __pve_ceph_plan.steps | length > 0
 
 - name: Create the pools and the file system
-  sddc.pve.pve_ceph:
-    cluster_name: "{{ cluster_name }}"
-    pools: "{{ __pve_ceph_plan.pools }}"
-    filesystem: "{{ pve_ceph_filesystem | default(omit) }}"
-    audit: "{{ pve_audit }}"
+  sddc.pve.pve_ceph: *pools
   run_once: true
-  when: not (ansible_check_mode and __pve_ceph_plan.steps | length > 0)
+  # In check mode, a node that has yet to get its packages cannot query an existing Ceph cluster.
+  when: >-
+    not ansible_check_mode or __pve_ceph_plan.steps | length == 0
+    or __pve_ceph_plan.first is not none or __pve_ceph.ceph.status is mapping
   any_errors_fatal: true
 
 # Draining comes last, so that the remaining nodes already run their monitors and managers.

@@ -9,7 +9,9 @@ __pve_ceph_nodes: "{{ (groups[pve_group] | sddc.pve.collect(hostvars, '__pve_cep
 __pve_ceph_services: "{{ __pve_ceph_plan.services[__pve_name] | default([]) }}"
 # The first monitor is created before the others, so that they can find it.
 __pve_ceph_is_first: "{{ __pve_ceph_plan.first == __pve_name }}"
-__pve_ceph_lines: "{{ __pve_ceph_plan.steps + ['', '# Available disks, to copy into the group variables:', 'pve_ceph_osds:'] + __pve_ceph_plan.disks }}"
+__pve_ceph_lines: >-
+  {{ __pve_ceph_plan.steps + __pve_ceph_plan.side_effects
+     + ['', '# Available disks, to copy into the group variables:', 'pve_ceph_osds:'] + __pve_ceph_plan.disks }}
 
 # The host that replaces the keys, which is the first host that runs a Ceph daemon.
 __pve_ceph_key_host: >-

@@ -51,6 +51,8 @@ pub struct CephFacts {
     /// The default number of replicas for a new pool, or `None` if ceph.conf does not set it.
     #[serde(rename = "default_copies")]
     pub default_replicas: Option<usize>,
+    /// Whether /etc/ceph/ceph.conf is a file of its own. Proxmox VE needs it to be a link to /etc/pve/ceph.conf.
+    pub has_foreign_conf: bool,
     /// The clients that have a new key in addition to their old one.
     pub staged_keys: Vec<String>,
 }

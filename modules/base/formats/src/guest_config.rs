@@ -346,6 +346,12 @@ pub fn uses_storage(file: &GuestFile, storage: &str) -> bool {
     values.filter_map(|path| path.split_once(':')).any(|(id, _)| id == storage)
 }
 
+/// Returns whether any setting names a path below `directory`, as a bind mount does.
+pub fn uses_directory(file: &GuestFile, directory: &str) -> bool {
+    let mut values = file.parts().flat_map(Part::all_settings).map(|(_, value)| path(value));
+    values.any(|path| std::path::Path::new(path).starts_with(directory))
+}
+
 /// Like [`uses_storage`], but only for disks. CD images do not count.
 pub fn has_disk_on(file: &GuestFile, storage: &str) -> bool {
     let disks = file.parts().flat_map(Part::all_settings).filter(|(key, _)| holds_volume(key));

@@ -23,8 +23,9 @@ pub(super) const CHECKS: &[Check<CheckFn>] = &[
     ),
     Check::error(
         "ceph-nodes",
-        "Every node was checked. This is required only before Ceph is first set up.",
-        "Bring all nodes online, and run the playbook without `--limit`.",
+        "No node that gets its first daemon has its own C(/etc/ceph/ceph.conf). Before Ceph is first set up, every \
+         node was checked.",
+        "Move that file away. Bring all nodes online, and run the playbook without `--limit`.",
         nodes,
     ),
     Check::error(
@@ -117,6 +118,20 @@ fn leaving(subject: &Subject<'_>) -> anyhow::Result<Finding> {
 }
 
 fn nodes(subject: &Subject<'_>) -> anyhow::Result<Finding> {
+    // `pveceph` would only fail after writing /etc/pve/ceph.conf (PVE/Ceph/Tools.pm, `setup_pve_symlinks`).
+    let Subject { desired, plan, .. } = subject;
+    let gets_daemons = |name: &String| plan.services.contains_key(name) || plan.osds.contains_key(name);
+    let blocked = desired.hosts.iter().filter(|host| {
+        gets_daemons(&host.name)
+            && host.facts.as_ref().is_some_and(|facts| facts.has_foreign_conf && facts.daemons.is_empty())
+    });
+    let blocked = Vec::from_iter(blocked.map(|host| host.name.as_str())).join(", ");
+    if !blocked.is_empty() {
+        return Finding::failed(
+            format!("/etc/ceph/ceph.conf on {blocked} is not the link that Proxmox VE needs"),
+            "move that file away. If a storage uses it for an external Ceph cluster, move it to /etc/pve/priv/ceph/STORAGE.conf",
+        );
+    }
     match unreachable_external_ceph(subject.desired) {
         Some(finding) => Finding::failed(
             finding,

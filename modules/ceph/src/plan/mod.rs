@@ -130,6 +130,9 @@ pub struct Plan {
     pub unsatisfiable_checks: Vec<&'static str>,
     /// A description of each planned change.
     pub steps: Vec<String>,
+    /// What else those changes write or restart.
+    #[result(version_added = "1.3.0")]
+    pub side_effects: Vec<String>,
     /// The usable disks of each node, ready to copy into the inventory, and the reasons why the other disks cannot be
     /// used.
     pub disks: Vec<String>,
@@ -241,6 +244,7 @@ pub fn plan(desired: &DesiredState) -> Plan {
     };
     plan.checks = Selection::ignoring(&desired.ignore).run(CHECKS, &subject);
     plan.steps = steps(desired, &plan, &osds);
+    plan.side_effects = side_effects(&plan);
     plan.disks =
         inspected_hosts().flat_map(|(host, facts)| disks::candidates(&host.name, &facts.disks)).collect();
     plan
@@ -297,6 +301,24 @@ fn services(desired: &DesiredState, status: &Status) -> BTreeMap<String, Vec<Ser
     services
 }
 
+fn side_effects(plan: &Plan) -> Vec<String> {
+    let Plan { network, cluster_network, .. } = plan;
+    let installation = "installing the packages replaces /etc/apt/sources.list.d/ceph.sources, unless the repository is \
+         manual or that file names a mirror, and restarts pvedaemon and pveproxy";
+    let configuration = format!(
+        "write /etc/pve/ceph.conf with the public network {network} and the cluster network {cluster_network}, and the \
+         keyrings in /etc/pve/priv, /etc/pve/ceph and /etc/ceph"
+    );
+    let daemons = "each new daemon gets a systemd unit and a directory in /var/lib/ceph, and its node gets the link \
+         /etc/ceph/ceph.conf";
+    let lines = [
+        (!plan.install.is_empty(), installation),
+        (plan.first_monitor_host.is_some(), &configuration),
+        (plan.first_monitor_host.is_some() || !plan.osds.is_empty(), daemons),
+    ];
+    lines.into_iter().filter(|(applies, _)| *applies).map(|(_, line)| line.to_owned()).collect()
+}
+
 fn steps(desired: &DesiredState, plan: &Plan, osds: &SelectedDisks) -> Vec<String> {
     let mut steps = Vec::new();
     if !plan.networks_to_allow.is_empty() {
@@ -320,7 +342,9 @@ fn steps(desired: &DesiredState, plan: &Plan, osds: &SelectedDisks) -> Vec<Strin
         for (osd, disk) in osds.get(&host.name).into_iter().flatten() {
             let count = osd.osds.unwrap_or(1);
             let description = if count == 1 { "an OSD".to_owned() } else { format!("{count} OSDs") };
-            additions.push(format!("{description} on {} ({})", osd.device, disks::format_size(disk.size)));
+            let database = osd.db_device.iter().map(|device| format!(" with its database on {device}"));
+            let (size, database) = (disks::format_size(disk.size), String::from_iter(database));
+            additions.push(format!("{description} on {} ({size}){database}", osd.device));
         }
         if !additions.is_empty() {
             steps.push(format!("{}: add {}", host.name, additions.join(", ")));

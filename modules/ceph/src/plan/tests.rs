@@ -625,6 +625,23 @@ fn unreachable_external_ceph_is_refused() {
 }
 
 #[test]
+fn configuration_file_of_another_ceph_cluster_is_refused() {
+    let mut desired = fresh_cluster(3);
+    facts(&mut desired, 1).has_foreign_conf = true;
+    let errors = fatal_lines(&plan(&desired).checks).concat();
+    assert!(errors.contains("/etc/ceph/ceph.conf on pve2 is not the link"), "{errors}");
+}
+
+#[test]
+fn preview_names_the_networks_and_the_package_source_only_if_they_are_written() {
+    let side_effects = plan(&fresh_cluster(3)).side_effects.concat();
+    for text in ["ceph.sources", "pveproxy", "/etc/pve/ceph.conf with the public network 10.88.0.0/24"] {
+        assert!(side_effects.contains(text), "{side_effects}");
+    }
+    assert_eq!(plan(&running_cluster()).side_effects, [""; 0]);
+}
+
+#[test]
 fn monitor_name_may_differ_from_the_node_name() {
     let mut desired = running_cluster();
     facts(&mut desired, 0).daemons[1] = "mon.0".to_owned();

@@ -73,8 +73,16 @@ pub fn run(node: &Node, args: Args, check_mode: bool) -> ModuleResult<Output> {
             .returning(Output { did: Vec::new() }));
     }
     if check_mode {
+        let storages = pending.iter().filter_map(|step| match step {
+            Step::Pool(pool) if pool.storage => Some(format!(", add storage {}", pool.name)),
+            Step::Filesystem(name) => Some(format!(", add storage {name} and mount it on /mnt/pve/{name}")),
+            _ => None,
+        });
         return Ok(session
-            .outcome(true, format!("{own_name} would {}", step_names.join(", ")))
+            .outcome(
+                true,
+                format!("{own_name} would {}{}", step_names.join(", "), String::from_iter(storages)),
+            )
             .returning(Output { did: step_names }));
     }
     let result = session.perform(Change::Create(request))?;

@@ -354,6 +354,33 @@ fn requested_release_is_installed_even_if_pveceph_marks_it_experimental() {
 }
 
 #[test]
+fn automatic_repository_keeps_a_mirror() {
+    for (host, repository) in
+        [("mirror.example.org", "manual"), ("enterprise.proxmox.com", "no-subscription")]
+    {
+        let (fake, _) = node();
+        let source = format!(
+            "Types: deb\nURIs: https://{host}/debian/ceph-squid\nSuites: trixie\nComponents: enterprise\n"
+        );
+        fake.write("/etc/apt/sources.list.d/ceph.sources", source);
+        call(&fake, json!({"cluster_name": "oracle", "repository": "auto"}));
+        assert!(
+            fake.calls().iter().any(|line| line.ends_with(&format!("--repository {repository}"))),
+            "{host}"
+        );
+    }
+}
+
+#[test]
+fn name_of_an_external_storage_is_refused_before_any_change() {
+    let (fake, _) = node();
+    fake.write("/etc/pve/storage.cfg", "rbd: vm\n\tmonhost 10.99.0.1\n\tpool vm\n");
+    let refused = call(&fake, full_setup());
+    assert!(refused["msg"].as_str().unwrap().contains("another storage is already named vm"), "{refused:?}");
+    assert!(!fake.calls().iter().any(|line| line.contains("pveceph")), "{:?}", fake.calls());
+}
+
+#[test]
 fn first_monitor_waits_until_monitors_of_a_purged_ceph_are_discarded() {
     let (fake, _) = node();
     let mut refusals = 0..2;

@@ -195,12 +195,20 @@ fn destroy_ceph(node: &Node, check_mode: bool, args: Args, fsid: String) -> Modu
     if !problems.is_empty() {
         return Err(refuse(&mut session, &format!("Ceph cannot be removed from {own_name}"), problems));
     }
-    if check_mode {
-        let message = format!("would remove Ceph and its data from {own_name}");
-        return Ok(session.outcome(true, message).returning(status(false, Vec::new())));
-    }
     if !args.unmount {
         request.disks = session.inspect("inspect the disks", |node| destroy::osd_disks(node, &own_name))?;
+    }
+    if check_mode {
+        let removed =
+            session.inspect("list what would be removed", |node| destroy::describe(node, &request))?;
+        let disks = request.disks.iter().map(|disk| format!(", and wipe {disk}"));
+        let message = format!("would remove Ceph and its data from {own_name}{}", String::from_iter(disks));
+        let outcome = session.outcome(true, message).diff(ansible_module::Diff::text(
+            &format!("Ceph on {own_name}"),
+            removed,
+            "",
+        ));
+        return Ok(outcome.returning(status(false, Vec::new())));
     }
     let result = session.perform(Change::Destroy(request))?;
     if args.unmount {

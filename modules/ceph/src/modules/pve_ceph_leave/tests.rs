@@ -440,6 +440,29 @@ fn destroy_is_refused_for_a_wrong_fsid_external_hosts_or_guest_disks() {
 }
 
 #[test]
+fn destroy_is_refused_for_everything_else_that_stores_data_on_ceph() {
+    let storages = "cephfs: files\n\tcontent backup\n\ndir: inside\n\tpath /mnt/pve/files/vms\n\n\
+                    rbd: named\n\tmonhost mon-a\n\tpool p\n\ndir: beside\n\tpath /mnt/pve/files2\n";
+    for (path, text, expected) in [
+        ("nodes/pve1/lxc/100.conf", "mp0: /mnt/pve/files/data,mp=/data\n", Some("snapshots: 100.")),
+        ("nodes/pve1/qemu-server/101.conf", "scsi0: inside:101/vm-101-disk-0.raw\n", Some("snapshots: 101.")),
+        ("nodes/pve1/qemu-server/102.conf", "scsi0: named:vm-102-disk-0\n", Some("snapshots: 102.")),
+        ("jobs.cfg", "vzdump: night\n\tschedule 2:00\n\tall 1\n\tstorage files\n", Some("backup job night")),
+        ("nodes/pve1/lxc/103.conf", "rootfs: beside:103/a.raw\nmp0: /mnt/pve/files2,mp=/a\n", None),
+    ] {
+        let (fake, _) = node(FakeCeph::new(3, 3));
+        fake.machine().names.insert("mon-a".into(), vec!["10.88.0.11".into()]);
+        fake.write("/etc/pve/storage.cfg", storages);
+        fake.write(&format!("/etc/pve/{path}"), text);
+        let request = destroy::Request { fsid: "1".into(), ..Default::default() };
+        let mut problems = destroy::problems(&fake.node(), &request).unwrap();
+        problems.retain(|problem| problem.starts_with("[ceph-guests]"));
+        assert_eq!(problems.len(), usize::from(expected.is_some()), "{path}: {problems:?}");
+        assert!(problems.concat().contains(expected.unwrap_or_default()), "{problems:?}");
+    }
+}
+
+#[test]
 fn files_left_by_pveceph_purge_are_removed_with_the_last_monitor() {
     let (fake, answers) = fake::ceph::member(20);
     for kind in ["osd", "mgr", "mds"] {
