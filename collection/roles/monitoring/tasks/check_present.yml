@@ -55,6 +55,8 @@
       - "{{ __pve_own_markers }}"
       - /etc/prometheus/prometheus.yml
       - /etc/prometheus/alertmanager.yml
+      - /etc/default/prometheus
+      - /etc/default/prometheus-alertmanager
   register: __pve_foreign
   changed_when: false
   check_mode: false
