@@ -70,8 +70,8 @@
       ansible.builtin.debug:
         msg:
           - "{{ __pve_token.msg }}"
-          - "{{ lookup('sddc.pve.copyable', __pve_token.join_string, file='sddc-join-' ~ __pve_token.id ~ '.token') }}"
-      when: __pve_token.join_string is defined
+          - "{{ lookup('sddc.pve.copyable', __pve_token.token, file='sddc-join-' ~ __pve_token.id ~ '.token') }}"
+      when: __pve_token.token is defined
 
     - name: Summarise the run
       sddc.pve.pve_site:

@@ -2,27 +2,23 @@
 - name: Form a cluster
   hosts: proxmox_nodes
   gather_facts: false
-  vars:
-    first: "{{ groups.proxmox_nodes[0] }}"
   tasks:
     - name: Check each node
       sddc.pve.pve_preflight:
         cluster_name: prod
+      register: checked
 
-    - name: Create the cluster on the first node
+    - name: Create the cluster, and issue a token for each new node
       sddc.pve.pve_cluster_create:
         cluster_name: prod
-      when: inventory_hostname == first
-      register: created
+        preflight_results: "{{ groups.proxmox_nodes | map('extract', hostvars, 'checked') }}"
+      run_once: true
+      register: cluster
 
-    - name: Join the other nodes
+    - name: Join the new nodes
       sddc.pve.pve_cluster_join:
         cluster_name: prod
-        method: api
-        peer: "{{ hostvars[first].created.address }}"
-        fingerprint: "{{ hostvars[first].created.fingerprint }}"
-        password: "{{ root_password }}"
-      when: inventory_hostname != first
+        join_tokens: "{{ cluster.join_tokens }}"
 
     - name: Verify the cluster
       sddc.pve.pve_cluster_validate:

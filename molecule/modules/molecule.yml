@@ -12,7 +12,6 @@ ansible:
     args:
       ansible_playbook:
         - --inventory=${MOLECULE_PROJECT_DIRECTORY}/target/lab${SDDC_PVE_LAB}/inventory.ini
-        - --extra-vars=root_password=Secret123!
   playbooks:
     create: ../default/create.yml
     prepare: ../default/prepare.yml

@@ -5,8 +5,8 @@
   sddc.pve.pve_cluster_validate:
     cluster_name: "{{ cluster_name }}"
     ignore: "{{ __pve_accepted }}"
-    backups: true
-    storages: true
+    check_backups: true
+    check_storages: true
     report_only: true
     timeout: "{{ pve_check_timeout | default(5 + pve_check_stable_for | default(0) | int) }}"
     stable_for: "{{ pve_check_stable_for | default(0) }}"

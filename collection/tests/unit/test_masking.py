@@ -25,7 +25,7 @@ def register_secrets(values):
 TOKEN = "proxmox.k3x9mqp2ab.tibqw"
 API_SECRET = "0f3e9a52-77c1"
 RESULTS = members("proxmox", "proxmox", "proxmox") | {
-    "pve_join_credential": {"changed": True, "id": "k3x9mqp2ab", "join_string": TOKEN},
+    "pve_join_credential": {"changed": True, "id": "k3x9mqp2ab", "token": TOKEN},
     "pve_join_credential_info": {"tokens": []},
     "pve_access": {"names": ["ansible"], "revoked": [], "usage": "# Ansible\nca_path: /srv/proxmox/ca.pem"},
     "pve_access_info": {"secrets": {"ansible": API_SECRET}, "authority": "CA"},
@@ -77,7 +77,7 @@ def test_masked_token_is_written_to_its_own_file(home: Path) -> None:
 
 
 def test_token_that_is_not_masked_is_only_displayed(home: Path) -> None:
-    issued = {"changed": True, "id": "k3x9mqp2ab", "join_string": "intact.k3x9mqp2ab"}
+    issued = {"changed": True, "id": "k3x9mqp2ab", "token": "intact.k3x9mqp2ab"}
     result = play(home, "token", "-e", "pve_token=issue", pve_join_credential=issued)
     assert "intact.k3x9mqp2ab" in result.output
     assert "WARNING" not in result.output

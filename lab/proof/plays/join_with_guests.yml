@@ -29,7 +29,7 @@
     - name: Join with the node's guests
       sddc.pve.pve_cluster_join:
         cluster_name: "{{ cluster_name }}"
-        material: "{{ admitted.join_material[request.join_request.name] | default(omit) }}"
+        join_data: "{{ admitted.join_data[request.join_request.name] | default(omit) }}"
         with_guests: true
 
 - name: Verify the cluster

@@ -329,11 +329,6 @@ const SCENARIOS: &[Scenario] = &[
         run: secrets::never_leak,
     },
     Scenario {
-        name: "examples",
-        description: "every example behaves the same from the collection and from a role's library/",
-        run: examples::run_all,
-    },
-    Scenario {
         name: "plain-plays",
         description: "plays without the roles join a node with its guest, add a link, back up, restore, shut down and start",
         run: plain_plays::run_all,
@@ -365,6 +360,7 @@ const SCENARIOS: &[Scenario] = &[
 const LISTS: &[&[Scenario]] = &[
     playbooks::SCENARIOS,
     SCENARIOS,
+    examples::SCENARIOS,
     recommended_commands::SCENARIOS,
     documented::SCENARIOS,
     tutorial::SCENARIOS,

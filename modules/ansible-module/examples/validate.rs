@@ -47,6 +47,7 @@ fn options(spec: &Value) -> &'static [Opt] {
 fn option(name: &str, spec: &Value) -> Opt {
     let text = |key: &str| spec.get(key).map(leak_text);
     Opt {
+        aliases: strings(spec.get("aliases")),
         elements: text("elements").map(kind),
         required: spec.get("required") == Some(&Value::Bool(true)),
         default: spec.get("default").map(|value| DefaultValue::Json(leak(value.to_string()))),

@@ -41,6 +41,9 @@ pub(crate) fn shared_attributes(opt: &Opt) -> Map<String, Value> {
     if let Some(kind) = opt.elements {
         set("elements", kind.as_str().into());
     }
+    if !opt.aliases.is_empty() {
+        set("aliases", opt.aliases.into());
+    }
     if opt.required {
         set("required", true.into());
     }

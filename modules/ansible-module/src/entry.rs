@@ -80,7 +80,7 @@ fn find<'a, C>(modules: &[&'a dyn AnyModule<C>], name: &str) -> Option<&'a dyn A
 /// Returns whether the module has this option. A default that is set for all modules is dropped for the modules that
 /// lack the option. If no module has the option, its name is treated as misspelt.
 fn has_option<C>(module: &dyn AnyModule<C>, name: &str) -> bool {
-    module.spec().options.iter().any(|option| option.name == name)
+    module.spec().options.iter().any(|option| option.is_named(name))
 }
 
 fn available_modules<C>(modules: &[&dyn AnyModule<C>]) -> String {
@@ -133,8 +133,7 @@ fn execute<'a, C>(
     let checked = validate(spec.options, &spec.relations, raw);
     checked.secrets.iter().for_each(|secret| redact::add(secret));
     let reported = invocation.inject_invocation.then(|| reported_arguments(&checked));
-    let Checked { params, given, problems, .. } = checked;
-    let mut warnings = Vec::new();
+    let Checked { params, problems, mut warnings, .. } = checked;
 
     let first_problem = problems
         .into_iter()
@@ -150,7 +149,7 @@ fn execute<'a, C>(
     } else if invocation.check_mode && !spec.supports_check_mode {
         skipped(&invocation.module_name)
     } else {
-        (invocation.params, invocation.given) = (params, given);
+        invocation.params = params;
         warnings.extend(before_run(&invocation, spec));
         module.call(context, &invocation)
     };

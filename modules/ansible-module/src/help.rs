@@ -45,7 +45,7 @@ fn module_help<C>(module: &dyn AnyModule<C>) -> String {
 }
 
 fn append_options(text: &mut String, opts: &[Opt], indent: usize) {
-    for opt in opts {
+    for opt in opts.iter().filter(|opt| !opt.is_internal) {
         let mut details = opt.kind.as_str().to_owned();
         if let Some(kind) = opt.elements {
             details.push_str(&format!(" of {}", kind.as_str()));
@@ -57,7 +57,7 @@ fn append_options(text: &mut String, opts: &[Opt], indent: usize) {
             None => {}
         }
         if !opt.choices.is_empty() {
-            details.push_str(&format!(", one of {}", opt.choices.join(" ")));
+            details.push_str(&format!(", one of {}", opt.documented_choices().join(" ")));
         }
         if let Some((lowest, highest)) = opt.documented_range() {
             details.push_str(&format!(", {lowest} to {highest}"));

@@ -58,8 +58,6 @@ pub struct Invocation {
     pub module_name: String,
     /// The validated and converted arguments. Every option is present, and unset options are `null`.
     pub params: Map<String, Value>,
-    /// The options that were given explicitly rather than filled in with their default.
-    pub given: Vec<String>,
     /// Whether to report what would change without changing anything.
     pub check_mode: bool,
     /// Whether the user requested a diff.
@@ -95,7 +93,7 @@ impl Invocation {
     /// # Errors
     /// Fails if the type does not match the spec. That is a bug in the module and is reported as an internal error.
     pub fn args<T: Options>(&self) -> anyhow::Result<T> {
-        deserialize_args(&self.module_name, &self.params, &self.given)
+        deserialize_args(&self.module_name, &self.params)
     }
 
     /// Returns the default arguments of another module that this one calls, for use in `Args { a, b, ..defaults }`.
@@ -113,7 +111,7 @@ impl Invocation {
         }
         let checked = validate(spec.options, &Relations::NONE, args);
         checked.secrets.iter().for_each(|secret| redact::add(secret));
-        let args = deserialize_args(spec.name, &checked.params, &checked.given);
+        let args = deserialize_args(spec.name, &checked.params);
         match checked.problems.first() {
             Some(problem) if problem.class != Class::Range || args.is_err() => {
                 bail!("{}: {}", spec.name, problem.msg)
@@ -125,7 +123,7 @@ impl Invocation {
     fn with_defaults(&self, spec: &Spec, args: Map<String, Value>) -> Map<String, Value> {
         let defaults = |name: &str| self.module_defaults[name].as_object().cloned().unwrap_or_default();
         let mut merged = defaults("*");
-        merged.retain(|name, _| spec.options.iter().any(|option| option.name == name));
+        merged.retain(|name, _| spec.options.iter().any(|option| option.is_named(name)));
         merged.extend(defaults(spec.name));
         merged.extend(args);
         merged
@@ -150,7 +148,6 @@ impl Invocation {
         Ok(Invocation {
             module_name: text("module_name").unwrap_or_default(),
             params: Map::new(),
-            given: Vec::new(),
             check_mode: flag("check_mode", false)?,
             diff_mode: flag("diff", false)?,
             verbosity: internal
@@ -172,19 +169,13 @@ impl Invocation {
     }
 }
 
-fn deserialize_args<T: Options>(
-    module: &str,
-    params: &Map<String, Value>,
-    given: &[String],
-) -> anyhow::Result<T> {
-    let mut args = T::deserialize(params).map_err(|error| {
+fn deserialize_args<T: Options>(module: &str, params: &Map<String, Value>) -> anyhow::Result<T> {
+    T::deserialize(params).map_err(|error| {
         anyhow!(
             "internal error in {module}: the validated arguments do not match the module's argument type: {error}: \
              please report it"
         )
-    })?;
-    args.note_given(given);
-    Ok(args)
+    })
 }
 
 /// Returns the most neutral value that is valid for the option's type.
@@ -205,7 +196,7 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::{Options, OrDefault};
+    use crate::Options;
 
     #[derive(Debug, serde::Deserialize, Options)]
     struct Args {
@@ -213,10 +204,10 @@ mod tests {
         name: String,
         /// The timeout in seconds.
         #[option(default = 10, range = 1..=60)]
-        timeout: OrDefault<u64>,
+        timeout: u64,
         /// The size.
         #[option(default = 5)]
-        size: OrDefault<u8>,
+        size: u8,
     }
 
     fn defaults(module_defaults: Value) -> anyhow::Result<Args> {
@@ -228,8 +219,8 @@ mod tests {
     fn module_defaults_override_the_defaults_of_the_spec() {
         let args = defaults(json!({ "*": { "timeout": 20, "of_others": 1 }, "inner": { "timeout": "30" } }))
             .unwrap();
-        assert_eq!((args.name.as_str(), args.timeout), ("", OrDefault { value: 30, is_given: true }));
-        assert_eq!(args.size, OrDefault { value: 5, is_given: false });
+        assert_eq!((args.name.as_str(), args.timeout), ("", 30));
+        assert_eq!(args.size, 5);
     }
 
     #[test]
@@ -239,7 +230,7 @@ mod tests {
             args.check_ranges().unwrap_err().to_string(),
             "option \"timeout\" is 61: it must be from 1 to 60"
         );
-        assert!(Args { timeout: 60.into(), ..args }.check_ranges().is_ok());
+        assert!(Args { timeout: 60, ..args }.check_ranges().is_ok());
         let msg = defaults(json!({ "*": { "timeout": -1 } })).unwrap_err().to_string();
         assert_eq!(msg, "inner: option \"timeout\" is -1: it must be from 1 to 60");
     }

@@ -39,7 +39,7 @@ pub use entry::{call, main, main_with};
 pub use input::{MAX_INPUT_BYTES, MAX_INPUT_VALUES};
 pub use invocation::{AnyModule, Invocation, Module};
 pub use manual::{Attribute, SeeAlso, Spec, Support};
-pub use options::{OptionType, Options, OrDefault};
+pub use options::{OptionType, Options};
 pub use outcome::{Diff, Failure, ModuleResult, Outcome};
 pub use result_docs::{Documented, Field};
 pub use returns::Returns;

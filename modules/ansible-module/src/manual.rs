@@ -76,7 +76,7 @@ pub struct Spec {
     pub platforms: &'static str,
     /// Additional attributes to document.
     pub attributes: &'static [Attribute],
-    /// Example tasks, as YAML.
+    /// Example tasks or plays, as YAML. An internal module has none.
     pub examples: &'static str,
 
     /// The entries of the documentation's "Notes" section.

@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 
 use serde::de::DeserializeOwned;
-use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use serde_json::{Map, Value};
 
 use crate::spec::{Kind, Opt};
@@ -39,7 +38,8 @@ use crate::validate::out_of_range;
 /// required unless it is an `Option` or has a default. The rest of its type information comes from [`OptionType`].
 ///
 /// To rename a choice, rename its variant and keep the former value as `#[serde(alias = "former")]`. Both values are
-/// then choices. A [`crate::RequiredIf`] compares the value as it was given, so it needs a rule for each.
+/// then accepted. A [`crate::RequiredIf`] compares the value as it was given, so it needs a rule for each. The
+/// documentation omits former values, and variants with `#[option(internal)]`.
 ///
 /// | `#[option(…)]` | Meaning |
 /// |---|---|
@@ -47,6 +47,8 @@ use crate::validate::out_of_range;
 /// | `range = 10..=3600` | the allowed range of the number, or of each number in a list |
 /// | `max_items = LIMIT` | the maximum length of a list, as a [`crate::ListLimit`] |
 /// | `no_log`, `not_secret`, `shorthand = "name"`, `version_added = "1.1.0"` | see the [`Opt`] builder of that name |
+/// | `aliases = &["former"]` | the former names of a renamed option |
+/// | `internal` | omits the option from the documentation |
 /// | `like = SHARED` | copies the description, default, range and `no_log` from an `Opt` that several modules share |
 ///
 /// A type from another crate cannot implement [`OptionType`]. Use these attributes to describe such a type, or the
@@ -60,9 +62,6 @@ use crate::validate::out_of_range;
 pub trait Options: OptionType + DeserializeOwned {
     /// The option table, in field order.
     const OPTIONS: &'static [Opt];
-
-    /// Records in each [`OrDefault`] field whether its option is listed in `given`.
-    fn note_given(&mut self, given: &[String]);
 
     /// Checks the ranges of arguments that were built in code. A task's arguments have already been validated.
     ///
@@ -80,49 +79,14 @@ pub trait OptionType {
     const KIND: Kind;
     /// The allowed values, or an empty list if any value is allowed.
     const CHOICES: &'static [&'static str] = &[];
+    /// The allowed values that the documentation omits.
+    const INTERNAL_CHOICES: &'static [&'static str] = &[];
     /// The suboptions, if the type is a struct.
     const SUBOPTIONS: &'static [Opt] = &[];
 
     /// Returns the integers in the value, in their original structure, for range checks.
     fn numbers(&self) -> Value {
         Value::Null
-    }
-}
-
-/// The value of an option that has a default, for a module that behaves differently when the option was not given
-/// explicitly.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct OrDefault<T> {
-    /// The given value, or the default if none was given.
-    pub value: T,
-    /// Whether the value was given explicitly, even if it equals the default.
-    pub is_given: bool,
-}
-
-impl<T> OrDefault<T> {
-    /// Returns the value if it was given, and otherwise `fallback`, such as the value of the option's former name.
-    #[must_use]
-    pub fn given_or(self, fallback: T) -> T {
-        if self.is_given { self.value } else { fallback }
-    }
-}
-
-impl<T> From<T> for OrDefault<T> {
-    fn from(value: T) -> Self {
-        Self { value, is_given: true }
-    }
-}
-
-impl<'de, T: Deserialize<'de>> Deserialize<'de> for OrDefault<T> {
-    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        T::deserialize(deserializer).map(Self::from)
-    }
-}
-
-impl<T: Serialize> Serialize for OrDefault<T> {
-    /// A value that was not given is null, like any other omitted option.
-    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        self.is_given.then_some(&self.value).serialize(serializer)
     }
 }
 
@@ -175,18 +139,11 @@ impl<T: OptionType> OptionType for Option<T> {
     }
 }
 
-impl<T: OptionType> OptionType for OrDefault<T> {
-    const KIND: Kind = T::KIND;
-
-    fn numbers(&self) -> Value {
-        self.value.numbers()
-    }
-}
-
 impl Opt {
     /// Creates an option whose Ansible type, choices and suboptions are taken from `T`.
     #[must_use]
     pub const fn of<T: OptionType>(name: &'static str, description: &'static [&'static str]) -> Opt {
-        Opt::new(name, T::KIND, description).choices(T::CHOICES).options(T::SUBOPTIONS)
+        let option = Opt::new(name, T::KIND, description).choices(T::CHOICES).options(T::SUBOPTIONS);
+        Opt { internal_choices: T::INTERNAL_CHOICES, ..option }
     }
 }

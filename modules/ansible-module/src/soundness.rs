@@ -22,7 +22,7 @@ pub fn defects(spec: &Spec, result: &[Field]) -> Vec<String> {
                 .to_owned(),
         );
     }
-    if spec.examples.trim().is_empty() {
+    if spec.examples.trim().is_empty() && !spec.is_internal {
         defects.push("the module needs examples".to_owned());
     }
     options(spec.options, "", &mut defects);
@@ -35,10 +35,11 @@ fn options(table: &[Opt], prefix: &str, defects: &mut Vec<String>) {
     let mut names: Vec<&str> = Vec::new();
     for opt in table {
         let location = format!("option {prefix}{}", opt.name);
-        if names.contains(&opt.name) {
+        if names.iter().any(|name| opt.is_named(name)) {
             defects.push(format!("{location}: duplicate name"));
         }
         names.push(opt.name);
+        names.extend(opt.aliases);
         defects.extend(option(opt).into_iter().map(|defect| format!("{location}: {defect}")));
         options(opt.options, &format!("{prefix}{}.", opt.name), defects);
     }
@@ -81,6 +82,9 @@ fn option(opt: &Opt) -> Vec<String> {
             && serde_json::from_str::<serde_json::Value>(json).is_err()
         {
             defects.push(format!("the default {json} is not JSON: use default_text for a string"));
+        }
+        if matches!(default, DefaultValue::Text(text) if opt.internal_choices.contains(&text)) {
+            defects.push("the default is a former name or an internal choice".to_owned());
         }
         let value = default_value(default);
         match convert(opt.kind, &value) {

@@ -65,6 +65,10 @@ impl ListLimit {
 pub struct Opt {
     /// The name used in a task.
     pub name: &'static str,
+    /// Former names that are still accepted.
+    pub aliases: &'static [&'static str],
+    /// Whether the documentation omits the option, because only the collection's roles need it.
+    pub is_internal: bool,
     /// The type that the value is converted to.
     pub kind: Kind,
     /// The element type, if the option is a list.
@@ -75,6 +79,8 @@ pub struct Opt {
     pub default: Option<DefaultValue>,
     /// The allowed values, which are converted to the option's type. If the list is empty, any value is allowed.
     pub choices: &'static [&'static str],
+    /// The choices that the documentation omits: former names, and values that only the collection's roles need.
+    pub internal_choices: &'static [&'static str],
     /// The minimum and maximum of an integer, or of each integer in a list.
     pub range: Option<(i64, i64)>,
     /// The length limit of a list, if it differs from the default limit.
@@ -97,11 +103,14 @@ impl Opt {
     pub const fn new(name: &'static str, kind: Kind, description: &'static [&'static str]) -> Opt {
         Opt {
             name,
+            aliases: &[],
+            is_internal: false,
             kind,
             elements: None,
             required: false,
             default: None,
             choices: &[],
+            internal_choices: &[],
             range: None,
             max_items: None,
             no_log: None,
@@ -110,6 +119,23 @@ impl Opt {
             description,
             version_added: None,
         }
+    }
+
+    /// Returns whether `name` is the option's name or one of its aliases.
+    pub(crate) fn is_named(&self, name: &str) -> bool {
+        self.name == name || self.aliases.contains(&name)
+    }
+
+    /// Sets the former names of the option.
+    #[must_use]
+    pub const fn aliases(self, aliases: &'static [&'static str]) -> Opt {
+        Opt { aliases, ..self }
+    }
+
+    /// Omits the option from the documentation. It is still accepted.
+    #[must_use]
+    pub const fn internal(self) -> Opt {
+        Opt { is_internal: true, ..self }
     }
 
     /// Turns the option into a list of its current type.
@@ -157,6 +183,11 @@ impl Opt {
     #[must_use]
     pub const fn choices(self, choices: &'static [&'static str]) -> Opt {
         Opt { choices, ..self }
+    }
+
+    /// Returns the choices to show in the documentation.
+    pub(crate) fn documented_choices(&self) -> Vec<&'static str> {
+        self.choices.iter().copied().filter(|choice| !self.internal_choices.contains(choice)).collect()
     }
 
     /// Sets the allowed range of an integer, or of each integer in a list. ansible-core has no equivalent.

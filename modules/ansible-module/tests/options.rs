@@ -94,6 +94,73 @@ fn variant_alias_is_an_equivalent_choice() {
     }
 }
 
+#[derive(Deserialize, Options)]
+struct Evolved {
+    /// How many.
+    #[option(aliases = &["count"], range = 1..=9)]
+    node_count: u8,
+    /// The desired state.
+    state: Option<EvolvedState>,
+    /// For roles.
+    #[option(internal)]
+    claim: Option<String>,
+}
+
+#[derive(Deserialize, Choices)]
+#[serde(rename_all = "snake_case")]
+enum EvolvedState {
+    #[serde(alias = "there")]
+    Present,
+    #[option(internal)]
+    Locked,
+}
+
+#[test]
+fn alias_is_validated_as_its_option_and_yields_to_it() {
+    let check =
+        |args: Value| validate(Evolved::OPTIONS, &Relations::NONE, args.as_object().cloned().unwrap());
+    for (args, count, warnings) in [
+        (json!({"count": "2", "claim": "x", "state": "locked"}), 2, 0),
+        (json!({"count": 2, "node_count": 3, "state": "there"}), 3, 1),
+    ] {
+        let checked = check(args);
+        assert!(checked.problems.is_empty(), "{:?}", checked.problems);
+        assert_eq!(Evolved::deserialize(&checked.params).unwrap().node_count, count);
+        assert_eq!(checked.warnings.len(), warnings);
+    }
+    assert_eq!(
+        check(json!({"count": 0})).problems[0].msg,
+        "option \"node_count\" is 0: it must be from 1 to 9"
+    );
+}
+
+#[cfg(feature = "docs")]
+#[test]
+fn documentation_omits_what_is_internal() {
+    #[derive(ansible_module::Returns)]
+    struct Output {
+        /// The number of attempts.
+        attempts: u8,
+        /// The former name.
+        #[result(internal)]
+        looks: u8,
+    }
+
+    let page = ansible_module::docs::documentation(
+        &Spec { options: Evolved::OPTIONS, ..Spec::new("m", "", &[]) },
+        "",
+    );
+    let keys = |value: &Value| Vec::from_iter(value.as_object().unwrap().keys().cloned());
+    assert_eq!(keys(&page["options"]), ["node_count", "state"]);
+    assert_eq!(page["options"]["node_count"]["aliases"], json!(["count"]));
+    assert_eq!(page["options"]["state"]["choices"], json!(["present"]));
+    assert_eq!(
+        keys(&ansible_module::docs::returns(<Output as ansible_module::Documented>::FIELDS)),
+        ["attempts"]
+    );
+    assert_eq!(json!(Output { attempts: 1, looks: 1 }), json!({"attempts": 1, "looks": 1}));
+}
+
 /// Returns the first validation error, after asserting that `check_ranges` reports the same one.
 fn validation_error(mut args: Value) -> Option<String> {
     args["type"] = "best_effort".into();

@@ -35,7 +35,9 @@ pub struct Job {
 pub fn normalise_retention(input: &str) -> anyhow::Result<String> {
     let error_message = || {
         format!(
-            "{input:?} is not a valid backup retention policy: use the form {DEFAULT_RETENTION} or keep-all=1"
+            "{input:?} is not a valid backup retention policy: use the form {DEFAULT_RETENTION} or keep-all=1, with \
+             the periods {}",
+            PERIODS[1..].join(", ")
         )
     };
     let mut counts = BTreeMap::new();

@@ -27,7 +27,7 @@ pub struct AlreadyLocked {
 
 /// Locks this node for `lifetime` seconds, or renews the owner's lock. Fails if another owner holds the lock.
 pub fn acquire(node: &Node, owner: &str, lifetime: u64) -> anyhow::Result<()> {
-    ensure!(!owner.is_empty(), "option \"claim\" is empty: set it to a unique name for this run");
+    ensure!(!owner.is_empty(), "the owner of the lock is empty: pass a unique name for this run");
     node.create_private_dir(RUNTIME_DIR)?;
     let _lock = node.lock(FLOCK_FILE, Deadline::after(node, Duration::from_secs(10)))?;
     check_ownership(node, owner)?;

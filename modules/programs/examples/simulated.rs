@@ -125,11 +125,13 @@ impl Caller for Host {
                     self.simulate_failure("pve_link_findings_info", "").and_then(|()| self.fresh_fake());
                 *result = fake.map_err(Into::into).and_then(|fake| args.call(&mut &fake.node(), check_mode));
             }
-            Call::Create(args, result) => {
-                *result = self.simulate("pve_cluster_create", &name(&args.state), |state| {
-                    if state != "present" {
-                        return self.write(&format!("claims/{}", self.name), state).map(|()| unchanged());
-                    }
+            Call::Lock(args, result) => {
+                *result = self.simulate("pve_node_lock", &name(&args.state), |state| {
+                    self.write(&format!("claims/{}", self.name), state).map(|()| unchanged())
+                });
+            }
+            Call::Create(_, result) => {
+                *result = self.simulate("pve_cluster_create", "present", |_| {
                     self.write("corosync.conf", &golden::file_in("05-single-node/files/corosync-conf-pve"))?;
                     self.become_member()
                 });
@@ -237,9 +239,9 @@ impl Host {
         }
         conf.increment_version();
         self.write("corosync.conf", &conf.render())?;
-        let join_data = base64::encode(conf.render().as_bytes());
-        let join_material = names.into_iter().map(|name| (name.to_owned(), json!(join_data))).collect();
-        let admission = Some(Admission { join_material, ..Admission::default() });
+        let encoded = base64::encode(conf.render().as_bytes());
+        let join_data = names.into_iter().map(|name| (name.to_owned(), json!(encoded))).collect();
+        let admission = Some(Admission { join_data, ..Admission::default() });
         Ok(Outcome::changed("simulated")
             .returning(pve_cluster_member::spec::Output { admission, ..Default::default() }))
     }

@@ -54,7 +54,7 @@ impl Batch {
             self.admitted.failed_admissions.push(host_plan.host.clone());
         } else if host_plan.join.as_ref().is_some_and(|join| join.is_attempted) {
             // The next batch only requires these nodes to be members. The validation waits for all APIs concurrently.
-            let wait_for_api = !matches!(join_args.method.value, JoinMethod::Brokered);
+            let wait_for_api = !matches!(join_args.method(), JoinMethod::Brokered);
             let mut join_args =
                 fields(JoinArgs { wait_for_api, with_guests: host_plan.with_guests, ..join_args });
             // The role's task sets the other options.
@@ -88,7 +88,7 @@ pub(crate) fn generate_key(step: &mut Step<'_>, host_plan: &HostPlan) -> Result<
 /// each batch except the first.
 pub(crate) fn renew(step: &mut Step<'_>) -> Result<Output, Failure> {
     let host_plan = step.host_plan()?;
-    lock::renew(step, host_plan);
+    lock::renew(step);
     Ok(share(generate_key(step, host_plan)?))
 }
 
@@ -157,7 +157,7 @@ fn add_to_node_list(
     let (join_data, admission) = match step.try_apply(args) {
         Ok(outcome) => {
             let admission = outcome.output.and_then(|output| output.admission);
-            (admission.unwrap_or_default().join_material, Admission::default())
+            (admission.unwrap_or_default().join_data, Admission::default())
         }
         Err(failure) => {
             let is_refused = failure.shared.is_none_or(|shared| shared.operation.is_none());
@@ -165,8 +165,8 @@ fn add_to_node_list(
         }
     };
     for host_plan in host_plans {
-        let material = join_data.get(&host_plan.node.name).and_then(Value::as_str).map(str::to_owned);
-        let join_args = JoinArgs { material, ..brokered_args(step, host_plan)? };
+        let join_data = join_data.get(&host_plan.node.name).and_then(Value::as_str).map(str::to_owned);
+        let join_args = JoinArgs { join_data, ..brokered_args(step, host_plan)? };
         batch.add(host_plan, join_args, admission.clone());
     }
     Ok(())

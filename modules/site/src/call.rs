@@ -11,7 +11,7 @@ use host::Node;
 use membership::modules::pve_preflight::spec as preflight;
 use membership::modules::{
     pve_cluster_create, pve_cluster_join, pve_cluster_member, pve_cluster_recover, pve_cluster_trust,
-    pve_join_credential, pve_preflight,
+    pve_join_credential, pve_node_lock, pve_preflight,
 };
 use module_support::requirements::with_proxmox;
 use module_support::steps::Steps;
@@ -97,6 +97,7 @@ calls! {
     Responder(pve_link_probe),
     Measure(pve_link_probe_info),
     EvaluateLinks(pve_link_findings_info),
+    Lock(pve_node_lock) => with_proxmox,
     Create(pve_cluster_create) => with_proxmox,
     Member(pve_cluster_member) => with_proxmox,
     Credential(pve_join_credential) => with_proxmox,

@@ -52,8 +52,8 @@ pub(crate) fn evaluate(step: &mut Step<'_>) -> Result<Output, Failure> {
     if let Some(reason) = login_error {
         return Err(Failure::new(reason));
     }
-    if let Some(first) = current_plan.first().filter(|_| current_plan.phase == Phase::FormCluster) {
-        lock::acquire(step, first)?;
+    if current_plan.first().is_some() && current_plan.phase == Phase::FormCluster {
+        lock::acquire(step)?;
     }
     step.add_message("all nodes passed the checks");
     plan.into_output(step.args.run_id.as_deref())

@@ -60,7 +60,7 @@ pub(crate) fn inspect_again(node: &Node, step: &mut Step<'_>) -> Result<Output, 
     let facts = step.facts();
     let unmet_checks = check::recheck(step, host_plan, &facts, probe_data.is_outdated)?;
     let key = admit::generate_key(step, host_plan)?;
-    lock::renew(step, host_plan);
+    lock::renew(step);
     complete(
         node,
         step,

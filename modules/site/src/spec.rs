@@ -164,7 +164,6 @@ pub static SPEC: Spec = Spec {
     supports_check_mode: true,
     check_mode_details: &["The plan contains only what can be predicted, and no step changes anything."],
     supports_diff: true,
-    examples: EXAMPLES,
     notes: &[REQUIRES_ROOT],
     seealso: &[SeeAlso::Module(
         "sddc.pve.pve_cluster_plan_info",
@@ -189,9 +188,3 @@ pub static SPEC: Spec = Spec {
     )
 }
 .strip_docs();
-
-const EXAMPLES: &str = r#"- name: Gather the facts of the nodes for a plan
-  sddc.pve.pve_site:
-    step: inspect_node
-  register: inspection
-"#;

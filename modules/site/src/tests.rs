@@ -179,6 +179,9 @@ impl Caller for HostCaller<'_> {
                 let args = json!({ "views": args.views, "timeout": args.timeout });
                 *result = run.call(host, "cluster_validate", args, view_of(host));
             }
+            Call::Lock(args, result) => {
+                *result = run.call(host, "node_lock", state(state_name(args.state)), None)
+            }
             Call::Create(args, result) => {
                 *result = run.call(host, "cluster_create", state(state_name(args.state)), None)
             }

@@ -58,7 +58,7 @@ pub(crate) fn try_fast_path(step: &mut Step<'_>) -> Result<Output, Failure> {
     if is_trusted
         && let Ok(outcome) = step.query(pve_cluster_validate::spec::Args {
             timeout: 1,
-            storages: true,
+            check_storages: true,
             ..validate_args(step)?
         })
     {
@@ -126,7 +126,7 @@ fn validate_args(step: &Step<'_>) -> Result<pve_cluster_validate::spec::Args, Fa
     let mut args = pve_cluster_validate::spec::Args {
         cluster_name: Some(plan.cluster_name.clone()),
         nodes: Some(plan.expected_members.clone()),
-        absent: plan.absent.clone(),
+        offline_nodes: plan.absent.clone(),
         skip: plan.skipped_validation_checks().map(str::to_owned).collect(),
         stable_for: 0,
         ..step.defaults()?

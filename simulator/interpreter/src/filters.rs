@@ -35,8 +35,9 @@ pub fn environment() -> Environment<'static> {
     env.add_filter("combine", |left: Value, right: Value| -> Result {
         Ok(entries(&left)?.into_iter().chain(entries(&right)?).collect())
     });
-    env.add_filter("extract", |key: Value, container: Value, more: Option<Vec<Value>>| -> Result {
-        more.iter().flatten().try_fold(container.get_item(&key)?, |value, key| value.get_item(key))
+    env.add_filter("extract", |key: Value, container: Value, more: Option<Value>| -> Result {
+        let path = flatten(&Value::from_iter(more))?;
+        path.iter().try_fold(container.get_item(&key)?, |value, key| value.get_item(key))
     });
     env.add_filter("product", |left: Vec<Value>, right: Vec<Value>| -> Value {
         left.iter().flat_map(|a| right.iter().map(move |b| vec![a.clone(), b.clone()])).collect()

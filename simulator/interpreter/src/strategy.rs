@@ -88,7 +88,10 @@ impl Run<'_> {
 
     /// Runs a play, and returns whether the playbook continues.
     fn play(&mut self, source: &'static Json, context: Context) -> Result<bool, Stop> {
-        if !matches!(source["hosts"].as_str(), Some("all" | "all,localhost" | "{{ __pve_group }}")) {
+        if !matches!(
+            source["hosts"].as_str(),
+            Some("all" | "all,localhost" | "proxmox_nodes" | "{{ __pve_group }}")
+        ) {
             return unsupported(format!("the host pattern {}", source["hosts"]));
         }
         let (mut loader, mut items, mut order) = (Loader::default(), Vec::new(), Vec::new());

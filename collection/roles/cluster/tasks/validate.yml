@@ -14,9 +14,9 @@
     headline: "{{ __pve_validation_headline | default(omit) }}"
     ignore: "{{ query('sddc.pve.ignored', 'validation') }}"
     nodes: "{{ __pve_plan.members }}"
-    absent: "{{ __pve_plan.absent }}"
+    offline_nodes: "{{ __pve_plan.absent }}"
     skip: "{{ __pve_plan.skipped_validation_checks }}"
-    storages: true
+    check_storages: true
     stable_for: "{{ __pve_plan.validation_timing[inventory_hostname].stable_for }}"
     timeout: "{{ __pve_plan.validation_timing[inventory_hostname].timeout }}"
   when: inventory_hostname in __pve_plan.validation_timing

@@ -1,9 +1,7 @@
 ---
 - name: Lock the members against other controllers
-  sddc.pve.pve_cluster_create:
-    cluster_name: "{{ cluster_name }}"
-    state: locked
-    claim: "{{ __pve_leave_lock_owner }}"
+  sddc.pve.pve_node_lock:
+    owner: "{{ __pve_leave_lock_owner }}"
     lifetime: 120
   delegate_to: "{{ item }}"
   loop: "{{ __pve_leave_members }}"

@@ -118,10 +118,9 @@
       ansible.builtin.import_tasks: remove.yml
   always:
     - name: Unlock the members
-      sddc.pve.pve_cluster_create:
-        cluster_name: "{{ cluster_name }}"
+      sddc.pve.pve_node_lock:
         state: unlocked
-        claim: "{{ __pve_leave_lock_owner }}"
+        owner: "{{ __pve_leave_lock_owner }}"
       delegate_to: "{{ item }}"
       loop: "{{ __pve_leave_members }}"
       run_once: true

@@ -27,7 +27,7 @@
 - name: Validate the cluster and its links
   sddc.pve.pve_cluster_validate:
     cluster_name: "{{ cluster_name }}"
-    links: "{{ __pve_links_plan.expected_links }}"
+    link_numbers: "{{ __pve_links_plan.expected_links }}"
     ignore: "{{ query('sddc.pve.ignored', 'validation') }}"
     skip: [ceph, ha]
     timeout: "{{ pve_validate_timeout }}"

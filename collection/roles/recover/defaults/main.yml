@@ -1,5 +1,5 @@
 ---
-pve_recover: tell
+pve_recover: diagnose
 pve_gone: []
 pve_recover_timeout: 180
 pve_audit: required

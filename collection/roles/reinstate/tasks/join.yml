@@ -23,7 +23,7 @@
   sddc.pve.pve_cluster_join:
     cluster_name: "{{ cluster_name }}"
     links: "{{ __pve_reinstate_plan.joins[__pve_name].links }}"
-    material: "{{ __pve_sealed.join_material[__pve_name] }}"
+    join_data: "{{ __pve_sealed.join_data[__pve_name] }}"
     audit: "{{ pve_audit }}"
   when: __pve_name in __pve_reinstate_plan.joins
   any_errors_fatal: true

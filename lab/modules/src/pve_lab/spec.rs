@@ -88,14 +88,16 @@ pub static SPEC: Spec = Spec {
 }
 .strip_docs();
 
-const EXAMPLES: &str = r#"- name: Start a three-node cluster
-  sddc.pve.pve_lab:
-    inventory: "{{ playbook_dir }}/lab.ini"
-  delegate_to: localhost
+const EXAMPLES: &str = r#"- name: Start a lab, and remove it again
+  hosts: localhost
+  gather_facts: false
+  tasks:
+    - name: Start a three-node cluster
+      sddc.pve.pve_lab:
+        inventory: "{{ playbook_dir }}/lab.ini"
 
-- name: Remove the lab
-  sddc.pve.pve_lab:
-    state: absent
-    inventory: "{{ playbook_dir }}/lab.ini"
-  delegate_to: localhost
+    - name: Remove the lab
+      sddc.pve.pve_lab:
+        state: absent
+        inventory: "{{ playbook_dir }}/lab.ini"
 "#;

@@ -40,8 +40,7 @@ pub const SCENARIOS: &[Scenario] = &[
     },
 ];
 
-const PASSWORD_PLAYBOOK: &str = "molecule/modules/converge.yml";
-const TOKEN_PLAYBOOK: &str = "lab/proof/together/tokens.yml";
+const README_PLAYBOOK: &str = "molecule/modules/converge.yml";
 const METHODS_PLAYBOOK: &str = "lab/proof/together/methods.yml";
 const MODULES: &str = "pve_preflight,pve_cluster_create,pve_cluster_join,pve_cluster_validate";
 const DROP_IN_PATH: &str = "/etc/systemd/system/corosync.service.d/old.conf";
@@ -79,7 +78,7 @@ fn nine_from_a_library(ctx: &ScenarioContext<'_>) -> Result<()> {
     let library =
         [format!("pve_modules={MODULES}"), format!("pve_library={}", role.join("library").display())];
     play(ctx, "sddc.pve.library", "library").args(["-e", &library[0], "-e", &library[1]]).succeed()?;
-    let text = fs::read_to_string(ctx.project.path(PASSWORD_PLAYBOOK))?.replace("sddc.pve.", "");
+    let text = fs::read_to_string(ctx.project.path(README_PLAYBOOK))?.replace("sddc.pve.", "");
     let (header, tasks) = text.split_once("  tasks:\n").context("the play has no tasks")?;
     fs::create_dir_all(role.join("tasks"))?;
     fs::write(role.join("tasks/main.yml"), tasks)?;
@@ -99,9 +98,9 @@ fn nine_from_a_library(ctx: &ScenarioContext<'_>) -> Result<()> {
 fn every_method(ctx: &ScenarioContext<'_>) -> Result<()> {
     let ctx = &ctx.with_delays()?;
     let mixed = json!({ "method": "api", "methods": { "pve2": "token", "pve4": "ssh", "pve5": "ticket" } });
-    // Tickets are not tested on their own: a ticket is used like a password, and the `together` scenario has eight
-    // password joins.
-    let single_methods = ["brokered", "expect", "ssh"].map(|method| (method, 3, json!({ "method": method })));
+    // Tickets are not tested on their own, because a ticket is used like a password.
+    let single_methods =
+        ["brokered", "api", "expect", "ssh"].map(|method| (method, 3, json!({ "method": method })));
     for (label, count, variables) in single_methods.into_iter().chain([("mixed", 5, mixed)]) {
         let nodes = ctx.fresh(count)?;
         play(ctx, METHODS_PLAYBOOK, label).args(["-e".to_owned(), variables.to_string()]).succeed()?;
@@ -113,12 +112,13 @@ fn every_method(ctx: &ScenarioContext<'_>) -> Result<()> {
 fn tokens(ctx: &ScenarioContext<'_>) -> Result<()> {
     let ctx = &ctx.with_delays()?;
     let members = ctx.fresh(3)?;
+    members.iter().try_for_each(|node| ctx.sh(*node, "passwd --lock root").map(drop))?;
     let before = ctx.baseline(&members)?;
-    play(ctx, TOKEN_PLAYBOOK, "check").args(["--check"]).succeed()?;
+    play(ctx, README_PLAYBOOK, "check").args(["--check"]).succeed()?;
     ctx.ensure_unchanged_except(&before, &["/root/.ansible"])?;
-    play(ctx, TOKEN_PLAYBOOK, "first").succeed()?;
+    play(ctx, README_PLAYBOOK, "first").succeed()?;
     ensure_formed(ctx, &members)?;
-    ensure_no_changes(&play(ctx, TOKEN_PLAYBOOK, "again").succeed()?)?;
+    ensure_no_changes(&play(ctx, README_PLAYBOOK, "again").succeed()?)?;
 
     // Adding four votes at the same time would cost the three members their quorum. Each token lists a different member
     // first.
@@ -201,13 +201,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn documentation_contains_the_plays_that_are_tested() {
+    fn readme_contains_the_play_that_is_tested() {
         let read = |path: &str| {
             fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join("../..").join(path)).unwrap()
         };
-        for (page, play) in [("README.md", PASSWORD_PLAYBOOK), ("docs/modules.md", TOKEN_PLAYBOOK)] {
-            let block = format!("```yaml\n{}```\n", read(play).trim_start_matches("---\n"));
-            assert!(read(page).contains(&block), "{page} does not contain {play}");
-        }
+        let block = format!("```yaml\n{}```\n", read(README_PLAYBOOK).trim_start_matches("---\n"));
+        assert!(read("README.md").contains(&block));
     }
 }

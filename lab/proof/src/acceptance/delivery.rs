@@ -324,7 +324,7 @@ fn run_one(ctx: &ScenarioContext<'_>, label: &str, task: &Value) -> Result<Value
 
 /// Verifies that two sets of results are equal, apart from volatile fields such as durations and the result file of an
 /// asynchronous job.
-pub fn assert_equal(first: &Map<String, Value>, second: &Map<String, Value>) -> Result<()> {
+fn assert_equal(first: &Map<String, Value>, second: &Map<String, Value>) -> Result<()> {
     for (name, value) in first {
         let (first_result, second_result) = (normalise(value), normalise(&second[name]));
         ensure!(first_result == second_result, "{name}:\n{first_result}\n{second_result}");
@@ -333,7 +333,7 @@ pub fn assert_equal(first: &Map<String, Value>, second: &Map<String, Value>) -> 
 }
 
 /// Returns the result without the fields that vary between runs.
-pub fn normalise(value: &Value) -> Value {
+fn normalise(value: &Value) -> Value {
     // Join keys and probe keys are generated for each run, and link latencies vary.
     const VOLATILE_FIELDS: [&str; 13] = [
         // The action plugin prints `shown` and removes it. Without the plugin, Ansible adds `exception` to a failure.

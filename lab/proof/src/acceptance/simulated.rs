@@ -25,7 +25,7 @@ fn locks_are_released(ctx: &ScenarioContext<'_>) -> Result<()> {
     let simulation = Simulation::new(ctx.project, &ctx.dir())?;
     for call in [
         "pve2 pve_node_prepare",
-        "pve2 pve_cluster_create locked",
+        "pve2 pve_node_lock locked",
         "pve3 pve_link_probe_info",
         "pve3 pve_link_probe absent",
         "pve1 pve_link_findings_info",

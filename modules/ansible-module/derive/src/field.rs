@@ -6,14 +6,12 @@ use syn::ext::IdentExt;
 use syn::meta::ParseNestedMeta;
 use syn::{Attribute, Error, Expr, ExprLit, GenericArgument, Ident, Lit, LitStr, PathArguments, Type};
 
-/// A parsed struct field. Its type has the form `Option<Vec<T>>` or `OrDefault<Vec<T>>`, where the outer wrapper and
-/// the `Vec` may each be omitted.
+/// A parsed struct field. Its type has the form `Option<Vec<T>>`, where the `Option` and the `Vec` may each be omitted.
 pub struct Field<'a> {
     ident: &'a Ident,
     name: String,
     description: Vec<String>,
     is_optional: bool,
-    is_or_default: bool,
     is_list: bool,
     element: &'a Type,
     kind: Option<Ident>,
@@ -31,14 +29,12 @@ impl<'a> Field<'a> {
             .as_ref()
             .ok_or_else(|| Error::new_spanned(field, "an option must be a named field"))?;
         let (is_optional, inner) = unwrap_type(&field.ty, "Option");
-        let (is_or_default, inner) = unwrap_type(inner, "OrDefault");
         let (is_list, element) = unwrap_type(inner, "Vec");
         let mut parsed = Self {
             ident,
             name: ident.unraw().to_string(),
             description: paragraphs(&field.attrs),
             is_optional,
-            is_or_default,
             is_list,
             element,
             kind: None,
@@ -66,8 +62,8 @@ impl<'a> Field<'a> {
             "choices" => self.choices = Some(meta.value()?.parse()?),
             "options" => self.options = Some(meta.value()?.parse()?),
             "like" => self.like = Some(meta.value()?.parse()?),
-            "no_log" | "not_secret" => self.builder_calls.push(quote!(.#key())),
-            "range" | "max_items" | "shorthand" | "version_added" => {
+            "no_log" | "not_secret" | "internal" => self.builder_calls.push(quote!(.#key())),
+            "aliases" | "range" | "max_items" | "shorthand" | "version_added" => {
                 let value: Expr = meta.value()?.parse()?;
                 self.builder_calls.push(quote!(.#key(#value)));
             }
@@ -113,12 +109,6 @@ impl<'a> Field<'a> {
             _ => quote!(::ansible_module::derived::Value::Null),
         };
         quote!((#name, #value))
-    }
-
-    /// Generates the statement that records whether an `OrDefault` field was given. Returns `None` for any other field.
-    pub fn note_given(&self) -> Option<TokenStream> {
-        let Self { name, ident, .. } = self;
-        self.is_or_default.then(|| quote!(self.#ident.is_given = given.iter().any(|name| name == #name);))
     }
 }
 

@@ -17,7 +17,7 @@ pub fn options(input: TokenStream) -> TokenStream {
 }
 
 /// Derives the choices of an enum: its variant names in snake case, followed by their `#[serde(alias = "…")]` values.
-#[proc_macro_derive(Choices)]
+#[proc_macro_derive(Choices, attributes(option))]
 pub fn choices(input: TokenStream) -> TokenStream {
     expand_choices(&parse_macro_input!(input as DeriveInput)).unwrap_or_else(Error::into_compile_error).into()
 }
@@ -46,14 +46,9 @@ fn expand_options(input: &DeriveInput) -> syn::Result<proc_macro2::TokenStream> 
     let fields = data.fields.iter().map(Field::parse).collect::<syn::Result<Vec<_>>>()?;
     let options = fields.iter().map(Field::option);
     let numbers = fields.iter().map(Field::numbers);
-    let given_statements = fields.iter().map(Field::note_given);
     Ok(quote! {
         impl ::ansible_module::Options for #name {
             const OPTIONS: &'static [::ansible_module::Opt] = &[#(#options),*];
-
-            fn note_given(&mut self, given: &[String]) {
-                #(#given_statements)*
-            }
         }
 
         impl ::ansible_module::OptionType for #name {
@@ -72,17 +67,33 @@ fn expand_choices(input: &DeriveInput) -> syn::Result<proc_macro2::TokenStream> 
     let Data::Enum(data) = &input.data else {
         return Err(Error::new_spanned(name, "`Choices` can only be derived for an enum"));
     };
-    let mut choice_names: Vec<String> =
-        data.variants.iter().map(|variant| snake_case(&variant.ident.to_string())).collect();
+    let (mut choices, mut internal, mut former) = (Vec::new(), Vec::new(), Vec::new());
     for variant in &data.variants {
-        choice_names.extend(aliases(variant)?);
+        let choice = snake_case(&variant.ident.to_string());
+        if is_internal(variant)? {
+            internal.push(choice.clone());
+        }
+        choices.push(choice);
+        former.extend(aliases(variant)?);
     }
     Ok(quote! {
         impl ::ansible_module::OptionType for #name {
             const KIND: ::ansible_module::Kind = ::ansible_module::Kind::Str;
-            const CHOICES: &'static [&'static str] = &[#(#choice_names),*];
+            const CHOICES: &'static [&'static str] = &[#(#choices,)* #(#former),*];
+            const INTERNAL_CHOICES: &'static [&'static str] = &[#(#internal,)* #(#former),*];
         }
     })
+}
+
+fn is_internal(variant: &Variant) -> syn::Result<bool> {
+    let Some(attribute) = variant.attrs.iter().find(|attribute| attribute.path().is_ident("option")) else {
+        return Ok(false);
+    };
+    attribute.parse_nested_meta(|meta| match meta.path.is_ident("internal") {
+        true => Ok(()),
+        false => Err(meta.error("the only option attribute that a choice supports is `internal`")),
+    })?;
+    Ok(true)
 }
 
 /// Returns the other values that serde accepts for a variant.

@@ -94,6 +94,7 @@ impl<'a> Field<'a> {
             match key {
                 "flatten" if serialiser == "result" => parsed.key = None,
                 "kind" => parsed.kind = Some(meta.value()?.parse()?),
+                "internal" => parsed.members.push(quote!(is_internal: true)),
                 "like" => parsed.documented_type = meta.value()?.parse()?,
                 "returned" | "version_added" | "sample" => {
                     let text = match meta.value()?.parse()? {

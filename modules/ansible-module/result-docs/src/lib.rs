@@ -17,6 +17,7 @@ use serde_json::{Map, Value};
 /// | `returned = "on refusal"` | when the field is returned, if not always |
 /// | `sample = 3`, `"text"`, `["a"]` | an example; for a field that is not a string, a string is read as JSON |
 /// | `version_added = "1.3.0"` | the collection version that added the field |
+/// | `internal` | omits the field from the documentation, because it is a former name or only the roles need it |
 /// | `kind = Dict` | the [`Kind`] of a type that does not implement this trait, or of the elements of a `Vec` of it |
 /// | `like = Vec<Entry>` | the type whose documentation applies, for JSON that is passed on unparsed |
 pub trait Documented {
@@ -33,6 +34,8 @@ pub trait Documented {
 pub struct Field {
     /// The key in the result, or `None` if the fields in `contains` take this field's place.
     pub name: Option<&'static str>,
+    /// Whether the documentation omits the field.
+    pub is_internal: bool,
     /// The type of the value.
     pub kind: Kind,
     /// The element type, if the value is a list.
@@ -55,6 +58,7 @@ impl Field {
     pub const fn of<T: Documented>() -> Field {
         Field {
             name: None,
+            is_internal: false,
             kind: T::KIND,
             elements: T::ELEMENTS,
             description: &[],
@@ -73,7 +77,8 @@ impl Field {
             match field.name {
                 Some(name) => named.push((name, *field)),
                 None => named.extend(Self::by_name(field.contains).into_iter().map(|(name, inner)| {
-                    (name, Field { returned: inner.returned.or(field.returned), ..inner })
+                    let is_internal = inner.is_internal || field.is_internal;
+                    (name, Field { returned: inner.returned.or(field.returned), is_internal, ..inner })
                 })),
             }
         }

@@ -8,7 +8,7 @@ mod yaml;
 use result_docs::Field;
 use serde_json::{Map, Value, json};
 
-use crate::argspec::shared_attributes;
+use crate::argspec::{argument_spec, shared_attributes};
 use crate::manual::{SeeAlso, Spec, Support};
 use crate::spec::{Kind, Opt};
 
@@ -27,12 +27,14 @@ from __future__ import annotations
 const INTERNAL_NOTICE: &str =
     "This module is internal to the collection's roles. Use the roles or their playbooks instead.";
 
-/// Returns the content of `plugins/modules/NAME.py`, which contains only `DOCUMENTATION`, `EXAMPLES` and `RETURN`.
+/// Returns the content of `plugins/modules/NAME.py`, which contains `DOCUMENTATION`, `EXAMPLES` and `RETURN`. Its
+/// `INTERFACE` also lists the internal options and fields, for the test of compatibility with earlier releases.
 #[must_use]
 pub fn module_py(spec: &Spec, result: &[Field], author: &str) -> String {
+    let examples = if spec.is_internal { "# An internal module has no examples." } else { spec.examples };
     let sections = [
         ("DOCUMENTATION", yaml::document(&documentation(spec, author))),
-        ("EXAMPLES", spec.examples.trim_matches('\n').to_owned() + "\n"),
+        ("EXAMPLES", examples.trim_matches('\n').to_owned() + "\n"),
         ("RETURN", yaml::document(&returns(result))),
     ];
     let mut text = HEADER.to_owned();
@@ -40,7 +42,16 @@ pub fn module_py(spec: &Spec, result: &[Field], author: &str) -> String {
         let quote = if body.contains("\"\"\"") { "'''" } else { "\"\"\"" };
         text.push_str(&format!("\n{name} = r{quote}\n---\n{}{quote}\n", body.trim_start_matches("---\n")));
     }
-    text
+    let interface = json!({"options": argument_spec(spec)["argument_spec"], "returns": field_types(result)});
+    text + &format!("\nINTERFACE = r\"\"\"\n{}\"\"\"\n", yaml::document(&interface))
+}
+
+fn field_types(fields: &[Field]) -> Value {
+    let describe = |field: Field| match field.contains {
+        [] => json!({"type": field.kind.as_str()}),
+        contains => json!({"type": field.kind.as_str(), "contains": field_types(contains)}),
+    };
+    Field::by_name(fields).into_iter().map(|(name, field)| (name, describe(field))).collect()
 }
 
 /// Returns the fields of `DOCUMENTATION`. `author` has the form `Name (@handle)`.
@@ -111,7 +122,7 @@ fn attributes(spec: &Spec) -> Value {
 }
 
 fn options(options: &[Opt]) -> Value {
-    Value::Object(options.iter().map(|opt| (opt.name.to_owned(), option(opt))).collect())
+    options.iter().filter(|opt| !opt.is_internal).map(|opt| (opt.name, option(opt))).collect()
 }
 
 fn option(opt: &Opt) -> Value {
@@ -128,6 +139,9 @@ fn option(opt: &Opt) -> Value {
     let mut map = Map::from_iter([("description".to_owned(), description.into())]);
     map.extend(shared_attributes(opt));
     let mut set = |key: &str, value: Value| map.insert(key.to_owned(), value);
+    if !opt.internal_choices.is_empty() {
+        set("choices", opt.documented_choices().into());
+    }
     if let Some(version) = opt.version_added {
         set("version_added", version.into());
     }
@@ -140,7 +154,8 @@ fn option(opt: &Opt) -> Value {
 /// Returns the fields of `RETURN`.
 #[must_use]
 pub fn returns(fields: &[Field]) -> Value {
-    Field::by_name(fields).into_iter().map(|(name, field)| (name, return_value(&field))).collect()
+    let fields = Field::by_name(fields).into_iter().filter(|(_, field)| !field.is_internal);
+    fields.map(|(name, field)| (name, return_value(&field))).collect()
 }
 
 fn return_value(field: &Field) -> Value {

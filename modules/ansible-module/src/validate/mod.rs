@@ -63,8 +63,8 @@ pub struct Problem {
 pub struct Checked {
     /// The converted arguments, with defaults applied. Unset options are `null`.
     pub params: Map<String, Value>,
-    /// The options that were given explicitly rather than filled in with their default.
-    pub given: Vec<String>,
+    /// Warnings about options that were given under two names.
+    pub warnings: Vec<String>,
     /// All errors, in the order in which ansible-core reports them.
     pub problems: Vec<Problem>,
     /// The values of `no_log` options.
@@ -78,7 +78,6 @@ pub struct Checked {
 pub fn validate(options: &[Opt], relations: &Relations, params: Map<String, Value>) -> Checked {
     let mut validator = Validator { checked: Checked::default(), context: Vec::new(), supported: Vec::new() };
     let mut params = params;
-    validator.checked.given = params.keys().cloned().collect();
 
     validator.validate_level(options, relations, &mut params);
     validator.report_unsupported();
@@ -109,6 +108,22 @@ impl Validator {
         }
     }
 
+    /// Moves each value that was given under an alias to the option's name.
+    fn resolve_aliases(&mut self, options: &[Opt], params: &mut Map<String, Value>) {
+        for Opt { name, aliases, .. } in options {
+            for alias in *aliases {
+                let Some(value) = params.shift_remove(*alias) else { continue };
+                if params.contains_key(*name) {
+                    let warning =
+                        format!("option {name:?} and its alias {alias:?} are both set: the alias is ignored");
+                    self.checked.warnings.push(warning);
+                } else {
+                    params.insert((*name).to_owned(), value);
+                }
+            }
+        }
+    }
+
     fn collect_secrets(&mut self, options: &[Opt], params: &Map<String, Value>) {
         let mut error = None;
         secrets::collect(options, params, &mut self.checked.secrets, &mut error);
@@ -120,10 +135,14 @@ impl Validator {
     fn collect_unsupported(&mut self, options: &[Opt], params: &Map<String, Value>) {
         for key in params.keys().filter(|key| options.iter().all(|option| option.name != *key)) {
             let mut names: Vec<&str> = options.iter().map(|option| option.name).collect();
+            let mut aliases: Vec<&str> = options.iter().flat_map(|option| option.aliases).copied().collect();
             names.sort_unstable();
+            aliases.sort_unstable();
+            let aliases =
+                if aliases.is_empty() { String::new() } else { format!(" ({})", aliases.join(", ")) };
             let mut path = self.context.clone();
             path.push(key.clone());
-            self.supported.push((path.clone(), names.join(", ")));
+            self.supported.push((path.clone(), names.join(", ") + &aliases));
             self.checked.unsupported.push(path);
         }
     }
@@ -131,6 +150,7 @@ impl Validator {
     /// Applies defaults and checks required options, types, choices and relations at one level, then validates the
     /// suboptions.
     fn validate_level(&mut self, options: &[Opt], relations: &Relations, params: &mut Map<String, Value>) {
+        self.resolve_aliases(options, params);
         self.check_lengths(options, params);
         values::expand_shorthands(options, params);
         self.collect_secrets(options, params);

@@ -12,7 +12,7 @@ pub fn invocation(module: &dyn AnyModule<Node>, args: Value) -> Invocation {
     assert!(checked.problems.iter().all(|problem| problem.class == Class::Range), "{:?}", checked.problems);
     let mut call = Invocation::default();
     call.module_name = format!("sddc.pve.{}", module.spec().name);
-    (call.params, call.given) = (checked.params, checked.given);
+    call.params = checked.params;
     call
 }
 

@@ -24,7 +24,7 @@ const TOOL_TIMEOUT: Duration = Duration::from_secs(10);
 #[derive(Default, Returns)]
 pub struct SessionOutput {
     /// Whether an earlier run had already started the same operation, and this run waited for it to finish.
-    #[result(returned = "on success, if the task is one that may run an operation")]
+    #[result(internal, returned = "on success, if the task is one that may run an operation")]
     pub attached: Option<bool>,
     /// ID of the operation's journal in C(/var/lib/sddc-pve/operations).
     #[result(returned = "when an operation fails, or when this run attached to one")]
@@ -33,7 +33,7 @@ pub struct SessionOutput {
     #[result(returned = "when an operation fails")]
     pub rolled_back: Option<bool>,
     /// The reason why the join failed. This is RV(msg) without the part about the node's entry in the cluster.
-    #[result(returned = "when a join fails and the cluster may still list this node")]
+    #[result(internal, returned = "when a join fails and the cluster may still list this node")]
     pub cause: Option<String>,
     /// The reasons for the refusal.
     #[result(returned = "on refusal")]

@@ -69,6 +69,12 @@ pub fn workload_checks() -> impl Iterator<Item = &'static str> {
     checks().into_iter().map(|check| check.id).skip_while(|id| *id != storages::CHECK.id).skip(1)
 }
 
+/// Fails if an entry of the form `ID` or `ID:NODE` names no check.
+pub fn ensure_ignorable(entries: &[String]) -> anyhow::Result<()> {
+    let ids = formats::check::ignored_ids(entries);
+    formats::check::Selection::ignoring(&ids).ensure_known(&[&checks(), crate::causes::CHECKS].concat())
+}
+
 /// Replaces the group names `ceph` and `ha` with the IDs of their checks, and keeps all other entries.
 pub fn expand_groups(names: Vec<String>) -> Vec<String> {
     let mut ids = Vec::new();

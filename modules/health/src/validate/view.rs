@@ -42,28 +42,36 @@ pub struct View {
     /// The configuration version of corosync.conf.
     pub config_version: u64,
     /// The SHA-256 hash of corosync.conf.
+    #[result(internal)]
     pub digest: String,
     /// The nodes in the corosync membership.
     pub members: Vec<String>,
     /// The address of each node on each link.
     #[serde(rename = "rings")]
+    #[result(internal)]
     pub link_addresses: BTreeMap<String, BTreeMap<u8, String>>,
     /// The SHA-256 fingerprint of the cluster CA.
+    #[result(internal)]
     pub ca_fingerprint: Option<String>,
     /// The SHA-256 fingerprint of each node's certificate.
+    #[result(internal)]
     pub fingerprints: BTreeMap<String, Option<String>>,
     /// The SHA-256 hash of the contents of C(/etc/pve).
+    #[result(internal)]
     pub pve_digest: String,
     /// The value that the node wrote for the other members to read, or C(null) in check mode.
+    #[result(internal)]
     pub nonce: Option<String>,
     /// The memory that is still available for guests on the node, in MiB.
+    #[result(internal)]
     pub memory_available: Option<u64>,
     /// The node's capacity for guests, or C(null) if the cluster has no HA resources.
     #[serde(rename = "room")]
-    #[result(kind = Dict)]
+    #[result(internal, kind = Dict)]
     pub capacity: Option<NodeCapacity>,
     /// The IDs of the failed checks that do not prevent changes to the cluster, such as an unusable storage. They are
     /// only warnings, because O(report_only) is not set.
+    #[result(internal)]
     pub unusable: Vec<String>,
 }
 

@@ -115,8 +115,30 @@ pub fn open(
         "create a new join request on this node (pve_cluster_join state=requested) and issue another {kind_name} for it \
          with pve_join_credential"
     );
-    let plaintext = seal::open_bytes(node, "the credential", sealed)
-        .map_err(|error| anyhow::anyhow!("{error:#}: {remedy}"))?;
+    validate(node, kind, cluster_name, name, seal::open_bytes(node, "the credential", sealed), &remedy)
+}
+
+/// Like [`open`], for a token from `pve_cluster_create`, which is encrypted for this node's permanent key.
+pub fn open_join_token(
+    node: &Node,
+    cluster_name: &str,
+    name: &str,
+    sealed: &str,
+) -> anyhow::Result<Decrypted> {
+    let plaintext = seal::open_with_permanent_key(node, sealed);
+    validate(node, Kind::Token, cluster_name, name, plaintext, "run the play again to issue a new token")
+}
+
+fn validate(
+    node: &Node,
+    kind: Kind,
+    cluster_name: &str,
+    name: &str,
+    plaintext: anyhow::Result<Zeroizing<Vec<u8>>>,
+    remedy: &str,
+) -> anyhow::Result<Decrypted> {
+    let kind_name = kind.as_str();
+    let plaintext = plaintext.map_err(|error| anyhow::anyhow!("{error:#}: {remedy}"))?;
     let handover: Option<Handover> =
         std::str::from_utf8(&plaintext).ok().and_then(|text| serde_json::from_str(text).ok());
     let handover = handover.filter(|handover| handover.version == 1);

@@ -11,9 +11,11 @@ use anyhow::{Context, bail, ensure};
 use crypto_box::{PublicKey, SecretKey};
 use formats::corosync_conf::AUTHKEY_SIZES;
 use formats::{base64, pasted_text};
+use hmac::{Hmac, Mac};
 use host::paths::{RUNTIME_DIR, STATE_DIR};
 use host::{FileMode, Node};
 use serde::{Deserialize, Serialize};
+use sha2::Sha256;
 use zeroize::Zeroizing;
 
 const KEY_PATH: &str = "/run/sddc-pve/join-key.json";
@@ -22,6 +24,9 @@ const KEY_PATH: &str = "/run/sddc-pve/join-key.json";
 const TOKEN_KEY_PATH: &str = "/var/lib/sddc-pve/token-key.json";
 /// The equivalent key for a join through the dedicated user, where there is no token to set the expiry time.
 const USER_KEY_PATH: &str = "/var/lib/sddc-pve/asker-key.json";
+/// The private SSH host keys. The node's permanent key is derived from the first that exists.
+const HOST_KEYS: [&str; 3] =
+    ["/etc/ssh/ssh_host_ed25519_key", "/etc/ssh/ssh_host_ecdsa_key", "/etc/ssh/ssh_host_rsa_key"];
 /// How long a join key, and data encrypted for it, remains valid.
 const LIFETIME: Duration = Duration::from_secs(3600);
 /// The lifetime of the dedicated user's join key, equal to the maximum lifetime of a token. Data encrypted for the key
@@ -202,6 +207,31 @@ pub fn open_bytes(node: &Node, description: &str, sealed: &str) -> anyhow::Resul
         }
     }
     bail!("{description} was not encrypted for this node's join key")
+}
+
+/// Returns the public part of this node's permanent key, or `None` if the node has no SSH host key. Unlike a join key,
+/// it is available without writing to the node. Use it only for credentials that expire and are valid for one join.
+pub fn permanent_public_key(node: &Node) -> anyhow::Result<Option<String>> {
+    Ok(permanent_key(node)?.map(|key| base64::encode(key.public_key().as_bytes())))
+}
+
+/// Decrypts a sealed box with this node's permanent key.
+pub fn open_with_permanent_key(node: &Node, sealed: &str) -> anyhow::Result<Zeroizing<Vec<u8>>> {
+    let plaintext =
+        permanent_key(node)?.zip(base64::decode(sealed)).and_then(|(key, bytes)| key.unseal(&bytes).ok());
+    plaintext.map(Zeroizing::new).context("the token was not encrypted for this node's SSH host key")
+}
+
+fn permanent_key(node: &Node) -> anyhow::Result<Option<SecretKey>> {
+    for path in HOST_KEYS {
+        if let Some(host_key) = node.read_bytes(path)?.map(Zeroizing::new).filter(|key| !key.is_empty()) {
+            let mac =
+                <Hmac<Sha256> as Mac>::new_from_slice(&host_key).expect("HMAC accepts a key of any length");
+            let derived = mac.chain_update("sddc.pve join token").finalize().into_bytes();
+            return Ok(Some(SecretKey::from(<[u8; 32]>::from(derived))));
+        }
+    }
+    Ok(None)
 }
 
 /// Returns a join request for this node. The existing join key is reused if less than half of its lifetime has passed.

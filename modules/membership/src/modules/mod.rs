@@ -15,6 +15,7 @@ pub mod pve_inventory_info;
 pub mod pve_join_credential;
 pub mod pve_join_credential_info;
 pub mod pve_leave_plan_info;
+pub mod pve_node_lock;
 pub mod pve_preflight;
 pub mod pve_qdevice;
 pub mod pve_reset_plan_info;
@@ -37,4 +38,5 @@ pub static ON_NODES: &[&dyn AnyModule<host::Node>] = &[
     &pve_leave_plan_info::MODULE,
     &pve_reset_plan_info::MODULE,
     &pve_cluster_reset::MODULE,
+    &pve_node_lock::MODULE,
 ];

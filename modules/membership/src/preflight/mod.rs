@@ -25,7 +25,8 @@ use host::Node;
 use table::CHECKS;
 
 /// The role for which a node is checked.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Deserialize)]
+#[serde(rename_all = "lowercase")]
 pub enum Purpose {
     /// The first node of a new cluster.
     Create,

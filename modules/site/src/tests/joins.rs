@@ -42,7 +42,7 @@ fn batch_is_admitted_in_one_call_and_each_node_gets_its_own_join_data() {
     assert_eq!(admitted["nodes"][1]["public_key"], "key of pve3");
     let joins = run.calls_to("cluster_join", None);
     let joins: Vec<_> =
-        joins.iter().map(|(host, args)| (*host, args["material"].as_str().unwrap())).collect();
+        joins.iter().map(|(host, args)| (*host, args["join_data"].as_str().unwrap())).collect();
     assert_eq!(joins, [("pve2", "for pve2"), ("pve3", "for pve3")]);
     assert_eq!(run.calls_to("cluster_member", Some("absent")), []);
 }
@@ -144,7 +144,7 @@ fn failed_join_is_rolled_back_and_the_other_nodes_are_validated() {
         "pve3 did not join oracle: no corosync (rollback: cluster_member is done)"
     );
     assert_eq!(
-        (&released["pve2"]["failed"], run.calls_to("cluster_create", Some("unlocked")).len()),
+        (&released["pve2"]["failed"], run.calls_to("node_lock", Some("unlocked")).len()),
         (&Value::Null, 3)
     );
 }
@@ -250,7 +250,7 @@ fn nodes_in_later_batches_stay_locked_and_are_admitted_with_their_latest_key() {
     run_batch(&mut run, &["pve2", "pve3"]);
     run.calls.clear();
     run.run_on_all_hosts("renew_lock_and_key", json!({}));
-    assert_eq!(run.calls_to("cluster_create", Some("locked")).len(), 5);
+    assert_eq!(run.calls_to("node_lock", Some("locked")).len(), 5);
     run_batch(&mut run, &["pve4", "pve5"]);
     assert_eq!(run.calls_to("cluster_member", Some("present"))[0].1["nodes"][0]["public_key"], "a newer key");
 }

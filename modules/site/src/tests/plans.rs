@@ -212,7 +212,7 @@ fn failed_check_stops_the_run_before_any_node_is_locked() {
     let table = "NODE             CHECK                  FINDING\npve2, pve3       bridge-up              it is \
          wrong\n\x20                                       remedy: correct it";
     assert_eq!(run.run_to_evaluation()["shown"], table);
-    assert_eq!(run.calls_to("cluster_create", Some("locked")), []);
+    assert_eq!(run.calls_to("node_lock", Some("locked")), []);
 }
 
 #[test]
@@ -290,8 +290,7 @@ fn interrupted_join_is_recovered_once_and_before_any_check() {
 fn links_are_measured_under_the_lock_and_shown_with_the_plan() {
     let mut run = TestRun::fresh(2);
     let plan = run.run_to_locked_plan();
-    let locked: Vec<&str> =
-        run.calls_to("cluster_create", Some("locked")).iter().map(|(host, _)| *host).collect();
+    let locked: Vec<&str> = run.calls_to("node_lock", Some("locked")).iter().map(|(host, _)| *host).collect();
     assert_eq!(locked, ["pve1", "pve1", "pve2", "pve1", "pve2"]);
     let listeners = ["pve1", "pve2"].map(|node| json!({ "node": node, "links": [], "heard": [] }));
     let rows = ["pve1", "pve2"].map(|node| json!({ "node": node, "paths": [], "corosync": null }));

@@ -319,7 +319,7 @@ fn wrong_password_stops_the_run_before_any_node_is_locked() {
             .starts_with("cannot log in to pve1 with pve_join_password: 10.88.0.11:8006 rejected"),
         "{msg}"
     );
-    assert_eq!(run.calls_to("cluster_create", Some("locked")), []);
+    assert_eq!(run.calls_to("node_lock", Some("locked")), []);
     assert_eq!(run_with_password(Some(200)).run_once("evaluate_checks", json!({}))["tests_login"], json!([]));
 }
 

@@ -65,6 +65,7 @@ impl World {
             ("/etc/machine-id", format!("{}\n", self.random.text(32))),
             (INTERFACES_FILE, interfaces),
             ("/etc/os-release", "ID=debian\nVERSION_CODENAME=trixie\n".to_owned()),
+            ("/etc/ssh/ssh_host_rsa_key", format!("private host key of {name}\n")),
             ("/etc/ssh/ssh_host_rsa_key.pub", ssh::public_key(&mut self.random, &name)),
             (
                 "/etc/ssh/sshd_config",

@@ -12,6 +12,7 @@ use crate::programs::ssh;
 use crate::scheduler::Simulation;
 use crate::world::World;
 
+const FOUR_MODULES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../molecule/modules/converge");
 const ROOT_PASSWORD: &str = "correct horse: 100% battery";
 const ADMIN_USER: &str = "clusteradmin";
 /// The default of `pve_join_token_ttl`. No key that `site` issues is valid for longer.
@@ -44,6 +45,10 @@ pub fn scenarios() -> Vec<Scenario> {
             "`site` adds a node by answering the prompts of `pvecm add`",
             with_password("expect"),
         ),
+        Scenario {
+            playbook: FOUR_MODULES,
+            ..site("four-modules", "The README's play creates a cluster and joins two nodes", &[0, 1, 2])
+        },
         // The first node has no quorum until the second is online, so its API cannot undo the admission.
         Scenario {
             prepare: set_root_passwords,

@@ -68,7 +68,7 @@ pub static SPEC: Spec = Spec {
 
 const EXAMPLES: &str = r#"- name: Create an archive
   sddc.pve.pve_backup:
-    cluster_name: sddc-cluster
+    cluster_name: prod
     password: "{{ pve_archive_password }}"
   run_once: true
   register: archive

@@ -87,7 +87,6 @@ pub static SPEC: Spec = Spec {
     is_internal: true,
     options: Args::OPTIONS,
     supports_check_mode: true,
-    examples: EXAMPLES,
     check_mode_details: &["Reports what would change."],
     seealso: &[SeeAlso::Module("sddc.pve.pve_start", "Starts the guests that were prevented from starting.")],
     requirements: &[REQUIRES_ROOT],
@@ -102,9 +101,3 @@ pub static SPEC: Spec = Spec {
     )
 }
 .strip_docs();
-
-const EXAMPLES: &str = r#"- name: Prevent the guests of a reinstalled node from starting
-  sddc.pve.pve_reinstate:
-    cluster_name: sddc-cluster
-    step: hold
-"#;

@@ -64,7 +64,6 @@ pub static SPEC: Spec = Spec {
     is_internal: true,
     options: Args::OPTIONS,
     supports_check_mode: true,
-    examples: EXAMPLES,
     check_mode_details: &[
         "Opens the archive, performs the same checks as a real run, and reports what would be written.",
     ],
@@ -88,21 +87,3 @@ pub static SPEC: Spec = Spec {
     )
 }
 .strip_docs();
-
-const EXAMPLES: &str = r#"- name: Read an archive on the controller
-  ansible.builtin.slurp:
-    src: "{{ pve_archive }}"
-  delegate_to: localhost
-  vars:
-    ansible_become: false
-  run_once: true
-  register: file
-
-- name: Restore the configuration of a guest
-  sddc.pve.pve_restore:
-    cluster_name: sddc-cluster
-    content: "{{ file.content }}"
-    password: "{{ pve_archive_password }}"
-    only: ["101"]
-  run_once: true
-"#;

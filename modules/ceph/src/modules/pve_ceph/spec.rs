@@ -19,7 +19,8 @@ pub struct Args {
     #[option(like = CLUSTER_NAME)]
     pub cluster_name: String,
     /// Proxmox repository from which missing Ceph packages are installed. V(auto) selects V(enterprise) on a node with
-    /// a subscription and V(no-subscription) otherwise. V(manual) uses the sources that are already configured in apt.
+    /// a subscription and V(no-subscription) otherwise, but V(manual) if C(ceph.sources) names a mirror. V(manual) uses
+    /// the sources that are already configured in apt.
     #[option(choices = ["auto", "enterprise", "no-subscription", "test", "manual"])]
     pub repository: Option<String>,
     /// Ceph release to install, such as V(squid). By default, Proxmox VE chooses the release.
@@ -32,7 +33,7 @@ pub struct Args {
     /// Whether to restore the daemons that Ceph has on record for this node after a reinstallation. An OSD whose disk
     /// is missing causes a warning. So does a monitor whose Ceph version would revoke old keys while the keys are being
     /// replaced.
-    #[option(default = false)]
+    #[option(internal, default = false)]
     pub reinstalled: bool,
     /// Daemons that the node should run: a monitor, a manager or a metadata server.
     #[option(choices = ["mon", "mgr", "mds"], default = [])]
@@ -40,7 +41,7 @@ pub struct Args {
     #[option(like = OSDS)]
     pub osds: Vec<Value>,
     /// IDs of the OSDs to remove once their data has moved to the new OSDs. The IDs are recorded in Ceph, so that
-    /// M(sddc.pve.pve_ceph_plan_info) can resume the replacement after an interruption.
+    /// the role P(sddc.pve.ceph#role) can resume the replacement after an interruption.
     #[option(default = [])]
     pub replaces: Vec<u32>,
     /// Pools that should exist in the cluster. Any node can create them. For an existing pool, settings that are not
@@ -81,10 +82,7 @@ pub static SPEC: Spec = Spec {
         "Monitors must be created one at a time, so set C(throttle: 1) on the task.",
     ],
     seealso: &[
-        SeeAlso::Module(
-            "sddc.pve.pve_ceph_plan_info",
-            "Checks all nodes for problems before anything is changed.",
-        ),
+        SeeAlso::Module("sddc.pve.pve_ceph_info", "Lists the disks that can become OSDs."),
         SeeAlso::Module("sddc.pve.pve_ceph_info", "Lists the usable disks."),
     ],
     requirements: &[REQUIRES_ROOT],
@@ -101,20 +99,21 @@ pub static SPEC: Spec = Spec {
 
 const EXAMPLES: &str = r#"- name: Create a monitor and a manager on each node, one node at a time
   sddc.pve.pve_ceph:
-    cluster_name: sddc-cluster
+    cluster_name: prod
     repository: auto
-    network: 10.10.3.0/24
+    network: 10.10.2.0/24
     services: [mon, mgr]
   throttle: 1
 
-- name: Create an OSD on a disk
+- name: Create an OSD on a disk of each node
   sddc.pve.pve_ceph:
-    cluster_name: sddc-cluster
-    osds: [/dev/disk/by-id/ata-Maker_Disk_S1]
+    cluster_name: prod
+    osds:
+      - "/dev/disk/by-id/ata-Maker_Disk_S1"
 
 - name: Create a pool and its storage
   sddc.pve.pve_ceph:
-    cluster_name: sddc-cluster
+    cluster_name: prod
     pools:
       - name: vm
   run_once: true

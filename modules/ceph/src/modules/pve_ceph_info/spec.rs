@@ -19,7 +19,7 @@ pub struct Args {
 #[derive(Returns)]
 #[result(shared = Timing)]
 pub struct Output {
-    /// The facts that M(sddc.pve.pve_ceph_plan_info) takes as input: C(version), C(missing) packages, C(conf),
+    /// The Ceph facts of the node: C(version), C(missing) packages, C(conf),
     /// C(daemons), C(addresses), C(clock_offset), C(memory), C(disks), C(status) and C(pools).
     ///
     /// Each disk has C(path) (its persistent name), C(device), C(size), C(kind), C(model), C(osds) and C(fault).
@@ -41,10 +41,7 @@ pub static SPEC: Spec = Spec {
          signature, and its first 200 MiB and last MiB contain only zeros. Proxmox VE itself treats any disk without \
          a signature as empty.",
     ],
-    seealso: &[SeeAlso::Module(
-        "sddc.pve.pve_ceph_plan_info",
-        "Computes a plan from the facts that this module returns.",
-    )],
+    seealso: &[SeeAlso::Module("sddc.pve.pve_ceph", "Sets up Ceph on the node.")],
     requirements: &[REQUIRES_ROOT],
     ..Spec::new(
         "pve_ceph_info",

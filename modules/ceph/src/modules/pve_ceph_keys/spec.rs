@@ -45,13 +45,13 @@ pub struct Output {
 
 /// The specification of the module.
 pub static SPEC: Spec = Spec {
+    is_internal: true,
     options: Args::OPTIONS,
     supports_check_mode: true,
     check_mode_details: &[
         "Reports the remaining actions. The Proxmox migration tool is not run, so check mode cannot predict whether \
          the tool would refuse.",
     ],
-    examples: EXAMPLES,
     notes: &[
         "Run the module on one node that has Ceph. Each step is refused until the previous one is complete.",
     ],
@@ -71,10 +71,3 @@ pub static SPEC: Spec = Spec {
     )
 }
 .strip_docs();
-
-const EXAMPLES: &str = r#"- name: Replace the keys of the Ceph daemons
-  sddc.pve.pve_ceph_keys:
-    cluster_name: sddc-cluster
-    step: daemons
-  run_once: true
-"#;

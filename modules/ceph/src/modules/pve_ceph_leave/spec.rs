@@ -73,10 +73,11 @@ pub struct Output {
 
 /// The specification of the module.
 pub static SPEC: Spec = Spec {
+    is_internal: true,
     options: Args::OPTIONS,
     supports_check_mode: true,
+    supports_diff: true,
     check_mode_details: &["Reports what would be removed, and fails if the removal would be refused."],
-    examples: EXAMPLES,
     notes: &[
         "Ceph decides whether an OSD can be destroyed (C(ceph osd safe-to-destroy)). The module checks this again \
          immediately before it destroys the OSD.",
@@ -96,16 +97,3 @@ pub static SPEC: Spec = Spec {
     )
 }
 .strip_docs();
-
-const EXAMPLES: &str = r#"- name: Remove the OSDs, the manager and the monitor (repeat until is_done is true)
-  sddc.pve.pve_ceph_leave:
-    cluster_name: sddc-cluster
-    osds: [3, 7]
-    services: [mgr, mon]
-
-- name: Remove a failed OSD and reserve its ID for the replacement disk
-  sddc.pve.pve_ceph_leave:
-    cluster_name: sddc-cluster
-    osds: [3]
-    successor: later
-"#;

@@ -186,7 +186,6 @@ pub static SPEC: Spec = Spec {
     check_mode_details: &[
         "The module never changes anything. In check mode, C(changed) shows whether any changes are planned.",
     ],
-    examples: EXAMPLES,
     notes: &["The module only uses its arguments, so it can run once on any host of the play."],
     seealso: &[
         SeeAlso::Module("sddc.pve.pve_ceph_info", "Gathers the facts for O(nodes[].ceph)."),
@@ -203,20 +202,3 @@ pub static SPEC: Spec = Spec {
     )
 }
 .strip_docs();
-
-const EXAMPLES: &str = r#"- name: Gather the Ceph facts of the node
-  sddc.pve.pve_ceph_info:
-  register: found
-
-- name: Plan Ceph
-  sddc.pve.pve_ceph_plan_info:
-    nodes:
-      - name: node1
-        address: 10.10.1.21
-        osds: [/dev/disk/by-id/ata-Maker_Disk_S1]
-        ceph: "{{ found.ceph }}"
-    pools:
-      - name: vm
-        size: 1
-        min_size: 1
-"#;

@@ -137,7 +137,7 @@ pub static SPEC: Spec = Spec {
 
 const EXAMPLES: &str = r#"- name: Allow Ansible to add storages and OpenTofu to create guests
   sddc.pve.pve_access:
-    cluster_name: sddc-cluster
+    cluster_name: prod
     logins:
       - name: ansible
         purposes: [read, storages]

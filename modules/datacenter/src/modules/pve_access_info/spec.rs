@@ -53,7 +53,7 @@ pub static SPEC: Spec = Spec {
 
 const EXAMPLES: &str = r#"- name: List the logins and get the cluster's CA certificate
   sddc.pve.pve_access_info:
-    cluster_name: sddc-cluster
+    cluster_name: prod
   register: access
   run_once: true
 "#;

@@ -50,10 +50,10 @@ pub struct Output {
 
 /// The module specification.
 pub static SPEC: Spec = Spec {
+    is_internal: true,
     options: Args::OPTIONS,
     supports_check_mode: true,
     supports_diff: true,
-    examples: EXAMPLES,
     notes: &[
         "keepalived assigns the address to one member that has quorum and whose API responds, and moves the address \
          within seconds if that member no longer qualifies. The nodes send VRRP (IP protocol 112) only to each other.",
@@ -82,9 +82,3 @@ pub static SPEC: Spec = Spec {
     )
 }
 .strip_docs();
-
-const EXAMPLES: &str = r#"- name: Remove the cluster address (see the role sddc.pve.datacenter for how to set it up)
-  sddc.pve.pve_api_address:
-    cluster_name: sddc-cluster
-    address: absent
-"#;

@@ -120,7 +120,7 @@ pub static SPEC: Spec = Spec {
 
 const EXAMPLES: &str = r#"- name: Back up all guests every night and email the result
   sddc.pve.pve_datacenter:
-    cluster_name: sddc-cluster
+    cluster_name: prod
     migration_network: 10.10.2.0/24
     mail:
       to: [admin@example.org]

@@ -128,19 +128,15 @@ pub static SPEC: Spec = Spec {
 
 const EXAMPLES: &str = r#"- name: Recover guests on another node if their node fails
   sddc.pve.pve_ha:
-    cluster_name: sddc-cluster
+    cluster_name: prod
     resources:
-      - vm:100
+      - ct:100
       - name: ct:101
         max_restart: 2
         comment: the name server
     rules:
       - name: near-the-disks
-        resources: [vm:100]
+        resources: [ct:100]
         nodes: [node1:2, node2]
-      - name: apart
-        resources: [ct:101, vm:102]
-        affinity: negative
-        state: absent
   run_once: true
 "#;

@@ -81,12 +81,14 @@ pub static SPEC: Spec = Spec {
 }
 .strip_docs();
 
-const EXAMPLES: &str = r"- name: Disarm high availability
+const EXAMPLES: &str = r#"- name: Disarm high availability
   sddc.pve.pve_ha_disarm:
-    cluster_name: sddc-cluster
+    cluster_name: prod
+  run_once: true
 
 - name: Rearm high availability
   sddc.pve.pve_ha_disarm:
-    cluster_name: sddc-cluster
+    cluster_name: prod
     state: absent
-";
+  run_once: true
+"#;

@@ -82,7 +82,6 @@ pub static SPEC: Spec = Spec {
     options: Args::OPTIONS,
     supports_check_mode: true,
     check_mode_details: &["The module is read-only, so it behaves the same in check mode."],
-    examples: EXAMPLES,
     notes: &[
         "If the task fails, the problems are displayed above the failure, and the result contains only C(msg).",
     ],
@@ -100,24 +99,3 @@ pub static SPEC: Spec = Spec {
     )
 }
 .strip_docs();
-
-const EXAMPLES: &str = r#"- name: Check the cluster from every node
-  sddc.pve.pve_cluster_validate:
-    cluster_name: sddc-cluster
-    report_only: true
-  register: validation
-  ignore_unreachable: true
-
-- name: Report the problems
-  sddc.pve.pve_cluster_findings_info:
-    cluster_name: sddc-cluster
-    hosts:
-      - host: node1
-        info: "{{ hostvars['node1'].validation.info | default(omit) }}"
-      - host: node2
-        info: "{{ hostvars['node2'].validation.info | default(omit) }}"
-    seen:
-      node1: "{{ hostvars['node1'].validation | dict2items | selectattr('key', 'in', ['checks', 'view', 'ok', 'msg']) | items2dict }}"
-      node2: "{{ hostvars['node2'].validation | dict2items | selectattr('key', 'in', ['checks', 'view', 'ok', 'msg']) | items2dict }}"
-  run_once: true
-"#;

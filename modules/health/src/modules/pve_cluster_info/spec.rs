@@ -47,10 +47,6 @@ pub static SPEC: Spec = Spec {
     ],
     seealso: &[
         SeeAlso::Module(
-            "sddc.pve.pve_cluster_plan_info",
-            "Computes a plan from the facts that this module returns for each node.",
-        ),
-        SeeAlso::Module(
             "sddc.pve.pve_cluster_validate",
             "Checks the health of a cluster instead of describing it.",
         ),

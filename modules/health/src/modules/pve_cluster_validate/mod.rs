@@ -9,7 +9,7 @@ use std::time::Duration;
 use ansible_module::{Failure, Module, ModuleResult, Outcome};
 use formats::check::{self, Selection};
 use formats::corosync_conf::{CorosyncConf, LOCAL_CONF, SHARED_CONF};
-use formats::finding::{Status, fatal_lines, warning_lines};
+use formats::finding::{Status, fatal_lines, unaccepted_warning_lines};
 use host::{Deadline, Node};
 use module_support::steps::{Steps, Timing};
 use observe::gather::add_latencies;
@@ -48,7 +48,7 @@ pub fn run(node: &Node, mut args: Args, check_mode: bool) -> ModuleResult<Output
     let conf = observe::shared_conf_if_mounted(node).ok().flatten();
     let conf_nodes = conf.as_ref().map(CorosyncConf::nodes).unwrap_or_default();
     let members = tools::pmxcfs::members_if_mounted(node).ok().flatten();
-    for name in args.nodes.iter_mut().flatten().chain(&mut args.absent) {
+    for name in args.nodes.iter_mut().flatten().chain(&mut args.offline_nodes) {
         *name = names::resolve(name, &conf_nodes, members.as_ref());
     }
     args.ignore =
@@ -69,7 +69,8 @@ pub fn run(node: &Node, mut args: Args, check_mode: bool) -> ModuleResult<Output
             "this node is not in a cluster: create one with pve_cluster_create, or join an existing one",
         ));
     }
-    let (is_report_only, checks_backups, checks_storages) = (args.report_only, args.backups, args.storages);
+    let (is_report_only, checks_backups, checks_storages) =
+        (args.report_only, args.check_backups, args.check_storages);
     let mut steps = Steps::start(node);
     let deadline = Deadline::after(node, Duration::from_secs(args.timeout));
     let stable_for = Duration::from_secs(args.stable_for);
@@ -105,9 +106,7 @@ pub fn run(node: &Node, mut args: Args, check_mode: bool) -> ModuleResult<Output
     if is_report_only {
         add_latencies(node, &mut inspection.facts, QUERY_TIMEOUT);
     } else {
-        let reported_checks =
-            inspection.checks.iter().filter(|check| check.status != Status::Ignored).cloned();
-        steps.warnings = warning_lines(&reported_checks.collect::<Vec<_>>());
+        steps.warnings = unaccepted_warning_lines(&inspection.checks);
     }
     let ok = fatal.is_empty() && !is_unverified;
     if !unjoined.is_empty() {
@@ -136,8 +135,14 @@ pub fn run(node: &Node, mut args: Args, check_mode: bool) -> ModuleResult<Output
         (false, false) => failed_msg,
     };
     let Inspection { view, checks, facts, .. } = inspection;
-    let output =
-        Output { view, checks, ok: is_complete, info: is_report_only.then_some(facts), looks: attempts };
+    let output = Output {
+        view,
+        checks,
+        ok: is_complete,
+        info: is_report_only.then_some(facts),
+        attempts,
+        looks: attempts,
+    };
     let result = match ok || is_report_only {
         true => Ok(Outcome::unchanged(msg).returning(output)),
         false => Err(Failure::new(format!("{headline}{msg}")).returning(output)),
@@ -347,8 +352,8 @@ mod tests {
             (member(), "does not include pve2 yet"),
             (Fake::standalone("pve2", "10.88.0.12"), "not in a cluster yet"),
         ] {
-            let mut default_call = call("backups");
-            default_call.params["backups"] = json!(false);
+            let mut default_call = call("check_backups");
+            default_call.params["check_backups"] = json!(false);
             let result = fields(run_module(run, &fake.node(), &default_call));
             assert_eq!((result.get("failed"), &result["ok"]), (None, &json!(false)), "{result:?}");
             assert!(result["warnings"].to_string().contains(warning), "{result:?}");

@@ -16,18 +16,18 @@ pub struct Args {
     /// The expected cluster name. Defaults to the name of this node's cluster.
     pub cluster_name: Option<String>,
     /// The exact set of nodes that the cluster should have, given by name (with or without a domain) or by address. If
-    /// neither this option nor O(count) is set, the cluster's own node list is used.
+    /// neither this option nor O(node_count) is set, the cluster's own node list is used.
     #[option(max_items = limits::NODES)]
     pub nodes: Option<Vec<String>>,
     /// Members that are known to be powered off, for example for maintenance. Their absence is only a warning.
-    #[option(default = [])]
-    pub absent: Vec<String>,
+    #[option(default = [], aliases = &["absent"])]
+    pub offline_nodes: Vec<String>,
     /// The number of nodes that the cluster should have.
-    #[option(range = 1..=1024)]
-    pub count: Option<usize>,
+    #[option(range = 1..=limits::NODES.count as i64, aliases = &["count"])]
+    pub node_count: Option<usize>,
     /// The numbers of the links that must be connected to every other node. Defaults to all configured links.
-    #[option(range = 0..=7)]
-    pub links: Option<Vec<u8>>,
+    #[option(range = 0..=7, aliases = &["links"])]
+    pub link_numbers: Option<Vec<u8>>,
     /// The views to compare, as returned by this module in RV(view) on each member. The list may include this node's
     /// own view. A node that is not a member returns C(null), which counts as a missing view.
     #[option(kind = Raw, max_items = limits::NODES)]
@@ -46,22 +46,22 @@ pub struct Args {
     pub ignore: Vec<String>,
     /// Ceph pools that have more replicas than there are nodes with OSDs. Their missing replicas do not fail the checks
     /// C(ceph-copies) and C(ceph-data), which still apply to all other pools.
-    #[option(default = [])]
+    #[option(internal, default = [])]
     pub undersized_pools: Vec<String>,
     /// Whether to report guests without a recent backup or replica. This runs once, after the other checks, and takes a
     /// few seconds.
-    #[option(default = false)]
-    pub backups: bool,
+    #[option(default = false, aliases = &["backups"])]
+    pub check_backups: bool,
     /// Whether to report the enabled storages that this node cannot use. This runs once, and takes up to 20 seconds if
     /// a storage does not respond. It activates the storages as C(pvestatd) does, even in check mode.
-    #[option(default = false)]
-    pub storages: bool,
-    /// Return the findings and the node's facts without failing or warning, as input for
-    /// M(sddc.pve.pve_cluster_findings_info).
+    #[option(default = false, aliases = &["storages"])]
+    pub check_storages: bool,
+    /// Return the findings and the node's facts without failing or warning.
     #[option(default = false)]
     pub report_only: bool,
     /// A line that precedes the findings if the cluster is not healthy. Use it to say whether the play has already made
     /// its change.
+    #[option(internal)]
     pub headline: Option<String>,
     /// How long the members and links must have been unchanged once all checks pass, in seconds. This period must
     /// elapse within O(timeout). Time before the module started counts if corosync's log covers it. Otherwise, all
@@ -78,9 +78,9 @@ impl From<Args> for Expected {
         Self {
             cluster_name: args.cluster_name.unwrap_or_default(),
             nodes: args.nodes,
-            known_offline: args.absent,
-            node_count: args.count,
-            links: args.links,
+            known_offline: args.offline_nodes,
+            node_count: args.node_count,
+            links: args.link_numbers,
             views: args.views.map(|views| views.into_iter().flatten().collect()),
             skip: expand_groups(args.skip),
             ignore: args.ignore,
@@ -95,7 +95,7 @@ impl From<Args> for Expected {
 #[derive(Default, Returns)]
 #[result(shared = Timing)]
 pub struct Output {
-    /// This member's view of the cluster, for comparison with the others. C(null) if the node is not in a cluster with
+    /// This member's view of the cluster, which is passed unchanged in O(views). C(null) if the node is not in a cluster with
     /// the expected name.
     pub view: Option<View>,
     /// The result of every check.
@@ -106,14 +106,17 @@ pub struct Output {
     #[result(kind = Dict, returned = "with O(report_only)")]
     pub info: Option<NodeFacts>,
     /// The number of attempts.
-    #[result(sample = 1)]
+    #[result(sample = 1, version_added = "1.3.0")]
+    pub attempts: u32,
+    /// The former name of RV(attempts).
+    #[result(internal)]
     pub looks: u32,
 }
 
 /// The module specification.
 pub static SPEC: Spec = Spec {
     options: Args::OPTIONS,
-    relations: Relations { mutually_exclusive: &[&["nodes", "count"]], ..Relations::NONE },
+    relations: Relations { mutually_exclusive: &[&["nodes", "node_count"]], ..Relations::NONE },
     supports_check_mode: true,
     check_mode_details: &[
         "The module changes nothing in either mode, except that it writes a test file under \
@@ -133,10 +136,6 @@ pub static SPEC: Spec = Spec {
     ],
     seealso: &[
         SeeAlso::Module("sddc.pve.pve_cluster_info", "Describes a cluster instead of checking its health."),
-        SeeAlso::Module(
-            "sddc.pve.pve_cluster_findings_info",
-            "Reports the root causes of the findings of all members.",
-        ),
         SeeAlso::Module("sddc.pve.pve_preflight", "Checks a node before it joins."),
     ],
     requirements: &[REQUIRES_ROOT],
@@ -158,21 +157,21 @@ const EXAMPLES: &str = r#"- name: Check the cluster that this node is in
 
 - name: Wait until each member sees a healthy cluster
   sddc.pve.pve_cluster_validate:
-    cluster_name: sddc-cluster
-    nodes: [node1, node2, node3, node4]
+    cluster_name: prod
+    nodes: "{{ groups.proxmox_nodes }}"
   register: validation
 
 - name: Compare the views of all members
   sddc.pve.pve_cluster_validate:
-    cluster_name: sddc-cluster
-    nodes: [node1, node2, node3, node4]
+    cluster_name: prod
+    nodes: "{{ groups.proxmox_nodes }}"
     views: "{{ ansible_play_hosts | map('extract', hostvars, ['validation', 'view']) | list }}"
   run_once: true
 
 - name: Check that both links stay up for ten seconds
   sddc.pve.pve_cluster_validate:
-    cluster_name: sddc-cluster
-    count: 4
-    links: [0, 1]
+    cluster_name: prod
+    node_count: 3
+    link_numbers: [0, 1]
     stable_for: 10
 "#;

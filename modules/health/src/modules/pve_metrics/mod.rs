@@ -9,6 +9,7 @@ use host::Node;
 use ipnet::IpNet;
 use module_support::shared_spec::SIDE_EFFECTS;
 use module_support::steps::Steps;
+use tools::pve_firewall;
 
 use crate::monitor;
 use spec::{Args, Output, State};
@@ -33,6 +34,7 @@ pub fn run(node: &Node, args: Args, check_mode: bool) -> ModuleResult<Output> {
             "option \"ignore\" contains {entry:?}: write each entry as ID or ID:NODE"
         )));
     }
+    crate::validate::ensure_ignorable(&args.ignore)?;
     let mut steps = Steps::start(node);
     let is_requested = args.state == State::Present;
     let is_timer_current = steps.attempt(node, "inspect the timer", || match args.state {
@@ -73,6 +75,12 @@ pub fn run(node: &Node, args: Args, check_mode: bool) -> ModuleResult<Output> {
     let ceph_port = (is_requested && has_manager).then_some(monitor::ceph::PORT);
     let mut outcome =
         Outcome::new(!is_current, msg).returning(Output { file: monitor::METRICS_FILE, ceph_port });
+    if is_requested && !is_current && steps.attempt(node, "inspect the firewall", || may_be_blocked(node))? {
+        outcome = outcome.warn(
+            "the Proxmox VE firewall has no rule for the metrics: unless Prometheus runs on this node, allow TCP port \
+             9100, and 9283 for Ceph, from its address",
+        );
+    }
     let describe = |paths: Vec<String>, is_written: bool| {
         format!("{}: {}\n", paths.join(", "), if is_written { "written" } else { "removed" })
     };
@@ -90,6 +98,12 @@ pub fn run(node: &Node, args: Args, check_mode: bool) -> ModuleResult<Output> {
         }
     }
     steps.finish(node, Ok::<_, Failure<Output>>(outcome))
+}
+
+/// Returns whether the Proxmox VE firewall filters this node, and none of its files mentions the exporter's port.
+fn may_be_blocked(node: &Node) -> anyhow::Result<bool> {
+    let rules = [node.read(pve_firewall::PATH)?, node.read("/etc/pve/local/host.fw")?];
+    Ok(pve_firewall::is_enabled(node)? && !rules.iter().flatten().any(|text| text.contains("9100")))
 }
 
 fn parse_client(text: &str) -> Result<IpNet, Failure<Output>> {
@@ -140,6 +154,23 @@ mod tests {
             None
         });
         fake
+    }
+
+    #[test]
+    fn misspelt_check_is_refused() {
+        let call = invocation(&MODULE, json!({"ignore": ["node-of:pve4"]}));
+        let msg = fields(run_module(run, &with_exporter().node(), &call))["msg"].to_string();
+        assert!(msg.contains("there is no check") && msg.contains("node-off"), "{msg}");
+    }
+
+    #[test]
+    fn firewall_without_a_rule_for_the_exporter_causes_a_warning() {
+        for (rules, warns) in [("", true), ("[RULES]\nIN ACCEPT -p tcp -dport 9100\n", false)] {
+            let fake = with_exporter();
+            fake.write(pve_firewall::PATH, format!("[OPTIONS]\nenable: 1\n{rules}"));
+            let outcome = run_module(run, &fake.node(), &invocation(&MODULE, json!({}))).unwrap();
+            assert_eq!(outcome.warnings.len(), usize::from(warns), "{rules}");
+        }
     }
 
     fn run_reports_change(fake: &Fake, args: serde_json::Value) -> bool {

@@ -102,7 +102,6 @@ pub static SPEC: Spec = Spec {
     supports_check_mode: true,
     check_mode_details: &["O(step=inspect) reports what would change. The other steps do nothing."],
     supports_diff: true,
-    examples: EXAMPLES,
     seealso: &[SeeAlso::Module("sddc.pve.pve_network", "Adds the new address and removes the old one.")],
     requirements: &[REQUIRES_ROOT],
     version_added: "1.2.0",
@@ -115,9 +114,3 @@ pub static SPEC: Spec = Spec {
     )
 }
 .strip_docs();
-
-const EXAMPLES: &str = r"- name: Test the new addresses
-  sddc.pve.pve_readdress:
-    cluster_name: sddc-cluster
-    step: verify
-";

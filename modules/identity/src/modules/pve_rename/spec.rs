@@ -67,7 +67,6 @@ pub static SPEC: Spec = Spec {
     supports_check_mode: true,
     check_mode_details: &["O(step=inspect) reports what would change. The other steps do nothing."],
     supports_diff: true,
-    examples: EXAMPLES,
     requirements: &[REQUIRES_ROOT],
     version_added: "1.2.0",
     ..Spec::new(
@@ -77,9 +76,3 @@ pub static SPEC: Spec = Spec {
     )
 }
 .strip_docs();
-
-const EXAMPLES: &str = r"- name: Change this member's files and statistics
-  sddc.pve.pve_rename:
-    cluster_name: sddc-cluster
-    step: follow
-";

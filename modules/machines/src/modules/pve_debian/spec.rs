@@ -51,7 +51,7 @@ pub struct Args {
     pub undo_after: u64,
     /// Only confirm that a new connection can reach the host. The collection does this automatically after the packages
     /// are installed.
-    #[option(default = false)]
+    #[option(internal, default = false)]
     pub confirm: bool,
     #[option(like = AUDIT)]
     pub audit: AuditPolicy,
@@ -146,8 +146,9 @@ pub static SPEC: Spec = Spec {
 
 const EXAMPLES: &str = r#"- name: Install Proxmox VE up to the next required reboot
   sddc.pve.pve_debian:
-    cluster_name: sddc-cluster
+    cluster_name: prod
     name: "{{ inventory_hostname }}"
+    domain: example.com
     mirror: http://mirror.example.com/proxmox/debian
   register: installed
 "#;

@@ -28,7 +28,7 @@ pub struct Args {
     #[option(default = 45, range = 20..=3600)]
     pub undo_after: u64,
     /// An ID that the collection sets so that a change is not retried after it has been rolled back.
-    #[option(default = "")]
+    #[option(internal, default = "")]
     pub attempt: String,
     #[option(like = AUDIT)]
     pub audit: AuditPolicy,
@@ -145,29 +145,17 @@ pub static SPEC: Spec = Spec {
 }
 .strip_docs();
 
-const EXAMPLES: &str = r#"- name: Add a second bridge for guests and a second corosync network
+const EXAMPLES: &str = r#"- name: Add a bridge for guests, and an address with a route on the second NIC
   sddc.pve.pve_network:
-    cluster_name: sddc-cluster
+    cluster_name: prod
     interfaces:
       - name: vmbr1
-        ports: [eno2]
-        vlan_aware: true
-      - name: eno3
-        address: 10.10.2.21/24
-
-- name: Put the management bridge on a bond, and add a VLAN for storage
-  sddc.pve.pve_network:
-    cluster_name: sddc-cluster
-    interfaces:
-      - name: bond0
-        slaves: [eno1, eno2]
-        mode: lacp
-      - name: vmbr0
-        ports: [bond0]
-      - name: bond0.30
-        addresses: [10.10.3.21/24, "fd00:3::21/64"]
+        ports: []
         mtu: 9000
+      - name: nic1
+        address: 10.10.2.21/24
         routes:
-          - to: 10.20.0.0/16
-            via: 10.10.3.1
+          - to: 198.51.100.0/24
+            via: 10.10.2.1
+  when: inventory_hostname == 'node1'
 "#;

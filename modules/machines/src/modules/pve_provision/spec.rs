@@ -234,11 +234,12 @@ pub static SPEC: Spec = Spec {
 
 const EXAMPLES: &str = r#"- name: Check whether the node is empty
   sddc.pve.pve_cluster_info:
+  when: inventory_hostname == 'node1'
   register: node
 
-- name: Reinstall it with a service on this host
+- name: Reinstall it with a service on the host deploy1
   sddc.pve.pve_provision:
-    cluster_name: sddc-cluster
+    cluster_name: prod
     address: 10.10.1.10
     reinstall: [node1]
     nodes:
@@ -256,4 +257,6 @@ const EXAMPLES: &str = r#"- name: Check whether the node is empty
         mail: admin@example.com
         ssh_keys: [ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA admin]
         password_hash: "{{ pve_install_password_hash }}"
+  delegate_to: deploy1
+  when: inventory_hostname == 'node1'
 "#;

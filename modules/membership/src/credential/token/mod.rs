@@ -31,7 +31,7 @@ const PREFIX: &str = "proxmox.";
 const SEED_LENGTH: usize = 43;
 /// Maximum input size, in bytes. A context lists a few dozen members at most.
 const MAX_INPUT_LENGTH: usize = 64 << 10;
-const REMEDY: &str = "use the complete text that pve_join_credential returned as join_string";
+const REMEDY: &str = "use the complete text that pve_join_credential returned as token";
 
 /// A join token, including its secret seed.
 pub struct Token {

@@ -133,7 +133,7 @@ fn wrapped_quoted_or_labelled_token_is_parsed() {
 fn parse_errors_describe_the_problem_and_the_remedy() {
     let token = compact_token();
     let text = token_text(&token);
-    let remedy = "use the complete text that pve_join_credential returned as join_string";
+    let remedy = "use the complete text that pve_join_credential returned as token";
     for (input, message) in [
         (String::new(), "the text is not a join token, which begins with \"proxmox.\""),
         (text.replace("proxmox", "k8s"), "the text is not a join token, which begins with \"proxmox.\""),

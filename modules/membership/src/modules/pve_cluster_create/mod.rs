@@ -2,15 +2,15 @@
 
 mod plan;
 pub mod spec;
+mod tokens;
 
 use ansible_module::{Diff, Failure, Module, ModuleResult, Outcome};
 use host::Node;
 use module_support::session::{Session, SessionOutput, own_address};
 use module_support::shared_spec::SIDE_EFFECTS;
-use module_support::steps::WorkResult;
 use operation::Operation;
-use tools::names;
 
+use super::pve_node_lock;
 use crate::create::Request;
 use crate::{node_lock, side_effects};
 use plan::Plan;
@@ -23,22 +23,25 @@ pub static MODULE: Module<Node, Output> =
 /// Runs the module with validated arguments.
 pub fn run(node: &Node, args: Args, check_mode: bool) -> ModuleResult<Output> {
     if args.state != State::Present {
-        return update_lock(node, check_mode, &args).map_err(lock_failure);
+        return update_lock(node, check_mode, args);
     }
     let cluster_name = args.cluster_name.clone();
     let target = |own_name: &str| request_target(&cluster_name, own_name);
     let mut session = Session::begin(node, args.timeout, check_mode, Request::KIND, target)?;
     session.audit = args.audit;
     if let Some(text) = session.unfinished.take() {
-        return Ok(session.outcome(true, text));
+        let join_tokens = args.preflight_results.map(|_| Default::default());
+        return Ok(session.outcome(true, text).returning(Output { join_tokens, ..Output::default() }));
     }
     let name = session.facts.node.clone();
     session.describe_attempt(&cluster_name, None, vec![name.clone()]);
     let context = format!("node {name:?} cannot create cluster {cluster_name:?}");
     let plan = plan::plan(&session.facts, &args).map_err(|problems| session.refusal(&context, &problems))?;
+    let joining_nodes = tokens::joining_nodes(node, &session.facts, &args)
+        .map_err(|problems| session.refusal(&format!("cannot form cluster {cluster_name:?}"), &problems))?;
     let address = own_address(&session.facts);
     let is_predicted = check_mode && matches!(plan, Plan::Create { .. });
-    let (outcome, membership) = match plan {
+    let (mut outcome, membership) = match plan {
         Plan::AlreadyExists { differences } => {
             let changed = session.attached.is_some();
             session.warnings.extend(differences);
@@ -60,9 +63,11 @@ pub fn run(node: &Node, args: Args, check_mode: bool) -> ModuleResult<Output> {
             (outcome, serde_json::from_value(result)?)
         }
     };
-    let present =
-        Present { node: (!is_predicted).then_some(name), cluster: cluster_name, address, membership };
-    let outcome = outcome.returning(Output { present: Some(present), claimed_by_another: None });
+    let join_tokens = tokens::issue(node, &args, &joining_nodes, check_mode, &mut outcome)?;
+    let join_tokens = args.preflight_results.map(|_| join_tokens);
+    let (node, cluster) = ((!is_predicted).then_some(name), cluster_name.clone());
+    let present = Some(Present { node, cluster_name, cluster, address, membership });
+    let outcome = outcome.returning(Output { present, join_tokens, claimed_by_another: None });
     Ok(if outcome.diff.is_empty() {
         outcome
     } else {
@@ -70,27 +75,20 @@ pub fn run(node: &Node, args: Args, check_mode: bool) -> ModuleResult<Output> {
     })
 }
 
-/// Takes or releases the lock that a controller holds while it creates a cluster or changes its members. The lock is
-/// stored under /run, so this does not count as a change.
-fn update_lock(node: &Node, check_mode: bool, args: &Args) -> WorkResult<Output> {
-    names::ensure_root(node)?;
-    let owner = args.claim.as_deref().unwrap_or_default();
-    match args.state {
-        _ if check_mode => {}
-        State::Locked => node_lock::acquire(node, owner, args.lifetime)?,
-        _ => node_lock::release(node, owner)?,
-    }
-    Ok(Outcome {
-        shared: Some(SessionOutput::default()),
-        ..Outcome::unchanged("nothing on this node has changed")
-    })
+/// Does the work of `pve_node_lock`, for plays that were written before that module existed.
+fn update_lock(node: &Node, check_mode: bool, args: Args) -> ModuleResult<Output> {
+    use pve_node_lock::spec::{Args, State::*};
+    let state = if args.state == State::Locked { Locked } else { Unlocked };
+    let args = Args { state, owner: args.claim.unwrap_or_default(), lifetime: args.lifetime };
+    pve_node_lock::update(node, &args, check_mode).map_err(lock_failure)?;
+    Ok(Outcome { shared: Some(SessionOutput::default()), ..Outcome::unchanged(pve_node_lock::MESSAGE) })
 }
 
 /// Converts an error into a failure that tells the caller whether to retry. Retrying only helps if another controller
 /// holds the lock.
 fn lock_failure(error: anyhow::Error) -> Failure<Output> {
     let is_locked = error.is::<node_lock::AlreadyLocked>();
-    Failure::from(error).returning(Output { present: None, claimed_by_another: Some(is_locked) })
+    Failure::from(error).returning(Output { claimed_by_another: Some(is_locked), ..Output::default() })
 }
 
 fn request_target(cluster_name: &str, own_name: &str) -> String {

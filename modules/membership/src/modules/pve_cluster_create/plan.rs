@@ -43,7 +43,8 @@ pub(super) fn plan(facts: &NodeFacts, args: &Args) -> Result<Plan, Vec<String>> 
         }
         Some(cluster) => {
             return Err(vec![format!(
-                "this node is already in cluster {:?} but has no quorum: {}see \"journalctl -u corosync\"",
+                "this node is already in cluster {:?} but has no quorum: {}run sddc.pve.recover, which also cleans up \
+                 after an interrupted join",
                 cluster.name,
                 if cluster.nodes.len() > 1 { "bring the other nodes online, or " } else { "" }
             )]);

@@ -2,34 +2,39 @@
 
 #![allow(missing_docs, reason = "shared options and choices are documented in the option descriptions")]
 
+use std::collections::BTreeMap;
+
 use ansible_module::{Choices, Options, Returns, SeeAlso, Spec};
 use formats::corosync_conf::LinkAddress;
 use formats::facts::NodeFacts;
 use module_support::audit::AuditPolicy;
+use module_support::limits;
 use module_support::session::SessionOutput;
 use module_support::shared_spec::{AUDIT, CLUSTER_NAME, LINK, NODE_IDS, REQUIRES_ROOT, TIMEOUT_RANGE, VOTES};
 use serde::Deserialize;
+use serde_json::{Map, Value};
 
 /// The validated module arguments.
 #[derive(Clone, Deserialize, Options)]
 pub struct Args {
     #[option(like = CLUSTER_NAME)]
     pub cluster_name: String,
-    /// V(present) creates the cluster. V(locked) and V(unlocked) take and release a lock on this node. V(claimed) and
-    /// V(released) are their former names.
+    /// The registered results of M(sddc.pve.pve_preflight) on all nodes of the desired cluster. The module issues a
+    /// join token for each node that is not a member yet, and returns the tokens in RV(join_tokens).
     ///
-    /// V(locked) reserves this node for a controller that is about to form a cluster or change its members, and fails while
-    /// another controller holds the lock. A controller locks every node and then checks them again, so that it does not act on
-    /// what it saw before another controller's change. Taking the lock does not count as a change.
-    ///
-    /// V(unlocked) releases the lock if this controller holds it.
-    #[option(default = "present")]
+    /// The module changes nothing if a node has failed its checks, was unreachable, or has guests although it must
+    /// join. It also refuses to create the cluster if another of the nodes is already a member.
+    #[option(max_items = limits::NODES, version_added = "1.3.0")]
+    pub preflight_results: Option<Vec<Map<String, Value>>>,
+    /// V(locked) and V(unlocked) are the former interface of C(pve_node_lock).
+    #[option(internal, default = "present")]
     pub state: State,
-    /// Owner of the lock: a unique name for the controller's run. Required for V(locked) and V(unlocked). With V(present), the
-    /// cluster is created only while this owner holds the lock or, if no owner is given, while the node is not locked.
+    /// The owner of the node's lock. The cluster is created only while this owner holds the lock or, if no owner is
+    /// given, while the node is not locked.
+    #[option(internal)]
     pub claim: Option<String>,
-    /// Seconds after which the lock expires, in case the controller dies.
-    #[option(default = 60, range = 10..=3600)]
+    /// The lifetime of the lock, in seconds.
+    #[option(internal, default = 60, range = 10..=3600)]
     pub lifetime: u64,
     /// The corosync links of this node. By default, link 0 uses the address that the node's name resolves to. Every
     /// node that joins later needs the same link numbers.
@@ -68,10 +73,20 @@ pub enum State {
 #[derive(Default, Returns)]
 #[result(shared = SessionOutput)]
 pub struct Output {
-    #[result(flatten, returned = "with O(state=present)")]
+    #[result(flatten, returned = "on success")]
     pub present: Option<Present>,
+    /// The join token of each node that is not a member yet, by node name. Pass the whole mapping as
+    /// O(sddc.pve.pve_cluster_join#module:join_tokens). In check mode, the tokens are empty strings.
+    ///
+    /// Each token is encrypted for its node, so the task does not need C(no_log). A token is valid for one join, and
+    /// expires after one hour plus one minute for each joining node.
+    #[result(returned = "with O(preflight_results)", version_added = "1.3.0")]
+    pub join_tokens: Option<BTreeMap<String, String>>,
     /// Whether the module failed because another controller holds the lock on this node. If so, try again later.
-    #[result(returned = "when the lock cannot be taken, or prevents the cluster from being created")]
+    #[result(
+        internal,
+        returned = "when the lock cannot be taken, or prevents the cluster from being created"
+    )]
     pub claimed_by_another: Option<bool>,
 }
 
@@ -81,7 +96,10 @@ pub struct Present {
     /// Name of this node, or C(null) in check mode if the cluster does not exist yet.
     pub node: Option<String>,
     /// Name of the cluster.
-    #[result(sample = "sddc-cluster")]
+    #[result(sample = "prod", version_added = "1.3.0")]
+    pub cluster_name: String,
+    /// The former name of RV(cluster_name).
+    #[result(internal)]
     pub cluster: String,
     /// The address that the node's name resolves to, for use as O(sddc.pve.pve_cluster_join#module:peer).
     #[result(sample = "10.10.1.21")]
@@ -117,7 +135,9 @@ impl From<&NodeFacts> for Membership {
 pub static SPEC: Spec = Spec {
     options: Args::OPTIONS,
     supports_check_mode: true,
-    check_mode_details: &["Runs all read-only checks and shows the corosync.conf that would be created."],
+    check_mode_details: &[
+        "Runs all read-only checks and shows the corosync.conf that would be created. No token is issued.",
+    ],
     supports_diff: true,
     examples: EXAMPLES,
     notes: &[
@@ -125,12 +145,14 @@ pub static SPEC: Spec = Spec {
          therefore determines success from the state of corosync, /etc/pve and the API.",
         "The operation runs in a transient systemd unit with a journal in C(/var/lib/sddc-pve/operations), so a lost \
          connection does not stop it. A second run attaches to it.",
+        "Join tokens require that the other nodes can log in to this node as root with an SSH key, as Proxmox VE \
+         itself does, and Proxmox VE 8 or later.",
         "Existing guests are kept and become guests of the cluster's first node.",
         "Root's authorised keys are first copied to C(/root/.ssh/authorized_keys2), so that SSH access depends on \
          neither /etc/pve nor quorum.",
     ],
     seealso: &[
-        SeeAlso::Module("sddc.pve.pve_cluster_plan_info", "Determines which node should create the cluster."),
+        SeeAlso::Module("sddc.pve.pve_preflight", "Checks the nodes beforehand."),
         SeeAlso::Module("sddc.pve.pve_cluster_join", "Joins the other nodes to the cluster."),
         SeeAlso::Link(
             "pvecm(1)",
@@ -147,19 +169,33 @@ pub static SPEC: Spec = Spec {
              responds with the node's certificate.",
             "A node that is already in a cluster of that name is not changed, and any differences are reported as \
              warnings. A node that is in another cluster is refused.",
+            "Run the module on one node only. With O(preflight_results), it also issues the tokens with which the \
+             other nodes join, so no password is needed. To add a node later, run the same tasks again.",
         ],
     )
 }
 .strip_docs();
 
-const EXAMPLES: &str = r"- name: Create the cluster on the first node
+const EXAMPLES: &str = r#"- name: Check each node
+  sddc.pve.pve_preflight:
+    cluster_name: prod
+  register: checked
+
+- name: Create the cluster on the first node, and issue a token for each of the others
   sddc.pve.pve_cluster_create:
-    cluster_name: sddc-cluster
+    cluster_name: prod
+    preflight_results: "{{ groups.proxmox_nodes | map('extract', hostvars, 'checked') }}"
+    # The other nodes use their own addresses in the networks of these links.
     links:
       - number: 0
         address: 10.10.1.21
-        priority: 20
       - number: 1
         address: 10.10.2.21
-        priority: 10
-";
+  run_once: true
+  register: cluster
+
+- name: Join the other nodes
+  sddc.pve.pve_cluster_join:
+    cluster_name: prod
+    join_tokens: "{{ cluster.join_tokens }}"
+"#;

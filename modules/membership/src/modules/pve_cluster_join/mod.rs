@@ -29,9 +29,9 @@ pub static MODULE: Module<Node, Output> =
     Module { spec: &spec::SPEC, run: |node, call| module_support::requirements::on_proxmox(node, call, run) };
 
 /// Runs the module with arguments that have already been validated.
-pub fn run(node: &Node, mut args: Args, check_mode: bool) -> ModuleResult<Output> {
-    if !args.method.is_given && args.material.is_none() {
-        args.method.value = args.implied_method();
+pub fn run(node: &Node, args: Args, check_mode: bool) -> ModuleResult<Output> {
+    if args.join_tokens.is_some() && !matches!(args.method(), Method::Token) {
+        return Err(Failure::new("option \"join_tokens\" is for method=token: omit the option \"method\""));
     }
     match args.state {
         State::Requested => request(node, check_mode, args.audit),
@@ -103,9 +103,8 @@ fn recover(node: &Node, check_mode: bool, args: &Args) -> ModuleResult<Output> {
     };
     Ok(session.outcome(changed, msg).returning(Output {
         node: Some(name.clone()),
-        cluster: Some(cluster.cloned()),
         corosync: Some(corosync_state(node, name)),
-        ..Output::default()
+        ..Output::in_cluster(cluster.cloned())
     }))
 }
 
@@ -118,7 +117,13 @@ fn join(node: &Node, check_mode: bool, args: Args) -> ModuleResult<Output> {
         return Ok(session.outcome(true, message));
     }
     let name = session.facts.node.clone();
-    session.describe_attempt(&cluster, json!(args.method.value).as_str(), vec![name.clone()]);
+    // In a real run, the node that issued the tokens has created the cluster by now.
+    let lacks_token = args.join_tokens.as_ref().is_some_and(|tokens| !tokens.contains_key(&name));
+    if check_mode && lacks_token && session.facts.cluster.is_none() {
+        let msg = format!("node {name:?} would not join, because no token would be issued for it");
+        return Ok(session.outcome(false, msg).returning(Output::in_cluster(Some(cluster))));
+    }
+    session.describe_attempt(&cluster, json!(args.method()).as_str(), vec![name.clone()]);
     let mut links = links_or_default(args.links.clone(), &session.facts);
     let wait_for_api = args.wait_for_api;
     let summary = format!("node {name:?} cannot join cluster {cluster:?}");
@@ -127,9 +132,8 @@ fn join(node: &Node, check_mode: bool, args: Args) -> ModuleResult<Output> {
         .map_err(|problems| session.refusal(&summary, &problems))?;
     let as_member = |membership| Output {
         node: Some(name.clone()),
-        cluster: Some(Some(cluster.clone())),
         membership: Some(membership),
-        ..Output::default()
+        ..Output::in_cluster(Some(cluster.clone()))
     };
     if plan == Plan::Unchanged {
         let msg = format!("node {name:?} is a member of cluster {cluster:?}");
@@ -173,7 +177,7 @@ fn join(node: &Node, check_mode: bool, args: Args) -> ModuleResult<Output> {
             }
         };
         let outcome = with_diffs(session.outcome(true, msg));
-        return Ok(outcome.returning(Output { cluster: Some(Some(cluster)), ..Output::default() }));
+        return Ok(outcome.returning(Output::in_cluster(Some(cluster))));
     };
     let request = Request {
         cluster_name: cluster.clone(),
@@ -211,7 +215,7 @@ fn guest_import(
     let mut import = session.inspect("determine what to import with the guests", |node| {
         GuestImport::read(node, &name, Scope::Local)
     })?;
-    if !matches!(args.method.value, Method::Brokered) {
+    if !matches!(args.method(), Method::Brokered) {
         import.problems.push("guests can only be imported with method=brokered: use that method".to_owned());
     }
     if import.problems.is_empty() { Ok(import) } else { Err(session.refusal(summary, &import.problems)) }

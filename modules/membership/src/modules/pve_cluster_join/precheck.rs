@@ -42,11 +42,11 @@ pub(super) fn check(
     summary: &str,
 ) -> Checked {
     // Proxmox VE omits `quorum_votes` if it is 0, and corosync then assumes 1 (PVE/API2/ClusterConfig.pm, `addnode`).
-    if args.votes == Some(0) && matches!(args.method.value, Method::Api | Method::Expect | Method::Ticket) {
+    if args.votes == Some(0) && matches!(args.method(), Method::Api | Method::Expect | Method::Ticket) {
         let problem = "the option \"votes\" is 0, but the API of Proxmox VE would give this node one vote: use method=brokered";
         return Err(session.refusal(summary, &[problem.to_owned()]));
     }
-    let runs_pvecm = match args.method.value {
+    let runs_pvecm = match args.method() {
         Method::Api | Method::Expect | Method::Ticket => true,
         Method::Ssh => args.ssh_user == "root",
         Method::Brokered | Method::Token => false,
@@ -57,7 +57,7 @@ pub(super) fn check(
     let selector = LinkSelector::new(session, args);
     let (name, cluster) = (session.facts.node.clone(), args.cluster_name.as_str());
     let mut precheck = Precheck { session, check_mode, args, links, summary, selector, name, cluster };
-    match args.method.value {
+    match args.method() {
         Method::Brokered => precheck.brokered(),
         Method::Api => precheck.password(ApiSecret::Password),
         Method::Expect => precheck.password(ApiSecret::InteractivePassword),
@@ -82,10 +82,10 @@ struct Precheck<'a, 'n> {
 
 impl Precheck<'_, '_> {
     fn brokered(&mut self) -> Checked {
-        let Some(material) = self.args.material.clone().filter(|text| !text.is_empty()) else {
+        let Some(material) = self.args.join_data.clone().filter(|text| !text.is_empty()) else {
             return self.missing(
-                "method=brokered requires the option \"material\": run pve_cluster_member on a member with this node's \
-                 public_key, and pass the join_material that it returns for this node",
+                "there is nothing to join with: pass \"join_tokens\" from pve_cluster_create, or, for method=brokered, \
+                 \"join_data\" from pve_cluster_member",
             );
         };
         let preview = self.session.inspect("decrypt the join data", |node| {
@@ -171,14 +171,25 @@ impl Precheck<'_, '_> {
     }
 
     fn token(&mut self) -> Checked {
-        let text = match self.args.token.clone() {
-            None => self.decrypt(Kind::Token)?.map(|decrypted| decrypted.secret),
-            given => given,
+        let text = match (&self.args.join_tokens, self.args.token.clone()) {
+            (Some(tokens), _) => {
+                let Some(encrypted) = tokens.get(&self.name).filter(|token| !token.is_empty()) else {
+                    return self.missing(
+                        "\"join_tokens\" has no token for this node: make sure that pve_cluster_create gets its result \
+                         in \"preflight_results\", and run the play again",
+                    );
+                };
+                let decrypt =
+                    |node: &Node| credential::open_join_token(node, self.cluster, &self.name, encrypted);
+                Some(self.session.inspect("decrypt the token", decrypt)?.secret)
+            }
+            (_, None) => self.decrypt(Kind::Token)?.map(|decrypted| decrypted.secret),
+            (_, given) => given,
         };
         let Some(text) = text else {
             return self.missing(
-                "method=token requires the option \"token\" or \"credential\": pass the join_string or credential \
-                 returned by pve_join_credential",
+                "method=token requires the option \"join_tokens\" from pve_cluster_create, or \"token\" or \
+                 \"credential\" from pve_join_credential",
             );
         };
         let token = self.session.inspect("read the token", |_| Token::parse(&text))?;

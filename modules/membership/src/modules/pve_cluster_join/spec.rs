@@ -2,9 +2,10 @@
 
 #![allow(missing_docs, reason = "shared options and choices are documented in the option descriptions")]
 
+use std::collections::BTreeMap;
 use std::net::IpAddr;
 
-use ansible_module::{Choices, Options, OrDefault, Relations, RequiredIf, Returns, SeeAlso, Spec};
+use ansible_module::{Choices, Options, Relations, RequiredIf, Returns, SeeAlso, Spec};
 use formats::corosync_conf::LinkAddress;
 use host::SecretString;
 use module_support::audit::AuditPolicy;
@@ -20,17 +21,24 @@ use crate::modules::pve_cluster_create::spec::Membership;
 pub struct Args {
     #[option(like = CLUSTER_NAME)]
     pub cluster_name: String,
-    /// V(present) makes this node a member. V(requested) creates the key for a join. V(recovered) finishes or rolls
-    /// back an interrupted join. V(settled) is the former name of V(recovered).
+    /// The value of RV(sddc.pve.pve_cluster_create#module:join_tokens). A node that is not a member yet joins with its
+    /// own token from this mapping. No other option is needed.
+    #[option(not_secret, version_added = "1.3.0")]
+    pub join_tokens: Option<BTreeMap<String, String>>,
+    /// V(present) makes this node a member.
     ///
-    /// V(requested) generates a key pair for a single join and returns the public key. The private key stays on this
-    /// node under C(/run), is readable only by root, and is removed by the join.
-    ///
-    /// V(recovered) never starts a join. If a join is in progress, it waits for it. Afterwards the node is either a
-    /// member or able to join.
+    /// V(requested) generates a key pair for a single join and returns the public key in RV(join_request), for which a
+    /// member then encrypts O(join_data) or O(credential). The private key stays on this node under C(/run), is readable
+    /// only by root, and is removed by the join.
     #[option(default = "present")]
     pub state: State,
-    /// V(brokered) joins with the O(material) returned by M(sddc.pve.pve_cluster_member). It needs no password, and
+    /// How the node joins. If this option is omitted, O(join_tokens) and O(token) imply V(token), O(password) implies
+    /// V(api), and the method is otherwise V(brokered).
+    ///
+    /// V(token) uses a single-use token from O(join_tokens), O(token) or O(credential). It contacts the members listed in
+    /// the token over SSH, and verifies them against the host keys in the token. It needs no password.
+    ///
+    /// V(brokered) joins with the O(join_data) returned by M(sddc.pve.pve_cluster_member). It needs no password, and
     /// the nodes communicate only through corosync.
     ///
     /// V(ticket) passes O(credential), a ticket that root created on a member, to C(pvecm add) in place of the
@@ -42,26 +50,19 @@ pub struct Args {
     /// V(expect) is like V(api), but runs C(pvecm add) on its own terminal. The password is typed at the prompt, the
     /// displayed fingerprint is confirmed only if it matches O(fingerprint), and any other prompt aborts the join.
     ///
-    /// V(token) uses a token from M(sddc.pve.pve_join_credential), passed in O(token) or encrypted in O(credential). It
-    /// contacts the members listed in the token over SSH, verifies them against the host keys in the token, and
-    /// continues like V(brokered). It needs no controller: C(pve pve_cluster_join --token-file FILE) does the same.
-    ///
     /// V(ssh) runs C(pvecm add --use_ssh) against O(peer), with O(host_keys) pinned and the single-use key in
     /// O(credential). If O(ssh_user) is not root, this node is admitted through that user's sudo rule, and the join
     /// continues like V(brokered).
-    ///
-    /// If this option is omitted, O(password) implies V(api), and O(token) implies V(token).
-    #[option(default = "brokered")]
-    pub method: OrDefault<Method>,
+    pub method: Option<Method>,
     /// The corosync links of this node, which must use the same link numbers as the cluster. The default is link 0 on
     /// the address that the node's name resolves to. If the cluster has other links, the default is this node's address
     /// in the network of each link.
     #[option(options = LINK)]
     pub links: Option<Vec<LinkAddress>>,
-    /// The join data for this node, encrypted for its key, from RV(sddc.pve.pve_cluster_member#module:join_material).
+    /// The join data for this node, encrypted for its key, from RV(sddc.pve.pve_cluster_member#module:join_data).
     /// Required for O(method=brokered), except in check mode.
-    #[option(not_secret)]
-    pub material: Option<String>,
+    #[option(not_secret, aliases = &["material"])]
+    pub join_data: Option<String>,
     /// Address or name of a member. Its API must be reachable on port 8006, or its sshd on port 22 for O(method=ssh).
     pub peer: Option<String>,
     /// SHA-256 fingerprint of the certificate that the API of O(peer) serves, as shown by C(pvenode cert info),
@@ -74,13 +75,12 @@ pub struct Args {
     #[serde(skip_serializing)]
     pub password: Option<SecretString>,
     /// The value of RV(sddc.pve.pve_join_credential#module:credential), encrypted for the key in this node's
-    /// RV(ignore:join_request). Required for O(method=ticket) and for O(method=ssh) as root, except in check mode. For
+    /// RV(join_request). Required for O(method=ticket) and for O(method=ssh) as root, except in check mode. For
     /// O(method=api) and O(method=expect), it contains a temporary password.
     #[option(not_secret)]
     pub credential: Option<String>,
-    /// The value of RV(sddc.pve.pve_join_credential#module:join_string). O(method=token) requires either this option or
-    /// O(credential), except in check mode. Line breaks, quotes and a label picked up by copying and pasting are
-    /// ignored.
+    /// The value of RV(sddc.pve.pve_join_credential#module:token). Line breaks, quotes and a label picked up by
+    /// copying and pasting are ignored.
     #[option(kind = Str, no_log)]
     #[serde(skip_serializing)]
     pub token: Option<SecretString>,
@@ -117,7 +117,7 @@ pub struct Args {
     /// Whether to wait until the API of this node serves its new certificate. If false, the restart is only triggered,
     /// and the next node can join in the meantime. M(sddc.pve.pve_cluster_validate) checks whether the restart
     /// succeeded.
-    #[option(default = "true")]
+    #[option(internal, default = "true")]
     pub wait_for_api: bool,
     #[option(like = AUDIT)]
     pub audit: AuditPolicy,
@@ -131,13 +131,14 @@ pub struct Args {
 }
 
 impl Args {
-    /// Returns the method that a password or token implies, or the default method if neither is set.
-    pub(super) fn implied_method(&self) -> Method {
-        match (&self.password, &self.token) {
-            (Some(_), _) => Method::Api,
-            (_, Some(_)) => Method::Token,
-            _ => self.method.value,
-        }
+    /// Returns the specified method, or the one that the other options imply.
+    pub fn method(&self) -> Method {
+        self.method.unwrap_or(match self {
+            Self { join_data: Some(_), .. } => Method::Brokered,
+            Self { password: Some(_), .. } => Method::Api,
+            Self { token: Some(_), .. } | Self { join_tokens: Some(_), .. } => Method::Token,
+            _ => Method::Brokered,
+        })
     }
 }
 
@@ -147,7 +148,9 @@ impl Args {
 pub enum State {
     Present,
     Requested,
+    /// Finishes or rolls back an interrupted join, and never starts one.
     #[serde(alias = "settled")]
+    #[option(internal)]
     Recovered,
 }
 
@@ -172,15 +175,25 @@ pub struct Output {
     #[result(returned = "with O(state=requested)")]
     pub join_request: Option<JoinRequest>,
     /// Name of this node.
-    #[result(returned = "with O(state=present) and V(recovered)")]
+    #[result(returned = "with O(state=present)")]
     pub node: Option<String>,
-    /// Name of the cluster, or null if the node is not in a cluster.
-    #[result(returned = "with O(state=present) and V(recovered)")]
+    /// Name of the cluster.
+    #[result(returned = "with O(state=present)", version_added = "1.3.0")]
+    pub cluster_name: Option<Option<String>>,
+    /// The former name of RV(cluster_name).
+    #[result(internal, returned = "with RV(cluster_name)")]
     pub cluster: Option<Option<String>>,
     #[result(flatten, returned = "with O(state=present), except for a join in check mode")]
     pub membership: Option<Membership>,
-    #[result(flatten, returned = "when the join fails, and with O(state=recovered)")]
+    #[result(internal, flatten, returned = "when the join fails, and with O(state=recovered)")]
     pub corosync: Option<CorosyncState>,
+}
+
+impl Output {
+    /// Returns a result that only names the node's cluster.
+    pub(super) fn in_cluster(name: Option<String>) -> Self {
+        Self { cluster_name: Some(name.clone()), cluster: Some(name), ..Self::default() }
+    }
 }
 
 /// The result of the state `requested`.
@@ -213,7 +226,15 @@ pub struct CorosyncState {
 pub static SPEC: Spec = Spec {
     options: Args::OPTIONS,
     relations: Relations {
-        mutually_exclusive: &[&["password", "credential"], &["token", "credential"], &["password", "token"]],
+        mutually_exclusive: &[
+            &["password", "credential"],
+            &["token", "credential"],
+            &["password", "token"],
+            &["join_tokens", "join_data"],
+            &["join_tokens", "credential"],
+            &["join_tokens", "password"],
+            &["join_tokens", "token"],
+        ],
         required_if: &[
             RequiredIf { option: "method", value: "api", requires: &["peer", "fingerprint"], any: false },
             RequiredIf { option: "method", value: "expect", requires: &["peer", "fingerprint"], any: false },
@@ -250,6 +271,7 @@ pub static SPEC: Spec = Spec {
          therefore determines success from the node's state afterwards.",
     ],
     seealso: &[
+        SeeAlso::Module("sddc.pve.pve_cluster_create", "Creates the cluster, and returns the join tokens."),
         SeeAlso::Module(
             "sddc.pve.pve_cluster_member",
             "Admits this node on a member and returns the join data.",
@@ -272,86 +294,77 @@ pub static SPEC: Spec = Spec {
              it restores the node's previous state and reports the reason.",
             "A node that is already a member is left unchanged. If a join was interrupted before the node got its \
              certificate, the module completes it.",
+            "The usual way is to run the module on all nodes with O(join_tokens), as in the first example.",
         ],
     )
 }
 .strip_docs();
 
-const EXAMPLES: &str = r#"- name: Join all new nodes with root's password, one at a time
-  sddc.pve.pve_cluster_join:
-    cluster_name: sddc-cluster
-    method: api
-    peer: 10.10.1.21
-    fingerprint: "{{ hostvars['node1'].node.info.fingerprint }}"
-    password: "{{ pve_join_password }}"
+const EXAMPLES: &str = r#"- name: Form a cluster without a password
+  hosts: proxmox_nodes
+  gather_facts: false
+  tasks:
+    - name: Check each node
+      sddc.pve.pve_preflight:
+        cluster_name: prod
+      register: checked
 
-- name: Generate a key on the joining node
-  sddc.pve.pve_cluster_join:
-    cluster_name: sddc-cluster
-    state: requested
-  register: request
+    - name: Create the cluster, and issue a token for each new node
+      sddc.pve.pve_cluster_create:
+        cluster_name: prod
+        preflight_results: "{{ groups.proxmox_nodes | map('extract', hostvars, 'checked') }}"
+      run_once: true
+      register: cluster
 
-- name: Join with the join data that a member returned for this key
-  sddc.pve.pve_cluster_join:
-    cluster_name: sddc-cluster
-    links:
-      - number: 0
-        address: 10.10.1.22
-    material: "{{ admission.join_material.node2 }}"
+    - name: Join the new nodes
+      sddc.pve.pve_cluster_join:
+        cluster_name: prod
+        join_tokens: "{{ cluster.join_tokens }}"
 
-- name: Admit the node on a member
-  sddc.pve.pve_cluster_member:
-    cluster_name: sddc-cluster
-    nodes: ["{{ request.join_request }}"]
-  delegate_to: node1
-  register: admitted
+- name: Add a node with root's password
+  hosts: node4
+  gather_facts: false
+  tasks:
+    - name: Get the fingerprint of a member
+      sddc.pve.pve_cluster_info:
+      delegate_to: node1
+      register: member
 
-- name: Join with the node's guests
-  sddc.pve.pve_cluster_join:
-    cluster_name: sddc-cluster
-    material: "{{ admitted.join_material[request.join_request.name] | default(omit) }}"
-    with_guests: true
+    - name: Join through the member's API
+      sddc.pve.pve_cluster_join:
+        cluster_name: prod
+        peer: 10.10.1.21
+        fingerprint: "{{ member.info.fingerprint }}"
+        password: "{{ root_password }}"
 
-- name: Issue a ticket for the joining node on a member
-  sddc.pve.pve_join_credential:
-    cluster_name: sddc-cluster
-    type: ticket
-    node: node2
-    public_key: "{{ request.join_request.public_key }}"
-  delegate_to: node1
-  register: ticket
+- name: Add a node with a ticket, which works even if root has a second factor
+  hosts: node5
+  gather_facts: false
+  tasks:
+    - name: Get the fingerprint of a member
+      sddc.pve.pve_cluster_info:
+      delegate_to: node1
+      register: member
 
-- name: Join with the ticket
-  sddc.pve.pve_cluster_join:
-    cluster_name: sddc-cluster
-    method: ticket
-    peer: 10.10.1.21
-    fingerprint: "{{ hostvars['node1'].node.info.fingerprint }}"
-    credential: "{{ ticket.credential }}"
+    - name: Generate a key on the joining node
+      sddc.pve.pve_cluster_join:
+        cluster_name: prod
+        state: requested
+      register: request
 
-- name: Issue a single-use SSH key for the joining node on a member
-  sddc.pve.pve_join_credential:
-    cluster_name: sddc-cluster
-    type: ssh_key
-    node: node2
-    public_key: "{{ request.join_request.public_key }}"
-    from: [10.10.1.22]
-    ttl: 300
-  delegate_to: node1
-  register: key
+    - name: Issue a ticket for that key on the member
+      sddc.pve.pve_join_credential:
+        type: ticket
+        node: "{{ request.join_request.name }}"
+        public_key: "{{ request.join_request.public_key }}"
+      delegate_to: node1
+      register: ticket
 
-- name: Join over SSH with the key
-  sddc.pve.pve_cluster_join:
-    cluster_name: sddc-cluster
-    method: ssh
-    peer: 10.10.1.21
-    host_keys:
-      - ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAICLVWHPjk1JdyQdmfQXwktDJzhXLQ30QV4N9U9N7zVoF
-    credential: "{{ key.credential }}"
-
-- name: Join with a token
-  sddc.pve.pve_cluster_join:
-    cluster_name: sddc-cluster
-    method: token
-    token: "{{ pve_join_token }}"
+    - name: Join with the ticket
+      sddc.pve.pve_cluster_join:
+        cluster_name: prod
+        method: ticket
+        peer: 10.10.1.21
+        fingerprint: "{{ member.info.fingerprint }}"
+        credential: "{{ ticket.credential }}"
 "#;

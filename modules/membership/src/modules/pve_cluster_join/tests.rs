@@ -7,6 +7,7 @@ mod credentials;
 mod guests;
 mod handover;
 mod issuing;
+mod join_tokens;
 mod peer;
 mod rollback;
 mod root_keys;
@@ -375,7 +376,7 @@ fn refused_join_leaves_the_node_unchanged() {
         api_args(),
         "high availability is active on peer 10.88.0.11",
     );
-    assert_refused(&no_change, json!({"cluster_name": "oracle"}), "requires the option \"material\"");
+    assert_refused(&no_change, json!({"cluster_name": "oracle"}), "there is nothing to join with");
     let standalone = json!([{"type": "node", "name": "pve1", "online": 1, "nodeid": 0}]);
     assert_refused(&|fake| with_peer(fake, json!([]), standalone.clone()), api_args(), "is not in a cluster");
     let same_name = json!([{"name": "pve2", "nodeid": "1", "quorum_votes": "1", "ring0_addr": "10.88.0.55"}]);

@@ -49,9 +49,8 @@ pub struct Output {
     pub changes: Vec<String>,
     /// Whether changes are still pending, which is only the case in check mode.
     pub is_due: bool,
-    /// The links that are added to each member, including temporary ones, in the format that M(sddc.pve.pve_link_probe)
-    /// accepts.
-    #[result(sample = r#"{"node1": [{"number": 0, "address": "10.10.3.21"}]}"#)]
+    /// The links that are added to each member, including temporary ones, by node name.
+    #[result(internal, sample = r#"{"node1": [{"number": 0, "address": "10.10.3.21"}]}"#)]
     pub new_links: BTreeMap<String, Vec<LinkAddress>>,
     /// All addresses of the previous and the new links.
     pub addresses: BTreeSet<String>,
@@ -95,13 +94,15 @@ pub static SPEC: Spec = Spec {
 }
 .strip_docs();
 
-const EXAMPLES: &str = r"- name: Add a second link
+const EXAMPLES: &str = r#"- name: Add a second link
   sddc.pve.pve_cluster_links:
-    cluster_name: sddc-cluster
+    cluster_name: prod
     hosts:
       - host: node1
         links: [{number: 1, address: 10.10.2.21}]
       - host: node2
         links: [{number: 1, address: 10.10.2.22}]
+      - host: node3
+        links: [{number: 1, address: 10.10.2.23}]
   run_once: true
-";
+"#;

@@ -105,13 +105,15 @@ fn conf_diff(before: String, after: String) -> Diff {
     Diff::text("/etc/pve/corosync.conf", before, after)
 }
 
-fn output(decision: admission::Decision, join_material: Map<String, Value>) -> Output {
+fn output(decision: admission::Decision, join_data: Map<String, Value>) -> Output {
     let admission = Admission {
-        join_material,
+        join_material: join_data.clone(),
+        join_data,
         admitted: decision.to_admit.into_iter().map(|new_node| new_node.name).collect(),
         pending: decision.pending,
         online: decision.online,
-        absent: decision.offline_members,
+        absent: decision.offline_members.clone(),
+        offline: decision.offline_members,
     };
     Output { admission: Some(admission), ..Output::default() }
 }

@@ -24,9 +24,6 @@ pub struct Args {
     /// V(present) admits the nodes. It adds them to the cluster configuration and returns the data that they need to
     /// join.
     ///
-    /// V(prepared) adds no node, but prepares corosync.conf for nodes that then join with C(pvecm add). It removes the
-    /// same quorum options as V(present).
-    ///
     /// V(absent) removes nodes from the cluster once they are powered off or separated. It also removes their
     /// leftovers: their directories in C(/etc/pve/nodes) (a copy is kept), their root keys, the host keys for their
     /// names and addresses, and their names in HA rules and groups.
@@ -59,11 +56,11 @@ pub struct Args {
     pub ignore: Vec<String>,
     /// IDs of the refusals that the caller resolves before the removal, for example by separating the nodes. They are
     /// not reported. Used only in check mode, with O(state=absent).
-    #[option(default = [])]
+    #[option(internal, default = [])]
     pub foreseen: Vec<String>,
     /// Fingerprints of root's SSH keys on the remaining members. O(state=absent) does not revoke them, even if a
     /// removed node has the same key.
-    #[option(default = [], not_secret)]
+    #[option(internal, default = [], not_secret)]
     pub member_keys: Vec<String>,
     #[option(like = AUDIT)]
     pub audit: AuditPolicy,
@@ -77,6 +74,8 @@ pub struct Args {
 #[serde(rename_all = "lowercase")]
 pub enum State {
     Present,
+    /// Adds no node, but removes the same quorum options, for nodes that then join with `pvecm add`.
+    #[option(internal)]
     Prepared,
     Absent,
 }
@@ -102,12 +101,12 @@ pub struct NodeArgs {
     #[option(not_secret)]
     pub public_key: Option<String>,
     /// Whether it has been verified, over a direct connection to the node, that its corosync is stopped and its
-    /// configuration is removed. A failed join reports this in RV(sddc.pve.pve_cluster_join#module:stopped). Used with
-    /// O(state=absent).
+    /// configuration is removed. That is the case after M(sddc.pve.pve_cluster_reset), and after a join that was rolled
+    /// back. Used with O(state=absent).
     #[option(default = false)]
     pub proven_stopped: bool,
-    /// Number of nodes in the cluster before the node's join. A failed join reports this in
-    /// RV(sddc.pve.pve_cluster_join#module:nodes_before). Used with O(state=absent).
+    /// Number of nodes in the cluster before the node's join. A failed join reports this. Used with O(state=absent).
+    #[option(internal)]
     pub nodes_before: Option<usize>,
     /// Fingerprints of root's SSH keys on the node, from RV(sddc.pve.pve_cluster_info#module:info.root_keys).
     /// O(state=absent) revokes them, in addition to keys with the comment C(root@NAME).
@@ -115,7 +114,7 @@ pub struct NodeArgs {
     pub root_keys: Vec<String>,
     /// Whether the node rejoins immediately, in which case O(nodes[].root_keys) stay authorised. Used with
     /// O(state=absent).
-    #[option(default = false)]
+    #[option(internal, default = false)]
     pub rejoins: bool,
 }
 
@@ -151,7 +150,10 @@ pub struct Output {
 pub struct Admission {
     /// The join data for each node with O(nodes[].public_key), encrypted with that key. It contains the corosync
     /// authkey, but only the node that generated the key can decrypt it, and only once.
-    #[result(returned = "unless O(state=absent), but it is empty in check mode")]
+    #[result(returned = "unless O(state=absent), but it is empty in check mode", version_added = "1.3.0")]
+    pub join_data: Map<String, Value>,
+    /// The former name of RV(join_data).
+    #[result(internal)]
     pub join_material: Map<String, Value>,
     /// Nodes that this run added to corosync.conf.
     pub admitted: Vec<String>,
@@ -161,6 +163,10 @@ pub struct Admission {
     pub online: Vec<String>,
     /// Members that are offline during the admission. They come back with an outdated corosync.conf, cannot reconnect,
     /// and disrupt the other members until C(sddc.pve.site) or C(sddc.pve.recover) gives them the new file.
+    #[result(version_added = "1.3.0")]
+    pub offline: Vec<String>,
+    /// The former name of RV(offline).
+    #[result(internal)]
     pub absent: Vec<String>,
 }
 
@@ -218,9 +224,8 @@ pub static SPEC: Spec = Spec {
         "A node that was admitted in a batch is only removed if every other node that was admitted but never came \
          online is also verified to be stopped. A node that starts with an outdated corosync.conf hangs.",
         "Removing the second node from a cluster without quorum requires C(pvecm expected 1). The module runs it \
-         only with O(nodes[].proven_stopped=true), and only if a journal shows that it was the cluster's second node. That \
-         can be the journal of the admission on this member, or the journal of the join, as passed in \
-         O(nodes[].nodes_before).",
+         only with O(nodes[].proven_stopped=true), and only if the journal of an admission on this member shows that \
+         it was the cluster's second node.",
     ],
     seealso: &[
         SeeAlso::Module("sddc.pve.pve_cluster_join", "Generates the key and consumes the join data."),
@@ -233,7 +238,7 @@ pub static SPEC: Spec = Spec {
     requirements: &[REQUIRES_ROOT],
     ..Spec::new(
         "pve_cluster_member",
-        "Admit nodes to a Proxmox VE cluster from one of its members",
+        "Admit nodes to a Proxmox VE cluster or remove them, from one of its members",
         &[
             "Runs on a quorate member. Adds new nodes to the cluster configuration, and returns the data that they \
              need to become members, encrypted with a key that each node generated.",
@@ -244,47 +249,52 @@ pub static SPEC: Spec = Spec {
 }
 .strip_docs();
 
-const EXAMPLES: &str = r#"- name: Request a key from the joining node
-  sddc.pve.pve_cluster_join:
-    cluster_name: sddc-cluster
-    state: requested
-  register: request
+const EXAMPLES: &str = r#"- name: Add a node, with any guests that it has
+  hosts: node4
+  gather_facts: false
+  tasks:
+    - name: Generate a key on the joining node
+      sddc.pve.pve_cluster_join:
+        cluster_name: prod
+        state: requested
+      register: request
 
-- name: Admit all new nodes in one call, so that they can join together
-  sddc.pve.pve_cluster_member:
-    cluster_name: sddc-cluster
-    nodes: "{{ ansible_play_hosts | map('extract', hostvars, ['request', 'join_request']) | list }}"
-  delegate_to: node1
-  run_once: true
-  register: admissions
+    - name: Admit the node on a member
+      sddc.pve.pve_cluster_member:
+        cluster_name: prod
+        nodes:
+          - name: "{{ request.join_request.name }}"
+            public_key: "{{ request.join_request.public_key }}"
+            # The same link numbers as the cluster's.
+            links:
+              - {number: 0, address: 10.10.1.24}
+              - {number: 1, address: 10.10.2.24}
+      delegate_to: node1
+      register: admitted
 
-- name: Admit one node with explicit links
-  sddc.pve.pve_cluster_member:
-    cluster_name: sddc-cluster
-    nodes:
-      - name: node2
-        links:
-          - number: 0
-            address: 10.10.1.22
-        public_key: "{{ request.join_request.public_key }}"
-  delegate_to: node1
-  register: admission
+    - name: Join with the data that the member returned
+      sddc.pve.pve_cluster_join:
+        cluster_name: prod
+        join_data: "{{ admitted.join_data[request.join_request.name] | default(omit) }}"
+        with_guests: true
 
-- name: Remove a node that never came online
-  sddc.pve.pve_cluster_member:
-    cluster_name: sddc-cluster
-    state: absent
-    only_pending: true
-    nodes:
-      - name: node2
-  delegate_to: node1
+- name: Remove a node that has no guests
+  hosts: node4
+  gather_facts: false
+  tasks:
+    - name: Separate the node from the cluster
+      sddc.pve.pve_cluster_reset:
+        confirm: prod
+        scope: leaving
+      register: separated
 
-- name: Remove a member that is powered off, and its leftovers
-  sddc.pve.pve_cluster_member:
-    cluster_name: sddc-cluster
-    state: absent
-    nodes:
-      - name: node4
-        address: 10.10.1.24
-  delegate_to: node1
+    - name: Remove the node from the cluster's configuration, and its keys from each remaining member
+      sddc.pve.pve_cluster_member:
+        cluster_name: prod
+        state: absent
+        nodes:
+          - name: "{{ separated.node }}"
+            proven_stopped: true
+      delegate_to: "{{ item }}"
+      loop: [node1, node2, node3]
 "#;

@@ -147,7 +147,6 @@ pub static SPEC: Spec = Spec {
          so that Ansible shows the diff. Otherwise it is V(false).",
     ],
     supports_diff: true,
-    examples: EXAMPLES,
     notes: &[
         "The result depends only on the arguments, so the module needs to run only once, on any host of the play.",
         "V(create) is planned only if the facts of B(every) node in O(nodes) were gathered and none of them is a \
@@ -183,26 +182,3 @@ pub static SPEC: Spec = Spec {
     )
 }
 .strip_docs();
-
-const EXAMPLES: &str = r#"- name: Gather the facts of all nodes
-  sddc.pve.pve_cluster_info:
-  register: node
-
-- name: Plan the cluster
-  sddc.pve.pve_cluster_plan_info:
-    cluster_name: sddc-cluster
-    nodes:
-      - name: node1
-        address: 10.10.1.21
-        info: "{{ hostvars['node1'].node.info | default(omit) }}"
-      - name: node2
-        address: 10.10.1.22
-        info: "{{ hostvars['node2'].node.info | default(omit) }}"
-  run_once: true
-  register: cluster
-
-- name: Show the plan
-  ansible.builtin.debug:
-    var: cluster.report
-  run_once: true
-"#;

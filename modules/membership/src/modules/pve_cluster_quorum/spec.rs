@@ -37,11 +37,11 @@ pub struct Output {
 
 /// The module specification.
 pub static SPEC: Spec = Spec {
+    is_internal: true,
     options: Args::OPTIONS,
     supports_check_mode: true,
     check_mode_details: &["Runs the same checks as a real run and shows the resulting corosync.conf."],
     supports_diff: true,
-    examples: EXAMPLES,
     notes: &[
         "Run this module on every surviving member, first in check mode. Each survivor tries to connect to the \
          addresses of the lost members.",
@@ -66,17 +66,3 @@ pub static SPEC: Spec = Spec {
     )
 }
 .strip_docs();
-
-const EXAMPLES: &str = r#"- name: Gather the facts of the survivor
-  sddc.pve.pve_cluster_info:
-  register: node
-
-- name: Continue without the two lost members
-  sddc.pve.pve_cluster_quorum:
-    cluster_name: sddc-cluster
-    nodes:
-      - name: node1
-        address: 10.10.1.21
-        info: "{{ hostvars['node1'].node.info }}"
-    gone: [node2, node3]
-"#;

@@ -90,10 +90,10 @@ pub struct Diagnosis {
 
 /// The module specification.
 pub static SPEC: Spec = Spec {
+    is_internal: true,
     options: Args::OPTIONS,
     supports_check_mode: true,
     check_mode_details: &["Reports which remedies would be applied on this node."],
-    examples: EXAMPLES,
     notes: &[
         "The configuration of a quorate member is authoritative. If no member is quorate, a newer corosync.conf is \
          only distributed if every node in it has responded. Otherwise the unreachable nodes may be the working \
@@ -122,21 +122,3 @@ pub static SPEC: Spec = Spec {
     )
 }
 .strip_docs();
-
-const EXAMPLES: &str = r#"- name: Gather the facts of all nodes
-  sddc.pve.pve_cluster_info:
-  register: node
-
-- name: Diagnose the cluster
-  sddc.pve.pve_cluster_recover:
-    cluster_name: sddc-cluster
-    nodes:
-      - name: node1
-        address: 10.10.1.21
-        info: "{{ hostvars['node1'].node.info | default(omit) }}"
-      - name: node2
-        address: 10.10.1.22
-        info: "{{ hostvars['node2'].node.info | default(omit) }}"
-  run_once: true
-  register: diagnosis
-"#;

@@ -125,12 +125,8 @@ pub static SPEC: Spec = Spec {
 }
 .strip_docs();
 
-const EXAMPLES: &str = r"- name: Dissolve the whole cluster
+const EXAMPLES: &str = r#"- name: Dissolve the whole cluster
   sddc.pve.pve_cluster_reset:
-    confirm: sddc-cluster
+    confirm: prod
     scope: cluster
-
-- name: Clean up a node that was removed from its cluster while it was offline
-  sddc.pve.pve_cluster_reset:
-    confirm: sddc-cluster
-";
+"#;

@@ -54,11 +54,11 @@ pub struct Output {
 
 /// The module specification.
 pub static SPEC: Spec = Spec {
+    is_internal: true,
     options: Args::OPTIONS,
     supports_check_mode: true,
     supports_diff: true,
     check_mode_details: &["Reports what would be repaired and shows the diff. Does not take the lock."],
-    examples: EXAMPLES,
     notes: &[
         "B(Known hosts:) The module checks C(/etc/pve/priv/known_hosts), C(ssh_known_hosts) and C(ssh_known_hosts2) \
          in C(/etc/ssh), C(known_hosts) and C(known_hosts2) in C(/root/.ssh), and \
@@ -100,25 +100,3 @@ pub static SPEC: Spec = Spec {
     )
 }
 .strip_docs();
-
-const EXAMPLES: &str = r#"- name: Gather the facts of the nodes
-  sddc.pve.pve_cluster_info:
-  register: node
-
-- name: Repair host keys and certificates
-  sddc.pve.pve_cluster_trust:
-    cluster_name: sddc-cluster
-    nodes:
-      - name: node1
-        address: 10.10.1.21
-        info: "{{ hostvars['node1'].node.info }}"
-      - name: node2
-        address: 10.10.1.22
-        info: "{{ hostvars['node2'].node.info }}"
-
-- name: Renew the certificate if it expires within three months
-  sddc.pve.pve_cluster_trust:
-    cluster_name: sddc-cluster
-    nodes: []
-    renew_days: 90
-"#;

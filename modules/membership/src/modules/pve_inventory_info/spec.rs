@@ -142,7 +142,6 @@ pub static SPEC: Spec = Spec {
     options: Args::OPTIONS,
     supports_check_mode: true,
     check_mode_details: &["The module is read-only, so it behaves the same in check mode."],
-    examples: EXAMPLES,
     notes: &[
         "The result depends only on the arguments, so the module needs to run only once, on any host of the play.",
         "Values that are missing from the inventory are taken from the node: its name if the host is specified by \
@@ -164,19 +163,3 @@ pub static SPEC: Spec = Spec {
     )
 }
 .strip_docs();
-
-const EXAMPLES: &str = r#"- name: Gather the facts of all nodes
-  sddc.pve.pve_cluster_info:
-  register: node
-
-- name: Convert the hosts to nodes
-  sddc.pve.pve_inventory_info:
-    cluster_name: sddc-cluster
-    hosts:
-      - host: node1
-        info: "{{ hostvars['node1'].node.info | default(omit) }}"
-      - host: node2
-        info: "{{ hostvars['node2'].node.info | default(omit) }}"
-  run_once: true
-  register: inventory
-"#;

@@ -227,7 +227,10 @@ fn issue_token(node: &Node, check_mode: bool, args: &Args, steps: &mut Steps) ->
                 output.credential =
                     Some(encrypt_credential(node, args, key, &issued.id, &issued.text, issued.expires)?)
             }
-            None => output.join_string = Some(issued.text.expose_secret().to_owned()),
+            None => {
+                output.token = Some(issued.text.expose_secret().to_owned());
+                output.join_string.clone_from(&output.token);
+            }
         }
         Ok((msg, output))
     });

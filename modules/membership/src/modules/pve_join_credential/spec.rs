@@ -88,7 +88,13 @@ pub struct Output {
     pub credential: Option<String>,
     /// The complete token, which contains its secret, the members' addresses and host keys, the cluster name and the
     /// expiry time. B(This value is secret:) set C(no_log: true) on the task.
-    #[result(returned = "for O(type=token) without O(public_key), except in check mode")]
+    #[result(
+        returned = "for O(type=token) without O(public_key), except in check mode",
+        version_added = "1.3.0"
+    )]
+    pub token: Option<String>,
+    /// The former name of RV(token).
+    #[result(internal, returned = "with RV(token)")]
     pub join_string: Option<String>,
     /// IDs of the tokens that were revoked or pruned.
     #[result(returned = "when tokens or keys are issued, revoked or pruned, and when a password is revoked")]
@@ -134,31 +140,23 @@ pub static SPEC: Spec = Spec {
 
 const EXAMPLES: &str = r#"- name: Issue a token that is valid for one hour and for one node
   sddc.pve.pve_join_credential:
-    cluster_name: sddc-cluster
     type: token
     node: node4
     ttl: 3600
+  run_once: true
   no_log: true
-  register: token
+  register: issued
 
-- name: Issue a ticket that is encrypted for the joining node
+- name: Revoke the token
   sddc.pve.pve_join_credential:
-    cluster_name: sddc-cluster
-    type: ticket
-    node: node2
-    public_key: "{{ request.join_request.public_key }}"
-  register: ticket
-
-- name: Revoke a token
-  sddc.pve.pve_join_credential:
-    cluster_name: sddc-cluster
     type: token
     state: absent
-    id: k3x9mqp2ab
+    id: "{{ issued.id }}"
+  run_once: true
 
 - name: Clean up expired tokens
   sddc.pve.pve_join_credential:
-    cluster_name: sddc-cluster
     type: token
     state: pruned
+  run_once: true
 "#;

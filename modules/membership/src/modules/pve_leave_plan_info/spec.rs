@@ -53,7 +53,6 @@ pub static SPEC: Spec = Spec {
     options: Args::OPTIONS,
     supports_check_mode: true,
     check_mode_details: &["The module never changes anything."],
-    examples: EXAMPLES,
     seealso: &[
         SeeAlso::Module("sddc.pve.pve_cluster_reset", "Separates a node."),
         SeeAlso::Module("sddc.pve.pve_cluster_member", "Removes a node from the cluster."),
@@ -69,18 +68,3 @@ pub static SPEC: Spec = Spec {
     )
 }
 .strip_docs();
-
-const EXAMPLES: &str = r#"- name: Plan the removal of a node that is offline
-  sddc.pve.pve_leave_plan_info:
-    cluster_name: sddc-cluster
-    nodes:
-      - name: node1
-        address: 10.10.1.21
-        # From sddc.pve.pve_cluster_info.
-        info: {node: node1, state: member, cluster: {name: sddc-cluster}}
-      - name: node2
-        address: 10.10.1.22
-    leave: [node2]
-  run_once: true
-  register: leaving
-"#;

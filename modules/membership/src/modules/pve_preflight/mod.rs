@@ -7,11 +7,12 @@ use std::time::Duration;
 
 use ansible_module::{Failure, Module, ModuleResult, Outcome};
 use formats::facts::NodeFacts;
-use formats::finding::{Finding, Status, fatal_lines, warning_lines};
+use formats::finding::{Finding, Status, fatal_lines, unaccepted_warning_lines};
 use host::Node;
 use module_support::steps::Steps;
 use observe::gather::gather;
 
+use crate::credential::seal;
 use crate::preflight::{self, Purpose, Requirements};
 use spec::{Args, Output};
 
@@ -29,7 +30,7 @@ pub fn run(node: &Node, args: Args, _check_mode: bool) -> ModuleResult<Output> {
 /// Runs the checks on facts that have just been gathered.
 pub fn check(node: &Node, mut args: Args, facts: &NodeFacts, mut steps: Steps) -> ModuleResult<Output> {
     let timeout = Duration::from_secs(args.timeout);
-    let purpose = purpose(args.purpose.value, facts, &args.cluster_name);
+    let purpose = purpose(args.purpose.unwrap_or(Purpose::Join), facts, &args.cluster_name);
     let is_report_only = args.report_only;
     let own_name = args.node.clone().unwrap_or_else(|| facts.node.clone());
     let nodes = nodes::complete(args.nodes.take().unwrap_or_default(), &own_name, facts);
@@ -47,9 +48,12 @@ pub fn check(node: &Node, mut args: Args, facts: &NodeFacts, mut steps: Steps) -
     let ok = fatal.is_empty();
     let msg = summary(facts, &checks, &fatal);
     if !is_report_only {
-        steps.warnings = warning_lines(&checks);
+        steps.warnings = unaccepted_warning_lines(&checks);
     }
-    let output = Output { checks, ok, is_member: is_member(facts, &requirements.cluster_name) };
+    let is_member = is_member(facts, &requirements.cluster_name);
+    // Only a join with a token needs the key, and pve_cluster_create reports if it is missing.
+    let public_key = seal::permanent_public_key(node).unwrap_or_default();
+    let output = Output { checks, ok, is_member, node: facts.node.clone(), public_key };
     let result = match ok || is_report_only {
         true => Ok(Outcome::unchanged(msg).returning(output)),
         false => Err(Failure::new(msg).returning(output)),
@@ -70,7 +74,7 @@ fn is_member(facts: &NodeFacts, cluster_name: &str) -> bool {
 /// Returns the checks that only warn, because they were not explicitly requested and a cluster can be formed even if
 /// they fail.
 fn advisory_checks(args: &Args) -> Vec<&'static str> {
-    let defaulted = [(args.bridges.is_given, "bridge-up"), (args.purpose.is_given, "no-guests")];
+    let defaulted = [(args.bridges.is_some(), "bridge-up"), (args.purpose.is_some(), "no-guests")];
     let defaulted = defaulted.into_iter().filter(|(is_given, _)| !is_given).map(|(_, id)| id);
     defaulted.chain(["time-synchronised", "services-enabled", "links-connected"]).collect()
 }
@@ -149,15 +153,11 @@ mod tests {
     }
 
     #[test]
-    fn ignored_failure_is_reported_as_a_warning() {
+    fn ignored_failure_is_counted_but_causes_no_warning() {
         let fake = Fake::standalone("pve1", "10.88.0.11");
         let call = invocation(&MODULE, args(json!({"bridges": ["vmbr9"], "ignore": ["bridge-up"]})));
         let outcome = run_module(run, &fake.node(), &call).unwrap();
-        let hint = "correct /etc/network/interfaces, then run ifreload -a";
-        assert_eq!(
-            outcome.warnings,
-            [format!("ignored: [ERROR bridge-up] bridge vmbr9 does not exist ({hint})")]
-        );
+        assert_eq!(outcome.warnings, [""; 0]);
         assert!(outcome.msg.ends_with(", 1 ignored"));
     }
 
@@ -248,6 +248,20 @@ mod tests {
         assert_fails(json!({"nodes": ["pve1", "pve2.a.example", "pve2.b.example"]}), "inventory-consistent");
         fake.machine().names.insert("pve1".into(), vec!["127.0.1.1".into()]);
         assert_fails(json!({}), "own-name-resolves");
+    }
+
+    #[test]
+    fn misspelt_method_is_refused() {
+        for method in ["API", "nonsense"] {
+            let args =
+                json!({"_ansible_module_name": "pve_preflight", "cluster_name": "prod", "method": method});
+            let node = Fake::standalone("pve1", "10.88.0.11").node();
+            let result = ansible_module::call(&[&MODULE], &node, args.as_object().unwrap().clone());
+            assert!(
+                result["msg"].as_str().unwrap().contains("must be one of: brokered, ticket, api"),
+                "{result:?}"
+            );
+        }
     }
 
     #[test]

@@ -2,13 +2,13 @@
 
 #![allow(missing_docs, reason = "shared options and choices are documented in the option descriptions")]
 
-use ansible_module::{Kind, Opt, Options, OrDefault, Returns, SeeAlso, Spec};
+use ansible_module::{Kind, Opt, Options, Returns, SeeAlso, Spec};
 use formats::finding::Finding;
 use formats::inventory::DesiredNode;
 use module_support::limits;
 use module_support::shared_spec::{CLUSTER_NAME, NODE, PORTS, REQUIRES_ROOT, TIMEOUT_RANGE};
 use module_support::steps::Timing;
-use serde::{Deserialize, Deserializer};
+use serde::Deserialize;
 
 use crate::preflight::{Purpose, RequiredFile, Requirements};
 
@@ -25,21 +25,26 @@ pub struct Args {
     #[option(options = NAMED_NODE, shorthand = "name", max_items = limits::NODES)]
     pub nodes: Option<Vec<DesiredNode>>,
     /// This node's name in O(nodes). Defaults to the host name up to the first dot.
+    #[option(internal)]
     pub node: Option<String>,
     /// The node's intended role. V(join) requires that the node has no guests. V(create), for the first node of a
     /// cluster, and V(member) do not. V(member) also does not require corosync to be stopped.
-    #[option(choices = ["join", "create", "member"], default = "join")]
-    #[serde(deserialize_with = "purpose")]
-    pub purpose: OrDefault<Purpose>,
-    /// The join method, as passed to O(sddc.pve.pve_cluster_join#module:method) or to the role. Some settings matter
-    /// only for certain methods.
+    ///
+    /// If this option is omitted, the node is checked for V(join), but guests cause only a warning unless O(nodes)
+    /// contains addresses. A node that is already in O(cluster_name) is always checked as a member.
+    #[option(choices = ["join", "create", "member"])]
+    pub purpose: Option<Purpose>,
+    /// The join method, as in O(sddc.pve.pve_cluster_join#module:method). V(auto) is the method of the role
+    /// P(sddc.pve.cluster#role) that uses a temporary password. If this option is omitted, the checks of the C(root@pam)
+    /// account are skipped.
+    #[option(choices = ["brokered", "ticket", "api", "expect", "token", "ssh", "auto"])]
     pub method: Option<String>,
     /// Whether the node imports its guests when it joins. See O(sddc.pve.pve_cluster_join#module:with_guests).
     #[option(default = false)]
     pub with_guests: bool,
-    /// The bridges that must exist and be up.
-    #[option(default = ["vmbr0"])]
-    pub bridges: OrDefault<Vec<String>>,
+    /// The bridges that must exist and be up. If this option is omitted, C(vmbr0) is checked, but a problem with it
+    /// causes only a warning unless O(nodes) contains addresses.
+    pub bridges: Option<Vec<String>>,
     /// The TCP ports that must be reachable on every other node. Connections are made in parallel, each with a timeout
     /// of 3 seconds.
     #[option(default = [22, 8006], range = PORTS)]
@@ -48,16 +53,17 @@ pub struct Args {
     #[option(default = [])]
     pub packages: Vec<String>,
     /// The files that must have specific content.
-    #[option(kind = Dict, options = FILE, default = [])]
+    #[option(internal, kind = Dict, options = FILE, default = [])]
     pub files: Vec<RequiredFile>,
-    /// The checks whose failure is only reported as a warning. The mandatory checks V(not-in-foreign-cluster),
-    /// V(no-name-clash) and V(no-guests) protect data and cannot be ignored.
+    /// IDs of checks whose failure is known and accepted. They still run and are returned, but cause neither a failure
+    /// nor a warning. The mandatory checks V(not-in-foreign-cluster), V(no-name-clash) and V(no-guests) protect data
+    /// and cannot be ignored.
     #[option(default = [])]
     pub ignore: Vec<String>,
-    /// The checks to skip. Mandatory checks always run.
+    /// IDs of checks to skip. Mandatory checks always run.
     #[option(default = [])]
     pub skip: Vec<String>,
-    /// The only checks to run. By default, all checks run.
+    /// IDs of the only checks to run. By default, all checks run.
     pub only: Option<Vec<String>>,
     /// Return the findings without failing or warning. This is intended for a play that repairs the problems it finds.
     #[option(default = false)]
@@ -73,7 +79,7 @@ impl From<Args> for Requirements {
         Self {
             cluster_name: args.cluster_name,
             own_name: args.node.unwrap_or_default(),
-            bridges: args.bridges.value,
+            bridges: args.bridges.unwrap_or_else(|| vec!["vmbr0".to_owned()]),
             ports: args.ports,
             packages: args.packages,
             files: args.files,
@@ -87,15 +93,6 @@ impl From<Args> for Requirements {
     }
 }
 
-fn purpose<'de, D: Deserializer<'de>>(deserializer: D) -> Result<OrDefault<Purpose>, D::Error> {
-    Ok(match String::deserialize(deserializer)?.as_str() {
-        "create" => Purpose::Create,
-        "member" => Purpose::Member,
-        _ => Purpose::Join,
-    }
-    .into())
-}
-
 /// The module's result.
 #[derive(Default, Returns)]
 #[result(shared = Timing)]
@@ -106,6 +103,13 @@ pub struct Output {
     pub ok: bool,
     /// Whether the node is already a member of O(cluster_name).
     pub is_member: bool,
+    /// Name of this node.
+    #[result(version_added = "1.3.0")]
+    pub node: String,
+    /// The key for which M(sddc.pve.pve_cluster_create) encrypts this node's join token. It is derived from the node's
+    /// private SSH host key, and is C(null) if that cannot be read.
+    #[result(version_added = "1.3.0")]
+    pub public_key: Option<String>,
 }
 
 const FILE: &[Opt] = &[
@@ -122,10 +126,7 @@ pub static SPEC: Spec = Spec {
     examples: EXAMPLES,
     notes: NOTES,
     seealso: &[
-        SeeAlso::Module(
-            "sddc.pve.pve_cluster_plan_info",
-            "Decides which node creates the cluster and which nodes join it.",
-        ),
+        SeeAlso::Module("sddc.pve.pve_cluster_create", "Takes the results of all nodes, and creates the cluster."),
         SeeAlso::Module("sddc.pve.pve_cluster_info", "Returns the facts that the checks evaluate."),
     ],
     requirements: &[REQUIRES_ROOT],
@@ -136,11 +137,10 @@ pub static SPEC: Spec = Spec {
         &[
             "Runs all checks even if one fails, and then fails once with every finding and its remedy.",
             "A check that could not be performed is reported as such and counts as failed.",
-            "Unless O(nodes) contains addresses, problems that do not prevent a join are only warnings. These are an \
-             unsynchronised clock, a missing bridge if O(bridges) is omitted, and guests if O(purpose) is omitted, \
-             because the node may be the one that creates the cluster. M(sddc.pve.pve_cluster_join) refuses a node \
-             with guests in any case.",
-            "A node that is already in O(cluster_name) is checked as a member, regardless of O(purpose).",
+            "Unless O(nodes) contains addresses, problems that do not prevent a join, such as an unsynchronised clock, \
+             are only warnings.",
+            "To form a cluster, run the module on every node, register its result, and pass all results to \
+             M(sddc.pve.pve_cluster_create).",
         ],
     )
 }
@@ -149,28 +149,37 @@ pub static SPEC: Spec = Spec {
 /// The node options that other modules use, except that the address is optional.
 const NAMED_NODE: &[Opt] = &{
     let [name, address, links, nodeid, votes, version, host, info] = NODE;
-    [name, Opt { required: false, ..address }, links, nodeid, votes, version, host, info]
+    [
+        name,
+        Opt { required: false, ..address },
+        links,
+        nodeid,
+        votes,
+        version.internal(),
+        host.internal(),
+        info.internal(),
+    ]
 };
 
 /// The notes that precede the table of checks.
 const NOTES: &[&str] = &[
-    "The checks cover everything that C(PVE::Cluster::Setup::assert_joinable) in pve-cluster checks, and more. Some \
-     checks compare this node with the others, using the facts in O(nodes[].info). Nodes without facts are left out \
-     of these comparisons.",
+    "The checks cover everything that C(PVE::Cluster::Setup::assert_joinable) in pve-cluster checks, and more. Those \
+     that compare the facts of several nodes run only in the role P(sddc.pve.cluster#role).",
 ];
 
 const EXAMPLES: &str = r#"- name: Check each node on its own
   sddc.pve.pve_preflight:
-    cluster_name: sddc-cluster
+    cluster_name: prod
+  register: checked
 
 - name: Check the nodes of an inventory group
   sddc.pve.pve_preflight:
-    cluster_name: sddc-cluster
+    cluster_name: prod
     nodes: "{{ groups.proxmox_nodes }}"
 
 - name: Check that the nodes can reach each other and that their links match
   sddc.pve.pve_preflight:
-    cluster_name: sddc-cluster
+    cluster_name: prod
     nodes:
       - name: node1
         address: 10.10.1.21
@@ -178,18 +187,19 @@ const EXAMPLES: &str = r#"- name: Check each node on its own
       - name: node2
         address: 10.10.1.22
         links: [{number: 0, address: 10.10.1.22}]
+      - name: node3
+        address: 10.10.1.23
+        links: [{number: 0, address: 10.10.1.23}]
 
-- name: Check a node with a second bridge and an externally managed time service
+- name: Check a node whose bridge must be up, and whose time service is managed externally
   sddc.pve.pve_preflight:
-    cluster_name: sddc-cluster
-    nodes: "{{ my_nodes }}"
-    bridges: [vmbr0, vmbr1]
+    cluster_name: prod
+    bridges: [vmbr0]
     ignore: [time-synchronised]
 
 - name: Only check whether packages are missing
   sddc.pve.pve_preflight:
-    cluster_name: sddc-cluster
-    nodes: "{{ my_nodes }}"
+    cluster_name: prod
     only: [packages-installed]
     packages: [chrony]
     report_only: true

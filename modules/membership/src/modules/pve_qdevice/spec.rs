@@ -125,7 +125,6 @@ pub static SPEC: Spec = Spec {
         "Runs all checks and shows corosync.conf before and after the change. Does not request a certificate.",
     ],
     supports_diff: true,
-    examples: EXAMPLES,
     notes: &[
         "On a member, the module refuses the setup without changing anything for these reasons: V(odd-votes), which \
          includes a single node; V(nodes-offline); V(no-quorum); V(other-device), if the cluster has a device on \
@@ -169,39 +168,3 @@ pub static SPEC: Spec = Spec {
     )
 }
 .strip_docs();
-
-const EXAMPLES: &str = r#"# The role sddc.pve.qdevice runs these tasks in this order.
-- name: Set up the QNetd host (run on that host, or use delegate_to)
-  sddc.pve.pve_qdevice:
-    state: serving
-    cluster_name: sddc-cluster
-  register: qnetd
-
-- name: Request a certificate on a member
-  sddc.pve.pve_qdevice:
-    state: requested
-    cluster_name: sddc-cluster
-    host: 10.10.1.30
-    ca: "{{ qnetd.ca }}"
-  register: member
-
-- name: Sign a member's request on the QNetd host
-  sddc.pve.pve_qdevice:
-    state: serving
-    cluster_name: sddc-cluster
-    requests:
-      node1: "{{ member.request | default('') }}"
-  register: signed
-
-- name: Add the device on a member, and wait for its vote
-  sddc.pve.pve_qdevice:
-    cluster_name: sddc-cluster
-    host: 10.10.1.30
-    ca: "{{ qnetd.ca }}"
-    certificate: "{{ signed.certificates.node1 | default(omit) }}"
-
-- name: Remove the device, on every member
-  sddc.pve.pve_qdevice:
-    state: absent
-    cluster_name: sddc-cluster
-"#;

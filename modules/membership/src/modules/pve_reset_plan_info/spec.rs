@@ -44,7 +44,6 @@ pub static SPEC: Spec = Spec {
     options: Args::OPTIONS,
     supports_check_mode: true,
     check_mode_details: &["The module never changes anything."],
-    examples: EXAMPLES,
     seealso: &[SeeAlso::Module("sddc.pve.pve_cluster_reset", "Separates a node.")],
     former_name: Some("pve_reset_plan"),
     ..Spec::new(
@@ -54,13 +53,3 @@ pub static SPEC: Spec = Spec {
     )
 }
 .strip_docs();
-
-const EXAMPLES: &str = r#"- name: Plan from the check mode results of sddc.pve.pve_cluster_reset on each node
-  sddc.pve.pve_reset_plan_info:
-    cluster_name: sddc-cluster
-    looks:
-      - {node: node1, members: [node1, node2]}
-      - {node: node2, members: [node1, node2]}
-  run_once: true
-  register: reset
-"#;

@@ -47,7 +47,6 @@ pub static SPEC: Spec = Spec {
     options: Args::OPTIONS,
     supports_check_mode: true,
     check_mode_details: &["Succeeds if nothing was measured."],
-    examples: EXAMPLES,
     seealso: &[SeeAlso::Module(
         "sddc.pve.pve_link_probe",
         "Starts the responders. Its documentation has an example of the whole procedure.",
@@ -63,9 +62,3 @@ pub static SPEC: Spec = Spec {
     )
 }
 .strip_docs();
-
-const EXAMPLES: &str = r#"- name: Fail if a link is not fit for corosync
-  sddc.pve.pve_link_findings_info:
-    rows: "{{ hostvars.values() | map(attribute='probed.row', default=[]) | select | list }}"
-  run_once: true
-"#;

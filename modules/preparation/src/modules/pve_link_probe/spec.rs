@@ -108,7 +108,6 @@ pub static SPEC: Spec = Spec {
         "No responder is started or stopped. V(probed) probes the responders in O(listeners). If there are none, it \
          measures nothing and RV(row) is C(null). V(compared) only evaluates its input.",
     ],
-    examples: EXAMPLES,
     notes: NOTES,
     seealso: &[
         SeeAlso::Module("sddc.pve.pve_preflight", "Runs the checks that do not require another node."),
@@ -139,44 +138,3 @@ const NOTES: &[&str] = &[
     "The path MTU is measured with packets that must not be fragmented, so the result is correct even if a firewall \
      drops ICMP.",
 ];
-
-const EXAMPLES: &str = r#"- name: Generate a key for this run
-  ansible.builtin.set_fact:
-    probe_key: "{{ lookup('ansible.builtin.password', '/dev/null', length=43, chars=['ascii_letters', 'digits']) }}"
-  run_once: true
-  no_log: true
-
-- name: Listen on both links
-  sddc.pve.pve_link_probe:
-    state: listening
-    links:
-      - number: 0
-        address: "{{ pve_link0 }}"
-      - number: 1
-        address: "{{ pve_link1 }}"
-    key: "{{ probe_key }}"
-  register: listening
-
-- name: Measure the links to all other nodes
-  sddc.pve.pve_link_probe_info:
-    listeners: "{{ ansible_play_hosts | map('extract', hostvars, ['listening', 'listener']) | list }}"
-    key: "{{ probe_key }}"
-  register: probed
-
-- name: Stop listening
-  sddc.pve.pve_link_probe:
-    state: absent
-  register: stopped
-
-- name: Fail if a link is not fit for corosync
-  sddc.pve.pve_link_findings_info:
-    rows: "{{ ansible_play_hosts | map('extract', hostvars, ['probed', 'row']) | list }}"
-    listeners: "{{ ansible_play_hosts | map('extract', hostvars, ['stopped', 'listener']) | list }}"
-  run_once: true
-  register: mesh
-
-- name: Show the table
-  ansible.builtin.debug:
-    var: mesh.report
-  run_once: true
-"#;

@@ -48,7 +48,6 @@ pub static SPEC: Spec = Spec {
     options: Args::OPTIONS,
     supports_check_mode: true,
     check_mode_details: &["If there are no responders, nothing is measured and RV(row) is C(null)."],
-    examples: EXAMPLES,
     seealso: &[SeeAlso::Module(
         "sddc.pve.pve_link_probe",
         "Starts the responders. Its documentation has an example of the whole procedure.",
@@ -65,10 +64,3 @@ pub static SPEC: Spec = Spec {
     )
 }
 .strip_docs();
-
-const EXAMPLES: &str = r#"- name: Measure the links to all listening nodes
-  sddc.pve.pve_link_probe_info:
-    listeners: "{{ hostvars.values() | map(attribute='listening.listener', default=[]) | select | list }}"
-    key: "{{ vault_probe_key }}"
-  register: probed
-"#;

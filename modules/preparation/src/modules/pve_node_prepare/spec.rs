@@ -159,11 +159,11 @@ pub struct Output {
 
 /// The module specification.
 pub static SPEC: Spec = Spec {
+    is_internal: true,
     options: Args::OPTIONS,
     supports_check_mode: true,
     supports_diff: true,
     check_mode_details: &["Reports what would be changed and shows the diff."],
-    examples: EXAMPLES,
     notes: &[
         "Nothing is changed if O(nodes) does not match the actual nodes: if it specifies a name, address or link \
          that a node does not have, lists the same node twice, or does not include the current host.",
@@ -184,15 +184,3 @@ pub static SPEC: Spec = Spec {
     )
 }
 .strip_docs();
-
-const EXAMPLES: &str = r#"- name: Prepare a node
-  sddc.pve.pve_node_prepare:
-    cluster_name: sddc-cluster
-    nodes:
-      - name: node1
-        address: 10.10.1.21
-      - name: node2
-        address: 10.10.1.22
-    packages: [chrony]
-    tcp_ports: ["22", "8006"]
-"#;

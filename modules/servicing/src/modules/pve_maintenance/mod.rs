@@ -26,7 +26,7 @@ pub static MODULE: Module<Node, Output> =
 /// Runs the module with validated arguments.
 pub fn run(node: &Node, args: Args, check_mode: bool) -> ModuleResult<Output> {
     let own_name = names::own_name(node).map_err(|error| Failure::new(format!("{error:#}")))?;
-    let migrate_back = args.migrate_back.given_or(args.bring_home);
+    let migrate_back = args.migrate_back;
     let action = match (args.state, own_name == args.node) {
         (State::Present, true) => Action::Evacuate,
         (State::Absent, true) => Action::Return { with_guests: migrate_back },

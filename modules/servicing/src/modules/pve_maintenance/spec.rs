@@ -2,7 +2,7 @@
 
 #![allow(missing_docs, reason = "shared options and choices are documented in the option descriptions")]
 
-use ansible_module::{Choices, Options, OrDefault, Returns, SeeAlso, Spec};
+use ansible_module::{Choices, Options, Returns, SeeAlso, Spec};
 use formats::inventory::DesiredNode;
 use module_support::audit::AuditPolicy;
 use module_support::limits;
@@ -10,6 +10,21 @@ use module_support::session::SessionOutput;
 use module_support::shared_spec::{AUDIT, CLUSTER_NAME, LONG_TIMEOUT_RANGE, NODE, REQUIRES_ROOT};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
+
+/// The IDs of the checks that can be ignored.
+pub(crate) const IGNORABLE: [&str; 11] = [
+    "quorum-forecast",
+    "maintenance-forecast",
+    "ceph-forecast",
+    "memory-forecast",
+    "release-forecast",
+    "space-forecast",
+    "processor-forecast",
+    "unknown-settings",
+    "tasks-running",
+    "pending-network",
+    "guest-off",
+];
 
 /// Validated module arguments.
 #[derive(Clone, Deserialize, Options)]
@@ -41,7 +56,7 @@ pub struct Args {
     pub temporary: bool,
     /// In check mode, the nodes that are updated before this one. The prediction assumes that any temporary maintenance
     /// of theirs has ended.
-    #[option(default = [], max_items = limits::NODES)]
+    #[option(internal, default = [], max_items = limits::NODES)]
     pub after: Vec<String>,
     /// Whether disks on local storages may be copied to the target node. This takes time and uses space on the target.
     /// A container is stopped while its disks are copied.
@@ -49,18 +64,10 @@ pub struct Args {
     pub local_disks: bool,
     /// Whether O(state=absent) migrates the guests back to the node. If so, O(state=present) also checks that they can
     /// return. HA always moves its own guests back.
-    #[option(default = true)]
-    pub migrate_back: OrDefault<bool>,
-    /// Former name of O(migrate_back). Ignored if that option is given.
-    #[option(default = true)]
-    pub bring_home: bool,
+    #[option(default = true, aliases = &["bring_home"])]
+    pub migrate_back: bool,
     /// IDs of the checks to ignore.
-    #[option(choices = [
-        "quorum-forecast", "maintenance-forecast", "ceph-forecast", "memory-forecast", "release-forecast",
-        "space-forecast", "processor-forecast", "unknown-settings", "tasks-running", "pending-network",
-        "guest-off",
-    ])]
-    #[option(default = [])]
+    #[option(choices = IGNORABLE, default = [])]
     pub ignore: Vec<String>,
     #[option(like = AUDIT)]
     pub audit: AuditPolicy,
@@ -69,11 +76,11 @@ pub struct Args {
     /// limited by the C(down) value of the guest's C(startup) option, or to three minutes.
     #[option(default = 3600, range = LONG_TIMEOUT_RANGE)]
     pub timeout: u64,
-    /// Internal: seconds after which an interim result is returned. The action plugin shows it as progress.
-    #[option(range = LONG_TIMEOUT_RANGE)]
+    /// Seconds after which an interim result is returned. The action plugin shows it as progress.
+    #[option(internal, range = LONG_TIMEOUT_RANGE)]
     pub interim: Option<u64>,
-    /// Internal: the state returned by the previous interim result.
-    #[option(kind = Dict)]
+    /// The state returned by the previous interim result.
+    #[option(internal, kind = Dict)]
     pub resume: Option<Resume>,
 }
 
@@ -98,7 +105,7 @@ pub enum State {
 #[result(shared = SessionOutput)]
 pub struct Output {
     /// What happens to each guest, one line per guest.
-    #[result(returned = "on success, except in an interim result")]
+    #[result(returned = "on success")]
     #[result(sample = ["VM 100 (web) migrates to node1", "container 101 (dns) is moved by HA"])]
     pub report: Option<Vec<String>>,
     /// Reasons why the request was refused, each with an ID: V(no-quorum), V(quorum-forecast), V(maintenance-forecast),
@@ -113,8 +120,8 @@ pub struct Output {
     /// Guests that were shut down, each with C(vmid) and C(kind).
     #[result(kind = Dict, returned = "when the operation has finished")]
     pub stopped: Option<Vec<Value>>,
-    /// Internal: the value of O(resume) for the next call.
-    #[result(kind = Dict, returned = "in an interim result")]
+    /// The value of O(resume) for the next call.
+    #[result(internal, kind = Dict, returned = "in an interim result")]
     pub resume: Option<Resume>,
 }
 
@@ -149,12 +156,21 @@ pub static SPEC: Spec = Spec {
 
 const EXAMPLES: &str = r#"- name: Take a node out of service
   sddc.pve.pve_maintenance:
-    cluster_name: sddc-cluster
+    cluster_name: prod
     node: node3
+  when: inventory_hostname == 'node3'
 
 - name: Return it to service
   sddc.pve.pve_maintenance:
-    cluster_name: sddc-cluster
+    cluster_name: prod
     node: node3
     state: absent
+  when: inventory_hostname == 'node3'
+
+- name: Migrate its guests back from the other members
+  sddc.pve.pve_maintenance:
+    cluster_name: prod
+    node: node3
+    state: absent
+  when: inventory_hostname != 'node3'
 "#;

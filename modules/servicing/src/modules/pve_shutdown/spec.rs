@@ -75,13 +75,13 @@ pub static SPEC: Spec = Spec {
 
 const EXAMPLES: &str = r"- name: Prepare every member
   sddc.pve.pve_shutdown:
-    cluster_name: sddc-cluster
+    cluster_name: prod
     state: ready
   any_errors_fatal: true
 
 - name: Shut the cluster down
   sddc.pve.pve_shutdown:
-    cluster_name: sddc-cluster
+    cluster_name: prod
     state: 'off'
   run_once: true
 ";

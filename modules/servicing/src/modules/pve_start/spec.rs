@@ -74,10 +74,10 @@ const EXAMPLES: &str = r"- name: Wait until the nodes have booted
 
 - name: Start the guests on every member, however few forks Ansible has
   sddc.pve.pve_start:
-    cluster_name: sddc-cluster
+    cluster_name: prod
     wait: false
 
 - name: Wait until the guests are running
   sddc.pve.pve_start:
-    cluster_name: sddc-cluster
+    cluster_name: prod
 ";

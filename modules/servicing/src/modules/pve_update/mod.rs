@@ -21,13 +21,14 @@ pub static MODULE: Module<Node, Output> =
 
 /// Runs the module with validated arguments.
 pub fn run(node: &Node, args: Args, check_mode: bool) -> ModuleResult<Output> {
+    let state = args.state.unwrap_or(State::Looked);
     // A read-only call neither waits for nor recovers an earlier operation.
-    let is_read_only = check_mode || args.state == State::Looked;
+    let is_read_only = check_mode || state == State::Looked;
     let mut session = Session::begin(node, args.timeout, is_read_only, Request::KIND, update::target)?;
     session.audit = args.audit;
     let own_name = session.facts.node.clone();
     session.describe_attempt(&args.cluster_name, None, vec![own_name.clone()]);
-    if args.state == State::Idle {
+    if state == State::Idle {
         let deadline = session.deadline();
         session.inspect("wait until HA and Ceph are idle", |node| idle::wait_until_idle(node, deadline))?;
         return Ok(session.outcome(false, "HA and Ceph are idle"));
@@ -111,7 +112,7 @@ pub fn run(node: &Node, args: Args, check_mode: bool) -> ModuleResult<Output> {
             service: ServiceState { is_in_maintenance, is_interrupted, stays_in_maintenance },
         })
     };
-    if args.state == State::Looked || !needs_update || check_mode {
+    if state == State::Looked || !needs_update || check_mode {
         let msg = match (updates.packages.len(), unfinished_operation) {
             (_, Some(text)) => text,
             (0, None) if needs_update => {
@@ -120,12 +121,12 @@ pub fn run(node: &Node, args: Args, check_mode: bool) -> ModuleResult<Output> {
             (0, None) => format!("{own_name} is up to date"),
             (count, None) => format!("{count} packages on {own_name} have updates"),
         };
-        if args.state == State::Present && !check_mode {
+        if state == State::Present && !check_mode {
             session.inspect("record the reasons for the reboot", |node| {
                 reboots::record_attempt(node, &updates.reboot)
             })?;
         }
-        let is_changed = args.state == State::Present && (needs_update || session.attached.is_some());
+        let is_changed = state == State::Present && (needs_update || session.attached.is_some());
         return Ok(complete(session.outcome(is_changed, msg), updates));
     }
     let request = Request { cluster_name: args.cluster_name, own: own_name.clone() };

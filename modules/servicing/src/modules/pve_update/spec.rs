@@ -14,13 +14,12 @@ use tools::apt::Change;
 pub struct Args {
     #[option(like = CLUSTER_NAME)]
     pub cluster_name: String,
-    /// V(present) updates the packages. V(idle) waits until HA and Ceph are idle. V(settled) is the former name of V(idle).
-    /// V(looked) only lists the updates: use M(sddc.pve.pve_update_info) instead.
+    /// V(present) updates the packages. V(idle) waits until HA and Ceph are idle. If this option is omitted, the
+    /// module only lists the updates, like M(sddc.pve.pve_update_info).
     ///
     /// V(idle) first finishes any operation that an earlier run started on the node. HA and Ceph are idle when no guest is
     /// migrating and no redundancy is lost.
-    #[option(default = "looked")]
-    pub state: State,
+    pub state: Option<State>,
     #[option(like = AUDIT)]
     pub audit: AuditPolicy,
     /// Timeout for the whole operation, in seconds.
@@ -31,6 +30,7 @@ pub struct Args {
 #[derive(Clone, Copy, Deserialize, Choices, PartialEq, Eq)]
 #[serde(rename_all = "lowercase")]
 pub enum State {
+    #[option(internal)]
     Looked,
     Present,
     #[serde(alias = "settled")]
@@ -108,6 +108,6 @@ pub static SPEC: Spec = Spec {
 
 const EXAMPLES: &str = r#"- name: Update the node
   sddc.pve.pve_update:
-    cluster_name: sddc-cluster
+    cluster_name: prod
     state: present
 "#;

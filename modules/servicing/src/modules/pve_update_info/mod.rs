@@ -7,7 +7,7 @@ use host::Node;
 use module_support::audit::AuditPolicy;
 
 use crate::modules::pve_update;
-use pve_update::spec::{Output, State};
+use pve_update::spec::Output;
 use spec::Args;
 
 /// Entry point and specification of the module.
@@ -18,6 +18,6 @@ pub static MODULE: Module<Node, Output> =
 pub fn run(node: &Node, args: Args, check_mode: bool) -> ModuleResult<Output> {
     let Args { cluster_name, timeout } = args;
     let update_args =
-        pve_update::spec::Args { cluster_name, state: State::Looked, audit: AuditPolicy::Required, timeout };
+        pve_update::spec::Args { cluster_name, state: None, audit: AuditPolicy::Required, timeout };
     pve_update::run(node, update_args, check_mode)
 }

@@ -38,6 +38,6 @@ pub static SPEC: Spec = Spec {
 
 const EXAMPLES: &str = r#"- name: Check for updates
   sddc.pve.pve_update_info:
-    cluster_name: sddc-cluster
+    cluster_name: prod
   register: updates
 "#;

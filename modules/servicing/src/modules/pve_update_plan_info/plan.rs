@@ -2,12 +2,13 @@
 
 use std::collections::BTreeMap;
 
-use anyhow::{Context, ensure};
+use anyhow::{Context, bail, ensure};
 use formats::guest_config;
 use serde::{Deserialize, Serialize};
 
 use super::spec::{Args, Output};
 use crate::maintenance::pending_network::PENDING_NETWORK;
+use crate::modules::pve_maintenance::spec::IGNORABLE;
 
 /// Maximum number of package names in a node's report line.
 const MAX_LISTED_PACKAGES: usize = 12;
@@ -61,6 +62,10 @@ pub(super) fn plan(args: &Args) -> anyhow::Result<Output> {
         if is_due && (needs_update || updates.is_interrupted || settings.reboot) {
             let rank = (!updates.is_interrupted, !updates.drops_guest_uids(), !updates.has_monitor);
             due_nodes.push((rank, name.clone()));
+        }
+        let mut ids = settings.ignore.iter().map(|id| id.trim());
+        if let Some(id) = ids.find(|id| !id.is_empty() && !IGNORABLE.contains(id)) {
+            bail!("there is no check {id:?} to ignore: the checks are {}", IGNORABLE.join(", "));
         }
         ignore.insert(name.clone(), ignored_checks(&settings.ignore, will_reboot));
         // An update can require a reboot unexpectedly, which is left to the administrator on the controller.

@@ -76,7 +76,6 @@ pub static SPEC: Spec = Spec {
     options: Args::OPTIONS,
     supports_check_mode: true,
     check_mode_details: &["Changes nothing in either mode."],
-    examples: EXAMPLES,
     seealso: &[SeeAlso::Module("sddc.pve.pve_update", "Finds and installs updates.")],
     former_name: Some("pve_update_plan"),
     ..Spec::new(
@@ -90,12 +89,3 @@ pub static SPEC: Spec = Spec {
     )
 }
 .strip_docs();
-
-const EXAMPLES: &str = r#"- name: Plan the update from each node's sddc.pve.pve_update result
-  sddc.pve.pve_update_plan_info:
-    updates:
-      node1: {is_due: false}
-      node2: {is_due: true, packages: [{name: pve-manager}]}
-  run_once: true
-  register: update
-"#;

@@ -93,6 +93,6 @@ pub static SPEC: Spec = Spec {
 
 const EXAMPLES: &str = r#"- name: Upgrade a node that is out of service
   sddc.pve.pve_upgrade:
-    cluster_name: sddc-cluster
+    cluster_name: prod
     to: 9
 "#;

@@ -50,7 +50,6 @@ pub static SPEC: Spec = Spec {
     options: Args::OPTIONS,
     supports_check_mode: true,
     check_mode_details: &["Reports whether there is anything to do."],
-    examples: EXAMPLES,
     notes: &[
         "The upgrade cannot be rolled back once a monitor has restarted.",
         "C(noout) is set for the node while its OSDs restart. From the restart of the first metadata server until \
@@ -68,11 +67,3 @@ pub static SPEC: Spec = Spec {
     )
 }
 .strip_docs();
-
-const EXAMPLES: &str = r#"- name: Restart the monitors with Squid, one at a time
-  sddc.pve.pve_upgrade_ceph:
-    cluster_name: sddc-cluster
-    to: 19
-    part: mon
-  throttle: 1
-"#;

@@ -53,7 +53,7 @@ fn inspect(node: &Node, args: Args, steps: &mut Steps) -> WorkResult<Output> {
         own: own_name.clone(),
         shut_down: args.shutdown,
         local_disks: args.local_disks,
-        migrates_back: args.migrate_back.given_or(args.bring_home),
+        migrates_back: args.migrate_back,
         ignore,
         ..maintenance::Request::default()
     };

@@ -2,7 +2,7 @@
 
 #![allow(missing_docs, reason = "shared options and choices are documented in the option descriptions")]
 
-use ansible_module::{Options, OrDefault, Returns, SeeAlso, Spec};
+use ansible_module::{Options, Returns, SeeAlso, Spec};
 use formats::finding::Finding;
 use formats::inventory::DesiredNode;
 use module_support::limits;
@@ -36,13 +36,10 @@ pub struct Args {
     #[option(default = false)]
     pub local_disks: bool,
     /// Whether guests are migrated back, as in M(sddc.pve.pve_maintenance).
-    #[option(default = true)]
-    pub migrate_back: OrDefault<bool>,
-    /// Former name of O(migrate_back). Ignored if that option is given.
-    #[option(default = true)]
-    pub bring_home: bool,
+    #[option(default = true, aliases = &["bring_home"])]
+    pub migrate_back: bool,
     /// IDs of the checks of M(sddc.pve.pve_maintenance) to ignore.
-    #[option(default = [])]
+    #[option(choices = crate::modules::pve_maintenance::spec::IGNORABLE, default = [])]
     pub ignore: Vec<String>,
     /// Timeout in seconds for each refresh of the package lists, and for the Proxmox upgrade checklist.
     #[option(default = 900, range = LONG_TIMEOUT_RANGE)]
@@ -83,7 +80,7 @@ pub static SPEC: Spec = Spec {
     check_mode_details: &["Behaves the same in check mode."],
     examples: EXAMPLES,
     notes: &[
-        "A finding does not fail the task. M(sddc.pve.pve_upgrade_plan_info) reports the findings of all nodes \
+        "A finding does not fail the task. The role P(sddc.pve.upgrade#role) reports the findings of all nodes \
          together.",
         "Refreshes the APT package lists, and downloads those of the new release into a separate directory. The \
          Proxmox upgrade checklist mounts stopped containers to inspect them. Additional EFI partitions are briefly \
@@ -104,7 +101,7 @@ pub static SPEC: Spec = Spec {
 
 const EXAMPLES: &str = r#"- name: Check each node for Proxmox VE 9
   sddc.pve.pve_upgrade_info:
-    cluster_name: sddc-cluster
+    cluster_name: prod
     to: 9
     accept: [microcode]
   register: readiness

@@ -40,7 +40,6 @@ pub static SPEC: Spec = Spec {
     options: Args::OPTIONS,
     supports_check_mode: true,
     check_mode_details: &["Changes nothing in either mode."],
-    examples: EXAMPLES,
     seealso: &[SeeAlso::Module("sddc.pve.pve_upgrade_info", "Checks a node.")],
     former_name: Some("pve_upgrade_plan"),
     ..Spec::new(
@@ -53,13 +52,3 @@ pub static SPEC: Spec = Spec {
     )
 }
 .strip_docs();
-
-const EXAMPLES: &str = r#"- name: Plan the upgrade from each node's result of sddc.pve.pve_upgrade_info
-  sddc.pve.pve_upgrade_plan_info:
-    to: 9
-    nodes:
-      node1: {is_due: false}
-      node2: {is_due: true}
-  run_once: true
-  register: upgrade
-"#;
