@@ -48,6 +48,8 @@ ssh-keygen -q -t ed25519 -N '' -f key && ssh-keygen -e -f key.pub >putty.pub
 typed 'ssh-keygen -i -f FILE' FILE=putty.pub; says '^ssh-ed25519 '
 echo "pve9 $(cat key.pub)" >known_hosts
 typed 'ssh-keygen -R NAME -f FILE' NAME=pve9 FILE=known_hosts; [ ! -s known_hosts ]
+mv /etc/ssh/ssh_host_ecdsa_key* .
+typed 'ssh-keygen -A'; [ -s /etc/ssh/ssh_host_ecdsa_key ]; mv ssh_host_ecdsa_key* /etc/ssh
 ssh-keygen -q -p -N secret -f key
 answer=$'secret\n\n' typed 'ssh-keygen -p -f {}' {}=key; ssh-keygen -y -P '' -f key >/dev/null
 

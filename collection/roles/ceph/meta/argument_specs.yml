@@ -68,7 +68,7 @@ argument_specs:
         type: str
         choices: [daemons, clients, clients-refreshed]
         description: >-
-          The step to run when replacing the keys that Ceph reports as insecure. See M(sddc.pve.pve_ceph_keys). If this is set, the role
+          The step to run when replacing the keys that Ceph reports as insecure. If this is set, the role
           does nothing else. V(clients-refreshed) B(locks out every client that still uses its old key).
       pve_ceph_repository:
         type: str

@@ -164,7 +164,7 @@ argument_specs:
         default: true
         description: >-
           Whether to repair the members' entries in the known hosts files, root's shared keys and the members' certificates before the
-          cluster is validated. See M(sddc.pve.pve_cluster_trust).
+          cluster is validated.
       pve_trust_renew_days:
         type: int
         default: 30

@@ -46,8 +46,7 @@ argument_specs:
         type: str
         default: ""
         description:
-          - An unused IPv4 address that keepalived assigns to a working member, so that the API stays reachable at one address. See
-            M(sddc.pve.pve_api_address).
+          - An unused IPv4 address that keepalived assigns to a working member, so that the API stays reachable at one address.
           - It must be in a network that all nodes share, but not in the migration network or a Ceph network. Run the role again after nodes
             have joined.
       pve_datacenter_ignore:

@@ -3,7 +3,7 @@ argument_specs:
   main:
     short_description: Prepare Proxmox VE nodes for a cluster
     description:
-      - Uses M(sddc.pve.pve_node_prepare) to set up any cluster prerequisites that a node is missing.
+      - Sets up any cluster prerequisites that a node is missing.
       - If the inventory does not match the nodes, no node is changed.
       - The nodes, their addresses and their links are taken from the inventory. See P(sddc.pve.inventory#role).
     options:

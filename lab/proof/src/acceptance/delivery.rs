@@ -335,12 +335,13 @@ fn assert_equal(first: &Map<String, Value>, second: &Map<String, Value>) -> Resu
 /// Returns the result without the fields that vary between runs.
 fn normalise(value: &Value) -> Value {
     // Join keys and probe keys are generated for each run, and link latencies vary.
-    const VOLATILE_FIELDS: [&str; 13] = [
+    const VOLATILE_FIELDS: [&str; 14] = [
         // The action plugin prints `shown` and removes it. Without the plugin, Ansible adds `exception` to a failure.
         "shown",
         "exception",
         "elapsed",
         "looks",
+        "attempts",
         "ansible_job_id",
         "results_file",
         "started",

@@ -91,7 +91,7 @@ pub struct TokenInfo {
 pub fn problems(node: &Node, options: &TokenOptions) -> anyhow::Result<Vec<String>> {
     let mut problems = Vec::new();
     let own_address = sshd::own_address(node);
-    let mut refused = Vec::new();
+    let (mut refused, mut lockouts) = (Vec::new(), Vec::new());
     let sources = source_addresses(node, options, &own_address)?;
     for source in &sources {
         match sshd::settings(node, source, &own_address)? {
@@ -99,7 +99,10 @@ pub fn problems(node: &Node, options: &TokenOptions) -> anyhow::Result<Vec<Strin
                 return Ok(vec!["sshd is not installed on this member, but a token requires SSH".to_owned()]);
             }
             Some(settings) if settings.root_login == "no" => refused.push(source.as_str()),
-            Some(_) => {}
+            // A token's key has a forced command.
+            Some(settings) => {
+                lockouts.extend(sshd::Settings { root_login: "yes".to_owned(), ..settings }.root_lockout());
+            }
         }
     }
     // The joining node may connect from any of the addresses, so one permitted address is enough.
@@ -108,6 +111,11 @@ pub fn problems(node: &Node, options: &TokenOptions) -> anyhow::Result<Vec<Strin
             "sshd on this member refuses root login from {} (PermitRootLogin no), which a token requires: set the \
              option to forced-commands-only or prohibit-password, at least for the nodes (Match Address)",
             refused.join(", ")
+        ));
+    }
+    if let Some(setting) = lockouts.first().filter(|_| lockouts.len() == sources.len()) {
+        problems.push(format!(
+            "sshd on this member has {setting}, so it would refuse a token: allow root to log in with a key"
         ));
     }
     let output = node.run(&Cmd::new("ssh", ["-V"], Duration::from_secs(10)))?;

@@ -82,7 +82,6 @@ pub static SPEC: Spec = Spec {
         "Monitors must be created one at a time, so set C(throttle: 1) on the task.",
     ],
     seealso: &[
-        SeeAlso::Module("sddc.pve.pve_ceph_info", "Lists the disks that can become OSDs."),
         SeeAlso::Module("sddc.pve.pve_ceph_info", "Lists the usable disks."),
     ],
     requirements: &[REQUIRES_ROOT],

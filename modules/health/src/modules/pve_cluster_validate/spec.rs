@@ -100,7 +100,8 @@ pub struct Output {
     pub view: Option<View>,
     /// The result of every check.
     pub checks: Vec<Finding>,
-    /// Whether every check passed.
+    /// V(false) if a check of severity V(error) failed and was not ignored, or if the cluster did not stay healthy for
+    /// O(stable_for), otherwise V(true).
     pub ok: bool,
     /// The node's facts as returned by M(sddc.pve.pve_cluster_info), including the round-trip times of the links.
     #[result(kind = Dict, returned = "with O(report_only)")]
@@ -145,8 +146,8 @@ pub static SPEC: Spec = Spec {
         &[
             "Runs on a member and retries until every check passes. If O(timeout) expires first, the module fails \
              with the findings of the last attempt.",
-            "To verify that all members agree, run the module on every member, and then once more with the C(view) \
-             that each of them returned.",
+            "Run the module on every member. To also compare the members' files, which is optional, run it once more \
+             with the C(view) that each of them returned.",
         ],
     )
 }

@@ -79,7 +79,7 @@ pub struct Output {
     #[result(flatten, returned = "success")]
     pub host: Option<HostState>,
     /// Whether packages are still being installed, in which case the confirmation must be repeated.
-    #[result(returned = "with O(confirm)")]
+    #[result(internal, returned = "with O(confirm)")]
     pub is_at_work: Option<bool>,
     /// The result of every check.
     #[result(returned = BEFORE_FIRST_REBOOT)]

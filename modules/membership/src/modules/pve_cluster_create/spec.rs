@@ -23,7 +23,8 @@ pub struct Args {
     /// join token for each node that is not a member yet, and returns the tokens in RV(join_tokens).
     ///
     /// The module changes nothing if a node has failed its checks, was unreachable, or has guests although it must
-    /// join. It also refuses to create the cluster if another of the nodes is already a member.
+    /// join. It also refuses to create the cluster if another of the nodes is already a member, so keep a member first
+    /// in the group. Every node needs a result, so do not use C(--limit) or C(serial).
     #[option(max_items = limits::NODES, version_added = "1.3.0")]
     pub preflight_results: Option<Vec<Map<String, Value>>>,
     /// V(locked) and V(unlocked) are the former interface of C(pve_node_lock).
@@ -76,7 +77,8 @@ pub struct Output {
     #[result(flatten, returned = "on success")]
     pub present: Option<Present>,
     /// The join token of each node that is not a member yet, by node name. Pass the whole mapping as
-    /// O(sddc.pve.pve_cluster_join#module:join_tokens). In check mode, the tokens are empty strings.
+    /// O(sddc.pve.pve_cluster_join#module:join_tokens). It is empty if all nodes are members. In check mode, the tokens
+    /// are empty strings.
     ///
     /// Each token is encrypted for its node, so the task does not need C(no_log). A token is valid for one join, and
     /// expires after one hour plus one minute for each joining node.
@@ -145,8 +147,8 @@ pub static SPEC: Spec = Spec {
          therefore determines success from the state of corosync, /etc/pve and the API.",
         "The operation runs in a transient systemd unit with a journal in C(/var/lib/sddc-pve/operations), so a lost \
          connection does not stop it. A second run attaches to it.",
-        "Join tokens require that the other nodes can log in to this node as root with an SSH key, as Proxmox VE \
-         itself does, and Proxmox VE 8 or later.",
+        "A join token contains its own SSH key, so you need not distribute any keys. It requires Proxmox VE 8 or \
+         later, and a C(PermitRootLogin) value other than V(no) on this node.",
         "Existing guests are kept and become guests of the cluster's first node.",
         "Root's authorised keys are first copied to C(/root/.ssh/authorized_keys2), so that SSH access depends on \
          neither /etc/pve nor quorum.",
@@ -167,8 +169,8 @@ pub static SPEC: Spec = Spec {
         &[
             "Creates a single-node cluster and waits until it is quorate, C(/etc/pve) is writable and the API \
              responds with the node's certificate.",
-            "A node that is already in a cluster of that name is not changed, and any differences are reported as \
-             warnings. A node that is in another cluster is refused.",
+            "If the node is already in a cluster of that name, its configuration is kept, and any differences are \
+             reported as warnings. A node that is in another cluster is refused.",
             "Run the module on one node only. With O(preflight_results), it also issues the tokens with which the \
              other nodes join, so no password is needed. To add a node later, run the same tasks again.",
         ],
@@ -185,7 +187,7 @@ const EXAMPLES: &str = r#"- name: Check each node
   sddc.pve.pve_cluster_create:
     cluster_name: prod
     preflight_results: "{{ groups.proxmox_nodes | map('extract', hostvars, 'checked') }}"
-    # The other nodes use their own addresses in the networks of these links.
+    # Optional. The other nodes use their own addresses in the networks of these links.
     links:
       - number: 0
         address: 10.10.1.21

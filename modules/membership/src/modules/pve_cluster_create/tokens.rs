@@ -46,7 +46,7 @@ pub(super) fn joining_nodes(
                 ));
             }
             Ok(checked) => {
-                problems.extend(checked.problem(facts, &args.cluster_name));
+                problems.extend(checked.problem(node, facts, &args.cluster_name));
                 nodes.push(checked);
             }
         }
@@ -69,9 +69,13 @@ fn defect(result: &Map<String, Value>) -> &'static str {
 }
 
 impl CheckedNode {
-    fn problem(&self, facts: &NodeFacts, cluster_name: &str) -> Option<String> {
+    fn problem(&self, node: &Node, facts: &NodeFacts, cluster_name: &str) -> Option<String> {
         let name = &self.node;
         let guests = self.checks.iter().find(|check| check.id == "no-guests" && check.is_unmet());
+        // A node that was admitted but has never joined has no certificate.
+        let was_member =
+            facts.cluster.iter().flat_map(|cluster| &cluster.nodes).any(|listed| listed.name == *name)
+                && node.exists(&format!("/etc/pve/nodes/{name}/pve-ssl.pem"));
         if !self.ok {
             Some(format!(
                 "{name} has failed the checks of pve_preflight: correct that, and run the play again"
@@ -86,6 +90,11 @@ impl CheckedNode {
                     facts.node
                 )
             })
+        } else if was_member {
+            Some(format!(
+                "the cluster lists {name} as a member, but that node is not in it: if it was reinstalled, run \
+                 sddc.pve.reinstate, and otherwise sddc.pve.remove -e pve_remove={name}"
+            ))
         } else if let Some(Finding { finding, .. }) = guests {
             Some(format!(
                 "{name} cannot join with a token ({finding}): join it with sddc.pve.site and pve_join_with_guests"

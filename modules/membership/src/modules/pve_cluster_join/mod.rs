@@ -123,6 +123,18 @@ fn join(node: &Node, check_mode: bool, args: Args) -> ModuleResult<Output> {
         let msg = format!("node {name:?} would not join, because no token would be issued for it");
         return Ok(session.outcome(false, msg).returning(Output::in_cluster(Some(cluster))));
     }
+    // The first member has no quorum while the second node joins, which may be happening in this very task.
+    let is_listed = session.facts.cluster.as_ref().is_some_and(|own| own.name == cluster);
+    if lacks_token && is_listed && session.facts.state == ClusterState::NoQuorum {
+        let output = Output {
+            node: Some(name.clone()),
+            membership: Some(Membership::from(&session.facts)),
+            ..Output::in_cluster(Some(cluster.clone()))
+        };
+        let msg =
+            format!("node {name:?} is a member of cluster {cluster:?}, which has no quorum at the moment");
+        return Ok(session.outcome(session.attached.is_some(), msg).returning(output));
+    }
     session.describe_attempt(&cluster, json!(args.method()).as_str(), vec![name.clone()]);
     let mut links = links_or_default(args.links.clone(), &session.facts);
     let wait_for_api = args.wait_for_api;

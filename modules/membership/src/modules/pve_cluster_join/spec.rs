@@ -22,7 +22,7 @@ pub struct Args {
     #[option(like = CLUSTER_NAME)]
     pub cluster_name: String,
     /// The value of RV(sddc.pve.pve_cluster_create#module:join_tokens). A node that is not a member yet joins with its
-    /// own token from this mapping. No other option is needed.
+    /// own token from this mapping. A member needs none, so run the task on all nodes.
     #[option(not_secret, version_added = "1.3.0")]
     pub join_tokens: Option<BTreeMap<String, String>>,
     /// V(present) makes this node a member.
@@ -76,7 +76,7 @@ pub struct Args {
     pub password: Option<SecretString>,
     /// The value of RV(sddc.pve.pve_join_credential#module:credential), encrypted for the key in this node's
     /// RV(join_request). Required for O(method=ticket) and for O(method=ssh) as root, except in check mode. For
-    /// O(method=api) and O(method=expect), it contains a temporary password.
+    /// O(method=api) and O(method=expect), it contains a temporary password, and for O(method=token) a token.
     #[option(not_secret)]
     pub credential: Option<String>,
     /// The value of RV(sddc.pve.pve_join_credential#module:token). Line breaks, quotes and a label picked up by
@@ -106,7 +106,8 @@ pub struct Args {
     pub votes: Option<u32>,
     /// Whether to import the node's guests into the cluster while they keep running. This covers their configurations,
     /// snapshots, firewall rules and SDN leases, the storages that they need, and the node's backup jobs. Without this
-    /// option, a node with guests is refused. Requires O(method=brokered).
+    /// option, a node with guests is refused. Requires O(method=brokered), as in the example of
+    /// M(sddc.pve.pve_cluster_member).
     ///
     /// A guest ID that is already in use in the cluster is a conflict. So is a storage, mapping, CPU model, firewall
     /// object or VNet that the guests need and that the cluster defines differently. This module only detects conflicts
@@ -294,7 +295,8 @@ pub static SPEC: Spec = Spec {
              it restores the node's previous state and reports the reason.",
             "A node that is already a member is left unchanged. If a join was interrupted before the node got its \
              certificate, the module completes it.",
-            "The usual way is to run the module on all nodes with O(join_tokens), as in the first example.",
+            "The usual way is to run the module on all nodes with O(join_tokens), as in the first example. \
+             The other options are for other methods.",
         ],
     )
 }
@@ -320,6 +322,11 @@ const EXAMPLES: &str = r#"- name: Form a cluster without a password
       sddc.pve.pve_cluster_join:
         cluster_name: prod
         join_tokens: "{{ cluster.join_tokens }}"
+
+    - name: Verify the cluster
+      sddc.pve.pve_cluster_validate:
+        cluster_name: prod
+        nodes: "{{ groups.proxmox_nodes }}"
 
 - name: Add a node with root's password
   hosts: node4

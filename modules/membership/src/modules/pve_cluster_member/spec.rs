@@ -224,8 +224,8 @@ pub static SPEC: Spec = Spec {
         "A node that was admitted in a batch is only removed if every other node that was admitted but never came \
          online is also verified to be stopped. A node that starts with an outdated corosync.conf hangs.",
         "Removing the second node from a cluster without quorum requires C(pvecm expected 1). The module runs it \
-         only with O(nodes[].proven_stopped=true), and only if the journal of an admission on this member shows that \
-         it was the cluster's second node.",
+         only with O(nodes[].proven_stopped=true), and only if a journal shows that it was the cluster's second \
+         node. After a join through the API, run the commands from the join's error message instead.",
     ],
     seealso: &[
         SeeAlso::Module("sddc.pve.pve_cluster_join", "Generates the key and consumes the join data."),

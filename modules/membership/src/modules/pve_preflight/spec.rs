@@ -135,12 +135,13 @@ pub static SPEC: Spec = Spec {
         "pve_preflight",
         "Check a Proxmox VE node before it becomes part of a cluster",
         &[
-            "Runs all checks even if one fails, and then fails once with every finding and its remedy.",
+            "Checks the node's name, addresses, clock, packages, services, guests and leftovers of a former cluster. \
+             Runs all checks even if one fails, and then fails once with every finding and its remedy.",
             "A check that could not be performed is reported as such and counts as failed.",
             "Unless O(nodes) contains addresses, problems that do not prevent a join, such as an unsynchronised clock, \
              are only warnings.",
             "To form a cluster, run the module on every node, register its result, and pass all results to \
-             M(sddc.pve.pve_cluster_create).",
+             M(sddc.pve.pve_cluster_create). Only O(cluster_name) is needed for that.",
         ],
     )
 }
@@ -164,7 +165,7 @@ const NAMED_NODE: &[Opt] = &{
 /// The notes that precede the table of checks.
 const NOTES: &[&str] = &[
     "The checks cover everything that C(PVE::Cluster::Setup::assert_joinable) in pve-cluster checks, and more. Those \
-     that compare the facts of several nodes run only in the role P(sddc.pve.cluster#role).",
+     that compare the nodes' clocks, versions and machine IDs run only in the role P(sddc.pve.cluster#role).",
 ];
 
 const EXAMPLES: &str = r#"- name: Check each node on its own

@@ -109,3 +109,28 @@ fn cluster_is_not_created_unless_every_node_can_join() {
         assert_unchanged(&first, &before);
     }
 }
+
+#[test]
+fn first_member_does_not_fail_while_the_second_node_joins() {
+    let first = Fake::member("pve1", "10.88.0.11", &conf_with_second_node());
+    first.machine().online = Some(["pve1".to_owned()].into());
+    first.machine().start("pve-cluster.service");
+    let result = call(&first, json!({"cluster_name": "oracle", "join_tokens": {"pve2": "token"}}));
+    assert_eq!((result.get("failed"), &result["changed"]), (None, &json!(false)), "{result:?}");
+    assert_eq!(call(&first, json!({"cluster_name": "oracle"}))["failed"], true);
+}
+
+#[test]
+fn no_token_is_issued_that_could_not_work() {
+    let reinstalled = Fake::member("pve1", "10.88.0.11", &conf_with_second_node());
+    reinstalled.write("/etc/pve/nodes/pve2/pve-ssl.pem", "certificate");
+    let locked_out = fresh_node("pve1", "10.88.0.11");
+    locked_out.on(|_, cmd| {
+        let stdout = "permitrootlogin yes\npubkeyauthentication no\n".to_owned();
+        (cmd.program == "sshd").then_some(Ok(host::Output { code: Some(0), stdout, stderr: String::new() }))
+    });
+    for (first, expected) in [(reinstalled, "sddc.pve.reinstate"), (locked_out, "PubkeyAuthentication no")] {
+        let refused = create(&first, &[preflight(&node_with_host_key())], false);
+        assert!(refused["msg"].as_str().unwrap().contains(expected), "{refused:?}");
+    }
+}
