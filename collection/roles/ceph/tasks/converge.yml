@@ -67,14 +67,14 @@
   when: >-
     not ansible_check_mode or __pve_ceph_plan.steps | length == 0
     or __pve_ceph_plan.first is not none or __pve_ceph.ceph.status is mapping
-  register: __pve_ceph_pools
+  register: __pve_ceph_pool_changes
   any_errors_fatal: true
 
 - name: Show the planned changes to the pools and the file system
   ansible.builtin.debug:
-    msg: "{{ __pve_ceph_pools.msg }}"
+    msg: "{{ __pve_ceph_pool_changes.msg }}"
   run_once: true
-  when: ansible_check_mode and __pve_ceph_pools is changed
+  when: ansible_check_mode and __pve_ceph_pool_changes is changed
 
 # Draining comes last, so that the remaining nodes already run their monitors and managers.
 - name: Drain nodes and OSDs

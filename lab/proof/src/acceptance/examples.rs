@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 use super::context::{PASSWORD, ScenarioContext};
 use super::play::Play;
 use super::recommended_commands::NODE_PACKAGES;
-use super::{Scenario, disaster_recovery, ha, interfaces};
+use super::{Scenario, disaster_recovery, ha, initial_setup, interfaces};
 use crate::lab::{LINKS, Node};
 use xtask::venv;
 
@@ -63,6 +63,7 @@ const DAILY: Stage = Stage {
         ctx.lab.provide_packages(&nodes, &NODE_PACKAGES)?;
         for node in &nodes {
             ctx.sh(*node, &format!("{}; {}", ha::INSTALL_SENDMAIL_STUB, interfaces::BRING_UP))?;
+            initial_setup::start_mail_server(ctx, *node)?;
         }
         let storages = "dir: local\\n\\tpath /var/lib/vz\\n\\ndir: nas\\n\\tpath /srv\\n\\tshared 1\\n\\tcontent backup,rootdir\\n";
         ctx.sh(nodes[0], &format!("printf '{storages}' >/etc/pve/storage.cfg"))?;

@@ -180,12 +180,7 @@ fn settings(ctx: &ScenarioContext<'_>, nodes: &[Node]) -> Result<()> {
         LINKS[1].subnet()
     );
     let play = |playbook: &str, label: &str| ctx.play(playbook, label).args(["-e", &variables]);
-    let start_receiver = |node: Node| {
-        ctx.lab.write(node, "/root/receiver.py", RECEIVER_SCRIPT)?;
-        ctx.sh(node, "systemd-run --quiet --unit receiver python3 /root/receiver.py")?;
-        ctx.wait_until(node, "ss -ltn | grep -q :25")
-    };
-    start_receiver(nodes[0])?;
+    start_mail_server(ctx, nodes[0])?;
     let before = ctx.baseline(nodes)?;
     ensure_refused(
         &play("datacenter.yml", "no-mail-server").run()?,
@@ -193,7 +188,7 @@ fn settings(ctx: &ScenarioContext<'_>, nodes: &[Node]) -> Result<()> {
     )?;
     ctx.ensure_unchanged(&before)?;
 
-    start_receiver(nodes[1])?;
+    start_mail_server(ctx, nodes[1])?;
     let deployed = play("deploy.yml", "deploy").succeed()?;
     ensure!(
         deployed.output.contains("101 (no backup yet)"),
@@ -229,4 +224,11 @@ fn backups(ctx: &ScenarioContext<'_>, node: Node) -> Result<()> {
         )?;
     }
     Ok(())
+}
+
+/// Starts a mail server on a node, because the lab's Debian has none.
+pub(super) fn start_mail_server(ctx: &ScenarioContext<'_>, node: Node) -> Result<()> {
+    ctx.lab.write(node, "/root/receiver.py", RECEIVER_SCRIPT)?;
+    ctx.sh(node, "systemd-run --quiet --unit receiver python3 /root/receiver.py")?;
+    ctx.wait_until(node, "ss -ltn | grep -q :25")
 }
