@@ -24,7 +24,7 @@ pub(super) const SCENARIOS: &[Scenario] = &[
     Scenario {
         name: "examples-hosts",
         description: "the examples of the modules for Ceph, installation and the lab run as written",
-        run: |ctx| run(ctx, &[CEPH, DEBIAN, PROVISION, LAB]),
+        run: |ctx| run(ctx, &[DEBIAN, PROVISION, LAB, CEPH]),
     },
 ];
 
@@ -179,10 +179,11 @@ impl Examples<'_> {
                 disaster_recovery::await_off(&Node::first(3))?;
                 Node::first(3).into_iter().try_for_each(|node| ctx.lab.start(node))?;
             }
-            // The lab's hosts are containers, and its mirror has its own signing key.
+            // The lab's hosts are containers, with a mirror in /srv that has its own signing key.
             "pve_debian" => {
                 let checksum = ctx.sh(first_node, "sha256sum /srv/proxmox/*.gpg | cut -c-64")?;
-                let defaults = json!({"key_checksum": checksum.trim(), "ignore": ["debian-machine"]});
+                let defaults =
+                    json!({"key_checksum": checksum.trim(), "ignore": ["debian-machine", "debian-unused"]});
                 header = format!("  module_defaults:\n    sddc.pve.pve_debian: {defaults}\n");
             }
             "pve_lab" => ctx.lab.down(false)?,

@@ -237,6 +237,11 @@ const EXAMPLES: &str = r#"- name: Check whether the node is empty
   when: inventory_hostname == 'node1'
   register: node
 
+- name: Check whether it runs Ceph
+  sddc.pve.pve_ceph_info:
+  when: inventory_hostname == 'node1'
+  register: disks
+
 - name: Reinstall it with a service on the host deploy1
   sddc.pve.pve_provision:
     cluster_name: prod
@@ -247,6 +252,7 @@ const EXAMPLES: &str = r#"- name: Check whether the node is empty
         host: node1.example.com
         address: 10.10.1.21
         info: "{{ node.info }}"
+        ceph: "{{ disks.ceph }}"
         mac: "52:54:00:12:00:01"
         network: 10.10.1.0/24
         gateway: 10.10.1.1
