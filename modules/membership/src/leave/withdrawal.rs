@@ -135,13 +135,16 @@ pub fn decide(node: &Node, request: &Request) -> anyhow::Result<Method> {
 /// Whether this node's journal shows that it was the only member when it admitted the node `name`.
 fn was_admitted_as_second_node(node: &Node, name: &str) -> anyhow::Result<bool> {
     let is_match = |journal: &Journal| {
-        journal.kind == admission::Request::KIND
-            && journal.marks.contains_key(&format!("admitted_{name}"))
+        journal.marks.contains_key(&format!("admitted_{name}"))
             && journal.marks.get("nodes_before").is_some_and(|count| count == "1")
             && matches!(journal.state, State::Succeeded | State::Failed)
     };
-    let latest =
-        Journal::all(node)?.into_iter().rev().find(|journal| journal.kind == admission::Request::KIND);
+    // A later admission that failed before it changed the node list, for example for lack of quorum, does not count.
+    let has_admitted = |journal: &Journal| {
+        journal.kind == admission::Request::KIND
+            && journal.marks.keys().any(|mark| mark.starts_with("admitted_"))
+    };
+    let latest = Journal::all(node)?.into_iter().rev().find(has_admitted);
     Ok(latest.is_some_and(|latest| is_match(&latest)))
 }
 
