@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use anyhow::{Context, bail, ensure};
 use formats::corosync_conf::ConfNode;
+use formats::corosync_conf::CorosyncConf;
 use formats::pmxcfs::certificate_path;
 use host::{Cmd, Node, Progress};
 use observe::membership_state::MembershipState;
@@ -120,7 +121,7 @@ pub fn decide(node: &Node, request: &Request) -> anyhow::Result<Method> {
         "the cluster has no quorum: bring the other members online\n  only if you are sure that they are powered \
          off, run {commands} on this node"
     );
-    let was_second_node = request.nodes_before == Some(1) || was_admitted_as_second_node(node, name)?;
+    let was_second_node = request.nodes_before == Some(1) || was_admitted_as_second_node(node, &conf, name)?;
     let uncertainty = match (was_second_node, request.is_verified_stopped) {
         (true, true) => return Ok(Method::LowerExpectedVotes),
         (false, _) => "no journal shows that this was the only member",
@@ -133,7 +134,7 @@ pub fn decide(node: &Node, request: &Request) -> anyhow::Result<Method> {
 }
 
 /// Whether this node's journal shows that it was the only member when it admitted the node `name`.
-fn was_admitted_as_second_node(node: &Node, name: &str) -> anyhow::Result<bool> {
+fn was_admitted_as_second_node(node: &Node, conf: &CorosyncConf, name: &str) -> anyhow::Result<bool> {
     let is_match = |journal: &Journal| {
         journal.marks.contains_key(&format!("admitted_{name}"))
             && journal.marks.get("nodes_before").is_some_and(|count| count == "1")
@@ -142,7 +143,10 @@ fn was_admitted_as_second_node(node: &Node, name: &str) -> anyhow::Result<bool> 
     // A later admission that failed before it changed the node list, for example for lack of quorum, does not count.
     let has_admitted = |journal: &Journal| {
         journal.kind == admission::Request::KIND
-            && journal.marks.keys().any(|mark| mark.starts_with("admitted_"))
+            && conf
+                .nodes()
+                .iter()
+                .any(|listed| journal.marks.contains_key(&format!("admitted_{}", listed.name)))
     };
     let latest = Journal::all(node)?.into_iter().rev().find(has_admitted);
     Ok(latest.is_some_and(|latest| is_match(&latest)))
