@@ -153,8 +153,8 @@ impl Caller for HostCaller<'_> {
                 let node = |node: &member::NodeArgs| json!({ "name": node.name, "public_key": node.public_key, "proven_stopped": node.proven_stopped });
                 let join_data =
                     |node: &member::NodeArgs| (node.name.clone(), json!(format!("for {}", node.name)));
-                let join_material = args.nodes.iter().map(join_data).collect();
-                let admission = Some(member::Admission { join_material, ..Default::default() });
+                let join_data = args.nodes.iter().map(join_data).collect();
+                let admission = Some(member::Admission { join_data, ..Default::default() });
                 let state = state_name(args.state).unwrap_or("present".to_owned());
                 let args = json!({ "state": state, "nodes": Vec::from_iter(args.nodes.iter().map(node)) });
                 *result = run.call(
