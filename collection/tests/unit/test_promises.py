@@ -21,8 +21,8 @@ PROMISES = HERE.with_name("promises.json")
 # What the later type takes in place of the former: everything that the former took.
 WIDER = {("int", "str")}
 KEPT = ("type", "elements", "default", "choices", "aliases")
-# Documented defaults that were a former name, or that did not describe what omitting the option does. Omitting
-# these options still has the same effect, which the modules' own tests verify.
+# Documented defaults that were a former name, or that did not describe what omitting the option does.
+# Omitting these options still has the same effect, which the modules' own tests verify.
 CORRECTED_DEFAULTS = {
     "pve_cluster_join.method": None,
     "pve_preflight.bridges": None,
