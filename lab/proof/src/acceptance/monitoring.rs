@@ -166,6 +166,7 @@ impl<'s, 'a> MonitoredCluster<'s, 'a> {
         let before = self.ctx.baseline(&self.nodes)?;
         ensure_refused(&self.play("no-receiver", &[])?, &["pve_monitoring_mail"])?;
         self.ctx.ensure_unchanged(&before)?;
+        self.ensure_own_configuration_kept(&before)?;
         self.ensure_port_conflict_reported(self.host, 9090, &before)?;
         self.ensure_port_conflict_reported(self.nodes[1], 9100, &before)
     }
@@ -184,6 +185,30 @@ impl<'s, 'a> MonitoredCluster<'s, 'a> {
         ensure!(second_run.is_success, "the second run failed: {}", second_run.messages());
         ensure_eq("changes in the second run", &Vec::<String>::new(), &second_run.changed)?;
         self.await_alerts(&[]).map(drop)
+    }
+
+    /// Verifies that the playbook names each file that the administrator has written, and overwrites none of them.
+    fn ensure_own_configuration_kept(&self, before: &Baseline) -> Result<()> {
+        const TEXT: &str = "# Written by the administrator\n";
+        let files = [
+            "/etc/prometheus/prometheus.yml",
+            "/etc/prometheus/alertmanager.yml",
+            "/etc/default/prometheus",
+            "/etc/default/prometheus-alertmanager",
+        ];
+        self.ctx.sh(self.host, "mkdir /etc/prometheus")?;
+        files.iter().try_for_each(|file| self.ctx.lab.write(self.host, file, TEXT))?;
+        let run = self.play("own-configuration", &RECEIVER_ARGS)?;
+        ensure_refused(&run, &[&files.join(" and "), "was written by hand"])?;
+        for file in files {
+            ensure_eq(
+                file,
+                &TEXT.trim(),
+                &self.ctx.sh(self.host, &format!("cat {file} && rm {file}"))?.trim(),
+            )?;
+        }
+        self.ctx.sh(self.host, "rmdir /etc/prometheus")?;
+        self.ctx.ensure_unchanged(before)
     }
 
     /// Verifies that the playbook reports another program that occupies a required port, and changes nothing.
