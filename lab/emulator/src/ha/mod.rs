@@ -106,17 +106,9 @@ fn ensure_ready(host: &Host) -> Result<(), ApiError> {
     Ok(host.create_dir("/etc/pve/ha", 0o755)?)
 }
 
-/// Reads a file, or returns an empty string if it does not exist. The read is retried because a file appears to be
-/// missing if another node replaces it between lookup and open.
+/// Reads a file, or returns an empty string if it does not exist.
 fn read_or_empty(host: &Host, path: &str) -> String {
-    for _ in 0..10 {
-        match host.read_text(path) {
-            Ok(text) => return text,
-            Err(_) if host.exists(path) => {}
-            Err(_) => break,
-        }
-    }
-    String::new()
+    host.read_text(path).unwrap_or_default()
 }
 
 fn write(host: &Host, path: &str, text: &str) -> Result<(), ApiError> {

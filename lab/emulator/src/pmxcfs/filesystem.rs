@@ -30,6 +30,10 @@ impl Filesystem for CfsFuse {
         reply_with!(reply, self.entry(parent, name), attr => reply.entry(&TTL, &attr, Generation(0)));
     }
 
+    fn forget(&self, _: &Request, ino: INodeNo, _: u64) {
+        self.forget_inode(ino);
+    }
+
     fn getattr(&self, _: &Request, ino: INodeNo, _: Option<FileHandle>, reply: ReplyAttr) {
         reply_with!(reply, self.attr(ino, &self.cfs.view()), attr => reply.attr(&TTL, &attr));
     }

@@ -73,6 +73,20 @@ fn errno<T: std::fmt::Debug>(result: std::io::Result<T>) -> Errno {
 
 #[test]
 #[ignore = "mounts a file system: cargo xtask test runs it as root"]
+fn a_file_that_is_being_replaced_never_appears_to_be_missing() {
+    let mounted = MountedFs::standalone();
+    let (path, temporary) = (mounted.path("status"), mounted.path("status.tmp"));
+    fs::write(&path, "old").unwrap();
+    let file = fs::File::open(&path).unwrap();
+    fs::write(&temporary, "new").unwrap();
+    fs::rename(&temporary, &path).unwrap();
+    assert_eq!(file.metadata().unwrap().len(), 3);
+    assert_eq!(std::io::read_to_string(file).unwrap(), "old");
+    assert_eq!(fs::read_to_string(&path).unwrap(), "new");
+}
+
+#[test]
+#[ignore = "mounts a file system: cargo xtask test runs it as root"]
 fn mode_and_owner_are_fixed() {
     let pve = MountedFs::standalone();
     let file = pve.path("f");

@@ -2,6 +2,7 @@
 //! transcripts in 40-pmxcfs and 15-no-quorum). Inode 1 is the root, and the tree's inodes follow it. Virtual files and
 //! symlinks have much higher numbers. Nothing here handles FUSE requests directly.
 
+use std::collections::BTreeMap;
 use std::ffi::OsStr;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
@@ -27,6 +28,8 @@ pub(super) enum Object {
 pub struct CfsFuse {
     pub(super) cfs: Arc<Cfs>,
     counters: Mutex<Counters>,
+    /// The last state of each entry that the kernel knows, by inode.
+    last_seen: Mutex<BTreeMap<u64, Entry>>,
 }
 
 fn virtual_names() -> impl Iterator<Item = (u64, Object, &'static str)> {
@@ -71,7 +74,27 @@ pub(super) fn errno(error: nix::errno::Errno) -> Errno {
 
 impl CfsFuse {
     pub fn new(cfs: Arc<Cfs>) -> CfsFuse {
-        CfsFuse { cfs, counters: Mutex::new(Counters::default()) }
+        CfsFuse { cfs, counters: Mutex::default(), last_seen: Mutex::default() }
+    }
+
+    /// Returns an entry for reading. A file stays readable after it has been replaced: pmxcfs resolves every request by
+    /// path, so a file that another node replaces between a lookup and a read never appears to be missing.
+    fn readable(&self, inode: u64, state: &State) -> Result<Entry, Errno> {
+        let mut last_seen = self.last_seen.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some(entry) = state.tree.entry(inode) {
+            last_seen.insert(inode, entry.clone());
+            return Ok(entry.clone());
+        }
+        let replaced = last_seen.get(&inode).ok_or(Errno::ENOENT)?;
+        let successor = state.tree.child(replaced.parent, &replaced.name).ok_or(Errno::ENOENT)?;
+        Ok(Entry { inode: successor.inode, ..replaced.clone() })
+    }
+
+    /// Drops what is known about an inode that the kernel no longer uses.
+    pub(super) fn forget_inode(&self, ino: INodeNo) {
+        if let Ok(inode) = tree_inode(ino) {
+            self.last_seen.lock().unwrap_or_else(PoisonError::into_inner).remove(&inode);
+        }
     }
 
     fn virtual_content(&self, name: &str, state: &State) -> String {
@@ -87,8 +110,8 @@ impl CfsFuse {
         let (kind, mode, size, mtime) = match object(ino).ok_or(Errno::ENOENT)? {
             Object::Root => (FileType::Directory, 0o755, 0, 0),
             Object::Tree(inode) => {
-                let entry = state.tree.entry(inode).ok_or(Errno::ENOENT)?;
-                let private = is_private(&state.tree.path(inode));
+                let entry = self.readable(inode, state)?;
+                let private = is_private(&state.tree.path(entry.inode));
                 let (kind, mode) = match (entry.is_directory(), private) {
                     (true, true) => (FileType::Directory, 0o700),
                     (true, false) => (FileType::Directory, 0o755),
@@ -229,8 +252,7 @@ impl CfsFuse {
         match object(ino).ok_or(Errno::ENOENT)? {
             Object::File(name, _) => Ok(self.virtual_content(name, &state).into_bytes()),
             Object::Tree(inode) => {
-                let entry = state.tree.entry(inode).ok_or(Errno::ENOENT)?;
-                entry.data.as_ref().map(|data| data.to_vec()).ok_or(Errno::EISDIR)
+                self.readable(inode, &state)?.data.map(|data| data.to_vec()).ok_or(Errno::EISDIR)
             }
             _ => Err(Errno::EISDIR),
         }

@@ -108,16 +108,6 @@ impl<'a> Cluster<'a> {
         let script = self.file("snapshot.sh")?;
         wait::until_ok("the nodes are at rest", || {
             let snapshots = self.on_all(&script)?;
-            // The members read the same HA status, unless one of them has caught it while it was being replaced.
-            let facts = |snapshot: &str, prefix: &str| {
-                String::from_iter(snapshot.lines().filter(|fact| fact.starts_with(prefix)))
-            };
-            for snapshot in &snapshots[1..] {
-                let is_same = |prefix: &str| facts(snapshot, prefix) == facts(&snapshots[0], prefix);
-                let conf = "file /etc/pve/corosync.conf ";
-                let is_same_cluster = is_same(conf) && !facts(snapshot, conf).is_empty();
-                anyhow::ensure!(!is_same_cluster || is_same("ha "), "the members disagree about HA");
-            }
             let at_rest =
                 if snapshots[0].contains("\nha disarmed\n") { " freeze on " } else { " started on " };
             let is_moving = |fact: &&str| {
