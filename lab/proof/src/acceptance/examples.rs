@@ -24,7 +24,7 @@ pub(super) const SCENARIOS: &[Scenario] = &[
     Scenario {
         name: "examples-hosts",
         description: "the examples of the modules for Ceph, installation and the lab run as written",
-        run: |ctx| run(ctx, &[DEBIAN, PROVISION, LAB, CEPH]),
+        run: |ctx| run(ctx, &[LAB, DEBIAN, PROVISION, CEPH]),
     },
 ];
 
@@ -185,6 +185,10 @@ impl Examples<'_> {
                 let defaults =
                     json!({"key_checksum": checksum.trim(), "ignore": ["debian-machine", "debian-unused"]});
                 header = format!("  module_defaults:\n    sddc.pve.pve_debian: {defaults}\n");
+            }
+            "pve_lab_fault" => {
+                let defaults = json!({"directory": ctx.project.lab()});
+                header = format!("  module_defaults:\n    sddc.pve.pve_lab_fault: {defaults}\n");
             }
             "pve_lab" => ctx.lab.down(false)?,
             _ => {}
