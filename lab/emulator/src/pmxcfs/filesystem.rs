@@ -196,15 +196,24 @@ impl Filesystem for CfsFuse {
         reply.ok();
     }
 
-    fn readdir(&self, _: &Request, ino: INodeNo, _: FileHandle, offset: u64, mut reply: ReplyDirectory) {
-        reply_with!(reply, self.listing(ino), list => {
-            for (index, (inode, kind, name)) in list.into_iter().enumerate().skip(offset as usize) {
-                if reply.add(INodeNo(inode), index as u64 + 1, kind, name) {
+    fn opendir(&self, _: &Request, _: INodeNo, _: OpenFlags, reply: ReplyOpen) {
+        reply.opened(FileHandle(self.open_directory()), FopenFlags::empty());
+    }
+
+    fn readdir(&self, _: &Request, ino: INodeNo, handle: FileHandle, offset: u64, mut reply: ReplyDirectory) {
+        reply_with!(reply, self.read_directory(ino, handle.0, offset as usize), entries => {
+            for ((inode, kind, name), next_offset) in entries.into_iter().zip(offset + 1..) {
+                if reply.add(INodeNo(inode), next_offset, kind, name) {
                     break;
                 }
             }
             reply.ok();
         });
+    }
+
+    fn releasedir(&self, _: &Request, _: INodeNo, handle: FileHandle, _: OpenFlags, reply: ReplyEmpty) {
+        self.close_directory(handle.0);
+        reply.ok();
     }
 
     fn statfs(&self, _: &Request, _: INodeNo, reply: ReplyStatfs) {

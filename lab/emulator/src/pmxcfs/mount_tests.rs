@@ -73,6 +73,18 @@ fn errno<T: std::fmt::Debug>(result: std::io::Result<T>) -> Errno {
 
 #[test]
 #[ignore = "mounts a file system: cargo xtask test runs it as root"]
+fn a_directory_that_changes_while_it_is_read_lists_no_entry_twice() {
+    let mounted = MountedFs::standalone();
+    fs::create_dir(mounted.path("directory")).unwrap();
+    fs::write(mounted.path("directory/b"), "").unwrap();
+    let mut entries = fs::read_dir(mounted.path("directory")).unwrap();
+    assert_eq!(entries.next().unwrap().unwrap().file_name(), "b");
+    fs::write(mounted.path("directory/a"), "").unwrap();
+    assert_eq!(entries.count(), 0);
+}
+
+#[test]
+#[ignore = "mounts a file system: cargo xtask test runs it as root"]
 fn a_file_that_is_being_replaced_never_appears_to_be_missing() {
     let mounted = MountedFs::standalone();
     let (path, temporary) = (mounted.path("status"), mounted.path("status.tmp"));

@@ -24,12 +24,18 @@ pub(super) enum Object {
     Link(&'static str),
 }
 
+/// The inode, type and name of each entry of a directory.
+type Listing = Vec<(u64, FileType, String)>;
+
 /// The file system that is mounted through FUSE.
 pub struct CfsFuse {
     pub(super) cfs: Arc<Cfs>,
     counters: Mutex<Counters>,
     /// The last state of each entry that the kernel knows, by inode.
     last_seen: Mutex<BTreeMap<u64, Entry>>,
+    /// The content of each open directory, by handle. Like libfuse, a reader gets one state of the directory, even if it
+    /// needs several requests.
+    open_directories: Mutex<BTreeMap<u64, Listing>>,
 }
 
 fn virtual_names() -> impl Iterator<Item = (u64, Object, &'static str)> {
@@ -74,7 +80,12 @@ pub(super) fn errno(error: nix::errno::Errno) -> Errno {
 
 impl CfsFuse {
     pub fn new(cfs: Arc<Cfs>) -> CfsFuse {
-        CfsFuse { cfs, counters: Mutex::default(), last_seen: Mutex::default() }
+        CfsFuse {
+            cfs,
+            counters: Mutex::default(),
+            last_seen: Mutex::default(),
+            open_directories: Mutex::default(),
+        }
     }
 
     /// Returns an entry for reading. A file stays readable after it has been replaced: pmxcfs resolves every request by
@@ -226,7 +237,29 @@ impl CfsFuse {
         self.attr(ino, &self.cfs.view())
     }
 
-    pub(super) fn listing(&self, ino: INodeNo) -> Result<Vec<(u64, FileType, String)>, Errno> {
+    /// Returns a handle for reading a directory.
+    pub(super) fn open_directory(&self) -> u64 {
+        let mut open = self.open_directories.lock().unwrap_or_else(PoisonError::into_inner);
+        let handle = open.last_key_value().map_or(0, |(last, _)| last + 1);
+        open.insert(handle, Listing::new());
+        handle
+    }
+
+    /// Returns the entries from `offset` on. The directory is listed whenever a reader starts at its beginning.
+    pub(super) fn read_directory(&self, ino: INodeNo, handle: u64, offset: usize) -> Result<Listing, Errno> {
+        let mut open = self.open_directories.lock().unwrap_or_else(PoisonError::into_inner);
+        let listing = open.get_mut(&handle).ok_or(Errno::EBADF)?;
+        if offset == 0 {
+            *listing = self.listing(ino)?;
+        }
+        Ok(listing.get(offset..).unwrap_or_default().to_vec())
+    }
+
+    pub(super) fn close_directory(&self, handle: u64) {
+        self.open_directories.lock().unwrap_or_else(PoisonError::into_inner).remove(&handle);
+    }
+
+    fn listing(&self, ino: INodeNo) -> Result<Listing, Errno> {
         let state = self.cfs.view();
         let inode = tree_inode(ino)?;
         let kind = |entry: &Entry| {
