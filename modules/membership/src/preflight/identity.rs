@@ -140,6 +140,9 @@ pub(super) fn local_directory_matches_name(context: &Context<'_>) -> anyhow::Res
     }
     match context.node.exists(&format!("/etc/pve/nodes/{own_name}")) {
         true => Finding::passed(format!("/etc/pve/local points to the directory of {own_name:?}")),
+        false if context.has_unfinished_join() => {
+            Finding::skipped("the node gets its directory when its join is finished")
+        }
         false => Finding::failed(format!("/etc/pve/nodes/{own_name} does not exist"), hint),
     }
 }

@@ -42,6 +42,9 @@ pub(super) fn certificate_valid(context: &Context<'_>) -> anyhow::Result<Finding
     if !context.facts.pmxcfs.mounted {
         return Finding::skipped("/etc/pve is not mounted");
     }
+    if context.has_unfinished_join() {
+        return Finding::skipped("the node gets its certificate when its join is finished");
+    }
     node_certificate::check(context.node, &context.facts.node, context.timeout)
 }
 

@@ -89,6 +89,12 @@ struct Context<'a> {
 }
 
 impl Context<'_> {
+    /// Whether a join was interrupted or is running. The node's files in /etc/pve are then incomplete, and only
+    /// `pve_cluster_join` can complete them, so they must not fail the checks that precede it.
+    fn has_unfinished_join(&self) -> bool {
+        self.facts.operation.as_ref().is_some_and(|operation| operation.kind == "join")
+    }
+
     fn own_node(&self) -> Option<&DesiredNode> {
         self.requirements.nodes.iter().find(|node| node.name == self.requirements.own_name)
     }

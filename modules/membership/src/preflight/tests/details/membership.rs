@@ -218,6 +218,17 @@ fn member_that_would_fail_the_validation_after_a_join_is_refused_before_it() {
 }
 
 #[test]
+fn files_that_an_unfinished_join_has_yet_to_create_are_not_required() {
+    let (fake, requirements) = healthy();
+    std::fs::remove_dir_all(fake.path("/etc/pve/nodes/pve1")).unwrap();
+    assert_eq!(fatal(&check(&fake, &requirements)), ["certificate-valid", "local-directory-own"]);
+    let (id, kind) = ("1-join-7".to_owned(), "join".to_owned());
+    let journal = operation::Journal { id, kind, state: operation::State::Running, ..Default::default() };
+    journal.save(&fake.node()).unwrap();
+    assert_eq!(fatal(&check(&fake, &requirements)), [""; 0]);
+}
+
+#[test]
 fn link_to_an_offline_member_does_not_prevent_a_join() {
     let [fatal_ids, _] = fatal_on_member(|fake| fake.machine().online = Some(["pve2".to_owned()].into()));
     assert!(fatal_ids.is_empty(), "{fatal_ids:?}");
