@@ -28,6 +28,8 @@ typed 'pvesm set STORAGE --nodes NODES' STORAGE=former NODES="$(hostname)"; grep
 pvesm add dir second --path /srv/typed --content iso
 typed 'pvesm set {}{}' {}=second {}=' --content images,rootdir'
 typed "grep -lsFw {} {} | xargs -r sed -Ei '{}'" {}=typed {}='/etc/pve/nodes/*/*/*.conf' {}='s/: typed:/: second:/'
+pvesm alloc second 900 vm-900-cloudinit.raw 4M
+typed 'pvesm free {}:{}' {}=second {}=900/vm-900-cloudinit.raw; [ ! -e /srv/typed/images/900/vm-900-cloudinit.raw ]
 typed 'pvesm remove {}' {}=typed; [ -e "$(pvesm path "$(qm config 900 | sed -n 's/^scsi0: \([^,]*\).*/\1/p')")" ]
 
 printf 'local: 901-0\n\ttarget pve2\n\tdisable\n' >/etc/pve/replication.cfg

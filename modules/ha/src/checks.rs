@@ -71,7 +71,7 @@ pub const CHECKS: &[Check<CheckFn>] = &[
         "ha-guests",
         "Every node on which an HA resource may start has the guest's disks or a recent replica, its images, \
          devices, bridges, snippets and hook script, and a suitable CPU.",
-        "Move disks to shared storage, eject images and use device mappings, or restrict the guest with a \
+        "Move disks to shared storage or replicate them to each node, eject images and use device mappings, or restrict the guest with a \
          strict rule.",
         guests,
     ),
@@ -318,7 +318,7 @@ fn guests(subject: &Subject<'_>) -> anyhow::Result<Finding> {
     }
     let hint = format!(
         "move disks and images to shared storage, eject images, provide the devices, bridges and snippets on each \
-         node, repair replication, or keep the guest off these nodes with a strict rule ({RULES_FILE})"
+         node, add or repair replication jobs, or keep the guest off these nodes with a strict rule ({RULES_FILE})"
     );
     Finding::failed(problems.join("; "), hint)
 }

@@ -9,7 +9,7 @@ use formats::inventory::DesiredNode;
 use formats::mappings::Mappings;
 use formats::processor;
 use formats::replication::{self, Job};
-use formats::storages::Storages;
+use formats::storages::{Storage, Storages};
 use host::Node;
 use tools::guests::Kind;
 
@@ -166,7 +166,15 @@ impl NodeCapabilities {
             (false, true) => {
                 self.replication_problem(guest, node).map(|problem| format!("{name} ({problem})"))
             }
-            (false, false) => Some(name),
+            (false, false) => {
+                let is_zfs = self.storages.get(&volume.storage).and_then(Storage::zfs_pool).is_some();
+                let lacks_job = is_zfs && volume.is_replicated;
+                Some(if lacks_job {
+                    format!("{name} (no enabled replication job to that node)")
+                } else {
+                    name
+                })
+            }
         }
     }
 
@@ -266,14 +274,18 @@ mod tests {
     #[test]
     fn disabled_or_stale_replication_does_not_count() {
         let mut capabilities = capabilities();
-        assert_eq!(missing(&capabilities, 101, "rootfs: tank:subvol-101-disk-0\n"), ["rootfs on tank"]);
-        let stale_replicas = [("100-0".to_owned(), "has not created a replica yet".to_owned())].into();
+        assert_eq!(
+            missing(&capabilities, 101, "rootfs: tank:subvol-101-disk-0\n"),
+            ["rootfs on tank (no enabled replication job to that node)"]
+        );
+        let stale_replicas =
+            [("100-0".to_owned(), "has not finished a run on this node yet".to_owned())].into();
         capabilities
             .capacities
             .insert("pve1".to_owned(), NodeCapacity { stale_replicas, ..NodeCapacity::default() });
         assert_eq!(
             missing(&capabilities, 100, "scsi0: tank:a\n"),
-            ["scsi0 on tank (replication job 100-0 has not created a replica yet)"]
+            ["scsi0 on tank (replication job 100-0 has not finished a run on this node yet)"]
         );
     }
 

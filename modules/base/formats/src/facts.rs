@@ -117,7 +117,7 @@ pub struct NodeFacts {
     pub storages: Option<BTreeMap<String, StorageSpace>>,
     /// The replication jobs of this node's guests whose replicas are unreliable, each with the reason. C(null) without
     /// O(storages).
-    #[result(sample = r#"{"100-0": "has not created a replica yet"}"#)]
+    #[result(sample = r#"{"100-0": "has not finished a run on this node yet"}"#)]
     pub stale_replicas: Option<BTreeMap<String, String>>,
     /// The network interfaces that guests can be attached to.
     #[result(sample = ["eno1", "lo", "vmbr0"])]

@@ -240,6 +240,11 @@ impl Storage {
         Some(self.value("base")?.split_once(':')?.0)
     }
 
+    /// Returns the dataset below which a local ZFS storage keeps its volumes, such as `rpool/data`.
+    pub fn zfs_pool(&self) -> Option<&str> {
+        self.value("pool").filter(|_| self.kind == "zfspool")
+    }
+
     /// Returns the directory in which the storage keeps its files, if it has one.
     pub fn path(&self) -> Option<String> {
         let default = || MOUNTED_TYPES.contains(&&*self.kind).then(|| format!("/mnt/pve/{}", self.id));

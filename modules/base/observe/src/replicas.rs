@@ -29,6 +29,12 @@ pub struct Replica {
 }
 
 impl Replica {
+    /// Whether the replica is only behind, and the job can be expected to bring it up to date.
+    pub fn is_catching_up(&self) -> bool {
+        let has_failed = self.state.fail_count > 0 && !self.state.was_target_briefly_unreachable();
+        self.state.last_sync > 0 && !has_failed && (self.is_running || self.state.fail_count > 0)
+    }
+
     /// Whether a current or recent run of this job may have caused a migration of its guest to fail.
     pub fn may_have_blocked_migration(&self, node: &Node) -> bool {
         let State { last_try, duration, .. } = self.state;
@@ -62,15 +68,35 @@ pub fn local(node: &Node, own_name: &str) -> anyhow::Result<Vec<Replica>> {
     Ok(jobs.into_iter().map(replica).collect())
 }
 
-/// Maps the ID of each job whose replica is unreliable to a description of the problem. A job whose target has been
-/// unreachable only briefly is not included.
+/// Returns the IDs of the jobs that are writing to this node. Their source runs `pvesm import` here, with the name of the
+/// job's snapshot (PVE/Storage.pm, `storage_migrate`).
+pub fn incoming(node: &Node, own_name: &str) -> anyhow::Result<Vec<String>> {
+    let mut jobs = jobs(node)?;
+    jobs.retain(|job| job.target == own_name);
+    if jobs.is_empty() {
+        return Ok(Vec::new());
+    }
+    let pids = node.list("/proc")?.into_iter().filter(|name| name.parse::<u32>().is_ok());
+    // A process may exit while the list is being read.
+    let commands = pids.filter_map(|pid| node.read(&format!("/proc/{pid}/cmdline")).ok().flatten());
+    let imports = Vec::from_iter(commands.filter(|command| command.contains("pvesm\0import\0")));
+    jobs.retain(|job| imports.iter().any(|command| command.contains(&format!("\0__replicate_{}_", job.id))));
+    Ok(jobs.into_iter().map(|job| job.id).collect())
+}
+
+/// Maps the ID of each job whose replica is unreliable to a description of the problem. A job that is running, or whose
+/// target was unreachable, is judged by the age of its replica: Proxmox VE does not count further failures while the target
+/// is offline (PVE/ReplicationState.pm, `job_status`).
 pub fn stale(node: &Node, replicas: &[Replica]) -> anyhow::Result<BTreeMap<String, String>> {
     let mut problems = BTreeMap::new();
     let mut by_schedule: BTreeMap<&str, Vec<&Replica>> = BTreeMap::new();
-    for replica @ Replica { job, state, is_running } in replicas {
+    for replica @ Replica { job, state, .. } in replicas {
         let text = match state {
-            State { last_sync: 0, fail_count: 0, .. } => "has not created a replica yet".to_owned(),
-            State { last_sync: 0, .. } => format!("has never succeeded ({})", state.error.trim()),
+            // A node that has recovered the guest has no state either, although the target has a replica.
+            State { last_sync: 0, fail_count: 0, .. } => "has not finished a run on this node yet".to_owned(),
+            State { last_sync: 0, .. } => {
+                format!("has not succeeded on this node yet ({})", state.error.trim())
+            }
             State { fail_count: 1.., .. } if !state.was_target_briefly_unreachable() => {
                 format!(
                     "is failing, and its replica dates from {} ({})",
@@ -78,9 +104,7 @@ pub fn stale(node: &Node, replicas: &[Replica]) -> anyhow::Result<BTreeMap<Strin
                     state.error.trim()
                 )
             }
-            State { fail_count: 0, .. }
-                if !is_running && state.last_sync + START_DELAY_SECS <= unix_time(node) =>
-            {
+            _ if state.last_sync + START_DELAY_SECS <= unix_time(node) => {
                 by_schedule.entry(&job.schedule).or_default().push(replica);
                 continue;
             }
@@ -94,7 +118,12 @@ pub fn stale(node: &Node, replicas: &[Replica]) -> anyhow::Result<BTreeMap<Strin
         for (replica, due) in replicas.iter().zip(calendar::nth_event_after(node, schedule, 2, &last_syncs)?)
         {
             if due.is_some_and(|due| due + START_DELAY_SECS <= unix_time(node)) {
-                let text = format!("has not run since {}", format_utc(replica.state.last_sync));
+                let since = format_utc(replica.state.last_sync);
+                let text = match (replica.is_running, replica.state.fail_count) {
+                    (true, _) => format!("is running, but its replica dates from {since}"),
+                    (false, 0) => format!("has not run since {since}"),
+                    (false, _) => format!("could not reach its target, and its replica dates from {since}"),
+                };
                 problems.insert(replica.job.id.clone(), text);
             }
         }
@@ -118,6 +147,7 @@ mod tests {
         fake.machine().put_guest(100, "qemu", "pve1", "");
         fake.machine().put_guest(101, "qemu", "pve2", "");
         fake.write(JOBS, "local: 100-0\n\ttarget pve2\n\nlocal: 101-0\n\ttarget pve3\n");
+        fake.machine().begin_process(9);
         let node = fake.node();
         let (recently, long_ago) = (unix_time(&node) - 900, unix_time(&node) - 7200);
         let failed = |error: &str, count: u8| {
@@ -129,7 +159,13 @@ mod tests {
             (failed("ssh failed: exit code 255", 3), Some("is failing, and its replica dates from ")),
             (failed("No common base snapshot", 1), Some("No common base snapshot")),
             (format!(r#""last_sync":{long_ago}"#), Some("has not run since ")),
-            (String::new(), Some("has not created a replica yet")),
+            (
+                format!(r#""last_sync":{long_ago},"fail_count":1,"error":"exit code 255""#),
+                Some("could not reach its target, and its replica dates from "),
+            ),
+            (format!(r#""last_sync":{recently},"pid":9,"ptime":42"#), None),
+            (format!(r#""last_sync":{long_ago},"pid":9,"ptime":42"#), Some("is running, but its replica")),
+            (String::new(), Some("has not finished a run on this node yet")),
         ] {
             fake.write(STATES, format!(r#"{{"100":{{"local/pve2":{{{state}}}}}}}"#));
             let problems = stale(&node, &local(&node, "pve1").unwrap()).unwrap();

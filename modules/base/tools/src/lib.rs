@@ -45,3 +45,4 @@ pub mod systemd_boot;
 pub mod tasks;
 pub mod time_sync;
 pub mod upgrade_checklist;
+pub mod zfs;

@@ -8,8 +8,8 @@ use observe::replicas::{self, Replica};
 /// The ID, description and remedy of the replication check.
 pub(super) const CHECK: Check = Check::error(
     "replication-fresh",
-    "Each enabled replication job has succeeded, is not failing, and has not missed two runs. A job that is creating \
-     its first replica, or whose target was briefly unreachable, causes only a warning. Runs only for alerts and with \
+    "Each enabled replication job has succeeded, is not failing, and has not missed two runs. A job's first run on a \
+     node causes only a warning, and so does an unreachable target until two runs have been missed. Runs only for alerts and with \
      the option C(backups), which C(sddc.pve.check) sets.",
     "Read the job's log in the guest's *Replication* panel, fix the cause, and click *Schedule now*.",
     (),
@@ -62,8 +62,9 @@ mod tests {
             (r#""last_sync":4000000000"#, false, "1 jobs"),
             (r#""last_sync":7,"fail_count":1,"error":"out of space""#, true, "100-0 to pve2 is failing"),
             (r#""last_sync":7"#, true, "has not run since 1970"),
-            (r#""last_sync":7,"fail_count":1,"error":"exit code 255""#, false, "will be retried"),
-            ("", false, "has not created a replica yet"),
+            (r#""last_sync":4000000000,"fail_count":1,"error":"exit code 255""#, false, "will be retried"),
+            (r#""last_sync":7,"fail_count":1,"error":"exit code 255""#, true, "replica dates from 1970"),
+            ("", false, "has not finished a run on this node yet"),
         ] {
             fake.write(STATES, format!(r#"{{"100":{{"local/pve2":{{{state}}}}}}}"#));
             let finding = Selection::default().evaluate(&CHECK, run(&fake.node(), "pve1").unwrap());

@@ -42,6 +42,8 @@ pub struct StorageStates {
     unusable: BTreeMap<String, String>,
     /// The storages on the cluster's own Ceph.
     on_ceph: Vec<String>,
+    /// The storages on local ZFS pools.
+    on_zfs: Vec<String>,
 }
 
 impl StorageStates {
@@ -56,6 +58,8 @@ impl StorageStates {
             ids.retain(|id| id != "local" && !was_just_active(&published, &own_name, id, now));
         }
         let mut states = Self { on_ceph: LocalCeph { monitors: &[] }.storages(&config), ..Self::default() };
+        let on_zfs = config.iter().filter(|storage| storage.zfs_pool().is_some());
+        states.on_zfs.extend(on_zfs.map(|storage| storage.id.clone()));
         let output = if ids.is_empty() { String::new() } else { run_script(node, &ids)? };
         for id in ids {
             match parse_status(&output, &id) {
@@ -80,6 +84,9 @@ impl StorageStates {
         let repair = match self.unusable.values().all(|reason| reason.starts_with("unsupported type")) {
             true => {
                 "install the storage plugin, then run \"systemctl restart pvedaemon pveproxy pvestatd pvescheduler\""
+            }
+            false if self.unusable.keys().any(|id| self.on_zfs.contains(id)) => {
+                "repair the storage, or import its ZFS pool on the node (\"zpool import\" lists the pools that it can import)"
             }
             false => "repair the storage or its connection",
         };

@@ -19,6 +19,13 @@ pub fn activities(node: &Node, own_name: &str) -> anyhow::Result<Vec<String>> {
     Ok(tasks::running(node)?.into_iter().map(describe_task).chain(jobs).collect())
 }
 
+/// Describes the same activities, and also the replication jobs of other nodes that a reboot of this node would abort.
+pub fn activities_before_reboot(node: &Node, own_name: &str) -> anyhow::Result<Vec<String>> {
+    let incoming = replicas::incoming(node, own_name)?.into_iter();
+    let incoming = incoming.map(|id| format!("the incoming replication job {id}"));
+    Ok(activities(node, own_name)?.into_iter().chain(incoming).collect())
+}
+
 /// Returns the last log line of each outgoing migration. These lines keep changing while the migrations make progress.
 pub(super) fn migration_progress(node: &Node) -> anyhow::Result<Vec<String>> {
     let migrations = tasks::running(node)?.into_iter().filter(Task::is_migration);

@@ -2,6 +2,7 @@
 //! select. Performs no I/O.
 
 use formats::ha_config::{RuleIndex, separated_from};
+use formats::replication::Job;
 
 use super::Request;
 use super::budget::Budget;
@@ -36,12 +37,29 @@ pub(super) fn target_nodes<'a>(
     reasons.extend(unknown_settings(candidate).filter(|_| !request.is_ignored(UNKNOWN_SETTINGS)));
     let targets = match candidate.facts.is_managed(candidate.guest) {
         true => ha_targets(candidate, rules, request, other_nodes, budget),
-        false => unmanaged_targets(candidate, request, other_nodes, budget),
+        false => unmanaged_targets(candidate, request, other_nodes, budget)
+            .map_err(|reasons| [unusable_replicas(candidate, other_nodes), reasons].concat()),
     };
     match targets {
         Ok(nodes) if reasons.is_empty() => Ok(nodes),
         targets => Err([reasons, targets.err().unwrap_or_default()].concat()),
     }
+}
+
+/// Describes the replication targets to which the guest cannot migrate. These would otherwise be passed over silently.
+fn unusable_replicas(candidate: &Candidate<'_>, other_nodes: &[&str]) -> Vec<String> {
+    let jobs = candidate.facts.capabilities.jobs.iter();
+    let jobs = jobs.filter(|job| job.is_enabled && job.vmid == candidate.guest.vmid);
+    let describe = |job: &Job| {
+        let missing = candidate.missing_on(&job.target);
+        let problem = match other_nodes.contains(&job.target.as_str()) {
+            false => "is offline or in maintenance".to_owned(),
+            true if missing.is_empty() => return None,
+            true => format!("lacks {}", missing.join(", ")),
+        };
+        Some(format!("the target of its replication job {}, {}, {problem}", job.id, job.target))
+    };
+    jobs.filter(|job| job.target != candidate.facts.own_name).filter_map(describe).collect()
 }
 
 fn unknown_settings(candidate: &Candidate<'_>) -> Option<String> {
@@ -111,6 +129,7 @@ fn rejection_reason(
         .replication_problem(candidate.hosted_guest(), node)
         .map(|problem| format!("its {problem}: repair the job first"));
     replication_problem
+        .or(candidate.leftover_drive(node))
         .or(copy_not_allowed)
         .or(unless_ignored(SPACE_FORECAST, space_shortfall))
         .or(unless_ignored(PROCESSOR_FORECAST, cpu_downgrade))
@@ -134,8 +153,8 @@ fn unmanaged_targets<'a>(
     }
     nodes.retain(|name| candidate.replication_allows(name));
     if nodes.is_empty() {
-        let text = "it is not replicated to any online node: enable or remove its replication job (\"pvesr list\" shows the \
-             job)";
+        let text = "it is not replicated to any available node: repair, enable or remove its replication job (\"pvesr \
+             list\" shows the job)";
         return Err(vec![text.to_owned()]);
     }
     // Prefer nodes that already have the guest's disks.

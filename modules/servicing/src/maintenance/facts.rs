@@ -1,5 +1,7 @@
 //! The facts from which the migration of a node's guests is planned. Performs no I/O.
 
+use std::collections::BTreeMap;
+
 use formats::guest_config::GuestConfig;
 use formats::ha_config::Section;
 use ha::eligibility::NodeCapabilities;
@@ -54,6 +56,8 @@ pub struct Facts {
     pub rules: Vec<Section>,
     /// The resources that each node provides to guests.
     pub capabilities: NodeCapabilities,
+    /// Why the cloud-init drive of a VM cannot be copied to a node, by guest ID and node name.
+    pub leftover_drives: BTreeMap<(u32, String), String>,
     /// Proxmox VE tasks that are running on this node.
     pub tasks: Vec<Task>,
     /// Reasons why Ceph cannot tolerate the loss of this node.

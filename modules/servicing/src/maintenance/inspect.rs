@@ -14,7 +14,7 @@ use tools::{ceph, ha_manager, lrm, names, tasks};
 
 use super::{
     Action, Facts, Guest, MovedGuest, POLL_INTERVAL, Record, Request, StoppedGuest, TOOL_TIMEOUT,
-    pending_network, record,
+    leftover_drives, pending_network, record,
 };
 
 const RESOURCES: &str = "/etc/pve/ha/resources.cfg";
@@ -65,8 +65,10 @@ pub fn gather_facts(node: &Node, nodes: &[DesiredNode], action: &Action) -> anyh
         let mut jobs = observe::backup_jobs(node)?;
         jobs.retain(|job| job.is_enabled && job.node.as_ref() == Some(&own_name));
         local_backup_jobs.extend(jobs.into_iter().map(|job| job.id));
-        let stale = replicas::stale(node, &replicas::local(node, &own_name)?)?;
-        capacities.entry(own_name.clone()).or_default().stale_replicas = stale;
+        // A migration runs the job first, so the age of a replica alone is no obstacle.
+        let mut jobs = replicas::local(node, &own_name)?;
+        jobs.retain(|replica| !replica.is_catching_up());
+        capacities.entry(own_name.clone()).or_default().stale_replicas = replicas::stale(node, &jobs)?;
     }
     let (mut ceph_blockers, mut ceph_restarts) = (Vec::new(), Vec::new());
     // This is only needed to take the node out of service. After a reboot, Ceph may have no manager for a while and
@@ -80,15 +82,24 @@ pub fn gather_facts(node: &Node, nodes: &[DesiredNode], action: &Action) -> anyh
             Err(_) => {}
         }
     }
+    let membership = MembershipState::query(node, &conf)?;
+    let capabilities = NodeCapabilities::read(node, capacities)?;
+    let mut targets = membership.online.clone();
+    targets.retain(|name| match action {
+        Action::Evacuate => *name != own_name,
+        Action::MigrateBack { to } => name == to,
+        Action::Return { .. } => false,
+    });
     Ok(Facts {
+        leftover_drives: leftover_drives::find(node, &local_guests, &capabilities, &targets),
         guests: local_guests,
-        membership: MembershipState::query(node, &conf)?,
+        membership,
         // This includes nodes that the administrator has put into HA maintenance mode directly.
         in_maintenance: out_of_service(node)?.into_iter().chain(record::awaiting_guests(node)?).collect(),
         out_of_service: out_of_service(node)?.into_iter().collect(),
         ha: if has_ha(node)? { Some(ha_manager::status(node, TOOL_TIMEOUT)?) } else { None },
         rules: ha::Config::read(node)?.placement(),
-        capabilities: NodeCapabilities::read(node, capacities)?,
+        capabilities,
         tasks: tasks::running(node)?,
         controller: Controller::detect(node)?,
         pending_network,

@@ -13,6 +13,7 @@ mod facts;
 mod forecast;
 pub mod idle;
 mod inspect;
+mod leftover_drives;
 mod migration;
 mod obstacles;
 pub mod pending_network;

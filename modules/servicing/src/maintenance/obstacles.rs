@@ -257,6 +257,11 @@ impl<'a> Candidate<'a> {
         sizes
     }
 
+    /// Returns the reason, if any, why the VM's cloud-init drive cannot be copied to the node.
+    pub(super) fn leftover_drive(&self, node: &str) -> Option<String> {
+        self.facts.leftover_drives.get(&(self.guest.vmid, node.to_owned())).cloned()
+    }
+
     /// Returns whether replication allows a live migration to the node. Unless it is forced, Proxmox VE migrates a
     /// replicated VM only to its replication targets.
     pub(super) fn replication_allows(&self, node: &str) -> bool {

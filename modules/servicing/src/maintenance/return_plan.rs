@@ -37,6 +37,7 @@ pub fn plan_return(facts: &Facts, request: &Request, original_node: &str, guests
                 "it is replicated, but not to {original_node}: add a replication job for that node"
             ));
         }
+        reasons.extend(candidate.leftover_drive(original_node));
         if guest.kind == Kind::Qemu && !copy_sizes.is_empty() && !request.local_disks {
             reasons.push(
                 "it has disks on local storage: set pve_maintenance_local_disks=true to copy them".to_owned(),

@@ -164,7 +164,7 @@ fn replicated_guest_migrates_to_its_replication_target() {
     assert_eq!(describe_plan(&facts, &Request::default()), ["VM 1 migrates to pve2"]);
     facts.capabilities.jobs = jobs_to(&["pve9"]);
     assert!(
-        describe_plan(&facts, &Request::default())[0].contains("it is not replicated to any online node")
+        describe_plan(&facts, &Request::default())[0].contains("it is not replicated to any available node")
     );
 }
 
@@ -572,6 +572,17 @@ fn target_of_a_failing_replication_job_is_rejected() {
         describe_plan(&facts, &Request::default())[0]
             .contains("its replication job 1-0 fails: repair the job first")
     );
+}
+
+#[test]
+fn refusal_names_the_replication_target_that_lacks_the_pool() {
+    let mut facts = facts_with(guest(1, "scsi0: tank:vm-1-disk-0\n"), false);
+    facts.capabilities.jobs = jobs_to(&["pve2"]);
+    capacity_of(&mut facts, "pve2").storages = Some([].into());
+    let refusal = describe_plan(&facts, &Request::default()).concat();
+    let expected =
+        "the target of its replication job 1-0, pve2, lacks storage tank (not active on that node)";
+    assert!(refusal.contains(expected), "{refusal}");
 }
 
 #[test]

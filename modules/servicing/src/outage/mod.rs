@@ -10,6 +10,7 @@ mod hold;
 pub mod member;
 mod progress;
 mod record;
+mod replica_advice;
 mod replicas;
 mod resources;
 pub mod restored;

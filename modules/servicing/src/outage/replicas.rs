@@ -1,160 +1,185 @@
-//! Compares the two copies of a replicated guest's disks after a restore. Replication always runs from the node that
-//! owns the guest's configuration, and rolls the target back (pve-storage `ZFSPoolPlugin.pm`, `volume_import`). If the
-//! guest was migrated after the archive was created, this would destroy the newer copy.
+//! Compares the copies of a replicated guest's disks after a restore or a reinstallation. Replication always runs from
+//! the node that owns the guest's configuration, and rolls the target back (pve-storage `ZFSPoolPlugin.pm`,
+//! `volume_import`). A copy counts as newer only if it has everything that the others have.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::Duration;
 
-use anyhow::{Context, ensure};
-use formats::replication::{self, Job};
-use host::{Cmd, Node};
-use tools::member_ssh;
+use formats::guest_config::{GuestConfig, Volume};
+use formats::replication::Job;
+use formats::storages::Storages;
+use host::Node;
+use tools::guests;
+use tools::zfs::{self, Dataset, Datasets};
 
-/// Arguments for `zfs` that print exact numbers and sort snapshots from oldest to newest (zfs-list(8)).
-const LIST_ARGS: [&str; 9] =
-    ["list", "-H", "-p", "-t", "filesystem,volume,snapshot", "-o", "name,written", "-s", "createtxg"];
-const TIMEOUT: Duration = Duration::from_secs(120);
+use crate::maintenance::StoppedGuest;
 
-/// Whether a replication job can run without destroying data on its target.
+/// Where the newest copy of a guest's disks is.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Verdict {
-    /// The target has no data that is missing on this node.
-    Safe,
-    /// The target has newer data.
-    TargetIsNewer,
-    /// The copies cannot be compared, for the given reason.
-    Unknown(String),
+    /// No copy that could be compared has data that is missing on this node.
+    NoneNewer,
+    /// This other node has more than the guest's node, and everything that any node has.
+    NewestOn(String),
+    /// Another node has data that is missing on this node, but no copy is known to have everything, for this reason.
+    Ambiguous(String),
 }
 
-#[derive(Default)]
-struct Dataset {
-    /// Whether the dataset has changed since its last snapshot (zfsprops(7), `written`).
-    has_changes: bool,
-    snapshots: Vec<String>,
-}
-
-impl Dataset {
-    fn is_replicated(&self) -> bool {
-        self.snapshots.iter().any(|snapshot| snapshot.starts_with("__replicate_"))
-    }
-}
-
-type Datasets = BTreeMap<String, Dataset>;
-
-/// The result of the comparison for the guests of one node.
-#[derive(Default)]
+/// The result of the comparison for one guest.
 pub(super) struct Comparison {
-    /// The guests' replication jobs, each with its verdict. `target` is the node that the job would write to.
-    pub(super) jobs: Vec<(Job, Verdict)>,
-    /// Guests whose disks were replicated by a job that is not in the archive.
-    pub(super) without_job: Vec<u32>,
+    pub(super) verdict: Verdict,
+    /// The guest's jobs, each with the reason if its copy could not be compared. `target` is the node that the job would
+    /// write to.
+    pub(super) jobs: Vec<(Job, Option<String>)>,
+    /// The other nodes that have a replica, each with the time of its oldest disk.
+    pub(super) replicas: BTreeMap<String, u64>,
+    /// The keys of the local disks that no job replicates.
+    pub(super) unreplicated_disks: Vec<String>,
+    /// Whether the disks on this node were replicated, although the guest has no job.
+    pub(super) has_lost_job: bool,
 }
 
-/// Compares the disks of these guests with their replicas.
-pub(super) fn compare(node: &Node, own_name: &str, guests: &[u32]) -> anyhow::Result<Comparison> {
-    let mut jobs = replication::jobs(&node.pmxcfs().read_bytes(replication::JOBS)?.unwrap_or_default());
-    jobs.retain(|job| guests.contains(&job.vmid));
+/// The disks of one guest on one node, by the name of their dataset.
+type Disks<'d> = BTreeMap<&'d str, &'d Dataset>;
+/// The datasets of each node, or the reason why they could not be listed.
+type Listings = BTreeMap<String, Result<Datasets, String>>;
+
+/// Compares the disks of these guests with their replicas. Guests that were never replicated are omitted.
+pub(super) fn compare(
+    node: &Node,
+    own_name: &str,
+    guests: &[StoppedGuest],
+) -> anyhow::Result<BTreeMap<u32, Comparison>> {
+    let (mut jobs, storages) = (observe::replicas::jobs(node)?, observe::storage_list(node)?);
+    jobs.retain(|job| guests.iter().any(|guest| guest.vmid == job.vmid));
+    if guests.is_empty() || (jobs.is_empty() && storages.iter().all(|storage| storage.zfs_pool().is_none())) {
+        return Ok(BTreeMap::new());
+    }
     // Proxmox VE reverses the job of a guest that was moved to the job's target (PVE/ReplicationState.pm,
     // `job_status`).
     for job in jobs.iter_mut().filter(|job| job.target == own_name) {
         job.target = job.source.clone().unwrap_or_else(|| own_name.to_owned());
     }
-    let storages = observe::storage_list(node)?;
-    let pools = storages.iter().filter(|storage| storage.kind == "zfspool");
-    let pools = BTreeSet::from_iter(pools.filter_map(|storage| storage.value("pool")));
-    if jobs.is_empty() && pools.is_empty() {
-        return Ok(Comparison::default());
+    let names = BTreeSet::from_iter(jobs.iter().map(|job| job.target.as_str()).chain([own_name]));
+    let listings = Listings::from_iter(names.into_iter().map(|name| {
+        let datasets = zfs::list(node, (name != own_name).then_some(name), &storages);
+        (name.to_owned(), datasets.map_err(|error| format!("{error:#}")))
+    }));
+    let mut comparisons = BTreeMap::new();
+    for guest in guests {
+        let config = guests::config(node, own_name, guest.kind, guest.vmid)?;
+        let own_jobs = Vec::from_iter(jobs.iter().filter(|job| job.vmid == guest.vmid));
+        let subject = Subject { vmid: guest.vmid, config: &config, own_name, storages: &storages };
+        let comparison = subject.compare(&own_jobs, &listings);
+        if comparison.has_lost_job || !comparison.jobs.is_empty() {
+            comparisons.insert(guest.vmid, comparison);
+        }
     }
-    let local = list_datasets(node, None, &pools);
-    let has_replica = |vmid: &u32| {
-        local.iter().flatten().any(|(name, dataset)| belongs_to(name, *vmid) && dataset.is_replicated())
-    };
-    let without_job = guests
-        .iter()
-        .copied()
-        .filter(|vmid| jobs.iter().all(|job| job.vmid != *vmid) && has_replica(vmid))
-        .collect();
-    let targets = BTreeSet::from_iter(jobs.iter().map(|job| job.target.clone()));
-    let remote =
-        BTreeMap::from_iter(targets.iter().map(|name| (name, list_datasets(node, Some(name), &pools))));
-    let evaluate = |job: Job| {
-        let verdict = match (&local, &remote[&job.target]) {
-            _ if job.target == own_name => {
-                Verdict::Unknown("the job does not record which node has the other copy".to_owned())
-            }
-            (Ok(source), Ok(target)) => evaluate_job(&job, source, target),
-            (Err(error), _) | (_, Err(error)) => Verdict::Unknown(format!("{error:#}")),
+    Ok(comparisons)
+}
+
+struct Subject<'a> {
+    vmid: u32,
+    config: &'a GuestConfig,
+    own_name: &'a str,
+    storages: &'a Storages,
+}
+
+impl Subject<'_> {
+    fn compare(&self, jobs: &[&Job], listings: &Listings) -> Comparison {
+        let names = self.affected_datasets(listings);
+        let own_disks = disks_on(self.own_name, &names, listings);
+        let (mut others, mut compared_jobs) = (BTreeMap::new(), Vec::new());
+        for job in jobs {
+            let disks = match job.target == self.own_name {
+                true => Err("the job does not record which node has the other copy".to_owned()),
+                false => disks_on(&job.target, &names, listings),
+            };
+            compared_jobs.push(((*job).clone(), own_disks.as_ref().and(disks.as_ref()).err().cloned()));
+            others.extend(disks.ok().map(|disks| (job.target.as_str(), disks)));
+        }
+        let unknown = compared_jobs.iter().find_map(|(_, reason)| reason.as_deref());
+        let is_unreplicated = |volume: &&Volume| {
+            let is_local = self.storages.get(&volume.storage).is_none_or(|storage| !storage.is_shared());
+            is_local && !volume.is_image && !volume.is_regenerated && self.dataset_of(volume).is_none()
         };
-        (job, verdict)
-    };
-    Ok(Comparison { jobs: jobs.into_iter().map(evaluate).collect(), without_job })
-}
-
-/// Returns whether the dataset is a disk of this guest, as rpool/data/vm-100-disk-0 is for guest 100.
-fn belongs_to(dataset: &str, vmid: u32) -> bool {
-    dataset.rsplit('/').next().and_then(|leaf| leaf.split('-').nth(1)) == Some(&vmid.to_string())
-}
-
-fn evaluate_job(job: &Job, source: &Datasets, target: &Datasets) -> Verdict {
-    let is_guest_disk = |name: &&String| belongs_to(name, job.vmid);
-    let mut pools = target.keys().filter(is_guest_disk).filter_map(|name| Some(name.rsplit_once('/')?.0));
-    if let Some(pool) = pools.find(|pool| !source.contains_key(*pool)) {
-        return Verdict::Unknown(format!("pool {pool} is not imported on the guest's node"));
-    }
-    let is_newer = |name: &String| {
-        let (replica, last_snapshot) = (&target[name], target[name].snapshots.last());
-        replica.has_changes
-            || !source.get(name).zip(last_snapshot).is_some_and(|(source_dataset, last_snapshot)| {
-                source_dataset.snapshots.contains(last_snapshot)
-            })
-    };
-    if target.keys().filter(is_guest_disk).any(is_newer) {
-        return Verdict::TargetIsNewer;
-    }
-    // Every disk must be found on the target, because a pool that is imported later may hold the newer copy.
-    let is_replicated = |name: &&String| source[*name].is_replicated();
-    let is_incomplete =
-        source.keys().filter(is_guest_disk).filter(is_replicated).any(|name| !target.contains_key(name));
-    match is_incomplete || !target.keys().any(|name| is_guest_disk(&name)) {
-        true => Verdict::Unknown(format!(
-            "a copy of the guest's disks is missing on {}, perhaps because a pool is not imported",
-            job.target
-        )),
-        false => Verdict::Safe,
-    }
-}
-
-/// Lists these pools and their volumes on `member`, or on this node if `member` is `None`.
-fn list_datasets(node: &Node, member: Option<&str>, pools: &BTreeSet<&str>) -> anyhow::Result<Datasets> {
-    let output = match member {
-        Some(name) => member_ssh::run(node, name, &[&["zfs"], &LIST_ARGS[..]].concat(), TIMEOUT)?,
-        None => node.run(&Cmd::new("zfs", LIST_ARGS, TIMEOUT))?,
-    };
-    ensure!(
-        output.is_success(),
-        "cannot list the ZFS datasets on {}: {}",
-        member.unwrap_or("this node"),
-        output.tail().replace('\n', " | ")
-    );
-    let mut datasets = Datasets::new();
-    for (path, written) in output.stdout.lines().filter_map(|line| line.split_once('\t')) {
-        let (name, snapshot) =
-            path.split_once('@').map_or((path, None), |(name, snapshot)| (name, Some(snapshot)));
-        if !pools.contains(name) && !name.rsplit_once('/').is_some_and(|(pool, _)| pools.contains(pool)) {
-            continue;
-        }
-        let dataset = datasets.entry(name.to_owned()).or_default();
-        match snapshot {
-            Some(snapshot) => dataset.snapshots.push(snapshot.to_owned()),
-            None => {
-                let bytes: u64 = written.parse().with_context(|| {
-                    format!(
-                        "ZFS reports the invalid value {written:?} for the property \"written\" of {name}"
-                    )
-                })?;
-                dataset.has_changes = bytes > 0;
-            }
+        let unreplicated = self.config.volumes.iter().filter(is_unreplicated);
+        let replicas =
+            others.iter().filter_map(|(name, disks)| Some(((*name).to_owned(), replicated_at(disks)?)));
+        Comparison {
+            verdict: match &own_disks {
+                Ok(own_disks) => self.verdict(own_disks, &others, unknown),
+                Err(_) => Verdict::NoneNewer,
+            },
+            replicas: replicas.collect(),
+            unreplicated_disks: unreplicated.map(|volume| volume.key.clone()).collect(),
+            has_lost_job: jobs.is_empty()
+                && own_disks.is_ok_and(|disks| disks.values().any(|disk| disk.replicated_at().is_some())),
+            jobs: compared_jobs,
         }
     }
-    Ok(datasets)
+
+    fn verdict(&self, own: &Disks<'_>, others: &BTreeMap<&str, Disks<'_>>, unknown: Option<&str>) -> Verdict {
+        let ahead = Vec::from_iter(others.iter().filter(|(_, disks)| has_data_missing_from(disks, own)));
+        let Some((first, _)) = ahead.first() else { return Verdict::NoneNewer };
+        if let Some(reason) = unknown {
+            return Verdict::Ambiguous(format!(
+                "{first} has data that is missing on {}, and {reason}",
+                self.own_name
+            ));
+        }
+        let has_everything = |candidate: &Disks<'_>| {
+            others
+                .values()
+                .chain([own])
+                .all(|disks| std::ptr::eq(disks, candidate) || !has_data_missing_from(disks, candidate))
+        };
+        let complete = ahead.iter().filter(|(_, disks)| has_everything(disks));
+        match complete.max_by_key(|(_, disks)| replicated_at(disks)) {
+            Some((name, _)) => Verdict::NewestOn((**name).to_owned()),
+            None => Verdict::Ambiguous(format!(
+                "none of the copies on {} and {} has all the data of the others",
+                Vec::from_iter(ahead.iter().map(|(name, _)| **name)).join(", "),
+                self.own_name
+            )),
+        }
+    }
+
+    /// Returns the dataset of a volume that the guest's jobs replicate (PVE/QemuConfig.pm, `get_replicatable_volumes`).
+    fn dataset_of(&self, volume: &Volume) -> Option<String> {
+        let pool = self.storages.get(&volume.storage)?.zfs_pool()?;
+        (volume.is_replicated && volume.owner == Some(self.vmid)).then(|| format!("{pool}/{}", volume.name))
+    }
+
+    /// Returns the datasets that a job would overwrite or delete: the guest's replicated volumes, and any other that was
+    /// replicated for it (PVE/CLI/pvesr.pm, `prepare_local_job`). A job never touches a cloud-init drive.
+    fn affected_datasets(&self, listings: &Listings) -> BTreeSet<String> {
+        let vmid = self.vmid.to_string();
+        let belongs_to_guest =
+            |name: &str| name.rsplit('/').next().and_then(|leaf| leaf.split('-').nth(1)) == Some(&vmid);
+        let replicated = listings.values().flatten().flatten();
+        let replicated =
+            replicated.filter(|(name, dataset)| belongs_to_guest(name) && dataset.replicated_at().is_some());
+        let volumes = self.config.volumes.iter().chain(&self.config.inactive_volumes);
+        let configured = volumes.filter_map(|volume| self.dataset_of(volume));
+        configured.chain(replicated.map(|(name, _)| name.clone())).collect()
+    }
+}
+
+/// Returns those of the datasets that a node has. Fails if it lacks a pool, which may yet be imported with a newer copy.
+fn disks_on<'d>(node: &str, names: &BTreeSet<String>, listings: &'d Listings) -> Result<Disks<'d>, String> {
+    let datasets = listings[node].as_ref().map_err(String::clone)?;
+    let mut pools = names.iter().filter_map(|name| Some(name.rsplit_once('/')?.0));
+    if let Some(pool) = pools.find(|pool| !datasets.contains_key(*pool)) {
+        return Err(format!("pool {pool} is not imported on {node}"));
+    }
+    let found = names.iter().filter_map(|name| datasets.get_key_value(name));
+    Ok(found.map(|(name, dataset)| (name.as_str(), dataset)).collect())
+}
+
+fn has_data_missing_from(disks: &Disks<'_>, other: &Disks<'_>) -> bool {
+    disks.iter().any(|(name, disk)| other.get(name).is_none_or(|copy| disk.has_data_missing_from(copy)))
+}
+
+fn replicated_at(disks: &Disks<'_>) -> Option<u64> {
+    disks.values().filter_map(|disk| disk.replicated_at()).min()
 }

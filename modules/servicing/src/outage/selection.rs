@@ -12,7 +12,7 @@ use super::hold::Hold;
 use super::replicas::{self, Verdict};
 use super::restored::{self, HELD_REPLICATION};
 use super::start::AT_BOOT;
-use super::{disks, resources};
+use super::{disks, replica_advice, resources};
 use crate::maintenance::StoppedGuest;
 
 /// Which guests to start, which to keep stopped, and which replication jobs to enable.
@@ -24,7 +24,7 @@ pub struct Selection {
     pub notes: Vec<String>,
     /// Guests that HA must not start either.
     kept_stopped: Vec<StoppedGuest>,
-    /// Guests with newer disks on another node, which must therefore not start at the next boot either.
+    /// Guests that may have newer disks on another node, and must therefore not start at the next boot either.
     outdated: Vec<StoppedGuest>,
     /// Replication jobs of a restored cluster, and whether to enable each.
     jobs: Vec<(Job, bool)>,
@@ -63,12 +63,23 @@ impl Selection {
                 .map(|guest| StoppedGuest { vmid: guest.vmid, kind: Kind::from_vmlist(&guest.kind) }),
         );
         let managed = resources::managed_guests(node)?;
-        let mut unstartable = self.compare_replicas(node, own_name, &local_guests)?;
+        let is_restored = restored::is_held(node)?;
+        let mut unstartable = match is_restored {
+            true => self.compare_replicas(node, own_name, &local_guests)?,
+            false => BTreeSet::new(),
+        };
         self.outdated.extend(local_guests.iter().filter(|guest| unstartable.contains(&guest.vmid)).cloned());
-        for (guest, reason) in disks::guests_with_missing_disks(node, own_name, &local_guests)? {
-            self.notes.push(match managed.contains(&guest.vmid) {
-                true => format!("HA cannot start {} on {own_name} yet: {reason}", guest.display_name()),
-                false => format!("{} on {own_name} stays stopped: {reason}", guest.display_name()),
+        let incomplete = disks::guests_with_missing_disks(node, own_name, &local_guests)?;
+        let uncompared = incomplete.iter().filter(|_| !is_restored).map(|(guest, _)| guest.clone());
+        let comparisons = replicas::compare(node, own_name, &Vec::from_iter(uncompared))?;
+        for (guest, reason) in incomplete {
+            let (name, is_managed) = (guest.display_name(), managed.contains(&guest.vmid));
+            let advice = comparisons.get(&guest.vmid).map_or_else(String::new, |comparison| {
+                replica_advice::for_missing_disk(&guest, own_name, comparison, is_managed)
+            });
+            self.notes.push(match is_managed {
+                true => format!("HA cannot start {name} on {own_name} yet: {reason}{advice}"),
+                false => format!("{name} on {own_name} stays stopped: {reason}{advice}"),
             });
             unstartable.insert(guest.vmid);
         }
@@ -90,47 +101,24 @@ impl Selection {
         Ok(())
     }
 
-    /// Compares replicated disks after a restore, and returns the guests that have newer disks on another node.
+    /// Compares replicated disks after a restore, and returns the guests that may have newer disks on another node.
     fn compare_replicas(
         &mut self,
         node: &Node,
         own_name: &str,
         local_guests: &[StoppedGuest],
     ) -> anyhow::Result<BTreeSet<u32>> {
-        if !restored::is_held(node)? {
-            return Ok(BTreeSet::new());
-        }
-        let comparison =
-            replicas::compare(node, own_name, &Vec::from_iter(local_guests.iter().map(|guest| guest.vmid)))?;
-        let (verdicts, previously_enabled_jobs) = (comparison.jobs, node.pmxcfs().list(HELD_REPLICATION)?);
-        self.notes.extend(comparison.without_job.iter().map(|vmid| {
-            format!("guest {vmid} was replicated by a job that is not in the archive: another node may have a newer copy \
-                 of its disks")
-        }));
-        let outdated = BTreeSet::from_iter(
-            verdicts
-                .iter()
-                .filter(|(_, verdict)| *verdict == Verdict::TargetIsNewer)
-                .map(|(job, _)| job.vmid),
-        );
-        for (job, verdict) in verdicts {
-            let Some(guest) = local_guests.iter().find(|guest| guest.vmid == job.vmid) else { continue };
-            let (guest_name, directory, Job { id, vmid, target, .. }) =
-                (guest.display_name(), guest.kind.directory(), &job);
-            self.notes.extend(match &verdict {
-                Verdict::Safe => None,
-                Verdict::TargetIsNewer => Some(format!(
-                    "{guest_name} on {own_name} stays stopped (onboot: 0) and job {id} stays disabled: {target} has a newer \
-                     copy of its disks. To use that copy, run \"mv /etc/pve/nodes/{own_name}/{directory}/{vmid}.conf \
-                     /etc/pve/nodes/{target}/{directory}/\", then \"pvesr enable {id}\""
-                )),
-                Verdict::Unknown(reason) => Some(format!(
-                    "replication job {id} of {guest_name} stays disabled: {reason}. Make sure that {target} has no newer \
-                     copy, which the job would overwrite, then run \"pvesr enable {id}\""
-                )),
-            });
-            let should_enable = verdict == Verdict::Safe && previously_enabled_jobs.contains(&job.id);
-            self.jobs.push((job, should_enable));
+        let mut comparisons = replicas::compare(node, own_name, local_guests)?;
+        let (held_jobs, mut outdated) = (node.pmxcfs().list(HELD_REPLICATION)?, BTreeSet::new());
+        for guest in local_guests {
+            let Some(comparison) = comparisons.remove(&guest.vmid) else { continue };
+            self.notes.extend(replica_advice::after_restore(guest, own_name, &comparison, &held_jobs));
+            let is_current = comparison.verdict == Verdict::NoneNewer;
+            outdated.extend((!is_current).then_some(guest.vmid));
+            for (job, unknown) in comparison.jobs {
+                let should_enable = is_current && unknown.is_none() && held_jobs.contains(&job.id);
+                self.jobs.push((job, should_enable));
+            }
         }
         Ok(outdated)
     }

@@ -70,6 +70,16 @@ fn each_unusable_storage_of_this_node_is_named() {
 }
 
 #[test]
+fn remedy_for_a_zfs_storage_includes_importing_its_pool() {
+    let fake = member_with_storages(
+        "zfspool: tank\n\tpool tank\n",
+        "local active 9 9\ntank inactive no such pool\n",
+    );
+    let finding = run_check(&fake, json!({"storages": true}), "storages-usable");
+    assert!(finding.hint.contains("import its ZFS pool"), "{finding:?}");
+}
+
+#[test]
 fn only_a_recent_status_of_this_node_saves_the_test() {
     let fake = member_with_storages(STORAGES, "");
     let now = fake.node().now().duration_since(UNIX_EPOCH).unwrap().as_secs();

@@ -177,12 +177,16 @@ fn wait_for_tasks(
     check_mode: bool,
 ) -> Result<Option<Outcome<Output>>, Failure<Output>> {
     let (node, own_name) = (session.node, &request.own);
+    let list = match request.action {
+        Action::Evacuate => busy::activities_before_reboot,
+        _ => busy::activities,
+    };
     let activities = session.inspect("list the running tasks", |node| match &request.action {
         Action::Return { .. } => Ok(Vec::new()),
         Action::MigrateBack { to } if maintenance::guests_migrated_from(node, to, request)?.is_empty() => {
             Ok(Vec::new())
         }
-        _ => busy::activities(node, own_name),
+        _ => list(node, own_name),
     })?;
     if activities.is_empty() {
         return Ok(None);
@@ -203,7 +207,7 @@ fn wait_for_tasks(
         "tasks to finish",
         POLL_INTERVAL,
         || {
-            let activities = busy::activities(node, own_name)?;
+            let activities = list(node, own_name)?;
             Ok(if activities.is_empty() {
                 Progress::Done(())
             } else {

@@ -6,11 +6,26 @@ const HELD: &str = "/etc/pve/priv/sddc-pve";
 const REPLICATION: &str = "/etc/pve/replication.cfg";
 const DISABLED: &str = "local: 100-0\n\ttarget pve2\n\tdisable 1\n\n";
 const REPLICA_DATASETS: &str =
-    "tank\t9\ntank/vm-100-disk-0\t0\ntank/vm-100-disk-0@__replicate_100-0_1__\t512\n";
+    "tank\t9\t1\ntank/vm-100-disk-0\t0\t2\ntank/vm-100-disk-0@__replicate_100-0_1__\t512\t3\n";
 
 /// Returns pve1 after a restore. VM 100 has a held HA resource and is replicated to pve2. The disk of VM 102 is
 /// missing.
 fn restored(zfs_on_pve2: String) -> Fake {
+    restored_with([REPLICA_DATASETS, &zfs_on_pve2, &zfs_on_pve2])
+}
+
+/// Answers `zfs list` on pve1, pve2 and pve3.
+fn with_zfs(fake: &Fake, listings: [&str; 3]) {
+    let listings = listings.map(str::to_owned);
+    fake.write("/etc/pve/storage.cfg", "zfspool: first\n\tpool tank\n\nzfspool: second\n\tpool other\n");
+    fake.on(move |_, cmd| {
+        let line = Some(cmd.line()).filter(|line| line.contains("zfs list "))?;
+        let index = if cmd.program == "zfs" { 0 } else { 1 + usize::from(line.contains("=pve3")) };
+        exited(if listings[index] == "no zfs" { 127 } else { 0 }, &listings[index])
+    });
+}
+
+fn restored_with(listings: [&str; 3]) -> Fake {
     let fake = member();
     fake.machine().guests.running.clear();
     Hold { awaits_user: true, ..Hold::default() }.activate(&fake.node()).unwrap();
@@ -19,15 +34,10 @@ fn restored(zfs_on_pve2: String) -> Fake {
     fake.write(&format!("{HELD}/held-jobs/vzdump.cron"), "PATH=/bin\n0 2 * * * root vzdump --all\n");
     fake.write(&format!("{HELD}/held-replication/100-0"), "");
     fake.write(REPLICATION, DISABLED);
-    fake.write("/etc/pve/storage.cfg", "zfspool: first\n\tpool tank\n\nzfspool: second\n\tpool other\n");
     fake.answer("pvesm status", 0, "local zfspool active 9 9 9 1%\n");
     let content = r#"[{"volid": "local:100/vm-100-disk-0.raw"}]"#;
     fake.answer("pvesh get /nodes/pve1/storage/local/content --output-format json", 0, content);
-    fake.on(move |_, cmd| match cmd.program.as_str() {
-        "zfs" => exited(0, REPLICA_DATASETS),
-        _ => exited(if zfs_on_pve2 == "no zfs" { 127 } else { 0 }, &zfs_on_pve2)
-            .filter(|_| cmd.line().contains(" zfs list ")),
-    });
+    with_zfs(&fake, listings);
     fake
 }
 
@@ -35,11 +45,20 @@ fn restored(zfs_on_pve2: String) -> Fake {
 fn replication_is_enabled_only_if_the_target_has_no_newer_copy() {
     let (newer, unknown) = (Some("pve2 has a newer copy"), Some("100-0 of VM 100 stays disabled"));
     for (remote_datasets, warning) in [
-        (format!("{REPLICA_DATASETS}tank/vm-1000-disk-0\t9\nbackup/vm-100-disk-0\t9\n"), None),
+        (format!("{REPLICA_DATASETS}tank/vm-1000-disk-0\t9\t4\nbackup/vm-100-disk-0\t9\t5\n"), None),
         (REPLICA_DATASETS.replace("\t0", "\t4096"), newer),
-        (format!("{REPLICA_DATASETS}tank/vm-100-disk-0@before-upgrade\t0\n"), newer),
-        (format!("{REPLICA_DATASETS}other/vm-100-disk-1\t0\n"), unknown),
-        (format!("{REPLICA_DATASETS}tank/vm-100-disk-1\t0\n"), newer),
+        (format!("{REPLICA_DATASETS}tank/vm-100-disk-0@before-upgrade\t4096\t4\n"), newer),
+        (
+            format!(
+                "{REPLICA_DATASETS}tank/vm-100-disk-1\t0\t4\ntank/vm-100-disk-1@__replicate_100-0_2__\t9\t5\n"
+            ),
+            newer,
+        ),
+        // Neither a snapshot by another tool nor a disk that was never replicated makes a copy newer.
+        (format!("{REPLICA_DATASETS}tank/vm-100-disk-0@autosnap\t0\t4\n"), None),
+        (format!("{REPLICA_DATASETS}tank/vm-100-cloudinit\t4096\t4\ntank/vm-100-disk-1\t4096\t5\n"), None),
+        ("tank\t9\t1\n".to_owned(), None),
+        (REPLICA_DATASETS.replace("tank", "other"), unknown),
         (String::new(), unknown),
         ("no zfs".to_owned(), unknown),
     ] {
@@ -49,10 +68,67 @@ fn replication_is_enabled_only_if_the_target_has_no_newer_copy() {
             warning.map_or(!warnings.contains("100-0"), |fragment| warnings.contains(fragment)),
             "{remote_datasets}: {warnings}"
         );
+        assert_eq!(warnings.contains("pvesr enable"), warning == newer, "{remote_datasets}: {warnings}");
         assert_eq!(fake.machine().read(REPLICATION) == DISABLED, warning.is_some(), "{remote_datasets}");
         assert_eq!(running(&fake).is_empty(), warning == newer, "{remote_datasets}");
         let is_stopped = fake.machine().read(ha::RESOURCES_FILE).starts_with("vm: 100\n\tstate stopped");
         assert_eq!(is_stopped, warning == newer, "{remote_datasets}");
+    }
+}
+
+#[test]
+fn only_a_copy_that_has_the_data_of_all_others_is_recommended() {
+    let changed = REPLICA_DATASETS.replace("\t0", "\t4096");
+    let later = format!("{REPLICA_DATASETS}tank/vm-100-disk-0@__replicate_100-1_2__\t512\t4\n");
+    let (latest, unrelated) = (later.replace("\t0", "\t4096"), REPLICA_DATASETS.replace("\t3", "\t7"));
+    let jobs = format!("{DISABLED}local: 100-1\n\ttarget pve3\n\tdisable 1\n");
+    for (listings, newest) in [
+        ([REPLICA_DATASETS, &latest, &later], Some("pve2")),
+        ([REPLICA_DATASETS, &later, &latest], Some("pve3")),
+        ([REPLICA_DATASETS, REPLICA_DATASETS, &changed], Some("pve3")),
+        ([&changed, &changed, REPLICA_DATASETS], None),
+        ([&changed, &later, &later], None),
+        ([REPLICA_DATASETS, &changed, &changed], None),
+        ([REPLICA_DATASETS, &unrelated, REPLICA_DATASETS], None),
+        ([REPLICA_DATASETS, &changed, "no zfs"], None),
+    ] {
+        let fake = restored_with(listings);
+        fake.write(REPLICATION, &jobs);
+        fake.write(&format!("{HELD}/held-replication/100-1"), "");
+        let warnings = start(&fake, &[])["warnings"].to_string();
+        let expected = newest
+            .map_or("it is unknown which copy of its disks is the newest".to_owned(), |name| {
+                format!("100.conf /etc/pve/nodes/{name}/qemu-server/")
+            });
+        assert!(warnings.contains(&expected), "{listings:?}: {warnings}");
+        let commands = ["mv /etc/pve", "pvesr enable"].map(|command| warnings.matches(command).count());
+        assert_eq!(commands, if newest.is_some() { [1, 2] } else { [0, 0] }, "{listings:?}: {warnings}");
+        assert!(running(&fake).is_empty() && fake.machine().read(REPLICATION) == jobs, "{listings:?}");
+    }
+}
+
+#[test]
+fn reinstalled_node_points_to_the_newest_replica_of_a_lost_disk() {
+    let later = format!("{REPLICA_DATASETS}tank/vm-100-disk-0@__replicate_100-1_1700000000__\t512\t4\n");
+    for (own_listing, expected) in [
+        ("tank\t9\t1\n", "pve3 has a replica from 2023-11-14"),
+        ("tank\t9\t1\n", "100.conf /etc/pve/nodes/pve3/qemu-server/"),
+        ("tank\t9\t1\n", "Replication does not cover scsi1"),
+        ("", "pve3 has a replica from 2023-11-14"),
+        ("", "pool tank is not imported on pve1"),
+    ] {
+        let fake = member();
+        fake.machine().guests.running.clear();
+        Hold { awaits_user: true, ..Hold::default() }.activate(&fake.node()).unwrap();
+        fake.write(VM_100, "onboot: 1\nscsi0: first:vm-100-disk-0\nscsi1: first:vm-100-disk-1,replicate=0\n");
+        fake.write(REPLICATION, "local: 100-0\n\ttarget pve2\n\nlocal: 100-1\n\ttarget pve3\n");
+        fake.answer("pvesm status", 0, "first zfspool active 9 9 9 1%\n");
+        fake.answer("pvesh get /nodes/pve1/storage/first/content --output-format json", 0, "[]");
+        with_zfs(&fake, [own_listing, REPLICA_DATASETS, &later]);
+        let warnings = start(&fake, &[])["warnings"].to_string();
+        assert!(warnings.contains(expected) && running(&fake).is_empty(), "{warnings}");
+        // A pool that is not imported may have newer disks.
+        assert_eq!(warnings.contains("mv /etc/pve"), !own_listing.is_empty(), "{warnings}");
     }
 }
 

@@ -170,6 +170,39 @@ fn replication_is_awaited_before_and_during_the_migration() {
 }
 
 #[test]
+fn incoming_replication_is_awaited() {
+    let fake = member_with_vms(&[]);
+    fake.write(JOBS, "local: 100-0\n\ttarget pve3\n\nlocal: 100-1\n\ttarget pve2\n");
+    let command =
+        "/usr/bin/perl /usr/sbin/pvesm import tank:vm-100-disk-0 zfs - -snapshot __replicate_100-0_17__ ";
+    fake.write("/proc/9/cmdline", command.replace(' ', "\0"));
+    let message = call_with(&fake, json!({"timeout": 5}))["msg"].to_string();
+    assert!(message.contains("the incoming replication job 100-0 did not finish"), "{message}");
+    fake.write("/proc/9/cmdline", "");
+    assert_eq!(call(&fake, args("present"))["changed"], true);
+}
+
+#[test]
+fn old_replica_is_no_obstacle_but_a_leftover_cloud_init_drive_is() {
+    for (listing, is_refused) in [("tank\t9\t1\n", false), ("tank/vm-201-cloudinit\t9\t2\n", true)] {
+        let fake = member_with_vms(&["scsi0: data:vm-201-disk-0\nide2: data:vm-201-cloudinit,media=cdrom\n"]);
+        fake.write("/etc/pve/storage.cfg", "zfspool: data\n\tpool tank\n");
+        fake.write(JOBS, "local: 201-0\n\ttarget pve2\n");
+        fake.write(
+            STATES,
+            r#"{"201":{"local/pve2":{"last_sync":7,"fail_count":1,"error":"exit code 255"}}}"#,
+        );
+        fake.on(move |_, cmd| {
+            let output = Output { code: Some(0), stdout: listing.to_owned(), stderr: String::new() };
+            cmd.line().contains(" zfs list ").then_some(Ok(output))
+        });
+        let message = call(&fake, args("present"))["msg"].to_string();
+        assert_eq!(message.contains("pvesm free data:vm-201-cloudinit"), is_refused, "{message}");
+        assert_eq!(commands_starting_with(&fake, "qm migrate").is_empty(), is_refused, "{message}");
+    }
+}
+
+#[test]
 fn migrations_may_take_longer_than_the_timeout() {
     let fake = member_with_vms(&["", ""]);
     fake.on(|machine, cmd| {

@@ -1,0 +1,99 @@
+//! Tells the user how to continue with a replicated guest whose disks are outdated or lost. A command is printed only
+//! if ZFS shows that it discards no data.
+
+use formats::dates::format_utc;
+
+use super::replicas::{Comparison, Verdict};
+use crate::maintenance::StoppedGuest;
+
+const MANUAL: &str = "See \"Replicated guests\" in the README of the role sddc.pve.start";
+
+/// Returns the warnings about a guest of a restored cluster. `held_jobs` are the jobs that the restore has disabled.
+pub(super) fn after_restore(
+    guest: &StoppedGuest,
+    own_name: &str,
+    comparison: &Comparison,
+    held_jobs: &[String],
+) -> Vec<String> {
+    let name = guest.display_name();
+    let held = format!("{name} on {own_name} stays stopped (onboot: 0) and its replication stays disabled");
+    if comparison.has_lost_job {
+        return vec![format!(
+            "guest {} was replicated by a job that is not in the archive: another node may have a newer copy of its \
+             disks",
+            guest.vmid
+        )];
+    }
+    match &comparison.verdict {
+        Verdict::NoneNewer => Vec::from_iter(comparison.jobs.iter().filter_map(|(job, reason)| {
+            Some(format!(
+                "replication job {} of {name} stays disabled, because it is unknown whether {} has a newer copy: {}. \
+                 {MANUAL}",
+                job.id,
+                job.target,
+                reason.as_ref()?
+            ))
+        })),
+        Verdict::NewestOn(target) => {
+            let ids = comparison.jobs.iter().map(|(job, _)| &job.id).filter(|id| held_jobs.contains(id));
+            let enable = String::from_iter(ids.map(|id| format!(", then \"pvesr enable {id}\"")));
+            vec![format!(
+                "{held}: {target} has a newer copy of its disks. To use that copy, {}{enable}{}",
+                move_to(guest, own_name, target),
+                unreplicated(comparison)
+            )]
+        }
+        Verdict::Ambiguous(reason) => {
+            vec![format!("{held}, because it is unknown which copy of its disks is the newest: {reason}. {MANUAL}")]
+        }
+    }
+}
+
+/// Returns what to add to the warning about a missing disk, which is nothing unless the guest has a replica.
+pub(super) fn for_missing_disk(
+    guest: &StoppedGuest,
+    own_name: &str,
+    comparison: &Comparison,
+    is_managed: bool,
+) -> String {
+    let describe = |(name, time): (&String, &u64)| format!("{name} has a replica from {}", format_utc(*time));
+    let keep = "Do not restore the guest from a backup first, because Proxmox VE may then delete the replica";
+    let newest = match &comparison.verdict {
+        Verdict::NewestOn(target) => comparison.replicas.get_key_value(target),
+        _ => None,
+    };
+    if let Some(replica @ (target, _)) = newest {
+        // HA accepts a moved configuration only while the resource is stopped (PVE/HA/Manager.pm,
+        // `next_state_stopped`).
+        let skip = if is_managed { "skip the guest with pve_start_skip, " } else { "" };
+        return format!(
+            ". {}. To use it, {skip}{} and start the guest there{}. {keep}",
+            describe(replica),
+            move_to(guest, own_name, target),
+            unreplicated(comparison)
+        );
+    }
+    let reason = match &comparison.verdict {
+        Verdict::Ambiguous(reason) => Some(reason),
+        _ => comparison.jobs.iter().find_map(|(_, reason)| reason.as_ref()),
+    };
+    let Some(reason) = reason else { return String::new() };
+    let replicas = String::from_iter(comparison.replicas.iter().map(|replica| describe(replica) + ". "));
+    format!(
+        ". {replicas}It is unknown which copy of the guest's disks is the newest: {reason}. {keep}. {MANUAL}"
+    )
+}
+
+fn move_to(guest: &StoppedGuest, own_name: &str, target: &str) -> String {
+    let (directory, vmid) = (guest.kind.directory(), guest.vmid);
+    format!(
+        "run \"mv /etc/pve/nodes/{own_name}/{directory}/{vmid}.conf /etc/pve/nodes/{target}/{directory}/\""
+    )
+}
+
+fn unreplicated(comparison: &Comparison) -> String {
+    match comparison.unreplicated_disks.is_empty() {
+        true => String::new(),
+        false => format!(". Replication does not cover {}", comparison.unreplicated_disks.join(", ")),
+    }
+}
